@@ -6,7 +6,7 @@ use jiff::Timestamp;
 
 /// Now.
 pub fn now() -> Timestamp {
-    if cfg!(test) { paused() } else { Timestamp::now() }
+    if cfg!(test) { paused() } else { balsa_process::clock::now() }
 }
 
 /// Like [`now`], but it never jumps and never goes back. For the time between two moments that this process has seen itself.

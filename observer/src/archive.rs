@@ -12,6 +12,7 @@ use anyhow::{Context as _, Result};
 use balsa_proto::etcd::etcdserverpb::{RangeRequest, RangeResponse};
 use balsa_proto::etcd::mvccpb::event::EventType;
 use balsa_proto::etcd::mvccpb::{Event, KeyValue};
+use balsa_proto::observer::{self as wire, ChangesRequest, ChangesResponse};
 use balsa_store::disk::checkpoint;
 use balsa_store::disk::state::{APPLIED, Batch, State};
 use balsa_store::disk::view::DiskView;
@@ -26,6 +27,8 @@ use crate::times::{Gap, Line, Moment, Times};
 
 /// Lines of the journal that are worth writing it anew without them.
 const STALE_LINES: usize = 10_000;
+/// Revisions in one page of changes.
+const PAGE_REVISIONS: i64 = 1000;
 
 /// Everything that was recorded. Calls may wait for the disk.
 pub struct Archive {
@@ -244,6 +247,31 @@ impl Archive {
         Ok(found)
     }
 
+    /// One page of the changes between two revisions.
+    ///
+    /// # Errors
+    /// One of the revisions is not recorded.
+    pub fn changes(&self, request: &ChangesRequest) -> Result<ChangesResponse, Status> {
+        let journal = self.journal.lock();
+        let (from, to) = (request.from, request.to.min(request.from.saturating_add(PAGE_REVISIONS - 1)));
+        let is_kept = self.recorded()?.is_some_and(|known| known.compacted < from && request.to <= known.revision);
+        if !is_kept || (from..=to).any(|revision| journal.times.gap(revision).is_some()) {
+            return Err(Status::out_of_range(format!("revisions {from} to {} are not all recorded", request.to)));
+        }
+        let mut changes = Vec::new();
+        let wanted = |key: &[u8]| request.prefixes.iter().any(|prefix| key.starts_with(prefix.as_bytes()));
+        self.state.read(|view: &DiskView<'_>| {
+            view.changes(from, to, false, wanted, |Change { key, version, .. }| {
+                let at_ms = journal.times.of(version.main).map_or(0, |moment| moment.at);
+                let version = Some(wire::Version { revision: version.main, at_ms, value: version.value });
+                changes.push(wire::Change { key, version });
+                std::ops::ControlFlow::Continue(())
+            })?;
+            Ok::<_, Refusal>(())
+        })?;
+        Ok(ChangesResponse { changes, next: if to < request.to { to + 1 } else { 0 } })
+    }
+
     /// What holds at a time.
     pub fn at(&self, at: i64) -> Option<Moment> {
         self.journal.lock().times.at(at)
@@ -400,6 +428,15 @@ mod tests {
             let last = archive.recorded().expect("a position").map_or(0, |known| known.revision);
             // Revision 0 is the newest one, and that of an archive that was never begun.
             for revision in first.max(1)..=last {
+                let changes = archive.changes(&ChangesRequest { from: revision, to: last, prefixes: vec![String::new()] });
+                prop_assert_eq!(changes.is_ok(), revision > first && (missing.is_empty() || revision >= missing.end));
+                if let Ok(page) = changes {
+                    let mut revisions: Vec<i64> = page.changes.into_iter().filter_map(|change| Some(change.version?.revision)).collect();
+                    revisions.dedup();
+                    // What changed and changed back during a gap leaves nothing at its end.
+                    revisions.retain(|changed| *changed != missing.end);
+                    prop_assert_eq!(revisions, (revision..=last).filter(|changed| *changed != missing.end).collect::<Vec<_>>());
+                }
                 match archive.range(&everything(revision)) {
                     Ok(past) => {
                         prop_assert!(!missing.contains(&revision));

@@ -10,8 +10,8 @@ use balsa_proto::etcd::etcdserverpb::{
 };
 use balsa_proto::observer::observer_server::Observer;
 use balsa_proto::observer::{
-    FindRequest, FindResponse, HistoryRequest, HistoryResponse, Moment, ReportRequest, ReportResponse, Version,
-    find_request::Wanted,
+    ChangesRequest, ChangesResponse, FindRequest, FindResponse, HistoryRequest, HistoryResponse, Moment, ReportRequest,
+    ReportResponse, Version, find_request::Wanted,
 };
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
@@ -144,6 +144,7 @@ impl Past {
 
     /// Records one report and says up to where all is recorded.
     async fn take(&self, report: ReportRequest, clock: &mut Clock) -> Result<ReportResponse, Status> {
+        clock.rebase(report.clock_origin_us);
         clock.heard(report.sent_us, now_us());
         let (recorded, correction) = (report.first + report.steps.len() as u64, clock.correction());
         let write = move |own: &Self| {
@@ -168,6 +169,11 @@ impl Observer for Past {
     async fn history(&self, request: Request<HistoryRequest>) -> Result<Response<HistoryResponse>, Status> {
         let request = privileged(request)?.into_inner();
         self.on_disk(move |own| own.history_now(&request)).await.map(Response::new)
+    }
+
+    async fn changes(&self, request: Request<ChangesRequest>) -> Result<Response<ChangesResponse>, Status> {
+        let request = privileged(request)?.into_inner();
+        self.on_disk(move |own| own.archive.changes(&request)).await.map(Response::new)
     }
 
     type ReportStream = ReceiverStream<Result<ReportResponse, Status>>;

@@ -29,9 +29,17 @@ pub struct Steps {
 #[derive(Debug, Default, Clone, Copy)]
 pub struct Clock {
     behind: Option<i64>,
+    origin_us: i64,
 }
 
 impl Clock {
+    /// Starts the estimate again when the wall clock of the process has jumped against its monotonic clock.
+    pub fn rebase(&mut self, origin_us: i64) {
+        if origin_us.abs_diff(self.origin_us) > SAME_CLOCK.unsigned_abs() {
+            *self = Self { behind: None, origin_us };
+        }
+    }
+
     /// A report was sent at a time of the process, and came at one of ours. The fastest one says most about the clock.
     pub fn heard(&mut self, sent_us: i64, now_us: i64) {
         let behind = now_us - sent_us;
@@ -187,5 +195,16 @@ mod tests {
         clock.heard(1_000_000, 6_300_000);
         clock.heard(2_000_000, 7_002_000);
         assert_eq!(clock.correction(), 5_002_000);
+    }
+
+    #[test]
+    fn a_clock_that_is_set_right_is_no_longer_corrected() {
+        let mut clock = Clock::default();
+        clock.rebase(5_000_000);
+        clock.heard(6_000_000, 1_001_000);
+        assert_eq!(clock.correction(), -4_999_000);
+        clock.rebase(0);
+        clock.heard(2_000_000, 2_001_000);
+        assert_eq!(clock.correction(), 0);
     }
 }

@@ -7,7 +7,10 @@
 
 pub mod accept;
 pub mod backoff;
+pub mod clock;
+pub mod failpoint;
 pub mod hop_by_hop;
+pub mod https;
 pub mod identity;
 pub mod observe;
 pub mod pki;

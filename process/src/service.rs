@@ -7,7 +7,7 @@ use anyhow::Context as _;
 use clap::Parser;
 use tokio_util::sync::CancellationToken;
 
-use crate::{shutdown, telemetry};
+use crate::{failpoint, shutdown, telemetry};
 
 /// Runs a service whose flags are `C`. `arguments` begin with the program's name.
 ///
@@ -32,5 +32,8 @@ where
     F: Future<Output = anyhow::Result<()>>,
 {
     let runtime = tokio::runtime::Runtime::new().context("cannot start the runtime's threads")?;
-    runtime.block_on(async { run(shutdown::on_signal()?).await })
+    runtime.block_on(async {
+        failpoint::follow()?;
+        run(shutdown::on_signal()?).await
+    })
 }

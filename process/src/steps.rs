@@ -101,7 +101,7 @@ pub struct Begun {
 impl Begun {
     /// Now.
     pub fn now() -> Self {
-        Self { at: SystemTime::now(), since: Instant::now() }
+        Self { at: crate::clock::now().into(), since: Instant::now() }
     }
 
     /// Some time ago.
@@ -164,7 +164,7 @@ async fn report(
     let (requests, sending) = mpsc::channel(1);
     reporter.buffer.lock().sent = 0;
     // The answer begins with the first message, which may hold no steps.
-    let _ = requests.try_send(ReportRequest { sent_us: micros(SystemTime::now()), ..hello.clone() });
+    let _ = requests.try_send(stamped(hello));
     let mut told = ObserverClient::new(channel).report(ReceiverStream::new(sending)).await?.into_inner();
     loop {
         let more = async {
@@ -201,12 +201,19 @@ async fn report(
     }
 }
 
+/// An empty report with the state of this process's clocks.
+fn stamped(hello: &ReportRequest) -> ReportRequest {
+    static ORIGIN: std::sync::LazyLock<Instant> = std::sync::LazyLock::new(Instant::now);
+    let now = SystemTime::from(crate::clock::now());
+    ReportRequest { sent_us: micros(now), clock_origin_us: micros(now - ORIGIN.elapsed()), ..hello.clone() }
+}
+
 /// Sends what was not sent yet.
 async fn send(reporter: &Reporter, requests: &mpsc::Sender<ReportRequest>, hello: &ReportRequest) {
     loop {
         let next = reporter.buffer.lock().next();
         let Some((first, steps)) = next else { return };
-        let request = ReportRequest { first, steps, sent_us: micros(SystemTime::now()), ..hello.clone() };
+        let request = ReportRequest { first, steps, ..stamped(hello) };
         if requests.send(request).await.is_err() {
             return;
         }

@@ -120,7 +120,7 @@ impl Writer {
 
 /// Whether it is settled.
 async fn write_one(client: &Client, pod: &PodInfo, waiting: &Waiting) -> bool {
-    let Some(patch) = pod.wants.object.as_ref().and_then(|pod| patch(pod, waiting, Timestamp::now())) else { return true };
+    let Some(patch) = pod.wants.object.as_ref().and_then(|pod| patch(pod, waiting, balsa_process::clock::now())) else { return true };
     let cause = Cause::new(format!("scheduler: {}", waiting.message)).seen(pod);
     match client.patch::<Pod>(&pod.namespace, &pod.name, "status", Patch::Strategic(patch), &cause).await {
         Ok(_) => true,

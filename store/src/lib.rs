@@ -25,6 +25,7 @@ pub mod ledger;
 pub mod member;
 pub mod metrics;
 pub mod mvcc;
+mod planted;
 pub mod process;
 pub mod raft;
 pub mod replica;

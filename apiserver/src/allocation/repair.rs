@@ -35,7 +35,7 @@ pub async fn run(api: Arc<Api>, stop: CancellationToken) {
     while !stop.is_cancelled() {
         let versions = versions(&api);
         if api.caches.is_loaded() && (versions != seen || last.is_none_or(|last| last.elapsed() >= FULL)) {
-            match once(&api, Timestamp::now()).await {
+            match once(&api, balsa_process::clock::now()).await {
                 Ok(settled) => {
                     (seen, last) = (if settled { versions } else { Vec::new() }, Some(Instant::now()));
                 }

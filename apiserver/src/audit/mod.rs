@@ -133,7 +133,7 @@ impl Record {
         if self.treatment.omits(stage) {
             return;
         }
-        let line = self.facts.line(self.treatment.level, stage, Timestamp::now());
+        let line = self.facts.line(self.treatment.level, stage, balsa_process::clock::now());
         if let Some(sink) = &self.auditor.sink {
             sink.send(line);
         }

@@ -17,7 +17,6 @@ use balsa_proto::api::{
     ListResponse, Object, PatchRequest, UpdateRequest, WatchEvent, WatchRequest,
 };
 use futures::Stream;
-use k8s_openapi::jiff::Timestamp;
 use serde_json::json;
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
@@ -103,7 +102,7 @@ impl From {
             uri,
             addresses: self.address.map(|address| address.ip().to_string()).into_iter().collect(),
             agent: "balsa.api.v1".to_owned(),
-            received: Some(Timestamp::now()),
+            received: Some(balsa_process::clock::now()),
         }
     }
 
@@ -134,7 +133,7 @@ fn call(caller: Caller, cause: Option<pb::Cause>, dry_run: bool, manager: String
         manager,
         applies: false,
         field_validation: FieldValidation::Ignore,
-        now: Timestamp::now(),
+        now: balsa_process::clock::now(),
         warnings: parking_lot::Mutex::default(),
         annotations: parking_lot::Mutex::default(),
     }

@@ -73,7 +73,7 @@ impl Call {
             manager: "balsa-apiserver".to_owned(),
             applies: false,
             field_validation: FieldValidation::Ignore,
-            now: Timestamp::now(),
+            now: balsa_process::clock::now(),
             warnings: Mutex::default(),
             annotations: Mutex::default(),
         }

@@ -4,7 +4,6 @@ use std::time::Duration;
 
 use balsa_api::status::ApiError;
 use balsa_process::steps::{Begun, Step};
-use k8s_openapi::jiff::Timestamp;
 
 use super::{Call, Target};
 use crate::storage::ROOT;
@@ -14,7 +13,7 @@ fn report(call: &Call, target: Target<'_>, describe: impl FnOnce(Step) -> Step) 
     if matches!(target.kind.names().plural, "leases" | "events") {
         return;
     }
-    let took = Timestamp::now().duration_since(call.now);
+    let took = balsa_process::clock::now().duration_since(call.now);
     Begun::ago(Duration::try_from(took).unwrap_or_default()).end(|| {
         let object = target.key().trim_start_matches(ROOT).to_owned();
         let details = call.annotations.lock().iter().map(|(key, text)| format!("{key}: {text}")).collect();

@@ -16,7 +16,6 @@ use axum::body::Body;
 use balsa_api::status::{ApiError, ApiResult};
 use futures::StreamExt as _;
 use http::{Response, StatusCode};
-use jiff::Timestamp;
 use serde_json::Value;
 
 use crate::pipeline::Target;
@@ -61,7 +60,7 @@ impl Rest {
         let is_node = path.resource == "nodes";
         let node = if is_node { path.name.as_str() } else { balsa_api::cursor::text(&object, "spec.nodeName") };
         let summary = self.summary(node).await.unwrap_or_default();
-        let now = Timestamp::now();
+        let now = balsa_process::clock::now();
         let metrics = if is_node { document::of_node(&object, &summary, now) } else { document::of_pod(&object, &summary, now) };
         metrics.ok_or_else(|| ApiError::not_found(&resource::gvr(path), &path.name))
     }
@@ -78,7 +77,7 @@ impl Rest {
         let ask = |node: String| async move { (node.clone(), self.summary(&node).await.unwrap_or_default()) };
         let summaries: BTreeMap<String, Value> =
             futures::stream::iter(nodes).map(ask).buffer_unordered(PARALLEL).collect().await;
-        let now = Timestamp::now();
+        let now = balsa_process::clock::now();
         let items = objects.iter().filter_map(|object| {
             let (summary, value) = (summaries.get(&node_of(object))?, object.value());
             if is_node { document::of_node(&value, summary, now) } else { document::of_pod(&value, summary, now) }

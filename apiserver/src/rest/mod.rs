@@ -118,7 +118,7 @@ impl Rest {
         let (body, unread) = unread::Unread::of(body);
         let origin = origin(&parts);
         let (audit_id, method, path) = (origin.id.clone(), parts.method.clone(), parts.uri.path().to_owned());
-        let now = Timestamp::now();
+        let now = balsa_process::clock::now();
         let (mut response, user) = match self.authenticate(peer, &parts, now).await {
             Ok(caller) => {
                 let user = caller.user.clone();
@@ -322,7 +322,7 @@ fn origin(request: &Parts) -> Origin {
         uri: request.uri.path_and_query().map(|uri| uri.as_str().to_owned()).unwrap_or_default(),
         addresses,
         agent: header_text(&request.headers, header::USER_AGENT).to_owned(),
-        received: Some(Timestamp::now()),
+        received: Some(balsa_process::clock::now()),
     }
 }
 

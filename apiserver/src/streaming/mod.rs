@@ -28,7 +28,6 @@ use balsa_proto::node::stream_input::Input;
 use balsa_proto::node::{AttachStart, ContainerRef, ExecStart, StreamInput};
 use http::{Request, Response, StatusCode};
 use k8s_openapi::api::core::v1::Pod;
-use k8s_openapi::jiff::Timestamp;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
@@ -114,7 +113,7 @@ impl Streaming {
     }
 
     async fn log(&self, mut request: Request<Body>, target: &StreamTarget) -> ApiResult<Response<Body>> {
-        let options = LogOptions::parse(&Query::parse(&target.query), target.pod_name(), Timestamp::now())?;
+        let options = LogOptions::parse(&Query::parse(&target.query), target.pod_name(), balsa_process::clock::now())?;
         let container = choose::container(&target.pod, &options.container)?;
         if choose::host(&target.pod).is_err() {
             let mut response = Response::new(Body::empty());

@@ -11,7 +11,6 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use balsa_process::backoff::Backoff;
-use jiff::Timestamp;
 use k8s_openapi::api::core::v1::{Event, ObjectReference};
 use serde_json::json;
 use tokio::sync::{mpsc, oneshot};
@@ -139,7 +138,7 @@ impl EventRecorder {
             action: action.to_owned(),
             message,
             annotations,
-            at: Timestamp::now(),
+            at: balsa_process::clock::now(),
         };
         if self.queue.try_send(Command::Record(Box::new(observation))).is_err() {
             tracing::warn!(reason, object = object.name, "the event queue is full: an event is dropped");

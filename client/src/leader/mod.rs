@@ -178,7 +178,7 @@ impl Candidate {
             Err(error) => return Err(error),
         };
         let record = lease.as_ref().map(record_of);
-        match self.election.decide(record, Timestamp::now(), Instant::now().into_std()) {
+        match self.election.decide(record, balsa_process::clock::now(), Instant::now().into_std()) {
             Action::Wait => Ok(false),
             Action::Write(record) => {
                 let cause = Cause::new(format!("leader election: {}", self.config.identity));
@@ -223,7 +223,7 @@ impl Candidate {
     async fn release(&mut self) {
         let release = async {
             let lease = self.client.get::<Lease>(&self.config.namespace, &self.config.name).await?;
-            let Some(record) = self.election.release(record_of(&lease), Timestamp::now()) else { return Ok(()) };
+            let Some(record) = self.election.release(record_of(&lease), balsa_process::clock::now()) else { return Ok(()) };
             self.write(Some(lease), &record, &Cause::new("leader election: released")).await
         };
         if let Err(error) = release.await {

@@ -204,7 +204,7 @@ impl Context {
 
     /// The time. The only clock of the controllers.
     pub fn now(&self) -> Timestamp {
-        Timestamp::now()
+        balsa_process::clock::now()
     }
 
     /// Records an event about an object.

@@ -28,7 +28,6 @@ use balsa_client::Client;
 use balsa_client::events::{EventRecorder, EventType};
 use balsa_process::steps::Begun;
 use futures::{FutureExt as _, StreamExt as _};
-use k8s_openapi::jiff::Timestamp;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
@@ -169,7 +168,7 @@ impl Driver {
 
     /// Remembers the verdicts of this attempt, and reports them. The wait in the queue belongs to the first one.
     fn explain(&mut self, queued: &Queued, outcome: &Outcome, profile: &Profile, began: Duration) {
-        let at = Timestamp::now().as_millisecond();
+        let at = balsa_process::clock::now().as_millisecond();
         let since = if queued.attempts <= 1 { queued.since } else { began };
         let begun = Begun::ago(self.now().saturating_sub(since));
         self.out.explanations.attempt(queued, outcome, &mut self.core.snapshot, profile, at);

@@ -101,7 +101,7 @@ async fn withdraw(client: &Client, pod: &PodInfo, other: &PodInfo) -> bool {
 
 async fn evict(client: &Client, pod: &PodInfo, victim: &PodInfo) -> bool {
     let cause = Cause::new(format!("scheduler: makes room for pod {}", pod.key())).seen(victim);
-    let now = Timestamp::from_second(Timestamp::now().as_second()).unwrap_or_default();
+    let now = Timestamp::from_second(balsa_process::clock::now().as_second()).unwrap_or_default();
     let patch = json!({
         "metadata": {"uid": &*victim.uid},
         "status": {"conditions": [{

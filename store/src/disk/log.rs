@@ -352,6 +352,7 @@ impl Writer {
         let mut options = WriteOptions::default();
         options.set_sync(true);
         let started = Instant::now();
+        super::faults::inject()?;
         self.db.write_opt(batch, &options)?;
         (self.observe)(Synced { took: started.elapsed(), requests });
         Ok(())

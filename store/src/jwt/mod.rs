@@ -46,7 +46,7 @@ struct Signed<'a> {
 
 /// Seconds since 1970.
 pub fn now() -> u64 {
-    SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |since| since.as_secs())
+    SystemTime::from(balsa_process::clock::now()).duration_since(UNIX_EPOCH).map_or(0, |since| since.as_secs())
 }
 
 /// The kind of tokens that a flag asks for; `None` for simple ones.

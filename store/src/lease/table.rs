@@ -93,7 +93,6 @@ impl Table {
     }
 
     /// Leads without giving any lease its time again; what [`Self::promote`] is there to prevent.
-    #[cfg(test)]
     pub fn promote_as_granted(&mut self) {
         self.leading = true;
     }

@@ -37,6 +37,7 @@ pub struct Transport {
 }
 
 struct Inner {
+    me: u64,
     cluster: u64,
     identity: Option<TlsIdentity>,
     channels: Mutex<BTreeMap<(u64, Lane), (String, Channel)>>,
@@ -61,9 +62,9 @@ fn unavailable(fault: Fault) -> Status {
 
 impl Transport {
     /// Connects to nobody yet.
-    pub fn new(_me: u64, cluster: u64, identity: Option<TlsIdentity>) -> Self {
+    pub fn new(me: u64, cluster: u64, identity: Option<TlsIdentity>) -> Self {
         let (channels, addresses) = Default::default();
-        Self { inner: Arc::new(Inner { cluster, identity, channels, addresses }) }
+        Self { inner: Arc::new(Inner { me, cluster, identity, channels, addresses }) }
     }
 
     /// Uses the addresses of this membership from now on.
@@ -112,6 +113,12 @@ impl Transport {
         request
     }
 
+    /// Whether the peer is the next member after this one, by id.
+    fn is_successor(&self, to: &To) -> bool {
+        let members = self.inner.addresses.lock();
+        members.keys().find(|id| **id > self.inner.me).or_else(|| members.keys().next()) == Some(&to.id)
+    }
+
     /// Appends, and their answers in the same order.
     pub fn append(
         &self,
@@ -119,6 +126,9 @@ impl Transport {
         lane: Lane,
         requests: BoxStream<'static, wire::AppendRequest>,
     ) -> BoxFuture<'static, Result<BoxStream<'static, Result<wire::AppendResponse, Status>>, Status>> {
+        if crate::planted::planted!(AckAtMinority) && self.is_successor(to) {
+            return Box::pin(std::future::ready(Ok(requests.map(|request| Ok(crate::planted::all_of(&request))).boxed())));
+        }
         let (client, request) = (self.client(to, lane), self.request(to, Requests(requests)));
         Box::pin(async move { Ok(client?.append(request).await?.into_inner().boxed()) })
     }
@@ -191,6 +201,9 @@ pub async fn describe(url: &str, identity: Option<&TlsIdentity>) -> Result<Descr
 
 /// Whether a call certainly never reached the peer, because no connection could be made.
 pub fn never_sent(status: &Status) -> bool {
+    if crate::planted::planted!(RetryUnknown) && std::error::Error::source(status).is_some() {
+        return true;
+    }
     let mut source = std::error::Error::source(status);
     while let Some(error) = source {
         if error.to_string().contains("tcp connect error") || error.to_string().contains("dns error") {

@@ -126,8 +126,7 @@ impl Replica {
     /// Follows in the lease table who leads.
     pub fn lead_leases(&self) {
         let mut leases = self.applied.leases.lock();
-        #[cfg(test)]
-        if self.leads() && crate::sim::broken(crate::sim::Mutation::ExpireEarly) {
+        if self.leads() && crate::planted::planted!(ExpireEarly) {
             leases.promote_as_granted();
             return;
         }

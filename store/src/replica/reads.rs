@@ -17,8 +17,7 @@ use crate::raft::handle::{self, Confirm};
 impl Replica {
     /// Waits until this replica has applied everything that was acknowledged before the call.
     pub async fn linearize(&self) -> Result<(), Status> {
-        #[cfg(test)]
-        if crate::sim::broken(crate::sim::Mutation::SkipReadIndex) {
+        if crate::planted::planted!(SkipReadIndex) {
             return Ok(());
         }
         let (sender, receiver) = oneshot::channel();

@@ -56,7 +56,7 @@ impl Transport {
     ) -> BoxFuture<'static, Result<BoxStream<'static, Result<messages::AppendResponse, Status>>, Status>> {
         let (me, target) = (self.me, place(to));
         if broken(Mutation::AckAtMinority) && target == (me + 1) % cluster::size() {
-            return Box::pin(std::future::ready(Ok(requests.map(|request| Ok(all_of(request))).boxed())));
+            return Box::pin(std::future::ready(Ok(requests.map(|request| Ok(crate::planted::all_of(&request))).boxed())));
         }
         Box::pin(async move {
             let (sender, receiver) = connect(me, target).await?;
@@ -124,12 +124,6 @@ pub async fn describe(_url: &str, _identity: Option<&TlsIdentity>) -> Result<Des
 
 pub fn never_sent(status: &Status) -> bool {
     status.message() == NEVER_SENT
-}
-
-/// What a follower says that took everything.
-fn all_of(request: messages::AppendRequest) -> messages::AppendResponse {
-    let last = request.entries.last().map(|entry| messages::LogId { term: entry.term, index: entry.index });
-    messages::AppendResponse { matched: last.or(request.previous), ..Default::default() }
 }
 
 type Ends = (mpsc::Sender<Bytes>, mpsc::Receiver<Bytes>);

@@ -115,7 +115,6 @@ impl Default for Hub {
 impl Hub {
     /// Takes in what was just applied. The state on disk already has it.
     pub fn publish(&self, changes: Vec<Change>, position: Position, index: u64) {
-        #[cfg(test)]
         let changes = forgotten(changes);
         let mut inner = self.inner.lock();
         inner.position = position;
@@ -218,9 +217,8 @@ impl Hub {
 }
 
 /// What a store that is broken on purpose tells its watchers.
-#[cfg(test)]
 fn forgotten(mut changes: Vec<Change>) -> Vec<Change> {
-    if crate::sim::broken(crate::sim::Mutation::DropWatchEvent) && crate::sim::world::chance(30) {
+    if crate::planted::planted!(DropWatchEvent) && crate::planted::chance(30) {
         changes.pop();
     }
     changes
