@@ -1,5 +1,6 @@
-//! Time spans as `kubectl` prints them: `5s`, `3m20s`, `2d3h`.
+//! Time spans: parsed as Go does (`1m30s`), and as `kubectl` prints them: `5s`, `3m20s`, `2d3h`.
 
+pub use balsa_cel::duration::{ParseError, parse, parse_or_hours, parse_or_seconds};
 use k8s_openapi::jiff::Timestamp;
 use serde_json::Value;
 
@@ -51,13 +52,13 @@ pub fn since(then: Timestamp, now: Timestamp) -> String {
 }
 
 /// An RFC 3339 time; `None` for anything else.
-pub fn parse(text: &str) -> Option<Timestamp> {
+pub fn timestamp(text: &str) -> Option<Timestamp> {
     text.parse().ok()
 }
 
 /// How long ago a time in an object was; `<unknown>` where there is none.
 pub fn since_text(then: &str, now: Timestamp) -> String {
-    parse(then).map_or_else(|| "<unknown>".to_owned(), |then| since(then, now))
+    timestamp(then).map_or_else(|| "<unknown>".to_owned(), |then| since(then, now))
 }
 
 /// How old an object is.

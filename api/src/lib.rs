@@ -22,6 +22,7 @@ pub mod names;
 pub mod openapi;
 pub mod owners;
 pub mod patch;
+pub mod pod;
 pub mod protobuf;
 pub mod quantity;
 pub mod quota;

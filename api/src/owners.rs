@@ -1,9 +1,9 @@
-//! Owner references: who controls an object, who owns it.
+//! Owner references: the controller of an object.
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, OwnerReference};
 use serde_json::Value;
 
-use crate::cursor::{list, text};
+use crate::cursor::list;
 
 /// The reference to the controller, where there is one.
 pub fn controller(object: &Value) -> Option<&Value> {
@@ -18,21 +18,4 @@ pub fn controller_of(meta: &ObjectMeta) -> Option<&OwnerReference> {
 /// Whether the object of this UID is its controller.
 pub fn is_controlled_by(meta: &ObjectMeta, uid: &str) -> bool {
     controller_of(meta).is_some_and(|owner| owner.uid == uid)
-}
-
-/// Whether the object of this UID is among its owners.
-pub fn is_owned_by(object: &Value, uid: &str) -> bool {
-    list(object, "metadata.ownerReferences").iter().any(|owner| text(owner, "uid") == uid)
-}
-
-/// A reference that makes its holder controlled (and its owner's foreground deletion wait for it).
-pub fn controller_reference(api_version: &str, kind: &str, name: &str, uid: &str) -> OwnerReference {
-    OwnerReference {
-        api_version: api_version.to_owned(),
-        kind: kind.to_owned(),
-        name: name.to_owned(),
-        uid: uid.to_owned(),
-        controller: Some(true),
-        block_owner_deletion: Some(true),
-    }
 }

@@ -4,13 +4,13 @@
 
 use std::collections::BTreeMap;
 
-use k8s_openapi::api::core::v1::{Affinity, Pod, PodAffinityTerm};
+use k8s_openapi::api::core::v1::{Affinity, PodAffinityTerm, PodSpec};
 use k8s_openapi::jiff::Timestamp;
 use serde::Deserialize as _;
 use serde_json::Value;
 
 use crate::cursor::{find, list, text};
-use crate::kinds::pod::resources;
+use crate::pod::{Qos, effective_limits, effective_requests, is_terminal_json, qos_class_json};
 use crate::quantity::{Format, Quantity};
 
 /// Amounts by name: `pods`, `requests.cpu`, `count/deployments.apps`.
@@ -51,7 +51,7 @@ pub fn usage(group: &str, plural: &str, object: &Value, now: Timestamp) -> Amoun
 
 /// Whether the pod may still use what it asked for.
 fn is_charged(pod: &Value, now: Timestamp) -> bool {
-    if matches!(text(pod, "status.phase"), "Succeeded" | "Failed") {
+    if is_terminal_json(pod) {
         return false;
     }
     let deleted: Option<Timestamp> = text(pod, "metadata.deletionTimestamp").parse().ok();
@@ -64,15 +64,15 @@ fn is_charged(pod: &Value, now: Timestamp) -> bool {
 
 /// A pod's requests and limits, under the names that quotas know them by.
 pub fn pod_usage(pod: &Value) -> Amounts {
-    let Ok(pod) = Pod::deserialize(pod) else { return Amounts::new() };
+    let Ok(spec) = PodSpec::deserialize(&pod["spec"]) else { return Amounts::new() };
     let mut usage = Amounts::new();
-    for (name, amount) in resources::requests(&pod) {
+    for (name, amount) in effective_requests(&spec) {
         if matches!(name.as_str(), "cpu" | "memory" | "ephemeral-storage") || name.starts_with("hugepages-") {
             usage.insert(name.clone(), amount);
         }
         usage.insert(format!("requests.{name}"), amount);
     }
-    for (name, amount) in resources::limits(&pod) {
+    for (name, amount) in effective_limits(&spec) {
         if matches!(name.as_str(), "cpu" | "memory" | "ephemeral-storage") {
             usage.insert(format!("limits.{name}"), amount);
         }
@@ -161,7 +161,7 @@ pub fn in_scope(quota: &Value, pod: &Value) -> bool {
 
 fn scope_fits(scope: &str, expression: &Value, pod: &Value) -> bool {
     let terminating = find(pod, "spec.activeDeadlineSeconds").as_i64().is_some_and(|seconds| seconds >= 0);
-    let best_effort = || resources::qos_class(pod) == "BestEffort";
+    let best_effort = || qos_class_json(pod) == Qos::BestEffort;
     match scope {
         "Terminating" => terminating,
         "NotTerminating" => !terminating,

@@ -119,33 +119,6 @@ fn field(text: &str, bounds: (u8, u8, &[&str])) -> Result<Field, String> {
     Ok(whole)
 }
 
-/// Go's durations: `1h30m`, `90s`, `1.5h`.
-fn go_duration(text: &str) -> Option<Duration> {
-    let mut rest = text;
-    let mut total = 0.0;
-    if rest.is_empty() {
-        return None;
-    }
-    while !rest.is_empty() {
-        let digits = rest.find(|c: char| !c.is_ascii_digit() && c != '.')?;
-        let value: f64 = rest[..digits].parse().ok()?;
-        rest = &rest[digits..];
-        let unit = rest.find(|c: char| c.is_ascii_digit() || c == '.').unwrap_or(rest.len());
-        total += value
-            * match &rest[..unit] {
-                "ns" => 1e-9,
-                "us" | "µs" => 1e-6,
-                "ms" => 1e-3,
-                "s" => 1.0,
-                "m" => 60.0,
-                "h" => 3600.0,
-                _ => return None,
-            };
-        rest = &rest[unit..];
-    }
-    Duration::try_from_secs_f64(total).ok()
-}
-
 impl Schedule {
     /// Reads a schedule, without `TZ=`. The error is a sentence for a person.
     pub fn parse(text: &str) -> Result<Self, String> {
@@ -162,8 +135,9 @@ impl Schedule {
             _ => text,
         };
         if let Some(every) = fields.strip_prefix("@every ") {
-            let duration = go_duration(every).ok_or_else(|| format!("failed to parse duration {text}: time: invalid duration {every:?}"))?;
-            return Ok(Self::Every(Duration::from_secs(duration.as_secs().max(1))));
+            let nanos = balsa_cel::parse_duration(every);
+            let nanos = nanos.ok_or_else(|| format!("failed to parse duration {text}: time: invalid duration {every:?}"))?;
+            return Ok(Self::Every(Duration::from_secs((nanos / 1_000_000_000).max(1).unsigned_abs())));
         }
         if fields.starts_with('@') {
             return Err(format!("unrecognized descriptor: {text}"));

@@ -1,10 +1,10 @@
 //! Label and field selectors: reading them from a query, and whether an object matches.
 
-use k8s_openapi::apimachinery::pkg::apis::meta::v1 as metav1;
 use serde_json::Value;
 
 use crate::cursor::{find, text};
 use crate::kind::Kind;
+pub use crate::pod::selector_matches as matches_label_selector;
 use crate::status::ApiError;
 use crate::validate::text::{label_value_problems, qualified_name_problems};
 
@@ -260,28 +260,6 @@ impl LabelSelector {
     pub fn matches_labels<'a>(&self, label: impl Fn(&str) -> Option<&'a str>) -> bool {
         self.requirements.iter().all(|requirement| requirement.matches(label(&requirement.key)))
     }
-}
-
-/// Whether labels fulfil a selector as objects carry it. An absent selector matches nothing, an empty one everything.
-pub fn matches_label_selector(
-    selector: Option<&metav1::LabelSelector>,
-    labels: Option<&std::collections::BTreeMap<String, String>>,
-) -> bool {
-    let Some(selector) = selector else { return false };
-    let label = |key: &str| labels.and_then(|labels| labels.get(key)).map(String::as_str);
-    let exact = selector.match_labels.iter().flatten().all(|(key, value)| label(key) == Some(value.as_str()));
-    exact && selector.match_expressions.iter().flatten().all(|expression| {
-        let mut values = expression.values.clone().unwrap_or_default();
-        values.sort();
-        let operator = match expression.operator.as_str() {
-            "In" => Operator::In(values),
-            "NotIn" => Operator::NotIn(values),
-            "Exists" => Operator::Exists,
-            "DoesNotExist" => Operator::DoesNotExist,
-            _ => return false,
-        };
-        Requirement { key: expression.key.clone(), operator }.matches(label(&expression.key))
-    })
 }
 
 /// Conditions on fields, all of which must hold.

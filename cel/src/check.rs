@@ -322,7 +322,7 @@ impl Checker<'_> {
             "duration" | "timestamp" => {
                 let Some((text, at)) = literal(0) else { return };
                 let valid = if call.function == "duration" {
-                    functions::time::parse_duration(&text).is_some()
+                    crate::parse_duration(&text).is_some()
                 } else {
                     functions::time::parse_timestamp(&text).is_some()
                 };

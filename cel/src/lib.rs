@@ -7,6 +7,7 @@
 mod ast;
 mod budget;
 mod check;
+pub mod duration;
 mod compare;
 mod cost;
 mod environment;
@@ -31,7 +32,8 @@ pub use budget::{Budget, MATCH_CONDITIONS, PER_CALL, PER_REQUEST};
 pub use cost::Sizes;
 pub use environment::{Environment, TypeProvider};
 pub use error::{CompileError, EvalError, Issue};
-pub use functions::time::{parse_duration, parse_timestamp};
+pub use duration::parse_duration;
+pub use functions::time::parse_timestamp;
 pub use kube::authz::{AccessRequest, Authorizer, Decision};
 pub use types::Type;
 pub use value::{Dynamic, Key, Object, Value};

@@ -2,26 +2,11 @@
 
 use std::net::SocketAddr;
 use std::path::PathBuf;
-use std::time::Duration;
 
 use balsa_process::tls::TlsFiles;
 use clap::Parser;
 
 use crate::node_ipam::plan::Cidr;
-
-/// Seconds or with a unit: `50s`, `2m`, `500ms`.
-pub(crate) fn duration(text: &str) -> Result<Duration, String> {
-    let digits = text.len() - text.trim_start_matches(|c: char| c.is_ascii_digit()).len();
-    let (number, unit) = text.split_at(digits);
-    let number: u64 = number.parse().map_err(|_| format!("{text:?} is no duration such as 50s"))?;
-    match unit {
-        "ms" => Ok(Duration::from_millis(number)),
-        "" | "s" => Ok(Duration::from_secs(number)),
-        "m" => number.checked_mul(60).map(Duration::from_secs).ok_or_else(|| format!("{text:?} is too long")),
-        "h" => number.checked_mul(3600).map(Duration::from_secs).ok_or_else(|| format!("{text:?} is too long")),
-        _ => Err(format!("{unit:?} is no unit of time; there are ms, s, m and h")),
-    }
-}
 
 /// What retries, replaces and cleans up.
 #[derive(Debug, Clone, Parser)]
@@ -70,8 +55,25 @@ pub struct Config {
 
 #[cfg(test)]
 mod tests {
+    use std::time::Duration;
+
     use super::*;
     use crate::node_lifecycle::disruption::Rates;
+
+    #[test]
+    fn durations_are_spelled_as_in_kubernetes_or_as_bare_numbers() {
+        let seconds = |value: &str| {
+            let autoscaler = ["sync-period", "downscale-stabilization", "cpu-initialization-period", "initial-readiness-delay"];
+            let autoscaler = autoscaler.map(|name| format!("--horizontal-pod-autoscaler-{name}={value}")).join(" ");
+            let line = format!("x --apiservers a --node-monitor-grace-period={value} --cluster-signing-duration={value} {autoscaler}");
+            let Config { nodes, autoscaling, certificates, .. } = Config::try_parse_from(line.split(' ')).unwrap();
+            let (grace, youth) = (nodes.node_monitor_grace_period, autoscaling.youth());
+            [grace, autoscaling.period(), autoscaling.window(), youth.initialization, youth.readiness_delay, certificates.longest()]
+                .map(|duration| duration.as_secs())
+        };
+        assert_eq!(seconds("1m30s"), [90; 6]);
+        assert_eq!(seconds("2"), [2, 2, 2, 2, 2, 7200]);
+    }
 
     #[test]
     fn flags_of_the_compose_file() {

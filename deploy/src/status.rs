@@ -223,7 +223,7 @@ impl Machine {
 /// Each node promises the whole machine: here is what there really is, and what pods have asked for together.
 fn write_machine(out: &mut String, pods: &Value, machine: &Machine) {
     let runs = |pod: &&Value| {
-        pod["spec"]["nodeName"].is_string() && !matches!(text(&pod["status"]["phase"], ""), "Succeeded" | "Failed")
+        pod["spec"]["nodeName"].is_string() && !balsa_api::pod::is_terminal_json(pod)
     };
     let containers = items(pods).iter().filter(runs).flat_map(|pod| pod["spec"]["containers"].as_array().into_iter().flatten());
     let (mut cpu, mut memory) = (Quantity::ZERO, Quantity::ZERO);

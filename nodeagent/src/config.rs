@@ -126,9 +126,9 @@ pub struct Config {
     /// Sysctls that pods may set although they are not safe, comma-separated; `*` at the end for all that begin so.
     #[arg(long, env = "BALSA_ALLOWED_UNSAFE_SYSCTLS", value_delimiter = ',')]
     pub allowed_unsafe_sysctls: Vec<String>,
-    /// Longest wait before a container that crashes is started again, seconds, 1 to 300 [default: 300].
-    #[arg(long, env = "BALSA_MAX_CONTAINER_RESTART_PERIOD")]
-    pub max_container_restart_period: Option<u64>,
+    /// Longest wait before a container that crashes is started again, 1s to 5m; without a unit seconds [default: 5m].
+    #[arg(long, env = "BALSA_MAX_CONTAINER_RESTART_PERIOD", value_parser = balsa_api::duration::parse_or_seconds)]
+    pub max_container_restart_period: Option<std::time::Duration>,
     /// Bytes of one file of a container's log, after which the next begins [default: 10Mi].
     #[arg(long, env = "BALSA_CONTAINER_LOG_MAX_BYTES")]
     pub container_log_max_bytes: Option<u64>,
@@ -158,7 +158,7 @@ impl Config {
     /// # Errors
     /// What is wrong, and where.
     pub fn settings(&self) -> anyhow::Result<Settings> {
-        let restarts = self.max_container_restart_period.map(|seconds| format!("{seconds}s"));
+        let restarts = self.max_container_restart_period.map(|period| format!("{}s", period.as_secs_f64()));
         self.node.settings(Fields {
             max_pods: self.max_pods.map(i64::from),
             max_parallel_image_pulls: self.max_parallel_image_pulls,

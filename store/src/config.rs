@@ -112,9 +112,9 @@ pub struct Config {
     /// How long a request waits for a leader and for its commit, milliseconds.
     #[arg(long, env = "BALSA_REQUEST_TIMEOUT", default_value_t = 7_000)]
     pub request_timeout: u64,
-    /// How often a watcher that asked for it hears that nothing happened, seconds.
-    #[arg(long, env = "BALSA_WATCH_PROGRESS_NOTIFY_INTERVAL", default_value_t = 600)]
-    pub watch_progress_notify_interval: u64,
+    /// How often a watcher that asked for it hears that nothing happened; without a unit seconds.
+    #[arg(long, env = "BALSA_WATCH_PROGRESS_NOTIFY_INTERVAL", default_value = "10m", value_parser = duration::parse_or_seconds)]
+    pub watch_progress_notify_interval: Duration,
 }
 
 /// Whether there is a cluster already.

@@ -14,7 +14,6 @@ pub mod compaction;
 pub mod config;
 pub mod corruption;
 pub mod disk;
-pub mod duration;
 pub mod error;
 pub mod gateway;
 pub mod grpc;
@@ -36,6 +35,7 @@ mod sim;
 pub mod tools;
 pub mod watch;
 
+pub use balsa_cel::duration;
 pub use config::Config;
 pub use server::{Handle, run, start};
 

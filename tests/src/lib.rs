@@ -9,6 +9,7 @@ use std::time::{Duration, Instant};
 
 use serde_json::Value;
 
+pub mod rules_once;
 pub mod tidy;
 
 /// The cluster under test.

@@ -27,6 +27,11 @@ fn files_are_read_in_one_sitting() {
 }
 
 #[test]
+fn shared_rules_are_defined_once() {
+    none(balsa_tests::rules_once::findings(&repository()));
+}
+
+#[test]
 fn plans_are_pure() {
     none(tidy::impure_plans(&repository()));
 }

@@ -139,27 +139,9 @@ fn is_ssn(text: &str) -> bool {
     plain.len() == 9 && plain.bytes().all(|byte| byte.is_ascii_digit()) && dashes <= 2
 }
 
-/// `1h2.5m`, `-3ms`, `0`.
-fn is_go_duration(text: &str) -> bool {
-    let mut rest = text.strip_prefix(['-', '+']).unwrap_or(text);
-    if rest == "0" {
-        return true;
-    }
-    let mut units = 0;
-    while !rest.is_empty() {
-        let end = rest.find(|letter: char| !letter.is_ascii_digit() && letter != '.').unwrap_or(rest.len());
-        let (number, after) = rest.split_at(end);
-        let unit = ["ns", "us", "µs", "μs", "ms", "s", "m", "h"].into_iter().find(|unit| after.starts_with(unit));
-        let (Some(unit), true) = (unit, number.parse::<f64>().is_ok()) else { return false };
-        rest = &after[unit.len()..];
-        units += 1;
-    }
-    units > 0
-}
-
 /// Go's durations (`1h2m`), and Scala's (`22 ns`, `3 days`).
 fn is_duration(text: &str) -> bool {
-    if is_go_duration(text) {
+    if balsa_cel::parse_duration(text).is_some() {
         return true;
     }
     const UNITS: [&str; 24] = [

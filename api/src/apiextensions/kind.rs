@@ -345,7 +345,7 @@ impl OwnColumn {
             ("integer", Value::Number(number)) => number.as_i64().or_else(|| number.as_f64().map(|number| number as i64)).into(),
             ("number", Value::Number(_)) | ("boolean", Value::Bool(_)) => value.clone(),
             ("date", Value::String(text)) => {
-                duration::parse(text).map_or_else(|| "<invalid>".to_owned(), |then| duration::since(then, now)).into()
+                duration::timestamp(text).map_or_else(|| "<invalid>".to_owned(), |then| duration::since(then, now)).into()
             }
             _ => Value::Null,
         }

@@ -1,9 +1,10 @@
 //! LimitRanges: what containers get that ask for nothing, and how much containers, pods and claims may ask for.
 
-use std::collections::BTreeMap;
-
+use balsa_api::pod::{Amounts, effective_limits, effective_requests};
 use balsa_api::quantity::Quantity;
 use balsa_api::status::{ApiError, ApiResult, aggregate};
+use k8s_openapi::api::core::v1::PodSpec;
+use serde::Deserialize as _;
 use serde_json::{Value, json};
 
 use super::Review;
@@ -66,8 +67,6 @@ fn fill(pod: &mut Value, limits: &[Value]) {
     }
 }
 
-type Amounts = BTreeMap<String, Quantity>;
-
 fn amounts(container: &Value, part: &str) -> Amounts {
     let map = container.pointer(&format!("/resources/{part}")).and_then(Value::as_object);
     map.into_iter().flatten().map(|(key, amount)| (key.clone(), quantity(amount))).collect()
@@ -78,17 +77,6 @@ fn quantity(amount: &Value) -> Quantity {
         Value::String(text) => Quantity::lenient(text),
         other => Quantity::lenient(&other.to_string()),
     }
-}
-
-fn sum(pod: &Value, part: &str) -> Amounts {
-    let mut total = Amounts::new();
-    for container in pod.pointer("/spec/containers").and_then(Value::as_array).into_iter().flatten() {
-        for (key, amount) in amounts(container, part) {
-            let before = total.get(&key).cloned().unwrap_or(Quantity::ZERO);
-            total.insert(key, before.plus(&amount));
-        }
-    }
-    total
 }
 
 /// Everything that is out of range. Pure.
@@ -105,7 +93,11 @@ fn violations(pod: &Value, limits: &[Value]) -> Vec<String> {
                     }
                 }
             }
-            "Pod" => check_one(limit, "Pod", &sum(pod, "requests"), &sum(pod, "limits"), &mut findings),
+            "Pod" => {
+                // Overhead does not count against a LimitRange.
+                let spec = PodSpec { overhead: None, ..PodSpec::deserialize(&pod["spec"]).unwrap_or_default() };
+                check_one(limit, "Pod", &effective_requests(&spec), &effective_limits(&spec), &mut findings);
+            }
             _ => {}
         }
     }
@@ -207,6 +199,18 @@ mod tests {
         assert!(violations(&pod, &limits).is_empty());
         pod["spec"]["containers"][0]["resources"] = json!({"limits": {"cpu": "600m"}});
         assert_eq!(violations(&pod, &limits), ["maximum cpu usage per Container is 500m, but limit is 600m"]);
+    }
+
+    #[test]
+    fn a_pod_limit_counts_init_containers_sidecars_and_pod_level_resources() {
+        let limits = [json!({"type": "Pod", "max": {"cpu": "1"}})];
+        let cpu = |amount: &str| json!({"limits": {"cpu": amount}});
+        let with = |field: &str, value: Value| violations(&json!({"spec": {"containers": [{"resources": cpu("1")}], field: value}}), &limits);
+        let refused = ["maximum cpu usage per Pod is 1, but limit is 2"];
+        assert_eq!(with("initContainers", json!([{"resources": cpu("2")}])), refused);
+        assert_eq!(with("initContainers", json!([{"restartPolicy": "Always", "resources": cpu("1")}])), refused);
+        assert_eq!(with("resources", cpu("2")), refused);
+        assert!(with("overhead", json!({"cpu": "1"})).is_empty());
     }
 
     #[test]

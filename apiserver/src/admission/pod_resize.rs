@@ -1,7 +1,10 @@
 //! A resize must fit the pod's node as a whole; whether it fits beside the node's other pods is the node agent's word.
 
+use balsa_api::pod::effective_requests;
 use balsa_api::quantity::Quantity;
 use balsa_api::status::{ApiError, ApiResult};
+use k8s_openapi::api::core::v1::PodSpec;
+use serde::Deserialize as _;
 use serde_json::Value;
 
 use super::{Operation, Review};
@@ -33,40 +36,16 @@ pub async fn admit(api: &Api, review: &Review<'_>, pod: &Value) -> ApiResult<()>
     Err(forbidden(&detail).with_cause("NodeCapacity", "", ""))
 }
 
-fn amount(container: &Value, name: &str) -> Quantity {
-    let resources = container.get("resources");
-    let of = |part: &str| resources.and_then(|resources| resources.get(part)).and_then(|list| list.get(name)).and_then(Value::as_str);
-    Quantity::lenient(of("requests").or_else(|| of("limits")).unwrap_or("0"))
-}
-
-/// The pod's effective request of one resource: what runs together or the largest init step, and overhead.
-fn request(pod: &Value, name: &str) -> Quantity {
-    let list = |at: &str| pod.pointer(at).and_then(Value::as_array).cloned().unwrap_or_default();
-    let (mut sidecars, mut largest) = (Quantity::ZERO, Quantity::ZERO);
-    for container in list("/spec/initContainers") {
-        let step = sidecars.plus(&amount(&container, name));
-        if container["restartPolicy"] == "Always" {
-            sidecars = step;
-        } else if step.nanos() > largest.nanos() {
-            largest = step;
-        }
-    }
-    let together = list("/spec/containers").iter().fold(sidecars, |sum, container| sum.plus(&amount(container, name)));
-    let own = pod.pointer(&format!("/spec/resources/requests/{name}")).and_then(Value::as_str).map(Quantity::lenient);
-    let containers = if largest.nanos() > together.nanos() { largest } else { together };
-    let overhead = pod.pointer(&format!("/spec/overhead/{name}")).and_then(Value::as_str).unwrap_or("0");
-    own.unwrap_or(containers).plus(&Quantity::lenient(overhead))
-}
-
 /// Pure.
 fn complaints(pod: &Value, node: &Value) -> Vec<String> {
     let allocatable = |name: &str| {
         let text = node.pointer(&format!("/status/allocatable/{name}")).and_then(Value::as_str);
         Quantity::lenient(text.unwrap_or("0"))
     };
+    let requests = effective_requests(&PodSpec::deserialize(&pod["spec"]).unwrap_or_default());
     let mut complaints = Vec::new();
     for name in ["cpu", "memory"] {
-        let (wanted, there) = (request(pod, name), allocatable(name));
+        let (wanted, there) = (requests.get(name).copied().unwrap_or(Quantity::ZERO), allocatable(name));
         if wanted.nanos() > there.nanos() {
             let shown = |quantity: &Quantity| if name == "cpu" { quantity.millis() } else { quantity.units() };
             complaints.push(format!("{name}, requested: {}, allocatable: {}", shown(&wanted), shown(&there)));
@@ -86,7 +65,7 @@ mod tests {
         let node = json!({"status": {"allocatable": {"cpu": "2", "memory": "1Gi"}}});
         let pod = |cpu: &str, memory: &str| json!({"spec": {
             "initContainers": [{"name": "s", "restartPolicy": "Always", "resources": {"requests": {"cpu": "500m"}}}],
-            "containers": [{"name": "c", "resources": {"requests": {"cpu": cpu}, "limits": {"memory": memory}}}]}});
+            "containers": [{"name": "c", "resources": {"requests": {"cpu": cpu, "memory": memory}}}]}});
         assert!(complaints(&pod("1500m", "1Gi"), &node).is_empty());
         assert_eq!(
             complaints(&pod("1501m", "2Gi"), &node),

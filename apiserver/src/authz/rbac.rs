@@ -180,7 +180,7 @@ fn aggregated(role: &Value, all: &[Value]) -> Vec<Rule> {
         let Ok(selector) = serde_json::from_value(selector.clone()) else { continue };
         for other in all.iter().filter(|other| value::name(other) != value::name(role)) {
             let labels = other.pointer("/metadata/labels").and_then(|labels| serde_json::from_value(labels.clone()).ok());
-            if balsa_api::selector::matches_label_selector(Some(&selector), labels.as_ref()) {
+            if balsa_api::pod::selector_matches(Some(&selector), labels.as_ref()) {
                 rules.extend(rules_of(other));
             }
         }

@@ -120,7 +120,7 @@ fn pod_grace(object: &Value, options: &DeleteOptions) -> i64 {
     let own = object.pointer("/spec/terminationGracePeriodSeconds").and_then(Value::as_i64);
     let wanted = options.grace_period_seconds.or(own).unwrap_or(30);
     let scheduled = !value::text(object, "/spec/nodeName").is_empty();
-    let ended = matches!(value::text(object, "/status/phase"), "Succeeded" | "Failed");
+    let ended = balsa_api::pod::is_terminal_json(object);
     if !scheduled || ended {
         return 0;
     }

@@ -55,7 +55,7 @@ pub fn host(pod: &Pod) -> ApiResult<()> {
 /// Refuses `verb` (`exec into`, `attach`) where the pod has ended for good.
 pub fn not_completed(pod: &Pod, verb: &str) -> ApiResult<()> {
     match pod.status.as_ref().and_then(|status| status.phase.as_deref()) {
-        Some(phase @ ("Succeeded" | "Failed")) => Err(ApiError::bad_request(format!(
+        Some(phase) if balsa_api::pod::is_terminal_phase(phase) => Err(ApiError::bad_request(format!(
             "cannot {verb} a container in a completed pod; current phase is {phase}"
         ))),
         _ => Ok(()),

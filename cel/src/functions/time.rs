@@ -70,7 +70,7 @@ fn to_timestamp(args: &mut Args<'_>) -> Answer {
 
 fn to_duration(args: &mut Args<'_>) -> Answer {
     match args.value(0)? {
-        Value::String(text) => match parse_duration(text) {
+        Value::String(text) => match crate::parse_duration(text) {
             Some(nanos) => Ok(Value::Duration(nanos)),
             None => Err(EvalError::new(format!("time: invalid duration {text:?}"))),
         },
@@ -90,53 +90,6 @@ pub fn parse_timestamp(text: &str) -> Option<i128> {
         return None;
     }
     text.parse::<Timestamp>().ok().map(Timestamp::as_nanosecond)
-}
-
-/// Go's `time.ParseDuration`: `1h30m`, `-1.5s`, `100ms`; to nanoseconds.
-pub fn parse_duration(text: &str) -> Option<i64> {
-    let (negative, mut rest) = match text.as_bytes().first()? {
-        b'-' => (true, &text[1..]),
-        b'+' => (false, &text[1..]),
-        _ => (false, text),
-    };
-    if rest == "0" {
-        return Some(0);
-    }
-    if rest.is_empty() {
-        return None;
-    }
-    let mut total: i128 = 0;
-    while !rest.is_empty() {
-        let number = rest.find(|c: char| !c.is_ascii_digit() && c != '.').unwrap_or(rest.len());
-        let (digits, tail) = rest.split_at(number);
-        let unit = tail.find(|c: char| c.is_ascii_digit() || c == '.').unwrap_or(tail.len());
-        let (name, tail) = tail.split_at(unit);
-        let scale: i128 = match name {
-            "ns" => 1,
-            "us" | "µs" | "μs" => 1_000,
-            "ms" => 1_000_000,
-            "s" => NANOS,
-            "m" => 60 * NANOS,
-            "h" => 3600 * NANOS,
-            _ => return None,
-        };
-        let (whole, fraction) = digits.split_once('.').unwrap_or((digits, ""));
-        if (whole.is_empty() && fraction.is_empty()) || fraction.contains('.') || whole.len() > 19 {
-            return None;
-        }
-        let whole: i128 = if whole.is_empty() { 0 } else { whole.parse().ok()? };
-        total += whole * scale;
-        let fraction = &fraction[..fraction.len().min(15)];
-        if !fraction.is_empty() {
-            let size = 10_i128.pow(u32::try_from(fraction.len()).ok()?);
-            total += fraction.parse::<i128>().ok()? * scale / size;
-        }
-        if total > i128::from(i64::MAX) + 1 {
-            return None;
-        }
-        rest = tail;
-    }
-    i64::try_from(if negative { -total } else { total }).ok()
 }
 
 /// RFC 3339 in UTC with as many fractional digits as needed.

@@ -17,46 +17,47 @@ pub use execute::Autoscaling;
 
 use std::time::Duration;
 
+use balsa_api::duration::parse_or_seconds;
 use clap::Args;
 
 use self::replicas::Youth;
 
-/// The flags of kube-controller-manager that are about autoscaling, seconds.
+/// The flags of kube-controller-manager that are about autoscaling. A duration without a unit is in seconds.
 #[derive(Debug, Clone, Copy, Args)]
 pub struct Settings {
-    /// How often each autoscaler is looked at, seconds.
-    #[arg(long, env = "BALSA_HORIZONTAL_POD_AUTOSCALER_SYNC_PERIOD", default_value_t = 15)]
-    pub horizontal_pod_autoscaler_sync_period: u64,
-    /// A recommendation must have been low for this long before it is followed down, seconds.
-    #[arg(long, env = "BALSA_HORIZONTAL_POD_AUTOSCALER_DOWNSCALE_STABILIZATION", default_value_t = 300)]
-    pub horizontal_pod_autoscaler_downscale_stabilization: u64,
+    /// How often each autoscaler is looked at.
+    #[arg(long, env = "BALSA_HORIZONTAL_POD_AUTOSCALER_SYNC_PERIOD", default_value = "15s", value_parser = parse_or_seconds)]
+    pub horizontal_pod_autoscaler_sync_period: Duration,
+    /// A recommendation must have been low for this long before it is followed down.
+    #[arg(long, env = "BALSA_HORIZONTAL_POD_AUTOSCALER_DOWNSCALE_STABILIZATION", default_value = "5m", value_parser = parse_or_seconds)]
+    pub horizontal_pod_autoscaler_downscale_stabilization: Duration,
     /// Smaller differences from the target are let be.
     #[arg(long, env = "BALSA_HORIZONTAL_POD_AUTOSCALER_TOLERANCE", default_value_t = 0.1)]
     pub horizontal_pod_autoscaler_tolerance: f64,
-    /// How long a pod's CPU is not taken for its load after its start, seconds.
-    #[arg(long, env = "BALSA_HORIZONTAL_POD_AUTOSCALER_CPU_INITIALIZATION_PERIOD", default_value_t = 300)]
-    pub horizontal_pod_autoscaler_cpu_initialization_period: u64,
-    /// A pod that becomes unready within this time of its start was never ready, seconds.
-    #[arg(long, env = "BALSA_HORIZONTAL_POD_AUTOSCALER_INITIAL_READINESS_DELAY", default_value_t = 30)]
-    pub horizontal_pod_autoscaler_initial_readiness_delay: u64,
+    /// How long a pod's CPU is not taken for its load after its start.
+    #[arg(long, env = "BALSA_HORIZONTAL_POD_AUTOSCALER_CPU_INITIALIZATION_PERIOD", default_value = "5m", value_parser = parse_or_seconds)]
+    pub horizontal_pod_autoscaler_cpu_initialization_period: Duration,
+    /// A pod that becomes unready within this time of its start was never ready.
+    #[arg(long, env = "BALSA_HORIZONTAL_POD_AUTOSCALER_INITIAL_READINESS_DELAY", default_value = "30s", value_parser = parse_or_seconds)]
+    pub horizontal_pod_autoscaler_initial_readiness_delay: Duration,
 }
 
 impl Settings {
     /// How often each autoscaler is looked at.
     pub fn period(&self) -> Duration {
-        Duration::from_secs(self.horizontal_pod_autoscaler_sync_period.max(1))
+        self.horizontal_pod_autoscaler_sync_period.max(Duration::from_secs(1))
     }
 
     /// How long low recommendations wait.
     pub fn window(&self) -> Duration {
-        Duration::from_secs(self.horizontal_pod_autoscaler_downscale_stabilization)
+        self.horizontal_pod_autoscaler_downscale_stabilization
     }
 
     /// When young pods count.
     pub fn youth(&self) -> Youth {
         Youth {
-            initialization: Duration::from_secs(self.horizontal_pod_autoscaler_cpu_initialization_period),
-            readiness_delay: Duration::from_secs(self.horizontal_pod_autoscaler_initial_readiness_delay),
+            initialization: self.horizontal_pod_autoscaler_cpu_initialization_period,
+            readiness_delay: self.horizontal_pod_autoscaler_initial_readiness_delay,
         }
     }
 }

@@ -1,7 +1,6 @@
 //! An autoscaler's target, its pods and what they use, as plain data.
 
 use std::collections::BTreeMap;
-use std::time::Duration;
 
 use balsa_api::cursor::{find, list, text};
 use balsa_api::meta::GroupVersionResource;
@@ -10,7 +9,7 @@ use balsa_api::selector::LabelSelector;
 use balsa_client::{DynamicObject, Error, ListParams};
 use k8s_openapi::api::autoscaling::v2::HorizontalPodAutoscaler;
 use k8s_openapi::api::core::v1::Pod;
-use k8s_openapi::jiff::{SignedDuration, Timestamp};
+use k8s_openapi::jiff::Timestamp;
 use serde_json::Value;
 
 use super::plan::{Observed, Scale, Usage};
@@ -59,11 +58,6 @@ pub fn scale(found: &Value) -> Scale {
     Scale { replicas: i32::try_from(replicas).unwrap_or(i32::MAX), selector: text(found, "status.selector").to_owned() }
 }
 
-/// `20.5s`, `1m0s`: a Go duration.
-fn duration(text: &str) -> Option<Duration> {
-    Duration::try_from(text.parse::<SignedDuration>().ok()?).ok()
-}
-
 /// One item of the metrics API. One without a time is none.
 fn usage(item: &Value) -> Option<Usage> {
     let resources = |container: &Value| -> BTreeMap<String, i64> {
@@ -74,7 +68,7 @@ fn usage(item: &Value) -> Option<Usage> {
     Some(Usage {
         pod: text(item, "metadata.name").to_owned(),
         at: text(item, "timestamp").parse::<Timestamp>().ok()?,
-        window: duration(text(item, "window")).unwrap_or_default(),
+        window: balsa_api::duration::parse(text(item, "window")).unwrap_or_default(),
         containers,
     })
 }
@@ -125,7 +119,7 @@ mod tests {
         let item = json!({"metadata": {"name": "web-1"}, "timestamp": "2026-01-01T00:00:00Z", "window": "1m0.5s",
             "containers": [{"name": "a", "usage": {"cpu": "1500u", "memory": "2Ki"}}, {"name": "b", "usage": {}}]});
         let found = usage(&item).expect("an item");
-        assert_eq!((found.pod.as_str(), found.window), ("web-1", Duration::from_millis(60_500)));
+        assert_eq!((found.pod.as_str(), found.window), ("web-1", std::time::Duration::from_millis(60_500)));
         assert_eq!(found.containers[0].1, BTreeMap::from([("cpu".to_owned(), 2), ("memory".to_owned(), 2_048_000)]));
         assert!(usage(&json!({"metadata": {"name": "x"}})).is_none());
     }

@@ -10,7 +10,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use balsa_api::quantity::Quantity;
-use k8s_openapi::api::core::v1::{Container, Pod, ResourceRequirements};
+use k8s_openapi::api::core::v1::{Pod, ResourceRequirements};
 use k8s_openapi::jiff::Timestamp;
 
 use crate::common::{pods, time};
@@ -145,10 +145,8 @@ fn request(pod: &Pod, resource: &str, container: &str) -> Result<i64, String> {
         return asked(spec.resources.as_ref(), resource)
             .ok_or_else(|| format!("missing pod-level request for {resource} in Pod {name}"));
     }
-    let stays = |one: &&Container| one.restart_policy.as_deref() == Some("Always");
-    let sidecars = spec.init_containers.iter().flatten().filter(stays);
     let mut sum: i64 = 0;
-    for one in spec.containers.iter().chain(sidecars).filter(|one| container.is_empty() || one.name == container) {
+    for one in balsa_api::pod::running_containers(spec).filter(|one| container.is_empty() || one.name == container) {
         let found = asked(one.resources.as_ref(), resource)
             .ok_or_else(|| format!("missing request for {resource} in container {} of Pod {name}", one.name))?;
         sum = sum.saturating_add(found);

@@ -25,9 +25,9 @@ pub struct Settings {
     /// Its key, PEM.
     #[arg(long, env = "BALSA_CLUSTER_SIGNING_KEY_FILE", value_name = "FILE", requires = "cluster_signing_cert_file")]
     pub cluster_signing_key_file: Option<PathBuf>,
-    /// Certificates are valid for this long at most, hours.
-    #[arg(long, env = "BALSA_CLUSTER_SIGNING_DURATION", default_value_t = 8760)]
-    pub cluster_signing_duration: u64,
+    /// Certificates are valid for this long at most; without a unit hours.
+    #[arg(long, env = "BALSA_CLUSTER_SIGNING_DURATION", default_value = "8760h", value_parser = balsa_api::duration::parse_or_hours)]
+    pub cluster_signing_duration: Duration,
 }
 
 impl Settings {
@@ -38,6 +38,6 @@ impl Settings {
 
     /// The longest validity.
     pub fn longest(&self) -> Duration {
-        Duration::from_secs(self.cluster_signing_duration.saturating_mul(3600))
+        self.cluster_signing_duration
     }
 }

@@ -66,9 +66,7 @@ pub fn find_port(pod: &Pod, port: &ServicePort) -> Option<i32> {
         Some(IntOrString::String(name)) => {
             let spec = pod.spec.as_ref()?;
             let protocol = port.protocol.as_deref().unwrap_or("TCP");
-            let sidecars = spec.init_containers.iter().flatten();
-            let sidecars = sidecars.filter(|container| container.restart_policy.as_deref() == Some("Always"));
-            let ports = spec.containers.iter().chain(sidecars).flat_map(|container| container.ports.iter().flatten());
+            let ports = balsa_api::pod::running_containers(spec).flat_map(|container| container.ports.iter().flatten());
             let mut fitting = ports.filter(|own| {
                 own.name.as_deref() == Some(name.as_str()) && own.protocol.as_deref().unwrap_or("TCP") == protocol
             });

@@ -1,5 +1,6 @@
 //! Owner references: whose an object is, and whether it should be adopted or released.
 
+pub use balsa_api::pod::{controller_of, is_controlled_by};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{LabelSelector, ObjectMeta, OwnerReference};
 use serde_json::{Value, json};
 
@@ -32,16 +33,6 @@ impl Owner {
             block_owner_deletion: Some(true),
         }
     }
-}
-
-/// The one reference that says who controls the object.
-pub fn controller_of(meta: &ObjectMeta) -> Option<&OwnerReference> {
-    meta.owner_references.as_ref()?.iter().find(|reference| reference.controller == Some(true))
-}
-
-/// Whether `uid` controls the object.
-pub fn is_controlled_by(meta: &ObjectMeta, uid: &str) -> bool {
-    controller_of(meta).is_some_and(|reference| reference.uid == uid)
 }
 
 /// What an owner should do about an object of its namespace.

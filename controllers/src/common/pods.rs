@@ -1,5 +1,6 @@
 //! Pure facts about a pod: active, ready, available, and when it will be.
 
+pub use balsa_api::pod::{condition, is_ready, is_terminal as is_finished};
 use k8s_openapi::api::core::v1::{Pod, PodCondition};
 use k8s_openapi::jiff::Timestamp;
 
@@ -10,11 +11,6 @@ pub fn phase(pod: &Pod) -> &str {
     pod.status.as_ref().and_then(|status| status.phase.as_deref()).unwrap_or("Pending")
 }
 
-/// Whether it will never run again.
-pub fn is_finished(pod: &Pod) -> bool {
-    matches!(phase(pod), "Succeeded" | "Failed")
-}
-
 /// Whether somebody asked for its deletion.
 pub fn is_terminating(pod: &Pod) -> bool {
     pod.metadata.deletion_timestamp.is_some()
@@ -23,16 +19,6 @@ pub fn is_terminating(pod: &Pod) -> bool {
 /// Neither finished nor terminating: it counts as a replica.
 pub fn is_active(pod: &Pod) -> bool {
     !is_finished(pod) && !is_terminating(pod)
-}
-
-/// One of its conditions.
-pub fn condition<'a>(pod: &'a Pod, kind: &str) -> Option<&'a PodCondition> {
-    pod.status.as_ref()?.conditions.as_ref()?.iter().find(|condition| condition.type_ == kind)
-}
-
-/// Whether its Ready condition holds.
-pub fn is_ready(pod: &Pod) -> bool {
-    condition(pod, "Ready").is_some_and(|condition| condition.status == "True")
 }
 
 /// Since when it is ready.

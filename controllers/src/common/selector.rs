@@ -17,20 +17,7 @@ pub fn is_empty(selector: &LabelSelector) -> bool {
 
 /// Whether `labels` satisfy every requirement. An empty selector matches everything.
 pub fn matches(selector: &LabelSelector, labels: Option<&Labels>) -> bool {
-    let get = |key: &str| labels.and_then(|labels| labels.get(key));
-    let equal = selector.match_labels.iter().flatten().all(|(key, value)| get(key) == Some(value));
-    equal
-        && selector.match_expressions.iter().flatten().all(|requirement| {
-            let values = requirement.values.as_deref().unwrap_or_default();
-            let value = get(&requirement.key);
-            match requirement.operator.as_str() {
-                "In" => value.is_some_and(|value| values.contains(value)),
-                "NotIn" => value.is_none_or(|value| !values.contains(value)),
-                "Exists" => value.is_some(),
-                "DoesNotExist" => value.is_none(),
-                _ => false,
-            }
-        })
+    balsa_api::pod::selector_matches(Some(selector), labels)
 }
 
 /// As a list request spells it: `app=web,tier notin (db,cache),!old`.

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use balsa_api::kinds::pod::scheduling::{pod_wants_node, untolerated};
+use balsa_api::pod::{matches_node_affinity, untolerated};
 use k8s_openapi::api::apps::v1::{DaemonSet, DaemonSetSpec};
 use k8s_openapi::api::core::v1::{
     Node, NodeSelector, NodeSelectorRequirement, NodeSelectorTerm, Pod, PodSpec, Toleration,
@@ -57,7 +57,7 @@ pub fn wants(bare: &Pod, node: &Node) -> (bool, bool) {
     let Some(spec) = &bare.spec else { return (false, false) };
     let name = node.metadata.name.as_deref().unwrap_or_default();
     let named = spec.node_name.as_deref().unwrap_or_default();
-    if !(named.is_empty() || named == name) || !pod_wants_node(bare, node) {
+    if !(named.is_empty() || named == name) || !matches_node_affinity(spec, node) {
         return (false, false);
     }
     let taints = node.spec.as_ref().and_then(|spec| spec.taints.as_deref()).unwrap_or_default();

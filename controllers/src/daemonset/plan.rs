@@ -7,6 +7,7 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
+use balsa_api::pod::{Round, scaled_count};
 use k8s_openapi::api::apps::v1::{ControllerRevision, DaemonSet, DaemonSetSpec, DaemonSetStatus};
 use k8s_openapi::api::core::v1::{Node, Pod};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
@@ -19,7 +20,6 @@ use crate::common::history::{self, Write};
 use crate::common::in_flight::LOOK_AFTER;
 use crate::common::owners::{self, Claim, Owner};
 use crate::common::{Note, Plan, hash, pods, selector, time};
-use crate::deployment::fence::resolve;
 
 /// Most pods that one round creates, and that it deletes.
 pub const BURST: usize = 250;
@@ -271,8 +271,8 @@ fn limits(spec: &DaemonSetSpec, desired: i32) -> Option<(usize, usize)> {
     }
     let rolling = strategy.rolling_update.unwrap_or_default();
     let count = |value: Option<i32>| usize::try_from(value.unwrap_or(0)).unwrap_or(0);
-    let surge = count(rolling.max_surge.as_ref().and_then(|most| resolve(most, desired, true)));
-    let given = rolling.max_unavailable.as_ref().map_or(Some(i32::from(surge == 0)), |most| resolve(most, desired, true));
+    let surge = count(rolling.max_surge.as_ref().and_then(|most| scaled_count(most, desired, Round::Up)));
+    let given = rolling.max_unavailable.as_ref().map_or(Some(i32::from(surge == 0)), |most| scaled_count(most, desired, Round::Up));
     let unavailable = count(given);
     Some((surge, if surge == 0 { unavailable.max(1) } else { unavailable }))
 }

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use balsa_api::pod::{Round, scaled_count};
 use k8s_openapi::api::core::v1::Pod;
 use k8s_openapi::api::policy::v1::{PodDisruptionBudget, PodDisruptionBudgetStatus};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
@@ -134,15 +135,8 @@ fn scale(observed: &Observed) -> Result<(i32, bool), String> {
 
 /// A number, or a part of `total`, rounded up.
 fn share(value: &IntOrString, total: i32) -> Result<i32, String> {
-    match value {
-        IntOrString::Int(number) => Ok(*number),
-        IntOrString::String(text) => {
-            let percent = text.strip_suffix('%').and_then(|digits| digits.parse::<i64>().ok());
-            let percent = percent.ok_or_else(|| format!("invalid value for IntOrString: invalid type: string is not a percentage: {text:?}"))?;
-            let whole = i64::from(total).saturating_mul(percent);
-            Ok(i32::try_from(whole.saturating_add(99).div_euclid(100)).unwrap_or(i32::MAX))
-        }
-    }
+    scaled_count(value, total, Round::Up)
+        .ok_or_else(|| format!("invalid value for IntOrString: invalid type: string is not a percentage: {}", serde_json::json!(value)))
 }
 
 /// The evictions that have not become deletions yet.

@@ -63,7 +63,7 @@ pub fn finished_at(pod: &Pod) -> Timestamp {
     let init = status.and_then(|status| status.init_container_statuses.as_ref()).into_iter().flatten();
     let is_sidecar = |name: &str| {
         let init = pod.spec.as_ref().and_then(|spec| spec.init_containers.as_ref());
-        init.into_iter().flatten().any(|one| one.name == name && one.restart_policy.as_deref() == Some("Always"))
+        init.into_iter().flatten().any(|one| one.name == name && balsa_api::pod::is_sidecar(one))
     };
     let by_containers = all_ended(containers, None);
     let by_containers = by_containers.and_then(|end| all_ended(init.filter(|one| is_sidecar(&one.name)), Some(end)));

@@ -23,19 +23,19 @@ pub use execute::{NodeLifecycle, TaintEviction};
 
 use std::time::Duration;
 
+use balsa_api::duration::parse_or_seconds;
 use clap::Args;
 
-use crate::config::duration;
 
 /// The flags of kube-controller-manager that are about nodes.
 #[derive(Debug, Clone, Copy, Args)]
 #[group(skip)]
 pub struct Settings {
     /// A node that is silent for longer than this is taken for lost.
-    #[arg(long, env = "BALSA_NODE_MONITOR_GRACE_PERIOD", default_value = "50s", value_parser = duration)]
+    #[arg(long, env = "BALSA_NODE_MONITOR_GRACE_PERIOD", default_value = "50s", value_parser = parse_or_seconds)]
     pub node_monitor_grace_period: Duration,
     /// The same for a node that was never heard of.
-    #[arg(long, env = "BALSA_NODE_STARTUP_GRACE_PERIOD", default_value = "1m", value_parser = duration)]
+    #[arg(long, env = "BALSA_NODE_STARTUP_GRACE_PERIOD", default_value = "1m", value_parser = parse_or_seconds)]
     pub node_startup_grace_period: Duration,
     /// How fast lost nodes are given up.
     #[command(flatten)]

@@ -7,6 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::sync::Arc;
 
+use balsa_api::pod::{Round, scaled_count};
 use k8s_openapi::api::apps::v1::{ControllerRevision, StatefulSet, StatefulSetSpec, StatefulSetStatus};
 use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod, PodTemplateSpec};
 use k8s_openapi::jiff::Timestamp;
@@ -19,7 +20,6 @@ use crate::common::history::{self, Write};
 use crate::common::in_flight::LOOK_AFTER;
 use crate::common::owners::{self, Claim, Owner};
 use crate::common::{Note, Plan, hash, pods};
-use crate::deployment::fence::resolve;
 
 /// Label of a ControllerRevision: its hash.
 const HASH: &str = "controller.kubernetes.io/hash";
@@ -334,7 +334,7 @@ fn roll(scene: &Scene<'_>, update: &str, replicas: &BTreeMap<i32, Arc<Pod>>, pla
     let lowest = scene.start.saturating_add(rolling.partition.unwrap_or(0));
     let wanted = scene.end - scene.start;
     let outdated = |pod: &Pod| identity::revision(pod) != update && !scene.going(pod);
-    let Some(most) = rolling.max_unavailable.as_ref().and_then(|most| resolve(most, wanted, false)) else {
+    let Some(most) = rolling.max_unavailable.as_ref().and_then(|most| scaled_count(most, wanted, Round::Down)) else {
         for ordinal in (lowest..scene.end).rev() {
             // One that is being made is unavailable too.
             let Some(pod) = replicas.get(&ordinal) else { return };

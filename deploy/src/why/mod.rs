@@ -264,8 +264,7 @@ fn is_owned(object: &Value, owners: &BTreeSet<String>) -> bool {
 
 /// How much there is to explain about a pod; 0: nothing.
 fn badness(pod: &Value) -> u8 {
-    let conditions = pod.pointer("/status/conditions").and_then(Value::as_array);
-    let is_ready = conditions.into_iter().flatten().any(|one| one["type"] == "Ready" && one["status"] == "True");
+    let is_ready = balsa_api::pod::is_ready_json(pod);
     match text(pod, "/status/phase") {
         "Succeeded" => 0,
         "Running" if is_ready => 0,

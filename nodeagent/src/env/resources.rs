@@ -2,8 +2,9 @@
 //!
 //! Pure.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
+use balsa_api::pod::{effective_limits, effective_requests};
 use k8s_openapi::api::core::v1::{Container, Pod, ResourceRequirements};
 
 use crate::pod::view::{self, Qos, Role};
@@ -47,40 +48,10 @@ fn lists(resources: Option<&ResourceRequirements>) -> (Option<&List>, Option<&Li
     (resources.and_then(|r| r.requests.as_ref()), resources.and_then(|r| r.limits.as_ref()))
 }
 
-/// What the pod as a whole asks for, in thousandths, by resource: the larger of what runs together and of what each
-/// init step needs, plus overhead.
+/// The pod's effective requests that are not zero, in thousandths.
 pub fn requests(pod: &Pod) -> BTreeMap<String, i64> {
-    let spec = view::spec(pod);
-    let units = view::units(pod);
-    let (pod_level, _) = lists(spec.resources.as_ref());
-    let mut names: BTreeSet<&str> = BTreeSet::new();
-    for unit in &units {
-        let (requests, limits) = lists(unit.container.resources.as_ref());
-        names.extend(requests.into_iter().chain(limits).flat_map(|list| list.keys().map(String::as_str)));
-    }
-    names.extend(pod_level.into_iter().chain(spec.overhead.as_ref()).flat_map(|list| list.keys().map(String::as_str)));
-    let mut out = BTreeMap::new();
-    for name in names {
-        let own = |container: &Container| {
-            let (requests, limits) = lists(container.resources.as_ref());
-            milli_of(requests, name).or_else(|| milli_of(limits, name)).unwrap_or(0)
-        };
-        let (mut sidecars, mut apps, mut largest_step) = (0, 0, 0);
-        for unit in &units {
-            match unit.role {
-                Role::Sidecar => sidecars += own(&unit.container),
-                Role::Init => largest_step = largest_step.max(sidecars + own(&unit.container)),
-                Role::App => apps += own(&unit.container),
-                Role::Ephemeral => {}
-            }
-        }
-        let containers = largest_step.max(sidecars + apps);
-        let total = milli_of(pod_level, name).unwrap_or(containers) + milli_of(spec.overhead.as_ref(), name).unwrap_or(0);
-        if total > 0 {
-            out.insert(name.to_owned(), total);
-        }
-    }
-    out
+    let amounts = effective_requests(&view::spec(pod)).into_iter();
+    amounts.map(|(name, amount)| (name, amount.millis())).filter(|(_, milli)| *milli > 0).collect()
 }
 
 /// Huge pages that the pod may use, bytes by page size in bytes. They cannot be overcommitted: limits are requests.
@@ -96,22 +67,12 @@ pub fn huge_pages(pod: &Pod) -> BTreeMap<u64, u64> {
 pub fn of_pod(pod: &Pod) -> PodResources {
     let spec = view::spec(pod);
     let requests = requests(pod);
-    let (_, pod_limits) = lists(spec.resources.as_ref());
+    let limits = effective_limits(&spec);
     let sum = |resource: &str| -> Option<u64> {
-        if let Some(limit) = milli_of(pod_limits, resource) {
-            return positive(Some(limit));
-        }
-        let (mut sidecars, mut apps, mut largest_step) = (0u64, 0u64, 0u64);
-        for unit in view::units(pod).iter().filter(|unit| unit.role != Role::Ephemeral) {
-            let (_, limits) = lists(unit.container.resources.as_ref());
-            let own = positive(milli_of(limits, resource))?;
-            match unit.role {
-                Role::Sidecar => sidecars += own,
-                Role::Init => largest_step = largest_step.max(sidecars + own),
-                Role::App | Role::Ephemeral => apps += own,
-            }
-        }
-        Some(largest_step.max(sidecars + apps))
+        let is_limited = |resources: &Option<ResourceRequirements>| positive(milli_of(lists(resources.as_ref()).1, resource)).is_some();
+        let mut containers = spec.containers.iter().chain(spec.init_containers.iter().flatten());
+        let declared = is_limited(&spec.resources) || containers.all(|container| is_limited(&container.resources));
+        positive(limits.get(resource).filter(|_| declared).map(|limit| limit.millis()))
     };
     PodResources {
         cpu_shares: shares(requests.get("cpu").copied().unwrap_or(0)),
@@ -149,7 +110,9 @@ mod tests {
     use super::*;
 
     fn pod(spec: serde_json::Value) -> Pod {
-        serde_json::from_value(serde_json::json!({ "metadata": { "name": "p" }, "spec": spec })).unwrap()
+        let mut pod = serde_json::json!({ "metadata": { "name": "p" }, "spec": spec });
+        balsa_api::kinds::pod::defaults::pod(&mut pod);
+        serde_json::from_value(pod).unwrap()
     }
 
     #[test]
@@ -162,6 +125,13 @@ mod tests {
         assert_eq!(requests(&pod), [("cpu".to_owned(), 1110)].into());
         assert_eq!(of_pod(&pod).cpu_limit_milli, None);
         assert_eq!(view::qos(&pod), Qos::Burstable);
+    }
+
+    #[test]
+    fn the_pod_cgroup_has_room_for_overhead() {
+        let pod = pod(serde_json::json!({ "overhead": { "cpu": "10m", "memory": "1Mi" },
+            "containers": [{ "name": "c", "resources": { "limits": { "memory": "8Mi" } } }] }));
+        assert_eq!((of_pod(&pod).memory_limit, of_pod(&pod).cpu_limit_milli), (Some(9 << 20), None));
     }
 
     #[test]

@@ -18,7 +18,7 @@ use std::time::Duration;
 
 use balsa_api::quantity::{Format, Quantity};
 use jiff::Timestamp;
-use k8s_openapi::api::core::v1::Pod;
+use k8s_openapi::api::core::v1::{Pod, Taint};
 
 use super::signal::{Pressure, Resource, Signal};
 use super::threshold::Threshold;
@@ -212,14 +212,9 @@ pub fn refusal(pod: &Pod, pressures: &BTreeSet<Pressure>) -> Option<(String, Str
         return None;
     }
     let tolerates = || {
-        view::spec(pod).tolerations.iter().flatten().any(|toleration| {
-            let effect = toleration.effect.as_deref().unwrap_or_default();
-            let key = toleration.key.as_deref().unwrap_or_default();
-            let exists = toleration.operator.as_deref() == Some("Exists");
-            (effect.is_empty() || effect == "NoSchedule")
-                && (key == "node.kubernetes.io/memory-pressure" || key.is_empty() && exists)
-                && (exists || toleration.value.as_deref().unwrap_or_default().is_empty())
-        })
+        let key = "node.kubernetes.io/memory-pressure".to_owned();
+        let taint = Taint { key, effect: "NoSchedule".to_owned(), ..Taint::default() };
+        view::spec(pod).tolerations.iter().flatten().any(|toleration| balsa_api::pod::tolerates(toleration, &taint))
     };
     if felt == ["MemoryPressure"] && (view::qos(pod) != view::Qos::BestEffort || tolerates()) {
         return None;

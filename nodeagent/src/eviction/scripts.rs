@@ -22,7 +22,6 @@ use super::signal::{Pressure, Resource, Signal};
 use super::threshold::{self, Written};
 use super::usage::{Candidate, ContainerUse, Disk, PodUse};
 use crate::pod::view;
-use crate::settings::duration;
 
 fn units(text: &str) -> i64 {
     text.parse::<Quantity>().unwrap().units()
@@ -188,7 +187,7 @@ impl Teller {
                 node.pods.remove(line.first()?);
             }
             "wait" => {
-                let time = duration::parse(line.first()?).ok_or("how long?")?;
+                let time = balsa_api::duration::parse(line.first()?).map_err(|_| "how long?")?;
                 self.runtime.block_on(tokio::time::advance(time));
             }
             "round" => {

@@ -9,7 +9,6 @@ use std::time::Duration;
 use balsa_api::quantity::{Format, Quantity};
 
 use super::signal::Signal;
-use crate::settings::duration;
 
 /// An amount, or a share of what there is.
 #[derive(Debug, Clone, Copy, PartialEq)]
@@ -108,7 +107,7 @@ fn threshold(name: &str, text: &str) -> Result<Option<Threshold>, String> {
 fn graces(written: &BTreeMap<String, String>) -> Result<BTreeMap<Signal, Duration>, String> {
     let each = written.iter().map(|(name, text)| {
         let signal = Signal::parse(name)?;
-        let grace = duration::parse(text);
+        let grace = balsa_api::duration::parse(text).ok();
         let grace = grace.ok_or_else(|| format!("invalid eviction grace period specified: {text}, must be a positive value"))?;
         Ok((signal, grace))
     });

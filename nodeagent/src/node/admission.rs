@@ -2,9 +2,8 @@
 //!
 //! Pure. A pod that is refused ends as Failed and nothing of it is started.
 
-use std::collections::BTreeMap;
-
-use k8s_openapi::api::core::v1::{ContainerPort, Node, NodeSelectorRequirement, NodeSelectorTerm, Pod, Taint, Toleration};
+use balsa_api::pod::{matches_node_affinity, untolerated};
+use k8s_openapi::api::core::v1::{ContainerPort, Node, Pod};
 
 use crate::env::resources;
 use super::features::{self, Policy};
@@ -78,71 +77,17 @@ fn node_name(pod: &Pod, node: &Node) -> Refusal {
 }
 
 fn selector(pod: &Pod, node: &Node) -> Refusal {
-    let spec = view::spec(pod);
-    let none = BTreeMap::new();
-    let labels = node.metadata.labels.as_ref().unwrap_or(&none);
-    let selected = spec.node_selector.iter().flatten().all(|(key, value)| labels.get(key) == Some(value));
-    let terms = spec
-        .affinity
-        .as_ref()
-        .and_then(|affinity| affinity.node_affinity.as_ref())
-        .and_then(|affinity| affinity.required_during_scheduling_ignored_during_execution.as_ref());
-    let fits = terms.is_none_or(|selector| selector.node_selector_terms.iter().any(|term| term_fits(term, node, labels)));
-    if selected && fits {
+    if matches_node_affinity(&view::spec(pod), node) {
         return None;
     }
     refuse("NodeAffinity", "Predicate NodeAffinity failed: node(s) didn't match Pod's node affinity/selector")
 }
 
-fn term_fits(term: &NodeSelectorTerm, node: &Node, labels: &BTreeMap<String, String>) -> bool {
-    let (expressions, fields) = (term.match_expressions.as_deref(), term.match_fields.as_deref());
-    if expressions.is_none_or(<[_]>::is_empty) && fields.is_none_or(<[_]>::is_empty) {
-        return false;
-    }
-    let name = node.metadata.name.as_ref();
-    expressions.unwrap_or_default().iter().all(|requirement| holds(requirement, labels.get(&requirement.key)))
-        && fields.unwrap_or_default().iter().all(|requirement| requirement.key == "metadata.name" && holds(requirement, name))
-}
-
-fn holds(requirement: &NodeSelectorRequirement, value: Option<&String>) -> bool {
-    let values = requirement.values.as_deref().unwrap_or_default();
-    let compare = |smaller: bool| {
-        let parse = |text: &String| text.parse::<i64>().ok();
-        match (value.and_then(parse), values.first().and_then(parse)) {
-            (Some(own), Some(limit)) => if smaller { own < limit } else { own > limit },
-            _ => false,
-        }
-    };
-    match requirement.operator.as_str() {
-        "In" => value.is_some_and(|value| values.contains(value)),
-        "NotIn" => value.is_none_or(|value| !values.contains(value)),
-        "Exists" => value.is_some(),
-        "DoesNotExist" => value.is_none(),
-        "Gt" => compare(false),
-        "Lt" => compare(true),
-        _ => false,
-    }
-}
-
 fn taint(pod: &Pod, node: &Node) -> Refusal {
     let spec = view::spec(pod);
     let tolerations = spec.tolerations.as_deref().unwrap_or_default();
-    let taints = node.spec.iter().flat_map(|spec| spec.taints.iter().flatten());
-    let untolerated = |taint: &&Taint| {
-        taint.effect == "NoExecute" && !tolerations.iter().any(|toleration| tolerates(toleration, taint))
-    };
-    taints.into_iter().find(untolerated)?;
+    untolerated(node.spec.as_ref()?.taints.as_ref()?, tolerations, &["NoExecute"])?;
     refuse("TaintToleration", "Predicate TaintToleration failed: node(s) had untolerated taint(s)")
-}
-
-fn tolerates(toleration: &Toleration, taint: &Taint) -> bool {
-    let effect = toleration.effect.as_deref().unwrap_or_default();
-    let key = toleration.key.as_deref().unwrap_or_default();
-    let value_fits = match toleration.operator.as_deref() {
-        Some("Exists") => true,
-        _ => toleration.value.as_deref().unwrap_or_default() == taint.value.as_deref().unwrap_or_default(),
-    };
-    (effect.is_empty() || effect == taint.effect) && (key.is_empty() || key == taint.key) && value_fits
 }
 
 fn host_ports(pod: &Pod) -> Vec<ContainerPort> {

@@ -40,7 +40,7 @@ pub fn build(pod: &Pod, seen: &Observed, status: &PodStatus, now: Timestamp) -> 
     let ready = ready(pod, &containers);
     let mut all = vec![ready_to_start, initialized(pod, seen, status, phase), ready, containers, Says::yes("PodScheduled")];
     if reset::may_happen(pod) {
-        all.push(match seen.memory.reset == Some(true) && !matches!(phase, "Succeeded" | "Failed") {
+        all.push(match seen.memory.reset == Some(true) && !balsa_api::pod::is_terminal_phase(phase) {
             true => {
                 let message = "container exited with restart policy rule".to_owned();
                 Says::because("AllContainersRestarting", true, "RestartAllContainersStarted", message)

@@ -61,26 +61,9 @@ impl Limits {
     }
 }
 
-/// `1h2m3.5s` and the like, in Go's writing, without a sign.
+/// A duration above zero.
 fn duration(text: &str) -> Option<Duration> {
-    let mut rest = text.trim();
-    let mut sum = Duration::ZERO;
-    while !rest.is_empty() {
-        let digits = rest.find(|c: char| !c.is_ascii_digit() && c != '.')?;
-        let (number, after) = rest.split_at(digits);
-        let unit_ends = after.find(|c: char| c.is_ascii_digit() || c == '.').unwrap_or(after.len());
-        let (unit, next) = after.split_at(unit_ends);
-        let seconds = match unit {
-            "ms" => 0.001,
-            "s" => 1.0,
-            "m" => 60.0,
-            "h" => 3600.0,
-            _ => return None,
-        };
-        sum = sum.checked_add(Duration::try_from_secs_f64(number.parse::<f64>().ok()? * seconds).ok()?)?;
-        rest = next;
-    }
-    (!sum.is_zero()).then_some(sum)
+    balsa_api::duration::parse(text.trim()).ok().filter(|duration| !duration.is_zero())
 }
 
 /// How long something that fails again and again has to wait.

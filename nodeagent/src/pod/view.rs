@@ -6,6 +6,7 @@
 use std::borrow::Cow;
 use std::time::Duration;
 
+pub use balsa_api::pod::{Qos, is_terminal};
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::{Container, ContainerStatus, EphemeralContainer, Pod, PodSpec, PodStatus};
 use sha2::{Digest as _, Sha256};
@@ -73,28 +74,6 @@ impl RestartPolicy {
     }
 }
 
-/// The pod's quality-of-service class.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Qos {
-    /// Requests equal limits everywhere.
-    Guaranteed,
-    /// Something is requested or limited.
-    Burstable,
-    /// Nothing is.
-    BestEffort,
-}
-
-impl Qos {
-    /// As in `status.qosClass`.
-    pub fn as_str(self) -> &'static str {
-        match self {
-            Self::Guaranteed => "Guaranteed",
-            Self::Burstable => "Burstable",
-            Self::BestEffort => "BestEffort",
-        }
-    }
-}
-
 /// The pod's spec; an object without one reads as a pod without containers.
 pub fn spec(pod: &Pod) -> Cow<'_, PodSpec> {
     pod.spec.as_ref().map_or_else(|| Cow::Owned(PodSpec::default()), Cow::Borrowed)
@@ -143,7 +122,7 @@ pub fn full_name(pod: &Pod) -> String {
 pub fn units(pod: &Pod) -> Vec<Unit<'_>> {
     let Some(spec) = &pod.spec else { return Vec::new() };
     let init = spec.init_containers.iter().flatten().map(|container| Unit {
-        role: if container.restart_policy.as_deref() == Some("Always") { Role::Sidecar } else { Role::Init },
+        role: if balsa_api::pod::is_sidecar(container) { Role::Sidecar } else { Role::Init },
         container: Cow::Borrowed(container),
     });
     let app = spec.containers.iter().map(|container| Unit { role: Role::App, container: Cow::Borrowed(container) });
@@ -196,11 +175,6 @@ pub fn host_network(pod: &Pod) -> bool {
     pod.spec.as_ref().and_then(|spec| spec.host_network).unwrap_or(false)
 }
 
-/// Whether the phase that the API has is final.
-pub fn is_terminal(pod: &Pod) -> bool {
-    matches!(pod.status.as_ref().and_then(|status| status.phase.as_deref()), Some("Succeeded" | "Failed"))
-}
-
 /// Whether it comes from a file on this node.
 pub fn is_static(pod: &Pod) -> bool {
     let source = pod.metadata.annotations.as_ref().and_then(|notes| notes.get("kubernetes.io/config.source"));
@@ -236,32 +210,7 @@ pub fn after(at: Timestamp, wait: Duration) -> Timestamp {
     at.checked_add(wait).unwrap_or(Timestamp::MAX)
 }
 
-/// The pod's class. Zero quantities count as not set.
+/// The pod's class.
 pub fn qos(pod: &Pod) -> Qos {
-    let spec = spec(pod);
-    let pod_level = spec.resources.iter().filter(|r| r.requests.is_some() || r.limits.is_some());
-    let containers = spec.init_containers.iter().flatten().chain(&spec.containers);
-    let pod_level: Vec<_> = pod_level.map(Some).collect();
-    let all: Vec<_> =
-        if pod_level.is_empty() { containers.map(|container| container.resources.as_ref()).collect() } else { pod_level };
-    let mut anything = false;
-    let mut guaranteed = !all.is_empty();
-    for resources in all {
-        for resource in ["cpu", "memory"] {
-            let of = |list: Option<&std::collections::BTreeMap<_, k8s_openapi::apimachinery::pkg::api::resource::Quantity>>| {
-                list.and_then(|list: &std::collections::BTreeMap<String, _>| list.get(resource))
-                    .and_then(|quantity| crate::quantity::milli(&quantity.0))
-                    .filter(|milli| *milli > 0)
-            };
-            let request = of(resources.and_then(|r| r.requests.as_ref()));
-            let limit = of(resources.and_then(|r| r.limits.as_ref()));
-            anything |= request.is_some() || limit.is_some();
-            guaranteed &= limit.is_some() && request.is_none_or(|request| Some(request) == limit);
-        }
-    }
-    match (anything, guaranteed) {
-        (false, _) => Qos::BestEffort,
-        (true, true) => Qos::Guaranteed,
-        (true, false) => Qos::Burstable,
-    }
+    balsa_api::pod::qos_class(&spec(pod))
 }

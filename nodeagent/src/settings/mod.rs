@@ -3,7 +3,6 @@
 //! A flag beats the file. Pure: [`Settings::new`] takes what was written and checks it; unknown fields, and fields that
 //! Kubernetes has and this agent does not carry out, are refused by name.
 
-pub mod duration;
 pub mod file;
 pub mod flags;
 
@@ -138,7 +137,7 @@ fn nonzero(duration: Option<Duration>) -> Option<Duration> {
 }
 
 fn time(field: &str, text: Option<&str>) -> Result<Option<Duration>, String> {
-    let read = |text: &str| duration::parse(text).ok_or_else(|| format!("{field}: {text:?} is no duration, such as 1m30s"));
+    let read = |text: &str| balsa_api::duration::parse(text).map_err(|_| format!("{field}: {text:?} is no duration, such as 1m30s"));
     text.map(read).transpose()
 }
 

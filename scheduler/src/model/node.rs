@@ -3,9 +3,10 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use k8s_openapi::api::core::v1::{Node, Taint, Toleration};
+use balsa_api::pod::{NodeTerm, tolerates};
+use k8s_openapi::api::core::v1::{Node, Taint};
 
-use super::pod::{HostPort, NodeTerm, PodInfo};
+use super::pod::{HostPort, PodInfo};
 use super::resources::{Compute, Resources};
 
 /// A node and its pods, kept up to date change by change. What is looked at for every pod comes first.
@@ -92,9 +93,7 @@ impl NodeInfo {
 
     /// Whether it fulfils all conditions of a term.
     pub fn matches(&self, term: &NodeTerm) -> bool {
-        let label = |key: &str| self.labels.get(key).map(String::as_str);
-        term.labels.iter().all(|condition| condition.matches(label(&condition.key)))
-            && term.name.iter().all(|condition| condition.matches(Some(&self.name)))
+        term.matches(&self.labels, &self.name)
     }
 
     /// Whether the pod's node selector and required node affinity let it be here.
@@ -120,20 +119,4 @@ impl NodeInfo {
 
 fn repels(taint: &Taint) -> bool {
     matches!(taint.effect.as_str(), "NoSchedule" | "NoExecute")
-}
-
-/// Whether a toleration covers a taint.
-pub fn tolerates(toleration: &Toleration, taint: &Taint) -> bool {
-    fn text(text: &Option<String>) -> &str {
-        text.as_deref().unwrap_or_default()
-    }
-    let (effect, key) = (text(&toleration.effect), text(&toleration.key));
-    if (!effect.is_empty() && effect != taint.effect) || (!key.is_empty() && key != taint.key) {
-        return false;
-    }
-    match text(&toleration.operator) {
-        "Exists" => true,
-        "" | "Equal" => !key.is_empty() && text(&toleration.value) == text(&taint.value),
-        _ => false,
-    }
 }

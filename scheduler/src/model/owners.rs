@@ -58,8 +58,7 @@ impl Owners {
             }
         }
         let meta = pod.wants.object.as_ref().map(|object| &object.metadata);
-        let owners = meta.and_then(|meta| meta.owner_references.as_ref()).into_iter().flatten();
-        let Some(owner) = owners.into_iter().find(|owner| owner.controller == Some(true)) else { return selector };
+        let Some(owner) = meta.and_then(balsa_api::pod::controller_of) else { return selector };
         let known = self.controllers.get(owner.kind.as_str());
         let key = (pod.namespace.clone(), owner.name.clone());
         match known.and_then(|known| known.get(&key)) {

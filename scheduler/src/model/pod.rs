@@ -3,10 +3,11 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, LazyLock};
 
-use balsa_api::selector::{Operator, Requirement};
+use balsa_api::pod::{NodeTerm, is_terminal, node_term, running_containers};
+use balsa_api::selector::Operator;
 use balsa_client::revision_of;
 use k8s_openapi::api::core::v1::{
-    NodeSelectorRequirement, NodeSelectorTerm, ObjectReference, Pod, PodAffinityTerm, PodSpec, PodStatus,
+    ObjectReference, Pod, PodAffinityTerm, PodSpec, PodStatus,
     PreferredSchedulingTerm, Toleration, TopologySpreadConstraint, Volume, WeightedPodAffinityTerm,
 };
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector;
@@ -35,15 +36,6 @@ impl HostPort {
             && self.protocol == other.protocol
             && (self.ip == other.ip || any(&self.ip) || any(&other.ip))
     }
-}
-
-/// Conditions on a node, all of which must hold.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct NodeTerm {
-    /// On its labels.
-    pub labels: Vec<Requirement>,
-    /// On its name.
-    pub name: Vec<Requirement>,
 }
 
 /// A [`NodeTerm`] that is only wished for.
@@ -208,31 +200,6 @@ pub struct PodInfo {
 // There may be 50,000: the allocator has 320 bytes for it and its counters, and the next larger piece is a fifth more.
 const _: () = assert!(size_of::<PodInfo>() <= 304);
 
-pub(super) fn requirement(expression: &NodeSelectorRequirement) -> Option<Requirement> {
-    let mut values = expression.values.clone().unwrap_or_default();
-    values.sort();
-    let number = || values.first().and_then(|value| value.parse().ok());
-    let operator = match expression.operator.as_str() {
-        "In" => Operator::In(values),
-        "NotIn" => Operator::NotIn(values),
-        "Exists" => Operator::Exists,
-        "DoesNotExist" => Operator::DoesNotExist,
-        "Gt" => Operator::GreaterThan(number()?),
-        "Lt" => Operator::LessThan(number()?),
-        _ => return None,
-    };
-    Some(Requirement { key: expression.key.clone(), operator })
-}
-
-/// `None` where the term can match nothing: it is empty or malformed.
-pub fn node_term(term: &NodeSelectorTerm) -> Option<NodeTerm> {
-    let labels: Option<Vec<_>> = term.match_expressions.iter().flatten().map(requirement).collect();
-    let name: Option<Vec<_>> = term.match_fields.iter().flatten().map(requirement).collect();
-    let (labels, name) = (labels?, name?);
-    let known_fields = name.iter().all(|field| field.key == "metadata.name");
-    (known_fields && !(labels.is_empty() && name.is_empty())).then_some(NodeTerm { labels, name })
-}
-
 /// A selector with what `matchLabelKeys` add: the same value as the pod itself has (or another).
 fn with_label_keys(
     selector: Option<&LabelSelector>,
@@ -307,9 +274,7 @@ fn gang(labels: &Labels) -> Option<Box<Gang>> {
 }
 
 fn host_ports(spec: &PodSpec) -> Box<[HostPort]> {
-    let sidecars = spec.init_containers.iter().flatten();
-    let sidecars = sidecars.filter(|container| container.restart_policy.as_deref() == Some("Always"));
-    let ports = spec.containers.iter().chain(sidecars).flat_map(|container| container.ports.iter().flatten());
+    let ports = running_containers(spec).flat_map(|container| container.ports.iter().flatten());
     ports
         .filter_map(|port| {
             let number = port.host_port.filter(|number| *number > 0)?;
@@ -417,7 +382,7 @@ impl PodInfo {
             name: meta.name.as_deref().unwrap_or_default().into(),
             node: node.map(Into::into),
             promised: status.nominated_node_name.as_deref().filter(|name| !name.is_empty()).map(Into::into),
-            over: matches!(status.phase.as_deref(), Some("Succeeded" | "Failed")),
+            over: is_terminal(&object),
             deleting: meta.deletion_timestamp.is_some(),
             preempted: meta.deletion_timestamp.is_some() && is_preempted(status),
             priority: spec.priority.unwrap_or(0),

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use balsa_api::pod::{Amount, condition, effective_amount, is_pod_level_resource};
 use balsa_api::quantity::Quantity;
 use k8s_openapi::api::core::v1::{Container, Pod, PodSpec};
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity as Text;
@@ -136,11 +137,19 @@ impl Resources {
     }
 }
 
+impl Amount for Resources {
+    fn add(&mut self, other: &Self) {
+        Resources::add(self, other);
+    }
+
+    fn raise(&mut self, other: &Self) {
+        self.max(other);
+    }
+}
+
 /// Whether the node has said that it cannot give what the pod asks for since it was changed: then that does not count.
 fn resize_is_infeasible(pod: &Pod) -> bool {
-    let conditions = pod.status.iter().flat_map(|status| status.conditions.iter().flatten());
-    let pending = conditions.into_iter().find(|condition| condition.type_ == "PodResizePending");
-    pending.is_some_and(|condition| condition.reason.as_deref() == Some("Infeasible"))
+    condition(pod, "PodResizePending").is_some_and(|condition| condition.reason.as_deref() == Some("Infeasible"))
 }
 
 /// What counts of a request that may be changed while the pod runs: the largest of what is wanted, what is granted and
@@ -152,10 +161,6 @@ fn effective(pod: &Pod, wanted: &Resources, actual: Option<&List>, granted: Opti
         effective.max(wanted);
     }
     effective
-}
-
-fn is_sidecar(container: &Container) -> bool {
-    container.restart_policy.as_deref() == Some("Always")
 }
 
 fn container_requests(pod: &Pod, container: &Container, lasts: bool, missing: Compute) -> Resources {
@@ -178,16 +183,13 @@ fn container_requests(pod: &Pod, container: &Container, lasts: bool, missing: Co
     requests
 }
 
-/// What a pod needs at once at most: the larger of (all containers and sidecars) and (each init container with the
-/// sidecars that were started before it), plus overhead. A request of the pod as a whole replaces the sum.
-///
-/// Example: containers 100m + 200m, init 500m, overhead 10m: 510m.
+/// [`balsa_api::pod::effective_requests`] in integers, counting what a resize in progress still holds.
 ///
 /// With `non_zero`, containers that ask for no CPU or memory count as 100m and 200Mi: only for scores.
 pub(super) fn pod_requests(pod: &Pod, non_zero: bool) -> Resources {
     let Some(spec) = &pod.spec else { return Resources::default() };
     let whole = spec.resources.as_ref().and_then(|resources| resources.requests.as_ref());
-    let whole: Vec<&String> = whole.into_iter().flatten().map(|(name, _)| name).filter(|name| is_for_pods(name)).collect();
+    let whole: Vec<&String> = whole.into_iter().flatten().map(|(name, _)| name).filter(|name| is_pod_level_resource(name)).collect();
     let missing = match non_zero {
         false => Compute::default(),
         true => {
@@ -199,25 +201,7 @@ pub(super) fn pod_requests(pod: &Pod, non_zero: bool) -> Resources {
             }
         }
     };
-    let mut total = Resources::default();
-    for container in &spec.containers {
-        total.add(&container_requests(pod, container, true, missing));
-    }
-    let mut sidecars = Resources::default();
-    let mut peak = Resources::default();
-    for container in spec.init_containers.iter().flatten() {
-        let requests = container_requests(pod, container, is_sidecar(container), missing);
-        if is_sidecar(container) {
-            sidecars.add(&requests);
-            peak.max(&sidecars);
-        } else {
-            let mut with_sidecars = sidecars.clone();
-            with_sidecars.add(&requests);
-            peak.max(&with_sidecars);
-        }
-    }
-    total.add(&sidecars);
-    total.max(&peak);
+    let mut total = effective_amount(spec, |container, lasts| container_requests(pod, container, lasts, missing));
     if !whole.is_empty() {
         let requests = whole_requests(pod, spec);
         for name in whole {
@@ -226,11 +210,6 @@ pub(super) fn pod_requests(pod: &Pod, non_zero: bool) -> Resources {
     }
     total.add(&Resources::from_list(spec.overhead.as_ref()));
     total
-}
-
-/// Whether a pod can ask for it as a whole.
-fn is_for_pods(name: &str) -> bool {
-    matches!(name, "cpu" | "memory") || name.starts_with("hugepages-")
 }
 
 /// Whether the pod, a container or the overhead names a resource.
@@ -285,6 +264,8 @@ mod tests {
         ];
         for (spec, expected) in cases {
             assert_eq!(pod_requests(&pod(spec.clone()), false).milli_cpu, expected, "{spec}");
+            let shared = balsa_api::pod::effective_requests(&pod(spec).spec.unwrap_or_default());
+            assert_eq!(shared["cpu"].millis(), expected);
         }
     }
 

@@ -13,29 +13,10 @@ pub struct Selector {
     requirements: Vec<Requirement>,
 }
 
-fn requirement(key: &str, operator: &str, values: Option<&Vec<String>>) -> Option<Requirement> {
-    let mut values = values.cloned().unwrap_or_default();
-    values.sort();
-    let operator = match operator {
-        "In" => Operator::In(values),
-        "NotIn" => Operator::NotIn(values),
-        "Exists" => Operator::Exists,
-        "DoesNotExist" => Operator::DoesNotExist,
-        _ => return None,
-    };
-    Some(Requirement { key: key.to_owned(), operator })
-}
-
 impl Selector {
     /// Parses one; `None` where it is malformed, which matches nothing.
     pub fn new(selector: &LabelSelector) -> Option<Self> {
-        let exact = selector.match_labels.iter().flatten();
-        let exact = exact.map(|(key, value)| requirement(key, "In", Some(&vec![value.clone()])));
-        let expressions = selector.match_expressions.iter().flatten();
-        let expressions = expressions.map(|expression| {
-            requirement(&expression.key, &expression.operator, expression.values.as_ref())
-        });
-        Some(Self { requirements: exact.chain(expressions).collect::<Option<_>>()? })
+        Some(Self { requirements: balsa_api::pod::selector_requirements(selector)? })
     }
 
     /// Exactly these labels, and any others.

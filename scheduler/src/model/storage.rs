@@ -14,7 +14,7 @@ use k8s_openapi::apimachinery::pkg::api::resource::Quantity as Text;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 
 use super::node::NodeInfo;
-use super::pod::{NodeTerm, PodInfo, node_term};
+use super::{NodeTerm, PodInfo, node_term};
 
 /// The node that a claim's volume is to be provisioned for.
 pub const SELECTED_NODE: &str = "volume.kubernetes.io/selected-node";

@@ -51,8 +51,7 @@ struct Claims {
 }
 
 fn made_for(claim: &PersistentVolumeClaim, pod: &PodInfo) -> bool {
-    let mut owners = claim.metadata.owner_references.iter().flatten();
-    owners.any(|owner| owner.controller == Some(true) && *owner.uid == *pod.uid)
+    balsa_api::pod::is_controlled_by(&claim.metadata, &pod.uid)
 }
 
 fn claims(pod: &PodInfo, snapshot: &Snapshot) -> Result<Claims, String> {

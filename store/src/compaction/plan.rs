@@ -47,7 +47,7 @@ impl Retention {
             (Mode::Revision, None) => return Err(format!("{retention:?} is no number of revisions")),
             (Mode::Periodic, Some(hours)) => Some(Self::Period(u64::try_from(hours).unwrap_or(0).saturating_mul(HOUR))),
             (Mode::Periodic, None) => {
-                let period = u64::try_from(duration::parse(retention)?.as_millis()).unwrap_or(u64::MAX);
+                let period = u64::try_from(duration::parse(retention).map_err(|error| error.to_string())?.as_millis()).unwrap_or(u64::MAX);
                 (period > 0).then_some(Self::Period(period))
             }
         })

@@ -30,7 +30,7 @@ impl Watch for Service {
             // Whoever it is: each watcher is permitted or refused by itself.
             let caller = self.caller(&request).await;
             let (sender, answers) = mpsc::channel(ANSWERS);
-            let interval = Duration::from_secs(self.replica.config().watch_progress_notify_interval.max(1));
+            let interval = self.replica.config().watch_progress_notify_interval.max(Duration::from_secs(1));
             let stream = WatchStream::new(self.replica.clone(), sender.clone(), caller);
             let (replica, requests) = (self.replica.clone(), request.into_inner());
             crate::rt::spawn(async move {

@@ -60,7 +60,7 @@ fn jwt(mut options: BTreeMap<&str, &str>) -> Result<Jwt, String> {
     let method = take("sign-method").unwrap_or_default();
     let method = method.parse().map_err(|_| format!("invalid auth signature method {method:?}"))?;
     let (private, public) = (take("priv-key").map(PathBuf::from), take("pub-key").map(PathBuf::from));
-    let ttl = take("ttl").map_or(Ok(TTL), duration::parse)?;
+    let ttl = take("ttl").map_or(Ok(TTL), duration::parse).map_err(|error| error.to_string())?;
     if !options.is_empty() {
         tracing::warn!(names = ?options.keys(), "unknown JWT options");
     }

@@ -250,8 +250,8 @@ fn job_cells(object: &Value, now: Timestamp) -> Vec<Value> {
             _ => format!("{succeeded}/1"),
         },
     };
-    let started = crate::duration::parse(text(object, "status.startTime"));
-    let ended = crate::duration::parse(text(object, "status.completionTime"));
+    let started = crate::duration::timestamp(text(object, "status.startTime"));
+    let ended = crate::duration::timestamp(text(object, "status.completionTime"));
     let duration = started.map_or_else(String::new, |started| crate::duration::since(started, ended.unwrap_or(now)));
     let deleting = !text(object, "metadata.deletionTimestamp").is_empty();
     let status = ["Complete", "Failed"]

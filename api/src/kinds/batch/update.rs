@@ -206,7 +206,7 @@ fn times(findings: &mut Vec<FieldError>, at: &At<'_>, change: &Change<'_>) {
     if (change.of_condition("Complete") || ended) && !end.is_set() && complete {
         findings.push(end.required("completionTime is required for Complete jobs"));
     }
-    let parsed = |at: &At<'_>| crate::duration::parse(at.str());
+    let parsed = |at: &At<'_>| crate::duration::timestamp(at.str());
     if (started || ended) && parsed(&start).zip(parsed(&end)).is_some_and(|(start, end)| end < start) {
         findings.push(end.invalid("must be equal to or after `startTime`"));
     }

@@ -4,7 +4,7 @@ use k8s_openapi::jiff::Timestamp;
 use serde_json::Value;
 
 use crate::cursor::{find, list, text};
-use crate::duration::{age, parse};
+use crate::duration::{age, timestamp};
 use crate::kind::Column;
 use crate::kinds::definition::{NAME, column, wide};
 
@@ -57,7 +57,7 @@ fn ended(terminated: &Value) -> String {
 }
 
 fn latest(last: Option<Timestamp>, status: &Value) -> Option<Timestamp> {
-    last.max(parse(text(status, "lastState.terminated.finishedAt")))
+    last.max(timestamp(text(status, "lastState.terminated.finishedAt")))
 }
 
 fn restarts(status: &Value) -> i64 {
@@ -143,7 +143,7 @@ pub fn summary(pod: &Value) -> Summary {
     if !text(pod, "metadata.deletionTimestamp").is_empty() {
         if text(pod, "status.reason") == "NodeLost" {
             "Unknown".clone_into(&mut status);
-        } else if !matches!(text(pod, "status.phase"), "Succeeded" | "Failed") {
+        } else if !crate::pod::is_terminal_json(pod) {
             "Terminating".clone_into(&mut status);
         }
     }

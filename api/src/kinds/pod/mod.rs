@@ -9,7 +9,6 @@ mod os;
 pub mod placement;
 mod projected;
 pub mod resources;
-pub mod scheduling;
 pub mod security;
 pub mod spec;
 mod status;
@@ -18,8 +17,6 @@ pub mod volume;
 pub mod warnings;
 
 use serde_json::{Value, json};
-
-pub use resources::{limits, qos_class, requests};
 
 use super::definition::{Definition, PLAIN, names, status_of};
 use crate::cursor::{At, list, text};
@@ -77,7 +74,7 @@ pub static POD: Definition = Definition {
 };
 
 fn prepare_create(pod: &mut Value) {
-    pod["status"] = json!({ "phase": "Pending", "qosClass": qos_class(pod) });
+    pod["status"] = json!({ "phase": "Pending", "qosClass": crate::pod::qos_class_json(pod).as_str() });
     if !list(pod, "spec.schedulingGates").is_empty() {
         pod["status"]["conditions"] = json!([{
             "type": "PodScheduled",

@@ -1,12 +1,13 @@
-//! What may be wrong with resource requests and limits, and what a pod asks for in all: QoS class, effective requests.
+//! What may be wrong with resource requests and limits.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
-use k8s_openapi::api::core::v1::{Pod, ResourceRequirements};
+use k8s_openapi::api::core::v1::PodSpec;
 use serde_json::Value;
 
-use crate::cursor::{At, find, list, text};
+use crate::cursor::At;
 use crate::field::FieldError;
+use crate::pod::{effective_limits, effective_requests};
 use crate::quantity::Quantity;
 use crate::validate::text::{label_problems, qualified_name_problems};
 
@@ -178,125 +179,6 @@ fn claim_names(findings: &mut Vec<FieldError>, at: &At<'_>, known: &BTreeSet<&st
     }
 }
 
-/// `Guaranteed`, `Burstable` or `BestEffort`, from the spec alone.
-pub fn qos_class(pod: &Value) -> &'static str {
-    let own = find(pod, "spec.resources");
-    let pod_level = own.get("limits").is_some() || own.get("requests").is_some();
-    let holders: Vec<&Value> = if pod_level {
-        vec![own]
-    } else {
-        let containers = list(pod, "spec.containers").iter().chain(list(pod, "spec.initContainers"));
-        containers.map(|container| find(container, "resources")).collect()
-    };
-    let mut requests: BTreeMap<&str, Quantity> = BTreeMap::new();
-    let mut limits: BTreeMap<&str, Quantity> = BTreeMap::new();
-    let mut guaranteed = true;
-    for resources in holders {
-        let mut limited = 0;
-        for (field, sums) in [("requests", &mut requests), ("limits", &mut limits)] {
-            for name in ["cpu", "memory"] {
-                let value = Quantity::lenient(text(resources, &format!("{field}.{name}")));
-                if !value.is_zero() && !value.is_negative() {
-                    let sum = sums.entry(name).or_insert(Quantity::ZERO);
-                    *sum = sum.plus(&value);
-                    limited += usize::from(field == "limits");
-                }
-            }
-        }
-        guaranteed &= limited == 2;
-    }
-    if requests.is_empty() && limits.is_empty() {
-        "BestEffort"
-    } else if guaranteed && requests == limits {
-        "Guaranteed"
-    } else {
-        "Burstable"
-    }
-}
-
-/// Amounts of resources by name.
-pub type Amounts = BTreeMap<String, Quantity>;
-
-fn add(sum: &mut Amounts, other: &Amounts) {
-    for (name, value) in other {
-        let entry = sum.entry(name.clone()).or_insert(Quantity::ZERO);
-        *entry = entry.plus(value);
-    }
-}
-
-fn raise(top: &mut Amounts, other: &Amounts) {
-    for (name, value) in other {
-        let entry = top.entry(name.clone()).or_insert(Quantity::ZERO);
-        *entry = (*entry).max(*value);
-    }
-}
-
-/// Which side of the requirements is summed up.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Side {
-    Requests,
-    Limits,
-}
-
-fn amounts(resources: Option<&ResourceRequirements>, side: Side) -> Amounts {
-    let map = resources.and_then(|resources| match side {
-        Side::Requests => resources.requests.as_ref(),
-        Side::Limits => resources.limits.as_ref(),
-    });
-    map.into_iter().flatten().map(|(name, value)| (name.clone(), Quantity::lenient(&value.0))).collect()
-}
-
-fn sum(pod: &Pod, side: Side) -> Amounts {
-    let Some(spec) = &pod.spec else { return Amounts::new() };
-    let mut total = Amounts::new();
-    for container in &spec.containers {
-        add(&mut total, &amounts(container.resources.as_ref(), side));
-    }
-    // Init containers run one by one, each beside the sidecars that stand before it.
-    let (mut sidecars, mut highest) = (Amounts::new(), Amounts::new());
-    for container in spec.init_containers.iter().flatten() {
-        let own = amounts(container.resources.as_ref(), side);
-        if container.restart_policy.as_deref() == Some("Always") {
-            add(&mut total, &own);
-            add(&mut sidecars, &own);
-            raise(&mut highest, &sidecars);
-        } else {
-            let mut beside = own;
-            add(&mut beside, &sidecars);
-            raise(&mut highest, &beside);
-        }
-    }
-    raise(&mut total, &highest);
-    // What the pod says as a whole replaces the sum.
-    for (name, value) in amounts(spec.resources.as_ref(), side) {
-        total.insert(name, value);
-    }
-    let overhead: Amounts =
-        spec.overhead.iter().flatten().map(|(name, value)| (name.clone(), Quantity::lenient(&value.0))).collect();
-    match side {
-        Side::Requests => add(&mut total, &overhead),
-        // Overhead raises only limits that exist.
-        Side::Limits => {
-            for (name, value) in &overhead {
-                if let Some(limit) = total.get_mut(name) {
-                    *limit = limit.plus(value);
-                }
-            }
-        }
-    }
-    total
-}
-
-/// What a pod needs from a node: containers summed up, init containers where they need more, overhead.
-pub fn requests(pod: &Pod) -> Amounts {
-    sum(pod, Side::Requests)
-}
-
-/// What a pod may use at most, by the same rules.
-pub fn limits(pod: &Pod) -> Amounts {
-    sum(pod, Side::Limits)
-}
-
 /// Whether what a pod says of itself as a whole covers what its containers say.
 pub fn consistent(findings: &mut Vec<FieldError>, spec: &At<'_>) {
     let (own, mut bare) = (spec.get("resources"), spec.value.clone());
@@ -304,8 +186,8 @@ pub fn consistent(findings: &mut Vec<FieldError>, spec: &At<'_>) {
         bare.remove("resources");
         bare.remove("overhead");
     }
-    let Ok(pod) = serde_json::from_value::<Pod>(serde_json::json!({ "spec": bare })) else { return };
-    for (side, sums) in [("requests", requests(&pod)), ("limits", limits(&pod))] {
+    let Ok(bare) = serde_json::from_value::<PodSpec>(bare) else { return };
+    for (side, sums) in [("requests", effective_requests(&bare)), ("limits", effective_limits(&bare))] {
         for (name, sum) in sums.iter().filter(|(name, _)| side == "requests" || is_huge(name)) {
             let given = own.get(side).value.get(name).and_then(Value::as_str).unwrap_or_default();
             if !given.is_empty() && *sum > Quantity::lenient(given) {
@@ -322,42 +204,5 @@ pub fn consistent(findings: &mut Vec<FieldError>, spec: &At<'_>) {
                 findings.push(FieldError::invalid(path, limit.str(), &format!("must be less than or equal to pod limits of {given}")));
             }
         }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use serde_json::json;
-
-    #[test]
-    fn qos() {
-        let with = |resources: Value| json!({"spec": {"containers": [{"name": "a", "resources": resources}]}});
-        let full = json!({"cpu": "1", "memory": "1Gi"});
-        for (resources, class) in [
-            (json!({}), "BestEffort"),
-            (json!({"requests": {"cpu": "1"}}), "Burstable"),
-            (json!({"requests": full, "limits": full}), "Guaranteed"),
-            (json!({"requests": {"cpu": "500m", "memory": "1Gi"}, "limits": full}), "Burstable"),
-            (json!({"requests": {"cpu": "0"}}), "BestEffort"),
-        ] {
-            assert_eq!(qos_class(&with(resources.clone())), class, "{resources}");
-        }
-    }
-
-    #[test]
-    fn effective_requests() {
-        let pod: Pod = serde_json::from_value(json!({"spec": {
-            "containers": [{"name": "a", "resources": {"requests": {"cpu": "500m"}}}, {"name": "b", "resources": {"requests": {"cpu": "1", "memory": "1Gi"}}}],
-            "initContainers": [
-                {"name": "i", "resources": {"requests": {"cpu": "3"}}},
-                {"name": "s", "restartPolicy": "Always", "resources": {"requests": {"cpu": "100m", "memory": "64Mi"}}},
-                {"name": "j", "resources": {"requests": {"memory": "2Gi"}}},
-            ],
-            "overhead": {"cpu": "10m"},
-        }})).expect("pod");
-        let requests = requests(&pod);
-        assert_eq!(requests["cpu"].millis(), 3010);
-        assert_eq!(requests["memory"].units(), (2 << 30) + (64 << 20));
     }
 }

@@ -275,5 +275,5 @@ pub fn template(findings: &mut Findings, template: &At<'_>) {
 pub fn selects(selector: &Value, labels: &Value) -> bool {
     let parsed = serde_json::from_value(selector.clone()).ok();
     let labels = serde_json::from_value(labels.clone()).ok();
-    crate::selector::matches_label_selector(parsed.as_ref(), labels.as_ref())
+    crate::pod::selector_matches(parsed.as_ref(), labels.as_ref())
 }

@@ -3,7 +3,7 @@
 use serde_json::Value;
 
 use super::annotations::{self, MIRROR};
-use super::resources::qos_class;
+use crate::pod::qos_class_json;
 use super::{spec, status};
 use crate::cursor::{At, find, list, take_over, text};
 use crate::field::FieldError;
@@ -29,7 +29,7 @@ pub fn prepare(new: &mut Value, old: &Value, part: Part<'_>) {
             status::prepare(new, old);
             if text(new, "status.qosClass").is_empty() && new.get("status").is_some_and(Value::is_object) {
                 let class = match text(old, "status.qosClass") {
-                    "" => qos_class(new),
+                    "" => qos_class_json(new).as_str(),
                     class => class,
                 };
                 new["status"]["qosClass"] = class.into();
@@ -281,10 +281,10 @@ fn resized(findings: &mut Findings, new: &Value, old: &Value) {
         return;
     }
     let before = match text(old, "status.qosClass") {
-        "" => qos_class(old),
+        "" => qos_class_json(old).as_str(),
         class => class,
     };
-    if before != qos_class(new) {
+    if before != qos_class_json(new).as_str() {
         let detail = "Pod QOS Class may not change as a result of resizing";
         findings.push(FieldError::invalid("spec", text(new, "status.qosClass"), detail));
     }

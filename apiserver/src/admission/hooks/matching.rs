@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use balsa_api::kind::{Kind, KindRef};
 use balsa_api::meta::{GroupVersionKind, GroupVersionResource};
-use balsa_api::selector::matches_label_selector;
+use balsa_api::pod::selector_matches;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector;
 use serde_json::Value;
 
@@ -124,13 +124,13 @@ impl Criteria {
         if !is_everything(self.namespaces.as_ref()) {
             match labels {
                 None => {}
-                Some(Ok(labels)) if !matches_label_selector(self.namespaces.as_ref(), Some(labels)) => return Ok(None),
+                Some(Ok(labels)) if !selector_matches(self.namespaces.as_ref(), Some(labels)) => return Ok(None),
                 Some(Ok(_)) => {}
                 Some(Err(error)) => failure = Some(error.clone()),
             }
         }
         if !is_everything(self.objects.as_ref()) {
-            let matches = |object: &Value| matches_label_selector(self.objects.as_ref(), Some(&labels_of(object)));
+            let matches = |object: &Value| selector_matches(self.objects.as_ref(), Some(&labels_of(object)));
             if !asked.object.iter().chain(&asked.old).any(matches) {
                 return Ok(None);
             }

@@ -4,6 +4,7 @@ use balsa_api::cursor::At;
 use balsa_api::field::FieldError;
 use balsa_api::kind::{Kind, Part};
 use balsa_api::meta::{GroupVersionKind, GroupVersionResource};
+use balsa_api::pod::{is_ready_json, is_terminal_json};
 use balsa_api::status::{ApiError, ApiResult};
 use k8s_openapi::jiff::Timestamp;
 use serde_json::{Value, json};
@@ -25,7 +26,7 @@ pub enum Answer {
 
 /// Whether the pod can be evicted without asking: it does not count as healthy. Pure.
 pub fn needs_no_budget(pod: &Value) -> bool {
-    value::is_deleting(pod) || matches!(value::text(pod, "/status/phase"), "Succeeded" | "Failed" | "Pending" | "")
+    is_over(pod) || matches!(value::text(pod, "/status/phase"), "Pending" | "")
 }
 
 /// Whether a budget (policy/v1) selects these labels. Pure.
@@ -33,7 +34,7 @@ pub fn selects(budget: &Value, pod: &Value) -> bool {
     let selector: Option<k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector> =
         budget.pointer("/spec/selector").and_then(|selector| serde_json::from_value(selector.clone()).ok());
     let labels = pod.pointer("/metadata/labels").and_then(|labels| serde_json::from_value(labels.clone()).ok());
-    balsa_api::selector::matches_label_selector(selector.as_ref(), labels.as_ref())
+    balsa_api::pod::selector_matches(selector.as_ref(), labels.as_ref())
 }
 
 /// How often an eviction is tried again while others write the pod.
@@ -52,12 +53,7 @@ enum Guard {
 
 /// Whether the pod has ended or is ending. Pure.
 fn is_over(pod: &Value) -> bool {
-    value::is_deleting(pod) || matches!(value::text(pod, "/status/phase"), "Succeeded" | "Failed")
-}
-
-fn is_ready(pod: &Value) -> bool {
-    let conditions = pod.pointer("/status/conditions").and_then(Value::as_array);
-    conditions.into_iter().flatten().any(|condition| condition["type"] == "Ready" && condition["status"] == "True")
+    value::is_deleting(pod) || is_terminal_json(pod)
 }
 
 /// Whether the budget lets the pod go without counting it: it is not healthy, and either the budget says that such pods
@@ -65,7 +61,7 @@ fn is_ready(pod: &Value) -> bool {
 fn spares_unhealthy(budget: &Value, pod: &Value) -> bool {
     let number = |pointer: &str| budget.pointer(pointer).and_then(Value::as_i64).unwrap_or_default();
     let (current, desired) = (number("/status/currentHealthy"), number("/status/desiredHealthy"));
-    !is_ready(pod)
+    !is_ready_json(pod)
         && (value::text(budget, "/spec/unhealthyPodEvictionPolicy") == "AlwaysAllow" || (current >= desired && desired > 0))
 }
 

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use balsa_api::selector::matches_label_selector;
+use balsa_api::pod::selector_matches;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector;
 use serde_json::Value;
 
@@ -61,7 +61,7 @@ pub async fn collect(
         namespace
     };
     let chosen: Vec<Arc<Object>> = if reference.name.is_empty() {
-        let matching = |labels: &BTreeMap<String, String>| matches_label_selector(reference.selector.as_ref(), Some(labels));
+        let matching = |labels: &BTreeMap<String, String>| selector_matches(reference.selector.as_ref(), Some(labels));
         cache.list(namespace).into_iter().filter(|object| matching(&object.labels)).collect()
     } else {
         cache.get(namespace, &reference.name).into_iter().collect()

@@ -1,0 +1,26 @@
+//! Rules about pods that several components must agree on, as pure functions over Kubernetes' types.
+//!
+//! Each is defined here and nowhere else. They expect pods as the API stores them, with defaults filled in; defaults and
+//! validation are in [`crate::kinds::pod`].
+
+mod affinity;
+mod labels;
+mod percent;
+mod qos;
+mod resources;
+mod status;
+mod taints;
+#[cfg(test)]
+mod tests;
+
+pub use self::affinity::{NodeTerm, matches_node_affinity, node_term};
+pub use self::labels::{selector_matches, selector_requirements};
+pub use self::percent::{Round, scaled_count};
+pub use self::qos::{Qos, qos_class, qos_class_json};
+pub use self::resources::{
+    Amount, Amounts, ResourceList, effective_amount, effective_limits, effective_requests, is_pod_level_resource, is_sidecar,
+    running_containers,
+};
+pub use self::status::{condition, is_ready, is_ready_json, is_terminal, is_terminal_json, is_terminal_phase};
+pub use self::taints::{tolerates, untolerated};
+pub use crate::owners::{controller_of, is_controlled_by};

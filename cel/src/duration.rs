@@ -1,0 +1,105 @@
+//! Go's durations (`1m30s`, `1.5h`, `300ms`): the one parser for expressions, objects, configuration files and flags.
+
+use std::time::Duration;
+
+const SECOND: i128 = 1_000_000_000;
+/// Further digits of a fraction are below a nanosecond in every unit.
+const FRACTION_DIGITS: usize = 15;
+
+/// Text that is not a duration, is negative, or is longer than Go's limit of about 292 years.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("{0:?} is no duration such as 50s or 1h30m (units: ns, us, ms, s, m, h; from 0 to 292 years)")]
+pub struct ParseError(String);
+
+/// Go's `time.ParseDuration`, in nanoseconds. A sign is allowed; only `0` needs no unit.
+pub fn parse_duration(text: &str) -> Option<i64> {
+    let mut rest = text.strip_prefix(['-', '+']).unwrap_or(text);
+    if rest == "0" {
+        return Some(0);
+    }
+    let is_numeric = |letter: char| letter.is_ascii_digit() || letter == '.';
+    let mut total: i128 = 0;
+    loop {
+        let (number, tail) = rest.split_at(rest.find(|letter| !is_numeric(letter))?);
+        let (unit, tail) = tail.split_at(tail.find(is_numeric).unwrap_or(tail.len()));
+        total = total.checked_add(nanoseconds(number, unit)?)?;
+        if tail.is_empty() {
+            return i64::try_from(if text.starts_with('-') { -total } else { total }).ok();
+        }
+        rest = tail;
+    }
+}
+
+fn nanoseconds(number: &str, unit: &str) -> Option<i128> {
+    let scale = match unit {
+        "ns" => 1,
+        "us" | "µs" | "μs" => 1_000,
+        "ms" => 1_000_000,
+        "s" => SECOND,
+        "m" => 60 * SECOND,
+        "h" => 3600 * SECOND,
+        _ => return None,
+    };
+    let (whole, fraction) = number.split_once('.').unwrap_or((number, ""));
+    if (whole.is_empty() && fraction.is_empty()) || fraction.contains('.') {
+        return None;
+    }
+    let value = |digits: &str| if digits.is_empty() { Some(0) } else { digits.parse::<u64>().ok().map(i128::from) };
+    let fraction = &fraction[..fraction.len().min(FRACTION_DIGITS)];
+    Some(value(whole)? * scale + value(fraction)? * scale / 10_i128.pow(u32::try_from(fraction.len()).ok()?))
+}
+
+/// A duration that is not negative.
+pub fn parse(text: &str) -> Result<Duration, ParseError> {
+    let nanoseconds = parse_duration(text).and_then(|signed| u64::try_from(signed).ok());
+    nanoseconds.map(Duration::from_nanos).ok_or_else(|| ParseError(text.to_owned()))
+}
+
+/// For flags: a duration, or a whole number of seconds.
+pub fn parse_or_seconds(text: &str) -> Result<Duration, ParseError> {
+    text.parse().map(Duration::from_secs).or_else(|_| parse(text))
+}
+
+/// For flags: a duration, or a whole number of hours.
+pub fn parse_or_hours(text: &str) -> Result<Duration, ParseError> {
+    text.parse().map(|hours: u64| Duration::from_secs(hours.saturating_mul(3600))).or_else(|_| parse(text))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn accepts_what_go_accepts() {
+        for (text, millis) in [
+            ("0", 0),
+            ("-0", 0),
+            ("1m30s", 90_000),
+            ("+1.5h", 5_400_000),
+            (".5s", 500),
+            ("5.s", 5_000),
+            ("1s1h", 3_601_000),
+            ("1000us1000µs1000μs", 3),
+            ("000000000000000000001s", 1_000),
+        ] {
+            assert_eq!(parse(text), Ok(Duration::from_millis(millis)), "{text}");
+        }
+        assert_eq!(parse_duration("2562047h47m16.854775807s"), Some(i64::MAX));
+        assert_eq!(parse_duration("-2562047h47m16.854775808s"), Some(i64::MIN));
+    }
+
+    #[test]
+    fn errors_name_the_text() {
+        for text in ["", "-", "5", "s", ".s", "1..5h", "1h5", "1d", " 1s", "1m-3s", "-1s", "2562048h", "99999999999999999999h"] {
+            assert!(parse(text).expect_err(text).to_string().starts_with(&format!("{text:?} is no duration")));
+        }
+    }
+
+    #[test]
+    fn flags_also_take_bare_numbers() {
+        assert_eq!(parse_or_seconds("90"), parse("1m30s"));
+        assert_eq!(parse_or_hours("2"), parse("2h"));
+        assert_eq!(parse_or_hours("1m30s"), parse("90s"));
+        assert!(parse_or_seconds("-1").is_err());
+    }
+}
