@@ -3,7 +3,7 @@
 //!
 //! Nothing here knows Kubernetes objects or the store.
 
-#![forbid(unsafe_code)]
+#![deny(unsafe_code)]
 
 pub mod accept;
 pub mod backoff;
@@ -12,6 +12,7 @@ pub mod failpoint;
 pub mod hop_by_hop;
 pub mod https;
 pub mod identity;
+pub mod memory;
 pub mod observe;
 pub mod pki;
 pub mod service;

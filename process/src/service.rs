@@ -7,7 +7,7 @@ use anyhow::Context as _;
 use clap::Parser;
 use tokio_util::sync::CancellationToken;
 
-use crate::{failpoint, shutdown, telemetry};
+use crate::{failpoint, memory, shutdown, telemetry};
 
 /// Runs a service whose flags are `C`. `arguments` begin with the program's name.
 ///
@@ -31,9 +31,14 @@ pub fn until_signal<F>(run: impl FnOnce(CancellationToken) -> F) -> anyhow::Resu
 where
     F: Future<Output = anyhow::Result<()>>,
 {
-    let runtime = tokio::runtime::Runtime::new().context("cannot start the runtime's threads")?;
-    runtime.block_on(async {
+    memory::init();
+    let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().on_thread_park(memory::release_thread).build();
+    runtime.context("cannot start the runtime's threads")?.block_on(async {
         failpoint::follow()?;
-        run(shutdown::on_signal()?).await
+        let service = run(shutdown::on_signal()?);
+        tokio::select! {
+            result = service => result,
+            never = memory::release_periodically() => match never {},
+        }
     })
 }
