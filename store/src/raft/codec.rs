@@ -68,8 +68,19 @@ pub fn from_wire_entry(entry: wire::Entry) -> Result<Entry, Fault> {
     Ok(Entry { log_id: log_id(entry.term, entry.index), payload })
 }
 
+/// Refuses a commit of a later term than the sender's. openraft 0.10.0-alpha.37 builds such a request if leadership is lost
+/// and regained meanwhile; a follower still in the old term would commit entries that were replaced.
+fn check_commit(request: &AppendEntriesRequest<TypeConfig>) -> Result<(), Fault> {
+    let term = request.vote.leader_id.term;
+    match request.leader_commit.as_ref().map(wire_log_id) {
+        Some(commit) if commit.term > term => Err(Fault(format!("an append request of term {term} with a commit of term {}", commit.term))),
+        _ => Ok(()),
+    }
+}
+
 /// An append request, for the wire.
 pub fn wire_append(request: AppendEntriesRequest<TypeConfig>) -> Result<wire::AppendRequest, Fault> {
+    check_commit(&request)?;
     Ok(wire::AppendRequest {
         vote: Some(wire_vote(&request.vote)),
         previous: request.prev_log_id.as_ref().map(wire_log_id),
@@ -81,12 +92,14 @@ pub fn wire_append(request: AppendEntriesRequest<TypeConfig>) -> Result<wire::Ap
 /// The inverse of [`wire_append`].
 pub fn from_wire_append(request: wire::AppendRequest) -> Result<AppendEntriesRequest<TypeConfig>, Fault> {
     let vote = request.vote.ok_or_else(|| Fault("an append request without a vote".to_owned()))?;
-    Ok(AppendEntriesRequest {
+    let request = AppendEntriesRequest {
         vote: from_wire_vote(vote),
         prev_log_id: request.previous.map(from_wire_log_id),
         entries: request.entries.into_iter().map(from_wire_entry).collect::<Result<_, _>>()?,
         leader_commit: request.leader_commit.map(from_wire_log_id),
-    })
+    };
+    check_commit(&request)?;
+    Ok(request)
 }
 
 /// An answer to an append, for the wire.
@@ -108,5 +121,26 @@ pub fn from_wire_append_result(response: wire::AppendResponse) -> AppendResult {
         (_, Some(vote)) => Err(StreamAppendError::HigherVote(from_wire_vote(vote))),
         (Some(at), None) => Err(StreamAppendError::Conflict(from_wire_log_id(at))),
         (None, None) => Ok(response.matched.map(from_wire_log_id)),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_commit_of_a_later_term_is_neither_sent_nor_accepted() {
+        let request = |term| wire::AppendRequest {
+            vote: Some(wire::Vote { term: 2, node: 1, committed: true }),
+            leader_commit: Some(wire::LogId { term, index: 9 }),
+            ..Default::default()
+        };
+        for term in [1, 2] {
+            assert_eq!(wire_append(from_wire_append(request(term)).unwrap()).unwrap(), request(term));
+        }
+        assert!(from_wire_append(request(3)).is_err());
+        let mut stale = from_wire_append(request(2)).unwrap();
+        stale.leader_commit = Some(log_id(3, 9));
+        assert!(wire_append(stale).is_err());
     }
 }

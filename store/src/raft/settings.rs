@@ -21,6 +21,9 @@ pub(crate) fn raft_config(config: &Config, cluster_id: u64) -> anyhow::Result<op
         broadcast_submitted_on_append: Some(true),
         // Followers may hold entries of ours that our own disk lost: in the same term they would be given out twice.
         enable_leader_restore: Some(false),
+        // A leader without a quorum pauses its heartbeats, or a follower that it still reaches would vote for no other.
+        // The follower's lease and the longest election timeout take four; one more for the election itself.
+        quorum_loss_probe_interval: Some(5 * config.election_timeout),
         ..openraft::Config::default()
     };
     raft.validate().context("the consensus parameters do not fit together")

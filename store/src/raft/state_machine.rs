@@ -44,6 +44,8 @@ pub struct StateMachine {
     observer: Arc<dyn Observer>,
     position: Position,
     applied: Option<LogId>,
+    /// The last entry that openraft handed over. Behind `applied` only after a late snapshot.
+    delivered: Option<LogId>,
     membership: Membership,
     ledger: Arc<Ledger>,
     snapshot: Option<(SnapshotMeta, Arc<SnapshotDir>)>,
@@ -75,6 +77,7 @@ impl StateMachine {
             observer,
             position: Position::default(),
             applied: None,
+            delivered: None,
             membership: Membership::default(),
             ledger: Arc::default(),
             snapshot: None,
@@ -87,6 +90,7 @@ impl StateMachine {
     fn reload(&mut self) -> Result<(), Fault> {
         self.position = self.state.read(|view| view.position())?;
         self.applied = applied_of(&self.state)?;
+        self.delivered = self.applied;
         self.membership = membership_of(&self.state)?;
         self.ledger = Arc::new(self.state.ledger()?);
         let index = self.applied.map_or(0, |id| id.index());
@@ -110,7 +114,15 @@ impl StateMachine {
         let mut answers: Vec<(Responder, Outcome)> = Vec::with_capacity(batch.len());
         let mut membership = None;
         for (entry, responder) in batch {
-            self.applied = Some(entry.log_id());
+            let (index, expected) = (entry.log_id().index(), self.delivered.map_or(0, |id| id.index() + 1));
+            if index != expected {
+                return Err(Fault(format!("log entry {index} is to be applied, but the next one is {expected}")));
+            }
+            self.delivered = Some(entry.log_id());
+            if self.applied.is_some_and(|applied| index <= applied.index()) {
+                continue;
+            }
+            self.applied = self.delivered;
             let outcome = match entry.payload {
                 EntryPayload::Blank => Outcome::Nothing,
                 EntryPayload::Normal(command) => Command::decode(command.0)?.apply(&mut writer)?,
@@ -197,6 +209,13 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
     }
 
     async fn install_snapshot(&mut self, meta: &SnapshotMeta, snapshot: Arc<SnapshotDir>) -> io::Result<()> {
+        // openraft 0.10.0-alpha.37 may apply later entries while an accepted snapshot waits for the disk. Readers have seen
+        // them, so the state stays; openraft hands them over a second time, and they are skipped.
+        if meta.last_log_id < self.applied {
+            self.delivered = meta.last_log_id;
+            self.snapshot = Some((meta.clone(), snapshot));
+            return Ok(());
+        }
         let state = self.state.clone();
         let number = self.snapshots_made.fetch_add(1, Ordering::Relaxed);
         let installed = crate::rt::blocking(move || {
@@ -233,5 +252,57 @@ impl RaftSnapshotBuilder<TypeConfig> for Builder {
     async fn build_snapshot(&mut self) -> io::Result<Snapshot> {
         let snapshot = self.made.clone()?;
         Ok(Snapshot { meta: self.meta.clone(), snapshot })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use balsa_proto::etcd::etcdserverpb::PutRequest;
+
+    use super::*;
+    use crate::command::Encoded;
+    use crate::raft::{Entry, log_id};
+
+    struct Unobserved;
+
+    impl Observer for Unobserved {
+        fn applied(&self, _: &mut crate::mvcc::writer::Changes, _: Position, _: u64) {}
+        fn replaced(&self, _: Position, _: u64, _: &Arc<Ledger>) {}
+    }
+
+    fn machine(name: &str) -> StateMachine {
+        let state = State::open(&std::path::Path::new("/simulated").join(name)).unwrap();
+        StateMachine::open(state, Arc::new(Unobserved)).unwrap()
+    }
+
+    fn puts(indexes: &[u64]) -> Vec<EntryResponder<TypeConfig>> {
+        let put = || Encoded(Command::Put(PutRequest { key: "k".into(), ..Default::default() }).encode());
+        indexes.iter().map(|index| (Entry { log_id: log_id(1, *index), payload: EntryPayload::Normal(put()) }, None)).collect()
+    }
+
+    #[tokio::test]
+    async fn an_entry_out_of_order_is_a_fault_and_changes_nothing() {
+        for (name, indexes) in [("gap", &[3][..]), ("repeated", &[1]), ("gap-in-batch", &[2, 4])] {
+            let mut machine = machine(name);
+            machine.apply_batch(puts(&[0, 1])).unwrap();
+            assert!(machine.apply_batch(puts(indexes)).is_err(), "{name}");
+            assert_eq!(applied_of(&machine.state).unwrap(), Some(log_id(1, 1)));
+        }
+    }
+
+    #[tokio::test]
+    async fn a_late_snapshot_does_not_set_the_state_back() {
+        let (mut leader, mut follower) = (machine("leader"), machine("follower"));
+        leader.apply_batch(puts(&[0, 1])).unwrap();
+        let Snapshot { meta, snapshot } = leader.get_snapshot_builder().await.build_snapshot().await.unwrap();
+        follower.apply_batch(puts(&[0, 1, 2, 3])).unwrap();
+        let revision = follower.position.revision;
+        follower.install_snapshot(&meta, snapshot).await.unwrap();
+        assert_eq!(follower.position.revision, revision);
+        assert_eq!(follower.get_current_snapshot().await.unwrap().unwrap().meta.last_log_id, meta.last_log_id);
+        // openraft goes on after the snapshot.
+        follower.apply_batch(puts(&[2])).unwrap();
+        follower.apply_batch(puts(&[3, 4])).unwrap();
+        assert_eq!((follower.position.revision, follower.applied), (revision + 1, Some(log_id(1, 4))));
     }
 }

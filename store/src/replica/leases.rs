@@ -77,10 +77,9 @@ impl Replica {
         let careless = crate::sim::broken(crate::sim::Mutation::RenewUnconfirmed);
         #[cfg(not(test))]
         let careless = false;
-        let index = if careless { 0 } else { self.read_index_here(Confirm::Lease).await? };
-        let mut applied = self.hub().applied();
-        // An error says that the replica stops; what follows says so too.
-        drop(applied.wait_for(|now| now.index >= index).await);
+        if !careless {
+            self.confirm_here(Confirm::Lease).await?;
+        }
         let id = request.id;
         let renew = |leases: &mut Table| leases.renew(id, self.applied.now()).unwrap_or(0);
         let renewed = {
@@ -101,10 +100,7 @@ impl Replica {
     }
 
     pub(super) async fn time_to_live_here(&self, request: LeaseTimeToLiveRequest) -> Result<LeaseTimeToLiveResponse, Status> {
-        let index = self.read_index_here(Confirm::Round).await?;
-        let mut applied = self.hub().applied();
-        // An error says that the replica stops; what follows says so too.
-        drop(applied.wait_for(|now| now.index >= index).await);
+        self.confirm_here(Confirm::Round).await?;
         let found = self.applied.leases.lock().time_to_live(request.id, self.applied.now());
         let Some((granted_ttl, ttl)) = found else {
             return Ok(LeaseTimeToLiveResponse { id: request.id, ttl: -1, ..Default::default() });

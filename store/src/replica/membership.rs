@@ -28,6 +28,9 @@ const CLOSE: u64 = 500;
 /// How often it is looked whether one has caught up.
 const JOINING_ROUND: Duration = Duration::from_millis(200);
 
+/// How long the target of a leadership transfer has to answer and catch up.
+const TRANSFEREE_TIMEOUT: Duration = Duration::from_secs(3);
+
 impl Replica {
     /// Changes the membership, wherever the leader is; says which member it was about.
     pub async fn change_members(&self, change: MemberChange) -> Result<u64, Status> {
@@ -202,6 +205,27 @@ impl Replica {
         }
     }
 
+    /// Waits until a member has answered a message sent after this call and has caught up; writes go on meanwhile. Once
+    /// openraft 0.10.0-alpha.37 has begun a transfer, it refuses writes until some member is elected.
+    async fn await_transferee(&self, target: u64) -> Result<(), Refusal> {
+        let (asked, last) = (crate::rt::Instant::now(), self.log_indexes().1);
+        while asked.elapsed() < TRANSFEREE_TIMEOUT {
+            if !self.leads() {
+                return Err(Refusal::NotLeader);
+            }
+            let ready = handle::look(&self.raft, |seen| {
+                seen.heard(target).is_some_and(|ago| ago < asked.elapsed())
+                    && seen.matched(target).is_some_and(|matched| matched >= last && matched + CLOSE >= seen.log().1)
+            });
+            if ready {
+                return Ok(());
+            }
+            tokio::time::sleep(Duration::from_millis(20)).await;
+        }
+        tracing::warn!(member = target, "leadership is not transferred: the member does not answer or lags");
+        Err(Refusal::BadTransferee)
+    }
+
     /// Gives leadership to another member; returns when it leads.
     pub async fn move_leader(&self, target: u64) -> Result<(), Status> {
         if !self.leads() {
@@ -213,6 +237,7 @@ impl Replica {
         if target == self.id {
             return Ok(());
         }
+        self.await_transferee(target).await?;
         let deadline = Instant::now() + self.config.request_timeout();
         self.raft.trigger().transfer_leader(target).await.map_err(|_| Refusal::Stopped)?;
         let mut leadership = self.leadership.subscribe();

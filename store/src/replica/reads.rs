@@ -10,7 +10,7 @@ use tokio::sync::{mpsc, oneshot};
 use tokio::time::Instant;
 use tonic::{Code, Status};
 
-use super::{Replica, is_not_leader};
+use super::{Leadership, Replica, is_not_leader};
 use crate::error::Refusal;
 use crate::raft::handle::{self, Confirm};
 
@@ -65,13 +65,35 @@ impl Replica {
     }
 
     async fn confirm(&self, deadline: Instant) -> Result<(), Status> {
-        let index = self.read_index(deadline).await?;
-        let mut applied = self.hub().applied();
-        match tokio::time::timeout_at(deadline, applied.wait_for(|now| now.index >= index)).await {
-            Ok(Ok(_)) => Ok(()),
-            Ok(Err(_)) => Err(Refusal::Stopped.into()),
-            Err(_) => Err(Refusal::Timeout.into()),
+        loop {
+            let asked_under = *self.leadership.borrow();
+            let index = self.read_index(deadline).await?;
+            match tokio::time::timeout_at(deadline, self.await_read_index(index, asked_under)).await {
+                Ok(Err(Refusal::LeaderChanged)) => {}
+                Ok(applied) => return Ok(applied?),
+                Err(_) => return Err(Refusal::Timeout.into()),
+            }
         }
+    }
+
+    /// Waits until a read index is applied, or leadership has changed since it was asked for: the index may be a leader's
+    /// uncommitted first entry, which the next leader's log does not reach while there are no writes.
+    async fn await_read_index(&self, index: u64, asked_under: Leadership) -> Result<(), Refusal> {
+        let (mut applied, mut leadership) = (self.hub().applied(), self.leadership.subscribe());
+        let reached = async { applied.wait_for(|now| now.index >= index).await.map(drop) };
+        let changed = async { leadership.wait_for(|now| *now != asked_under).await.map(drop) };
+        tokio::select! {
+            biased;
+            reached = reached => reached.map_err(|_| Refusal::Stopped),
+            _ = changed => Err(Refusal::LeaderChanged),
+        }
+    }
+
+    /// At the leader: confirms that it leads, and waits until it has applied all that is committed.
+    pub(super) async fn confirm_here(&self, confirm: Confirm) -> Result<(), Status> {
+        let asked_under = *self.leadership.borrow();
+        let index = self.read_index_here(confirm).await?;
+        Ok(self.await_read_index(index, asked_under).await?)
     }
 
     async fn read_index(&self, deadline: Instant) -> Result<u64, Status> {

@@ -84,7 +84,7 @@ fn flags(number: usize, founders: usize) -> Config {
     config.initial_cluster = peers.collect::<Vec<_>>().join(",");
     config.snapshot_count = snapshots;
     config.snapshot_catchup_entries = snapshots / 4;
-    config.request_timeout = 3_000;
+    config.request_timeout = world::with(|world| world.request_timeout).unwrap_or(config.request_timeout);
     // Some worlds note how much is left of a lease as often as can be.
     config.lease_checkpoint_interval = snapshots % 2;
     config

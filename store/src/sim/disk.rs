@@ -79,7 +79,8 @@ pub async fn seek() {
 /// Time that passes between a write and the knowledge that it is durable.
 pub async fn sync() {
     // Every disk hangs now and then.
-    wait(if world::chance(3) { 1_500 } else { 3 }).await;
+    let hanging = world::with(|world| world.hanging_syncs).unwrap_or(0);
+    wait(if world::chance(hanging) { 1_500 } else { 3 }).await;
 }
 
 async fn wait(usual: u64) {

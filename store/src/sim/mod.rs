@@ -13,6 +13,7 @@ pub mod disk;
 pub mod engine;
 #[path = "../../tests/history/mod.rs"]
 mod history;
+mod liveness;
 mod nemesis;
 pub mod newest;
 pub mod node;
@@ -101,7 +102,7 @@ impl Mutation {
     /// cannot go on.
     pub fn shows_as(self) -> Option<Kind> {
         match self {
-            Self::PurgeUnflushed | Self::SkipTornCheck | Self::JoinWithoutCatchUp | Self::LeaveJoint => None,
+            Self::ApplyTwice | Self::PurgeUnflushed | Self::SkipTornCheck | Self::JoinWithoutCatchUp | Self::LeaveJoint => None,
             _ => Some(Kind::Promise),
         }
     }
@@ -130,11 +131,15 @@ impl Report {
 
 /// Runs one seed.
 pub fn run(seed: u64, mutation: Option<Mutation>) -> Report {
+    run_scenario(seed, mutation, scenario(if seed % 4 == 3 { 5 } else { 3 }))
+}
+
+fn run_scenario(seed: u64, mutation: Option<Mutation>, scenario: impl Future<Output = Vec<history::Event>>) -> Report {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_time().start_paused(true).build();
     let runtime = runtime.expect("a runtime on this thread");
     let (calls, millis) = runtime.block_on(async {
         world::begin(seed, mutation);
-        let calls = scenario(if seed % 4 == 3 { 5 } else { 3 }).await;
+        let calls = scenario.await;
         (calls, world::now())
     });
     let (log, violations) = world::end();

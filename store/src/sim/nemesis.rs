@@ -26,7 +26,7 @@ async fn restart(number: usize) {
 }
 
 /// Nothing gets from one side to the other.
-fn cut(one: &[usize], other: &[usize]) {
+pub fn cut(one: &[usize], other: &[usize]) {
     for (from, to) in one.iter().flat_map(|from| other.iter().map(move |to| (*from, *to))) {
         world::set_cut(from, to, true);
         world::set_cut(to, from, true);

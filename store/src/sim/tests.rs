@@ -8,7 +8,7 @@ use std::time::Instant;
 use super::history::export;
 use super::{Mutation, Report, run};
 
-fn number(name: &str) -> Option<u64> {
+pub fn number(name: &str) -> Option<u64> {
     std::env::var(name).ok()?.parse().ok()
 }
 
@@ -19,7 +19,7 @@ fn run_apart(seed: u64, mutation: Option<Mutation>) -> Report {
 }
 
 /// What is wrong, a line each.
-fn listed(report: &Report) -> String {
+pub fn listed(report: &Report) -> String {
     let lines: Vec<String> = report.violations.iter().map(|violation| format!("{:?}: {}", violation.kind, violation.text)).collect();
     lines.join("\n")
 }

@@ -51,7 +51,7 @@ impl Transport {
     pub fn append(
         &self,
         to: &To,
-        _lane: Lane,
+        lane: Lane,
         requests: BoxStream<'static, messages::AppendRequest>,
     ) -> BoxFuture<'static, Result<BoxStream<'static, Result<messages::AppendResponse, Status>>, Status>> {
         let (me, target) = (self.me, place(to));
@@ -59,6 +59,9 @@ impl Transport {
             return Box::pin(std::future::ready(Ok(requests.map(|request| Ok(crate::planted::all_of(&request))).boxed())));
         }
         Box::pin(async move {
+            if lane == Lane::Bulk && world::with(|world| world.replication_blocked) == Some(true) {
+                return Err(lost(wire::Broken::Refused));
+            }
             let (sender, receiver) = connect(me, target).await?;
             Ok(exchange(requests, sender, receiver))
         })

@@ -80,6 +80,12 @@ pub struct World {
     /// Lost messages, thousandths; longest usual delay, milliseconds.
     pub loss: u64,
     pub delay: u64,
+    /// Syncs that hang, thousandths.
+    pub hanging_syncs: u64,
+    /// No stream of log entries can be opened; heartbeats and votes pass.
+    pub replication_blocked: bool,
+    /// `--request-timeout` of the replicas, milliseconds.
+    pub request_timeout: u64,
     /// Who granted a vote lately.
     granted: BTreeSet<usize>,
     pub truth: Truth,
@@ -103,6 +109,9 @@ pub fn begin(seed: u64, mutation: Option<Mutation>) {
         cut: BTreeSet::new(),
         loss: 0,
         delay: 3,
+        hanging_syncs: 3,
+        replication_blocked: false,
+        request_timeout: 3_000,
         granted: BTreeSet::new(),
         truth: Truth::default(),
     };

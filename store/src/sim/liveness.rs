@@ -1,0 +1,152 @@
+//! Scenarios in which the cluster must make progress while a fault lasts. The random runs ask for progress only after
+//! the last fault. Every scenario ends with their checks too.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::task::JoinHandle;
+use tokio::time::{sleep, timeout};
+
+use super::clients::{Client, Shared};
+use super::history::{Call, Op, Outcome};
+use super::nemesis::{self, cut, millis};
+use super::tests::{listed, number};
+use super::{begin, checks, cluster, run_scenario, settle, watch, world};
+use crate::replica::Replica;
+
+/// Simulated time that is enough for several elections.
+const LIMIT: Duration = Duration::from_secs(30);
+
+/// A cluster that has a leader and no traffic.
+struct Quiet {
+    leader: usize,
+    followers: Vec<usize>,
+    notes: Shared,
+}
+
+impl Quiet {
+    async fn start(members: usize, notes: Shared) -> Option<Self> {
+        world::with(|world| (world.hanging_syncs, world.request_timeout) = (0, LIMIT.as_secs() * 1_000));
+        begin(members).await;
+        sleep(millis(5_000, 6_000)).await;
+        let leader = cluster::leader()?;
+        let followers = (0..members).filter(|member| *member != leader).collect();
+        Some(Self { leader, followers, notes })
+    }
+
+    /// Whether a write at this member is acknowledged.
+    async fn write(&self, client: usize, member: usize) -> bool {
+        let put = Op::Put { key: "k0".to_owned(), value: format!("c{client}-{}", world::now()), lease: 0 };
+        let outcome = Client::at(client, member, self.notes.clone()).ask(Call::one(put), 0).await;
+        matches!(outcome, Some(Outcome::Done { .. }))
+    }
+}
+
+/// Runs a call as a task of a member.
+fn call<F>(member: usize, work: impl FnOnce(Arc<Replica>) -> F) -> Option<JoinHandle<F::Output>>
+where
+    F: Future<Output: Send + 'static> + Send + 'static,
+{
+    world::running(member).map(|running| running.node.spawn(work(running.replica)))
+}
+
+/// Runs a scenario with many seeds. It returns `None` where a seed does not lead to the state that it needs.
+fn check(members: usize, scenario: impl AsyncFn(Quiet) -> Option<()>) {
+    let (from, count) = (number("BALSA_SIM_FROM").unwrap_or(1), number("BALSA_SIM_SEEDS").unwrap_or(20));
+    let (mut reached, mut failures) = (0, Vec::new());
+    for seed in from..from + count {
+        let report = run_scenario(seed, None, async {
+            let notes = Shared::default();
+            let Some(quiet) = Quiet::start(members, notes.clone()).await else { return Vec::new() };
+            let watchers = watch(&notes);
+            reached += u64::from(scenario(quiet).await.is_some());
+            world::with(|world| world.replication_blocked = false);
+            nemesis::heal().await;
+            settle(&notes, false).await;
+            watchers.iter().for_each(JoinHandle::abort);
+            checks::all(&notes.lock());
+            std::mem::take(&mut notes.lock().events)
+        });
+        if count == 1 {
+            println!("{}", report.log);
+        }
+        if report.wrong(None).is_some() {
+            failures.push(format!("seed {seed}: {}", listed(&report)));
+        }
+    }
+    eprintln!("{count} seeds from {from}: {reached} reached the fault, {} failed", failures.len());
+    assert!(failures.is_empty(), "{}", failures.join("\n"));
+    assert!(reached * 2 > count, "most seeds do not reach the fault");
+}
+
+#[test]
+fn a_read_is_answered_when_the_next_leader_has_a_shorter_log() {
+    check(3, async |quiet| {
+        // The leader gets entries that no follower has and is elected again: its read index lies after them.
+        world::with(|world| world.replication_blocked = true);
+        quiet.followers.iter().copied().for_each(cluster::crash);
+        futures::future::join_all((0..6).map(|client| quiet.write(client, quiet.leader))).await;
+        cluster::crash(quiet.leader);
+        let (reader, spare) = (quiet.followers[0], quiet.followers[1]);
+        cluster::start(quiet.leader).await;
+        cluster::start(reader).await;
+        sleep(millis(5_000, 6_000)).await;
+        cluster::leader().filter(|leader| *leader == quiet.leader)?;
+        let read = call(reader, async |replica| replica.linearize().await)?;
+        sleep(millis(200, 600)).await;
+        cluster::crash(quiet.leader);
+        world::with(|world| world.replication_blocked = false);
+        cluster::start(spare).await;
+        if let Err(status) = read.await.ok()? {
+            world::halt(format!("the read fails: {}", status.message()));
+        }
+        Some(())
+    });
+}
+
+#[test]
+fn a_transfer_to_a_member_that_lags_or_is_down_leaves_the_leader_in_place() {
+    check(3, async |quiet| {
+        world::with(|world| (world.loss, world.delay) = (0, 3));
+        sleep(millis(1_000, 1_200)).await;
+        let target = quiet.followers[0];
+        cluster::crash(target);
+        if world::chance(500) {
+            // It answers heartbeats and gets no entries.
+            quiet.write(0, quiet.leader).await.then_some(())?;
+            world::with(|world| world.replication_blocked = true);
+            sleep(millis(200, 400)).await;
+            cluster::start(target).await;
+        }
+        let leadership = world::running(quiet.leader)?.replica.leadership();
+        let (before, id) = (*leadership.borrow(), cluster::id_of(target));
+        let moved = call(quiet.leader, async move |replica| replica.move_leader(id).await)?.await.ok()?;
+        let after = *leadership.borrow();
+        world::with(|world| world.replication_blocked = false);
+        if moved.is_ok() || after != before || !quiet.write(1, quiet.leader).await {
+            world::halt(format!("the transfer ends with {moved:?}; before it {before:?}, after it {after:?}"));
+        }
+        Some(())
+    });
+}
+
+#[test]
+fn three_of_five_elect_a_leader_while_the_old_one_still_reaches_one_of_them() {
+    check(5, async |quiet| {
+        cluster::crash(quiet.followers[3]);
+        cut(&[quiet.leader], &quiet.followers[1..]);
+        if world::chance(500) {
+            // Only the member between the two sides gets this entry, so only that member can be elected.
+            quiet.write(0, quiet.leader).await;
+        }
+        let elected = async {
+            while cluster::leader().is_none_or(|leader| leader == quiet.leader) {
+                sleep(Duration::from_millis(100)).await;
+            }
+        };
+        if timeout(LIMIT, elected).await.is_err() {
+            world::halt("a connected majority elects no leader".to_owned());
+        }
+        Some(())
+    });
+}
