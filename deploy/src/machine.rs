@@ -136,7 +136,7 @@ fn mounts_below(mountinfo: &str, folder: &Path) -> Vec<String> {
 /// Removes only what `up` makes, so that a mistaken --state costs nobody their files.
 fn wipe(state: &Path) -> Result<()> {
     unmount_below(&state.join("nodes"))?;
-    for name in ["pki", "data", "nodes", "shared"] {
+    for name in ["pki", "data", "nodes", "shared", "chaos-runs"] {
         let path = state.join(name);
         if path.exists() {
             fs::remove_dir_all(&path).with_context(|| format!("{}", path.display()))?;

@@ -8,6 +8,7 @@ mod at;
 mod bench;
 mod build;
 mod busybox;
+mod chaos;
 mod cluster;
 mod compose;
 mod dev;
@@ -66,6 +67,12 @@ enum Verb {
     At(at::Options),
     /// What went, came and changed between two moments, and who did it: `diff -10m now`.
     Diff(diff::Options),
+    /// Inject faults for a minute under a recording workload, then check the cluster's promises: PASS, FAIL or UNKNOWN.
+    #[command(mut_args = chaos::layout_flag)]
+    Chaos(chaos::Chaos),
+    /// Inject one fault, which ends by itself: `fault pause store:leader --for 10s`.
+    #[command(mut_args = chaos::layout_flag)]
+    Fault(chaos::Fault),
     /// The whole cluster in one process.
     Dev(dev::Options),
     /// In a checkout: the tests; without a word all of them.
@@ -80,6 +87,9 @@ enum Verb {
     /// Remove what a cluster leaves on the machine. Called by `down`, as root.
     #[command(hide = true)]
     CleanUp(machine::Options),
+    /// Hold one fault and heal it. Started by `chaos` and `fault`.
+    #[command(hide = true)]
+    Inject(balsa_chaos::inject::Options),
 }
 
 /// What a person types for this program: `balsa`, or `cargo balsa` in a checkout.
@@ -108,6 +118,9 @@ fn main() -> ExitCode {
         Verb::Story(options) => story::story(&options),
         Verb::At(options) => at::at(&options),
         Verb::Diff(options) => diff::diff(&options),
+        Verb::Chaos(options) => return chaos::chaos(&options),
+        Verb::Fault(options) => chaos::fault(&options),
+        Verb::Inject(options) => balsa_chaos::inject::inject(&options),
         Verb::Dev(options) => dev::dev(&options),
         Verb::Test(options) => test::test(&options),
         Verb::Bench(options) => bench::bench(&options),

@@ -21,7 +21,7 @@ mod redact;
 mod serve;
 mod steps;
 pub mod times;
-mod traces;
+pub mod traces;
 
 use std::net::SocketAddr;
 use std::path::PathBuf;

@@ -145,6 +145,30 @@ fn exporter(endpoint: &str, process: &str) -> anyhow::Result<SpanExporter> {
     Ok(exporter)
 }
 
+/// Sends the recorded steps of one object as a trace; returns the number of spans.
+///
+/// # Errors
+/// The collector cannot be reached, or refuses them.
+pub async fn export(endpoint: &str, uid: &str, steps: &[Step]) -> anyhow::Result<usize> {
+    let mut count = 0;
+    for (process, spans) in by_process(steps, |_| Some(uid)) {
+        count += spans.len();
+        exporter(endpoint, process)?.export(spans).await?;
+    }
+    Ok(count)
+}
+
+/// The spans of the steps that belong to an object, by process. Pure.
+fn by_process<'s>(steps: &'s [Step], uid_of: impl Fn(&'s Step) -> Option<&'s str>) -> BTreeMap<&'s str, Vec<SpanData>> {
+    let mut spans: BTreeMap<&str, Vec<SpanData>> = BTreeMap::new();
+    for step in steps {
+        if let Some(span) = uid_of(step).and_then(|uid| span(step, uid)) {
+            spans.entry(&step.process).or_default().push(span);
+        }
+    }
+    spans
+}
+
 async fn run(endpoint: String, mut steps: mpsc::Receiver<Step>, stop: CancellationToken) {
     let (mut pods, mut exporters) = (Pods::default(), BTreeMap::new());
     while !stop.is_cancelled() {
@@ -154,12 +178,7 @@ async fn run(endpoint: String, mut steps: mpsc::Receiver<Step>, stop: Cancellati
             pods.learn(&step);
             batch.push(step);
         }
-        let mut spans: BTreeMap<&str, Vec<SpanData>> = BTreeMap::new();
-        for step in &batch {
-            let found = pods.of(step).and_then(|uid| span(step, uid));
-            found.into_iter().for_each(|span| spans.entry(&step.process).or_default().push(span));
-        }
-        for (process, spans) in spans {
+        for (process, spans) in by_process(&batch, |step| pods.of(step)) {
             if !exporters.contains_key(process) {
                 match exporter(&endpoint, process) {
                     Ok(exporter) => drop(exporters.insert(process.to_owned(), exporter)),

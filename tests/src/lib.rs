@@ -115,10 +115,16 @@ impl Cluster {
 
     /// Runs `balsa VERB …` for this cluster.
     pub fn balsa(&self, verb: &str, words: &[&str]) -> Said {
+        run(&mut self.balsa_command(verb, words))
+    }
+
+    /// `balsa VERB …` for this cluster.
+    pub fn balsa_command(&self, verb: &str, words: &[&str]) -> Command {
         let named = |name: &str| std::env::var_os(name).unwrap_or_else(|| panic!("`cargo balsa test` sets {name}"));
         let mut command = Command::new(named("BALSA_TEST_PROGRAM"));
         command.args([verb, "--cluster", &self.name, "--state"]).arg(&self.state).arg("--api-port").arg(named("BALSA_TEST_API_PORT"));
-        run(command.args(words).stdin(Stdio::null()))
+        command.args(words).stdin(Stdio::null());
+        command
     }
 
     /// Waits until the first line of a pod's story has all these words.

@@ -7,7 +7,7 @@ use std::process::Command;
 
 /// Which of our own crates each crate may use. An arrow that is not here is a mistake or a decision for
 /// ARCHITECTURE.md. `features` has no code and is used by all.
-pub const ARROWS: [(&str, &[&str]); 14] = [
+pub const ARROWS: [(&str, &[&str]); 16] = [
     ("proto", &[]),
     ("api", &["cel"]),
     ("cel", &[]),
@@ -20,7 +20,9 @@ pub const ARROWS: [(&str, &[&str]); 14] = [
     ("nodeagent", &["api", "client", "process", "proto"]),
     ("ingress", &["process"]),
     ("observer", &["process", "proto", "store"]),
-    ("deploy", &["api", "apiserver", "client", "controllers", "ingress", "nodeagent", "observer", "process", "proto", "scheduler", "start", "store"]),
+    ("checks", &["api", "proto"]),
+    ("chaos", &["api", "checks", "process", "proto"]),
+    ("deploy", &["api", "apiserver", "chaos", "client", "controllers", "ingress", "nodeagent", "observer", "process", "proto", "scheduler", "start", "store"]),
     ("deploy/start", &[]),
 ];
 

@@ -2,6 +2,8 @@
 
 use std::fmt::Write as _;
 
+use balsa_chaos::escaped;
+
 use super::bar::{Segment, UNKNOWN};
 use super::sentence::{clock, span};
 use super::text::sums;
@@ -33,10 +35,6 @@ table{border-collapse:collapse;width:100%}td{border-top:1px solid var(--rule);pa
 td.n{text-align:right;white-space:nowrap;font-variant-numeric:tabular-nums;color:var(--dim)}td.w{white-space:nowrap}td.r{overflow-wrap:anywhere;width:60%}
 tr.x td{background:var(--badbg)}tr.x td.k::before{content:'✗ ';color:var(--bad)}small{color:var(--dim);display:block}
 ";
-
-fn escaped(text: &str) -> String {
-    text.replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;").replace('"', "&quot;")
-}
 
 /// The colour of a stage.
 fn colour(order: &[(&str, i64)], stage: &str) -> String {
@@ -161,6 +159,7 @@ mod tests {
             segments: Vec::new(),
             lines: vec![line.clone()],
             steps: vec![line],
+            life: Default::default(),
         };
         let page = render(&story);
         assert!(!page.contains("<script") && !page.contains("<b>.") && page.contains("a &amp; b"), "{page}");

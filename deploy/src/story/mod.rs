@@ -15,7 +15,7 @@ mod lines;
 mod sentence;
 mod text;
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use anyhow::{Context as _, Result, bail};
@@ -68,6 +68,9 @@ pub struct Options {
     /// Write a page with all of it to this file.
     #[arg(long, value_name = "FILE")]
     html: Option<PathBuf>,
+    /// Send it as a trace to this OpenTelemetry collector, by OTLP over gRPC: http://HOST:4317.
+    #[arg(long, value_name = "URL")]
+    otlp: Option<String>,
     #[command(flatten)]
     layout: Layout,
 }
@@ -83,6 +86,9 @@ pub struct Story {
     /// Every step by itself, for the page.
     #[serde(skip)]
     steps: Vec<Line>,
+    /// What it was made from, for a trace.
+    #[serde(skip)]
+    life: Life,
 }
 
 impl Story {
@@ -149,7 +155,15 @@ async fn tell(
         segments: bar::segments(&life, until_us),
         lines: lines::lines(&life, all, after_us),
         steps: lines::lines(&life, true, after_us),
+        life,
     })
+}
+
+/// Writes the story of a pod (`namespace/name`) as a page.
+pub fn write_page(layout: &Layout, pod: &str, page: &Path) -> Result<()> {
+    let observer = Observer { layout, identity: &pki::admin(layout)?.1, revision: 0 };
+    let story = http::runtime()?.block_on(tell(&observer, false, (name::pods()?, pod), [0, now_us()]))?;
+    std::fs::write(page, html::render(&story)).with_context(|| format!("{}", page.display()))
 }
 
 /// Prints the story of an object.
@@ -164,6 +178,12 @@ pub fn story(options: &Options) -> Result<()> {
     let observer = Observer { layout, identity: &identity, revision: moment.as_ref().map_or(0, |moment| moment.revision) };
     let now = || moment.as_ref().map_or_else(now_us, |moment| moment.at_ms * 1000);
     let told = runtime.block_on(tell(&observer, options.all, (named.kind, &place), [0, now()]))?;
+    if let Some(url) = &options.otlp {
+        let uid = crate::why::text(told.life.object(), "/metadata/uid");
+        anyhow::ensure!(!uid.is_empty(), "{} was never created, so it has no trace", told.object);
+        let spans = runtime.block_on(balsa_observer::traces::export(url, uid, &told.life.steps));
+        eprintln!("{} spans sent as trace {}", spans.with_context(|| format!("--otlp {url}"))?, uid.replace('-', ""));
+    }
     if let Some(path) = &options.html {
         std::fs::write(path, html::render(&told)).with_context(|| format!("{}", path.display()))?;
         println!("{}\n\nwritten to {}", told.sentence, path.display());

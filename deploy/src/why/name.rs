@@ -26,9 +26,13 @@ fn kind(word: &str) -> Option<&'static dyn Kind> {
     balsa_api::kinds::all().iter().find(is_called).copied()
 }
 
+/// The kind Pod.
+pub fn pods() -> Result<&'static dyn Kind> {
+    kind("pods").ok_or_else(|| anyhow::anyhow!("pods are not known"))
+}
+
 /// Reads one or two words.
 pub fn parse(words: &[String]) -> Result<Named<'_>> {
-    let pods = || kind("pods").ok_or_else(|| anyhow::anyhow!("pods are not known"));
     let of_kind = |word: &str, name| match kind(word) {
         Some(kind) => Ok(Named { kind, namespace: None, name }),
         None => bail!("{word:?} is no kind of object (`kubectl api-resources` lists them)"),

@@ -11,8 +11,6 @@ mod clients;
 pub mod cluster;
 pub mod disk;
 pub mod engine;
-#[path = "../../tests/history/mod.rs"]
-mod history;
 mod liveness;
 mod nemesis;
 pub mod newest;
@@ -27,6 +25,7 @@ pub mod world;
 
 use std::time::Duration;
 
+use balsa_checks::history;
 use tokio::time::{Instant, sleep, timeout};
 
 use clients::{Client, Shared};

@@ -10,8 +10,6 @@ mod counts;
 mod damage;
 mod faults;
 mod gateway;
-#[path = "../history/mod.rs"]
-mod history;
 mod http;
 mod limits;
 mod locks;
@@ -30,3 +28,5 @@ mod tokens;
 mod tools;
 mod unsynced;
 mod upkeep;
+
+use balsa_checks::history;

@@ -1,16 +1,16 @@
-//! Every process is killed with SIGKILL in turn while pods are created: nothing that was acknowledged may be lost, and
-//! no running container may be restarted by it.
+//! Faults on a real cluster: experiments of `balsa chaos`, and tests that check more than its promises.
 
 mod chance;
 mod controllers;
 mod engine;
+mod experiments;
 mod many;
 mod past;
 
 use std::collections::BTreeMap;
 use std::process::Command;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use balsa_tests::{Cluster, docker, run, wait_for};
@@ -123,51 +123,4 @@ fn running_pods(cluster: &Cluster, namespace: &str, labels: &str) -> Result<BTre
         found.insert(name, (id, started));
     }
     Ok(found)
-}
-
-#[test]
-fn kill_every_process_in_turn_while_pods_are_created() {
-    let _alone = alone();
-    let cluster = Cluster::under_test();
-    let namespace = cluster.namespace("chaos");
-    let ns = namespace.name.clone();
-    let stop = Arc::new(AtomicBool::new(false));
-    let acknowledged = Arc::new(Mutex::new(Vec::new()));
-    let creator = {
-        let (cluster, ns, stop, acknowledged) = (cluster.clone(), ns.clone(), stop.clone(), acknowledged.clone());
-        std::thread::spawn(move || create_pods(&cluster, &ns, &stop, &acknowledged))
-    };
-    let some_run = wait_for("the first pods to run", Duration::from_secs(90), || {
-        let pods = running_pods(&cluster, &ns, "")?;
-        if pods.len() >= 2 { Ok(pods) } else { Err(format!("{} run", pods.len())) }
-    });
-    let leading = leading_store(&cluster);
-    let followers: Vec<String> =
-        ["store1", "store2", "store3"].map(str::to_owned).into_iter().filter(|name| *name != leading).collect();
-    let mut victims = vec![leading];
-    victims.extend(followers);
-    victims.extend(["apiserver1", "apiserver2"].map(str::to_owned));
-    victims.push(leader(&cluster, "kube-scheduler"));
-    victims.push(leader(&cluster, "kube-controller-manager"));
-    victims.extend(["node1", "node2", "node3"].map(str::to_owned));
-    for victim in &victims {
-        eprintln!("kill -9 {victim}");
-        kill(&cluster, victim);
-        std::thread::sleep(Duration::from_secs(3));
-    }
-    stop.store(true, Ordering::Relaxed);
-    creator.join().expect("the creator ends");
-    let acknowledged = acknowledged.lock().expect("no poison").clone();
-    let at_end = wait_for("every acknowledged pod to run", Duration::from_secs(180), || {
-        let pods = running_pods(&cluster, &ns, "")?;
-        let missing: Vec<&String> = acknowledged.iter().filter(|name| !pods.contains_key(*name)).collect();
-        if missing.is_empty() { Ok(pods) } else { Err(format!("missing: {missing:?}")) }
-    });
-    eprintln!("{} processes killed, {} pods acknowledged, {} run", victims.len(), acknowledged.len(), at_end.len());
-    for (name, before) in &some_run {
-        assert_eq!(at_end.get(name), Some(before), "{name} is the same container as before the kills");
-    }
-    let containers = cluster.pod_containers(&format!("_{ns}_"));
-    let apps = containers.iter().filter(|name| !name.starts_with("k8s_POD_")).count();
-    assert_eq!(apps, at_end.len(), "one container per pod, none twice, none left over: {containers:?}");
 }

@@ -1,8 +1,5 @@
-//! What clients asked and were told: the history of a run, the model that it is checked against, the checker, and
-//! the forms in which other checkers can read it and in which etcd's messages say it.
-//!
-//! Shared by the simulation (`store/src/sim`) and the tests with real processes (`store/tests/store`): plain data, no
-//! clock, no runtime, nothing of the store.
+//! Client histories of a key-value store: the model, the linearizability checker for a store without other clients, exports for
+//! Jepsen and porcupine, and conversions from and to etcd's messages.
 
 pub mod check;
 pub mod etcd;
@@ -22,10 +19,20 @@ pub struct Seen {
 /// One operation of a transaction.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Op {
-    Put { key: String, value: String, lease: i64 },
+    Put {
+        key: String,
+        value: String,
+        lease: i64,
+    },
     /// The keys from the first, up to the second exclusively.
-    Delete { from: String, to: String },
-    Range { from: String, to: String },
+    Delete {
+        from: String,
+        to: String,
+    },
+    Range {
+        from: String,
+        to: String,
+    },
 }
 
 /// A comparison of a transaction; all must hold.
@@ -40,11 +47,14 @@ pub enum Compare {
 /// What a client asked. A put, a deletion or a read by itself is a transaction of one operation.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Call {
-    Txn { compare: Vec<Compare>, then: Vec<Op>, otherwise: Vec<Op> },
+    Txn {
+        compare: Vec<Compare>,
+        then: Vec<Op>,
+        otherwise: Vec<Op>,
+    },
     Grant(i64),
     Revoke(i64),
     /// Not a client's: the lease may expire by itself at any time after it was granted.
-    #[allow(dead_code, reason = "only the simulation's clients have leases")]
     Expire(i64),
 }
 

@@ -4,13 +4,13 @@
 //! may take effect at any later moment, or (which is the same) after everything else. What keeps the search small, and
 //! never changes its verdict:
 //!
-//! - An answer carries the revision, and a value that somebody saw the revision at which it was written: both say in
-//!   which state the call took effect. Only where nobody saw who wrote a revision is there a choice.
+//! - An answer carries the revision, and a value that a client saw the revision at which it was written: both say in
+//!   which state the call took effect. Only where no client saw which call wrote a revision is there a choice.
 //! - A key that was seen as it was long before had not been changed in between.
-//! - A call with a known outcome that changes nothing is taken as soon as it fits: it cannot stand in anybody's way.
-//! - Of unknown calls that are the same (but for values that nobody ever saw) the first is taken first.
+//! - A call with a known outcome that changes nothing is taken as soon as it fits: it cannot block another call.
+//! - Of unknown calls that are the same (but for values that no client ever saw) the first is taken first.
 //! - An unknown change of a lease that owns no keys is taken only right before a call that mentions the lease:
-//!   nobody else can tell the difference.
+//!   no other call can tell the difference.
 
 use std::collections::{HashMap, HashSet};
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
@@ -19,7 +19,7 @@ use super::model::State;
 use super::{Answer, Call, Event, Op, Outcome};
 
 /// States looked at before the search gives up; far more than any history of the tests needs.
-const PATIENCE: usize = 3_000_000;
+const MAX_STATES: usize = 3_000_000;
 
 /// Why a history is not accepted.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -63,7 +63,7 @@ impl Fact {
         }
     }
 
-    /// The lease that an unknown call may change without anybody noticing.
+    /// The lease that an unknown call may change without a visible effect.
     fn changes_lease(&self) -> Option<i64> {
         match self.call {
             Call::Grant(lease) | Call::Revoke(lease) | Call::Expire(lease) if self.is_unknown() => Some(lease),
@@ -83,7 +83,7 @@ fn values(call: &mut Call) -> impl Iterator<Item = &mut String> {
     })
 }
 
-/// Values that somebody saw, and the revision at which they were written.
+/// Values that a client saw, and the revision at which they were written.
 fn witnessed(events: &[Event]) -> HashMap<String, i64> {
     let mut seen = HashMap::new();
     for event in events {
@@ -97,7 +97,7 @@ fn witnessed(events: &[Event]) -> HashMap<String, i64> {
     seen
 }
 
-/// For every key, revisions after the first and up to the second at which it was not changed: somebody saw it so.
+/// For every key, revisions after the first and up to the second at which it was not changed: a client saw it so.
 fn quiet(events: &[Event]) -> HashMap<String, Vec<(i64, i64)>> {
     let mut quiet: HashMap<String, Vec<(i64, i64)>> = HashMap::new();
     for event in events {
@@ -247,7 +247,7 @@ impl Search {
         self.facts.iter().zip(&self.done).any(|(fact, done)| !done && fact.most < revision)
     }
 
-    /// Whether the step from one state to the next changes a key that somebody saw unchanged.
+    /// Whether the step from one state to the next changes a key that a client saw unchanged.
     fn is_refuted(&self, before: &State, after: &State) -> bool {
         let written = after.keys.iter().filter(|(_, seen)| seen.modified == after.revision).map(|(key, _)| key);
         let removed = before.keys.keys().filter(|key| !after.keys.contains_key(*key));
@@ -303,15 +303,17 @@ pub fn linearizable(events: &[Event]) -> Result<(), Rejected> {
             if search.left == 0 {
                 return Ok(());
             }
-            let choices = if seen.insert(search.marks ^ wide(&(&state, owed))) { search.choices(&state, owed) } else { Vec::new() };
+            let choices =
+                if seen.insert(search.marks ^ wide(&(&state, owed))) { search.choices(&state, owed) } else { Vec::new() };
             if search.explained >= best && !choices.is_empty() {
                 best = search.explained;
-                stuck = search.candidates(state.revision).into_iter().take(12).map(|number| told(&search.facts[number])).collect();
+                stuck =
+                    search.candidates(state.revision).into_iter().take(12).map(|number| told(&search.facts[number])).collect();
                 stuck.push(format!("{state:?}"));
             }
             path.push(Place { taken, state, choices, next: 0 });
         }
-        if looked > PATIENCE {
+        if looked > MAX_STATES {
             return Err(Rejected::Undecided);
         }
         let Some(place) = path.last_mut() else { return Err(Rejected::NotLinearizable { explained: best, stuck }) };
@@ -372,8 +374,9 @@ mod tests {
     }
 
     #[test]
-    fn who_wrote_what_nobody_saw_is_found_among_many() {
-        let mut events: Vec<Event> = (0..40).map(|number| event(number, put("k", &format!("x{number}")), (1, u64::MAX), None)).collect();
+    fn unseen_writes_are_ordered_among_many() {
+        let mut events: Vec<Event> =
+            (0..40).map(|number| event(number, put("k", &format!("x{number}")), (1, u64::MAX), None)).collect();
         events.push(event(50, put("j", "y"), (2, 3), Some((22, Answer::Put))));
         events.push(event(50, read("k"), (4, 5), Some((22, shown("x7", 2, 21, 20)))));
         assert_eq!(linearizable(&events), Ok(()));

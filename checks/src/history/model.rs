@@ -25,7 +25,11 @@ impl State {
         let done = |state: &Self| Outcome::Done { revision: state.revision, succeeded: true, answers: Vec::new() };
         match call {
             Call::Grant(lease) => {
-                if self.leases.insert(*lease) { done(self) } else { Outcome::Refused }
+                if self.leases.insert(*lease) {
+                    done(self)
+                } else {
+                    Outcome::Refused
+                }
             }
             Call::Revoke(lease) | Call::Expire(lease) => {
                 if !self.leases.remove(lease) {
@@ -74,7 +78,9 @@ impl State {
                 }
                 Answer::Deleted(i64::try_from(doomed.len()).unwrap_or(i64::MAX))
             }
-            Op::Range { from, to } => Answer::Range(self.within(from, to).map(|(key, seen)| (key.clone(), seen.clone())).collect()),
+            Op::Range { from, to } => {
+                Answer::Range(self.within(from, to).map(|(key, seen)| (key.clone(), seen.clone())).collect())
+            }
         }
     }
 

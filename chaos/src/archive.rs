@@ -1,0 +1,78 @@
+//! Reads the revisions of a run from the observer.
+
+use std::time::Duration;
+
+use anyhow::{Context as _, Result, anyhow};
+use balsa_checks::history::etcd::text;
+use balsa_checks::record::{Change, Object, PODS};
+use balsa_proto::etcd::etcdserverpb::{RangeRequest, kv_client::KvClient};
+use balsa_proto::observer::{ChangesRequest, observer_client::ObserverClient};
+use k8s_openapi::api::core::v1::ConfigMap;
+use prost::Message as _;
+use serde_json::from_slice;
+use tonic::transport::Channel;
+
+use crate::cluster::retry;
+use crate::target::Role;
+use crate::workload::{self, KEYS, Workload, prefix_end};
+
+const MAX_MESSAGE: usize = 256 << 20;
+
+fn decode(key: &str, value: &[u8]) -> Result<Object> {
+    if value.is_empty() {
+        return Ok(Object::Deleted);
+    }
+    if key.starts_with(KEYS) {
+        return Ok(Object::Value(text(value)));
+    }
+    let stored = balsa_proto::api::Object::decode(value).with_context(|| format!("{key} is encrypted or damaged"))?;
+    Ok(match stored.kind.as_str() {
+        "Pod" => {
+            let mut pod: Box<k8s_openapi::api::core::v1::Pod> = from_slice(&stored.body)?;
+            pod.metadata.managed_fields = None;
+            Object::Pod(pod)
+        }
+        "Node" => Object::Node(from_slice(&stored.body)?),
+        "Lease" => Object::Lease(from_slice(&stored.body)?),
+        "PodDisruptionBudget" => Object::Budget(from_slice(&stored.body)?),
+        _ => Object::Value(
+            from_slice::<ConfigMap>(&stored.body)?.data.and_then(|mut data| data.remove("value")).unwrap_or_default(),
+        ),
+    })
+}
+
+/// The state at the revision `start` and every change since, of the keys that the checkers need.
+pub async fn read(workload: &Workload<'_>, observer: &Channel, start: i64) -> Result<Vec<Change>> {
+    let revisions = futures::future::join_all(workload.cluster.stores.iter().map(|(_, store)| workload::revision(store))).await;
+    let end = revisions.into_iter().flatten().max().context("no store reports the last revision")?;
+    let existing = [PODS.to_owned(), "/registry/nodes/".to_owned()];
+    let leases = [Role::Scheduler, Role::Controllers].into_iter().filter_map(Role::lease);
+    let mut prefixes: Vec<String> =
+        leases.map(|name| format!("/registry/leases.coordination.k8s.io/kube-system/{name}")).collect();
+    prefixes.extend(["configmaps", "poddisruptionbudgets.policy"].map(|resource| workload.registry_prefix(resource)));
+    prefixes.extend(existing.iter().cloned().chain([workload.key_prefix()]));
+
+    let mut client = ObserverClient::new(observer.clone()).max_decoding_message_size(MAX_MESSAGE);
+    let (mut request, mut changes) = (ChangesRequest { from: start + 1, to: end, prefixes }, Vec::new());
+    while request.from > 0 {
+        // The observer may still be catching up.
+        let ask = async || client.changes(request.clone()).await.map_err(|status| anyhow!("the observer: {}", status.message()));
+        let page = retry(Duration::from_secs(15), ask).await?.into_inner();
+        for (key, version) in page.changes.into_iter().filter_map(|change| Some((text(&change.key), change.version?))) {
+            let object = decode(&key, &version.value)?;
+            changes.push(Change { revision: version.revision, at: workload.clock.of_wall(version.at_ms), key, object });
+        }
+        request.from = page.next;
+    }
+    let mut client = KvClient::new(observer.clone()).max_decoding_message_size(MAX_MESSAGE);
+    for prefix in existing {
+        let request =
+            RangeRequest { range_end: prefix_end(&prefix).into(), key: prefix.into(), revision: start, ..Default::default() };
+        for kv in client.range(request).await?.into_inner().kvs {
+            let key = text(&kv.key);
+            changes.push(Change { revision: kv.mod_revision, at: 0, object: decode(&key, &kv.value)?, key });
+        }
+    }
+    changes.sort_by_key(|change| change.revision);
+    Ok(changes)
+}

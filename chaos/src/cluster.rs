@@ -1,0 +1,206 @@
+//! The running cluster: its processes as the engine lists them, and connections to them.
+
+use std::collections::HashMap;
+use std::path::PathBuf;
+use std::time::{Duration, Instant};
+
+use anyhow::{Context as _, Result, anyhow, ensure};
+use balsa_process::https::{Answer, Api};
+use balsa_process::tls::{self, TlsIdentity};
+use balsa_proto::etcd::etcdserverpb::StatusRequest;
+use balsa_proto::etcd::etcdserverpb::maintenance_client::MaintenanceClient;
+use bollard::Docker;
+use bollard::models::{ContainerSummary, ContainerSummaryStateEnum};
+use bollard::query_parameters::ListContainersOptionsBuilder;
+use futures::future::{join_all, select_ok};
+use http::Method;
+use k8s_openapi::{List, ListableResource};
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+use tokio::time::{sleep, timeout};
+use tonic::transport::Channel;
+
+use crate::target::Role;
+
+/// The label with the cluster's name on its processes' containers.
+pub const PROJECT: &str = "com.docker.compose.project";
+const SERVICE: &str = "com.docker.compose.service";
+/// The label with the cluster's name on its pods' containers.
+pub const POD_CLUSTER: &str = "balsa.cluster";
+/// The deadline of one request.
+pub const TIMEOUT: Duration = Duration::from_secs(3);
+
+/// Where a cluster is.
+#[derive(Clone)]
+pub struct Site {
+    pub name: String,
+    pub state: PathBuf,
+    pub identity: TlsIdentity,
+    /// The Docker Engine's socket.
+    pub socket: PathBuf,
+    /// What the user types for this program: `balsa` or `cargo balsa`.
+    pub program: String,
+}
+
+/// A process of the cluster, or a container of a pod.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Process {
+    pub name: String,
+    pub container: String,
+    /// The container that owns its network namespace.
+    pub network: String,
+}
+
+impl Process {
+    pub fn role(&self) -> Option<Role> {
+        Role::of(&self.name)
+    }
+}
+
+pub struct Cluster {
+    pub site: Site,
+    pub docker: Docker,
+    pub processes: Vec<Process>,
+    pub stores: Vec<(String, Channel)>,
+    pub apiservers: Vec<(String, Api)>,
+    /// The port of the first apiserver.
+    pub api_port: u16,
+    pub observer: Option<Channel>,
+}
+
+/// A container's label; empty if it has none.
+pub fn label<'a>(container: &'a ContainerSummary, name: &str) -> &'a str {
+    container.labels.as_ref().and_then(|labels| labels.get(name)).map_or("", String::as_str)
+}
+
+pub fn is_running(container: &ContainerSummary) -> bool {
+    container.state == Some(ContainerSummaryStateEnum::RUNNING)
+}
+
+pub fn is_sandbox(container: &ContainerSummary) -> bool {
+    label(container, "balsa.container") == "POD"
+}
+
+/// The engine's filter for objects with all these labels.
+pub fn label_filter(labels: &[(&str, &str)]) -> HashMap<&'static str, Vec<String>> {
+    HashMap::from([("label", labels.iter().map(|(name, value)| format!("{name}={value}")).collect())])
+}
+
+/// Repeats an attempt until it succeeds; after `limit` its last error is returned.
+pub async fn retry<T>(limit: Duration, mut attempt: impl AsyncFnMut() -> Result<T>) -> Result<T> {
+    let deadline = Instant::now() + limit;
+    loop {
+        match attempt().await {
+            Err(_) if Instant::now() < deadline => sleep(Duration::from_millis(250)).await,
+            result => return result,
+        }
+    }
+}
+
+impl Cluster {
+    /// Asks the engine for the cluster's size and ports.
+    pub async fn discover(site: Site) -> Result<Self> {
+        let docker = Docker::connect_with_unix(&site.socket.to_string_lossy(), 60, bollard::API_DEFAULT_VERSION)?;
+        let docker = docker.negotiate_version().await.context("the Docker Engine does not answer")?;
+        let mut cluster =
+            Self { site, docker, processes: vec![], stores: vec![], apiservers: vec![], api_port: u16::MAX, observer: None };
+        let mut found = cluster.containers(&[(PROJECT, &cluster.site.name)]).await?;
+        found.sort_by(|a, b| label(a, SERVICE).cmp(label(b, SERVICE)));
+        let id_of = |service: &str| found.iter().find(|container| label(container, SERVICE) == service)?.id.clone();
+        for name in found.iter().map(|container| label(container, SERVICE).to_owned()) {
+            let Some((role, container)) = Role::of(&name).zip(id_of(&name)) else { continue };
+            let identity = &cluster.site.identity;
+            let channel =
+                |port| anyhow::Ok(tls::endpoint(&name, &format!("https://localhost:{port}"), Some(identity))?.connect_lazy());
+            match (role, cluster.published_port(&container).await?) {
+                (Role::Store, Some(port)) => cluster.stores.push((name.clone(), channel(port)?)),
+                (Role::Apiserver, Some(port)) => {
+                    cluster.api_port = cluster.api_port.min(port);
+                    cluster.apiservers.push((name.clone(), Api::new(identity.clone(), port)));
+                }
+                (Role::Observer, Some(port)) => cluster.observer = Some(channel(port)?),
+                _ => {}
+            }
+            let network = id_of(&format!("{name}-net")).unwrap_or_else(|| container.clone());
+            cluster.processes.push(Process { name, container, network });
+        }
+        let Site { name, program, .. } = &cluster.site;
+        ensure!(
+            !cluster.stores.is_empty() && !cluster.apiservers.is_empty(),
+            "cluster {name:?} is not running: `{program} up` starts it"
+        );
+        Ok(cluster)
+    }
+
+    async fn published_port(&self, container: &str) -> Result<Option<u16>> {
+        let bindings = self.docker.inspect_container(container, None).await?.host_config.and_then(|host| host.port_bindings);
+        Ok(bindings
+            .into_iter()
+            .flat_map(HashMap::into_values)
+            .flatten()
+            .flatten()
+            .find_map(|binding| binding.host_port?.parse().ok()))
+    }
+
+    /// The folder of locks, active faults and reports.
+    pub fn folder(&self) -> PathBuf {
+        self.site.state.join("chaos-runs")
+    }
+
+    pub fn with_role(&self, role: Role) -> impl Iterator<Item = &Process> {
+        self.processes.iter().filter(move |process| process.role() == Some(role))
+    }
+
+    /// All containers with these labels, stopped ones too.
+    pub async fn containers(&self, labels: &[(&str, &str)]) -> Result<Vec<ContainerSummary>> {
+        let options = ListContainersOptionsBuilder::default().all(true).filters(&label_filter(labels)).build();
+        self.docker.list_containers(Some(options)).await.context("the Docker Engine does not list containers")
+    }
+
+    /// The labels of the containers and volumes of a namespace's pods.
+    pub fn pod_labels<'a>(&'a self, namespace: &'a str) -> [(&'a str, &'a str); 2] {
+        [(POD_CLUSTER, &self.site.name), ("balsa.pod.namespace", namespace)]
+    }
+
+    /// The highest term in which a store claims to lead, and that store.
+    pub async fn store_leader(&self) -> Option<(u64, String)> {
+        let claim = async |(name, channel): &(String, Channel)| {
+            let mut client = MaintenanceClient::new(channel.clone());
+            let status = timeout(Duration::from_millis(500), client.status(StatusRequest {})).await.ok()?.ok()?.into_inner();
+            (status.header?.member_id == status.leader).then(|| (status.raft_term, name.clone()))
+        };
+        join_all(self.stores.iter().map(claim)).await.into_iter().flatten().max()
+    }
+
+    /// Sends a request to one apiserver after the other, until one responds without a server error.
+    pub async fn send(&self, method: Method, path: &str, body: Option<&Value>) -> Result<Answer> {
+        let mut failure = anyhow!("there is no apiserver");
+        for (name, api) in &self.apiservers {
+            match api.send(method.clone(), path, body, TIMEOUT).await {
+                Ok(answer) if answer.code < 500 => return Ok(answer),
+                Ok(answer) => failure = anyhow!("{name}: {method} {path}: {} {}", answer.code, answer.body),
+                Err(error) => failure = error,
+            }
+        }
+        Err(failure)
+    }
+
+    /// Reads an object from the apiserver that responds first.
+    pub async fn get<T: DeserializeOwned>(&self, path: &str) -> Result<T> {
+        let (object, _) = select_ok(self.apiservers.iter().map(|(_, api)| Box::pin(api.get(path)))).await?;
+        serde_json::from_value(object).with_context(|| format!("GET {path}"))
+    }
+
+    /// Lists a kind in a namespace, or with `""` in the whole cluster.
+    pub async fn list<T: ListableResource + DeserializeOwned>(&self, namespace: &str) -> Result<Vec<T>> {
+        Ok(self.get::<List<T>>(&collection(T::API_VERSION, namespace, T::URL_PATH_SEGMENT)).await?.items)
+    }
+}
+
+/// The path of a resource in a namespace, or with `""` in the whole cluster.
+pub fn collection(api_version: &str, namespace: &str, resource: &str) -> String {
+    let root = if api_version.contains('/') { "apis" } else { "api" };
+    let scope = if namespace.is_empty() { String::new() } else { format!("/namespaces/{namespace}") };
+    format!("/{root}/{api_version}{scope}/{resource}")
+}

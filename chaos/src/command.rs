@@ -1,0 +1,264 @@
+//! The command lines of `chaos` and `fault`.
+
+use std::fs::{self, File};
+use std::path::{Path, PathBuf};
+use std::process::ExitCode;
+
+use anyhow::{Context as _, Result, anyhow, bail, ensure};
+use balsa_checks::Verdict;
+use balsa_process::failpoint::PLANTED_BUGS;
+use clap::{Args, Subcommand};
+use tokio::runtime::Runtime;
+
+use crate::cluster::{Cluster, Site};
+use crate::experiment::Experiment;
+use crate::fault::{Fault, Kind, Span};
+use crate::nemesis::{self, Nemesis};
+use crate::report::{self, Report, progress};
+use crate::target::Target;
+use crate::ticket::Effect;
+use crate::workload::proxy::Lie;
+use crate::workload::{self, Clock};
+use crate::{run, schedule};
+
+/// The exit code of UNKNOWN, and of a run that could not take place.
+pub const UNKNOWN: u8 = 2;
+const MIN_FREE_BYTES: u64 = 256 << 20;
+
+/// Flags of `chaos`.
+#[derive(Args, Debug, Clone)]
+#[command(after_help = "Exit codes: 0 PASS, 1 FAIL, 2 UNKNOWN or not run.")]
+pub struct ChaosOptions {
+    #[command(subcommand)]
+    verb: Option<ChaosVerb>,
+    /// How long faults are injected [default: 60s].
+    #[arg(long = "for", value_name = "DURATION")]
+    duration: Option<Span>,
+    /// Only these kinds of fault [default: all but engine-restart].
+    #[arg(long, value_name = "FAULT", value_delimiter = ',')]
+    only: Vec<Kind>,
+    /// Only these targets: store:leader, node2, pod:NAMESPACE/POD, ….
+    #[arg(long, value_delimiter = ',')]
+    target: Vec<Target>,
+    #[command(flatten)]
+    run: RunOptions,
+}
+
+#[derive(Subcommand, Debug, Clone)]
+enum ChaosVerb {
+    /// Run experiments.
+    Run {
+        #[arg(required = true, value_name = "NAME|FILE|all")]
+        experiments: Vec<String>,
+    },
+    /// List the ready-made experiments.
+    List,
+}
+
+#[derive(Args, Debug, Clone)]
+pub(crate) struct RunOptions {
+    /// Decides the faults and random targets [default: at random].
+    #[arg(long, global = true)]
+    seed: Option<u64>,
+    /// Leave the workload's namespace and keys until the next run.
+    #[arg(long, global = true)]
+    keep: bool,
+    /// Where reports and junit.xml go [default: a new folder in chaos-runs/ of the cluster's folder].
+    #[arg(long, global = true, value_name = "DIR")]
+    report: Option<PathBuf>,
+    /// Test the checkers: falsify one message between the cluster and the workload.
+    #[arg(long, global = true)]
+    pub lie: Option<Lie>,
+    /// Test the checkers: switch on a bug in stores built with the feature planted-bugs. It can corrupt the cluster's data.
+    #[arg(long, global = true, value_name = "BUG", value_parser = PLANTED_BUGS)]
+    pub plant: Option<String>,
+    #[command(flatten)]
+    pub engine: EngineOptions,
+}
+
+#[derive(Args, Debug, Clone)]
+pub(crate) struct EngineOptions {
+    /// Allow engine-restart although the engine runs containers outside this cluster.
+    #[arg(long, global = true)]
+    pub shared_engine: bool,
+}
+
+/// Flags of `fault`.
+#[derive(Args, Debug, Clone)]
+#[command(subcommand_negates_reqs = true)]
+pub struct FaultOptions {
+    #[command(subcommand)]
+    verb: Option<FaultVerb>,
+    #[command(flatten)]
+    fault: Option<Fault>,
+    #[command(flatten)]
+    engine: EngineOptions,
+}
+
+#[derive(Subcommand, Debug, Clone)]
+enum FaultVerb {
+    /// List the active faults with the time that is left.
+    List,
+    /// End all faults now, and remove the workload of a run that was killed or kept.
+    Heal,
+}
+
+/// Writes the story of a pod (`namespace/name`) as a page; the port is that of the cluster's first apiserver.
+pub type StoryWriter<'a> = &'a dyn Fn(u16, &str, &Path) -> Result<()>;
+
+/// Held for as long as experiments run.
+fn lock(cluster: &Cluster) -> Result<File> {
+    let path = cluster.folder().join("lock");
+    let file = fs::create_dir_all(cluster.folder()).and_then(|()| File::create(&path));
+    let file = file.with_context(|| format!("cannot create {}", path.display()))?;
+    ensure!(file.try_lock().is_ok(), "another chaos run is using cluster {:?}: wait for its end", cluster.site.name);
+    Ok(file)
+}
+
+fn check_room(folder: &Path) -> Result<()> {
+    fs::create_dir_all(folder).with_context(|| format!("cannot create {}", folder.display()))?;
+    let disk = nix::sys::statvfs::statvfs(folder)?;
+    let free = disk.blocks_available() * disk.fragment_size();
+    ensure!(
+        free >= MIN_FREE_BYTES,
+        "{} has {} MiB free, and a run needs {} MiB",
+        folder.display(),
+        free >> 20,
+        MIN_FREE_BYTES >> 20
+    );
+    Ok(())
+}
+
+/// The command as it was typed, with the seed.
+fn repeat_command(program: &str, options: &RunOptions, seed: u64) -> String {
+    let quoted = |word: std::ffi::OsString| {
+        let word = word.to_string_lossy().into_owned();
+        let is_plain = !word.is_empty() && word.chars().all(|c| c.is_ascii_alphanumeric() || "-_=:,./".contains(c));
+        if is_plain { word } else { format!("'{}'", word.replace('\'', r"'\''")) }
+    };
+    let words = std::env::args_os().skip(1).map(quoted).chain(options.seed.is_none().then(|| format!("--seed {seed}")));
+    format!("{program} {}", words.collect::<Vec<_>>().join(" "))
+}
+
+/// The verb `chaos`. `site` is called once the input is known to be valid.
+pub fn chaos(
+    options: &ChaosOptions,
+    runtime: &Runtime,
+    site: impl FnOnce() -> Result<Site>,
+    story: StoryWriter<'_>,
+) -> Result<ExitCode> {
+    let seed = options.run.seed.unwrap_or_else(|| rand::random_range(1..1_000_000));
+    let experiments = match &options.verb {
+        Some(ChaosVerb::List) => {
+            for Experiment { name, description, duration, .. } in Experiment::load("all")? {
+                println!(
+                    "{name:<23}{:>3} s  {}",
+                    duration.0.as_secs(),
+                    description.split_inclusive(". ").next().unwrap_or_default().trim()
+                );
+            }
+            return Ok(ExitCode::SUCCESS);
+        }
+        Some(ChaosVerb::Run { experiments }) => {
+            let draws_faults = options.duration.is_some() || !options.only.is_empty() || !options.target.is_empty();
+            ensure!(!draws_faults, "--for, --only and --target do not apply to `run`: an experiment has its own faults");
+            experiments.iter().map(|name| Experiment::load(name)).collect::<Result<Vec<_>>>()?.concat()
+        }
+        None => {
+            let duration = options.duration.unwrap_or(Span(std::time::Duration::from_secs(60)));
+            let faults = schedule::draw(seed, duration.0, &options.only, &options.target)?;
+            vec![Experiment { name: "random".to_owned(), duration, faults, ..Experiment::default() }]
+        }
+    };
+    let cluster = runtime.block_on(Cluster::discover(site()?))?;
+    Ok(ExitCode::from(match run_all(runtime, &cluster, &experiments, &options.run, seed, story)? {
+        Verdict::Pass => 0,
+        Verdict::Fail => 1,
+        Verdict::Unknown => UNKNOWN,
+    }))
+}
+
+fn run_all(
+    runtime: &Runtime,
+    cluster: &Cluster,
+    experiments: &[Experiment],
+    options: &RunOptions,
+    seed: u64,
+    story: StoryWriter<'_>,
+) -> Result<Verdict> {
+    let _lock = lock(cluster)?;
+    check_room(&cluster.folder())?;
+    runtime.block_on(run::check_health(cluster))?;
+    for (index, experiment) in experiments.iter().enumerate() {
+        let name = &experiment.name;
+        ensure!(experiments[..index].iter().all(|earlier| earlier.name != *name), "two experiments have the name {name:?}");
+        runtime.block_on(run::check_fit(cluster, experiment)).with_context(|| format!("cannot run {name}"))?;
+    }
+    let folder =
+        options.report.clone().unwrap_or_else(|| cluster.folder().join(jiff::Zoned::now().strftime("%Y%m%d-%H%M%S").to_string()));
+    check_room(&folder)?;
+    let interrupt = runtime.block_on(async { balsa_process::shutdown::on_signal() })?;
+    let mut reports = Vec::new();
+    for experiment in experiments {
+        let result = runtime.block_on(interrupt.run_until_cancelled(async {
+            run::check_health(cluster).await?;
+            workload::remove(cluster).await?;
+            run::run(cluster, experiment, options, seed).await
+        }));
+        let mut report = match result.unwrap_or_else(|| Err(anyhow!("interrupted"))) {
+            Ok(report) => Report { command: repeat_command(&cluster.site.program, options, seed), ..report },
+            Err(error) => Report::not_run(experiment, &error),
+        };
+        let page = report.save(&folder.join(&experiment.name), |pod, page| story(cluster.api_port, pod, page))?;
+        println!("\n{}report: {}\n", report::text::render(&report), page.display());
+        reports.push(Report { record: Default::default(), ..report });
+        if interrupt.is_cancelled() {
+            break;
+        }
+    }
+    if !options.keep
+        && let Err(error) = runtime.block_on(workload::remove(cluster))
+    {
+        progress(format_args!("cannot remove the workload ({error:#}); `{} fault heal` does it later", cluster.site.program));
+    }
+    report::write(&folder.join("junit.xml"), &report::junit::render(&reports))?;
+    if reports.len() > 1 {
+        print!("{}", report::text::summary(&reports));
+    }
+    Ok(reports.iter().map(|report| report.verdict).max().unwrap_or(Verdict::Unknown))
+}
+
+/// The verb `fault`. Ctrl-C needs no handler: the injector heals when this process is gone.
+pub async fn fault(options: &FaultOptions, site: Site) -> Result<()> {
+    let cluster = &Cluster::discover(site).await?;
+    match (&options.verb, &options.fault) {
+        (Some(FaultVerb::Heal), _) => {
+            println!("{}", nemesis::heal(cluster).await?);
+            if let Ok(_lock) = lock(cluster) {
+                workload::remove(cluster).await.context("cannot look for the workload of an earlier run")?;
+            }
+        }
+        (None, Some(fault)) => {
+            fault.validate()?;
+            let nemesis =
+                Nemesis { cluster, clock: Clock::start(), namespace: "default", shared_engine: options.engine.shared_engine };
+            let injections = tokio::select! {
+                injections = nemesis.inject(fault, rand::random::<u16>().into()) => injections,
+                never = report::countdown(cluster) => match never {},
+            };
+            if injections.iter().any(|injection| !matches!(injection.effect, Effect::Measured(_))) {
+                bail!("{fault} did not take effect");
+            }
+            progress(format_args!(
+                "{:>7}  {}",
+                report::seconds(nemesis.clock.now()),
+                if fault.kind.is_instant() { "done" } else { "healed" }
+            ));
+        }
+        _ => match report::active_faults(cluster).as_slice() {
+            [] => println!("no fault is active; `{} fault --help` lists the kinds", cluster.site.program),
+            active => println!("{}", active.join("\n")),
+        },
+    }
+    Ok(())
+}

@@ -1,0 +1,55 @@
+//! Restarting the Docker Engine: through systemd, or by hand if `balsa up` has started it.
+
+use std::fs::{self, File};
+use std::path::Path;
+use std::process::{Command, Stdio};
+use std::time::Duration;
+
+use anyhow::{Context as _, Result};
+use nix::sched::{CloneFlags, setns};
+use nix::sys::signal::{SigSet, Signal, kill};
+use nix::unistd::Pid;
+
+use super::{output, process};
+
+/// In the cluster's folder: the process id of an engine that `up` has started.
+const OWN_PID: &str = "dockerd.pid";
+
+fn read_pid(file: &Path) -> Option<Pid> {
+    fs::read_to_string(file).ok()?.trim().parse().ok().map(Pid::from_raw)
+}
+
+/// The process of the machine's engine.
+pub fn pid() -> Option<Pid> {
+    read_pid(Path::new("/var/run/docker.pid"))
+}
+
+/// The engine's process, if `up` has started it for the cluster with this folder.
+pub fn own_pid(state: &Path) -> Option<Pid> {
+    pid().filter(|pid| read_pid(&state.join(OWN_PID)) == Some(*pid))
+}
+
+/// Runs to its end whatever happens to the tool: half a restart would leave the engine down.
+pub(super) fn restart(ticket: &Path) -> Result<String> {
+    let state = ticket.ancestors().nth(2).context("the ticket is not in a cluster's folder")?;
+    let Some(old) = own_pid(state) else {
+        // The ticket's path is out of reach in the machine's file system.
+        fs::remove_file(ticket)?;
+        setns(File::open("/proc/1/ns/mnt")?, CloneFlags::CLONE_NEWNS).context("cannot enter the machine's file system")?;
+        output("systemctl", &["restart", "--no-block", "docker"])?;
+        return Ok("systemd restarts the engine".to_owned());
+    };
+    let command_line = fs::read_to_string(format!("/proc/{old}/cmdline"))?;
+    let log = File::options().append(true).create(true).open(state.join("dockerd.log"))?;
+    kill(old, Signal::SIGTERM)?;
+    while process::is_alive(old) {
+        std::thread::sleep(Duration::from_millis(50));
+    }
+    // A child inherits the signal mask.
+    SigSet::empty().thread_set_mask()?;
+    let mut start = Command::new("setsid");
+    let new =
+        start.args(command_line.split_terminator('\0')).stdin(Stdio::null()).stdout(log.try_clone()?).stderr(log).spawn()?.id();
+    fs::write(state.join(OWN_PID), new.to_string())?;
+    Ok(format!("process {old} exited"))
+}

@@ -1,0 +1,83 @@
+//! Faults inside a process: renews the switch of one of its failpoints and waits for its proof.
+
+use std::fs;
+use std::io::Write as _;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use anyhow::{Result, bail, ensure};
+use balsa_process::failpoint::Failpoint;
+use nix::sys::signal::{Signal, kill};
+use nix::unistd::Pid;
+
+use super::{Injector, Unsupported, process};
+use crate::cluster::Process;
+
+/// How long a process gets to report the effect. An idle cluster writes every two seconds.
+const PROOF_TIMEOUT: Duration = Duration::from_secs(12);
+
+/// A failpoint that is on in one process, across its restarts.
+struct Switch<'a> {
+    failpoint: &'a Failpoint,
+    target: &'a Process,
+    pid: Pid,
+    proof: Option<String>,
+}
+
+impl Switch<'_> {
+    /// The root of the process; `None` while it waits for its restart.
+    fn root(&mut self) -> Option<PathBuf> {
+        if !process::is_alive(self.pid) {
+            self.pid = process::main_pid(&self.target.container)?;
+        }
+        Some(PathBuf::from(format!("/proc/{}/root", self.pid)))
+    }
+
+    /// Fails only when the process exits meanwhile; the next call finds its successor.
+    fn renew(&mut self, value: i64) -> Option<()> {
+        let root = self.root()?;
+        // Without truncation and with a fixed width, so that a reader never sees a part.
+        let mut file =
+            fs::File::options().write(true).create(true).truncate(false).open(self.failpoint.switch_file(&root)).ok()?;
+        file.write_all(format!("{value:020}").as_bytes()).ok()?;
+        if self.proof.is_none() {
+            self.proof = fs::read_to_string(self.failpoint.proof_file(&root)).ok().filter(|proof| !proof.is_empty());
+        }
+        kill(self.pid, Signal::SIGURG).ok()
+    }
+}
+
+impl Drop for Switch<'_> {
+    fn drop(&mut self) {
+        // A process that is down removes the expired files when it starts.
+        if let Some(root) = self.root() {
+            self.failpoint.remove_files(&root);
+        }
+    }
+}
+
+pub(super) fn hold(injector: &Injector, failpoint: &Failpoint) -> Result<()> {
+    let mut switches = Vec::new();
+    for target in &injector.order.targets {
+        let pid = process::await_pid(injector, target)?;
+        if Path::new(&format!("/proc/{pid}/root/etcd")).exists() {
+            bail!(Unsupported(format!("{} is a real etcd, which has no failpoints", target.name)));
+        }
+        switches.push(Switch { failpoint, target, pid, proof: None });
+    }
+    let mut is_proven = false;
+    while injector.tick() || (!is_proven && injector.is_wanted()) {
+        for switch in &mut switches {
+            switch.renew(injector.order.amount);
+        }
+        if !is_proven && let Some(proof) = switches.iter().find_map(|switch| switch.proof.clone()) {
+            injector.prove(proof)?;
+            is_proven = true;
+        }
+        ensure!(
+            is_proven || injector.started.elapsed() < PROOF_TIMEOUT,
+            "the process reported no effect within {PROOF_TIMEOUT:?}"
+        );
+    }
+    Ok(())
+}

@@ -1,0 +1,31 @@
+//! JUnit XML: a suite per experiment, a case per check. UNKNOWN is an error, so that no CI shows it as green. Pure.
+
+use balsa_checks::{Problem, Verdict};
+
+use super::{Report, escaped, text};
+
+pub fn render(reports: &[Report]) -> String {
+    let mut out = String::from("<?xml version=\"1.0\" encoding=\"UTF-8\"?>\n<testsuites>\n");
+    for report in reports {
+        let count = |verdict| report.findings.iter().filter(|finding| finding.verdict() == verdict).count();
+        let (name, tests, failures, errors) =
+            (escaped(&report.name), report.findings.len(), count(Verdict::Fail), count(Verdict::Unknown));
+        out += &format!(
+            "<testsuite name=\"{name}\" tests=\"{tests}\" failures=\"{failures}\" errors=\"{errors}\" time=\"{:.1}\">\n",
+            report.seconds
+        );
+        for finding in &report.findings {
+            let result = match &finding.problem {
+                None => String::new(),
+                Some(Problem::Undecided(reason)) => format!("<error message=\"{}\"/>", escaped(reason)),
+                Some(Problem::Violated(example)) => {
+                    let details = text::counterexample(example) + &report.command;
+                    format!("<failure message=\"{}\">{}</failure>", escaped(&example.reason), escaped(&details))
+                }
+            };
+            out += &format!("<testcase classname=\"{name}\" name=\"{}\">{result}</testcase>\n", escaped(&finding.check));
+        }
+        out += "</testsuite>\n";
+    }
+    out + "</testsuites>\n"
+}

@@ -1,0 +1,82 @@
+//! The faults of `balsa chaos` without an experiment: a pure function of the seed.
+
+use std::time::Duration;
+
+use anyhow::{Result, ensure};
+use clap::ValueEnum as _;
+use rand::rngs::Xoshiro256PlusPlus;
+use rand::seq::{IndexedRandom as _, SliceRandom as _};
+use rand::{RngExt as _, SeedableRng as _};
+
+use crate::fault::{Fault, Kind, Offset, Span, word};
+use crate::target::{Choice, Role, Target};
+
+/// One fault starts per slot and ends within it.
+const SLOT: Duration = Duration::from_secs(7);
+
+/// The stores are listed three times: most promises depend on them.
+const TARGETS: [(Role, Choice); 7] = [
+    (Role::Store, Choice::Leader),
+    (Role::Store, Choice::Leader),
+    (Role::Store, Choice::Random),
+    (Role::Apiserver, Choice::Random),
+    (Role::Scheduler, Choice::Leader),
+    (Role::Controllers, Choice::Leader),
+    (Role::Node, Choice::Random),
+];
+
+/// Draws faults for this long. No kind comes twice before each has come once. An engine restart affects other containers, so it
+/// is drawn only if `only` names it.
+pub fn draw(seed: u64, duration: Duration, only: &[Kind], targets: &[Target]) -> Result<Vec<Fault>> {
+    ensure!(duration.as_secs() >= 5, "--for must be at least 5s");
+    let mut rng = Xoshiro256PlusPlus::seed_from_u64(seed);
+    let fits = |kind: &Kind| targets.is_empty() || targets.iter().any(|target| kind.accepts(target));
+    for kind in only {
+        ensure!(fits(kind) || *kind == Kind::EngineRestart, "{} cannot target any of --target", word(kind));
+    }
+    let mut kinds = only.to_vec();
+    if only.is_empty() {
+        kinds.extend(Kind::value_variants().iter().filter(|kind| **kind != Kind::EngineRestart && fits(kind)));
+    }
+    kinds.shuffle(&mut rng);
+    let usual = TARGETS.map(|(role, choice)| Target::Chosen(Some(role), choice));
+    let targets = if targets.is_empty() { &usual } else { targets };
+    let slots = (duration.as_secs() / SLOT.as_secs()).max(1) as u32;
+    let fault = |(slot, &kind): (u32, &Kind)| {
+        let candidates: Vec<&Target> = targets.iter().filter(|target| kind.accepts(target)).collect();
+        Fault {
+            at: Span(Duration::from_secs(1) + SLOT * slot),
+            target: candidates.choose(&mut rng).map(|target| (*target).clone()),
+            duration: Some(Span(Duration::from_secs(rng.random_range(3..=5).min(duration.as_secs() - 1)))),
+            by: (kind == Kind::ClockSkew).then(|| Offset(if rng.random() { 30_000 } else { -30_000 })),
+            every: (kind == Kind::HuntLeader).then_some(Span(Duration::from_secs(2))),
+            ..Fault::new(kind)
+        }
+    };
+    Ok((0..slots).zip(kinds.iter().cycle()).map(fault).collect())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_seed_gives_the_same_valid_faults_within_the_duration() {
+        for seed in 0..500 {
+            let duration = Duration::from_secs(5 + seed % 100);
+            let faults = draw(seed, duration, &[], &[]).unwrap();
+            assert_eq!(faults, draw(seed, duration, &[], &[]).unwrap());
+            for fault in faults {
+                fault.validate().unwrap();
+                assert!(fault.at.0 + fault.duration() <= duration && fault.kind != Kind::EngineRestart, "{fault:?}");
+            }
+        }
+    }
+
+    #[test]
+    fn only_named_targets_are_hit() {
+        let (minute, node) = (Duration::from_secs(60), [Target::Named("node2".into())]);
+        assert!(draw(1, minute, &[], &node).unwrap().iter().all(|fault| fault.target() == node[0]));
+        assert!(draw(1, minute, &[Kind::DiskFull], &node).unwrap_err().to_string().contains("disk-full cannot target"));
+    }
+}

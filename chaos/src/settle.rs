@@ -1,0 +1,161 @@
+//! The steady state: what is not as specified in the cluster and the workload, and the final reads.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use anyhow::{Result, ensure};
+use balsa_api::pod::{is_ready, is_terminal};
+use balsa_checks::record::{End, Micros, PODS, Record};
+use http::Method;
+use jiff::{SignedDuration, Timestamp};
+use k8s_openapi::api::apps::v1::{Deployment, StatefulSet};
+use k8s_openapi::api::batch::v1::Job;
+use k8s_openapi::api::core::v1::{Node, Pod};
+use k8s_openapi::api::policy::v1::PodDisruptionBudget;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
+
+use crate::cluster::{Cluster, PROJECT, TIMEOUT, collection, is_running};
+use crate::target::{Role, leader_lease};
+use crate::workload::pods::{CALLER, DB, UNREADY, WEB, app, is_complete};
+use crate::workload::{self, Workload};
+
+/// How many of the last calls of the Service must have reached a ready pod.
+const CALLS: usize = 6;
+
+fn name(metadata: &ObjectMeta) -> &str {
+    metadata.name.as_deref().unwrap_or_default()
+}
+
+/// What is wrong with the cluster's processes. Leaders must have renewed their Leases after `since`.
+pub async fn cluster_problems(cluster: &Cluster, since: Timestamp) -> Result<Vec<String>> {
+    let containers = cluster.containers(&[(PROJECT, &cluster.site.name)]).await?;
+    let runs = |id: &String| containers.iter().any(|found| found.id.as_ref() == Some(id) && is_running(found));
+    let stopped = cluster.processes.iter().filter(|process| !runs(&process.container));
+    let mut problems: Vec<String> = stopped.map(|process| format!("{} is not running", process.name)).collect();
+    for (name, store) in &cluster.stores {
+        problems.extend(workload::revision(store).await.err().map(|error| format!("{name} does not serve reads: {error}")));
+    }
+    for (name, api) in &cluster.apiservers {
+        let is_ready = api.send(Method::GET, "/readyz", None, TIMEOUT).await.is_ok_and(|answer| answer.code == 200);
+        problems.extend((!is_ready).then(|| format!("{name} is not ready")));
+    }
+    if !problems.is_empty() {
+        return Ok(problems);
+    }
+    for lease in [Role::Scheduler, Role::Controllers].into_iter().filter_map(Role::lease) {
+        let renewed = leader_lease(cluster, lease).await?.spec.and_then(|spec| spec.renew_time);
+        let is_renewed =
+            renewed.is_some_and(|renewed| (since..Timestamp::now() + SignedDuration::from_secs(1)).contains(&renewed.0));
+        problems.extend((!is_renewed).then(|| format!("{lease} has no leader")));
+    }
+    let nodes = cluster.list::<Node>("").await?;
+    for process in cluster.with_role(Role::Node) {
+        let own = nodes.iter().filter(|node| name(&node.metadata) == process.name);
+        let mut conditions = own.filter_map(|node| node.status.as_ref()?.conditions.as_ref()).flatten();
+        let is_ready = conditions.any(|condition| condition.type_ == "Ready" && condition.status == "True");
+        problems.extend((!is_ready).then(|| format!("{} is not Ready", process.name)));
+    }
+    Ok(problems)
+}
+
+/// The workload's pods, and what has not reached its specification.
+pub async fn pod_problems(cluster: &Cluster, namespace: &str) -> Result<(Vec<Pod>, Vec<String>)> {
+    let (pods, mut problems) = (cluster.list::<Pod>(namespace).await?, Vec::new());
+    for pod in &pods {
+        let (name, phase) =
+            (name(&pod.metadata), pod.status.as_ref().and_then(|status| status.phase.as_deref()).unwrap_or_default());
+        if pod.metadata.deletion_timestamp.is_some() {
+            problems.push(format!("pod {name} is terminating"));
+        } else if !(is_ready(pod) || is_terminal(pod) || (name == UNREADY && phase == "Running")) {
+            problems.push(format!("pod {name} is {phase} and not ready"));
+        }
+    }
+    if !problems.is_empty() {
+        return Ok((pods, problems));
+    }
+    let ready =
+        |owner: &ObjectMeta| i32::try_from(pods.iter().filter(|pod| app(pod) == name(owner) && is_ready(pod)).count()).ok();
+    for Deployment { metadata, spec, status } in cluster.list(namespace).await? {
+        let (wanted, status) = (spec.and_then(|spec| spec.replicas), status.unwrap_or_default());
+        if status.observed_generation != metadata.generation
+            || [ready(&metadata), status.replicas, status.updated_replicas] != [wanted; 3]
+        {
+            problems.push(format!("Deployment {} has not finished its rollout", name(&metadata)));
+        }
+    }
+    for StatefulSet { metadata, spec, .. } in cluster.list(namespace).await? {
+        problems.extend(
+            (ready(&metadata) != spec.and_then(|spec| spec.replicas))
+                .then(|| format!("StatefulSet {} lacks a pod", name(&metadata))),
+        );
+    }
+    for job in cluster.list::<Job>(namespace).await?.iter().filter(|job| !is_complete(job)) {
+        problems.push(format!("Job {} has not completed with exactly its completions", name(&job.metadata)));
+    }
+    for PodDisruptionBudget { metadata, status, .. } in cluster.list(namespace).await? {
+        // An eviction that failed after it was counted holds its place for two minutes, as in Kubernetes.
+        let is_open = status.is_some_and(|status| status.disruptions_allowed > Some(0) || status.disrupted_pods.is_some());
+        problems.extend((!is_open).then(|| format!("PodDisruptionBudget {} allows no eviction", name(&metadata))));
+    }
+    Ok((pods, problems))
+}
+
+/// Watchers that have not got past a revision: for pods that of the newest pod, else the one at which the cluster was healthy.
+fn lagging_watchers(record: &Record, pods: &[Pod], healthy: i64) -> Vec<String> {
+    let newest_pod = pods.iter().filter_map(|pod| pod.metadata.resource_version.as_ref()?.parse().ok()).max().unwrap_or(0);
+    let current: BTreeMap<_, _> = record.watches.iter().map(|watch| (&watch.watcher, watch)).collect();
+    let lagging = current.into_values().filter_map(|watch| {
+        let reached = watch.events.last().map_or(watch.after, |event| event.revision);
+        let due = if watch.prefix.starts_with(PODS) { newest_pod } else { healthy };
+        (reached < due).then(|| format!("{} is at revision {reached} of {due}", watch.watcher))
+    });
+    lagging.filter(|_| record.history.len() < workload::MAX_OPERATIONS).collect()
+}
+
+async fn log(workload: &Workload<'_>, pod: &str) -> Result<String> {
+    let answer =
+        workload.cluster.send(Method::GET, &collection("v1", workload.namespace, &format!("pods/{pod}/log")), None).await?;
+    ensure!(answer.code == 200, "cannot read the log of pod {pod}: {}", answer.body);
+    Ok(answer.body)
+}
+
+/// One look at everything. `healthy` keeps the revision at which the processes were first found healthy.
+async fn look(workload: &Workload<'_>, since: Timestamp, healthy: &mut Option<i64>) -> Result<End> {
+    let Workload { cluster, namespace, .. } = workload;
+    let mut end = End { unsettled: cluster_problems(cluster, since).await?, ..End::default() };
+    if !end.unsettled.is_empty() {
+        return Ok(end);
+    }
+    let healthy = *healthy.get_or_insert(workload::revision(&cluster.stores[0].1).await?);
+    let (pods, problems) = pod_problems(cluster, namespace).await?;
+    end.unsettled = [problems, lagging_watchers(&workload.record.lock(), &pods, healthy)].concat();
+    if !end.unsettled.is_empty() || !workload.settings.pods {
+        return Ok(end);
+    }
+    let names =
+        |wanted| pods.iter().filter(move |pod| app(pod) == wanted && is_ready(pod)).map(|pod| name(&pod.metadata).to_owned());
+    end.ready_backends = names(WEB).collect();
+    let calls = log(workload, CALLER).await?;
+    let answers = calls.lines().rev().take(CALLS).chain(calls.lines().find(|answer| *answer == UNREADY));
+    end.service_answers = answers.map(str::to_owned).collect();
+    for pod in names(DB) {
+        end.logs.insert(format!("{namespace}/{pod}"), log(workload, &pod).await?);
+    }
+    end.leftovers = crate::leftovers::find(workload, &pods).await?;
+    Ok(end)
+}
+
+/// Waits until the cluster has settled, or until `limit` after the faults were healed, and returns the last look.
+pub async fn settle(workload: &Workload<'_>, healed: Micros, limit: Duration) -> End {
+    let (since, mut healthy) = (workload.clock.wall + Duration::from_micros(healed), None);
+    loop {
+        let end = look(workload, since, &mut healthy).await;
+        let end = end.unwrap_or_else(|error| End { unsettled: vec![format!("{error:#}")], ..End::default() });
+        let (at, is_served) =
+            (workload.clock.now(), end.service_answers.iter().all(|answer| end.ready_backends.contains(answer)));
+        if (end.unsettled.is_empty() && end.leftovers.is_empty() && is_served) || Duration::from_micros(at - healed) > limit {
+            return End { healed, at, ..end };
+        }
+        tokio::time::sleep(Duration::from_millis(300)).await;
+    }
+}

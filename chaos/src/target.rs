@@ -1,0 +1,208 @@
+//! Targets of faults: by name, by role, or at random.
+
+use std::fmt;
+use std::str::FromStr;
+use std::time::Duration;
+
+use anyhow::{Context as _, Result, bail, ensure};
+use clap::ValueEnum;
+use k8s_openapi::api::coordination::v1::Lease;
+use k8s_openapi::api::core::v1::Pod;
+use serde::Deserialize;
+
+use crate::cluster::{Cluster, Process, is_running, is_sandbox, label, retry};
+use crate::fault::word;
+
+/// How long a fault waits for its target to be elected or scheduled.
+const WAIT: Duration = Duration::from_secs(20);
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
+pub enum Role {
+    Store,
+    Apiserver,
+    Scheduler,
+    Controllers,
+    Node,
+    Observer,
+}
+
+impl Role {
+    /// The role of a process: its name without the number.
+    pub fn of(name: &str) -> Option<Self> {
+        ValueEnum::from_str(name.trim_end_matches(|c: char| c.is_ascii_digit()), false).ok()
+    }
+
+    /// The Lease in kube-system that elects its leader.
+    pub fn lease(self) -> Option<&'static str> {
+        match self {
+            Self::Scheduler => Some("kube-scheduler"),
+            Self::Controllers => Some("kube-controller-manager"),
+            _ => None,
+        }
+    }
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
+pub enum Choice {
+    Leader,
+    Follower,
+    Followers,
+    Random,
+    All,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
+#[serde(try_from = "String")]
+pub enum Target {
+    Named(String),
+    /// Without a role: among all processes but the observer.
+    Chosen(Option<Role>, Choice),
+    NodeOf(String),
+    Pod(String),
+}
+
+impl FromStr for Target {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        let is_name = |part: &str| {
+            part.starts_with(|c: char| c.is_ascii_alphanumeric())
+                && part.chars().all(|c| c.is_ascii_alphanumeric() || "-.".contains(c))
+        };
+        let is_pod = |pod: &str| pod.splitn(2, '/').all(is_name);
+        let chosen = |role: &str, choice: &str| {
+            let (role, choice) = (<Role as ValueEnum>::from_str(role, false).ok()?, ValueEnum::from_str(choice, false).ok()?);
+            let has_leader = role == Role::Store || role.lease().is_some();
+            (has_leader || matches!(choice, Choice::Random | Choice::All)).then_some(Self::Chosen(Some(role), choice))
+        };
+        let target = match text.split_once(':') {
+            Some(("node-of", pod)) if is_pod(pod) => Some(Self::NodeOf(pod.to_owned())),
+            Some(("pod", pod)) if is_pod(pod) => Some(Self::Pod(pod.to_owned())),
+            Some((role, choice)) => chosen(role, choice),
+            None if text == "random" => Some(Self::Chosen(None, Choice::Random)),
+            None if text == "all" => Some(Self::Chosen(None, Choice::All)),
+            None => chosen(text, "random").or_else(|| Role::of(text).map(|_| Self::Named(text.to_owned()))),
+        };
+        target.ok_or_else(|| {
+            format!(
+                "{text:?} is not a target: use a process (store1, node2), ROLE:random or ROLE:all (store, apiserver, scheduler, \
+                 controllers, node), ROLE:leader, :follower or :followers (store, scheduler, controllers), random, all, \
+                 node-of:NAMESPACE/POD or pod:NAMESPACE/POD"
+            )
+        })
+    }
+}
+
+impl TryFrom<String> for Target {
+    type Error = String;
+
+    fn try_from(text: String) -> Result<Self, String> {
+        text.parse()
+    }
+}
+
+impl fmt::Display for Target {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Named(name) => f.write_str(name),
+            Self::Chosen(Some(role), choice) => write!(f, "{}:{}", word(role), word(choice)),
+            Self::Chosen(None, choice) => f.write_str(&word(choice)),
+            Self::NodeOf(pod) => write!(f, "node-of:{pod}"),
+            Self::Pod(pod) => write!(f, "pod:{pod}"),
+        }
+    }
+}
+
+impl Target {
+    /// The role of every process that it can stand for.
+    pub fn role(&self) -> Option<Role> {
+        match self {
+            Self::Named(name) => Role::of(name),
+            Self::Chosen(role, _) => *role,
+            Self::NodeOf(_) => Some(Role::Node),
+            Self::Pod(_) => None,
+        }
+    }
+
+    /// Whether it names a pod without a namespace, which in an experiment is one of the workload's.
+    pub fn is_of_workload(&self) -> bool {
+        matches!(self, Self::NodeOf(pod) | Self::Pod(pod) if !pod.contains('/'))
+    }
+
+    /// The processes that it stands for now; `draw` decides a random choice.
+    pub async fn resolve(&self, cluster: &Cluster, namespace: &str, draw: usize) -> Result<Vec<Process>> {
+        let mut found = match self {
+            Self::Named(name) => vec![named(cluster, name)?],
+            Self::Chosen(None, _) => {
+                cluster.processes.iter().filter(|process| process.role() != Some(Role::Observer)).cloned().collect()
+            }
+            Self::Chosen(Some(role), Choice::Random | Choice::All) => cluster.with_role(*role).cloned().collect(),
+            Self::Chosen(Some(role), choice) => {
+                let leader = retry(WAIT, async || leader(cluster, *role).await).await?;
+                cluster
+                    .with_role(*role)
+                    .filter(|process| (process.name == leader) == (*choice == Choice::Leader))
+                    .cloned()
+                    .collect()
+            }
+            Self::NodeOf(pod) => {
+                let (namespace, name) = pod.split_once('/').unwrap_or((namespace, pod));
+                let pods = retry(WAIT, async || cluster.list::<Pod>(namespace).await).await?;
+                let node =
+                    pods.into_iter().find(|pod| pod.metadata.name.as_deref() == Some(name)).and_then(|pod| pod.spec?.node_name);
+                vec![named(cluster, &node.with_context(|| format!("pod {namespace}/{name} does not exist or has no node"))?)?]
+            }
+            Self::Pod(pod) => {
+                let (namespace, name) = pod.split_once('/').unwrap_or((namespace, pod));
+                let mut containers = cluster.containers(&cluster.pod_labels(namespace)).await?;
+                containers.retain(|found| label(found, "balsa.pod.name") == name && is_running(found) && !is_sandbox(found));
+                let process = |id: String| Process { name: format!("{namespace}/{name}"), network: id.clone(), container: id };
+                containers.into_iter().filter_map(|found| found.id).map(process).collect()
+            }
+        };
+        ensure!(!found.is_empty(), "cluster {:?} has no running {self}", cluster.site.name);
+        if matches!(self, Self::Chosen(_, Choice::Random | Choice::Follower)) {
+            found = vec![found.swap_remove(draw % found.len())];
+        }
+        Ok(found)
+    }
+}
+
+/// `store1, store2`
+pub fn names(processes: &[Process]) -> String {
+    processes.iter().map(|process| process.name.as_str()).collect::<Vec<_>>().join(", ")
+}
+
+fn named(cluster: &Cluster, name: &str) -> Result<Process> {
+    match cluster.processes.iter().find(|process| process.name == name) {
+        Some(process) => Ok(process.clone()),
+        None => bail!("cluster {:?} has no {name}, only {}", cluster.site.name, names(&cluster.processes)),
+    }
+}
+
+/// A Lease of kube-system.
+pub async fn leader_lease(cluster: &Cluster, name: &str) -> Result<Lease> {
+    cluster.get(&format!("/apis/coordination.k8s.io/v1/namespaces/kube-system/leases/{name}")).await
+}
+
+async fn leader(cluster: &Cluster, role: Role) -> Result<String> {
+    let Some(name) = role.lease() else { return Ok(cluster.store_leader().await.context("the stores have no leader")?.1) };
+    let holder = leader_lease(cluster, name).await?.spec.and_then(|spec| spec.holder_identity).unwrap_or_default();
+    // `scheduler1_UUID`
+    Ok(holder.split_once('_').with_context(|| format!("Lease {name} has no holder"))?.0.to_owned())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn targets_round_trip_and_wrong_ones_are_refused() {
+        for text in ["store2", "store:leader", "controllers:follower", "node:all", "random", "node-of:shop/web-0", "pod:web"] {
+            assert_eq!(text.parse::<Target>().unwrap().to_string(), text);
+        }
+        for text in ["", "etcd1", "node:leader", "store:boss", "pod:", "pod:a/b/c", "pod:../x", "node-of:a?b"] {
+            assert!(text.parse::<Target>().unwrap_err().contains("is not a target"), "{text}");
+        }
+    }
+}

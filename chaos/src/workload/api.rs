@@ -1,0 +1,128 @@
+//! The workload at the apiservers: a ConfigMap as a register, and watches.
+
+use std::time::Duration;
+
+use anyhow::{Context as _, Result, bail, ensure};
+use balsa_checks::history::{Answer, Call, Compare, Op, Outcome, Seen};
+use balsa_checks::record::WatchEvent;
+use balsa_process::https::Api;
+use http::Method;
+use http_body_util::BodyExt as _;
+use serde_json::{Value, json};
+use tokio::time::{sleep, timeout};
+
+use super::store::key_revision;
+use super::{BACKOFF, WATCH_IDLE, Workload, read};
+use crate::cluster::{TIMEOUT, collection};
+
+const INTERVAL: Duration = Duration::from_millis(150);
+
+fn resource_version(object: &Value) -> Result<i64> {
+    object["metadata"]["resourceVersion"].as_str().and_then(|text| text.parse().ok()).context("no resourceVersion")
+}
+
+/// Writes a ConfigMap of its own through one apiserver, and reads those of all clients there. With one writer each there are no
+/// conflicts, which a client could not tell from a retry of its own write.
+pub async fn client(workload: &Workload<'_>, server: usize) {
+    let servers = &workload.cluster.apiservers;
+    let (own, api) = &servers[server];
+    let client = workload.add_client(format!("client at {own}"));
+    let path = collection("v1", workload.namespace, "configmaps");
+    let key = |name: &str| workload.registry_prefix("configmaps") + name;
+    let mut known = None;
+    for (turn, (name, _)) in servers.iter().cycle().enumerate() {
+        let outcome = workload.call(client, &Call::one(read(&key(name))), list_one(api, &path, name, key(name))).await;
+        if name == own {
+            known = key_revision(&outcome);
+        }
+        if let Some(revision) = known {
+            let value = format!("a{}-{turn}", server + 1);
+            let then = vec![Op::Put { key: key(own), value: value.clone(), lease: 0 }];
+            let call = Call::Txn { compare: vec![Compare::Modified(key(own), revision)], then, otherwise: Vec::new() };
+            known = key_revision(&workload.call(client, &call, write(api, &path, own, revision, &value)).await);
+        }
+        sleep(INTERVAL).await;
+    }
+}
+
+/// A consistent list, which the apiserver serves from its cache.
+async fn list_one(api: &Api, path: &str, name: &str, key: String) -> Result<Outcome> {
+    let list = api.get(path).await?;
+    let mut found = Vec::new();
+    if let Some(item) = list["items"].as_array().into_iter().flatten().find(|item| item["metadata"]["name"] == name) {
+        let value = item["data"]["value"].as_str().unwrap_or_default().to_owned();
+        found.push((key, Seen { value, modified: resource_version(item)?, create: 0, version: 0, lease: 0 }));
+    }
+    Ok(Outcome::Done { revision: resource_version(&list)?, succeeded: true, answers: vec![Answer::Range(found)] })
+}
+
+async fn write(api: &Api, path: &str, name: &str, revision: i64, value: &str) -> Result<Outcome> {
+    let (method, path) = if revision == 0 { (Method::POST, path.to_owned()) } else { (Method::PUT, format!("{path}/{name}")) };
+    let metadata = json!({"name": name, "resourceVersion": (revision > 0).then(|| revision.to_string())});
+    let object = json!({"apiVersion": "v1", "kind": "ConfigMap", "metadata": metadata, "data": {"value": value}});
+    let answer = api.send(method, &path, Some(&object), TIMEOUT).await?;
+    ensure!(answer.code < 300, "{}", answer.body);
+    Ok(Outcome::Done {
+        revision: resource_version(&serde_json::from_str(&answer.body)?)?,
+        succeeded: true,
+        answers: vec![Answer::Put],
+    })
+}
+
+/// A list and watch, as an informer does it.
+struct Watcher<'a> {
+    workload: &'a Workload<'a>,
+    name: String,
+    resource: &'a str,
+    /// The recorded watch and its last revision; `None` when a list is due.
+    position: Option<(usize, i64)>,
+}
+
+impl Watcher<'_> {
+    /// Follows one apiserver until it fails or is silent.
+    async fn follow(&mut self, api: &Api) -> Result<()> {
+        let workload = self.workload;
+        let (path, prefix) = (collection("v1", workload.namespace, self.resource), workload.registry_prefix(self.resource));
+        let (watch, last) = match self.position {
+            Some(position) => position,
+            None => {
+                let listed = resource_version(&timeout(TIMEOUT, api.get(&path)).await??)?;
+                *self.position.insert((workload.add_watch(&self.name, &prefix, listed), listed))
+            }
+        };
+        let mut response =
+            timeout(WATCH_IDLE, api.open(Method::GET, &format!("{path}?watch=true&resourceVersion={last}"), None)).await??;
+        if response.status() == 410 {
+            self.position = None;
+        }
+        ensure!(response.status() == 200, "the watch was refused");
+        let mut buffer = Vec::new();
+        while let Some(frame) = timeout(WATCH_IDLE, response.frame()).await? {
+            buffer.extend_from_slice(&frame?.into_data().unwrap_or_default());
+            while let Some(end) = buffer.iter().position(|byte| *byte == b'\n') {
+                let event: Value = serde_json::from_slice(buffer.drain(..=end).as_slice())?;
+                let object = &event["object"];
+                if event["type"] == "ERROR" {
+                    self.position.take_if(|_| object["code"] == 410);
+                    bail!("the watch failed");
+                }
+                let text = |pointer| object.pointer(pointer).and_then(Value::as_str).map(str::to_owned);
+                let (revision, key) =
+                    (resource_version(object)?, format!("{prefix}{}", text("/metadata/name").unwrap_or_default()));
+                self.position = Some((watch, revision));
+                let placement = text("/metadata/uid").zip(text("/spec/nodeName"));
+                workload.deliver(watch, WatchEvent { at: workload.clock.now(), revision, key, placement });
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Watches a resource of the namespace, and resumes at the next apiserver when one fails.
+pub async fn watch(workload: &Workload<'_>, server: usize, resource: &str) {
+    let mut watcher = Watcher { workload, name: format!("{resource} watcher {}", server + 1), resource, position: None };
+    for (_, api) in workload.cluster.apiservers.iter().cycle().skip(server) {
+        watcher.follow(api).await.ok();
+        sleep(BACKOFF).await;
+    }
+}

@@ -1,0 +1,182 @@
+//! The recording workload: clients, watchers and a lease holder at the stores and apiservers, and pods that keep changing.
+
+mod api;
+mod monitor;
+pub mod pods;
+pub mod proxy;
+mod store;
+
+use std::time::{Duration, Instant};
+
+use anyhow::{Result, ensure};
+use balsa_checks::history::{Call, Event, Op, Outcome};
+use balsa_checks::record::{Micros, Record, Watch, WatchEvent};
+use futures::FutureExt as _;
+use futures::future::join_all;
+use http::Method;
+use k8s_openapi::api::core::v1::Namespace;
+use parking_lot::Mutex;
+use serde::Serialize;
+use serde_json::{Value, json};
+
+use crate::cluster::{Cluster, TIMEOUT, collection, retry};
+use crate::experiment;
+use proxy::Proxy;
+pub use store::revision;
+
+/// The label of workloads' namespaces.
+const LABEL: &str = "balsa.dev/chaos";
+/// The prefix of all workloads' keys in the store.
+pub const KEYS: &str = "/balsa-chaos/";
+/// The pause after a failed request.
+const BACKOFF: Duration = Duration::from_millis(100);
+/// A watch without events for this long moves to the next server.
+const WATCH_IDLE: Duration = Duration::from_secs(2);
+/// Clients stop here, which keeps a run below 1 GiB.
+pub const MAX_OPERATIONS: usize = 500_000;
+
+/// The time of a run.
+#[derive(Debug, Clone, Copy)]
+pub struct Clock {
+    pub start: Instant,
+    pub wall: jiff::Timestamp,
+}
+
+impl Clock {
+    pub fn start() -> Self {
+        Self { start: Instant::now(), wall: jiff::Timestamp::now() }
+    }
+
+    pub fn now(&self) -> Micros {
+        self.start.elapsed().as_micros() as Micros
+    }
+
+    /// Converts Unix time in milliseconds; what came before the run is at 0.
+    pub fn of_wall(&self, millis: i64) -> Micros {
+        Micros::try_from(millis * 1000 - self.wall.as_microsecond()).unwrap_or(0)
+    }
+}
+
+/// A Raft term with its leader.
+#[derive(Debug, Clone, Serialize)]
+pub struct Term {
+    pub from: Micros,
+    /// When it last claimed to lead.
+    pub to: Micros,
+    pub term: u64,
+    pub leader: String,
+}
+
+pub struct Workload<'a> {
+    pub cluster: &'a Cluster,
+    pub settings: &'a experiment::Workload,
+    pub namespace: &'a str,
+    pub seed: u64,
+    pub clock: Clock,
+    pub proxy: Proxy,
+    pub record: Mutex<Record>,
+    pub terms: Mutex<Vec<Term>>,
+}
+
+/// Creates an object. Idempotent, so that it can be retried after a lost response.
+async fn create(cluster: &Cluster, namespace: &str, object: &Value) -> Result<()> {
+    let text = |field: &str| object[field].as_str().unwrap_or_default();
+    let path = collection(text("apiVersion"), namespace, &format!("{}s", text("kind").to_lowercase()));
+    let answer = cluster.send(Method::POST, &path, Some(object)).await?;
+    ensure!(matches!(answer.code, 201 | 409), "cannot create the workload's {}: {}", text("kind"), answer.body);
+    Ok(())
+}
+
+/// Creates the namespace and its objects.
+pub async fn install(cluster: &Cluster, namespace: &str, settings: &experiment::Workload) -> Result<()> {
+    let own = json!({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": namespace, "labels": {LABEL: "workload"}}});
+    create(cluster, "", &own).await?;
+    for object in pods::objects().iter().filter(|_| settings.pods) {
+        retry(Duration::from_secs(30), async || create(cluster, namespace, object).await).await?;
+    }
+    Ok(())
+}
+
+/// Deletes the namespaces and keys of all workloads, without waiting for their pods.
+pub async fn remove(cluster: &Cluster) -> Result<()> {
+    retry(Duration::from_secs(10), async || {
+        for Namespace { metadata, .. } in cluster.list("").await? {
+            if let Some(name) = metadata.name.filter(|_| metadata.labels.is_some_and(|labels| labels.contains_key(LABEL))) {
+                cluster.send(Method::DELETE, &format!("/api/v1/namespaces/{name}"), None).await?;
+            }
+        }
+        store::delete_keys(cluster).await
+    })
+    .await
+}
+
+fn read(key: &str) -> Op {
+    Op::Range { from: key.to_owned(), to: format!("{key}\0") }
+}
+
+/// The end of the range of all keys with a prefix that ends in `/`.
+pub fn prefix_end(prefix: &str) -> String {
+    format!("{}0", prefix.trim_end_matches('/'))
+}
+
+impl Workload<'_> {
+    /// The prefix of the store clients' keys.
+    pub fn key_prefix(&self) -> String {
+        format!("{KEYS}{}/", self.namespace)
+    }
+
+    /// The prefix in the store of a resource in the workload's namespace.
+    pub fn registry_prefix(&self, resource: &str) -> String {
+        format!("/registry/{resource}/{}/", self.namespace)
+    }
+
+    /// Runs the clients, watchers and monitors until it is dropped. Watches begin after the revision `start`.
+    pub async fn run(&self, start: i64) -> std::convert::Infallible {
+        let mut tasks = vec![store::hold_leases(self).boxed_local(), monitor::terms(self).boxed_local()];
+        for server in 0..self.cluster.stores.len() {
+            // A writer at an isolated store spends its time in timeouts, so stale reads need a client of their own.
+            tasks.extend([true, false].map(|writes| store::client(self, server, writes).boxed_local()));
+            tasks.push(store::watch(self, server, start).boxed_local());
+        }
+        for server in 0..self.cluster.apiservers.len() {
+            tasks.extend([api::client(self, server).boxed_local(), api::watch(self, server, "configmaps").boxed_local()]);
+            tasks.extend(self.settings.pods.then(|| api::watch(self, server, "pods").boxed_local()));
+        }
+        tasks.extend(self.settings.pods.then(|| monitor::containers(self).boxed_local()));
+        join_all(tasks).await;
+        std::future::pending().await
+    }
+
+    fn add_client(&self, name: String) -> usize {
+        let clients = &mut self.record.lock().clients;
+        clients.push(name);
+        clients.len() - 1
+    }
+
+    /// Records a call before it is sent, so that one that is in flight at the end is in the history too.
+    async fn call(&self, client: usize, call: &Call, send: impl Future<Output = Result<Outcome>>) -> Outcome {
+        let event = Event { client, call: call.clone(), called: self.clock.now(), returned: u64::MAX, outcome: Outcome::Unknown };
+        let index = self.record.lock().history.len();
+        if index >= MAX_OPERATIONS {
+            return std::future::pending().await;
+        }
+        self.record.lock().history.push(event);
+        let Ok(Ok(outcome)) = tokio::time::timeout(TIMEOUT, send).await else {
+            tokio::time::sleep(BACKOFF).await;
+            return Outcome::Unknown;
+        };
+        let event = &mut self.record.lock().history[index];
+        (event.returned, event.outcome) = (self.clock.now(), outcome.clone());
+        outcome
+    }
+
+    fn add_watch(&self, watcher: &str, prefix: &str, after: i64) -> usize {
+        let watches = &mut self.record.lock().watches;
+        watches.push(Watch { watcher: watcher.to_owned(), prefix: prefix.to_owned(), after, events: Vec::new() });
+        watches.len() - 1
+    }
+
+    fn deliver(&self, watch: usize, event: WatchEvent) {
+        self.record.lock().watches[watch].events.extend(self.proxy.deliver(watch, event));
+    }
+}

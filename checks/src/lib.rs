@@ -1,0 +1,181 @@
+//! Checkers of the cluster's promises (docs/CHAOS.md). Pure: a [`record::Record`] in, [`Finding`]s out.
+
+#![forbid(unsafe_code)]
+
+mod containers;
+pub mod history;
+mod leases;
+mod pods;
+pub mod record;
+mod registers;
+#[cfg(test)]
+mod tests;
+mod watches;
+
+use std::collections::BTreeSet;
+use std::fmt;
+
+use record::{Micros, Record};
+use serde::Serialize;
+
+/// The longest counterexample.
+pub const MAX_OPERATIONS: usize = 12;
+
+/// Ordered so that the verdict of several findings is the greatest.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[serde(rename_all = "UPPERCASE")]
+pub enum Verdict {
+    Pass,
+    Unknown,
+    Fail,
+}
+
+impl fmt::Display for Verdict {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.pad(match self {
+            Self::Pass => "PASS",
+            Self::Unknown => "UNKNOWN",
+            Self::Fail => "FAIL",
+        })
+    }
+}
+
+/// One operation or observation of a counterexample.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+pub struct Operation {
+    /// The client, watcher or component that made it.
+    pub lane: String,
+    pub text: String,
+    pub from: Micros,
+    pub to: Micros,
+}
+
+impl Operation {
+    /// An observation without a duration.
+    pub fn at(at: Micros, lane: &str, text: impl Into<String>) -> Self {
+        Self { lane: lane.to_owned(), text: text.into(), from: at, to: at }
+    }
+}
+
+/// Operations that cannot all have happened.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+pub struct Counterexample {
+    pub reason: String,
+    /// The last one is impossible after the others.
+    pub operations: Vec<Operation>,
+    /// Pods concerned, as `namespace/name`.
+    pub pods: Vec<String>,
+}
+
+/// Why a check did not pass.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub enum Problem {
+    Violated(Counterexample),
+    Undecided(String),
+}
+
+impl Problem {
+    /// A violation; of a long list of operations the last ones are kept.
+    pub fn violated(reason: impl Into<String>, operations: impl IntoIterator<Item = Operation>) -> Self {
+        let mut operations: Vec<Operation> = operations.into_iter().collect();
+        operations.drain(..operations.len().saturating_sub(MAX_OPERATIONS));
+        Self::Violated(Counterexample { reason: reason.into(), operations, pods: Vec::new() })
+    }
+
+    fn about(mut self, pod: &str) -> Self {
+        if let Self::Violated(example) = &mut self {
+            example.pods.push(pod.to_owned());
+        }
+        self
+    }
+
+    /// One sentence.
+    pub fn reason(&self) -> &str {
+        match self {
+            Self::Violated(Counterexample { reason, .. }) | Self::Undecided(reason) => reason,
+        }
+    }
+}
+
+/// The result of one check.
+#[derive(Debug, Clone, Serialize)]
+pub struct Finding {
+    /// `None` for a condition of the experiment itself.
+    pub promise: Option<u8>,
+    pub check: String,
+    /// How many cases were examined, up to the first violation.
+    pub cases: usize,
+    pub problem: Option<Problem>,
+}
+
+impl Finding {
+    pub fn verdict(&self) -> Verdict {
+        match self.problem {
+            None => Verdict::Pass,
+            Some(Problem::Undecided(_)) => Verdict::Unknown,
+            Some(Problem::Violated(_)) => Verdict::Fail,
+        }
+    }
+}
+
+type Checked = Result<(), Problem>;
+/// Counts the cases that it examines in its second argument.
+type Checker = fn(&Record, &mut usize) -> Checked;
+
+const CHECKS: [(u8, &str, Checker); 6] = [
+    (1, "an acknowledged write is stored, and only once", registers::durable),
+    (1, "reads and writes are linearizable", registers::linearizable),
+    (2, "a watch delivers every event once, in order", watches::complete),
+    (6, "a store lease lasts for its TTL", leases::last_their_ttl),
+    (6, "a leader Lease has one holder", leases::one_holder),
+    (10, "the cluster converges after the last fault", converged),
+];
+
+/// The checks that need a workload with pods.
+const POD_CHECKS: [(u8, &str, Checker); 11] = [
+    (3, "a pod is on at most one node", pods::one_node),
+    (3, "a node is not committed past its allocatable", pods::within_allocatable),
+    (3, "a container starts once per restart count", containers::started_once),
+    (3, "running pods have distinct addresses", pods::distinct_addresses),
+    (4, "running containers are not restarted", containers::not_restarted),
+    (4, "no log line is lost", containers::logs_complete),
+    (5, "no container runs after its pod is gone", containers::stopped_with_pod),
+    (5, "a deleted pod leaves nothing behind", containers::nothing_left),
+    (6, "a StatefulSet's ordinal runs at most once", containers::one_per_ordinal),
+    (6, "evictions keep the disruption budget", pods::budgets_kept),
+    (6, "a settled Service leads to ready pods only", pods::ready_backends),
+];
+
+fn checks(has_pods: bool) -> impl Iterator<Item = &'static (u8, &'static str, Checker)> {
+    CHECKS.iter().chain(POD_CHECKS.iter().filter(move |_| has_pods))
+}
+
+/// The promises that can be checked under a workload with or without pods.
+pub fn promises(has_pods: bool) -> BTreeSet<u8> {
+    checks(has_pods).map(|(promise, ..)| *promise).collect()
+}
+
+/// Runs the checks of these promises. A check without cases is undecided.
+pub fn judge(record: &Record, promises: &BTreeSet<u8>) -> Vec<Finding> {
+    let run = |(promise, check, checker): &(u8, &str, Checker)| {
+        let mut cases = 0;
+        let problem = checker(record, &mut cases).err();
+        let problem = problem.or_else(|| (cases == 0).then(|| Problem::Undecided("the run had no such case".to_owned())));
+        Finding { promise: Some(*promise), check: (*check).to_owned(), cases, problem }
+    };
+    let mut findings: Vec<Finding> =
+        checks(record.has_pods).filter(|(promise, ..)| promises.contains(promise)).map(run).collect();
+    findings.sort_by_key(|finding| finding.promise);
+    findings
+}
+
+fn converged(record: &Record, cases: &mut usize) -> Checked {
+    let end = &record.end;
+    *cases = 1;
+    let Some(first) = end.unsettled.first() else { return Ok(()) };
+    let healed = Operation::at(end.healed, "chaos", "the last fault ends");
+    let open = end.unsettled.iter().take(MAX_OPERATIONS - 1).rev().map(|what| Operation::at(end.at, "cluster", what));
+    let reason = format!("{} s after the last fault: {first}", end.at.saturating_sub(end.healed) / record::SECOND);
+    Err(Problem::violated(reason, std::iter::once(healed).chain(open)))
+}

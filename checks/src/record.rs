@@ -1,0 +1,152 @@
+//! Everything that was recorded of a run: the input of the checkers.
+
+use std::collections::BTreeMap;
+
+use k8s_openapi::api::coordination::v1::Lease;
+use k8s_openapi::api::core::v1::{Node, Pod};
+use k8s_openapi::api::policy::v1::PodDisruptionBudget;
+
+use crate::history::Event;
+use crate::{Operation, Problem};
+
+/// Microseconds since the start of the run.
+pub type Micros = u64;
+pub const SECOND: Micros = 1_000_000;
+
+#[derive(Debug, Default)]
+pub struct Record {
+    /// The workload's namespace.
+    pub namespace: String,
+    /// Whether the workload ran pods.
+    pub has_pods: bool,
+    /// Names of the clients in `history`, by number.
+    pub clients: Vec<String>,
+    /// Reads, writes and compare-and-swaps of single keys. Every value is written by one call, and keys are never deleted.
+    pub history: Vec<Event>,
+    /// The observer's revisions: the state at the start, then every change.
+    pub changes: Vec<Change>,
+    /// Why `changes` could not be read.
+    pub changes_missing: Option<String>,
+    pub watches: Vec<Watch>,
+    pub leases: Vec<LeaseLife>,
+    pub samples: Vec<Sample>,
+    /// The largest difference that faults made between two clocks, milliseconds.
+    pub skew_millis: i64,
+    /// An engine without live restore was restarted, which restarts every container.
+    pub containers_stopped: bool,
+    pub end: End,
+}
+
+impl Record {
+    pub(crate) fn archive(&self) -> Result<&[Change], Problem> {
+        self.changes_missing.clone().map_or(Ok(&self.changes), |reason| Err(Problem::Undecided(reason)))
+    }
+}
+
+/// One version of one key of the store.
+#[derive(Debug, Clone)]
+pub struct Change {
+    pub revision: i64,
+    pub at: Micros,
+    pub key: String,
+    pub object: Object,
+}
+
+impl Change {
+    pub(crate) fn operation(&self, text: impl std::fmt::Display) -> Operation {
+        Operation::at(self.at, "store", format!("revision {}: {text}", self.revision))
+    }
+
+    /// `namespace/name` if the key is a pod's.
+    pub fn pod_name(&self) -> Option<&str> {
+        self.key.strip_prefix(PODS)
+    }
+}
+
+/// The prefix of the pods' keys.
+pub const PODS: &str = "/registry/pods/";
+
+/// The last part of a key.
+pub(crate) fn short(key: &str) -> &str {
+    key.rsplit('/').next().unwrap_or(key)
+}
+
+#[derive(Debug, Clone)]
+pub enum Object {
+    Deleted,
+    /// The value of a key in the history.
+    Value(String),
+    Pod(Box<Pod>),
+    Node(Box<Node>),
+    /// A Lease used for leader election.
+    Lease(Box<Lease>),
+    Budget(Box<PodDisruptionBudget>),
+}
+
+/// One watch with all its reconnects. After 410 Gone or a compaction a new one begins.
+#[derive(Debug, Clone, Default)]
+pub struct Watch {
+    pub watcher: String,
+    pub prefix: String,
+    /// It asked for the changes after this revision.
+    pub after: i64,
+    pub events: Vec<WatchEvent>,
+}
+
+#[derive(Debug, Clone)]
+pub struct WatchEvent {
+    pub at: Micros,
+    pub revision: i64,
+    pub key: String,
+    /// UID and node of a bound pod.
+    pub placement: Option<(String, String)>,
+}
+
+/// A lease of the store, from its last acknowledged grant or renewal on.
+#[derive(Debug, Clone, Copy)]
+pub struct LeaseLife {
+    pub ttl: Micros,
+    /// Call and return of that grant or renewal.
+    pub renewed: [Micros; 2],
+    /// Call and return of the first read that did not find its key.
+    pub gone: Option<[Micros; 2]>,
+}
+
+/// The workload's containers as the engine listed them at one moment after `at`.
+#[derive(Debug, Clone)]
+pub struct Sample {
+    pub at: Micros,
+    pub containers: Vec<Container>,
+}
+
+/// A container that was started, not a sandbox.
+#[derive(Debug, Clone, Default)]
+pub struct Container {
+    pub id: String,
+    /// `namespace/name`
+    pub pod: String,
+    pub uid: String,
+    pub node: String,
+    pub name: String,
+    pub restart_count: u32,
+    pub is_running: bool,
+}
+
+/// The final reads.
+#[derive(Debug, Clone, Default)]
+pub struct End {
+    /// When the last fault ended.
+    pub healed: Micros,
+    /// When the cluster had settled, or the time for it was over.
+    pub at: Micros,
+    /// What was not as specified then.
+    pub unsettled: Vec<String>,
+    /// Containers, volumes, directories and cgroups of deleted pods.
+    pub leftovers: Vec<String>,
+    /// Logs of pods that count from 1, by `namespace/name`.
+    pub logs: BTreeMap<String, String>,
+    /// The ready pods behind the Service.
+    pub ready_backends: Vec<String>,
+    /// The pod that answered each call of the Service after the cluster had settled, or the error.
+    pub service_answers: Vec<String>,
+}

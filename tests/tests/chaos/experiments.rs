@@ -1,0 +1,149 @@
+//! `balsa chaos` and `balsa fault` as users run them.
+
+use std::io::{BufRead as _, BufReader};
+use std::process::{Child, Stdio};
+use std::time::Duration;
+
+use balsa_tests::{Cluster, docker, wait_for};
+use serde_json::Value;
+
+use super::{alone, process};
+
+/// Runs an experiment from a file; returns the exit code and the result.
+fn run(cluster: &Cluster, experiment: &str, flags: &[&str]) -> (i32, Value) {
+    let folder = tempfile::tempdir().expect("a folder");
+    let (path, file) = (folder.path().to_string_lossy(), folder.path().join("own.yaml"));
+    std::fs::write(&file, experiment).expect("the experiment");
+    let said = cluster.balsa("chaos", &[&["run", &file.to_string_lossy(), "--report", &path], flags].concat());
+    eprintln!("{}{}", said.err, said.out);
+    let result = std::fs::read(folder.path().join("own/result.json")).expect("a result");
+    (said.code, serde_json::from_slice(&result).expect("JSON"))
+}
+
+/// Starts the tool and returns when its first fault is in effect.
+fn start(cluster: &Cluster, verb: &str, words: &[&str]) -> Child {
+    let mut tool = cluster.balsa_command(verb, words).stderr(Stdio::piped()).spawn().expect("the tool");
+    let lines = BufReader::new(tool.stderr.as_mut().expect("piped")).lines().map_while(Result::ok);
+    assert!(lines.inspect(|line| eprintln!("{line}")).any(|line| line.contains("measured:")), "{words:?} had no effect");
+    tool
+}
+
+/// Leaves the cluster healthy for the next test.
+fn await_steady_state(cluster: &Cluster) {
+    wait_for("a healthy cluster", Duration::from_secs(180), || {
+        let said = cluster.balsa("chaos", &["--for", "5s", "--only", "clock-skew", "--target", "store1"]);
+        if said.success { Ok(()) } else { Err(said.err + &said.out) }
+    });
+}
+
+#[test]
+fn five_ready_experiments_pass() {
+    let _alone = alone();
+    let words = ["run", "leader-isolated", "bad-network", "disk-full", "agents-killed", "everything-killed"];
+    let said = Cluster::under_test().balsa("chaos", &words);
+    assert!(said.success && said.out.contains("5 of 5 experiments passed"), "{}{}", said.err, said.out);
+}
+
+#[test]
+fn every_process_is_killed_in_turn() {
+    let _alone = alone();
+    let targets = "store1 store2 store3 apiserver1 apiserver2 scheduler:leader controllers:leader node1 node2 node3".split(' ');
+    let kills = targets.enumerate().map(|(turn, target)| format!("- {{at: {}s, fault: kill, target: {target}}}\n", turn * 3));
+    assert_eq!(run(&Cluster::under_test(), &format!("for: 30s\nfaults:\n{}", kills.collect::<String>()), &[]).0, 0);
+}
+
+#[test]
+fn each_lie_is_found_with_a_short_counterexample() {
+    let _alone = alone();
+    let lies = [
+        ("stale-read", "stale read"),
+        ("lost-write", "was lost"),
+        ("double-write", "applied twice"),
+        ("missing-event", "never delivered"),
+        ("repeated-event", "delivered twice"),
+        ("swapped-events", "delivered after"),
+        ("early-lease-end", "ms early"),
+        ("pod-on-two-nodes", "and on node"),
+    ];
+    for (lie, reason) in lies {
+        let experiment = format!("for: 5s\nworkload: {{pods: {}}}\nfaults: []", lie.starts_with("pod"));
+        let (code, result) = run(&Cluster::under_test(), &experiment, &["--lie", lie]);
+        let mut findings = result["findings"].as_array().expect("findings").iter();
+        let example =
+            findings.find_map(|finding| finding["problem"].get("violated")).unwrap_or_else(|| panic!("{lie}: {result}"));
+        assert!(code == 1 && example["reason"].as_str().expect("a reason").contains(reason), "{lie}: {example}");
+        assert!((2..=12).contains(&example["operations"].as_array().expect("operations").len()), "{lie}: {example}");
+    }
+}
+
+/// What a fault has left at a process, other than packet filters.
+fn check_clean(cluster: &Cluster, target: &str) -> Result<(), String> {
+    let container = cluster.container(target);
+    // A process that waits for its restart has neither a state nor a network.
+    let read = |file| process(&container).ok().and_then(|pid| std::fs::read_to_string(format!("/proc/{pid}/{file}")).ok());
+    let tickets = std::fs::read_dir(cluster.state.join("chaos-runs")).expect("the folder").flatten();
+    let signs = [
+        (docker(&["ps", "--all", "--format", "{{.Names}}"]).out, cluster.container("fault-")),
+        (tickets.map(|entry| entry.file_name().to_string_lossy().into_owned()).collect(), ".fault".to_owned()),
+        (read("status").unwrap_or_default(), "(stopped)".to_owned()),
+        (read("net/dev").unwrap_or_default(), "fault".to_owned()),
+        (docker(&["diff", &container]).out, "balsa-fault".to_owned()),
+    ];
+    signs.into_iter().find(|(text, sign)| text.contains(sign)).map_or(Ok(()), |(text, _)| Err(text))
+}
+
+/// BALSA_CHAOS_ROUNDS repeats it.
+#[test]
+fn faults_end_when_the_tool_is_killed() {
+    let _alone = alone();
+    let cluster = Cluster::under_test();
+    let rounds = std::env::var("BALSA_CHAOS_ROUNDS").map_or(1, |rounds| rounds.parse().expect("a number"));
+    let kinds = "pause partition partition-one-way delay loss slow-disk disk-full clock-skew node-lost hunt-leader".split(' ');
+    for kind in std::iter::repeat_n(kinds, rounds).flatten() {
+        let name = if matches!(kind, "node-lost" | "clock-skew") { "node2" } else { "store2" };
+        let mut tool =
+            start(&cluster, "fault", &[kind, if kind == "hunt-leader" { "store:leader" } else { name }, "--for", "5m"]);
+        let listed = cluster.balsa("fault", &["list"]).out;
+        tool.kill().and_then(|()| tool.wait()).expect("killed");
+        assert!(listed.contains(kind), "{listed}");
+        wait_for(&format!("{kind} to end"), Duration::from_secs(10), || check_clean(&cluster, name));
+        let healed = cluster.balsa("fault", &["heal"]);
+        assert_eq!(
+            healed.out.trim(),
+            "0 active faults ended; 0 stopped processes and 0 packet filters were left",
+            "{}",
+            healed.err
+        );
+    }
+    await_steady_state(&cluster);
+}
+
+#[test]
+fn heal_undoes_the_fault_of_a_killed_injector() {
+    let _alone = alone();
+    let cluster = Cluster::under_test();
+    let mut tool = start(&cluster, "fault", &["node-lost", "node3", "--for", "1m"]);
+    docker(&["kill", docker(&["ps", "--quiet", "--filter", &format!("name=^{}", cluster.container("fault-"))]).out.trim()]);
+    assert!(!tool.wait().expect("the tool's end").success());
+    let healed = cluster.balsa("fault", &["heal"]).out;
+    assert!(healed.contains("1 stopped processes and 1 packet filters"), "{healed}");
+    wait_for("the fault to end", Duration::from_secs(10), || check_clean(&cluster, "node3"));
+}
+
+#[test]
+fn a_run_that_cannot_work_is_refused_and_an_interrupted_one_cleans_up() {
+    let _alone = alone();
+    let cluster = Cluster::under_test();
+    let refused = |words: &[&str], reason: &str| {
+        let said = cluster.balsa("chaos", words);
+        assert!(said.code == 2 && said.err.contains(reason), "{words:?}: {}{}", said.err, said.out);
+    };
+    refused(&["--target", "node9"], "has no node9");
+    refused(&["run", "nothing"], "neither an experiment");
+    let mut first = start(&cluster, "chaos", &["--only", "pause", "--target", "node1"]);
+    refused(&[], "another chaos run");
+    balsa_tests::run(std::process::Command::new("kill").args(["-INT", &first.id().to_string()]));
+    assert_eq!(first.wait().expect("the tool's end").code(), Some(2));
+    wait_for("the fault to end", Duration::from_secs(10), || check_clean(&cluster, "node1"));
+    assert!(!cluster.kubectl_ok(&["get", "namespaces", "-l", "balsa.dev/chaos"]).contains("Active"));
+}
