@@ -129,7 +129,7 @@ fn apiserver(layout: &Layout, pki: &Path, moment: &Moment, [rest, grpc]: [u16; 2
         format!("--store-endpoints=https://localhost:{}", layout.observer_port()),
         format!("--listen=127.0.0.1:{rest}"),
         format!("--listen-grpc=127.0.0.1:{grpc}"),
-        format!("--service-account-key={}", own.join("sa.key").display()),
+        format!("--service-account-key={}", pki.join("sa.key").display()),
         format!("--tls-ca={}", pki.join("ca.crt").display()),
         format!("--tls-cert={}", own.join("tls.crt").display()),
         format!("--tls-key={}", own.join("tls.key").display()),

@@ -14,7 +14,7 @@ use balsa_client::{Client, ClientConfig, ListParams};
 use balsa_process::identity::{Actor, names};
 use balsa_process::pki::Authority;
 use balsa_process::tls::TlsFiles;
-use balsa_process::{service, telemetry};
+use balsa_process::{service, steps, telemetry};
 use clap::{Args, Parser as _};
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
@@ -76,13 +76,14 @@ async fn cluster(options: &Options, state: &Path, started: Instant, stop: Cancel
     let [store, peer, rest, grpc] = free_ports()?;
     let ports = Ports { store, peer, rest: if options.port == 0 { rest } else { options.port }, grpc };
     let mut parts = JoinSet::new();
+    spawn_observer(&authority, state, &ports, &stop)?;
     spawn_control_plane(&mut parts, &authority, state, &ports, &stop)?;
     for number in 1..=options.nodes {
         spawn_node(&mut parts, &authority, state, options, number, &ports, &stop)?;
     }
     let admin = identity(&authority, state, "admin", "kubernetes-admin", &[names::MASTERS])?;
     let kubeconfig = write_kubeconfig(state, &admin, ports.rest)?;
-    let announced = announce(admin, ports.grpc, options.nodes, kubeconfig, started, stop.clone());
+    let announced = announce(admin, ports, options.nodes, kubeconfig, started, stop.clone());
     parts.spawn(async move {
         announced.await?;
         stop.cancelled().await;
@@ -119,6 +120,19 @@ fn flags(files: &TlsFiles, words: &str) -> Vec<String> {
 
 fn spawn(parts: &mut JoinSet<Result<()>>, name: &'static str, part: impl Future<Output = Result<()>> + Send + 'static) {
     parts.spawn(async move { part.await.with_context(|| format!("the {name} ended")) });
+}
+
+/// The cluster does not depend on the observer and goes on without it. All parts report their steps as the process `dev`.
+fn spawn_observer(authority: &Authority, state: &Path, ports: &Ports, stop: &CancellationToken) -> Result<()> {
+    let port = crate::layout::observer_port(ports.rest);
+    let files = identity(authority, state, "observer", "balsa:observer", &[])?;
+    let mut words = flags(&files, &format!("--store-endpoints https://localhost:{} --listen 127.0.0.1:0 --listen-grpc 127.0.0.1:{port}", ports.store));
+    words.push(format!("--data-dir={}", state.join("observer").display()));
+    let observing = balsa_observer::run(balsa_observer::Config::parse_from(words), stop.clone());
+    tokio::spawn(async { observing.await.map_err(|error| eprintln!("the observer ended, so nothing is recorded: {error:#}")) });
+    // Where `story`, `at` and `diff` look for it.
+    let admin = crate::pki::issue_admin(authority, &state.join("pki"))?.load()?;
+    steps::start(&steps::Flags { observer: Some(format!("https://localhost:{port}")) }, "dev", Some(&admin), stop.clone())
 }
 
 fn spawn_control_plane(
@@ -196,7 +210,7 @@ fn spawn_node(
 /// Waits until every node is Ready and says where to go from here.
 async fn announce(
     admin: TlsFiles,
-    grpc: u16,
+    Ports { rest, grpc, .. }: Ports,
     nodes: u16,
     kubeconfig: PathBuf,
     started: Instant,
@@ -217,10 +231,12 @@ async fn announce(
             && list.items.iter().filter(|node| ready(node)).count() >= usize::from(nodes)
         {
             eprintln!(
-                "Balsa in one process: {nodes} of {nodes} nodes Ready after {:.1} s.\n\n  export KUBECONFIG={}\n  kubectl get nodes\n\n\
-                 Ctrl-C ends it; --log shows what its parts do.",
+                "Balsa in one process: {nodes} of {nodes} nodes Ready after {:.1} s.\n\n  export KUBECONFIG={}\n  kubectl get nodes\n  \
+                 {} story node/node1 --state {} --api-port {rest}\n\nCtrl-C ends it; --log shows what its parts do.",
                 started.elapsed().as_secs_f64(),
-                kubeconfig.display()
+                kubeconfig.display(),
+                crate::command(),
+                kubeconfig.parent().unwrap_or(&kubeconfig).display()
             );
             return Ok(());
         }

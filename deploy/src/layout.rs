@@ -68,6 +68,11 @@ pub const CLUSTER_CIDR: &str = "10.244.0.0/16";
 /// Addresses of Services.
 pub const SERVICE_CIDR: &str = "10.96.0.0/16";
 
+/// The observer's port in a cluster with its first apiserver at `api_port`.
+pub fn observer_port(api_port: u16) -> u16 {
+    api_port.saturating_add(3818)
+}
+
 /// The checkout that the current folder is in.
 pub fn repository() -> Result<PathBuf> {
     balsa_start::repository().context("the current folder is not inside a checkout of Balsa")
@@ -138,7 +143,7 @@ impl Layout {
 
     /// Port on 127.0.0.1 where the observer shows the past: next to the first scheduler's, 10261 by default.
     pub fn observer_port(&self) -> u16 {
-        self.scheduler_port_of(0).saturating_add(1)
+        observer_port(self.api_port)
     }
 
     /// The name of the container that runs `process`.

@@ -87,7 +87,12 @@ pub fn make(layout: &Layout) -> Result<TlsFiles> {
         issue(&name, &actor(names::node(&name), &[names::NODES]), &[])?;
     }
     make_token_key(&folder, layout)?;
-    Ok(authority.issue_files(&folder, "admin", &actor("kubernetes-admin", &[names::MASTERS]), &[])?)
+    issue_admin(&authority, &folder)
+}
+
+/// The identity that the verbs use.
+pub fn issue_admin(authority: &Authority, folder: &Path) -> Result<TlsFiles> {
+    Ok(authority.issue_files(folder, "admin", &actor("kubernetes-admin", &[names::MASTERS]), &[])?)
 }
 
 /// The identity for people, once it was made.
