@@ -75,6 +75,8 @@ enum Verb {
     Fault(chaos::Fault),
     /// The whole cluster in one process.
     Dev(dev::Options),
+    /// Coursework: eight labs on distributed systems, with a grader.
+    Lab(balsa_labs::Options),
     /// In a checkout: the tests; without a word all of them.
     Test(test::Options),
     /// In a checkout: figures as JSON lines; etcd on PATH is measured in the same run.
@@ -122,6 +124,7 @@ fn main() -> ExitCode {
         Verb::Fault(options) => chaos::fault(&options),
         Verb::Inject(options) => balsa_chaos::inject::inject(&options),
         Verb::Dev(options) => dev::dev(&options),
+        Verb::Lab(options) => return balsa_labs::run(&options),
         Verb::Test(options) => test::test(&options),
         Verb::Bench(options) => bench::bench(&options),
         Verb::Package(options) => package::package(&options),

@@ -7,7 +7,7 @@ use std::process::Command;
 
 /// Which of our own crates each crate may use. An arrow that is not here is a mistake or a decision for
 /// ARCHITECTURE.md. `features` has no code and is used by all.
-pub const ARROWS: [(&str, &[&str]); 16] = [
+pub const ARROWS: [(&str, &[&str]); 17] = [
     ("proto", &[]),
     ("api", &["cel"]),
     ("cel", &[]),
@@ -22,8 +22,9 @@ pub const ARROWS: [(&str, &[&str]); 16] = [
     ("observer", &["process", "proto", "store"]),
     ("checks", &["api", "proto"]),
     ("chaos", &["api", "checks", "process", "proto"]),
-    ("deploy", &["api", "apiserver", "chaos", "client", "controllers", "ingress", "nodeagent", "observer", "process", "proto", "scheduler", "start", "store"]),
+    ("deploy", &["api", "apiserver", "chaos", "client", "controllers", "ingress", "labs", "nodeagent", "observer", "process", "proto", "scheduler", "start", "store"]),
     ("deploy/start", &[]),
+    ("labs", &[]),
 ];
 
 /// Files longer than 600 lines that were so when the rule came; the list may only shrink.
@@ -78,7 +79,7 @@ pub fn uneven_features(root: &Path) -> Vec<String> {
         text.lines().map(|line| line.trim_end_matches(" (*)").to_owned()).filter(|line| !line.contains(" (/")).collect()
     };
     let whole = features(&["--workspace"]);
-    let members = ARROWS.iter().filter(|(member, _)| *member != "deploy/start").map(|(member, _)| match *member {
+    let members = ARROWS.iter().filter(|(member, _)| !["deploy/start", "labs"].contains(member)).map(|(member, _)| match *member {
         "deploy" => "balsa".to_owned(),
         other => format!("balsa-{other}"),
     });
