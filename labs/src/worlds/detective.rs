@@ -9,8 +9,16 @@ use crate::solutions::detective::{Bug, History, Outcome, Read, Write, diagnose};
 
 const SOUND: Rule = Rule::safety("only a bug that the history proves is reported");
 const FINDS: Rule = Rule::liveness("every bug that shows in the history is found");
-const BUGS: [Bug; 6] =
-    [Bug::DropWatchEvent, Bug::None, Bug::AckBeforeSync, Bug::ApplyTwice, Bug::KeepTruncated, Bug::SkipReadIndex];
+/// By seed. A stale read needs the most luck to show, so that bug comes twice.
+const BUGS: [Bug; 7] = [
+    Bug::DropWatchEvent,
+    Bug::None,
+    Bug::AckBeforeSync,
+    Bug::ApplyTwice,
+    Bug::KeepTruncated,
+    Bug::SkipReadIndex,
+    Bug::SkipReadIndex,
+];
 const WRITER: usize = 0;
 const STORE: usize = 1;
 const READER: usize = 2;
@@ -132,7 +140,7 @@ impl World for Detective {
     fn new(seed: u64) -> Self {
         let history = History { writes: vec![], reads: vec![], watched: vec![], stored: vec![] };
         Self {
-            bug: BUGS[(seed % 6) as usize],
+            bug: BUGS[(seed % BUGS.len() as u64) as usize],
             history,
             evidence: None,
             reading: None,

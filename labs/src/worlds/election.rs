@@ -69,7 +69,7 @@ impl Election {
             let (voters, needed) = (listed(voters.map(|voter| NODES[voter]), "none"), members / 2 + 1);
             step.broke(
                 MAJORITY,
-                format!("{name} leads term {term} without {needed} of {members} votes. Its voters in that term: {voters}."),
+                format!("{name} leads term {term}, which takes {needed} of {members} votes. Its voters in that term: {voters}."),
             );
         }
         self.nodes[at] = node;
