@@ -105,6 +105,7 @@ impl PodVolumes {
         if give {
             // The driver mounted it where the engine sees it, which may not be where we do.
             self.give_to_group(pod, on_host(&path), source.read_only).await?;
+            csi.group_applied(pod, &source);
         }
         Ok(Place::Host { path, read_only: source.read_only })
     }

@@ -92,6 +92,7 @@ impl Source {
             fs_type: csi.fs_type.clone().unwrap_or_default(),
             read_only: csi.read_only == Some(true),
             publish_secret: secret.map(|secret| (view::namespace(pod).to_owned(), secret.name.clone())),
+            modes: vec!["ReadWriteOnce".to_owned()],
             ephemeral: true,
             group,
             ..Self::default()
@@ -127,8 +128,10 @@ pub struct Csi {
     node: String,
     /// One at a time for each volume.
     turns: Mutex<BTreeMap<String, Arc<tokio::sync::Mutex<()>>>>,
-    /// (pod UID, volume) that this process has published.
-    published: Mutex<BTreeSet<(String, String)>>,
+    /// (pod UID, volume) that this process has published, and whether the pod's group has still to be applied.
+    published: Mutex<BTreeMap<(String, String), bool>>,
+    /// Where this process has staged a volume. A driver may refuse to stage it again with another pod's group.
+    staged: Mutex<BTreeSet<PathBuf>>,
     /// UIDs of pods with a volume whose driver wants to be asked again.
     again: Mutex<BTreeSet<String>>,
     /// What the node's status says is in use.
@@ -145,6 +148,7 @@ impl Csi {
             node: node.to_owned(),
             turns: Mutex::default(),
             published: Mutex::default(),
+            staged: Mutex::default(),
             again: Mutex::default(),
             told: tokio::sync::Mutex::default(),
         }
@@ -181,8 +185,8 @@ impl Csi {
         let policy = spec.fs_group_policy.as_deref().unwrap_or("ReadWriteOnceWithFSType");
         let ours = group.is_some() && by_driver.is_none() && told::group_applies(policy, &source.fs_type, &source.modes);
         let done = (view::uid(pod).to_owned(), source.name.clone());
-        if self.published.lock().contains(&done) && spec.requires_republish != Some(true) {
-            return Ok((target, false));
+        if let Some(&group_due) = self.published.lock().get(&done).filter(|_| spec.requires_republish != Some(true)) {
+            return Ok((target, group_due));
         }
         let attached = !source.ephemeral && spec.attach_required != Some(false);
         let record = Record {
@@ -206,7 +210,10 @@ impl Csi {
                 secrets: secret(pods, source.stage_secret.as_ref()).await?.into_iter().collect(),
                 volume_context: source.attributes.clone().into_iter().collect(),
             };
-            driver.stage(request).await?;
+            if !self.staged.lock().contains(&staging) {
+                driver.stage(request).await?;
+                self.staged.lock().insert(staging.clone());
+            }
             self.paths.for_driver(&staging)
         } else {
             String::new()
@@ -230,8 +237,13 @@ impl Csi {
         if spec.requires_republish == Some(true) || grows {
             self.again.lock().insert(view::uid(pod).to_owned());
         }
-        let first = self.published.lock().insert(done);
-        Ok((target, ours && first))
+        let group_due = *self.published.lock().entry(done).or_insert(ours);
+        Ok((target, group_due))
+    }
+
+    /// Notes that the volume's files belong to the pod's group now.
+    pub fn group_applied(&self, pod: &Pod, source: &Source) {
+        self.published.lock().entry((view::uid(pod).to_owned(), source.name.clone())).and_modify(|due| *due = false);
     }
 
     /// Lets the driver grow a file system to the size of its volume, where the claim does not have that yet. Whether it
@@ -294,22 +306,13 @@ impl Csi {
     /// Takes back everything that a pod has, this process's or an earlier one's.
     pub async fn unmount_all(&self, uid: &str) -> Result<(), String> {
         let folder = self.paths.of_pod(uid);
-        for entry in std::fs::read_dir(&folder).into_iter().flatten().flatten() {
-            let target = entry.path().join("mount");
-            let Some(record) = load(&target)? else {
-                // Made and never written about: nothing was published there.
-                remove(&target)?;
-                continue;
-            };
-            let turn = self.turn(&unique_name(&record.driver, &record.handle));
-            let _turn = turn.lock().await;
-            let driver = self.registry.driver(&record.driver)?;
-            driver.unpublish(record.handle.clone(), self.paths.for_driver(&target)).await?;
-            remove(&target)?;
-            self.published.lock().remove(&(uid.to_owned(), record.name.clone()));
-            if record.life == "Persistent" {
-                self.unstage(&driver, &record).await?;
-            }
+        // All at once: a driver that fails or hangs must not keep the other volumes on this node.
+        let entries = std::fs::read_dir(&folder).into_iter().flatten().flatten();
+        let targets: Vec<PathBuf> = entries.map(|entry| entry.path().join("mount")).collect();
+        let outcomes = futures::future::join_all(targets.into_iter().map(|target| self.unmount(uid, target))).await;
+        let problems: Vec<String> = outcomes.into_iter().filter_map(Result::err).collect();
+        if !problems.is_empty() {
+            return Err(problems.join("; "));
         }
         self.again.lock().remove(uid);
         for empty in folder.ancestors().take(3) {
@@ -318,13 +321,35 @@ impl Csi {
         self.tell_in_use().await
     }
 
-    /// Unstages a volume that no pod has any more.
+    /// The record goes last: while it is there the volume counts as in use, and a retry or the next agent finds it.
+    async fn unmount(&self, uid: &str, target: PathBuf) -> Result<(), String> {
+        let Some(record) = load(&target)? else {
+            // Made and never written about: nothing was published there.
+            return remove(&target);
+        };
+        let turn = self.turn(&unique_name(&record.driver, &record.handle));
+        let _turn = turn.lock().await;
+        let driver = self.registry.driver(&record.driver)?;
+        let failed = |call: &str, error: String| format!("{call} failed for volume {:?}: {error}", record.name);
+        self.published.lock().remove(&(uid.to_owned(), record.name.clone()));
+        let unpublished = driver.unpublish(record.handle.clone(), self.paths.for_driver(&target)).await;
+        unpublished.map_err(|error| failed("NodeUnpublishVolume", error))?;
+        // Fails if something is still mounted there.
+        gone(&target, std::fs::remove_dir(&target))?;
+        self.unstage(&driver, &record).await.map_err(|error| failed("NodeUnstageVolume", error))?;
+        remove(&target)?;
+        self.tell_in_use().await
+    }
+
+    /// Unstages a volume if staging was ever tried and this is its last record.
     async fn unstage(&self, driver: &Driver, record: &Record) -> Result<(), String> {
-        let same = |other: &Record| other.driver == record.driver && other.handle == record.handle;
-        if !driver.can(Type::StageUnstageVolume) || self.records()?.iter().any(same) {
+        let same = |other: &&Record| other.driver == record.driver && other.handle == record.handle;
+        let staging = self.paths.staging(&record.driver, &record.handle);
+        let tried = driver.can(Type::StageUnstageVolume) && staging.parent().is_some_and(Path::exists);
+        if !tried || self.records()?.iter().filter(same).count() > 1 {
             return Ok(());
         }
-        let staging = self.paths.staging(&record.driver, &record.handle);
+        self.staged.lock().remove(&staging);
         driver.unstage(record.handle.clone(), self.paths.for_driver(&staging)).await?;
         for path in [Some(staging.as_path()), staging.parent()].into_iter().flatten() {
             let _ = std::fs::remove_dir(path);
@@ -409,12 +434,16 @@ fn load(target: &Path) -> Result<Option<Record>, String> {
 /// Removes what is left of a volume. Only empty directories: what is mounted stays.
 fn remove(target: &Path) -> Result<(), String> {
     let folder = target.parent().unwrap_or(target);
-    let gone = |outcome: std::io::Result<()>| match outcome {
-        Err(error) if error.kind() != ErrorKind::NotFound => Err(format!("{}: {error}", folder.display())),
+    gone(folder, std::fs::remove_dir(target))?;
+    gone(folder, std::fs::remove_file(folder.join(RECORD)))?;
+    gone(folder, std::fs::remove_file(folder.join(".vol_data")))?;
+    gone(folder, std::fs::remove_dir(folder))
+}
+
+/// A removal has also succeeded if there was nothing to remove.
+fn gone(path: &Path, outcome: std::io::Result<()>) -> Result<(), String> {
+    match outcome {
+        Err(error) if error.kind() != ErrorKind::NotFound => Err(format!("{}: {error}", path.display())),
         _ => Ok(()),
-    };
-    gone(std::fs::remove_dir(target))?;
-    gone(std::fs::remove_file(folder.join(RECORD)))?;
-    gone(std::fs::remove_file(folder.join(".vol_data")))?;
-    gone(std::fs::remove_dir(folder))
+    }
 }

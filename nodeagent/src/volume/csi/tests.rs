@@ -34,6 +34,23 @@ struct FakeDriver {
     endpoint: String,
     calls: Calls,
     contexts: Arc<Mutex<Vec<BTreeMap<String, String>>>>,
+    /// Calls that fail, such as `unstage h`.
+    failing: Calls,
+    /// Calls that never end.
+    hanging: Calls,
+}
+
+impl FakeDriver {
+    async fn fault(&self, call: String) -> Result<(), Status> {
+        if self.hanging.lock().contains(&call) {
+            std::future::pending::<()>().await;
+        }
+        if self.failing.lock().contains(&call) { Err(Status::internal("device is busy")) } else { Ok(()) }
+    }
+
+    fn count(&self, call: &str) -> usize {
+        self.calls.lock().iter().filter(|made| made.starts_with(call)).count()
+    }
 }
 
 type Answer<T> = Result<Response<T>, Status>;
@@ -66,7 +83,9 @@ impl Node for FakeDriver {
     }
 
     async fn node_unstage_volume(&self, request: Request<NodeUnstageVolumeRequest>) -> Answer<NodeUnstageVolumeResponse> {
-        self.calls.lock().push(format!("unstage {}", request.into_inner().volume_id));
+        let call = format!("unstage {}", request.into_inner().volume_id);
+        self.calls.lock().push(call.clone());
+        self.fault(call).await?;
         Ok(Response::new(NodeUnstageVolumeResponse {}))
     }
 
@@ -80,6 +99,7 @@ impl Node for FakeDriver {
     async fn node_unpublish_volume(&self, request: Request<NodeUnpublishVolumeRequest>) -> Answer<NodeUnpublishVolumeResponse> {
         let request = request.into_inner();
         self.calls.lock().push(format!("unpublish {} {}", request.volume_id, request.target_path));
+        self.fault(format!("unpublish {}", request.volume_id)).await?;
         Ok(Response::new(NodeUnpublishVolumeResponse {}))
     }
 
@@ -197,6 +217,8 @@ fn serve(paths: &Paths, calls: &Calls) -> FakeDriver {
         endpoint: "/var/lib/kubelet/plugins/fake/csi.sock".to_owned(),
         calls: calls.clone(),
         contexts: Arc::default(),
+        failing: Arc::default(),
+        hanging: Arc::default(),
     };
     let listen = |path: PathBuf| {
         std::fs::create_dir_all(path.parent().unwrap()).unwrap();
@@ -256,9 +278,8 @@ async fn a_volume_is_staged_once_and_taken_back_by_whoever_comes() {
     let staged = "stage h {\"device\": \"x\"}".to_owned();
     let wanted = [
         "registered true".to_owned(),
-        staged.clone(),
-        format!("publish h {}", target("one")),
         staged,
+        format!("publish h {}", target("one")),
         format!("publish h {}", target("two")),
         "expand h 2000".to_owned(),
         "registered true".to_owned(),
@@ -299,6 +320,92 @@ async fn a_volume_of_a_pods_own() {
     std::fs::remove_file(paths.registry().join("fake-reg.sock")).unwrap();
     registry.look(&mut known).await;
     assert!(registry.driver("fake.example.com").is_err());
+}
+
+async fn registered(root: &Path, spec: Value) -> (FakeDriver, Arc<FakeApi>, Csi) {
+    let paths = Paths::new(root);
+    let driver = serve(&paths, &Calls::default());
+    let api = Arc::new(FakeApi { spec: Mutex::new(spec), attached: Mutex::new(true), ..FakeApi::default() });
+    let (registry, csi) = agent(&paths, &api);
+    registry.look(&mut Known::default()).await;
+    (driver, api, csi)
+}
+
+#[tokio::test]
+async fn a_volume_is_in_use_until_unstaging_succeeds() {
+    let base = tempfile::tempdir().unwrap();
+    let (driver, api, csi) = registered(base.path(), json!({})).await;
+    csi.mount(&Pods, &pod("one"), &source()).await.unwrap();
+    driver.failing.lock().push("unstage h".to_owned());
+    for _ in 0..2 {
+        assert!(csi.unmount_all("one").await.unwrap_err().contains("device is busy"));
+    }
+    csi.mount(&Pods, &pod("two"), &source()).await.unwrap();
+    assert_eq!(driver.count("stage"), 2, "a failed call may have unstaged it in part");
+    csi.unmount_all("two").await.unwrap();
+    let (registry, restarted) = agent(&csi.paths, &api);
+    registry.look(&mut Known::default()).await;
+    restarted.start().await.unwrap();
+    assert_eq!((api.in_use.lock().len(), csi.paths.pods()), (1, vec!["one".to_owned()]));
+    driver.failing.lock().clear();
+    restarted.unmount_all("one").await.unwrap();
+    assert_eq!((api.in_use.lock().len(), driver.count("unstage")), (0, 3));
+}
+
+#[tokio::test]
+async fn a_volume_that_was_never_staged_is_not_unstaged() {
+    let base = tempfile::tempdir().unwrap();
+    let (driver, api, csi) = registered(base.path(), json!({})).await;
+    *api.attached.lock() = false;
+    csi.mount(&Pods, &pod("one"), &source()).await.unwrap_err();
+    csi.unmount_all("one").await.unwrap();
+    assert_eq!((api.in_use.lock().len(), driver.count("unstage")), (0, 0));
+}
+
+#[tokio::test]
+async fn a_volume_that_fails_or_hangs_does_not_keep_the_others_in_use() {
+    let base = tempfile::tempdir().unwrap();
+    let (driver, api, csi) = registered(base.path(), json!({})).await;
+    csi.mount(&Pods, &pod("one"), &source()).await.unwrap();
+    *api.spec.lock() = json!({"attachRequired": false});
+    for (name, faults) in [("fails", &driver.failing), ("hangs", &driver.hanging)] {
+        csi.mount(&Pods, &pod("one"), &Source { name: name.to_owned(), handle: name.to_owned(), ..source() }).await.unwrap();
+        faults.lock().push(format!("unpublish {name}"));
+    }
+    let released = async {
+        while !api.in_use.lock().is_empty() {
+            tokio::time::sleep(Duration::from_millis(10)).await;
+        }
+    };
+    tokio::select! {
+        ended = csi.unmount_all("one") => panic!("a call hangs, and yet: {ended:?}"),
+        released = tokio::time::timeout(Duration::from_secs(20), released) => released.unwrap(),
+    }
+    assert_eq!(driver.count("unstage h"), 1);
+}
+
+#[tokio::test]
+async fn the_group_is_due_until_it_was_applied() {
+    for republish in [false, true] {
+        let base = tempfile::tempdir().unwrap();
+        let (_driver, _, csi) = registered(base.path(), json!({"fsGroupPolicy": "File", "requiresRepublish": republish})).await;
+        let source = Source { group: Some(7), ..source() };
+        for _ in 0..2 {
+            assert!(csi.mount(&Pods, &pod("one"), &source).await.unwrap().1);
+        }
+        csi.group_applied(&pod("one"), &source);
+        assert!(!csi.mount(&Pods, &pod("one"), &source).await.unwrap().1);
+    }
+}
+
+#[tokio::test]
+async fn an_inline_volume_with_a_file_system_gets_the_group() {
+    let base = tempfile::tempdir().unwrap();
+    let (_driver, _, csi) = registered(base.path(), json!({"volumeLifecycleModes": ["Ephemeral"]})).await;
+    let inline = serde_json::from_value(json!({"driver": "fake.example.com", "fsType": "xfs"})).unwrap();
+    let source = Source::of_pod(&pod("one"), "v", &inline, Some(7));
+    assert_eq!(source.fs_type, "xfs");
+    assert!(csi.mount(&Pods, &pod("one"), &source).await.unwrap().1);
 }
 
 /// The host-path driver of kubernetes-csi, where its binary is at hand (`BALSA_TEST_CSI_HOSTPATH`) and this process may
