@@ -71,12 +71,35 @@ pub fn candidates(image: &str, secrets: &[Secret]) -> Result<Vec<Candidate>, Str
             ring.entry(key).or_default().push(Candidate { auth: RegistryAuth { server, username, password }, source });
         }
     }
-    let fitting: Vec<Candidate> =
-        ring.iter().rev().filter(|(key, _)| fits(key, &target)).flat_map(|(_, list)| list.clone()).collect();
-    if fitting.is_empty() && target.starts_with("docker.io/") {
-        return Ok(ring.remove(DEFAULT_REGISTRY).unwrap_or_default());
+    Ok(fitting(ring, &target))
+}
+
+/// Credentials for `image` out of the node's Docker configuration, in the order in which they are to be tried.
+///
+/// # Errors
+/// Says what is wrong with the text, without showing any of it.
+pub fn of_node(image: &str, text: &str) -> Result<Vec<RegistryAuth>, String> {
+    let config: Config =
+        serde_json::from_str(text.trim_start_matches('\u{feff}')).map_err(|_| "cannot be read as JSON of a Docker configuration")?;
+    let target = repository(image);
+    let mut ring: BTreeMap<String, Vec<RegistryAuth>> = BTreeMap::new();
+    for (name, entry) in config.auths {
+        let (username, password) = credentials(entry)?;
+        // `docker login` leaves an empty entry where a credential helper has the password.
+        if !username.is_empty() {
+            let server = target.split('/').next().unwrap_or_default().to_owned();
+            ring.entry(key_of(&name)).or_default().push(RegistryAuth { server, username, password });
+        }
     }
-    Ok(fitting)
+    Ok(fitting(ring, &target))
+}
+
+fn fitting<T: Clone>(mut ring: BTreeMap<String, Vec<T>>, target: &str) -> Vec<T> {
+    let found: Vec<T> = ring.iter().rev().filter(|(key, _)| fits(key, target)).flat_map(|(_, list)| list.clone()).collect();
+    if found.is_empty() && target.starts_with("docker.io/") {
+        return ring.remove(DEFAULT_REGISTRY).unwrap_or_default();
+    }
+    found
 }
 
 fn named(secret: &Secret, problem: &str) -> String {
@@ -292,5 +315,14 @@ mod tests {
         let sources: Vec<Source> = candidates("quay.io/a", &[one, two]).unwrap().into_iter().map(|one| one.source).collect();
         assert_eq!(sources.iter().map(|source| source.name.as_str()).collect::<Vec<_>>(), ["a", "b"]);
         assert_ne!(sources[0].hash, sources[1].hash);
+    }
+
+    #[test]
+    fn the_nodes_configuration_is_a_keyring_too() {
+        let text = "\u{feff}{\"auths\": {\"https://index.docker.io/v1/\": {\"auth\": \"dTpw\"},\r\n\"quay.io\": {}}}";
+        let hub = RegistryAuth { server: "docker.io".into(), username: "u".into(), password: "p".into() };
+        assert_eq!(of_node("team/app:1", text).unwrap(), [hub]);
+        assert!(of_node("quay.io/app", text).unwrap().is_empty() && of_node("other.io/app", text).unwrap().is_empty());
+        assert!(!of_node("app", r#"{"auths": "hunter2"}"#).unwrap_err().contains("hunter2"));
     }
 }

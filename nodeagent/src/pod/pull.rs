@@ -144,15 +144,22 @@ impl Executor {
         let asked_at = tokio::time::Instant::now();
         let _turn = self.shared.pulls.acquire().await;
         let began = tokio::time::Instant::now();
-        // Who has credentials does not come as a stranger too.
-        let tries: Vec<Option<Candidate>> =
-            if credentials.is_empty() { vec![None] } else { credentials.into_iter().map(Some).collect() };
         let mut problems: Vec<String> = Vec::new();
-        for candidate in tries {
-            match self.fetch(name, candidate.as_ref().map(|candidate| &candidate.auth)).await {
+        let mut tries: Vec<_> = credentials.into_iter().map(|own| (Some(own.auth), Some(own.source))).collect();
+        match self.node_credentials(asked).await {
+            // Without a source: every pod of the node may use what these fetch.
+            Ok(of_node) => tries.extend(of_node.into_iter().map(|auth| (Some(auth), None))),
+            Err(problem) => problems.push(problem),
+        }
+        // Who has credentials does not come as a stranger too.
+        if tries.is_empty() {
+            tries.push((None, None));
+        }
+        for (auth, source) in tries {
+            match self.fetch(name, auth.as_ref()).await {
                 Ok(image) => {
                     let repository = registry_auth::repository(asked);
-                    self.shared.images.fetched(&image.id, &repository, candidate.as_ref().map(|candidate| &candidate.source));
+                    self.shared.images.fetched(&image.id, &repository, source.as_ref());
                     let text = format!(
                         "Successfully pulled image \"{asked}\" in {} ({} including waiting). Image size: {} bytes.",
                         short(began.elapsed()),
@@ -167,6 +174,18 @@ impl Executor {
             }
         }
         Err(Trouble::Pull(aggregate(problems).unwrap_or_default()))
+    }
+
+    /// From `config.json` in the kubelet's directory. Read for every pull, so that a renewed token counts at once.
+    async fn node_credentials(&self, image: &str) -> Result<Vec<RegistryAuth>, String> {
+        let Some(csi) = &self.shared.storage.csi else { return Ok(Vec::new()) };
+        let path = csi.paths.root().join("config.json");
+        let found = match tokio::fs::read_to_string(&path).await {
+            Ok(text) => registry_auth::of_node(image, &text),
+            Err(error) if error.kind() == std::io::ErrorKind::NotFound => Ok(Vec::new()),
+            Err(error) => Err(error.to_string()),
+        };
+        found.map_err(|problem| format!("{}: {problem}", path.display()))
     }
 
     async fn fetch(&self, name: &str, auth: Option<&RegistryAuth>) -> Result<ImageInfo, RuntimeError> {

@@ -36,7 +36,7 @@ pub fn from_engine(op: Op, error: EngineError) -> RuntimeError {
 /// Sorts an answer by its HTTP status and message.
 pub fn from_status(op: Op, status: u16, message: &str) -> RuntimeError {
     let message = message.trim();
-    if is_engine_trouble(status, message) {
+    if is_engine_trouble(op, status, message) {
         return RuntimeError::Unavailable(message.to_owned());
     }
     match op {
@@ -59,12 +59,14 @@ pub fn wants_sys_resource(message: &str) -> bool {
         .any(|words| message.contains(words))
 }
 
-fn is_engine_trouble(status: u16, message: &str) -> bool {
-    status == 503
-        || (status >= 500
-            && ["containerd.sock", "timeout waiting for containerd", "context deadline exceeded", "ttrpc: closed"]
-                .iter()
-                .any(|words| message.contains(words)))
+fn is_engine_trouble(op: Op, status: u16, message: &str) -> bool {
+    let containerd = ["containerd.sock", "timeout waiting for containerd", "ttrpc: closed"].iter().any(|words| message.contains(words));
+    // During a pull the engine passes on the registry's timeouts and its 503.
+    status >= 500 && (containerd || (op != Op::Pull && is_unavailable(status, message)))
+}
+
+fn is_unavailable(status: u16, message: &str) -> bool {
+    status == 503 || message.contains("context deadline exceeded")
 }
 
 fn start_exit_code(message: &str) -> i32 {
@@ -87,7 +89,10 @@ fn pull(status: u16, message: &str) -> RuntimeError {
         "the registry refused the credentials or wants some: "
     } else if status == 404 || has(&["manifest unknown", "not found"]) {
         "not found: "
-    } else if has(&["connection refused", "no such host", "i/o timeout", "TLS handshake", "server gave HTTP response"]) {
+    } else if is_unavailable(status, message)
+        || has(&["connection refused", "no such host", "i/o timeout", "TLS handshake", "server gave HTTP response"])
+        || has(&["Client.Timeout exceeded", "Service Unavailable"])
+    {
         "the registry cannot be reached: "
     } else {
         ""
@@ -161,5 +166,22 @@ mod tests {
         assert!(matches!(from_engine(Op::Other, gone), RuntimeError::Unavailable(_)));
         assert!(matches!(from_status(Op::Create, 404, "No such image: a:1"), RuntimeError::NotFound(_)));
         assert!(matches!(from_status(Op::Create, 400, "bind source path does not exist: /p"), RuntimeError::Create(_)));
+    }
+
+    #[test]
+    fn a_registry_in_trouble_is_not_a_dead_engine() {
+        for (status, message, lead) in [
+            (500, r#"Get "https://r/v2/": context deadline exceeded"#, "the registry cannot be reached"),
+            (500, "request canceled (Client.Timeout exceeded while awaiting headers)", "the registry cannot be reached"),
+            (503, "error from registry: down for maintenance", "the registry cannot be reached"),
+            (500, "received unexpected HTTP status: 503 Service Unavailable", "the registry cannot be reached"),
+            (429, "toomanyrequests: slow down", "toomanyrequests"),
+        ] {
+            let error = from_status(Op::Pull, status, message);
+            assert!(matches!(&error, RuntimeError::Pull(text) if text.starts_with(lead)), "{error:?}");
+        }
+        for (op, status, message) in [(Op::Pull, 503, "dial unix /run/containerd.sock"), (Op::Other, 500, "context deadline exceeded")] {
+            assert!(matches!(from_status(op, status, message), RuntimeError::Unavailable(_)), "{message}");
+        }
     }
 }
