@@ -77,6 +77,10 @@ pub struct Config {
     /// Directory with CNI configuration lists; without one each pod has a routed link to its node.
     #[arg(long, env = "BALSA_CNI_CONF")]
     pub cni_conf: Option<PathBuf>,
+    /// Paths of which this node has a copy of its own, comma-separated: a hostPath volume at or below one of them is taken
+    /// from `host` in the state directory. For nodes that share a machine.
+    #[arg(long, env = "BALSA_OWN_HOST_PATHS", value_delimiter = ',')]
+    pub own_host_paths: Vec<PathBuf>,
     /// Addresses of all pods.
     #[arg(long, env = "BALSA_CLUSTER_CIDR", default_value = "10.244.0.0/16")]
     pub cluster_cidr: String,

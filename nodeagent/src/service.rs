@@ -113,6 +113,7 @@ pub async fn run(config: Config, asked: CancellationToken) -> anyhow::Result<()>
     let csi = keeper.clone().map(|keeper| csi(&config, &client, keeper));
     let logs = (!hollow).then(|| config.log_dir.clone().unwrap_or_else(|| config.state_dir.join("log")));
     let storage = Storage::new(&config.node_name, directories, keeper.clone()).with_csi(csi.clone()).with_logs(logs.clone());
+    let storage = storage.with_own_paths(&config.own_host_paths, &config.state_dir.join("host"));
     let shared = Shared::new(runtime.clone(), api, Layout::new(&config.state_dir), hollow, facts).with_storage(storage);
     let shared = Arc::new(if hollow { shared } else { shared.with_pulls(settings.parallel_pulls) });
     let agent = Arc::new(NodeAgent {

@@ -9,13 +9,13 @@ use serde_json::Value;
 use tokio::io::AsyncWriteExt as _;
 use tokio::process::Command;
 
-use super::cni_config::{self, ConfigList};
+use super::cni_config::{self, Capabilities, ConfigList};
 use super::records::Record;
 use super::{POD_INTERFACE, records};
 use crate::runtime::HostPort;
 
-/// A plugin that takes longer is killed.
-const DEADLINE: Duration = Duration::from_secs(30);
+/// A plugin that takes longer is killed. Cilium's waits up to 90 s for its agent.
+const DEADLINE: Duration = Duration::from_secs(100);
 
 /// The plugins of this node and their configuration.
 #[derive(Debug, Clone)]
@@ -35,6 +35,7 @@ pub struct Request {
     netns: Option<String>,
     args: String,
     ports: Vec<HostPort>,
+    capabilities: Capabilities,
     /// Address that it had before.
     pub wanted_ip: Option<IpAddr>,
 }
@@ -51,6 +52,7 @@ impl Request {
             netns: pid.map(|pid| format!("/proc/{pid}/ns/net")),
             args,
             ports: record.ports(),
+            capabilities: record.capabilities.clone(),
             wanted_ip: record.ips.first().copied(),
         }
     }
@@ -87,7 +89,7 @@ impl Plugins {
     pub async fn add(&self, request: &Request) -> Result<Added, String> {
         let mut previous: Option<Value> = None;
         for plugin in &self.list.plugins {
-            let input = self.list.input(plugin, previous.as_ref(), &request.ports);
+            let input = self.list.input(plugin, previous.as_ref(), &request.ports, &request.capabilities);
             let name = cni_config::plugin_type(plugin).unwrap_or_default();
             let answer = self.run(name, "ADD", request, &input).await?;
             previous = answer.or(previous);
@@ -103,15 +105,24 @@ impl Plugins {
 
     /// Takes it away again; what is not there is a success.
     pub async fn del(&self, request: &Request) -> Result<(), String> {
-        let cached = std::fs::read_to_string(self.cache_file(&request.id)).ok();
-        let previous = cached.and_then(|text| serde_json::from_str::<Value>(&text).ok());
+        let previous = self.result(&request.id);
         for plugin in self.list.plugins.iter().rev() {
-            let input = self.list.input(plugin, previous.as_ref(), &request.ports);
+            let input = self.list.input(plugin, previous.as_ref(), &request.ports, &request.capabilities);
             let name = cni_config::plugin_type(plugin).unwrap_or_default();
             self.run(name, "DEL", request, &input).await?;
         }
         let _ = std::fs::remove_file(self.cache_file(&request.id));
         Ok(())
+    }
+
+    /// What ADD answered for a sandbox.
+    pub fn result(&self, id: &str) -> Option<Value> {
+        serde_json::from_slice(&std::fs::read(self.cache_file(id)).ok()?).ok()
+    }
+
+    /// Fails if a program of the list is not installed.
+    pub fn check_installed(&self) -> Result<(), String> {
+        self.list.plugins.iter().filter_map(cni_config::plugin_type).try_for_each(|name| self.find(name).map(drop))
     }
 
     fn cache_file(&self, id: &str) -> PathBuf {
@@ -176,6 +187,8 @@ mod tests {
             pod: PodName { namespace: "ns".into(), name: "p".into(), uid: "u".into() },
             ips: vec!["10.0.0.5".parse().expect("an address")],
             host_ports: String::new(),
+            list: None,
+            capabilities: Default::default(),
         }
     }
 

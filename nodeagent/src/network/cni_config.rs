@@ -1,15 +1,25 @@
 //! CNI configuration and answers: text to plain data and back.
 
+use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::path::Path;
 
+use balsa_api::quantity::Quantity;
 use serde_json::{Map, Value, json};
 
 use super::cidr::Cidr;
 use crate::runtime::HostPort;
 
+/// Versions of the protocol that are known here, oldest first.
+const VERSIONS: [&str; 7] = ["0.1.0", "0.2.0", "0.3.0", "0.3.1", "0.4.0", "1.0.0", "1.1.0"];
+/// containerd's capability for the pod's annotations.
+const ANNOTATIONS: &str = "io.kubernetes.cri.pod-annotations";
+
+/// Values of capabilities, by name.
+pub type Capabilities = Map<String, Value>;
+
 /// A list of plugins that together make a pod's network.
-#[derive(Debug, Clone, PartialEq)]
+#[derive(Debug, Clone, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub struct ConfigList {
     /// Name of the network.
     pub name: String,
@@ -24,27 +34,79 @@ pub struct ConfigList {
 impl ConfigList {
     /// Whether a plugin of it makes hostPorts.
     pub fn maps_ports(&self) -> bool {
-        self.plugins.iter().any(wants_ports)
+        self.wants("portMappings")
+    }
+
+    fn wants(&self, capability: &str) -> bool {
+        self.plugins.iter().any(|plugin| declares(plugin, capability))
+    }
+
+    /// Whether the agent hands it the node's pod CIDR, and so keeps the routes between nodes.
+    pub fn uses_node_routes(&self) -> bool {
+        self.built_in || self.wants("ipRanges")
+    }
+
+    /// Whether pods of an earlier list cannot stay: their routes go, or their addresses would be given out again.
+    pub fn displaces(&self, earlier: &Self) -> bool {
+        let (ours, theirs) = (self.uses_node_routes(), earlier.uses_node_routes());
+        ours != theirs || (ours && (self.built_in, &self.name) != (earlier.built_in, &earlier.name))
+    }
+
+    /// What its plugins ask to know of a pod, besides the ports.
+    ///
+    /// # Errors
+    /// Names the annotation that is no bandwidth.
+    pub fn capabilities(&self, pod_cidr: Cidr, annotations: &BTreeMap<String, String>) -> Result<Capabilities, String> {
+        let mut values = Capabilities::new();
+        if self.wants("ipRanges") {
+            values.insert("ipRanges".to_owned(), json!([[{"subnet": pod_cidr.to_string()}]]));
+        }
+        if self.wants(ANNOTATIONS) {
+            values.insert(ANNOTATIONS.to_owned(), json!(annotations));
+        }
+        if self.wants("bandwidth") {
+            values.extend(bandwidth(annotations)?.map(|limits| ("bandwidth".to_owned(), limits)));
+        }
+        Ok(values)
     }
 
     /// What a plugin gets on its standard input.
-    pub fn input(&self, plugin: &Map<String, Value>, previous: Option<&Value>, ports: &[HostPort]) -> Value {
+    pub fn input(&self, plugin: &Map<String, Value>, previous: Option<&Value>, ports: &[HostPort], values: &Capabilities) -> Value {
         let mut input = plugin.clone();
         input.insert("name".to_owned(), json!(self.name));
         input.insert("cniVersion".to_owned(), json!(self.version));
         if let Some(previous) = previous {
             input.insert("prevResult".to_owned(), previous.clone());
         }
-        if wants_ports(plugin) && !ports.is_empty() {
-            input.insert("runtimeConfig".to_owned(), json!({"portMappings": port_mappings(ports)}));
+        let mut values = values.clone();
+        if !ports.is_empty() {
+            values.insert("portMappings".to_owned(), port_mappings(ports));
+        }
+        values.retain(|capability, _| declares(plugin, capability));
+        if !values.is_empty() {
+            input.insert("runtimeConfig".to_owned(), Value::Object(values));
         }
         input.remove("capabilities");
         Value::Object(input)
     }
 }
 
-fn wants_ports(plugin: &Map<String, Value>) -> bool {
-    plugin.get("capabilities").and_then(|capabilities| capabilities.get("portMappings")) == Some(&Value::Bool(true))
+fn declares(plugin: &Map<String, Value>, capability: &str) -> bool {
+    plugin.get("capabilities").and_then(|capabilities| capabilities.get(capability)) == Some(&Value::Bool(true))
+}
+
+/// The pod's limits, with containerd's bounds and burst.
+fn bandwidth(annotations: &BTreeMap<String, String>) -> Result<Option<Value>, String> {
+    let mut limits = Map::new();
+    for direction in ["ingress", "egress"] {
+        let key = format!("kubernetes.io/{direction}-bandwidth");
+        let Some(text) = annotations.get(&key) else { continue };
+        let rate = text.parse::<Quantity>().ok().map(|rate| rate.units()).filter(|rate| (1_000..=10_i64.pow(15)).contains(rate));
+        let rate = rate.ok_or_else(|| format!("annotation {key}: {text:?} is not a rate from 1k to 1P bits per second"))?;
+        limits.insert(format!("{direction}Rate"), json!(rate));
+        limits.insert(format!("{direction}Burst"), json!(u32::MAX));
+    }
+    Ok((!limits.is_empty()).then_some(Value::Object(limits)))
 }
 
 fn port_mappings(ports: &[HostPort]) -> Value {
@@ -95,7 +157,7 @@ pub fn first_in(dir: &Path) -> Result<Option<ConfigList>, String> {
 
 /// Reads a list (`plugins`) or a single plugin's configuration.
 pub fn parse(text: &str) -> Result<ConfigList, String> {
-    let value: Map<String, Value> = serde_json::from_str(text).map_err(|error| error.to_string())?;
+    let value: Map<String, Value> = serde_json::from_str(text.trim_start_matches('\u{feff}')).map_err(|error| error.to_string())?;
     let string = |key: &str| value.get(key).and_then(Value::as_str).map(str::to_owned);
     let plugins = match value.get("plugins") {
         None => vec![value.clone()],
@@ -108,9 +170,12 @@ pub fn parse(text: &str) -> Result<ConfigList, String> {
     if plugins.is_empty() || plugins.iter().any(|plugin| plugin_type(plugin).is_none()) {
         return Err("every plugin needs a type".to_owned());
     }
+    let listed = value.get("cniVersions").and_then(Value::as_array).into_iter().flatten();
+    let offered: Vec<&str> = value.get("cniVersion").into_iter().chain(listed).filter_map(Value::as_str).collect();
+    let version = VERSIONS.iter().rfind(|known| offered.contains(known)).or_else(|| offered.first());
     Ok(ConfigList {
         name: string("name").ok_or("a network needs a name")?,
-        version: string("cniVersion").unwrap_or_else(|| "0.2.0".to_owned()),
+        version: version.copied().unwrap_or("0.2.0").to_owned(),
         plugins,
         built_in: false,
     })
@@ -157,7 +222,7 @@ mod tests {
     fn the_built_in_list_has_the_nodes_range() {
         let cidr: Cidr = "10.244.1.0/24".parse().expect("a range");
         let list = built_in(cidr, Path::new("/state/cni"));
-        let input = list.input(&list.plugins[0], None, &[]);
+        let input = list.input(&list.plugins[0], None, &[], &Map::new());
         assert_eq!(input["ipam"]["ranges"][0][0]["subnet"], "10.244.1.0/24");
         assert_eq!(input["ipam"]["dataDir"], "/state/cni");
         assert_eq!((&input["cniVersion"], &input["name"]), (&json!("0.4.0"), &json!("pods")));
@@ -173,10 +238,10 @@ mod tests {
         .expect("a list");
         assert!(list.maps_ports() && !list.built_in);
         let port = HostPort { host_ip: None, host_port: 8080, container_port: 80, protocol: "TCP".into() };
-        let input = list.input(&list.plugins[1], Some(&json!({"ips": []})), std::slice::from_ref(&port));
+        let input = list.input(&list.plugins[1], Some(&json!({"ips": []})), std::slice::from_ref(&port), &Map::new());
         assert_eq!(input["runtimeConfig"]["portMappings"][0]["protocol"], "tcp");
         assert_eq!((&input["prevResult"], &input["capabilities"]), (&json!({"ips": []}), &Value::Null));
-        assert_eq!(list.input(&list.plugins[0], None, &[port])["runtimeConfig"], Value::Null);
+        assert_eq!(list.input(&list.plugins[0], None, &[port], &Map::new())["runtimeConfig"], Value::Null);
 
         assert_eq!(parse(r#"{"name":"n","type":"bridge"}"#).expect("one").plugins.len(), 1);
         for text in ["[]", r#"{"type":"bridge"}"#, r#"{"name":"n"}"#, r#"{"name":"n","plugins":[]}"#,
@@ -206,5 +271,19 @@ mod tests {
         let answer = r#"{"code":999,"msg":"failed to allocate","details":"no IP left"}"#;
         assert_eq!(failure("bridge", answer, ""), r#"plugin type="bridge" failed: failed to allocate: no IP left"#);
         assert_eq!(failure("x", "", "boom\n"), r#"plugin type="x" failed: boom"#);
+    }
+
+    #[test]
+    fn the_highest_known_version_is_spoken() {
+        for (fields, version) in [
+            (r#""cniVersions":["0.4.0","1.1.0","2.0.0"],"#, "1.1.0"),
+            (r#""cniVersion":"1.0.0","cniVersions":["0.3.1"],"#, "1.0.0"),
+            (r#""cniVersion":"1.2.0","#, "1.2.0"),
+            ("", "0.2.0"),
+        ] {
+            for start in ["", "\u{feff}\r\n"] {
+                assert_eq!(parse(&format!(r#"{start}{{{fields}"name":"n","type":"ptp"}}"#)).expect("a list").version, version);
+            }
+        }
     }
 }

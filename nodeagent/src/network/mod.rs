@@ -12,7 +12,8 @@
 //! ```
 //!
 //! - [`cni`] and [`cni_config`]: running plugins, and what they are told. A directory of configuration lists replaces
-//!   the built-in `ptp` + `host-local`; then the plugins are responsible for routes between nodes too.
+//!   the built-in `ptp` + `host-local`; then the plugins are responsible for routes between nodes too, unless they ask
+//!   for the node's range. `reload` follows that directory.
 //! - [`nft`]: all rules are in tables of our own, each replaced or updated in one transaction ([`tables`]): hostPorts
 //!   and masquerading, [`service`], [`policy`]. Other tables are never touched: the engine's DNS lives in one of them.
 //! - [`routes`]: routes carry a protocol number of ours; those and no others are removed when a peer goes. The cluster
@@ -40,6 +41,7 @@ pub mod netns;
 pub mod nft;
 pub mod policy;
 pub mod records;
+mod reload;
 pub mod routes;
 pub mod service;
 pub mod sysctl;
@@ -47,6 +49,8 @@ pub mod tables;
 
 #[cfg(test)]
 mod kernel_tests;
+#[cfg(test)]
+mod reload_tests;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr};
@@ -123,6 +127,8 @@ pub struct Attachment {
     pub pid: i32,
     /// Forwards from the node.
     pub host_ports: Vec<HostPort>,
+    /// The pod's annotations.
+    pub annotations: BTreeMap<String, String>,
 }
 
 /// The network of one node.
@@ -133,6 +139,8 @@ pub struct Network {
     state: Mutex<State>,
     /// One writer of rules and routes at a time.
     applying: AsyncMutex<Tables>,
+    /// Shared while a sandbox is attached, exclusive while the configuration changes. Taken before a sandbox's turn.
+    switching: tokio::sync::RwLock<()>,
     /// One plugin chain per sandbox at a time: a repeated call waits for the first.
     attaching: AsyncMutex<BTreeMap<String, std::sync::Arc<AsyncMutex<()>>>>,
 }
@@ -152,7 +160,8 @@ impl Network {
     /// Does nothing yet but read the records.
     pub fn new(config: NetworkConfig) -> Self {
         let records = Records::open(config.state_dir.join("sandboxes"));
-        Self { config, records, state: Mutex::default(), applying: AsyncMutex::default(), attaching: AsyncMutex::default() }
+        let (state, applying, switching, attaching) = Default::default();
+        Self { config, records, state, applying, switching, attaching }
     }
 
     /// Sets the node up for pods with addresses of `pod_cidr`. May be repeated.
@@ -161,35 +170,19 @@ impl Network {
     /// [`RuntimeError::Network`] where the range is none, plugins are missing or the kernel refuses.
     pub async fn start(&self, pod_cidr: &str) -> RuntimeResult<()> {
         let pod_cidr: Cidr = pod_cidr.parse().map_err(RuntimeError::Network)?;
-        let cluster: Cidr = self.config.cluster_cidr.parse().map_err(RuntimeError::Network)?;
-        let plugins = self.plugins(pod_cidr)?;
+        self.config.cluster_cidr.parse::<Cidr>().map_err(RuntimeError::Network)?;
         sysctl::prepare_node();
         if self.config.shares_host {
             sysctl::let_pods_through(pod_cidr).await;
         } else {
             sysctl::let_localhost_through("all");
         }
-        if plugins.list.built_in {
-            // Pods were on a bridge until version 0.1; those that still are get new links by `repair`.
-            routes::remove_link(self.former_bridge()).await.map_err(RuntimeError::Network)?;
-        }
-        {
-            let mut state = self.state.lock();
-            state.pod_cidr = Some(pod_cidr);
-            state.plugins = Some(plugins);
-        }
-        tracing::info!(%pod_cidr, %cluster, "pod network starts");
+        self.state.lock().pod_cidr = Some(pod_cidr);
         self.check().await
     }
 
-    fn plugins(&self, pod_cidr: Cidr) -> RuntimeResult<Plugins> {
-        let from_dir = match &self.config.cni_conf {
-            Some(dir) => cni_config::first_in(dir).map_err(RuntimeError::Network)?,
-            None => None,
-        };
-        let data_dir = self.config.state_dir.join("cni");
-        let list = from_dir.unwrap_or_else(|| cni_config::built_in(pod_cidr, &data_dir));
-        Ok(Plugins { bin: self.config.cni_bin.clone(), cache: self.config.state_dir.join("cni-cache"), list })
+    fn pod_cidr(&self) -> RuntimeResult<Cidr> {
+        self.state.lock().pod_cidr.ok_or_else(|| RuntimeError::Network("the node has no pod CIDR yet".to_owned()))
     }
 
     fn former_bridge(&self) -> &str {
@@ -198,7 +191,7 @@ impl Network {
 
     /// Whether pods can have addresses yet.
     pub fn is_started(&self) -> bool {
-        self.state.lock().pod_cidr.is_some()
+        self.state.lock().plugins.is_some()
     }
 
     /// Replaces what is known of the other nodes, and with it the routes to their pods. A node that has no route yet
@@ -208,13 +201,17 @@ impl Network {
         if self.is_started() { self.check().await } else { Ok(()) }
     }
 
-    /// Puts back what is missing: routes, rules. Cheap when all is well.
+    /// Follows the CNI configuration and puts back what is missing: routes, rules. Cheap when all is well.
     pub async fn check(&self) -> RuntimeResult<()> {
+        // Services work without a configuration too: the pod that installs one needs the API's.
+        let reloaded = self.reload().await;
         let mut tables = self.applying.lock().await;
         self.apply_rules(&mut tables, true).await?;
         routes::hold(&self.config.dns).await.map_err(RuntimeError::Network)?;
-        let wanted = self.wanted_routes()?;
-        routes::apply(&wanted).await.map_err(RuntimeError::Network)
+        if self.is_started() {
+            routes::apply(&self.wanted_routes()?).await.map_err(RuntimeError::Network)?;
+        }
+        reloaded.map_err(RuntimeError::Network)
     }
 
     /// Replaces what Services come to on this node, and carries it out.
@@ -239,7 +236,7 @@ impl Network {
     fn wanted_routes(&self) -> RuntimeResult<Vec<routes::Route>> {
         let state = self.state.lock();
         let cluster: Cidr = self.config.cluster_cidr.parse().map_err(RuntimeError::Network)?;
-        let own_plugins = state.plugins.as_ref().is_some_and(|plugins| plugins.list.built_in);
+        let own_plugins = state.plugins.as_ref().is_some_and(|plugins| plugins.list.uses_node_routes());
         Ok(match (state.pod_cidr, own_plugins) {
             (Some(own), true) => routes::wanted(cluster, own, &state.peers),
             _ => Vec::new(),
@@ -253,10 +250,9 @@ impl Network {
             if state.pod_cidr.is_none() {
                 return Ok(());
             }
-            let forwards = match &state.plugins {
-                Some(plugins) if plugins.list.maps_ports() => Vec::new(),
-                _ => nft::forwards(self.records.all().values()),
-            };
+            let current = state.plugins.as_ref().map(|plugins| &plugins.list);
+            let ours = |record: &&Record| !record.list.as_ref().or(current).is_some_and(|list| list.maps_ports());
+            let forwards = nft::forwards(self.records.all().values().filter(ours));
             let text = nft::table(&nft::Rules {
                 table: &self.config.table,
                 cluster_cidr: &self.config.cluster_cidr,
@@ -303,6 +299,7 @@ impl Network {
 
     /// Gives a sandbox its interface and addresses. A second call for the same sandbox returns the same ones.
     pub async fn attach(&self, attachment: &Attachment) -> RuntimeResult<Vec<IpAddr>> {
+        let _same_configuration = self.switching.read().await;
         let turn = self.turn(&attachment.id).await;
         let _turn = turn.lock().await;
         if let Some(record) = self.records.get(&attachment.id)
@@ -316,6 +313,8 @@ impl Network {
             pod: (&attachment.pod).into(),
             ips: self.records.get(&attachment.id).map(|record| record.ips).unwrap_or_default(),
             host_ports: crate::runtime::docker::names::encode_ports(&attachment.host_ports),
+            list: None,
+            capabilities: plugins.list.capabilities(self.pod_cidr()?, &attachment.annotations).map_err(RuntimeError::Network)?,
         };
         self.wire(&plugins, record, attachment.pid).await
     }
@@ -325,9 +324,10 @@ impl Network {
         let mut request = cni::Request::new(&record, Some(pid));
         // Leftovers of a try that failed, or of a namespace that is gone, would be in the way; the first time there
         // are none and the plugins need not be asked.
-        if self.records.get(&record.id).is_some() {
-            plugins.del(&request).await.map_err(RuntimeError::Network)?;
+        if let Some(earlier) = self.records.get(&record.id) {
+            self.release(&earlier, Some(pid)).await.map_err(RuntimeError::Network)?;
         }
+        record.list = Some(plugins.list.clone());
         self.records.put(record.clone()).map_err(RuntimeError::Network)?;
         let mut answer = plugins.add(&request).await;
         if answer.is_err() && request.wanted_ip.is_some() {
@@ -364,8 +364,7 @@ impl Network {
             self.attaching.lock().await.remove(id);
             return Ok(());
         };
-        let plugins = self.ready_plugins()?;
-        plugins.del(&cni::Request::new(&record, pid)).await.map_err(RuntimeError::Network)?;
+        self.release(&record, pid).await.map_err(RuntimeError::Network)?;
         self.records.remove(id).map_err(RuntimeError::Network)?;
         self.attaching.lock().await.remove(id);
         let mut tables = self.applying.lock().await;
@@ -375,6 +374,7 @@ impl Network {
 
     /// Makes a sandbox's network anew, with the same addresses, where it is broken.
     pub async fn repair(&self, id: &str, pid: i32) -> RuntimeResult<()> {
+        let _same_configuration = self.switching.read().await;
         let turn = self.turn(id).await;
         let _turn = turn.lock().await;
         let Some(record) = self.records.get(id) else { return Ok(()) };
@@ -433,8 +433,9 @@ impl Network {
     }
 
     fn ready_plugins(&self) -> RuntimeResult<Plugins> {
+        self.pod_cidr()?;
         let plugins = self.state.lock().plugins.clone();
-        plugins.ok_or_else(|| RuntimeError::Network("the node has no pod CIDR yet".to_owned()))
+        plugins.ok_or_else(|| RuntimeError::Network("cni config uninitialized".to_owned()))
     }
 
     async fn turn(&self, id: &str) -> std::sync::Arc<AsyncMutex<()>> {

@@ -206,6 +206,8 @@ mod tests {
             pod: PodName { namespace: "ns".into(), name: id.into(), uid: id.into() },
             ips: ip.parse().into_iter().collect(),
             host_ports: ports.into(),
+            list: None,
+            capabilities: Default::default(),
         }
     }
 

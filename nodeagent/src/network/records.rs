@@ -11,6 +11,7 @@ use std::path::{Path, PathBuf};
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 
+use super::cni_config::{Capabilities, ConfigList};
 use crate::runtime::docker::names;
 use crate::runtime::{HostPort, PodRef};
 
@@ -42,6 +43,12 @@ pub struct Record {
     pub ips: Vec<IpAddr>,
     /// Its forwards, as in [`names::encode_ports`].
     pub host_ports: String,
+    /// The configuration that it was attached with; records of version 0.1 have none.
+    #[serde(default)]
+    pub list: Option<ConfigList>,
+    /// What those plugins asked to know of it.
+    #[serde(default)]
+    pub capabilities: Capabilities,
 }
 
 impl Record {
@@ -135,6 +142,8 @@ mod tests {
             pod: PodName { namespace: "ns".into(), name: "p".into(), uid: "u".into() },
             ips: vec!["10.0.0.2".parse().expect("an address")],
             host_ports: "*/8080/80/TCP".into(),
+            list: None,
+            capabilities: Default::default(),
         };
         open().put(record.clone()).expect("written");
         std::fs::write(dir.path().join("sandboxes/broken.json"), "{").expect("written");

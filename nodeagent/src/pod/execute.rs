@@ -199,6 +199,7 @@ impl Executor {
             },
             huge_pages: resources::huge_pages(&self.pod),
             host_ports: host_ports(&self.pod),
+            annotations: self.pod.metadata.annotations.clone().unwrap_or_default(),
         }
     }
 

@@ -63,6 +63,8 @@ pub struct SandboxSpec {
     pub huge_pages: BTreeMap<u64, u64>,
     /// hostPort forwards.
     pub host_ports: Vec<HostPort>,
+    /// The pod's annotations, for network plugins.
+    pub annotations: BTreeMap<String, String>,
 }
 
 /// A port of the node that leads to the pod.

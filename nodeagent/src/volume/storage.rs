@@ -23,8 +23,8 @@ pub struct Storage {
     pub keeper: Option<Arc<Keeper>>,
     /// Volumes of CSI drivers; `None` for a node without them.
     pub csi: Option<Arc<Csi>>,
-    /// What pods see as `/var/log`; `None`: the machine's.
-    logs: Option<PathBuf>,
+    /// Paths of which the node has a copy of its own, and where that is.
+    own_paths: Vec<(PathBuf, PathBuf)>,
     /// Volumes of mode ReadWriteOncePod: the UID of the pod that has each.
     alone: Mutex<BTreeMap<String, String>>,
 }
@@ -32,7 +32,7 @@ pub struct Storage {
 impl Storage {
     /// Nothing is mounted yet.
     pub fn new(node: &str, directories: Directories, keeper: Option<Arc<Keeper>>) -> Self {
-        Self { node: node.to_owned(), directories, keeper, csi: None, logs: None, alone: Mutex::default() }
+        Self { node: node.to_owned(), directories, keeper, csi: None, own_paths: Vec::new(), alone: Mutex::default() }
     }
 
     /// With volumes of CSI drivers.
@@ -43,7 +43,14 @@ impl Storage {
 
     /// With a log folder of the node's own.
     pub fn with_logs(mut self, logs: Option<PathBuf>) -> Self {
-        self.logs = logs;
+        self.own_paths.extend(logs.map(|logs| (log_files::KNOWN_AS.into(), logs)));
+        self
+    }
+
+    /// With copies of its own of these paths, below `root`.
+    pub fn with_own_paths(mut self, paths: &[PathBuf], root: &Path) -> Self {
+        let absolute = paths.iter().filter_map(|path| Some((path.clone(), root.join(path.strip_prefix("/").ok()?))));
+        self.own_paths.extend(absolute);
         self
     }
 
@@ -51,8 +58,10 @@ impl Storage {
     pub fn host_path(&self, path: &str) -> PathBuf {
         let path = Path::new(path);
         let climbs = path.components().any(|part| part == std::path::Component::ParentDir);
-        if let (Some(logs), Ok(below), false) = (&self.logs, path.strip_prefix(log_files::KNOWN_AS), climbs) {
-            return logs.components().chain(below.components()).collect();
+        for (known_as, own) in &self.own_paths {
+            if let (Ok(below), false) = (path.strip_prefix(known_as), climbs) {
+                return own.components().chain(below.components()).collect();
+            }
         }
         self.csi.as_ref().map_or_else(|| path.to_owned(), |csi| csi.paths.of_host_path(path))
     }
@@ -107,8 +116,9 @@ mod tests {
     fn a_node_has_logs_of_its_own() {
         let storage = Storage::new("n1", Directories::new(Path::new("/state"), None), None);
         assert_eq!(storage.host_path("/var/log"), Path::new("/var/log"));
-        let storage = storage.with_logs(Some("/state/log".into()));
+        let storage = storage.with_logs(Some("/state/log".into())).with_own_paths(&["/etc/cni".into()], Path::new("/state/host"));
         for (path, place) in [
+            ("/etc/cni/net.d", "/state/host/etc/cni/net.d"),
             ("/var/log", "/state/log"),
             ("/var/log/pods/", "/state/log/pods"),
             ("/var/logs", "/var/logs"),

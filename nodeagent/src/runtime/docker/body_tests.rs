@@ -31,6 +31,7 @@ fn sandbox_spec() -> SandboxSpec {
         tier: Default::default(),
         huge_pages: Default::default(),
         host_ports: vec![],
+        annotations: Default::default(),
     }
 }
 

@@ -263,7 +263,8 @@ impl Docker {
 }
 
 fn attachment(id: &str, pid: i32, spec: &SandboxSpec) -> Attachment {
-    Attachment { id: id.to_owned(), pod: spec.pod.clone(), pid, host_ports: spec.host_ports.clone() }
+    let (host_ports, annotations) = (spec.host_ports.clone(), spec.annotations.clone());
+    Attachment { id: id.to_owned(), pod: spec.pod.clone(), pid, host_ports, annotations }
 }
 
 /// The engine's 409 for a name in use.

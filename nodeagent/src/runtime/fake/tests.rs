@@ -24,6 +24,7 @@ fn sandbox(name: &str) -> SandboxSpec {
         tier: Default::default(),
         huge_pages: Default::default(),
         host_ports: vec![],
+        annotations: Default::default(),
     }
 }
 
