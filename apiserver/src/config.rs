@@ -106,6 +106,9 @@ pub struct Config {
     /// Where it reports what it does.
     #[command(flatten)]
     pub steps: balsa_process::steps::Flags,
+    /// Memory against speed.
+    #[command(flatten)]
+    pub memory: balsa_process::memory::Flags,
     /// Our identity. Without it: plaintext, loopback only, everybody is administrator.
     #[command(flatten)]
     pub tls: Option<TlsFiles>,

@@ -49,6 +49,8 @@ mod forms_tests;
 #[cfg(test)]
 mod kinds_tests;
 #[cfg(test)]
+mod startup_tests;
+#[cfg(test)]
 mod tests;
 
 pub use config::Config;
@@ -100,6 +102,7 @@ pub fn main(arguments: Vec<std::ffi::OsString>) -> anyhow::Result<()> {
 pub async fn run(config: Config, stop: CancellationToken) -> anyhow::Result<()> {
     let identity = config.tls.as_ref().map(|files| files.load()).transpose()?;
     config.check(identity.is_some())?;
+    config.memory.profile.set_huge_pages();
     balsa_process::steps::start(&config.steps, &config.name, identity.as_ref(), stop.clone())?;
     let store_identity = match config.store_files() {
         Some(files) => Some(files.load().context("--store-ca, --store-cert, --store-key")?),
@@ -146,6 +149,7 @@ pub async fn run_on(
     let rest_listener = observe::bind(config.listen).await?;
     let grpc_listener = observe::bind(config.listen_grpc).await?;
     tracing::info!(name = config.name, rest = %config.listen, grpc = %config.listen_grpc, "apiserver listens");
+    tokio::spawn(watch_cache::retention::run(caches.clone(), config.memory.profile, stop.clone()));
     tokio::spawn(feed::run(caches, store.clone(), stop.clone()));
     let ca = identity.as_ref().map(|identity| identity.ca_pem().to_vec()).unwrap_or_default();
     if config.at_revision.is_some() {

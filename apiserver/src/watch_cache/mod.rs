@@ -7,6 +7,7 @@
 pub mod buckets;
 pub mod feed;
 pub mod object;
+pub mod retention;
 pub mod selection;
 pub mod watcher;
 pub mod window;
@@ -24,7 +25,7 @@ use buckets::{Buckets, Key};
 use object::Object;
 use window::{Event, TooOld, Window};
 
-/// Events kept per resource.
+/// Events kept per resource at most; [`retention`] drops old ones sooner.
 const WINDOW: usize = 8192;
 
 /// Objects by place (`NAMESPACE/NAME`), in the store's key order.

@@ -38,6 +38,11 @@ fn text(value: &Value, pointer: &str) -> String {
     value.pointer(pointer).and_then(Value::as_str).unwrap_or_default().to_owned()
 }
 
+/// Copied to its exact size: the encoder's buffer grows by doubling.
+fn encoded(value: &Value) -> Bytes {
+    Bytes::copy_from_slice(&serde_json::to_vec(value).unwrap_or_default())
+}
+
 fn labels_of(labels: Option<&serde_json::Map<String, Value>>) -> BTreeMap<String, String> {
     let text = |(key, value): (&String, &Value)| (key.clone(), value.as_str().unwrap_or_default().to_owned());
     labels.into_iter().flatten().map(text).collect()
@@ -51,7 +56,7 @@ impl Object {
             namespace: text(value, "/metadata/namespace"),
             name: text(value, "/metadata/name"),
             revision,
-            json: serde_json::to_vec(value).unwrap_or_default().into(),
+            json: encoded(value),
             labels: labels_of(labels),
             fields: kind.selectable_fields().iter().map(|field| kind.selectable(value, field)).collect(),
             shown: Mutex::default(),
@@ -73,7 +78,7 @@ impl Object {
             namespace: text(&value, "/metadata/namespace"),
             name: text(&value, "/metadata/name"),
             revision: entry.revision,
-            json: serde_json::to_vec(&value).unwrap_or_default().into(),
+            json: encoded(&value),
             labels: labels_of(labels),
             fields: Vec::new(),
             shown: Mutex::default(),
@@ -118,7 +123,7 @@ impl Object {
             namespace: self.namespace.clone(),
             name: self.name.clone(),
             revision,
-            json: serde_json::to_vec(&value).unwrap_or_default().into(),
+            json: encoded(&value),
             labels: self.labels.clone(),
             fields: self.fields.clone(),
             shown: Mutex::default(),

@@ -18,6 +18,15 @@ pub struct Event {
     pub deleted: bool,
 }
 
+impl Event {
+    /// Roughly the bytes that it keeps alive. A deletion holds the last state twice.
+    fn weight(&self) -> usize {
+        const OVERHEAD: usize = 512;
+        let previous = self.previous.as_ref().map_or(0, |object| object.json.len());
+        OVERHEAD + if self.deleted { 2 * previous } else { self.object.json.len().max(previous) }
+    }
+}
+
 /// The events asked for are no longer all there.
 #[derive(Debug, PartialEq, Eq)]
 pub struct TooOld {
@@ -30,6 +39,8 @@ pub struct TooOld {
 pub struct Window {
     events: VecDeque<Arc<Event>>,
     capacity: usize,
+    /// The sum of the events' weights.
+    bytes: usize,
     /// Every event after this revision is in `events`.
     complete_after: u64,
 }
@@ -37,17 +48,32 @@ pub struct Window {
 impl Window {
     /// A window that begins at `revision`: nothing before can be watched.
     pub fn new(capacity: usize, revision: u64) -> Self {
-        Self { events: VecDeque::new(), capacity, complete_after: revision }
+        Self { events: VecDeque::new(), capacity, bytes: 0, complete_after: revision }
     }
 
     /// Adds the newest event; the oldest goes when there is no room.
     pub fn push(&mut self, event: Arc<Event>) {
-        if self.events.len() >= self.capacity
-            && let Some(oldest) = self.events.pop_front()
-        {
-            self.complete_after = oldest.revision;
+        if self.events.len() >= self.capacity {
+            self.drop_oldest();
         }
+        self.bytes += event.weight();
         self.events.push_back(event);
+    }
+
+    /// Drops the oldest events while the window holds more than `bytes`, but none after `revision`.
+    pub fn trim(&mut self, revision: u64, bytes: usize) {
+        while self.bytes > bytes && self.events.front().is_some_and(|oldest| oldest.revision <= revision) {
+            self.drop_oldest();
+        }
+    }
+
+    /// Drops all events of the oldest revision: a watcher must not get a part of a transaction.
+    fn drop_oldest(&mut self) {
+        let Some(revision) = self.events.front().map(|oldest| oldest.revision) else { return };
+        self.complete_after = revision;
+        while let Some(event) = self.events.pop_front_if(|event| event.revision == revision) {
+            self.bytes -= event.weight();
+        }
     }
 
     /// Nothing after this revision is missing.

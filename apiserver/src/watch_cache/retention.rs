@@ -1,0 +1,68 @@
+//! Drops old events from the watch windows, so that memory follows the objects that exist and not their history.
+//!
+//! Recent events are limited by their number only: a burst of large objects must not cut off watchers that keep up. A watch
+//! from a revision that was dropped gets 410 and lists again.
+
+use std::collections::VecDeque;
+use std::sync::Arc;
+use std::time::Duration;
+
+use balsa_process::memory::Profile;
+use tokio_util::sync::CancellationToken;
+
+use super::Caches;
+
+const PERIOD: Duration = Duration::from_secs(10);
+/// After this many periods every watcher has had a bookmark, and resumes from a later revision.
+const OLD: usize = 8;
+
+/// Pairs of an age in periods and the bytes per resource above which events of that age are dropped.
+fn limits(profile: Profile) -> [(usize, usize); 2] {
+    match profile {
+        Profile::Small => [(1, 8 << 20), (OLD, 512 << 10)],
+        Profile::Server => [(1, 1 << 30), (OLD, 64 << 20)],
+    }
+}
+
+/// Runs until `stop`.
+pub async fn run(caches: Arc<Caches>, profile: Profile, stop: CancellationToken) {
+    // The cache's revision now, one period ago, two periods ago, and so on.
+    let mut revisions = VecDeque::new();
+    while stop.run_until_cancelled(tokio::time::sleep(PERIOD)).await.is_some() {
+        revisions.truncate(OLD);
+        revisions.push_front(caches.progress());
+        let custom: Vec<_> = caches.custom.read().by_name.values().cloned().collect();
+        for (age, bytes) in limits(profile) {
+            let Some(revision) = revisions.get(age) else { continue };
+            for cache in caches.resources.values().chain(&custom) {
+                cache.state.write().window.trim(*revision, bytes);
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::watch_cache::object::Object;
+
+    #[tokio::test(start_paused = true)]
+    async fn large_histories_shrink_with_age_and_small_ones_stay() {
+        let caches = Caches::new(&[]);
+        let (large, small) = (caches.custom("a.io", "large"), caches.custom("a.io", "small"));
+        for revision in 1..=20 {
+            let mut object = Object::for_test("", "a", revision);
+            object.json = vec![b' '; 1 << 20].into();
+            large.apply("a".to_owned(), Some(object), revision);
+            small.apply("a".to_owned(), Some(Object::for_test("", "a", revision)), revision);
+        }
+        caches.advance(20);
+        tokio::spawn(run(caches, Profile::Small, CancellationToken::new()));
+        for (seconds, oldest) in [(15, None), (10, Some(13)), (60, Some(13)), (10, Some(20))] {
+            tokio::time::sleep(Duration::from_secs(seconds)).await;
+            assert_eq!(large.events_after(0, 0, 100).err().map(|gone| gone.oldest), oldest);
+        }
+        assert!(large.events_after(20, 0, 100).is_ok() && large.get("", "a").is_some());
+        assert_eq!(small.events_after(0, 0, 100).map(|events| events.len()), Ok(20));
+    }
+}
