@@ -26,10 +26,13 @@ use crate::clock;
 use crate::eviction::signal::{Pressure, Signal};
 use crate::network::{Network, Peer};
 use crate::pod::shared::Shared;
+use crate::runtime::ImageInfo;
 use crate::settings::Settings;
 
 /// Between two looks at the node.
 const PERIOD: Duration = Duration::from_secs(10);
+/// Listing images is expensive for the engine, so the status reuses a list this long, as the kubelet does.
+const IMAGES_FRESH: Duration = Duration::from_secs(30);
 /// A status that says nothing new is written this seldom.
 const QUIET: Duration = Duration::from_secs(300);
 /// After a failure.
@@ -41,6 +44,8 @@ const LEASE_SECONDS: i32 = 40;
 #[derive(Debug, Default)]
 pub struct Standing {
     written: Option<Instant>,
+    images: Vec<ImageInfo>,
+    images_listed: Option<Instant>,
     was_ready: Option<bool>,
     pressures: Option<BTreeSet<Pressure>>,
     /// As it was written last.
@@ -100,7 +105,7 @@ impl NodeAgent {
 
     /// Makes the object say what is so; registers the node where there is none.
     pub async fn report(&self, standing: &mut Standing) -> balsa_client::Result<()> {
-        let seen = self.look().await;
+        let seen = self.look(standing).await;
         let now = clock::now();
         self.shared.set_facts(|facts| {
             if facts.object.metadata.name.is_none() {
@@ -163,7 +168,7 @@ impl NodeAgent {
     }
 
     /// Looks at the machine, the engine and the network.
-    async fn look(&self) -> Seen {
+    async fn look(&self, standing: &mut Standing) -> Seen {
         let address = self.address.unwrap_or_else(facts::own_address);
         let mut problems = Vec::new();
         let runtime_version = match self.shared.runtime.version().await {
@@ -190,7 +195,11 @@ impl NodeAgent {
                 scheme.clone_into(&mut facts.node.runtime);
             }
         });
-        let images = self.shared.runtime.list_images().await.unwrap_or_default();
+        if standing.images_listed.is_none_or(|listed| listed.elapsed() >= IMAGES_FRESH)
+            && let Ok(images) = self.shared.runtime.list_images().await
+        {
+            (standing.images, standing.images_listed) = (images, Some(Instant::now()));
+        }
         Seen {
             name: self.name.clone(),
             machine: self.machine.clone(),
@@ -199,7 +208,7 @@ impl NodeAgent {
             address: address.to_string(),
             port: i32::from(self.port),
             runtime_version,
-            images,
+            images: standing.images.clone(),
             problems,
             pressures: facts.pressures,
             watches_cpu: self.settings.eviction.thresholds.iter().any(|threshold| threshold.signal == Signal::CpuAvailable),
