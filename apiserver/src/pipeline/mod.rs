@@ -178,6 +178,7 @@ pub fn store_error(error: StoreError, writing: bool) -> ApiError {
         StoreError::Compacted => {
             ApiError::expired("The resourceVersion for the provided list is too old.")
         }
+        StoreError::Overloaded(_) => ApiError::too_many_requests(error.to_string(), 1),
         StoreError::Future => ApiError::timeout("Too large resource version", 1),
         StoreError::TooLarge(text) => ApiError::too_large(format!("Request entity too large: {text}")),
         StoreError::ReadOnly(_) => ApiError::new(405, "MethodNotAllowed", error.to_string()),

@@ -4,6 +4,7 @@
 //! back-off, until the call's deadline. A write that is tried again may find its own first attempt: equal bytes under a
 //! later revision are taken for that.
 
+use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
@@ -13,6 +14,7 @@ use balsa_process::tls::{self, TlsIdentity};
 use balsa_proto::etcd::etcdserverpb::compare::{CompareResult, CompareTarget, TargetUnion};
 use balsa_proto::etcd::etcdserverpb::kv_client::KvClient;
 use balsa_proto::etcd::etcdserverpb::lease_client::LeaseClient;
+use balsa_proto::etcd::etcdserverpb::maintenance_client::MaintenanceClient;
 use balsa_proto::etcd::etcdserverpb::watch_client::WatchClient;
 use balsa_proto::etcd::etcdserverpb::{
     self as pb, Compare, DeleteRangeRequest, PutRequest, RangeRequest, RequestOp, TxnRequest, request_op, response_op,
@@ -22,6 +24,7 @@ use balsa_proto::etcd::mvccpb::{KeyValue, event::EventType};
 use bytes::Bytes;
 use parking_lot::Mutex;
 use tokio::sync::mpsc;
+use tonic::metadata::MetadataValue;
 use tonic::transport::Channel;
 use tonic::{Code, Status};
 
@@ -32,16 +35,79 @@ use super::{Change, Entry, Page, Store, StoreError, StoreResult, Told, Watch, Wr
 const ATTEMPT: Duration = Duration::from_secs(4);
 /// How long a call may take in all.
 const DEADLINE: Duration = Duration::from_secs(15);
+/// How often a call is repeated that an overloaded store rejects.
+const OVERLOAD_RETRIES: u32 = 3;
+/// After so long without a change, the watched member has to show that it still has a quorum.
+const QUIET: Duration = Duration::from_secs(2);
+/// Writes that share a lease: the store deletes all keys of a lease in one transaction.
+const LEASE_WRITES: u32 = 1_000;
 /// The largest answer accepted: a full range of a large cluster.
 const MAX_MESSAGE_BYTES: usize = 512 << 20;
 
 /// See the module.
 pub struct EtcdStore {
     channels: Vec<Channel>,
-    current: AtomicUsize,
-    /// The lease that keys with a time to live share for a minute: (id, ttl asked for, until).
-    lease: Mutex<Option<(i64, u32, Instant)>>,
+    current: Arc<AtomicUsize>,
+    lease: Mutex<Option<SharedLease>>,
     newest: Newest<StoreResult<u64>>,
+}
+
+/// The lease that keys with a time to live share for a minute.
+struct SharedLease {
+    id: i64,
+    ttl: u32,
+    until: Instant,
+    writes: u32,
+}
+
+/// The endpoint that a call or a watch uses.
+#[derive(Clone)]
+struct Member {
+    channel: Channel,
+    index: usize,
+    next: usize,
+    current: Arc<AtomicUsize>,
+}
+
+impl Member {
+    /// Moves on from this endpoint, unless another caller already has.
+    fn leave(&self) {
+        self.current.compare_exchange(self.index, self.next, Ordering::Relaxed, Ordering::Relaxed).ok();
+    }
+
+    /// Returns when a linearizable read fails here. A member that is cut off from its peers keeps its connections, and may
+    /// still take itself for the leader: its watch looks like that of a quiet cluster.
+    async fn lost_quorum(&self) {
+        loop {
+            tokio::time::sleep(QUIET).await;
+            let mut client = KvClient::new(self.channel.clone());
+            match tokio::time::timeout(ATTEMPT, client.range(revision_request())).await {
+                Ok(Err(status)) if is_retryable(&status) => return,
+                Ok(_) => {}
+                Err(_) => return,
+            }
+        }
+    }
+
+    async fn warn_if_old(self) {
+        let mut client = MaintenanceClient::new(self.channel);
+        let Ok(Ok(status)) = tokio::time::timeout(ATTEMPT, client.status(pb::StatusRequest {})).await else { return };
+        let version = status.into_inner().version;
+        if reports_progress_early(&version) {
+            tracing::warn!(version, "with this etcd a list can miss the newest writes: use 3.4.31, 3.5.13 or later");
+        }
+    }
+}
+
+/// Whether this etcd may report a watch's progress before the changes up to there (etcd-io/etcd#15220, #17507).
+fn reports_progress_early(version: &str) -> bool {
+    let numbers: Vec<u32> = version.split(['.', '-']).map_while(|number| number.parse().ok()).collect();
+    matches!(numbers[..], [3, 0..4, _] | [3, 4, 0..31] | [3, 5, 0..13])
+}
+
+/// The cheapest linearizable read.
+fn revision_request() -> RangeRequest {
+    RangeRequest { key: Bytes::from_static(super::compactor::KEY.as_bytes()), count_only: true, ..RangeRequest::default() }
 }
 
 impl EtcdStore {
@@ -49,18 +115,13 @@ impl EtcdStore {
     pub fn new(endpoints: &[String], identity: Option<&TlsIdentity>) -> anyhow::Result<Self> {
         anyhow::ensure!(!endpoints.is_empty(), "--store-endpoints names no store");
         let channels = endpoints.iter().map(|url| channel(url, identity)).collect::<anyhow::Result<Vec<_>>>()?;
-        Ok(Self { channels, current: AtomicUsize::new(0), lease: Mutex::new(None), newest: Newest::default() })
+        Ok(Self { channels, current: Arc::default(), lease: Mutex::new(None), newest: Newest::default() })
     }
 
-    fn pick(&self) -> (usize, Channel) {
-        let index = self.current.load(Ordering::Relaxed) % self.channels.len();
-        (index, self.channels[index].clone())
-    }
-
-    /// Moves on from an endpoint that failed, unless somebody else already has.
-    fn leave(&self, index: usize) {
+    fn pick(&self) -> Member {
+        let index = self.current.load(Ordering::Relaxed);
         let next = (index + 1) % self.channels.len();
-        self.current.compare_exchange(index, next, Ordering::Relaxed, Ordering::Relaxed).ok();
+        Member { channel: self.channels[index].clone(), index, next, current: self.current.clone() }
     }
 
     /// Calls until an endpoint answers. Says whether an earlier attempt may have gone through.
@@ -72,23 +133,31 @@ impl EtcdStore {
         let start = Instant::now();
         let mut backoff = Backoff::connection();
         let mut repeated = false;
+        let mut overloads = 0;
         loop {
-            let (index, channel) = self.pick();
-            let status = match tokio::time::timeout(ATTEMPT, what(channel)).await {
+            let member = self.pick();
+            let status = match tokio::time::timeout(ATTEMPT, what(member.channel.clone())).await {
                 Ok(Ok(answer)) => return Ok((answer, repeated)),
                 Ok(Err(status)) => status,
                 Err(_) => Status::deadline_exceeded("no answer in time"),
             };
-            if !is_retryable(&status) {
+            if status.message().contains("too many requests") {
+                overloads += 1;
+                // After an attempt of unknown outcome the caller must not hear that nothing was written.
+                if overloads > OVERLOAD_RETRIES && !repeated {
+                    return Err(StoreError::Overloaded(status.message().to_owned()));
+                }
+            } else if is_retryable(&status) {
+                repeated = true;
+            } else if !is_wrong_member(&status) {
                 return Err(translate(&status));
             }
-            repeated = true;
-            self.leave(index);
+            member.leave();
             let delay = backoff.next_delay();
             if start.elapsed() + delay > DEADLINE {
                 return Err(StoreError::Unavailable(status.message().to_owned()));
             }
-            tracing::debug!(endpoint = index, code = ?status.code(), message = status.message(), "store call is tried again");
+            tracing::debug!(endpoint = member.index, code = ?status.code(), message = status.message(), "store call is tried again");
             tokio::time::sleep(delay).await;
         }
     }
@@ -117,11 +186,13 @@ impl EtcdStore {
 
     /// A lease of at least `ttl` seconds, shared by the writes of one minute.
     async fn lease(&self, ttl: u32) -> StoreResult<i64> {
-        if let Some((id, for_ttl, until)) = *self.lease.lock()
-            && for_ttl == ttl
-            && Instant::now() < until
+        if let Some(shared) = &mut *self.lease.lock()
+            && shared.ttl == ttl
+            && shared.writes < LEASE_WRITES
+            && Instant::now() < shared.until
         {
-            return Ok(id);
+            shared.writes += 1;
+            return Ok(shared.id);
         }
         let request = pb::LeaseGrantRequest { ttl: i64::from(ttl) + 60, id: 0 };
         let (granted, _) = self
@@ -129,7 +200,7 @@ impl EtcdStore {
                 LeaseClient::new(channel).lease_grant(request).await.map(tonic::Response::into_inner)
             })
             .await?;
-        *self.lease.lock() = Some((granted.id, ttl, Instant::now() + Duration::from_secs(60)));
+        *self.lease.lock() = Some(SharedLease { id: granted.id, ttl, until: Instant::now() + Duration::from_secs(60), writes: 1 });
         Ok(granted.id)
     }
 
@@ -157,13 +228,20 @@ fn is_retryable(status: &Status) -> bool {
     }
 }
 
+/// The member did nothing, and another one may serve the call.
+fn is_wrong_member(status: &Status) -> bool {
+    ["not supported for learner", "not leader", "not capable"].iter().any(|part| status.message().contains(part))
+}
+
 fn translate(status: &Status) -> StoreError {
     let text = status.message();
     if text.contains("has been compacted") {
         StoreError::Compacted
     } else if text.contains("future revision") {
         StoreError::Future
-    } else if text.contains("too large") || status.code() == Code::ResourceExhausted {
+    } else if text.contains("database space exceeded") {
+        StoreError::Refused(format!("the store is full: compact and defragment it, then disarm its alarm ({text})"))
+    } else if text.contains("too large") || text.contains("larger than max") {
         StoreError::TooLarge(text.to_owned())
     } else {
         StoreError::Refused(format!("{:?}: {text}", status.code()))
@@ -291,16 +369,16 @@ impl Store for EtcdStore {
     }
 
     async fn watch(&self, prefix: &str, start_revision: u64) -> StoreResult<Watch> {
-        let (index, channel) = self.pick();
-        let opened = tokio::time::timeout(ATTEMPT, open_watch(channel, prefix, start_revision)).await;
+        let member = self.pick();
+        let opened = tokio::time::timeout(ATTEMPT, open_watch(member.clone(), prefix, start_revision)).await;
         match opened {
             Ok(Ok(watch)) => Ok(watch),
             Ok(Err(status)) => {
-                self.leave(index);
+                member.leave();
                 Err(StoreError::Unavailable(status.message().to_owned()))
             }
             Err(_) => {
-                self.leave(index);
+                member.leave();
                 Err(StoreError::Unavailable("the watch was not answered in time".to_owned()))
             }
         }
@@ -320,17 +398,12 @@ impl Store for EtcdStore {
     }
 
     async fn revision(&self) -> StoreResult<u64> {
-        let request = RangeRequest {
-            key: Bytes::from_static(super::compactor::KEY.as_bytes()),
-            count_only: true,
-            ..RangeRequest::default()
-        };
-        let confirmed = || async { Ok(revision_of(self.read(request).await?.header.as_ref())) };
+        let confirmed = || async { Ok(revision_of(self.read(revision_request()).await?.header.as_ref())) };
         self.newest.ask(confirmed).await
     }
 }
 
-async fn open_watch(channel: Channel, prefix: &str, start_revision: u64) -> Result<Watch, Status> {
+async fn open_watch(member: Member, prefix: &str, start_revision: u64) -> Result<Watch, Status> {
     let (requests, receiver) = mpsc::channel(16);
     let create = pb::WatchCreateRequest {
         key: Bytes::copy_from_slice(prefix.as_bytes()),
@@ -341,28 +414,41 @@ async fn open_watch(channel: Channel, prefix: &str, start_revision: u64) -> Resu
     };
     let create = pb::WatchRequest { request_union: Some(watch_request::RequestUnion::CreateRequest(create)) };
     requests.send(create).await.map_err(|_| Status::internal("own channel is closed"))?;
-    let mut client = WatchClient::new(channel).max_decoding_message_size(MAX_MESSAGE_BYTES);
-    let stream = client.watch(tokio_stream::wrappers::ReceiverStream::new(receiver)).await?.into_inner();
+    let mut client = WatchClient::new(member.channel.clone()).max_decoding_message_size(MAX_MESSAGE_BYTES);
+    let mut request = tonic::Request::new(tokio_stream::wrappers::ReceiverStream::new(receiver));
+    // Only then does a member without a leader refuse or end the watch.
+    request.metadata_mut().insert("hasleader", MetadataValue::from_static("true"));
+    let stream = client.watch(request).await?.into_inner();
     let (sender, told) = mpsc::channel(64);
     let (ask_progress, asked) = mpsc::channel(1);
-    tokio::spawn(pump(stream, requests, asked, sender));
+    tokio::spawn(member.clone().warn_if_old());
+    tokio::spawn(pump(member, stream, requests, asked, sender));
     Ok(Watch { told, ask_progress })
 }
 
 /// Carries a watch stream over to its reader until either side ends.
 async fn pump(
+    member: Member,
     mut stream: tonic::Streaming<pb::WatchResponse>,
     requests: mpsc::Sender<pb::WatchRequest>,
     mut asked: mpsc::Receiver<()>,
     sender: mpsc::Sender<Told>,
 ) {
+    let mut lost_quorum = Box::pin(member.lost_quorum());
     loop {
         let response = tokio::select! {
             message = stream.message() => match message {
                 Ok(Some(response)) => response,
-                Ok(None) => return,
-                Err(status) => return tracing::debug!(message = status.message(), "the store's watch broke"),
+                Ok(None) => return member.leave(),
+                Err(status) => {
+                    tracing::debug!(message = status.message(), "the store's watch broke");
+                    return member.leave();
+                }
             },
+            () = &mut lost_quorum => {
+                tracing::warn!(endpoint = member.index, "the watched store member has no quorum: watching the next one");
+                return member.leave();
+            }
             Some(()) = asked.recv() => {
                 let progress = watch_request::RequestUnion::ProgressRequest(pb::WatchProgressRequest {});
                 if requests.send(pb::WatchRequest { request_union: Some(progress) }).await.is_err() {
@@ -372,6 +458,9 @@ async fn pump(
             }
             () = sender.closed() => return,
         };
+        if !response.events.is_empty() {
+            lost_quorum.set(member.lost_quorum());
+        }
         let Some(told) = understand(response) else { continue };
         let last = matches!(told, None | Some(Told::Compacted));
         if let Some(told) = told
@@ -409,4 +498,19 @@ fn understand(response: pb::WatchResponse) -> Option<Option<Told>> {
     // without events promises that nothing is missing up to its header.
     let progress = changes.last().map_or(header, |change| change.revision);
     Some(Some(Told::Changes(changes, progress)))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn old_versions_of_etcd_are_recognised() {
+        for version in ["3.3.27", "3.4.30", "3.5.0-rc.1", "3.5.12"] {
+            assert!(reports_progress_early(version), "{version}");
+        }
+        for version in ["3.4.31", "3.5.13", "3.6.0", "4.0.0", ""] {
+            assert!(!reports_progress_early(version), "{version}");
+        }
+    }
 }

@@ -7,6 +7,8 @@ pub mod compactor;
 pub mod encryption;
 pub mod envelope;
 pub mod etcd;
+#[cfg(test)]
+mod etcd_tests;
 pub mod faces;
 pub mod memory;
 mod newest;
@@ -79,6 +81,9 @@ pub enum StoreError {
     /// No replica answered in time; the write may or may not have happened.
     #[error("the store cannot be reached: {0}")]
     Unavailable(String),
+    /// The store takes no more requests for now; nothing was written.
+    #[error("the store is overloaded: {0}")]
+    Overloaded(String),
     /// The revision asked for is no longer kept.
     #[error("the store's history before this revision is compacted")]
     Compacted,

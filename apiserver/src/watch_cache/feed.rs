@@ -98,7 +98,8 @@ async fn follow(caches: &Caches, store: &dyn Store, revision: u64) {
     let mut heard = Heard { newest: revision, complete: revision };
     let mut backoff = Backoff::connection();
     loop {
-        let mut watch = match store.watch(ROOT, heard.complete + 1).await {
+        // Not after `complete`: an old etcd may still have owed changes before it when the watch broke.
+        let mut watch = match store.watch(ROOT, heard.newest + 1).await {
             Ok(watch) => watch,
             Err(error) => {
                 tracing::warn!(%error, revision = heard.complete, "cannot watch the store");
