@@ -219,7 +219,6 @@ impl Fault {
 impl fmt::Display for Fault {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&word(&self.kind))?;
-        self.target.iter().try_for_each(|target| write!(f, " {target}"))?;
-        self.from.iter().try_for_each(|peers| write!(f, " from {peers}"))
+        self.target.iter().try_for_each(|target| write!(f, " {target}"))
     }
 }

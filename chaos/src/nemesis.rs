@@ -145,9 +145,9 @@ impl Nemesis<'_> {
         if fault.kind != Kind::HuntLeader {
             return vec![self.inject_once(fault, draw).await];
         }
-        // Each kill has its own injector; this ticket lets `fault list` and `fault heal` reach the hunt between them.
-        let order = Order { duration: fault.duration(), ..Order::new(fault.to_string(), Action::Fault(fault.kind), Vec::new()) };
-        let hunt = Ticket::issue(&self.cluster.folder(), &order);
+        // Each kill has its own injector; this one lets `fault list` and `fault heal` reach the hunt between them.
+        let order = Order { duration: fault.duration(), ..Order::new(fault.to_string(), Action::Wait, Vec::new()) };
+        let hunt = Injector::start(self.cluster, &order).await;
         let (end, mut kills) = (Instant::now() + fault.duration(), Vec::new());
         loop {
             let next = Instant::now() + fault.every();
@@ -156,7 +156,7 @@ impl Nemesis<'_> {
                 return kills;
             }
             tokio::time::sleep_until(next.into()).await;
-            if !hunt.as_ref().is_ok_and(|hunt| ticket::is_held(&hunt.path)) {
+            if !hunt.as_ref().is_ok_and(|hunt| ticket::is_held(&hunt.ticket.path)) {
                 return kills;
             }
         }
@@ -181,6 +181,9 @@ impl Nemesis<'_> {
             injection.label = format!("{fault} ({})", names(&targets));
         }
         let peers = self.peers(fault, &targets, draw).await?;
+        if fault.from.is_some() {
+            injection.label += &format!(" from {}", names(&peers));
+        }
         let order = Order::new(injection.label.clone(), Action::Fault(fault.kind), targets);
         let order = Order { peers, amount: fault.amount(), duration: fault.duration(), ..order };
         let mut injector = Injector::start(self.cluster, &order).await?;

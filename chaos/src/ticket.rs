@@ -23,6 +23,8 @@ pub enum Action {
     Fault(Kind),
     /// Switch on the planted bug with the number `amount`.
     Plant,
+    /// Only keep the ticket, and remove it at the end.
+    Wait,
     /// Undo what an injector that was killed has left.
     Heal,
 }

@@ -2,7 +2,7 @@
 
 use std::fs;
 use std::io::Write as _;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::time::Duration;
 
 use anyhow::{Result, bail, ensure};
@@ -15,6 +15,10 @@ use crate::cluster::Process;
 
 /// How long a process gets to report the effect. An idle cluster writes every two seconds.
 const PROOF_TIMEOUT: Duration = Duration::from_secs(12);
+
+fn root_of(pid: Pid) -> PathBuf {
+    PathBuf::from(format!("/proc/{pid}/root"))
+}
 
 /// A failpoint that is on in one process, across its restarts.
 struct Switch<'a> {
@@ -30,7 +34,7 @@ impl Switch<'_> {
         if !process::is_alive(self.pid) {
             self.pid = process::main_pid(&self.target.container)?;
         }
-        Some(PathBuf::from(format!("/proc/{}/root", self.pid)))
+        Some(root_of(self.pid))
     }
 
     /// Fails only when the process exits meanwhile; the next call finds its successor.
@@ -60,9 +64,11 @@ pub(super) fn hold(injector: &Injector, failpoint: &Failpoint) -> Result<()> {
     let mut switches = Vec::new();
     for target in &injector.order.targets {
         let pid = process::await_pid(injector, target)?;
-        if Path::new(&format!("/proc/{pid}/root/etcd")).exists() {
+        if root_of(pid).join("etcd").exists() {
             bail!(Unsupported(format!("{} is a real etcd, which has no failpoints", target.name)));
         }
+        // The proof of an earlier fault says nothing about this one.
+        failpoint.remove_files(&root_of(pid));
         switches.push(Switch { failpoint, target, pid, proof: None });
     }
     let mut is_proven = false;

@@ -116,6 +116,7 @@ impl Injector {
             Action::Fault(Kind::ClockSkew) => failpoint::hold(self, &CLOCK_SKEW),
             Action::Fault(Kind::EngineRestart) => self.prove(engine::restart(&self.ticket.path)?),
             Action::Plant => failpoint::hold(self, &PLANTED_BUG),
+            Action::Wait => self.hold(((), String::new())),
             Action::Heal => {
                 let resumed = self.order.targets.iter().filter(|target| process::resume(target)).count();
                 let tables = self.order.targets.iter().map(network::remove_tables).sum::<Result<usize>>()?;

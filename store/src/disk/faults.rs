@@ -15,7 +15,10 @@ pub fn inject() -> Result<(), Fault> {
     if let Some(millis) = SLOW_DISK.value() {
         let started = Instant::now();
         std::thread::sleep(Duration::from_millis(millis.unsigned_abs()));
-        SLOW_DISK.prove(&format!("a sync of the Raft log waited {} ms", started.elapsed().as_millis()));
+        // A proof written after the fault has ended would stay behind.
+        if SLOW_DISK.value().is_some() {
+            SLOW_DISK.prove(&format!("a sync of the Raft log waited {} ms", started.elapsed().as_millis()));
+        }
     }
     Ok(())
 }
