@@ -204,7 +204,7 @@ fn provision_claim(seen: &ClaimView) -> Plan<Action> {
         return failed(format!("storageclass.storage.k8s.io {:?} not found", matching::class_of_claim(claim)));
     };
     if class.provisioner.starts_with("kubernetes.io/") {
-        return failed(format!("no volume plugin matched name: {}", class.provisioner));
+        return failed(in_tree_refusal(&class.provisioner));
     }
     if !is_builtin(&class.provisioner) {
         return ask_provisioner(claim, &class.provisioner);
@@ -234,6 +234,22 @@ fn provision_claim(seen: &ClaimView) -> Plan<Action> {
             plan
         }
     }
+}
+
+/// Names the CSI driver that replaces an in-tree provisioner. The claim is not handed to that driver: for such a class
+/// external-provisioner writes the volume in its in-tree form, which no node can mount.
+fn in_tree_refusal(provisioner: &str) -> String {
+    let driver = match provisioner {
+        "kubernetes.io/aws-ebs" => "ebs.csi.aws.com",
+        "kubernetes.io/azure-disk" => "disk.csi.azure.com",
+        "kubernetes.io/azure-file" => "file.csi.azure.com",
+        "kubernetes.io/cinder" => "cinder.csi.openstack.org",
+        "kubernetes.io/gce-pd" => "pd.csi.storage.gke.io",
+        "kubernetes.io/portworx-volume" => "pxd.portworx.com",
+        "kubernetes.io/vsphere-volume" => "csi.vsphere.vmware.com",
+        _ => return format!("no volume plugin matched name: {provisioner}"),
+    };
+    format!("the in-tree provisioner {provisioner} is not supported: use a StorageClass with the provisioner {driver}")
 }
 
 fn ask_provisioner(claim: &PersistentVolumeClaim, provisioner: &str) -> Plan<Action> {
