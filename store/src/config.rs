@@ -7,6 +7,7 @@ use std::time::Duration;
 use anyhow::{Context as _, bail, ensure};
 use balsa_process::tls::TlsFiles;
 
+use crate::disk::sizes::Sizes;
 use crate::raft::{Members, Peer};
 use crate::{compaction, duration};
 
@@ -48,6 +49,9 @@ pub struct Config {
     /// Where it reports what it does.
     #[command(flatten)]
     pub steps: balsa_process::steps::Flags,
+    /// Memory against speed.
+    #[command(flatten)]
+    pub memory: balsa_process::memory::Flags,
     /// Identity; without it everything is plaintext and only loopback addresses are listened on.
     #[command(flatten)]
     pub tls: Option<TlsFiles>,
@@ -63,6 +67,10 @@ pub struct Config {
     /// Log entries that are kept in front of a snapshot, for replicas that were away shortly.
     #[arg(long, env = "BALSA_SNAPSHOT_CATCHUP_ENTRIES", default_value_t = 5_000)]
     pub snapshot_catchup_entries: u64,
+    /// Size of the log, bytes, above which a snapshot is taken and the log cut to half of it, whatever the number of entries.
+    /// A quarter of the state's size counts where that is more [default: 16 MiB; 1 GiB with --memory-profile server].
+    #[arg(long, env = "BALSA_MAX_LOG_BYTES", value_parser = clap::value_parser!(u64).range(1 << 20..))]
+    pub max_log_bytes: Option<u64>,
     /// Largest request, bytes.
     #[arg(long, env = "BALSA_MAX_REQUEST_BYTES", default_value_t = 1_572_864)]
     pub max_request_bytes: usize,
@@ -151,6 +159,16 @@ impl Config {
             *address = SocketAddr::from(([127, 0, 0, 1], 0));
         }
         config
+    }
+
+    /// The sizes of caches and buffers.
+    pub fn sizes(&self) -> Sizes {
+        Sizes::of(self.memory.profile)
+    }
+
+    /// `--max-log-bytes`, or the profile's default.
+    pub fn max_log_bytes(&self) -> u64 {
+        self.max_log_bytes.unwrap_or_else(|| self.sizes().max_log)
     }
 
     /// How long a request may take.

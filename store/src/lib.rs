@@ -27,6 +27,7 @@ pub mod mvcc;
 mod planted;
 pub mod process;
 pub mod raft;
+mod reclaim;
 pub mod replica;
 pub mod rt;
 pub mod server;

@@ -27,6 +27,7 @@ use tonic::transport::server::TcpIncoming;
 
 use crate::config::Config;
 use crate::disk::log::LogDisk;
+use crate::disk::sizes::Sizes;
 use crate::disk::state::State;
 use crate::disk::checkpoint;
 use crate::grpc::Service;
@@ -43,7 +44,7 @@ use crate::raft::state_machine::{self, StateMachine};
 use crate::raft::{Members, Raft};
 use crate::replica::applied::flag;
 use crate::replica::{Applied, Parts, Replica};
-use crate::{compaction, corruption, gateway, jwt};
+use crate::{compaction, corruption, gateway, jwt, reclaim};
 
 /// Most calls at one time on one connection.
 const MAX_STREAMS: u32 = 100_000;
@@ -99,6 +100,7 @@ async fn assemble(config: Config, stop: CancellationToken) -> anyhow::Result<Han
     let signer = jwt::of_flag(&config.auth_token)?;
     let stop = stop.child_token();
     let identity = config.tls.as_ref().map(|files| files.load()).transpose()?;
+    config.memory.profile.set_huge_pages();
     balsa_process::steps::start(&config.steps, &config.name, identity.as_ref(), stop.clone())?;
     let Identity { id, cluster_id, members, begins } = member::identify(&config, identity.as_ref()).await?;
     let client = observe::bind(config.listen_client).await?;
@@ -109,10 +111,10 @@ async fn assemble(config: Config, stop: CancellationToken) -> anyhow::Result<Han
     let mut registry = Registry::default();
     let metrics = Metrics::new(&mut registry);
     metrics.identify(&mut registry, id, config.quota());
-    let (state, log) = open_disk(config.data_dir.clone(), metrics.clone()).await?;
+    let (state, disk) = open_disk(config.data_dir.clone(), config.sizes(), metrics.clone()).await?;
     let applied = Arc::new(Applied::new(state.clone(), metrics.clone(), config.lease_checkpoint_interval.saturating_mul(1_000)));
     let machine = StateMachine::open(state.clone(), applied.clone())?;
-    let log = LogStore::open(log, state.clone())?;
+    let log = LogStore::open(disk.clone(), state.clone())?;
     let network = Network::new(id, cluster_id, identity.clone());
     if config.initial_corrupt_check {
         let known = state_machine::members_of(&state)?.unwrap_or_else(|| members.clone());
@@ -153,6 +155,7 @@ async fn assemble(config: Config, stop: CancellationToken) -> anyhow::Result<Han
         tasks.spawn(bootstrap(replica.clone(), members));
     }
     tasks.spawn(compact(replica.clone(), applied));
+    tasks.spawn(done(reclaim::run(replica.clone(), disk)));
     tasks.spawn(measure(replica.clone()));
     tasks.spawn(done(replica.clone().notice_removal(identity.clone())));
     if let Some(retention) = replica.config().retention()? {
@@ -194,10 +197,10 @@ async fn flush(replica: Arc<Replica>) -> anyhow::Result<()> {
     Ok(tokio::task::spawn_blocking(move || state.flush(index)).await??)
 }
 
-async fn open_disk(root: PathBuf, metrics: Metrics) -> anyhow::Result<(State, LogDisk)> {
+async fn open_disk(root: PathBuf, sizes: Sizes, metrics: Metrics) -> anyhow::Result<(State, LogDisk)> {
     let opened = tokio::task::spawn_blocking(move || {
-        let state = State::open(&root)?;
-        let log = LogDisk::open(&root, move |synced| {
+        let state = State::open_with(&root, sizes)?;
+        let log = LogDisk::open_with(&root, sizes, move |synced| {
             metrics.fsync.observe(synced.took.as_secs_f64());
             metrics.group.observe(synced.requests as f64);
         })?;

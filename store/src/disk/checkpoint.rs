@@ -84,13 +84,19 @@ pub fn clean(state: &State, compacted: i64, cancelled: impl Fn() -> bool) -> Res
     let mut changed = db.raw_iterator_cf(revisions);
     changed.seek(keys::revision(cleaned, 0));
     let mut write = WriteBatch::default();
+    let mut garbage = 0;
+    // Keys whose deletions are in `write` already.
+    let mut pending = std::collections::BTreeSet::new();
     while let (Some(place), Some(key)) = (changed.key(), changed.value()) {
         let (main, _) = keys::split_revision(place)?;
         if main > compacted || cancelled() {
             break;
         }
-        remove_superseded(db, (versions, revisions), key, compacted, &mut write)?;
-        if write.len() >= CLEAN_BATCH {
+        if pending.insert(key.to_vec()) {
+            garbage += remove_superseded(db, (versions, revisions), key, compacted, &mut write)?;
+        }
+        if write.len().max(pending.len()) >= CLEAN_BATCH {
+            pending.clear();
             db.write_opt(std::mem::take(&mut write), &unlogged())?;
         }
         changed.next();
@@ -99,18 +105,22 @@ pub fn clean(state: &State, compacted: i64, cancelled: impl Fn() -> bool) -> Res
     if !cancelled() {
         write.put_cf(meta, CLEANED, keys::revision(compacted, 0));
     }
-    Ok(db.write_opt(write, &unlogged())?)
+    db.write_opt(write, &unlogged())?;
+    state.add_garbage(garbage);
+    Ok(())
 }
 
 type Families<'a> = (&'a engine::ColumnFamily, &'a engine::ColumnFamily);
 
+/// Returns the bytes removed.
 fn remove_superseded(
     db: &engine::DB,
     (versions, revisions): Families<'_>,
     key: &[u8],
     compacted: i64,
     write: &mut WriteBatch,
-) -> Result<(), Fault> {
+) -> Result<u64, Fault> {
+    let mut removed = 0;
     let prefix = keys::prefix(key);
     let mut options = engine::ReadOptions::default();
     options.set_iterate_upper_bound(keys::past(&prefix));
@@ -127,10 +137,12 @@ fn remove_superseded(
         #[cfg(test)]
         let keep = keep && !crate::sim::broken(crate::sim::Mutation::CompactTooMuch);
         if !keep {
+            removed += (encoded.len() + stored.len()) as u64;
             write.delete_cf(versions, encoded);
             write.delete_cf(revisions, keys::revision(main, sub));
         }
         iterator.next();
     }
-    Ok(iterator.status()?)
+    iterator.status()?;
+    Ok(removed)
 }

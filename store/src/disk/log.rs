@@ -13,6 +13,8 @@ use super::engine::{ColumnFamilyDescriptor, DB, WriteBatch, WriteOptions};
 use tokio::sync::{mpsc, oneshot};
 
 use super::{engine, files, options, torn};
+use super::log_size::LogSize;
+use super::sizes::Sizes;
 use super::view::family;
 use crate::error::Fault;
 
@@ -43,6 +45,7 @@ pub struct LogDisk {
     requests: mpsc::Sender<Request>,
     /// Goes to disk with the next group: nobody waits for it.
     committed: Arc<Mutex<Option<Vec<u8>>>>,
+    size: Arc<Mutex<LogSize>>,
     /// Behind `requests`: the thread ends when nobody can ask any more.
     _writing: Arc<Writing>,
 }
@@ -70,8 +73,13 @@ pub struct Synced {
 }
 
 impl LogDisk {
-    /// Opens the log under `root`, or makes an empty one. `observe` is told of every sync.
+    /// [`Self::open_with`] small buffers.
     pub fn open(root: &Path, observe: impl Fn(Synced) + Send + 'static) -> Result<Self, Fault> {
+        Self::open_with(root, Sizes::SMALL, observe)
+    }
+
+    /// Opens the log under `root`, or makes an empty one. `observe` is told of every sync.
+    pub fn open_with(root: &Path, sizes: Sizes, observe: impl Fn(Synced) + Send + 'static) -> Result<Self, Fault> {
         let dir = root.join("log");
         files::make_dir(&dir)
             .map_err(|error| Fault(format!("cannot make the directory {}: {error}", dir.display())))?;
@@ -81,8 +89,8 @@ impl LogDisk {
             return Err(Fault(format!("cannot open the raft log: Corruption: a record's length in {path} is damaged, records are behind it")));
         }
         let open = || {
-            let families = [ColumnFamilyDescriptor::new(ENTRIES, options::log_family())];
-            DB::open_cf_descriptors(&options::log(), &dir, families)
+            let families = [ColumnFamilyDescriptor::new(ENTRIES, options::log_family(sizes))];
+            DB::open_cf_descriptors(&options::log(sizes), &dir, families)
         };
         let opened = match open() {
             // Whether it is damage or the last write, which a crash tore so that RocksDB cannot tell.
@@ -103,10 +111,13 @@ impl LogDisk {
         let committed = Arc::<Mutex<_>>::default();
         let noted = committed.clone();
         let writer = Writer { db: db.clone(), queue, committed: noted, observe: Box::new(observe), broken: None };
-        let log = Self { db, requests, committed, _writing: Arc::new(Writing(writer.start()?)) };
+        let log = Self { db, requests, committed, size: Arc::default(), _writing: Arc::new(Writing(writer.start()?)) };
         if let Some((first, last)) = log.bounds()? {
             // The newest entries are the ones that a crash could have hurt: look at each before anyone relies on them.
             log.read(last.saturating_sub(63).max(first), last + 1)?;
+            // Opening has flushed the write-ahead log into table files.
+            let bytes = log.db.property_int_value_cf(family(&log.db, ENTRIES)?, "rocksdb.total-sst-files-size")?;
+            *log.size.lock() = LogSize::estimated(first, last, bytes.unwrap_or(0));
             tracing::info!(first, last, "raft log opened");
         }
         Ok(log)
@@ -127,6 +138,10 @@ impl LogDisk {
 
     /// Queues entries from index `first` on; `done` is called from the writing thread once they are synced.
     pub async fn append(&self, first: u64, entries: Vec<Bytes>, done: Done) -> Result<(), Fault> {
+        {
+            let mut size = self.size.lock();
+            (first..).zip(&entries).for_each(|(index, entry)| size.append(index, entry.len() as u64));
+        }
         self.send(Request::Append { first, entries, done }).await
     }
 
@@ -142,12 +157,23 @@ impl LogDisk {
 
     /// Removes the entries from `index` on; synced when it returns.
     pub async fn truncate_from(&self, index: u64) -> Result<(), Fault> {
+        self.size.lock().truncate_from(index);
         self.send_and_wait(|done| Request::TruncateFrom { index, done }).await
     }
 
     /// Removes the entries up to `upto`, inclusive, and notes the last one's id.
     pub async fn purge(&self, upto: u64, purged: Vec<u8>) -> Result<(), Fault> {
-        self.send_and_wait(|done| Request::Purge { upto, purged, done }).await
+        self.send_and_wait(|done| Request::Purge { upto, purged, done }).await?;
+        self.size.lock().purge(upto);
+        // The deletion is durable now. Without this its files would stay until further writes cause a compaction.
+        let db = self.db.clone();
+        let drop_files = move || Ok(db.delete_file_in_range_cf(family(&db, ENTRIES)?, 0u64.to_be_bytes(), upto.to_be_bytes())?);
+        crate::rt::blocking(drop_files).await?
+    }
+
+    /// If the entries take more than `limit` bytes: the last index to purge so that half of that remains.
+    pub fn cut_point(&self, limit: u64) -> Option<u64> {
+        self.size.lock().cut_point(limit)
     }
 
     /// The stored vote.

@@ -2,16 +2,20 @@
 
 use rocksdb::{BlockBasedOptions, Cache, DBCompressionType, DBRecoveryMode, Options};
 
-/// Memory for the blocks of the state, bytes.
-pub const STATE_CACHE: usize = 128 << 20;
+use super::sizes::Sizes;
+
+/// Memtables per column family. More than one exists only while flushes lag; without spare ones writes would stall then.
+const BUFFERS: i32 = 4;
 
 fn common() -> Options {
     let mut options = Options::default();
     options.create_if_missing(true);
     options.create_missing_column_families(true);
     options.set_paranoid_checks(true);
-    options.set_keep_log_file_num(4);
-    options.set_max_log_file_size(4 << 20);
+    options.set_keep_log_file_num(2);
+    options.set_max_log_file_size(1 << 20);
+    options.set_max_manifest_file_size(4 << 20);
+    options.set_manifest_preallocation_size(256 << 10);
     options.set_max_open_files(512);
     options.set_max_background_jobs(2);
     options.set_stats_dump_period_sec(0);
@@ -20,18 +24,25 @@ fn common() -> Options {
 
 /// The log's database. A torn tail of its write-ahead log is what a crash leaves and is cut; damage anywhere else
 /// refuses the database.
-pub fn log() -> Options {
+pub fn log(sizes: Sizes) -> Options {
     let mut options = common();
     options.set_wal_recovery_mode(DBRecoveryMode::TolerateCorruptedTailRecords);
-    options.set_max_total_wal_size(256 << 20);
-    options.set_write_buffer_size(64 << 20);
+    options.set_max_total_wal_size(2 * sizes.log_buffer as u64);
+    options.set_write_buffer_size(sizes.log_buffer);
     options
 }
 
 /// A column family of the log's database: written once, read seldom, cut from its front.
-pub fn log_family() -> Options {
+pub fn log_family(sizes: Sizes) -> Options {
+    let mut table = BlockBasedOptions::default();
+    table.disable_cache();
     let mut options = Options::default();
-    options.set_write_buffer_size(64 << 20);
+    options.set_block_based_table_factory(&table);
+    options.set_write_buffer_size(sizes.log_buffer);
+    options.set_max_write_buffer_number(BUFFERS);
+    // A purge drops whole files, but none of level 0: keep them small and move them down at once.
+    options.set_target_file_size_base(sizes.log_buffer as u64);
+    options.set_level_zero_file_num_compaction_trigger(1);
     options.set_compression_type(DBCompressionType::None);
     options
 }
@@ -44,7 +55,7 @@ pub fn state() -> Options {
 }
 
 /// A column family of the state's database.
-pub fn state_family(cache: &Cache) -> Options {
+pub fn state_family(cache: &Cache, sizes: Sizes) -> Options {
     let mut table = BlockBasedOptions::default();
     table.set_block_cache(cache);
     table.set_bloom_filter(10.0, false);
@@ -52,7 +63,8 @@ pub fn state_family(cache: &Cache) -> Options {
     table.set_pin_l0_filter_and_index_blocks_in_cache(true);
     let mut options = Options::default();
     options.set_block_based_table_factory(&table);
-    options.set_write_buffer_size(32 << 20);
+    options.set_write_buffer_size(sizes.state_buffer);
+    options.set_max_write_buffer_number(BUFFERS);
     options.set_compression_type(DBCompressionType::Lz4);
     options.set_level_compaction_dynamic_level_bytes(true);
     options

@@ -9,6 +9,7 @@ use super::engine::{Cache, ColumnFamilyDescriptor, DB, FlushOptions, WriteBatch,
 
 use super::view::{DiskView, family};
 use super::counts::{self, COUNTS};
+use super::sizes::Sizes;
 use super::{files, keys, options};
 use crate::error::Fault;
 use crate::ledger::Ledger;
@@ -75,6 +76,9 @@ pub struct State {
 struct Inner {
     root: PathBuf,
     cache: Cache,
+    sizes: Sizes,
+    /// Bytes of versions that were deleted since the last rewrite.
+    garbage: AtomicU64,
     current: RwLock<Arc<Opened>>,
     generation: AtomicU64,
     /// Every entry up to this index is in flushed files.
@@ -93,8 +97,8 @@ pub fn decode_position(stored: &[u8]) -> Result<Position, Fault> {
 }
 
 /// Opens a state directory; also what checks a received snapshot.
-pub fn open(dir: &Path, cache: &Cache) -> Result<Opened, Fault> {
-    let families = FAMILIES.iter().map(|name| ColumnFamilyDescriptor::new(*name, options::state_family(cache)));
+pub fn open(dir: &Path, cache: &Cache, sizes: Sizes) -> Result<Opened, Fault> {
+    let families = FAMILIES.iter().map(|name| ColumnFamilyDescriptor::new(*name, options::state_family(cache, sizes)));
     let db = DB::open_cf_descriptors(&options::state(), dir, families)
         .map_err(|error| Fault(format!("cannot open the state in {}: {error}", dir.display())))?;
     counts::prepare(&db)?;
@@ -114,8 +118,13 @@ pub struct Batch<'a> {
 }
 
 impl State {
-    /// Opens the state under `root`, or makes an empty one. Leftovers of interrupted snapshots are removed.
+    /// [`Self::open_with`] small caches.
     pub fn open(root: &Path) -> Result<Self, Fault> {
+        Self::open_with(root, Sizes::SMALL)
+    }
+
+    /// Opens the state under `root`, or makes an empty one. Leftovers of interrupted snapshots are removed.
+    pub fn open_with(root: &Path, sizes: Sizes) -> Result<Self, Fault> {
         let failed = |error: std::io::Error| Fault(format!("cannot use the data directory {}: {error}", root.display()));
         files::make_dir(root).map_err(failed)?;
         let pointer = root.join(POINTER);
@@ -139,17 +148,33 @@ impl State {
                 files::remove_dir(&root.join(file)).map_err(failed)?;
             }
         }
-        let cache = Cache::new_lru_cache(options::STATE_CACHE);
+        let cache = Cache::new_lru_cache(sizes.state_cache);
         files::make_dir(&root.join(&name)).map_err(failed)?;
-        let opened = open(&root.join(&name), &cache)?;
+        let opened = open(&root.join(&name), &cache, sizes)?;
         let inner = Inner {
             root: root.to_owned(),
             cache,
+            sizes,
+            garbage: AtomicU64::new(0),
             current: RwLock::new(Arc::new(opened)),
             generation: AtomicU64::new(generation),
             flushed_index: AtomicU64::new(0),
         };
         Ok(Self { inner: Arc::new(inner) })
+    }
+
+    /// The sizes that it was opened with.
+    pub fn sizes(&self) -> Sizes {
+        self.inner.sizes
+    }
+
+    /// Uncompressed bytes that [`Self::squeeze`] would free at most.
+    pub fn garbage(&self) -> u64 {
+        self.inner.garbage.load(Ordering::Relaxed)
+    }
+
+    pub(super) fn add_garbage(&self, bytes: u64) {
+        self.inner.garbage.fetch_add(bytes, Ordering::Relaxed);
     }
 
     /// The directory that holds everything.
@@ -247,7 +272,7 @@ impl State {
         let dir = self.inner.root.join(&name);
         files::rename(received, &dir).map_err(failed)?;
         files::sync_dir(&self.inner.root).map_err(failed)?;
-        let opened = open(&dir, &self.inner.cache)?;
+        let opened = open(&dir, &self.inner.cache, self.inner.sizes)?;
         files::replace_file(&self.inner.root.join(POINTER), name.as_bytes()).map_err(failed)?;
         let old = std::mem::replace(&mut *self.inner.current.write(), Arc::new(opened));
         old.doomed.store(true, Ordering::Release);
@@ -256,6 +281,7 @@ impl State {
 
     /// Rewrites everything, so that what was deleted gives its room back at once.
     pub fn squeeze(&self) -> Result<(), Fault> {
+        self.inner.garbage.store(0, Ordering::Relaxed);
         let opened = self.current();
         for name in FAMILIES {
             opened.db().compact_range_cf(family(opened.db(), name)?, None::<&[u8]>, None::<&[u8]>);

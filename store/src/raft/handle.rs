@@ -37,6 +37,11 @@ impl Seen<'_> {
         (self.0.purged.map_or(0, |id| id.index()), self.0.last_log_index.unwrap_or(0))
     }
 
+    /// The last index that the newest snapshot covers; 0 for none.
+    pub fn snapshot(self) -> u64 {
+        self.0.snapshot.map_or(0, |id| id.index())
+    }
+
     /// The members and those that vote, as the newest membership in the log has it, committed or not.
     pub fn newest_members(self) -> (Members, Vec<u64>) {
         members(&self.0.membership_config)
@@ -123,6 +128,16 @@ pub async fn write(raft: &Raft, command: Encoded) -> Result<Outcome, Refusal> {
         Err(RaftError::APIError(_)) => Err(Refusal::LeaderChanged),
         Err(RaftError::Fatal(_)) => Err(Refusal::Stopped),
     }
+}
+
+/// Starts a snapshot without waiting for it. Does nothing once consensus has stopped.
+pub async fn take_snapshot(raft: &Raft) {
+    let _stopped = raft.trigger().snapshot().await;
+}
+
+/// Starts to purge the log up to `index`, as far as a snapshot covers it. Does nothing once consensus has stopped.
+pub async fn purge_log(raft: &Raft, index: u64) {
+    let _stopped = raft.trigger().purge_log(index).await;
 }
 
 /// How a leader makes sure that it still leads.

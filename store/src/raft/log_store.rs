@@ -22,9 +22,8 @@ use crate::disk::log::LogDisk;
 use crate::disk::state::State;
 use crate::error::Fault;
 
-/// Entries and bytes that are kept in memory after they are synced.
+/// Entries that are kept in memory after they are synced.
 const KEPT_ENTRIES: usize = 8_192;
-const KEPT_BYTES: usize = 32 << 20;
 /// Entries and bytes that one read returns at most.
 const READ_ENTRIES: u64 = 1_024;
 const READ_BYTES: usize = 4 << 20;
@@ -42,6 +41,7 @@ struct Memory {
     /// Consecutive, the newest at the back; empty or ending at `last`.
     tail: VecDeque<(Entry, usize)>,
     bytes: usize,
+    max_bytes: usize,
     synced: u64,
     purged: Option<LogId>,
     last: Option<LogId>,
@@ -51,7 +51,7 @@ struct Memory {
 impl Memory {
     fn trim(&mut self) {
         while let Some((entry, size)) = self.tail.front() {
-            let over = self.tail.len() > KEPT_ENTRIES || self.bytes > KEPT_BYTES;
+            let over = self.tail.len() > KEPT_ENTRIES || self.bytes > self.max_bytes;
             if !over || entry.index() > self.synced {
                 break;
             }
@@ -94,7 +94,7 @@ impl LogStore {
             }
         }
         let vote = disk.vote()?.map(|stored| codec::from_json(&stored)).transpose()?;
-        let memory = Memory { synced, purged, last, vote, ..Memory::default() };
+        let memory = Memory { synced, purged, last, vote, max_bytes: state.sizes().log_tail, ..Memory::default() };
         Ok(Self { disk, state, memory: Arc::new(Mutex::new(memory)) })
     }
 

@@ -54,7 +54,7 @@ impl Applied {
     pub fn new(state: State, metrics: Metrics, checkpoints: u64) -> Self {
         Self {
             metrics,
-            hub: Hub::default(),
+            hub: Hub::new(state.sizes().watch_ring),
             leases: Mutex::new(Table::with_checkpoints(checkpoints)),
             state,
             tokens: Mutex::default(),

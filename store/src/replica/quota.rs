@@ -24,8 +24,16 @@ impl Replica {
     /// Looks at the size until the replica stops.
     pub(super) async fn watch_quota(self: Arc<Self>) {
         let Some(quota) = self.config.quota() else { return };
+        let mut applied = self.hub().applied();
         loop {
-            self.is_full(quota);
+            // Only writes make the state grow; a full one may shrink by itself.
+            if !self.is_full(quota) {
+                tokio::select! {
+                    biased;
+                    () = self.stop.cancelled() => return,
+                    _ = applied.changed() => {}
+                }
+            }
             tokio::select! {
                 biased;
                 () = self.stop.cancelled() => return,

@@ -87,6 +87,8 @@ fn flags(number: usize, founders: usize) -> Config {
     config.request_timeout = world::with(|world| world.request_timeout).unwrap_or(config.request_timeout);
     // Some worlds note how much is left of a lease as often as can be.
     config.lease_checkpoint_interval = snapshots % 2;
+    // In some the log is cut by bytes before it is cut by entries.
+    config.max_log_bytes = snapshots.is_multiple_of(3).then_some(snapshots * 16);
     config
 }
 
@@ -129,11 +131,11 @@ async fn assemble(number: usize, identity: Identity, config: Config) -> anyhow::
     let stop = CancellationToken::new();
     let metrics = Metrics::new(&mut Registry::default());
     let state = State::open(&config.data_dir)?;
-    let log = LogDisk::open(&config.data_dir, |_| ())?;
+    let disk = LogDisk::open(&config.data_dir, |_| ())?;
     let applied = Arc::new(Applied::new(state.clone(), metrics.clone(), config.lease_checkpoint_interval.saturating_mul(1_000)));
     let recorder = Arc::new(Recorder { inner: applied.clone(), state: state.clone(), number });
     let machine = StateMachine::open(state.clone(), recorder)?;
-    let log = LogStore::open(log, state)?;
+    let log = LogStore::open(disk.clone(), state)?;
     let network = Network::new(id, cluster_id, None);
     let raft_config = Arc::new(server::raft_config(&config, cluster_id)?);
     let raft = Raft::new(id, raft_config, network.clone(), log, machine).await?;
@@ -154,6 +156,7 @@ async fn assemble(number: usize, identity: Identity, config: Config) -> anyhow::
         crate::rt::spawn(server::bootstrap(replica.clone(), members));
     }
     crate::rt::spawn(server::compact(replica.clone(), applied));
+    crate::rt::spawn(crate::reclaim::run(replica.clone(), disk));
     crate::rt::spawn(expirer::run(replica.clone()));
     crate::rt::spawn(follow_leaders(number, replica.clone()));
     let stopped = replica.clone();

@@ -196,6 +196,10 @@ impl DB {
         Ok(Some(0))
     }
 
+    pub fn delete_file_in_range_cf<K>(&self, _: &ColumnFamily, _: K, _: K) -> Result<(), Error> {
+        Ok(())
+    }
+
     pub fn compact_range_cf(&self, _: &ColumnFamily, _: Option<&[u8]>, _: Option<&[u8]>) {}
 }
 

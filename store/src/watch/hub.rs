@@ -14,9 +14,8 @@ use tokio::sync::Notify;
 use crate::mvcc::{Change, End, KeyRange, Position};
 use crate::rt::watch;
 
-/// Bounds of the ring.
+/// Changes in the ring at most.
 const RING_CHANGES: usize = 20_000;
-const RING_BYTES: usize = 64 << 20;
 
 /// How a stream hears that there is something for it.
 #[derive(Debug, Default)]
@@ -70,6 +69,7 @@ struct Inner {
     ring: VecDeque<Arc<Vec<Change>>>,
     changes: usize,
     bytes: usize,
+    max_bytes: usize,
     /// The ring holds every change from this revision on.
     complete_from: i64,
     position: Position,
@@ -95,7 +95,7 @@ impl Inner {
         self.changes += changes.len();
         self.bytes += changes.iter().map(Change::weight).sum::<usize>();
         self.ring.push_back(Arc::new(changes));
-        while self.changes > RING_CHANGES || self.bytes > RING_BYTES {
+        while self.changes > RING_CHANGES || self.bytes > self.max_bytes {
             let Some(oldest) = self.ring.pop_front() else { break };
             self.changes -= oldest.len();
             self.bytes -= oldest.iter().map(Change::weight).sum::<usize>();
@@ -106,13 +106,12 @@ impl Inner {
     }
 }
 
-impl Default for Hub {
-    fn default() -> Self {
-        Self { inner: Mutex::default(), applied: watch::Sender::new(Applied::default()) }
-    }
-}
-
 impl Hub {
+    /// With a ring of at most `max_bytes`.
+    pub fn new(max_bytes: usize) -> Self {
+        Self { inner: Mutex::new(Inner { max_bytes, ..Inner::default() }), applied: watch::Sender::new(Applied::default()) }
+    }
+
     /// Takes in what was just applied. The state on disk already has it.
     pub fn publish(&self, changes: Vec<Change>, position: Position, index: u64) {
         let changes = forgotten(changes);

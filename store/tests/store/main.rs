@@ -10,6 +10,7 @@ mod counts;
 mod damage;
 mod faults;
 mod gateway;
+mod growth;
 mod http;
 mod limits;
 mod locks;
