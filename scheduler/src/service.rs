@@ -42,6 +42,9 @@ pub struct Config {
     /// Where it reports what it does.
     #[command(flatten)]
     pub steps: balsa_process::steps::Flags,
+    /// Memory against speed.
+    #[command(flatten)]
+    pub memory: balsa_process::memory::Flags,
     /// Identity; without it everything is plaintext, which is for loopback only.
     #[command(flatten)]
     pub tls: Option<TlsFiles>,
@@ -58,6 +61,7 @@ pub async fn run(config: Config, stop: CancellationToken) -> anyhow::Result<()> 
             );
         }
     }
+    config.memory.profile.set_huge_pages();
     steps::start(&config.steps, &config.name, tls.as_ref(), stop.clone())?;
     let client = Client::new(ClientConfig {
         apiservers: config.apiservers.clone(),

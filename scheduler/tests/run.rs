@@ -47,6 +47,7 @@ fn start_with(fake: &FakeApi, name: &str, config: Option<PathBuf>) -> Running {
         listen_grpc: grpc,
         config,
         steps: balsa_process::steps::Flags::default(),
+        memory: balsa_process::memory::Flags::default(),
         tls: None,
     };
     let stop = CancellationToken::new();
