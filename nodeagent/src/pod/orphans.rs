@@ -36,7 +36,7 @@ pub async fn remove_all(runtime: &dyn Runtime, uid: &str) -> RuntimeResult<()> {
         ignore_missing(runtime.stop_sandbox(&sandbox.id).await)?;
         ignore_missing(runtime.remove_sandbox(&sandbox.id).await)?;
     }
-    Ok(())
+    runtime.finish_removal(uid).await
 }
 
 fn ignore_missing(result: RuntimeResult<()>) -> RuntimeResult<()> {

@@ -465,6 +465,10 @@ pub trait Runtime: Send + Sync + 'static {
     async fn stop_sandbox(&self, id: &str) -> RuntimeResult<()>;
     /// Removes the record, the memory volumes and the pod's cgroup.
     async fn remove_sandbox(&self, id: &str) -> RuntimeResult<()>;
+    /// Completes a `remove_sandbox` that was interrupted after the pod's last sandbox was gone. Idempotent.
+    async fn finish_removal(&self, _uid: &str) -> RuntimeResult<()> {
+        Ok(())
+    }
 
     /// Changes limits of the pod as a whole. What is `None` or 0 stays as it is.
     async fn update_sandbox(&self, id: &str, pod: &PodRef, resources: &PodResources) -> RuntimeResult<()>;

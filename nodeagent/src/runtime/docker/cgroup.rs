@@ -121,7 +121,7 @@ impl Layout {
         pids_limit.map_or(Ok(()), |limit| self.write(parent, &[("pids", "pids.max", limit.to_string())]))
     }
 
-    fn is_there(&self, parent: &str) -> bool {
+    pub fn is_there(&self, parent: &str) -> bool {
         self.dir("memory", parent).is_dir()
     }
 

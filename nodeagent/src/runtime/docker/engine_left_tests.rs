@@ -43,3 +43,16 @@ fn pods_that_are_made_while_the_agent_looks_round_keep_their_addresses() {
         }
     });
 }
+
+/// The agent was killed after the engine had removed the sandbox; its successor repeats the teardown.
+#[test]
+fn a_repeated_teardown_removes_the_cgroup() {
+    let Some(node) = Node::start("again") else { return };
+    let made = node.run(|docker| async move { docker.create_sandbox(&sandbox("one")).await.expect("made") });
+    docker(&["rm", "--force", &made.id]).expect("removed");
+    node.run(|docker| async move {
+        let groups = async || docker.engine().await.expect("an engine").cgroups.pods(CLUSTER, &docker.inner.config.node);
+        crate::pod::orphans::remove_all(&docker, &made.pod.uid).await.expect("torn down");
+        assert_eq!(groups().await, Vec::<String>::new());
+    });
+}

@@ -393,6 +393,10 @@ impl Runtime for Docker {
         self.forget_sandbox(id).await
     }
 
+    async fn finish_removal(&self, uid: &str) -> RuntimeResult<()> {
+        self.sweep_pod(uid).await
+    }
+
     async fn create_container(&self, sandbox_id: &str, spec: &ContainerSpec) -> RuntimeResult<String> {
         self.make_container(sandbox_id, spec).await
     }

@@ -15,6 +15,7 @@ use crate::runtime::{RuntimeResult, Tier};
 
 /// Between two looks at the control groups.
 const LOOK: Duration = Duration::from_secs(60);
+const TIERS: [Tier; 3] = [Tier::Guaranteed, Tier::Burstable, Tier::BestEffort];
 
 /// When somebody looked last, and what was found.
 #[derive(Debug, Default)]
@@ -45,6 +46,19 @@ impl Docker {
         if let Err(error) = self.remove_idle().await {
             tracing::warn!(%error, "what is left of pods that are gone was not taken away, to be tried again");
         }
+    }
+
+    /// Removes what is left of one pod without containers. Its cgroup goes last, so without one there is nothing to do.
+    pub(super) async fn sweep_pod(&self, uid: &str) -> RuntimeResult<()> {
+        let (config, cgroups) = (&self.inner.config, &self.engine().await?.cgroups);
+        for parent in TIERS.map(|tier| cgroups.parent(&config.cluster, &config.node, tier, uid)) {
+            if cgroups.is_there(&parent) {
+                self.remove_volumes(uid).await?;
+                self.end_strays(&parent).await?;
+                cgroups.remove_with_children(&parent).await;
+            }
+        }
+        Ok(())
     }
 
     async fn remove_idle(&self) -> RuntimeResult<()> {
@@ -85,8 +99,7 @@ impl Docker {
 }
 
 fn unowned(cgroups: &cgroup::Layout, (cluster, node): (&str, &str), there: Vec<String>, owners: &BTreeSet<String>) -> BTreeSet<String> {
-    let tiers = [Tier::Guaranteed, Tier::Burstable, Tier::BestEffort];
-    let owned: BTreeSet<String> = owners.iter().flat_map(|uid| tiers.map(|tier| cgroups.parent(cluster, node, tier, uid))).collect();
+    let owned: BTreeSet<String> = owners.iter().flat_map(|uid| TIERS.map(|tier| cgroups.parent(cluster, node, tier, uid))).collect();
     there.into_iter().filter(|parent| !owned.contains(parent)).collect()
 }
 
