@@ -10,23 +10,17 @@ use http_body_util::BodyExt as _;
 use serde_json::{Value, json};
 use tokio_util::sync::{CancellationToken, DropGuard};
 
-use crate::allocation::range::{Network, PortRange};
 use crate::apiextensions::convert::Reach;
 use crate::authn::Caller;
 use crate::authn::bearer::Tokens;
 use crate::authn::static_tokens::StaticTokens;
-use crate::authn::token::Signer;
-use crate::authz::Authorizer;
-use crate::flow::FlowControl;
-use crate::flow::config::Limits;
-use crate::pipeline::{Api, Settings};
 use crate::rest::identify::Door;
 use crate::rest::{Peer, Rest, misc};
 use crate::storage::Store;
 use crate::storage::memory::MemoryStore;
 use crate::streaming::Streaming;
-use crate::watch_cache::{Caches, feed};
-use crate::{bootstrap, stored_kinds};
+use crate::watch_cache::feed;
+use crate::bootstrap;
 
 pub(crate) struct Server {
     pub(crate) rest: Arc<Rest>,
@@ -66,21 +60,9 @@ impl Server {
     ) -> Self {
         // History from before this apiserver: what it cannot have heard of.
         store.put("/registry/past/x", bytes::Bytes::new(), 0, None).await.unwrap();
-        let caches = Caches::new(&stored_kinds());
-        let api = Arc::new(Api {
-            store: store.clone(),
-            authorizer: Authorizer::new(caches.clone()),
-            caches: caches.clone(),
-            kinds: Arc::new(crate::apiextensions::Kinds::new(caches.clone())),
-            converter: Arc::default(),
-            signer: Arc::new(Signer::generate("https://issuer").unwrap()),
-            tokens: tokens(),
-            flow: FlowControl::new(caches.clone(), Limits::default()),
-            settings: Settings { name: "a".into(), service_cidr: Network::default(), node_ports: PortRange::default(), pod_node_selector: true },
-            hooks: crate::admission::hooks::Hooks::default(),
-        });
+        let api = crate::startup_tests::unloaded_api(store.clone());
         let stop = CancellationToken::new();
-        tokio::spawn(feed::run(caches, store.clone(), stop.clone()));
+        tokio::spawn(feed::run(api.caches.clone(), store.clone(), stop.clone()));
         tokio::time::timeout(Duration::from_secs(60), bootstrap::run(api.clone(), stop.clone())).await.unwrap();
         let mut rest = Rest {
             api,
@@ -180,7 +162,7 @@ impl Server {
 }
 
 /// `ann` of the group `dev` has the token `ann-s`; bootstrap tokens are taken.
-fn tokens() -> Tokens {
+pub(crate) fn tokens() -> Tokens {
     let fixed = StaticTokens::parse("ann-s,ann,u1,\"dev\"").unwrap();
     Tokens { fixed, bootstrap: true, audiences: Vec::new() }
 }

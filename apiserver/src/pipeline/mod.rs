@@ -211,12 +211,16 @@ impl Api {
         self.caches.resource(group, plural).cloned().ok_or_else(ApiError::no_such_path)
     }
 
-    /// The kind behind a resource's name; 404 where nothing is served there.
+    /// The kind behind a resource's name; 404 where nothing is served there. Every request for a resource starts here, and gets 503
+    /// until the caches are loaded: with empty ones it would pass every budget, quota, limit and webhook.
     pub async fn kind(&self, group: &str, version: &str, plural: &str) -> ApiResult<KindRef> {
+        if !self.caches.is_loaded() && !self.caches.wait_for(1, read::FRESHNESS).await {
+            return Err(ApiError::unavailable("this apiserver has not loaded the cluster's state yet; retry"));
+        }
         if let Some(kind) = self.kinds.find(group, version, plural) {
             return Ok(kind);
         }
-        if !group.contains('.') || !self.caches.is_loaded() {
+        if !group.contains('.') {
             return Err(ApiError::no_such_path());
         }
         // Another apiserver may have established it just now, and the client seen that there.

@@ -1,0 +1,48 @@
+//! An apiserver that has not loaded its caches yet.
+
+use std::sync::Arc;
+
+use tokio_util::sync::CancellationToken;
+
+use crate::allocation::range::{Network, PortRange};
+use crate::authn::token::Signer;
+use crate::authz::Authorizer;
+use crate::flow::FlowControl;
+use crate::flow::config::Limits;
+use crate::pipeline::{Api, Settings};
+use crate::storage::memory::MemoryStore;
+use crate::stored_kinds;
+use crate::tests::{Server, tokens};
+use crate::watch_cache::{Caches, feed};
+
+pub(crate) fn unloaded_api(store: Arc<MemoryStore>) -> Arc<Api> {
+    let caches = Caches::new(&stored_kinds());
+    Arc::new(Api {
+        store,
+        authorizer: Authorizer::new(caches.clone()),
+        caches: caches.clone(),
+        kinds: Arc::new(crate::apiextensions::Kinds::new(caches.clone())),
+        converter: Arc::default(),
+        signer: Arc::new(Signer::generate("https://issuer").unwrap()),
+        tokens: tokens(),
+        flow: FlowControl::new(caches.clone(), Limits::default()),
+        settings: Settings {
+            name: "a".into(),
+            service_cidr: Network::default(),
+            node_ports: PortRange::default(),
+            pod_node_selector: true,
+        },
+        hooks: crate::admission::hooks::Hooks::default(),
+    })
+}
+
+#[tokio::test(start_paused = true)]
+async fn no_resource_is_served_from_empty_caches() {
+    let store = Server::start().await.store;
+    let api = unloaded_api(store.clone());
+    for (group, plural) in [("", "pods"), ("example.com", "trees")] {
+        assert_eq!(api.kind(group, "v1", plural).await.err().map(|error| error.code), Some(503), "{plural}");
+    }
+    tokio::spawn(feed::run(api.caches.clone(), store, CancellationToken::new()));
+    assert!(api.kind("", "v1", "pods").await.is_ok() && api.caches.is_loaded(), "a request waits for the load");
+}
