@@ -43,6 +43,10 @@ pub struct Layout {
     /// Leave Ingresses to an ingress controller of your own, such as ingress-nginx or Traefik.
     #[arg(long)]
     pub no_ingress: bool,
+    /// Use a pod network of your own: every node gets the CNI configuration in DIR and the plugins in DIR/bin. DIR may be
+    /// empty if a DaemonSet installs them, as Flannel's does.
+    #[arg(long, value_name = "DIR")]
+    pub cni_conf: Option<PathBuf>,
     /// Keep no record of what happened and what the cluster was; `story` and `at` have nothing to show then.
     #[arg(long)]
     pub no_observer: bool,

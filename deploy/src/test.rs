@@ -102,6 +102,7 @@ fn test_layout(etcd: Option<PathBuf>) -> Result<Layout> {
         node_memory: Vec::new(),
         no_load_balancer: false,
         no_ingress: false,
+        cni_conf: None,
         no_observer: false,
         otlp_endpoint: None,
         etcd,

@@ -37,6 +37,7 @@ pub struct Options {
 pub fn up(options: &Options) -> Result<()> {
     options.layout.check()?;
     let layout = &options.layout;
+    cluster::cni::check(layout)?;
     let steps = Steps::new();
     eprintln!(
         "Balsa {:?}: {} stores, {} apiservers, 2 schedulers, 2 controllers, {} nodes",
@@ -83,6 +84,7 @@ fn start(engine: &Engine, layout: &Layout) -> Result<String> {
     for folder in nodes.chain(stores).chain([state.join("shared")]) {
         fs::create_dir_all(&folder).with_context(|| format!("{}", folder.display()))?;
     }
+    cluster::cni::install(layout)?;
     compose::place(layout)?;
     let made = cluster::start(engine, layout).map_err(|error| explain_port(layout, error))?;
     Ok(if made == 0 { "unchanged".to_owned() } else { format!("{made} made") })

@@ -5,6 +5,7 @@
 //! same, so that `docker compose -f deploy/compose.yaml ps`, `logs` or `restart` know them.
 
 pub mod body;
+pub mod cni;
 pub mod plan;
 pub mod spec;
 

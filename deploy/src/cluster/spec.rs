@@ -166,11 +166,12 @@ fn node(layout: &Layout, name: &str) -> [Container; 2] {
         sysctls: vec![("net.ipv4.ip_forward", "1"), ("net.ipv4.conf.all.route_localnet", "1")],
         ..Container::new(&service, "pause", "")
     };
+    let cni = super::cni::arguments(layout, name);
     let memory = layout.memory_of(name).map(|amount| format!("--memory={amount} ")).unwrap_or_default();
     let arguments = format!(
         "--node-name={name} --apiservers={api_endpoints} --listen=0.0.0.0:10250 --state-dir={STATE}/nodes/{name} \
          --shared-dir={STATE}/shared --cluster={cluster} --holder={} --runtime=docker --cgroup-root=/host/cgroup \
-         --cni-bin=/opt/cni/bin --cluster-cidr={CLUSTER_CIDR} {LAPTOP} {memory}{}{TLS} --docker-socket=/host/root/run/docker.sock",
+         {cni} --cluster-cidr={CLUSTER_CIDR} {LAPTOP} {memory}{}{TLS} --docker-socket=/host/root/run/docker.sock",
         layout.container(&service),
         observed(layout)
     );
@@ -185,6 +186,7 @@ fn node(layout: &Layout, name: &str) -> [Container; 2] {
     let mounts = ["/sys/fs/cgroup:/host/cgroup".to_owned(), "/:/host/root".to_owned()];
     let own = [format!("{STATE}/nodes/{name}:{STATE}/nodes/{name}"), format!("{STATE}/shared:{STATE}/shared")];
     agent.volumes.splice(0..0, mounts.into_iter().chain(own));
+    agent.volumes.extend(super::cni::volumes(layout, name));
     [holder, agent]
 }
 
