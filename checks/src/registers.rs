@@ -83,9 +83,10 @@ pub fn durable(record: &Record, cases: &mut usize) -> Checked {
         {
             let next = archive.iter().find(|change| change.key == write.key && change.revision >= revision);
             let at = next.map_or(record.end.at, |change| change.at).max(write.event.returned);
-            let missing = Operation::at(at, "store", format!("its history has no {key} = {value} at revision {revision}"));
+            let missing =
+                Operation::at(at, "store", format!("the recorded history has no {key} = {value} at revision {revision}"));
             return Err(Problem::violated(
-                format!("the acknowledged write of {value} was lost"),
+                format!("the acknowledged write of {value} was lost, by the store or by its watch to the observer"),
                 [write.operation(record), missing],
             ));
         }
@@ -131,7 +132,7 @@ fn versions<'a>(by_return: &[Access<'a>]) -> Result<BTreeMap<i64, Version<'a>>, 
     for &access in by_return {
         let Some((revision @ 1.., value)) = access.result else { continue };
         let Some(&writer) = writers.get(value).filter(|writer| writer.event.called <= access.event.returned) else {
-            return Err((format!("{value} was read, but no client had written it"), vec![access]));
+            return Err((format!("{value} was read, but its write was refused or had not begun"), vec![access]));
         };
         let first = *witnesses.entry(value).or_insert(access);
         if first.result != access.result {

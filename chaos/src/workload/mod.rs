@@ -1,4 +1,4 @@
-//! The recording workload: clients, watchers and a lease holder at the stores and apiservers, and pods that keep changing.
+//! The recording workload: clients, watchers and lease holders at the stores and apiservers, and pods that keep changing.
 
 mod api;
 mod monitor;
@@ -19,7 +19,7 @@ use parking_lot::Mutex;
 use serde::Serialize;
 use serde_json::{Value, json};
 
-use crate::cluster::{Cluster, TIMEOUT, collection, retry};
+use crate::cluster::{Cluster, collection, retry};
 use crate::experiment;
 use proxy::Proxy;
 pub use store::revision;
@@ -28,6 +28,8 @@ pub use store::revision;
 const LABEL: &str = "balsa.dev/chaos";
 /// The prefix of all workloads' keys in the store.
 pub const KEYS: &str = "/balsa-chaos/";
+/// Longer than the store's own timeout: a client that cancels first would hide what the store does after an election.
+const CALL_TIMEOUT: Duration = Duration::from_secs(8);
 /// The pause after a failed request.
 const BACKOFF: Duration = Duration::from_millis(100);
 /// A watch without events for this long moves to the next server.
@@ -132,7 +134,8 @@ impl Workload<'_> {
 
     /// Runs the clients, watchers and monitors until it is dropped. Watches begin after the revision `start`.
     pub async fn run(&self, start: i64) -> std::convert::Infallible {
-        let mut tasks = vec![store::hold_leases(self).boxed_local(), monitor::terms(self).boxed_local()];
+        let mut tasks = vec![monitor::terms(self).boxed_local()];
+        tasks.extend((0..3).map(|holder| store::hold_leases(self, holder).boxed_local()));
         for server in 0..self.cluster.stores.len() {
             // A writer at an isolated store spends its time in timeouts, so stale reads need a client of their own.
             tasks.extend([true, false].map(|writes| store::client(self, server, writes).boxed_local()));
@@ -161,7 +164,7 @@ impl Workload<'_> {
             return std::future::pending().await;
         }
         self.record.lock().history.push(event);
-        let Ok(Ok(outcome)) = tokio::time::timeout(TIMEOUT, send).await else {
+        let Ok(Ok(outcome)) = tokio::time::timeout(CALL_TIMEOUT, send).await else {
             tokio::time::sleep(BACKOFF).await;
             return Outcome::Unknown;
         };

@@ -19,9 +19,9 @@ use crate::cluster::{Cluster, TIMEOUT};
 
 const REGISTERS: usize = 4;
 /// Longer than an election, so that a lease can survive one.
-const TTL_SECONDS: u64 = 4;
-/// A lease is renewed for this long, then left to expire.
-const RENEW_FOR: u64 = 30 * SECOND;
+const TTL_SECONDS: u64 = 8;
+/// A lease is renewed for this long, then left to expire: further renewals would hide one that a new leader has forgotten.
+const RENEW_FOR: u64 = 4 * SECOND;
 
 /// Sends a transaction; a single read goes by Range, as clients send it.
 pub async fn send(store: &Channel, call: &Call) -> Result<Outcome> {
@@ -111,7 +111,8 @@ pub async fn watch(workload: &Workload<'_>, server: usize, mut last: i64) {
 }
 
 /// Holds one lease after the other, and records when each was last renewed and when its key was gone.
-pub async fn hold_leases(workload: &Workload<'_>) {
+pub async fn hold_leases(workload: &Workload<'_>, holder: u64) {
+    sleep(Duration::from_micros(holder * RENEW_FOR)).await;
     // Short, so that a dead store does not use up the TTL.
     let limit = Duration::from_millis(700);
     let mut stores = workload.cluster.stores.iter().map(|(_, store)| store).cycle();
@@ -122,6 +123,7 @@ pub async fn hold_leases(workload: &Workload<'_>) {
             continue;
         };
         let mut life = LeaseLife { ttl: TTL_SECONDS * SECOND, renewed: [granted, workload.clock.now()], gone: None };
+        let index = workload.record.lock().leases.len();
         workload.record.lock().leases.push(life);
         for store in stores.by_ref() {
             let called = workload.clock.now();
@@ -132,13 +134,11 @@ pub async fn hold_leases(workload: &Workload<'_>) {
             let found = timeout(limit, send(store, &Call::one(read(&key)))).await;
             life.gone =
                 matches!(found, Ok(Ok(outcome)) if key_revision(&outcome) == Some(0)).then(|| [called, workload.clock.now()]);
-            if let Some(recorded) = workload.record.lock().leases.last_mut() {
-                *recorded = life;
-            }
+            workload.record.lock().leases[index] = life;
             if life.gone.is_some() {
                 break;
             }
-            sleep(BACKOFF).await;
+            sleep(2 * BACKOFF).await;
         }
     }
 }
