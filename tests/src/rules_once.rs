@@ -8,7 +8,7 @@ use crate::tidy::sources;
 /// Files, and text that marks a definition of their rule: a function's head, or a literal that any copy would need.
 const RULES: [(&str, &[&str]); 9] = [
     ("api/src/pod/taints.rs", &["fn tolerates(", "fn untolerated<"]),
-    ("api/src/pod/affinity.rs", &["fn matches_node_affinity(", "fn node_term("]),
+    ("api/src/pod/affinity.rs", &["fn matches_node_affinity(", "fn node_term(term:"]),
     ("api/src/pod/labels.rs", &["fn selector_matches(", "fn selector_requirements("]),
     ("api/src/pod/resources.rs", &["fn effective_requests(", "fn effective_limits(", "fn effective_amount<", "fn is_sidecar("]),
     ("api/src/pod/qos.rs", &["fn qos_class(", "\"Burstable\""]),
