@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use anyhow::Result;
+use anyhow::{Context as _, Result};
 use serde_json::json;
 
 use super::print_line;
@@ -10,7 +10,7 @@ use crate::layout::Layout;
 use crate::{engine, run};
 
 /// A line like `VmRSS:  1234 kB` of a process's status, kibibytes.
-fn kibibytes(status: &str, key: &str) -> Option<u64> {
+pub fn kibibytes(status: &str, key: &str) -> Option<u64> {
     status.lines().find(|line| line.starts_with(key))?.split_whitespace().nth(1)?.parse().ok()
 }
 
@@ -20,18 +20,28 @@ pub fn resident(process: u32) -> u64 {
     kibibytes(&status, "VmRSS:").unwrap_or(0) * 1024
 }
 
-/// Measures and prints one line per process.
-pub fn measure(layout: &Layout) -> Result<()> {
-    let processes = layout
+/// The services of a running cluster, with their process ids.
+pub fn processes(layout: &Layout) -> Result<Vec<(String, u32)>> {
+    let names = layout
         .store_names()
         .into_iter()
         .chain(layout.apiserver_names())
         .chain(["scheduler1", "scheduler2", "controllers1", "controllers2"].map(str::to_owned))
         .chain(layout.node_names());
-    for process in processes {
-        let container = layout.container(&process);
-        let id = run::output(&mut engine::docker(&["inspect", "--format", "{{.State.Pid}}", &container]))?;
-        let status = fs::read_to_string(format!("/proc/{}/status", id.trim())).unwrap_or_default();
+    let find = |name: String| {
+        let container = layout.container(&name);
+        let id = run::output(&mut engine::docker(&["inspect", "--format", "{{.State.Pid}}", &container]));
+        let id = id.with_context(|| format!("is the cluster up? `{} up`", crate::command()))?;
+        Ok((name, id.trim().parse()?))
+    };
+    // A cluster may run without an observer.
+    names.map(find).chain(find("observer".to_owned()).ok().map(Ok)).collect()
+}
+
+/// Measures and prints one line per process.
+pub fn measure(layout: &Layout) -> Result<()> {
+    for (process, id) in processes(layout)? {
+        let status = fs::read_to_string(format!("/proc/{id}/status")).unwrap_or_default();
         print_line(&json!({
             "bench": "memory", "process": process,
             "rss_mib": kibibytes(&status, "VmRSS:").map(|kibibytes| kibibytes as f64 / 1024.0),

@@ -6,6 +6,7 @@
 mod api;
 mod cluster;
 mod controllers;
+mod day;
 mod keys;
 mod load;
 mod members;
@@ -33,9 +34,9 @@ pub struct Options {
     /// beside a real kube-apiserver. scheduler: pods per second and their latency by workload, beside a real
     /// kube-scheduler. controllers: many Deployments, beside a real kube-controller-manager. node: many pods on one node and
     /// what its agent costs. pods: create → Running beside `docker run`. memory:
-    /// every process's. keys: memory and start-up of one member that holds many keys. node, pods and memory need a running
-    /// cluster. Without a word: store, pods and memory.
-    #[arg(value_parser = ["store", "api", "scheduler", "controllers", "node", "pods", "memory", "keys"])]
+    /// every process's. keys: memory and start-up of one member that holds many keys. day: memory, disk and CPU over rounds of
+    /// ordinary use. node, pods, memory and day need a running cluster. Without a word: store, pods and memory.
+    #[arg(value_parser = ["store", "api", "scheduler", "controllers", "node", "pods", "memory", "keys", "day"])]
     what: Vec<String>,
     #[command(flatten)]
     layout: Layout,
@@ -51,9 +52,12 @@ pub struct Options {
     /// Puts for each figure.
     #[arg(long, default_value_t = 20_000)]
     puts: u64,
-    /// How often each figure is taken, in turn with the peer's.
-    #[arg(long, default_value_t = 3)]
-    rounds: u32,
+    /// How often each figure is taken, in turn with the peer's (3 by default); rounds of use for `day` (10).
+    #[arg(long)]
+    rounds: Option<u32>,
+    /// How long `day` goes on measuring after its last round.
+    #[arg(long, default_value = "10m", value_parser = balsa_api::duration::parse)]
+    idle: std::time::Duration,
     /// Only the workloads of `store` or `scheduler` whose names begin so; all without it.
     #[arg(long, value_name = "NAME")]
     only: Vec<String>,
@@ -92,24 +96,33 @@ pub struct Options {
     alone: bool,
 }
 
+impl Options {
+    fn rounds(&self) -> u32 {
+        self.rounds.unwrap_or(3)
+    }
+}
+
 /// Measures.
 pub fn bench(options: &Options) -> Result<()> {
     let wants = |what: &str| options.what.is_empty() || options.what.iter().any(|word| word == what);
     print_line(&machine());
     let store = || members::Store { profile: options.profile, program: options.program.clone() };
     if wants("store") {
-        store::measure(&store(), options.puts, options.rounds, &options.only)?;
+        store::measure(&store(), options.puts, options.rounds(), &options.only)?;
     }
     if options.what.iter().any(|word| word == "keys") {
         keys::measure(&store(), options.keys)?;
     }
     if options.what.iter().any(|word| word == "api") {
-        let amounts = api::Amounts { pods: options.api_pods.max(1), watchers: options.watchers, rounds: options.rounds };
+        let amounts = api::Amounts { pods: options.api_pods.max(1), watchers: options.watchers, rounds: options.rounds() };
         api::measure(&store(), options.apiserver.clone(), amounts)?;
     }
     clusters(options)?;
     if options.what.iter().any(|word| word == "node") {
-        node::measure(&options.layout, options.pods.unwrap_or(100) as usize, options.rounds)?;
+        node::measure(&options.layout, options.pods.unwrap_or(100) as usize, options.rounds())?;
+    }
+    if options.what.iter().any(|word| word == "day") {
+        day::measure(&options.layout, options.rounds.unwrap_or(10), options.idle)?;
     }
     if wants("pods") {
         pods::measure(&options.layout, options.pods.unwrap_or(20))?;
@@ -132,7 +145,7 @@ fn clusters(options: &Options) -> Result<()> {
             sizes: options.sizes.clone(),
             measured: options.measured,
             members: options.members,
-            rounds: options.rounds,
+            rounds: options.rounds(),
             only: options.only.clone(),
         };
         scheduler::measure(&sides, &amounts)?;
@@ -143,7 +156,7 @@ fn clusters(options: &Options) -> Result<()> {
             deployments: options.deployments,
             replicas: options.replicas,
             members: options.members,
-            rounds: options.rounds,
+            rounds: options.rounds(),
         };
         controllers::measure(&sides, amounts)?;
     }

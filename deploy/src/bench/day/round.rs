@@ -1,0 +1,146 @@
+//! One round: definitions, ConfigMaps, a rollout, a Job, a failing pod, log readers and watches; then all of it is deleted.
+
+use std::time::{Duration, Instant};
+
+use anyhow::{Context as _, Result, ensure};
+use balsa_process::tls::TlsIdentity;
+use http_body_util::BodyExt as _;
+use serde_json::{Value, json};
+use tokio::task::JoinSet;
+
+use super::objects::{self, LABEL};
+use crate::bench::api::client::Client;
+
+const DEFINITIONS: &str = "/apis/apiextensions.k8s.io/v1/customresourcedefinitions";
+const NAMESPACE: &str = "bench-day";
+const CORE: &str = "/api/v1/namespaces/bench-day";
+const TIMEOUT: Duration = Duration::from_secs(120);
+
+/// Runs round `number` against one API server.
+pub async fn run(admin: &TlsIdentity, port: u16, number: u32) -> Result<()> {
+    let connect =
+        async || Client::connect(admin, port).await.with_context(|| format!("cannot reach the API server on port {port}"));
+    let mut round = Round { client: connect().await?, number };
+    // An interrupted run may have left objects.
+    round.clean_up().await?;
+    round.send("POST", "/api/v1/namespaces", json!({"metadata": {"name": NAMESPACE, "labels": {LABEL: "true"}}})).await?;
+    let mut watches = JoinSet::new();
+    for resource in ["pods", "configmaps", "events", "services"].repeat(2) {
+        let answer = connect().await?.begin("GET", &format!("{CORE}/{resource}?watch=true"), None).await?;
+        ensure!(answer.status().is_success(), "a watch of {resource} was refused: {}", answer.status());
+        let mut body = answer.into_body();
+        watches.spawn(async move { while let Some(Ok(_)) = body.frame().await {} });
+    }
+    let worked = async {
+        round.definitions().await?;
+        round.config_maps().await?;
+        round.workloads().await
+    };
+    worked.await.and(round.clean_up().await).with_context(|| format!("round {number}"))
+}
+
+struct Round {
+    client: Client,
+    number: u32,
+}
+
+impl Round {
+    async fn send(&mut self, method: &str, path: &str, body: Value) -> Result<()> {
+        self.client.done(method, path, (!body.is_null()).then(|| body.to_string())).await.map(drop)
+    }
+
+    /// Polls until the answer, which may be a `Status`, satisfies `is_done`.
+    async fn wait(&mut self, path: &str, is_done: impl Fn(&Value) -> bool) -> Result<()> {
+        let deadline = Instant::now() + TIMEOUT;
+        loop {
+            let answer: Value = serde_json::from_slice(&self.client.call("GET", path, None).await?.body).unwrap_or_default();
+            if is_done(&answer) {
+                return Ok(());
+            }
+            ensure!(Instant::now() < deadline, "timeout after {TIMEOUT:?} waiting for {path}; its status: {}", answer["status"]);
+            tokio::time::sleep(Duration::from_millis(200)).await;
+        }
+    }
+
+    async fn definitions(&mut self) -> Result<()> {
+        let groups: Vec<String> = (0..8).map(|index| format!("r{}-{index}.day.balsa.dev", self.number)).collect();
+        for group in &groups {
+            self.send("POST", DEFINITIONS, objects::definition(group)).await?;
+        }
+        for group in &groups {
+            let things = format!("/apis/{group}/v1/namespaces/{NAMESPACE}/things");
+            self.wait(&things, |list| list["items"].is_array()).await?;
+            for index in 0..5 {
+                let thing = json!({"apiVersion": format!("{group}/v1"), "kind": "Thing",
+                    "metadata": {"name": format!("t{index}")}, "spec": {"field0": objects::text(group, 1000)}});
+                self.send("POST", &things, thing).await?;
+            }
+            self.send("GET", &format!("/openapi/v3/apis/{group}/v1"), Value::Null).await?;
+        }
+        // What kubectl and Helm read before they apply.
+        for path in ["/apis", "/openapi/v2", "/openapi/v3", "/openapi/v3/api/v1", "/openapi/v3/apis/apps/v1"] {
+            self.send("GET", path, Value::Null).await?;
+        }
+        Ok(())
+    }
+
+    async fn config_maps(&mut self) -> Result<()> {
+        let all = format!("{CORE}/configmaps");
+        for (count, bytes) in [(20, 256 << 10), (100, 1 << 10)] {
+            for name in (0..count).map(|index| format!("c{bytes}-{index}")) {
+                let one = format!("{all}/{name}");
+                for (version, (method, path)) in [("POST", &all), ("PUT", &one), ("PATCH", &one)].into_iter().enumerate() {
+                    let text = objects::text(&format!("{}/{name}/{version}", self.number), bytes);
+                    self.send(method, path, json!({"metadata": {"name": name}, "data": {"text": text}})).await?;
+                }
+            }
+        }
+        self.send("GET", &all, Value::Null).await
+    }
+
+    async fn workloads(&mut self) -> Result<()> {
+        self.wait(&format!("{CORE}/serviceaccounts/default"), |account| account["kind"] == "ServiceAccount").await?;
+        let service = json!({"metadata": {"name": "web"}, "spec": {"selector": {"app": "web"}, "ports": [{"port": 80}]}});
+        self.send("POST", &format!("{CORE}/services"), service).await?;
+        self.send("POST", &format!("{CORE}/pods"), objects::pod("failing", "seq 2000; exit 1", "Never")).await?;
+        let jobs = format!("/apis/batch/v1/namespaces/{NAMESPACE}/jobs");
+        let job = json!({"metadata": {"name": "job"}, "spec": {"template": objects::pod("job", "true", "Never")}});
+        self.send("POST", &jobs, job).await?;
+        let deployments = format!("/apis/apps/v1/namespaces/{NAMESPACE}/deployments");
+        let web = format!("{deployments}/web");
+        for (version, method, path) in [(1, "POST", &deployments), (2, "PATCH", &web)] {
+            self.send(method, path, objects::deployment(version)).await?;
+            self.wait(&web, is_rolled_out).await?;
+        }
+        self.wait(&format!("{jobs}/job"), |job| job["status"]["succeeded"] == 1).await?;
+        self.wait(&format!("{CORE}/pods/failing"), balsa_api::pod::is_terminal_json).await?;
+        for query in ["tailLines=10", "follow=true", "timestamps=true"] {
+            self.send("GET", &format!("{CORE}/pods/failing/log?{query}"), Value::Null).await?;
+        }
+        Ok(())
+    }
+
+    async fn clean_up(&mut self) -> Result<()> {
+        let namespace: Value = serde_json::from_slice(&self.client.call("GET", CORE, None).await?.body)?;
+        if namespace["kind"] == "Namespace" {
+            ensure!(
+                namespace["metadata"]["labels"][LABEL] == "true",
+                "the namespace {NAMESPACE} exists and is not the benchmark's"
+            );
+            if namespace["metadata"]["deletionTimestamp"].is_null() {
+                self.send("DELETE", CORE, Value::Null).await?;
+            }
+            self.wait(CORE, |status| status["code"] == 404).await?;
+        }
+        let definitions = format!("{DEFINITIONS}?labelSelector={LABEL}");
+        self.send("DELETE", &definitions, Value::Null).await?;
+        self.wait(&definitions, |list| list["items"].as_array().is_some_and(Vec::is_empty)).await
+    }
+}
+
+fn is_rolled_out(deployment: &Value) -> bool {
+    let (status, wanted) = (&deployment["status"], &deployment["spec"]["replicas"]);
+    wanted.is_number()
+        && status["observedGeneration"] == deployment["metadata"]["generation"]
+        && ["replicas", "updatedReplicas", "availableReplicas"].iter().all(|count| status[count] == *wanted)
+}
