@@ -13,7 +13,7 @@ pub const ARROWS: [(&str, &[&str]); 17] = [
     ("cel", &[]),
     ("process", &["proto"]),
     ("client", &["api", "process", "proto"]),
-    ("store", &["process", "proto"]),
+    ("store", &["cel", "process", "proto"]),
     ("apiserver", &["api", "cel", "process", "proto"]),
     ("scheduler", &["api", "client", "process", "proto"]),
     ("controllers", &["api", "client", "ingress", "process", "proto"]),
