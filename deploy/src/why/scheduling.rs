@@ -84,7 +84,11 @@ pub fn told(pod: &Value) -> String {
     let conditions = pod.pointer("/status/conditions").and_then(Value::as_array);
     let scheduled = conditions.into_iter().flatten().find(|one| one["type"] == "PodScheduled");
     let message = scheduled.map_or("", |one| text(one, "/message"));
-    if message.is_empty() { format!("{}\n", headline(pod)) } else { format!("{}\nThe scheduler said: {message}\n", headline(pod)) }
+    if message.is_empty() {
+        format!("{}\n", headline(pod))
+    } else {
+        format!("{}\nThe scheduler said: {message}\n", headline(pod))
+    }
 }
 
 fn ago(milliseconds: i64) -> String {

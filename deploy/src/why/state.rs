@@ -244,7 +244,8 @@ fn crash(pod: &Value, spec: &Value, status: &Value, ended: &Value, around: &Arou
         times => format!(", restarted {times} times"),
     };
     let probe = last(around, &["Unhealthy"]).filter(|text| text.starts_with("Liveness") || text.starts_with("Startup"));
-    let probe = probe.filter(|_| matches!(code, 137 | 143) && reason != "OOMKilled").map(|text| text.trim_end_matches([':', ' ']));
+    let probe =
+        probe.filter(|_| matches!(code, 137 | 143) && reason != "OOMKilled").map(|text| text.trim_end_matches([':', ' ']));
     let stopped = probe.map(|probe| format!(", stopped because of this: {probe}")).unwrap_or_default();
     let mut what = format!("it ended with exit code {code} ({reason}){times}{stopped}");
     let message = text(ended, "/message");
