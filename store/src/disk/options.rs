@@ -59,7 +59,7 @@ pub fn state_family(cache: &Cache, sizes: Sizes) -> Options {
     let mut table = BlockBasedOptions::default();
     table.set_block_cache(cache);
     table.set_bloom_filter(10.0, false);
-    table.set_cache_index_and_filter_blocks(true);
+    table.set_cache_index_and_filter_blocks(sizes.caches_indexes);
     table.set_pin_l0_filter_and_index_blocks_in_cache(true);
     let mut options = Options::default();
     options.set_block_based_table_factory(&table);

@@ -9,6 +9,9 @@ const MIB: usize = 1 << 20;
 pub struct Sizes {
     /// Block cache of the state.
     pub state_cache: usize,
+    /// Whether the files' indexes and filters count against that cache. In a small one an index can exceed its shard, and would
+    /// be read from disk again for every seek.
+    pub caches_indexes: bool,
     /// Memtable of each column family of the state.
     pub state_buffer: usize,
     /// Memtable of the log.
@@ -25,6 +28,7 @@ impl Sizes {
     /// For members that share a machine, and for tools.
     pub const SMALL: Self = Self {
         state_cache: 8 * MIB,
+        caches_indexes: false,
         state_buffer: 4 * MIB,
         log_buffer: 4 * MIB,
         log_tail: 2 * MIB,
@@ -35,6 +39,7 @@ impl Sizes {
     /// For a member on a machine of its own.
     pub const SERVER: Self = Self {
         state_cache: 128 * MIB,
+        caches_indexes: true,
         state_buffer: 32 * MIB,
         log_buffer: 64 * MIB,
         log_tail: 32 * MIB,
