@@ -50,7 +50,7 @@ pub async fn check_health(cluster: &Cluster) -> Result<()> {
         ensure!(problems.is_empty(), "{}", problems.join("; "));
         Ok(())
     };
-    retry(Duration::from_secs(20), healthy).await.with_context(|| format!("the cluster is not healthy (see `{program} status`)"))
+    retry(Duration::from_secs(30), healthy).await.with_context(|| format!("the cluster is not healthy (see `{program} status`)"))
 }
 
 /// Switches a bug on in all stores, until the result is dropped.
