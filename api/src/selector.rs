@@ -4,7 +4,6 @@ use serde_json::Value;
 
 use crate::cursor::{find, text};
 use crate::kind::Kind;
-pub use crate::pod::selector_matches as matches_label_selector;
 use crate::status::ApiError;
 use crate::validate::text::{label_value_problems, qualified_name_problems};
 

@@ -25,7 +25,8 @@ use crate::target::Role;
 
 /// The label with the cluster's name on its processes' containers.
 pub const PROJECT: &str = "com.docker.compose.project";
-const SERVICE: &str = "com.docker.compose.service";
+/// The label with the process's name.
+pub const SERVICE: &str = "com.docker.compose.service";
 /// The label with the cluster's name on its pods' containers.
 pub const POD_CLUSTER: &str = "balsa.cluster";
 /// The deadline of one request.

@@ -3,6 +3,7 @@
 use std::collections::HashMap;
 use std::path::Path;
 
+pub use balsa_chaos::{PROJECT, SERVICE};
 use bollard::models::{
     ContainerCreateBody, EndpointSettings, HostConfig, HostConfigLogConfig, NetworkingConfig, PortBinding, RestartPolicy,
     RestartPolicyNameEnum,
@@ -13,10 +14,6 @@ use super::plan::Wanted;
 use super::spec::{Container, Network, STATE};
 use crate::layout::Layout;
 
-/// Compose's label for the cluster.
-pub const PROJECT: &str = "com.docker.compose.project";
-/// Compose's label for the service.
-pub const SERVICE: &str = "com.docker.compose.service";
 /// Our label for what the container was made from.
 pub const CONFIG: &str = "balsa.config";
 /// Log files of a container: bytes of one, and how many.

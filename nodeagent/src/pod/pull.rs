@@ -151,7 +151,7 @@ impl Executor {
             Ok(of_node) => tries.extend(of_node.into_iter().map(|auth| (Some(auth), None))),
             Err(problem) => problems.push(problem),
         }
-        // Who has credentials does not come as a stranger too.
+        // Pull anonymously only if no credentials match.
         if tries.is_empty() {
             tries.push((None, None));
         }

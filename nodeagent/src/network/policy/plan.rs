@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::Ipv4Addr;
 
-use balsa_api::selector::matches_label_selector;
+use balsa_api::pod::selector_matches;
 use k8s_openapi::api::networking::v1::{NetworkPolicy, NetworkPolicyPeer, NetworkPolicyPort};
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 
@@ -78,7 +78,7 @@ pub fn plan(inputs: &Inputs, local: &[LocalPod]) -> Plan {
 fn selects(policy: &NetworkPolicy, pod: &PolicyPod) -> bool {
     let Some(spec) = &policy.spec else { return false };
     // An absent selector is an empty one here.
-    spec.pod_selector.is_none() || matches_label_selector(spec.pod_selector.as_ref(), Some(&pod.labels))
+    spec.pod_selector.is_none() || selector_matches(spec.pod_selector.as_ref(), Some(&pod.labels))
 }
 
 fn has_type(policy: &NetworkPolicy, direction: &str) -> bool {
@@ -222,12 +222,12 @@ fn selected<'a>(
         let namespace = match &peer.namespace_selector {
             Some(selector) => {
                 let labels = inputs.namespaces.get(&pod.namespace);
-                labels.is_some() && matches_label_selector(Some(selector), labels)
+                labels.is_some() && selector_matches(Some(selector), labels)
             }
             None => policy.metadata.namespace.as_deref() == Some(&pod.namespace),
         };
         let of_pod = || match &peer.pod_selector {
-            Some(selector) => matches_label_selector(Some(selector), Some(&pod.labels)),
+            Some(selector) => selector_matches(Some(selector), Some(&pod.labels)),
             None => true,
         };
         something && namespace && of_pod()
