@@ -24,8 +24,27 @@ pub static SLOW_DISK: Failpoint = Failpoint::new("slow-disk");
 /// The place of a bug in [`PLANTED_BUGS`], from 1. Only stores built with the feature `planted-bugs` read it.
 pub static PLANTED_BUG: Failpoint = Failpoint::new("planted-bug");
 
-/// The store's planted bugs that show on real processes; the others need the simulation's power failures or membership changes.
-pub const PLANTED_BUGS: [&str; 5] = ["SkipReadIndex", "DropWatchEvent", "ExpireEarly", "AckAtMinority", "RetryUnknown"];
+/// The store's planted bugs. `Mutation` in store/src/sim/mod.rs describes each.
+pub const PLANTED_BUGS: [&str; 18] = [
+    "SkipReadIndex",
+    "DropWatchEvent",
+    "ExpireEarly",
+    "AckAtMinority",
+    "RetryUnknown",
+    "AckBeforeSync",
+    "LoseVote",
+    "KeepTruncated",
+    "ApplyTwice",
+    "SplitApplied",
+    "PurgeUnflushed",
+    "RenewUnconfirmed",
+    "SilentSnapshot",
+    "CompactTooMuch",
+    "SkipTornCheck",
+    "JoinWithoutCatchUp",
+    "LeaveJoint",
+    "TellUncommitted",
+];
 
 static ALL: [&Failpoint; 4] = [&CLOCK_SKEW, &DISK_FULL, &SLOW_DISK, &PLANTED_BUG];
 

@@ -19,5 +19,6 @@ pub mod service;
 pub mod shutdown;
 pub mod signing;
 pub mod steps;
+pub mod tasks;
 pub mod telemetry;
 pub mod tls;
