@@ -39,6 +39,7 @@ pub mod persistent_volume;
 pub mod pod_gc;
 pub mod replicaset;
 pub mod resource_quota;
+mod run;
 pub mod runtime;
 pub mod service_account;
 pub mod statefulset;
@@ -52,7 +53,7 @@ mod volume_tests;
 mod workload_tests;
 
 pub use config::Config;
-pub use manager::run;
+pub use run::run;
 
 /// This service as a process; `arguments` begin with the program's name.
 ///

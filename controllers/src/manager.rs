@@ -12,13 +12,9 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-use anyhow::Context as _;
 use balsa_client::events::EventRecorder;
-use balsa_client::leader::{self, LeaderConfig};
-use balsa_client::{Client, ClientConfig};
+use balsa_client::Client;
 use balsa_process::backoff::Backoff;
-use balsa_process::{identity, observe};
-use prometheus_client::registry::Registry;
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
@@ -52,9 +48,6 @@ use crate::service_account::NamespaceDefaults;
 use crate::statefulset::StatefulSets;
 use crate::volume_expand::VolumeExpand;
 use crate::volume_protection::VolumeProtection;
-
-/// Name of the Lease in `kube-system`.
-const LEASE: &str = "kube-controller-manager";
 
 type Task = Pin<Box<dyn Future<Output = ()> + Send>>;
 type Start = Box<dyn Fn(Context, CancellationToken) -> Task + Send + Sync>;
@@ -154,7 +147,7 @@ async fn supervise(name: &'static str, start: Arc<Start>, context: Context, stop
     while !stop.is_cancelled() {
         start(context.clone(), stop.clone()).await;
         if !stop.is_cancelled() {
-            tracing::error!(controller = name, "ended by itself: starting it again");
+            tracing::error!(controller = name, "controller exited unexpectedly, restarting");
             tokio::select! {
                 () = stop.cancelled() => {}
                 () = tokio::time::sleep(backoff.next_delay()) => {}
@@ -178,38 +171,4 @@ pub async fn lead(config: &Config, root_ca: &str, client: &Client, recorder: &Ev
     let told = futures::future::join_all(recorders.iter().map(EventRecorder::flush));
     let _ = tokio::time::timeout(Duration::from_secs(1), told).await;
     metrics.leading(false);
-}
-
-/// Serves health and metrics, competes for leadership, and runs all controllers while it leads, until `stop`.
-pub async fn run(config: Config, stop: CancellationToken) -> anyhow::Result<()> {
-    let tls = config.tls.as_ref().map(balsa_process::tls::TlsFiles::load).transpose().context("our identity")?;
-    let root_ca = match (&config.root_ca, &tls) {
-        (Some(file), _) => std::fs::read_to_string(file).with_context(|| format!("cannot read {}", file.display()))?,
-        (None, Some(tls)) => String::from_utf8(tls.ca_pem().to_vec()).context("the CA is no PEM text")?,
-        (None, None) => String::new(),
-    };
-    balsa_process::steps::start(&config.steps, &config.name, tls.as_ref(), stop.clone())?;
-    let client = Client::new(ClientConfig {
-        apiservers: config.apiservers.clone(),
-        identity: tls.clone(),
-        component: identity::names::CONTROLLERS.trim_start_matches("system:").to_owned(),
-    })?;
-    let mut registry = Registry::default();
-    let metrics = Metrics::register(&mut registry);
-    client.register(&mut registry);
-    let listener = observe::bind(config.listen).await?;
-    tracing::info!(name = config.name, listen = %listener.local_addr()?, "controllers are up");
-    let election = LeaderConfig::new(LEASE, &config.name);
-    let health = Arc::new(election.check());
-    let served = tokio::spawn(observe::serve(listener, tls, Arc::new(registry), health, stop.clone()));
-    let recorder = EventRecorder::new(client.clone(), "kube-controller-manager", "");
-    let leading = leader::run(client.clone(), election, stop.clone(), |lost| {
-        let (config, root_ca, client) = (config.clone(), root_ca.clone(), client.clone());
-        let (recorder, metrics) = (recorder.clone(), metrics.clone());
-        async move { lead(&config, &root_ca, &client, &recorder, &metrics, lost).await }
-    });
-    leading.await;
-    metrics.leading(false);
-    served.await.context("the observation port")??;
-    Ok(())
 }

@@ -15,6 +15,7 @@
 #![forbid(unsafe_code)]
 
 pub mod route;
+mod run;
 mod serve;
 pub mod table;
 mod tls;
@@ -24,7 +25,7 @@ use std::path::PathBuf;
 
 use clap::Parser;
 
-pub use serve::run;
+pub use run::run;
 
 /// Leads HTTP requests to Services, as Ingress objects say.
 #[derive(Debug, Clone, Parser)]

@@ -1,13 +1,10 @@
 //! Connections from clients and to backends.
 
 use std::convert::Infallible;
-use std::io::ErrorKind;
 use std::net::SocketAddr;
-use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use anyhow::{Context as _, Result};
 use balsa_process::hop_by_hop;
 use bytes::Bytes;
 use http::header::{HOST, HeaderValue};
@@ -26,13 +23,8 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio_rustls::TlsAcceptor;
 use tokio_util::sync::CancellationToken;
 
-use crate::Config;
 use crate::route::Routes;
-use crate::table::Table;
-use crate::tls::{Certificates, server};
 
-/// Between two looks at the table's file.
-const LOOK: Duration = Duration::from_millis(500);
 /// How long a backend may take to accept a connection.
 const CONNECT: Duration = Duration::from_secs(5);
 /// How long a client may take for its TLS handshake.
@@ -40,8 +32,9 @@ const HANDSHAKE: Duration = Duration::from_secs(10);
 
 type Body = BoxBody<Bytes, hyper::Error>;
 
-struct Proxy {
-    routes: RwLock<Arc<Routes>>,
+/// The routes and the pool of backend connections.
+pub struct Proxy {
+    pub routes: RwLock<Arc<Routes>>,
     client: Client<HttpConnector, Incoming>,
 }
 
@@ -65,6 +58,15 @@ fn note_client(headers: &mut HeaderMap, host: &str, client: SocketAddr, scheme: 
 }
 
 impl Proxy {
+    /// A proxy without routes.
+    pub fn new() -> Self {
+        let mut connector = HttpConnector::new();
+        connector.set_connect_timeout(Some(CONNECT));
+        connector.set_nodelay(true);
+        let client = Client::builder(TokioExecutor::new()).build(connector);
+        Self { routes: RwLock::default(), client }
+    }
+
     async fn answer(&self, mut request: Request<Incoming>, client: SocketAddr, scheme: &'static str) -> Response<Body> {
         let named = request.headers().get(HOST).and_then(|host| host.to_str().ok());
         let host = named.or_else(|| request.uri().authority().map(|authority| authority.as_str())).unwrap_or_default().to_owned();
@@ -132,58 +134,16 @@ async fn accept(listener: &TcpListener) -> (TcpStream, SocketAddr) {
     }
 }
 
-/// Reads the table when it has changed; `before` is its last text.
-async fn reload(path: &Path, before: &mut Option<Vec<u8>>) -> Result<Option<Table>> {
-    let text = match tokio::fs::read(path).await {
-        Err(error) if error.kind() == ErrorKind::NotFound => return Ok(None),
-        read => read.with_context(|| format!("{}", path.display()))?,
-    };
-    if before.as_ref() == Some(&text) {
-        return Ok(None);
-    }
-    let table = serde_json::from_slice(&text).with_context(|| format!("{}", path.display()));
-    *before = Some(text);
-    table.map(Some)
-}
-
-/// Serves until `stop`.
-///
-/// # Errors
-/// Where a port cannot be served.
-pub async fn run(config: Config, stop: CancellationToken) -> Result<()> {
-    let mut connector = HttpConnector::new();
-    connector.set_connect_timeout(Some(CONNECT));
-    connector.set_nodelay(true);
-    let client = Client::builder(TokioExecutor::new()).build(connector);
-    let proxy = Arc::new(Proxy { routes: RwLock::default(), client });
-    let certificates = Arc::new(Certificates::new()?);
-    let acceptor = TlsAcceptor::from(server(certificates.clone())?);
-    let plain = TcpListener::bind(config.http).await.with_context(|| format!("{}", config.http))?;
-    let secure = TcpListener::bind(config.https).await.with_context(|| format!("{}", config.https))?;
-    tracing::info!(http = %plain.local_addr()?, https = %secure.local_addr()?, "ingress is up");
-    let (mut text, mut look) = (None, tokio::time::interval(LOOK));
-    loop {
-        tokio::select! {
-            () = stop.cancelled() => return Ok(()),
-            _ = look.tick() => match reload(&config.table, &mut text).await {
-                Ok(Some(table)) => {
-                    tracing::info!(routes = table.routes.len(), certificates = table.certificates.len(), "new routes");
-                    certificates.set(&table);
-                    *proxy.routes.write() = Arc::new(Routes::new(&table));
-                }
-                Ok(None) => {}
-                Err(error) => tracing::warn!(error = format!("{error:#}"), "the routes stay as they are"),
-            },
-            (stream, client) = accept(&plain) => drop(tokio::spawn(proxy.clone().serve(stream, client, "http"))),
-            (stream, client) = accept(&secure) => {
-                let (proxy, acceptor) = (proxy.clone(), acceptor.clone());
-                tokio::spawn(async move {
-                    if let Ok(Ok(stream)) = tokio::time::timeout(HANDSHAKE, acceptor.accept(stream)).await {
-                        proxy.serve(stream, client, "https").await;
-                    }
-                });
+/// Serves the connections of one port, with TLS if there is an `acceptor`, until `stop`.
+pub async fn listen(proxy: Arc<Proxy>, listener: TcpListener, acceptor: Option<TlsAcceptor>, stop: CancellationToken) {
+    while let Some((stream, client)) = stop.run_until_cancelled(accept(&listener)).await {
+        let (proxy, acceptor) = (proxy.clone(), acceptor.clone());
+        tokio::spawn(async move {
+            let Some(acceptor) = acceptor else { return proxy.serve(stream, client, "http").await };
+            if let Ok(Ok(stream)) = tokio::time::timeout(HANDSHAKE, acceptor.accept(stream)).await {
+                proxy.serve(stream, client, "https").await;
             }
-        }
+        });
     }
 }
 
@@ -192,7 +152,8 @@ mod tests {
     use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 
     use super::*;
-    use crate::table::Route;
+    use crate::table::{Route, Table};
+    use crate::{Config, run};
 
     /// Answers one request with what it was asked; a request for an upgrade with an echo.
     async fn backend(listener: TcpListener) {

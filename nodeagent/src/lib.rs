@@ -36,11 +36,11 @@ pub mod server;
 
 pub mod config;
 pub mod hollow;
-mod service;
+mod run;
 mod upkeep;
 
 pub use crate::config::Config;
-pub use crate::service::run;
+pub use crate::run::run;
 
 use balsa_process::telemetry;
 use clap::Parser as _;

@@ -7,11 +7,11 @@ use std::time::Duration;
 use anyhow::Context as _;
 use balsa_client::events::EventType;
 use balsa_client::informer::Informer;
+use balsa_process::tasks::Tasks;
 use parking_lot::Mutex;
 use k8s_openapi::api::core::v1::Pod;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::watch;
-use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
 use crate::config::{Config, Engine};
@@ -48,17 +48,17 @@ impl Upkeep {
         self,
         config: &Config,
         pods: &Informer<Pod>,
-        parts: &mut JoinSet<anyhow::Result<()>>,
+        tasks: &mut Tasks,
         stop: &CancellationToken,
     ) -> Statics {
-        let statics = self.statics(config, pods, parts, stop);
+        let statics = self.statics(config, pods, tasks, stop);
         // A fake engine has nothing that could run low.
         if config.runtime == Engine::Fake {
             return statics;
         }
         let reclaimer = Arc::new(Reclaimer::new(self.agent.shared.clone(), self.settings.images));
         let (agent, own, until) = (self.agent.clone(), reclaimer.clone(), stop.clone());
-        parts.spawn(async move { Ok(own.run(&agent, until).await) });
+        tasks.spawn("image-gc", async move { own.run(&agent, until).await });
         let watches_cpu = self.settings.eviction.thresholds.iter().any(|threshold| threshold.signal == Signal::CpuAvailable);
         let senses = NodeSenses {
             runtime: self.runtime.clone(),
@@ -73,9 +73,9 @@ impl Upkeep {
         };
         let evictor = Evictor::new(self.settings.eviction.clone(), senses, self.agent.clone());
         let until = stop.clone();
-        parts.spawn(async move { Ok(evictor.run(until).await) });
+        tasks.spawn("eviction", async move { evictor.run(until).await });
         let until = stop.clone();
-        parts.spawn(async move { Ok(self.keep_groups(until).await) });
+        tasks.spawn("node-cgroups", async move { self.keep_groups(until).await });
         statics
     }
 
@@ -83,7 +83,7 @@ impl Upkeep {
         &self,
         config: &Config,
         pods: &Informer<Pod>,
-        parts: &mut JoinSet<anyhow::Result<()>>,
+        tasks: &mut Tasks,
         stop: &CancellationToken,
     ) -> Statics {
         let Some(path) = self.settings.static_pod_path.clone() else { return Statics::none() };
@@ -98,7 +98,7 @@ impl Upkeep {
             pods: sender,
         };
         let until = stop.clone();
-        parts.spawn(async move { Ok(mirrors.run(until).await) });
+        tasks.spawn("static-pods", async move { mirrors.run(until).await });
         Statics::new(receiver)
     }
 

@@ -28,12 +28,12 @@ pub mod model;
 mod plugins;
 pub mod preemption;
 pub mod queue;
-mod service;
+mod run;
 #[cfg(test)]
 mod testing;
 pub mod why;
 
-pub use self::service::{Config, run};
+pub use self::run::{Config, run};
 
 /// This service as a process; `arguments` begin with the program's name.
 ///

@@ -30,7 +30,8 @@ pub mod raft;
 mod reclaim;
 pub mod replica;
 pub mod rt;
-pub mod server;
+mod run;
+mod server;
 #[cfg(test)]
 mod sim;
 pub mod tools;
@@ -38,7 +39,7 @@ pub mod watch;
 
 pub use balsa_cel::duration;
 pub use config::Config;
-pub use server::{Handle, run, start};
+pub use run::{Handle, run, start};
 
 use std::ffi::OsString;
 

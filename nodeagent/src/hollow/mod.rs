@@ -24,6 +24,7 @@ use balsa_client::events::EventRecorder;
 use balsa_client::informer::{Change, Informer, Scope, Subscription};
 use balsa_client::{Client, ClientConfig};
 use balsa_process::tls::TlsFiles;
+use balsa_process::tasks::Tasks;
 use k8s_openapi::api::core::v1::{Node, Pod, Service};
 use parking_lot::Mutex;
 use tokio::sync::{Notify, mpsc};
@@ -42,7 +43,7 @@ use crate::pod::observed::NodeFacts;
 use crate::pod::restart::Limits;
 use crate::pod::source::PodSource;
 use crate::runtime::fake::{FakeConfig, FakeRuntime};
-use crate::service;
+use crate::run;
 use crate::settings::Settings;
 use crate::volume::Layout;
 
@@ -140,9 +141,9 @@ impl<'a> Common<'a> {
             events: clients.iter().map(|client| EventRecorder::new(client.clone(), "kubelet", "")).collect(),
             nodes: Informer::start(watching.clone(), Scope::all(), stop.clone()),
             services: Informer::start(watching, Scope::all(), stop.clone()),
-            dns: service::first_facts(config, &settings, &machine, false).dns,
+            dns: run::first_facts(config, &settings, &machine, false).dns,
             settings,
-            labels: service::labels(&config.node_labels),
+            labels: run::labels(&config.node_labels),
             clients,
             machine,
         })
@@ -201,7 +202,7 @@ pub async fn run(config: &Config, count: u32, stop: CancellationToken) -> anyhow
         let index = |pod: &Pod| vec![deal::node_of(pod).to_owned()];
         Informer::<Pod>::start_indexed(common.clients[0].clone(), Scope::fields("spec.nodeName!="), index, stop.clone())
     });
-    let mut parts: JoinSet<()> = JoinSet::new();
+    let mut tasks = Tasks::new(&stop);
     let mut queues: BTreeMap<String, mpsc::Sender<Change<Pod>>> = BTreeMap::new();
     let mut all = Vec::new();
     for number in 0..count {
@@ -218,16 +219,16 @@ pub async fn run(config: &Config, count: u32, stop: CancellationToken) -> anyhow
                 PodSource::own(Informer::start(node.agent.client.clone(), own, stop.clone()))
             }
         };
-        parts.spawn(manager.run(source, stop.clone()));
+        tasks.spawn("pod-manager", manager.run(source, stop.clone()));
         all.push(Arc::new(node));
     }
     let all: Arc<[Arc<Hollow>]> = all.into();
     if let Some(informer) = shared {
-        parts.spawn(deal::deal(informer.subscribe(), queues));
+        tasks.spawn("pod-dispatch", deal::deal(informer.subscribe(), queues));
     }
-    parts.spawn(show_objects(common.nodes.subscribe(), all.clone()));
+    tasks.spawn("node-watch", show_objects(common.nodes.subscribe(), all.clone()));
     let (registering, known, until) = (all.clone(), common.nodes.clone(), stop.clone());
-    parts.spawn(async move {
+    tasks.spawn_finite("node-registration", async move {
         // An agent looks for its node among those that are known before it asks.
         tokio::select! {
             () = until.cancelled() => return,
@@ -239,9 +240,8 @@ pub async fn run(config: &Config, count: u32, stop: CancellationToken) -> anyhow
     });
     let beat = keep(&all, LEASE_PERIOD, &stop, |node| async move { node.renew().await });
     let look = keep(&all, STATUS_PERIOD, &stop, |node| async move { node.report().await });
-    tokio::join!(beat, look);
-    while parts.join_next().await.is_some() {}
-    Ok(())
+    let (result, (), ()) = tokio::join!(tasks.join(), beat, look);
+    result
 }
 
 /// Does `work` for each node once per period, until `stop`.

@@ -21,7 +21,6 @@ use crate::raft::log_store::LogStore;
 use crate::raft::network::Network;
 use crate::raft::state_machine::StateMachine;
 use crate::replica::{Applied, Parts, Replica};
-use crate::server;
 
 /// Replicas that there ever are in a world.
 pub const MOST: usize = 12;
@@ -137,7 +136,7 @@ async fn assemble(number: usize, identity: Identity, config: Config) -> anyhow::
     let machine = StateMachine::open(state.clone(), recorder)?;
     let log = LogStore::open(disk.clone(), state)?;
     let network = Network::new(id, cluster_id, None);
-    let raft_config = Arc::new(server::raft_config(&config, cluster_id)?);
+    let raft_config = Arc::new(crate::raft::settings::raft_config(&config, cluster_id)?);
     let raft = Raft::new(id, raft_config, network.clone(), log, machine).await?;
     let parts = Parts {
         config,
@@ -153,9 +152,9 @@ async fn assemble(number: usize, identity: Identity, config: Config) -> anyhow::
     };
     let replica = Replica::start(parts);
     if begins {
-        crate::rt::spawn(server::bootstrap(replica.clone(), members));
+        crate::rt::spawn(crate::run::bootstrap(replica.clone(), members));
     }
-    crate::rt::spawn(server::compact(replica.clone(), applied));
+    crate::rt::spawn(crate::run::compact(replica.clone(), applied));
     crate::rt::spawn(crate::reclaim::run(replica.clone(), disk));
     crate::rt::spawn(expirer::run(replica.clone()));
     crate::rt::spawn(follow_leaders(number, replica.clone()));

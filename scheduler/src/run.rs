@@ -1,4 +1,4 @@
-//! The scheduler's process: flags, ports, leader election around [`crate::driver`].
+//! Starts the scheduler: flags, ports and leader election around [`crate::driver`].
 
 use std::net::SocketAddr;
 use std::path::PathBuf;
@@ -8,6 +8,7 @@ use anyhow::Context as _;
 use balsa_client::events::EventRecorder;
 use balsa_client::leader::{self, LeaderConfig};
 use balsa_client::{Client, ClientConfig};
+use balsa_process::tasks::Tasks;
 use balsa_process::tls::TlsFiles;
 use balsa_process::{identity, observe, steps};
 use balsa_proto::scheduler::scheduler_server::SchedulerServer;
@@ -52,7 +53,8 @@ pub struct Config {
 
 /// Runs until `stop`.
 pub async fn run(config: Config, stop: CancellationToken) -> anyhow::Result<()> {
-    let tls = config.tls.as_ref().map(TlsFiles::load).transpose().context("TLS identity")?;
+    let stop = stop.child_token();
+    let tls = config.tls.as_ref().map(TlsFiles::load).transpose().context("cannot load the TLS identity")?;
     if tls.is_none() {
         for address in [config.listen, config.listen_grpc] {
             anyhow::ensure!(
@@ -93,13 +95,13 @@ pub async fn run(config: Config, stop: CancellationToken) -> anyhow::Result<()> 
     let observing = observe::serve(observed, tls.clone(), Arc::new(registry), health, stop.clone());
     let mut server = tonic::transport::Server::builder();
     if let Some(tls) = &tls {
-        server = server.tls_config(tls.tonic_server()).context("TLS of the explanations' port")?;
+        server = server.tls_config(tls.tonic_server()).context("cannot configure TLS for --listen-grpc")?;
     }
     let explaining = server
         .add_service(SchedulerServer::new(explanations.clone()))
         .serve_with_incoming_shutdown(TcpIncoming::from(explained).with_nodelay(Some(true)), stop.clone().cancelled_owned());
 
-    // The copies that do not lead follow too, so that they can take over at once.
+    // Standby replicas run their informers too, so that they can take over at once.
     let inputs = Inputs::start(&client, &stop);
     let recorder = |name: &str| EventRecorder::new(client.clone(), name, "");
     let names = settings.profiles.all().map(|profile| profile.scheduler_name.clone());
@@ -109,7 +111,7 @@ pub async fn run(config: Config, stop: CancellationToken) -> anyhow::Result<()> 
         metrics: metrics.clone(),
         explanations: explanations.clone(),
     };
-    let leading = leader::run(client.clone(), election, stop.clone(), |lost| {
+    let leading = leader::run(client.clone(), election, stop.clone(), move |lost| {
         let driver = Driver::new(outputs.clone(), &settings, lost);
         let (inputs, metrics, explanations) = (inputs.clone(), metrics.clone(), explanations.clone());
         async move {
@@ -123,12 +125,9 @@ pub async fn run(config: Config, stop: CancellationToken) -> anyhow::Result<()> 
         }
     });
     tracing::debug!(user = identity::names::SCHEDULER, "competing for the lease");
-    let observing = async { observing.await.context("observation port") };
-    let explaining = async { explaining.await.context("explanations' port") };
-    let leading = async {
-        leading.await;
-        Ok(())
-    };
-    tokio::try_join!(observing, explaining, leading)?;
-    Ok(())
+    let mut tasks = Tasks::new(&stop);
+    tasks.spawn("metrics-server", observing);
+    tasks.spawn("explain-server", explaining);
+    tasks.spawn("leader-election", leading);
+    tasks.join().await
 }

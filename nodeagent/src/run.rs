@@ -1,4 +1,4 @@
-//! The process: what is started, and what it is connected to.
+//! Starts the node agent: builds its components and spawns their tasks.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -9,12 +9,12 @@ use balsa_client::events::EventRecorder;
 use balsa_client::informer::{Informer, Scope};
 use balsa_client::{Client, ClientConfig};
 use balsa_process::observe;
+use balsa_process::tasks::Tasks;
 use balsa_process::tls::TlsFiles;
 use k8s_openapi::api::core::v1::{Node, Pod, Service};
 use parking_lot::Mutex;
 use sha2::{Digest as _, Sha256};
 use tokio::sync::{Notify, watch};
-use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
 use crate::api::RealApi;
@@ -30,25 +30,25 @@ use crate::node::features::{Policy, machine_has_apparmor};
 use crate::node::holder;
 use crate::node::traffic::Traffic;
 use crate::pod::manager::Manager;
-use crate::pod::shared::{Facts, Shared};
 use crate::pod::observed::NodeFacts;
 use crate::pod::orphans;
-use crate::settings::Settings;
-use crate::static_pods::api::MirrorApi;
-use crate::upkeep::{self, Upkeep};
-use crate::probe::counts::Counted;
 use crate::pod::restart::Limits;
+use crate::pod::shared::{Facts, Shared};
 use crate::pod::source::PodSource;
+use crate::probe::counts::Counted;
 use crate::runtime::Runtime;
 use crate::runtime::docker::body::LogLimits;
 use crate::runtime::docker::{Docker, DockerConfig};
 use crate::runtime::fake::{FakeConfig, FakeRuntime};
 use crate::server::{self, ServerConfig};
+use crate::settings::Settings;
+use crate::static_pods::api::MirrorApi;
+use crate::upkeep::{self, Upkeep};
 use crate::volume::Layout;
+use crate::volume::csi;
 use crate::volume::csi::mount::Csi;
 use crate::volume::csi::objects::RealCsiApi;
 use crate::volume::csi::registry::Registry;
-use crate::volume::csi;
 use crate::volume::directories::Directories;
 use crate::volume::keeper::{Keeper, RealCsiNodes};
 use crate::volume::storage::Storage;
@@ -67,16 +67,16 @@ impl server::Pods for Shared {
     }
 }
 
-/// Runs the agent until `asked`. Containers go on running after it, unless draining or shutting down was asked for.
+/// Runs the agent until `asked`. Containers keep running afterwards unless draining or node shutdown is enabled.
 pub async fn run(config: Config, asked: CancellationToken) -> anyhow::Result<()> {
     if let Some(count) = config.hollow {
         return crate::hollow::run(&config, count, asked).await;
     }
     let stop = CancellationToken::new();
-    let identity = config.tls.as_ref().map(TlsFiles::load).transpose().context("our identity")?;
+    let identity = config.tls.as_ref().map(TlsFiles::load).transpose().context("cannot load the TLS identity")?;
     let settings = config.settings()?;
     std::fs::create_dir_all(&config.state_dir)
-        .with_context(|| format!("cannot make the state directory {}", config.state_dir.display()))?;
+        .with_context(|| format!("cannot create the state directory {}", config.state_dir.display()))?;
     let (runtime, network) = engine(&config, &settings);
     balsa_process::steps::start(&config.steps, &config.node_name, identity.as_ref(), stop.clone())?;
     let client = Client::new(ClientConfig {
@@ -84,14 +84,14 @@ pub async fn run(config: Config, asked: CancellationToken) -> anyhow::Result<()>
         identity: identity.clone(),
         component: "kubelet".to_owned(),
     })
-    .context("the apiservers' addresses")?;
+    .context("invalid --apiservers")?;
     let events = EventRecorder::new(client.clone(), "kubelet", config.node_name.clone());
     let own = Scope::fields(format!("spec.nodeName={}", config.node_name));
     let pods = Informer::<Pod>::start(client.clone(), own, stop.clone());
     let services = Informer::<Service>::start(client.clone(), Scope::all(), stop.clone());
     let nodes = Informer::<Node>::start(client.clone(), Scope::all(), stop.clone());
     let listener = observe::bind(config.listen).await?;
-    let port = listener.local_addr().context("our own address")?.port();
+    let port = listener.local_addr().context("cannot read the listen address")?.port();
 
     let machine = machine(&config);
     let api = Arc::new(RealApi::new(client.clone(), events.clone(), services.cache()));
@@ -132,7 +132,7 @@ pub async fn run(config: Config, asked: CancellationToken) -> anyhow::Result<()>
         network_problem: Mutex::new(network.as_ref().map(|_| "node has no podCIDR yet".to_owned())),
     });
 
-    let mut parts: JoinSet<anyhow::Result<()>> = JoinSet::new();
+    let mut tasks = Tasks::new(&stop);
     let served = ServerConfig {
         node_name: config.node_name.clone(),
         runtime: runtime.clone(),
@@ -143,104 +143,83 @@ pub async fn run(config: Config, asked: CancellationToken) -> anyhow::Result<()>
         settings: configz(&config, &settings),
         client: Some(agent.client.clone()),
     };
-    parts.spawn(server::serve(listener, served, stop.clone()));
-    let (status, lease, object, wires) = (agent.clone(), agent.clone(), agent.clone(), agent.clone());
-    let until = stop.clone();
-    parts.spawn(async move {
-        object.keep_object(until.clone()).await;
-        until.cancelled().await;
-        Ok(())
-    });
+    tasks.spawn("kubelet-server", server::serve(listener, served, stop.clone()));
+    spawn_node_tasks(&agent, &mut tasks, &stop);
     let links = logs.map(|logs| {
         let (links, wanted) = watch::channel(None);
-        let until = stop.clone();
-        parts.spawn(async move {
-            log_files::run(wanted, logs, until).await;
-            Ok(())
-        });
+        tasks.spawn("log-links", log_files::run(wanted, logs, stop.clone()));
         links
     });
     if let Some(csi) = csi {
-        let until = stop.clone();
-        parts.spawn(async move {
-            csi.registry.run(until).await;
-            Ok(())
-        });
+        let stop = stop.clone();
+        tasks.spawn("csi-registry", async move { csi.registry.run(stop).await });
     }
     if let Some(keeper) = keeper {
-        let (registered, until) = (shared.clone(), stop.clone());
-        parts.spawn(async move {
-            // The object belongs to the Node, which has to be there first.
-            while registered.facts().object.metadata.uid.is_none() && !until.is_cancelled() {
-                tokio::time::sleep(Duration::from_millis(100)).await;
-            }
-            registered.facts().object.metadata.uid.iter().for_each(|uid| keeper.own(uid));
-            if let Some(csi) = &registered.storage.csi
-                && let Err(problem) = csi.start().await
-            {
-                tracing::warn!(problem, "it will be told with the next change");
-            }
-            keeper.run(until).await;
-            Ok(())
-        });
+        tasks.spawn("csi-node", publish_csi_node(keeper, shared.clone(), stop.clone()));
     }
-    let until = stop.clone();
-    parts.spawn(async move { Ok(status.keep_status(until).await) });
-    let until = stop.clone();
-    parts.spawn(async move { Ok(lease.keep_lease(until).await) });
-    let until = stop.clone();
-    parts.spawn(async move {
-        wires.keep_network(until.clone()).await;
-        until.cancelled().await;
-        Ok(())
-    });
     let upkeep = Upkeep { agent: agent.clone(), runtime: runtime.clone(), machine, settings };
-    let statics = upkeep.spawn(&config, &pods, &mut parts, &stop);
-    let until = stop.clone();
-    parts.spawn(async move {
-        Manager::new(shared).with_statics(statics).with_logs(links).run(PodSource::own(pods), until).await;
-        Ok(())
-    });
+    let statics = upkeep.spawn(&config, &pods, &mut tasks, &stop);
+    let manager = Manager::new(shared).with_statics(statics).with_logs(links);
+    tasks.spawn("pod-manager", manager.run(PodSource::own(pods), stop.clone()));
     if let Some(traffic) = traffic {
-        let until = stop.clone();
-        parts.spawn(async move {
-            traffic.run(until.clone()).await;
-            until.cancelled().await;
-            Ok(())
-        });
+        tasks.spawn_finite("service-proxy", traffic.run(stop.clone()));
     }
     for address in config.own_name_servers() {
         if let Some((server, _)) = servers.clone() {
-            let until = stop.clone();
-            parts.spawn(async move { Ok(server.listen(address, 53, until).await) });
+            let stop = stop.clone();
+            tasks.spawn("dns-server", async move { server.listen(address, 53, stop).await });
         }
     }
     if network.is_some() && !config.holder.is_empty() {
-        let (socket, holder, until) = (config.docker_socket.clone(), config.holder.clone(), stop.clone());
-        parts.spawn(async move { holder::watch(&socket, &holder, until).await });
+        let (socket, holder, stop) = (config.docker_socket.clone(), config.holder.clone(), stop.clone());
+        tasks.spawn("network-container-watch", async move { holder::watch(&socket, &holder, stop).await });
     }
-    let (term, until) = (config.node.shutdown_on_term, stop.clone());
-    parts.spawn(async move { upkeep::stop_when_asked(&agent, term, asked, until).await });
+    let shutdown_on_term = config.node.shutdown_on_term;
+    tasks.spawn("shutdown", async move { upkeep::stop_when_asked(&agent, shutdown_on_term, asked, stop).await });
     tracing::info!(node = config.node_name, port, "node agent runs");
 
-    let mut result = Ok(());
-    while let Some(part) = parts.join_next().await {
-        let part = part.context("a part of the node agent")?;
-        if !stop.is_cancelled() {
-            stop.cancel();
-            result = part.and(Err(anyhow::anyhow!("a part of the node agent ended by itself")));
-        }
-    }
+    let result = tasks.join().await;
     if config.drain_on_term {
         drain(runtime.as_ref()).await;
     }
     result
 }
 
-/// The settings in the words of a KubeletConfiguration.
+/// The tasks that maintain the Node object, its Lease and the routes to other nodes.
+fn spawn_node_tasks(agent: &Arc<NodeAgent>, tasks: &mut Tasks, stop: &CancellationToken) {
+    let (node, until) = (agent.clone(), stop.clone());
+    tasks.spawn_finite("node-object", async move { node.keep_object(until).await });
+    let (node, until) = (agent.clone(), stop.clone());
+    tasks.spawn("node-status", async move { node.keep_status(until).await });
+    let (node, until) = (agent.clone(), stop.clone());
+    tasks.spawn("node-lease", async move { node.keep_lease(until).await });
+    let (node, until) = (agent.clone(), stop.clone());
+    tasks.spawn_finite("node-network", async move { node.keep_network(until).await });
+}
+
+/// Keeps the CSINode object current until `stop`.
+async fn publish_csi_node(keeper: Arc<Keeper>, shared: Arc<Shared>, stop: CancellationToken) {
+    // The Node owns the CSINode, so it must be registered first.
+    while shared.facts().object.metadata.uid.is_none() && !stop.is_cancelled() {
+        tokio::time::sleep(Duration::from_millis(100)).await;
+    }
+    shared.facts().object.metadata.uid.iter().for_each(|uid| keeper.own(uid));
+    if let Some(csi) = &shared.storage.csi
+        && let Err(error) = csi.start().await
+    {
+        tracing::warn!(error, "cannot publish CSI drivers, retrying on the next change");
+    }
+    keeper.run(stop).await;
+}
+
+/// The settings as a KubeletConfiguration.
 fn configz(config: &Config, settings: &Settings) -> serde_json::Value {
     let thresholds = |hard: bool| {
-        let own = settings.eviction.thresholds.iter().filter(|one| one.grace.is_zero() == hard && one.signal != Signal::AllocatableMemory);
+        let own = settings
+            .eviction
+            .thresholds
+            .iter()
+            .filter(|one| one.grace.is_zero() == hard && one.signal != Signal::AllocatableMemory);
         own.map(|one| (one.signal.to_string(), one.value.to_string())).collect::<BTreeMap<_, _>>()
     };
     let seconds = |duration: Duration| format!("{}s", duration.as_secs());
@@ -309,7 +288,7 @@ fn csi(config: &Config, client: &Client, keeper: Arc<Keeper>) -> Arc<Csi> {
     let paths = csi::Paths::new(&root);
     for folder in [paths.registry(), root.join("plugins"), root.join("pods")] {
         if let Err(error) = std::fs::create_dir_all(&folder) {
-            tracing::warn!(folder = %folder.display(), %error, "storage drivers will not work");
+            tracing::warn!(folder = %folder.display(), %error, "cannot create directory; CSI drivers will not work");
         }
     }
     let api = Arc::new(RealCsiApi { client: client.clone(), node: config.node_name.clone() });
@@ -322,7 +301,7 @@ fn machine(config: &Config) -> Machine {
     Machine { cpus: config.cpus.unwrap_or(machine.cpus), memory: config.memory.unwrap_or(machine.memory), ..machine }
 }
 
-/// The cluster's DNS on this node; `None` where somebody else answers.
+/// The cluster's DNS on this node; `None` if pods use another DNS server.
 fn name_servers(config: &Config) -> Option<(Arc<dns::server::Server>, dns::zone::Settings)> {
     let own = config.own_name_servers();
     if own.is_empty() {
@@ -342,7 +321,7 @@ fn node_resolver() -> String {
     std::fs::read_to_string("/etc/resolv.conf").unwrap_or_default()
 }
 
-/// What is known before anything was looked at.
+/// The node's facts at startup, before the first poll.
 pub(crate) fn first_facts(config: &Config, settings: &Settings, machine: &Machine, networked: bool) -> Facts {
     let cluster: Vec<String> = config.name_servers().iter().map(ToString::to_string).collect();
     let own = config.own_name_servers();
@@ -354,10 +333,7 @@ pub(crate) fn first_facts(config: &Config, settings: &Settings, machine: &Machin
             restarts: Limits::with_max(settings.longest_restart),
             ..NodeFacts::default()
         },
-        policy: Policy {
-            unsafe_sysctls: settings.unsafe_sysctls.clone(),
-            apparmor: machine_has_apparmor(),
-        },
+        policy: Policy { unsafe_sysctls: settings.unsafe_sysctls.clone(), apparmor: machine_has_apparmor() },
         dns: Dns {
             cluster,
             domain: config.cluster_domain.clone(),
@@ -368,19 +344,19 @@ pub(crate) fn first_facts(config: &Config, settings: &Settings, machine: &Machin
     }
 }
 
-/// Labels as flags give them.
+/// Parses `key=value` labels.
 pub(crate) fn labels(words: &[String]) -> BTreeMap<String, String> {
     let pairs = words.iter().filter_map(|word| word.split_once('='));
     pairs.map(|(key, value)| (key.to_owned(), value.to_owned())).collect()
 }
 
-/// Takes everything of every pod of this node out of the engine.
+/// Removes all of this node's sandboxes and containers.
 async fn drain(runtime: &dyn Runtime) {
     let sandboxes = runtime.list_sandboxes().await.unwrap_or_default();
     let containers = runtime.list_containers().await.unwrap_or_default();
     for uid in orphans::plan(&Default::default(), &sandboxes, &containers) {
         if let Err(error) = orphans::remove_all(runtime, &uid).await {
-            tracing::warn!(uid, %error, "pod not taken away");
+            tracing::warn!(uid, %error, "cannot remove pod");
         }
     }
 }
