@@ -287,6 +287,7 @@ impl fmt::Display for Encoded {
 }
 
 #[cfg(test)]
+#[cfg(not(balsa_sim))]
 mod tests {
     use super::*;
 

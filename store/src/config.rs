@@ -255,6 +255,7 @@ pub fn cluster_id(token: &str, members: &Members) -> u64 {
 }
 
 #[cfg(test)]
+#[cfg(not(balsa_sim))]
 mod tests {
     use super::*;
 

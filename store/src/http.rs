@@ -120,6 +120,7 @@ async fn metrics(State(shared): State<Shared>) -> Response {
 }
 
 #[cfg(test)]
+#[cfg(not(balsa_sim))]
 mod tests {
     use super::*;
 

@@ -5,6 +5,9 @@
 //! [`disk::state`] takes that in one atomic step → [`watch`] tells whoever is interested → the writer is answered.
 //!
 //! The store knows bytes, revisions, leases, and in its [`ledger`] alarms, users and members. It does not know what a pod is.
+//!
+//! The package in `store/sim` compiles these sources again with `cfg(balsa_sim)`, which replaces RocksDB, files, clock and
+//! transport by the simulation in `sim/`. Unit tests use the real ones, and are marked `cfg(not(balsa_sim))`.
 
 #![forbid(unsafe_code)]
 #![cfg_attr(test, allow(clippy::unwrap_used, reason = "tests"))]
@@ -32,7 +35,7 @@ pub mod replica;
 pub mod rt;
 mod run;
 mod server;
-#[cfg(test)]
+#[cfg(balsa_sim)]
 mod sim;
 pub mod tools;
 pub mod watch;

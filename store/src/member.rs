@@ -117,6 +117,7 @@ pub(crate) fn found(described: Description, own: &str) -> Result<Identity, Strin
 }
 
 #[cfg(test)]
+#[cfg(not(balsa_sim))]
 mod tests {
     use super::*;
     use crate::raft::Peer;

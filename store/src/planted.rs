@@ -4,9 +4,9 @@
 /// Whether the bug of this name (a `sim::Mutation`) is on.
 macro_rules! planted {
     ($bug:ident) => {{
-        #[cfg(test)]
+        #[cfg(balsa_sim)]
         let is_on = $crate::sim::broken($crate::sim::Mutation::$bug);
-        #[cfg(not(test))]
+        #[cfg(not(balsa_sim))]
         let is_on = cfg!(feature = "planted-bugs") && $crate::planted::is_switched_on(stringify!($bug));
         is_on
     }};
@@ -14,7 +14,7 @@ macro_rules! planted {
 pub(crate) use planted;
 
 /// Whether the failpoint names this bug.
-#[cfg(not(test))]
+#[cfg(not(balsa_sim))]
 pub fn is_switched_on(bug: &str) -> bool {
     use balsa_process::failpoint::{PLANTED_BUG, PLANTED_BUGS};
 
@@ -24,9 +24,9 @@ pub fn is_switched_on(bug: &str) -> bool {
 
 /// True in this many of a thousand calls.
 pub fn chance(thousandths: u64) -> bool {
-    #[cfg(test)]
+    #[cfg(balsa_sim)]
     return crate::sim::world::chance(thousandths);
-    #[cfg(not(test))]
+    #[cfg(not(balsa_sim))]
     return rand::random_range(0..1000) < thousandths;
 }
 

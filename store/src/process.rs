@@ -59,6 +59,7 @@ impl Collector for Figures {
 }
 
 #[cfg(test)]
+#[cfg(not(balsa_sim))]
 mod tests {
     use super::*;
 

@@ -1,6 +1,6 @@
 //! What the store asks of its runtime: tasks, blocking work, a clock that never goes back, "newest value" channels.
 //!
-//! In production this is tokio and nothing else. Unit tests are compiled against [`crate::sim`] instead, where every
+//! In production this is tokio and nothing else. With `cfg(balsa_sim)` it is `crate::sim` instead, where every
 //! task belongs to a simulated replica that can be paused or crash at any await, clocks run at different rates, and
 //! one seed decides every order; the code above this seam is the same.
 
@@ -12,9 +12,9 @@ use tokio::time::Sleep;
 
 use crate::error::Fault;
 
-#[cfg(test)]
+#[cfg(balsa_sim)]
 pub use crate::sim::newest as watch;
-#[cfg(not(test))]
+#[cfg(not(balsa_sim))]
 pub use tokio::sync::watch;
 
 /// Starts a task.
@@ -23,17 +23,17 @@ where
     F: Future + Send + 'static,
     F::Output: Send + 'static,
 {
-    #[cfg(test)]
+    #[cfg(balsa_sim)]
     return crate::sim::node::spawn(future);
-    #[cfg(not(test))]
+    #[cfg(not(balsa_sim))]
     tokio::spawn(future)
 }
 
 /// Does what may wait for the disk without holding up the runtime's threads.
 pub async fn blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> Result<T, Fault> {
-    #[cfg(test)]
+    #[cfg(balsa_sim)]
     return Ok(work());
-    #[cfg(not(test))]
+    #[cfg(not(balsa_sim))]
     tokio::task::spawn_blocking(work).await.map_err(|error| Fault(format!("a thread of the store failed: {error}")))
 }
 
@@ -44,9 +44,9 @@ pub struct Instant(tokio::time::Instant);
 impl Instant {
     /// Now.
     pub fn now() -> Self {
-        #[cfg(test)]
+        #[cfg(balsa_sim)]
         return Self(crate::sim::node::local_now());
-        #[cfg(not(test))]
+        #[cfg(not(balsa_sim))]
         Self(tokio::time::Instant::now())
     }
 
@@ -57,9 +57,9 @@ impl Instant {
 
     /// The runtime's own moment at which this replica's clock will be there.
     pub fn at_runtime(self) -> tokio::time::Instant {
-        #[cfg(test)]
+        #[cfg(balsa_sim)]
         return crate::sim::node::global(self.0);
-        #[cfg(not(test))]
+        #[cfg(not(balsa_sim))]
         self.0
     }
 }

@@ -49,6 +49,7 @@ pub fn corrupt(me: u64, before: Own, peers: &[Peer], after: Own, newest: i64) ->
 }
 
 #[cfg(test)]
+#[cfg(not(balsa_sim))]
 mod tests {
     use super::*;
 

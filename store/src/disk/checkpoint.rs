@@ -134,8 +134,7 @@ fn remove_superseded(
         // at `compacted` itself must hear of it.
         let keep = newest && (!tombstone || main == compacted);
         newest = false;
-        #[cfg(test)]
-        let keep = keep && !crate::sim::broken(crate::sim::Mutation::CompactTooMuch);
+        let keep = keep && !crate::planted::planted!(CompactTooMuch);
         if !keep {
             removed += (encoded.len() + stored.len()) as u64;
             write.delete_cf(versions, encoded);

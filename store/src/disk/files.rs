@@ -1,13 +1,13 @@
-//! The few things done to directories and small files beside the databases. Unit tests do them to the simulated disk.
+//! The few things done to directories and small files beside the databases. The simulation uses its own disk.
 
-#[cfg(not(test))]
+#[cfg(not(balsa_sim))]
 pub use real::*;
 
-#[cfg(test)]
+#[cfg(balsa_sim)]
 pub use crate::sim::disk::files::*;
 
-/// On the machine's own file system, also in unit tests.
-#[cfg_attr(test, allow(dead_code, reason = "unit tests use the simulated disk for the rest"))]
+/// On the machine's own file system, also in the simulation.
+#[cfg_attr(balsa_sim, allow(dead_code, reason = "the simulation uses its own disk for the rest"))]
 pub mod real {
     use std::path::Path;
     use std::{fs, io};

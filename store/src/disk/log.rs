@@ -232,8 +232,7 @@ fn decode_index(key: &[u8]) -> Result<u64, Fault> {
 fn verify(index: u64, stored: &[u8]) -> Result<Bytes, Fault> {
     let damaged = || Fault(format!("entry {index} of the raft log is damaged (its checksum does not fit)"));
     let (crc, entry) = stored.split_first_chunk::<4>().ok_or_else(damaged)?;
-    #[cfg(test)]
-    if crate::sim::broken(crate::sim::Mutation::SkipTornCheck) {
+    if crate::planted::planted!(SkipTornCheck) {
         return Ok(Bytes::copy_from_slice(entry));
     }
     if checksum(index, entry) != u32::from_be_bytes(*crc) {
@@ -263,28 +262,31 @@ struct Writer {
 }
 
 impl Writer {
-    #[cfg(not(test))]
+    #[cfg(not(balsa_sim))]
     fn start(self) -> Result<Option<JoinHandle<()>>, Fault> {
         let started = std::thread::Builder::new().name("raft-log".to_owned()).spawn(move || self.run());
         started.map(Some).map_err(|error| Fault(format!("cannot start the log's thread: {error}")))
     }
 
-    #[cfg(not(test))]
+    #[cfg(not(balsa_sim))]
     fn run(mut self) {
         while let Some(first) = self.queue.blocking_recv() {
-            let group = self.group(first);
-            self.commit(group);
+            let (batch, mut done, prepared) = self.group(first);
+            if crate::planted::planted!(AckBeforeSync) {
+                done.drain(..).for_each(|done| done(Ok(())));
+            }
+            self.commit((batch, done, prepared));
         }
     }
 
     /// The same on a simulated disk, whose time passes before the write, and between it and its confirmation.
-    #[cfg(test)]
+    #[cfg(balsa_sim)]
     fn start(mut self) -> Result<Option<JoinHandle<()>>, Fault> {
         crate::rt::spawn(async move {
             while let Some(first) = self.queue.recv().await {
                 crate::sim::disk::seek().await;
                 let group = self.group(first);
-                if crate::sim::broken(crate::sim::Mutation::AckBeforeSync) {
+                if crate::planted::planted!(AckBeforeSync) {
                     let (batch, done, prepared) = group;
                     let waiting = done.len();
                     done.into_iter().for_each(|done| done(Ok(())));
@@ -351,8 +353,7 @@ impl Writer {
                 done.push(then);
             }
             Request::TruncateFrom { index, done: then } => {
-                #[cfg(test)]
-                if crate::sim::broken(crate::sim::Mutation::KeepTruncated) {
+                if crate::planted::planted!(KeepTruncated) {
                     done.push(then);
                     return Ok(());
                 }

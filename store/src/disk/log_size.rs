@@ -59,6 +59,7 @@ impl LogSize {
 }
 
 #[cfg(test)]
+#[cfg(not(balsa_sim))]
 mod tests {
     use super::*;
 

@@ -22,7 +22,7 @@ pub mod view;
 
 pub use files::real::{make_dir, replace_file, sync_dir};
 
-#[cfg(not(test))]
+#[cfg(not(balsa_sim))]
 pub(crate) use rocksdb as engine;
-#[cfg(test)]
+#[cfg(balsa_sim)]
 pub(crate) use crate::sim::engine;

@@ -232,8 +232,7 @@ impl State {
                 write.delete_cf(attached, place);
             }
         }
-        #[cfg(test)]
-        if crate::sim::broken(crate::sim::Mutation::SplitApplied) {
+        if crate::planted::planted!(SplitApplied) {
             db.write_opt(std::mem::take(&mut write), &unlogged())?;
         }
         write.put_cf(meta, POSITION, encode_position(batch.position));

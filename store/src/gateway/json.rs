@@ -90,6 +90,7 @@ pub fn http_code(code: Code) -> u16 {
 }
 
 #[cfg(test)]
+#[cfg(not(balsa_sim))]
 mod tests {
     use super::*;
     use prost_reflect::DescriptorPool;

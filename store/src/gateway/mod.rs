@@ -222,6 +222,7 @@ impl Answers {
 }
 
 #[cfg(test)]
+#[cfg(not(balsa_sim))]
 mod tests {
     use super::*;
 

@@ -124,6 +124,7 @@ impl Collector for Shown {
 }
 
 #[cfg(test)]
+#[cfg(not(balsa_sim))]
 mod tests {
     use super::*;
 

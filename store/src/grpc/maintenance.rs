@@ -216,6 +216,7 @@ impl Service {
 }
 
 #[cfg(test)]
+#[cfg(not(balsa_sim))]
 mod tests {
     use super::*;
 

@@ -120,6 +120,7 @@ impl Write for Pieces<'_> {
 }
 
 #[cfg(test)]
+#[cfg(not(balsa_sim))]
 mod tests {
     use super::*;
     use futures::StreamExt as _;

@@ -97,6 +97,7 @@ impl Signer {
 }
 
 #[cfg(test)]
+#[cfg(not(balsa_sim))]
 mod tests {
     use super::*;
     use jsonwebtoken::Algorithm;

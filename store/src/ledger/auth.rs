@@ -316,6 +316,7 @@ fn hashed(encoded: &str) -> Result<Bytes, Refusal> {
 }
 
 #[cfg(test)]
+#[cfg(not(balsa_sim))]
 mod tests {
     use super::*;
 

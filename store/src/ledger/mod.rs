@@ -114,6 +114,7 @@ impl Ledger {
 }
 
 #[cfg(test)]
+#[cfg(not(balsa_sim))]
 mod tests {
     use super::*;
 

@@ -174,8 +174,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
     }
 
     async fn save_vote(&mut self, vote: &Vote) -> io::Result<()> {
-        #[cfg(test)]
-        if !vote.committed && crate::sim::broken(crate::sim::Mutation::LoseVote) {
+        if !vote.committed && crate::planted::planted!(LoseVote) {
             self.memory.lock().vote = Some(*vote);
             return Ok(());
         }
@@ -246,11 +245,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
 
     async fn purge(&mut self, log_id: LogId) -> io::Result<()> {
         // The rule that makes the unlogged state safe: an entry leaves the log only when the state has it on disk.
-        #[cfg(test)]
-        let careless = crate::sim::broken(crate::sim::Mutation::PurgeUnflushed);
-        #[cfg(not(test))]
-        let careless = false;
-        if !careless && self.state.flushed_index() < log_id.index() {
+        if !crate::planted::planted!(PurgeUnflushed) && self.state.flushed_index() < log_id.index() {
             let state = self.state.clone();
             let flushed = crate::rt::blocking(move || {
                 let applied = super::state_machine::applied_of(&state)?.map_or(0, |id| id.index());

@@ -13,9 +13,9 @@ pub mod runtime;
 pub mod server;
 pub mod settings;
 pub mod state_machine;
-#[cfg(not(test))]
+#[cfg(not(balsa_sim))]
 mod transport;
-#[cfg(test)]
+#[cfg(balsa_sim)]
 #[path = "../sim/transport.rs"]
 mod transport;
 

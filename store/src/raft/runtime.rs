@@ -32,14 +32,14 @@ impl AsyncRuntime for Runtime {
     type Instant = Instant;
     type TimeoutError = tokio::time::error::Elapsed;
     type Timeout<R, T: Future<Output = R> + OptionalSend> = tokio::time::Timeout<T>;
-    #[cfg(not(test))]
+    #[cfg(not(balsa_sim))]
     type ThreadLocalRng = rand::rngs::ThreadRng;
-    #[cfg(test)]
+    #[cfg(balsa_sim)]
     type ThreadLocalRng = rand::rngs::SmallRng;
     type Mpsc = <Tokio as AsyncRuntime>::Mpsc;
-    #[cfg(not(test))]
+    #[cfg(not(balsa_sim))]
     type Watch = <Tokio as AsyncRuntime>::Watch;
-    #[cfg(test)]
+    #[cfg(balsa_sim)]
     type Watch = crate::sim::newest::Newest;
     type Oneshot = <Tokio as AsyncRuntime>::Oneshot;
     type Mutex<T: OptionalSend + 'static> = <Tokio as AsyncRuntime>::Mutex<T>;
@@ -72,12 +72,12 @@ impl AsyncRuntime for Runtime {
         error.is_panic()
     }
 
-    #[cfg(not(test))]
+    #[cfg(not(balsa_sim))]
     fn thread_rng() -> Self::ThreadLocalRng {
         rand::rng()
     }
 
-    #[cfg(test)]
+    #[cfg(balsa_sim)]
     fn thread_rng() -> Self::ThreadLocalRng {
         crate::sim::world::fork_rng()
     }

@@ -158,8 +158,7 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
     type SnapshotBuilder = Builder;
 
     async fn applied_state(&mut self) -> io::Result<(Option<LogId>, Membership)> {
-        #[cfg(test)]
-        if crate::sim::broken(crate::sim::Mutation::ApplyTwice) {
+        if crate::planted::planted!(ApplyTwice) {
             let before = |id: LogId| super::log_id(id.committed_leader_id().term, id.index().saturating_sub(1));
             return Ok((self.applied.map(before), self.membership.clone()));
         }
@@ -191,12 +190,8 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
         // Taken here, where nothing is applied meanwhile; the copy is hard links. The flush makes sure that the log
         // before it may be purged.
         let (state, index) = (self.state.clone(), self.applied.map_or(0, |id| id.index()));
-        #[cfg(test)]
-        let careless = crate::sim::broken(crate::sim::Mutation::PurgeUnflushed);
-        #[cfg(not(test))]
-        let careless = false;
         let made = crate::rt::blocking(move || {
-            if !careless {
+            if !crate::planted::planted!(PurgeUnflushed) {
                 state.flush(index)?;
             }
             checkpoint::create(&state, &format!("snapshot-{index}-{number}"))
@@ -256,6 +251,7 @@ impl RaftSnapshotBuilder<TypeConfig> for Builder {
 }
 
 #[cfg(test)]
+#[cfg(not(balsa_sim))]
 mod tests {
     use balsa_proto::etcd::etcdserverpb::PutRequest;
 
@@ -270,8 +266,8 @@ mod tests {
         fn replaced(&self, _: Position, _: u64, _: &Arc<Ledger>) {}
     }
 
-    fn machine(name: &str) -> StateMachine {
-        let state = State::open(&std::path::Path::new("/simulated").join(name)).unwrap();
+    fn machine(dir: &tempfile::TempDir, name: &str) -> StateMachine {
+        let state = State::open(&dir.path().join(name)).unwrap();
         StateMachine::open(state, Arc::new(Unobserved)).unwrap()
     }
 
@@ -282,8 +278,9 @@ mod tests {
 
     #[tokio::test]
     async fn an_entry_out_of_order_is_a_fault_and_changes_nothing() {
+        let dir = tempfile::tempdir().unwrap();
         for (name, indexes) in [("gap", &[3][..]), ("repeated", &[1]), ("gap-in-batch", &[2, 4])] {
-            let mut machine = machine(name);
+            let mut machine = machine(&dir, name);
             machine.apply_batch(puts(&[0, 1])).unwrap();
             assert!(machine.apply_batch(puts(indexes)).is_err(), "{name}");
             assert_eq!(applied_of(&machine.state).unwrap(), Some(log_id(1, 1)));
@@ -292,7 +289,8 @@ mod tests {
 
     #[tokio::test]
     async fn a_late_snapshot_does_not_set_the_state_back() {
-        let (mut leader, mut follower) = (machine("leader"), machine("follower"));
+        let dir = tempfile::tempdir().unwrap();
+        let (mut leader, mut follower) = (machine(&dir, "leader"), machine(&dir, "follower"));
         leader.apply_batch(puts(&[0, 1])).unwrap();
         let Snapshot { meta, snapshot } = leader.get_snapshot_builder().await.build_snapshot().await.unwrap();
         follower.apply_batch(puts(&[0, 1, 2, 3])).unwrap();

@@ -73,11 +73,7 @@ impl Replica {
 
     pub(super) async fn keep_alive_here(&self, request: LeaseKeepAliveRequest) -> Result<LeaseKeepAliveResponse, Status> {
         // A leader that was deposed without noticing must not promise time that its successor does not know of.
-        #[cfg(test)]
-        let careless = crate::sim::broken(crate::sim::Mutation::RenewUnconfirmed);
-        #[cfg(not(test))]
-        let careless = false;
-        if !careless {
+        if !crate::planted::planted!(RenewUnconfirmed) {
             self.confirm_here(Confirm::Lease).await?;
         }
         let id = request.id;

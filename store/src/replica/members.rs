@@ -45,8 +45,7 @@ impl Replica {
     /// has moved could never commit that it did.
     pub(super) fn learn_membership(&self) {
         let (told, newest) = handle::look(&self.raft, |seen| {
-            #[cfg(test)]
-            if crate::sim::broken(crate::sim::Mutation::TellUncommitted) {
+            if crate::planted::planted!(TellUncommitted) {
                 return (seen.newest_members(), seen.newest_members().0);
             }
             (seen.agreed_members(), seen.newest_members().0)

@@ -171,8 +171,7 @@ impl Replica {
     fn caught_up(&self) -> Vec<u64> {
         let (membership, consensus) = (self.membership(), handle::Follow::new(&self.raft));
         let close = |id: &u64| {
-            #[cfg(test)]
-            if crate::sim::broken(crate::sim::Mutation::JoinWithoutCatchUp) {
+            if crate::planted::planted!(JoinWithoutCatchUp) {
                 return true;
             }
             consensus.look(|seen| seen.matched(*id).is_some_and(|matched| matched + CLOSE >= seen.log().1))
@@ -182,8 +181,7 @@ impl Replica {
     }
 
     fn is_between_memberships(&self) -> bool {
-        #[cfg(test)]
-        if crate::sim::broken(crate::sim::Mutation::LeaveJoint) {
+        if crate::planted::planted!(LeaveJoint) {
             return false;
         }
         handle::look(&self.raft, |seen| seen.is_between_memberships())

@@ -115,6 +115,7 @@ pub fn promote(roll: &Roll, id: u64, last: u64, strict: bool) -> Result<(), Refu
 }
 
 #[cfg(test)]
+#[cfg(not(balsa_sim))]
 mod tests {
     use super::*;
 

@@ -65,6 +65,7 @@ impl Replica {
 }
 
 #[cfg(test)]
+#[cfg(not(balsa_sim))]
 mod tests {
     use super::*;
     use crate::raft::{Members, Peer};

@@ -56,6 +56,7 @@ impl Table {
 }
 
 #[cfg(test)]
+#[cfg(not(balsa_sim))]
 mod tests {
     use super::*;
 

@@ -33,7 +33,7 @@ use history::{Call, Op, Outcome};
 use operator::Operator;
 pub use world::{Kind, Violation, broken};
 
-/// Ways to break the store on purpose; only tests can.
+/// The planted bugs; `planted!` marks their sites.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Mutation {
     /// A log write is confirmed before it is synced.

@@ -27,7 +27,7 @@ pub fn listed(report: &Report) -> String {
 fn explain(seed: u64, report: &Report) -> String {
     let tail: Vec<&str> = report.log.lines().rev().take(40).collect();
     format!(
-        "seed {seed} breaks the store (BALSA_SIM_SEED={seed} cargo test -p balsa-store --lib one_seed -- --nocapture):\n{}\n...\n{}",
+        "seed {seed} breaks the store (BALSA_SIM_SEED={seed} cargo test -p balsa-store-sim one_seed -- --nocapture):\n{}\n...\n{}",
         listed(report),
         tail.into_iter().rev().collect::<Vec<_>>().join("\n")
     )
@@ -145,4 +145,21 @@ fn a_store_that_is_broken_on_purpose_is_found_out() {
         }
     }
     assert!(blind.is_empty(), "not found out: {blind:?}");
+}
+
+#[test]
+fn chaos_can_plant_every_mutation() {
+    let mut mutations = Mutation::ALL.map(|mutation| format!("{mutation:?}"));
+    let mut plantable = balsa_process::failpoint::PLANTED_BUGS;
+    mutations.sort();
+    plantable.sort();
+    assert_eq!(mutations, plantable);
+}
+
+#[test]
+fn unit_tests_are_not_compiled_into_the_simulation() {
+    let list = std::process::Command::new(std::env::current_exe().unwrap()).args(["--list", "--format=terse"]).output().unwrap();
+    let list = String::from_utf8(list.stdout).unwrap();
+    let (own, others): (Vec<_>, Vec<_>) = list.lines().partition(|name| name.starts_with("sim::"));
+    assert!(!own.is_empty() && others.is_empty(), "mark their modules #[cfg(not(balsa_sim))]: {others:?}");
 }

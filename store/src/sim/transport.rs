@@ -6,7 +6,6 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use balsa_process::tls::TlsIdentity;
-use balsa_proto::raft as messages;
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use futures::stream::{BoxStream, StreamExt as _};
@@ -21,7 +20,7 @@ use super::network::{Lane, Rare, To};
 use super::{Members, TypeConfig, codec, server};
 use crate::disk::checkpoint::SnapshotDir;
 use crate::replica::{Description, Replica};
-use crate::sim::{Mutation, broken, cluster, disk, node, wire, world};
+use crate::sim::{cluster, disk, node, wire, world};
 
 const NEVER_SENT: &str = "nobody listens";
 
@@ -55,7 +54,7 @@ impl Transport {
         requests: BoxStream<'static, messages::AppendRequest>,
     ) -> BoxFuture<'static, Result<BoxStream<'static, Result<messages::AppendResponse, Status>>, Status>> {
         let (me, target) = (self.me, place(to));
-        if broken(Mutation::AckAtMinority) && target == (me + 1) % cluster::size() {
+        if crate::planted::planted!(AckAtMinority) && target == (me + 1) % cluster::size() {
             return Box::pin(std::future::ready(Ok(requests.map(|request| Ok(crate::planted::all_of(&request))).boxed())));
         }
         Box::pin(async move {
@@ -114,7 +113,7 @@ impl Transport {
         });
         match wire::call(self.me, place(to), limit, handler).await {
             Ok(answer) => answer,
-            Err(wire::Broken::Lost) if !broken(Mutation::RetryUnknown) => Err(Status::unavailable("the connection broke")),
+            Err(wire::Broken::Lost) if !crate::planted::planted!(RetryUnknown) => Err(Status::unavailable("the connection broke")),
             Err(_) => Err(Status::unavailable(NEVER_SENT)),
         }
     }

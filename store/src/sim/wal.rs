@@ -3,7 +3,6 @@
 
 use std::sync::Arc;
 
-use super::{Mutation, broken};
 
 type Bytes = Arc<[u8]>;
 
@@ -90,7 +89,7 @@ fn op(payload: &mut &[u8], careless: bool) -> Option<Op> {
 
 /// The changes of the records that are whole, up to the first that is not.
 pub fn replay(mut records: &[u8]) -> Vec<Op> {
-    let careless = broken(Mutation::SkipTornCheck);
+    let careless = crate::planted::planted!(SkipTornCheck);
     let mut ops = Vec::new();
     while let Some(length) = number(&mut records) {
         let Some(crc) = number(&mut records) else { break };

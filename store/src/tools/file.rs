@@ -88,6 +88,7 @@ impl Source {
 }
 
 #[cfg(test)]
+#[cfg(not(balsa_sim))]
 mod tests {
     use super::*;
 

@@ -133,8 +133,7 @@ impl Hub {
         (inner.changes, inner.bytes) = (0, 0);
         inner.complete_from = position.revision + 1;
         inner.position = position;
-        #[cfg(test)]
-        if crate::sim::broken(crate::sim::Mutation::SilentSnapshot) {
+        if crate::planted::planted!(SilentSnapshot) {
             drop(inner);
             self.applied.send_replace(Applied { index, position });
             return;

@@ -135,6 +135,7 @@ impl Watchers {
 }
 
 #[cfg(test)]
+#[cfg(not(balsa_sim))]
 mod tests {
     use super::*;
     use crate::mvcc::Version;
