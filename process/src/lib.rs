@@ -15,6 +15,7 @@ pub mod identity;
 pub mod memory;
 pub mod observe;
 pub mod pki;
+pub mod recent_log;
 pub mod service;
 pub mod shutdown;
 pub mod signing;

@@ -13,7 +13,7 @@ pub fn init() {
 /// [`init`] with another filter for when `RUST_LOG` is not set.
 pub fn init_with(default_filter: &str) {
     let filter = EnvFilter::try_from_default_env().unwrap_or_else(|_| EnvFilter::new(default_filter));
-    tracing_subscriber::fmt().with_env_filter(filter).with_writer(std::io::stderr).with_ansi(false).init();
+    tracing_subscriber::fmt().with_env_filter(filter).with_writer(|| crate::recent_log::Tee).with_ansi(false).init();
     let default_hook = std::panic::take_hook();
     std::panic::set_hook(Box::new(move |panic| {
         default_hook(panic);

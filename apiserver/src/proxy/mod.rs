@@ -200,7 +200,10 @@ impl Rest {
         if cut.rest.is_empty() {
             return redirect(cut, &exchange.raw_query);
         }
-        let answer = self.ask_node(id.name, cut.rest.trim_matches('/')).await?;
+        let answer = match (cut.rest.trim_matches('/'), exchange.raw_query.as_str()) {
+            ("logs", query) if !query.is_empty() => self.ask_node(id.name, &format!("logs?{query}")).await?,
+            (path, _) => self.ask_node(id.name, path).await?,
+        };
         let status = u16::try_from(answer.status).ok().and_then(|status| StatusCode::from_u16(status).ok());
         let mut response = Response::new(Body::from(answer.body));
         *response.status_mut() = status.unwrap_or(StatusCode::BAD_GATEWAY);

@@ -7,6 +7,7 @@
 mod disks;
 mod find;
 mod forward;
+mod log_query;
 mod logs;
 mod metrics;
 mod open;

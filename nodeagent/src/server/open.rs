@@ -58,7 +58,7 @@ pub fn routes(client: Option<Client>, reader: Arc<Reader>, node: &str) -> Router
             let (request, _) = request.into_parts();
             match admit(client.as_ref(), &node, &request).await {
                 Err(refusal) => refusal,
-                Ok(()) => read(&reader, &request.method, request.uri.path()).await,
+                Ok(()) => read(&reader, &request.method, request.uri.path_and_query().map_or("", |both| both.as_str())).await,
             }
         }
     })

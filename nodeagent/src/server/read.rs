@@ -13,6 +13,7 @@ use k8s_openapi::api::core::v1::Pod;
 use serde_json::{Value, json};
 
 use super::ServerConfig;
+use super::log_query::{self, Source};
 use super::metrics::{self, Process};
 use super::disks::Disks;
 use super::stats::{self, About, Look, Room, Stats};
@@ -65,8 +66,9 @@ impl Reader {
         Self { stats: Stats::new(config.runtime.clone()), disks, config, started: Timestamp::now() }
     }
 
-    /// The answer for a path without its first slash. Only the engine's failure is an error.
+    /// The answer for a path without its first slash, and its query if any. Only the engine's failure is an error.
     pub async fn read(&self, path: &str) -> RuntimeResult<ReadResponse> {
+        let (path, query) = path.split_once('?').unwrap_or((path, ""));
         let path = path.trim_matches('/');
         Ok(match path {
             "healthz" | "healthz/ping" | "healthz/syncloop" | "healthz/log" => plain(200, "ok"),
@@ -81,11 +83,32 @@ impl Reader {
             "metrics/cadvisor" => answer(200, METRICS, metrics::cadvisor(&self.stats.look().await?, &self.config.machine)),
             "metrics/resource" => answer(200, METRICS, metrics::resource(&self.stats.look().await?)),
             "metrics/probes" => answer(200, METRICS, metrics::probes(&self.config.pods.probes())),
-            _ => match path.strip_prefix("logs") {
-                Some(below) if below.is_empty() || below.starts_with('/') => logs(below.trim_matches('/')).await,
-                _ => missing(),
+            "logs" => self.query_logs(query).await,
+            _ => match path.strip_prefix("logs/") {
+                Some(below) => logs(below.trim_matches('/')).await,
+                None => missing(),
             },
         })
+    }
+
+    async fn query_logs(&self, query: &str) -> ReadResponse {
+        match log_query::parse(query) {
+            Err(error) => plain(400, error),
+            Ok(None) => logs("").await,
+            Ok(Some((Source::Agent(service), filter))) => {
+                let lines = filter.apply(&balsa_process::recent_log::text());
+                plain(200, log_query::as_journal(&lines, &self.config.node_name, &service))
+            }
+            Ok(Some((Source::Files(candidates), filter))) => {
+                for file in &candidates {
+                    let found = logs(file).await;
+                    if found.status == 200 {
+                        return answer(200, &found.content_type, filter.apply(&String::from_utf8_lossy(&found.body)));
+                    }
+                }
+                plain(404, format!("log not found in {LOGS}: tried {}\n", candidates.join(", ")))
+            }
+        }
     }
 
     async fn about(&self, look: &Look) -> About {

@@ -292,6 +292,8 @@ async fn what_the_kubelets_server_answers() {
         ("metrics/resource", 200, "text/plain", "resource_scrape_error 0"),
         ("metrics/probes", 200, "text/plain", "prober_probe_total{container=\"c\",namespace=\"default\",pod=\"web\",pod_uid=\"u1\",probe_type=\"Liveness\",result=\"failed\"} 1"),
         ("logs/../etc/passwd", 404, "text/plain", "404 page not found"),
+        ("logs?query=/../../etc/passwd", 404, "text/plain", "log not found"),
+        ("logs?query", 400, "text/plain", "query: invalid value"),
         ("exec/a/b/c", 404, "text/plain", "404 page not found"),
     ] {
         let answer = read(&mut node, path).await;
