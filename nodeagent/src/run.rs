@@ -65,6 +65,10 @@ impl server::Pods for Shared {
     fn probes(&self) -> Vec<Counted> {
         self.probes.all()
     }
+
+    fn exits(&self) -> crate::pod::exits::ExitCounts {
+        self.exits.counts()
+    }
 }
 
 /// Runs the agent until `asked`. Containers keep running afterwards unless draining or node shutdown is enabled.

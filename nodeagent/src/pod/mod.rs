@@ -37,6 +37,7 @@ pub mod user;
 
 pub mod actuate;
 pub mod execute;
+pub mod exits;
 mod hook;
 pub mod manager;
 pub mod orders;

@@ -5,6 +5,7 @@ use std::time::Duration;
 use balsa_process::steps::{Begun, Step};
 use k8s_openapi::api::core::v1::Pod;
 
+use super::exits::Exits;
 use super::observed::{Admission, Outcome};
 use super::plan::Action;
 use super::view;
@@ -39,9 +40,10 @@ fn stage(action: &Action) -> Option<(&'static str, &str)> {
     })
 }
 
-/// Reports that a container has ended, if so.
-pub fn exited(pod: &Pod, now: &ContainerStatus) {
+/// Reports and counts that a container has ended, if so.
+pub fn exited(exits: &Exits, pod: &Pod, now: &ContainerStatus) {
     let ContainerState::Exited { started_at, finished_at, exit_code, oom_killed, .. } = &now.state else { return };
+    exits.record(pod, &now.name, *exit_code, *oom_killed);
     let took = Duration::try_from(finished_at.duration_since(*started_at)).unwrap_or_default();
     let ago = Duration::try_from(clock::now().duration_since(*finished_at)).unwrap_or_default();
     Begun::ago(took + ago).end_after(took, || Step {
@@ -52,10 +54,10 @@ pub fn exited(pod: &Pod, now: &ContainerStatus) {
 }
 
 /// Reports that a container has ended if it was known to run.
-pub fn noticed(pod: &Pod, known: &[ContainerStatus], now: &ContainerStatus) {
+pub fn noticed(exits: &Exits, pod: &Pod, known: &[ContainerStatus], now: &ContainerStatus) {
     let before = known.iter().find(|known| known.id == now.id);
     if before.is_some_and(|before| matches!(before.state, ContainerState::Running { .. })) {
-        exited(pod, now);
+        exited(exits, pod, now);
     }
 }
 

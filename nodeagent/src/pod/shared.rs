@@ -24,6 +24,7 @@ use crate::eviction::plan::refusal;
 use crate::eviction::signal::Pressure;
 use crate::node::features::Policy;
 use crate::node::{admission, preemption};
+use crate::pod::exits::Exits;
 use crate::probe::counts::Counts;
 use crate::runtime::Runtime;
 use crate::volume::Layout;
@@ -81,6 +82,8 @@ pub struct Shared {
     pub images: Records,
     /// What probes answered.
     pub probes: Counts,
+    /// How often containers exited.
+    pub exits: Exits,
     /// Rung for a listing soon.
     pub relist: Notify,
     /// From the node to the pods' workers.
@@ -104,6 +107,7 @@ impl Shared {
         Self {
             images,
             probes: Counts::default(),
+            exits: Exits::default(),
             unpacking: tokio::sync::Mutex::default(),
             runtime,
             api,

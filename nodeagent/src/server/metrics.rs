@@ -8,6 +8,7 @@ use k8s_openapi::api::core::v1::Pod;
 
 use super::stats::{Look, PodSample, Sample};
 use crate::node::facts::Machine;
+use crate::pod::exits::ExitCounts;
 use crate::probe::counts::Counted;
 use crate::runtime::{ContainerState, ContainerStatus, Stall, Stalls, Traffic};
 
@@ -295,6 +296,17 @@ pub fn own(node: &str, pods: &[std::sync::Arc<Pod>], containers: &[ContainerStat
     text.line("process_open_fds", &[], &process.files.to_string(), None);
     text.family("process_resident_memory_bytes", "gauge", "Resident memory size in bytes.");
     text.line("process_resident_memory_bytes", &[], &process.resident.to_string(), None);
+    text.0
+}
+
+/// Container exits, for `/metrics`.
+pub fn exits(counts: &ExitCounts) -> String {
+    let mut text = Text::default();
+    text.family("kubelet_terminated_containers_total", "counter", "[ALPHA] Container exits since the node agent started.");
+    for ((container_type, exit_code, reason), count) in counts {
+        let labels = [("container_type", *container_type), ("exit_code", &exit_code.to_string()), ("reason", reason)];
+        text.line("kubelet_terminated_containers_total", &labels, &count.to_string(), None);
+    }
     text.0
 }
 

@@ -64,6 +64,8 @@ pub trait Pods: Send + Sync + 'static {
     fn all(&self) -> Vec<Arc<Pod>>;
     /// How often each probe gave which answer.
     fn probes(&self) -> Vec<Counted>;
+    /// How often containers exited.
+    fn exits(&self) -> crate::pod::exits::ExitCounts;
 }
 
 /// What the service needs.

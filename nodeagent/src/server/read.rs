@@ -152,7 +152,7 @@ impl Reader {
     async fn own_metrics(&self) -> RuntimeResult<ReadResponse> {
         let containers = self.config.runtime.list_containers().await?;
         let text = metrics::own(&self.config.node_name, &self.config.pods.all(), &containers, process());
-        Ok(answer(200, METRICS, text))
+        Ok(answer(200, METRICS, text + &metrics::exits(&self.config.pods.exits())))
     }
 }
 

@@ -37,6 +37,12 @@ impl Pods for OnePod {
         vec![Arc::new(pod(serde_json::json!([])))]
     }
 
+    fn exits(&self) -> crate::pod::exits::ExitCounts {
+        let exits = crate::pod::exits::Exits::default();
+        exits.record(&pod(serde_json::json!([])), "c", 137, true);
+        exits.counts()
+    }
+
     fn probes(&self) -> Vec<Counted> {
         let counts = Counts::default();
         counts.note(&pod(serde_json::json!([])), "c", Kind::Liveness, "failed");
@@ -286,6 +292,7 @@ async fn what_the_kubelets_server_answers() {
         ("runningpods/", 200, "application/json", "\"name\":\"web\""),
         ("configz", 200, "application/json", "{\"kubeletconfig\":{\"maxPods\":110}}"),
         ("metrics", 200, "text/plain", "kubelet_running_containers{container_state=\"running\"} 2"),
+        ("metrics", 200, "text/plain", "terminated_containers_total{container_type=\"container\",exit_code=\"137\",reason=\"OOMKilled\"} 1"),
         ("metrics/cadvisor", 200, "text/plain", "container_memory_working_set_bytes{container=\"c\",id="),
         ("metrics/cadvisor", 200, "text/plain", "machine_cpu_cores 4"),
         ("metrics/resource", 200, "text/plain", "container_memory_working_set_bytes{container=\"t\",namespace=\"default\",pod=\"web\"} 2000"),
