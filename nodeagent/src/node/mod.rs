@@ -7,6 +7,7 @@ pub mod facts;
 pub mod features;
 pub mod holder;
 pub mod preemption;
+mod proxy_health;
 pub mod shutdown;
 pub mod status;
 pub mod traffic;

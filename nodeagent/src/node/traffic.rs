@@ -14,9 +14,11 @@ use futures::FutureExt as _;
 use k8s_openapi::api::core::v1::{Namespace, Node, Pod, Service};
 use k8s_openapi::api::discovery::v1::EndpointSlice;
 use k8s_openapi::api::networking::v1::NetworkPolicy;
+use parking_lot::Mutex;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
+use super::proxy_health::{self, Updates};
 use crate::dns::server::Server;
 use crate::dns::zone::{Settings, Zone};
 use crate::network::Network;
@@ -89,8 +91,10 @@ impl Traffic {
         let mut pod_changes: Option<Subscription<KeptPod>> = None;
         let mut zone_serial = 0;
         let checks = Checks::default();
+        let (nodes, name) = (self.nodes.clone(), self.name.clone());
+        let updates = proxy_health::start(move || nodes.cache().get("", &name), &stop);
         loop {
-            let done = self.step(&lists, &mut zone_serial, &checks).await;
+            let done = self.step(&lists, &mut zone_serial, &checks, &updates).await;
             let retry = done.err().map(|error| {
                 tracing::warn!(%error, "Services and policies are not carried out yet, to be tried again");
                 Instant::now() + RETRY
@@ -129,7 +133,7 @@ impl Traffic {
         }
     }
 
-    async fn step(&self, lists: &Lists, zone_serial: &mut u32, checks: &Checks) -> RuntimeResult<()> {
+    async fn step(&self, lists: &Lists, zone_serial: &mut u32, checks: &Checks, updates: &Mutex<Updates>) -> RuntimeResult<()> {
         let mut served = Ok(());
         if self.services.is_synced() && lists.slices.is_synced() {
             let (services, slices) = (self.services.cache().list(), lists.slices.cache().list());
@@ -146,6 +150,7 @@ impl Traffic {
                 server.set_zone(Zone::of(settings.clone(), names, services, slices, *zone_serial));
             }
             served = self.network.set_services(plan).await;
+            updates.lock().record(served.is_ok(), crate::clock::now());
         }
         let ruled = match lists.inputs() {
             Some(inputs) => self.network.set_policies(inputs).await,
