@@ -46,7 +46,7 @@ pub struct Driver {
 }
 
 /// gRPC's code and text as Kubernetes shows them.
-fn text(status: &tonic::Status) -> String {
+pub fn text(status: &tonic::Status) -> String {
     format!("rpc error: code = {:?} desc = {}", status.code(), status.message())
 }
 
@@ -85,8 +85,8 @@ impl Driver {
     }
 
     /// NodeExpandVolume.
-    pub async fn expand(&self, request: NodeExpandVolumeRequest) -> Result<(), String> {
-        self.node.clone().node_expand_volume(request).await.map(drop).map_err(|error| text(&error))
+    pub async fn expand(&self, request: NodeExpandVolumeRequest) -> Result<(), tonic::Status> {
+        self.node.clone().node_expand_volume(request).await.map(drop)
     }
 
     /// NodeUnpublishVolume.

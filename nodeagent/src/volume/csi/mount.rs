@@ -261,8 +261,14 @@ impl Csi {
             volume_capability: Some(capability(&driver, source, None)),
             secrets: secret(pods, source.expand_secret.as_ref()).await?.into_iter().collect(),
         };
-        driver.expand(request).await.map_err(|error| format!("NodeExpandVolume failed: {error}"))?;
-        self.api.grown(claim, size).await.map_err(|error| error.to_string())?;
+        if let Err(status) = driver.expand(request).await {
+            let message = format!("NodeExpandVolume failed: {}", super::client::text(&status));
+            if let Some(patch) = super::objects::resize_failed(claim, status.code(), &message, crate::clock::now()) {
+                self.api.patch_claim(claim, patch).await.map_err(|error| format!("{message}; cannot update the claim: {error}"))?;
+            }
+            return Err(message);
+        }
+        self.api.patch_claim(claim, super::objects::grown(claim, size)).await.map_err(|error| error.to_string())?;
         Ok(true)
     }
 

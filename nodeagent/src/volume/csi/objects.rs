@@ -8,6 +8,7 @@ use k8s_openapi::api::core::v1::{Node, PersistentVolumeClaim};
 use k8s_openapi::api::storage::v1::{CSIDriver, VolumeAttachment};
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 use serde_json::{Value, json};
+use tonic::Code;
 
 use crate::api::{ApiFailure, ApiResult};
 
@@ -22,8 +23,8 @@ pub trait CsiApi: Send + Sync + 'static {
     async fn label_node(&self, labels: &BTreeMap<String, String>) -> ApiResult<()>;
     /// Writes `status.volumesInUse` of the node.
     async fn in_use(&self, volumes: &[String]) -> ApiResult<()>;
-    /// Writes that a claim's file system has this size now.
-    async fn grown(&self, claim: &PersistentVolumeClaim, size: &Quantity) -> ApiResult<()>;
+    /// Writes the result of a file system resize to a claim's status, as a merge patch.
+    async fn patch_claim(&self, claim: &PersistentVolumeClaim, patch: Value) -> ApiResult<()>;
 }
 
 /// A claim's status once its file system has grown, as a merge patch. Pure.
@@ -33,6 +34,23 @@ pub fn grown(claim: &PersistentVolumeClaim, size: &Quantity) -> Value {
     let left: Vec<_> = conditions.filter(|condition| !over(&condition.type_)).collect();
     json!({"metadata": {"uid": claim.metadata.uid, "resourceVersion": claim.metadata.resource_version},
         "status": {"capacity": {"storage": size}, "conditions": left, "allocatedResourceStatuses": null}})
+}
+
+/// A claim's status after a failed resize, as a merge patch; `None` where it says so already. The external resizer accepts a
+/// smaller size only after `NodeResizeInfeasible`, which stands for errors that a retry cannot fix. Pure.
+pub fn resize_failed(claim: &PersistentVolumeClaim, code: Code, message: &str, now: jiff::Timestamp) -> Option<Value> {
+    let conditions = claim.status.iter().flat_map(|status| status.conditions.iter().flatten());
+    let (earlier, others): (Vec<_>, Vec<_>) = conditions.partition(|condition| condition.type_ == "NodeResizeError");
+    let infeasible = matches!(code, Code::InvalidArgument | Code::OutOfRange | Code::NotFound);
+    let state = if infeasible { "NodeResizeInfeasible" } else { "NodeResizeInProgress" };
+    let stored = claim.status.as_ref().and_then(|status| status.allocated_resource_statuses.as_ref()?.get("storage"));
+    if stored.is_some_and(|stored| stored == state) && earlier.iter().any(|condition| condition.message.as_deref() == Some(message)) {
+        return None;
+    }
+    let error = json!({"type": "NodeResizeError", "status": "True", "message": message, "lastTransitionTime": format!("{now:.0}")});
+    let conditions: Vec<Value> = others.into_iter().map(|condition| json!(condition)).chain([error]).collect();
+    Some(json!({"metadata": {"uid": claim.metadata.uid, "resourceVersion": claim.metadata.resource_version},
+        "status": {"conditions": conditions, "allocatedResourceStatuses": {"storage": state}}}))
 }
 
 /// The real one.
@@ -69,11 +87,11 @@ impl CsiApi for RealCsiApi {
         Ok(())
     }
 
-    async fn grown(&self, claim: &PersistentVolumeClaim, size: &Quantity) -> ApiResult<()> {
+    async fn patch_claim(&self, claim: &PersistentVolumeClaim, patch: Value) -> ApiResult<()> {
         let name = |name: &Option<String>| name.clone().unwrap_or_default();
         let (namespace, own) = (name(&claim.metadata.namespace), name(&claim.metadata.name));
-        let why = Cause::new("its file system has grown").seen(&claim.metadata);
-        self.client.patch::<PersistentVolumeClaim>(&namespace, &own, "status", Patch::Merge(grown(claim, size)), &why).await?;
+        let why = Cause::new("file system resize").seen(&claim.metadata);
+        self.client.patch::<PersistentVolumeClaim>(&namespace, &own, "status", Patch::Merge(patch), &why).await?;
         Ok(())
     }
 }

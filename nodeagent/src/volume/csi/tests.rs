@@ -107,6 +107,10 @@ impl Node for FakeDriver {
         let request = request.into_inner();
         let bytes = request.capacity_range.map(|range| range.required_bytes).unwrap_or_default();
         self.calls.lock().push(format!("expand {} {bytes}", request.volume_id));
+        self.fault(format!("expand {}", request.volume_id)).await?;
+        if bytes > 1 << 40 {
+            return Err(Status::out_of_range("too large"));
+        }
         Ok(Response::new(NodeExpandVolumeResponse { capacity_bytes: bytes }))
     }
 
@@ -129,7 +133,7 @@ struct FakeApi {
     attached: Mutex<bool>,
     labels: Mutex<BTreeMap<String, String>>,
     in_use: Mutex<Vec<String>>,
-    grown: Mutex<Vec<String>>,
+    claim_statuses: Mutex<Vec<Value>>,
 }
 
 #[async_trait]
@@ -155,8 +159,8 @@ impl CsiApi for FakeApi {
         Ok(())
     }
 
-    async fn grown(&self, _: &PersistentVolumeClaim, size: &Quantity) -> ApiResult<()> {
-        self.grown.lock().push(size.0.clone());
+    async fn patch_claim(&self, _: &PersistentVolumeClaim, patch: Value) -> ApiResult<()> {
+        self.claim_statuses.lock().push(patch["status"].clone());
         Ok(())
     }
 }
@@ -264,7 +268,7 @@ async fn a_volume_is_staged_once_and_taken_back_by_whoever_comes() {
     let size = Quantity("2k".to_owned());
     assert!(csi.expand(&Pods, &pod("one"), &source(), &claim("1k"), &size).await.unwrap());
     assert!(!csi.expand(&Pods, &pod("one"), &source(), &claim("2k"), &size).await.unwrap());
-    assert_eq!(*api.grown.lock(), ["2k"]);
+    assert!(matches!(&api.claim_statuses.lock()[..], [status] if status["capacity"]["storage"] == "2k"));
     // The agent is killed; another one takes back what it finds.
     let (registry, csi) = agent(&paths, &api);
     let problem = csi.unmount_all("one").await.unwrap_err();
@@ -329,6 +333,23 @@ async fn registered(root: &Path, spec: Value) -> (FakeDriver, Arc<FakeApi>, Csi)
     let (registry, csi) = agent(&paths, &api);
     registry.look(&mut Known::default()).await;
     (driver, api, csi)
+}
+
+#[tokio::test]
+async fn a_failed_resize_is_written_to_the_claim_once() {
+    let base = tempfile::tempdir().unwrap();
+    let (driver, api, csi) = registered(base.path(), json!({})).await;
+    let mut status = json!({});
+    for (busy, expected) in [(true, Some("NodeResizeInProgress")), (false, Some("NodeResizeInfeasible")), (false, None)] {
+        *driver.failing.lock() = Vec::from_iter(busy.then(|| "expand h".to_owned()));
+        status["capacity"] = json!({"storage": "1k"});
+        let claim = serde_json::from_value(json!({"metadata": {}, "status": status})).unwrap();
+        let error = csi.expand(&Pods, &pod("u"), &source(), &claim, &Quantity("1Pi".to_owned())).await.unwrap_err();
+        let written = api.claim_statuses.lock().pop();
+        assert_eq!(written.as_ref().and_then(|status| status["allocatedResourceStatuses"]["storage"].as_str()), expected);
+        status = written.unwrap_or(status);
+        assert_eq!(status["conditions"][0]["message"], error);
+    }
 }
 
 #[tokio::test]
