@@ -84,10 +84,12 @@ async fn follow(
 }
 
 fn credentials(auth: &RegistryAuth) -> DockerCredentials {
+    // Docker 24 with the containerd image store recognises Docker Hub only by the name that `docker login` uses.
+    let server = if auth.server == "docker.io" { "https://index.docker.io/v1/" } else { &auth.server };
     DockerCredentials {
         username: Some(auth.username.clone()),
         password: Some(auth.password.clone()),
-        serveraddress: Some(auth.server.clone()),
+        serveraddress: Some(server.to_owned()),
         ..DockerCredentials::default()
     }
 }
@@ -221,6 +223,14 @@ fn join_reference(repository: &str, tag: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn docker_hub_is_named_as_docker_login_names_it() {
+        for (server, sent) in [("docker.io", "https://index.docker.io/v1/"), ("example.com:5000", "example.com:5000")] {
+            let auth = RegistryAuth { server: server.into(), username: "u".into(), password: "p".into() };
+            assert_eq!(credentials(&auth).serveraddress.as_deref(), Some(sent));
+        }
+    }
 
     #[test]
     fn references_come_apart() {
