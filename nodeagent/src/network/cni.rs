@@ -204,6 +204,19 @@ mod tests {
         assert_eq!(get("ADD", "CNI_NETNS"), "/proc/7/ns/net");
     }
 
+    #[tokio::test(start_paused = true)]
+    async fn a_hanging_plugin_is_killed_but_not_within_ninety_seconds() {
+        let dir = tempfile::tempdir().expect("temp dir");
+        // A shell runs its input, here a JSON string that sleeps when it is expanded.
+        std::os::unix::fs::symlink("/bin/sh", dir.path().join("slow")).expect("a link");
+        let list = cni_config::parse(r#"{"name":"n","plugins":[{"type":"slow"}]}"#).expect("a list");
+        let plugins = Plugins { bin: vec![dir.path().to_owned()], cache: dir.path().join("cache"), list };
+        let started = tokio::time::Instant::now();
+        let result = plugins.run("slow", "ADD", &Request::new(&record(), Some(1)), &"$(sleep 10)".into()).await;
+        assert!(result.is_err_and(|error| error.contains("did not end")));
+        assert!(started.elapsed() > Duration::from_secs(90), "Cilium waits that long for its agent");
+    }
+
     #[tokio::test]
     async fn a_chain_passes_results_on_and_errors_up() {
         let dir = tempfile::tempdir().expect("temp dir");
