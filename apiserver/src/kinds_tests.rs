@@ -19,6 +19,23 @@ async fn settled(server: &Server) {
     assert!(server.rest.api.caches.wait_for(written, Duration::from_secs(30)).await);
 }
 
+#[tokio::test]
+async fn component_statuses_follow_the_leader_leases() {
+    let server = Server::start().await;
+    for (name, seconds) in [("kube-scheduler", i32::MAX), ("kube-controller-manager", 15)] {
+        let spec = json!({"holderIdentity": "a", "leaseDurationSeconds": seconds, "renewTime": "2020-01-01T00:00:00.000000Z"});
+        server.create("/apis/coordination.k8s.io/v1/namespaces/kube-system/leases", json!({"metadata": {"name": name}, "spec": spec})).await;
+    }
+    settled(&server).await;
+    for (name, healthy) in [("scheduler", "True"), ("controller-manager", "False"), ("etcd-0", "True")] {
+        let (_, one) = server.get(&format!("/api/v1/componentstatuses/{name}")).await;
+        assert_eq!(one["conditions"][0]["status"], healthy, "{one}");
+        assert_eq!(server.get(&format!("/api/v1/componentstatuses?fieldSelector=metadata.name%3D{name}")).await.1["items"], json!([one]));
+    }
+    assert_eq!(server.get("/api/v1/componentstatuses/other").await.0, 404);
+    assert_eq!(server.post("/api/v1/componentstatuses", json!({"metadata": {"name": "x"}})).await.0, 405);
+}
+
 const REQUESTS: &str = "/apis/certificates.k8s.io/v1/certificatesigningrequests";
 
 #[tokio::test]

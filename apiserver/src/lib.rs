@@ -28,6 +28,7 @@ pub mod audit;
 pub mod authn;
 pub mod authz;
 pub mod bootstrap;
+pub mod component_status;
 pub mod config;
 pub mod flow;
 pub mod grpc;
@@ -228,7 +229,7 @@ fn tokens(config: &Config) -> anyhow::Result<Tokens> {
 
 /// The kinds whose objects are kept.
 pub fn stored_kinds() -> Vec<&'static dyn balsa_api::kind::Kind> {
-    balsa_api::kinds::all().iter().copied().filter(|kind| kind.verbs().contains(&"get")).collect()
+    balsa_api::kinds::all().iter().copied().filter(|kind| kind.verbs().contains(&"watch")).collect()
 }
 
 async fn serve_grpc(

@@ -6,6 +6,7 @@ pub mod api_service;
 pub mod autoscaling;
 pub mod batch;
 pub mod certificates;
+mod component_status;
 pub mod config;
 pub mod csi;
 mod custom_resource_definition;
@@ -51,6 +52,7 @@ const OWN: &[&Definition] = &[
     &event::EVENT,
     &event::NEW_EVENT,
     &lease::LEASE,
+    &component_status::COMPONENT_STATUS,
     &workload::DEPLOYMENT,
     &workload::REPLICA_SET,
     &workload::REPLICATION_CONTROLLER,

@@ -24,7 +24,8 @@ fn collect() -> Map<String, Value> {
     let mut generator: SchemaGenerator = SchemaSettings::default().into_generator();
     collect! { generator;
         core::v1::{Namespace, Node, Pod, ConfigMap, Secret, ServiceAccount, Event, Binding, PodTemplate,
-            ReplicationController, Service, Endpoints, PersistentVolume, PersistentVolumeClaim, LimitRange, ResourceQuota}
+            ReplicationController, Service, Endpoints, PersistentVolume, PersistentVolumeClaim, LimitRange, ResourceQuota,
+            ComponentStatus}
         admissionregistration::v1::{MutatingAdmissionPolicy, MutatingAdmissionPolicyBinding, MutatingWebhookConfiguration,
             ValidatingAdmissionPolicy, ValidatingAdmissionPolicyBinding, ValidatingWebhookConfiguration}
         apps::v1::{Deployment, ReplicaSet, StatefulSet, DaemonSet, ControllerRevision}

@@ -104,7 +104,7 @@ pub fn resources(kinds: &[KindRef], group: &str, version: &str) -> Option<Value>
         let mut resource = json!({"name": names.plural, "singularName": names.singular, "namespaced": kind.namespaced(),
             "kind": names.kind, "verbs": kind.verbs()});
         name_shortly(*kind, &mut resource);
-        if kind.verbs().contains(&"get") {
+        if kind.verbs().contains(&"watch") {
             resource["storageVersionHash"] = json!(storage_hash(*kind));
         }
         resources.push(resource);

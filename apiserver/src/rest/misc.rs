@@ -319,12 +319,7 @@ impl Rest {
 
     /// `/healthz`, `/livez`, `/readyz`: whether the store answers and the state is loaded.
     async fn health(&self, of: &str, only: &str, verbose: bool) -> Answer {
-        let store = tokio::time::timeout(std::time::Duration::from_secs(2), self.api.store.revision()).await;
-        let store = match store {
-            Ok(Ok(_)) => Ok(()),
-            Ok(Err(error)) => Err(error.to_string()),
-            Err(_) => Err("the store does not answer in time".to_owned()),
-        };
+        let store = crate::component_status::store_health(&*self.api.store).await;
         let loaded = if self.api.caches.is_loaded() { Ok(()) } else { Err("the state is not loaded yet".to_owned()) };
         let complete = self.api.authorizer.is_complete();
         let roles = if complete { Ok(()) } else { Err("the bootstrap roles are not in place yet".to_owned()) };

@@ -159,6 +159,21 @@ impl Rest {
             Ok(self.shown(exchange, &found, true)?.one(status, state.value))
         };
         match verb {
+            "get" | "list" if path.group.is_empty() && path.resource == "componentstatuses" => {
+                use crate::watch_cache::{object::Object, selection::Selection};
+                call.warn("v1 ComponentStatus is deprecated in v1.19+".to_owned());
+                let shown = self.shown(exchange, &found, true)?;
+                let mut all = crate::component_status::all(&*api.store, &api.caches, shown.now).await.into_iter();
+                if verb == "get" {
+                    let named = all.find(|status| status["metadata"]["name"] == path.name);
+                    return Ok(shown.one(StatusCode::OK, named.ok_or_else(|| ApiError::not_found(&kind.gvr(), &path.name))?));
+                }
+                let query = list_query(kind, path, &exchange.query)?;
+                let selection = Selection::parse(kind, "", &query.labels, &query.fields)?;
+                let items = all.map(|status| Object::from_value(kind, &status, 0)).filter(|status| selection.matches(status));
+                let items = items.map(Into::into).collect();
+                Ok(shown.list(crate::pipeline::list::Listed { items, revision: 0, continue_token: String::new(), remaining: None }))
+            }
             "get" => {
                 let shown = self.shown(exchange, &found, true)?;
                 let seen = api.see(target, Version::parse(exchange.query.get("resourceVersion"))?).await?;

@@ -21,7 +21,7 @@ fn kind(word: &str) -> Option<&'static dyn Kind> {
     let is_called = |kind: &&&'static dyn Kind| {
         let names = kind.names();
         let called = names.plural == word || names.singular == word || names.short_names.contains(&word);
-        called && kind.verbs().contains(&"get") && (group.is_empty() || group.ends_with(names.group))
+        called && kind.verbs().contains(&"watch") && (group.is_empty() || group.ends_with(names.group))
     };
     balsa_api::kinds::all().iter().find(is_called).copied()
 }
