@@ -1,4 +1,4 @@
-//! Counts container exits for `kubelet_terminated_containers_total`.
+//! Container exits: their reasons, and their counts for `kubelet_terminated_containers_total`.
 
 use std::collections::BTreeMap;
 
@@ -6,6 +6,18 @@ use k8s_openapi::api::core::v1::Pod;
 use parking_lot::Mutex;
 
 use super::view::{self, Role};
+
+/// The reason of a container that exceeded its memory limit.
+pub const OOM_KILLED: &str = "OOMKilled";
+
+/// The reason that a container's status and the metric give for an exit.
+pub fn reason(exit_code: i32, oom_killed: bool) -> &'static str {
+    match exit_code {
+        _ if oom_killed => OOM_KILLED,
+        0 => "Completed",
+        _ => "Error",
+    }
+}
 
 /// Exits by container type, exit code and reason.
 pub type ExitCounts = BTreeMap<(&'static str, i32, &'static str), u64>;
@@ -22,12 +34,7 @@ impl Exits {
             Some(Role::Ephemeral) => "ephemeral_container",
             Some(Role::App) | None => "container",
         };
-        let reason = match exit_code {
-            _ if oom_killed => "OOMKilled",
-            0 => "Completed",
-            _ => "Error",
-        };
-        *self.0.lock().entry((container_type, exit_code, reason)).or_default() += 1;
+        *self.0.lock().entry((container_type, exit_code, reason(exit_code, oom_killed))).or_default() += 1;
     }
 
     /// The counts so far.

@@ -50,7 +50,7 @@ pub enum Admission {
 }
 
 /// Why a container ended that used more memory than it may.
-pub const OOM_KILLED: &str = "OOMKilled";
+pub use super::exits::OOM_KILLED;
 /// Why a container ended that the engine could not start.
 pub const START_ERROR: &str = "StartError";
 /// What failed is tried again after this time at the latest.
@@ -342,11 +342,7 @@ impl Observed {
                 started_at: Some(*started_at),
                 finished_at: *finished_at,
                 exit_code: *exit_code,
-                reason: match (oom_killed, exit_code) {
-                    (true, _) => OOM_KILLED,
-                    (false, 0) => "Completed",
-                    (false, _) => "Error",
-                },
+                reason: super::exits::reason(*exit_code, *oom_killed),
                 message: String::new(),
             },
         }
