@@ -24,7 +24,6 @@ pub mod owners;
 pub mod patch;
 pub mod pod;
 pub mod protobuf;
-pub mod quantity;
 pub mod quota;
 pub mod schedule;
 pub mod schema;
@@ -32,3 +31,5 @@ pub mod selector;
 pub mod status;
 pub mod table;
 pub mod validate;
+
+pub use balsa_cel::quantity;

@@ -18,6 +18,7 @@ mod kube;
 mod lexer;
 mod macros;
 mod parser;
+pub mod quantity;
 mod types;
 mod value;
 

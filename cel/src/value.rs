@@ -12,9 +12,9 @@ use crate::error::EvalError;
 use crate::kube::authz::Authz;
 use crate::kube::named::Format;
 use crate::kube::net::Cidr;
-use crate::kube::quantity::Quantity;
 use crate::kube::semver::Semver;
 use crate::kube::url::Url;
+use crate::quantity::Quantity;
 use crate::types::Type;
 
 /// A value whose fields are found out when asked for: the variables of an admission policy.

@@ -1,13 +1,13 @@
 //! Kubernetes quantities: `100m`, `1.5Gi`, `2e3`: parsing, the one canonical text, arithmetic, comparison.
 //!
-//! Held as nano-units in an `i128`, so nothing is lost between 1n and 2^63; finer than nano is rounded up, larger than
-//! 2^63-1 is cut off there, as in Kubernetes.
+//! Held as nano-units in an `i128`, so nothing is lost between 1n and 2^63; finer values are rounded up. Resource amounts are
+//! capped at 2^63-1. Defined here because CEL needs them too; other crates use `balsa_api::quantity`.
 
 use std::cmp::Ordering;
 use std::fmt;
 use std::str::FromStr;
 
-const NANO: i128 = 1_000_000_000;
+pub(crate) const NANO: i128 = 1_000_000_000;
 const MAX: i128 = i64::MAX as i128 * NANO;
 
 /// Which family of suffixes a quantity is written with.
@@ -28,27 +28,27 @@ pub struct Quantity {
     format: Format,
 }
 
-/// Why text is no quantity.
+/// Why text is not a quantity.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum ParseError {
     /// Not a number with a suffix.
     #[error("quantities must match the regular expression '^([+-]?[0-9.]+)([eEinumkKMGTP]*[-+]?[0-9]*)$'")]
     Format,
-    /// The number is fine, the suffix is none.
+    /// A valid number with an unknown suffix.
     #[error("unable to parse quantity's suffix")]
     Suffix,
 }
 
 impl Quantity {
-    /// Nothing.
+    /// Zero.
     pub const ZERO: Self = Self { nanos: 0, format: Format::DecimalSi };
 
-    /// So many whole units.
+    /// From whole units.
     pub fn from_units(units: i64, format: Format) -> Self {
         Self { nanos: i128::from(units) * NANO, format }
     }
 
-    /// So many thousandths.
+    /// From thousandths.
     pub fn from_millis(millis: i64) -> Self {
         Self { nanos: i128::from(millis) * 1_000_000, format: Format::DecimalSi }
     }
@@ -103,7 +103,7 @@ impl Quantity {
         Self { nanos: bounded(self.nanos.saturating_sub(other.nanos)), format }
     }
 
-    /// So many times as much.
+    /// The product.
     #[must_use]
     pub fn times(&self, factor: i64) -> Self {
         Self { nanos: bounded(self.nanos.saturating_mul(i128::from(factor))), format: self.format }
@@ -115,7 +115,7 @@ impl Quantity {
         self.nanos as f64 / NANO as f64
     }
 
-    /// From text; zero where it is none. For values that were checked before.
+    /// Parses already validated text; zero if it is invalid.
     pub fn lenient(text: &str) -> Self {
         text.parse().unwrap_or(Self::ZERO)
     }
@@ -188,65 +188,36 @@ fn suffix(text: &str) -> Option<(Format, i128, i32)> {
     }
 }
 
-/// `digits * 10^-scale * factor` in nanos, rounded away from zero and cut off at the maximum.
+/// `digits * 10^-fraction * base^exponent` in nanos, rounded up and saturating. Exact for any number of digits.
 fn to_nanos(digits: &str, fraction: usize, base: i128, exponent: i32) -> i128 {
-    let digits = digits.trim_start_matches('0');
-    if digits.is_empty() {
-        return 0;
-    }
-    let (power, twos) = if base == 10 { (exponent, 0) } else { (0, exponent) };
-    // The number is `digits * 10^ten * 2^twos` nanos.
-    let ten = i64::from(power) + 9 - i64::try_from(fraction).unwrap_or(i64::MAX);
-    let length = i64::try_from(digits.len()).unwrap_or(i64::MAX);
-    if length.saturating_add(ten) > 31 {
-        return MAX;
-    }
-    if length.saturating_add(ten) < -19 {
-        return 1;
-    }
-    // Digits beyond the thirty-sixth cannot matter but for rounding up.
-    let (kept, cut) = digits.split_at(digits.len().min(36));
-    let mut rest = cut.bytes().any(|b| b != b'0');
-    let mut ten = ten + i64::try_from(cut.len()).unwrap_or(0);
-    let mut value: i128 = kept.parse().unwrap_or(MAX);
-    // Shrink first so that the multiplication below cannot overflow for what fits at the end.
-    let mut twos = twos;
-    while twos > 0 && ten < 0 && value % 10 != 0 {
-        match value.checked_mul(2) {
-            Some(doubled) => value = doubled,
-            None => break,
-        }
-        twos -= 1;
-    }
-    while ten < 0 {
-        rest |= value % 10 != 0;
-        value /= 10;
-        ten += 1;
-    }
-    while ten > 0 {
-        value = match value.checked_mul(10) {
-            Some(value) => value,
-            None => return MAX,
-        };
-        ten -= 1;
-    }
-    while twos > 0 {
-        value = match value.checked_mul(2) {
-            Some(value) => value,
-            None => return MAX,
-        };
-        twos -= 1;
-    }
-    if rest {
-        value += 1;
-    }
-    value.min(MAX)
+    let (power, factor) = if base == 10 { (exponent, 1) } else { (0, 1_i128 << exponent) };
+    let ten_to = |power: i64| 10_i128.saturating_pow(power.clamp(0, 39) as u32);
+    let digit = |byte: u8| i128::from(byte - b'0');
+    // The number of digits before the decimal point, once the value is written in nanos.
+    let length = digits.len() as i64;
+    let point = length - fraction as i64 + i64::from(power) + 9;
+    let (whole, rest) = digits.split_at(point.clamp(0, length) as usize);
+    let whole = whole.bytes().fold(0_i128, |sum, byte| sum.saturating_mul(10).saturating_add(digit(byte)));
+    let rest = rest.bytes().rfold(0, |carry, byte| ceil_div(digit(byte) * factor + carry, 10));
+    whole.saturating_mul(ten_to(point - length)).saturating_mul(factor).saturating_add(ceil_div(rest, ten_to(-point)))
 }
 
 impl FromStr for Quantity {
     type Err = ParseError;
 
     fn from_str(text: &str) -> Result<Self, ParseError> {
+        Self::parse_wide(text).map(|wide| Self { nanos: bounded(wide.nanos), ..wide })
+    }
+}
+
+/// CEL computes with values beyond 2^63-1.
+impl Quantity {
+    pub(crate) fn from_nanos(nanos: i128) -> Self {
+        Self { nanos, format: Format::DecimalSi }
+    }
+
+    /// Caps only values with a binary suffix, as Kubernetes' parser does.
+    pub(crate) fn parse_wide(text: &str) -> Result<Self, ParseError> {
         let unsigned = text.strip_prefix(['+', '-']).unwrap_or(text);
         let end = unsigned.find(|c: char| !c.is_ascii_digit() && c != '.').unwrap_or(unsigned.len());
         let (number, rest) = unsigned.split_at(end);
@@ -261,6 +232,7 @@ impl FromStr for Quantity {
         let (whole, fraction) = number.split_once('.').unwrap_or((number, ""));
         let digits = format!("{whole}{fraction}");
         let nanos = to_nanos(&digits, fraction.len(), base, exponent);
+        let nanos = if format == Format::BinarySi { bounded(nanos) } else { nanos };
         let nanos = if text.starts_with('-') { -nanos } else { nanos };
         Ok(Self { nanos, format })
     }
@@ -306,10 +278,31 @@ mod tests {
     #[test]
     fn canonical_text() {
         for (input, output) in [
-            ("0", "0"), ("1000m", "1"), ("1024Mi", "1Gi"), ("0.5", "500m"), ("1.5Gi", "1536Mi"), ("100m", "100m"),
-            ("1e3", "1e3"), ("1E3", "1e3"), ("12e6", "12e6"), ("1000", "1k"), ("1024", "1024"), ("1Ki", "1Ki"), ("0.1n", "1n"), ("-1.5", "-1500m"),
-            ("0.5Ki", "512"), ("1000Ki", "1000Ki"), ("+5", "5"), ("10.", "10"), (".5", "500m"), ("1500M", "1500M"), ("0.001Ki", "1024m"),
-            ("9223372036854775807", "9223372036854775807"), ("99999999999999999999E", "9223372036854775807"), ("1u", "1u"), ("00012", "12"),
+            ("0", "0"),
+            ("1000m", "1"),
+            ("1024Mi", "1Gi"),
+            ("0.5", "500m"),
+            ("1.5Gi", "1536Mi"),
+            ("100m", "100m"),
+            ("1e3", "1e3"),
+            ("1E3", "1e3"),
+            ("12e6", "12e6"),
+            ("1000", "1k"),
+            ("1024", "1024"),
+            ("1Ki", "1Ki"),
+            ("0.1n", "1n"),
+            ("-1.5", "-1500m"),
+            ("0.5Ki", "512"),
+            ("1000Ki", "1000Ki"),
+            ("+5", "5"),
+            ("10.", "10"),
+            (".5", "500m"),
+            ("1500M", "1500M"),
+            ("0.001Ki", "1024m"),
+            ("9223372036854775807", "9223372036854775807"),
+            ("99999999999999999999E", "9223372036854775807"),
+            ("1u", "1u"),
+            ("00012", "12"),
         ] {
             let parsed: Quantity = input.parse().unwrap_or_else(|error| panic!("{input}: {error}"));
             assert_eq!(parsed.to_string(), output, "{input}");
@@ -318,16 +311,39 @@ mod tests {
 
     #[test]
     fn resources_count_in_thousandths() {
-        for (input, output) in [("0.0005", "1m"), ("1500u", "2m"), ("100m", "100m"), ("1Gi", "1Gi"), ("0.5Ki", "512"), ("-1u", "-1m")] {
+        for (input, output) in
+            [("0.0005", "1m"), ("1500u", "2m"), ("100m", "100m"), ("1Gi", "1Gi"), ("0.5Ki", "512"), ("-1u", "-1m")]
+        {
             assert_eq!(Quantity::lenient(input).in_millis().to_string(), output, "{input}");
         }
     }
 
     #[test]
+    fn long_fractions_are_exact() {
+        assert_eq!(Quantity::lenient("0.00000000005Ki").nanos(), 52);
+        assert_eq!(Quantity::lenient("1.00000000010Gi"), Quantity::lenient("1.0000000001Gi"));
+        assert_eq!(Quantity::lenient(&format!("1.{}1", "0".repeat(50))).nanos(), NANO + 1);
+        assert_eq!(Quantity::lenient("1e-2147483648").nanos(), 1);
+    }
+
+    #[test]
+    fn wide_parsing_caps_only_binary_suffixes() {
+        let nanos = |text| Quantity::parse_wide(text).expect("a quantity").nanos();
+        assert_eq!([nanos("9Ei"), nanos("10E"), nanos("1e2147483647")], [MAX, 10_i128.pow(28), i128::MAX]);
+    }
+
+    #[test]
     fn refuses() {
         for (input, error) in [
-            ("", ParseError::Format), ("abc", ParseError::Format), ("1x", ParseError::Format), ("1 Gi", ParseError::Format),
-            ("1.2.3", ParseError::Format), ("1ki", ParseError::Suffix), ("1Mm", ParseError::Suffix), ("1e", ParseError::Suffix), ("1GiB", ParseError::Format),
+            ("", ParseError::Format),
+            ("abc", ParseError::Format),
+            ("1x", ParseError::Format),
+            ("1 Gi", ParseError::Format),
+            ("1.2.3", ParseError::Format),
+            ("1ki", ParseError::Suffix),
+            ("1Mm", ParseError::Suffix),
+            ("1e", ParseError::Suffix),
+            ("1GiB", ParseError::Format),
         ] {
             assert_eq!(input.parse::<Quantity>().map(|q| q.to_string()), Err(error), "{input}");
         }
