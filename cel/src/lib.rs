@@ -7,6 +7,7 @@
 mod ast;
 mod budget;
 mod check;
+pub mod cidr;
 pub mod duration;
 mod compare;
 mod cost;

@@ -3,10 +3,9 @@
 use std::net::SocketAddr;
 use std::path::PathBuf;
 
+use balsa_api::cidr::Cidr;
 use balsa_process::tls::TlsFiles;
 use clap::Parser;
-
-use crate::node_ipam::plan::Cidr;
 
 /// What retries, replaces and cleans up.
 #[derive(Debug, Clone, Parser)]

@@ -3,9 +3,9 @@
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::path::PathBuf;
 
+use balsa_api::cidr::Cidr;
 use balsa_process::tls::TlsFiles;
 
-use crate::network::cidr::Cidr;
 use crate::quantity;
 use crate::settings::Settings;
 use crate::settings::file::{CrashLoop, Fields};

@@ -95,12 +95,6 @@ fn is_email(text: &str) -> bool {
     (quoted || dotted(local)) && (dotted(domain) || (domain.starts_with('[') && domain.ends_with(']')))
 }
 
-fn is_cidr(text: &str) -> bool {
-    let Some((address, bits)) = text.split_once('/') else { return false };
-    let bits_up_to = |max: u8| !bits.is_empty() && bits.bytes().all(|byte| byte.is_ascii_digit()) && bits.parse().is_ok_and(|bits: u8| bits <= max);
-    (address.parse::<Ipv4Addr>().is_ok() && bits_up_to(32)) || (address.parse::<Ipv6Addr>().is_ok() && bits_up_to(128))
-}
-
 fn is_mac(text: &str) -> bool {
     let groups = |separator: char, width: usize, counts: [usize; 3]| {
         let parts: Vec<&str> = text.split(separator).collect();
@@ -168,7 +162,7 @@ pub fn fits(format: &str, text: &str) -> bool {
         "hostname" => is_hostname(text),
         "ipv4" => text.parse::<Ipv4Addr>().is_ok(),
         "ipv6" => text.parse::<Ipv6Addr>().is_ok(),
-        "cidr" => is_cidr(text),
+        "cidr" => crate::cidr::split_cidr(text).is_some(),
         "mac" => is_mac(text),
         "uuid" => is_uuid(text, None),
         "uuid3" => is_uuid(text, Some('3')),

@@ -1,6 +1,8 @@
 //! What is wrong with a piece of text: names, labels, keys. Each function returns Kubernetes' sentences, none for text
 //! that is fine.
 
+use crate::cidr::{has_padded_prefix, network_address, split_cidr};
+
 const LABEL: &str = "[a-z0-9]([-a-z0-9]*[a-z0-9])?";
 const LABEL_TEXT: &str = "a lowercase RFC 1123 label must consist of lower case alphanumeric characters or '-', and must \
                           start and end with an alphanumeric character";
@@ -250,22 +252,10 @@ pub fn address_problems(text: &str) -> Vec<String> {
 
 /// The canonical form of a network such as `10.96.0.0/16`, with nothing set behind its prefix; or what is wrong with it.
 fn network(text: &str) -> Result<String, String> {
-    use std::net::IpAddr;
     let malformed = || "must be a valid CIDR value, (e.g. 10.9.8.0/24 or 2001:db8::/64)".to_owned();
-    let (address, length) = text.split_once('/').ok_or_else(malformed)?;
-    let (Ok(address), Ok(bits)) = (address.parse::<IpAddr>(), length.parse::<u32>()) else { return Err(malformed()) };
-    let base = match address {
-        IpAddr::V4(address) if bits <= 32 => {
-            let mask = u32::MAX.checked_shl(32 - bits).unwrap_or(0);
-            IpAddr::from((u32::from(address) & mask).to_be_bytes())
-        }
-        IpAddr::V6(address) if bits <= 128 => {
-            let mask = u128::MAX.checked_shl(128 - bits).unwrap_or(0);
-            IpAddr::from((u128::from(address) & mask).to_be_bytes())
-        }
-        IpAddr::V4(_) | IpAddr::V6(_) => return Err(malformed()),
-    };
-    if bits.to_string() != length {
+    let (address, bits) = split_cidr(text).ok_or_else(malformed)?;
+    let base = network_address(address, bits);
+    if has_padded_prefix(text) {
         return Err("must not have leading 0s in IP or prefix length".to_owned());
     }
     if base != address {

@@ -7,6 +7,8 @@ use std::fmt;
 use std::net::Ipv4Addr;
 use std::str::FromStr;
 
+use balsa_api::cidr::{Cidr, split_cidr};
+
 /// A range of numbers, both ends included, with the first number of its upper band.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Band {
@@ -46,8 +48,7 @@ fn reserved(size: u32, min: u32, max: u32, step: u32) -> u32 {
 pub struct Network {
     /// As it was written.
     pub text: String,
-    base: u32,
-    bits: u32,
+    range: Cidr,
     band: Band,
 }
 
@@ -55,45 +56,39 @@ impl FromStr for Network {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        Self::parse_masked(text).ok_or_else(|| format!("{text:?} is no IPv4 network with room for addresses"))
+        Self::parse_masked(text).ok_or_else(|| format!("{text:?} is not an IPv4 range with a prefix length of at most 30"))
     }
 }
 
 impl Default for Network {
     /// `10.96.0.0/16`
     fn default() -> Self {
-        let base = u32::from(Ipv4Addr::new(10, 96, 0, 0));
-        Self { text: "10.96.0.0/16".to_owned(), base, bits: 16, band: Band { first: base + 1, last: base + 0xfffe, upper: base + 257 } }
+        Self::parse("10.96.0.0/16").expect("a valid range")
     }
 }
 
 impl Network {
     /// From `10.96.0.0/16`. `None`: no IPv4 network, one with something behind its prefix, or without room for an address.
     pub fn parse(text: &str) -> Option<Self> {
-        let (base, bits) = text.split_once('/')?;
-        let (base, bits) = (u32::from(base.parse::<Ipv4Addr>().ok()?), bits.parse::<u32>().ok().filter(|bits| *bits <= 30)?);
-        let size = u32::MAX.checked_shr(bits).unwrap_or(0);
-        if base & size != 0 {
+        let range = text.parse::<Cidr>().ok().filter(|range| range.prefix() <= 30)?;
+        if split_cidr(text)?.0 != range.address() {
             return None;
         }
-        // Neither the network's own address nor the one for all.
-        let band = Band::new(base + 1, base + size - 1, reserved(size.saturating_add(1), 16, 256, 16))?;
-        Some(Self { text: text.to_owned(), base, bits, band })
+        // The network and broadcast addresses are not usable.
+        let (first, last) = (u32::from(range.address()), u32::from(range.broadcast()));
+        let band = Band::new(first + 1, last - 1, reserved((last - first).saturating_add(1), 16, 256, 16))?;
+        Some(Self { text: text.to_owned(), range, band })
     }
 
     /// As [`Self::parse`], but what is behind the prefix is ignored, as Kubernetes does with flags: `172.20.1.0/12` is
     /// `172.16.0.0/12`.
     pub fn parse_masked(text: &str) -> Option<Self> {
-        let (base, bits) = text.split_once('/')?;
-        let (base, bits) = (u32::from(base.parse::<Ipv4Addr>().ok()?), bits.parse::<u32>().ok().filter(|bits| *bits <= 30)?);
-        let mask = u32::MAX.checked_shl(32 - bits).unwrap_or(0);
-        Self::parse(&format!("{}/{bits}", Ipv4Addr::from(base & mask)))
+        Self::parse(&text.parse::<Cidr>().ok()?.to_string())
     }
 
     /// Whether the address belongs to the network, usable or not.
     pub fn contains(&self, address: Ipv4Addr) -> bool {
-        let mask = u32::MAX.checked_shl(32 - self.bits).unwrap_or(0);
-        u32::from(address) & mask == self.base
+        self.range.contains(address)
     }
 
     /// Whether a Service can have the address.
@@ -129,7 +124,7 @@ impl std::str::FromStr for PortRange {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        let wrong = || format!("{text:?} is no range of ports such as 30000-32767");
+        let wrong = || format!("{text:?} is not a port range such as 30000-32767");
         let (first, last) = text.split_once('-').ok_or_else(wrong)?;
         let (first, last) = (first.trim().parse().map_err(|_| wrong())?, last.trim().parse().map_err(|_| wrong())?);
         if first == 0 || first > last { Err(wrong()) } else { Ok(Self { first, last }) }

@@ -1,8 +1,9 @@
 //! `ip()` and `cidr()`: addresses and networks, strictly parsed.
 
 use std::fmt;
-use std::net::{IpAddr, Ipv6Addr};
+use std::net::IpAddr;
 
+use crate::cidr::{has_padded_prefix, network_address, split_cidr};
 use crate::error::EvalError;
 use crate::functions::{Answer, Args, Line};
 use crate::value::Value;
@@ -112,35 +113,21 @@ fn mapped(ip: IpAddr) -> bool {
 
 fn parse_cidr(text: &str) -> Result<Cidr, String> {
     let bad = || format!("network address parse error during conversion from string: netip.ParsePrefix({text:?})");
-    let (address, bits) = text.rsplit_once('/').ok_or_else(|| format!("{}: no '/'", bad()))?;
+    let (address, _) = text.rsplit_once('/').ok_or_else(|| format!("{}: no '/'", bad()))?;
     if address.contains('%') {
         return Err(format!("{}: IPv6 zones cannot be present in a prefix", bad()));
     }
     let address: IpAddr = address.parse().map_err(|_| format!("{}: unable to parse IP", bad()))?;
-    let plain =
-        !bits.is_empty() && bits.bytes().all(|c| c.is_ascii_digit()) && (bits == "0" || !bits.starts_with('0'));
-    let size = if address.is_ipv4() { 32 } else { 128 };
-    match bits.parse::<u8>() {
-        Ok(_) if mapped(address) => Err(format!("IPv4-mapped IPv6 address {text:?} is not allowed")),
-        Ok(bits) if plain && bits <= size => Ok(Cidr { address, bits }),
+    match split_cidr(text) {
+        Some(_) if mapped(address) => Err(format!("IPv4-mapped IPv6 address {text:?} is not allowed")),
+        Some((address, bits)) if !has_padded_prefix(text) => Ok(Cidr { address, bits }),
         _ => Err(format!("{}: prefix length out of range", bad())),
     }
 }
 
 impl Cidr {
     fn masked(self) -> Self {
-        let keep = |size: u32, bits: u8| size - u32::from(bits);
-        let address = match self.address {
-            IpAddr::V4(v4) => {
-                let mask = u32::MAX.checked_shl(keep(32, self.bits)).unwrap_or(0);
-                IpAddr::V4((u32::from(v4) & mask).into())
-            }
-            IpAddr::V6(v6) => {
-                let mask = u128::MAX.checked_shl(keep(128, self.bits)).unwrap_or(0);
-                IpAddr::V6(Ipv6Addr::from(u128::from(v6) & mask))
-            }
-        };
-        Self { address, bits: self.bits }
+        Self { address: network_address(self.address, self.bits), bits: self.bits }
     }
 
     fn contains(self, ip: IpAddr) -> bool {

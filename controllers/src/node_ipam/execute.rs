@@ -4,13 +4,14 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use balsa_api::cidr::Cidr;
 use balsa_client::{Cause, Error, Patch};
 use k8s_openapi::api::core::v1::Node;
 use serde_json::json;
 use tokio_util::sync::CancellationToken;
 
 use super::observe;
-use super::plan::{self, Action, Cidr, Given};
+use super::plan::{self, Action, Given};
 use crate::runtime::{Context, Reconciler, Workers};
 
 /// The address controller.

@@ -2,61 +2,15 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
-use std::net::Ipv4Addr;
-use std::str::FromStr;
 use std::sync::Arc;
 
+use balsa_api::cidr::Cidr;
 use k8s_openapi::api::core::v1::Node;
 
 use crate::common::{Note, Plan};
 
 /// Prefix length of a node's range.
 pub const NODE_PREFIX: u8 = 24;
-
-/// An IPv4 range.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Cidr {
-    first: u32,
-    prefix: u8,
-}
-
-impl Cidr {
-    fn mask(prefix: u8) -> u32 {
-        u32::MAX.checked_shl(32 - u32::from(prefix)).unwrap_or(0)
-    }
-
-    fn overlaps(self, other: Self) -> bool {
-        let mask = Self::mask(self.prefix.min(other.prefix));
-        self.first & mask == other.first & mask
-    }
-
-    /// How many node ranges fit.
-    pub fn capacity(self) -> u32 {
-        1u32.checked_shl(u32::from(NODE_PREFIX.saturating_sub(self.prefix))).unwrap_or(0)
-    }
-
-    fn slice(self, index: u32) -> Self {
-        Self { first: self.first + (index << (32 - NODE_PREFIX)), prefix: NODE_PREFIX }
-    }
-}
-
-impl FromStr for Cidr {
-    type Err = String;
-
-    fn from_str(text: &str) -> Result<Self, String> {
-        let problem = || format!("{text:?} is no IPv4 range such as 10.244.0.0/16");
-        let (address, prefix) = text.split_once('/').ok_or_else(problem)?;
-        let address: Ipv4Addr = address.parse().map_err(|_| problem())?;
-        let prefix: u8 = prefix.parse().ok().filter(|prefix| *prefix <= 32).ok_or_else(problem)?;
-        Ok(Self { first: u32::from(address) & Self::mask(prefix), prefix })
-    }
-}
-
-impl fmt::Display for Cidr {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}/{}", Ipv4Addr::from(self.first), self.prefix)
-    }
-}
 
 /// A range that was given to a node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -125,22 +79,19 @@ pub fn plan(cluster: Cidr, observed: &Observed) -> Plan<Action> {
         .filter(|node| !given(node).is_some_and(|given| given.written))
         .collect();
     waiting.sort_by(|a, b| a.metadata.name.cmp(&b.metadata.name));
-    let mut index = 0;
+    let mut candidates = cluster.subnets(NODE_PREFIX);
     for node in waiting {
         let (name, uid) = (node.metadata.name.clone().unwrap_or_default(), node.metadata.uid.clone().unwrap_or_default());
         if let Some(Given { cidr, .. }) = given(node) {
             plan.actions.push(Action::Assign { node: name, uid, cidr: *cidr });
             continue;
         }
-        let free = (index..cluster.capacity()).find(|index| !taken.iter().any(|other| other.overlaps(cluster.slice(*index))));
-        let Some(free) = free else {
+        let Some(cidr) = candidates.find(|candidate| !taken.iter().any(|other| other.overlaps(*candidate))) else {
             let text = format!("Node {name} status is now: CIDRNotAvailable");
             plan.reasons.push(format!("no free range in {cluster} for {name}"));
             plan.actions.push(Action::Note { node: name, note: Note::normal("CIDRNotAvailable", text) });
             continue;
         };
-        index = free + 1;
-        let cidr = cluster.slice(free);
         taken.insert(cidr);
         plan.actions.push(Action::Assign { node: name, uid, cidr });
     }

@@ -13,11 +13,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
+use balsa_api::cidr::Cidr;
 use k8s_openapi::api::core::v1::Service;
 use k8s_openapi::api::discovery::v1::EndpointSlice;
 
 use super::wire::{Data, Name, Record, Reply, code, kind};
-use crate::network::cidr::Cidr;
 use crate::network::service::plan::SERVICE_NAME;
 
 /// Seconds that an answer may be remembered.

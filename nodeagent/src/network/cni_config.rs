@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::path::Path;
 
+use balsa_api::cidr::Cidr;
 use balsa_api::quantity::Quantity;
 use serde_json::{Map, Value, json};
 
-use super::cidr::Cidr;
 use crate::runtime::HostPort;
 
 /// Versions of the protocol that are known here, oldest first.

@@ -16,13 +16,13 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use std::time::{Duration, Instant};
 
+use balsa_api::cidr::Cidr;
 use k8s_openapi::api::core::v1::Service;
 use k8s_openapi::api::discovery::v1::EndpointSlice;
 use nix::sched::{CloneFlags, setns};
 use serde_json::{Value, json};
 
 use super::cable;
-use super::cidr::Cidr;
 use super::nft;
 use super::policy::{self, LocalPod, PolicyPod};
 use super::service::plan::Plan;

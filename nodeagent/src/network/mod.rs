@@ -34,7 +34,6 @@
 //! IPv4 only. Nodes must reach each other without a router between them (next hops are node addresses).
 
 pub mod cable;
-pub mod cidr;
 pub mod cni;
 pub mod cni_config;
 pub mod netns;
@@ -57,11 +56,11 @@ use std::net::{IpAddr, Ipv4Addr};
 use std::path::PathBuf;
 use std::sync::Arc;
 
+use balsa_api::cidr::Cidr;
 use parking_lot::Mutex;
 use tokio::sync::Mutex as AsyncMutex;
 
 use crate::runtime::{HostPort, PodRef, RuntimeError, RuntimeResult};
-use cidr::Cidr;
 use cni::Plugins;
 use policy::LocalPod;
 use records::{Record, Records};

@@ -3,7 +3,8 @@
 //! A pod that cannot stay is detached before the new plugins give out any address. Its sandbox then reads as not ready,
 //! and the pod's worker replaces it.
 
-use super::cidr::Cidr;
+use balsa_api::cidr::Cidr;
+
 use super::cni::{Plugins, Request};
 use super::cni_config::{self, ConfigList};
 use super::records::Record;

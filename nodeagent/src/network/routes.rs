@@ -6,13 +6,13 @@
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr};
 
+use balsa_api::cidr::Cidr;
 use futures::TryStreamExt as _;
 use rtnetlink::packet_route::address::AddressAttribute;
 use rtnetlink::packet_route::route::{RouteAddress, RouteAttribute, RouteMessage, RouteProtocol, RouteType};
 use rtnetlink::{Handle, RouteMessageBuilder};
 
 use super::Peer;
-use super::cidr::Cidr;
 
 /// Marks our routes; free in the kernel's list and in iproute2's.
 const PROTOCOL: u8 = 98;

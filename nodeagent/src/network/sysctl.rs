@@ -6,10 +6,9 @@ use std::path::PathBuf;
 use std::process::Stdio;
 use std::time::Duration;
 
+use balsa_api::cidr::Cidr;
 use nix::mount::{MsFlags, mount};
 use tokio::process::Command;
-
-use super::cidr::Cidr;
 
 /// `iptables` that takes longer is killed.
 const DEADLINE: Duration = Duration::from_secs(10);

@@ -5,7 +5,8 @@
 
 use std::collections::BTreeMap;
 
-use super::cidr::Cidr;
+use balsa_api::cidr::Cidr;
+
 use super::nft;
 use super::service::backends::Target;
 use super::service::conntrack;

@@ -6,12 +6,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::Ipv4Addr;
 
+use balsa_api::cidr::Cidr;
 use balsa_api::pod::selector_matches;
 use k8s_openapi::api::networking::v1::{NetworkPolicy, NetworkPolicyPeer, NetworkPolicyPort};
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 
 use super::{Inputs, LocalPod, PolicyPod};
-use crate::network::cidr::Cidr;
 use crate::network::service::backends::Protocol;
 
 /// Who is at the other end.

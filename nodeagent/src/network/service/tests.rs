@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::net::Ipv4Addr;
 
+use balsa_api::cidr::Cidr;
 use k8s_openapi::api::core::v1::Service;
 use k8s_openapi::api::discovery::v1::EndpointSlice;
 use proptest::prelude::*;
@@ -10,7 +11,6 @@ use serde_json::{Value, json};
 
 use super::plan::{Node, Plan, Verdict, plan};
 use super::text::{Names, replacement, update};
-use crate::network::cidr::Cidr;
 
 pub(in crate::network) fn service(name: &str, spec: Value, status: Value) -> Service {
     let object = json!({"metadata": {"name": name, "namespace": "ns"}, "spec": spec, "status": status});

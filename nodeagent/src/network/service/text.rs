@@ -6,8 +6,9 @@
 use std::collections::BTreeSet;
 use std::fmt::Write as _;
 
+use balsa_api::cidr::Cidr;
+
 use super::plan::{MARK, MASQUERADE, Plan, REFUSE, Verdict};
-use crate::network::cidr::Cidr;
 
 /// Maps and sets that every table has, emptied before an update: (kind, name, type).
 const FIXED: [(&str, &str, &str); 7] = [
