@@ -173,7 +173,7 @@ async fn state(server: &Server) -> BTreeMap<String, u64> {
 
 /// Whether a request of this path may have changed what lies under this key.
 fn may_change(asked: &Asked, key: &str) -> bool {
-    let decoded = crate::rest::route::percent_decoded(&asked.path);
+    let decoded = balsa_process::query::percent_decoded(&asked.path);
     let parts: Vec<&str> = decoded.split('/').filter(|part| !part.is_empty()).collect();
     let Some(at) = parts.iter().position(|part| *part == "namespaces") else { return false };
     let (namespace, plural) = (parts.get(at + 1).copied().unwrap_or_default(), parts.get(at + 2).copied().unwrap_or_default());

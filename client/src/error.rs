@@ -105,14 +105,7 @@ pub(crate) fn from_status(status: &Status) -> Error {
 
 /// Whether the request certainly never left this process: no connection could be made.
 pub(crate) fn was_never_sent(status: &Status) -> bool {
-    let mut source: Option<&(dyn std::error::Error + 'static)> = std::error::Error::source(status);
-    while let Some(error) = source {
-        if error.is::<tonic::ConnectError>() {
-            return true;
-        }
-        source = error.source();
-    }
-    false
+    balsa_process::errors::causes(status).any(|cause| cause.is::<tonic::ConnectError>())
 }
 
 /// The gRPC status that carries `error`, as the apiserver sends it.

@@ -8,6 +8,7 @@
 pub mod accept;
 pub mod backoff;
 pub mod clock;
+pub mod errors;
 pub mod failpoint;
 pub mod hop_by_hop;
 pub mod https;
@@ -15,6 +16,7 @@ pub mod identity;
 pub mod memory;
 pub mod observe;
 pub mod pki;
+pub mod query;
 pub mod recent_log;
 pub mod service;
 pub mod shutdown;

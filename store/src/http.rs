@@ -6,6 +6,7 @@ use axum::extract::{RawQuery, State};
 use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
+use balsa_process::query::Query;
 use balsa_proto::etcd::etcdserverpb::RangeRequest;
 use prometheus_client::registry::Registry;
 use serde_json::json;
@@ -27,12 +28,6 @@ pub fn routes(service: Service, registry: Arc<Registry>) -> axum::Router {
         .route("/version", get(version))
         .route("/metrics", get(metrics))
         .with_state(Shared { service, registry })
-}
-
-/// The values of a query's parameter.
-fn values(query: Option<&str>, name: &str) -> Vec<String> {
-    let pairs = query.unwrap_or_default().split('&').filter_map(|pair| pair.split_once('='));
-    pairs.filter(|(key, value)| *key == name && !value.is_empty()).map(|(_, value)| value.to_owned()).collect()
 }
 
 impl Shared {
@@ -58,8 +53,9 @@ fn answer(status: StatusCode, content_type: &'static str, body: String) -> Respo
 
 /// As etcd says it: 200 and `true`, or 503 and why not.
 async fn health(State(shared): State<Shared>, RawQuery(query): RawQuery) -> Response {
-    let serializable = values(query.as_deref(), "serializable").first().is_some_and(|value| value == "true");
-    let found = shared.health(&values(query.as_deref(), "exclude"), serializable).await;
+    let query = Query::parse(&query.unwrap_or_default());
+    let excluded: Vec<String> = query.all("exclude").into_iter().map(str::to_owned).collect();
+    let found = shared.health(&excluded, query.get("serializable") == "true").await;
     shared.service.count_health(found.is_ok());
     match found {
         Ok(()) => answer(StatusCode::OK, "application/json", json!({"health": "true", "reason": ""}).to_string()),
@@ -74,9 +70,9 @@ type Check = (&'static str, Result<(), String>);
 
 /// The checks one by one, without those that the query leaves out.
 fn checked(checks: Vec<Check>, query: Option<&str>) -> Response {
-    let left_out = values(query, "exclude");
-    let verbose = query.is_some_and(|query| query.split('&').any(|pair| pair == "verbose" || pair.starts_with("verbose=")));
-    let checks: Vec<_> = checks.into_iter().filter(|(name, _)| !left_out.iter().any(|left| left == name)).collect();
+    let query = Query::parse(query.unwrap_or_default());
+    let (left_out, verbose) = (query.all("exclude"), query.has("verbose"));
+    let checks: Vec<_> = checks.into_iter().filter(|(name, _)| !left_out.contains(name)).collect();
     let lines = checks.iter().map(|(name, found)| match found {
         Ok(()) => format!("[+]{name} ok\n"),
         Err(problem) => format!("[-]{name} failed: {problem}\n"),

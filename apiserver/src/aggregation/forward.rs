@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use axum::body::Body;
 use balsa_api::status::ApiResult;
+use balsa_process::errors::error_chain;
 use balsa_process::hop_by_hop;
 use http::{HeaderMap, HeaderName, HeaderValue, Request, Response, StatusCode, Uri, header};
 use hyper::body::Incoming;
@@ -15,7 +16,7 @@ use tokio_rustls::TlsConnector;
 
 use super::Remote;
 use crate::authn::Caller;
-use crate::proxy::{Client, connect, headers, said};
+use crate::proxy::{Client, connect, headers};
 use crate::rest::answer::Answer;
 use crate::rest::negotiate::Accepted;
 use crate::rest::resource::attributes;
@@ -126,7 +127,7 @@ impl Rest {
             let name = ServerName::try_from(remote.host()).map_err(|error| error.to_string())?;
             let stream = TlsConnector::from(Arc::new(config)).connect(name, dialed.stream).await;
             let stream = stream.map_err(|error| format!("{}: {error}", dialed.to))?;
-            http1::handshake(TokioIo::new(stream)).await.map_err(said)
+            http1::handshake(TokioIo::new(stream)).await.map_err(|error| error_chain(&error))
         };
         let late = || "context deadline exceeded (Client.Timeout exceeded while awaiting headers)".to_owned();
         let (mut sender, driver) = tokio::time::timeout(CONNECT, connecting).await.unwrap_or_else(|_| Err(late()))?;
@@ -135,7 +136,7 @@ impl Rest {
                 tracing::debug!(%error, "a connection to an aggregated server ended");
             }
         });
-        sender.send_request(request).await.map_err(said)
+        sender.send_request(request).await.map_err(|error| error_chain(&error))
     }
 }
 

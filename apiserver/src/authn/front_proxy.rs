@@ -133,7 +133,7 @@ fn caller(flags: &FrontProxyFlags, headers: &HeaderMap) -> Option<Caller> {
         let prefix = prefix.to_ascii_lowercase();
         for (name, value) in headers {
             if let (Some(key), Ok(text)) = (name.as_str().strip_prefix(prefix.as_str()), value.to_str()) {
-                let key = crate::rest::route::percent_decoded(key);
+                let key = balsa_process::query::percent_decoded(key);
                 caller.extra.entry(key).or_default().push(text.to_owned());
             }
         }

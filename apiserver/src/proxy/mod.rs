@@ -23,6 +23,7 @@ use std::time::Duration;
 use axum::body::Body;
 use balsa_api::kind::Kind;
 use balsa_api::status::{ApiError, ApiResult};
+use balsa_process::errors::error_chain;
 use balsa_process::hop_by_hop;
 use balsa_proto::node::{PortForwardStart, ReadResponse};
 use http::{HeaderValue, Method, Request, Response, StatusCode, Uri, header};
@@ -122,9 +123,9 @@ impl Rest {
         let answered = tokio::time::timeout(HANDSHAKE, async {
             if backend.tls {
                 let stream = connect::tls(connection, backend.address).await?;
-                http1::handshake(TokioIo::new(Box::new(stream) as Box<dyn connect::Stream>)).await.map_err(said)
+                http1::handshake(TokioIo::new(Box::new(stream) as Box<dyn connect::Stream>)).await.map_err(|error| error_chain(&error))
             } else {
-                http1::handshake(TokioIo::new(Box::new(connection) as Box<dyn connect::Stream>)).await.map_err(said)
+                http1::handshake(TokioIo::new(Box::new(connection) as Box<dyn connect::Stream>)).await.map_err(|error| error_chain(&error))
             }
         });
         let late = || "net/http: TLS handshake timeout".to_owned();
@@ -139,7 +140,7 @@ impl Rest {
             prefix: cut.prefix.to_owned(),
             hosts: vec![authority(backend), host_of(&request).to_owned()],
         };
-        let response = sender.send_request(request).await.map_err(|error| unreachable_service(said(error)))?;
+        let response = sender.send_request(request).await.map_err(|error| unreachable_service(error_chain(&error)))?;
         match ours {
             Some(ours) => self.join(ours, response),
             None => Ok(answer(response, links)),
@@ -237,17 +238,6 @@ fn authority(backend: &Backend) -> String {
 
 fn unreachable_service(text: String) -> ApiError {
     ApiError::unavailable(format!("error trying to reach service: {text}"))
-}
-
-/// An error with what is behind it.
-pub(crate) fn said(error: hyper::Error) -> String {
-    let mut text = error.to_string();
-    let mut source = std::error::Error::source(&error);
-    while let Some(inner) = source {
-        text = format!("{text}: {inner}");
-        source = inner.source();
-    }
-    text
 }
 
 /// What the client called us: `Host`, or the authority of HTTP/2.

@@ -6,9 +6,10 @@ use std::sync::{Arc, Weak};
 use async_trait::async_trait;
 use balsa_api::kind::Kind;
 use balsa_api::status::{ApiError, ApiResult};
+use balsa_process::query::Query;
 use serde_json::{Value, json};
 
-use super::route::{Query, ResourcePath};
+use super::route::ResourcePath;
 use super::{Exchange, Rest};
 use crate::admission::hooks::webhook::client::Dial;
 use crate::admission::{Operation, Review, hooks};

@@ -1,13 +1,13 @@
 //! Who sends a request: front proxy, client certificate, bearer token or nobody, and whom they act as.
 
 use balsa_api::status::{ApiError, ApiResult};
+use balsa_process::query::percent_decoded;
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use http::request::Parts;
 use http::{HeaderMap, HeaderName, header};
 use k8s_openapi::jiff::Timestamp;
 
-use super::route::percent_decoded;
 use super::{Peer, Rest, header_text};
 use crate::authn::front_proxy::FrontProxy;
 use crate::authn::{AUTHENTICATED, Caller, SERVICE_ACCOUNTS, UNAUTHENTICATED};

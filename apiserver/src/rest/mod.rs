@@ -22,6 +22,7 @@ use std::time::Duration;
 
 use axum::body::Body;
 use balsa_api::status::{ApiError, ApiResult};
+use balsa_process::query::Query;
 use http::request::Parts;
 use http::{HeaderMap, HeaderName, HeaderValue, Method, Request, Response, StatusCode, header};
 use k8s_openapi::jiff::{SignedDuration, Timestamp};
@@ -39,7 +40,7 @@ use crate::pipeline::{Api, Call, FieldValidation, store_error};
 use crate::streaming::Streaming;
 use answer::Answer;
 use negotiate::Accepted;
-use route::{Query, ResourcePath, Route};
+use route::{ResourcePath, Route};
 
 /// What the REST side needs besides the pipeline.
 pub struct Rest {

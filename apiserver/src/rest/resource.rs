@@ -5,12 +5,13 @@ use balsa_api::kind::{Kind, KindRef, Part};
 use balsa_api::meta::GroupVersionResource;
 use balsa_api::status::{ApiError, ApiResult};
 use balsa_api::table::IncludeObject;
+use balsa_process::query::Query;
 use http::{Request, Response, StatusCode};
 use serde_json::{Value, json};
 
 use super::answer::{Answer, success};
 use super::negotiate::{Form, no_stream, view};
-use super::route::{Query, ResourcePath};
+use super::route::ResourcePath;
 use super::view::Shown;
 use super::watch::WatchQuery;
 use super::{Exchange, Rest, decode, watch};
@@ -391,7 +392,7 @@ impl Rest {
         let node_name = value::text(&pod, "/spec/nodeName").to_owned();
         let node_address = if node_name.is_empty() { String::new() } else { self.node_address(&node_name).await? };
         let pod = serde_json::from_value(pod).map_err(|error| ApiError::internal(format!("the stored pod is malformed: {error}")))?;
-        let target = StreamTarget { kind: stream, pod, node_name, node_address, query: exchange.raw_query.clone() };
+        let target = StreamTarget { kind: stream, pod, node_name, node_address, query: exchange.query.clone() };
         Ok(self.streaming.handle(request, target).await)
     }
 

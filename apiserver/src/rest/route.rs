@@ -1,72 +1,7 @@
 //! What a path and a method ask for. Pure.
 
+use balsa_process::query::{Query, percent_decoded};
 use http::Method;
-
-/// A query string, decoded.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Query {
-    pairs: Vec<(String, String)>,
-}
-
-impl Query {
-    /// From the raw text behind the `?`.
-    pub fn parse(raw: &str) -> Self {
-        let pairs = raw.split('&').filter(|part| !part.is_empty()).map(|part| {
-            let (key, value) = part.split_once('=').unwrap_or((part, ""));
-            (decode(key, true), decode(value, true))
-        });
-        Self { pairs: pairs.collect() }
-    }
-
-    /// A parameter's first value; empty where it is absent.
-    pub fn get(&self, key: &str) -> &str {
-        self.pairs.iter().find(|(own, _)| own == key).map_or("", |(_, value)| value)
-    }
-
-    /// All values of a parameter.
-    pub fn all(&self, key: &str) -> Vec<&str> {
-        self.pairs.iter().filter(|(own, _)| own == key).map(|(_, value)| value.as_str()).collect()
-    }
-
-    /// Whether a parameter is there.
-    pub fn has(&self, key: &str) -> bool {
-        self.pairs.iter().any(|(own, _)| own == key)
-    }
-
-    /// A truth value, as Go reads it.
-    pub fn flag(&self, key: &str) -> bool {
-        matches!(self.get(key), "1" | "t" | "T" | "true" | "TRUE" | "True") || (self.has(key) && self.get(key).is_empty())
-    }
-}
-
-/// Percent-decoding; what is no UTF-8 afterwards is replaced.
-fn decode(text: &str, plus_is_space: bool) -> String {
-    let bytes = text.as_bytes();
-    let mut out = Vec::with_capacity(bytes.len());
-    let mut at = 0;
-    while at < bytes.len() {
-        let hex = |index: usize| bytes.get(index).and_then(|byte| char::from(*byte).to_digit(16));
-        match bytes[at] {
-            b'%' => {
-                if let (Some(high), Some(low)) = (hex(at + 1), hex(at + 2)) {
-                    out.push(u8::try_from(high * 16 + low).unwrap_or_default());
-                    at += 3;
-                    continue;
-                }
-                out.push(b'%');
-            }
-            b'+' if plus_is_space => out.push(b' '),
-            other => out.push(other),
-        }
-        at += 1;
-    }
-    String::from_utf8_lossy(&out).into_owned()
-}
-
-/// A percent-encoded text, decoded.
-pub fn percent_decoded(text: &str) -> String {
-    decode(text, false)
-}
 
 /// A request about a resource.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -107,7 +42,7 @@ pub enum Route {
 
 /// Reads a path.
 pub fn route(path: &str) -> Route {
-    let parts: Vec<String> = path.split('/').filter(|part| !part.is_empty()).map(|part| decode(part, false)).collect();
+    let parts: Vec<String> = path.split('/').filter(|part| !part.is_empty()).map(percent_decoded).collect();
     let parts: Vec<&str> = parts.iter().map(String::as_str).collect();
     match parts.as_slice() {
         ["api"] => Route::Groups { core: true },
@@ -190,14 +125,6 @@ mod tests {
         for (path, expected) in cases {
             assert_eq!(resource(path), expected, "{path}");
         }
-    }
-
-    #[test]
-    fn queries() {
-        let query = Query::parse("labelSelector=a%3Db%2Cc&watch=true&command=a+b&command=%zz&x");
-        assert_eq!(query.get("labelSelector"), "a=b,c");
-        assert_eq!(query.all("command"), ["a b", "%zz"]);
-        assert!(query.flag("watch") && query.flag("x") && !query.flag("y"));
     }
 
     #[test]

@@ -9,13 +9,13 @@ use balsa_api::kind::KindRef;
 use balsa_api::meta::GroupVersionKind;
 use balsa_api::protobuf;
 use balsa_api::status::{ApiError, ApiResult};
+use balsa_process::query::Query;
 use bytes::{BufMut as _, Bytes, BytesMut};
 use futures::stream;
 use http::{HeaderValue, Response, header};
 use rand::RngExt as _;
 
 use super::negotiate::Form;
-use super::route::Query;
 use super::view::Shown;
 use crate::pipeline::Api;
 use crate::pipeline::read::Version;

@@ -23,6 +23,7 @@ use std::sync::Arc;
 
 use axum::body::Body;
 use balsa_api::status::{ApiError, ApiResult};
+use balsa_process::query::Query;
 use balsa_process::tls::TlsIdentity;
 use balsa_proto::node::stream_input::Input;
 use balsa_proto::node::{AttachStart, ContainerRef, ExecStart, StreamInput};
@@ -33,7 +34,7 @@ use tokio_util::task::TaskTracker;
 
 use forward::Destination;
 use node::{Address, Nodes};
-use query::{LogOptions, Query, TerminalOptions};
+use query::{LogOptions, TerminalOptions};
 use spdy::session::{Role, Session};
 use upgrade::Wish;
 
@@ -61,8 +62,8 @@ pub struct StreamTarget {
     pub node_name: String,
     /// `host:port` of the node agent's gRPC.
     pub node_address: String,
-    /// What stands after the `?`.
-    pub query: String,
+    /// The request's query.
+    pub query: Query,
 }
 
 /// Serves the streaming subresources. One per process.
@@ -113,7 +114,7 @@ impl Streaming {
     }
 
     async fn log(&self, mut request: Request<Body>, target: &StreamTarget) -> ApiResult<Response<Body>> {
-        let options = LogOptions::parse(&Query::parse(&target.query), target.pod_name(), balsa_process::clock::now())?;
+        let options = LogOptions::parse(&target.query, target.pod_name(), balsa_process::clock::now())?;
         let container = choose::container(&target.pod, &options.container)?;
         if choose::host(&target.pod).is_err() {
             let mut response = Response::new(Body::empty());
@@ -143,7 +144,7 @@ impl Streaming {
 
     async fn terminal(&self, mut request: Request<Body>, target: &StreamTarget) -> ApiResult<Response<Body>> {
         let exec = target.kind == StreamKind::Exec;
-        let options = TerminalOptions::parse(&Query::parse(&target.query), exec)?;
+        let options = TerminalOptions::parse(&target.query, exec)?;
         let container = choose::container(&target.pod, &options.container)?;
         choose::host(&target.pod)?;
         choose::not_completed(&target.pod, if exec { "exec into" } else { "attach" })?;
@@ -202,7 +203,7 @@ impl Streaming {
             Wish::WebSocket { key, offers } => {
                 let agreed = channels::negotiate(&offers, channels::FORWARD, channels::FORWARD_DEFAULT);
                 let Some((protocol, framing)) = agreed else { return Ok(no_common(&offers, channels::FORWARD)) };
-                let ports = query::ports(&Query::parse(&target.query))?;
+                let ports = query::ports(&target.query)?;
                 let upgrading = socket::claim(&mut request);
                 self.spawn(async move {
                     if let Some(socket) = socket::websocket(upgrading).await {

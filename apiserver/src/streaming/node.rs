@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use balsa_process::backoff::Backoff;
+use balsa_process::errors::error_chain;
 use balsa_process::tls::TlsIdentity;
 use balsa_proto::node::node_client::NodeClient;
 use balsa_proto::node::stream_output::Output;
@@ -98,7 +99,7 @@ impl Nodes {
         let channel = loop {
             let failure = match tokio::time::timeout_at(deadline, endpoint.connect()).await {
                 Ok(Ok(channel)) => break channel,
-                Ok(Err(error)) => chain(&error),
+                Ok(Err(error)) => error_chain(&error),
                 Err(_) => "timed out".to_owned(),
             };
             let delay = backoff.next_delay();
@@ -169,19 +170,4 @@ impl Nodes {
         })
         .await
     }
-}
-
-/// An error with what is behind it: tonic says only "transport error".
-fn chain(error: &dyn std::error::Error) -> String {
-    let mut text = error.to_string();
-    let mut source = error.source();
-    while let Some(inner) = source {
-        let inner_text = inner.to_string();
-        if !text.contains(&inner_text) {
-            text.push_str(": ");
-            text.push_str(&inner_text);
-        }
-        source = inner.source();
-    }
-    text
 }

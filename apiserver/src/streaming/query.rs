@@ -3,64 +3,13 @@
 use balsa_api::field::FieldError;
 use balsa_api::meta::GroupVersionKind;
 use balsa_api::status::{ApiError, ApiResult};
+use balsa_process::query::Query;
 use k8s_openapi::jiff::Timestamp;
 
-/// A decoded query string: names and values in order.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Query(Vec<(String, String)>);
-
-impl Query {
-    /// From what stands after the `?`.
-    pub fn parse(text: &str) -> Self {
-        let pairs = text.split('&').filter(|pair| !pair.is_empty()).map(|pair| {
-            let (name, value) = pair.split_once('=').unwrap_or((pair, ""));
-            (decode(name), decode(value))
-        });
-        Self(pairs.collect())
-    }
-
-    /// Every value of `name`.
-    pub fn all<'a>(&'a self, name: &'a str) -> impl Iterator<Item = &'a str> {
-        self.0.iter().filter(move |(own, _)| own == name).map(|(_, value)| value.as_str())
-    }
-
-    /// The first value of `name`.
-    pub fn first<'a>(&'a self, name: &'a str) -> Option<&'a str> {
-        self.all(name).next()
-    }
-
-    /// As Kubernetes reads booleans: present and not `false` or `0`.
-    pub fn flag(&self, name: &str) -> bool {
-        self.first(name).is_some_and(|value| !value.eq_ignore_ascii_case("false") && value != "0")
-    }
-
-    fn number(&self, name: &str) -> ApiResult<Option<i64>> {
-        let Some(text) = self.first(name).filter(|text| !text.is_empty()) else { return Ok(None) };
-        let unreadable = |_| ApiError::bad_request(format!("strconv.ParseInt: parsing {text:?}: invalid syntax"));
-        text.parse().map(Some).map_err(unreadable)
-    }
-}
-
-/// `%41` and `+`; what is not an escape stays as it is.
-fn decode(text: &str) -> String {
-    let bytes = text.as_bytes();
-    let mut plain = Vec::with_capacity(bytes.len());
-    let mut at = 0;
-    while let Some(byte) = bytes.get(at) {
-        let escape = (*byte == b'%').then(|| bytes.get(at + 1..at + 3).and_then(hex_pair)).flatten();
-        plain.push(match (byte, escape) {
-            (_, Some(value)) => value,
-            (b'+', None) => b' ',
-            (other, None) => *other,
-        });
-        at += if escape.is_some() { 3 } else { 1 };
-    }
-    String::from_utf8_lossy(&plain).into_owned()
-}
-
-fn hex_pair(pair: &[u8]) -> Option<u8> {
-    let digit = |byte: u8| char::from(byte).to_digit(16);
-    u8::try_from(digit(pair[0])? << 4 | digit(pair[1])?).ok()
+fn number(query: &Query, name: &str) -> ApiResult<Option<i64>> {
+    let Some(text) = query.first(name).filter(|text| !text.is_empty()) else { return Ok(None) };
+    let unreadable = |_| ApiError::bad_request(format!("strconv.ParseInt: parsing {text:?}: invalid syntax"));
+    text.parse().map(Some).map_err(unreadable)
 }
 
 /// Options of exec and attach.
@@ -86,7 +35,7 @@ impl TerminalOptions {
         let tty = query.flag("tty");
         let options = Self {
             container: query.first("container").unwrap_or_default().to_owned(),
-            command: if exec { query.all("command").map(str::to_owned).collect() } else { Vec::new() },
+            command: if exec { query.all("command").into_iter().map(str::to_owned).collect() } else { Vec::new() },
             stdin: query.flag("stdin"),
             stdout: query.flag("stdout"),
             stderr: query.flag("stderr") && !tty,
@@ -126,15 +75,15 @@ pub struct LogOptions {
 impl LogOptions {
     /// Reads and checks the query of a `log` of the pod `name`.
     pub fn parse(query: &Query, name: &str, now: Timestamp) -> ApiResult<Self> {
-        let since_seconds = query.number("sinceSeconds")?;
+        let since_seconds = number(query, "sinceSeconds")?;
         let since_time = since_time(query)?;
         let options = Self {
             container: query.first("container").unwrap_or_default().to_owned(),
             follow: query.flag("follow"),
             previous: query.flag("previous"),
             timestamps: query.flag("timestamps"),
-            tail_lines: query.number("tailLines")?,
-            limit_bytes: query.number("limitBytes")?,
+            tail_lines: number(query, "tailLines")?,
+            limit_bytes: number(query, "limitBytes")?,
             since: since_time.or_else(|| since_seconds.map(|seconds| before(now, seconds))),
             stream: query.first("stream").filter(|text| !text.is_empty()).unwrap_or("All").to_owned(),
         };
@@ -184,7 +133,7 @@ fn findings(options: &LogOptions, since_seconds: Option<i64>, has_since_time: bo
 
 /// The ports of a WebSocket port-forward: `ports=80,81` or `ports=80&ports=81`.
 pub fn ports(query: &Query) -> ApiResult<Vec<u16>> {
-    let texts: Vec<&str> = query.all("ports").flat_map(|value| value.split(',')).collect();
+    let texts: Vec<&str> = query.all("ports").into_iter().flat_map(|value| value.split(',')).collect();
     if texts.is_empty() {
         return Err(ApiError::bad_request("query parameter \"ports\" is required"));
     }
@@ -212,14 +161,6 @@ mod tests {
     fn log(query: &str) -> Result<LogOptions, (u16, String)> {
         let now = "2026-11-23T12:00:00Z".parse().unwrap();
         LogOptions::parse(&Query::parse(query), "web", now).map_err(|error| (error.code, error.message))
-    }
-
-    #[test]
-    fn a_query_is_decoded() {
-        let query = Query::parse("command=sh&command=-c&command=echo%20a%2Bb+c%&stdin&tty=false&x=%zz");
-        assert_eq!(query.all("command").collect::<Vec<_>>(), ["sh", "-c", "echo a+b c%"]);
-        assert!(query.flag("stdin") && !query.flag("tty") && !query.flag("stdout"));
-        assert_eq!(query.first("x"), Some("%zz"));
     }
 
     #[test]

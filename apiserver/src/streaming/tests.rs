@@ -7,6 +7,7 @@ use std::time::Duration;
 use axum::Router;
 use axum::body::Body;
 use axum::extract::{Path, RawQuery, State};
+use balsa_process::query::Query;
 use balsa_proto::node::node_server::{Node, NodeServer};
 use balsa_proto::node::stream_input::Input;
 use balsa_proto::node::stream_output::Output;
@@ -155,7 +156,7 @@ async fn serve(
         "pending" => pod("Pending", ""),
         _ => pod("Running", "n1"),
     };
-    let (node_name, node_address, query) = ("n1".to_owned(), site.node.clone(), query.unwrap_or_default());
+    let (node_name, node_address, query) = ("n1".to_owned(), site.node.clone(), Query::parse(&query.unwrap_or_default()));
     site.streaming.handle(request, StreamTarget { kind, pod, node_name, node_address, query }).await
 }
 
@@ -468,7 +469,7 @@ async fn an_unreachable_node_is_an_error_in_time() {
         pod: pod("Running", "n1"),
         node_name: "n1".to_owned(),
         node_address: closed.to_string(),
-        query: String::new(),
+        query: Query::default(),
     };
     let response = streaming.handle(Request::new(Body::empty()), target).await;
     assert_eq!(response.status(), 500);

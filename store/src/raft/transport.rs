@@ -204,14 +204,8 @@ pub fn never_sent(status: &Status) -> bool {
     if crate::planted::planted!(RetryUnknown) && std::error::Error::source(status).is_some() {
         return true;
     }
-    let mut source = std::error::Error::source(status);
-    while let Some(error) = source {
-        if error.to_string().contains("tcp connect error") || error.to_string().contains("dns error") {
-            return true;
-        }
-        source = error.source();
-    }
-    false
+    let mut causes = balsa_process::errors::causes(status).map(ToString::to_string);
+    causes.any(|cause| cause.contains("tcp connect error") || cause.contains("dns error"))
 }
 
 fn read_pieces(dir: &SnapshotDir, header: Vec<u8>, sender: &mpsc::Sender<SnapshotChunk>) -> std::io::Result<()> {

@@ -1,5 +1,6 @@
 //! The engine's errors, sorted by what a caller can do about them. Pure.
 
+use balsa_process::errors::error_chain;
 use bollard::errors::Error as EngineError;
 
 use crate::runtime::RuntimeError;
@@ -29,7 +30,7 @@ pub fn from_engine(op: Op, error: EngineError) -> RuntimeError {
             RuntimeError::Other(format!("the engine's answer is not understood: {err}"))
         }
         // What is left is the way to the engine: a socket that is not there, a connection cut, no answer in time.
-        other => RuntimeError::Unavailable(chain(&other)),
+        other => RuntimeError::Unavailable(error_chain(&other)),
     }
 }
 
@@ -98,20 +99,6 @@ fn pull(status: u16, message: &str) -> RuntimeError {
         ""
     };
     RuntimeError::Pull(format!("{lead}{message}"))
-}
-
-/// An error with its causes, which the client library keeps one level down.
-pub fn chain(error: &dyn std::error::Error) -> String {
-    let mut text = error.to_string();
-    let mut cause = error.source();
-    while let Some(inner) = cause {
-        let inner_text = inner.to_string();
-        if !text.contains(&inner_text) {
-            text = format!("{text}: {inner_text}");
-        }
-        cause = inner.source();
-    }
-    text
 }
 
 #[cfg(test)]

@@ -6,6 +6,7 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use balsa_process::errors::error_chain;
 use bytes::Bytes;
 use http_body_util::{BodyExt as _, Full, Limited};
 use hyper::body::Incoming;
@@ -125,7 +126,7 @@ async fn read_all(body: Incoming, timeout: Duration) -> RuntimeResult<Bytes> {
 }
 
 fn unavailable(error: &hyper::Error) -> RuntimeError {
-    RuntimeError::Unavailable(error::chain(error))
+    RuntimeError::Unavailable(error_chain(error))
 }
 
 /// The engine wraps its words in `{"message": …}`.

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use balsa_api::status::{ApiError, ApiResult};
+use balsa_process::errors::error_chain;
 use base64::Engine as _;
 use bytes::Bytes;
 use http::{Request, Uri, header};
@@ -17,7 +18,6 @@ use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
 
 use crate::proxy::connect::{Stream, Trust, trusting};
-use crate::proxy::said;
 use crate::value;
 
 /// The largest answer that is read, in bytes.
@@ -95,7 +95,7 @@ impl Client {
         let name = ServerName::try_from(host).map_err(|error| failed(error.to_string()))?;
         let stream = TlsConnector::from(tls).connect(name, stream).await.map_err(|error| failed(tls_text(&error)))?;
         let (mut sender, driver) =
-            http1::handshake::<_, Full<Bytes>>(TokioIo::new(stream)).await.map_err(|error| failed(said(error)))?;
+            http1::handshake::<_, Full<Bytes>>(TokioIo::new(stream)).await.map_err(|error| failed(error_chain(&error)))?;
         let path = uri.path_and_query().map_or("/", |path| path.as_str()).to_owned();
         let authority = uri.authority().map_or("", |authority| authority.as_str()).to_owned();
         let request = Request::post(path)
@@ -106,7 +106,7 @@ impl Client {
             .body(Full::new(Bytes::from(review.to_string())))
             .map_err(|error| failed(error.to_string()))?;
         let asked = async move {
-            let response = sender.send_request(request).await.map_err(|error| failed(said(error)))?;
+            let response = sender.send_request(request).await.map_err(|error| failed(error_chain(&error)))?;
             let status = response.status().as_u16();
             let body = Limited::new(response.into_body(), LARGEST).collect().await;
             let body = body.map_err(|error| failed(error.to_string()))?.to_bytes();
