@@ -50,9 +50,7 @@ pub async fn cluster_problems(cluster: &Cluster, since: Timestamp) -> Result<Vec
     }
     let nodes = cluster.list::<Node>("").await?;
     for process in cluster.with_role(Role::Node) {
-        let own = nodes.iter().filter(|node| name(&node.metadata) == process.name);
-        let mut conditions = own.filter_map(|node| node.status.as_ref()?.conditions.as_ref()).flatten();
-        let is_ready = conditions.any(|condition| condition.type_ == "Ready" && condition.status == "True");
+        let is_ready = nodes.iter().any(|node| name(&node.metadata) == process.name && balsa_api::pod::is_node_ready(node));
         problems.extend((!is_ready).then(|| format!("{} is not Ready", process.name)));
     }
     Ok(problems)

@@ -222,13 +222,9 @@ async fn announce(
         identity: Some(admin.load()?),
         component: "balsa-dev".to_owned(),
     })?;
-    let ready = |node: &Node| {
-        let conditions = node.status.as_ref().and_then(|status| status.conditions.as_deref()).unwrap_or_default();
-        conditions.iter().any(|condition| condition.type_ == "Ready" && condition.status == "True")
-    };
     while !stop.is_cancelled() {
         if let Ok(list) = client.list::<Node>("", &ListParams::default()).await
-            && list.items.iter().filter(|node| ready(node)).count() >= usize::from(nodes)
+            && list.items.iter().filter(|node| balsa_api::pod::is_node_ready(node)).count() >= usize::from(nodes)
         {
             eprintln!(
                 "Balsa in one process: {nodes} of {nodes} nodes Ready after {:.1} s.\n\n  export KUBECONFIG={}\n  kubectl get nodes\n  \

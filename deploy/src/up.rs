@@ -115,8 +115,7 @@ fn ready_nodes(list: &Value) -> (usize, usize) {
 
 /// Whether a Node says that it is ready.
 pub fn node_is_ready(node: &Value) -> bool {
-    let conditions = node["status"]["conditions"].as_array().map_or(&[][..], Vec::as_slice);
-    conditions.iter().any(|condition| condition["type"] == "Ready" && condition["status"] == "True")
+    balsa_api::pod::is_ready_json(node)
 }
 
 fn wait_ready(layout: &Layout, admin: &TlsFiles, limit: Duration, say: &dyn Fn(&str)) -> Result<String> {

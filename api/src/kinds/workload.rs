@@ -396,7 +396,7 @@ pub fn int_or_percent(findings: &mut Findings, at: &At<'_>) {
 }
 
 fn percent(value: &Value) -> Option<i64> {
-    value.as_str()?.strip_suffix('%')?.parse().ok()
+    crate::pod::parse_percent(value.as_str()?)
 }
 
 fn is_zero(value: &Value) -> bool {

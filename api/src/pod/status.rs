@@ -1,6 +1,6 @@
 //! Readiness and terminal phases. The `_json` forms spare the API server a decoding of the whole pod.
 
-use k8s_openapi::api::core::v1::{Pod, PodCondition};
+use k8s_openapi::api::core::v1::{Node, Pod, PodCondition};
 use serde_json::Value;
 
 use crate::cursor::{list, text};
@@ -15,9 +15,15 @@ pub fn is_ready(pod: &Pod) -> bool {
     condition(pod, "Ready").is_some_and(|condition| condition.status == "True")
 }
 
-/// [`is_ready`] for a pod as JSON.
-pub fn is_ready_json(pod: &Value) -> bool {
-    let ready = list(pod, "status.conditions").iter().find(|condition| condition["type"] == "Ready");
+/// Whether the node's `Ready` condition is true.
+pub fn is_node_ready(node: &Node) -> bool {
+    let mut conditions = node.status.iter().flat_map(|status| status.conditions.iter().flatten());
+    conditions.find(|condition| condition.type_ == "Ready").is_some_and(|condition| condition.status == "True")
+}
+
+/// [`is_ready`] for a pod, a node or any other object with a `Ready` condition, as JSON.
+pub fn is_ready_json(object: &Value) -> bool {
+    let ready = list(object, "status.conditions").iter().find(|condition| condition["type"] == "Ready");
     ready.is_some_and(|condition| condition["status"] == "True")
 }
 

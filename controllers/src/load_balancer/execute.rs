@@ -99,7 +99,7 @@ fn place(node: &Node) -> Option<Place> {
     let status = node.status.as_ref()?;
     let is_excluded = node.metadata.labels.as_ref().is_some_and(|labels| labels.contains_key(EXCLUDED));
     let address = status.addresses.iter().flatten().find(|address| address.type_ == "InternalIP")?.address.clone();
-    let is_ready = status.conditions.iter().flatten().any(|condition| condition.type_ == "Ready" && condition.status == "True");
+    let is_ready = balsa_api::pod::is_node_ready(node);
     let is_going = node.metadata.deletion_timestamp.is_some();
     let name = node.metadata.name.clone()?;
     (!is_excluded && !is_going).then(|| Place { node: name, address, is_ready, taken: BTreeSet::new() })

@@ -115,7 +115,7 @@ impl Seen {
         }
         match object["status"]["phase"].as_str() {
             Some("Running") => drop(self.running.entry(name.to_owned()).or_insert(now)),
-            Some("Failed" | "Succeeded") => drop(self.ended.entry(name.to_owned()).or_insert(now)),
+            Some(phase) if balsa_api::pod::is_terminal_phase(phase) => drop(self.ended.entry(name.to_owned()).or_insert(now)),
             _ => {}
         }
         let container = object["status"]["containerStatuses"][0]["containerID"].as_str();

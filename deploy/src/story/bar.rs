@@ -45,7 +45,7 @@ fn state(pod: &Value) -> Option<&'static str> {
     let statuses = pod.pointer("/status/containerStatuses").and_then(Value::as_array);
     let waits = |reason: &str| statuses.into_iter().flatten().any(|one| text(one, "/state/waiting/reason") == reason);
     match text(pod, "/status/phase") {
-        "Succeeded" | "Failed" => Some("ended"),
+        phase if balsa_api::pod::is_terminal_phase(phase) => Some("ended"),
         _ if condition(pod, "PodScheduled") == "False" => Some("no node"),
         "Pending" if text(pod, "/spec/nodeName").is_empty() => Some("waiting for a scheduler"),
         _ if waits("CrashLoopBackOff") || waits("ImagePullBackOff") => Some("back-off"),
@@ -59,7 +59,7 @@ fn state(pod: &Value) -> Option<&'static str> {
 pub fn until(life: &Life, now_us: i64) -> i64 {
     let is_ready = |object: &Value| condition(object, "Ready") == "True";
     let ready = life.first(is_ready).filter(|_| is_ready(life.object()) && life.gone_us.is_none());
-    let ended = life.since(|object| matches!(text(object, "/status/phase"), "Succeeded" | "Failed"));
+    let ended = life.since(balsa_api::pod::is_terminal_json);
     ready.or(life.gone_us).or(ended).unwrap_or(now_us)
 }
 

@@ -129,7 +129,7 @@ impl About<'_> {
         if node.is_empty() {
             return self.unscheduled(pod);
         }
-        if matches!(phase, "Succeeded" | "Failed") {
+        if balsa_api::pod::is_terminal_phase(phase) {
             let how = state::cause(pod, &around(life));
             let how = how.unwrap_or_else(|| "it has done its work".to_owned());
             return format!(

@@ -18,8 +18,7 @@ use crate::pod::view;
 pub fn usable(pod: &Pod, claim: &PersistentVolumeClaim, ephemeral: bool) -> Result<String, String> {
     let namespace = view::namespace(pod);
     let name = claim.metadata.name.as_deref().unwrap_or_default();
-    let owner = claim.metadata.owner_references.iter().flatten().find(|owner| owner.controller == Some(true));
-    if ephemeral && owner.is_none_or(|owner| owner.uid != view::uid(pod)) {
+    if ephemeral && !balsa_api::pod::is_controlled_by(&claim.metadata, view::uid(pod)) {
         let own = format!("{namespace}/{}", view::name(pod));
         return Err(format!("PVC {namespace}/{name} was not created for pod {own} (pod is not owner)"));
     }

@@ -47,7 +47,7 @@ impl PolicyPod {
     /// From an object.
     pub fn of(pod: &Pod) -> Self {
         let (spec, status) = (pod.spec.as_ref(), pod.status.as_ref());
-        let ended = matches!(status.and_then(|status| status.phase.as_deref()), Some("Succeeded" | "Failed"));
+        let ended = balsa_api::pod::is_terminal(pod);
         let on_host = spec.is_some_and(|spec| spec.host_network == Some(true));
         let ips = status.into_iter().flat_map(|status| status.pod_ips.iter().flatten()).map(|ip| ip.ip.as_str());
         let ips = ips.chain(status.and_then(|status| status.pod_ip.as_deref()));
