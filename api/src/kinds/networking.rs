@@ -6,6 +6,7 @@ use serde_json::{Value, json};
 
 use super::definition::{Definition, NAME, PLAIN, column, names, status_of};
 use super::show;
+use crate::cidr::{network_address, split_cidr};
 use crate::cursor::{At, find, items_mut, list, make_object, object_mut, set_default, text};
 use crate::field::FieldError;
 use crate::kind::Part;
@@ -207,34 +208,18 @@ fn ip_block(findings: &mut Findings, at: &At<'_>, known: &[&str]) {
         }
     };
     check(findings, &whole);
-    let Some(outer) = network(whole.str()) else { return };
+    let Some(outer) = split_cidr(whole.str()) else { return };
     for except in at.get("except").items() {
         check(findings, &except);
-        let Some(inner) = network(except.str()) else { continue };
+        let Some(inner) = split_cidr(except.str()) else { continue };
         if !strictly_within(inner, outer) {
             findings.push(except.invalid("must be a strict subset of `cidr`"));
         }
     }
 }
 
-fn network(text: &str) -> Option<(IpAddr, u32)> {
-    let (address, bits) = text.split_once('/')?;
-    Some((address.parse().ok()?, bits.parse().ok()?))
-}
-
-fn strictly_within((inner, inner_bits): (IpAddr, u32), (outer, outer_bits): (IpAddr, u32)) -> bool {
-    let same = match (inner, outer) {
-        (IpAddr::V4(inner), IpAddr::V4(outer)) => {
-            let mask = u32::MAX.checked_shl(32_u32.saturating_sub(outer_bits)).unwrap_or(0);
-            u32::from(inner) & mask == u32::from(outer) & mask
-        }
-        (IpAddr::V6(inner), IpAddr::V6(outer)) => {
-            let mask = u128::MAX.checked_shl(128_u32.saturating_sub(outer_bits)).unwrap_or(0);
-            u128::from(inner) & mask == u128::from(outer) & mask
-        }
-        _ => false,
-    };
-    same && inner_bits > outer_bits
+fn strictly_within((inner, inner_bits): (IpAddr, u8), (outer, outer_bits): (IpAddr, u8)) -> bool {
+    inner_bits > outer_bits && network_address(inner, outer_bits) == network_address(outer, outer_bits)
 }
 
 fn annotated_class(object: &Value) -> Option<&str> {
