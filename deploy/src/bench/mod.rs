@@ -12,6 +12,7 @@ mod load;
 mod members;
 mod memory;
 mod node;
+mod observer;
 mod pods;
 mod scheduler;
 mod store;
@@ -35,8 +36,8 @@ pub struct Options {
     /// kube-scheduler. controllers: many Deployments, beside a real kube-controller-manager. node: many pods on one node and
     /// what its agent costs. pods: create → Running beside `docker run`. memory:
     /// every process's. keys: memory and start-up of one member that holds many keys. day: memory, disk and CPU over rounds of
-    /// ordinary use. node, pods, memory and day need a running cluster. Without a word: store, pods and memory.
-    #[arg(value_parser = ["store", "api", "scheduler", "controllers", "node", "pods", "memory", "keys", "day"])]
+    /// ordinary use. observer: its cost and the accuracy of stories, on two clusters of its own. node, pods, memory and day need a running cluster. Without a word: store, pods and memory.
+    #[arg(value_parser = ["store", "api", "scheduler", "controllers", "node", "pods", "memory", "keys", "day", "observer"])]
     what: Vec<String>,
     #[command(flatten)]
     layout: Layout,
@@ -70,7 +71,7 @@ pub struct Options {
     /// Watchers of `api`.
     #[arg(long, default_value_t = 1_000)]
     watchers: usize,
-    /// Pods to create: one after the other for `pods` (20 by default), at once for `node` (100).
+    /// Pods to create: one after the other for `pods` (20 by default), at once for `node` (100) and `observer` (20).
     #[arg(long)]
     pods: Option<u32>,
     /// Numbers of nodes for `scheduler`, each measured; of nodes for `controllers`, the first of them.
@@ -123,6 +124,9 @@ pub fn bench(options: &Options) -> Result<()> {
     }
     if options.what.iter().any(|word| word == "day") {
         day::measure(&options.layout, options.rounds.unwrap_or(10), options.idle)?;
+    }
+    if options.what.iter().any(|word| word == "observer") {
+        observer::measure(&options.layout, options.pods.unwrap_or(20) as usize, options.rounds())?;
     }
     if wants("pods") {
         pods::measure(&options.layout, options.pods.unwrap_or(20))?;

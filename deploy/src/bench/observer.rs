@@ -1,0 +1,211 @@
+//! What the observer costs and how exact its stories are. Two clusters of its own take turns, one of them without an observer.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::process::Command;
+use std::time::{Duration, Instant};
+
+use anyhow::{Context as _, Result, ensure};
+use serde_json::{Value, json};
+
+use super::api::client::Client;
+use super::cluster::watch::Lines;
+use super::{cpu_micros, memory, percentile, print_line};
+use crate::build::Profile;
+use crate::layout::Layout;
+use crate::{down, engine, http, pki, run, up};
+
+const PODS: &str = "/api/v1/namespaces/default/pods";
+const EVENT_TIMEOUT: Duration = Duration::from_secs(120);
+/// Pods whose story is compared with a client's clock.
+const STORIES: usize = 15;
+const RESTARTS: u64 = 100;
+const PAST_PODS: usize = 1000;
+
+/// Measures and prints; both clusters are removed again.
+pub fn measure(base: &Layout, pods: usize, rounds: u32) -> Result<()> {
+    ensure!(pods > 0 && rounds > 0, "--pods and --rounds must be at least 1");
+    let state = base.state_dir()?;
+    let layouts = [("on", 200), ("off", 300)].map(|(name, offset)| Layout {
+        cluster: format!("{}-observer-{name}", base.cluster),
+        state: Some(state.join(format!("observer-{name}"))),
+        api_port: base.api_port.saturating_add(offset),
+        store_port: base.store_port.saturating_add(offset),
+        no_observer: name == "off",
+        no_ingress: true,
+        no_load_balancer: true,
+        ..base.clone()
+    });
+    let wipe = || layouts.iter().try_for_each(|layout| down::down(&down::Options { layout: layout.clone(), wipe: true }));
+    wipe()?;
+    let start =
+        |layout: &Layout| up::up(&up::Options { layout: layout.clone(), profile: Profile::Dev, no_merge: true, wait: 300 });
+    let result = layouts.iter().try_for_each(start).and_then(|()| http::runtime()?.block_on(compare(&layouts, pods, rounds)));
+    result.and(wipe())
+}
+
+async fn compare([on, off]: &[Layout; 2], pods: usize, rounds: u32) -> Result<()> {
+    let container = on.container("observer");
+    let process: u32 =
+        run::output(&mut engine::docker(&["inspect", "--format", "{{.State.Pid}}", &container]))?.trim().parse()?;
+    let mut clusters = [Cluster::connect(on).await?, Cluster::connect(off).await?];
+    for cluster in &mut clusters {
+        cluster.burst("warm-up", 6).await?;
+    }
+    clusters[0].stories().await?;
+    let cpu_before = cpu_micros(process);
+    let mut bursts: BTreeMap<&str, Vec<Vec<f64>>> = BTreeMap::new();
+    for round in 0..rounds as usize {
+        // Each side comes first equally often.
+        for side in ["on", "off", "paused"].into_iter().cycle().skip(round).take(3) {
+            let docker = |verb| (side == "paused").then(|| run::output(&mut engine::docker(&[verb, &container]))).transpose();
+            docker("pause")?;
+            let latencies = clusters[usize::from(side == "off")].burst(&format!("{side}-{round}"), pods).await;
+            docker("unpause")?;
+            bursts.entry(side).or_default().push(latencies?);
+            // Lets the observer and the engine finish the work of this turn.
+            tokio::time::sleep(Duration::from_secs(1)).await;
+        }
+    }
+    for (side, bursts) in bursts {
+        print_line(&json!({
+            "bench": "observer", "what": "pods-at-once", "observer": side, "pods": pods, "rounds": rounds,
+            "per_s": spread(bursts.iter().map(|burst| pods as f64 * 1e3 / percentile(burst, 100.0))),
+            "p99_ms": spread(bursts.iter().map(|burst| percentile(burst, 99.0))),
+        }));
+    }
+    print_line(&json!({
+        "bench": "observer", "what": "process", "rss_mib": memory::resident(process) >> 20,
+        "cpu_us_per_pod": cpu_micros(process).saturating_sub(cpu_before) / (2 * pods as u64 * u64::from(rounds)),
+    }));
+    clusters[0].many_restarts().await?;
+    clusters[0].many_pods().await
+}
+
+fn spread(sample: impl Iterator<Item = f64>) -> Value {
+    let mut sample: Vec<f64> = sample.map(|value| (value * 100.0).round() / 100.0).collect();
+    sample.sort_by(f64::total_cmp);
+    json!({"min": sample.first(), "median": percentile(&sample, 50.0), "max": sample.last()})
+}
+
+fn pod(name: &str) -> Value {
+    let container =
+        json!({"name": "c", "image": "balsa/busybox:1", "command": ["sh", "-c", "trap exit TERM; sleep 1000 & wait"]});
+    json!({"metadata": {"name": name}, "spec": {"terminationGracePeriodSeconds": 1, "containers": [container]}})
+}
+
+fn millis(since: Instant) -> f64 {
+    since.elapsed().as_secs_f64() * 1e3
+}
+
+struct Cluster<'a> {
+    layout: &'a Layout,
+    client: Client,
+    watch: Lines,
+}
+
+impl<'a> Cluster<'a> {
+    async fn connect(layout: &'a Layout) -> Result<Self> {
+        let (identity, port) = (pki::admin(layout)?.1, layout.api_port_of(0));
+        let watch = Lines::from_now(Client::connect(&identity, port).await?, PODS, "labelSelector=").await?;
+        Ok(Self { layout, client: Client::connect(&identity, port).await?, watch })
+    }
+
+    /// Milliseconds from `since` to the first matching watch event of each of `count` pods, ascending.
+    async fn await_pods(&mut self, count: usize, since: Instant, matches: impl Fn(&Value) -> bool) -> Result<Vec<f64>> {
+        let (mut names, mut times) = (BTreeSet::new(), Vec::new());
+        while times.len() < count {
+            let line = tokio::time::timeout(EVENT_TIMEOUT, self.watch.next()).await.context("the pods make no progress")??;
+            let received = millis(since);
+            let event: Value = serde_json::from_slice(line)?;
+            if matches(&event) && names.insert(event["object"]["metadata"]["name"].to_string()) {
+                times.push(received);
+            }
+        }
+        Ok(times)
+    }
+
+    async fn start_pods(&mut self, prefix: &str, count: usize) -> Result<Vec<f64>> {
+        let bodies: Vec<String> = (0..count).map(|number| pod(&format!("{prefix}-{number}")).to_string()).collect();
+        let started = Instant::now();
+        for body in bodies {
+            self.client.done("POST", PODS, Some(body)).await?;
+        }
+        self.await_pods(count, started, |event| event["object"]["status"]["containerStatuses"][0]["ready"] == true).await
+    }
+
+    async fn delete_pods(&mut self, count: usize) -> Result<()> {
+        self.client.done("DELETE", PODS, None).await?;
+        self.await_pods(count, Instant::now(), |event| event["type"] == "DELETED").await.map(drop)
+    }
+
+    async fn burst(&mut self, prefix: &str, count: usize) -> Result<Vec<f64>> {
+        let latencies = self.start_pods(prefix, count).await?;
+        self.delete_pods(count).await.map(|()| latencies)
+    }
+
+    /// Runs a `balsa` command once the observer has caught up; returns its output and its milliseconds.
+    async fn balsa(&self, verb: &str, arguments: &[&str]) -> Result<(String, f64)> {
+        tokio::time::sleep(Duration::from_millis(500)).await;
+        let mut command = Command::new(std::env::current_exe()?);
+        command.args([verb, "--cluster", &self.layout.cluster, "--api-port", &self.layout.api_port.to_string(), "--state"]);
+        let started = Instant::now();
+        let output = run::output(command.arg(self.layout.state_dir()?).args(arguments))?;
+        Ok((output, millis(started)))
+    }
+
+    /// The story of a pod's start beside what the client that created it measured.
+    async fn stories(&mut self) -> Result<()> {
+        let mut figures = Vec::new();
+        for number in 0..STORIES {
+            let client_ms: f64 = self.start_pods(&format!("story-{number}"), 1).await?.iter().sum();
+            let story: Value =
+                serde_json::from_str(&self.balsa("story", &[&format!("story-{number}-0"), "-o", "json"]).await?.0)?;
+            let mut by_process: BTreeMap<&str, f64> = BTreeMap::new();
+            for segment in story["segments"].as_array().into_iter().flatten() {
+                let took_ms = segment["took_us"].as_f64().unwrap_or_default() / 1e3;
+                *by_process.entry(segment["process"].as_str().unwrap_or_default()).or_default() += took_ms;
+            }
+            let total: f64 = by_process.values().sum();
+            let unnamed = by_process.remove("").unwrap_or_default();
+            let error = 100.0 * (client_ms - total).abs() / client_ms;
+            figures.push([client_ms, error, 100.0 - 100.0 * unnamed / total, by_process.len() as f64]);
+        }
+        let column = |index: usize| spread(figures.iter().map(|row| row[index]));
+        print_line(&json!({
+            "bench": "observer", "what": "story-of-a-start", "pods": STORIES, "client_ms": column(0),
+            "difference_percent": column(1), "in_named_steps_percent": column(2), "processes": column(3),
+        }));
+        self.delete_pods(STORIES).await
+    }
+
+    async fn many_restarts(&mut self) -> Result<()> {
+        let mut crashing = pod("restarts");
+        let container = &mut crashing["spec"]["containers"][0];
+        container["command"] = json!(["false"]);
+        // This action restarts without back-off.
+        container["restartPolicy"] = json!("Never");
+        container["restartPolicyRules"] =
+            json!([{"action": "RestartAllContainers", "exitCodes": {"operator": "In", "values": [1]}}]);
+        self.client.done("POST", PODS, Some(crashing.to_string())).await?;
+        let restarts = |event: &Value| event["object"]["status"]["containerStatuses"][0]["restartCount"].as_u64();
+        self.await_pods(1, Instant::now(), |event| restarts(event) >= Some(RESTARTS)).await?;
+        self.delete_pods(1).await?;
+        let (_, took) = self.balsa("story", &["restarts"]).await?;
+        print_line(&json!({"bench": "observer", "what": "story-of-restarts", "restarts": RESTARTS, "ms": took}));
+        Ok(())
+    }
+
+    async fn many_pods(&mut self) -> Result<()> {
+        let mut last = Value::Null;
+        for number in 0..PAST_PODS {
+            let mut pending = pod(&format!("past-{number}"));
+            pending["spec"]["schedulerName"] = json!("none");
+            last = serde_json::from_slice(&self.client.done("POST", PODS, Some(pending.to_string())).await?)?;
+        }
+        self.delete_pods(PAST_PODS).await?;
+        let revision = format!("rev:{}", last["metadata"]["resourceVersion"].as_str().unwrap_or_default());
+        let (table, took) = self.balsa("at", &[&revision, "--", "kubectl", "get", "pods", "--no-headers"]).await?;
+        print_line(&json!({"bench": "observer", "what": "kubectl-in-the-past", "pods": table.lines().count(), "ms": took}));
+        Ok(())
+    }
+}
