@@ -1,5 +1,6 @@
 //! Building the services.
 
+use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::process::Command;
 
@@ -36,32 +37,22 @@ pub fn binaries(packages: &[&str], profile: Profile) -> Result<Vec<PathBuf>> {
     let mut cargo = cargo();
     cargo.args(["build", "--bins", "--profile", profile.name()]);
     cargo.args(packages.iter().flat_map(|package| ["--package", package]));
+    let built = executables(&mut cargo)?;
+    packages.iter().map(|package| built.get(*package).cloned().with_context(|| format!("cargo built no binary named {package}"))).collect()
+}
+
+/// Runs a cargo command and returns the executables that it built, by target name.
+pub fn executables(cargo: &mut Command) -> Result<BTreeMap<String, PathBuf>> {
     cargo.args(["--message-format", "json-render-diagnostics"]);
     let printed = cargo.stderr(std::process::Stdio::inherit()).output().context("cannot run cargo")?;
     if !printed.status.success() {
         anyhow::bail!("cargo build failed");
     }
-    let artifacts: Vec<(String, PathBuf)> = String::from_utf8_lossy(&printed.stdout)
-        .lines()
-        .filter_map(|line| {
-            let message: serde_json::Value = serde_json::from_str(line).ok()?;
-            let path = message.get("executable")?.as_str()?;
-            if message["profile"]["test"] == true {
-                return None;
-            }
-            Some((message.get("target")?.get("name")?.as_str()?.to_owned(), path.into()))
-        })
-        .collect();
-    packages
-        .iter()
-        .map(|package| {
-            artifacts
-                .iter()
-                .find(|(name, _)| name == package)
-                .map(|(_, path)| path.clone())
-                .with_context(|| format!("cargo built no binary named {package}"))
-        })
-        .collect()
+    let executable = |line: &str| {
+        let message: serde_json::Value = serde_json::from_str(line).ok()?;
+        Some((message["target"]["name"].as_str()?.to_owned(), message["executable"].as_str()?.into()))
+    };
+    Ok(String::from_utf8_lossy(&printed.stdout).lines().filter_map(executable).collect())
 }
 
 /// cargo, at the repository's root.

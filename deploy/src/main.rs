@@ -30,6 +30,7 @@ mod status;
 mod steps;
 mod story;
 mod test;
+mod test_builds;
 mod tools;
 mod up;
 mod why;

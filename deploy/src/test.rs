@@ -1,17 +1,19 @@
 //! `test`: the tests, all or by name. README's test command and CI are this.
 
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::process::Command;
+use std::time::Instant;
 
 use anyhow::{Context as _, Result, bail};
 use clap::Args;
 
 use balsa_start::needs::{Need, Packages, ensure};
 
-use crate::build::{self, Profile};
+use crate::build::Profile;
 use crate::layout::{self, Layout};
 use crate::steps::{Steps, duration};
-use crate::{down, engine, lint, peers, run, up};
+use crate::{down, engine, lint, peers, run, test_builds, up};
 
 /// To talk to a cluster; any kubectl on PATH is preferred to the distribution's.
 const KUBECTL: Need = Need {
@@ -51,42 +53,81 @@ pub struct Options {
     only: Option<String>,
 }
 
-/// Runs them. The first failing group ends the run, after its cluster has been taken down.
+impl Options {
+    fn wants(&self, group: &str) -> bool {
+        self.what.is_empty() || self.what.iter().any(|word| word == group)
+    }
+}
+
+/// A suite of `tests/` and the cluster that it runs on.
+struct Suite {
+    group: &'static str,
+    target: &'static str,
+    layout: Layout,
+}
+
+/// Runs them. The first failing suite ends the suites, after its cluster has been taken down.
 pub fn test(options: &Options) -> Result<()> {
     let steps = Steps::new();
-    let wants = |what: &str| options.what.is_empty() || options.what.iter().any(|word| word == what);
-    if wants("lint") {
-        lint::lint()?;
-    }
-    if wants("unit") {
-        // The suites that need a cluster are switched off in tests/Cargo.toml unless they are named.
-        run::inherit(build::cargo().args(["test", "--workspace"]).args(&options.only))?;
+    let suites = suites(options)?;
+    let programs = if suites.is_empty() {
+        BTreeMap::new()
+    } else {
+        timed("compiling the suites", || test_builds::suites(suites.iter().map(|suite| suite.target)))?
+    };
+    std::thread::scope(|scope| {
+        let compiling = scope.spawn(|| compile_and_lint(options));
+        let tested = if suites.is_empty() { Ok(()) } else { on_clusters(&suites, &programs, options) };
+        tested.and(compiling.join().unwrap_or_else(|_| bail!("the compiling thread panicked")))
+    })?;
+    if options.wants("unit") {
+        timed("unit", || Ok(run::inherit(test_builds::unit_tests().args(&options.only))?))?;
     }
     if options.what.iter().any(|word| word == "machine") {
         run::inherit(Command::new("bash").arg(layout::repository()?.join("tests/machines/run")))?;
     }
-    let mut clusters = Vec::new();
-    let suites: Vec<&str> = ["e2e", "chaos"].into_iter().filter(|suite| wants(suite)).collect();
-    if !suites.is_empty() {
-        clusters.push((test_layout(None)?, suites));
-    }
-    if wants("pressure") {
-        // Two nodes, of which the second has little memory.
-        let small =
-            Layout { nodes: 2, stores: 1, apiservers: 1, node_memory: vec!["node2=512Mi".to_owned()], ..test_layout(None)? };
-        clusters.push((small, vec!["pressure"]));
-    }
-    if wants("etcd") {
-        clusters.push((test_layout(Some(peers::etcd()?))?, vec!["e2e"]));
-    }
-    if wants("released") {
-        clusters.push((Layout { nodes: 1, stores: 1, apiservers: 1, ..test_layout(None)? }, vec!["released"]));
-    }
-    if !clusters.is_empty() {
-        on_clusters(&clusters, options)?;
-    }
     eprintln!("\nAll done in {}", duration(steps.total()));
     Ok(())
+}
+
+/// Reports how one part of the run ended, and after what time.
+fn timed<T>(part: &str, work: impl FnOnce() -> Result<T>) -> Result<T> {
+    let started = Instant::now();
+    let result = work();
+    match &result {
+        Ok(_) => eprintln!("== {part}: done in {}", duration(started.elapsed())),
+        Err(error) => eprintln!("== {part}: FAILED after {}: {error:#}", duration(started.elapsed())),
+    }
+    result
+}
+
+/// The work that needs only the CPU.
+fn compile_and_lint(options: &Options) -> Result<()> {
+    test_builds::yield_to_others();
+    if options.wants("chaos") && options.wants("e2e") && options.only.is_none() {
+        timed("compiling third-party clients", test_builds::clients)?;
+    }
+    if options.wants("lint") {
+        timed("lint", lint::lint)?;
+    }
+    if options.wants("unit") {
+        timed("compiling the unit tests", || Ok(run::inherit(test_builds::unit_tests().arg("--no-run"))?))?;
+    }
+    Ok(())
+}
+
+/// e2e comes late, when its clients have been compiled.
+fn suites(options: &Options) -> Result<Vec<Suite>> {
+    let usual = test_layout(None)?;
+    let small = Layout { nodes: 1, stores: 1, apiservers: 1, ..usual.clone() };
+    let all = [
+        ("chaos", "chaos", usual.clone()),
+        ("pressure", "pressure", Layout { nodes: 2, node_memory: vec!["node2=512Mi".to_owned()], ..small.clone() }),
+        ("released", "released", small),
+        ("e2e", "e2e", usual),
+        ("etcd", "e2e", test_layout(options.wants("etcd").then(peers::etcd).transpose()?)?),
+    ];
+    Ok(all.into_iter().map(|(group, target, layout)| Suite { group, target, layout }).filter(|suite| options.wants(suite.group)).collect())
 }
 
 /// A cluster of its own, beside any that runs already.
@@ -110,7 +151,7 @@ fn test_layout(etcd: Option<PathBuf>) -> Result<Layout> {
 }
 
 /// One after the other, on one engine. What is to be kept is the last cluster.
-fn on_clusters(clusters: &[(Layout, Vec<&str>)], options: &Options) -> Result<()> {
+fn on_clusters(suites: &[Suite], programs: &BTreeMap<String, PathBuf>, options: &Options) -> Result<()> {
     ensure(&[&KUBECTL, &CLIENT], &|text| eprintln!("  … {text}"))?;
     let state = test_layout(None)?.state_dir()?;
     let (_, engine_started) = engine::ensure(&state, &|_| {})?;
@@ -121,10 +162,11 @@ fn on_clusters(clusters: &[(Layout, Vec<&str>)], options: &Options) -> Result<()
     }
     let engine_file = engine_started.map(|_| engine_file);
     let given = std::env::var_os(ENGINE).map(PathBuf::from).filter(|file| file.exists());
-    let last = clusters.len().saturating_sub(1);
-    let result = clusters.iter().enumerate().try_for_each(|(number, (layout, suites))| {
+    let last = suites.len().saturating_sub(1);
+    let result = suites.iter().enumerate().try_for_each(|(number, suite)| {
         let options = Options { keep: options.keep && number == last, ..options.clone() };
-        on_cluster(layout, suites, &options, engine_file.as_ref().or(given.as_ref()).map(PathBuf::as_path))
+        let program = programs.get(suite.target).with_context(|| format!("cargo built no test named {}", suite.target))?;
+        timed(suite.group, || on_cluster(suite, program, &options, engine_file.as_deref().or(given.as_deref())))
     });
     if let Some(file) = engine_file.filter(|_| !options.keep) {
         // Only the engine that this run started, or that its chaos tests started after it.
@@ -136,15 +178,16 @@ fn on_clusters(clusters: &[(Layout, Vec<&str>)], options: &Options) -> Result<()
 }
 
 /// `engine_file` has the process id of the engine where it is ours.
-fn on_cluster(layout: &Layout, suites: &[&str], options: &Options, engine_file: Option<&Path>) -> Result<()> {
+fn on_cluster(suite: &Suite, program: &Path, options: &Options, engine_file: Option<&Path>) -> Result<()> {
+    let layout = &suite.layout;
     let wipe = down::Options { layout: layout.clone(), wipe: true };
     // What an interrupted run left behind.
     down::down(&wipe)?;
-    if suites.contains(&"released") {
+    if suite.group == "released" {
         unpack_released(&layout.state_dir()?)?;
     }
     let up_options = up::Options { layout: layout.clone(), profile: Profile::Dev, no_merge: true, wait: 300 };
-    let result = up::up(&up_options).and_then(|()| run_suites(layout, suites, options.only.as_deref(), engine_file));
+    let result = up::up(&up_options).and_then(|()| run_suite(layout, program, options.only.as_deref(), engine_file));
     if result.is_err() {
         save_logs(layout);
     }
@@ -155,35 +198,26 @@ fn on_cluster(layout: &Layout, suites: &[&str], options: &Options, engine_file: 
     result.and(down::down(&wipe))
 }
 
-fn run_suites(layout: &Layout, suites: &[&str], only: Option<&str>, engine_file: Option<&Path>) -> Result<()> {
-    let mut failed = Vec::new();
-    let etcdctl = peers::etcdctl()?;
-    for suite in suites {
-        let mut cargo = build::cargo();
-        cargo.args(["test", "--package", "balsa-tests", "--test", suite, "--", "--test-threads=2"]).args(only);
-        if layout.etcd.is_some() {
-            // These bring their own stores along: once is enough.
-            cargo.args(["--skip", "store_alone", "--skip", "etcdctl::commands", "--skip", "go_client"]);
-        }
-        cargo.env("BALSA_TEST_STATE", layout.state_dir()?);
-        cargo.env("BALSA_TEST_CLUSTER", &layout.cluster);
-        cargo.env("BALSA_TEST_STORE_PORT", layout.store_port.to_string());
-        cargo.env("BALSA_TEST_API_PORT", layout.api_port.to_string());
-        cargo.env("BALSA_TEST_PROGRAM", std::env::current_exe()?);
-        cargo.env("BALSA_TEST_ETCDCTL", &etcdctl);
-        cargo.env("KUBECONFIG", layout.kubeconfig()?);
-        cargo.env("BALSA_TEST_RELEASED", RELEASED);
-        if let Some(file) = engine_file {
-            cargo.env(ENGINE, file);
-        }
-        if run::inherit(&mut cargo).is_err() {
-            failed.push(*suite);
-        }
+fn run_suite(layout: &Layout, program: &Path, only: Option<&str>, engine_file: Option<&Path>) -> Result<()> {
+    let mut suite = Command::new(program);
+    suite.current_dir(layout::repository()?.join("tests")).arg("--test-threads=2").args(only);
+    if layout.etcd.is_some() {
+        // These bring their own stores along: once is enough.
+        suite.args(["--skip", "store_alone", "--skip", "etcdctl::commands", "--skip", "go_client"]);
     }
-    if !failed.is_empty() {
-        bail!("failed: {}", failed.join(", "));
+    suite.env("GOFLAGS", test_builds::go_flags());
+    suite.env("BALSA_TEST_STATE", layout.state_dir()?);
+    suite.env("BALSA_TEST_CLUSTER", &layout.cluster);
+    suite.env("BALSA_TEST_STORE_PORT", layout.store_port.to_string());
+    suite.env("BALSA_TEST_API_PORT", layout.api_port.to_string());
+    suite.env("BALSA_TEST_PROGRAM", std::env::current_exe()?);
+    suite.env("BALSA_TEST_ETCDCTL", peers::etcdctl()?);
+    suite.env("KUBECONFIG", layout.kubeconfig()?);
+    suite.env("BALSA_TEST_RELEASED", RELEASED);
+    if let Some(file) = engine_file {
+        suite.env(ENGINE, file);
     }
-    Ok(())
+    Ok(run::inherit(&mut suite)?)
 }
 
 /// Fills a cluster's folder with what the released version has left.
