@@ -43,7 +43,7 @@ use crate::pod::observed::NodeFacts;
 use crate::pod::restart::Limits;
 use crate::pod::source::PodSource;
 use crate::runtime::fake::{FakeConfig, FakeRuntime};
-use crate::run;
+use crate::run::{first_facts, labels};
 use crate::settings::Settings;
 use crate::volume::Layout;
 
@@ -141,9 +141,9 @@ impl<'a> Common<'a> {
             events: clients.iter().map(|client| EventRecorder::new(client.clone(), "kubelet", "")).collect(),
             nodes: Informer::start(watching.clone(), Scope::all(), stop.clone()),
             services: Informer::start(watching, Scope::all(), stop.clone()),
-            dns: run::first_facts(config, &settings, &machine, false).dns,
+            dns: first_facts(config, &settings, &machine, false).dns,
             settings,
-            labels: run::labels(&config.node_labels),
+            labels: labels(&config.node_labels),
             clients,
             machine,
         })
