@@ -31,10 +31,10 @@ pub const MAX_ANSWER: usize = 256 << 20;
 pub struct Options {
     #[command(flatten)]
     layout: Layout,
-    /// `-10m` (ago), `14:05`, `2026-12-23T14:05:30`, with or without an offset, or `rev:2207`.
+    /// Time or revision: `-10m` (ago), `14:05`, `2026-12-23T14:05:30`, with or without an offset, or `rev:2207`.
     #[arg(allow_hyphen_values = true)]
     when: String,
-    /// What to run there; without it the past is served until Ctrl-C.
+    /// Command to run against that state; without one, the state is served until Ctrl-C.
     #[arg(last = true, value_name = "COMMAND")]
     command: Vec<OsString>,
 }
@@ -46,7 +46,7 @@ fn wanted(when: &str, now: &Zoned) -> Result<Wanted> {
         return at(now.timestamp());
     }
     if let Some(revision) = when.strip_prefix("rev:") {
-        return revision.parse().map(Wanted::Revision).with_context(|| format!("{when:?}: {revision:?} is no revision"));
+        return revision.parse().map(Wanted::Revision).with_context(|| format!("{when:?}: {revision:?} is not a valid revision"));
     }
     if let Some(ago) = when.strip_prefix('-')
         && let Ok(ago) = ago.parse::<SignedDuration>()
@@ -64,7 +64,7 @@ fn wanted(when: &str, now: &Zoned) -> Result<Wanted> {
         let day = if today > *now { now.date().yesterday()? } else { now.date() };
         return at(day.to_datetime(time).to_zoned(now.time_zone().clone())?.timestamp());
     }
-    bail!("{when:?} is no time: use -10m, 14:05, 2026-12-23T14:05:30 or rev:2207")
+    bail!("{when:?} is not a valid time: use -10m, 14:05, 2026-12-23T14:05:30 or rev:2207")
 }
 
 /// A moment for a person.
@@ -87,7 +87,7 @@ pub async fn channel(layout: &Layout, identity: &TlsIdentity) -> Result<Channel>
         .timeout(Duration::from_secs(10))
         .connect()
         .await
-        .with_context(|| format!("the observer does not answer: is {} running?", layout.container("observer")))
+        .with_context(|| format!("the observer is unreachable: is {} running?", layout.container("observer")))
 }
 
 async fn ask(layout: &Layout, identity: &TlsIdentity, wanted: Wanted) -> Result<FindResponse> {
@@ -163,11 +163,11 @@ pub fn open(layout: &Layout, identity: &TlsIdentity, runtime: &Runtime, when: &s
         .map_or(true, |answer| answer.code != 200)
     {
         if serving.is_finished() {
-            runtime.block_on(serving)?.context("the apiserver of the past ended")?;
-            bail!("the apiserver of the past ended");
+            runtime.block_on(serving)?.context("the read-only API server exited unexpectedly")?;
+            bail!("the read-only API server exited unexpectedly");
         }
         if Instant::now() > deadline {
-            bail!("the past was not loaded within a minute");
+            bail!("timed out after one minute loading the recorded state");
         }
         std::thread::sleep(Duration::from_millis(20));
     }
@@ -205,7 +205,7 @@ pub fn at(options: &Options) -> Result<()> {
     let ended = match options.command.split_first() {
         Some((program, arguments)) => runtime.block_on(run(program, arguments, &config)),
         None => {
-            eprintln!("\n  export KUBECONFIG={}\n  kubectl get pods -A\n\nCtrl-C ends it.", config.display());
+            eprintln!("\n  export KUBECONFIG={}\n  kubectl get pods -A\n\nPress Ctrl-C to stop.", config.display());
             runtime.block_on(async {
                 balsa_process::shutdown::on_signal()?.cancelled().await;
                 Ok(0)

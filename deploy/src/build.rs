@@ -14,11 +14,11 @@ pub const SERVICES: [&str; 5] = ["balsa-store", "balsa-apiserver", "balsa-schedu
 /// Which optimisation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
 pub enum Profile {
-    /// Quick to build; what is hot is optimised all the same. The tests use it.
+    /// Fast to build, with hot paths optimised. Used by the tests.
     Dev,
-    /// For figures.
+    /// Fully optimised, for benchmarks.
     Release,
-    /// As release, smaller and slower to build.
+    /// Like release, but smaller; for packages.
     Dist,
 }
 

@@ -46,7 +46,7 @@ pub fn built(say: &dyn Fn(&str)) -> Option<Built> {
         say("compiling busybox, once per machine");
         let made = run::output(Command::new("sh").args(["-c", SCRIPT, "busybox.sh"]).arg(&folder));
         if let Err(error) = made {
-            say(&format!("the distribution's busybox is taken instead, without wget -T and nc -u: {error}"));
+            say(&format!("falling back to the distribution's busybox, which lacks wget -T and nc -u: {error}"));
             return None;
         }
     }

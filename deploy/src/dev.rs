@@ -25,16 +25,16 @@ pub struct Options {
     /// Number of nodes.
     #[arg(long, default_value_t = 1)]
     nodes: u16,
-    /// What runs the pods: Docker, or a fake that keeps them in memory.
+    /// Container runtime: Docker, or an in-memory fake.
     #[arg(long, default_value = "fake", value_parser = ["docker", "fake"])]
     runtime: String,
-    /// REST port on 127.0.0.1; 0 takes a free one.
+    /// REST port on 127.0.0.1; 0 picks a free port.
     #[arg(long, default_value_t = 16443)]
     port: u16,
-    /// Where its data is; a folder that goes with the process where none is given.
+    /// State directory [default: a temporary directory, removed on exit].
     #[arg(long)]
     state: Option<PathBuf>,
-    /// Show the log of all parts; RUST_LOG chooses what of it.
+    /// Print the logs of all components; filter them with RUST_LOG.
     #[arg(long)]
     log: bool,
 }
@@ -119,7 +119,7 @@ fn flags(files: &TlsFiles, words: &str) -> Vec<String> {
 }
 
 fn spawn(parts: &mut JoinSet<Result<()>>, name: &'static str, part: impl Future<Output = Result<()>> + Send + 'static) {
-    parts.spawn(async move { part.await.with_context(|| format!("the {name} ended")) });
+    parts.spawn(async move { part.await.with_context(|| format!("the {name} exited")) });
 }
 
 /// The cluster does not depend on the observer and goes on without it. All parts report their steps as the process `dev`.
@@ -129,7 +129,7 @@ fn spawn_observer(authority: &Authority, state: &Path, ports: &Ports, stop: &Can
     let mut words = flags(&files, &format!("--store-endpoints https://localhost:{} --listen 127.0.0.1:0 --listen-grpc 127.0.0.1:{port}", ports.store));
     words.push(format!("--data-dir={}", state.join("observer").display()));
     let observing = balsa_observer::run(balsa_observer::Config::parse_from(words), stop.clone());
-    tokio::spawn(async { observing.await.map_err(|error| eprintln!("the observer ended, so nothing is recorded: {error:#}")) });
+    tokio::spawn(async { observing.await.map_err(|error| eprintln!("the observer exited, so nothing is recorded: {error:#}")) });
     // Where `story`, `at` and `diff` look for it.
     let admin = crate::pki::issue_admin(authority, &state.join("pki"))?.load()?;
     steps::start(&steps::Flags { observer: Some(format!("https://localhost:{port}")) }, "dev", Some(&admin), stop.clone())
@@ -228,7 +228,7 @@ async fn announce(
         {
             eprintln!(
                 "Balsa in one process: {nodes} of {nodes} nodes Ready after {:.1} s.\n\n  export KUBECONFIG={}\n  kubectl get nodes\n  \
-                 {} story node/node1 --state {} --api-port {rest}\n\nCtrl-C ends it; --log shows what its parts do.",
+                 {} story node/node1 --state {} --api-port {rest}\n\nPress Ctrl-C to stop; --log prints the logs.",
                 started.elapsed().as_secs_f64(),
                 kubeconfig.display(),
                 crate::command(),

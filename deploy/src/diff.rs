@@ -39,16 +39,16 @@ const NOISE: [&str; 8] = [
 /// Flags of `diff`.
 #[derive(Args, Debug, Clone)]
 pub struct Options {
-    /// From then on: `-10m`, `14:05`, `rev:2207`.
+    /// Start time or revision: `-10m`, `14:05`, `rev:2207`.
     #[arg(allow_hyphen_values = true)]
     from: String,
-    /// Until then.
+    /// End time or revision.
     #[arg(allow_hyphen_values = true, default_value = "now")]
     to: String,
     /// Only this namespace.
     #[arg(short, long)]
     namespace: Option<String>,
-    /// Leases, events and heartbeats too.
+    /// Include leases, events and heartbeats.
     #[arg(long)]
     all: bool,
     #[command(flatten)]

@@ -16,7 +16,7 @@ use crate::{cluster, command, kubeconfig, machine};
 pub struct Options {
     #[command(flatten)]
     pub layout: Layout,
-    /// Forget the cluster: its data, certificates and kubeconfig too.
+    /// Also delete the cluster's data, certificates and kubeconfig.
     #[arg(long)]
     pub wipe: bool,
 }
@@ -43,7 +43,7 @@ pub fn down(options: &Options) -> Result<()> {
     eprintln!(
         "Balsa {:?} is down{}",
         layout.cluster,
-        if options.wipe { " and forgotten".to_owned() } else { format!("; `{} up` brings it back with its data", command()) }
+        if options.wipe { " and its data is deleted".to_owned() } else { format!("; `{} up` restarts it with its data", command()) }
     );
     Ok(())
 }
@@ -51,7 +51,7 @@ pub fn down(options: &Options) -> Result<()> {
 /// Pods outlive their agents on purpose; here their containers and volumes end with the cluster.
 fn remove_pods(engine: &Engine, layout: &Layout) -> Result<()> {
     let filter = by_label("balsa.cluster", &layout.cluster);
-    engine.call("the pods' containers", async |api| {
+    engine.call("cannot remove pod containers", async |api| {
         let all = ListContainersOptionsBuilder::default().all(true).filters(&filter).build();
         let ids: Vec<String> = api.list_containers(Some(all)).await?.into_iter().filter_map(|found| found.id).collect();
         let force = RemoveContainerOptionsBuilder::default().force(true).v(true).build();
@@ -65,7 +65,7 @@ fn remove_pods(engine: &Engine, layout: &Layout) -> Result<()> {
         }
         Ok(())
     })?;
-    let held = engine.call("the pods' volumes", async |api| {
+    let held = engine.call("cannot remove pod volumes", async |api| {
         let own = ListVolumesOptionsBuilder::default().filters(&filter).build();
         let volumes = api.list_volumes(Some(own)).await?.volumes.unwrap_or_default();
         let removed = join_all(
@@ -79,7 +79,7 @@ fn remove_pods(engine: &Engine, layout: &Layout) -> Result<()> {
     }
     if !held.is_empty() {
         eprintln!(
-            "the engine holds on to some volumes, which are empty: `docker volume prune` removes them after its next start"
+            "Docker reports some empty volumes as in use: `docker volume prune` removes them after Docker restarts"
         );
     }
     Ok(())

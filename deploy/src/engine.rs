@@ -96,13 +96,13 @@ fn unsuitable(info: &SystemInfo) -> Option<&'static str> {
     }
     if has("name=rootless") {
         return Some(
-            "this engine runs rootless and may not limit or connect pods. Start the system's engine (`sudo systemctl start docker`) \
+            "this engine runs rootless and cannot set up pod cgroups or networks. Start the system's engine (`sudo systemctl start docker`) \
              and unset DOCKER_HOST, or use `docker context use default`",
         );
     }
     if info.docker_root_dir.as_deref().is_some_and(|root| root.starts_with("/var/snap/")) {
         return Some(
-            "this engine comes from snap, which keeps it away from most of this machine's files. Replace it: \
+            "this engine comes from snap, which denies it access to most of this machine's files. Replace it: \
              `sudo snap remove docker && sudo apt-get install docker.io`",
         );
     }
@@ -123,7 +123,7 @@ impl Engine {
             let info = api.info().await?;
             Ok::<_, bollard::errors::Error>((api, info))
         });
-        let (api, info) = connected.with_context(|| format!("the Docker Engine at {} does not answer", socket.display()))?;
+        let (api, info) = connected.with_context(|| format!("the Docker Engine at {} is unreachable", socket.display()))?;
         Ok(Self { api, runtime, socket, info })
     }
 
@@ -135,7 +135,7 @@ impl Engine {
     ) -> Result<T> {
         let answer = self.runtime.block_on(call(&self.api));
         if answer.is_err() && look(&self.socket).is_err() {
-            bail!("{what}: the Docker Engine has stopped. Start it and repeat the command: what was done is kept");
+            bail!("{what}: the Docker Engine has stopped. Start it and repeat the command: completed steps are kept");
         }
         answer.with_context(|| what.to_owned())
     }
@@ -145,12 +145,12 @@ impl Engine {
         let limits = [("memory", self.info.memory_limit), ("CPU", self.info.cpu_cfs_quota), ("processes", self.info.pids_limit)];
         let missing: Vec<&str> = limits.into_iter().filter(|(_, there)| *there == Some(false)).map(|(name, _)| name).collect();
         (!missing.is_empty())
-            .then(|| format!("this machine has no control groups for {}: pods are not limited there", missing.join(", ")))
+            .then(|| format!("this machine has no cgroup controller for {}: those limits are not enforced", missing.join(", ")))
     }
 
     /// `Docker Engine 28.5.2`
     pub fn name(&self) -> String {
-        format!("Docker Engine {}", self.info.server_version.as_deref().unwrap_or("of no version"))
+        format!("Docker Engine {}", self.info.server_version.as_deref().unwrap_or("(unknown version)"))
     }
 
     /// Loads images from an archive as `docker save` writes them.
@@ -182,7 +182,7 @@ impl Engine {
 
     /// Runs a container to its end and returns what it printed; another exit code than 0 is an error.
     pub fn run_to_end(&self, body: bollard::models::ContainerCreateBody) -> Result<String> {
-        self.call("a container of Balsa's own", async |api| {
+        self.call("running a maintenance container", async |api| {
             let made = api.create_container(None::<bollard::query_parameters::CreateContainerOptions>, body).await?;
             let ended = async {
                 api.start_container(&made.id, None).await?;
@@ -213,10 +213,10 @@ pub fn by_label(name: &str, value: &str) -> HashMap<String, Vec<String>> {
 fn explain(trouble: &Trouble, socket: &Path) -> anyhow::Error {
     match trouble {
         Trouble::Forbidden => anyhow!(
-            "a Docker Engine runs, but this user may not use it ({}): `sudo usermod -aG docker $USER`, then log in again",
+            "permission denied on the Docker socket ({}): `sudo usermod -aG docker $USER`, then log in again",
             socket.display()
         ),
-        Trouble::Absent => anyhow!("no Docker Engine answers at {}: `sudo systemctl start docker`", socket.display()),
+        Trouble::Absent => anyhow!("cannot connect to Docker at {}: `sudo systemctl start docker`", socket.display()),
     }
 }
 
@@ -256,7 +256,7 @@ fn start(socket: &Path, log_dir: &Path, say: &dyn Fn(&str)) -> Result<Option<u32
         wait(socket, Duration::from_secs(60))?;
         return Ok(None);
     }
-    let program = run::find("dockerd").context("no Docker Engine answers and there is no dockerd to start")?;
+    let program = run::find("dockerd").context("Docker is not running and dockerd is not installed")?;
     fs::create_dir_all(log_dir).with_context(|| format!("{}", log_dir.display()))?;
     let log_path: PathBuf = log_dir.join("dockerd.log");
     let log = fs::File::create(&log_path).with_context(|| format!("{}", log_path.display()))?;
@@ -265,7 +265,7 @@ fn start(socket: &Path, log_dir: &Path, say: &dyn Fn(&str)) -> Result<Option<u32
         .arg(program)
         .arg("--live-restore")
         .stdin(Stdio::null())
-        .stdout(log.try_clone().context("the engine's log")?)
+        .stdout(log.try_clone().context("cannot open dockerd's log")?)
         .stderr(log)
         .spawn()
         .context("cannot start dockerd")?;

@@ -13,19 +13,19 @@ const ROOM: u64 = 1 << 30;
 /// Makes the folder and refuses one that would fail later, with the reason.
 pub fn check(folder: &Path) -> Result<()> {
     let shown = folder.display();
-    fs::create_dir_all(folder).with_context(|| format!("cannot make {shown}: choose another folder with --state"))?;
+    fs::create_dir_all(folder).with_context(|| format!("cannot create {shown}: choose another folder with --state"))?;
     let probe = folder.join(format!(".probe-{}", std::process::id()));
     let mode = write_private(&probe);
     fs::remove_file(&probe).ok();
     match mode.with_context(|| format!("cannot write to {shown}: choose another folder with --state"))? {
         0o600 => {}
-        _ => bail!("the file system of {shown} keeps no permissions, which keys need: choose another folder with --state"),
+        _ => bail!("the file system of {shown} lacks file permissions, which keys need: choose another folder with --state"),
     }
     let space = statvfs(folder).with_context(|| format!("{shown}"))?;
     let free = space.blocks_available().saturating_mul(space.fragment_size());
     if free < ROOM {
         bail!(
-            "only {} MB are free at {shown}, and a cluster needs {}: make room, or choose another folder with --state",
+            "only {} MB are free at {shown}, and a cluster needs {}: free space, or choose another folder with --state",
             free >> 20,
             ROOM >> 20
         );

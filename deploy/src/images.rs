@@ -161,7 +161,7 @@ fn program() -> Result<Layer> {
     for service in &SERVICES {
         layer.link(&format!("/balsa-{}", service.word), "/balsa")?;
     }
-    let own = std::env::current_exe().context("this program's own path")?;
+    let own = std::env::current_exe().context("cannot locate this program")?;
     for library in libraries_of(&own) {
         let content = std::fs::read(&library).with_context(|| format!("{}", library.display()))?;
         layer.file(&library.to_string_lossy(), &content, 0o755)?;
@@ -187,7 +187,7 @@ fn userland(tools: &Tools) -> Result<Layer> {
 /// A real etcd, for a cluster on it.
 fn etcd(program: &Path) -> Result<Layer> {
     if !is_static(program) {
-        bail!("{} is not there or needs libraries; the image has none: use a static etcd", program.display());
+        bail!("{} is missing or dynamically linked: use a static etcd", program.display());
     }
     let mut layer = Builder::default();
     layer.file("/etcd", &std::fs::read(program)?, 0o755)?;
@@ -239,7 +239,7 @@ pub fn make(engine: &Engine, real_etcd: Option<&Path>, say: &dyn Fn(&str)) -> Re
     let parts = archive(&changed)?;
     let bytes: usize = parts.iter().map(Bytes::len).sum();
     engine.load(parts)?;
-    Ok(Made { note: format!("{} made, {} MB", changed.len(), bytes / 1_000_000), replaced })
+    Ok(Made { note: format!("{} built, {} MB", changed.len(), bytes / 1_000_000), replaced })
 }
 
 /// Packs with gzip.

@@ -19,7 +19,7 @@ fn encoded(path: &Path) -> Result<String> {
 /// The three named entries that make a context, for the apiserver with this index.
 fn entries(layout: &Layout, admin: &TlsFiles, index: usize) -> Result<[(&'static str, Value); 3]> {
     let name = if index == 0 { layout.cluster.clone() } else { format!("{}-{}", layout.cluster, index + 1) };
-    let yaml = |text: String| serde_yaml_ng::from_str::<Value>(&text).context("our own kubeconfig");
+    let yaml = |text: String| serde_yaml_ng::from_str::<Value>(&text).context("invalid generated kubeconfig");
     Ok([
         (
             "clusters",
@@ -95,7 +95,7 @@ fn user_path() -> Option<PathBuf> {
 /// Adds a context to the user's kubeconfig and makes it current, as kind does. Everything else in it stays. A file
 /// that cannot be read as a kubeconfig is left alone, and the note says so.
 pub fn merge_into_users(layout: &Layout, admin: &TlsFiles) -> Result<String> {
-    let Some(path) = user_path() else { return Ok("no home folder: no context added".to_owned()) };
+    let Some(path) = user_path() else { return Ok("no home directory: no context added".to_owned()) };
     if path == layout.kubeconfig()? {
         return Ok(format!("{}", path.display()));
     }
@@ -103,7 +103,7 @@ pub fn merge_into_users(layout: &Layout, admin: &TlsFiles) -> Result<String> {
         Ok(text) => match serde_yaml_ng::from_str::<Value>(&text) {
             Ok(Value::Mapping(config)) => config,
             Ok(Value::Null) => empty(),
-            _ => return Ok(format!("{} is not a kubeconfig that can be read: left alone", path.display())),
+            _ => return Ok(format!("{} is not a valid kubeconfig: left unchanged", path.display())),
         },
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => empty(),
         Err(error) => return Ok(format!("{}: {error}: no context added", path.display())),

@@ -14,7 +14,7 @@ pub struct Layout {
     /// Name of the cluster: the compose project, the kubectl context and the prefix of every container.
     #[arg(long, default_value = "balsa", env = "BALSA_CLUSTER")]
     pub cluster: String,
-    /// Where its certificates, data and kubeconfig live [default: in a checkout .balsa at its root, elsewhere
+    /// Directory for certificates, data and kubeconfig [default: in a checkout .balsa at its root, elsewhere
     /// ~/.local/share/balsa/CLUSTER].
     #[arg(long, env = "BALSA_STATE_DIR")]
     pub state: Option<PathBuf>,
@@ -33,21 +33,21 @@ pub struct Layout {
     /// Client port of the first store on 127.0.0.1; the others' are 20000, 30000, … higher.
     #[arg(long, default_value_t = 2379)]
     pub store_port: u16,
-    /// Memory of each node, or of one: `1Gi`, `node2=512Mi`. Its pods together are held to it, so that pressure can be
-    /// shown without hurting the machine [default: the machine's].
+    /// Memory limit for the pods of each node, or of one: `1Gi`, `node2=512Mi`. Lets you test memory pressure
+    /// without exhausting the host [default: the host's memory].
     #[arg(long, value_name = "[NODE=]AMOUNT", value_delimiter = ',')]
     pub node_memory: Vec<String>,
-    /// Leave Services of the type LoadBalancer to a load balancer of your own, such as MetalLB.
+    /// Disable the built-in load balancer, to use another such as MetalLB.
     #[arg(long)]
     pub no_load_balancer: bool,
-    /// Leave Ingresses to an ingress controller of your own, such as ingress-nginx or Traefik.
+    /// Disable the built-in ingress controller, to use another such as ingress-nginx or Traefik.
     #[arg(long)]
     pub no_ingress: bool,
-    /// Use a pod network of your own: every node gets the CNI configuration in DIR and the plugins in DIR/bin. DIR may be
+    /// Use a custom pod network: every node gets the CNI configuration in DIR and the plugins in DIR/bin. DIR may be
     /// empty if a DaemonSet installs them, as Flannel's does.
     #[arg(long, value_name = "DIR")]
     pub cni_conf: Option<PathBuf>,
-    /// Keep no record of what happened and what the cluster was; `story` and `at` have nothing to show then.
+    /// Disable the observer, which records the history for `story`, `at` and `diff`.
     #[arg(long)]
     pub no_observer: bool,
     /// Send traces of pods by OTLP over gRPC to this address, which has to be reachable from containers: http://HOST:4317.
@@ -63,7 +63,7 @@ fn parse_stores(text: &str) -> Result<u8, String> {
         "1" => Ok(1),
         "3" => Ok(3),
         "5" => Ok(5),
-        _ => Err("must be 1, 3 or 5: a majority of an even number is no smaller than that of the next odd one".to_owned()),
+        _ => Err("must be 1, 3 or 5: an even number of replicas adds no fault tolerance".to_owned()),
     }
 }
 
@@ -87,7 +87,7 @@ fn data_folder(data_home: Option<OsString>, home: Option<OsString>) -> Result<Pa
     // The specification ignores relative paths.
     let named = data_home.map(PathBuf::from).filter(|path| path.is_absolute());
     let folder = named.or_else(|| home.map(|home| Path::new(&home).join(".local/share")));
-    Ok(folder.context("no home folder: name one with --state")?.join("balsa"))
+    Ok(folder.context("no home directory: set --state")?.join("balsa"))
 }
 
 impl Layout {
@@ -170,13 +170,13 @@ impl Layout {
             let digits = amount.trim_end_matches(|c: char| c.is_ascii_alphabetic());
             let suffix = &amount[digits.len()..];
             if digits.parse::<u64>().is_err() || !["", "k", "M", "G", "T", "Ki", "Mi", "Gi", "Ti"].contains(&suffix) {
-                bail!("--node-memory {word:?}: {amount:?} is no amount of memory, such as 1Gi");
+                bail!("--node-memory {word:?}: {amount:?} is not a memory quantity such as 1Gi");
             }
         }
         let top = self.store_port_of(usize::from(self.stores) - 1);
         let last_api = self.api_port_of(usize::from(self.apiservers) - 1);
         if [top, last_api, self.scheduler_port_of(1)].contains(&u16::MAX) {
-            bail!("--store-port or --api-port is too high: the last replica's port would pass 65535");
+            bail!("--store-port or --api-port is too high: the last replica's port would exceed 65535");
         }
         Ok(())
     }

@@ -24,10 +24,10 @@ pub struct Options {
     /// Name of the cluster.
     #[arg(long)]
     cluster: String,
-    /// The cluster's folder, where its data is to go too.
+    /// Also delete the cluster's data in this state directory.
     #[arg(long)]
     wipe: Option<PathBuf>,
-    /// This is a container that sees the machine's processes: work in the machine's own file system.
+    /// Enter the host's file system first; for a container in the host's PID namespace.
     #[arg(long)]
     in_container: bool,
 }
@@ -67,7 +67,7 @@ pub fn clean_up(options: &Options) -> Result<()> {
     if options.in_container {
         let path = "/proc/1/ns/mnt";
         let machine = File::open(path).context(path)?;
-        setns(machine, CloneFlags::CLONE_NEWNS).context("the machine's file system cannot be entered")?;
+        setns(machine, CloneFlags::CLONE_NEWNS).context("cannot enter the host's file system")?;
     }
     remove_slices(&options.cluster);
     remove_cgroups(&options.cluster);
@@ -120,7 +120,7 @@ fn remove_empty_tree(folder: &Path) {
 fn unmount_below(folder: &Path) -> Result<()> {
     let table = fs::read_to_string("/proc/self/mountinfo").unwrap_or_default();
     for point in mounts_below(&table, folder) {
-        run::output(Command::new("umount").args(["-l", &point])).context("nothing is wiped while it is mounted")?;
+        run::output(Command::new("umount").args(["-l", &point])).context("cannot wipe a mounted directory")?;
     }
     Ok(())
 }

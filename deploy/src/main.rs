@@ -44,7 +44,7 @@ use clap::{CommandFactory as _, FromArgMatches as _, Parser, Subcommand};
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
-/// A light Kubernetes on a Raft: bring up a cluster on this machine, look at it, break it, take it down.
+/// A light Kubernetes on a Raft: start, inspect, fault-test and stop a cluster on this machine.
 #[derive(Parser)]
 #[command(version, after_help = services::HELP)]
 struct Arguments {
@@ -54,19 +54,19 @@ struct Arguments {
 
 #[derive(Subcommand)]
 enum Verb {
-    /// Start a cluster: make images and certificates where they are missing, start it, wait until it is ready.
+    /// Start a cluster: create missing images and certificates, start the containers, wait until ready.
     Up(up::Options),
-    /// Stop the cluster; its data stays unless --wipe.
+    /// Stop the cluster; its data is kept unless --wipe is given.
     Down(down::Options),
-    /// One screen: stores, apiservers, leaders, nodes, pods.
+    /// Show the status of stores, API servers, leaders, nodes and pods.
     Status(status::Options),
-    /// Why a pod is where it is, or nowhere, and the smallest change that would make it fit.
+    /// Explain a pod's placement, or why it is pending or failing, and suggest a fix.
     Why(why::Options),
-    /// What happened to a pod or any other object, also one that is gone: state, cause, where the time went, each step.
+    /// Show the timeline of a pod or another object, even a deleted one.
     Story(story::Options),
-    /// The cluster as it was: `at -10m -- kubectl get pods`.
+    /// Run a command against a past state of the cluster: `at -10m -- kubectl get pods`.
     At(at::Options),
-    /// What went, came and changed between two moments, and who did it: `diff -10m now`.
+    /// List the objects created, changed and deleted between two times: `diff -10m now`.
     Diff(diff::Options),
     /// Inject faults for a minute under a recording workload, then check the cluster's promises: PASS, FAIL or UNKNOWN.
     #[command(mut_args = chaos::layout_flag)]
@@ -74,15 +74,15 @@ enum Verb {
     /// Inject one fault, which ends by itself: `fault pause store:leader --for 10s`.
     #[command(mut_args = chaos::layout_flag)]
     Fault(chaos::Fault),
-    /// The whole cluster in one process.
+    /// Run a whole cluster in one process.
     Dev(dev::Options),
     /// Coursework: eight labs on distributed systems, with a grader.
     Lab(balsa_labs::Options),
-    /// In a checkout: the tests; without a word all of them.
+    /// Run the test suites (in a checkout).
     Test(test::Options),
-    /// In a checkout: figures as JSON lines; etcd on PATH is measured in the same run.
+    /// Run benchmarks and print JSON lines (in a checkout); an etcd on PATH is measured for comparison.
     Bench(bench::Options),
-    /// In a checkout: write packages to install from: .tar.gz, .deb and their checksums.
+    /// Build the .tar.gz and .deb packages and their checksums (in a checkout).
     Package(package::Options),
     /// Make a cluster's certificates and kubeconfig, and nothing else. For `docker compose up`.
     #[command(hide = true)]

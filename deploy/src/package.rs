@@ -19,7 +19,7 @@ const VERSION: &str = env!("CARGO_PKG_VERSION");
 /// Flags of `package`.
 #[derive(Args, Debug, Clone)]
 pub struct Options {
-    /// How to build this program before it packs itself.
+    /// Build profile of the packaged program.
     #[arg(long, value_enum, default_value_t = Profile::Dist)]
     profile: Profile,
 }
@@ -43,7 +43,7 @@ pub fn package(options: &Options) -> Result<()> {
     }
     write(&folder, "SHA256SUMS", sums.as_bytes())?;
     if options.profile == Profile::Dev {
-        eprintln!("not optimised: `{} package` without --profile is", command());
+        eprintln!("unoptimised build: run `{} package` without --profile", command());
     }
     Ok(())
 }

@@ -21,7 +21,7 @@ use crate::layout::Layout;
 pub struct Options {
     #[command(flatten)]
     layout: Layout,
-    /// Where to write a kubeconfig for the machine; it belongs to the owner of the folder above its own.
+    /// Path of a kubeconfig to write for the host; it gets the owner of its directory's parent.
     #[arg(long)]
     kubeconfig: PathBuf,
 }
@@ -30,7 +30,7 @@ pub struct Options {
 pub fn certificates(options: &Options) -> Result<()> {
     options.layout.check()?;
     let admin = make(&options.layout)?;
-    let folder = options.kubeconfig.parent().context("the kubeconfig has no folder")?;
+    let folder = options.kubeconfig.parent().context("the kubeconfig path has no parent")?;
     let owner = folder.parent().and_then(|above| fs::metadata(above).ok());
     let is_new = !folder.exists();
     fs::create_dir_all(folder).with_context(|| format!("{}", folder.display()))?;
@@ -101,7 +101,7 @@ pub fn admin(layout: &Layout) -> Result<(TlsFiles, TlsIdentity)> {
     let [ca, cert, key] = ["ca.crt", "admin.crt", "admin.key"].map(|name| folder.join(name));
     let files = TlsFiles { ca, cert, key };
     let identity =
-        files.load().with_context(|| format!("is the cluster up? `{} up` makes its certificates", crate::command()))?;
+        files.load().with_context(|| format!("is the cluster up? `{} up` creates its certificates", crate::command()))?;
     Ok((files, identity))
 }
 

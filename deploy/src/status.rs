@@ -22,7 +22,7 @@ use crate::{at, pki};
 /// Flags of `status`.
 #[derive(Args, Debug, Clone)]
 pub struct Options {
-    /// As it was then: `-10m`, `14:05`, `rev:2207`.
+    /// Show the state at this time or revision: `-10m`, `14:05`, `rev:2207`.
     #[arg(long, value_name = "WHEN", allow_hyphen_values = true)]
     pub at: Option<String>,
     #[command(flatten)]
@@ -73,7 +73,7 @@ async fn screen(layout: &Layout, identity: &TlsIdentity) -> (String, bool) {
         }
     }
     let Some(api) = answering else {
-        writeln!(out, "\nno apiserver answers: leaders, nodes and pods are unknown").ok();
+        writeln!(out, "\nno API server is ready: leaders, nodes and pods are unknown").ok();
         return (out, false);
     };
     if let Some(pods) = write_objects(&mut out, &api).await {
@@ -112,7 +112,7 @@ async fn store(identity: &TlsIdentity, port: u16) -> Result<StatusResponse> {
         .timeout(Duration::from_secs(3))
         .connect()
         .await
-        .context("does not answer")?;
+        .context("unreachable")?;
     Ok(MaintenanceClient::new(channel).status(StatusRequest {}).await?.into_inner())
 }
 
@@ -155,7 +155,7 @@ fn text<'a>(value: &'a Value, otherwise: &'a str) -> &'a str {
 }
 
 fn write_leaders(out: &mut String, leases: &Value) {
-    writeln!(out, "\n{:<28}{:<28}{}", "LEADER OF", "HOLDER", "RENEWED").ok();
+    writeln!(out, "\n{:<28}{:<28}{}", "LEASE", "HOLDER", "RENEWED").ok();
     for lease in items(leases) {
         // `scheduler1_<uuid>`: the process, and which of its lives.
         let holder = text(&lease["spec"]["holderIdentity"], "").split('_').next().unwrap_or_default();
@@ -163,7 +163,7 @@ fn write_leaders(out: &mut String, leases: &Value) {
             out,
             "{:<28}{:<28}{}",
             text(&lease["metadata"]["name"], "?"),
-            if holder.is_empty() { "nobody" } else { holder },
+            if holder.is_empty() { "<none>" } else { holder },
             text(&lease["spec"]["renewTime"], "never")
         )
         .ok();

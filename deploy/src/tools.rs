@@ -87,7 +87,7 @@ pub fn libraries_of(program: &Path) -> Vec<PathBuf> {
 
 /// This program without what it carries.
 pub fn own_program() -> Result<Vec<u8>> {
-    let path = std::env::current_exe().context("this program's own path")?;
+    let path = std::env::current_exe().context("cannot locate this program")?;
     let mut bytes = std::fs::read(&path).with_context(|| format!("{}", path.display()))?;
     if let Some(start) = payload_start(&bytes) {
         bytes.truncate(start);
@@ -137,9 +137,9 @@ fn carried(program: &[u8]) -> Result<Option<Tools>> {
 
 /// Those that this program carries, else this machine's, which are installed where they are missing and this user may.
 pub fn tools(say: &dyn Fn(&str)) -> Result<Tools> {
-    let path = std::env::current_exe().context("this program's own path")?;
+    let path = std::env::current_exe().context("cannot locate this program")?;
     let own = std::fs::read(&path).with_context(|| format!("{}", path.display()))?;
-    match carried(&own).context("the tools that this program carries")? {
+    match carried(&own).context("cannot read the embedded tools")? {
         Some(tools) => Ok(tools),
         None => Tools::of_machine(say),
     }

@@ -22,13 +22,13 @@ use crate::{cluster, command, compose, engine, folder, http, images, kubeconfig,
 pub struct Options {
     #[command(flatten)]
     pub layout: Layout,
-    /// In a checkout: how to build this program before it runs.
+    /// Build profile (in a checkout).
     #[arg(long, value_enum, default_value_t = Profile::Dev)]
     pub profile: Profile,
-    /// Leave the user's kubeconfig alone.
+    /// Do not add a context to the user's kubeconfig.
     #[arg(long)]
     pub no_merge: bool,
-    /// How long to wait until the cluster is ready, seconds.
+    /// Timeout in seconds for the cluster to become ready.
     #[arg(long, default_value_t = 180)]
     pub wait: u64,
 }
@@ -71,7 +71,7 @@ pub fn up(options: &Options) -> Result<()> {
     eprintln!("  kubectl logs -f hello");
     eprintln!("  {} status\n", command());
     if !run::exists("kubectl") {
-        eprintln!("There is no kubectl on this machine: https://kubernetes.io/docs/tasks/tools\n");
+        eprintln!("kubectl is not installed: https://kubernetes.io/docs/tasks/tools\n");
     }
     Ok(())
 }
@@ -87,7 +87,7 @@ fn start(engine: &Engine, layout: &Layout) -> Result<String> {
     cluster::cni::install(layout)?;
     compose::place(layout)?;
     let made = cluster::start(engine, layout).map_err(|error| explain_port(layout, error))?;
-    Ok(if made == 0 { "unchanged".to_owned() } else { format!("{made} made") })
+    Ok(if made == 0 { "unchanged".to_owned() } else { format!("{made} created") })
 }
 
 /// Says which port is taken and how to use others, where that is what the engine complains of.
@@ -101,7 +101,7 @@ fn explain_port(layout: &Layout, error: anyhow::Error) -> anyhow::Error {
     let ports = ports.chain((0..2).map(|index| layout.scheduler_port_of(index))).chain([layout.observer_port()]);
     let taken: Vec<String> = ports.filter(|port| text.contains(&format!(":{port}"))).map(|port| port.to_string()).collect();
     anyhow::anyhow!(
-        "port {} of this machine is taken by another program or cluster: choose others with --api-port and --store-port",
+        "port {} is already in use by another program or cluster: choose others with --api-port and --store-port",
         if taken.is_empty() { "one".to_owned() } else { taken.join(", ") }
     )
 }
@@ -128,7 +128,7 @@ fn wait_ready(layout: &Layout, admin: &TlsFiles, limit: Duration, say: &dyn Fn(&
             None => return Ok(format!("{} nodes Ready", layout.nodes)),
             Some(missing) if Instant::now() > deadline => {
                 bail!(
-                    "not ready after {}: {missing}. `docker logs {}` and its neighbours say more; `{} up` can be repeated",
+                    "not ready after {}: {missing}. See `docker logs {}` and the other containers' logs; `{} up` is safe to retry",
                     duration(limit),
                     layout.container("apiserver1"),
                     command()

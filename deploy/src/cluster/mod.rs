@@ -40,7 +40,7 @@ pub fn start(engine: &Engine, layout: &Layout) -> Result<usize> {
     make_network(engine, layout)?;
     let changes = plan::plan(&wanted, &present);
     let made = changes.iter().filter(|change| matches!(change, Change::Create(_))).count();
-    engine.call("the cluster's containers", async |api| {
+    engine.call("cannot start the containers", async |api| {
         let remove = |id: String| async move { stop_and_remove(api, &id).await };
         try_join_all(changes.iter().filter_map(Change::removed).map(remove)).await?;
         let create = |wanted: &Wanted| {
@@ -78,7 +78,7 @@ fn is_left_behind(error: &EngineError) -> bool {
 pub fn stop(engine: &Engine, layout: &Layout) -> Result<()> {
     let present = present(engine, layout)?;
     let network = body::network(layout);
-    engine.call("the cluster's containers", async |api| {
+    engine.call("cannot stop the containers", async |api| {
         let all = join_all(present.iter().map(|container| stop_and_remove(api, &container.id))).await;
         all.into_iter().collect::<Result<Vec<()>, _>>()?;
         ignore_missing(api.remove_network(&network).await)
@@ -136,7 +136,7 @@ fn image_ids(engine: &Engine, layout: &Layout) -> Result<Vec<(String, String)>> 
 
 fn make_network(engine: &Engine, layout: &Layout) -> Result<()> {
     let name = body::network(layout);
-    engine.call("the cluster's network", async |api| {
+    engine.call("cannot create the network", async |api| {
         if api.inspect_network(&name, None).await.is_ok() {
             return Ok(());
         }

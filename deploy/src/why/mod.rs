@@ -30,13 +30,13 @@ const EVENTS: usize = 5;
 /// Flags of `why`.
 #[derive(Args, Debug, Clone)]
 pub struct Options {
-    /// The pod, or what makes it: NAME, NAMESPACE/NAME, KIND/NAME or KIND NAME, as kubectl takes them.
+    /// The pod or its workload: NAME, NAMESPACE/NAME, KIND/NAME or KIND NAME, as in kubectl.
     #[arg(required = true, num_args = 1..=2, value_name = "POD")]
     pub object: Vec<String>,
-    /// Its namespace.
+    /// Namespace of the object.
     #[arg(short, long, default_value = "default")]
     pub namespace: String,
-    /// As it was then: `-10m`, `14:05`, `rev:2207`.
+    /// Explain the state at this time or revision: `-10m`, `14:05`, `rev:2207`.
     #[arg(long, value_name = "WHEN", allow_hyphen_values = true)]
     pub at: Option<String>,
     #[command(flatten)]
@@ -107,7 +107,7 @@ impl Asker<'_> {
                 Err(error) => last = error,
             }
         }
-        Err(last.context("no apiserver answers"))
+        Err(last.context("no API server is reachable"))
     }
 
     async fn json(&self, path: &str) -> Result<Value> {
@@ -135,11 +135,11 @@ impl Asker<'_> {
         match answer.code {
             200 => Ok(serde_json::from_str(&answer.body)?),
             404 if kind.namespaced() => bail!(
-                "there is no {} {name} in namespace {namespace} (`kubectl get {} -A` lists all; -n NAMESPACE chooses)",
+                "{} {name} not found in namespace {namespace} (`kubectl get {} -A` lists all; -n sets the namespace)",
                 names.singular,
                 names.plural
             ),
-            404 => bail!("there is no {} {name} (`kubectl get {}` lists all)", names.singular, names.plural),
+            404 => bail!("{} {name} not found (`kubectl get {}` lists all)", names.singular, names.plural),
             code => bail!("{code} {}", answer.body),
         }
     }
@@ -182,7 +182,7 @@ impl Asker<'_> {
         }
         let node = self.node(text(pod, "/spec/nodeName")).await;
         let mut out = format!("{headline}\n{node}{}", state::render(pod, &around));
-        if text(pod, "/status/phase") == "Running" && out.ends_with("way.\n") {
+        if text(pod, "/status/phase") == "Running" && out.ends_with(state::HEALTHY) {
             // Then the question is why it is there.
             out = self.placement(pod).await;
         }
@@ -195,7 +195,7 @@ impl Asker<'_> {
         if name.is_empty() || crate::up::node_is_ready(&node) {
             return String::new();
         }
-        format!("Its node is not ready, so nothing of this may be up to date: `{} status`, `{0} up`.\n", crate::command())
+        format!("Its node is not ready, so this status may be stale: `{} status`, `{0} up`.\n", crate::command())
     }
 
     /// What the scheduler says.
@@ -219,7 +219,7 @@ impl Asker<'_> {
         let pods = if kind.namespaced() { self.pods_of(names.plural, object).await? } else { Vec::new() };
         if !pods.is_empty() {
             let is_well = |pod: &&Value| badness(pod) == 0;
-            writeln!(out, ": {} of {} pods are well.", pods.iter().filter(is_well).count(), pods.len()).ok();
+            writeln!(out, ": {} of {} pods are healthy.", pods.iter().filter(is_well).count(), pods.len()).ok();
             let worst = pods.into_iter().max_by_key(badness);
             return Ok((out, worst));
         }
@@ -229,7 +229,7 @@ impl Asker<'_> {
             writeln!(out, "  {}={} {reason} {message}", text(condition, "/type"), text(condition, "/status")).ok();
         }
         if names.plural == "services" {
-            writeln!(out, "  no pod has the labels of its selector: {}", object["spec"]["selector"]).ok();
+            writeln!(out, "  no pod matches its selector: {}", object["spec"]["selector"]).ok();
         }
         let events = self.events(object).await;
         for event in events.iter().rev().take(EVENTS) {

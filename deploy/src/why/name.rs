@@ -35,7 +35,7 @@ pub fn pods() -> Result<&'static dyn Kind> {
 pub fn parse(words: &[String]) -> Result<Named<'_>> {
     let of_kind = |word: &str, name| match kind(word) {
         Some(kind) => Ok(Named { kind, namespace: None, name }),
-        None => bail!("{word:?} is no kind of object (`kubectl api-resources` lists them)"),
+        None => bail!("{word:?} is not a known resource type (`kubectl api-resources` lists them)"),
     };
     match words {
         [word, name] => of_kind(word, name),

@@ -19,13 +19,13 @@ const ROWS: usize = 20;
 
 /// Asks the schedulers one after the other: the one that leads knows.
 pub async fn explain(layout: &Layout, identity: &TlsIdentity, namespace: &str, pod: &str) -> Result<ExplainResponse> {
-    let mut last = anyhow::anyhow!("no scheduler answers: is one running?");
+    let mut last = anyhow::anyhow!("no scheduler is reachable: is one running?");
     for index in 0..2 {
         let request = ExplainRequest { namespace: namespace.to_owned(), pod: pod.to_owned() };
         match ask(identity, layout.scheduler_port_of(index), request).await {
             Ok(Ok(answer)) => return Ok(answer),
             Ok(Err(status)) if status.code() == tonic::Code::NotFound => {
-                bail!("the scheduler remembers no attempt: {}", status.message())
+                bail!("no scheduling attempt is recorded: {}", status.message())
             }
             Ok(Err(status)) if status.code() == tonic::Code::FailedPrecondition => {}
             Ok(Err(status)) => last = anyhow::anyhow!("{}", status.message().to_owned()),
@@ -72,11 +72,11 @@ pub fn headline(pod: &Value) -> String {
     }
     if !matches!(scheduler, "" | "default-scheduler") {
         return format!(
-            "{name} is {phase} and waits for the scheduler \"{scheduler}\", which it names (spec.schedulerName). \
-             If no such scheduler runs, make the pod without that name."
+            "{name} is {phase} and waits for the scheduler \"{scheduler}\" (spec.schedulerName). \
+             If no such scheduler runs, recreate the pod without that field."
         );
     }
-    format!("{name} is {phase}: it has no node yet.")
+    format!("{name} is {phase}: not scheduled yet.")
 }
 
 /// What the pod's own conditions say of its scheduling.
@@ -84,11 +84,7 @@ pub fn told(pod: &Value) -> String {
     let conditions = pod.pointer("/status/conditions").and_then(Value::as_array);
     let scheduled = conditions.into_iter().flatten().find(|one| one["type"] == "PodScheduled");
     let message = scheduled.map_or("", |one| text(one, "/message"));
-    if message.is_empty() {
-        format!("{}\n", headline(pod))
-    } else {
-        format!("{}\nThe scheduler said: {message}\n", headline(pod))
-    }
+    if message.is_empty() { format!("{}\n", headline(pod)) } else { format!("{}\nScheduler message: {message}\n", headline(pod)) }
 }
 
 fn ago(milliseconds: i64) -> String {
@@ -104,19 +100,19 @@ pub fn render(pod: &Value, answer: &ExplainResponse, now_ms: i64) -> String {
     let mut out = format!("{}\n", headline(pod));
     let waits = text(pod, "/spec/nodeName").is_empty();
     if waits && !answer.message.is_empty() {
-        writeln!(out, "The scheduler says: {}", answer.message).ok();
+        writeln!(out, "Scheduler message: {}", answer.message).ok();
     }
     if answer.attempted_at_ms > 0 {
         let times = match answer.attempts {
             0 | 1 => "tried once".to_owned(),
             times => format!("tried {times} times"),
         };
-        writeln!(out, "It was {times}, last {}.", ago(now_ms - answer.attempted_at_ms)).ok();
+        writeln!(out, "Scheduling was {times}, last {}.", ago(now_ms - answer.attempted_at_ms)).ok();
     }
     if waits && !answer.nominated_node.is_empty() {
         writeln!(
             out,
-            "\nRoom is being made for it on {}: it goes there when pods of lower priority have ended.",
+            "\nPreemption is in progress on {}: it is scheduled once lower-priority pods have terminated.",
             answer.nominated_node
         )
         .ok();
@@ -129,8 +125,7 @@ pub fn render(pod: &Value, answer: &ExplainResponse, now_ms: i64) -> String {
     }
     if waits && !answer.fixes.is_empty() {
         let one = answer.fixes.len() == 1;
-        writeln!(out, "\n{}", if one { "What would help:" } else { "Any one of these would help, the smallest change first:" })
-            .ok();
+        writeln!(out, "\n{}", if one { "Suggested fix:" } else { "Suggested fixes (any one is enough), smallest first:" }).ok();
         for fix in &answer.fixes {
             writeln!(out, "  - {fix}").ok();
         }
@@ -192,8 +187,8 @@ fn obstacles(out: &mut String, answer: &ExplainResponse) {
     let width = |column: fn(&(String, String, String)) -> &String, head: &str| {
         rows.iter().take(ROWS).map(|row| column(row).chars().count()).chain([head.len()]).max().unwrap_or(0)
     };
-    let (first, second) = (width(|row| &row.0, "NODE"), width(|row| &row.1, "WHAT STANDS IN THE WAY"));
-    writeln!(out, "\n{:<first$}  {:<second$}  RULE", "NODE", "WHAT STANDS IN THE WAY").ok();
+    let (first, second) = (width(|row| &row.0, "NODE"), width(|row| &row.1, "REASON"));
+    writeln!(out, "\n{:<first$}  {:<second$}  PLUGIN", "NODE", "REASON").ok();
     for (node, detail, plugin) in rows.iter().take(ROWS) {
         writeln!(out, "{node:<first$}  {detail:<second$}  {plugin}").ok();
     }
@@ -208,9 +203,9 @@ fn obstacles(out: &mut String, answer: &ExplainResponse) {
 
 fn scores(out: &mut String, answer: &ExplainResponse) {
     let best: Vec<&NodeVerdict> = answer.nodes.iter().filter(|verdict| verdict.rejections.is_empty()).collect();
-    writeln!(out, "\nThe scheduler chose {}. Nodes by score, of those where the pod could go:", answer.node).ok();
+    writeln!(out, "\nThe scheduler chose {}. Feasible nodes by score:", answer.node).ok();
     let width = best.iter().map(|verdict| verdict.node.len()).max().unwrap_or(0).max("NODE".len());
-    writeln!(out, "{:<width$}  {:>6}  MADE OF", "NODE", "SCORE").ok();
+    writeln!(out, "{:<width$}  {:>6}  PLUGIN SCORES", "NODE", "SCORE").ok();
     for verdict in best {
         let parts = verdict.plugin_scores.iter().filter(|part| part.score != 0);
         let parts: Vec<String> = parts.map(|part| format!("{} {}", part.plugin, part.score)).collect();
@@ -258,15 +253,15 @@ mod tests {
             ..ExplainResponse::default()
         };
         let expected = "\
-default/web is Pending: it has no node yet.
-The scheduler says: 0/3 nodes are available: 1 Insufficient cpu, 2 node(s) had untolerated taint(s).
-It was tried 4 times, last 12 s ago.
+default/web is Pending: not scheduled yet.
+Scheduler message: 0/3 nodes are available: 1 Insufficient cpu, 2 node(s) had untolerated taint(s).
+Scheduling was tried 4 times, last 12 s ago.
 
-NODE            WHAT STANDS IN THE WAY                                                      RULE
+NODE            REASON                                                                      PLUGIN
 node-1, node-3  the taint dedicated=db:NoSchedule keeps out pods that do not tolerate it    TaintToleration
 node-2          the pod requests 500m CPU; other pods have requested all but 200m of 4 CPU  NodeResourcesFit
 
-Any one of these would help, the smallest change first:
+Suggested fixes (any one is enough), smallest first:
   - free 300m CPU on node-2: delete pods there, or lower their requests
   - give the pod a toleration for dedicated=db (spec.tolerations)
 ";
@@ -274,7 +269,7 @@ Any one of these would help, the smallest change first:
         let promised = ExplainResponse { nominated_node: "node-2".to_owned(), ..answer };
         let text = render(&pending(), &promised, 13_000);
         assert!(
-            text.ends_with("Room is being made for it on node-2: it goes there when pods of lower priority have ended.\n"),
+            text.ends_with("Preemption is in progress on node-2: it is scheduled once lower-priority pods have terminated.\n"),
             "{text}"
         );
     }
@@ -316,8 +311,8 @@ Any one of these would help, the smallest change first:
     fn whose_pod_it_is() {
         let mut other = pending();
         other["spec"]["schedulerName"] = json!("mine");
-        let expected = "default/web is Pending and waits for the scheduler \"mine\", which it names (spec.schedulerName). \
-                        If no such scheduler runs, make the pod without that name.";
+        let expected = "default/web is Pending and waits for the scheduler \"mine\" (spec.schedulerName). \
+                        If no such scheduler runs, recreate the pod without that field.";
         assert_eq!(headline(&other), expected);
         assert!(is_anothers(&other) && !is_anothers(&pending()));
         let many: Vec<NodeVerdict> = (0..5).map(|at| rejected(&format!("n{at}"), "P", "x")).collect();

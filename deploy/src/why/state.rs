@@ -8,6 +8,9 @@ use serde_json::Value;
 
 use super::text;
 
+/// The output for a pod without findings.
+pub const HEALTHY: &str = "No problems found.\n";
+
 /// What is known besides the pod.
 #[derive(Debug, Default)]
 pub struct Around {
@@ -60,15 +63,15 @@ pub fn render(pod: &Value, around: &Around) -> String {
     let mut out = String::new();
     let findings = findings(pod, around);
     if findings.is_empty() {
-        return "Nothing stands in its way.\n".to_owned();
+        return HEALTHY.to_owned();
     }
     for (place, finding) in findings {
         writeln!(out, "\n{place}{}", finding.what.trim_end()).ok();
         match finding.help.as_slice() {
             [] => {}
-            [one] => drop(writeln!(out, "What would help: {one}")),
+            [one] => drop(writeln!(out, "Suggested fix: {one}")),
             several => {
-                writeln!(out, "What would help, the smallest change first:").ok();
+                writeln!(out, "Suggested fixes, smallest first:").ok();
                 for text in several {
                     writeln!(out, "  - {text}").ok();
                 }
@@ -81,7 +84,7 @@ pub fn render(pod: &Value, around: &Around) -> String {
 /// What is wrong first of all, in one line; `None` where nothing is.
 pub fn cause(pod: &Value, around: &Around) -> Option<String> {
     let (place, finding) = findings(pod, around).into_iter().next()?;
-    let what = finding.what.lines().next().unwrap_or_default().trim_end_matches(". It said last:").to_owned();
+    let what = finding.what.lines().next().unwrap_or_default().trim_end_matches(". Last log lines:").to_owned();
     Some(format!("{place}{what}"))
 }
 
@@ -123,7 +126,7 @@ fn findings(pod: &Value, around: &Around) -> Vec<(String, Finding)> {
     if found.is_empty() && !closed.is_empty() {
         let text =
             format!("its containers are ready, and it waits for the conditions of its readiness gates: {}", closed.join(", "));
-        found.push((String::new(), Finding::new(text).help("the controller that sets them has to run")));
+        found.push((String::new(), Finding::new(text).help("check that the controller that sets them is running")));
     }
     found
 }
@@ -131,13 +134,13 @@ fn findings(pod: &Value, around: &Around) -> Vec<(String, Finding)> {
 fn deleted(pod: &Value) -> Finding {
     let finalizers: Vec<&str> = items(pod, "/metadata/finalizers").iter().filter_map(Value::as_str).collect();
     if !finalizers.is_empty() {
-        let text = format!("finalizers keep it: {}", finalizers.join(", "));
+        let text = format!("deletion is blocked by finalizers: {}", finalizers.join(", "));
         return Finding::new(text)
-            .help("their controllers take them away; where one is gone for good: `kubectl edit`, metadata.finalizers");
+            .help("wait for their controllers; if one no longer exists, remove its finalizer with `kubectl edit`");
     }
     let grace = pod["metadata"]["deletionGracePeriodSeconds"].as_i64().unwrap_or(30);
-    Finding::new(format!("its containers have {grace} s to end after their preStop hooks and the stop signal"))
-        .help("if its node is gone for good: `kubectl delete pod --force --grace-period=0`")
+    Finding::new(format!("its containers have a grace period of {grace} s to run preStop hooks and exit"))
+        .help("if its node is permanently lost: `kubectl delete pod --force --grace-period=0`")
 }
 
 fn container(pod: &Value, spec: &Value, status: &Value, around: &Around) -> Option<Finding> {
@@ -175,7 +178,9 @@ fn beginning(around: &Around) -> Finding {
         Some(event) => {
             let finding = Finding::new(format!("{}: {}", text(event, "/reason"), text(event, "/message")));
             match text(event, "/message") {
-                message if message.contains("not found") => finding.help("create what is missing: the pod goes on by itself"),
+                message if message.contains("not found") => {
+                    finding.help("create the missing object: the node retries automatically")
+                }
                 _ => finding,
             }
         }
@@ -193,7 +198,7 @@ fn image(spec: &Value, reason: &str, message: &str, around: &Around) -> Finding 
             finding.help("build or pull it with the Docker Engine of this machine, or leave out imagePullPolicy: Never")
         }
         _ if around.images.contains(image) => finding
-            .help("the image is on this machine, but its registry is asked first: set imagePullPolicy: IfNotPresent")
+            .help("the image is on this machine, but the pull policy requires a pull: set imagePullPolicy: IfNotPresent")
             .help(match repository.split_once(':') {
                 Some((_, tag)) if tag != "latest" => "or leave imagePullPolicy out".to_owned(),
                 _ => format!(
@@ -205,7 +210,7 @@ fn image(spec: &Value, reason: &str, message: &str, around: &Around) -> Finding 
             .help(format!(
                 "if it is an image of your own: `docker build -t {image} .` on this machine, with a tag other than latest"
             ))
-            .help("look at the name and tag; a private registry wants spec.imagePullSecrets"),
+            .help("check the name and tag; a private registry needs spec.imagePullSecrets"),
     }
 }
 
@@ -217,9 +222,9 @@ fn config(message: &str) -> Finding {
             let create = if kind == "secret" { "secret generic" } else { kind };
             finding
                 .help(format!(
-                    "`kubectl create {create} {name} --from-literal=KEY=VALUE`, in the pod's namespace: the pod goes on by itself"
+                    "`kubectl create {create} {name} --from-literal=KEY=VALUE`, in the pod's namespace: the node retries automatically"
                 ))
-                .help("or say `optional: true` where the pod refers to it")
+                .help("or set `optional: true` where the pod refers to it")
         }
         _ => finding,
     }
@@ -229,7 +234,7 @@ fn start(reason: &str, message: &str) -> Finding {
     let finding = Finding::new(format!("{reason}: {message}"));
     match message {
         text if text.contains("executable file not found") || text.contains("no such file or directory") => {
-            finding.help("the image has no such program: look at command and args (an image without a shell has no `sh -c`)")
+            finding.help("the image has no such program: check command and args (an image without a shell has no `sh -c`)")
         }
         text if text.contains("permission denied") => finding.help("the program is not executable: `chmod +x` it in the image"),
         _ => finding,
@@ -246,12 +251,12 @@ fn crash(pod: &Value, spec: &Value, status: &Value, ended: &Value, around: &Arou
     let probe = last(around, &["Unhealthy"]).filter(|text| text.starts_with("Liveness") || text.starts_with("Startup"));
     let probe =
         probe.filter(|_| matches!(code, 137 | 143) && reason != "OOMKilled").map(|text| text.trim_end_matches([':', ' ']));
-    let stopped = probe.map(|probe| format!(", stopped because of this: {probe}")).unwrap_or_default();
+    let stopped = probe.map(|probe| format!(", killed after a failed probe: {probe}")).unwrap_or_default();
     let mut what = format!("it ended with exit code {code} ({reason}){times}{stopped}");
     let message = text(ended, "/message");
     let said = around.logs.get(text(status, "/name")).map_or(message, String::as_str);
     if !said.trim().is_empty() {
-        what.push_str(". It said last:");
+        what.push_str(". Last log lines:");
         for line in said.trim_end().lines() {
             write!(what, "\n    {line}").ok();
         }
@@ -266,11 +271,11 @@ fn crash(pod: &Value, spec: &Value, status: &Value, ended: &Value, around: &Arou
             finding.help(format!("it needed more memory than its limit of {limit}: raise resources.limits.memory"))
         }
         (_, 0, _) if matches!(text(pod, "/spec/restartPolicy"), "" | "Always") => {
-            finding.help("it does its work and ends: a Job is for that; a pod that restarts always wants a program that stays")
+            finding.help("the program runs to completion: use a Job; restartPolicy Always is for long-running programs")
         }
-        (_, 126 | 127, _) => finding.help("the image has no such program, or it is not executable: look at command and args"),
-        (_, _, Some(_)) => finding.help("mend what the probe asks for, or give it more time"),
-        _ => finding.help("its log says more: `kubectl logs --previous`"),
+        (_, 126 | 127, _) => finding.help("the image has no such program, or it is not executable: check command and args"),
+        (_, _, Some(_)) => finding.help("fix what the probe checks, or raise its failureThreshold"),
+        _ => finding.help("check its log: `kubectl logs --previous`"),
     }
 }
 
@@ -284,13 +289,13 @@ fn unready(spec: &Value, status: &Value, around: &Around) -> Finding {
         (true, ..) => format!("GET {} on port {}", get["path"].as_str().unwrap_or("/"), get["port"]),
         (_, true, _) => format!("a connection to port {}", probe["tcpSocket"]["port"]),
         (.., true) => format!("the command {}", probe["exec"]["command"]),
-        _ => "an answer".to_owned(),
+        _ => "its check".to_owned(),
     };
     match last(around, &["Unhealthy"]) {
-        Some(message) => Finding::new(format!("it runs and is not ready: {message}")).help(format!(
-            "its {name} probe wants {asks}: look whether the program offers that, on all addresses and not on 127.0.0.1 alone"
+        Some(message) => Finding::new(format!("it is running but not ready: {message}")).help(format!(
+            "its {name} probe needs {asks} to succeed: check that it does, and that a server listens on more than 127.0.0.1"
         )),
-        None => Finding::new(format!("it runs, and its {name} probe has not succeeded yet")),
+        None => Finding::new(format!("it is running, but its {name} probe has not succeeded yet")),
     }
 }
 
@@ -318,8 +323,8 @@ mod tests {
             text,
             "
 container c: ImagePullBackOff for \"web:latest\": no such host
-What would help, the smallest change first:
-  - the image is on this machine, but its registry is asked first: set imagePullPolicy: IfNotPresent
+Suggested fixes, smallest first:
+  - the image is on this machine, but the pull policy requires a pull: set imagePullPolicy: IfNotPresent
   - or tag it, since \"latest\" is always pulled: `docker tag web:latest web:1`
 "
         );
@@ -356,8 +361,12 @@ What would help, the smallest change first:
             (waiting("i:1", "ContainerCreating", ""), vec![], "it is being started"),
             (probed(running), vec![event("Unhealthy", "Readiness probe failed: refused")], "GET /ok on port 80"),
             (limited(ended(137, "OOMKilled")), vec![], "its limit of 64Mi"),
-            (limited(ended(0, "Completed")), vec![], "Nothing stands in its way"),
-            (json!({"metadata": {"deletionTimestamp": "t", "finalizers": ["a/b"]}}), vec![], "finalizers keep it: a/b"),
+            (limited(ended(0, "Completed")), vec![], "No problems found"),
+            (
+                json!({"metadata": {"deletionTimestamp": "t", "finalizers": ["a/b"]}}),
+                vec![],
+                "deletion is blocked by finalizers: a/b",
+            ),
             (json!({"status": {"reason": "Evicted", "message": "low on memory"}}), vec![], "Evicted: low on memory"),
         ] {
             let text = render(&pod, &Around { events, ..Around::default() });
@@ -371,6 +380,6 @@ What would help, the smallest change first:
         let crashed = waiting("i:1", "CrashLoopBackOff", "");
         assert_eq!(ended(&crashed), [("c".to_owned(), false)]);
         let text = render(&crashed, &around);
-        assert!(text.contains("It said last:\n    no config\n    bye\n"), "{text}");
+        assert!(text.contains("Last log lines:\n    no config\n    bye\n"), "{text}");
     }
 }

@@ -187,7 +187,7 @@ pub fn ensure(needs: &[&Need], say: &dyn Fn(&str)) -> Result<Option<String>> {
             }
         }
         if !(need.present)() {
-            let reason = last.map_or_else(|| "no package of this distribution brought it".to_owned(), |error| error.to_string());
+            let reason = last.map_or_else(|| "no package of this distribution provides it".to_owned(), |error| error.to_string());
             return Err(Error(format!("this machine lacks {}: {reason}", need.what)));
         }
     }
