@@ -15,6 +15,8 @@ mod dev;
 mod diff;
 mod down;
 mod engine;
+#[cfg(test)]
+mod flags_page;
 mod folder;
 mod http;
 mod images;
