@@ -128,19 +128,6 @@ pub fn impure_plans(root: &Path) -> Vec<String> {
         .collect()
 }
 
-/// Paths in ARCHITECTURE.md's tables that do not exist.
-pub fn dead_paths(root: &Path) -> Vec<String> {
-    let text = fs::read_to_string(root.join("ARCHITECTURE.md")).unwrap_or_default();
-    let crates: Vec<&str> = ARROWS.iter().map(|(name, _)| *name).chain(["tests"]).collect();
-    text.lines()
-        .filter(|line| line.starts_with('|'))
-        .flat_map(|line| line.split('`').skip(1).step_by(2).map(str::to_owned).collect::<Vec<_>>())
-        .filter(|word| crates.iter().any(|name| word.starts_with(&format!("{name}/"))))
-        .filter(|path| !root.join(path).exists())
-        .map(|path| format!("ARCHITECTURE.md names {path}, which does not exist"))
-        .collect()
-}
-
 /// Work that was left for later without saying where.
 pub fn leftovers(root: &Path) -> Vec<String> {
     let words = [concat!("TO", "DO"), concat!("FIX", "ME"), concat!("XX", "X")];

@@ -37,8 +37,8 @@ fn plans_are_pure() {
 }
 
 #[test]
-fn the_map_leads_somewhere() {
-    none(tidy::dead_paths(&repository()));
+fn paths_and_functions_named_in_docs_exist() {
+    none(balsa_tests::doc_references::findings(&repository()));
 }
 
 #[test]
