@@ -73,7 +73,7 @@ fn remove_pods(engine: &Engine, layout: &Layout) -> Result<()> {
         );
         Ok(removed.await.into_iter().filter_map(Result::err).map(|error| error.to_string()).collect::<Vec<_>>())
     })?;
-    // An engine before 24 that died and came back (nodeagent/src/runtime/docker/volume.rs): empty, and a name only.
+    // An engine before 24 that died and came back (nodeagent/docker/src/volume.rs): empty, and a name only.
     if let Some(other) = held.iter().find(|error| !error.contains("volume has active mounts")) {
         bail!("a pod's volume cannot be removed: {other}");
     }

@@ -6,9 +6,11 @@
 //! - [`eviction`], [`reclaim`]: what happens when the node runs low; [`static_pods`]: pods from files on the node
 //! - [`settings`]: what a person decides about the node
 //! - [`network`]: pods' addresses, Services and network policies on the node; [`dns`]: the cluster's names
-//! - [`runtime`]: the container engine behind a trait
+//! - [`runtime`]: the container engine behind a trait; [`docker`] implements it
 //! - [`hollow`]: many pretended nodes in one process, for benchmarks
 //! - [`server`]: what the apiserver asks of this node: logs, exec, attach, port-forward, stats
+//!
+//! `runtime`, `docker`, `network` and `dns` are crates of their own beside `src/`, so that an edit recompiles little.
 //!
 //! It knows the apiserver and the engine; never the store.
 
@@ -21,7 +23,6 @@ pub mod pod;
 pub mod probe;
 pub mod volume;
 
-pub mod disk;
 pub mod log_files;
 pub mod eviction;
 pub mod node;
@@ -29,15 +30,17 @@ pub mod reclaim;
 pub mod settings;
 pub mod static_pods;
 
-pub mod dns;
-pub mod network;
-pub mod runtime;
 pub mod server;
 
 pub mod config;
 pub mod hollow;
 mod run;
 mod upkeep;
+
+pub use balsa_nodeagent_dns as dns;
+pub use balsa_nodeagent_docker as docker;
+pub use balsa_nodeagent_network as network;
+pub use balsa_nodeagent_runtime::{self as runtime, disk};
 
 pub use crate::config::Config;
 pub use crate::run::run;
@@ -53,6 +56,8 @@ pub fn main(arguments: Vec<std::ffi::OsString>) -> anyhow::Result<()> {
     telemetry::init();
     let config = Config::parse_from(arguments);
     // Before there are threads: each keeps the network namespace that it began in.
-    node::holder::join(&config)?;
+    if !config.holder.is_empty() && config.runtime == config::Engine::Docker && config.hollow.is_none() {
+        docker::holder::join(&config.docker_socket, &config.holder)?;
+    }
     balsa_process::service::until_signal(|stop| run(config, stop))
 }

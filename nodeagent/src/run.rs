@@ -20,6 +20,9 @@ use tokio_util::sync::CancellationToken;
 use crate::api::RealApi;
 use crate::config::{Config, Engine};
 use crate::dns;
+use crate::docker::body::LogLimits;
+use crate::docker::holder;
+use crate::docker::{Docker, DockerConfig};
 use crate::env::files::{self, Dns};
 use crate::eviction::signal::Signal;
 use crate::log_files;
@@ -27,7 +30,6 @@ use crate::network::{Network, NetworkConfig};
 use crate::node::agent::NodeAgent;
 use crate::node::facts::Machine;
 use crate::node::features::{Policy, machine_has_apparmor};
-use crate::node::holder;
 use crate::node::traffic::Traffic;
 use crate::pod::manager::Manager;
 use crate::pod::observed::NodeFacts;
@@ -37,8 +39,6 @@ use crate::pod::shared::{Facts, Shared};
 use crate::pod::source::PodSource;
 use crate::probe::counts::Counted;
 use crate::runtime::Runtime;
-use crate::runtime::docker::body::LogLimits;
-use crate::runtime::docker::{Docker, DockerConfig};
 use crate::runtime::fake::{FakeConfig, FakeRuntime};
 use crate::server::{self, ServerConfig};
 use crate::settings::Settings;
@@ -359,7 +359,7 @@ async fn drain(runtime: &dyn Runtime) {
     let sandboxes = runtime.list_sandboxes().await.unwrap_or_default();
     let containers = runtime.list_containers().await.unwrap_or_default();
     for uid in orphans::plan(&Default::default(), &sandboxes, &containers) {
-        if let Err(error) = orphans::remove_all(runtime, &uid).await {
+        if let Err(error) = crate::runtime::teardown::remove_all(runtime, &uid).await {
             tracing::warn!(uid, %error, "cannot remove pod");
         }
     }

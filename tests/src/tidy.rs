@@ -7,17 +7,22 @@ use std::process::Command;
 
 /// Which of our own crates each crate may use. An arrow that is not here is a mistake or a decision for
 /// ARCHITECTURE.md. `features` has no code and is used by all.
-pub const ARROWS: [(&str, &[&str]); 17] = [
+pub const ARROWS: [(&str, &[&str]); 22] = [
     ("proto", &[]),
     ("api", &["cel"]),
     ("cel", &[]),
     ("process", &["proto"]),
     ("client", &["api", "process", "proto"]),
     ("store", &["cel", "process", "proto"]),
+    ("store/sim", &[]),
     ("apiserver", &["api", "cel", "process", "proto"]),
     ("scheduler", &["api", "client", "process", "proto"]),
     ("controllers", &["api", "client", "ingress", "process", "proto"]),
-    ("nodeagent", &["api", "client", "process", "proto"]),
+    ("nodeagent", &["api", "client", "nodeagent-dns", "nodeagent-docker", "nodeagent-network", "nodeagent-runtime", "process", "proto"]),
+    ("nodeagent/runtime", &[]),
+    ("nodeagent/network", &["api", "nodeagent-runtime"]),
+    ("nodeagent/dns", &["api", "nodeagent-network"]),
+    ("nodeagent/docker", &["nodeagent-network", "nodeagent-runtime", "process"]),
     ("ingress", &["process"]),
     ("observer", &["process", "proto", "store"]),
     ("checks", &["api", "proto"]),
@@ -81,7 +86,7 @@ pub fn uneven_features(root: &Path) -> Vec<String> {
     let whole = features(&["--workspace"]);
     let members = ARROWS.iter().filter(|(member, _)| !["deploy/start", "labs"].contains(member)).map(|(member, _)| match *member {
         "deploy" => "balsa".to_owned(),
-        other => format!("balsa-{other}"),
+        other => format!("balsa-{}", other.replace('/', "-")),
     });
     let uneven = members.flat_map(|member| {
         let own = features(&["--package", &member]);

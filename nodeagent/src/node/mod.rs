@@ -5,7 +5,6 @@ pub mod agent;
 pub mod allocatable;
 pub mod facts;
 pub mod features;
-pub mod holder;
 pub mod preemption;
 mod proxy_health;
 pub mod shutdown;

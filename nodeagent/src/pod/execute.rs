@@ -489,7 +489,7 @@ impl Executor {
 
     async fn teardown(&self) -> Outcome {
         let uid = view::uid(&self.pod);
-        if let Err(error) = super::orphans::remove_all(self.shared.runtime.as_ref(), uid).await {
+        if let Err(error) = crate::runtime::teardown::remove_all(self.shared.runtime.as_ref(), uid).await {
             return Outcome::Failed(error.to_string());
         }
         self.forget_images().await;

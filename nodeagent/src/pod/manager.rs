@@ -302,7 +302,7 @@ impl Manager {
             self.cleaning.insert(uid.clone());
             let shared = self.shared.clone();
             self.cleaners.spawn(async move {
-                if let Err(error) = orphans::remove_all(shared.runtime.as_ref(), &uid).await {
+                if let Err(error) = crate::runtime::teardown::remove_all(shared.runtime.as_ref(), &uid).await {
                     tracing::warn!(uid, %error, "orphan not taken away, to be tried again");
                 } else if let Err(problem) = shared.storage.take_back(&uid).await {
                     tracing::warn!(uid, problem, "an orphan's volumes not taken back, to be tried again");

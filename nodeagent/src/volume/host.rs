@@ -1,53 +1,12 @@
 //! Paths of the machine that the engine runs on, seen from the node agent's own container.
 
-use std::ffi::OsString;
 use std::os::unix::fs::{FileTypeExt as _, PermissionsExt as _};
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use k8s_openapi::api::core::v1::HostPathVolumeSource;
 
-/// As the kernel has it: more links on one way are a loop.
-const MOST_LINKS: usize = 40;
-
-/// Where this process sees the root of the engine's machine: mounted into our container; else through the machine's
-/// first process, which security modules (AppArmor's profile of containers) may forbid; else we live on the machine.
-pub fn machine_root() -> &'static Path {
-    let readable = |root: &&Path| root.read_dir().is_ok_and(|mut entries| entries.next().is_some());
-    let places = ["/host/root", "/proc/1/root"].map(Path::new);
-    places.into_iter().find(|root| readable(root)).unwrap_or_else(|| Path::new("/"))
-}
-
-/// The machine's path as this process sees it.
-pub fn on_host(path: &Path) -> PathBuf {
-    within(machine_root(), path)
-}
-
-/// What `path` means to a machine whose root is `root`: each link on the way (`/var/run` is one almost everywhere) is followed as
-/// that machine follows it. What does not exist yet is left as it is.
-fn within(root: &Path, path: &Path) -> PathBuf {
-    let parts = |path: &Path| -> Vec<OsString> { path.components().rev().map(|part| part.as_os_str().to_owned()).collect() };
-    let mut found = PathBuf::new();
-    let mut rest = parts(path);
-    let mut links = 0;
-    while let Some(part) = rest.pop() {
-        match part.as_encoded_bytes() {
-            b"/" => found.clear(),
-            b"." => {}
-            b".." => drop(found.pop()),
-            _ => {
-                let next = found.join(&part);
-                match std::fs::read_link(root.join(&next)) {
-                    Ok(target) if links < MOST_LINKS => {
-                        links += 1;
-                        rest.extend(parts(&target));
-                    }
-                    _ => found = next,
-                }
-            }
-        }
-    }
-    root.join(found)
-}
+use crate::runtime::host::within;
+pub use crate::runtime::host::{machine_root, on_host};
 
 /// Checks the type of a host path, and makes what may be made.
 pub(super) fn host_path(source: &HostPathVolumeSource) -> Result<(), String> {
@@ -89,6 +48,7 @@ fn host_path_in(root: &Path, source: &HostPathVolumeSource) -> Result<(), String
 mod tests {
     use std::os::unix::fs::symlink;
     use std::os::unix::net::UnixListener;
+    use std::path::PathBuf;
 
     use super::*;
 

@@ -1,0 +1,146 @@
+//! The node's network namespace belongs to a container of its own, the holder. The agent joins it when it starts, and ends
+//! when the holder has got another one: it is then started again and joins that.
+//!
+//! Joining is the agent's own work because Docker Engines before 29 start all containers at once after a reboot: one that was
+//! configured to share another's network fails if it comes first, and is not tried again.
+
+use std::fs::File;
+use std::path::Path;
+use std::time::Duration;
+
+use anyhow::{Context as _, bail};
+use balsa_nodeagent_network::netns::Identity;
+use balsa_nodeagent_runtime::host::on_host;
+use bollard::Docker;
+use bollard::models::ContainerInspectResponse;
+use nix::sched::{CloneFlags, setns};
+use tokio_util::sync::CancellationToken;
+
+/// Between two looks.
+const PERIOD: Duration = Duration::from_secs(5);
+/// How long the agent waits for a holder that does not run before it ends, to be started again.
+const START_TIMEOUT: Duration = Duration::from_secs(60);
+
+/// A holder that runs.
+struct Holder {
+    pid: i32,
+    /// Its name resolution: the engine's files on the machine, and where this process reads them.
+    files: Vec<(String, &'static str)>,
+}
+
+impl Holder {
+    fn of(inspected: ContainerInspectResponse) -> Option<Self> {
+        let state = inspected.state?;
+        let pid = i32::try_from(state.pid.filter(|_| state.running == Some(true))?).ok().filter(|pid| *pid > 0)?;
+        let files = [(inspected.resolv_conf_path, "/etc/resolv.conf"), (inspected.hosts_path, "/etc/hosts")];
+        let files = files.into_iter().filter_map(|(theirs, ours)| Some((theirs.filter(|path| !path.is_empty())?, ours)));
+        Some(Self { pid, files: files.collect() })
+    }
+}
+
+/// Moves this process into the node's network namespace. To be called before there are other threads: each thread keeps the
+/// namespace that it began in.
+///
+/// # Errors
+/// When the holder does not run, or this process may not enter its namespace.
+pub fn join(socket: &Path, name: &str) -> anyhow::Result<()> {
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().context("a runtime")?;
+    let holder = runtime.block_on(running(socket, name))?;
+    drop(runtime);
+    let Ok(theirs) = Identity::of(holder.pid) else {
+        tracing::warn!(holder = name, "the host's processes are not visible: staying in this network namespace");
+        return Ok(());
+    };
+    if theirs == Identity::of_self().context("this process's network namespace")? {
+        return Ok(());
+    }
+    let path = format!("/proc/{}/ns/net", holder.pid);
+    let namespace = File::open(&path).with_context(|| path.clone())?;
+    setns(namespace, CloneFlags::CLONE_NEWNET).with_context(|| format!("cannot enter the network namespace of {name}"))?;
+    for (theirs, ours) in &holder.files {
+        // The engine has mounted our own file there: it can be written, not replaced.
+        let text = std::fs::read(on_host(Path::new(theirs))).with_context(|| theirs.clone())?;
+        std::fs::write(ours, text).with_context(|| format!("cannot write {ours}"))?;
+    }
+    Ok(())
+}
+
+/// The holder, as soon as it runs.
+async fn running(socket: &Path, name: &str) -> anyhow::Result<Holder> {
+    let deadline = tokio::time::Instant::now() + START_TIMEOUT;
+    let mut logged = false;
+    loop {
+        let found = match engine(socket).await {
+            Ok(engine) => engine.inspect_container(name, None).await.map_err(|error| error.to_string()),
+            Err(error) => Err(error),
+        };
+        let problem = match found.map(Holder::of) {
+            Ok(Some(holder)) => return Ok(holder),
+            Ok(None) => "it does not run".to_owned(),
+            Err(error) => error,
+        };
+        if !logged {
+            tracing::info!(holder = name, problem, "waiting for the container that holds the node's network");
+            logged = true;
+        }
+        if tokio::time::Instant::now() > deadline {
+            bail!(
+                "the container {name}, which holds the node's network, is not there after {} s: {problem}",
+                START_TIMEOUT.as_secs()
+            );
+        }
+        tokio::time::sleep(Duration::from_millis(200)).await;
+    }
+}
+
+async fn engine(socket: &Path) -> Result<Docker, String> {
+    let engine = Docker::connect_with_unix(&socket.to_string_lossy(), 10, bollard::API_DEFAULT_VERSION);
+    engine.map_err(|error| error.to_string())?.negotiate_version().await.map_err(|error| error.to_string())
+}
+
+/// Watches until `stop`; an `Err` says that the process has to end.
+pub async fn watch(socket: &Path, holder: &str, stop: CancellationToken) -> anyhow::Result<()> {
+    // Kept: to agree on a version, the engine starts two programs.
+    let mut kept = None;
+    loop {
+        tokio::select! {
+            () = stop.cancelled() => return Ok(()),
+            () = tokio::time::sleep(PERIOD) => {}
+        }
+        if kept.is_none() {
+            kept = engine(socket).await.ok();
+        }
+        let Some(engine) = &kept else { continue };
+        if is_elsewhere(engine, holder).await? {
+            bail!("{holder} has a new network namespace: ending, to be started again in it");
+        }
+    }
+}
+
+/// Whether the holder runs, and in another network namespace than ours.
+pub async fn is_elsewhere(engine: &Docker, holder: &str) -> std::io::Result<bool> {
+    let own = Identity::of_self()?;
+    let inspected = tokio::time::timeout(PERIOD, engine.inspect_container(holder, None)).await;
+    let Some(holder) = inspected.ok().and_then(Result::ok).and_then(Holder::of) else { return Ok(false) };
+    // Without sight of the host's processes nothing can be said.
+    Ok(Identity::of(holder.pid).is_ok_and(|theirs| theirs != own))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_holder_that_runs_has_a_namespace() {
+        let inspected = |running: bool, pid: i64| -> ContainerInspectResponse {
+            serde_json::from_value(serde_json::json!({
+                "State": {"Running": running, "Pid": pid}, "ResolvConfPath": "/d/resolv.conf", "HostsPath": ""
+            }))
+            .expect("an answer")
+        };
+        let holder = Holder::of(inspected(true, 42)).expect("it runs");
+        assert_eq!((holder.pid, holder.files.len()), (42, 1));
+        assert!(Holder::of(inspected(false, 0)).is_none());
+        assert!(Holder::of(inspected(true, 0)).is_none());
+    }
+}

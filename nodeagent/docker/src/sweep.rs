@@ -1,0 +1,133 @@
+//! What is left of pods on this node although nothing of theirs is in the engine: whoever removed their last container, an agent or an
+//! engine, died before the rest was done.
+//!
+//! A control group or a volume is taken for left over when two looks, a minute apart, find no container of its pod: a sandbox
+//! that is being made has them for a moment before it has a container.
+
+use std::collections::{BTreeSet, HashMap};
+use std::time::{Duration, Instant};
+
+use balsa_nodeagent_runtime::{RuntimeResult, Tier};
+use bollard::query_parameters::ListContainersOptionsBuilder;
+
+use super::error::Op;
+use super::{Docker, SHORT, cgroup, names};
+
+/// Between two looks at the control groups.
+const LOOK: Duration = Duration::from_secs(60);
+const TIERS: [Tier; 3] = [Tier::Guaranteed, Tier::Burstable, Tier::BestEffort];
+
+/// When somebody looked last, and what was found.
+#[derive(Debug, Default)]
+pub(super) struct Sweep {
+    looked: Option<Instant>,
+    idle: Idle,
+}
+
+/// What belongs to pods without containers, by name.
+#[derive(Debug, Default, Clone)]
+struct Idle {
+    groups: BTreeSet<String>,
+    volumes: BTreeSet<String>,
+}
+
+impl Docker {
+    /// Goes with every listing, which it must not fail; looks now and then.
+    pub(super) async fn sweep(&self) {
+        self.remove_kept_volumes().await;
+        let now = Instant::now();
+        {
+            let mut sweep = self.inner.sweep.lock();
+            if sweep.looked.is_some_and(|looked| now - looked < LOOK) {
+                return;
+            }
+            sweep.looked = Some(now);
+        }
+        if let Err(error) = self.remove_idle().await {
+            tracing::warn!(%error, "what is left of pods that are gone was not taken away, to be tried again");
+        }
+    }
+
+    /// Removes what is left of one pod without containers. Its cgroup goes last, so without one there is nothing to do.
+    pub(super) async fn sweep_pod(&self, uid: &str) -> RuntimeResult<()> {
+        let (config, cgroups) = (&self.inner.config, &self.engine().await?.cgroups);
+        for parent in TIERS.map(|tier| cgroups.parent(&config.cluster, &config.node, tier, uid)) {
+            if cgroups.is_there(&parent) {
+                self.remove_volumes(uid).await?;
+                self.end_strays(&parent).await?;
+                cgroups.remove_with_children(&parent).await;
+            }
+        }
+        Ok(())
+    }
+
+    async fn remove_idle(&self) -> RuntimeResult<()> {
+        let found = self.find_idle().await?;
+        let before = std::mem::replace(&mut self.inner.sweep.lock().idle, found.clone());
+        let cgroups = &self.engine().await?.cgroups;
+        for parent in found.groups.intersection(&before.groups) {
+            tracing::info!(parent, "a control group of a pod that has no container is removed");
+            self.end_strays(parent).await?;
+            cgroups.remove_with_children(parent).await;
+        }
+        // Made for a sandbox that never came to be, or without labels: an engine before 24 that comes back with live-restore may
+        // have lost these, and so whose a volume is.
+        for name in found.volumes.intersection(&before.volumes) {
+            tracing::info!(volume = name, "a volume of a pod that has no container is removed");
+            self.remove_volume(name).await?;
+        }
+        Ok(())
+    }
+
+    async fn find_idle(&self) -> RuntimeResult<Idle> {
+        let (cluster, node) = (&self.inner.config.cluster, &self.inner.config.node);
+        let cgroups = &self.engine().await?.cgroups;
+        let (groups, volumes) = (cgroups.pods(cluster, node), self.pod_volumes().await?);
+        let owners = self.pods_with_containers().await?;
+        let volumes = volumes.into_iter().filter(|(uid, _)| !owners.contains(uid)).map(|(_, name)| name).collect();
+        Ok(Idle { groups: unowned(cgroups, (cluster, node), groups, &owners), volumes })
+    }
+
+    /// Of the whole engine: a volume that has lost its labels may be another node's.
+    async fn pods_with_containers(&self) -> RuntimeResult<BTreeSet<String>> {
+        let api = &self.engine().await?.api;
+        let labelled = HashMap::from([("label".to_owned(), vec![names::POD_UID.to_owned()])]);
+        let options = ListContainersOptionsBuilder::new().all(true).filters(&labelled).build();
+        let containers = self.call(Op::Other, SHORT, api.list_containers(Some(options))).await?;
+        Ok(containers.into_iter().filter_map(|found| found.labels?.remove(names::POD_UID)).collect())
+    }
+}
+
+fn unowned(
+    cgroups: &cgroup::Layout,
+    (cluster, node): (&str, &str),
+    there: Vec<String>,
+    owners: &BTreeSet<String>,
+) -> BTreeSet<String> {
+    let owned: BTreeSet<String> =
+        owners.iter().flat_map(|uid| TIERS.map(|tier| cgroups.parent(cluster, node, tier, uid))).collect();
+    there.into_iter().filter(|parent| !owned.contains(parent)).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn groups_without_an_owner_are_found_under_every_driver() {
+        for driver in ["cgroupfs", "systemd"] {
+            let root = tempfile::tempdir().expect("a folder");
+            let cgroups = cgroup::Layout::detect(root.path(), driver);
+            for (tier, uid) in
+                [(Tier::Guaranteed, "u-1"), (Tier::Burstable, "u-2"), (Tier::BestEffort, "u-3"), (Tier::BestEffort, "u-4")]
+            {
+                std::fs::create_dir_all(cgroups.dir("memory", &cgroups.parent("c", "n", tier, uid))).expect("a group");
+            }
+            let owners = ["u-1", "u-3"].map(str::to_owned).into();
+            let found = unowned(&cgroups, ("c", "n"), cgroups.pods("c", "n"), &owners);
+            let expected =
+                [(Tier::Burstable, "u-2"), (Tier::BestEffort, "u-4")].map(|(tier, uid)| cgroups.parent("c", "n", tier, uid));
+            assert_eq!(found, expected.into(), "{driver}");
+        }
+    }
+}

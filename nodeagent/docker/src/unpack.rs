@@ -1,0 +1,101 @@
+//! The files of an image in a folder: a container is made of it, never started, read out as one archive, and removed.
+//!
+//! Limits: the engine puts a few empty files and folders of its own into every container (`/.dockerenv`, `/etc/hosts`,
+//! `/etc/resolv.conf`, `/etc/hostname`, `/dev`, `/proc`, `/sys`); they show.
+
+use std::collections::HashMap;
+use std::io::{self, Read};
+use std::path::Path;
+
+use balsa_nodeagent_runtime::{RuntimeError, RuntimeResult};
+use bollard::models::ContainerCreateBody;
+use bollard::query_parameters::CreateContainerOptionsBuilder;
+use bytes::{Buf as _, Bytes};
+use futures::StreamExt as _;
+use tokio::sync::mpsc;
+
+use super::error::{self, Op};
+use super::{Docker, START, names};
+
+/// Pieces of the archive that may wait.
+const QUEUE: usize = 16;
+
+impl Docker {
+    pub(super) async fn unpack(&self, image: &str, into: &Path) -> RuntimeResult<()> {
+        let plain: String = image.chars().filter(char::is_ascii_alphanumeric).collect();
+        let name = format!("balsa_unpack_{}_{}_{plain}", self.inner.config.cluster, self.inner.config.node);
+        // One of an agent that was killed while it read.
+        self.remove(&name).await?;
+        let api = &self.engine().await?.api;
+        let labels = [(names::CLUSTER, &self.inner.config.cluster), (names::NODE, &self.inner.config.node)];
+        let body = ContainerCreateBody {
+            image: Some(image.to_owned()),
+            // Never run, but the engine wants to know what would be.
+            cmd: Some(vec!["none".to_owned()]),
+            labels: Some(labels.into_iter().map(|(key, value)| (key.to_owned(), value.clone())).collect::<HashMap<_, _>>()),
+            network_disabled: Some(true),
+            ..ContainerCreateBody::default()
+        };
+        let options = CreateContainerOptionsBuilder::new().name(&name).build();
+        let made = self.call(Op::Create, START, api.create_container(Some(options), body)).await?;
+        let read = self.read_out(&made.id, into).await;
+        self.remove(&made.id).await?;
+        read
+    }
+
+    async fn read_out(&self, id: &str, into: &Path) -> RuntimeResult<()> {
+        let mut archive = self.engine().await?.api.export_container(id);
+        let (sender, receiver) = mpsc::channel(QUEUE);
+        let folder = into.to_owned();
+        let writing = tokio::task::spawn_blocking(move || write(Pieces { receiver, now: Bytes::new() }, &folder));
+        let mut problem = None;
+        while let Some(piece) = archive.next().await {
+            match piece {
+                // Nobody listens any more where the disk refused.
+                Ok(piece) => {
+                    if sender.send(piece).await.is_err() {
+                        break;
+                    }
+                }
+                Err(error) => {
+                    problem = Some(error::from_engine(Op::Other, error));
+                    break;
+                }
+            }
+        }
+        drop(sender);
+        let written = writing.await.map_err(|error| RuntimeError::Other(error.to_string()))?;
+        match problem {
+            Some(problem) => Err(problem),
+            None => written.map_err(|error| RuntimeError::Other(format!("{}: {error}", into.display()))),
+        }
+    }
+}
+
+fn write(pieces: Pieces, folder: &Path) -> io::Result<()> {
+    let mut archive = tar::Archive::new(pieces);
+    archive.set_preserve_permissions(true);
+    archive.set_preserve_ownerships(true);
+    archive.set_overwrite(true);
+    archive.unpack(folder)
+}
+
+/// The archive as it arrives.
+struct Pieces {
+    receiver: mpsc::Receiver<Bytes>,
+    now: Bytes,
+}
+
+impl Read for Pieces {
+    fn read(&mut self, into: &mut [u8]) -> io::Result<usize> {
+        while self.now.is_empty() {
+            match self.receiver.blocking_recv() {
+                Some(piece) => self.now = piece,
+                None => return Ok(0),
+            }
+        }
+        let length = into.len().min(self.now.len());
+        self.now.copy_to_slice(&mut into[..length]);
+        Ok(length)
+    }
+}

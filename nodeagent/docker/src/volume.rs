@@ -1,0 +1,96 @@
+//! Memory volumes are volumes of the engine: made before the sandbox, removed after the pod's last container.
+//!
+//! An engine before 24 that dies and comes back with live-restore has forgotten how often a volume is mounted. It counts below zero when
+//! the volume's containers end, and then refuses to remove it ("volume has active mounts") until it is started once more. The memory
+//! is free by then, only the name is left: it is kept here and tried again.
+
+use std::collections::HashMap;
+
+use balsa_nodeagent_runtime::{RuntimeError, RuntimeResult, SandboxSpec};
+use bollard::models::VolumeCreateRequest;
+use bollard::query_parameters::{ListVolumesOptionsBuilder, RemoveVolumeOptions};
+
+use super::error::Op;
+use super::{Docker, SHORT, names};
+
+/// More names than this are left to the look for idle volumes.
+const KEPT: usize = 4096;
+
+impl Docker {
+    pub(super) async fn make_volumes(&self, spec: &SandboxSpec) -> RuntimeResult<()> {
+        let api = &self.engine().await?.api;
+        for (name, size) in &spec.memory_volumes {
+            let request = VolumeCreateRequest {
+                name: Some(names::volume_name(&spec.pod, name)),
+                driver: Some("local".to_owned()),
+                driver_opts: Some(names::tmpfs_options(*size).into_iter().collect()),
+                labels: Some(names::pod_labels(&self.inner.config.cluster, &self.inner.config.node, &spec.pod)),
+                ..VolumeCreateRequest::default()
+            };
+            self.call(Op::Create, SHORT, api.create_volume(request)).await?;
+        }
+        Ok(())
+    }
+
+    /// The volumes of a pod that has no containers any more.
+    pub(super) async fn remove_volumes(&self, uid: &str) -> RuntimeResult<()> {
+        for name in self.volumes_of(uid).await? {
+            self.remove_volume(&name).await?;
+        }
+        Ok(())
+    }
+
+    /// Tries those again that the engine held on to; the first that it still holds on to ends it.
+    pub(super) async fn remove_kept_volumes(&self) {
+        loop {
+            let Some(name) = self.inner.kept_volumes.lock().first().cloned() else { return };
+            match self.try_remove_volume(&name).await {
+                Ok(true) => self.inner.kept_volumes.lock().remove(&name),
+                Ok(false) | Err(_) => return,
+            };
+        }
+    }
+
+    pub(super) async fn remove_volume(&self, name: &str) -> RuntimeResult<()> {
+        if !self.try_remove_volume(name).await? {
+            let mut kept = self.inner.kept_volumes.lock();
+            if kept.len() < KEPT && kept.insert(name.to_owned()) {
+                tracing::info!(volume = name, "the engine holds on to it until it is started again");
+            }
+        }
+        Ok(())
+    }
+
+    /// Whether it is gone; `false`: the engine holds on to it.
+    async fn try_remove_volume(&self, name: &str) -> RuntimeResult<bool> {
+        let api = &self.engine().await?.api;
+        match self.call(Op::Other, SHORT, api.remove_volume(name, None::<RemoveVolumeOptions>)).await {
+            Ok(()) | Err(RuntimeError::NotFound(_)) => Ok(true),
+            Err(error) if error.to_string().contains("volume has active mounts") => Ok(false),
+            Err(error) => Err(error),
+        }
+    }
+
+    /// Volumes of pods, each with its pod's uid: this node's, and those that have lost their labels.
+    pub(super) async fn pod_volumes(&self) -> RuntimeResult<Vec<(String, String)>> {
+        let api = &self.engine().await?.api;
+        let named = HashMap::from([("name".to_owned(), vec![names::VOLUMES.to_owned()])]);
+        let options = ListVolumesOptionsBuilder::new().filters(&named).build();
+        let listed = self.call(Op::Other, SHORT, api.list_volumes(Some(options))).await?;
+        let (cluster, node) = (&self.inner.config.cluster, &self.inner.config.node);
+        let ours = |labels: &HashMap<String, String>| {
+            labels.get(names::CLUSTER) == Some(cluster) && labels.get(names::NODE) == Some(node)
+        };
+        let found =
+            listed.volumes.unwrap_or_default().into_iter().filter(|volume| volume.labels.is_empty() || ours(&volume.labels));
+        Ok(found.filter_map(|volume| Some((names::pod_of_volume(&volume.name)?.to_owned(), volume.name))).collect())
+    }
+
+    async fn volumes_of(&self, uid: &str) -> RuntimeResult<Vec<String>> {
+        let api = &self.engine().await?.api;
+        let filter = names::label_filter([(names::CLUSTER, self.inner.config.cluster.as_str()), (names::POD_UID, uid)]);
+        let options = ListVolumesOptionsBuilder::new().filters(&filter).build();
+        let listed = self.call(Op::Other, SHORT, api.list_volumes(Some(options))).await?;
+        Ok(listed.volumes.unwrap_or_default().into_iter().map(|volume| volume.name).collect())
+    }
+}

@@ -1,0 +1,85 @@
+//! Kernel settings of the node's network namespace, and the host's firewall where the namespace is the host's.
+//!
+//! Nothing here is fatal: where a setting cannot be made it is named in the log with what will not work.
+
+use std::path::PathBuf;
+use std::process::Stdio;
+use std::time::Duration;
+
+use balsa_api::cidr::Cidr;
+use nix::mount::{MsFlags, mount};
+use tokio::process::Command;
+
+/// `iptables` that takes longer is killed.
+const DEADLINE: Duration = Duration::from_secs(10);
+
+/// Lets the node pass packets on.
+pub fn prepare_node() {
+    set("net/ipv4/ip_forward", "pods reach no other node");
+}
+
+/// Lets connections from the node's own loopback address leave by an interface, as hostPorts on 127.0.0.1 need; `all` for
+/// every interface of this network namespace.
+pub fn let_localhost_through(interface: &str) {
+    set(&format!("net/ipv4/conf/{interface}/route_localnet"), "hostPorts do not work on 127.0.0.1");
+}
+
+fn set(name: &str, otherwise: &str) {
+    let path = PathBuf::from("/proc/sys").join(name);
+    if std::fs::read_to_string(&path).is_ok_and(|value| value.trim() == "1") {
+        return;
+    }
+    let mut written = std::fs::write(&path, "1");
+    if written.as_ref().is_err_and(|error| error.raw_os_error() == Some(nix::libc::EROFS)) && make_writable() {
+        written = std::fs::write(&path, "1");
+    }
+    if let Err(error) = written {
+        tracing::warn!(setting = name, %error, "cannot be set: {otherwise}");
+    }
+}
+
+/// Containers get /proc/sys read-only; with CAP_SYS_ADMIN that can be undone for ours alone.
+fn make_writable() -> bool {
+    let flags = MsFlags::MS_REMOUNT | MsFlags::MS_BIND;
+    match mount(None::<&str>, "/proc/sys", None::<&str>, flags, None::<&str>) {
+        Ok(()) => true,
+        Err(error) => {
+            tracing::warn!(%error, "/proc/sys cannot be made writable");
+            false
+        }
+    }
+}
+
+/// Docker sets the host's forward policy to drop; pods are let through by two rules of the host's own firewall.
+pub async fn let_pods_through(pods: Cidr) {
+    for rule in pod_rules(pods) {
+        if iptables("-C", &rule).await.is_err()
+            && let Err(error) = iptables("-I", &rule).await
+        {
+            tracing::warn!(%pods, error, "the host's firewall may drop what pods send to each other");
+        }
+    }
+}
+
+/// Takes the two rules away again.
+pub async fn forget_pods(pods: Cidr) {
+    for rule in pod_rules(pods) {
+        if let Err(error) = iptables("-D", &rule).await {
+            tracing::debug!(%pods, error, "no rule of the host's firewall to remove");
+        }
+    }
+}
+
+fn pod_rules(pods: Cidr) -> [Vec<String>; 2] {
+    let rule = |end: &str| ["FORWARD", end, &pods.to_string(), "-j", "ACCEPT"].map(str::to_owned).to_vec();
+    [rule("-s"), rule("-d")]
+}
+
+async fn iptables(action: &str, rule: &[String]) -> Result<(), String> {
+    let run = Command::new("iptables").args(["-w", "5", action]).args(rule).stdin(Stdio::null()).kill_on_drop(true).output();
+    let output = tokio::time::timeout(DEADLINE, run)
+        .await
+        .map_err(|_| format!("iptables did not end in {DEADLINE:?}"))?
+        .map_err(|error| error.to_string())?;
+    if output.status.success() { Ok(()) } else { Err(String::from_utf8_lossy(&output.stderr).trim().to_owned()) }
+}

@@ -1,0 +1,47 @@
+//! Resolves paths of the host from inside the node agent's container.
+
+use std::ffi::OsString;
+use std::path::{Path, PathBuf};
+
+/// As the kernel has it: more links on one way are a loop.
+const MAX_LINKS: usize = 40;
+
+/// Where this process sees the root of the engine's machine: mounted into our container; else through the machine's
+/// first process, which security modules (AppArmor's profile of containers) may forbid; else we live on the machine.
+pub fn machine_root() -> &'static Path {
+    let readable = |root: &&Path| root.read_dir().is_ok_and(|mut entries| entries.next().is_some());
+    let places = ["/host/root", "/proc/1/root"].map(Path::new);
+    places.into_iter().find(|root| readable(root)).unwrap_or_else(|| Path::new("/"))
+}
+
+/// The machine's path as this process sees it.
+pub fn on_host(path: &Path) -> PathBuf {
+    within(machine_root(), path)
+}
+
+/// What `path` means to a machine whose root is `root`: each link on the way (`/var/run` is one almost everywhere) is followed as
+/// that machine follows it. What does not exist yet is left as it is.
+pub fn within(root: &Path, path: &Path) -> PathBuf {
+    let parts = |path: &Path| -> Vec<OsString> { path.components().rev().map(|part| part.as_os_str().to_owned()).collect() };
+    let mut found = PathBuf::new();
+    let mut rest = parts(path);
+    let mut links = 0;
+    while let Some(part) = rest.pop() {
+        match part.as_encoded_bytes() {
+            b"/" => found.clear(),
+            b"." => {}
+            b".." => drop(found.pop()),
+            _ => {
+                let next = found.join(&part);
+                match std::fs::read_link(root.join(&next)) {
+                    Ok(target) if links < MAX_LINKS => {
+                        links += 1;
+                        rest.extend(parts(&target));
+                    }
+                    _ => found = next,
+                }
+            }
+        }
+    }
+    root.join(found)
+}
