@@ -13,19 +13,19 @@ use super::{Line, Story};
 const NAMED: usize = 8;
 /// Steps that are drawn, the first ones: a page stays small.
 const DRAWN: usize = 2000;
-/// Colours of stages, by their place in the order of the time that they took.
+/// Neutral colours of steps, by their place in the order of the time that they took. Green, orange and red are for states.
 const COLOURS: usize = 8;
 
 const STYLE: &str = "
 :root{color-scheme:light dark;--bg:#fff;--fg:#1c2128;--dim:#667080;--rule:#dfe3e8;--bad:#c62828;--badbg:#fdecea;
---c0:#3b6fd4;--c1:#e08a1e;--c2:#2f9e6e;--c3:#8a5bd0;--c4:#c2497d;--c5:#3a9bb5;--c6:#8f8a2c;--c7:#7b8794;--none:#cfd6de}
+--good:#2f9e6e;--wait:#e08a1e;--c0:#3b6fd4;--c1:#8a5bd0;--c2:#3a9bb5;--c3:#24406e;--c4:#c9a0dc;--c5:#9cc3ee;--c6:#8a7560;--c7:#7b8794;--none:#cfd6de}
 @media(prefers-color-scheme:dark){:root{--bg:#14181d;--fg:#e4e8ed;--dim:#95a0ad;--rule:#2c333b;--bad:#ff8a80;--badbg:#3a1d1c;
---c0:#7aa2f0;--c1:#f0b060;--c2:#66c99c;--c3:#b694ee;--c4:#ea86ae;--c5:#74c4da;--c6:#c4bf66;--c7:#9aa6b3;--none:#39424c}}
+--good:#66c99c;--wait:#f0b060;--c0:#7aa2f0;--c1:#b694ee;--c2:#74c4da;--c3:#4a6bab;--c4:#8a62a0;--c5:#cfe2f8;--c6:#b09a84;--c7:#9aa6b3;--none:#39424c}}
 *{box-sizing:border-box}body{margin:0 auto;max-width:1180px;padding:28px 24px 60px;background:var(--bg);color:var(--fg);
 font:15px/1.5 system-ui,sans-serif}h1{font-size:15px;font-weight:600;color:var(--dim);margin:0 0 6px}
-.says{font-size:22px;line-height:1.35;margin:0 0 26px;overflow-wrap:anywhere}.bad .says{border-left:4px solid var(--bad);padding-left:14px}
-h2{font-size:15px;margin:30px 0 8px}.bar{display:flex;height:26px;border-radius:4px;overflow:hidden;background:var(--none)}
-.bar i{min-width:0}.key{display:flex;flex-wrap:wrap;gap:4px 18px;margin:8px 0 0;padding:0;list-style:none;color:var(--dim)}
+.says{font-size:22px;line-height:1.35;margin:0 0 26px;overflow-wrap:anywhere}.says b{display:block}.bad .says b{color:var(--bad)}.bad .says{border-left:4px solid var(--bad);padding-left:14px}
+h2{font-size:15px;margin:30px 0 8px}.bar{display:flex;margin-left:130px;height:26px;border-radius:4px;overflow:hidden;background:var(--none)}
+.bar i{min-width:0}.key{display:flex;flex-wrap:wrap;gap:4px 18px;margin:8px 0 0 130px;padding:0;list-style:none;color:var(--dim)}
 .key b{color:var(--fg);font-weight:600}.key i{display:inline-block;width:11px;height:11px;border-radius:2px;margin-right:6px}
 .lane{display:grid;grid-template-columns:130px 1fr;border-top:1px solid var(--rule);align-items:center}
 .lane span{color:var(--dim);overflow:hidden;text-overflow:ellipsis;white-space:nowrap}.track{position:relative;height:24px}
@@ -36,12 +36,27 @@ td.n{text-align:right;white-space:nowrap;font-variant-numeric:tabular-nums;color
 tr.x td{background:var(--badbg)}tr.x td.k::before{content:'✗ ';color:var(--bad)}small{color:var(--dim);display:block}
 ";
 
+fn state_colour(stage: &str) -> Option<&'static str> {
+    match stage {
+        UNKNOWN => Some("var(--none)"),
+        "ready" => Some("var(--good)"),
+        "not ready" => Some("var(--wait)"),
+        "back-off" | "no node" => Some("repeating-linear-gradient(135deg,var(--bad) 0 2px,var(--badbg) 2px 7px)"),
+        _ => None,
+    }
+}
+
 /// The colour of a stage.
 fn colour(order: &[(&str, i64)], stage: &str) -> String {
-    match order.iter().position(|(name, _)| *name == stage) {
-        _ if stage == UNKNOWN => "var(--none)".to_owned(),
-        Some(index) => format!("var(--c{})", index.min(COLOURS - 1)),
-        None => "var(--c7)".to_owned(),
+    let place = order.iter().filter(|(name, _)| state_colour(name).is_none()).position(|(name, _)| *name == stage);
+    state_colour(stage).map_or_else(|| format!("var(--c{})", place.unwrap_or(COLOURS).min(COLOURS - 1)), str::to_owned)
+}
+
+/// The sentence, with its cause on a line of its own.
+fn headline(sentence: &str) -> String {
+    match sentence.split_once("): ") {
+        Some((state, cause)) => format!("{}): <b>{}</b>", escaped(state), escaped(cause)),
+        None => escaped(sentence),
     }
 }
 
@@ -64,16 +79,17 @@ fn bar(out: &mut String, segments: &[Segment], order: &[(&str, i64)]) -> std::fm
 
 /// A lane per process, in the order in which they came in.
 fn waterfall(out: &mut String, lines: &[Line], order: &[(&str, i64)]) -> std::fmt::Result {
+    let in_bar: i64 = order.iter().map(|(_, sum)| sum).sum();
     let lines = &lines[..lines.len().min(DRAWN)];
     let end = |line: &Line| line.at_us + line.took_us;
-    let total = lines.iter().map(end).max().unwrap_or(0).max(1);
+    let total = lines.iter().map(end).max().unwrap_or(0).max(in_bar).max(1);
     let mut processes: Vec<&str> = Vec::new();
     for line in lines {
         if !processes.contains(&line.process.as_str()) {
             processes.push(&line.process);
         }
     }
-    writeln!(out, "<h2>Who did what, when</h2>")?;
+    writeln!(out, "<h2>Steps by process</h2>")?;
     for process in processes {
         write!(out, "<div class=lane><span>{}</span><div class=track>", escaped(process))?;
         for line in lines.iter().filter(|line| line.process == process) {
@@ -123,7 +139,7 @@ pub fn render(story: &Story) -> String {
         "<!doctype html><html lang=en><meta charset=utf-8><meta name=viewport content=\"width=device-width\"><title>{name}</title>\
          <style>{STYLE}</style><body class=\"{class}\"><h1>{name}, from {}</h1><p class=says>{}</p>\n",
         clock(story.began_us),
-        escaped(&story.sentence)
+        headline(&story.sentence)
     );
     let write = |out: &mut String| -> std::fmt::Result {
         bar(out, &story.segments, &order)?;
