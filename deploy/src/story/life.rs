@@ -35,10 +35,10 @@ pub fn end(step: &Step) -> i64 {
     step.began_us + step.took_us
 }
 
-/// When a revision was written: what the store says, else when it was heard of.
+/// When clients could see a revision: when its write was acknowledged, else when the observer received it.
 fn written(steps: &[Step], revision: i64, heard_ms: i64) -> i64 {
     let wrote = |stage: &str| steps.iter().find(|step| step.wrote == revision && step.stage == stage).map(end);
-    wrote("commit").or_else(|| wrote("request")).unwrap_or(heard_ms * 1000)
+    wrote("request").or_else(|| wrote("commit")).unwrap_or(heard_ms * 1000)
 }
 
 impl Life {

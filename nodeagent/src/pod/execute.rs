@@ -263,8 +263,9 @@ impl Executor {
             }
         }
         self.event(Some(&unit), false, "Started", "Container started");
+        let inspected = runtime.inspect_container(&id).await;
         reported("start", begun, Ok(()));
-        match runtime.inspect_container(&id).await {
+        match inspected {
             Ok(status) => {
                 let user = status.pid.and_then(super::user::look);
                 Ok(Outcome::Started(status, user))
