@@ -66,6 +66,12 @@ pub fn create(state: &State, name: &str) -> Result<SnapshotDir, Fault> {
         files::remove_dir(&path).map_err(|error| Fault(format!("cannot remove an old snapshot: {error}")))?;
     }
     let opened = state.current();
+    // RocksDB flushes for a checkpoint by default, which would mask this bug.
+    #[cfg(not(balsa_sim))]
+    if crate::planted::planted!(PurgeUnflushed) {
+        Checkpoint::new(opened.db())?.create_checkpoint_with_log_size(&path, u64::MAX)?;
+        return Ok(SnapshotDir::adopt(path));
+    }
     Checkpoint::new(opened.db())?.create_checkpoint(&path)?;
     Ok(SnapshotDir::adopt(path))
 }
