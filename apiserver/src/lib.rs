@@ -30,18 +30,23 @@ pub mod authz;
 pub mod bootstrap;
 pub mod component_status;
 pub mod config;
+pub mod dial;
 pub mod flow;
 pub mod grpc;
 pub mod metrics;
 pub mod pipeline;
 pub mod presence;
 pub mod proxy;
+pub mod reader;
+pub mod request;
 pub mod resource_metrics;
 pub mod rest;
+pub mod scale;
 pub mod storage;
 pub mod streaming;
 pub mod value;
 pub mod watch_cache;
+pub mod webhook_client;
 
 #[cfg(test)]
 mod bad_input;
@@ -49,6 +54,8 @@ mod bad_input;
 mod forms_tests;
 #[cfg(test)]
 mod kinds_tests;
+#[cfg(test)]
+mod layer_tests;
 #[cfg(test)]
 mod startup_tests;
 #[cfg(test)]
@@ -68,7 +75,6 @@ use tokio_util::sync::CancellationToken;
 use tonic::transport::server::TcpIncoming;
 
 use audit::Auditor;
-use authn::bearer::Tokens;
 use authn::front_proxy::FrontProxy;
 use authn::static_tokens::StaticTokens;
 use authn::token::Signer;
@@ -76,6 +82,7 @@ use authz::Authorizer;
 use config::PlugIn;
 use flow::FlowControl;
 use pipeline::{Api, Settings};
+use reader::Reader;
 use rest::identify::Door;
 use rest::{Rest, misc};
 use storage::encryption::EncryptedStore;
@@ -84,6 +91,8 @@ use storage::etcd::EtcdStore;
 use storage::past::Past;
 use storage::{Store, compactor};
 use watch_cache::{Caches, feed};
+
+use crate::authn::settings::Tokens;
 
 /// Largest gRPC message taken: a list of a large cluster on the way out, an object on the way in.
 const MAX_GRPC_BYTES: usize = 64 << 20;
@@ -131,11 +140,8 @@ pub async fn run_on(
     let audit = Arc::new(Auditor::start(&config.audit, stop.clone())?);
     let caches = Caches::new(&stored_kinds());
     let api = Arc::new(Api {
-        store: store.clone(),
+        reader: Reader::new(store.clone(), caches.clone()),
         authorizer: Authorizer::new(caches.clone()),
-        caches: caches.clone(),
-        kinds: Arc::new(apiextensions::Kinds::new(caches.clone())),
-        converter: Arc::default(),
         signer: Arc::new(signer),
         tokens,
         flow: FlowControl::new(caches.clone(), config.limits.clone()),

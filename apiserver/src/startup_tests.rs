@@ -10,6 +10,7 @@ use crate::authz::Authorizer;
 use crate::flow::FlowControl;
 use crate::flow::config::Limits;
 use crate::pipeline::{Api, Settings};
+use crate::reader::Reader;
 use crate::storage::memory::MemoryStore;
 use crate::stored_kinds;
 use crate::tests::{Server, tokens};
@@ -18,11 +19,8 @@ use crate::watch_cache::{Caches, feed};
 pub(crate) fn unloaded_api(store: Arc<MemoryStore>) -> Arc<Api> {
     let caches = Caches::new(&stored_kinds());
     Arc::new(Api {
-        store,
+        reader: Reader::new(store, caches.clone()),
         authorizer: Authorizer::new(caches.clone()),
-        caches: caches.clone(),
-        kinds: Arc::new(crate::apiextensions::Kinds::new(caches.clone())),
-        converter: Arc::default(),
         signer: Arc::new(Signer::generate("https://issuer").unwrap()),
         tokens: tokens(),
         flow: FlowControl::new(caches.clone(), Limits::default()),

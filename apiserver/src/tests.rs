@@ -12,7 +12,7 @@ use tokio_util::sync::{CancellationToken, DropGuard};
 
 use crate::apiextensions::convert::Reach;
 use crate::authn::Caller;
-use crate::authn::bearer::Tokens;
+use crate::authn::settings::Tokens;
 use crate::authn::static_tokens::StaticTokens;
 use crate::rest::identify::Door;
 use crate::rest::{Peer, Rest, misc};

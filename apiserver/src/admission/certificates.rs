@@ -6,14 +6,14 @@ use balsa_api::kinds::certificates;
 use balsa_api::status::{ApiError, ApiResult};
 use serde_json::Value;
 
-use super::{Operation, Review};
+use super::context::Context;
 use crate::authz::rbac::Attributes;
-use crate::pipeline::Api;
+use crate::request::{Operation, Review};
 
 const CLIENT: &str = "kubernetes.io/kube-apiserver-client";
 
 /// Refuses what the caller may not do with a request for a certificate.
-pub fn admit(api: &Api, review: &Review<'_>, object: &Value) -> ApiResult<()> {
+pub fn admit(cx: &Context<'_>, review: &Review<'_>, object: &Value) -> ApiResult<()> {
     let names = review.target.kind.names();
     if (names.group, names.plural) != ("certificates.k8s.io", "certificatesigningrequests") {
         return Ok(());
@@ -31,7 +31,7 @@ pub fn admit(api: &Api, review: &Review<'_>, object: &Value) -> ApiResult<()> {
         _ => return Ok(()),
     };
     let signer = text(old, "spec.signerName");
-    if may(api, review, verb, signer) { Ok(()) } else { refuse(&format!("user not permitted to {deed} requests with signerName {signer:?}")) }
+    if may(cx, review, verb, signer) { Ok(()) } else { refuse(&format!("user not permitted to {deed} requests with signerName {signer:?}")) }
 }
 
 fn changes(new: &Value, old: &Value) -> bool {
@@ -53,7 +53,7 @@ fn restricted(object: &Value) -> Option<String> {
 }
 
 /// The signer itself, or all signers of its domain.
-fn may(api: &Api, review: &Review<'_>, verb: &str, signer: &str) -> bool {
+fn may(cx: &Context<'_>, review: &Review<'_>, verb: &str, signer: &str) -> bool {
     let domain = signer.split('/').next().unwrap_or_default();
     [signer.to_owned(), format!("{domain}/*")].into_iter().any(|name| {
         let attributes = Attributes {
@@ -64,6 +64,6 @@ fn may(api: &Api, review: &Review<'_>, verb: &str, signer: &str) -> bool {
             name,
             ..Attributes::default()
         };
-        api.authorizer.allows(&review.call.caller, &attributes).is_some()
+        cx.authorizer.allows(&review.call.caller, &attributes).is_some()
     })
 }

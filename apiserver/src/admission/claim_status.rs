@@ -10,17 +10,17 @@ use balsa_api::field::FieldError;
 use balsa_api::status::{ApiError, ApiResult};
 use serde_json::Value;
 
-use super::{Operation, Review};
+use super::context::Context;
 use crate::authn::Caller;
 use crate::authz::rbac::Attributes;
-use crate::pipeline::Api;
+use crate::request::{Operation, Review};
 
 const NODE_NAME: &str = "authentication.kubernetes.io/node-name";
 /// A review does not tell them apart, and who may do one of them can do the same with the other.
 const WRITES: [&str; 2] = ["update", "patch"];
 
 /// Refuses parts of a claim's new status that the caller may not write.
-pub fn admit(api: &Api, review: &Review<'_>, object: &Value) -> ApiResult<()> {
+pub fn admit(cx: &Context<'_>, review: &Review<'_>, object: &Value) -> ApiResult<()> {
     let names = review.target.kind.names();
     let Some(old) = review.old else { return Ok(()) };
     if (names.group, names.plural) != ("resource.k8s.io", "resourceclaims")
@@ -32,7 +32,7 @@ pub fn admit(api: &Api, review: &Review<'_>, object: &Value) -> ApiResult<()> {
     let caller = &review.call.caller;
     let mut findings = Vec::new();
     if allocation_changes(object, old)
-        && let Err(why) = any(api, caller, &WRITES.map(|verb| asked(verb, "binding", "", "")))
+        && let Err(why) = any(cx, caller, &WRITES.map(|verb| asked(verb, "binding", "", "")))
     {
         let detail = "changing status.allocation or status.reservedFor requires resource=\"resourceclaims/binding\", \
                       verb=\"update\" permission";
@@ -45,7 +45,7 @@ pub fn admit(api: &Api, review: &Review<'_>, object: &Value) -> ApiResult<()> {
             let verbs = prefixes.iter().flat_map(|prefix| WRITES.map(|verb| format!("{prefix}-{verb}")));
             let attributes: Vec<Attributes> =
                 verbs.map(|verb| asked(&verb, "driver", review.target.namespace, driver)).collect();
-            if let Err(why) = any(api, caller, &attributes) {
+            if let Err(why) = any(cx, caller, &attributes) {
                 let verbs = prefixes.iter().map(|prefix| format!("{prefix}-update")).collect::<Vec<_>>().join(" ");
                 let detail = format!(
                     "changing status.devices requires resource=\"resourceclaims/driver\", verb=\"[{verbs}]\" permission: {}",
@@ -75,10 +75,10 @@ fn asked(verb: &str, part: &str, namespace: &str, name: &str) -> Attributes {
 }
 
 /// The refusal of the first, unless one of them is allowed.
-fn any(api: &Api, caller: &Caller, attributes: &[Attributes]) -> ApiResult<()> {
+fn any(cx: &Context<'_>, caller: &Caller, attributes: &[Attributes]) -> ApiResult<()> {
     let mut first = Ok(());
     for one in attributes {
-        match api.authorizer.check(caller, one) {
+        match cx.authorizer.check(caller, one) {
             Ok(()) => return Ok(()),
             Err(error) if first.is_ok() => first = Err(error),
             Err(_) => {}

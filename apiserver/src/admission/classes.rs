@@ -4,8 +4,8 @@ use balsa_api::quantity::Quantity;
 use balsa_api::status::{ApiError, ApiResult};
 use serde_json::{Value, json};
 
-use super::{Operation, Review};
-use crate::pipeline::Api;
+use super::context::Context;
+use crate::request::{Operation, Review};
 use crate::value;
 
 const STORAGE: [&str; 2] =
@@ -32,13 +32,13 @@ fn default_of(classes: &[Value], marks: &[&str]) -> Option<String> {
     all.first().map(|(_, name)| (*name).to_owned())
 }
 
-fn classes(api: &Api, group: &str, plural: &str) -> Vec<Value> {
-    let cache = api.caches.resource(group, plural);
+fn classes(cx: &Context<'_>, group: &str, plural: &str) -> Vec<Value> {
+    let cache = cx.reader.caches.resource(group, plural);
     cache.map(|cache| cache.list("").iter().map(|object| object.value()).collect()).unwrap_or_default()
 }
 
 /// Gives claims and Ingresses that name no class the default one.
-pub fn fill_in(api: &Api, review: &Review<'_>, object: &mut Value) {
+pub fn fill_in(cx: &Context<'_>, review: &Review<'_>, object: &mut Value) {
     let names = review.target.kind.names();
     if review.operation != Operation::Create || !review.subresource.is_empty() {
         return;
@@ -56,13 +56,13 @@ pub fn fill_in(api: &Api, review: &Review<'_>, object: &mut Value) {
     if named || annotation(object, old).is_some() {
         return;
     }
-    if let Some(class) = default_of(&classes(api, group, plural), marks) {
+    if let Some(class) = default_of(&classes(cx, group, plural), marks) {
         value::member(object, "spec").insert(field.to_owned(), json!(class));
     }
 }
 
 /// A claim grows only when it is bound, and its class allows it.
-pub fn check_growth(api: &Api, review: &Review<'_>, object: &Value) -> ApiResult<()> {
+pub fn check_growth(cx: &Context<'_>, review: &Review<'_>, object: &Value) -> ApiResult<()> {
     let Some(old) = review.old.filter(|_| review.is("persistentvolumeclaims")) else { return Ok(()) };
     if review.operation != Operation::Update || !grows(object, old) {
         return Ok(());
@@ -73,7 +73,7 @@ pub fn check_growth(api: &Api, review: &Review<'_>, object: &Value) -> ApiResult
     }
     let class = |claim| annotation(claim, OLD_STORAGE).unwrap_or_else(|| value::text(claim, "/spec/storageClassName"));
     let (new_class, old_class) = (class(object), class(old));
-    let known = classes(api, "storage.k8s.io", "storageclasses");
+    let known = classes(cx, "storage.k8s.io", "storageclasses");
     let allows = |of: &Value| of.get("allowVolumeExpansion") == Some(&Value::Bool(true));
     let expandable = known.iter().any(|of| value::name(of) == new_class && allows(of));
     if new_class.is_empty() || new_class != old_class || !expandable {

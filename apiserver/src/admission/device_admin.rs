@@ -5,14 +5,14 @@ use balsa_api::field::FieldError;
 use balsa_api::status::{ApiError, ApiResult};
 use serde_json::Value;
 
-use super::{Operation, Review};
-use crate::pipeline::{Api, Target};
+use super::context::Context;
+use crate::request::{Operation, Review, Target};
 use crate::value;
 
 const LABEL: &str = "resource.kubernetes.io/admin-access";
 
 /// Looks at the namespace where a new claim or template wants such access, or a claim is given it.
-pub async fn admit(api: &Api, review: &Review<'_>, object: &Value) -> ApiResult<()> {
+pub async fn admit(cx: &Context<'_>, review: &Review<'_>, object: &Value) -> ApiResult<()> {
     let names = review.target.kind.names();
     if names.group != "resource.k8s.io" {
         return Ok(());
@@ -25,7 +25,7 @@ pub async fn admit(api: &Api, review: &Review<'_>, object: &Value) -> ApiResult<
     };
     let Some(path) = path else { return Ok(()) };
     let kind = balsa_api::kinds::find("", "v1", "namespaces").ok_or_else(ApiError::no_such_path)?;
-    let found = api.lookup(Target { kind, namespace: "", name: review.target.namespace }).await?;
+    let found = cx.reader.lookup(Target { kind, namespace: "", name: review.target.namespace }).await?;
     if found.is_some_and(|namespace| value::label(&namespace.value, LABEL) == Some("true")) {
         return Ok(());
     }

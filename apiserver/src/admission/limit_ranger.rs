@@ -7,14 +7,14 @@ use k8s_openapi::api::core::v1::PodSpec;
 use serde::Deserialize as _;
 use serde_json::{Value, json};
 
-use super::Review;
-use crate::pipeline::Api;
+use super::context::Context;
+use crate::request::Review;
 use crate::value;
 
 /// Limits of a namespace: the `spec.limits` of all its LimitRanges.
-fn limits(api: &Api, namespace: &str) -> ApiResult<Vec<Value>> {
+fn limits(cx: &Context<'_>, namespace: &str) -> ApiResult<Vec<Value>> {
     let Some(kind) = balsa_api::kinds::find("", "v1", "limitranges") else { return Ok(Vec::new()) };
-    let ranges = api.cache(kind)?.list(namespace);
+    let ranges = cx.reader.cache(kind)?.list(namespace);
     Ok(ranges
         .iter()
         .flat_map(|range| range.value().pointer("/spec/limits").and_then(Value::as_array).cloned().unwrap_or_default())
@@ -22,14 +22,14 @@ fn limits(api: &Api, namespace: &str) -> ApiResult<Vec<Value>> {
 }
 
 /// Fills in what is missing.
-pub fn default(api: &Api, review: &Review<'_>, pod: &mut Value) -> ApiResult<()> {
-    fill(pod, &limits(api, review.target.namespace)?);
+pub fn default(cx: &Context<'_>, review: &Review<'_>, pod: &mut Value) -> ApiResult<()> {
+    fill(pod, &limits(cx, review.target.namespace)?);
     Ok(())
 }
 
 /// Refuses a pod or claim that is out of range.
-pub fn check(api: &Api, review: &Review<'_>, object: &Value) -> ApiResult<()> {
-    let limits = limits(api, review.target.namespace)?;
+pub fn check(cx: &Context<'_>, review: &Review<'_>, object: &Value) -> ApiResult<()> {
+    let limits = limits(cx, review.target.namespace)?;
     let findings = if review.is("persistentvolumeclaims") { claim_violations(object, &limits) } else { violations(object, &limits) };
     match aggregate(findings) {
         None => Ok(()),

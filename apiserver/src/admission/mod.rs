@@ -5,6 +5,7 @@
 pub mod certificates;
 pub mod classes;
 pub mod claim_status;
+pub mod context;
 pub mod device_admin;
 pub mod hooks;
 pub mod limit_ranger;
@@ -26,53 +27,18 @@ pub mod topology;
 use balsa_api::status::ApiResult;
 use serde_json::{Value, json};
 
-use crate::pipeline::{Api, Call, Target};
+use crate::request::{Operation, Review};
 use crate::value;
-
-/// What is being done.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Operation {
-    /// A new object.
-    Create,
-    /// A change.
-    Update,
-    /// A deletion.
-    Delete,
-}
-
-/// A write under review.
-pub struct Review<'a> {
-    /// Who and how.
-    pub call: &'a Call,
-    /// Which object.
-    pub target: Target<'a>,
-    /// What is done.
-    pub operation: Operation,
-    /// Empty: the object itself.
-    pub subresource: &'a str,
-    /// The state before.
-    pub old: Option<&'a Value>,
-}
-
-impl Review<'_> {
-    /// Whether it is a write of this core resource itself.
-    pub fn is(&self, plural: &str) -> bool {
-        let names = self.target.kind.names();
-        names.group.is_empty() && names.plural == plural && self.subresource.is_empty()
-    }
-
-    fn creates(&self, plural: &str) -> bool {
-        self.operation == Operation::Create && self.is(plural)
-    }
-}
+use context::Context;
+use hooks::Hooks;
 
 /// Fills in what the cluster decides: its own plug-ins, then what its users configured. What the latter change is put to
 /// all of them once more.
-pub async fn mutate(api: &Api, review: &Review<'_>, object: &mut Value) -> ApiResult<()> {
+pub async fn mutate(cx: &Context<'_>, hooks: &Hooks, review: &Review<'_>, object: &mut Value) -> ApiResult<()> {
     let mut rounds = hooks::rounds::Rounds::default();
     loop {
-        plug_ins(api, review, object).await?;
-        hooks::mutate(api, review, object, &mut rounds).await?;
+        plug_ins(cx, review, object).await?;
+        hooks::mutate(cx, hooks, review, object, &mut rounds).await?;
         if rounds.second || !rounds.wanted {
             return Ok(());
         }
@@ -80,8 +46,8 @@ pub async fn mutate(api: &Api, review: &Review<'_>, object: &mut Value) -> ApiRe
     }
 }
 
-async fn plug_ins(api: &Api, review: &Review<'_>, object: &mut Value) -> ApiResult<()> {
-    namespace_lifecycle::admit(api, review).await?;
+async fn plug_ins(cx: &Context<'_>, review: &Review<'_>, object: &mut Value) -> ApiResult<()> {
+    namespace_lifecycle::admit(cx, review).await?;
     // What is new is stamped when its kind has prepared it.
     if review.operation != Operation::Create {
         stamps::stamp(review, object);
@@ -90,52 +56,52 @@ async fn plug_ins(api: &Api, review: &Review<'_>, object: &mut Value) -> ApiResu
         taint_new_node(object);
     }
     if review.creates("pods") {
-        limit_ranger::default(api, review, object)?;
-        service_account::admit(api, review, object).await?;
-        pod_node_selector::admit(api, review, object).await?;
-        priority::admit(api, review, object)?;
+        limit_ranger::default(cx, review, object)?;
+        service_account::admit(cx, review, object).await?;
+        pod_node_selector::admit(cx, review, object).await?;
+        priority::admit(cx, review, object)?;
     }
     if review.is("pods") {
         tolerations::add_defaults(object);
     }
-    classes::fill_in(api, review, object);
+    classes::fill_in(cx, review, object);
     storage_protection::admit(review, object);
     if review.creates("pods") {
-        runtime_class::admit(api, review, object).await?;
+        runtime_class::admit(cx, review, object).await?;
         let node = value::text(object, "/spec/nodeName").to_owned();
-        topology::label(api, &node, object);
+        topology::label(cx, &node, object);
     }
     Ok(())
 }
 
 /// Refuses what the cluster does not allow.
-pub async fn validate(api: &Api, review: &Review<'_>, object: &Value) -> ApiResult<()> {
+pub async fn validate(cx: &Context<'_>, hooks: &Hooks, review: &Review<'_>, object: &Value) -> ApiResult<()> {
     namespace_lifecycle::protect(review)?;
-    node_restriction::admit(api, review, object).await?;
+    node_restriction::admit(cx, review, object).await?;
     if review.operation != Operation::Delete {
         let resizes = pod_resize::is_resize(review);
         let claims = review.is("persistentvolumeclaims") && !review.old.is_some_and(value::is_deleting);
         if review.creates("pods") || resizes || claims {
-            limit_ranger::check(api, review, object)?;
+            limit_ranger::check(cx, review, object)?;
         }
         if resizes {
-            pod_resize::admit(api, review, object).await?;
+            pod_resize::admit(cx, review, object).await?;
         }
         security_labels::admit(review, object)?;
-        pod_security::admit(api, review, object).await?;
-        certificates::admit(api, review, object)?;
-        claim_status::admit(api, review, object)?;
-        device_admin::admit(api, review, object).await?;
-        classes::check_growth(api, review, object)?;
+        pod_security::admit(cx, review, object).await?;
+        certificates::admit(cx, review, object)?;
+        claim_status::admit(cx, review, object)?;
+        device_admin::admit(cx, review, object).await?;
+        classes::check_growth(cx, review, object)?;
         if review.creates("pods") {
-            runtime_class::check(api, review, object).await?;
+            runtime_class::check(cx, review, object).await?;
         }
     }
     if review.operation != Operation::Delete {
-        hooks::validate(api, review, object).await?;
+        hooks::validate(cx, hooks, review, object).await?;
     }
     if review.operation == Operation::Create || pod_resize::is_resize(review) || resource_quota::moved(review, object).is_some() {
-        resource_quota::admit(api, review, object).await?;
+        resource_quota::admit(cx, review, object).await?;
     }
     Ok(())
 }

@@ -5,8 +5,8 @@ use balsa_api::meta::GroupVersionResource;
 use balsa_api::status::{ApiError, ApiResult};
 use serde_json::Value;
 
-use super::{Operation, Review};
-use crate::pipeline::{Api, Target};
+use super::context::Context;
+use crate::request::{Operation, Review, Target};
 use crate::value;
 
 /// Namespaces that may not be deleted.
@@ -17,7 +17,7 @@ fn namespaces() -> GroupVersionResource {
 }
 
 /// Creating needs a living namespace.
-pub async fn admit(api: &Api, review: &Review<'_>) -> ApiResult<()> {
+pub async fn admit(cx: &Context<'_>, review: &Review<'_>) -> ApiResult<()> {
     if review.operation != Operation::Create || !review.target.kind.namespaced() {
         return Ok(());
     }
@@ -25,25 +25,25 @@ pub async fn admit(api: &Api, review: &Review<'_>) -> ApiResult<()> {
     if review.target.kind.names().plural == "localsubjectaccessreviews" {
         return Ok(());
     }
-    check_living(api, review.target.kind, review.target.namespace, review.target.name).await
+    check_living(cx, review.target.kind, review.target.namespace, review.target.name).await
 }
 
 /// 404 for a missing namespace, 403 for one that is terminating.
-pub async fn check_living(api: &Api, kind: &dyn Kind, namespace: &str, name: &str) -> ApiResult<()> {
+pub async fn check_living(cx: &Context<'_>, kind: &dyn Kind, namespace: &str, name: &str) -> ApiResult<()> {
     let Some(namespace_kind) = balsa_api::kinds::find("", "v1", "namespaces") else { return Ok(()) };
-    if !is_terminating(&find(api, namespace).await?) {
+    if !is_terminating(&find(cx, namespace).await?) {
         return Ok(());
     }
     let target = Target { kind: namespace_kind, namespace: "", name: namespace };
     // The cache may be behind a namespace of the same name that was made anew.
-    let found = api.fetch(target).await?.ok_or_else(|| ApiError::not_found(&namespaces(), namespace))?;
+    let found = cx.reader.fetch(target).await?.ok_or_else(|| ApiError::not_found(&namespaces(), namespace))?;
     if is_terminating(&found.value) { Err(terminating(kind, namespace, name)) } else { Ok(()) }
 }
 
 /// The namespace, as the cache has it; 404 where there is none.
-pub async fn find(api: &Api, namespace: &str) -> ApiResult<Value> {
+pub async fn find(cx: &Context<'_>, namespace: &str) -> ApiResult<Value> {
     let kind = balsa_api::kinds::find("", "v1", "namespaces").ok_or_else(ApiError::no_such_path)?;
-    let found = api.lookup(Target { kind, namespace: "", name: namespace }).await?;
+    let found = cx.reader.lookup(Target { kind, namespace: "", name: namespace }).await?;
     Ok(found.ok_or_else(|| ApiError::not_found(&namespaces(), namespace))?.value)
 }
 

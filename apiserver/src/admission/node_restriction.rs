@@ -6,9 +6,9 @@
 use balsa_api::status::{ApiError, ApiResult};
 use serde_json::{Map, Value};
 
-use super::{Operation, Review};
+use super::context::Context;
 use crate::authz::node::references;
-use crate::pipeline::{Api, Call, Target};
+use crate::request::{Call, Operation, Review, Target};
 use crate::value;
 
 /// Labels of `kubernetes.io` and `k8s.io` that an agent sets on its own Node.
@@ -27,12 +27,12 @@ const AGENT_LABELS: [&str; 11] = [
 ];
 
 /// 403 for what an agent may not write.
-pub async fn admit(api: &Api, review: &Review<'_>, object: &Value) -> ApiResult<()> {
+pub async fn admit(cx: &Context<'_>, review: &Review<'_>, object: &Value) -> ApiResult<()> {
     let Some(node) = review.call.caller.node() else { return Ok(()) };
     if review.creates("pods") {
         let kind = balsa_api::kinds::find("", "v1", "nodes").ok_or_else(ApiError::no_such_path)?;
         let target = Target { kind, namespace: "", name: node };
-        let own = api.lookup(target).await?.map(|found| found.value);
+        let own = cx.reader.lookup(target).await?.map(|found| found.value);
         return decided(review.target, mirror_pod(node, object, own.as_ref()));
     }
     decided(review.target, decide(node, review, object))
@@ -47,7 +47,7 @@ pub fn admit_eviction(call: &Call, target: Target<'_>, pod: &Value) -> ApiResult
 }
 
 /// 403 for a token that is not for a pod of the node, or for an audience that the pod does not ask for.
-pub async fn admit_token(api: &Api, call: &Call, target: Target<'_>, request: &Value) -> ApiResult<()> {
+pub async fn admit_token(cx: &Context<'_>, call: &Call, target: Target<'_>, request: &Value) -> ApiResult<()> {
     let Some(node) = call.caller.node() else { return Ok(()) };
     let reference = request.pointer("/spec/boundObjectRef").unwrap_or(&Value::Null);
     let name = value::text(reference, "/name");
@@ -57,14 +57,14 @@ pub async fn admit_token(api: &Api, call: &Call, target: Target<'_>, request: &V
     }
     let kind = balsa_api::kinds::find("", "v1", "pods").ok_or_else(ApiError::no_such_path)?;
     let pod_target = Target { kind, namespace: target.namespace, name };
-    let pod = api.lookup(pod_target).await?.ok_or_else(|| pod_target.not_found())?.value;
+    let pod = cx.reader.lookup(pod_target).await?.ok_or_else(|| pod_target.not_found())?.value;
     decided(target, token(node, request, &pod))?;
     let audiences = value::strings(request, "/spec/audiences");
     let asked = audiences.first().map(String::as_str).unwrap_or_default();
     if audiences.len() > 1 {
         return decided(target, Err("node may only request 0 or 1 audiences".to_owned()));
     }
-    if asks_for_audience(&pod, asked) || driver_asks(api, &pod, asked).await? {
+    if asks_for_audience(&pod, asked) || driver_asks(cx, &pod, asked).await? {
         return Ok(());
     }
     let attributes = crate::authz::rbac::Attributes {
@@ -75,7 +75,7 @@ pub async fn admit_token(api: &Api, call: &Call, target: Target<'_>, request: &V
         name: target.name.to_owned(),
         ..Default::default()
     };
-    if api.authorizer.policy().allows(&call.caller, &attributes).is_some() {
+    if cx.authorizer.policy().allows(&call.caller, &attributes).is_some() {
         return Ok(());
     }
     let user = &call.caller.user;
@@ -281,10 +281,10 @@ fn asks_for_audience(pod: &Value, audience: &str) -> bool {
 }
 
 /// Whether a CSI driver of one of the pod's volumes asks for tokens of this audience.
-async fn driver_asks(api: &Api, pod: &Value, audience: &str) -> ApiResult<bool> {
+async fn driver_asks(cx: &Context<'_>, pod: &Value, audience: &str) -> ApiResult<bool> {
     let find = async |group: &str, version: &str, plural: &str, namespace: &str, name: &str| -> ApiResult<Value> {
         let Some(kind) = balsa_api::kinds::find(group, version, plural) else { return Ok(Value::Null) };
-        let found = api.lookup(Target { kind, namespace, name }).await?;
+        let found = cx.reader.lookup(Target { kind, namespace, name }).await?;
         Ok(found.map(|found| found.value).unwrap_or_default())
     };
     for volume in volumes(pod) {

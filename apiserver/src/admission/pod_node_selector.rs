@@ -9,8 +9,9 @@ use balsa_api::cursor::find;
 use balsa_api::status::{ApiError, ApiResult};
 use serde_json::{Value, json};
 
-use super::{Review, namespace_lifecycle};
-use crate::pipeline::Api;
+use super::context::Context;
+use super::namespace_lifecycle;
+use crate::request::Review;
 use crate::value;
 
 const ANNOTATION: &str = "scheduler.alpha.kubernetes.io/node-selector";
@@ -35,11 +36,11 @@ fn merge(pod: &mut Value, wanted: &BTreeMap<&str, &str>) -> bool {
 }
 
 /// Fills in a new pod's node selector.
-pub async fn admit(api: &Api, review: &Review<'_>, pod: &mut Value) -> ApiResult<()> {
-    if !api.settings.pod_node_selector {
+pub async fn admit(cx: &Context<'_>, review: &Review<'_>, pod: &mut Value) -> ApiResult<()> {
+    if !cx.pod_node_selector {
         return Ok(());
     }
-    let namespace = namespace_lifecycle::find(api, review.target.namespace).await?;
+    let namespace = namespace_lifecycle::find(cx, review.target.namespace).await?;
     let annotation = find(&namespace, "metadata.annotations").get(ANNOTATION).and_then(Value::as_str).unwrap_or_default();
     let wanted = parse(annotation).map_err(ApiError::internal)?;
     if merge(pod, &wanted) {

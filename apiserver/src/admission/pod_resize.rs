@@ -7,8 +7,8 @@ use k8s_openapi::api::core::v1::PodSpec;
 use serde::Deserialize as _;
 use serde_json::Value;
 
-use super::{Operation, Review};
-use crate::pipeline::{Api, Target};
+use super::context::Context;
+use crate::request::{Operation, Review, Target};
 use crate::value;
 
 /// Whether a write goes through `pods/resize`.
@@ -18,7 +18,7 @@ pub fn is_resize(review: &Review<'_>) -> bool {
 }
 
 /// Refuses what the node could not give even if it were empty.
-pub async fn admit(api: &Api, review: &Review<'_>, pod: &Value) -> ApiResult<()> {
+pub async fn admit(cx: &Context<'_>, review: &Review<'_>, pod: &Value) -> ApiResult<()> {
     let generation = |pod: &Value| pod.pointer("/metadata/generation").and_then(Value::as_i64);
     let node_name = value::text(pod, "/spec/nodeName");
     if node_name.is_empty() || review.old.is_some_and(|old| generation(old) == generation(pod)) {
@@ -26,7 +26,7 @@ pub async fn admit(api: &Api, review: &Review<'_>, pod: &Value) -> ApiResult<()>
     }
     let kind = balsa_api::kinds::find("", "v1", "nodes").ok_or_else(ApiError::no_such_path)?;
     let forbidden = |detail: &str| ApiError::forbidden(&review.target.kind.gvr(), review.target.name, detail);
-    let node = api.lookup(Target { kind, namespace: "", name: node_name }).await?;
+    let node = cx.reader.lookup(Target { kind, namespace: "", name: node_name }).await?;
     let node = node.ok_or_else(|| forbidden(&format!("node {node_name:?} not found")))?.value;
     let complaints = complaints(pod, &node);
     if complaints.is_empty() {

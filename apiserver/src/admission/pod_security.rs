@@ -3,8 +3,8 @@
 use balsa_api::status::{ApiError, ApiResult};
 use serde_json::Value;
 
-use super::{Operation, Review};
-use crate::pipeline::{Api, Target};
+use super::context::Context;
+use crate::request::{Operation, Review, Target};
 use crate::value;
 
 /// A standard, from lax to strict.
@@ -51,7 +51,7 @@ impl Level {
 }
 
 /// Enforces and warns by the namespace's labels.
-pub async fn admit(api: &Api, review: &Review<'_>, object: &Value) -> ApiResult<()> {
+pub async fn admit(cx: &Context<'_>, review: &Review<'_>, object: &Value) -> ApiResult<()> {
     let names = review.target.kind.names();
     let is_pod = review.is("pods") || (names.plural == "pods" && review.subresource == "ephemeralcontainers");
     let template = match (names.group, names.plural) {
@@ -68,7 +68,7 @@ pub async fn admit(api: &Api, review: &Review<'_>, object: &Value) -> ApiResult<
         return Ok(());
     }
     let Some(kind) = balsa_api::kinds::find("", "v1", "namespaces") else { return Ok(()) };
-    let Some(namespace) = api.lookup(Target { kind, namespace: "", name: review.target.namespace }).await? else {
+    let Some(namespace) = cx.reader.lookup(Target { kind, namespace: "", name: review.target.namespace }).await? else {
         return Ok(());
     };
     let level = |mode: &str| Level::parse(value::label(&namespace.value, &format!("{PREFIX}{mode}")).unwrap_or_default());

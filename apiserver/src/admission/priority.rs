@@ -3,8 +3,8 @@
 use balsa_api::status::{ApiError, ApiResult};
 use serde_json::{Value, json};
 
-use super::Review;
-use crate::pipeline::Api;
+use super::context::Context;
+use crate::request::Review;
 use crate::value;
 
 /// A class: (value, preemption policy, name).
@@ -16,9 +16,9 @@ struct Class {
 }
 
 /// Looks the class up and fills in what it says.
-pub fn admit(api: &Api, review: &Review<'_>, pod: &mut Value) -> ApiResult<()> {
+pub fn admit(cx: &Context<'_>, review: &Review<'_>, pod: &mut Value) -> ApiResult<()> {
     let classes: Vec<Value> = match balsa_api::kinds::find("scheduling.k8s.io", "v1", "priorityclasses") {
-        Some(kind) => api.cache(kind)?.list("").iter().map(|object| object.value()).collect(),
+        Some(kind) => cx.reader.cache(kind)?.list("").iter().map(|object| object.value()).collect(),
         None => Vec::new(),
     };
     resolve(pod, &classes).map_err(|detail| {

@@ -8,29 +8,28 @@ use balsa_api::status::{ApiError, ApiResult};
 use k8s_openapi::jiff::{SignedDuration, Timestamp};
 use serde_json::{Value, json};
 
-use super::{Operation, Review};
-use crate::pipeline::update::Write;
-use crate::pipeline::{Api, Target, store_error};
+use super::context::Context;
+use crate::request::{Operation, Review, Target, Write, store_error};
 use crate::value;
 
 /// Namespaces younger than this are new.
 const NEW: SignedDuration = SignedDuration::from_secs(3);
 
 /// Charges every quota of the namespace that covers the object.
-pub async fn admit(api: &Api, review: &Review<'_>, object: &Value) -> ApiResult<()> {
+pub async fn admit(cx: &Context<'_>, review: &Review<'_>, object: &Value) -> ApiResult<()> {
     let target = review.target;
     let resized = review.old.filter(|_| super::pod_resize::is_resize(review));
     if !target.kind.namespaced() || (!review.subresource.is_empty() && resized.is_none()) {
         return Ok(());
     }
     let Some(kind) = balsa_api::kinds::find("", "v1", "resourcequotas") else { return Ok(()) };
-    let cache = api.cache(kind)?;
+    let cache = cx.reader.cache(kind)?;
     let mut quotas = cache.list(target.namespace);
     let is_uncounted = quotas.iter().any(|quota| quota.value().pointer("/status/hard").is_none());
-    if is_uncounted || quotas.is_empty() && is_new(api, target.namespace, review.call.now)? {
+    if is_uncounted || quotas.is_empty() && is_new(cx, target.namespace, review.call.now)? {
         // Another apiserver may have heard of the quota, or of its first count, and its client of that.
-        let now = api.store.revision().await.map_err(|error| store_error(error, false))?;
-        api.wait_until_fresh(now).await?;
+        let now = cx.reader.store.revision().await.map_err(|error| store_error(error, false))?;
+        cx.reader.wait_until_fresh(now).await?;
         quotas = cache.list(target.namespace);
     }
     if quotas.is_empty() {
@@ -61,8 +60,7 @@ pub async fn admit(api: &Api, review: &Review<'_>, object: &Value) -> ApiResult<
                     Some(charged) => Ok(charged),
                     None => Ok(quota.clone()),
                 };
-                // Boxed: this write goes through the very pipeline that asks here.
-                Box::pin(api.modify(review.call, write, &change)).await?;
+                cx.writer.write(review.call, write, &change).await?;
             }
         }
     }
@@ -77,9 +75,9 @@ pub fn moved<'r>(review: &'r Review<'_>, object: &Value) -> Option<&'r Value> {
 }
 
 /// Whether a namespace was made a moment ago: quotas come with it.
-fn is_new(api: &Api, namespace: &str, now: Timestamp) -> ApiResult<bool> {
+fn is_new(cx: &Context<'_>, namespace: &str, now: Timestamp) -> ApiResult<bool> {
     let Some(kind) = balsa_api::kinds::find("", "v1", "namespaces") else { return Ok(false) };
-    let Some(found) = api.cache(kind)?.get("", namespace) else { return Ok(true) };
+    let Some(found) = cx.reader.cache(kind)?.get("", namespace) else { return Ok(true) };
     let created = value::text(&found.value(), "/metadata/creationTimestamp").parse::<Timestamp>();
     Ok(created.is_ok_and(|created| now.duration_since(created) < NEW))
 }

@@ -4,18 +4,18 @@ use balsa_api::quantity::Quantity;
 use balsa_api::status::{ApiError, ApiResult};
 use serde_json::{Map, Value, json};
 
-use super::Review;
-use crate::pipeline::{Api, Target};
+use super::context::Context;
+use crate::request::{Review, Target};
 use crate::value;
 
 /// The class that the pod names; 403 where there is none of that name.
-async fn class_of(api: &Api, review: &Review<'_>, pod: &Value) -> ApiResult<Option<Value>> {
+async fn class_of(cx: &Context<'_>, review: &Review<'_>, pod: &Value) -> ApiResult<Option<Value>> {
     let name = value::text(pod, "/spec/runtimeClassName");
     let Some(kind) = balsa_api::kinds::find("node.k8s.io", "v1", "runtimeclasses") else { return Ok(None) };
     if name.is_empty() {
         return Ok(None);
     }
-    match api.lookup(Target { kind, namespace: "", name }).await? {
+    match cx.reader.lookup(Target { kind, namespace: "", name }).await? {
         Some(found) => Ok(Some(found.value)),
         None => Err(refused(review, &format!("pod rejected: RuntimeClass {name:?} not found"))),
     }
@@ -26,16 +26,16 @@ fn refused(review: &Review<'_>, detail: &str) -> ApiError {
 }
 
 /// Fills in what the class says.
-pub async fn admit(api: &Api, review: &Review<'_>, pod: &mut Value) -> ApiResult<()> {
-    match class_of(api, review, pod).await? {
+pub async fn admit(cx: &Context<'_>, review: &Review<'_>, pod: &mut Value) -> ApiResult<()> {
+    match class_of(cx, review, pod).await? {
         Some(class) => fill_in(pod, &class).map_err(|detail| refused(review, &detail)),
         None => Ok(()),
     }
 }
 
 /// Refuses an overhead that is not the class's.
-pub async fn check(api: &Api, review: &Review<'_>, pod: &Value) -> ApiResult<()> {
-    let class = class_of(api, review, pod).await?;
+pub async fn check(cx: &Context<'_>, review: &Review<'_>, pod: &Value) -> ApiResult<()> {
+    let class = class_of(cx, review, pod).await?;
     check_overhead(pod, class.as_ref()).map_err(|detail| refused(review, &detail))
 }
 

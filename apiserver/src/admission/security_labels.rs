@@ -4,7 +4,7 @@ use balsa_api::field::FieldError;
 use balsa_api::status::{ApiError, ApiResult};
 use serde_json::Value;
 
-use super::Review;
+use crate::request::Review;
 use crate::value;
 
 const LEVELS: [&str; 3] = ["privileged", "baseline", "restricted"];

@@ -6,8 +6,8 @@ use balsa_api::names;
 use balsa_api::status::{ApiError, ApiResult};
 use serde_json::{Value, json};
 
-use super::Review;
-use crate::pipeline::{Api, Found, Target};
+use super::context::Context;
+use crate::request::{Found, Review, Target};
 use crate::value;
 
 /// The account that every namespace gets.
@@ -20,7 +20,7 @@ const PAUSE: Duration = Duration::from_millis(150);
 const MOUNT_PATH: &str = "/var/run/secrets/kubernetes.io/serviceaccount";
 
 /// Fills in account, token volume and pull secrets.
-pub async fn admit(api: &Api, review: &Review<'_>, pod: &mut Value) -> ApiResult<()> {
+pub async fn admit(cx: &Context<'_>, review: &Review<'_>, pod: &mut Value) -> ApiResult<()> {
     // Mirror pods of static pods have no account.
     if pod.pointer("/metadata/annotations/kubernetes.io~1config.mirror").is_some() {
         return Ok(());
@@ -32,7 +32,7 @@ pub async fn admit(api: &Api, review: &Review<'_>, pod: &mut Value) -> ApiResult
     value::member(pod, "spec").insert("serviceAccount".to_owned(), json!(name));
     let namespace = review.target.namespace;
     let Some(kind) = balsa_api::kinds::find("", "v1", "serviceaccounts") else { return Ok(()) };
-    let Some(account) = find(api, Target { kind, namespace, name: &name }).await? else {
+    let Some(account) = find(cx, Target { kind, namespace, name: &name }).await? else {
         let detail =
             format!("error looking up service account {namespace}/{name}: serviceaccount \"{name}\" not found");
         return Err(ApiError::forbidden(&review.target.kind.gvr(), review.target.name, &detail));
@@ -42,16 +42,16 @@ pub async fn admit(api: &Api, review: &Review<'_>, pod: &mut Value) -> ApiResult
 }
 
 /// The account. The one called `default` is made a moment after its namespace: it is waited for, as in Kubernetes.
-async fn find(api: &Api, target: Target<'_>) -> ApiResult<Option<Found>> {
+async fn find(cx: &Context<'_>, target: Target<'_>) -> ApiResult<Option<Found>> {
     let attempts = if target.name == DEFAULT { ATTEMPTS } else { 1 };
     for _ in 1..attempts {
-        let found = api.lookup(target).await?;
+        let found = cx.reader.lookup(target).await?;
         if found.is_some() {
             return Ok(found);
         }
         tokio::time::sleep(PAUSE).await;
     }
-    api.lookup(target).await
+    cx.reader.lookup(target).await
 }
 
 /// Gives the pod the account's token volume and pull secrets. Pure.

@@ -3,7 +3,7 @@
 use balsa_api::cursor::{find, list, text};
 use serde_json::{Map, Value, json};
 
-use super::{Operation, Review};
+use crate::request::{Operation, Review};
 use crate::value;
 
 /// Fills it in, after the kind has prepared the object.

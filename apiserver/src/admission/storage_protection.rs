@@ -3,7 +3,7 @@
 
 use serde_json::Value;
 
-use super::{Operation, Review};
+use crate::request::{Operation, Review};
 use crate::value;
 
 /// Adds the finalizer.

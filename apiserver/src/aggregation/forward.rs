@@ -16,7 +16,8 @@ use tokio_rustls::TlsConnector;
 
 use super::Remote;
 use crate::authn::Caller;
-use crate::proxy::{Client, connect, headers};
+use crate::dial::trusting;
+use crate::proxy::{Client, headers};
 use crate::rest::answer::Answer;
 use crate::rest::negotiate::Accepted;
 use crate::rest::resource::attributes;
@@ -123,7 +124,7 @@ impl Rest {
     pub(crate) async fn ask(&self, remote: &Remote, request: Request<Body>) -> Result<Response<Incoming>, String> {
         let connecting = async {
             let dialed = self.dial_service(&remote.namespace, &remote.service, remote.port).await.map_err(|error| error.message)?;
-            let config = connect::trusting(&remote.trust, self.aggregation.identity())?;
+            let config = trusting(&remote.trust, self.aggregation.identity())?;
             let name = ServerName::try_from(remote.host()).map_err(|error| error.to_string())?;
             let stream = TlsConnector::from(Arc::new(config)).connect(name, dialed.stream).await;
             let stream = stream.map_err(|error| format!("{}: {error}", dialed.to))?;

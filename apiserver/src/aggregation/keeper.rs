@@ -18,9 +18,7 @@ use tokio_util::sync::CancellationToken;
 use super::condition::{self, Seen};
 use super::local::{self, Step};
 use super::{Remote, ask, trust};
-use crate::pipeline::graceful::DeleteOptions;
-use crate::pipeline::update::Write;
-use crate::pipeline::{Call, Target};
+use crate::request::{Call, DeleteOptions, Target, Write};
 use crate::rest::Rest;
 use crate::value;
 

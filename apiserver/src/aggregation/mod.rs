@@ -26,7 +26,7 @@ use base64::engine::general_purpose::STANDARD;
 use parking_lot::Mutex;
 use serde_json::Value;
 
-use crate::proxy::connect::Trust;
+use crate::dial::Trust;
 use crate::rest::Rest;
 
 /// A server in the cluster that serves one version of a group.

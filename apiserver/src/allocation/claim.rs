@@ -11,7 +11,9 @@ use k8s_openapi::jiff::Timestamp;
 use serde_json::{Value, json};
 
 use super::plan::Claim;
-use crate::pipeline::{Api, Target, decode, encode, store_error};
+use super::range::PortRange;
+use crate::reader::{Reader, decode, encode};
+use crate::request::{Target, store_error};
 use crate::storage::{Entry, ROOT, Written, envelope, prefix_end, resource_prefix};
 use crate::value;
 
@@ -141,10 +143,18 @@ pub fn held_port(entry: &Entry) -> Option<Held> {
     })
 }
 
-impl Api {
+/// Allocates cluster IPs and node ports.
+pub struct Allocator<'a> {
+    /// Looks up Services; claims are written directly to its store.
+    pub reader: &'a Reader,
+    /// The range of node ports.
+    pub node_ports: PortRange,
+}
+
+impl Allocator<'_> {
     /// Claims a value for a Service.
     pub(super) async fn claim(&self, claim: &Claim, owner: &Owner, now: Timestamp) -> ApiResult<Claimed> {
-        let written = self.store.put(&key(claim), encoded(claim, owner, now)?, 0, None).await;
+        let written = self.reader.store.put(&key(claim), encoded(claim, owner, now)?, 0, None).await;
         match written.map_err(|error| store_error(error, true))? {
             Written::Done(_) => Ok(Claimed::Yes),
             Written::Conflict(_) => Ok(Claimed::Taken),
@@ -153,7 +163,7 @@ impl Api {
 
     /// The claim as the store has it now.
     pub(super) async fn held(&self, claim: &Claim) -> ApiResult<Option<Held>> {
-        let (entry, _) = self.store.get(&key(claim)).await.map_err(|error| store_error(error, false))?;
+        let (entry, _) = self.reader.store.get(&key(claim)).await.map_err(|error| store_error(error, false))?;
         let Some(entry) = entry else { return Ok(None) };
         match claim {
             Claim::Address(_) => Ok(Some(held_address(&decode(address_kind()?, &entry)?.value, entry.revision))),
@@ -177,21 +187,21 @@ impl Api {
 
     /// Removes a claim as it was read. False: it changed since.
     pub(super) async fn drop_claim(&self, held: &Held) -> ApiResult<bool> {
-        let written = self.store.delete(&key(&held.claim), held.revision).await;
+        let written = self.reader.store.delete(&key(&held.claim), held.revision).await;
         Ok(matches!(written.map_err(|error| store_error(error, true))?, Written::Done(_)))
     }
 
     /// All claims of node ports.
     pub(super) async fn held_ports(&self) -> ApiResult<Vec<Held>> {
         let prefix = port_prefix();
-        let page = self.store.range(&prefix, &prefix_end(&prefix), 0, 0).await;
+        let page = self.reader.store.range(&prefix, &prefix_end(&prefix), 0, 0).await;
         Ok(page.map_err(|error| store_error(error, false))?.entries.iter().filter_map(held_port).collect())
     }
 
     /// All claims of addresses.
     pub(super) async fn held_addresses(&self) -> ApiResult<Vec<Held>> {
         let prefix = resource_prefix("networking.k8s.io", "ipaddresses");
-        let page = self.store.range(&prefix, &prefix_end(&prefix), 0, 0).await;
+        let page = self.reader.store.range(&prefix, &prefix_end(&prefix), 0, 0).await;
         let entries = page.map_err(|error| store_error(error, false))?.entries;
         let read = |entry: &Entry| envelope::decode(entry.value.clone(), entry.revision).map(|object| held_address(&object, entry.revision));
         entries.iter().map(read).collect::<Result<_, _>>().map_err(|error| store_error(error, false))
@@ -201,6 +211,6 @@ impl Api {
     pub(super) async fn service(&self, owner: &Owner) -> ApiResult<Option<Value>> {
         let kind = balsa_api::kinds::find("", "v1", "services").ok_or_else(ApiError::no_such_path)?;
         let target = Target { kind, namespace: &owner.namespace, name: &owner.name };
-        Ok(self.fetch(target).await?.map(|found| found.value))
+        Ok(self.reader.fetch(target).await?.map(|found| found.value))
     }
 }

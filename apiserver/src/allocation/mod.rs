@@ -22,10 +22,11 @@ use balsa_api::field::FieldError;
 use balsa_api::status::{ApiError, ApiResult};
 use serde_json::{Value, json};
 
-use crate::pipeline::{Api, Call, Target, decode, store_error};
+use crate::reader::decode;
+use crate::request::{Call, Target, store_error};
 use crate::storage::{prefix_end, resource_prefix};
 use crate::value;
-use claim::{Claimed, Owner};
+use claim::{Allocator, Claimed, Owner};
 use plan::{Claim, Place, Wish};
 use range::Network;
 
@@ -65,12 +66,10 @@ const ALLOCATED_PORT: &str = "provided port is already allocated";
 
 /// Whether a network has a Ready condition and is not about to go. Pure.
 fn is_ready(network: &Value) -> bool {
-    let conditions = network.pointer("/status/conditions").and_then(Value::as_array);
-    let ready = conditions.into_iter().flatten().any(|condition| condition["type"] == "Ready" && condition["status"] == "True");
-    ready && !value::is_deleting(network)
+    balsa_api::pod::is_ready_json(network) && !value::is_deleting(network)
 }
 
-impl Api {
+impl Allocator<'_> {
     /// Claims what a new or changed Service needs and writes it into the object. Other kinds need nothing.
     pub async fn allocate(&self, call: &Call, target: Target<'_>, new: &mut Value, old: Option<&Value>) -> ApiResult<Claims> {
         if !is_service(target) {
@@ -143,7 +142,7 @@ impl Api {
     async fn networks(&self) -> ApiResult<Vec<Network>> {
         let kind = balsa_api::kinds::find("networking.k8s.io", "v1", "servicecidrs").ok_or_else(ApiError::no_such_path)?;
         let prefix = resource_prefix("networking.k8s.io", "servicecidrs");
-        let page = self.store.range(&prefix, &prefix_end(&prefix), 0, 0).await.map_err(|error| store_error(error, false))?;
+        let page = self.reader.store.range(&prefix, &prefix_end(&prefix), 0, 0).await.map_err(|error| store_error(error, false))?;
         let mut networks = Vec::new();
         for entry in &page.entries {
             let object = decode(kind, entry)?.value;
@@ -158,8 +157,8 @@ impl Api {
     fn known_addresses(&self) -> ApiResult<BTreeSet<String>> {
         let services = balsa_api::kinds::find("", "v1", "services").ok_or_else(ApiError::no_such_path)?;
         let mut known: BTreeSet<String> =
-            self.cache(claim::address_kind()?)?.list("").iter().map(|object| object.name.clone()).collect();
-        let of_services = self.cache(services)?.list("");
+            self.reader.cache(claim::address_kind()?)?.list("").iter().map(|object| object.name.clone()).collect();
+        let of_services = self.reader.cache(services)?.list("");
         known.extend(of_services.iter().map(|object| object.field(services, "spec.clusterIP").to_owned()));
         Ok(known)
     }
@@ -202,7 +201,7 @@ impl Api {
         }
         // No claim, but perhaps a Service from before there were claims.
         let services = balsa_api::kinds::find("", "v1", "services").ok_or_else(ApiError::no_such_path)?;
-        for object in self.cache(services)?.list("") {
+        for object in self.reader.cache(services)?.list("") {
             let holder = Owner { namespace: object.namespace.clone(), name: object.name.clone(), uid: String::new() };
             if object.field(services, "spec.clusterIP") == address && !holder.is(&claims.owner) {
                 let live = self.service(&holder).await?;
@@ -226,7 +225,7 @@ impl Api {
         match wish {
             Wish::This(number) => {
                 let refused = |reason: String| port_refusal(target, place, *number, &reason);
-                let range = self.settings.node_ports;
+                let range = self.node_ports;
                 let outside = || {
                     refused(format!("provided port is not in the valid range. The range of valid ports is {range}"))
                 };
@@ -235,7 +234,7 @@ impl Api {
                 if free { Ok(port) } else { Err(refused(ALLOCATED_PORT.to_owned())) }
             }
             Wish::Any => {
-                for port in self.settings.node_ports.candidates(rand::random()) {
+                for port in self.node_ports.candidates(rand::random()) {
                     if used.insert(port) && self.take(call, Claim::Port(port), claims).await? {
                         return Ok(port);
                     }

@@ -17,8 +17,8 @@ use super::claim::{Claimed, Owner};
 pub use super::order::DEFAULT_NETWORK;
 use super::order::{FINALIZER, NetworkStep, Step, network_step, plan};
 use super::plan::{Claim, holdings};
-use crate::pipeline::update::Write;
-use crate::pipeline::{Api, Call, Target};
+use crate::pipeline::Api;
+use crate::request::{Call, Target, Write};
 use crate::value;
 
 /// How often it is looked whether anything changed.
@@ -67,8 +67,8 @@ fn cached(api: &Api, group: &str, plural: &str) -> ApiResult<Vec<Value>> {
 
 /// One round. False: something waits for its time.
 pub(super) async fn once(api: &Api, now: Timestamp) -> ApiResult<bool> {
-    let mut held = api.held_addresses().await?;
-    held.extend(api.held_ports().await?);
+    let mut held = api.allocator().held_addresses().await?;
+    held.extend(api.allocator().held_ports().await?);
     // Read after the claims: a claim is older than its Service.
     let services = cached(api, "", "services")?;
     for step in plan(&services, &held, now) {
@@ -90,18 +90,18 @@ pub(super) async fn once(api: &Api, now: Timestamp) -> ApiResult<bool> {
 async fn carry_out(api: &Api, step: &Step, now: Timestamp) -> ApiResult<()> {
     match step {
         Step::Claim(claim, owner) => {
-            let live = api.service(owner).await?;
+            let live = api.allocator().service(owner).await?;
             if live.is_some_and(|service| Owner::of(&service).is(owner) && holdings(&service).contains(claim))
-                && api.claim(claim, owner, now).await? == Claimed::Yes
+                && api.allocator().claim(claim, owner, now).await? == Claimed::Yes
             {
                 tracing::warn!(%claim, namespace = owner.namespace, service = owner.name, "was not claimed; repaired");
             }
         }
         Step::Release(held) => {
             let Some(owner) = &held.owner else { return Ok(()) };
-            let live = api.service(owner).await?;
+            let live = api.allocator().service(owner).await?;
             let needed = live.is_some_and(|service| owner.is(&Owner::of(&service)) && holdings(&service).contains(&held.claim));
-            if !needed && api.drop_claim(held).await? {
+            if !needed && api.allocator().drop_claim(held).await? {
                 tracing::warn!(claim = %held.claim, namespace = owner.namespace, service = owner.name, "was left behind; released");
             }
         }

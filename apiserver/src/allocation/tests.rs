@@ -28,12 +28,12 @@ fn address(service: &Value) -> String {
 }
 
 async fn claimed_ports(server: &Server) -> Vec<u16> {
-    let held = server.rest.api.held_ports().await.unwrap();
+    let held = server.rest.api.allocator().held_ports().await.unwrap();
     held.iter().filter_map(|held| if let Claim::Port(port) = held.claim { Some(port) } else { None }).collect()
 }
 
 async fn claimed(server: &Server, address: &str) -> bool {
-    server.rest.api.held(&Claim::Address(address.into())).await.unwrap().is_some()
+    server.rest.api.allocator().held(&Claim::Address(address.into())).await.unwrap().is_some()
 }
 
 #[tokio::test]
@@ -168,24 +168,24 @@ async fn what_a_crash_left_is_repaired() {
     let (address_claim, port_claim) = (Claim::Address("10.96.7.7".into()), Claim::Port(32000));
     let now = Timestamp::now();
     // A crash between the claims and the Service.
-    api.claim(&address_claim, &owner, now).await.unwrap();
-    api.claim(&port_claim, &owner, now).await.unwrap();
+    api.allocator().claim(&address_claim, &owner, now).await.unwrap();
+    api.allocator().claim(&port_claim, &owner, now).await.unwrap();
     // A Service whose claims are gone: from before there were any.
-    api.release(&Claim::Address(address(&made)), &Owner::of(&made)).await;
+    api.allocator().release(&Claim::Address(address(&made)), &Owner::of(&made)).await;
     let port = Claim::Port(u16::try_from(made["spec"]["ports"][0]["nodePort"].as_u64().unwrap()).unwrap());
-    api.release(&port, &Owner::of(&made)).await;
-    assert!(api.held(&port).await.unwrap().is_none());
+    api.allocator().release(&port, &Owner::of(&made)).await;
+    assert!(api.allocator().held(&port).await.unwrap().is_none());
     let caught_up = || async {
         let written = server.store.revision().await.unwrap();
         assert!(api.caches.wait_for(written, std::time::Duration::from_secs(30)).await);
     };
     caught_up().await;
     repair::once(api, now).await.unwrap();
-    assert!(claimed(&server, &address(&made)).await && api.held(&port).await.unwrap().is_some());
-    assert!(api.held(&address_claim).await.unwrap().is_some(), "its Service may still come");
+    assert!(claimed(&server, &address(&made)).await && api.allocator().held(&port).await.unwrap().is_some());
+    assert!(api.allocator().held(&address_claim).await.unwrap().is_some(), "its Service may still come");
     caught_up().await;
     repair::once(api, now.checked_add(3.minutes()).unwrap()).await.unwrap();
-    assert!(api.held(&address_claim).await.unwrap().is_none() && api.held(&port_claim).await.unwrap().is_none());
+    assert!(api.allocator().held(&address_claim).await.unwrap().is_none() && api.allocator().held(&port_claim).await.unwrap().is_none());
     assert!(claimed(&server, &address(&made)).await && claimed(&server, "10.96.0.1").await);
 }
 
@@ -198,7 +198,7 @@ async fn a_successor_keeps_what_its_predecessor_releases_late() {
     assert_eq!(server.delete(&format!("{SERVICES}/a"), json!({})).await.0, 200);
     let second = server.create(SERVICES, service("a", spec)).await;
     assert_ne!(first["metadata"]["uid"], second["metadata"]["uid"]);
-    api.release(&Claim::Address("10.96.8.8".into()), &Owner::of(&first)).await;
+    api.allocator().release(&Claim::Address("10.96.8.8".into()), &Owner::of(&first)).await;
     assert!(claimed(&server, "10.96.8.8").await);
 }
 

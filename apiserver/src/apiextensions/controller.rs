@@ -17,9 +17,8 @@ use serde_json::Value;
 use tokio_util::sync::CancellationToken;
 
 use super::{GROUP, PLURAL};
-use crate::pipeline::graceful::DeleteOptions;
-use crate::pipeline::update::Write;
-use crate::pipeline::{Api, Call, Target};
+use crate::pipeline::Api;
+use crate::request::{Call, DeleteOptions, Target, Write};
 use crate::value;
 
 /// How often everything is looked at although nothing was heard: a failed step is tried again.
@@ -167,7 +166,7 @@ async fn clear(api: &Api, definition: &Value) -> ApiResult<bool> {
     let (group, plural) = (value::text(definition, "/spec/group"), value::text(definition, "/spec/names/plural"));
     let prefix = crate::storage::resource_prefix(group, plural);
     let end = crate::storage::prefix_end(&prefix);
-    let error = |error| crate::pipeline::store_error(error, false);
+    let error = |error| crate::request::store_error(error, false);
     // The store's own word: what is not heard of yet is there, too.
     let entries = api.store.range(&prefix, &end, 0, 0).await.map_err(error)?.entries;
     if entries.is_empty() {

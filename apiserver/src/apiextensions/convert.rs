@@ -9,8 +9,9 @@ use balsa_api::apiextensions::kind::Webhook;
 use balsa_api::status::{ApiError, ApiResult};
 use serde_json::{Value, json};
 
-use crate::admission::hooks::webhook::client::{Client, Dial};
+use crate::dial::Dial;
 use crate::value;
+use crate::webhook_client::Client;
 
 /// How long a webhook may take.
 const DEADLINE: Duration = Duration::from_secs(30);

@@ -1,28 +1,19 @@
 //! Objects of custom resources between the version that they are stored in and the one that was asked for.
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use balsa_api::apiextensions::CustomKind;
-use balsa_api::kind::{Kind, KindRef};
-use balsa_api::status::{ApiError, ApiResult};
-use bytes::Bytes;
+use balsa_api::kind::Kind as _;
+use balsa_api::status::ApiResult;
 use serde_json::Value;
 
 use super::convert::Converter;
 use super::Kinds;
-use crate::pipeline::{Api, Found, Target, decode, encode, store_error};
-use crate::storage::{Entry, envelope};
-use crate::value;
-use crate::watch_cache::Objects;
 use crate::watch_cache::object::Object;
 
 /// Objects converted in one go, and their bytes: a webhook gets them as one review.
 const BATCH: usize = 500;
 const BATCH_BYTES: usize = 1 << 20;
-
-/// How long the writer of a definition waits until it is in force here.
-const HEARD: Duration = Duration::from_secs(1);
 
 /// How a reader of a custom resource sees objects.
 #[derive(Clone)]
@@ -68,7 +59,8 @@ fn batches<T>(all: &[T], size: impl Fn(&T) -> usize) -> Vec<&[T]> {
     parts
 }
 
-async fn show_values(converter: &Converter, kind: &CustomKind, values: Vec<Value>) -> ApiResult<Vec<Value>> {
+/// Converts stored values to the served version.
+pub async fn show_values(converter: &Converter, kind: &CustomKind, values: Vec<Value>) -> ApiResult<Vec<Value>> {
     let mut shown = converter.convert(kind, values, &kind.gvk().api_version()).await?;
     shown.iter_mut().for_each(|value| kind.show(value));
     Ok(shown)
@@ -84,80 +76,6 @@ impl Lens {
     pub fn is_stale(&self) -> bool {
         !self.kinds.is_current(&self.kind)
     }
-}
-
-impl Api {
-    /// How readers of this kind see what the cache holds; `None`: as it is.
-    pub fn lens(&self, kind: &KindRef) -> Option<Lens> {
-        match kind {
-            KindRef::BuiltIn(_) => None,
-            KindRef::Custom(kind) => {
-                Some(Lens { kind: kind.clone(), converter: self.converter.clone(), kinds: self.kinds.clone() })
-            }
-        }
-    }
-
-    /// Cached objects as this kind shows them.
-    pub async fn show_all(&self, kind: &dyn Kind, objects: Objects, namespace: &str) -> ApiResult<Objects> {
-        let Some(custom) = kind.custom() else { return Ok(objects) };
-        let (places, stored): (Vec<String>, Vec<Arc<Object>>) =
-            crate::watch_cache::select_namespace(&objects, namespace).map(|(place, object)| (place.clone(), object.clone())).unzip();
-        let shown = show(&self.converter, custom, &stored).await?;
-        Ok(places.into_iter().zip(shown).collect())
-    }
-
-    /// A cached object as this kind shows it.
-    pub async fn show_one(&self, kind: &dyn Kind, object: Arc<Object>) -> ApiResult<Found> {
-        let object = self.shown(kind, object).await?;
-        Ok(Found { value: object.value(), revision: object.revision })
-    }
-
-    /// A cached object as this kind shows it, encoded.
-    pub async fn shown(&self, kind: &dyn Kind, object: Arc<Object>) -> ApiResult<Arc<Object>> {
-        match kind.custom() {
-            None => Ok(object),
-            Some(custom) => show(&self.converter, custom, &[object]).await?.pop().ok_or_else(lost),
-        }
-    }
-
-    /// What the store holds as this kind shows it.
-    pub async fn open(&self, kind: &dyn Kind, entry: &Entry) -> ApiResult<Found> {
-        let Some(custom) = kind.custom() else { return decode(kind, entry) };
-        let value = envelope::decode(entry.value.clone(), entry.revision).map_err(|error| store_error(error, false))?;
-        let value = show_values(&self.converter, custom, vec![value]).await?.pop().ok_or_else(lost)?;
-        Ok(Found { value, revision: entry.revision })
-    }
-
-    /// An object of this kind as the store holds it.
-    pub async fn close(&self, kind: &dyn Kind, object: &Value) -> ApiResult<Bytes> {
-        let Some(custom) = kind.custom() else { return Ok(encode(kind, object)) };
-        let stored = self.converter.convert(custom, vec![object.clone()], &custom.storage_api_version()).await?;
-        let stored = stored.into_iter().next().ok_or_else(lost)?;
-        let (names, version) = (kind.names(), &custom.shared.storage_version);
-        Ok(envelope::encode(names.group, version, names.kind, value::namespace(&stored), value::name(&stored), &stored))
-    }
-
-    /// After a write of a definition: waits (not for long) until this apiserver has heard of it itself, so that who wrote
-    /// it finds it in force.
-    pub async fn hear_definition(&self, kind: &dyn Kind, revision: u64) {
-        if kind.names().group == super::GROUP {
-            self.caches.wait_for(revision, HEARD).await;
-        }
-    }
-
-    /// Whether an object is stored in another version than its definition wants now: a write that changes nothing
-    /// brings it into that version.
-    pub async fn is_stored_otherwise(&self, target: Target<'_>) -> ApiResult<bool> {
-        let Some(custom) = target.kind.custom() else { return Ok(false) };
-        let (entry, _) = self.store.get(&target.key()).await.map_err(|error| store_error(error, false))?;
-        let Some(entry) = entry else { return Ok(false) };
-        let stored = envelope::decode(entry.value, entry.revision).map_err(|error| store_error(error, false))?;
-        Ok(value::text(&stored, "/apiVersion") != custom.storage_api_version())
-    }
-}
-
-fn lost() -> ApiError {
-    ApiError::internal("a conversion lost its object")
 }
 
 #[cfg(test)]

@@ -5,22 +5,11 @@ use balsa_api::status::ApiError;
 use k8s_openapi::jiff::Timestamp;
 use serde_json::Value;
 
-use super::static_tokens::StaticTokens;
 use super::token::Verified;
 use super::{Caller, bootstrap_token, legacy};
-use crate::pipeline::{Api, Target};
+use crate::pipeline::Api;
+use crate::request::Target;
 use crate::value;
-
-/// Which tokens besides those of ServiceAccounts are taken, and what all of them are good for.
-#[derive(Debug, Clone, Default)]
-pub struct Tokens {
-    /// From `--token-auth-file`.
-    pub fixed: StaticTokens,
-    /// Whether Secrets of kube-system are looked at for bootstrap tokens.
-    pub bootstrap: bool,
-    /// Audiences of this API; the issuer where none is named.
-    pub audiences: Vec<String>,
-}
 
 /// A token that is good, for these of the audiences that were asked for.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -18,10 +18,8 @@ use serde_json::{Value, json};
 use tokio_util::sync::CancellationToken;
 
 use super::{Caller, implied_groups};
-use crate::pipeline::graceful::DeleteOptions;
-use crate::pipeline::rules::Preconditions;
-use crate::pipeline::update::Write;
-use crate::pipeline::{Api, Call, Target};
+use crate::pipeline::Api;
+use crate::request::{Call, DeleteOptions, Preconditions, Target, Write};
 use crate::value;
 
 /// The issuer that such tokens name.
@@ -205,7 +203,7 @@ impl Api {
             return Ok(());
         }
         let account = Target { kind: kind("serviceaccounts")?, namespace, name: annotation(secret, ACCOUNT) };
-        let uid = |found: Option<crate::pipeline::Found>| found.map(|found| value::uid(&found.value).to_owned());
+        let uid = |found: Option<crate::request::Found>| found.map(|found| value::uid(&found.value).to_owned());
         let mut holder = uid(self.lookup(account).await?);
         if due(secret, holder.as_deref(), ca) == Due::Delete {
             // The cache may not know the account yet.

@@ -4,6 +4,7 @@ pub mod bearer;
 pub mod bootstrap_token;
 pub mod front_proxy;
 pub mod legacy;
+pub mod settings;
 pub mod static_tokens;
 #[cfg(test)]
 mod tests;

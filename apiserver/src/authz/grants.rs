@@ -9,8 +9,8 @@ use serde_json::Value;
 use super::cover::{describe_missing, missing, quoted};
 use super::rbac::{Attributes, Rule, rules_of};
 use super::{Authorizer, GROUP};
-use crate::admission::{Operation, Review};
 use crate::authn::Caller;
+use crate::request::{Operation, Review};
 use crate::value;
 
 /// Whether a change touches only what the garbage collector needs in order to delete the object. Pure.

@@ -18,8 +18,8 @@ use tokio_util::sync::CancellationToken;
 
 use crate::allocation::range::Network;
 use crate::allocation::repair;
-use crate::pipeline::graceful::DeleteOptions;
-use crate::pipeline::{Api, Call, Target};
+use crate::pipeline::Api;
+use crate::request::{Call, DeleteOptions, Target};
 use crate::value;
 
 /// Roles that are written at once.

@@ -12,8 +12,8 @@ use serde_json::{Value, json};
 use tokio_util::sync::CancellationToken;
 
 use super::{GROUP, RESOURCES};
-use crate::pipeline::update::Write;
-use crate::pipeline::{Api, Call, Target};
+use crate::pipeline::Api;
+use crate::request::{Call, Target, Write};
 use crate::value;
 
 /// How often it is looked whether anything changed.

@@ -6,7 +6,8 @@ use balsa_proto::api::{Object, Resource, WatchEvent, watch_event};
 use tonic::metadata::{MetadataMap, MetadataValue};
 use tonic::{Code, Status};
 
-use crate::pipeline::{Api, Found};
+use crate::pipeline::Api;
+use crate::request::Found;
 use crate::rest::watch::too_old;
 use crate::value;
 use crate::watch_cache::object::Object as Cached;

@@ -6,7 +6,7 @@ use balsa_api::kind::Kind;
 use balsa_api::status::{ApiError, ApiResult};
 use serde_json::Value;
 
-use super::Call;
+use crate::request::Call;
 use crate::value;
 
 /// A request body after parsing.

@@ -7,9 +7,10 @@ use balsa_api::status::{ApiError, ApiResult};
 use serde_json::Value;
 
 use super::body::{self, Body};
-use super::{Api, Call, Found, Target, rules, steps, store_error};
-use crate::admission::{self, Operation, Review};
+use super::{Api, rules, steps};
+use crate::admission;
 use crate::allocation::Fate;
+use crate::request::{Call, Found, Operation, Review, Target, store_error};
 use crate::storage::{Written, envelope};
 use crate::value;
 
@@ -93,7 +94,7 @@ impl Api {
         let review = Review { call, target, operation: Operation::Create, subresource: "", old: None };
         // What admission and the server add is nobody's.
         self.track_managers(call, kind, &mut object, None, "")?;
-        admission::mutate(self, &review, &mut object).await?;
+        admission::mutate(&self.admission(), &self.hooks, &review, &mut object).await?;
         // What the server sets follows from what admission has made of the object, such as a pod's QoS class from its limits.
         kind.prepare_create(&mut object);
         super::graceful::prepare_new(kind, &mut object);
@@ -103,14 +104,14 @@ impl Api {
             let finding = FieldError::required("metadata.name", "name or generateName is required");
             return Err(ApiError::invalid(&kind.gvk(), "", &[finding]));
         }
-        let claims = self.allocate(call, target, &mut object, None).await?;
+        let claims = self.allocator().allocate(call, target, &mut object, None).await?;
         let outcome = match self.admit_new(&review, &object).await {
             Ok(()) if is_old => Err(ApiError::bad_request("resourceVersion should not be set on objects to be created")),
             Ok(()) => self.insert(call, target, object).await,
             Err(error) => Err(error),
         };
         let fate = outcome.as_ref().map_or_else(Fate::of_error, |_| Fate::Written);
-        self.settle(claims, fate).await;
+        self.allocator().settle(claims, fate).await;
         outcome
     }
 
@@ -121,7 +122,7 @@ impl Api {
             return Err(ApiError::invalid(&target.kind.gvk(), target.name, &findings));
         }
         target.kind.warnings(object, None).into_iter().for_each(|text| call.warn(text));
-        admission::validate(self, review, object).await
+        admission::validate(&self.admission(), &self.hooks, review, object).await
     }
 
     /// The store transaction of a creation.

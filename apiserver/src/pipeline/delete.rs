@@ -4,10 +4,11 @@ use balsa_api::kind::Kind;
 use balsa_api::status::{ApiError, ApiResult};
 use serde_json::Value;
 
-use super::graceful::{self, DeleteOptions, Outcome};
+use super::graceful::{self, Outcome};
 use super::list::{ListQuery, Listed};
-use super::{Api, Call, Found, Target, steps, store_error};
-use crate::admission::{self, Operation, Review};
+use super::{Api, steps};
+use crate::admission;
+use crate::request::{Call, DeleteOptions, Found, Operation, Review, Target, store_error};
 use crate::storage::{Written, envelope};
 
 /// How often a delete is tried again after others wrote in between.
@@ -30,8 +31,8 @@ impl Api {
             let Some(old) = current else { return Err(target.not_found()) };
             options.preconditions.check_deletion(target, &old.value)?;
             let review = Review { call, target, operation: Operation::Delete, subresource: "", old: Some(&old.value) };
-            admission::validate(self, &review, &old.value).await?;
-            admission::hooks::delete(self, &review, &old.value, options).await?;
+            admission::validate(&self.admission(), &self.hooks, &review, &old.value).await?;
+            admission::hooks::delete(&self.admission(), &self.hooks, &review, &old.value, options).await?;
             let (mut new, gone) = match graceful::decide(target.kind, &old.value, options, call.now) {
                 Outcome::Keep => return Ok(Deleted { found: old, gone: false }),
                 Outcome::Remove(new) => (new, true),
@@ -43,7 +44,7 @@ impl Api {
             match self.carry_out(target, &old, &new, gone).await? {
                 Written::Done(revision) => {
                     if gone {
-                        self.release_all(target, &old.value).await;
+                        self.allocator().release_all(target, &old.value).await;
                     }
                     let (user, cause) = (&call.caller.user, &call.cause);
                     tracing::debug!(key = target.key(), revision, gone, user, cause, "deleted");

@@ -6,43 +6,8 @@ use balsa_api::kind::Kind;
 use k8s_openapi::jiff::Timestamp;
 use serde_json::{Value, json};
 
+use crate::request::{DeleteOptions, Propagation};
 use crate::value;
-
-/// What the caller of a delete wants.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct DeleteOptions {
-    /// Seconds; `None`: the object's own.
-    pub grace_period_seconds: Option<i64>,
-    /// What becomes of dependents.
-    pub propagation: Option<Propagation>,
-    /// What the object must be.
-    pub preconditions: super::rules::Preconditions,
-    /// Only say what would happen.
-    pub dry_run: bool,
-}
-
-/// What becomes of the dependents of a deleted object.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Propagation {
-    /// Collected after it.
-    Background,
-    /// Collected before it.
-    Foreground,
-    /// Kept, without the reference to it.
-    Orphan,
-}
-
-impl Propagation {
-    /// By its name.
-    pub fn parse(text: &str) -> Option<Self> {
-        match text {
-            "Background" => Some(Self::Background),
-            "Foreground" => Some(Self::Foreground),
-            "Orphan" => Some(Self::Orphan),
-            _ => None,
-        }
-    }
-}
 
 /// What a delete does to an object.
 #[derive(Debug, Clone, PartialEq)]

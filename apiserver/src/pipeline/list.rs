@@ -11,7 +11,8 @@ use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use serde::{Deserialize, Serialize};
 
 use super::read::Version;
-use super::{Api, store_error, storage_resource};
+use super::{Api, storage_resource};
+use crate::request::store_error;
 use crate::storage::{StoreError, prefix_end, resource_prefix};
 use crate::watch_cache::object::Object;
 use crate::watch_cache::selection::Selection;
@@ -195,7 +196,7 @@ impl Api {
         let read = self.store.range(&start, &prefix_end(&scope), 0, revision).await;
         let entries = match read {
             Ok(page) => page.entries,
-            Err(StoreError::Future) => return Err(super::read::too_large(revision, self.caches.progress())),
+            Err(StoreError::Future) => return Err(crate::reader::too_large(revision, self.caches.progress())),
             Err(error) => return Err(store_error(error, false)),
         };
         let mut objects = Objects::new();

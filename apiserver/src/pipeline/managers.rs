@@ -6,7 +6,8 @@ use balsa_api::patch::managed::{self, Writer};
 use balsa_api::status::{ApiError, ApiResult};
 use serde_json::Value;
 
-use super::{Api, Call};
+use super::Api;
+use crate::request::Call;
 
 fn writer<'a>(call: &'a Call, subresource: &'a str) -> Writer<'a> {
     let manager = if call.manager.is_empty() { "unknown" } else { &call.manager };

@@ -7,8 +7,9 @@ use bytes::Bytes;
 use serde_json::Value;
 
 use super::body::{self, Body};
-use super::update::{Write, part_name};
-use super::{Api, Call, FieldValidation, Found, Target, rules};
+use super::update::part_name;
+use super::{Api, rules};
+use crate::request::{Call, FieldValidation, Found, Preconditions, Target, Write};
 use crate::value;
 
 /// The format of a patch.
@@ -63,8 +64,8 @@ impl Patch {
     /// Parses the text; 400 where it is none.
     pub fn parse(&self) -> ApiResult<Parsed> {
         let Body { value, duplicates, .. } = match self.format {
-            Format::Apply { .. } => crate::rest::decode::body("application/yaml", &self.bytes)?,
-            _ => crate::rest::decode::text(&self.bytes)?,
+            Format::Apply { .. } => crate::pipeline::decode::body("application/yaml", &self.bytes)?,
+            _ => crate::pipeline::decode::text(&self.bytes)?,
         };
         let fits = match self.format {
             Format::Json => value.is_array(),
@@ -139,7 +140,7 @@ impl Api {
         value::set_type(&mut config, kind);
         let version = value::text(&config, "/metadata/resourceVersion").to_owned();
         let uid = value::uid(&config).to_owned();
-        let preconditions = rules::Preconditions {
+        let preconditions = Preconditions {
             uid: (!uid.is_empty()).then_some(uid),
             version: (!version.is_empty()).then_some(version),
         };
@@ -155,7 +156,7 @@ impl Api {
         };
         match self.modify(call, write, &change).await {
             Err(error) if error.is_not_found() && part == Part::Main && error.details.kind == kind.names().plural => {
-                if preconditions != rules::Preconditions::default() {
+                if preconditions != Preconditions::default() {
                     return Err(ApiError::conflict(&kind.gvr(), target.name, "the object does not exist, but a uid or resourceVersion was given"));
                 }
                 super::create::refuse_terminating(kind)?;

@@ -1,15 +1,12 @@
 //! Getting one object.
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use balsa_api::status::{ApiError, ApiResult};
 
-use super::{Api, Found, Target, store_error};
+use super::Api;
+use crate::request::{Found, Target, store_error};
 use crate::watch_cache::object::Object;
-
-/// How long a reader waits until the cache has reached the revision it asked for.
-pub const FRESHNESS: Duration = Duration::from_secs(3);
 
 /// A resourceVersion parameter.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -37,12 +34,6 @@ impl Version {
     }
 }
 
-/// 504: the revision asked for lies in the future.
-pub fn too_large(asked: u64, current: u64) -> ApiError {
-    ApiError::timeout(format!("Too large resource version: {asked}, current: {current}"), 1)
-        .with_cause("ResourceVersionTooLarge", "Too large resource version", "")
-}
-
 /// An object that was read.
 #[derive(Debug)]
 pub enum Seen {
@@ -63,14 +54,6 @@ impl Seen {
 }
 
 impl Api {
-    /// Waits until the caches have reached `revision`.
-    pub async fn wait_until_fresh(&self, revision: u64) -> ApiResult<()> {
-        if self.caches.wait_for(revision, FRESHNESS).await {
-            return Ok(());
-        }
-        Err(too_large(revision, self.caches.progress()))
-    }
-
     /// One object.
     pub async fn get(&self, target: Target<'_>, version: Version) -> ApiResult<Found> {
         self.see(target, version).await.map(Seen::found)

@@ -6,7 +6,7 @@ use balsa_api::status::{ApiError, ApiResult};
 use k8s_openapi::jiff::Timestamp;
 use serde_json::{Value, json};
 
-use super::Target;
+use crate::request::{Preconditions, Target};
 use crate::value;
 
 /// Metadata of a new object: what the creator cannot say is dropped, what the server says is set.
@@ -30,56 +30,6 @@ pub fn stamp_changed(new: &mut Value, old: &Value) {
     // Of an object that nobody deleted, validation refuses a time of deletion.
     if value::is_deleting(old) {
         value::keep(new, old, "deletionTimestamp");
-    }
-}
-
-/// What a delete or an update insists on.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Preconditions {
-    /// metadata.uid
-    pub uid: Option<String>,
-    /// metadata.resourceVersion
-    pub version: Option<String>,
-}
-
-impl Preconditions {
-    /// 409 where the object is not the one meant.
-    pub fn check(&self, target: Target<'_>, object: &Value) -> ApiResult<()> {
-        let conflict = |detail: String| Err(ApiError::conflict(&target.kind.gvr(), target.name, &detail));
-        let (uid, version) = (value::uid(object), value::text(object, "/metadata/resourceVersion"));
-        if let Some(expected) = &self.uid
-            && expected != uid
-        {
-            return conflict(format!(
-                "Precondition failed: UID in precondition: {expected}, UID in object meta: {uid}"
-            ));
-        }
-        if let Some(expected) = &self.version
-            && expected != version
-        {
-            return conflict(format!(
-                "Precondition failed: ResourceVersion in precondition: {expected}, ResourceVersion in object meta: {version}"
-            ));
-        }
-        Ok(())
-    }
-}
-
-impl Preconditions {
-    /// The same before a delete, which words it in its own way and names the kind.
-    pub fn check_deletion(&self, target: Target<'_>, object: &Value) -> ApiResult<()> {
-        let (uid, version) = (value::uid(object), value::text(object, "/metadata/resourceVersion"));
-        let (what, expected, found, perhaps) = match (self.uid.as_deref(), self.version.as_deref()) {
-            (Some(expected), _) if expected != uid => ("UID", expected, uid, "deleted and then recreated"),
-            (_, Some(expected)) if expected != version => ("ResourceVersion", expected, version, "modified"),
-            _ => return Ok(()),
-        };
-        let mut resource = target.kind.gvr();
-        resource.resource = target.kind.names().kind.to_owned();
-        let detail = format!(
-            "the {what} in the precondition ({expected}) does not match the {what} in record ({found}). The object might have been {perhaps}"
-        );
-        Err(ApiError::conflict(&resource, target.name, &detail))
     }
 }
 

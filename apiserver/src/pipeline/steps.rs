@@ -5,7 +5,7 @@ use std::time::Duration;
 use balsa_api::status::ApiError;
 use balsa_process::steps::{Begun, Step};
 
-use super::{Call, Target};
+use crate::request::{Call, Target};
 use crate::storage::ROOT;
 
 /// The step of a request that began when it came in.

@@ -6,28 +6,15 @@ use serde_json::Value;
 
 use super::body::{self, Body};
 use super::create::ttl;
-use super::{Api, Call, Found, Target, rules, steps, store_error};
-use crate::admission::{self, Operation, Review};
+use super::{Api, rules, steps};
+use crate::admission;
 use crate::allocation::{Claims, Fate};
+use crate::request::{Call, Change, Found, Operation, Review, Target, Write, store_error};
 use crate::storage::{Written, envelope};
 use crate::value;
 
 /// How often a change is tried again after others wrote in between.
 const ATTEMPTS: usize = 20;
-
-/// What a change makes of the present object. Called anew for each attempt.
-pub type Change<'a> = &'a (dyn Fn(&Value) -> ApiResult<Value> + Send + Sync);
-
-/// Which part of an object is written, and by which rules.
-#[derive(Clone, Copy)]
-pub struct Write<'a> {
-    /// The object.
-    pub target: Target<'a>,
-    /// What of it.
-    pub part: Part<'a>,
-    /// Whether kind rules (defaults, update validation, admission) apply; the machinery's own writes go without.
-    pub by_rules: bool,
-}
 
 /// The subresource's name as admission and managed fields know it.
 pub fn part_name(part: Part<'_>) -> &str {
@@ -115,7 +102,7 @@ impl Api {
             Ok(Attempt::Lost(_)) => Fate::Refused,
             Err(error) => Fate::of_error(error),
         };
-        self.settle(claims, fate).await;
+        self.allocator().settle(claims, fate).await;
         outcome
     }
 
@@ -143,7 +130,7 @@ impl Api {
                 tracing::debug!(key, revision, gone, user = call.caller.user, cause = call.cause, "changed");
                 steps::written(call, target, if gone { "deleted" } else { "changed" }, value::uid(&new), revision);
                 if gone {
-                    self.release_all(target, &old.value).await;
+                    self.allocator().release_all(target, &old.value).await;
                 }
                 envelope::set_revision(&mut new, revision);
                 self.hear_definition(kind, revision).await;
@@ -169,16 +156,16 @@ impl Api {
         let subresource = part_name(part);
         let review = Review { call, target, operation: Operation::Update, subresource, old: Some(old) };
         self.track_managers(call, kind, new, Some(old), subresource)?;
-        admission::mutate(self, &review, new).await?;
+        admission::mutate(&self.admission(), &self.hooks, &review, new).await?;
         self.authorizer.check_grants(&review, new)?;
         let claims = match part {
-            Part::Main => self.allocate(call, target, new, Some(old)).await?,
+            Part::Main => self.allocator().allocate(call, target, new, Some(old)).await?,
             Part::Status | Part::Other(_) => Claims::default(),
         };
         match self.admit_changed(&review, part, new, old).await {
             Ok(()) => Ok(claims),
             Err(error) => {
-                self.settle(claims, Fate::Refused).await;
+                self.allocator().settle(claims, Fate::Refused).await;
                 Err(error)
             }
         }
@@ -194,7 +181,7 @@ impl Api {
         if part == Part::Main {
             target.kind.warnings(new, Some(old)).into_iter().for_each(|text| call.warn(text));
         }
-        admission::validate(self, review, new).await
+        admission::validate(&self.admission(), &self.hooks, review, new).await
     }
 
     /// A write that changes nothing: the state stands if the store still has this revision.

@@ -13,8 +13,8 @@ use balsa_api::status::{ApiError, ApiResult};
 use serde_json::Value;
 use tokio_util::sync::CancellationToken;
 
-use crate::pipeline::update::Write;
-use crate::pipeline::{Api, Call, Target};
+use crate::pipeline::Api;
+use crate::request::{Call, Target, Write};
 use crate::value;
 use plan::Place;
 

@@ -8,9 +8,9 @@ use balsa_api::status::{ApiError, ApiResult};
 use serde_json::Value;
 use tokio::net::TcpStream;
 
-use super::connect::Stream;
 use super::target::{self, Id};
-use crate::pipeline::Target;
+use crate::dial::Stream;
+use crate::request::Target;
 use crate::rest::Rest;
 
 /// An open connection, and the host and port that it leads to.

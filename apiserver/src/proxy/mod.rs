@@ -31,8 +31,9 @@ use hyper::client::conn::http1;
 use hyper_util::rt::TokioIo;
 use serde_json::Value;
 
+use crate::dial::Stream;
 use crate::pipeline::read::Version;
-use crate::pipeline::Target;
+use crate::request::Target;
 use crate::rest::route::ResourcePath;
 use crate::rest::{Exchange, Rest};
 use crate::streaming::node::Address;
@@ -123,9 +124,9 @@ impl Rest {
         let answered = tokio::time::timeout(HANDSHAKE, async {
             if backend.tls {
                 let stream = connect::tls(connection, backend.address).await?;
-                http1::handshake(TokioIo::new(Box::new(stream) as Box<dyn connect::Stream>)).await.map_err(|error| error_chain(&error))
+                http1::handshake(TokioIo::new(Box::new(stream) as Box<dyn Stream>)).await.map_err(|error| error_chain(&error))
             } else {
-                http1::handshake(TokioIo::new(Box::new(connection) as Box<dyn connect::Stream>)).await.map_err(|error| error_chain(&error))
+                http1::handshake(TokioIo::new(Box::new(connection) as Box<dyn Stream>)).await.map_err(|error| error_chain(&error))
             }
         });
         let late = || "net/http: TLS handshake timeout".to_owned();

@@ -18,8 +18,8 @@ use futures::StreamExt as _;
 use http::{Response, StatusCode};
 use serde_json::Value;
 
-use crate::pipeline::Target;
 use crate::pipeline::read::Version;
+use crate::request::Target;
 use crate::rest::answer::Answer;
 use crate::rest::route::ResourcePath;
 use crate::rest::{Exchange, Rest, resource, route};

@@ -9,9 +9,10 @@ use http::{Response, header};
 use http_body_util::BodyExt as _;
 use serde_json::Value;
 
-use super::{decode, header_text};
+use super::header_text;
 use crate::audit::Trail;
 use crate::audit::policy::Level;
+use crate::pipeline::decode;
 
 /// Reads the body for the log, and hands it on.
 pub async fn request(trail: &Trail, parts: &Parts, body: Body) -> ApiResult<Body> {

@@ -11,10 +11,9 @@ use serde_json::{Value, json};
 
 use super::route::ResourcePath;
 use super::{Exchange, Rest};
-use crate::admission::hooks::webhook::client::Dial;
-use crate::admission::{Operation, Review, hooks};
-use crate::pipeline::Target;
-use crate::proxy::connect::Stream;
+use crate::admission::hooks;
+use crate::dial::{Dial, Stream};
+use crate::request::{Operation, Review, Target};
 
 /// The options of a connection as the object that its kind (`PodExecOptions`, …) describes. Pure.
 fn options(kind: &str, query: &Query, proxied: &str) -> Value {
@@ -72,7 +71,7 @@ impl Rest {
             subresource: &path.subresource,
             old: None,
         };
-        hooks::connect(&self.api, &review, &object).await
+        hooks::connect(&self.api.admission(), &self.api.hooks, &review, &object).await
     }
 
     /// This server as the way to Services.

@@ -94,7 +94,7 @@ impl Api {
         let floor = match start {
             // The newest state is asked for: as the store has it now.
             Start::Now | Start::Initial if query.version.is_empty() => {
-                self.store.revision().await.map_err(|error| crate::pipeline::store_error(error, false))?
+                self.store.revision().await.map_err(|error| crate::request::store_error(error, false))?
             }
             _ => floor,
         };

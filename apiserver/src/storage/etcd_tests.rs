@@ -18,7 +18,7 @@ use tonic::{Request, Response, Status, Streaming};
 
 use super::Store as _;
 use super::etcd::EtcdStore;
-use crate::pipeline::store_error;
+use crate::request::store_error;
 use crate::watch_cache::{Caches, feed};
 
 type Answer<T> = Result<Response<T>, Status>;

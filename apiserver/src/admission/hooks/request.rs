@@ -4,10 +4,8 @@ use balsa_api::kind::Kind;
 use balsa_api::meta::{GroupVersionKind, GroupVersionResource};
 use serde_json::{Value, json};
 
-use crate::admission::Review;
-use crate::pipeline::graceful::{DeleteOptions, Propagation};
-use crate::pipeline::subresources::scale;
-use crate::pipeline::{Call, FieldValidation};
+use crate::request::{Call, DeleteOptions, FieldValidation, Propagation, Review};
+use crate::scale;
 use crate::value;
 
 /// What is done, as rules name it.

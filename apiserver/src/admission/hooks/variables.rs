@@ -11,9 +11,9 @@ use serde_json::Value;
 
 use super::matching::Hit;
 use super::request::Asked;
+use crate::admission::context::Context;
 use crate::authn::{Caller, implied_groups};
 use crate::authz::rbac::{Attributes, Policy};
-use crate::pipeline::Api;
 
 /// Answers an expression's questions by the cluster's roles.
 struct Asker {
@@ -47,9 +47,9 @@ impl balsa_cel::Authorizer for Asker {
 }
 
 /// The variables that every expression has.
-pub fn bindings(api: &Api, asked: &Asked<'_>, hit: &Hit, namespace: Option<&Value>) -> Bindings {
+pub fn bindings(cx: &Context<'_>, asked: &Asked<'_>, hit: &Hit, namespace: Option<&Value>) -> Bindings {
     let asker: Arc<dyn balsa_cel::Authorizer> =
-        Arc::new(Asker { policy: api.authorizer.policy(), caller: asked.call.caller.clone() });
+        Arc::new(Asker { policy: cx.authorizer.policy(), caller: asked.call.caller.clone() });
     let own = AccessRequest {
         group: asked.resource.group.clone(),
         resource: asked.resource.resource.clone(),

@@ -6,9 +6,9 @@ use balsa_api::status::{ApiError, ApiResult, aggregate};
 use k8s_openapi::jiff::Timestamp;
 use serde_json::{Value, json};
 
-use crate::admission::{Operation, Review, hooks, topology};
-use crate::pipeline::update::Write;
-use crate::pipeline::{Api, Call, Found, Target, rules};
+use crate::admission::{hooks, topology};
+use crate::pipeline::Api;
+use crate::request::{Call, Found, Operation, Preconditions, Review, Target, Write};
 use crate::value;
 
 /// The pod with its node, or why it cannot have it. Pure.
@@ -16,7 +16,7 @@ pub fn bind(target: Target<'_>, pod: &Value, binding: &Value, now: Timestamp) ->
     let conflict = |detail: &str| ApiError::conflict(&pod_binding(target), target.name, detail);
     let uid = value::uid(binding);
     let version = value::text(binding, "/metadata/resourceVersion");
-    rules::Preconditions {
+    Preconditions {
         uid: (!uid.is_empty()).then(|| uid.to_owned()),
         version: (!version.is_empty()).then(|| version.to_owned()),
     }
@@ -76,8 +76,8 @@ impl Api {
         let review = Review { call, target, operation: Operation::Create, subresource: "binding", old: None };
         let mut binding = binding.clone();
         let node = value::text(&binding, "/target/name").to_owned();
-        topology::label(self, &node, &mut binding);
-        let binding = hooks::post(self, &review, binding).await?;
+        topology::label(&self.admission(), &node, &mut binding);
+        let binding = hooks::post(&self.admission(), &self.hooks, &review, binding).await?;
         let write = Write { target, part: Part::Other("binding"), by_rules: false };
         self.modify(call, write, &|pod| bind(target, pod, &binding, call.now)).await
     }

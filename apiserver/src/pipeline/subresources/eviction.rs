@@ -9,10 +9,9 @@ use balsa_api::status::{ApiError, ApiResult};
 use k8s_openapi::jiff::Timestamp;
 use serde_json::{Value, json};
 
-use crate::admission::{Operation, Review, hooks};
-use crate::pipeline::graceful::{DeleteOptions, Propagation};
-use crate::pipeline::update::Write;
-use crate::pipeline::{Api, Call, Target, rules};
+use crate::admission::hooks;
+use crate::pipeline::Api;
+use crate::request::{Call, DeleteOptions, Operation, Preconditions, Propagation, Review, Target, Write};
 use crate::value;
 
 /// What a budget says to one disruption.
@@ -124,7 +123,7 @@ impl Api {
     /// Evicts a pod, or says why not.
     pub async fn evict(&self, call: &Call, target: Target<'_>, eviction: &Value) -> ApiResult<()> {
         let review = Review { call, target, operation: Operation::Create, subresource: "eviction", old: None };
-        let eviction = hooks::post(self, &review, eviction.clone()).await?;
+        let eviction = hooks::post(&self.admission(), &self.hooks, &review, eviction.clone()).await?;
         let options = delete_options(eviction.get("deleteOptions").unwrap_or(&Value::Null))?;
         let dry_run = call.dry_run || options.dry_run;
         for _ in 0..ATTEMPTS {
@@ -175,7 +174,7 @@ impl Api {
         };
         self.modify(call, Write { target, part: Part::Status, by_rules: false }, &marked).await?;
         let preconditions =
-            rules::Preconditions { uid: Some(value::uid(pod).to_owned()), version: None };
+            Preconditions { uid: Some(value::uid(pod).to_owned()), version: None };
         let options = DeleteOptions { preconditions, ..options.clone() };
         self.delete(call, target, &options).await?;
         Ok(())
@@ -275,7 +274,7 @@ pub fn delete_options(options: &Value) -> ApiResult<DeleteOptions> {
     Ok(DeleteOptions {
         grace_period_seconds,
         propagation: propagation.or(orphan),
-        preconditions: rules::Preconditions {
+        preconditions: Preconditions {
             uid: text("/preconditions/uid"),
             version: text("/preconditions/resourceVersion"),
         },

@@ -8,7 +8,8 @@ use serde_json::{Value, json};
 use crate::authn::Caller;
 use crate::authz::Decision;
 use crate::authz::rbac::{Attributes, Rule};
-use crate::pipeline::{Api, Call};
+use crate::pipeline::Api;
+use crate::request::Call;
 use crate::value;
 
 /// The kinds that are answered here.

@@ -5,9 +5,10 @@ use balsa_api::meta::GroupVersionKind;
 use balsa_api::status::{ApiError, ApiResult};
 use serde_json::{Value, json};
 
-use crate::admission::{Operation, Review, hooks};
+use crate::admission::hooks;
 use crate::authn::token::{Bound, Subject};
-use crate::pipeline::{Api, Call, Target};
+use crate::pipeline::Api;
+use crate::request::{Call, Operation, Review, Target};
 use crate::value;
 
 /// The shortest life of a token, seconds.
@@ -24,10 +25,10 @@ impl Api {
     pub async fn request_token(&self, call: &Call, target: Target<'_>, request: &Value) -> ApiResult<Value> {
         let account = self.lookup(target).await?.ok_or_else(|| target.not_found())?.value;
         let review = Review { call, target, operation: Operation::Create, subresource: "token", old: None };
-        let request = &hooks::post(self, &review, request.clone()).await?;
+        let request = &hooks::post(&self.admission(), &self.hooks, &review, request.clone()).await?;
         let seconds = request.pointer("/spec/expirationSeconds").and_then(Value::as_i64).unwrap_or(3600);
         self.check_request(target, seconds)?;
-        crate::admission::node_restriction::admit_token(self, call, target, request).await?;
+        crate::admission::node_restriction::admit_token(&self.admission(), call, target, request).await?;
         let bound = self.bound_object(target, request.pointer("/spec/boundObjectRef").unwrap_or(&Value::Null)).await?;
         let mut audiences = value::strings(request, "/spec/audiences");
         if audiences.is_empty() {

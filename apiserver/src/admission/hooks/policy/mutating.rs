@@ -8,14 +8,15 @@ use serde_json::Value;
 
 use super::compiled::{Binding, MutatingPolicy, Mutation, Policy};
 use super::{params, patch};
-use crate::admission::Review;
+use crate::admission::context::Context;
 use crate::admission::hooks::conditions::all_hold;
 use crate::admission::hooks::matching::Hit;
 use crate::admission::hooks::request::Asked;
 use crate::admission::hooks::rounds::Rounds;
+use crate::admission::hooks::scope::{Around, convert, convert_back, forbidden};
 use crate::admission::hooks::webhook::normal;
-use crate::admission::hooks::{Around, convert, convert_back, forbidden, variables};
-use crate::pipeline::Api;
+use crate::admission::hooks::variables;
+use crate::request::Review;
 use crate::value;
 
 /// A policy with a binding and a parameter that the request is put to.
@@ -36,7 +37,7 @@ struct Error {
 
 /// Has all policies that are about the request change its object, one round.
 pub async fn mutate(
-    api: &Api,
+    cx: &Context<'_>,
     policies: &[MutatingPolicy],
     review: &Review<'_>,
     asked: &mut Asked<'_>,
@@ -44,10 +45,10 @@ pub async fn mutate(
     rounds: &mut Rounds,
 ) -> ApiResult<()> {
     let mut errors = Vec::new();
-    let invocations = invocations(api, policies, asked, around, &mut errors).await;
+    let invocations = invocations(cx, policies, asked, around, &mut errors).await;
     rounds.policies.begin(rounds.second, asked.object.as_ref());
     for invocation in &invocations {
-        if let Some(changed) = run(api, invocation, review, asked, around, rounds, &mut errors).await? {
+        if let Some(changed) = run(cx, invocation, review, asked, around, rounds, &mut errors).await? {
             rounds.note_policy(changed, invocation.own.again.then_some(invocation.key.as_str()));
         }
     }
@@ -73,7 +74,7 @@ fn note(errors: &mut Vec<Error>, policy: &Policy, binding: Option<&Binding>, wha
 }
 
 async fn invocations<'a>(
-    api: &Api,
+    cx: &Context<'_>,
     policies: &'a [MutatingPolicy],
     asked: &Asked<'_>,
     around: &Around,
@@ -95,7 +96,7 @@ async fn invocations<'a>(
             let matched = binding.criteria.hit(asked, &around.labels, &around.equivalents);
             let params = match matched {
                 Ok(None) => continue,
-                Ok(Some(_)) => params::collect(api, policy, binding, &asked.namespace).await,
+                Ok(Some(_)) => params::collect(cx, policy, binding, &asked.namespace).await,
                 Err(error) => Err(error.message),
             };
             match params {
@@ -115,7 +116,7 @@ async fn invocations<'a>(
 
 /// Runs one policy. Whether it changed the object; none where it did not run.
 async fn run(
-    api: &Api,
+    cx: &Context<'_>,
     invocation: &Invocation<'_>,
     review: &Review<'_>,
     asked: &mut Asked<'_>,
@@ -125,8 +126,8 @@ async fn run(
 ) -> ApiResult<Option<bool>> {
     let policy = &invocation.own.policy;
     let param = || invocation.param.as_ref().map_or(Cel::Null, Cel::from);
-    let shown = convert(api, asked, &invocation.hit).await?;
-    let mut before = variables::bindings(api, &shown, &invocation.hit, None);
+    let shown = convert(cx, asked, &invocation.hit).await?;
+    let mut before = variables::bindings(cx, &shown, &invocation.hit, None);
     before.insert("params".to_owned(), param());
     match all_hold(&policy.conditions, &before, policy.ignore) {
         Ok(true) => {}
@@ -140,19 +141,19 @@ async fn run(
         return Ok(None);
     }
     let hit = &invocation.hit.kind;
-    let kind = api.kinds.find_kind(&hit.group, &hit.version, &hit.kind);
+    let kind = cx.reader.kinds.find_kind(&hit.group, &hit.version, &hit.kind);
     let start = asked.object.clone();
     for mutation in &invocation.own.mutations {
         if asked.object.is_none() {
             continue;
         }
-        let shown = convert(api, asked, &invocation.hit).await?;
-        let mut bindings = variables::bindings(api, &shown, &invocation.hit, around.namespace.as_ref());
+        let shown = convert(cx, asked, &invocation.hit).await?;
+        let mut bindings = variables::bindings(cx, &shown, &invocation.hit, around.namespace.as_ref());
         bindings.insert("params".to_owned(), param());
         let bindings = variables::compose(bindings, &policy.variables);
         match mutated(mutation, &bindings, &shown, kind.as_deref()) {
             Ok(new) => {
-                let new = convert_back(api, new, &shown, asked).await?;
+                let new = convert_back(cx, new, &shown, asked).await?;
                 match normal(review.target.kind, asked, new) {
                     Ok(new) => asked.object = Some(new),
                     Err(error) => note(errors, policy, Some(invocation.binding), &error.message, true),

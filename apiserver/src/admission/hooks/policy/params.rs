@@ -8,7 +8,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector;
 use serde_json::Value;
 
 use super::compiled::{Binding, Policy};
-use crate::pipeline::Api;
+use crate::admission::context::Context;
 use crate::value;
 use crate::watch_cache::object::Object;
 
@@ -36,7 +36,7 @@ impl ParamRef {
 /// The parameter objects to use one after the other; a single none where there are no parameters. `namespace`: the
 /// request's. The error says what is wrong with the configuration.
 pub async fn collect(
-    api: &Api,
+    cx: &Context<'_>,
     policy: &Policy,
     binding: &Binding,
     namespace: &str,
@@ -46,8 +46,8 @@ pub async fn collect(
     };
     let (group, version) = api_version.rsplit_once('/').unwrap_or(("", api_version));
     let unknown = || format!("paramKind kind `{api_version}, Kind={kind_name}` not known");
-    let kind = api.kinds.find_kind(group, version, kind_name).ok_or_else(unknown)?;
-    let cache = api.cache(&*kind).map_err(|_| unknown())?;
+    let kind = cx.reader.kinds.find_kind(group, version, kind_name).ok_or_else(unknown)?;
+    let cache = cx.reader.cache(&*kind).map_err(|_| unknown())?;
     let namespace = if !kind.namespaced() {
         if !reference.namespace.is_empty() {
             return Err("paramRef.namespace must not be provided for a cluster-scoped `paramKind`".to_owned());
@@ -68,7 +68,7 @@ pub async fn collect(
     };
     let mut found = Vec::new();
     for object in chosen {
-        let shown = api.show_one(&*kind, object).await.map_err(|error| error.message)?;
+        let shown = cx.reader.show_one(&*kind, object).await.map_err(|error| error.message)?;
         found.push(Some(shown.value));
     }
     if found.is_empty() && reference.deny_if_none {

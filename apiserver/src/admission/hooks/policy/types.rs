@@ -13,8 +13,8 @@ use balsa_cel::{Environment, Type, TypeProvider};
 use serde_json::{Value, json};
 use tokio_util::sync::CancellationToken;
 
-use crate::pipeline::update::Write;
-use crate::pipeline::{Api, Call, Target};
+use crate::pipeline::Api;
+use crate::request::{Call, Target, Write};
 use crate::value;
 
 /// More types than this are not checked for one policy.

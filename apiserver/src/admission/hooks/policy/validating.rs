@@ -6,11 +6,12 @@ use serde_json::{Value, json};
 
 use super::compiled::{Binding, Policy, Validation, ValidatingPolicy};
 use super::params;
+use crate::admission::context::Context;
 use crate::admission::hooks::conditions::{Failure, all_hold};
 use crate::admission::hooks::matching::Hit;
 use crate::admission::hooks::request::Asked;
-use crate::admission::hooks::{Around, convert, forbidden, variables};
-use crate::pipeline::Api;
+use crate::admission::hooks::scope::{Around, convert, forbidden};
+use crate::admission::hooks::variables;
 
 /// The longest message that an expression may give, in bytes.
 const LONGEST_MESSAGE: usize = 5 * 1024;
@@ -35,7 +36,7 @@ struct Verdict {
 }
 
 /// Puts a request to all policies that are about it. The first denial decides.
-pub async fn validate(api: &Api, policies: &[ValidatingPolicy], asked: &Asked<'_>, around: &Around) -> ApiResult<()> {
+pub async fn validate(cx: &Context<'_>, policies: &[ValidatingPolicy], asked: &Asked<'_>, around: &Around) -> ApiResult<()> {
     let mut denials = Vec::new();
     for own in policies {
         let policy = &own.policy;
@@ -47,10 +48,10 @@ pub async fn validate(api: &Api, policies: &[ValidatingPolicy], asked: &Asked<'_
                 continue;
             }
         };
-        let shown = convert(api, asked, &hit).await?;
+        let shown = convert(cx, asked, &hit).await?;
         let mut annotations: Vec<(String, Vec<String>)> = Vec::new();
         for binding in &policy.bindings {
-            match judge(api, own, binding, &shown, &hit, around).await {
+            match judge(cx, own, binding, &shown, &hit, around).await {
                 Ok(verdicts) => {
                     for verdict in verdicts {
                         act(asked, policy, binding, verdict, &mut denials, &mut annotations);
@@ -101,7 +102,7 @@ fn misconfigured(policy: &Policy, binding: Option<&Binding>, error: &str) -> Opt
 
 /// What the policy says by this binding, once per parameter. The error is about the configuration.
 async fn judge(
-    api: &Api,
+    cx: &Context<'_>,
     own: &ValidatingPolicy,
     binding: &Binding,
     asked: &Asked<'_>,
@@ -112,8 +113,8 @@ async fn judge(
     if matched.is_none() {
         return Ok(Vec::new());
     }
-    let params = params::collect(api, &own.policy, binding, &asked.namespace).await?;
-    let bare = variables::bindings(api, asked, hit, around.namespace.as_ref());
+    let params = params::collect(cx, &own.policy, binding, &asked.namespace).await?;
+    let bare = variables::bindings(cx, asked, hit, around.namespace.as_ref());
     Ok(params.iter().map(|param| evaluate(own, &bare, param.as_ref())).collect())
 }
 

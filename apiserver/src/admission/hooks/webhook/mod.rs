@@ -1,6 +1,5 @@
 //! Admission webhooks: mutating ones one after the other, validating ones all at once.
 
-pub mod client;
 pub mod review;
 
 use std::time::Duration;
@@ -15,11 +14,12 @@ use super::conditions::{Expression, all_hold};
 use super::matching::{Criteria, Hit};
 use super::request::Asked;
 use super::rounds::Rounds;
-use super::{Around, variables};
-use crate::admission::Review;
-use crate::pipeline::Api;
+use super::scope::Around;
+use super::variables;
+use crate::admission::context::Context;
+use crate::request::Review;
 use crate::value;
-use client::Client;
+use crate::webhook_client::Client;
 
 /// One webhook of a configuration.
 #[derive(Debug, Clone)]
@@ -77,18 +77,18 @@ impl Webhook {
     }
 
     /// Whether this request is for it, and as what.
-    fn wants(&self, api: &Api, asked: &Asked<'_>, around: &Around) -> ApiResult<Option<Hit>> {
+    fn wants(&self, cx: &Context<'_>, asked: &Asked<'_>, around: &Around) -> ApiResult<Option<Hit>> {
         let Some(hit) = self.criteria.hit(asked, &around.labels, &around.equivalents)? else { return Ok(None) };
         if self.conditions.is_empty() {
             return Ok(Some(hit));
         }
-        let bindings = variables::bindings(api, asked, &hit, None);
+        let bindings = variables::bindings(cx, asked, &hit, None);
         let holds = all_hold(&self.conditions, &bindings, self.ignore);
         let holds = holds.map_err(|error| ApiError::forbidden(&asked.resource, &asked.shown_name(), &error))?;
         Ok(holds.then_some(hit))
     }
 
-    async fn ask(&self, api: &Api, asked: &Asked<'_>, hit: &Hit, mutating: bool) -> Result<review::Answer, Failed> {
+    async fn ask(&self, cx: &Context<'_>, asked: &Asked<'_>, hit: &Hit, mutating: bool) -> Result<review::Answer, Failed> {
         if asked.dry_run && !self.dry_runs {
             let text = format!("admission webhook {:?} does not support dry run", self.name);
             return Err(Failed::Refused(ApiError::bad_request(text)));
@@ -99,7 +99,7 @@ impl Webhook {
         };
         let uid = balsa_api::names::new_uid();
         let question = review::question(version, &uid, asked, hit);
-        let dial = api.hooks.dial();
+        let dial = cx.dial.and_then(std::sync::Weak::upgrade);
         let answer = self.client.post(dial.as_deref(), &question, self.timeout).await.map_err(Failed::Call)?;
         let answer = review::answer(version, &uid, mutating, &answer)
             .map_err(|error| Failed::Call(format!("received invalid webhook response: {error}")))?;
@@ -132,7 +132,7 @@ impl Webhook {
 
 /// Asks the mutating webhooks; the object becomes what they make of it.
 pub async fn mutate(
-    api: &Api,
+    cx: &Context<'_>,
     hooks: &[Webhook],
     review: &Review<'_>,
     asked: &mut Asked<'_>,
@@ -142,13 +142,13 @@ pub async fn mutate(
     rounds.webhooks.begin(rounds.second, asked.object.as_ref());
     let round = usize::from(rounds.second);
     for (at, hook) in hooks.iter().enumerate() {
-        let Some(hit) = hook.wants(api, asked, around)? else { continue };
+        let Some(hit) = hook.wants(cx, asked, around)? else { continue };
         if rounds.second && !rounds.webhooks.is_due(&hook.key) {
             continue;
         }
-        let shown = super::convert(api, asked, &hit).await?;
-        let changed = match hook.ask(api, &shown, &hit, true).await {
-            Ok(answer) => patched(api, review, asked, &shown, &hook.name, &answer.patch).await,
+        let shown = super::scope::convert(cx, asked, &hit).await?;
+        let changed = match hook.ask(cx, &shown, &hit, true).await {
+            Ok(answer) => patched(cx, review, asked, &shown, &hook.name, &answer.patch).await,
             Err(failed) => Err(failed),
         };
         let changed = match changed {
@@ -167,7 +167,7 @@ pub async fn mutate(
 
 /// Applies a webhook's patch. Whether the object is another now.
 async fn patched(
-    api: &Api,
+    cx: &Context<'_>,
     review: &Review<'_>,
     asked: &mut Asked<'_>,
     shown: &Asked<'_>,
@@ -193,7 +193,7 @@ async fn patched(
         Failed::Refused(ApiError::internal(cause))
     };
     let new = patch::json(object, &patch).map_err(why)?;
-    let new = super::convert_back(api, new, shown, asked).await.map_err(Failed::Refused)?;
+    let new = super::scope::convert_back(cx, new, shown, asked).await.map_err(Failed::Refused)?;
     let new = normal(review.target.kind, asked, new).map_err(Failed::Refused)?;
     let changed = asked.object.as_ref() != Some(&new);
     asked.object = Some(new);
@@ -217,16 +217,16 @@ pub(super) fn normal(kind: &dyn Kind, asked: &Asked<'_>, mut new: Value) -> ApiR
 }
 
 /// Asks all validating webhooks that want the request.
-pub async fn validate(api: &Api, hooks: &[Webhook], asked: &Asked<'_>, around: &Around) -> ApiResult<()> {
+pub async fn validate(cx: &Context<'_>, hooks: &[Webhook], asked: &Asked<'_>, around: &Around) -> ApiResult<()> {
     let mut wanting = Vec::new();
     for hook in hooks {
-        if let Some(hit) = hook.wants(api, asked, around)? {
+        if let Some(hit) = hook.wants(cx, asked, around)? {
             wanting.push((hook, hit));
         }
     }
     let calls = wanting.iter().enumerate().map(|(at, (hook, hit))| async move {
-        let shown = super::convert(api, asked, hit).await?;
-        match hook.ask(api, &shown, hit, false).await {
+        let shown = super::scope::convert(cx, asked, hit).await?;
+        match hook.ask(cx, &shown, hit, false).await {
             Ok(_) => Ok(()),
             Err(failed) => {
                 let key = format!("failed-open.validating.webhook.admission.k8s.io/round_0_index_{at}");

@@ -1,9 +1,8 @@
-//! The way to a webhook: HTTP/1.1 over TLS, to a URL or to a Service of the cluster.
+//! The client for admission and conversion webhooks: HTTP/1.1 over TLS, to a URL or to a Service of the cluster.
 
 use std::sync::Arc;
 use std::time::Duration;
 
-use async_trait::async_trait;
 use balsa_api::status::{ApiError, ApiResult};
 use balsa_process::errors::error_chain;
 use base64::Engine as _;
@@ -17,20 +16,13 @@ use serde_json::Value;
 use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
 
-use crate::proxy::connect::{Stream, Trust, trusting};
+use crate::dial::{Dial, Stream, Trust, trusting};
 use crate::value;
 
 /// The largest answer that is read, in bytes.
 const LARGEST: usize = 3 << 20;
 
-/// Opens connections to what stands behind Services.
-#[async_trait]
-pub trait Dial: Send + Sync {
-    /// A connection to a Service's port.
-    async fn dial(&self, namespace: &str, name: &str, port: u16) -> ApiResult<Box<dyn Stream>>;
-}
-
-/// Where a webhook is, and whom to trust there.
+/// A webhook's address and TLS settings.
 #[derive(Debug, Clone)]
 pub struct Client {
     place: Place,
@@ -171,10 +163,9 @@ fn read(status: u16, body: &Bytes) -> Result<Value, String> {
     match status {
         200..=299 => serde_json::from_slice(body).map_err(|error| format!("failed to call webhook: {error}")),
         404 => Err("failed to call webhook: the server could not find the requested resource".to_owned()),
-        400..=499 => Err(format!(
-            "failed to call webhook: the server rejected our request for an unknown reason: {}",
-            text().trim()
-        )),
+        400..=499 => {
+            Err(format!("failed to call webhook: the server rejected our request for an unknown reason: {}", text().trim()))
+        }
         _ => Err(format!(
             "failed to call webhook: an error on the server ({:?}) has prevented the request from succeeding",
             text().trim()

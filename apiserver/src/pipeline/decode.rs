@@ -1,5 +1,7 @@
 //! From a request's bytes to a value: size, content type, JSON, YAML or Kubernetes protobuf.
 
+#![expect(clippy::result_large_err, reason = "ApiError is the error type of the whole API")]
+
 use axum::body::Body as HttpBody;
 use balsa_api::status::{ApiError, ApiResult};
 use balsa_api::{decode, protobuf};
@@ -51,9 +53,8 @@ pub fn media(content_type: &str) -> &str {
 pub fn body(content_type: &str, bytes: &Bytes) -> ApiResult<Body> {
     match media(content_type) {
         "application/vnd.kubernetes.protobuf" => {
-            let value = protobuf::decode(bytes).map_err(|error| {
-                ApiError::bad_request(format!("the protobuf body cannot be decoded: {error}"))
-            })?;
+            let value = protobuf::decode(bytes)
+                .map_err(|error| ApiError::bad_request(format!("the protobuf body cannot be decoded: {error}")))?;
             check_lists(&value)?;
             Ok(Body::from(value))
         }
@@ -71,9 +72,7 @@ pub fn text(bytes: &[u8]) -> ApiResult<Body> {
 }
 
 fn decoded(outcome: Result<decode::Decoded, String>) -> ApiResult<Body> {
-    let decoded = outcome.map_err(|error| {
-        ApiError::bad_request(format!("error decoding the request body: {error}"))
-    })?;
+    let decoded = outcome.map_err(|error| ApiError::bad_request(format!("error decoding the request body: {error}")))?;
     check_lists(&decoded.value)?;
     let duplicates = decoded.duplicates.clone();
     Ok(Body { value: decoded.value.clone(), duplicates, decoded: Some(decoded) })

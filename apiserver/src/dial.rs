@@ -1,0 +1,56 @@
+//! Outgoing connections to webhooks, pods and aggregated API servers: the stream type and TLS settings.
+
+use std::sync::Arc;
+
+use async_trait::async_trait;
+use balsa_api::status::ApiResult;
+use balsa_process::tls::TlsIdentity;
+use rustls::pki_types::CertificateDer;
+use rustls::pki_types::pem::PemObject as _;
+use tokio::io::{AsyncRead, AsyncWrite};
+
+/// Any byte stream.
+pub trait Stream: AsyncRead + AsyncWrite + Send + Unpin {}
+
+impl<T: AsyncRead + AsyncWrite + Send + Unpin> Stream for T {}
+
+/// Opens connections to the endpoints of Services.
+#[async_trait]
+pub trait Dial: Send + Sync {
+    /// A connection to a Service's port.
+    async fn dial(&self, namespace: &str, name: &str, port: u16) -> ApiResult<Box<dyn Stream>>;
+}
+
+/// Which server certificates a client accepts.
+#[derive(Debug, Clone)]
+pub enum Trust {
+    /// Any certificate.
+    Anybody,
+    /// Certificates signed by one of these CAs (PEM).
+    Bundle(Vec<u8>),
+}
+
+/// A TLS client configuration; `identity` is the client certificate.
+pub fn trusting(trust: &Trust, identity: Option<&TlsIdentity>) -> Result<rustls::ClientConfig, String> {
+    let provider = Arc::new(rustls::crypto::ring::default_provider());
+    let builder = rustls::ClientConfig::builder_with_provider(provider.clone())
+        .with_safe_default_protocol_versions()
+        .map_err(|error| error.to_string())?;
+    let builder = match trust {
+        Trust::Anybody => builder.dangerous().with_custom_certificate_verifier(balsa_process::tls::anybody()),
+        Trust::Bundle(pem) => {
+            let mut roots = rustls::RootCertStore::empty();
+            for certificate in CertificateDer::pem_slice_iter(pem) {
+                roots.add(certificate.map_err(|error| error.to_string())?).map_err(|error| error.to_string())?;
+            }
+            builder.with_root_certificates(roots)
+        }
+    };
+    match identity {
+        Some(identity) => {
+            let (chain, key) = identity.credentials();
+            builder.with_client_auth_cert(chain, key).map_err(|error| error.to_string())
+        }
+        None => Ok(builder.with_no_client_auth()),
+    }
+}

@@ -1,0 +1,258 @@
+//! The plain types of a request, shared by the pipeline and the stages that it calls. No IO.
+
+#![expect(clippy::result_large_err, reason = "ApiError is the error type of the whole API")]
+
+use std::collections::BTreeMap;
+
+pub use balsa_api::decode::FieldValidation;
+use balsa_api::kind::{Kind, Part};
+use balsa_api::status::{ApiError, ApiResult};
+use k8s_openapi::jiff::Timestamp;
+use parking_lot::Mutex;
+use serde_json::Value;
+
+use crate::authn::Caller;
+use crate::storage::{StoreError, faces, place, resource_prefix};
+use crate::value;
+
+/// Maximum number of warnings in a response.
+const MAX_WARNINGS: usize = 100;
+
+/// The caller and the options of a request.
+#[derive(Debug)]
+pub struct Call {
+    /// The authenticated caller (after impersonation).
+    pub caller: Caller,
+    /// The component's reason; empty for people.
+    pub cause: String,
+    /// Run every stage, but store nothing.
+    pub dry_run: bool,
+    /// The field manager.
+    pub manager: String,
+    /// Whether this is a server-side apply, which tracks field ownership itself.
+    pub applies: bool,
+    /// Unknown and duplicate fields.
+    pub field_validation: FieldValidation,
+    /// When the request came in.
+    pub now: Timestamp,
+    /// Warnings for the response.
+    pub warnings: Mutex<Vec<String>>,
+    /// What admission adds to the audit log.
+    pub annotations: Mutex<BTreeMap<String, String>>,
+}
+
+impl Call {
+    /// A call of the apiserver itself.
+    pub fn internal(cause: &str) -> Self {
+        Self {
+            caller: Caller::apiserver(),
+            cause: cause.to_owned(),
+            dry_run: false,
+            manager: "balsa-apiserver".to_owned(),
+            applies: false,
+            field_validation: FieldValidation::Ignore,
+            now: balsa_process::clock::now(),
+            warnings: Mutex::default(),
+            annotations: Mutex::default(),
+        }
+    }
+
+    /// Adds to what the audit log says of this call. The first value of a key stays.
+    pub fn annotate(&self, key: String, text: String) {
+        self.annotations.lock().entry(key).or_insert(text);
+    }
+
+    /// Adds a warning for the caller.
+    pub fn warn(&self, text: impl Into<String>) {
+        let mut warnings = self.warnings.lock();
+        let text = text.into();
+        if warnings.len() < MAX_WARNINGS && !warnings.contains(&text) {
+            warnings.push(text);
+        }
+    }
+}
+
+/// One object with its revision.
+#[derive(Debug, Clone)]
+pub struct Found {
+    /// The object, resourceVersion included.
+    pub value: Value,
+    /// Its revision.
+    pub revision: u64,
+}
+
+/// How an object of this kind is addressed.
+#[derive(Clone, Copy)]
+pub struct Target<'a> {
+    /// The kind.
+    pub kind: &'a dyn Kind,
+    /// Empty for cluster-scoped kinds.
+    pub namespace: &'a str,
+    /// The object's name.
+    pub name: &'a str,
+}
+
+impl Target<'_> {
+    /// The object's key in the store.
+    pub fn key(&self) -> String {
+        let (group, plural) = faces::stored_as(self.kind);
+        format!("{}{}", resource_prefix(group, plural), place(self.namespace, self.name))
+    }
+
+    /// `pods "x" not found`
+    pub fn not_found(&self) -> ApiError {
+        ApiError::not_found(&self.kind.gvr(), self.name)
+    }
+}
+
+/// Computes the new object from the current one. Called again for each attempt.
+pub type Change<'a> = &'a (dyn Fn(&Value) -> ApiResult<Value> + Send + Sync);
+
+/// Which part of an object is written, and by which rules.
+#[derive(Clone, Copy)]
+pub struct Write<'a> {
+    /// The object.
+    pub target: Target<'a>,
+    /// The main object or a subresource.
+    pub part: Part<'a>,
+    /// Whether kind rules (defaults, update validation, admission) apply; internal writes skip them.
+    pub by_rules: bool,
+}
+
+/// What is being done.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Operation {
+    /// A new object.
+    Create,
+    /// A change.
+    Update,
+    /// A deletion.
+    Delete,
+}
+
+/// A write under review.
+pub struct Review<'a> {
+    /// The caller and options.
+    pub call: &'a Call,
+    /// Which object.
+    pub target: Target<'a>,
+    /// What is done.
+    pub operation: Operation,
+    /// Empty: the object itself.
+    pub subresource: &'a str,
+    /// The state before.
+    pub old: Option<&'a Value>,
+}
+
+impl Review<'_> {
+    /// Whether it is a write of this core resource itself.
+    pub fn is(&self, plural: &str) -> bool {
+        let names = self.target.kind.names();
+        names.group.is_empty() && names.plural == plural && self.subresource.is_empty()
+    }
+
+    /// Whether it creates an object of this core resource.
+    pub fn creates(&self, plural: &str) -> bool {
+        self.operation == Operation::Create && self.is(plural)
+    }
+}
+
+/// Options of a delete.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct DeleteOptions {
+    /// Seconds; `None`: the object's own.
+    pub grace_period_seconds: Option<i64>,
+    /// What becomes of dependents.
+    pub propagation: Option<Propagation>,
+    /// What the object must be.
+    pub preconditions: Preconditions,
+    /// Report the result without deleting.
+    pub dry_run: bool,
+}
+
+/// What becomes of the dependents of a deleted object.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Propagation {
+    /// Collected after it.
+    Background,
+    /// Collected before it.
+    Foreground,
+    /// Kept, without the reference to it.
+    Orphan,
+}
+
+impl Propagation {
+    /// By its name.
+    pub fn parse(text: &str) -> Option<Self> {
+        match text {
+            "Background" => Some(Self::Background),
+            "Foreground" => Some(Self::Foreground),
+            "Orphan" => Some(Self::Orphan),
+            _ => None,
+        }
+    }
+}
+
+/// Preconditions of a delete or an update.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Preconditions {
+    /// metadata.uid
+    pub uid: Option<String>,
+    /// metadata.resourceVersion
+    pub version: Option<String>,
+}
+
+impl Preconditions {
+    /// 409 where the object is not the one meant.
+    pub fn check(&self, target: Target<'_>, object: &Value) -> ApiResult<()> {
+        let conflict = |detail: String| Err(ApiError::conflict(&target.kind.gvr(), target.name, &detail));
+        let (uid, version) = (value::uid(object), value::text(object, "/metadata/resourceVersion"));
+        if let Some(expected) = &self.uid
+            && expected != uid
+        {
+            return conflict(format!("Precondition failed: UID in precondition: {expected}, UID in object meta: {uid}"));
+        }
+        if let Some(expected) = &self.version
+            && expected != version
+        {
+            return conflict(format!(
+                "Precondition failed: ResourceVersion in precondition: {expected}, ResourceVersion in object meta: {version}"
+            ));
+        }
+        Ok(())
+    }
+
+    /// The same before a delete, which words it in its own way and names the kind.
+    pub fn check_deletion(&self, target: Target<'_>, object: &Value) -> ApiResult<()> {
+        let (uid, version) = (value::uid(object), value::text(object, "/metadata/resourceVersion"));
+        let (what, expected, found, perhaps) = match (self.uid.as_deref(), self.version.as_deref()) {
+            (Some(expected), _) if expected != uid => ("UID", expected, uid, "deleted and then recreated"),
+            (_, Some(expected)) if expected != version => ("ResourceVersion", expected, version, "modified"),
+            _ => return Ok(()),
+        };
+        let mut resource = target.kind.gvr();
+        resource.resource = target.kind.names().kind.to_owned();
+        let detail = format!(
+            "the {what} in the precondition ({expected}) does not match the {what} in record ({found}). The object might have been {perhaps}"
+        );
+        Err(ApiError::conflict(&resource, target.name, &detail))
+    }
+}
+
+/// A store error as an API error. `writing`: the outcome may be unknown.
+pub fn store_error(error: StoreError, writing: bool) -> ApiError {
+    match error {
+        StoreError::Unavailable(text) if writing => {
+            ApiError::timeout(format!("the store did not answer, the write may or may not have happened: {text}"), 1)
+        }
+        StoreError::Unavailable(text) => {
+            ApiError::unavailable(format!("the store cannot be reached: {text}")).with_retry_after(1)
+        }
+        StoreError::Compacted => ApiError::expired("The resourceVersion for the provided list is too old."),
+        StoreError::Overloaded(_) => ApiError::too_many_requests(error.to_string(), 1),
+        StoreError::Future => ApiError::timeout("Too large resource version", 1),
+        StoreError::TooLarge(text) => ApiError::too_large(format!("Request entity too large: {text}")),
+        StoreError::ReadOnly(_) => ApiError::new(405, "MethodNotAllowed", error.to_string()),
+        StoreError::Refused(text) => ApiError::internal(text),
+    }
+}
