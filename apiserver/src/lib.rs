@@ -83,8 +83,7 @@ use config::PlugIn;
 use flow::FlowControl;
 use pipeline::{Api, Settings};
 use reader::Reader;
-use rest::identify::Door;
-use rest::{Rest, misc};
+use rest::Rest;
 use storage::encryption::EncryptedStore;
 use storage::encryption::config::Encryption;
 use storage::etcd::EtcdStore;
@@ -93,6 +92,8 @@ use storage::{Store, compactor};
 use watch_cache::{Caches, feed};
 
 use crate::authn::settings::Tokens;
+use crate::rest::Door;
+use crate::rest::openapi::OpenApi;
 
 /// Largest gRPC message taken: a list of a large cluster on the way out, an object on the way in.
 const MAX_GRPC_BYTES: usize = 64 << 20;
@@ -173,7 +174,7 @@ pub async fn run_on(
         api: api.clone(),
         streaming: streaming::Streaming::new(identity.clone()),
         metrics: Arc::default(),
-        openapi: misc::OpenApi::default(),
+        openapi: OpenApi::default(),
         max_streams: config.http2_max_streams_per_connection,
         door: Door { anonymous: config.anonymous_auth, proxy },
         audit: audit.clone(),

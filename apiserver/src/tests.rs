@@ -14,8 +14,9 @@ use crate::apiextensions::convert::Reach;
 use crate::authn::Caller;
 use crate::authn::settings::Tokens;
 use crate::authn::static_tokens::StaticTokens;
-use crate::rest::identify::Door;
-use crate::rest::{Peer, Rest, misc};
+use crate::rest::Door;
+use crate::rest::openapi::OpenApi;
+use crate::rest::{Peer, Rest};
 use crate::storage::Store;
 use crate::storage::memory::MemoryStore;
 use crate::streaming::Streaming;
@@ -68,7 +69,7 @@ impl Server {
             api,
             streaming: Streaming::new(None),
             metrics: Arc::default(),
-            openapi: misc::OpenApi::default(),
+            openapi: OpenApi::default(),
             max_streams: 1000,
             door: Door::default(),
             jwks_uri: String::new(),

@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 use super::{Remote, forward, merge, openapi};
 use crate::authn::Caller;
 use crate::rest::Rest;
-use crate::rest::header_text;
+use crate::rest::negotiate::header_text;
 
 /// How long a server may take to answer.
 const PATIENCE: Duration = Duration::from_secs(5);

@@ -16,12 +16,11 @@ use tokio_rustls::TlsConnector;
 
 use super::Remote;
 use crate::authn::Caller;
+use crate::authz::rbac::Attributes;
 use crate::dial::trusting;
 use crate::proxy::{Client, headers};
 use crate::rest::answer::Answer;
 use crate::rest::negotiate::Accepted;
-use crate::rest::resource::attributes;
-use crate::rest::route::{self, ResourcePath};
 use crate::rest::{Exchange, Rest};
 
 /// Until the connection stands.
@@ -75,12 +74,11 @@ impl Rest {
     pub(crate) async fn delegate(
         &self,
         exchange: &Exchange,
-        path: &ResourcePath,
+        asked: &Attributes,
         remote: &Remote,
         request: Request<Body>,
     ) -> ApiResult<Response<Body>> {
-        let verb = route::verb(&exchange.method, path, &exchange.query).unwrap_or_default();
-        self.api.authorizer.check(&exchange.call.caller, &attributes(path, verb, &exchange.query))?;
+        self.api.authorizer.check(&exchange.call.caller, asked)?;
         Ok(self.pass_on(exchange, remote, request).await)
     }
 

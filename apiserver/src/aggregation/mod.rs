@@ -7,6 +7,7 @@
 
 mod ask;
 pub mod condition;
+mod discovery;
 pub mod forward;
 pub mod keeper;
 pub mod local;
@@ -27,7 +28,6 @@ use parking_lot::Mutex;
 use serde_json::Value;
 
 use crate::dial::Trust;
-use crate::rest::Rest;
 
 /// A server in the cluster that serves one version of a group.
 #[derive(Debug, Clone)]
@@ -157,51 +157,5 @@ impl Aggregation {
         let before = documents.by_service.len();
         documents.by_service.retain(|name, _| known.contains(name));
         documents.serial += u64::from(documents.by_service.len() != before);
-    }
-}
-
-impl Rest {
-    /// The APIServices as the cache has them now.
-    pub(crate) fn api_services(&self) -> Arc<Table> {
-        let Some(cache) = self.api.caches.resource("apiregistration.k8s.io", "apiservices") else { return Arc::default() };
-        let version = cache.version();
-        let mut table = self.aggregation.table.lock();
-        if table.version != version || table.objects.is_empty() {
-            let objects: Vec<Value> = cache.list("").iter().map(|object| object.value()).collect();
-            let remotes = objects.iter().filter_map(Remote::of);
-            let remotes = remotes.map(|remote| ((remote.group.clone(), remote.version.clone()), Arc::new(remote))).collect();
-            *table = Arc::new(Table { version, objects, remotes });
-        }
-        table.clone()
-    }
-
-    /// The server in the cluster that serves this version of a group, if one does. The core group is always ours.
-    pub(crate) fn remote(&self, group: &str, version: &str) -> Option<Arc<Remote>> {
-        if group.is_empty() {
-            return None;
-        }
-        let table = self.api_services();
-        if table.remotes.is_empty() {
-            return None;
-        }
-        table.remotes.get(&(group.to_owned(), version.to_owned())).cloned()
-    }
-
-    /// `/apis`, with the groups of others.
-    pub(crate) fn aggregated_groups(&self, own: Value) -> Value {
-        merge::groups(own, &self.api_services().objects)
-    }
-
-    /// `/apis/GROUP`, with the versions of others.
-    pub(crate) fn aggregated_group(&self, group: &str, own: Option<Value>) -> Option<Value> {
-        merge::group(group, own, &self.api_services().objects)
-    }
-
-    /// The aggregated form of `/apis`, with what others said they serve. Who was found available (perhaps by another
-    /// apiserver) and was not asked by this one yet is asked now, so that whoever got an answer from that server's version
-    /// finds it here.
-    pub(crate) async fn aggregated_document(&self, own: Value) -> Value {
-        ask::missing(self).await;
-        merge::document(own, &self.api_services().objects, &self.aggregation.discovered())
     }
 }

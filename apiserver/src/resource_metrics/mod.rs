@@ -18,11 +18,12 @@ use futures::StreamExt as _;
 use http::{Response, StatusCode};
 use serde_json::Value;
 
+use crate::authz::rbac::Attributes;
 use crate::pipeline::read::Version;
 use crate::request::Target;
 use crate::rest::answer::Answer;
 use crate::rest::route::ResourcePath;
-use crate::rest::{Exchange, Rest, resource, route};
+use crate::rest::{Exchange, Rest, resource};
 use crate::watch_cache::object::Object;
 use crate::watch_cache::selection::Selection;
 
@@ -38,14 +39,18 @@ pub fn is_ours(group: &str, version: &str) -> bool {
 
 impl Rest {
     /// Answers a request for objects of the group.
-    pub(crate) async fn resource_metrics(&self, exchange: &Exchange, path: &ResourcePath) -> ApiResult<Response<Body>> {
-        let verb = route::verb(&exchange.method, path, &exchange.query).unwrap_or_default();
-        self.api.authorize(&exchange.call.caller, &resource::attributes(path, verb, &exchange.query)).await?;
+    pub(crate) async fn resource_metrics(
+        &self,
+        exchange: &Exchange,
+        path: &ResourcePath,
+        asked: &Attributes,
+    ) -> ApiResult<Response<Body>> {
+        self.api.authorize(&exchange.call.caller, asked).await?;
         let known = matches!((path.resource.as_str(), path.namespace.is_empty()), ("nodes", true) | ("pods", _));
         if !known || !path.subresource.is_empty() {
             return Err(ApiError::no_such_path());
         }
-        let answered = match verb {
+        let answered = match asked.verb.as_str() {
             "get" => self.one(path).await?,
             "list" => self.all(exchange, path).await?,
             _ => return Err(ApiError::method_not_allowed(&resource::gvr(path))),

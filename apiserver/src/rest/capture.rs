@@ -9,7 +9,7 @@ use http::{Response, header};
 use http_body_util::BodyExt as _;
 use serde_json::Value;
 
-use super::header_text;
+use super::negotiate::header_text;
 use crate::audit::Trail;
 use crate::audit::policy::Level;
 use crate::pipeline::decode;

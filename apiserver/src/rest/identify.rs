@@ -8,22 +8,13 @@ use http::request::Parts;
 use http::{HeaderMap, HeaderName, header};
 use k8s_openapi::jiff::Timestamp;
 
-use super::{Peer, Rest, header_text};
-use crate::authn::front_proxy::FrontProxy;
+use super::negotiate::header_text;
+use super::{Peer, Rest};
 use crate::authn::{AUTHENTICATED, Caller, SERVICE_ACCOUNTS, UNAUTHENTICATED};
 use crate::authz::rbac::Attributes;
 
 /// A token among the WebSocket protocols that a browser offers, which can send no headers.
 const PROTOCOL: &str = "base64url.bearer.authorization.k8s.io.";
-
-/// What the REST port takes for an identity besides certificates and tokens.
-#[derive(Default)]
-pub struct Door {
-    /// Whether requests without any credential are let through, as `system:anonymous`.
-    pub anonymous: bool,
-    /// Proxies that say who calls.
-    pub proxy: Option<FrontProxy>,
-}
 
 /// Who was authenticated, and whom they act as.
 #[derive(Debug, Clone)]

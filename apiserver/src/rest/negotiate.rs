@@ -5,8 +5,6 @@ use balsa_api::protobuf;
 use balsa_api::status::{ApiError, ApiResult};
 use http::{HeaderMap, header};
 
-use super::header_text;
-
 /// How objects are shown.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum View {
@@ -163,6 +161,11 @@ pub fn openapi_protobuf(accept: &str) -> ApiResult<bool> {
         }
     }
     Err(not_acceptable(false))
+}
+
+/// A header's text; empty where it is absent or none.
+pub fn header_text(headers: &http::HeaderMap, name: http::HeaderName) -> &str {
+    headers.get(name).and_then(|value| value.to_str().ok()).unwrap_or_default()
 }
 
 #[cfg(test)]
