@@ -12,7 +12,7 @@ use crate::flow::config::Limits;
 use crate::pipeline::{Api, Settings};
 use crate::reader::Reader;
 use crate::storage::memory::MemoryStore;
-use crate::stored_kinds;
+use crate::run::stored_kinds;
 use crate::tests::{Server, tokens};
 use crate::watch_cache::{Caches, feed};
 

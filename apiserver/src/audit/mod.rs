@@ -18,6 +18,7 @@ mod tests;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use balsa_process::tasks::Tasks;
 use k8s_openapi::jiff::Timestamp;
 use parking_lot::Mutex;
 use serde_json::Value;
@@ -97,11 +98,11 @@ impl Auditor {
     }
 
     /// From the flags; the log's task ends with `stop`, after what waits was written.
-    pub fn start(flags: &AuditFlags, stop: tokio_util::sync::CancellationToken) -> anyhow::Result<Self> {
+    pub fn start(flags: &AuditFlags, tasks: &mut Tasks, stop: tokio_util::sync::CancellationToken) -> anyhow::Result<Self> {
         let (Some(file), Some(path)) = (&flags.policy, &flags.path) else { return Ok(Self::default()) };
         let text = std::fs::read(file).map_err(|error| anyhow::anyhow!("cannot read {}: {error}", file.display()))?;
         let policy = Policy::parse(&text).map_err(|problem| anyhow::anyhow!("--audit-policy-file {}: {problem}", file.display()))?;
-        Ok(Self::new(policy, Sink::start(path, flags.max_megabytes, flags.max_backups, stop)?))
+        Ok(Self::new(policy, Sink::start(path, flags.max_megabytes, flags.max_backups, tasks, stop)?))
     }
 
     /// Begins the trail of a request.

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use anyhow::Context as _;
+use balsa_process::tasks::Tasks;
 use k8s_openapi::jiff::Timestamp;
 use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
@@ -38,14 +39,20 @@ struct LogFile {
 
 impl Sink {
     /// Opens the log. `path`: a file, or `-`. Whatever waits when `stop` comes is still written.
-    pub fn start(path: &str, max_megabytes: u64, max_backups: usize, stop: CancellationToken) -> anyhow::Result<Self> {
+    pub fn start(
+        path: &str,
+        max_megabytes: u64,
+        max_backups: usize,
+        tasks: &mut Tasks,
+        stop: CancellationToken,
+    ) -> anyhow::Result<Self> {
         let target = match path {
             "-" => Target::Stdout,
             path => Target::File(LogFile::open(Path::new(path), max_megabytes.saturating_mul(1 << 20), max_backups)?),
         };
         let (lines, receiver) = mpsc::channel(QUEUE);
         let dropped = Arc::new(AtomicU64::new(0));
-        tokio::spawn(write_all(receiver, target, dropped.clone(), stop));
+        tasks.spawn("audit-log", write_all(receiver, target, dropped.clone(), stop));
         Ok(Self { lines, dropped })
     }
 

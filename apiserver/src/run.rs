@@ -1,0 +1,199 @@
+//! Start-up: builds the server from its flags and runs its tasks.
+
+use std::net::SocketAddr;
+use std::path::Path;
+use std::sync::Arc;
+
+use anyhow::Context as _;
+use balsa_process::observe;
+use balsa_process::tasks::Tasks;
+use balsa_process::tls::TlsIdentity;
+use balsa_proto::api::api_server::ApiServer;
+use futures::future::{BoxFuture, FutureExt as _};
+use tokio_util::sync::CancellationToken;
+use tonic::transport::server::TcpIncoming;
+
+use crate::audit::Auditor;
+use crate::authn::front_proxy::FrontProxy;
+use crate::authn::settings::Tokens;
+use crate::authn::static_tokens::StaticTokens;
+use crate::authn::token::Signer;
+use crate::authz::Authorizer;
+use crate::config::{Config, PlugIn};
+use crate::flow::FlowControl;
+use crate::pipeline::{Api, Settings};
+use crate::reader::Reader;
+use crate::rest::openapi::OpenApi;
+use crate::rest::{Door, Rest};
+use crate::storage::encryption::EncryptedStore;
+use crate::storage::encryption::config::Encryption;
+use crate::storage::etcd::EtcdStore;
+use crate::storage::past::Past;
+use crate::storage::{Store, compactor};
+use crate::watch_cache::{Caches, feed};
+use crate::{
+    admission, aggregation, allocation, apiextensions, authn, bootstrap, flow, grpc, presence, rest, streaming, watch_cache,
+};
+
+/// Largest gRPC message taken: a list of a large cluster on the way out, an object on the way in.
+const MAX_GRPC_BYTES: usize = 64 << 20;
+
+/// Requests that one gRPC connection may have open, watches included: a component has a few dozens.
+const MAX_STREAMS: u32 = 1000;
+
+/// Runs an apiserver until `stop`.
+pub async fn run(config: Config, stop: CancellationToken) -> anyhow::Result<()> {
+    let identity = config.tls.as_ref().map(|files| files.load()).transpose()?;
+    config.check(identity.is_some())?;
+    config.memory.profile.set_huge_pages();
+    balsa_process::steps::start(&config.steps, &config.name, identity.as_ref(), stop.clone())?;
+    let api = Arc::new(api(&config, store(&config, identity.as_ref())?)?);
+    let proxy = FrontProxy::load(&config.requestheader)?;
+    let mut tasks = Tasks::new(&stop);
+    let audit = Arc::new(Auditor::start(&config.audit, &mut tasks, stop.clone())?);
+    let rest_listener = observe::bind(config.listen).await?;
+    let grpc_listener = observe::bind(config.listen_grpc).await?;
+    tracing::info!(name = config.name, rest = %config.listen, grpc = %config.listen_grpc, "API server listening");
+    let rest = Arc::new(Rest {
+        api: api.clone(),
+        streaming: streaming::Streaming::new(identity.clone()),
+        metrics: Arc::default(),
+        openapi: OpenApi::default(),
+        max_streams: config.http2_max_streams_per_connection,
+        door: Door { anonymous: config.anonymous_auth, proxy },
+        audit: audit.clone(),
+        jwks_uri: config.service_account_jwks_uri.clone(),
+        at_time: config.at_time,
+        aggregation: Arc::new(aggregation::Aggregation::new(identity.clone())),
+        address: config.listen.to_string(),
+    });
+    api.converter.reach_by(Box::new(apiextensions::convert::Posts(rest.dialer())));
+    tasks.spawn("watch-cache", feed::run(api.caches.clone(), api.store.clone(), stop.clone()));
+    tasks.spawn("watch-cache-retention", watch_cache::retention::run(api.caches.clone(), config.memory.profile, stop.clone()));
+    if config.at_revision.is_some() {
+        api.authorizer.set_complete();
+    } else {
+        api.hooks.set_dial(rest.dialer());
+        let ca = identity.as_ref().map(|identity| identity.ca_pem().to_vec()).unwrap_or_default();
+        spawn_controllers(&mut tasks, &config, &rest, ca, &stop);
+    }
+    let service = grpc::Service { api, audit, plaintext: identity.is_none(), rest: rest.clone() };
+    tasks.spawn("grpc-server", serve_grpc(service, grpc_listener, identity.clone(), stop.clone()));
+    tasks.spawn("rest-server", async move { rest::serve::serve(rest, rest_listener, identity.as_ref(), stop).await });
+    tasks.join().await
+}
+
+/// Starts the tasks that write to the store. Each is dropped at `stop`, so that an unreachable store cannot delay shutdown.
+fn spawn_controllers(tasks: &mut Tasks, config: &Config, rest: &Arc<Rest>, ca: Vec<u8>, stop: &CancellationToken) {
+    let api = &rest.api;
+    let until_stop = |task: BoxFuture<'static, ()>| stop.clone().run_until_cancelled_owned(task).map(drop);
+    tasks.spawn_finite("bootstrap", until_stop(bootstrap::run(api.clone(), stop.clone()).boxed()));
+    let mut spawn = |name, task| tasks.spawn(name, until_stop(task));
+    spawn("compactor", compactor::run(api.store.clone(), compactor::EVERY, stop.clone()).boxed());
+    spawn("allocation-repair", allocation::repair::run(api.clone(), stop.clone()).boxed());
+    spawn("flow-schema-status", flow::condition::run(api.clone(), stop.clone()).boxed());
+    spawn("crd-controller", apiextensions::controller::run(api.clone(), stop.clone()).boxed());
+    spawn("legacy-tokens", authn::legacy::run(api.clone(), ca, stop.clone()).boxed());
+    spawn("api-services", aggregation::keeper::run(rest.clone(), stop.clone()).boxed());
+    spawn("policy-type-checker", admission::hooks::policy::types::run(api.clone(), stop.clone()).boxed());
+    let advertised = SocketAddr::new(config.advertise_address.unwrap_or_else(|| config.listen.ip()), config.listen.port());
+    if let Some(place) = presence::place(advertised) {
+        spawn("endpoint-reconciler", presence::run(api.clone(), place, stop.clone()).boxed());
+    }
+}
+
+/// The request pipeline, with empty caches.
+fn api(config: &Config, store: Arc<dyn Store>) -> anyhow::Result<Api> {
+    let caches = Caches::new(&stored_kinds());
+    Ok(Api {
+        reader: Reader::new(store, caches.clone()),
+        authorizer: Authorizer::new(caches.clone()),
+        signer: Arc::new(signer(config)?),
+        tokens: tokens(config)?,
+        flow: FlowControl::new(caches.clone(), config.limits.clone()),
+        settings: Settings {
+            name: config.name.clone(),
+            service_cidr: config.service_cidr.clone(),
+            node_ports: config.service_node_port_range,
+            pod_node_selector: config.enable_admission_plugins.contains(&PlugIn::PodNodeSelector),
+        },
+        hooks: admission::hooks::Hooks::default(),
+    })
+}
+
+/// The store client; read-only with `--at-revision`.
+fn store(config: &Config, identity: Option<&TlsIdentity>) -> anyhow::Result<Arc<dyn Store>> {
+    let store_identity =
+        config.store_files().map(|files| files.load()).transpose().context("--store-ca, --store-cert, --store-key")?;
+    let store = encrypted(config, Arc::new(EtcdStore::new(&config.store_endpoints, store_identity.as_ref().or(identity))?))?;
+    Ok(match config.at_revision {
+        Some(revision) => Arc::new(Past::new(store, revision)),
+        None => store,
+    })
+}
+
+/// The store, with encryption where it is configured.
+fn encrypted(config: &Config, store: Arc<dyn Store>) -> anyhow::Result<Arc<dyn Store>> {
+    let Some(path) = &config.encryption_provider_config else { return Ok(store) };
+    let text = std::fs::read(path).with_context(|| format!("cannot read {}", path.display()))?;
+    let encryption = Encryption::parse(&text)
+        .map_err(|problem| anyhow::anyhow!("--encryption-provider-config {}: {problem}", path.display()))?;
+    Ok(Arc::new(EncryptedStore::new(store, encryption)))
+}
+
+/// The signer and verifier of ServiceAccount tokens.
+fn signer(config: &Config) -> anyhow::Result<Signer> {
+    let read = |path: &Path| std::fs::read(path).with_context(|| format!("cannot read {}", path.display()));
+    let Some((first, others)) = config.service_account_key.split_first() else {
+        return Signer::generate(&config.service_account_issuer);
+    };
+    let mut signer = Signer::new(&read(first)?, &config.service_account_issuer)?;
+    for other in others {
+        signer.also_trust(&read(other)?)?;
+    }
+    Ok(signer)
+}
+
+/// The other accepted tokens.
+fn tokens(config: &Config) -> anyhow::Result<Tokens> {
+    let fixed = match &config.token_auth_file {
+        Some(path) => {
+            let text = std::fs::read_to_string(path).with_context(|| format!("cannot read {}", path.display()))?;
+            StaticTokens::parse(&text).map_err(|problem| anyhow::anyhow!("--token-auth-file {}: {problem}", path.display()))?
+        }
+        None => StaticTokens::default(),
+    };
+    Ok(Tokens { fixed, bootstrap: config.enable_bootstrap_token_auth, audiences: config.api_audiences.clone() })
+}
+
+async fn serve_grpc(
+    service: grpc::Service,
+    listener: tokio::net::TcpListener,
+    identity: Option<TlsIdentity>,
+    stop: CancellationToken,
+) -> anyhow::Result<()> {
+    let mut server = tonic::transport::Server::builder()
+        .max_concurrent_streams(Some(MAX_STREAMS))
+        // As many as may be given up at once while this process sleeps; past h2's 20 it would end the connection.
+        .http2_max_pending_accept_reset_streams(Some(MAX_STREAMS as usize))
+        .initial_stream_window_size(1 << 20)
+        .initial_connection_window_size(8 << 20)
+        .http2_keepalive_interval(Some(std::time::Duration::from_secs(10)));
+    if let Some(identity) = identity {
+        server = server.tls_config(identity.tonic_server())?;
+    }
+    let service = ApiServer::new(service).max_decoding_message_size(MAX_GRPC_BYTES).max_encoding_message_size(usize::MAX);
+    // Without this an answer of two packets waits for the acknowledgement of the first, which takes a client 40 ms.
+    let incoming = TcpIncoming::from(listener).with_nodelay(Some(true));
+    let serving = server.add_service(service).serve_with_incoming(incoming);
+    tokio::select! {
+        served = serving => Ok(served?),
+        // Open watches would hold the process; components resume elsewhere.
+        () = stop.cancelled() => Ok(()),
+    }
+}
+
+/// The kinds whose objects are stored.
+pub fn stored_kinds() -> Vec<&'static dyn balsa_api::kind::Kind> {
+    balsa_api::kinds::all().iter().copied().filter(|kind| kind.verbs().contains(&"watch")).collect()
+}
