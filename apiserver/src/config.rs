@@ -14,7 +14,7 @@ use crate::flow::config::Limits;
 /// Admission plug-ins that are off by default.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
 pub enum PlugIn {
-    /// Namespaces say on which nodes their pods run.
+    /// Apply a namespace's node selector to its pods.
     #[value(name = "PodNodeSelector")]
     PodNodeSelector,
 }
@@ -29,38 +29,38 @@ pub struct Config {
     /// The store's client URLs, separated by commas.
     #[arg(long, env = "BALSA_STORE_ENDPOINTS", value_delimiter = ',', required = true)]
     pub store_endpoints: Vec<String>,
-    /// Where REST is served.
+    /// Listen address of the REST API.
     #[arg(long, env = "BALSA_LISTEN", default_value = "127.0.0.1:6443")]
     pub listen: SocketAddr,
-    /// The address at which the cluster reaches this apiserver; found out where it is left out.
+    /// IP address advertised to the cluster (default: detected).
     #[arg(long, env = "BALSA_ADVERTISE_ADDRESS")]
     pub advertise_address: Option<std::net::IpAddr>,
-    /// Serve the cluster as it was at this revision of the store, which still has to be there; nothing can be changed.
+    /// Serve a read-only view of the cluster at this store revision, which must not be compacted.
     #[arg(long, env = "BALSA_AT_REVISION", value_name = "REVISION")]
     pub at_revision: Option<u64>,
-    /// The time of that revision, for ages in tables.
+    /// Timestamp of --at-revision, used for ages in tables.
     #[arg(long, env = "BALSA_AT_TIME", value_name = "TIME", requires = "at_revision")]
     pub at_time: Option<Timestamp>,
-    /// Where gRPC is served.
+    /// Listen address of the gRPC API.
     #[arg(long, env = "BALSA_LISTEN_GRPC", default_value = "127.0.0.1:6444")]
     pub listen_grpc: SocketAddr,
     /// EC P-256 private keys (PEM), separated by commas: the first signs ServiceAccount tokens, all of them check
-    /// them. Without any, tokens end with the process.
+    /// them. Without a key, tokens are invalid after a restart.
     #[arg(long, env = "BALSA_SERVICE_ACCOUNT_KEY", value_name = "FILE", value_delimiter = ',')]
     pub service_account_key: Vec<PathBuf>,
-    /// For whom tokens are meant that are shown to this API, separated by commas; the issuer where none is given.
+    /// Accepted token audiences, separated by commas (default: the issuer).
     #[arg(long, env = "BALSA_API_AUDIENCES", value_delimiter = ',')]
     pub api_audiences: Vec<String>,
-    /// Where the keys of ServiceAccount tokens are shown; below the issuer where not given.
+    /// JWKS URI in the OpenID discovery document (default: derived from the issuer).
     #[arg(long, env = "BALSA_SERVICE_ACCOUNT_JWKS_URI", default_value = "")]
     pub service_account_jwks_uri: String,
-    /// Tokens with their users: lines of `token,user,uid,"group1,group2"`.
+    /// Static token file: lines of `token,user,uid,"group1,group2"`.
     #[arg(long, env = "BALSA_TOKEN_AUTH_FILE", value_name = "FILE")]
     pub token_auth_file: Option<PathBuf>,
-    /// Take bootstrap tokens, which are Secrets of kube-system.
+    /// Accept bootstrap tokens, stored as Secrets in kube-system.
     #[arg(long, env = "BALSA_ENABLE_BOOTSTRAP_TOKEN_AUTH", action = clap::ArgAction::Set, num_args = 0..=1, default_value_t = false, default_missing_value = "true")]
     pub enable_bootstrap_token_auth: bool,
-    /// Let requests without a credential through as system:anonymous.
+    /// Accept requests without credentials as system:anonymous.
     #[arg(long, env = "BALSA_ANONYMOUS_AUTH", action = clap::ArgAction::Set, num_args = 0..=1, default_value_t = false, default_missing_value = "true")]
     pub anonymous_auth: bool,
     /// Proxies in front.
@@ -69,10 +69,10 @@ pub struct Config {
     /// How many requests run at once.
     #[command(flatten)]
     pub limits: Limits,
-    /// Requests that one HTTP/2 connection may have open, watches included.
+    /// Maximum concurrent streams per HTTP/2 connection, watches included.
     #[arg(long, env = "BALSA_HTTP2_MAX_STREAMS_PER_CONNECTION", default_value_t = 1000)]
     pub http2_max_streams_per_connection: u32,
-    /// Which resources lie encrypted in the store: an EncryptionConfiguration, as YAML.
+    /// EncryptionConfiguration file (YAML) for encryption at rest.
     #[arg(long, env = "BALSA_ENCRYPTION_PROVIDER_CONFIG", value_name = "FILE")]
     pub encryption_provider_config: Option<PathBuf>,
     /// The audit log.
@@ -88,19 +88,19 @@ pub struct Config {
     /// Admission plug-ins that are off by default, separated by commas.
     #[arg(long, env = "BALSA_ENABLE_ADMISSION_PLUGINS", value_delimiter = ',')]
     pub enable_admission_plugins: Vec<PlugIn>,
-    /// The network of Services.
+    /// IP range for the cluster IPs of Services.
     #[arg(long, env = "BALSA_SERVICE_CIDR", default_value = "10.96.0.0/16")]
     pub service_cidr: Network,
-    /// The ports of nodes that Services of type NodePort and LoadBalancer may have.
+    /// Node port range for NodePort and LoadBalancer Services.
     #[arg(long, env = "BALSA_SERVICE_NODE_PORT_RANGE", default_value_t)]
     pub service_node_port_range: PortRange,
-    /// CA of the store, where it is not ours.
+    /// CA certificate of the store (default: --tls-ca).
     #[arg(long, env = "BALSA_STORE_CA", value_name = "FILE", requires = "store_cert")]
     pub store_ca: Option<PathBuf>,
-    /// Client certificate for the store, where it is not our own.
+    /// Client certificate for the store (default: --tls-cert).
     #[arg(long, env = "BALSA_STORE_CERT", value_name = "FILE", requires = "store_key")]
     pub store_cert: Option<PathBuf>,
-    /// Its key.
+    /// Private key of --store-cert.
     #[arg(long, env = "BALSA_STORE_KEY", value_name = "FILE", requires = "store_ca")]
     pub store_key: Option<PathBuf>,
     /// Where it reports what it does.
@@ -120,7 +120,7 @@ impl Config {
         let exposed = !self.listen.ip().is_loopback() || !self.listen_grpc.ip().is_loopback();
         anyhow::ensure!(
             has_identity || !exposed,
-            "without --tls-ca, --tls-cert and --tls-key everybody is administrator, so only loopback addresses may be listened on"
+            "without --tls-ca, --tls-cert and --tls-key authentication is disabled, so --listen and --listen-grpc must be loopback addresses"
         );
         anyhow::ensure!(
             !has_identity || !self.service_account_key.is_empty(),

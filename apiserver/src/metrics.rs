@@ -35,7 +35,7 @@ impl Default for Metrics {
         registry.register("apiserver_request", "Requests by method and code", requests.clone());
         let buckets = [0.005, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5, 5.0, 10.0, 60.0];
         let durations = Histogram::new(buckets);
-        registry.register("apiserver_request_duration_seconds", "How long requests took to their headers", durations.clone());
+        registry.register("apiserver_request_duration_seconds", "Request latency until the response headers", durations.clone());
         let seats = Family::<Level, Gauge>::default();
         registry.register("apiserver_flowcontrol_nominal_limit_seats", "Seats of each priority level", seats.clone());
         Self { registry, requests, durations, seats }

@@ -165,7 +165,7 @@ impl Reader {
 }
 
 fn lost() -> ApiError {
-    ApiError::internal("a conversion lost its object")
+    ApiError::internal("conversion returned no object")
 }
 
 /// 504: the revision asked for lies in the future.

@@ -77,7 +77,7 @@ pub fn rescale(target: Target<'_>, object: &Value, scale: &Value) -> ApiResult<V
             match own {
                 Some(scale) if scale.spec.1.set(&mut object, json!(replicas)) => {}
                 Some(scale) => {
-                    let text = format!("the definition's path of replicas cannot be written: {}", scale.spec.0);
+                    let text = format!("cannot set the CRD's specReplicasPath: {}", scale.spec.0);
                     return Err(ApiError::internal(text));
                 }
                 None => drop(value::member(&mut object, "spec").insert("replicas".to_owned(), json!(replicas))),

@@ -66,7 +66,7 @@ pub(super) async fn discovery(rest: &Rest, remote: &Remote) {
     match said {
         Ok(entry) => drop(discovered.insert(remote.name.clone(), entry)),
         Err(why) => {
-            tracing::info!(service = remote.name, why, "a server does not say what it serves");
+            tracing::info!(service = remote.name, why, "cannot fetch discovery from the aggregated API server");
             discovered.entry(remote.name.clone()).or_insert_with(|| json!({"version": remote.version, "freshness": "Stale"}));
         }
     }

@@ -94,7 +94,7 @@ impl Rest {
         headers::forward(&mut parts.headers, &host, client.as_deref(), &exchange.path);
         identify(&mut parts.headers, &exchange.call.caller);
         let target = if exchange.raw_query.is_empty() { exchange.path.clone() } else { format!("{}?{}", exchange.path, exchange.raw_query) };
-        let Ok(uri) = target.parse::<Uri>() else { return plain(StatusCode::BAD_REQUEST, "the path is no path") };
+        let Ok(uri) = target.parse::<Uri>() else { return plain(StatusCode::BAD_REQUEST, "invalid request path") };
         parts.uri = uri;
         parts.version = http::Version::HTTP_11;
         parts.extensions = http::Extensions::new();
@@ -132,7 +132,7 @@ impl Rest {
         let (mut sender, driver) = tokio::time::timeout(CONNECT, connecting).await.unwrap_or_else(|_| Err(late()))?;
         tokio::spawn(async move {
             if let Err(error) = driver.with_upgrades().await {
-                tracing::debug!(%error, "a connection to an aggregated server ended");
+                tracing::debug!(%error, "connection to the aggregated API server failed");
             }
         });
         sender.send_request(request).await.map_err(|error| error_chain(&error))

@@ -41,7 +41,7 @@ pub async fn run(rest: Arc<Rest>, stop: CancellationToken) {
             match once(&rest).await {
                 Ok(all) => (settled, seen) = (all, versions),
                 Err(error) => {
-                    tracing::warn!(%error, "cannot keep the APIServices");
+                    tracing::warn!(%error, "cannot reconcile APIServices, retrying");
                     settled = false;
                 }
             }
@@ -155,7 +155,7 @@ async fn keep_remote(rest: &Rest, remote: Arc<Remote>) -> ApiResult<bool> {
         }
     }
     if available && let Err(why) = ask::documents(rest, &remote).await {
-        tracing::info!(service = remote.name, why, "a server does not show its OpenAPI documents");
+        tracing::info!(service = remote.name, why, "cannot fetch OpenAPI from the aggregated API server");
     }
     Ok(available)
 }

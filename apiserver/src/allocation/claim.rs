@@ -174,7 +174,7 @@ impl Allocator<'_> {
     /// Gives a claim back, if it still is this Service's. What cannot be given back now, the repair loop finds.
     pub(super) async fn release(&self, claim: &Claim, owner: &Owner) {
         if let Err(error) = self.try_release(claim, owner).await {
-            tracing::warn!(%claim, %error, "a claim was not given back; the repair loop will");
+            tracing::warn!(%claim, %error, "cannot release the allocation, leaving it to the repair loop");
         }
     }
 

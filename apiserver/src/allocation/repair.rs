@@ -39,7 +39,7 @@ pub async fn run(api: Arc<Api>, stop: CancellationToken) {
                 Ok(settled) => {
                     (seen, last) = (if settled { versions } else { Vec::new() }, Some(Instant::now()));
                 }
-                Err(error) => tracing::warn!(%error, "cannot repair the claims of Services"),
+                Err(error) => tracing::warn!(%error, "cannot repair Service allocations, retrying"),
             }
         }
         tokio::select! {
@@ -94,7 +94,7 @@ async fn carry_out(api: &Api, step: &Step, now: Timestamp) -> ApiResult<()> {
             if live.is_some_and(|service| Owner::of(&service).is(owner) && holdings(&service).contains(claim))
                 && api.allocator().claim(claim, owner, now).await? == Claimed::Yes
             {
-                tracing::warn!(%claim, namespace = owner.namespace, service = owner.name, "was not claimed; repaired");
+                tracing::warn!(%claim, namespace = owner.namespace, service = owner.name, "restored a missing allocation");
             }
         }
         Step::Release(held) => {
@@ -102,14 +102,14 @@ async fn carry_out(api: &Api, step: &Step, now: Timestamp) -> ApiResult<()> {
             let live = api.allocator().service(owner).await?;
             let needed = live.is_some_and(|service| owner.is(&Owner::of(&service)) && holdings(&service).contains(&held.claim));
             if !needed && api.allocator().drop_claim(held).await? {
-                tracing::warn!(claim = %held.claim, namespace = owner.namespace, service = owner.name, "was left behind; released");
+                tracing::warn!(claim = %held.claim, namespace = owner.namespace, service = owner.name, "released a leaked allocation");
             }
         }
         Step::Report(claim, owner, holder) => {
             tracing::error!(
                 %claim, namespace = owner.namespace, service = owner.name,
                 holder = format!("{}/{}", holder.namespace, holder.name),
-                "is held by somebody else as well; delete one of the two and create it anew"
+                "cluster IP or node port is assigned to two Services; recreate one of them"
             );
         }
     }

@@ -76,7 +76,7 @@ async fn round(api: &Api, settled: &mut BTreeMap<String, u64>) -> bool {
             Ok(false) => continue,
             Ok(true) => waiting = true,
             Err(error) if error.is_not_found() || error.is_conflict() => {}
-            Err(error) => tracing::warn!(definition = name, error = error.message, "cannot look after a definition"),
+            Err(error) => tracing::warn!(definition = name, error = error.message, "cannot reconcile the CRD"),
         }
         unsettled.insert(name.to_owned());
     }
@@ -172,7 +172,7 @@ async fn clear(api: &Api, definition: &Value) -> ApiResult<bool> {
     if entries.is_empty() {
         return Ok(true);
     }
-    let kind = stored_kind(definition).ok_or_else(|| ApiError::internal("the version that its objects are stored in cannot be used"))?;
+    let kind = stored_kind(definition).ok_or_else(|| ApiError::internal("the storage version cannot be served"))?;
     let kind = &kind;
     let call = Call::internal("the definition is being deleted");
     for entry in &entries {

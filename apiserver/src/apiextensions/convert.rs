@@ -76,7 +76,7 @@ impl Converter {
     async fn call(&self, webhook: &Webhook, objects: &[Value], to: &str) -> Result<Vec<Value>, String> {
         let reach = self.reach.get().ok_or("this server is not ready to call webhooks")?;
         let known = webhook.review_versions.iter().find(|version| matches!(version.as_str(), "v1" | "v1beta1"));
-        let version = known.ok_or("the webhook understands no version of ConversionReview that this server does")?;
+        let version = known.ok_or("the webhook accepts no supported ConversionReview version (v1, v1beta1)")?;
         let uid = balsa_api::names::new_uid();
         let review = json!({"apiVersion": format!("apiextensions.k8s.io/{version}"), "kind": "ConversionReview",
             "request": {"uid": uid, "desiredAPIVersion": to, "objects": objects}});

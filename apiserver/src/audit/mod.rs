@@ -33,16 +33,16 @@ use sink::Sink;
 /// The flags, with kube-apiserver's names.
 #[derive(Debug, Clone, Default, clap::Args)]
 pub struct AuditFlags {
-    /// What is logged of which requests: a Policy of audit.k8s.io/v1, as YAML.
+    /// Audit policy file: a Policy of audit.k8s.io/v1, as YAML.
     #[arg(long = "audit-policy-file", env = "BALSA_AUDIT_POLICY_FILE", value_name = "FILE", requires = "path")]
     pub policy: Option<std::path::PathBuf>,
-    /// Where to: a file, or `-` for standard output.
+    /// Audit log file, or `-` for standard output.
     #[arg(long = "audit-log-path", env = "BALSA_AUDIT_LOG_PATH", value_name = "FILE", requires = "policy")]
     pub path: Option<String>,
-    /// Megabytes after which the file is set aside and a new one begun; 0: never.
+    /// Size in megabytes at which the audit log is rotated; 0: never.
     #[arg(long = "audit-log-maxsize", env = "BALSA_AUDIT_LOG_MAXSIZE", default_value_t = 0)]
     pub max_megabytes: u64,
-    /// Files set aside that are kept; 0: all.
+    /// Number of rotated audit logs to keep; 0: all.
     #[arg(long = "audit-log-maxbackup", env = "BALSA_AUDIT_LOG_MAXBACKUP", default_value_t = 0)]
     pub max_backups: usize,
 }

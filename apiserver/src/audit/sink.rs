@@ -96,15 +96,15 @@ async fn write_all(mut lines: mpsc::Receiver<String>, target: Target, dropped: A
         match written.await {
             Ok((writer, outcome)) => {
                 if let Err(error) = outcome {
-                    tracing::error!(%error, "the audit log cannot be written");
+                    tracing::error!(%error, "cannot write the audit log");
                 }
                 target = Some(writer);
             }
-            Err(error) => return tracing::error!(%error, "the audit log's writer ended"),
+            Err(error) => return tracing::error!(%error, "audit log writer failed"),
         }
         let lost = dropped.swap(0, Ordering::Relaxed);
         if lost > 0 {
-            tracing::error!(lost, "the audit log could not keep up: events were dropped");
+            tracing::error!(lost, "audit queue is full, events dropped");
         }
     }
 }

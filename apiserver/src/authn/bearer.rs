@@ -89,7 +89,7 @@ impl Api {
         if found.as_ref().is_some_and(|found| value::uid(&found.value) != uid) {
             found = self.fetch(target).await.map_err(|error| error.message)?;
         }
-        let gone = || Err(format!("what the token is bound to is gone: {plural} {name:?}"));
+        let gone = || Err(format!("the token's bound object no longer exists: {plural} {name:?}"));
         let Some(found) = found.filter(|found| value::uid(&found.value) == uid) else { return gone() };
         match value::text(&found.value, "/metadata/deletionTimestamp").parse::<Timestamp>() {
             Ok(at) if at.as_second() + DELETION_LEEWAY < now.as_second() => gone(),
@@ -100,7 +100,7 @@ impl Api {
 
 fn meant(caller: Caller, audiences: Vec<String>, wanted: &[String]) -> Result<Shown, String> {
     if audiences.is_empty() {
-        return Err(format!("the token is not meant for the audiences {wanted:?}"));
+        return Err(format!("the token is not valid for the audiences {wanted:?}"));
     }
     Ok(Shown { caller, audiences })
 }

@@ -68,7 +68,7 @@ pub fn caller(secret: &Value, id: &str, shown: &str, now: Timestamp) -> Result<C
     let extra = data(secret, "auth-extra-groups");
     let extra: Vec<String> = extra.split(',').filter(|group| !group.is_empty()).map(str::to_owned).collect();
     if !extra.iter().all(|group| is_extra_group(group)) {
-        return refuse("one of its groups is not below system:bootstrappers:");
+        return refuse("its groups must start with system:bootstrappers:");
     }
     let mut groups = vec![GROUP.to_owned()];
     groups.extend(extra);

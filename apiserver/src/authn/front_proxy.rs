@@ -18,7 +18,7 @@ use super::{AUTHENTICATED, Caller, UNAUTHENTICATED};
 /// The flags, with kube-apiserver's names.
 #[derive(Debug, Clone, Default, clap::Args)]
 pub struct FrontProxyFlags {
-    /// CA (PEM) of client certificates of proxies that say in headers who calls.
+    /// CA (PEM) for the client certificates of authenticating proxies.
     // An id of its own: `ca` is that of the identity's flags.
     #[arg(
         id = "requestheader_ca",
@@ -27,7 +27,7 @@ pub struct FrontProxyFlags {
         value_name = "FILE"
     )]
     pub ca: Option<PathBuf>,
-    /// Common names that such a certificate may have; any where none is given.
+    /// Allowed common names of proxy client certificates (default: any).
     #[arg(long = "requestheader-allowed-names", env = "BALSA_REQUESTHEADER_ALLOWED_NAMES", value_delimiter = ',')]
     pub names: Vec<String>,
     /// Headers that may hold the user's name.
@@ -54,7 +54,7 @@ pub struct FrontProxyFlags {
         default_value = "x-remote-group"
     )]
     pub groups: Vec<String>,
-    /// What headers with further facts about the user begin with.
+    /// Prefixes of headers that hold extra user attributes.
     #[arg(
         long = "requestheader-extra-headers-prefix",
         env = "BALSA_REQUESTHEADER_EXTRA_HEADERS_PREFIX",

@@ -181,7 +181,7 @@ impl Api {
         };
         let call = Call::internal("legacy-tokens");
         if let Err(error) = self.modify(&call, Write { target, part: Part::Main, by_rules: false }, &change).await {
-            tracing::warn!(%error, namespace = target.namespace, name = target.name, "cannot note that a token was used");
+            tracing::warn!(%error, namespace = target.namespace, name = target.name, "cannot record the token's last use");
         }
     }
 
@@ -244,7 +244,7 @@ pub async fn run(api: Arc<Api>, ca: Vec<u8>, stop: CancellationToken) {
         if api.authorizer.is_complete() && versions != seen {
             match api.keep_legacy_tokens(&ca).await {
                 Ok(()) => seen = versions,
-                Err(error) => tracing::warn!(%error, "cannot keep the Secrets of ServiceAccounts' tokens"),
+                Err(error) => tracing::warn!(%error, "cannot reconcile ServiceAccount token Secrets, retrying"),
             }
         } else if versions == seen {
             tokio::select! {

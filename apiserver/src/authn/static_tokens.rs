@@ -40,7 +40,7 @@ fn cells(line: &str) -> Result<Vec<String>, String> {
         match rest.strip_prefix(',') {
             Some(more) => rest = more,
             None if rest.is_empty() => return Ok(cells),
-            None => return Err("text behind a closing quote".to_owned()),
+            None => return Err("text after a closing quote".to_owned()),
         }
     }
 }

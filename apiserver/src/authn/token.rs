@@ -102,7 +102,7 @@ impl Signer {
     fn from_pkcs8(der: &[u8], issuer: &str) -> anyhow::Result<Self> {
         let random = SystemRandom::new();
         let key = EcdsaKeyPair::from_pkcs8(&ECDSA_P256_SHA256_FIXED_SIGNING, der, &random)
-            .map_err(|error| anyhow::anyhow!("--service-account-key is no P-256 key: {error}"))?;
+            .map_err(|error| anyhow::anyhow!("--service-account-key is not a P-256 key: {error}"))?;
         let public = key.public_key().as_ref().to_vec();
         let key_id = URL_SAFE_NO_PAD.encode(Sha256::digest(&public));
         Ok(Self { key, known: vec![(key_id.clone(), public)], key_id, issuer: issuer.to_owned(), random })
@@ -118,7 +118,7 @@ impl Signer {
     /// With a key of its own, for development without PKI.
     pub fn generate(issuer: &str) -> anyhow::Result<Self> {
         let document = EcdsaKeyPair::generate_pkcs8(&ECDSA_P256_SHA256_FIXED_SIGNING, &SystemRandom::new())
-            .map_err(|_| anyhow::anyhow!("no randomness for a key"))?;
+            .map_err(|_| anyhow::anyhow!("cannot generate a signing key"))?;
         Self::from_pkcs8(document.as_ref(), issuer)
     }
 
@@ -215,7 +215,7 @@ fn read_claims(claims: &Value, issuer: &str, wanted: &[String], now: i64) -> Res
     let text = |pointer: &str| claims.pointer(pointer).and_then(Value::as_str).unwrap_or_default().to_owned();
     let number = |key: &str| claims.get(key).and_then(Value::as_i64);
     if text("/iss") != issuer {
-        return Err("the token is of another issuer".to_owned());
+        return Err("the token has an unknown issuer".to_owned());
     }
     if number("exp").is_none_or(|exp| exp + LEEWAY < now) {
         return Err("the token has expired".to_owned());

@@ -32,10 +32,10 @@ pub async fn run(api: Arc<Api>, stop: CancellationToken) {
         match once(&api).await {
             Ok(()) => {
                 api.authorizer.set_complete();
-                return tracing::info!("the cluster's own objects are in place");
+                return tracing::info!("bootstrap complete");
             }
             Err(error) => {
-                tracing::warn!(%error, "cannot put the cluster's own objects in place yet");
+                tracing::warn!(%error, "cannot create bootstrap objects, retrying");
                 tokio::select! {
                     () = stop.cancelled() => {}
                     () = tokio::time::sleep(backoff.next_delay()) => {}
@@ -106,7 +106,7 @@ async fn ensure_role(api: &Api, wanted: &Value) -> Result<(), ApiError> {
         reconcile::Step::Update(object) => match api.replace(&call, target, Part::Main, object.into()).await {
             // Another apiserver did it; the next round looks again.
             Err(error) if error.is_conflict() => {
-                Err(ApiError::unavailable(format!("{name:?} was changed meanwhile")).with_retry_after(1))
+                Err(ApiError::unavailable(format!("{name:?} was modified concurrently")).with_retry_after(1))
             }
             outcome => outcome.map(drop),
         },
@@ -153,7 +153,7 @@ fn dns_service(network: &Network) -> Option<Value> {
 async fn ensure_dns(api: &Api, service: &Value) -> Result<(), ApiError> {
     match ensure(api, "kube-system", service).await {
         Err(error) if error.code == 422 => {
-            tracing::warn!(%error, "the cluster's DNS has no Service");
+            tracing::warn!(%error, "cannot create the cluster DNS Service");
             Ok(())
         }
         done => done,
@@ -164,7 +164,7 @@ async fn ensure_dns(api: &Api, service: &Value) -> Result<(), ApiError> {
 async fn ensure(api: &Api, namespace: &str, object: &Value) -> Result<(), ApiError> {
     let (group, version) = balsa_api::meta::split_api_version(value::text(object, "/apiVersion"));
     let Some(kind) = balsa_api::kinds::find_kind(group, version, value::text(object, "/kind")) else {
-        tracing::warn!(kind = value::text(object, "/kind"), "not served, so not created");
+        tracing::warn!(kind = value::text(object, "/kind"), "skipping a bootstrap object of an unknown kind");
         return Ok(());
     };
     let target = Target { kind, namespace, name: value::name(object) };

@@ -15,13 +15,13 @@ const MAX_QUEUES: usize = 10_000;
 /// The flags.
 #[derive(Debug, Clone, clap::Args)]
 pub struct Limits {
-    /// Reading requests that may run at once.
+    /// Maximum concurrent read requests.
     #[arg(long = "max-requests-inflight", env = "BALSA_MAX_REQUESTS_INFLIGHT", default_value_t = 400)]
     pub reading: u32,
-    /// Writing requests that may run at once. With priority and fairness the sum of both is divided among the levels.
+    /// Maximum concurrent mutating requests. With priority and fairness the sum of both is divided among the levels.
     #[arg(long = "max-mutating-requests-inflight", env = "BALSA_MAX_MUTATING_REQUESTS_INFLIGHT", default_value_t = 200)]
     pub writing: u32,
-    /// Divide the requests that may run at once among priority levels, fairly within each.
+    /// Enable API Priority and Fairness: share the concurrency limit among priority levels.
     #[arg(
         long = "enable-priority-and-fairness",
         env = "BALSA_ENABLE_PRIORITY_AND_FAIRNESS",

@@ -155,7 +155,7 @@ impl FlowControl {
 }
 
 fn too_many(why: Why) -> ApiError {
-    tracing::debug!(?why, "a request was refused for want of seats");
+    tracing::debug!(?why, "request rejected by priority and fairness");
     ApiError::too_many_requests("Too many requests, please try again later.", 1)
 }
 

@@ -79,12 +79,12 @@ impl Elsewhere<'_> {
         let answer = self.rest.clone().handle(peer, asked).await;
         let code = answer.status();
         let body = Limited::new(answer.into_body(), MOST).collect().await;
-        let body = body.map_err(|error| ApiError::unavailable(&format!("the answer of another server: {error}")))?.to_bytes();
+        let body = body.map_err(|error| ApiError::unavailable(&format!("invalid response from the aggregated API server: {error}")))?.to_bytes();
         if !code.is_success() {
             // A path that is not served at all is answered in plain text.
             let bare = || match code.as_u16() {
                 404 => ApiError::no_such_path(),
-                _ => ApiError::unavailable("another server answered with no Status"),
+                _ => ApiError::unavailable("the aggregated API server returned an error without a Status"),
             };
             return Err(ApiError::from_json(&body).unwrap_or_else(bare));
         }

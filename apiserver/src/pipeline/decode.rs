@@ -35,7 +35,7 @@ pub async fn read(body: HttpBody) -> ApiResult<Bytes> {
     let mut stream = body.into_data_stream();
     let mut bytes = BytesMut::new();
     while let Some(chunk) = stream.next().await {
-        let chunk = chunk.map_err(|error| ApiError::bad_request(format!("the request body broke off: {error}")))?;
+        let chunk = chunk.map_err(|error| ApiError::bad_request(format!("cannot read the request body: {error}")))?;
         if bytes.len() + chunk.len() > MAX_BYTES {
             return Err(too_large());
         }

@@ -86,7 +86,7 @@ impl Parsed {
             Format::Json => patch::json(old, &self.value),
             Format::Merge => Ok(patch::merge(old, &self.value)),
             Format::Strategic => patch::strategic::apply(target.kind, old, &self.value),
-            Format::Apply { .. } => Err(ApiError::unsupported_media_type("apply is no patch of a single state")),
+            Format::Apply { .. } => Err(ApiError::unsupported_media_type("server-side apply is not supported here")),
         }
     }
 }

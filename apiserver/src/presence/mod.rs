@@ -47,7 +47,7 @@ pub async fn run(api: Arc<Api>, place: Place, stop: CancellationToken) {
         if api.authorizer.is_complete()
             && let Err(error) = once(&api, place).await
         {
-            tracing::warn!(%error, "cannot say where this API server is");
+            tracing::warn!(%error, "cannot publish the API server's Lease and endpoint");
         }
         tokio::select! {
             () = stop.cancelled() => return,

@@ -197,7 +197,7 @@ impl Rest {
             return Err(ApiError::new(501, "NotImplemented", text));
         }
         if !matches!(exchange.method, Method::GET | Method::HEAD) {
-            return Err(ApiError::new(501, "NotImplemented", "a node is only read from through this path"));
+            return Err(ApiError::new(501, "NotImplemented", "the node proxy is read-only"));
         }
         if cut.rest.is_empty() {
             return redirect(cut, &exchange.raw_query);

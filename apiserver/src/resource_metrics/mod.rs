@@ -96,11 +96,11 @@ impl Rest {
         match asked {
             Ok(Ok(answer)) if answer.status == 200 => serde_json::from_slice(&answer.body).ok(),
             Ok(Ok(answer)) => {
-                tracing::debug!(node, status = answer.status, "no figures from the node");
+                tracing::debug!(node, status = answer.status, "cannot fetch node metrics");
                 None
             }
             Ok(Err(error)) => {
-                tracing::debug!(node, error = error.message, "no figures from the node");
+                tracing::debug!(node, error = error.message, "cannot fetch node metrics");
                 None
             }
             Err(_) => None,

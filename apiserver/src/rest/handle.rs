@@ -193,7 +193,7 @@ impl Rest {
         }
         let answered = tokio::time::timeout(DEADLINE, self.answer(exchange, path, verb, request.into_body())).await;
         let answer = answered.map_err(|_| {
-            ApiError::timeout("the request did not end in time: the store or what it waits for does not answer", 1)
+            ApiError::timeout("request timed out waiting for the store or a webhook", 1)
         })??;
         Ok(answer.into_response(exchange.accepted))
     }

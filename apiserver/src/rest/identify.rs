@@ -49,7 +49,7 @@ impl Rest {
             (_, Some(token)) => {
                 let shown = self.api.verify_bearer(&token, &self.api.audiences(), now).await;
                 shown.map(|shown| shown.caller).map_err(|reason| {
-                    tracing::info!(reason, "a bearer token was refused");
+                    tracing::info!(reason, "bearer token rejected");
                     ApiError::unauthorized()
                 })
             }

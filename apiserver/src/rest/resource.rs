@@ -403,7 +403,7 @@ impl Rest {
         let target = Target { kind, namespace: "", name: node };
         let found = self.api.lookup(target).await?.ok_or_else(|| target.not_found())?;
         agent_address(&found.value).ok_or_else(|| {
-            ApiError::internal(format!("node {node:?} reports no InternalIP to reach its agent at"))
+            ApiError::internal(format!("node {node:?} has no InternalIP address"))
         })
     }
 }

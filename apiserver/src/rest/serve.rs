@@ -65,7 +65,7 @@ pub async fn serve(
                     let chain = stream.get_ref().1.peer_certificates().unwrap_or_default();
                     let peer = match peer(rest.door.proxy.as_ref(), &own, chain) {
                         Ok(peer) => peer,
-                        Err(error) => return tracing::info!(%error, "a client certificate was refused"),
+                        Err(error) => return tracing::info!(%error, "client certificate rejected"),
                     };
                     let is_h2 = stream.get_ref().1.alpn_protocol() == Some(b"h2");
                     let about = (peer, Client(client));
@@ -75,7 +75,7 @@ pub async fn serve(
                     }
                 }
                 Ok(Err(error)) => tracing::debug!(%error, "TLS handshake failed"),
-                Err(_) => tracing::debug!("TLS handshake took too long"),
+                Err(_) => tracing::debug!("TLS handshake timed out"),
             }
         });
     }

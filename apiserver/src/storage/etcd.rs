@@ -113,7 +113,7 @@ fn revision_request() -> RangeRequest {
 impl EtcdStore {
     /// Never waits for a server. `endpoints` are URLs (`https://store1:2379`).
     pub fn new(endpoints: &[String], identity: Option<&TlsIdentity>) -> anyhow::Result<Self> {
-        anyhow::ensure!(!endpoints.is_empty(), "--store-endpoints names no store");
+        anyhow::ensure!(!endpoints.is_empty(), "--store-endpoints is empty");
         let channels = endpoints.iter().map(|url| channel(url, identity)).collect::<anyhow::Result<Vec<_>>>()?;
         Ok(Self { channels, current: Arc::default(), lease: Mutex::new(None), newest: Newest::default() })
     }
@@ -139,7 +139,7 @@ impl EtcdStore {
             let status = match tokio::time::timeout(ATTEMPT, what(member.channel.clone())).await {
                 Ok(Ok(answer)) => return Ok((answer, repeated)),
                 Ok(Err(status)) => status,
-                Err(_) => Status::deadline_exceeded("no answer in time"),
+                Err(_) => Status::deadline_exceeded("request timed out"),
             };
             if status.message().contains("too many requests") {
                 overloads += 1;
@@ -157,7 +157,7 @@ impl EtcdStore {
             if start.elapsed() + delay > DEADLINE {
                 return Err(StoreError::Unavailable(status.message().to_owned()));
             }
-            tracing::debug!(endpoint = member.index, code = ?status.code(), message = status.message(), "store call is tried again");
+            tracing::debug!(endpoint = member.index, code = ?status.code(), message = status.message(), "retrying the store request");
             tokio::time::sleep(delay).await;
         }
     }
@@ -346,7 +346,7 @@ impl Store for EtcdStore {
                 Err(error) => return Err(error),
             }
         }
-        Err(StoreError::Refused("no lease can be had".to_owned()))
+        Err(StoreError::Refused("cannot grant a lease".to_owned()))
     }
 
     async fn delete(&self, key: &str, expected: u64) -> StoreResult<Written> {
@@ -379,7 +379,7 @@ impl Store for EtcdStore {
             }
             Err(_) => {
                 member.leave();
-                Err(StoreError::Unavailable("the watch was not answered in time".to_owned()))
+                Err(StoreError::Unavailable("watch creation timed out".to_owned()))
             }
         }
     }
@@ -413,7 +413,7 @@ async fn open_watch(member: Member, prefix: &str, start_revision: u64) -> Result
         ..pb::WatchCreateRequest::default()
     };
     let create = pb::WatchRequest { request_union: Some(watch_request::RequestUnion::CreateRequest(create)) };
-    requests.send(create).await.map_err(|_| Status::internal("own channel is closed"))?;
+    requests.send(create).await.map_err(|_| Status::internal("watch request channel closed"))?;
     let mut client = WatchClient::new(member.channel.clone()).max_decoding_message_size(MAX_MESSAGE_BYTES);
     let mut request = tonic::Request::new(tokio_stream::wrappers::ReceiverStream::new(receiver));
     // Only then does a member without a leader refuse or end the watch.
@@ -441,7 +441,7 @@ async fn pump(
                 Ok(Some(response)) => response,
                 Ok(None) => return member.leave(),
                 Err(status) => {
-                    tracing::debug!(message = status.message(), "the store's watch broke");
+                    tracing::debug!(message = status.message(), "store watch failed");
                     return member.leave();
                 }
             },
@@ -474,11 +474,11 @@ async fn pump(
     }
 }
 
-/// `None`: nothing to tell. `Some(None)`: the store ended the watch.
+/// `None`: nothing to tell. `Some(None)`: store cancelled the watch.
 fn understand(response: pb::WatchResponse) -> Option<Option<Told>> {
     if response.canceled {
         let compacted = response.compact_revision > 0;
-        tracing::debug!(reason = response.cancel_reason, compacted, "the store ended the watch");
+        tracing::debug!(reason = response.cancel_reason, compacted, "store cancelled the watch");
         return Some(compacted.then_some(Told::Compacted));
     }
     if response.created {

@@ -25,7 +25,7 @@ pub async fn run(caches: Arc<Caches>, store: Arc<dyn Store>, stop: CancellationT
                     backoff.reset();
                     tracing::info!(revision, "state loaded from the store");
                     follow(&caches, store.as_ref(), revision).await;
-                    tracing::warn!("the store compacted what this apiserver had not heard: loading again");
+                    tracing::warn!("watch revision was compacted, reloading the cache");
                 }
                 Err(error) => {
                     tracing::warn!(%error, "cannot load the state from the store");
@@ -60,7 +60,7 @@ async fn load(caches: &Caches, store: &dyn Store) -> Result<u64, StoreError> {
                         let objects = loaded.entry(name).or_default();
                         objects.insert(place.to_owned(), Arc::new(object));
                     }
-                    Err(error) => tracing::error!(key = entry.key, %error, "skipping an object of the store"),
+                    Err(error) => tracing::error!(key = entry.key, %error, "skipping an object that cannot be decoded"),
                 }
             }
         }
@@ -149,7 +149,7 @@ fn apply(caches: &Caches, change: Change) {
     for cache in caches {
         match cached(&cache, &entry) {
             Ok(object) => cache.apply(place.clone(), Some(object), change.revision),
-            Err(error) => tracing::error!(key = entry.key, %error, "skipping an object of the store"),
+            Err(error) => tracing::error!(key = entry.key, %error, "skipping an object that cannot be decoded"),
         }
     }
 }

@@ -74,7 +74,7 @@ async fn converted(cx: &Context<'_>, object: Value, from: &GroupVersionKind, to:
     let (source, target) = (find(from)?, find(to)?);
     if let Some(custom) = target.custom() {
         let all = cx.reader.converter.convert(custom, vec![object], &to.api_version()).await?;
-        return all.into_iter().next().ok_or_else(|| ApiError::internal("a conversion gave nothing back"));
+        return all.into_iter().next().ok_or_else(|| ApiError::internal("conversion returned no object"));
     }
     let stored = faces::to_stored(&*source, &object).unwrap_or(object);
     let mut object = faces::from_stored(&*target, stored);

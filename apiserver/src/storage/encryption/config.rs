@@ -26,7 +26,7 @@ impl Choice {
             "" | "*" => Err(format!("resource {text:?}: use \"*.*\" to cover all resources")),
             text => match text.strip_prefix("*.") {
                 Some(group) => Ok(Self::Group(group.to_owned())),
-                None if text.contains('*') => Err(format!("resource {text:?}: a wildcard stands alone in its place")),
+                None if text.contains('*') => Err(format!("resource {text:?}: a wildcard must replace a whole group or resource name")),
                 None => Ok(Self::Resource(text.to_owned())),
             },
         }
@@ -68,7 +68,7 @@ fn keys(name: &str, provider: &Value, sizes: &[usize], cipher: fn(Vec<u8>) -> Ci
         }
         names.push(key_name);
         let secret = STANDARD.decode(value::text(key, "/secret").trim());
-        let secret = secret.map_err(|_| format!("{name}: the secret of key {key_name:?} is no base64"))?;
+        let secret = secret.map_err(|_| format!("{name}: the secret of key {key_name:?} is not valid base64"))?;
         if !sizes.contains(&secret.len()) {
             return Err(format!("{name}: the secret of key {key_name:?} has {} bytes, not one of {sizes:?}", secret.len()));
         }
@@ -88,7 +88,7 @@ fn provider(provider: &Value) -> Result<Vec<Transformer>, String> {
         "aescbc" => keys(name, settings, &[16, 24, 32], Cipher::AesCbc),
         "secretbox" => keys(name, settings, &[32], Cipher::Secretbox),
         "kms" => Err("kms: key management services are not supported; use aesgcm, aescbc or secretbox".to_owned()),
-        other => Err(format!("{other:?} is no provider; there are aesgcm, aescbc, secretbox and identity")),
+        other => Err(format!("{other:?} is not a provider; supported are aesgcm, aescbc, secretbox and identity")),
     }
 }
 
@@ -96,7 +96,7 @@ impl Encryption {
     /// From the file's YAML or JSON. The error says what is wrong, never what a key is.
     pub fn parse(text: &[u8]) -> Result<Self, String> {
         // What a parser says of a file of keys may quote it.
-        let decoded = balsa_api::decode::json_or_yaml(text).map_err(|_| "it is no YAML")?.value;
+        let decoded = balsa_api::decode::json_or_yaml(text).map_err(|_| "invalid YAML")?.value;
         if decoded["apiVersion"] != "apiserver.config.k8s.io/v1" || decoded["kind"] != "EncryptionConfiguration" {
             return Err("it must be an EncryptionConfiguration of apiserver.config.k8s.io/v1".to_owned());
         }

@@ -60,7 +60,7 @@ impl Encryption {
             }
             // As an object that cannot be decoded: the others are still told.
             Err(error) => {
-                tracing::error!(key = change.key, %error, "skipping a value of the store");
+                tracing::error!(key = change.key, %error, "skipping a value that cannot be decrypted");
                 None
             }
         }

@@ -59,7 +59,7 @@ fn random<const N: usize>() -> [u8; N] {
     bytes
 }
 
-const FAILED: &str = "the key does not fit, or the value was altered";
+const FAILED: &str = "wrong key or corrupted value";
 
 /// One call for the three lengths of AES keys; any other was refused with the configuration.
 macro_rules! with_aes {

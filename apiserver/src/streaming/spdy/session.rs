@@ -257,7 +257,7 @@ async fn read_all<T: AsyncRead>(mut io: ReadHalf<T>, reading: Reading, ended: Ca
             Ok(true) => {}
             Ok(false) => break,
             Err(error) => {
-                tracing::debug!(%error, "SPDY connection given up");
+                tracing::debug!(%error, "SPDY connection failed");
                 break;
             }
         }

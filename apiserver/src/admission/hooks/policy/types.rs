@@ -145,7 +145,7 @@ pub async fn run(api: Arc<Api>, stop: CancellationToken) {
             if observed < generation
                 && let Err(error) = check(&api, kind, &policy, generation).await
             {
-                tracing::debug!(%error, policy = value::name(&policy), "a policy's status could not be written");
+                tracing::debug!(%error, policy = value::name(&policy), "cannot update the admission policy's status");
             }
         }
     }

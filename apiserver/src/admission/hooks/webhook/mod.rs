@@ -119,7 +119,7 @@ impl Webhook {
             Failed::Refused(error) => Err(error),
             Failed::Call(reason) => {
                 let text = format!("failed calling webhook {:?}: {reason}", self.name);
-                tracing::warn!(webhook = self.name, reason, ignored = self.ignore, "calling a webhook failed");
+                tracing::warn!(webhook = self.name, reason, ignored = self.ignore, "webhook call failed");
                 if self.ignore {
                     asked.call.annotate(key, self.name.clone());
                     return Ok(());
