@@ -11,8 +11,8 @@ use crate::flow::FlowControl;
 use crate::flow::config::Limits;
 use crate::pipeline::{Api, Settings};
 use crate::reader::Reader;
-use crate::storage::memory::MemoryStore;
 use crate::run::stored_kinds;
+use crate::storage::memory::MemoryStore;
 use crate::tests::{Server, tokens};
 use crate::watch_cache::{Caches, feed};
 

@@ -192,9 +192,7 @@ impl Rest {
             return self.stream(exchange, path, asked, request).await;
         }
         let answered = tokio::time::timeout(DEADLINE, self.answer(exchange, path, verb, request.into_body())).await;
-        let answer = answered.map_err(|_| {
-            ApiError::timeout("request timed out waiting for the store or a webhook", 1)
-        })??;
+        let answer = answered.map_err(|_| ApiError::timeout("request timed out waiting for the store or a webhook", 1))??;
         Ok(answer.into_response(exchange.accepted))
     }
 }
