@@ -7,8 +7,8 @@ use std::time::{Duration, Instant};
 use anyhow::{Context as _, Result, anyhow, ensure};
 use balsa_process::https::{Answer, Api};
 use balsa_process::tls::{self, TlsIdentity};
-use balsa_proto::etcd::etcdserverpb::StatusRequest;
 use balsa_proto::etcd::etcdserverpb::maintenance_client::MaintenanceClient;
+use balsa_proto::etcd::etcdserverpb::{MoveLeaderRequest, StatusRequest, StatusResponse};
 use bollard::Docker;
 use bollard::models::{ContainerSummary, ContainerSummaryStateEnum};
 use bollard::query_parameters::ListContainersOptionsBuilder;
@@ -99,6 +99,17 @@ pub async fn retry<T>(limit: Duration, mut attempt: impl AsyncFnMut() -> Result<
     }
 }
 
+async fn status(store: &Channel) -> Option<StatusResponse> {
+    let mut client = MaintenanceClient::new(store.clone());
+    Some(timeout(Duration::from_millis(500), client.status(StatusRequest {})).await.ok()?.ok()?.into_inner())
+}
+
+/// The term in which a store claims to lead.
+pub async fn leading_term(store: &Channel) -> Option<u64> {
+    let StatusResponse { header, leader, raft_term, .. } = status(store).await?;
+    header.is_some_and(|header| header.member_id == leader && header.raft_term == raft_term).then_some(raft_term)
+}
+
 impl Cluster {
     /// Asks the engine for the cluster's size and ports.
     pub async fn discover(site: Site) -> Result<Self> {
@@ -166,12 +177,22 @@ impl Cluster {
 
     /// The highest term in which a store claims to lead, and that store.
     pub async fn store_leader(&self) -> Option<(u64, String)> {
-        let claim = async |(name, channel): &(String, Channel)| {
-            let mut client = MaintenanceClient::new(channel.clone());
-            let status = timeout(Duration::from_millis(500), client.status(StatusRequest {})).await.ok()?.ok()?.into_inner();
-            (status.header?.member_id == status.leader).then(|| (status.raft_term, name.clone()))
-        };
+        let claim = async |(name, channel): &(String, Channel)| Some((leading_term(channel).await?, name.clone()));
         join_all(self.stores.iter().map(claim)).await.into_iter().flatten().max()
+    }
+
+    pub fn store(&self, name: &str) -> Result<&Channel> {
+        let found = self.stores.iter().find(|(known, _)| known == name);
+        found.map(|(_, channel)| channel).with_context(|| format!("the cluster has no store {name:?}"))
+    }
+
+    /// Transfers the stores' leadership.
+    pub async fn move_leader(&self, to: &str) -> Result<()> {
+        let (_, leader) = self.store_leader().await.context("the stores have no leader")?;
+        let header = status(self.store(to)?).await.and_then(|status| status.header).context("it does not respond")?;
+        let request = MoveLeaderRequest { target_id: header.member_id };
+        timeout(TIMEOUT, MaintenanceClient::new(self.store(&leader)?.clone()).move_leader(request)).await??;
+        Ok(())
     }
 
     /// Sends a request to one apiserver after the other, until one responds without a server error.

@@ -12,6 +12,7 @@ use crate::fault::{Fault, Span};
 
 const MAX_BYTES: usize = 64 << 10;
 const MAX_FAULTS: usize = 300;
+const MAX_LOAD_KIB: u64 = 64 << 10;
 
 macro_rules! built_in {
     ($($name:literal),* $(,)?) => { [$(($name, include_str!(concat!("../experiments/", $name, ".yaml")))),*] };
@@ -69,20 +70,56 @@ pub struct SteadyState {
     pub stores: usize,
     pub apiservers: usize,
     pub nodes: usize,
+    /// The store that is made the leader first, so that faults can name stores.
+    pub leader: Option<String>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
-#[serde(default, deny_unknown_fields)]
+#[serde(default, deny_unknown_fields, rename_all = "camelCase")]
 pub struct Workload {
     /// Run Deployments, a StatefulSet, Jobs, a Service and evictions besides the key-value clients.
     pub pods: bool,
     /// The pause between two operations of a store client.
     pub interval: Span,
+    /// Store watchers and lease holders stay at one store each, and leases are renewed without end.
+    pub pinned: bool,
+    /// Also check the stores' leaders, hashes and restarts.
+    pub audit: bool,
+    /// Add a store member that never starts, and keep changing its address.
+    pub absent_member: bool,
+    /// The period of compactions of the whole store.
+    pub compact_every: Option<Span>,
+    pub load: Vec<Load>,
+}
+
+/// Unrecorded writes of one key at one store, spread evenly over a time.
+#[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
+#[serde(deny_unknown_fields, rename_all = "camelCase")]
+pub struct Load {
+    #[serde(default)]
+    pub at: Span,
+    #[serde(rename = "for")]
+    pub duration: Span,
+    pub store: String,
+    pub writes: u16,
+    /// The size of each value.
+    pub kib: u16,
+    /// The writes have a condition that fails: they fill the Raft log, but not the state.
+    #[serde(default)]
+    pub log_only: bool,
 }
 
 impl Default for Workload {
     fn default() -> Self {
-        Self { pods: true, interval: Span(Duration::from_millis(30)) }
+        Self {
+            pods: true,
+            interval: Span(Duration::from_millis(30)),
+            pinned: false,
+            audit: false,
+            absent_member: false,
+            compact_every: None,
+            load: Vec::new(),
+        }
     }
 }
 
@@ -128,7 +165,7 @@ impl Experiment {
     fn validate(&self) -> Result<()> {
         ensure!(self.faults.len() <= MAX_FAULTS, "faults: more than the limit of {MAX_FAULTS}");
         ensure!(self.duration.0.as_secs() >= 5, "for: must be at least 5s");
-        ensure!((1..=1000).contains(&self.workload.interval.0.as_millis()), "workload.interval: must be from 1ms to 1s");
+        self.validate_workload()?;
         for (index, fault) in self.faults.iter().enumerate() {
             fault.validate().with_context(|| format!("faults[{index}]"))?;
             let end = fault.at.0 + fault.duration();
@@ -140,6 +177,25 @@ impl Experiment {
         }
         let (wanted, possible) = (self.promises(), balsa_checks::promises(self.workload.pods));
         ensure!(!wanted.is_empty() && wanted.is_subset(&possible), "promises: this workload can check some of {possible:?}");
+        Ok(())
+    }
+
+    fn validate_workload(&self) -> Result<()> {
+        let Workload { interval, absent_member, compact_every, load, .. } = &self.workload;
+        ensure!((1..=1000).contains(&interval.0.as_millis()), "workload.interval: must be from 1ms to 1s");
+        ensure!(compact_every.is_none_or(|period| period.0.as_secs() >= 1), "workload.compactEvery: must be at least 1s");
+        // A real etcd counts the new member at once; a single store would lose its quorum for good.
+        ensure!(!absent_member || self.steady_state.stores >= 3, "workload.absentMember: needs steadyState.stores of at least 3");
+        for (index, Load { at, duration, writes, kib, .. }) in load.iter().enumerate() {
+            ensure!((1..=1024).contains(kib), "workload.load[{index}].kib: must be from 1 to 1024");
+            ensure!(
+                (1..=duration.0.as_millis()).contains(&u128::from(*writes)),
+                "workload.load[{index}].writes: must be at least 1, and at most 1000 per second"
+            );
+            ensure!(at.0 + duration.0 <= self.duration.0, "workload.load[{index}]: it ends after the experiment");
+        }
+        let total: u64 = load.iter().map(|load| u64::from(load.writes) * u64::from(load.kib)).sum();
+        ensure!(total <= MAX_LOAD_KIB, "workload.load: more than the limit of {} MiB in total", MAX_LOAD_KIB >> 10);
         Ok(())
     }
 
@@ -156,10 +212,25 @@ mod tests {
 
     #[test]
     fn ready_experiments_are_valid_however_they_are_saved() {
-        assert_eq!(std::fs::read_dir("experiments").unwrap().count(), BUILT_IN.len());
+        assert_eq!(
+            std::fs::read_dir("experiments").unwrap().flatten().filter(|entry| entry.path().is_file()).count(),
+            BUILT_IN.len()
+        );
         for (name, text) in BUILT_IN {
             let windows = format!("\u{feff}{}", text.replace('\n', "\r\n"));
             assert_eq!(Experiment::load(name).unwrap(), [Experiment::parse(name, windows.as_bytes()).unwrap()]);
+        }
+    }
+
+    #[test]
+    fn experiments_for_planted_bugs_are_valid_and_documented() {
+        let manual = std::fs::read_to_string("../docs/CHAOS.md").unwrap();
+        for entry in std::fs::read_dir("experiments/planted").unwrap() {
+            let name = Experiment::load(entry.unwrap().path().to_str().unwrap()).unwrap().remove(0).name;
+            assert!(manual.contains(&format!("| `planted/{name}` |")), "{name}");
+        }
+        for bug in balsa_process::failpoint::PLANTED_BUGS {
+            assert!(manual.contains(&format!("`{bug}`")), "{bug}");
         }
     }
 
@@ -174,6 +245,12 @@ mod tests {
             ("faults: [{fault: pause, percent: 5}]", "`percent` does not apply"),
             ("faults: [{fault: delay, by: -1s}]", "from 1ms to 5s"),
             ("faults: []\npromises: [3]\nworkload: {pods: false}", "some of {1, 2, 6, 10}"),
+            ("faults: []\nworkload: {compactEvery: 0s}", "compactEvery: must be"),
+            ("faults: []\nworkload: {absentMember: true}", "needs steadyState.stores"),
+            ("faults: []\nworkload: {load: [{for: 1s, store: store1, writes: 0, kib: 1}]}", "load[0].writes"),
+            ("faults: []\nworkload: {load: [{for: 1s, store: store1, writes: 1, kib: 2000}]}", "load[0].kib"),
+            ("faults: []\nworkload: {load: [{for: 21s, store: store1, writes: 1, kib: 1}]}", "load[0]: it ends after"),
+            ("faults: []\nworkload: {load: [{for: 1s, store: store1, writes: 65, kib: 1024}]}", "64 MiB"),
             ("f\0a\0", "not UTF-8"),
             (&"#".repeat(MAX_BYTES), "64 KiB"),
         ];

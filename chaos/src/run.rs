@@ -21,7 +21,7 @@ use crate::report::{self, Report, progress};
 use crate::target::Role;
 use crate::ticket::{self, Action, Effect, Order};
 use crate::workload::proxy::Proxy;
-use crate::workload::{self, Clock, Workload, pods};
+use crate::workload::{self, Clock, Workload, audit, pods};
 use crate::{archive, settle};
 
 /// Refuses an experiment that this cluster cannot run. Changes nothing.
@@ -30,6 +30,9 @@ pub async fn check_fit(cluster: &Cluster, experiment: &Experiment) -> Result<()>
     for (role, least) in [(Role::Store, steady.stores), (Role::Apiserver, steady.apiservers), (Role::Node, steady.nodes)] {
         let (count, role) = (cluster.with_role(role).count(), word(&role));
         ensure!(count >= least, "it needs {least} {role}s, and the cluster has {count}");
+    }
+    for store in steady.leader.iter().chain(experiment.workload.load.iter().map(|load| &load.store)) {
+        cluster.store(store)?;
     }
     for target in experiment.faults.iter().flat_map(|fault| fault.target.iter().chain(&fault.from)) {
         if !target.is_of_workload() {
@@ -81,6 +84,10 @@ async fn inject_all(nemesis: &Nemesis<'_>, experiment: &Experiment, seed: u64) -
 
 /// Creates the workload's objects and waits for its pods.
 async fn prepare(cluster: &Cluster, namespace: &str, experiment: &Experiment) -> Result<()> {
+    if let Some(leader) = &experiment.steady_state.leader {
+        let moved = retry(Duration::from_secs(15), async || cluster.move_leader(leader).await).await;
+        moved.with_context(|| format!("cannot make {leader} the leader"))?;
+    }
     workload::install(cluster, namespace, &experiment.workload).await?;
     let started = async || {
         let (_, problems) = settle::pod_problems(cluster, namespace).await?;
@@ -107,6 +114,7 @@ pub async fn run(cluster: &Cluster, experiment: &Experiment, options: &RunOption
     ));
     let start = workload::revision(&cluster.stores[0].1).await?;
     prepare(cluster, namespace, experiment).await?;
+    let restart_counts = if settings.audit { Some(audit::restart_counts(cluster).await?) } else { None };
     let planted = if let Some(bug) = &options.plant { Some(plant(cluster, bug).await?) } else { None };
 
     let clock = Clock::start();
@@ -132,11 +140,17 @@ pub async fn run(cluster: &Cluster, experiment: &Experiment, options: &RunOption
         never = workload.run(start) => match never {},
     };
 
+    let (digests, restarts) = match &restart_counts {
+        Some(before) => (Some(audit::digests(&workload).await), audit::restarts(cluster, before, &injections).await?),
+        None => (None, None),
+    };
     let changes = archive::read(&workload, observer, start).await;
     let restarted =
         |injection: &Injection| injection.kind == Kind::EngineRestart && matches!(injection.effect, Effect::Measured(_));
     let record = Record {
         end,
+        digests,
+        restarts,
         changes_missing: changes.as_ref().err().map(|error| format!("{error:#}")),
         changes: changes.unwrap_or_default(),
         skew_millis: experiment

@@ -8,6 +8,7 @@ mod leases;
 mod pods;
 pub mod record;
 mod registers;
+mod stores;
 #[cfg(test)]
 mod tests;
 mod watches;
@@ -147,6 +148,17 @@ const POD_CHECKS: [(u8, &str, Checker); 11] = [
     (6, "a settled Service leads to ready pods only", pods::ready_backends),
 ];
 
+/// The checks of evidence that only some experiments collect.
+fn optional_checks(record: &Record) -> impl Iterator<Item = (u8, &'static str, Checker)> {
+    let checks: [(bool, u8, &str, Checker); 4] = [
+        (record.claims.is_some(), 1, "a Raft term has one leader", stores::one_leader),
+        (record.digests.is_some(), 1, "the stores hold the same data", stores::same_data),
+        (record.member.is_some(), 1, "a listed membership change is committed", stores::members_committed),
+        (record.restarts.is_some(), 10, "a store exits only when it is killed", stores::no_crash),
+    ];
+    checks.into_iter().filter_map(|(is_collected, promise, check, checker)| is_collected.then_some((promise, check, checker)))
+}
+
 fn checks(has_pods: bool) -> impl Iterator<Item = &'static (u8, &'static str, Checker)> {
     CHECKS.iter().chain(POD_CHECKS.iter().filter(move |_| has_pods))
 }
@@ -158,14 +170,14 @@ pub fn promises(has_pods: bool) -> BTreeSet<u8> {
 
 /// Runs the checks of these promises. A check without cases is undecided.
 pub fn judge(record: &Record, promises: &BTreeSet<u8>) -> Vec<Finding> {
-    let run = |(promise, check, checker): &(u8, &str, Checker)| {
+    let run = |(promise, check, checker): (u8, &str, Checker)| {
         let mut cases = 0;
         let problem = checker(record, &mut cases).err();
         let problem = problem.or_else(|| (cases == 0).then(|| Problem::Undecided("the run had no such case".to_owned())));
-        Finding { promise: Some(*promise), check: (*check).to_owned(), cases, problem }
+        Finding { promise: Some(promise), check: check.to_owned(), cases, problem }
     };
-    let mut findings: Vec<Finding> =
-        checks(record.has_pods).filter(|(promise, ..)| promises.contains(promise)).map(run).collect();
+    let all = checks(record.has_pods).copied().chain(optional_checks(record));
+    let mut findings: Vec<Finding> = all.filter(|(promise, ..)| promises.contains(promise)).map(run).collect();
     findings.sort_by_key(|finding| finding.promise);
     findings
 }

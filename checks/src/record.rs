@@ -1,6 +1,6 @@
 //! Everything that was recorded of a run: the input of the checkers.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use k8s_openapi::api::coordination::v1::Lease;
 use k8s_openapi::api::core::v1::{Node, Pod};
@@ -35,6 +35,11 @@ pub struct Record {
     /// An engine without live restore was restarted, which restarts every container.
     pub containers_stopped: bool,
     pub end: End,
+    /// This and the following are `None` unless the experiment collects them.
+    pub claims: Option<Vec<Claim>>,
+    pub digests: Option<Vec<Digest>>,
+    pub restarts: Option<Restarts>,
+    pub member: Option<AbsentMember>,
 }
 
 impl Record {
@@ -149,4 +154,47 @@ pub struct End {
     pub ready_backends: Vec<String>,
     /// The pod that answered each call of the Service after the cluster had settled, or the error.
     pub service_answers: Vec<String>,
+}
+
+/// A store reported itself as the leader of a Raft term.
+#[derive(Debug, Clone)]
+pub struct Claim {
+    pub at: Micros,
+    pub store: String,
+    pub term: u64,
+}
+
+/// A store's hash of its data from `compacted` to `revision`.
+#[derive(Debug, Clone)]
+pub struct Digest {
+    pub at: Micros,
+    pub store: String,
+    pub compacted: i64,
+    pub revision: i64,
+    pub hash: u32,
+}
+
+#[derive(Debug, Clone)]
+pub struct Restarts {
+    /// How often the engine restarted each store during the run.
+    pub counts: Vec<(String, usize)>,
+    /// The faults that killed processes.
+    pub kills: Vec<Operation>,
+}
+
+/// A member that never starts. It is added with address 0, and one client updates it to 1, 2, … in sequence.
+#[derive(Debug, Clone, Default)]
+pub struct AbsentMember {
+    pub acknowledged: BTreeSet<u16>,
+    pub listings: Vec<Listing>,
+}
+
+/// The absent member's address in a store's member list.
+#[derive(Debug, Clone)]
+pub struct Listing {
+    pub store: String,
+    pub called: Micros,
+    pub returned: Micros,
+    pub is_linearizable: bool,
+    pub address: u16,
 }

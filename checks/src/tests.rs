@@ -221,3 +221,57 @@ fn a_check_without_cases_is_unknown() {
     let findings = judge(&Record { has_pods: true, ..Record::default() }, &(1..=6).collect());
     assert!(findings.len() == 16 && findings.iter().all(|finding| finding.verdict() == Verdict::Unknown));
 }
+
+#[test]
+fn a_term_has_one_leader() {
+    let claimed = |claims: [(&str, u64); 3]| Record {
+        claims: Some(claims.map(|(store, term)| Claim { at: 0, store: store.into(), term }).into()),
+        ..Record::default()
+    };
+    passes(stores::one_leader, &claimed([("a", 1), ("b", 2), ("a", 1)]));
+    fails(stores::one_leader, &claimed([("a", 1), ("b", 2), ("c", 1)]), "term 1 has two leaders");
+}
+
+#[test]
+fn only_hashes_of_the_same_revisions_are_compared() {
+    let digest = |(store, compacted, hash): (&str, i64, u32)| Digest { at: 0, store: store.into(), compacted, revision: 9, hash };
+    let hashed = |digests: [_; 3]| Record { digests: Some(digests.map(digest).into()), ..Record::default() };
+    passes(stores::same_data, &hashed([("a", 0, 7), ("b", 5, 8), ("c", 0, 7)]));
+    fails(stores::same_data, &hashed([("a", 0, 7), ("b", 5, 8), ("c", 0, 8)]), "a and c hold different data");
+}
+
+#[test]
+fn a_kill_explains_one_restart() {
+    let restarted = |count| Record {
+        restarts: Some(Restarts { counts: vec![("a".into(), count)], kills: vec![Operation::at(0, "chaos", "kill a"); 20] }),
+        ..Record::default()
+    };
+    passes(stores::no_crash, &restarted(20));
+    fails(stores::no_crash, &restarted(21), "a exited by itself");
+}
+
+#[test]
+fn a_listed_address_is_not_undone() {
+    let listing = |(called, is_linearizable, address)| Listing {
+        store: "a".into(),
+        called,
+        returned: called + 5,
+        is_linearizable,
+        address,
+    };
+    let listed = |last| {
+        let listings = [(0, true, 0), (10, false, 2), last].map(listing).into();
+        Record { member: Some(AbsentMember { acknowledged: [0].into(), listings }), ..Record::default() }
+    };
+    // A concurrent list, a local one, and an update that was applied late.
+    for last in [(12, true, 0), (20, false, 0), (20, true, 1)] {
+        passes(stores::members_committed, &listed(last));
+    }
+    fails(stores::members_committed, &listed((20, true, 0)), "undone");
+}
+
+#[test]
+fn optional_checks_run_only_if_their_evidence_was_collected() {
+    let count = |claims| judge(&Record { claims, ..Record::default() }, &promises(false)).len();
+    assert_eq!([count(None), count(Some(Vec::new()))], [CHECKS.len(), CHECKS.len() + 1]);
+}

@@ -1,6 +1,9 @@
 //! The recording workload: clients, watchers and lease holders at the stores and apiservers, and pods that keep changing.
 
 mod api;
+pub mod audit;
+mod load;
+mod member;
 mod monitor;
 pub mod pods;
 pub mod proxy;
@@ -93,13 +96,16 @@ async fn create(cluster: &Cluster, namespace: &str, object: &Value) -> Result<()
 pub async fn install(cluster: &Cluster, namespace: &str, settings: &experiment::Workload) -> Result<()> {
     let own = json!({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": namespace, "labels": {LABEL: "workload"}}});
     create(cluster, "", &own).await?;
+    if settings.absent_member {
+        retry(Duration::from_secs(30), async || member::add(&cluster.stores[0].1).await).await?;
+    }
     for object in pods::objects().iter().filter(|_| settings.pods) {
         retry(Duration::from_secs(30), async || create(cluster, namespace, object).await).await?;
     }
     Ok(())
 }
 
-/// Deletes the namespaces and keys of all workloads, without waiting for their pods.
+/// Deletes the namespaces, keys and absent member of all workloads, without waiting for their pods.
 pub async fn remove(cluster: &Cluster) -> Result<()> {
     retry(Duration::from_secs(10), async || {
         for Namespace { metadata, .. } in cluster.list("").await? {
@@ -107,7 +113,9 @@ pub async fn remove(cluster: &Cluster) -> Result<()> {
                 cluster.send(Method::DELETE, &format!("/api/v1/namespaces/{name}"), None).await?;
             }
         }
-        store::delete_keys(cluster).await
+        let (_, channel) = &cluster.stores[rand::random_range(0..cluster.stores.len())];
+        member::remove(channel).await?;
+        store::delete_keys(channel).await
     })
     .await
 }
@@ -140,12 +148,17 @@ impl Workload<'_> {
             // A writer at an isolated store spends its time in timeouts, so stale reads need a client of their own.
             tasks.extend([true, false].map(|writes| store::client(self, server, writes).boxed_local()));
             tasks.push(store::watch(self, server, start).boxed_local());
+            tasks.extend(self.settings.audit.then(|| audit::claims(self, server).boxed_local()));
+            tasks.extend(self.settings.absent_member.then(|| member::follow(self, server).boxed_local()));
         }
         for server in 0..self.cluster.apiservers.len() {
             tasks.extend([api::client(self, server).boxed_local(), api::watch(self, server, "configmaps").boxed_local()]);
             tasks.extend(self.settings.pods.then(|| api::watch(self, server, "pods").boxed_local()));
         }
         tasks.extend(self.settings.pods.then(|| monitor::containers(self).boxed_local()));
+        tasks.extend(self.settings.absent_member.then(|| member::update(self).boxed_local()));
+        tasks.extend(self.settings.compact_every.map(|period| load::compact(self, period.0).boxed_local()));
+        tasks.extend(self.settings.load.iter().map(|load| load::write(self, load).boxed_local()));
         join_all(tasks).await;
         std::future::pending().await
     }

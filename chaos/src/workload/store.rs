@@ -15,7 +15,7 @@ use tokio::time::{sleep, timeout};
 use tonic::transport::Channel;
 
 use super::{BACKOFF, KEYS, WATCH_IDLE, Workload, prefix_end, read};
-use crate::cluster::{Cluster, TIMEOUT};
+use crate::cluster::TIMEOUT;
 
 const REGISTERS: usize = 4;
 /// Longer than an election, so that a lease can survive one.
@@ -44,8 +44,7 @@ pub async fn revision(store: &Channel) -> Result<i64> {
     Ok(convert::revision(response.map_err(|status| anyhow::anyhow!("{}", status.message()))?.into_inner().header))
 }
 
-pub async fn delete_keys(cluster: &Cluster) -> Result<()> {
-    let (_, store) = &cluster.stores[rand::random_range(0..cluster.stores.len())];
+pub async fn delete_keys(store: &Channel) -> Result<()> {
     timeout(TIMEOUT, send(store, &Call::one(Op::Delete { from: KEYS.to_owned(), to: prefix_end(KEYS) }))).await?.map(drop)
 }
 
@@ -80,18 +79,21 @@ pub async fn client(workload: &Workload<'_>, server: usize, writes: bool) {
     }
 }
 
-/// Watches the clients' keys, and resumes at the next store when one fails.
+/// Watches the clients' keys, and resumes at the next store when one fails, unless it is pinned.
 pub async fn watch(workload: &Workload<'_>, server: usize, mut last: i64) {
     let (name, prefix) = (format!("store watcher {}", server + 1), workload.key_prefix());
     let mut watch = workload.add_watch(&name, &prefix, last);
-    for (_, store) in workload.cluster.stores.iter().cycle().skip(server) {
+    let stores = &workload.cluster.stores;
+    let (stores, idle) =
+        if workload.settings.pinned { (&stores[server..=server], Duration::MAX) } else { (&stores[..], WATCH_IDLE) };
+    for (_, store) in stores.iter().cycle().skip(server) {
         let (key, range_end) = (prefix.clone().into(), prefix_end(&prefix).into());
         let create = etcd::WatchCreateRequest { key, range_end, start_revision: last + 1, ..Default::default() };
         let requests = stream::iter([etcd::WatchRequest { request_union: Some(RequestUnion::CreateRequest(create)) }]);
         if let Ok(Ok(mut responses)) =
             timeout(WATCH_IDLE, WatchClient::new(store.clone()).watch(requests.chain(stream::pending()))).await
         {
-            while let Ok(Ok(Some(response))) = timeout(WATCH_IDLE, responses.get_mut().message()).await {
+            while let Ok(Ok(Some(response))) = timeout(idle, responses.get_mut().message()).await {
                 if response.compact_revision > 0 {
                     last = response.compact_revision;
                     watch = workload.add_watch(&name, &prefix, last);
@@ -116,6 +118,7 @@ pub async fn hold_leases(workload: &Workload<'_>, holder: u64) {
     // Short, so that a dead store does not use up the TTL.
     let limit = Duration::from_millis(700);
     let mut stores = workload.cluster.stores.iter().map(|(_, store)| store).cycle();
+    let pinned = stores.clone().nth(holder as usize).filter(|_| workload.settings.pinned);
     while let Some(store) = stores.next() {
         let granted = workload.clock.now();
         let Ok(Ok((id, key))) = timeout(TIMEOUT, grant(store)).await else {
@@ -127,7 +130,9 @@ pub async fn hold_leases(workload: &Workload<'_>, holder: u64) {
         workload.record.lock().leases.push(life);
         for store in stores.by_ref() {
             let called = workload.clock.now();
-            if called < granted + RENEW_FOR && matches!(timeout(limit, workload.proxy.renew(store, id)).await, Ok(Ok(true))) {
+            if let Some(store) = pinned.or((called < granted + RENEW_FOR).then_some(store))
+                && matches!(timeout(limit, workload.proxy.renew(store, id)).await, Ok(Ok(true)))
+            {
                 life.renewed = [called, workload.clock.now()];
             }
             let called = workload.clock.now();

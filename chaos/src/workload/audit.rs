@@ -1,0 +1,73 @@
+//! `workload.audit`: collects the stores' claims to lead, the hashes of their data, and their restarts.
+
+use anyhow::Result;
+use balsa_checks::Operation;
+use balsa_checks::record::{Claim, Digest, Restarts};
+use balsa_proto::etcd::etcdserverpb::{HashKvRequest, maintenance_client::MaintenanceClient};
+use futures::future::join_all;
+use tokio::time::{sleep, timeout};
+
+use super::{BACKOFF, CALL_TIMEOUT, Workload, revision};
+use crate::cluster::{Cluster, leading_term};
+use crate::fault::Kind;
+use crate::nemesis::Injection;
+use crate::target::Role;
+
+/// Records each term in which one store leads.
+pub async fn claims(workload: &Workload<'_>, server: usize) {
+    let (name, store) = &workload.cluster.stores[server];
+    let mut previous = None;
+    loop {
+        let (term, at) = (leading_term(store).await, workload.clock.now());
+        {
+            let mut record = workload.record.lock();
+            let claims = record.claims.get_or_insert_default();
+            // A status does not read its term and its leader atomically, so a claim counts when it is repeated.
+            if let Some(term) = term.filter(|_| term == previous)
+                && !claims.iter().any(|claim| claim.term == term && claim.store == *name)
+            {
+                claims.push(Claim { at, store: name.clone(), term });
+            }
+        }
+        previous = term;
+        sleep(2 * BACKOFF).await;
+    }
+}
+
+/// The hashes of the stores that respond, up to a revision that they all have.
+pub async fn digests(workload: &Workload<'_>) -> Vec<Digest> {
+    let (stores, mut digests) = (&workload.cluster.stores, Vec::new());
+    let revisions = join_all(stores.iter().map(|(_, store)| revision(store))).await;
+    let Some(revision) = revisions.into_iter().flatten().min() else { return digests };
+    for (name, store) in stores {
+        let mut client = MaintenanceClient::new(store.clone());
+        if let Ok(Ok(response)) = timeout(CALL_TIMEOUT, client.hash_kv(HashKvRequest { revision })).await {
+            let (hash, compacted) = (response.get_ref().hash, response.get_ref().compact_revision);
+            digests.push(Digest { at: workload.clock.now(), store: name.clone(), compacted, revision, hash });
+        }
+    }
+    digests
+}
+
+/// How often the engine has restarted each store.
+pub async fn restart_counts(cluster: &Cluster) -> Result<Vec<(String, usize)>> {
+    let mut counts = Vec::new();
+    for store in cluster.with_role(Role::Store) {
+        let count = cluster.docker.inspect_container(&store.container, None).await?.restart_count;
+        counts.push((store.name.clone(), usize::try_from(count.unwrap_or(0))?));
+    }
+    Ok(counts)
+}
+
+/// The restarts since the counts `before`; `None` after a fault that explains any number of them.
+pub async fn restarts(cluster: &Cluster, before: &[(String, usize)], injections: &[Injection]) -> Result<Option<Restarts>> {
+    if injections.iter().any(|fault| matches!(fault.kind, Kind::DiskFull | Kind::EngineRestart)) {
+        return Ok(None);
+    }
+    let counts = restart_counts(cluster).await?.into_iter().zip(before);
+    let kills = injections.iter().filter(|fault| matches!(fault.kind, Kind::Kill | Kind::KillAll | Kind::HuntLeader));
+    Ok(Some(Restarts {
+        counts: counts.map(|((store, now), (_, before))| (store, now.saturating_sub(*before))).collect(),
+        kills: kills.map(|fault| Operation::at(fault.from, "chaos", &fault.label)).collect(),
+    }))
+}
