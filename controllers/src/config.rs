@@ -7,32 +7,32 @@ use balsa_api::cidr::Cidr;
 use balsa_process::tls::TlsFiles;
 use clap::Parser;
 
-/// What retries, replaces and cleans up.
+/// Runs the built-in Kubernetes controllers.
 #[derive(Debug, Clone, Parser)]
 #[command(name = "balsa-controllers", version)]
 pub struct Config {
-    /// Name of this copy.
+    /// Name of this replica, used in logs and leader election.
     #[arg(long, env = "BALSA_NAME", default_value = "controllers")]
     pub name: String,
     /// The apiservers' gRPC addresses.
     #[arg(long, env = "BALSA_APISERVERS", value_delimiter = ',', required = true)]
     pub apiservers: Vec<String>,
-    /// Health and metrics.
+    /// Listen address for health checks and metrics.
     #[arg(long, env = "BALSA_LISTEN", default_value = "0.0.0.0:10257")]
     pub listen: SocketAddr,
-    /// Every node gets a /24 out of this for its pods.
+    /// Pod address range; each node is allocated a /24 from it.
     #[arg(long, env = "BALSA_CLUSTER_CIDR", default_value = "10.244.0.0/16")]
     pub cluster_cidr: Cidr,
-    /// The CA that pods check the API with, PEM; the cluster's CA by default.
+    /// CA certificate that pods use to verify the API server, PEM [default: the cluster CA].
     #[arg(long, env = "BALSA_ROOT_CA", value_name = "FILE")]
     pub root_ca: Option<PathBuf>,
-    /// So many finished pods are kept; 0 for all.
+    /// Number of terminated pods to keep; 0 keeps all.
     #[arg(long, env = "BALSA_TERMINATED_POD_GC_THRESHOLD", default_value_t = 12_500)]
     pub terminated_pod_gc_threshold: usize,
-    /// Whether Services of the type LoadBalancer get the address of a node. For clusters without a load balancer.
+    /// Assign a node address to Services of type LoadBalancer, for clusters without a load balancer.
     #[arg(long, env = "BALSA_LOAD_BALANCER", default_value_t = true, action = clap::ArgAction::Set, value_name = "BOOL")]
     pub load_balancer: bool,
-    /// Whether Ingresses without a class, and those of the class `balsa`, are led to their Services by Balsa's own proxy.
+    /// Serve Ingresses with class `balsa`, or no class, through the built-in proxy.
     #[arg(long, env = "BALSA_INGRESS", default_value_t = true, action = clap::ArgAction::Set, value_name = "BOOL")]
     pub ingress: bool,
     /// Nodes that fall silent.

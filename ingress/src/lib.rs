@@ -27,17 +27,17 @@ use clap::Parser;
 
 pub use run::run;
 
-/// Leads HTTP requests to Services, as Ingress objects say.
+/// Routes HTTP requests to Services according to Ingress objects.
 #[derive(Debug, Clone, Parser)]
 #[command(name = "balsa-ingress", version)]
 pub struct Config {
-    /// The table of routes, JSON. It is read again when it changes.
+    /// Routing table, JSON; reloaded when it changes.
     #[arg(long, value_name = "FILE")]
     pub table: PathBuf,
-    /// Where HTTP is served.
+    /// Listen address for HTTP.
     #[arg(long, default_value = "0.0.0.0:8080")]
     pub http: SocketAddr,
-    /// Where HTTPS is served.
+    /// Listen address for HTTPS.
     #[arg(long, default_value = "0.0.0.0:8443")]
     pub https: SocketAddr,
 }

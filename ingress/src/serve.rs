@@ -89,7 +89,7 @@ impl Proxy {
         let mut response = match self.client.request(request).await {
             Ok(response) => response,
             Err(error) => {
-                tracing::info!(host, backend, %error, "a backend does not answer");
+                tracing::info!(host, backend, %error, "backend request failed");
                 return said(StatusCode::BAD_GATEWAY, &format!("{backend} does not answer: {error}"));
             }
         };
@@ -116,7 +116,7 @@ impl Proxy {
         });
         let server = auto::Builder::new(TokioExecutor::new());
         if let Err(error) = server.serve_connection_with_upgrades(TokioIo::new(stream), service).await {
-            tracing::debug!(%client, %error, "a connection ended");
+            tracing::debug!(%client, %error, "connection closed with an error");
         }
     }
 }

@@ -32,7 +32,8 @@ fn certified(chain: &str, key: &str) -> Result<Arc<CertifiedKey>> {
 impl Certificates {
     /// None but one of our own.
     pub fn new() -> Result<Self> {
-        let own = rcgen::generate_simple_self_signed(["balsa-ingress.local".to_owned()]).context("a certificate of our own")?;
+        let own = rcgen::generate_simple_self_signed(["balsa-ingress.local".to_owned()])
+            .context("cannot generate a self-signed certificate")?;
         let own = certified(&own.cert.pem(), &own.signing_key.serialize_pem())?;
         Ok(Self { by_host: RwLock::default(), own })
     }
@@ -48,7 +49,7 @@ impl Certificates {
                         by_host.entry(host.to_ascii_lowercase()).or_insert_with(|| certified.clone());
                     }
                 }
-                Err(error) => tracing::warn!(?hosts, %error, "not a certificate with its key"),
+                Err(error) => tracing::warn!(?hosts, %error, "invalid TLS certificate or key"),
             }
         }
         *self.by_host.write() = by_host;

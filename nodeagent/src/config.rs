@@ -16,14 +16,14 @@ use crate::settings::flags::NodeFlags;
 pub enum Engine {
     /// The Docker Engine.
     Docker,
-    /// None: containers exist in memory only. For tests and for hollow nodes.
+    /// In-memory containers, for tests and hollow nodes.
     Fake,
 }
 
 /// How hollow nodes hear of their pods.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
 pub enum Watches {
-    /// One watch of all pods that have a node.
+    /// One shared watch of all scheduled pods.
     One,
     /// A watch for each node, as real agents have.
     PerNode,
@@ -33,42 +33,42 @@ pub enum Watches {
 #[derive(Debug, Clone, clap::Parser)]
 #[command(name = "balsa-nodeagent", about = "Runs the pods of one node", version)]
 pub struct Config {
-    /// Name of the Node object; what names of hollow nodes begin with.
+    /// Name of the Node object; with --hollow, the name prefix.
     #[arg(long, env = "BALSA_NODE_NAME")]
     pub node_name: String,
     /// gRPC addresses of the apiservers, comma-separated.
     #[arg(long, env = "BALSA_APISERVERS", value_delimiter = ',', required = true)]
     pub apiservers: Vec<String>,
-    /// Where the apiserver reaches this agent.
+    /// Listen address of the kubelet API.
     #[arg(long, env = "BALSA_LISTEN", default_value = "0.0.0.0:10250")]
     pub listen: SocketAddr,
-    /// Volumes, addresses, records. The same path on the engine's host.
+    /// Directory for volumes and network state; must have the same path on the Docker host.
     #[arg(long, env = "BALSA_STATE_DIR")]
     pub state_dir: PathBuf,
-    /// A directory that all nodes see, at the same path on the engine's host: for volumes that several nodes may have.
+    /// Directory shared by all nodes, for multi-node volumes; must have the same path on the Docker host.
     #[arg(long, env = "BALSA_SHARED_DIR")]
     pub shared_dir: Option<PathBuf>,
-    /// What storage drivers call /var/lib/kubelet; the same path on the engine's host [default: `kubelet` in the state
-    /// directory].
+    /// Directory that CSI drivers see as /var/lib/kubelet; must have the same path on the Docker host [default: `kubelet` in the
+    /// state directory].
     #[arg(long, env = "BALSA_KUBELET_DIR")]
     pub kubelet_dir: Option<PathBuf>,
-    /// What pods see as /var/log, with links to the logs of all containers; the same path on the engine's host [default:
+    /// Directory with links to container logs, which pods see as /var/log; must have the same path on the Docker host [default:
     /// `log` in the state directory].
     #[arg(long, env = "BALSA_LOG_DIR")]
     pub log_dir: Option<PathBuf>,
-    /// Label on everything that is made in the engine.
+    /// Cluster name, set as a label on all Docker objects.
     #[arg(long, env = "BALSA_CLUSTER", default_value = "balsa")]
     pub cluster: String,
     /// Container that owns the node's network namespace; empty for the host's network.
     #[arg(long, env = "BALSA_HOLDER", default_value = "")]
     pub holder: String,
-    /// Engine.
+    /// Container runtime.
     #[arg(long, env = "BALSA_RUNTIME", value_enum, default_value = "docker")]
     pub runtime: Engine,
     /// Socket of the Docker Engine.
     #[arg(long, env = "BALSA_DOCKER_SOCKET", default_value = "/var/run/docker.sock")]
     pub docker_socket: PathBuf,
-    /// Where the host's control groups are mounted.
+    /// Mount point of the host's cgroups.
     #[arg(long, env = "BALSA_CGROUP_ROOT", default_value = "/sys/fs/cgroup")]
     pub cgroup_root: PathBuf,
     /// Directories with CNI plugins, comma-separated.
@@ -77,66 +77,66 @@ pub struct Config {
     /// Directory with CNI configuration lists; without one each pod has a routed link to its node.
     #[arg(long, env = "BALSA_CNI_CONF")]
     pub cni_conf: Option<PathBuf>,
-    /// Paths of which this node has a copy of its own, comma-separated: a hostPath volume at or below one of them is taken
-    /// from `host` in the state directory. For nodes that share a machine.
+    /// Host paths that are private to this node, comma-separated: hostPath volumes at or below them map to `host` in the state
+    /// directory. For nodes that share a machine.
     #[arg(long, env = "BALSA_OWN_HOST_PATHS", value_delimiter = ',')]
     pub own_host_paths: Vec<PathBuf>,
-    /// Addresses of all pods.
+    /// Pod address range of the cluster.
     #[arg(long, env = "BALSA_CLUSTER_CIDR", default_value = "10.244.0.0/16")]
     pub cluster_cidr: String,
-    /// Addresses of services.
+    /// Service address range.
     #[arg(long, env = "BALSA_SERVICE_CIDR", default_value = "10.96.0.0/16")]
     pub service_cidr: String,
-    /// Name servers for pods, comma-separated [default: the tenth address of services, where this agent answers].
+    /// DNS servers for pods, comma-separated [default: the tenth address of the Service range, served by this agent].
     #[arg(long, env = "BALSA_CLUSTER_DNS", value_delimiter = ',')]
     pub cluster_dns: Vec<IpAddr>,
-    /// Do not answer at the name servers' addresses: a Service with pods behind it does.
+    /// Disable the built-in DNS server; a Service provides --cluster-dns instead.
     #[arg(long, env = "BALSA_DNS_ELSEWHERE")]
     pub dns_elsewhere: bool,
-    /// Domain of the cluster's names.
+    /// DNS domain of the cluster.
     #[arg(long, env = "BALSA_CLUSTER_DOMAIN", default_value = "cluster.local")]
     pub cluster_domain: String,
-    /// Most pods at a time [default: 110].
+    /// Maximum number of pods [default: 110].
     #[arg(long, env = "BALSA_MAX_PODS")]
     pub max_pods: Option<u32>,
-    /// Address to report; by default that of the interface of the default route.
+    /// IP address of the node [default: that of the default route's interface].
     #[arg(long, env = "BALSA_NODE_IP")]
     pub node_ip: Option<IpAddr>,
-    /// CPUs to report, where not the machine's: for hollow nodes.
+    /// CPU capacity to report instead of the machine's, for hollow nodes.
     #[arg(long, env = "BALSA_CPUS")]
     pub cpus: Option<u64>,
-    /// Memory of the node where it is not the machine's, `1Gi`: its pods together are held to it.
+    /// Memory capacity to report instead of the machine's, such as `1Gi`; enforced across all pods.
     #[arg(long, env = "BALSA_MEMORY", value_parser = bytes)]
     pub memory: Option<u64>,
     /// Labels for the Node object, `key=value`, comma-separated.
     #[arg(long, env = "BALSA_NODE_LABELS", value_delimiter = ',')]
     pub node_labels: Vec<String>,
-    /// Play this many nodes, NODE_NAME-0 and up, on the fake runtime. The identity must be one that may speak for all of
-    /// them, such as the administrator's. For benchmarks.
+    /// Simulate this many nodes, NODE_NAME-0 and up, on the fake runtime, for benchmarks. Needs an identity that is authorized
+    /// for all of them, such as the administrator's.
     #[arg(long, env = "BALSA_HOLLOW", value_name = "N", value_parser = clap::value_parser!(u32).range(1..=65_536))]
     pub hollow: Option<u32>,
-    /// Zones that hollow nodes are spread over.
+    /// Number of zones to spread hollow nodes over.
     #[arg(long, env = "BALSA_HOLLOW_ZONES", value_name = "N", default_value_t = 3)]
     pub hollow_zones: u32,
-    /// Watches of hollow nodes.
+    /// How hollow nodes watch pods.
     #[arg(long, env = "BALSA_HOLLOW_WATCHES", value_enum, default_value = "one")]
     pub hollow_watches: Watches,
-    /// Take all pods' containers away when asked to stop.
+    /// Remove all pod containers on SIGTERM.
     #[arg(long, env = "BALSA_DRAIN_ON_TERM")]
     pub drain_on_term: bool,
-    /// Images that are fetched at a time; 1: one after the other [default: 4].
+    /// Maximum number of parallel image pulls [default: 4].
     #[arg(long, env = "BALSA_MAX_PARALLEL_IMAGE_PULLS")]
     pub max_parallel_image_pulls: Option<i64>,
-    /// Sysctls that pods may set although they are not safe, comma-separated; `*` at the end for all that begin so.
+    /// Unsafe sysctls that pods may set, comma-separated; a trailing `*` matches a prefix.
     #[arg(long, env = "BALSA_ALLOWED_UNSAFE_SYSCTLS", value_delimiter = ',')]
     pub allowed_unsafe_sysctls: Vec<String>,
-    /// Longest wait before a container that crashes is started again, 1s to 5m; without a unit seconds [default: 5m].
+    /// Maximum restart back-off of a crashing container, 1s to 5m; a bare number is seconds [default: 5m].
     #[arg(long, env = "BALSA_MAX_CONTAINER_RESTART_PERIOD", value_parser = balsa_api::duration::parse_or_seconds)]
     pub max_container_restart_period: Option<std::time::Duration>,
-    /// Bytes of one file of a container's log, after which the next begins [default: 10Mi].
+    /// Size in bytes at which a container log is rotated [default: 10Mi].
     #[arg(long, env = "BALSA_CONTAINER_LOG_MAX_BYTES")]
     pub container_log_max_bytes: Option<u64>,
-    /// Files of a container's log that are kept [default: 5].
+    /// Maximum number of log files per container [default: 5].
     #[arg(long, env = "BALSA_CONTAINER_LOG_MAX_FILES")]
     pub container_log_max_files: Option<i64>,
     /// What a KubeletConfiguration says elsewhere.

@@ -48,7 +48,7 @@ pub async fn run(mut wanted: watch::Receiver<Option<Links>>, root: PathBuf, stop
         let made = tokio::task::spawn_blocking(move || links.map_or(Ok(()), |links| carry_out(&folder, &links))).await;
         let failed = match made {
             Ok(Err(error)) => {
-                tracing::warn!(%error, "links to containers' logs not made, to be tried again");
+                tracing::warn!(%error, "cannot create container log links, retrying");
                 true
             }
             _ => false,

@@ -180,7 +180,7 @@ pub async fn run(config: Config, asked: CancellationToken) -> anyhow::Result<()>
     }
     let shutdown_on_term = config.node.shutdown_on_term;
     tasks.spawn("shutdown", async move { upkeep::stop_when_asked(&agent, shutdown_on_term, asked, stop).await });
-    tracing::info!(node = config.node_name, port, "node agent runs");
+    tracing::info!(node = config.node_name, port, "node agent started");
 
     let result = tasks.join().await;
     if config.drain_on_term {

@@ -116,7 +116,7 @@ impl Upkeep {
                 }
                 Ok(()) => {}
                 Err(error) => {
-                    tracing::warn!(%error, "the node's control groups are not limited, to be tried again");
+                    tracing::warn!(%error, "cannot set node cgroup limits, retrying");
                     if enforced != Some(false) {
                         let text = format!("Failed to update Node Allocatable Limits: {error}");
                         self.agent.event(EventType::Warning, "FailedNodeAllocatableEnforcement", &text);
@@ -141,7 +141,7 @@ pub(crate) async fn stop_when_asked(
     stop: CancellationToken,
 ) -> anyhow::Result<()> {
     let power = SignalKind::from_raw(nix::sys::signal::Signal::SIGPWR as i32);
-    let mut power = signal(power).context("listening for SIGPWR")?;
+    let mut power = signal(power).context("cannot install the SIGPWR handler")?;
     let enabled = !agent.settings.shutdown.is_empty();
     tokio::select! {
         () = stop.cancelled() => return Ok(()),

@@ -127,11 +127,11 @@ async fn write_one(client: &Client, pod: &PodInfo, waiting: &Waiting) -> bool {
         // Gone, or another pod of the same name.
         Err(error) if error.is_not_found() || error.is_conflict() => true,
         Err(error) if error.is_retryable() => {
-            tracing::debug!(pod = pod.key(), %error, "cannot write the condition yet");
+            tracing::debug!(pod = pod.key(), %error, "cannot update pod condition, retrying");
             false
         }
         Err(error) => {
-            tracing::warn!(pod = pod.key(), %error, "the apiserver refused the condition");
+            tracing::warn!(pod = pod.key(), %error, "pod condition update rejected");
             true
         }
     }

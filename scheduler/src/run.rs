@@ -25,16 +25,16 @@ use crate::metrics::Metrics;
 #[derive(Debug, Clone, clap::Parser)]
 #[command(name = "balsa-scheduler", about = "Decides which node each pod goes to")]
 pub struct Config {
-    /// Name of this copy, for people.
+    /// Name of this replica, used in logs and leader election.
     #[arg(long, env = "BALSA_NAME", default_value = "scheduler1")]
     pub name: String,
     /// The apiservers' component ports: https://HOST:6444, separated by commas.
     #[arg(long, env = "BALSA_APISERVERS", value_delimiter = ',', required = true)]
     pub apiservers: Vec<String>,
-    /// Where health and metrics are served.
+    /// Listen address for health checks and metrics.
     #[arg(long, env = "BALSA_LISTEN", default_value = "0.0.0.0:10259")]
     pub listen: SocketAddr,
-    /// Where explanations are served.
+    /// Listen address for scheduling explanations (`balsa why`), gRPC.
     #[arg(long, env = "BALSA_LISTEN_GRPC", default_value = "0.0.0.0:10260")]
     pub listen_grpc: SocketAddr,
     /// A KubeSchedulerConfiguration (kubescheduler.config.k8s.io/v1): profiles, plugins, weights, arguments.
@@ -124,7 +124,7 @@ pub async fn run(config: Config, stop: CancellationToken) -> anyhow::Result<()> 
             explanations.leading(false);
         }
     });
-    tracing::debug!(user = identity::names::SCHEDULER, "competing for the lease");
+    tracing::debug!(user = identity::names::SCHEDULER, "starting leader election");
     let mut tasks = Tasks::new(&stop);
     tasks.spawn("metrics-server", observing);
     tasks.spawn("explain-server", explaining);

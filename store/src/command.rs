@@ -88,14 +88,14 @@ fn tagged(tag: u8, message: &impl Message) -> Bytes {
 
 fn split(mut data: Bytes) -> Result<(u8, Bytes), Fault> {
     if data.is_empty() {
-        return Err(Fault("an empty message where a kind was expected".to_owned()));
+        return Err(Fault("empty message: missing type tag".to_owned()));
     }
     let body = data.split_off(1);
     Ok((data[0], body))
 }
 
 fn part<M: Message + Default>(body: Bytes) -> Result<M, Fault> {
-    M::decode(body).map_err(|error| Fault(format!("a message that cannot be decoded: {error}")))
+    M::decode(body).map_err(|error| Fault(format!("cannot decode message: {error}")))
 }
 
 impl Command {
@@ -133,7 +133,7 @@ impl Command {
             10 => Self::Publish(part(body)?),
             11 => Self::Downgrade(part(body)?),
             12 => unsigned(part(body)?)?,
-            _ => return Err(Fault(format!("a command of the unknown kind {tag}"))),
+            _ => return Err(Fault(format!("unknown command type {tag}"))),
         })
     }
 
@@ -265,7 +265,7 @@ impl Outcome {
             6 => Self::Revoke(part(body)?),
             7 => Self::Alarm(part(body)?),
             8 => Self::Done(part(body)?),
-            _ => return Err(Fault(format!("an outcome of the unknown kind {tag}"))),
+            _ => return Err(Fault(format!("unknown outcome type {tag}"))),
         })
     }
 }

@@ -19,31 +19,31 @@ pub struct Config {
     /// This replica's name; must be in --initial-cluster.
     #[arg(long, env = "BALSA_NAME", default_value = "store1")]
     pub name: String,
-    /// Where everything is kept.
+    /// Data directory.
     #[arg(long, env = "BALSA_DATA_DIR")]
     pub data_dir: PathBuf,
-    /// etcd v3 gRPC for clients.
+    /// Listen address for clients (etcd v3 gRPC).
     #[arg(long, env = "BALSA_LISTEN_CLIENT", default_value = "127.0.0.1:2379")]
     pub listen_client: SocketAddr,
-    /// Raft for the other replicas.
+    /// Listen address for Raft peers.
     #[arg(long, env = "BALSA_LISTEN_PEER", default_value = "127.0.0.1:2380")]
     pub listen_peer: SocketAddr,
-    /// /metrics and /health.
+    /// Listen address for /metrics and /health.
     #[arg(long, env = "BALSA_LISTEN_METRICS", default_value = "127.0.0.1:2381")]
     pub listen_metrics: SocketAddr,
-    /// How clients reach this replica; shown to them, default the listening address.
+    /// Client URL to advertise [default: the listen address].
     #[arg(long, env = "BALSA_ADVERTISE_CLIENT", value_name = "URL")]
     pub advertise_client: Option<String>,
-    /// How the other replicas reach this one; default its entry in --initial-cluster.
+    /// Peer URL to advertise [default: this member's entry in --initial-cluster].
     #[arg(long, env = "BALSA_ADVERTISE_PEER", value_name = "URL")]
     pub advertise_peer: Option<String>,
-    /// All replicas of a new cluster: NAME=PEER_URL,...; default this one alone.
+    /// Members of a new cluster: NAME=PEER_URL,... [default: only this member].
     #[arg(long, env = "BALSA_INITIAL_CLUSTER", default_value = "")]
     pub initial_cluster: String,
-    /// Whether this replica begins a new cluster or joins an existing one, to which it was added by `member add`.
+    /// Whether to bootstrap a new cluster or join an existing one after `member add`.
     #[arg(long, env = "BALSA_INITIAL_CLUSTER_STATE", default_value = "new")]
     pub initial_cluster_state: ClusterState,
-    /// Keeps clusters with the same names apart.
+    /// Token that distinguishes clusters with the same member names.
     #[arg(long, env = "BALSA_CLUSTER_TOKEN", default_value = "balsa")]
     pub cluster_token: String,
     /// Where it reports what it does.
@@ -55,72 +55,69 @@ pub struct Config {
     /// Identity; without it everything is plaintext and only loopback addresses are listened on.
     #[command(flatten)]
     pub tls: Option<TlsFiles>,
-    /// How often a leader says that it is there, milliseconds.
+    /// Heartbeat interval, milliseconds.
     #[arg(long, env = "BALSA_HEARTBEAT_INTERVAL", default_value_t = 150)]
     pub heartbeat_interval: u64,
-    /// Shortest time without a leader after which one is elected, milliseconds; the longest is twice that.
+    /// Election timeout, milliseconds; randomized up to twice this value.
     #[arg(long, env = "BALSA_ELECTION_TIMEOUT", default_value_t = 800)]
     pub election_timeout: u64,
-    /// Log entries after which a snapshot is taken and the log before it cut.
+    /// Number of log entries that triggers a snapshot and log truncation.
     #[arg(long, env = "BALSA_SNAPSHOT_COUNT", default_value_t = 50_000)]
     pub snapshot_count: u64,
-    /// Log entries that are kept in front of a snapshot, for replicas that were away shortly.
+    /// Number of log entries kept before a snapshot, so that slow followers can catch up.
     #[arg(long, env = "BALSA_SNAPSHOT_CATCHUP_ENTRIES", default_value_t = 5_000)]
     pub snapshot_catchup_entries: u64,
-    /// Size of the log, bytes, above which a snapshot is taken and the log cut to half of it, whatever the number of entries.
-    /// A quarter of the state's size counts where that is more [default: 16 MiB; 1 GiB with --memory-profile server].
+    /// Log size in bytes that triggers a snapshot and truncation to half that size. A quarter of the state's size applies if that
+    /// is larger [default: 16 MiB; 1 GiB with --memory-profile server].
     #[arg(long, env = "BALSA_MAX_LOG_BYTES", value_parser = clap::value_parser!(u64).range(1 << 20..))]
     pub max_log_bytes: Option<u64>,
-    /// Largest request, bytes.
+    /// Maximum request size, bytes.
     #[arg(long, env = "BALSA_MAX_REQUEST_BYTES", default_value_t = 1_572_864)]
     pub max_request_bytes: usize,
-    /// Most operations in a transaction.
+    /// Maximum number of operations in a transaction.
     #[arg(long, env = "BALSA_MAX_TXN_OPS", default_value_t = 128)]
     pub max_txn_ops: usize,
-    /// Size of the state, bytes, above which only reads, deletions and compactions are let in and the alarm NOSPACE is
-    /// raised; 0: 2 GiB, negative: no limit.
+    /// Database size in bytes above which the NOSPACE alarm is raised and only reads, deletes and compactions are accepted; 0: 2
+    /// GiB, negative: no limit.
     #[arg(long, env = "BALSA_QUOTA_BACKEND_BYTES", default_value_t = 0, allow_negative_numbers = true)]
     pub quota_backend_bytes: i64,
-    /// Most learners at one time.
+    /// Maximum number of learners.
     #[arg(long, env = "BALSA_MAX_LEARNERS", default_value_t = 1)]
     pub max_learners: usize,
-    /// Whether changes of the membership that would cost the majority are refused.
+    /// Reject membership changes that would lose quorum.
     #[arg(long, env = "BALSA_STRICT_RECONFIG_CHECK", default_value_t = true, action = clap::ArgAction::Set)]
     pub strict_reconfig_check: bool,
-    /// How often the time left to long leases is noted for the next leader, seconds; 0: never.
+    /// Interval for checkpointing the remaining TTL of long leases, seconds; 0 disables it.
     #[arg(long, env = "BALSA_LEASE_CHECKPOINT_INTERVAL", default_value_t = 300)]
     pub lease_checkpoint_interval: u64,
-    /// What --auto-compaction-retention counts.
+    /// How --auto-compaction-retention is interpreted.
     #[arg(long, env = "BALSA_AUTO_COMPACTION_MODE", default_value = "periodic")]
     pub auto_compaction_mode: compaction::plan::Mode,
-    /// How much history is kept when it is compacted by itself: a time (10m; without a unit hours) or a number of
-    /// revisions; 0: nothing is compacted by itself.
+    /// History that auto-compaction keeps: a duration (10m; a bare number is hours) or a number of revisions; 0 disables it.
     #[arg(long, env = "BALSA_AUTO_COMPACTION_RETENTION", default_value = "0")]
     pub auto_compaction_retention: String,
-    /// Compare the own data with the peers' before anybody is served, and refuse to start when it differs.
+    /// Compare data hashes with the peers before serving clients, and refuse to start on a mismatch.
     #[arg(long, alias = "experimental-initial-corrupt-check", env = "BALSA_INITIAL_CORRUPT_CHECK",
           default_value_t = false, default_missing_value = "true", num_args = 0..=1, require_equals = true,
           action = clap::ArgAction::Set)]
     pub initial_corrupt_check: bool,
-    /// How often the leader compares the members' data and raises the alarm CORRUPT for who differs, such as 1h; 0:
-    /// never.
+    /// Interval of the leader's corruption check, such as 1h; a mismatch raises the CORRUPT alarm; 0 disables it.
     #[arg(long, alias = "experimental-corrupt-check-time", env = "BALSA_CORRUPT_CHECK_TIME", default_value = "0",
           value_parser = duration::parse)]
     pub corrupt_check_time: Duration,
-    /// What kind of tokens clients get when they log in: simple, or
-    /// jwt,sign-method=METHOD,priv-key=FILE,pub-key=FILE,ttl=10m. All members need the same.
+    /// Auth token type: simple, or jwt,sign-method=METHOD,priv-key=FILE,pub-key=FILE,ttl=10m. Must be the same on all members.
     #[arg(long, env = "BALSA_AUTH_TOKEN", default_value = "simple")]
     pub auth_token: String,
-    /// The cost of passwords' bcrypt, 4 to 31; each more takes twice the time.
+    /// bcrypt cost for passwords, 4 to 31; each step doubles the time.
     #[arg(long, env = "BALSA_BCRYPT_COST", default_value_t = 10, value_parser = clap::value_parser!(u32).range(4..=31))]
     pub bcrypt_cost: u32,
-    /// Writes that may wait for their commit; more are refused.
+    /// Maximum number of uncommitted writes; more are rejected.
     #[arg(long, env = "BALSA_MAX_PENDING_WRITES", default_value_t = 10_000)]
     pub max_pending_writes: usize,
-    /// How long a request waits for a leader and for its commit, milliseconds.
+    /// Timeout for a request to find a leader and commit, milliseconds.
     #[arg(long, env = "BALSA_REQUEST_TIMEOUT", default_value_t = 7_000)]
     pub request_timeout: u64,
-    /// How often a watcher that asked for it hears that nothing happened; without a unit seconds.
+    /// Interval of watch progress notifications; a bare number is seconds.
     #[arg(long, env = "BALSA_WATCH_PROGRESS_NOTIFY_INTERVAL", default_value = "10m", value_parser = duration::parse_or_seconds)]
     pub watch_progress_notify_interval: Duration,
 }
@@ -128,9 +125,9 @@ pub struct Config {
 /// Whether there is a cluster already.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
 pub enum ClusterState {
-    /// No: all of --initial-cluster begin it.
+    /// Bootstrap a cluster from --initial-cluster.
     New,
-    /// Yes: this replica asks the others in --initial-cluster who it is.
+    /// Join the running members in --initial-cluster.
     Existing,
 }
 

@@ -49,7 +49,7 @@ pub fn read(root: &Path) -> anyhow::Result<Option<Identity>> {
 pub fn write(root: &Path, identity: &Identity) -> anyhow::Result<()> {
     disk::make_dir(root).with_context(|| format!("cannot make {}", root.display()))?;
     let path = root.join(FILE);
-    let stored = serde_json::to_vec_pretty(identity).context("an identity that cannot be encoded")?;
+    let stored = serde_json::to_vec_pretty(identity).context("cannot encode the member identity")?;
     disk::replace_file(&path, &stored).with_context(|| format!("cannot write {}", path.display()))
 }
 

@@ -60,8 +60,8 @@ pub(crate) async fn serve_clients(
     health.set_service_status("", tonic_health::ServingStatus::Serving).await;
     let described =
         || tonic_reflection::server::Builder::configure().register_encoded_file_descriptor_set(balsa_proto::etcd::DESCRIPTORS);
-    let reflection = described().build_v1().context("the services cannot be described")?;
-    let older_reflection = described().build_v1alpha().context("the services cannot be described")?;
+    let reflection = described().build_v1().context("cannot load the gRPC service descriptors")?;
+    let older_reflection = described().build_v1alpha().context("cannot load the gRPC service descriptors")?;
     let stop = replica.stop().clone();
     let mut routes = Routes::new(health_service);
     routes = routes

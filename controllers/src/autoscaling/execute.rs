@@ -132,7 +132,7 @@ impl Reconciler for Autoscaling {
         };
         if let Err(error) = self.look(key, &hpa).await {
             // At the period, whatever happened: the metrics are no fresher before.
-            tracing::warn!(controller = Self::NAME, %key, %error, "the status was not written");
+            tracing::warn!(controller = Self::NAME, %key, %error, "cannot update autoscaler status");
         }
         Ok(Some(self.settings.period()))
     }

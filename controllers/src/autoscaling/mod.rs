@@ -25,19 +25,19 @@ use self::replicas::Youth;
 /// The flags of kube-controller-manager that are about autoscaling. A duration without a unit is in seconds.
 #[derive(Debug, Clone, Copy, Args)]
 pub struct Settings {
-    /// How often each autoscaler is looked at.
+    /// How often each autoscaler is reconciled.
     #[arg(long, env = "BALSA_HORIZONTAL_POD_AUTOSCALER_SYNC_PERIOD", default_value = "15s", value_parser = parse_or_seconds)]
     pub horizontal_pod_autoscaler_sync_period: Duration,
-    /// A recommendation must have been low for this long before it is followed down.
+    /// Stabilization window for scaling down.
     #[arg(long, env = "BALSA_HORIZONTAL_POD_AUTOSCALER_DOWNSCALE_STABILIZATION", default_value = "5m", value_parser = parse_or_seconds)]
     pub horizontal_pod_autoscaler_downscale_stabilization: Duration,
-    /// Smaller differences from the target are let be.
+    /// Minimum relative deviation from the target that triggers scaling.
     #[arg(long, env = "BALSA_HORIZONTAL_POD_AUTOSCALER_TOLERANCE", default_value_t = 0.1)]
     pub horizontal_pod_autoscaler_tolerance: f64,
-    /// How long a pod's CPU is not taken for its load after its start.
+    /// Period after a pod's start in which its CPU samples may be skipped.
     #[arg(long, env = "BALSA_HORIZONTAL_POD_AUTOSCALER_CPU_INITIALIZATION_PERIOD", default_value = "5m", value_parser = parse_or_seconds)]
     pub horizontal_pod_autoscaler_cpu_initialization_period: Duration,
-    /// A pod that becomes unready within this time of its start was never ready.
+    /// Period after a pod's start in which readiness changes count as initial readiness.
     #[arg(long, env = "BALSA_HORIZONTAL_POD_AUTOSCALER_INITIAL_READINESS_DELAY", default_value = "30s", value_parser = parse_or_seconds)]
     pub horizontal_pod_autoscaler_initial_readiness_delay: Duration,
 }

@@ -32,7 +32,7 @@ impl Requests {
     /// Runs until `stop`. Without an authority nothing is done.
     pub async fn run(context: Context, settings: Settings, stop: CancellationToken) {
         let Some(authority) = settings.authority() else {
-            tracing::info!("no authority to sign with (--cluster-signing-cert-file): signing requests are left alone");
+            tracing::info!("certificate signing is disabled: --cluster-signing-cert-file is not set");
             return stop.cancelled().await;
         };
         tokio::select! {
@@ -78,7 +78,7 @@ impl Requests {
         }
         if !approvals.is_empty() {
             let name = request.metadata.name.as_deref().unwrap_or_default();
-            tracing::info!(request = name, "a node agent's request whose sender may not make it");
+            tracing::info!(request = name, "not approving node certificate request: requester is not authorized");
         }
         Ok(())
     }

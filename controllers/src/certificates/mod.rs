@@ -19,13 +19,13 @@ use clap::Args;
 /// The flags of kube-controller-manager that are about signing.
 #[derive(Debug, Clone, Default, Args)]
 pub struct Settings {
-    /// The authority's certificate, PEM.
+    /// CA certificate for signing certificate requests, PEM.
     #[arg(long, env = "BALSA_CLUSTER_SIGNING_CERT_FILE", value_name = "FILE", requires = "cluster_signing_key_file")]
     pub cluster_signing_cert_file: Option<PathBuf>,
-    /// Its key, PEM.
+    /// Private key of the signing CA, PEM.
     #[arg(long, env = "BALSA_CLUSTER_SIGNING_KEY_FILE", value_name = "FILE", requires = "cluster_signing_cert_file")]
     pub cluster_signing_key_file: Option<PathBuf>,
-    /// Certificates are valid for this long at most; without a unit hours.
+    /// Maximum validity of signed certificates; a bare number is hours.
     #[arg(long, env = "BALSA_CLUSTER_SIGNING_DURATION", default_value = "8760h", value_parser = balsa_api::duration::parse_or_hours)]
     pub cluster_signing_duration: Duration,
 }

@@ -144,7 +144,7 @@ impl GarbageCollector {
         };
         if !self.feed.learning.is_empty() {
             // There may be dependents among them, which would be taken for garbage once their owner is gone.
-            tracing::info!(resource = %owner.served.resource, name = owner.name, "its dependents have to wait: not all kinds are known");
+            tracing::info!(resource = %owner.served.resource, name = owner.name, "postponing garbage collection of dependents: not all resources are synced");
             return Ok(Some(STILL_LEARNING));
         }
         let why = because(format!("{} {} leaves its dependents", owner.served.resource, owner.name), &owner);

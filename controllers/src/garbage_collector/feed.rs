@@ -140,7 +140,7 @@ impl Feed {
         let mut learning = Some(learning);
         let known = async {
             if tokio::time::timeout(PATIENCE, informer.synced()).await.is_err() {
-                tracing::warn!(resource = %served.resource, "it cannot be followed: collecting garbage without it");
+                tracing::warn!(resource = %served.resource, "cannot watch resource; garbage collection continues without it");
                 drop(learning.take());
                 informer.synced().await;
             }

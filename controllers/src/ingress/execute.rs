@@ -52,7 +52,7 @@ impl Ingresses {
         workers.feed(&context.services, |_| vec![ALL.to_owned()]);
         let controller = Arc::new(Self { context: context.clone() });
         if let Err(error) = controller.make(&resource("networking.k8s.io", "ingressclasses"), "", objects::class()).await {
-            tracing::warn!(%error, "the IngressClass is not made, to be tried again by the next leader");
+            tracing::warn!(%error, "cannot create IngressClass; the next leader will retry");
         }
         workers.run(controller, 1, &context.metrics, &stop).await;
     }

@@ -20,16 +20,16 @@ const EXCLUDED: &str = "node.kubernetes.io/exclude-disruption";
 #[derive(Debug, Clone, Copy, PartialEq, Args)]
 #[group(skip)]
 pub struct Rates {
-    /// Nodes per second and zone that lose their pods.
+    /// Failed nodes per second and zone from which pods are evicted.
     #[arg(long, env = "BALSA_NODE_EVICTION_RATE", default_value_t = 0.1)]
     pub node_eviction_rate: f64,
-    /// The same in a zone where most nodes are lost, if it is large.
+    /// Eviction rate in a large unhealthy zone.
     #[arg(long, env = "BALSA_SECONDARY_NODE_EVICTION_RATE", default_value_t = 0.01)]
     pub secondary_node_eviction_rate: f64,
-    /// A zone with more nodes than this is large.
+    /// Number of nodes above which a zone counts as large.
     #[arg(long, env = "BALSA_LARGE_CLUSTER_SIZE_THRESHOLD", default_value_t = 50)]
     pub large_cluster_size_threshold: usize,
-    /// Most nodes of a zone are lost where this share is, and at least three are.
+    /// Fraction of not-ready nodes (at least three) at which a zone is unhealthy.
     #[arg(long, env = "BALSA_UNHEALTHY_ZONE_THRESHOLD", default_value_t = 0.55)]
     pub unhealthy_zone_threshold: f64,
 }

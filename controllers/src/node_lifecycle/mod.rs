@@ -31,10 +31,10 @@ use clap::Args;
 #[derive(Debug, Clone, Copy, Args)]
 #[group(skip)]
 pub struct Settings {
-    /// A node that is silent for longer than this is taken for lost.
+    /// Time without a heartbeat after which a node is marked unreachable.
     #[arg(long, env = "BALSA_NODE_MONITOR_GRACE_PERIOD", default_value = "50s", value_parser = parse_or_seconds)]
     pub node_monitor_grace_period: Duration,
-    /// The same for a node that was never heard of.
+    /// Time that a new node has to send its first heartbeat.
     #[arg(long, env = "BALSA_NODE_STARTUP_GRACE_PERIOD", default_value = "1m", value_parser = parse_or_seconds)]
     pub node_startup_grace_period: Duration,
     /// How fast lost nodes are given up.

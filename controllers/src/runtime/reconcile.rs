@@ -117,9 +117,9 @@ async fn reconcile_one<R: Reconciler>(reconciler: &R, queue: &WorkQueue<R::Key>,
         }
         Err(error) => {
             if error.is_conflict() {
-                tracing::debug!(controller = R::NAME, %key, %error, "somebody else wrote: observing again");
+                tracing::debug!(controller = R::NAME, %key, %error, "write conflict, requeueing");
             } else {
-                tracing::warn!(controller = R::NAME, %key, %error, "reconciling failed; trying again");
+                tracing::warn!(controller = R::NAME, %key, %error, "reconcile failed, retrying");
             }
             queue.add_rate_limited(key.clone());
         }

@@ -79,7 +79,7 @@ impl Server {
         loop {
             match bind(SocketAddr::from((address, port))).await {
                 Ok((udp, tcp)) => {
-                    tracing::info!(%address, port, "cluster DNS listens");
+                    tracing::info!(%address, port, "cluster DNS listening");
                     let serving = async { tokio::join!(self.clone().serve_udp(udp), self.clone().serve_tcp(tcp)) };
                     tokio::select! {
                         _ = serving => {}
@@ -87,7 +87,7 @@ impl Server {
                     }
                 }
                 Err(error) if !told => {
-                    tracing::warn!(%address, port, %error, "cluster DNS cannot listen yet");
+                    tracing::warn!(%address, port, %error, "cluster DNS cannot listen, retrying");
                     told = true;
                 }
                 Err(_) => {}
@@ -108,7 +108,7 @@ impl Server {
                 Ok(received) => received,
                 // An ICMP error about an earlier answer.
                 Err(error) if error.kind() == std::io::ErrorKind::ConnectionRefused => continue,
-                Err(error) => return tracing::warn!(%error, "DNS socket"),
+                Err(error) => return tracing::warn!(%error, "DNS socket error"),
             };
             let Some(message) = buffer.get(..length) else { continue };
             match self.at_once(message, Transport::Udp) {
@@ -134,7 +134,7 @@ impl Server {
             let stream = match listener.accept().await {
                 Ok((stream, _)) => stream,
                 Err(error) => {
-                    tracing::warn!(%error, "DNS connection");
+                    tracing::warn!(%error, "DNS connection error");
                     tokio::time::sleep(Duration::from_millis(100)).await;
                     continue;
                 }
@@ -238,9 +238,9 @@ impl Server {
                 .await;
                 match answer {
                     Ok(Ok(answer)) if wire::answers_to(&answer, id, query) => return Some(wire::with_id(answer, query.id)),
-                    Ok(Ok(_)) => tracing::debug!(%resolver, "an answer to another question"),
-                    Ok(Err(error)) => tracing::debug!(%resolver, %error, "resolver does not answer"),
-                    Err(_) => tracing::debug!(%resolver, "resolver does not answer in time"),
+                    Ok(Ok(_)) => tracing::debug!(%resolver, "upstream response does not match the query"),
+                    Ok(Err(error)) => tracing::debug!(%resolver, %error, "upstream DNS query failed"),
+                    Err(_) => tracing::debug!(%resolver, "upstream DNS query timed out"),
                 }
             }
         }

@@ -192,7 +192,7 @@ impl Layout {
         if let Some(slices) = &self.slices {
             // It ends by itself with the last container; one that an earlier version made does not.
             if let Err(error) = slices.stop(parent, self.is_there(parent)) {
-                tracing::warn!(slice = parent, %error, "the pod's slice could not be stopped");
+                tracing::warn!(slice = parent, %error, "cannot stop pod slice");
             }
             return;
         }
@@ -204,7 +204,7 @@ impl Layout {
                 return;
             }
         }
-        tracing::debug!(parent, "the pod's control group is still in use");
+        tracing::debug!(parent, "pod cgroup is still in use");
     }
 
     /// The same for one whose containers' groups may be left too: an engine that was killed while it made a container leaves its

@@ -42,7 +42,7 @@ impl Docker {
             }
             self.remove(&id).await?;
         }
-        Err(RuntimeError::Create(format!("another call is making and removing {name}")))
+        Err(RuntimeError::Create(format!("{name} is being created and removed concurrently")))
     }
 
     /// Starts it unless it has run before: one restart count is one start.

@@ -22,10 +22,8 @@ pub fn from_engine(op: Op, error: EngineError) -> RuntimeError {
     match error {
         EngineError::DockerResponseServerError { status_code, message } => from_status(op, status_code, &message),
         EngineError::DockerStreamError { error } => from_status(op, 500, &error),
-        EngineError::JsonDataError { message, .. } => {
-            RuntimeError::Other(format!("the engine's answer is not understood: {message}"))
-        }
-        EngineError::JsonSerdeError { err } => RuntimeError::Other(format!("the engine's answer is not understood: {err}")),
+        EngineError::JsonDataError { message, .. } => RuntimeError::Other(format!("invalid response from Docker: {message}")),
+        EngineError::JsonSerdeError { err } => RuntimeError::Other(format!("invalid response from Docker: {err}")),
         // What is left is the way to the engine: a socket that is not there, a connection cut, no answer in time.
         other => RuntimeError::Unavailable(error_chain(&other)),
     }

@@ -74,7 +74,7 @@ impl Docker {
                 () = sender.closed() => return,
             };
             let Some(Ok(frame)) = frame else {
-                tracing::debug!("the engine's event stream has ended");
+                tracing::debug!("Docker event stream ended");
                 return;
             };
             buffer.extend_from_slice(frame.data_ref().map_or(&[][..], |data| data));
@@ -156,7 +156,7 @@ fn next_event(buffer: &mut BytesMut) -> Option<EngineEvent> {
         let line = buffer.split_to(end + 1);
         match serde_json::from_slice(&line) {
             Ok(event) => return Some(event),
-            Err(error) => tracing::debug!(%error, "an event of the engine is not understood"),
+            Err(error) => tracing::debug!(%error, "cannot parse Docker event"),
         }
     }
 }

@@ -114,7 +114,7 @@ impl Docker {
                 }
             }
             Ok(Some(pid)) => {
-                tracing::warn!(pid, exec, "process is not seen here: run the agent in the host's pid namespace");
+                tracing::warn!(pid, exec, "process not visible: run the agent in the host's PID namespace");
             }
             Ok(None) => {}
             Err(error) => tracing::warn!(exec, %error, "timed-out exec could not be found"),
@@ -165,7 +165,7 @@ async fn read_output(streams: &mut Hijacked, output: &mut Vec<u8>) -> RuntimeRes
         }
         chunk.clear();
         let read = streams.stream.read_buf(&mut chunk).await;
-        match read.map_err(|error| RuntimeError::Unavailable(format!("the stream of an exec broke off: {error}")))? {
+        match read.map_err(|error| RuntimeError::Unavailable(format!("exec stream failed: {error}")))? {
             0 => return Ok(()),
             _ => demultiplexer.push(&chunk),
         }
@@ -248,15 +248,15 @@ async fn forward_outputs(
     loop {
         while let Some(piece) = demultiplexer.next_piece() {
             if outputs.send(piece.output).await.is_err() {
-                return Err(RuntimeError::Other("nobody reads the output any more".to_owned()));
+                return Err(RuntimeError::Other("the client stopped reading the output".to_owned()));
             }
         }
         chunk.clear();
         let read = tokio::select! {
             read = reader.read_buf(&mut chunk) => read,
-            () = outputs.closed() => return Err(RuntimeError::Other("nobody reads the output any more".to_owned())),
+            () = outputs.closed() => return Err(RuntimeError::Other("the client stopped reading the output".to_owned())),
         };
-        match read.map_err(|error| RuntimeError::Unavailable(format!("the stream broke off: {error}")))? {
+        match read.map_err(|error| RuntimeError::Unavailable(format!("stream failed: {error}")))? {
             0 => return Ok(()),
             _ => demultiplexer.push(&chunk),
         }

@@ -44,14 +44,14 @@ impl Holder {
 /// # Errors
 /// When the holder does not run, or this process may not enter its namespace.
 pub fn join(socket: &Path, name: &str) -> anyhow::Result<()> {
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().context("a runtime")?;
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().context("cannot start the async runtime")?;
     let holder = runtime.block_on(running(socket, name))?;
     drop(runtime);
     let Ok(theirs) = Identity::of(holder.pid) else {
         tracing::warn!(holder = name, "the host's processes are not visible: staying in this network namespace");
         return Ok(());
     };
-    if theirs == Identity::of_self().context("this process's network namespace")? {
+    if theirs == Identity::of_self().context("cannot read this process's network namespace")? {
         return Ok(());
     }
     let path = format!("/proc/{}/ns/net", holder.pid);
@@ -80,14 +80,11 @@ async fn running(socket: &Path, name: &str) -> anyhow::Result<Holder> {
             Err(error) => error,
         };
         if !logged {
-            tracing::info!(holder = name, problem, "waiting for the container that holds the node's network");
+            tracing::info!(holder = name, problem, "waiting for the node network container");
             logged = true;
         }
         if tokio::time::Instant::now() > deadline {
-            bail!(
-                "the container {name}, which holds the node's network, is not there after {} s: {problem}",
-                START_TIMEOUT.as_secs()
-            );
+            bail!("node network container {name} is not running after {} s: {problem}", START_TIMEOUT.as_secs());
         }
         tokio::time::sleep(Duration::from_millis(200)).await;
     }
@@ -112,7 +109,7 @@ pub async fn watch(socket: &Path, holder: &str, stop: CancellationToken) -> anyh
         }
         let Some(engine) = &kept else { continue };
         if is_elsewhere(engine, holder).await? {
-            bail!("{holder} has a new network namespace: ending, to be started again in it");
+            bail!("{holder} has a new network namespace: exiting to restart in it");
         }
     }
 }

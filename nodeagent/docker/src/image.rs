@@ -50,7 +50,7 @@ impl Docker {
         let options = CreateImageOptionsBuilder::new().from_image(&repository).tag(&tag).build();
         follow(api.create_image(Some(options), None, auth.map(credentials)), progress).await?;
         let pulled = self.find_image(name).await?;
-        pulled.ok_or_else(|| RuntimeError::Pull(format!("{name} was fetched but is not in the engine's store")))
+        pulled.ok_or_else(|| RuntimeError::Pull(format!("{name} was pulled but is not in Docker's image store")))
     }
 }
 

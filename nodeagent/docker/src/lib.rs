@@ -289,7 +289,7 @@ impl Docker {
         let result = match tokio::time::timeout(deadline, call).await {
             Ok(Ok(value)) => return Ok(value),
             Ok(Err(error)) => error::from_engine(op, error),
-            Err(_) => RuntimeError::Unavailable(format!("the engine did not answer in {deadline:?}")),
+            Err(_) => RuntimeError::Unavailable(format!("Docker request timed out after {deadline:?}")),
         };
         if matches!(result, RuntimeError::Unavailable(_)) {
             self.inner.was_away.store(true, Ordering::Relaxed);
@@ -312,7 +312,7 @@ impl Docker {
             && error::wants_sys_resource(message)
             && self.inner.sys_resource.swap(false, Ordering::Relaxed)
         {
-            tracing::warn!(%message, "no CAP_SYS_RESOURCE here: privileged containers and OOM scores get less");
+            tracing::warn!(%message, "CAP_SYS_RESOURCE is unavailable: privileged containers and OOM scores are restricted");
         }
     }
 

@@ -121,7 +121,7 @@ async fn next_data(body: &mut Incoming, sender: &mpsc::Sender<RuntimeResult<Outp
     match frame.transpose() {
         Ok(frame) => Ok(frame.map(|frame| frame.into_data().unwrap_or_default())),
         Err(error) => {
-            let error = RuntimeError::Unavailable(format!("the log broke off: {error}"));
+            let error = RuntimeError::Unavailable(format!("log stream failed: {error}"));
             let _ = sender.send(Err(error)).await;
             Err(())
         }

@@ -52,7 +52,7 @@ impl Pulled {
         let fresh = file.with_extension("new");
         let saved = std::fs::write(&fresh, text).and_then(|()| std::fs::rename(&fresh, file));
         if let Err(error) = saved {
-            tracing::warn!(file = %file.display(), %error, "it is not remembered which images were fetched");
+            tracing::warn!(file = %file.display(), %error, "cannot save the list of pulled images");
         }
     }
 }

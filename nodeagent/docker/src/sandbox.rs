@@ -19,7 +19,7 @@ impl Docker {
         let parent = engine.cgroups.parent(cluster, node, spec.tier, &spec.pod.uid);
         if let Err(error) = engine.cgroups.make(&parent, &spec.resources, self.inner.config.pod_pids_limit) {
             // The engine makes the group itself; what is lost are the pod's limits as a whole.
-            tracing::warn!(pod = %spec.pod.name, %parent, %error, "the pod's control group got no limits");
+            tracing::warn!(pod = %spec.pod.name, %parent, %error, "cannot set pod cgroup limits");
         }
         self.make_volumes(spec).await?;
         let body =
@@ -28,10 +28,10 @@ impl Docker {
         let id = self.create_or_adopt_pause(&name, body).await?;
         self.start_pause(&id).await?;
         if let Err(error) = engine.cgroups.limit_huge_pages(&parent, &spec.huge_pages) {
-            tracing::warn!(pod = %spec.pod.name, %parent, %error, "the pod's huge pages are not limited");
+            tracing::warn!(pod = %spec.pod.name, %parent, %error, "cannot set pod huge page limits");
         }
         let found = self.inspect(&id).await?;
-        let pid = state::pid(&found).ok_or_else(|| RuntimeError::Create(format!("the pause container {name} ended at once")))?;
+        let pid = state::pid(&found).ok_or_else(|| RuntimeError::Create(format!("pause container {name} exited immediately")))?;
         if spec.host_network {
             return Ok(state::pause(&found)?.with_addresses(None));
         }
@@ -64,7 +64,7 @@ impl Docker {
             self.end_sandbox(&id).await?;
             self.remove(&id).await?;
         }
-        Err(RuntimeError::Create(format!("another call is making and removing {name}")))
+        Err(RuntimeError::Create(format!("{name} is being created and removed concurrently")))
     }
 
     async fn start_pause(&self, id: &str) -> RuntimeResult<()> {
@@ -102,7 +102,11 @@ impl Docker {
     pub(super) fn check_owner(&self, found: &ContainerInspectResponse, name: &str) -> RuntimeResult<()> {
         let ours = state::label_of(found, names::CLUSTER) == Some(&self.inner.config.cluster)
             && state::label_of(found, names::NODE) == Some(&self.inner.config.node);
-        if ours { Ok(()) } else { Err(RuntimeError::Create(format!("the name {name} is taken by a stranger's container"))) }
+        if ours {
+            Ok(())
+        } else {
+            Err(RuntimeError::Create(format!("the name {name} is in use by a container that this node does not own")))
+        }
     }
 
     pub(super) async fn end_sandbox(&self, id: &str) -> RuntimeResult<()> {
@@ -126,7 +130,7 @@ impl Docker {
             Err(RuntimeError::Other(message)) if message.contains("is not running") => return Ok(()),
             Err(RuntimeError::NotFound(_)) => return Ok(()),
             Err(RuntimeError::Other(message)) => {
-                tracing::warn!(sandbox = id, message, "the engine cannot end it");
+                tracing::warn!(sandbox = id, message, "Docker cannot kill the sandbox");
                 stray::end(&[id.to_owned()]);
             }
             other => other?,
@@ -240,7 +244,7 @@ impl Docker {
             };
             if let Err(error) = self.inner.network.repair(&id, pid).await {
                 // The pod alone is broken; it reads as not ready and is made anew.
-                tracing::warn!(sandbox = id, %error, "the pod's network could not be put right");
+                tracing::warn!(sandbox = id, %error, "cannot repair pod network");
             }
         }
         self.inner.network.forget_all_but(&alive).await;

@@ -34,9 +34,7 @@ impl Docker {
         }
         end(&[id.to_owned()]);
         match self.remove(id).await {
-            Ok(()) => RuntimeError::Unavailable(format!(
-                "the engine had lost track of the container, which is to be made anew: {message}"
-            )),
+            Ok(()) => RuntimeError::Unavailable(format!("Docker lost track of the container; it will be recreated: {message}")),
             Err(error) => error,
         }
     }
@@ -75,9 +73,9 @@ pub(super) fn end(ids: &[String]) {
 
 fn end_all(shims: Vec<(i32, String)>) {
     for (pid, id) in shims {
-        tracing::warn!(container = id, pid, "runs although the engine does not know it: ended");
+        tracing::warn!(container = id, pid, "killed a container that Docker had lost track of");
         if let Err(error) = kill(Pid::from_raw(pid), Signal::SIGKILL) {
-            tracing::warn!(container = id, pid, %error, "its shim could not be ended");
+            tracing::warn!(container = id, pid, %error, "cannot kill container shim");
         }
     }
 }

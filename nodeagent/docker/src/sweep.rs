@@ -44,7 +44,7 @@ impl Docker {
             sweep.looked = Some(now);
         }
         if let Err(error) = self.remove_idle().await {
-            tracing::warn!(%error, "what is left of pods that are gone was not taken away, to be tried again");
+            tracing::warn!(%error, "cannot remove orphaned cgroups and volumes, retrying");
         }
     }
 
@@ -66,14 +66,14 @@ impl Docker {
         let before = std::mem::replace(&mut self.inner.sweep.lock().idle, found.clone());
         let cgroups = &self.engine().await?.cgroups;
         for parent in found.groups.intersection(&before.groups) {
-            tracing::info!(parent, "a control group of a pod that has no container is removed");
+            tracing::info!(parent, "removing orphaned pod cgroup");
             self.end_strays(parent).await?;
             cgroups.remove_with_children(parent).await;
         }
         // Made for a sandbox that never came to be, or without labels: an engine before 24 that comes back with live-restore may
         // have lost these, and so whose a volume is.
         for name in found.volumes.intersection(&before.volumes) {
-            tracing::info!(volume = name, "a volume of a pod that has no container is removed");
+            tracing::info!(volume = name, "removing orphaned pod volume");
             self.remove_volume(name).await?;
         }
         Ok(())

@@ -55,7 +55,7 @@ impl Docker {
         if !self.try_remove_volume(name).await? {
             let mut kept = self.inner.kept_volumes.lock();
             if kept.len() < KEPT && kept.insert(name.to_owned()) {
-                tracing::info!(volume = name, "the engine holds on to it until it is started again");
+                tracing::info!(volume = name, "cannot remove volume until Docker restarts");
             }
         }
         Ok(())

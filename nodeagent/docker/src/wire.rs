@@ -49,7 +49,7 @@ impl Wire {
         let body = self.get(Op::Other, path).await?;
         let bytes = read_all(body, self.timeout).await?;
         serde_json::from_slice(&bytes)
-            .map_err(|error| RuntimeError::Other(format!("the engine's answer to {path} is not understood: {error}")))
+            .map_err(|error| RuntimeError::Other(format!("invalid response from Docker to {path}: {error}")))
     }
 
     /// Opens a stream for reading; returns once the engine has agreed.
@@ -70,7 +70,7 @@ impl Wire {
         let upgraded = hyper::upgrade::on(response).await.map_err(|error| unavailable(&error))?;
         let parts = upgraded
             .downcast::<TokioIo<UnixStream>>()
-            .map_err(|_| RuntimeError::Other("the connection to the engine is of another kind".to_owned()))?;
+            .map_err(|_| RuntimeError::Other("unexpected connection type after upgrade".to_owned()))?;
         Ok(Hijacked { stream: parts.io.into_inner(), first: parts.read_buf })
     }
 
@@ -78,7 +78,7 @@ impl Wire {
         let exchange = self.exchange(method, path, body, upgrade);
         let response = tokio::time::timeout(self.timeout, exchange)
             .await
-            .map_err(|_| RuntimeError::Unavailable(format!("no answer to {path} in {:?}", self.timeout)))??;
+            .map_err(|_| RuntimeError::Unavailable(format!("request to {path} timed out after {:?}", self.timeout)))??;
         let status = response.status();
         if status.is_success() || status == StatusCode::SWITCHING_PROTOCOLS || status == StatusCode::NOT_MODIFIED {
             return Ok(response);
@@ -102,8 +102,9 @@ impl Wire {
         if upgrade {
             request = request.header(CONNECTION, "Upgrade").header(UPGRADE, "tcp");
         }
-        let request =
-            request.body(Full::new(body)).map_err(|error| RuntimeError::Other(format!("{path} makes no request: {error}")))?;
+        let request = request
+            .body(Full::new(body))
+            .map_err(|error| RuntimeError::Other(format!("cannot build request for {path}: {error}")))?;
         sender.send_request(request).await.map_err(|error| unavailable(&error))
     }
 }
@@ -112,8 +113,8 @@ async fn read_all(body: Incoming, timeout: Duration) -> RuntimeResult<Bytes> {
     let collected = tokio::time::timeout(timeout, Limited::new(body, MAX_BODY).collect());
     match collected.await {
         Ok(Ok(collected)) => Ok(collected.to_bytes()),
-        Ok(Err(error)) => Err(RuntimeError::Unavailable(format!("the engine's answer broke off: {error}"))),
-        Err(_) => Err(RuntimeError::Unavailable(format!("the engine's answer took longer than {timeout:?}"))),
+        Ok(Err(error)) => Err(RuntimeError::Unavailable(format!("cannot read Docker's response: {error}"))),
+        Err(_) => Err(RuntimeError::Unavailable(format!("reading Docker's response timed out after {timeout:?}"))),
     }
 }
 

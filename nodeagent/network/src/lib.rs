@@ -341,7 +341,7 @@ impl Network {
             Ok(added) => added,
             Err(error) => {
                 if let Err(del) = plugins.del(&request).await {
-                    tracing::warn!(sandbox = record.id, %del, "what the plugins left could not be removed");
+                    tracing::warn!(sandbox = record.id, %del, "CNI cleanup failed");
                 }
                 return Err(RuntimeError::Network(error));
             }
@@ -391,7 +391,7 @@ impl Network {
     pub async fn forget_all_but(&self, alive: &BTreeSet<String>) {
         for id in self.records.all().into_keys().filter(|id| !alive.contains(id)) {
             if let Err(error) = self.detach(&id, None).await {
-                tracing::warn!(sandbox = id, %error, "the network of a sandbox that is gone could not be taken down");
+                tracing::warn!(sandbox = id, %error, "cannot tear down the network of a removed sandbox");
             }
         }
     }

@@ -68,11 +68,11 @@ where
     let (sender, receiver) = oneshot::channel();
     let thread = std::thread::Builder::new().name("netns".to_owned()).spawn(move || {
         let entered = setns(&namespace, CloneFlags::CLONE_NEWNET)
-            .map_err(|error| RuntimeError::Network(format!("a network namespace cannot be entered: {error}")));
+            .map_err(|error| RuntimeError::Network(format!("cannot enter network namespace: {error}")));
         let _ = sender.send(entered.and_then(|()| job()));
     });
-    thread.map_err(|error| RuntimeError::Network(format!("no thread for a network namespace: {error}")))?;
-    receiver.await.unwrap_or_else(|_| Err(RuntimeError::Network("work in a network namespace broke off".to_owned())))
+    thread.map_err(|error| RuntimeError::Network(format!("cannot start a network namespace thread: {error}")))?;
+    receiver.await.unwrap_or_else(|_| Err(RuntimeError::Network("network namespace thread exited unexpectedly".to_owned())))
 }
 
 /// Connects to a port of the loopback interface in the network namespace of `pid`. What listens on one address of the

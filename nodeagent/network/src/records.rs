@@ -76,7 +76,7 @@ impl Records {
             let record = std::fs::read(&path).map_err(|error| error.to_string());
             match record.and_then(|bytes| serde_json::from_slice::<Record>(&bytes).map_err(|error| error.to_string())) {
                 Ok(record) => drop(all.insert(record.id.clone(), record)),
-                Err(error) => tracing::warn!(path = %path.display(), error, "not a sandbox's record"),
+                Err(error) => tracing::warn!(path = %path.display(), error, "ignoring invalid sandbox record"),
             }
         }
         Self { dir, all: Mutex::new(all) }

@@ -34,7 +34,7 @@ fn set(name: &str, otherwise: &str) {
         written = std::fs::write(&path, "1");
     }
     if let Err(error) = written {
-        tracing::warn!(setting = name, %error, "cannot be set: {otherwise}");
+        tracing::warn!(setting = name, %error, consequence = otherwise, "cannot set sysctl");
     }
 }
 

@@ -66,7 +66,7 @@ impl Tables {
             None => Err("it is not there yet".to_owned()),
         };
         if let Err(error) = updated {
-            tracing::debug!(table, error, "the table is written anew");
+            tracing::debug!(table, error, "cannot update nftables table, replacing it");
             nft::apply(whole).await?;
         }
         self.present = Some(Names::of(plan));
@@ -85,9 +85,9 @@ impl Tables {
         }
         match tokio::task::spawn_blocking(move || conntrack::forget(&plan)).await {
             Ok(Ok(0)) => {}
-            Ok(Ok(count)) => tracing::info!(count, "UDP flows to endpoints that are gone were forgotten"),
-            Ok(Err(error)) => tracing::warn!(error, "UDP clients may go on sending to endpoints that are gone"),
-            Err(error) => tracing::warn!(%error, "UDP flows were not looked at"),
+            Ok(Ok(count)) => tracing::info!(count, "deleted stale UDP conntrack entries"),
+            Ok(Err(error)) => tracing::warn!(error, "cannot delete stale UDP conntrack entries"),
+            Err(error) => tracing::warn!(%error, "conntrack cleanup task failed"),
         }
     }
 

@@ -516,7 +516,7 @@ pub trait Runtime: Send + Sync + 'static {
     ) -> RuntimeResult<ImageInfo>;
     /// Writes the files of an image below a folder that is there and empty.
     async fn unpack_image(&self, image: &str, into: &Path) -> RuntimeResult<()> {
-        Err(RuntimeError::Other(format!("this engine cannot show the files of {image} in {}", into.display())))
+        Err(RuntimeError::Other(format!("this runtime cannot unpack {image} into {}", into.display())))
     }
     /// Every image.
     async fn list_images(&self) -> RuntimeResult<Vec<ImageInfo>>;
@@ -571,5 +571,5 @@ pub trait Runtime: Send + Sync + 'static {
 }
 
 fn unmeasured() -> RuntimeError {
-    RuntimeError::Other("this engine does not measure that".to_owned())
+    RuntimeError::Other("this runtime does not provide this metric".to_owned())
 }

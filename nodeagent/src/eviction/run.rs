@@ -46,7 +46,7 @@ impl Hands for NodeAgent {
         if before == *pressures {
             return;
         }
-        tracing::warn!(?before, now = ?pressures, "the node's pressures have changed");
+        tracing::warn!(?before, now = ?pressures, "node pressure conditions changed");
         self.shared.set_facts(|facts| facts.pressures.clone_from(pressures));
         self.changed.notify_one();
     }
@@ -138,7 +138,7 @@ impl<S: Senses, H: Hands> Evictor<S, H> {
         let candidates = self.senses.measure(active, disks).await;
         let chosen = plan::choose(&self.rules, &starved, &seen, candidates, image_disk);
         if chosen.is_none() {
-            tracing::warn!(%resource, "the node is low, and no pod may be evicted");
+            tracing::warn!(%resource, "eviction threshold met, but no pod can be evicted");
         }
         self.carry_out(chosen.into_iter().collect())
     }

@@ -79,7 +79,7 @@ impl Hollow {
             };
             match done.await {
                 Ok(()) => return self.registered.store(true, Ordering::Relaxed),
-                Err(error) => tracing::warn!(node = self.agent.name, %error, "not registered, to be tried again"),
+                Err(error) => tracing::warn!(node = self.agent.name, %error, "cannot register node, retrying"),
             }
             tokio::select! {
                 () = stop.cancelled() => {}
@@ -93,7 +93,7 @@ impl Hollow {
             return;
         }
         if let Err(error) = self.agent.renew(&mut *self.standing.lock().await).await {
-            tracing::warn!(node = self.agent.name, %error, "lease not renewed, to be tried again");
+            tracing::warn!(node = self.agent.name, %error, "cannot renew node lease, retrying");
         }
     }
 
@@ -102,7 +102,7 @@ impl Hollow {
             return;
         }
         if let Err(error) = self.agent.report(&mut *self.standing.lock().await).await {
-            tracing::warn!(node = self.agent.name, %error, "node not reported, to be tried again");
+            tracing::warn!(node = self.agent.name, %error, "cannot update node status, retrying");
         }
     }
 }
@@ -122,7 +122,7 @@ struct Common<'a> {
 
 impl<'a> Common<'a> {
     fn new(config: &'a Config, count: u32, stop: &CancellationToken) -> anyhow::Result<Self> {
-        let identity = config.tls.as_ref().map(TlsFiles::load).transpose().context("our identity")?;
+        let identity = config.tls.as_ref().map(TlsFiles::load).transpose().context("cannot load the TLS identity")?;
         let connections = (count as usize).div_ceil(PER_CONNECTION);
         let client = || {
             Client::new(ClientConfig {
@@ -132,7 +132,7 @@ impl<'a> Common<'a> {
             })
         };
         // One more for the watches that all share.
-        let mut clients = (0..=connections).map(|_| client()).collect::<anyhow::Result<Vec<_>>>().context("the apiservers' addresses")?;
+        let mut clients = (0..=connections).map(|_| client()).collect::<anyhow::Result<Vec<_>>>().context("invalid --apiservers")?;
         let watching = clients.pop().context("no client")?;
         let machine = shape::machine(config.cpus, config.memory);
         let settings = config.settings()?;

@@ -91,7 +91,7 @@ impl NodeAgent {
             let wait = match self.report(&mut standing).await {
                 Ok(()) => PERIOD,
                 Err(error) => {
-                    tracing::warn!(%error, "node not reported, to be tried again");
+                    tracing::warn!(%error, "cannot update node status, retrying");
                     RETRY
                 }
             };
@@ -237,7 +237,7 @@ impl NodeAgent {
             let wait = match self.renew(&mut standing).await {
                 Ok(()) => PERIOD,
                 Err(error) => {
-                    tracing::warn!(%error, "node lease not renewed, to be tried again");
+                    tracing::warn!(%error, "cannot renew node lease, retrying");
                     RETRY
                 }
             };

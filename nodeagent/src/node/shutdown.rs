@@ -50,7 +50,7 @@ pub fn kill(pod: &Pod, group: &Group) -> Kill {
 /// Says that the node goes down, ends its pods, and returns when none is left or the time is over.
 pub async fn carry_out(agent: &NodeAgent) {
     let shared = &agent.shared;
-    tracing::warn!("the node shuts down");
+    tracing::warn!("graceful node shutdown started");
     shared.set_facts(|facts| facts.shutting_down = true);
     agent.changed.notify_one();
     for group in groups(&agent.settings.shutdown, &shared.active()) {
@@ -62,7 +62,7 @@ pub async fn carry_out(agent: &NodeAgent) {
         while left() && Instant::now() < until {
             tokio::time::sleep(Duration::from_millis(100)).await;
         }
-        tracing::info!(pods = group.pods.len(), all_ended = !left(), "a group of pods has had its time");
+        tracing::info!(pods = group.pods.len(), all_ended = !left(), "shutdown of a pod priority group finished");
     }
 }
 

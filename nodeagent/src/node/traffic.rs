@@ -96,7 +96,7 @@ impl Traffic {
         loop {
             let done = self.step(&lists, &mut zone_serial, &checks, &updates).await;
             let retry = done.err().map(|error| {
-                tracing::warn!(%error, "Services and policies are not carried out yet, to be tried again");
+                tracing::warn!(%error, "cannot apply Service and network policy rules, retrying");
                 Instant::now() + RETRY
             });
             tokio::select! {

@@ -85,7 +85,7 @@ impl Records {
         if let Some(folder) = &self.folder
             && let Err(error) = write(folder, &name, &access)
         {
-            tracing::warn!(repository, %error, "who may use the image is not remembered on disk");
+            tracing::warn!(repository, %error, "cannot save image pull access record");
         }
     }
 }

@@ -77,7 +77,7 @@ pub fn load(layout: &Layout, pod: &Pod) -> Checkpoint {
     let Ok(text) = std::fs::read(&path) else { return Checkpoint::default() };
     serde_json::from_slice(&text).unwrap_or_else(|error| {
         // The spec is the next best source.
-        tracing::warn!(path = %path.display(), %error, "a pod's resources cannot be read");
+        tracing::warn!(path = %path.display(), %error, "cannot parse pod resources");
         Checkpoint::default()
     })
 }

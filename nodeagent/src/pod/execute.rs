@@ -78,7 +78,7 @@ impl Executor {
             Action::Allocate => self.allocate(),
             Action::Resize { steps } => self.resize(steps).await,
             Action::Teardown => self.teardown().await,
-            Action::Delete => match self.shared.api.delete_pod(&self.pod, "all of it is gone from the node").await {
+            Action::Delete => match self.shared.api.delete_pod(&self.pod, "its containers and volumes are removed").await {
                 Ok(()) | Err(api::ApiFailure::NotFound(_) | api::ApiFailure::Conflict(_)) => Outcome::Done,
                 Err(error) => Outcome::Failed(error.to_string()),
             },

@@ -82,7 +82,7 @@ impl Executor {
         let _turn = self.shared.unpacking.lock().await;
         let forgotten = tokio::task::spawn_blocking(move || forget(&state, &uid)).await;
         if let Err(error) = forgotten.map_err(std::io::Error::other).and_then(|result| result) {
-            tracing::warn!(pod = %view::full_name(&self.pod), %error, "files of an image were not taken away");
+            tracing::warn!(pod = %view::full_name(&self.pod), %error, "cannot remove image volume files");
         }
     }
 }

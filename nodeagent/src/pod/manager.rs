@@ -229,7 +229,7 @@ impl Manager {
             Ok(uid) => {
                 self.handles.remove(&uid);
             }
-            Err(error) => tracing::error!(%error, "a pod's worker ended without an end"),
+            Err(error) => tracing::error!(%error, "pod worker exited unexpectedly"),
         }
     }
 
@@ -298,14 +298,14 @@ impl Manager {
         let mut lost = orphans::plan(&known, &sandboxes, &containers);
         lost.extend(self.shared.storage.mounted_pods().into_iter().filter(|uid| !known.contains(uid)));
         for uid in lost {
-            tracing::info!(uid, "containers of a pod that is not there any more: taken away");
+            tracing::info!(uid, "removing containers of an orphaned pod");
             self.cleaning.insert(uid.clone());
             let shared = self.shared.clone();
             self.cleaners.spawn(async move {
                 if let Err(error) = crate::runtime::teardown::remove_all(shared.runtime.as_ref(), &uid).await {
-                    tracing::warn!(uid, %error, "orphan not taken away, to be tried again");
+                    tracing::warn!(uid, %error, "cannot remove orphaned pod, retrying");
                 } else if let Err(problem) = shared.storage.take_back(&uid).await {
-                    tracing::warn!(uid, problem, "an orphan's volumes not taken back, to be tried again");
+                    tracing::warn!(uid, problem, "cannot clean up volumes of an orphaned pod, retrying");
                 } else if !shared.hollow {
                     // What is missing is as good as removed.
                     let _ = tokio::fs::remove_dir_all(shared.layout.pod(&uid)).await;

@@ -129,7 +129,7 @@ impl Executor {
             self.event(None, true, "FailedToRetrieveImagePullSecret", &text);
         }
         registry_auth::candidates(asked, &secrets).inspect_err(|problem| {
-            tracing::info!(pod = %view::full_name(&self.pod), container = unit.name(), problem, "no credentials");
+            tracing::info!(pod = %view::full_name(&self.pod), container = unit.name(), problem, "cannot read image pull credentials");
         })
     }
 

@@ -304,7 +304,7 @@ impl Worker {
                     report::exited(&self.shared.exits, &self.pod, status);
                 }
                 if let Outcome::Failed(problem) = &outcome {
-                    tracing::warn!(pod = %view::full_name(&self.pod), ?op, problem, "failed, to be tried again");
+                    tracing::warn!(pod = %view::full_name(&self.pod), ?op, problem, "pod action failed, retrying");
                 }
                 self.seen.finish(&op, outcome, clock::now());
             }
@@ -359,10 +359,10 @@ impl Worker {
 
     fn check_stage(&mut self, stage: Stage) {
         if let Some(before) = self.stage.filter(|before| !life::allowed(*before, stage)) {
-            tracing::error!(pod = %view::full_name(&self.pod), %before, after = %stage, "a way that the life cycle does not have");
+            tracing::error!(pod = %view::full_name(&self.pod), %before, after = %stage, "invalid pod stage transition");
         }
         if self.stage != Some(stage) {
-            tracing::debug!(pod = %view::full_name(&self.pod), %stage, "pod stage");
+            tracing::debug!(pod = %view::full_name(&self.pod), %stage, "pod stage changed");
             self.stage = Some(stage);
         }
         if matches!(stage, Stage::Terminating | Stage::Cleaning | Stage::Completed) {
@@ -396,7 +396,7 @@ impl Worker {
         if last && unwritten && !self.seen.memory.gone {
             return;
         }
-        tracing::debug!(pod = %view::full_name(&self.pod), %action, "start");
+        tracing::debug!(pod = %view::full_name(&self.pod), %action, "starting pod action");
         let op = action.op();
         let until = match &action {
             Action::Stop { grace, .. } => view::after(now, *grace),
@@ -443,7 +443,7 @@ impl Worker {
         }
         match actuate::save(&self.shared.layout, view::uid(&self.pod), kept).await {
             Ok(()) => self.kept.clone_from(kept),
-            Err(error) => tracing::warn!(pod = %view::full_name(&self.pod), %error, "resources not remembered, to be tried again"),
+            Err(error) => tracing::warn!(pod = %view::full_name(&self.pod), %error, "cannot save allocated resources, retrying"),
         }
     }
 
@@ -556,7 +556,7 @@ impl Worker {
             Err(error) => {
                 self.write_failures += 1;
                 let wait = Duration::from_millis(250).saturating_mul(1 << self.write_failures.min(6));
-                tracing::warn!(pod = %view::full_name(&self.pod), %error, "status not written, to be tried again");
+                tracing::warn!(pod = %view::full_name(&self.pod), %error, "cannot update pod status, retrying");
                 self.write_after = Some(Instant::now() + wait.min(Duration::from_secs(10)));
             }
         }

@@ -45,7 +45,7 @@ impl Reclaimer {
                 match self.images(agent).await {
                     Ok(()) => failed_before = false,
                     Err(problem) => {
-                        tracing::warn!(problem, "images not reclaimed, to be tried again");
+                        tracing::warn!(problem, "image garbage collection failed, retrying");
                         // The first failure after a start may be the engine's own.
                         if std::mem::replace(&mut failed_before, true) {
                             agent.event(EventType::Warning, "ImageGCFailed", &problem);
@@ -65,7 +65,7 @@ impl Reclaimer {
         self.empty_dirs().await;
         self.dead_containers().await;
         if let Err(error) = self.remove_images(Need::Everything).await {
-            tracing::warn!(%error, "unused images not removed");
+            tracing::warn!(%error, "cannot remove unused images");
         }
     }
 
@@ -121,7 +121,7 @@ impl Reclaimer {
                     tracing::info!(image = id, bytes, "unused image removed");
                     freed = freed.saturating_add(bytes);
                 }
-                Err(error) => tracing::info!(image = id, %error, "image not removed"),
+                Err(error) => tracing::info!(image = id, %error, "cannot remove image"),
             }
         }
         Ok(freed)
@@ -131,7 +131,7 @@ impl Reclaimer {
         let all = self.shared.runtime.list_containers().await.unwrap_or_default();
         for id in leftovers::containers(&self.shared.ended(), &all) {
             if let Err(error) = self.shared.runtime.remove_container(&id).await {
-                tracing::info!(container = id, %error, "dead container not removed");
+                tracing::info!(container = id, %error, "cannot remove dead container");
             }
         }
     }
@@ -145,7 +145,7 @@ impl Reclaimer {
             folders.into_iter().filter_map(|folder| disk::clear(&folder).err().map(|error| (folder, error))).collect::<Vec<_>>()
         });
         for (folder, error) in cleared.await.unwrap_or_default() {
-            tracing::info!(folder = %folder.display(), %error, "emptyDir of an ended pod not cleared");
+            tracing::info!(folder = %folder.display(), %error, "cannot clear emptyDir of a terminated pod");
         }
     }
 }

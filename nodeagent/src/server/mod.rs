@@ -91,7 +91,7 @@ pub struct ServerConfig {
 
 /// Serves until `stop`. Fails where the listener is not usable.
 pub async fn serve(listener: TcpListener, config: ServerConfig, stop: CancellationToken) -> anyhow::Result<()> {
-    let address = listener.local_addr().context("the node agent's listener")?;
+    let address = listener.local_addr().context("cannot read the listen address")?;
     let server = Server::builder()
         .http2_keepalive_interval(Some(Duration::from_secs(10)))
         .http2_keepalive_timeout(Some(Duration::from_secs(10)))
@@ -109,11 +109,11 @@ pub async fn serve(listener: TcpListener, config: ServerConfig, stop: Cancellati
     let serving = async {
         let Some(identity) = identity else {
             let incoming = TcpIncoming::from(listener).with_nodelay(Some(true));
-            return router.serve_with_incoming_shutdown(incoming, until).await.context("the node agent's server");
+            return router.serve_with_incoming_shutdown(incoming, until).await.context("kubelet API server failed");
         };
-        let config = identity.rustls_server(ClientCertificate::Optional, &[b"h2", b"http/1.1"]).context("the node agent's identity")?;
+        let config = identity.rustls_server(ClientCertificate::Optional, &[b"h2", b"http/1.1"]).context("cannot configure TLS for the kubelet API")?;
         let incoming = accept::accepted(listener, config.into(), stop.clone());
-        router.serve_with_incoming_shutdown(incoming, until).await.context("the node agent's server")
+        router.serve_with_incoming_shutdown(incoming, until).await.context("kubelet API server failed")
     };
     let late = async {
         stop.cancelled().await;

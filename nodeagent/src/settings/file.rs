@@ -238,7 +238,7 @@ mod tests {
             refused("imageGCHighThresholdPercent: 70"),
             "imageGCLowThresholdPercent 80 must be less than imageGCHighThresholdPercent 70"
         );
-        assert_eq!(refused("shutdownGracePeriod: soon"), "shutdownGracePeriod: \"soon\" is no duration, such as 1m30s");
+        assert_eq!(refused("shutdownGracePeriod: soon"), "shutdownGracePeriod: \"soon\" is not a duration, such as 1m30s");
         assert_eq!(refused("kubeReserved: {gold: '1'}").split(';').next(), Some("kubeReserved: cannot reserve \"gold\""));
         assert_eq!(read(b"kind: KubeletConfiguration").unwrap_err(), format!("apiVersion must be {VERSION}, found null"));
         assert_eq!(

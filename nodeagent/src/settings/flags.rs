@@ -11,7 +11,7 @@ use super::file::{self, Fields};
 /// Flags about the node as a whole.
 #[derive(Debug, Clone, Default, clap::Args)]
 pub struct NodeFlags {
-    /// File with a KubeletConfiguration; flags beat it.
+    /// KubeletConfiguration file; flags override it.
     #[arg(long, env = "BALSA_CONFIG")]
     pub config: Option<PathBuf>,
     /// Hard eviction thresholds: `memory.available<100Mi,nodefs.available<10%`.
@@ -20,46 +20,46 @@ pub struct NodeFlags {
     /// Soft eviction thresholds.
     #[arg(long, env = "BALSA_EVICTION_SOFT")]
     pub eviction_soft: Option<String>,
-    /// How long soft thresholds are borne: `memory.available=1m30s`.
+    /// Grace periods of soft eviction thresholds: `memory.available=1m30s`.
     #[arg(long, env = "BALSA_EVICTION_SOFT_GRACE_PERIOD")]
     pub eviction_soft_grace_period: Option<String>,
-    /// What has to be won back beyond a threshold: `nodefs.available=2Gi`.
+    /// Minimum amount to reclaim beyond a threshold: `nodefs.available=2Gi`.
     #[arg(long, env = "BALSA_EVICTION_MINIMUM_RECLAIM")]
     pub eviction_minimum_reclaim: Option<String>,
-    /// How long a pressure condition stays after it was last felt.
+    /// How long to wait before clearing a pressure condition.
     #[arg(long, env = "BALSA_EVICTION_PRESSURE_TRANSITION_PERIOD")]
     pub eviction_pressure_transition_period: Option<String>,
-    /// Most seconds of grace when a soft threshold was met.
+    /// Maximum termination grace period in soft evictions, seconds.
     #[arg(long, env = "BALSA_EVICTION_MAX_POD_GRACE_PERIOD")]
     pub eviction_max_pod_grace_period: Option<i32>,
-    /// Percent of disk use from which unused images are removed.
+    /// Disk usage in percent at which image garbage collection starts.
     #[arg(long, env = "BALSA_IMAGE_GC_HIGH_THRESHOLD")]
     pub image_gc_high_threshold: Option<i32>,
-    /// Percent of disk use down to which they are removed.
+    /// Disk usage in percent at which image garbage collection stops.
     #[arg(long, env = "BALSA_IMAGE_GC_LOW_THRESHOLD")]
     pub image_gc_low_threshold: Option<i32>,
-    /// Directory or file with pods of the node's own.
+    /// Directory or file with static pod manifests.
     #[arg(long, env = "BALSA_POD_MANIFEST_PATH")]
     pub pod_manifest_path: Option<String>,
-    /// Most processes and threads of one pod; -1 for no limit.
+    /// Maximum number of processes and threads per pod; -1 for no limit.
     #[arg(long, env = "BALSA_POD_MAX_PIDS", allow_hyphen_values = true)]
     pub pod_max_pids: Option<i64>,
-    /// Kept back for Kubernetes' own processes: `cpu=100m,memory=256Mi`.
+    /// Resources reserved for Kubernetes components: `cpu=100m,memory=256Mi`.
     #[arg(long, env = "BALSA_KUBE_RESERVED")]
     pub kube_reserved: Option<String>,
-    /// Kept back for everything else on the machine.
+    /// Resources reserved for the rest of the system.
     #[arg(long, env = "BALSA_SYSTEM_RESERVED")]
     pub system_reserved: Option<String>,
-    /// How long pods get when the node is shut down (SIGPWR, or SIGTERM with --shutdown-on-term).
+    /// Total grace period for pods at node shutdown (SIGPWR, or SIGTERM with --shutdown-on-term).
     #[arg(long, env = "BALSA_SHUTDOWN_GRACE_PERIOD")]
     pub shutdown_grace_period: Option<String>,
-    /// How much of that is for critical pods, after all others.
+    /// Part of --shutdown-grace-period reserved for critical pods, which stop last.
     #[arg(long, env = "BALSA_SHUTDOWN_GRACE_PERIOD_CRITICAL_PODS")]
     pub shutdown_grace_period_critical_pods: Option<String>,
-    /// SIGTERM means that the machine goes down, not only this process.
+    /// Treat SIGTERM as a node shutdown.
     #[arg(long, env = "BALSA_SHUTDOWN_ON_TERM")]
     pub shutdown_on_term: bool,
-    /// The engine belongs to this node alone: images that somebody else fetched may be removed too.
+    /// Docker is dedicated to this node: garbage collection may also remove images that the node did not pull.
     #[arg(long, env = "BALSA_OWN_ENGINE")]
     pub own_engine: bool,
 }
@@ -110,7 +110,7 @@ impl NodeFlags {
             }
         };
         let flags = self.fields().map_err(anyhow::Error::msg)?.over(others);
-        Settings::new(flags.over(written)).map_err(anyhow::Error::msg).context("the node's configuration")
+        Settings::new(flags.over(written)).map_err(anyhow::Error::msg).context("invalid node configuration")
     }
 }
 

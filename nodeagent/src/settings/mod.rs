@@ -137,7 +137,7 @@ fn nonzero(duration: Option<Duration>) -> Option<Duration> {
 }
 
 fn time(field: &str, text: Option<&str>) -> Result<Option<Duration>, String> {
-    let read = |text: &str| balsa_api::duration::parse(text).map_err(|_| format!("{field}: {text:?} is no duration, such as 1m30s"));
+    let read = |text: &str| balsa_api::duration::parse(text).map_err(|_| format!("{field}: {text:?} is not a duration, such as 1m30s"));
     text.map(read).transpose()
 }
 

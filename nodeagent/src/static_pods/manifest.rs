@@ -72,7 +72,7 @@ pub fn read(bytes: &[u8], path: &str, node: &str, seen: &str) -> Result<Pod, Str
     }
     let unknown = POD.check(&mut pod).map_err(|mismatch| mismatch.0)?;
     if !unknown.is_empty() {
-        tracing::warn!(path, ?unknown, "a static pod's file has fields that nobody knows");
+        tracing::warn!(path, ?unknown, "static pod manifest has unknown fields");
     }
     let name = pod.pointer("/metadata/name").and_then(Value::as_str).unwrap_or_default().to_owned();
     if name.is_empty() {

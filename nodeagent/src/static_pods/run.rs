@@ -56,7 +56,7 @@ impl Files {
         for path in self.trace.keys() {
             match read_file(path, &self.node) {
                 Ok(pod) => pods.push(Arc::new(pod)),
-                Err(problem) => tracing::error!(path = %path.display(), problem, "not a static pod: left out"),
+                Err(problem) => tracing::error!(path = %path.display(), problem, "skipping invalid static pod manifest"),
             }
         }
         for pod in &mut pods {
@@ -70,7 +70,7 @@ impl Files {
         pods.dedup_by(|b, a| {
             let same = view::namespace(a) == view::namespace(b) && view::name(a) == view::name(b);
             if same {
-                tracing::error!(pod = view::name(a), "two files have a static pod of this name: the first one counts");
+                tracing::error!(pod = view::name(a), "duplicate static pod name, using the first manifest");
             }
             same
         });
@@ -177,7 +177,7 @@ impl Mirrors {
             };
             match done {
                 Err(error) if !error.is_not_found() && !error.is_already_exists() && !error.is_conflict() => {
-                    tracing::warn!(pod = what, %error, "mirror pod not kept, to be tried again");
+                    tracing::warn!(pod = what, %error, "cannot sync mirror pod, retrying");
                 }
                 _ => {}
             }

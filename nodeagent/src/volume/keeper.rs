@@ -220,7 +220,7 @@ impl Keeper {
         .await
         .map_err(|error| error.to_string())?;
         if !plan.remove.is_empty() {
-            tracing::info!(volumes = builtin_storage::text(&plan.remove), "data removed");
+            tracing::info!(volumes = builtin_storage::text(&plan.remove), "volume data removed");
         }
         if plan.held != before {
             self.tell(&plan.held).await.map_err(|error| error.to_string())?;
@@ -237,7 +237,7 @@ impl Keeper {
                 Ok(true) => PERIOD,
                 Ok(false) => QUIET,
                 Err(problem) => {
-                    tracing::warn!(problem, "volumes of this node not kept, to be tried again");
+                    tracing::warn!(problem, "cannot sync this node's volumes, retrying");
                     RETRY
                 }
             };

@@ -87,7 +87,7 @@ impl PodVolumes {
     pub async fn refresh(&self, pod: &Pod, around: &Surroundings) {
         for volume in view::spec(pod).volumes.iter().flatten().filter(|volume| self.changes(pod, volume)) {
             if let Err(message) = self.mount(pod, volume, around).await {
-                tracing::debug!(pod = %view::full_name(pod), volume = volume.name, message, "volume not refreshed");
+                tracing::debug!(pod = %view::full_name(pod), volume = volume.name, message, "cannot refresh volume");
             }
         }
     }

@@ -81,7 +81,7 @@ impl Storage {
     pub fn share(&self, path: &Path) {
         let Some(root) = self.csi.as_ref().map(|csi| csi.paths.root()).filter(|root| path.starts_with(root)) else { return };
         if let Err(problem) = propagation::share(root) {
-            tracing::warn!(problem, "mounts that storage drivers make will not be seen by other containers");
+            tracing::warn!(problem, "CSI mounts will not propagate to other containers");
         }
     }
 

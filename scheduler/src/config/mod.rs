@@ -250,6 +250,6 @@ fn check(configuration: &Configuration, wrong: &mut Vec<String>) {
         ("leaderElection.retryPeriod", election.retry_period.is_some()),
     ];
     for (field, _) in unused.into_iter().filter(|(_, given)| *given) {
-        tracing::warn!(field, "the configuration has a field that makes no difference here");
+        tracing::warn!(field, "ignoring unsupported configuration field");
     }
 }

@@ -261,7 +261,7 @@ impl Driver {
                 }
             }
             Err(error) => {
-                tracing::info!(uid, %error, "the binding was refused");
+                tracing::info!(uid, %error, "binding rejected");
                 let gone = error.is_not_found();
                 let why = format!("running Bind plugin \"DefaultBinder\": {error}");
                 self.undo(uid, if gone { Undone::Gone } else { Undone::Failed(why) });

@@ -44,7 +44,7 @@ impl Driver {
             }
             self.record(&victim, EventType::Normal, "Preempted", "Preempting", message);
         }
-        tracing::info!(pod = pod.key(), %node, victims = victims.len(), "making room");
+        tracing::info!(pod = pod.key(), %node, victims = victims.len(), "preempting pods");
         self.writes.spawn(write::make_room(self.out.client.clone(), pod, outbid, victims));
     }
 

@@ -55,7 +55,7 @@ pub(super) async fn bind(client: Client, pod: Arc<PodInfo>, node: Arc<str>, atte
         if !error.is_retryable() {
             return done(Err(error));
         }
-        tracing::info!(pod = pod.key(), %error, "the fate of a binding is unknown: asking again");
+        tracing::info!(pod = pod.key(), %error, "binding outcome unknown, retrying");
         tokio::time::sleep(backoff.next_delay()).await;
     }
 }
@@ -85,7 +85,7 @@ fn settled(what: &str, pod: &PodInfo, result: Result<(), Error>) -> bool {
         // Gone, or another pod of the same name.
         Err(error) if error.is_not_found() || error.is_conflict() => true,
         Err(error) => {
-            tracing::warn!(pod = pod.key(), %error, "preemption: cannot {what}");
+            tracing::warn!(pod = pod.key(), %error, step = what, "preemption step failed");
             false
         }
     }

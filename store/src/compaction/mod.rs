@@ -29,10 +29,10 @@ pub async fn run(replica: Arc<Replica>, retention: Retention) {
         let request = CompactionRequest { revision, physical: false };
         let command = Command::Signed { asker: Asker::System, command: Box::new(Command::Compact(request)) };
         match replica.propose(command).await {
-            Ok(_) => tracing::info!(revision, "compacted, as --auto-compaction-retention has it"),
+            Ok(_) => tracing::info!(revision, "auto-compaction finished"),
             Err(status) if status.message() == Refusal::Compacted.to_string() => {}
             Err(status) => {
-                tracing::warn!(%status, revision, "not compacted yet");
+                tracing::warn!(%status, revision, "auto-compaction failed, retrying");
                 continue;
             }
         }

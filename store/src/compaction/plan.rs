@@ -22,7 +22,7 @@ const REVISION_INTERVAL: u64 = 5 * 60_000;
 /// `--auto-compaction-mode`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
 pub enum Mode {
-    /// The retention is a time; without a unit hours.
+    /// The retention is a duration; a bare number is hours.
     Periodic,
     /// The retention is a number of revisions.
     Revision,

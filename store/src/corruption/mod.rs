@@ -39,7 +39,7 @@ async fn peers(network: &Network, me: u64, members: &Members, revision: i64, pat
         let answer = answer.flatten().and_then(|data| {
             HashKvResponse::decode(data).map_err(|error| Status::internal(error.to_string()))
         });
-        let answer = answer.inspect_err(|status| tracing::warn!(%peer, %status, revision, "no hash of a peer"));
+        let answer = answer.inspect_err(|status| tracing::warn!(%peer, %status, revision, "cannot fetch the peer's hash"));
         let HashKvResponse { header, hash, compact_revision, .. } = answer.ok()?;
         let revision = header.map_or(0, |header| header.revision);
         Some(plan::Peer { member: *id, hash, revision, compacted: compact_revision })
@@ -53,7 +53,7 @@ pub async fn check(network: &Network, state: &State, me: u64, members: &Members,
     let peers = peers(network, me, members, mine.revision, patience).await;
     let differing = plan::differing(mine, &peers);
     if differing.is_empty() {
-        tracing::info!(revision = mine.revision, peers = peers.len(), "compared with the peers: no difference");
+        tracing::info!(revision = mine.revision, peers = peers.len(), "initial corruption check passed");
         return Ok(());
     }
     let names: Vec<String> = differing.iter().map(|id| format!("{id:x}")).collect();
@@ -76,7 +76,7 @@ pub async fn run(replica: Arc<Replica>, interval: Duration) {
             continue;
         }
         if let Err(status) = round(&replica).await {
-            tracing::warn!(%status, "the members could not be compared");
+            tracing::warn!(%status, "corruption check could not complete");
         }
     }
 }
@@ -89,7 +89,7 @@ async fn round(replica: &Replica) -> Result<(), Status> {
     let hashed = hash(replica.state(), 0).await?;
     match plan::corrupt(replica.id(), before, &peers, own(hashed), hashed.position.revision) {
         Some(member) => {
-            tracing::error!(member, revision = before.revision, "a member holds something else; raising the alarm CORRUPT");
+            tracing::error!(member, revision = before.revision, "member hash mismatch; raising the alarm CORRUPT");
             replica.raise_for(member, AlarmType::Corrupt).await
         }
         None => Ok(()),

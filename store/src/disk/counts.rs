@@ -322,7 +322,7 @@ pub fn check(view: &DiskView<'_>) -> Result<(), Fault> {
         if stored.as_deref() == Some(&count.to_be_bytes()[..]) {
             return Ok(());
         }
-        Err(Fault(format!("the bucket {:?} holds {count} keys and is said to hold {:?}", Bytes::from(place), stored.as_deref())))
+        Err(Fault(format!("the bucket {:?} holds {count} keys but its stored count is {:?}", Bytes::from(place), stored.as_deref())))
     })?;
     let mut stored = view.all(COUNTS)?;
     stored.seek_to_first();

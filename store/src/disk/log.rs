@@ -230,7 +230,7 @@ fn decode_index(key: &[u8]) -> Result<u64, Fault> {
 }
 
 fn verify(index: u64, stored: &[u8]) -> Result<Bytes, Fault> {
-    let damaged = || Fault(format!("entry {index} of the raft log is damaged (its checksum does not fit)"));
+    let damaged = || Fault(format!("entry {index} of the raft log is damaged (checksum mismatch)"));
     let (crc, entry) = stored.split_first_chunk::<4>().ok_or_else(damaged)?;
     if crate::planted::planted!(SkipTornCheck) {
         return Ok(Bytes::copy_from_slice(entry));

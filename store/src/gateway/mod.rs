@@ -35,13 +35,13 @@ struct Gateway {
 
 /// The methods by path.
 fn methods() -> anyhow::Result<HashMap<&'static str, MethodDescriptor>> {
-    let pool = DescriptorPool::decode(balsa_proto::etcd::DESCRIPTORS).context("the services cannot be described")?;
+    let pool = DescriptorPool::decode(balsa_proto::etcd::DESCRIPTORS).context("cannot load the gRPC service descriptors")?;
     let find = |(path, service, method): (&'static str, &str, &str)| {
         let service = pool.get_service_by_name(service)?;
         let found = service.methods().find(|known| known.name() == method)?;
         Some((path, found))
     };
-    paths::PATHS.into_iter().map(|path| find(path).with_context(|| format!("{} stands for no method", path.0))).collect()
+    paths::PATHS.into_iter().map(|path| find(path).with_context(|| format!("{} matches no gRPC method", path.0))).collect()
 }
 
 /// The routes, on top of gRPC's own.

@@ -78,7 +78,7 @@ impl Service {
             let tried = password.clone();
             let matches = tokio::task::spawn_blocking(move || bcrypt::verify(tried, &hashed)).await;
             if !matches!(matches, Ok(Ok(true))) {
-                tracing::info!(user = name, "a login was refused");
+                tracing::info!(user = name, "authentication failed");
                 return Err(Refusal::AuthFailed.into());
             }
             if let Some(signer) = &self.signer {

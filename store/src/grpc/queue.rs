@@ -125,7 +125,7 @@ impl Drop for Waiting {
         crate::rt::spawn(async move {
             let request = DeleteRangeRequest { key, ..DeleteRangeRequest::default() };
             if let Err(status) = service.delete(&caller, request).await {
-                tracing::debug!(%status, "a place in a queue stays until its lease ends");
+                tracing::debug!(%status, "cannot delete lock or election key; it stays until its lease expires");
             }
         });
     }

@@ -32,7 +32,7 @@ pub async fn run(replica: Arc<Replica>) {
             _ = round.tick() => {}
         }
         if let Err(status) = replica.checkpoint_due(PER_ROUND).await {
-            tracing::debug!(%status, "the time left to leases is not noted yet");
+            tracing::debug!(%status, "lease checkpoint failed, retrying");
         }
         let expired = replica.expired_leases(PER_ROUND);
         iter(expired)
@@ -42,7 +42,7 @@ pub async fn run(replica: Arc<Replica>) {
                     tracing::debug!(id, "lease expired");
                     // Not the leader any more, or too slow: the next round, or the next leader, tries again.
                     if let Err(status) = replica.revoke_expired(id).await {
-                        tracing::debug!(id, %status, "an expired lease is not revoked yet");
+                        tracing::debug!(id, %status, "cannot revoke expired lease, retrying");
                     }
                 }
             })

@@ -31,7 +31,7 @@ impl Founding {
         let id = log_id(1, Self::INDEX);
         let voters = vec![members.keys().copied().collect()];
         let nodes: BTreeMap<_, _> = members.clone();
-        let agreed = Agreed::new(voters, nodes).map_err(|error| Fault(format!("no such cluster can be: {error}")))?;
+        let agreed = Agreed::new(voters, nodes).map_err(|error| Fault(format!("invalid cluster membership: {error}")))?;
         let membership = codec::to_json(&Membership::new(Some(id), agreed))?;
         Ok(Self { log_id: codec::wire_log_id(&id).encode_to_vec(), membership })
     }

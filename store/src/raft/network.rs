@@ -90,8 +90,8 @@ impl Network {
     fn heard(&self, target: u64, peer: &str, error: Option<&RPCError<TypeConfig>>) {
         let mut silent = self.silent.lock();
         match error {
-            Some(error) if silent.insert(target) => tracing::warn!(peer, %error, "a peer cannot be reached"),
-            None if silent.remove(&target) => tracing::info!(peer, "a peer is reached again"),
+            Some(error) if silent.insert(target) => tracing::warn!(peer, %error, "peer unreachable"),
+            None if silent.remove(&target) => tracing::info!(peer, "peer reachable again"),
             _ => {}
         }
     }

@@ -87,7 +87,7 @@ pub fn appends(
     let requests = tokio_stream::StreamExt::map_while(requests, |request| match codec::from_wire_append(request) {
         Ok(request) => Some(request),
         Err(fault) => {
-            tracing::warn!(%fault, "a peer sent an append request that makes no sense");
+            tracing::warn!(%fault, "invalid append request from peer");
             None
         }
     });

@@ -26,5 +26,5 @@ pub(crate) fn raft_config(config: &Config, cluster_id: u64) -> anyhow::Result<op
         quorum_loss_probe_interval: Some(5 * config.election_timeout),
         ..openraft::Config::default()
     };
-    raft.validate().context("the consensus parameters do not fit together")
+    raft.validate().context("invalid Raft configuration")
 }

@@ -59,7 +59,7 @@ impl Replica {
         }
         self.applied.set_flag(flag::LEARNER, now.is_learner(self.id));
         let names: Vec<String> = now.peers.values().map(ToString::to_string).collect();
-        tracing::info!(members = names.join(", "), voters = now.voters.len(), "membership");
+        tracing::info!(members = names.join(", "), voters = now.voters.len(), "membership changed");
         *self.members.write() = Arc::new(now);
     }
 
@@ -126,7 +126,7 @@ impl Replica {
                 let command = Command::Publish(Attributes { member: self.id, name, client_urls });
                 let deadline = Instant::now() + self.config.request_timeout();
                 if let Err(status) = self.propose_anywhere(command.encode(), deadline).await {
-                    tracing::debug!(%status, "this member is not published yet");
+                    tracing::debug!(%status, "cannot publish member attributes, retrying");
                 }
             }
             tokio::select! {

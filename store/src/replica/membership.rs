@@ -136,7 +136,7 @@ impl Replica {
                     tokio::time::sleep(Duration::from_millis(20)).await;
                 }
                 Ok(Err(problem)) => {
-                    tracing::warn!(?problem, "the membership was not changed");
+                    tracing::warn!(?problem, "membership change failed");
                     return Err(Refusal::LeaderChanged.into());
                 }
             }
@@ -155,8 +155,8 @@ impl Replica {
                 let deadline = Instant::now() + self.config.request_timeout();
                 let _one_at_a_time = self.reconfiguring.lock().await;
                 match self.reconfigure(Wanted::Promote(id), deadline).await {
-                    Ok(()) => tracing::info!(id, "a new member has caught up and votes now"),
-                    Err(status) => tracing::debug!(id, %status, "a new member does not vote yet"),
+                    Ok(()) => tracing::info!(id, "new member caught up, promoted to voter"),
+                    Err(status) => tracing::debug!(id, %status, "cannot promote new member, retrying"),
                 }
             }
             tokio::select! {
@@ -197,8 +197,8 @@ impl Replica {
         let _one_at_a_time = self.reconfiguring.lock().await;
         if self.is_between_memberships() {
             match self.reconfigure(Wanted::Settle, deadline).await {
-                Ok(()) => tracing::info!("a change of the membership was finished"),
-                Err(status) => tracing::debug!(%status, "a change of the membership is not finished yet"),
+                Ok(()) => tracing::info!("completed an interrupted membership change"),
+                Err(status) => tracing::debug!(%status, "cannot complete membership change, retrying"),
             }
         }
     }
@@ -220,7 +220,7 @@ impl Replica {
             }
             tokio::time::sleep(Duration::from_millis(20)).await;
         }
-        tracing::warn!(member = target, "leadership is not transferred: the member does not answer or lags");
+        tracing::warn!(member = target, "cannot transfer leadership: the target is unreachable or lagging");
         Err(Refusal::BadTransferee)
     }
 

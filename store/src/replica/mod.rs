@@ -328,7 +328,7 @@ impl Replica {
                 self.metrics.is_leader.set(i64::from(now.leader == Some(self.id)));
                 let membership = self.membership();
                 let leader = now.leader.and_then(|id| membership.peers.get(&id)).map(ToString::to_string);
-                tracing::info!(leader, term = now.term, "leadership");
+                tracing::info!(leader, term = now.term, "leader or term changed");
             }
             if let Some(fatal) = fatal {
                 if !self.stop.is_cancelled() {

@@ -63,7 +63,7 @@ impl Replica {
             return Ok(());
         }
         if !self.applied.ledger().is_raised(AlarmType::Nospace) {
-            tracing::warn!(quota = self.config.quota(), "the quota is used up; raising the alarm NOSPACE");
+            tracing::warn!(quota = self.config.quota(), "quota exceeded; raising the alarm NOSPACE");
             self.raise(AlarmType::Nospace).await?;
         }
         Err(Refusal::NoSpace.into())

@@ -50,7 +50,7 @@ impl Replica {
                 match network::describe(url, identity.as_ref()).await {
                     Ok(described) if is_removed(self.id, self.cluster_id, known, &described) => return self.leave(),
                     Ok(_) => {}
-                    Err(status) => tracing::debug!(url, %status, "a peer does not say who the members are"),
+                    Err(status) => tracing::debug!(url, %status, "cannot fetch membership from peer"),
                 }
             }
         }

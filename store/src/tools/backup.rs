@@ -22,10 +22,10 @@ pub struct Backup {
     /// The member's client URL.
     #[arg(long, env = "BALSA_ENDPOINT", default_value = "http://127.0.0.1:2379")]
     pub endpoint: String,
-    /// The user root, when auth is enabled and the certificate's common name is not that.
+    /// User to authenticate as (root), if auth is enabled and the certificate's common name is not root.
     #[arg(long, env = "BALSA_USER")]
     pub user: Option<String>,
-    /// Its password.
+    /// Password of --user.
     #[arg(long, env = "BALSA_PASSWORD", hide_env_values = true, default_value = "")]
     pub password: String,
     /// Identity; needed where the endpoint begins with https.
@@ -44,7 +44,7 @@ impl Backup {
         let channel = endpoint.connect().await.with_context(|| format!("cannot connect to {}", self.endpoint))?;
         let mut request = Request::new(SnapshotRequest {});
         if let Some(token) = self.token(&channel).await? {
-            request.metadata_mut().insert("token", token.parse().context("a token that cannot be sent")?);
+            request.metadata_mut().insert("token", token.parse().context("invalid auth token")?);
         }
         let mut pieces = MaintenanceClient::new(channel).snapshot(request).await?.into_inner();
         let part = self.file.with_extension("part");

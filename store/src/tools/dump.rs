@@ -22,16 +22,16 @@ use crate::raft::founding;
 pub struct Dump {
     /// A backup, or a stopped member's data directory.
     pub path: PathBuf,
-    /// Only keys that begin so.
+    /// Print only keys with this prefix.
     #[arg(long, default_value = "")]
     pub prefix: String,
-    /// Every version that compaction has left, and deletions, in place of the newest alone.
+    /// Print all uncompacted versions and deletions instead of the latest version.
     #[arg(long)]
     pub history: bool,
-    /// The entries of the log in place of the keys.
+    /// Print Raft log entries instead of keys.
     #[arg(long, conflicts_with_all = ["prefix", "history"])]
     pub log: bool,
-    /// Leases, alarms, users and roles in place of the keys.
+    /// Print leases, alarms, users and roles instead of keys.
     #[arg(long, conflicts_with_all = ["prefix", "history", "log"])]
     pub meta: bool,
 }

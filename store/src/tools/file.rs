@@ -27,7 +27,7 @@ pub fn check(path: &Path) -> anyhow::Result<()> {
     io::copy(&mut (&mut file).take(size - HASH), &mut hasher)?;
     let mut expected = [0; HASH as usize];
     file.read_exact(&mut expected)?;
-    ensure!(hasher.finalize()[..] == expected[..], "{} is damaged: its hash does not fit", path.display());
+    ensure!(hasher.finalize()[..] == expected[..], "{} is damaged: hash mismatch", path.display());
     Ok(())
 }
 
@@ -38,12 +38,12 @@ pub fn unpack(path: &Path, dir: &Path) -> anyhow::Result<()> {
     file.seek(SeekFrom::Start(0))?;
     crate::disk::make_dir(dir).with_context(|| format!("cannot make {}", dir.display()))?;
     let mut archive = tar::Archive::new(file.take(size.saturating_sub(HASH)));
-    for entry in archive.entries().context("a file that is no backup")? {
+    for entry in archive.entries().context("not a backup file")? {
         let mut entry = entry.context("a damaged backup")?;
         let name = entry.path()?.display().to_string();
         let plain = name.chars().all(|c| c.is_ascii_alphanumeric() || matches!(c, '.' | '-' | '_'));
         ensure!(plain && !name.starts_with('.') && !name.is_empty(), "the backup holds an unusable file name: {name:?}");
-        ensure!(entry.header().entry_type().is_file(), "the backup holds something else than files: {name}");
+        ensure!(entry.header().entry_type().is_file(), "backup entry is not a regular file: {name}");
         let mut to = File::create_new(dir.join(&name)).with_context(|| format!("cannot write {name}"))?;
         io::copy(&mut entry, &mut to)?;
         to.sync_all()?;

@@ -12,7 +12,7 @@ use clap::{Parser, Subcommand};
 #[derive(Debug, Parser)]
 #[command(name = "balsa-store", about = "Balsa's store: tools", version)]
 pub struct Tools {
-    /// Which.
+    /// The tool to run.
     #[command(subcommand)]
     pub tool: Tool,
 }
@@ -22,9 +22,9 @@ pub struct Tools {
 pub enum Tool {
     /// Save a running member's state to a file.
     Backup(backup::Backup),
-    /// Make the data directory of a member of a new cluster from a backup; once for each member, from the same file.
+    /// Create a member's data directory for a new cluster from a backup; run once per member with the same file.
     Restore(restore::Restore),
-    /// Read every byte of a backup or of a stopped member's data directory and check what can be checked.
+    /// Check the integrity of a backup or of a stopped member's data directory.
     Verify(verify::Verify),
     /// Print a backup's, or a stopped member's, keys or log as lines of JSON.
     Dump(dump::Dump),

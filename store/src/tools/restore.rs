@@ -22,31 +22,31 @@ use crate::raft::founding::Founding;
 pub struct Restore {
     /// The backup.
     pub file: PathBuf,
-    /// The directory to make; it must not exist, or be empty.
+    /// Data directory to create; must be absent or empty.
     #[arg(long)]
     pub data_dir: PathBuf,
     /// This member's name.
     #[arg(long, default_value = "store1")]
     pub name: String,
-    /// All members of the new cluster: NAME=PEER_URL,...; default this one alone.
+    /// Members of a new cluster: NAME=PEER_URL,... [default: only this member].
     #[arg(long, default_value = "")]
     pub initial_cluster: String,
-    /// Keeps clusters with the same names apart.
+    /// Token that distinguishes clusters with the same member names.
     #[arg(long, default_value = "balsa")]
     pub cluster_token: String,
-    /// How the other members reach this one; default its entry in --initial-cluster.
+    /// Peer URL to advertise [default: this member's entry in --initial-cluster].
     #[arg(long, value_name = "URL")]
     pub advertise_peer: Option<String>,
     /// Whether the peer URLs are https.
     #[arg(long)]
     pub tls: bool,
-    /// How many revisions to leave out, so that clients which saw more than the backup holds notice.
+    /// Amount to add to the revision, so that it does not go backwards for clients.
     #[arg(long, default_value_t = 0)]
     pub bump_revision: u32,
-    /// With --bump-revision: history up to the new revision counts as compacted, so that watchers begin anew.
+    /// With --bump-revision: mark the new revision as compacted, so that watchers relist.
     #[arg(long, requires = "bump_revision")]
     pub mark_compacted: bool,
-    /// Restore also what does not end with a hash that fits.
+    /// Restore even if the integrity hash is missing or wrong.
     #[arg(long)]
     pub skip_hash_check: bool,
 }
@@ -64,7 +64,7 @@ impl Restore {
         file::unpack(&self.file, &root.join("state-0"))?;
         crate::disk::replace_file(&root.join("STATE"), b"state-0")?;
         let state = State::open(root)?;
-        let found = verify::state(&state).context("the backup's content is wrong")?;
+        let found = verify::state(&state).context("the backup is inconsistent")?;
         let founding = Founding::of(&identity.members)?;
         let position = self.rewrite(&state, &founding)?;
         LogDisk::open(root, |_| ())?.purge(Founding::INDEX, founding.log_id).await?;

@@ -107,7 +107,7 @@ impl Registry {
             match self.register(&socket.0).await {
                 Ok(name) => drop(known.done.insert(socket, name)),
                 Err(problem) => {
-                    tracing::warn!(socket = %socket.0.display(), problem, "plug-in not registered, to be tried again");
+                    tracing::warn!(socket = %socket.0.display(), problem, "cannot register plugin, retrying");
                     known.later.insert(socket, Instant::now() + RETRY);
                 }
             }
@@ -115,7 +115,7 @@ impl Registry {
     }
 
     fn drop_driver(&self, name: &str) {
-        tracing::info!(driver = name, "storage driver went");
+        tracing::info!(driver = name, "CSI driver unregistered");
         self.drivers.write().remove(name);
         if let Some(keeper) = &self.keeper {
             keeper.driver(name, None);
@@ -136,7 +136,7 @@ impl Registry {
         match outcome {
             Ok(()) => Ok(Some(info.name)),
             Err(why) if refusal(&info).is_some() => {
-                tracing::warn!(socket = %socket.display(), why, "plug-in refused");
+                tracing::warn!(socket = %socket.display(), why, "plugin registration rejected");
                 Ok(None)
             }
             Err(why) => Err(why),
@@ -163,7 +163,7 @@ impl Registry {
             };
             keeper.driver(&info.name, Some(entry));
         }
-        tracing::info!(driver = info.name, "storage driver came");
+        tracing::info!(driver = info.name, "CSI driver registered");
         self.drivers.write().insert(info.name.clone(), driver);
         Ok(())
     }
