@@ -5,15 +5,15 @@
 //!                                                                     └▶ the node's own resolvers, for all else
 //! ```
 //!
-//! - [`zone`]: what names mean, over a snapshot of Services, slices and namespaces.
-//! - [`wire`]: messages as bytes (RFC 1035, EDNS of RFC 6891).
-//! - [`server`]: sockets, aliases that lead outside, questions that are passed on.
+//! - [`zone`]: resolves names from a snapshot of Services, EndpointSlices and namespaces.
+//! - [`wire`]: message encoding (RFC 1035, EDNS of RFC 6891).
+//! - [`server`]: sockets, external CNAMEs and forwarding.
 //!
 //! The Service `kube-system/kube-dns` has the address, so that clients find it, and no endpoints: the address belongs to
 //! each node, which is why a node that is cut off still resolves, and why no policy can take DNS away from a pod.
 //!
 //! # Limits
-//! No DNSSEC of its own, no zone transfers, no cache of what others answered. Of reverse names those of IPv4 are known.
+//! No DNSSEC, zone transfers or cache of upstream responses. Reverse lookups are IPv4 only.
 
 #![cfg_attr(test, allow(clippy::unwrap_used, reason = "tests"))]
 

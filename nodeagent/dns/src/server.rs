@@ -1,7 +1,6 @@
-//! Sockets of the cluster's DNS, and questions that are passed on to the node's own resolvers.
+//! The DNS server's sockets, and forwarding to the node's upstream resolvers.
 //!
-//! What a name of the cluster means is [`super::zone`]'s word. An alias that leads outside is followed here, because
-//! that takes asking somebody else.
+//! [`super::zone`] resolves cluster names. External CNAMEs are followed here, because they need an upstream query.
 
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::sync::Arc;
@@ -17,29 +16,29 @@ use tokio_util::sync::CancellationToken;
 use super::wire::{self, Name, Query, Record, Reply, code, kind};
 use super::zone::{Answer, Zone};
 
-/// How long one resolver is waited for.
-const PATIENCE: Duration = Duration::from_secs(2);
-/// How often all resolvers are asked.
+/// Timeout per upstream resolver.
+const TIMEOUT: Duration = Duration::from_secs(2);
+/// Attempts per resolver.
 const ROUNDS: usize = 2;
-/// Questions that wait for others at the same time; above that new ones are dropped, and their clients ask again.
+/// Maximum concurrent upstream queries; more are dropped, and their clients retry.
 const WAITING: usize = 1024;
-/// Open connections, and how long one may be silent.
+/// Maximum open connections, and their idle timeout.
 const CONNECTIONS: usize = 256;
 const SILENCE: Duration = Duration::from_secs(10);
-/// Aliases in a row.
-const MOST_ALIASES: usize = 8;
-/// Between two tries to listen.
+/// Maximum length of a CNAME chain.
+const MAX_ALIASES: usize = 8;
+/// Delay between attempts to bind.
 const RETRY: Duration = Duration::from_secs(1);
 const MAX_MESSAGE: usize = 65_535;
 
-/// Over what a question came.
+/// The transport of a query.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Transport {
     Udp,
     Tcp,
 }
 
-/// The server's knowledge, shared by all its sockets.
+/// State shared by all sockets of the server.
 #[derive(Debug)]
 pub struct Server {
     zone: RwLock<Arc<Zone>>,
@@ -49,7 +48,7 @@ pub struct Server {
     connections: Arc<Semaphore>,
 }
 
-/// The name servers of a resolv.conf but for some.
+/// The name servers of a resolv.conf, minus the excluded addresses.
 pub fn resolvers(file: &str, but: &[IpAddr]) -> Vec<SocketAddr> {
     let mut words = file.lines().filter_map(|line| line.trim().strip_prefix("nameserver"));
     let ips = words.by_ref().filter_map(|rest| rest.trim().parse::<IpAddr>().ok());
@@ -57,7 +56,7 @@ pub fn resolvers(file: &str, but: &[IpAddr]) -> Vec<SocketAddr> {
 }
 
 impl Server {
-    /// Answers from `zone` until it gets another, and asks `resolvers` for what is not the cluster's.
+    /// Serves `zone` and forwards other names to `resolvers`.
     pub fn new(zone: Zone, resolvers: Vec<SocketAddr>) -> Arc<Self> {
         Arc::new(Self {
             zone: RwLock::new(Arc::new(zone)),
@@ -68,7 +67,7 @@ impl Server {
         })
     }
 
-    /// From now on answers from this.
+    /// Replaces the zone.
     pub fn set_zone(&self, zone: Zone) {
         *self.zone.write() = Arc::new(zone);
     }
@@ -99,7 +98,7 @@ impl Server {
         }
     }
 
-    /// Ends where the socket does not work any more.
+    /// Returns when the socket fails.
     pub async fn serve_udp(self: Arc<Self>, socket: UdpSocket) {
         let socket = Arc::new(socket);
         let mut buffer = vec![0; MAX_MESSAGE];
@@ -127,7 +126,7 @@ impl Server {
         }
     }
 
-    /// Ends where the socket does not work any more.
+    /// Returns when the socket fails.
     pub async fn serve_tcp(self: Arc<Self>, listener: TcpListener) {
         loop {
             let Ok(permit) = self.connections.clone().acquire_owned().await else { return };
@@ -141,7 +140,7 @@ impl Server {
             };
             let server = self.clone();
             tokio::spawn(async move {
-                // However it ends: the client sees that.
+                // The client sees any error as a closed connection.
                 drop(server.serve_stream(stream).await);
                 drop(permit);
             });
@@ -160,7 +159,7 @@ impl Server {
         }
     }
 
-    /// What can be said without asking anybody.
+    /// Handles a message as far as possible without an upstream query.
     fn at_once(&self, message: &[u8], transport: Transport) -> Quick {
         let query = match wire::read_query(message) {
             Ok(query) => query,
@@ -193,7 +192,7 @@ impl Server {
 
     /// Follows an alias to its end.
     async fn follow(&self, asked: u16, mut reply: Reply, mut target: Name) -> Reply {
-        for _ in 0..MOST_ALIASES {
+        for _ in 0..MAX_ALIASES {
             let answer = self.zone.read().clone().answer(&target, asked, self.turn());
             match answer {
                 Answer::Known(end) => {
@@ -223,13 +222,13 @@ impl Server {
         Some((code, answers.into_iter().filter(wanted).collect()))
     }
 
-    /// Passes a question on; the first answer counts.
+    /// Forwards a query and returns the first response.
     async fn forward(&self, query: &Query, message: &[u8], transport: Transport) -> Option<Vec<u8>> {
         for _ in 0..ROUNDS {
             for resolver in &self.resolvers {
                 let id = rand::random();
                 let asked = wire::with_id(message.to_vec(), id);
-                let answer = tokio::time::timeout(PATIENCE, async {
+                let answer = tokio::time::timeout(TIMEOUT, async {
                     match transport {
                         Transport::Udp => ask_udp(*resolver, &asked, id, query).await,
                         Transport::Tcp => ask_tcp(*resolver, &asked).await,
@@ -260,7 +259,7 @@ fn encode(query: &Query, reply: &Reply, transport: Transport) -> Vec<u8> {
         Transport::Udp => wire::udp_limit(query),
         Transport::Tcp => MAX_MESSAGE,
     };
-    // Whoever asks us gets names of others looked up.
+    // Recursion is available to all clients.
     wire::write_reply(query, reply, limit)
 }
 

@@ -290,7 +290,7 @@ fn answers(message: &[u8]) -> (u8, String) {
     (code, read.collect::<Vec<_>>().join(", "))
 }
 
-/// A resolver that knows `foo.example.com` and hears of no other.
+/// An upstream resolver that has only `foo.example.com`.
 async fn start_resolver() -> SocketAddr {
     let socket = UdpSocket::bind("127.0.0.1:0").await.unwrap();
     let address = socket.local_addr().unwrap();

@@ -1,6 +1,6 @@
 //! DNS messages as bytes: questions in, answers out (RFC 1035, 2782, 6891). Pure.
 //!
-//! Whatever comes in is only looked at within its bounds, and a name follows at most [`MOST_JUMPS`] pointers.
+//! All reads are bounds-checked, and a name follows at most [`MAX_JUMPS`] compression pointers.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -32,31 +32,31 @@ pub mod kind {
 
 /// Result codes.
 pub mod code {
-    /// It is as it says.
+    /// NOERROR.
     pub const OK: u8 = 0;
-    /// The question cannot be read.
+    /// FORMERR: malformed query.
     pub const FORMAT: u8 = 1;
-    /// No answer could be had.
+    /// SERVFAIL.
     pub const FAILED: u8 = 2;
-    /// There is no such name.
+    /// NXDOMAIN.
     pub const NO_NAME: u8 = 3;
-    /// Not something that is done here.
+    /// NOTIMP.
     pub const NOT_IMPLEMENTED: u8 = 4;
-    /// Not something that is answered here.
+    /// REFUSED.
     pub const REFUSED: u8 = 5;
-    /// EDNS of a version that is not known here.
+    /// BADVERS: unsupported EDNS version.
     pub const BAD_VERSION: u16 = 16;
 }
 
 /// The class of everything here.
 pub const IN: u16 = 1;
-/// What a client without EDNS takes by UDP, bytes.
+/// Maximum UDP response without EDNS, bytes.
 pub const PLAIN_LIMIT: usize = 512;
-/// What is sent by UDP at most, bytes: fits every usual link unfragmented.
+/// Maximum UDP response, bytes; avoids fragmentation on common links.
 pub const UDP_LIMIT: usize = 1232;
 const HEADER: usize = 12;
-const MOST_JUMPS: usize = 32;
-const MOST_BYTES: usize = 255;
+const MAX_JUMPS: usize = 32;
+const MAX_BYTES: usize = 255;
 
 /// A name: labels from the left, lower case. Its root is no label.
 #[derive(Clone, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -72,7 +72,7 @@ impl Name {
         let labels: Vec<Vec<u8>> = text.split('.').map(|label| label.to_ascii_lowercase().into_bytes()).collect();
         let fits = labels.iter().all(|label| (1..=63).contains(&label.len()));
         let bytes: usize = labels.iter().map(|label| label.len() + 1).sum::<usize>() + 1;
-        (fits && bytes <= MOST_BYTES).then_some(Self(labels))
+        (fits && bytes <= MAX_BYTES).then_some(Self(labels))
     }
 
     /// Its labels as text, from the left. `None` where one is no ASCII.
@@ -96,25 +96,25 @@ impl fmt::Debug for Name {
 /// A question.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Query {
-    /// Its number.
+    /// Transaction ID.
     pub id: u16,
-    /// What is asked: 0 is a plain question.
+    /// 0 is a standard query.
     pub opcode: u8,
-    /// Whether the client wants names of others looked up.
+    /// Recursion desired (RD).
     pub recursion: bool,
-    /// About which name.
+    /// QNAME.
     pub name: Name,
-    /// Which type.
+    /// QTYPE.
     pub kind: u16,
-    /// Which class.
+    /// QCLASS.
     pub class: u16,
-    /// EDNS: the most bytes by UDP, and the version.
+    /// EDNS: UDP payload size and version.
     pub edns: Option<(u16, u8)>,
     /// The question's bytes, as the client spelt it: answers repeat that.
     question: Vec<u8>,
 }
 
-/// What a record says.
+/// Record data (RDATA).
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Data {
     /// An IPv4 address.
@@ -127,7 +127,7 @@ pub enum Data {
     Srv(u16, u16, u16, Name),
     /// One text of at most 255 bytes.
     Txt(String),
-    /// Main server, who looks after it, serial, refresh, retry, expire, minimum.
+    /// Primary server, contact, serial, refresh, retry, expire, minimum.
     Soa(Name, Name, [u32; 5]),
     /// Of any type, as it came.
     Raw(u16, Vec<u8>),
@@ -150,11 +150,10 @@ impl Data {
 /// A record.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Record {
-    /// Of what.
+    /// Owner name.
     pub name: Name,
-    /// Seconds that it may be remembered.
+    /// Time to live, seconds.
     pub ttl: u32,
-    /// What it says.
     pub data: Data,
 }
 
@@ -163,13 +162,13 @@ pub struct Record {
 pub struct Reply {
     /// Result code.
     pub code: u8,
-    /// Whether it comes from who knows.
+    /// Authoritative answer (AA).
     pub authoritative: bool,
-    /// What was asked for.
+    /// Answer section.
     pub answers: Vec<Record>,
-    /// Whose zone it is, where there is no answer.
+    /// Authority section: the SOA of a negative response.
     pub authority: Vec<Record>,
-    /// What will be asked next.
+    /// Additional section.
     pub additional: Vec<Record>,
 }
 
@@ -180,14 +179,14 @@ fn u16_at(bytes: &[u8], at: usize) -> Option<u16> {
 /// Reads a name and says where it ends.
 fn read_name(bytes: &[u8], mut at: usize) -> Option<(Name, usize)> {
     let (mut labels, mut end, mut size) = (Vec::new(), None, 1);
-    for _ in 0..MOST_JUMPS + 128 {
+    for _ in 0..MAX_JUMPS + 128 {
         let length = usize::from(*bytes.get(at)?);
         match length {
             0 => return Some((Name(labels), end.unwrap_or(at + 1))),
             1..=63 => {
                 let label = bytes.get(at + 1..at + 1 + length)?;
                 size += length + 1;
-                if size > MOST_BYTES {
+                if size > MAX_BYTES {
                     return None;
                 }
                 labels.push(label.to_ascii_lowercase());
@@ -196,7 +195,7 @@ fn read_name(bytes: &[u8], mut at: usize) -> Option<(Name, usize)> {
             192.. => {
                 end.get_or_insert(at + 2);
                 let target = usize::from(u16_at(bytes, at)? & 0x3fff);
-                // Only backwards, so that it comes to an end.
+                // Pointers must point backwards, which rules out loops.
                 if target >= at {
                     return None;
                 }
@@ -208,14 +207,13 @@ fn read_name(bytes: &[u8], mut at: usize) -> Option<(Name, usize)> {
     None
 }
 
-/// The number and code to refuse an unreadable message with; `None` where not even that can be read, or where it is
-/// an answer itself.
+/// The ID and response code for a malformed message; `None` if it has no header or is itself a response.
 pub type Refused = Option<(u16, u8)>;
 
 /// Reads a question.
 ///
 /// # Errors
-/// For what is no question, or not one question.
+/// The message is not a query with exactly one question.
 pub fn read_query(bytes: &[u8]) -> Result<Query, Refused> {
     let id = u16_at(bytes, 0).ok_or(None)?;
     let flags = u16_at(bytes, 2).ok_or(None)?;
@@ -236,7 +234,7 @@ fn parse_query(bytes: &[u8], id: u16, flags: u16) -> Option<Query> {
     let (name, end) = read_name(bytes, HEADER)?;
     let (kind, class) = (u16_at(bytes, end)?, u16_at(bytes, end + 2)?);
     let question = bytes.get(HEADER..end + 4)?.to_vec();
-    // A pointer in the only question leads into the header; nobody sends that.
+    // A pointer in the only question would point into the header.
     if question.len() != name.0.iter().map(|label| label.len() + 1).sum::<usize>() + 5 {
         return None;
     }
@@ -272,8 +270,7 @@ fn read_record(bytes: &[u8], at: usize) -> Option<RawRecord> {
     Some(RawRecord { name, kind: u16_at(bytes, at)?, class: u16_at(bytes, at + 2)?, ttl, end: data.end, data })
 }
 
-/// The code and the answers of a message that somebody else sent; types whose data may hold names other than the known
-/// ones are left out. `None` for what cannot be read.
+/// The code and answers of an upstream response; `None` if malformed. Skips unknown types that may contain names.
 pub fn read_answers(bytes: &[u8]) -> Option<(u8, Vec<Record>)> {
     let flags = u16_at(bytes, 2)?;
     if flags & 0x8000 == 0 || u16_at(bytes, 4)? > 1 {
@@ -299,7 +296,7 @@ pub fn read_answers(bytes: &[u8]) -> Option<(u8, Vec<Record>)> {
     Some(((flags & 0xf) as u8, answers))
 }
 
-/// A question to somebody else.
+/// Encodes an upstream query.
 pub fn write_query(id: u16, name: &Name, kind: u16) -> Vec<u8> {
     let mut writer = Writer::new(id, 0x100);
     writer.name(name);
@@ -308,7 +305,7 @@ pub fn write_query(id: u16, name: &Name, kind: u16) -> Vec<u8> {
     writer.bytes
 }
 
-/// Whether a message answers a question: number and question, letter by letter but for case.
+/// Whether a response matches a query's ID and question, ignoring case.
 pub fn answers_to(message: &[u8], id: u16, query: &Query) -> bool {
     let question = message.get(HEADER..HEADER + query.question.len());
     u16_at(message, 0) == Some(id)
@@ -316,7 +313,7 @@ pub fn answers_to(message: &[u8], id: u16, query: &Query) -> bool {
         && question.is_some_and(|question| question.eq_ignore_ascii_case(&query.question))
 }
 
-/// The number in a message's head replaced.
+/// Replaces a message's ID.
 pub fn with_id(mut message: Vec<u8>, id: u16) -> Vec<u8> {
     if let Some(head) = message.first_chunk_mut::<2>() {
         *head = id.to_be_bytes();
@@ -324,12 +321,12 @@ pub fn with_id(mut message: Vec<u8>, id: u16) -> Vec<u8> {
     message
 }
 
-/// An answer without question, for what could not be read.
+/// A header-only response to a malformed query.
 pub fn refusal((id, code): (u16, u8)) -> Vec<u8> {
     Writer::new(id, 0x8000 | u16::from(code)).bytes
 }
 
-/// What this client takes by UDP, bytes.
+/// This client's maximum UDP response, bytes.
 pub fn udp_limit(query: &Query) -> usize {
     query.edns.map_or(PLAIN_LIMIT, |(size, _)| usize::from(size).clamp(PLAIN_LIMIT, UDP_LIMIT))
 }
@@ -406,7 +403,7 @@ impl Writer {
         self.put(2, flags | bit);
     }
 
-    /// Notes that `name` stands at `at`, whole.
+    /// Records the offset of `name` for compression.
     fn remember(&mut self, name: &Name, mut at: usize) {
         for (index, label) in name.0.iter().enumerate() {
             if let Ok(offset) = u16::try_from(at)
@@ -438,7 +435,7 @@ impl Writer {
         self.bytes.push(0);
     }
 
-    /// Of names that later standards put into data the client must not find shortened ones (RFC 2782).
+    /// Writes a name uncompressed, as newer record types require (RFC 2782).
     fn whole_name(&mut self, name: &Name) {
         for label in &name.0 {
             self.bytes.push(label.len() as u8);

@@ -1,6 +1,6 @@
-//! What names of the cluster mean. Pure: a snapshot in, answers out.
+//! Resolves cluster names from a snapshot. Pure.
 //!
-//! The measure is Kubernetes' DNS-Based Service Discovery, version 1.1; where it is silent, CoreDNS.
+//! Follows Kubernetes' DNS-Based Service Discovery 1.1, and CoreDNS where that is unspecified.
 //!
 //! | name under `cluster.local` | answer |
 //! |---|---|
@@ -20,9 +20,9 @@ use k8s_openapi::api::discovery::v1::EndpointSlice;
 
 use super::wire::{Data, Name, Record, Reply, code, kind};
 
-/// Seconds that an answer may be remembered.
+/// TTL of answers, seconds.
 pub const TTL: u32 = 30;
-/// Seconds that "there is none" may be remembered.
+/// TTL of negative answers, seconds.
 pub const NEGATIVE_TTL: u32 = 5;
 
 /// Name, protocol (`tcp`) and number.
@@ -42,14 +42,14 @@ enum Entry {
     Alias(String),
 }
 
-/// What a zone is made for.
+/// Zone configuration.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Settings {
     /// `cluster.local`
     pub domain: String,
     /// Where this server answers.
     pub server: Vec<Ipv4Addr>,
-    /// Addresses whose reverse names nobody else knows: those of pods and Services.
+    /// Pod and Service ranges, for which this server is authoritative in reverse lookups.
     pub own: Vec<Cidr>,
 }
 
@@ -58,21 +58,21 @@ pub struct Settings {
 pub struct Zone {
     settings: Settings,
     domain: Name,
-    /// Whether all was seen; before that what is not there may be.
+    /// Whether the informers have synced; until then a missing name may exist.
     complete: bool,
     namespaces: BTreeMap<String, BTreeMap<String, Entry>>,
     reverse: BTreeMap<IpAddr, BTreeSet<Name>>,
     serial: u32,
 }
 
-/// What is known about a question.
+/// The result of a lookup.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Answer {
     /// Not a name of the cluster.
     Outside,
     /// The answer.
     Known(Reply),
-    /// An alias: the answer so far, and the name under which to ask on.
+    /// A CNAME: the records so far, and the target to resolve next.
     Alias(Reply, Name),
 }
 
@@ -306,7 +306,7 @@ impl Zone {
         Some(Record { name: self.domain.clone(), ttl: NEGATIVE_TTL, data: Data::Soa(server, person, numbers) })
     }
 
-    /// No such name, or none of that type, with the record that says for how long that holds.
+    /// NXDOMAIN or NODATA, with the SOA for negative caching.
     fn nothing(&self, code: u8) -> Reply {
         Reply { code, authoritative: true, authority: self.start().into_iter().collect(), ..Reply::default() }
     }

@@ -1,4 +1,4 @@
-//! What the engine is told: specs to request bodies. Pure.
+//! Converts specs to Docker request bodies. Pure.
 //!
 //! Limits that the machine does not grant (capabilities, a negative OOM score) are settled here from [`Machine`].
 
@@ -160,7 +160,7 @@ pub fn container(
         stdin_once: Some(spec.stdin && spec.stdin_once),
         tty: Some(spec.tty),
         stop_signal: spec.stop_signal.clone(),
-        // An image's own health check is not Kubernetes' business.
+        // Kubernetes ignores an image's own health check.
         healthcheck: Some(HealthConfig { test: Some(vec!["NONE".to_owned()]), ..HealthConfig::default() }),
         host_config: Some(host),
         ..ContainerCreateBody::default()

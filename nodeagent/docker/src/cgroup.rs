@@ -1,4 +1,4 @@
-//! Control groups of a node and its pods: where they are, made, limited, read and removed.
+//! Creates, limits, reads and removes the cgroups of a node and its pods.
 //!
 //! ```text
 //! /balsa/CLUSTER/NODE             the node: all its pods together
@@ -8,9 +8,8 @@
 //!                                …/CONTAINER  made by the engine
 //! ```
 //!
-//! The engine makes the groups of containers below the parent that it is told; it never removes the parent. Works on
-//! hierarchies of version 1 (one tree per controller) and 2 (one tree), with the engine's `cgroupfs` and `systemd`
-//! drivers. With the latter the groups are systemd's, which is told the limits ([`super::slices`]).
+//! Docker creates container cgroups below a given parent and never removes the parent. Supports cgroup v1 and v2 with the
+//! `cgroupfs` and `systemd` drivers. With the latter, limits are set through systemd ([`super::slices`]).
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -31,13 +30,13 @@ pub struct Layout {
     slices: Option<Slices>,
 }
 
-/// What runs in the kernel's hands: controllers whose pod group carries limits.
+/// Controllers that enforce pod limits.
 const LIMITED: [&str; 3] = ["memory", "cpu", "pids"];
 /// CFS period in microseconds.
 const PERIOD: u64 = 100_000;
 
 impl Layout {
-    /// Finds out which version is mounted at `root`. `driver` is what the engine says of itself.
+    /// Detects the cgroup version mounted at `root`. `driver` is Docker's cgroup driver.
     pub fn detect(root: &Path, driver: &str) -> Self {
         let unified = root.join("cgroup.controllers").exists();
         Self { root: root.to_owned(), unified, slices: (driver == "systemd").then(Slices::of_machine) }
@@ -74,8 +73,7 @@ impl Layout {
         }
     }
 
-    /// Where the group of a pod is whose tier is not at hand; the tier of those that have none of their own where there
-    /// is none.
+    /// Finds a pod's cgroup without knowing its tier; defaults to the tier directly below the node's cgroup.
     pub fn locate(&self, cluster: &str, node: &str, uid: &str) -> String {
         let tiers = [Tier::Burstable, Tier::BestEffort].map(|tier| self.parent(cluster, node, tier, uid));
         let found = tiers.into_iter().find(|parent| self.dir("memory", parent).is_dir());
@@ -207,8 +205,7 @@ impl Layout {
         tracing::debug!(parent, "pod cgroup is still in use");
     }
 
-    /// The same for one whose containers' groups may be left too: an engine that was killed while it made a container leaves its
-    /// group, without a process.
+    /// Also removes child cgroups: Docker leaves an empty one if it is killed while creating a container.
     pub async fn remove_with_children(&self, parent: &str) {
         for dir in self.hierarchies().into_iter().map(|tree| tree.join(self.relative(parent))) {
             let children = fs::read_dir(&dir).into_iter().flatten().flatten().map(|entry| entry.path());
@@ -220,8 +217,7 @@ impl Layout {
         self.remove(parent).await;
     }
 
-    /// How many processes of all the group's containers, also of those that are gone, the kernel has killed for memory. Only
-    /// version 2 counts them together.
+    /// OOM kills in the cgroup, including removed containers. Needs cgroup v2.
     pub fn oom_kills_below(&self, parent: &str) -> Option<u64> {
         let text = fs::read_to_string(self.dir("", parent).join("memory.events")).ok().filter(|_| self.unified)?;
         field(&text, "oom_kill")
@@ -237,7 +233,7 @@ impl Layout {
         self.usage_of(|controller| self.dir(controller, parent))
     }
 
-    /// The kernel's word on how long the group's processes waited for a CPU; only version 2 knows it per group.
+    /// CPU pressure stall information of the cgroup. Needs cgroup v2.
     pub fn cpu_pressure(&self, parent: &str) -> Option<String> {
         if !self.unified {
             return None;
@@ -283,7 +279,7 @@ impl Layout {
             page_faults: of("total_pgfault"),
             major_page_faults: of("total_pgmajfault"),
             swap_bytes: of("total_swap"),
-            // Only version 2 knows it per group.
+            // Pressure stall information of the cgroup. Needs cgroup v2.
             stalls: Stalls::default(),
         })
     }

@@ -1,4 +1,4 @@
-//! App containers: made, started, stopped, listed.
+//! Creates, starts, stops and lists app containers.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -107,7 +107,7 @@ impl Docker {
         Ok(statuses)
     }
 
-    /// Inspects and remembers; `None` where it has gone since it was listed.
+    /// Inspects and caches; `None` if the container was removed after the list.
     async fn look_at(&self, listed: &ContainerSummary) -> RuntimeResult<Option<ContainerStatus>> {
         let Some(found) = self.inspect_if_there(listed.id.as_deref().unwrap_or_default()).await? else { return Ok(None) };
         let status = self.status_of(&found).await?;
@@ -116,7 +116,7 @@ impl Docker {
     }
 }
 
-/// Whether what has the name is what is to be made. It may have run already: the caller will see.
+/// Whether the existing container of that name matches the spec. It may have run already.
 fn is_same_container(found: &ContainerInspectResponse, sandbox: &str, spec: &ContainerSpec) -> bool {
     state::label_of(found, names::SPEC_HASH) == Some(&spec.spec_hash)
         && state::label_of(found, names::SANDBOX) == Some(sandbox)

@@ -1,8 +1,8 @@
-//! What is left of pods that are gone, against a real engine.
+//! Cleanup of orphaned pod resources, against a real Docker Engine.
 
 use super::*;
 
-/// An engine that was killed may hold on to a volume for good. A node that saw no pods for it would do nothing at all.
+/// After Docker is killed a volume may be unremovable. That must not fail the pod list.
 #[test]
 fn a_volume_that_cannot_be_removed_hides_no_pod() {
     let Some(node) = Node::start("left") else { return };
@@ -14,17 +14,17 @@ fn a_volume_that_cannot_be_removed_hides_no_pod() {
     docker(&create.iter().map(String::as_str).collect::<Vec<_>>()).expect("a volume");
     let user = docker(&["create", "-v", &format!("{volume}:/m"), "balsa/pause:1"]).expect("a container that is nobody's pod");
     let one = node.run(|docker| async move { docker.create_sandbox(&sandbox("one")).await.expect("made") });
-    // An agent that comes back looks for such volumes before it lists for the first time.
+    // A restarted agent sweeps such volumes before its first list.
     let listed = node.run(|docker| async move { docker.list_sandboxes().await });
     docker(&["rm", &user]);
     assert_eq!(listed.map(|all| all.into_iter().map(|found| found.id).collect()), Ok(vec![one.id]));
 }
 
-/// An agent that comes back gives the addresses of lost sandboxes back. One that is being made meanwhile is not lost.
+/// A restarted agent releases the addresses of lost sandboxes, but not of those being created concurrently.
 #[test]
 fn pods_that_are_made_while_the_agent_looks_round_keep_their_addresses() {
     let Some(node) = Node::start("round") else { return };
-    // The more there are, the longer it looks.
+    // More sandboxes make the recovery take longer.
     node.run(|docker| async move {
         for name in ["a", "b", "c", "d", "e", "f"] {
             docker.create_sandbox(&sandbox(name)).await.expect("made");

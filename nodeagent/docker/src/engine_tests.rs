@@ -27,7 +27,7 @@ mod namespaces;
 
 const CLUSTER: &str = "rt-test";
 
-/// A node for one test; everything made for it goes when it is dropped.
+/// A node for one test; dropping it removes its resources.
 struct Node {
     name: String,
     holder: String,
@@ -265,7 +265,7 @@ fn a_pods_whole_life() {
         assert_eq!(result.exit_code, 126, "{}", result.output);
         let result = docker.exec(&id, &exec("stat -c %a /cache; dd if=/dev/zero of=/cache/big bs=1M count=3"), limit).await;
         let result = result.expect("ran");
-        // The engine reads the two streams side by side: their order is chance.
+        // Docker reads the two streams concurrently, so their order is undefined.
         assert!(result.output.contains("777\n") && result.output.contains("No space left"), "{}", result.output);
         let timeout = Duration::from_millis(500);
         let slow = docker.exec(&id, &exec("sleep 7777; true"), timeout).await;
@@ -282,7 +282,7 @@ fn a_pods_whole_life() {
         assert!(usage.memory_bytes > 0 && usage.cpu_nanos > 0 && usage.pids > 0, "{usage:?}");
         docker.update_container(&id, 204, Some(250), Some(32 << 20)).await.expect("updated");
 
-        // A new agent knows everything again.
+        // A restarted agent recovers all state.
         let again = node.agent();
         again.network().start("10.244.7.0/24").await.expect("starts again");
         assert_eq!(again.list_sandboxes().await.expect("listed"), vec![sandbox.clone()]);
@@ -489,7 +489,7 @@ fn pods_reach_each_other_and_survive_their_node() {
         assert_eq!(ended(&docker, &id).await.0, 0);
         let log = all_output(docker.logs(&id, &LogOptions::default()).await.expect("a log")).await;
         assert!(log.starts_with("the-node\n") && log.contains("10.244.7.1/32"), "{log}");
-        // What is nobody's is refused or dropped, not sent to the default route.
+        // Traffic to unallocated addresses is rejected or dropped, not sent to the default route.
         let service = tokio::net::TcpStream::connect("10.96.0.99:80").await.expect_err("refused");
         assert_eq!(service.kind(), std::io::ErrorKind::ConnectionRefused);
         assert!(tokio::net::TcpStream::connect("10.244.99.1:80").await.is_err());

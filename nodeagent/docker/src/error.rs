@@ -1,10 +1,10 @@
-//! The engine's errors, sorted by what a caller can do about them. Pure.
+//! Classifies Docker errors by how a caller can react. Pure.
 
 use balsa_nodeagent_runtime::RuntimeError;
 use balsa_process::errors::error_chain;
 use bollard::errors::Error as EngineError;
 
-/// What was asked of the engine when it failed.
+/// The operation that failed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Op {
     /// Making a container or volume.
@@ -17,19 +17,19 @@ pub enum Op {
     Other,
 }
 
-/// Sorts an error of the client library.
+/// Classifies an error of the client library.
 pub fn from_engine(op: Op, error: EngineError) -> RuntimeError {
     match error {
         EngineError::DockerResponseServerError { status_code, message } => from_status(op, status_code, &message),
         EngineError::DockerStreamError { error } => from_status(op, 500, &error),
         EngineError::JsonDataError { message, .. } => RuntimeError::Other(format!("invalid response from Docker: {message}")),
         EngineError::JsonSerdeError { err } => RuntimeError::Other(format!("invalid response from Docker: {err}")),
-        // What is left is the way to the engine: a socket that is not there, a connection cut, no answer in time.
+        // The rest are transport errors: missing socket, closed connection, timeout.
         other => RuntimeError::Unavailable(error_chain(&other)),
     }
 }
 
-/// Sorts an answer by its HTTP status and message.
+/// Classifies a response by its HTTP status and message.
 pub fn from_status(op: Op, status: u16, message: &str) -> RuntimeError {
     let message = message.trim();
     if is_engine_trouble(op, status, message) {
@@ -45,8 +45,7 @@ pub fn from_status(op: Op, status: u16, message: &str) -> RuntimeError {
     }
 }
 
-/// Whether a start failed for want of CAP_SYS_RESOURCE: the words of runc for capabilities, a negative OOM score and
-/// a raised limit.
+/// Whether a start failed for lack of CAP_SYS_RESOURCE, by runc's messages for capabilities, OOM scores and rlimits.
 pub fn wants_sys_resource(message: &str) -> bool {
     ["unable to apply caps", "can't get final child's PID from pipe", "error setting rlimit type"]
         .iter()

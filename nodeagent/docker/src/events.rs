@@ -1,4 +1,4 @@
-//! The engine's events, and the verdict on each out-of-memory one.
+//! Docker's event stream, and attribution of OOM kills.
 
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -16,17 +16,17 @@ use super::error::Op;
 use super::wire::escape;
 use super::{Docker, names, state};
 
-/// Events that may wait for the reader; one that is too slow is cut off and lists anew.
+/// Event buffer size; a slow reader is disconnected and relists.
 const QUEUE: usize = 1024;
-/// No event is longer; what is, is no event.
+/// Maximum length of an event.
 const MAX_LINE: usize = 1 << 20;
 
-/// The kernel notifies before it kills, so a count of zero is looked at again.
+/// The kernel notifies before it kills, so a count of zero is polled again.
 const VERDICT_LOOKS: u32 = 10;
-/// Pause between two looks.
+/// Poll interval.
 const VERDICT_LOOK_EVERY: Duration = Duration::from_millis(5);
 
-/// What the engine says happened.
+/// A Docker event.
 #[derive(Debug, serde::Deserialize)]
 struct EngineEvent {
     #[serde(rename = "Action", default)]
@@ -44,7 +44,7 @@ struct Actor {
 }
 
 impl Docker {
-    /// Returns once the engine has agreed, so that a list made afterwards misses nothing.
+    /// Returns once the stream is established, so that a later list misses nothing.
     pub(super) async fn watch_events(&self) -> RuntimeResult<mpsc::Receiver<RuntimeEvent>> {
         let config = &self.inner.config;
         let filters = json!({
@@ -91,7 +91,7 @@ impl Docker {
         }
     }
 
-    /// The counter is only there until the container is gone, so it is read before anybody hears of the event.
+    /// The counter disappears with the container, so it is read before the event is published.
     async fn judge(&self, event: &EngineEvent) {
         let killed = event.action == "die" && event.actor.attributes.get("exitCode").is_some_and(|code| code == "137");
         if event.action != "oom" && !killed {
@@ -105,7 +105,7 @@ impl Docker {
         }
         let mut victim = false;
         for _ in 0..VERDICT_LOOKS {
-            // Once the group is gone nothing can be said; what was not seen by then is left to the engine's own flag.
+            // Once the cgroup is gone, fall back to Docker's OOMKilled flag.
             let Some(kills) = engine.cgroups.oom_kills(&parent, &event.actor.id) else { return };
             victim = kills > 0;
             if victim {
@@ -119,15 +119,14 @@ impl Docker {
 }
 
 impl Docker {
-    /// Engines before 28 may say nothing of a kill for memory on control groups of version 2. The pod's group counts them, and
-    /// outlives the container.
+    /// Docker before 28 may not report OOM kills on cgroup v2. The pod's cgroup counts them and outlives the container.
     fn judge_death(&self, container: &str, uid: &str, kills: Option<u64>) {
         let Some(kills) = kills else { return };
         let before = self.inner.oom_kills.lock().insert(uid.to_owned(), kills).unwrap_or(0);
         let mut verdicts = self.inner.verdicts.lock();
         if was_killed(before, kills, verdicts.get(container)) {
             verdicts.insert(container.to_owned(), state::OomVerdict { victim: true, at: Timestamp::now() });
-            // One that was inspected a moment ago was not known as a victim yet.
+            // The cached status may predate the OOM verdict.
             self.inner.containers.clear();
         }
     }

@@ -17,16 +17,16 @@ use super::frames::Demultiplexer;
 use super::wire::Hijacked;
 use super::{Docker, SHORT};
 
-/// Pieces of output that may wait for the reader; then the process waits.
+/// Number of buffered chunks before the sender blocks.
 const QUEUE: usize = 32;
-/// What one read takes.
+/// Read buffer size.
 const CHUNK: usize = 32 * 1024;
-/// What an [`ExecResult`] keeps.
+/// Maximum output in an [`ExecResult`].
 const MAX_OUTPUT: usize = 16 * 1024;
 /// The engine knows the process id about 60 ms after the streams, and the exit code a moment after their end.
 const SETTLE: Duration = Duration::from_secs(2);
-/// Pause between two looks at an exec.
-const LOOK_AGAIN: Duration = Duration::from_millis(10);
+/// Poll interval.
+const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 /// Where a terminal's size is set.
 #[derive(Clone)]
@@ -101,7 +101,7 @@ impl Docker {
             if tokio::time::Instant::now() > until {
                 return Err(RuntimeError::Other(format!("exec {exec} closed its output but has not ended")));
             }
-            tokio::time::sleep(LOOK_AGAIN).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
     }
 
@@ -130,7 +130,7 @@ impl Docker {
             if pid.is_some() || !found.running.unwrap_or(false) || tokio::time::Instant::now() > until {
                 return Ok(pid);
             }
-            tokio::time::sleep(LOOK_AGAIN).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
     }
 }
@@ -172,7 +172,7 @@ async fn read_output(streams: &mut Hijacked, output: &mut Vec<u8>) -> RuntimeRes
     }
 }
 
-/// `closes`: whether the end of the input is told to the engine.
+/// `closes`: whether EOF on the input is forwarded to Docker.
 fn session(streams: Hijacked, tty: bool, closes: bool, terminal: Option<Terminal>, exec: Option<(Docker, String)>) -> Session {
     let (input, inputs) = mpsc::channel(QUEUE);
     let (outputs, output) = mpsc::channel(QUEUE);
@@ -195,8 +195,7 @@ fn session(streams: Hijacked, tty: bool, closes: bool, terminal: Option<Terminal
     Session { input, output, exit }
 }
 
-/// The engine answers a half-closed connection of a terminal by closing its output too, so there the end of the input
-/// stays untold.
+/// With a terminal, Docker closes the output on a half-close, so EOF is not forwarded.
 async fn write_inputs(mut writer: OwnedWriteHalf, mut inputs: mpsc::Receiver<Input>, terminal: Option<Terminal>, closes: bool) {
     while let Some(input) = inputs.recv().await {
         match input {
@@ -216,7 +215,7 @@ async fn write_inputs(mut writer: OwnedWriteHalf, mut inputs: mpsc::Receiver<Inp
             }
         }
     }
-    // Whoever wrote has gone; dropping this half would close it.
+    // The sender is gone; dropping this half would close the connection.
     if !closes {
         writer.forget();
     }
@@ -231,7 +230,7 @@ impl Terminal {
                 Ok(()) => return,
                 Err(error) => tracing::debug!(%error, "the terminal cannot be resized yet"),
             }
-            tokio::time::sleep(LOOK_AGAIN * 5).await;
+            tokio::time::sleep(POLL_INTERVAL * 5).await;
         }
     }
 }

@@ -1,7 +1,7 @@
 //! Which lines of a followed log were sent already.
 //!
-//! The engine repeats lines: when it rotates a log file under a reader, it may begin the new file twice. Its times tell which:
-//! each line has one to the nanosecond, and within one output they only go up. Pure.
+//! Docker may repeat lines when it rotates a log file under a reader. Timestamps identify the duplicates: they have nanosecond
+//! resolution and increase within each stream. Pure.
 
 use std::collections::VecDeque;
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
@@ -11,7 +11,7 @@ use jiff::Timestamp;
 
 /// Lines that are remembered of each output. Engines were seen to repeat up to 850.
 const REMEMBERED: usize = 4096;
-/// The two outputs are written side by side: a line may stand after one of the other output that is so much younger.
+/// Maximum timestamp reordering between stdout and stderr.
 const SKEW: Duration = Duration::from_secs(1);
 
 /// A line: when it was written, and what it says.
@@ -29,7 +29,7 @@ struct Output {
     lines: VecDeque<Line>,
     /// While lines are repeated: the place of the next one among `lines`.
     replayed: Option<usize>,
-    /// After a new beginning: lines before that were sent, and so many that have this very time.
+    /// After reconnecting: the last timestamp sent, and the number of lines sent with it.
     resumed: Option<(Timestamp, usize)>,
 }
 
@@ -41,7 +41,7 @@ impl Sent {
         self.outputs[usize::from(is_error)].is_repeated((written_at, hasher.finish()), text.ends_with(b"\n"))
     }
 
-    /// The log is about to be read again: from when on. `None`: nothing was sent yet.
+    /// The timestamp to resume reading from; `None` if nothing was sent yet.
     pub fn resume(&mut self) -> Option<Timestamp> {
         for output in &mut self.outputs {
             output.replayed = None;

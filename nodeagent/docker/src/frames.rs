@@ -1,5 +1,4 @@
-//! The engine's way to send two outputs over one connection: frames of an 8-byte head (stream, length) and payload.
-//! With a terminal there is one output and no frames. Pure.
+//! Demultiplexes Docker's stream format: frames with an 8-byte header (stream, length). Terminal output has no frames. Pure.
 
 use balsa_nodeagent_runtime::Output;
 use bytes::{Buf, Bytes, BytesMut};
@@ -83,7 +82,7 @@ impl Demultiplexer {
     }
 }
 
-/// Marks a stream whose frame's head came without payload.
+/// Marks a stream with a frame header but no payload yet.
 const POSTPONED: u8 = 0x80;
 
 #[cfg(test)]

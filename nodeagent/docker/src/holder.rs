@@ -1,5 +1,5 @@
-//! The node's network namespace belongs to a container of its own, the holder. The agent joins it when it starts, and ends
-//! when the holder has got another one: it is then started again and joins that.
+//! A dedicated container, the holder, owns the node's network namespace. The agent joins it at startup. If the holder gets a new
+//! namespace, the agent exits and joins that one after its restart.
 //!
 //! Joining is the agent's own work because Docker Engines before 29 start all containers at once after a reboot: one that was
 //! configured to share another's network fails if it comes first, and is not tried again.
@@ -16,9 +16,9 @@ use bollard::models::ContainerInspectResponse;
 use nix::sched::{CloneFlags, setns};
 use tokio_util::sync::CancellationToken;
 
-/// Between two looks.
+/// Poll interval.
 const PERIOD: Duration = Duration::from_secs(5);
-/// How long the agent waits for a holder that does not run before it ends, to be started again.
+/// How long the agent waits for the holder before it exits.
 const START_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// A holder that runs.
@@ -97,7 +97,7 @@ async fn engine(socket: &Path) -> Result<Docker, String> {
 
 /// Watches until `stop`; an `Err` says that the process has to end.
 pub async fn watch(socket: &Path, holder: &str, stop: CancellationToken) -> anyhow::Result<()> {
-    // Kept: to agree on a version, the engine starts two programs.
+    // Reuse the client: version negotiation makes Docker start two processes.
     let mut kept = None;
     loop {
         tokio::select! {
@@ -119,7 +119,7 @@ pub async fn is_elsewhere(engine: &Docker, holder: &str) -> std::io::Result<bool
     let own = Identity::of_self()?;
     let inspected = tokio::time::timeout(PERIOD, engine.inspect_container(holder, None)).await;
     let Some(holder) = inspected.ok().and_then(Result::ok).and_then(Holder::of) else { return Ok(false) };
-    // Without sight of the host's processes nothing can be said.
+    // Undecidable outside the host's PID namespace.
     Ok(Identity::of(holder.pid).is_ok_and(|theirs| theirs != own))
 }
 

@@ -1,4 +1,4 @@
-//! Images: found, listed, fetched with progress.
+//! Inspects, lists and pulls images.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -14,11 +14,11 @@ use tokio::time::Instant;
 use super::error::{self, Op};
 use super::{Docker, SHORT, state};
 
-/// A pull without progress for so long has failed. Lines are no sign of it: with containerd's store the engine repeats them.
+/// Timeout of a pull without progress. Progress is counted in bytes, because the containerd store repeats status lines.
 const STALLED: Duration = Duration::from_secs(60);
-/// Engines 25 to 27 say nothing while containerd unpacks what has come.
+/// Docker 25 to 27 report no progress while containerd unpacks.
 const UNPACKED: Duration = Duration::from_secs(600);
-/// Between two lines for a person.
+/// Interval of progress messages.
 const REPORT_EVERY: Duration = Duration::from_secs(1);
 
 impl Docker {
@@ -128,7 +128,7 @@ impl Layers {
         before != Some(*layer)
     }
 
-    /// Every layer that has begun has come.
+    /// Whether all started layers are downloaded.
     fn are_complete(&self) -> bool {
         !self.by_id.is_empty() && self.by_id.values().all(|layer| layer.downloaded)
     }

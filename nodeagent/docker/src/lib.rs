@@ -10,29 +10,25 @@
 //! start_container  app start; at most `start_limit` starts at a time
 //! ```
 //!
-//! **Nothing is kept only in memory.** Labels say whose an engine object is ([`names`]), the engine says in which
-//! state it is, and a small file per sandbox says which address it has ([`balsa_nodeagent_network::records`]). So an agent that
-//! was killed lists by its cluster and node labels and has everything back. What is in memory are caches that may be
-//! dropped at any time: inspected states of containers (they change only together with the listed state), image
-//! digests, and the verdicts of out-of-memory events. Only the last is lost by a restart; then the engine's own
-//! flag counts, which is wrong for a bystander that was killed otherwise.
+//! **State survives a restart.** Labels identify an object's pod ([`names`]), Docker has its state, and a file per sandbox has
+//! its address ([`balsa_nodeagent_network::records`]). A restarted agent recovers by listing its cluster and node labels. Memory
+//! holds only caches: inspected container states (they change only with the listed state), image digests and OOM verdicts. A
+//! restart loses the verdicts; Docker's flag then applies, which is wrong for a sibling container killed for another reason.
 //!
-//! **Repeating is safe.** Names are made from the pod's uid and the attempt, so making twice meets the first one (409):
-//! it is adopted when its labels agree and it is still of use, else removed. A container that has run is never started
-//! again: one restart count is one start.
+//! **Calls are idempotent.** Names derive from the pod's UID and the attempt, so a second create conflicts (409). The existing
+//! container is adopted if its labels match and it is usable, else removed. A container is never started twice.
 //!
 //! **Out of memory.** Version 1 control groups report to every container below the limited group. At the `oom` event
 //! the container's own counter is read: not zero means it was hit. An exit with 137 soon after is an OOM kill.
 //!
-//! **What the machine lacks.** Without CAP_SYS_RESOURCE (nested machines) `privileged` and negative OOM scores fail to
-//! start. The bounding set of process 1 says so beforehand; if a start fails with runc's words for it all the same,
-//! it is remembered and the next attempt is made without. Said once in the log.
+//! **Missing capabilities.** Without CAP_SYS_RESOURCE (nested machines), `privileged` and negative OOM scores fail to start. This
+//! is detected from the bounding set of PID 1, or from runc's error; later attempts omit them. It is logged once.
 //!
 //! **Every call has a deadline**, and an engine that does not answer is [`RuntimeError::Unavailable`], never an answer
 //! about the container. The API version is the newest that both sides know.
 //!
-//! Processes that an exec left behind after its time are killed by their host process id, so the agent needs the
-//! host's process namespace (`pid: host`); the id is used only after its control group was seen to be the container's.
+//! Processes of a timed-out exec are killed by host PID, so the agent needs the host's PID namespace (`pid: host`). A PID is used
+//! only after checking that it is in the container's cgroup.
 //!
 //! # Limits
 //! No device of the host is given to privileged containers on machines without CAP_SYS_RESOURCE. The image store is
@@ -90,7 +86,7 @@ use body::{Machine, Owner};
 use error::Op;
 use seen::Seen;
 
-/// Deadline of a call that only asks or removes.
+/// Timeout of reads and removals.
 const SHORT: Duration = Duration::from_secs(20);
 /// Deadline of a start: a busy machine takes seconds for what takes 0.1 s on an idle one.
 const START: Duration = Duration::from_secs(120);
@@ -98,12 +94,12 @@ const START: Duration = Duration::from_secs(120);
 const LIBRARY_TIMEOUT_SECONDS: u64 = 24 * 3600;
 /// The newest API that the bodies here were written for.
 const NEWEST_API: ClientVersion = ClientVersion { major_version: 1, minor_version: 53 };
-/// Places of containers that are remembered.
+/// Capacity of the container location cache.
 const MAX_PLACES: usize = 2048;
 /// CAP_SYS_RESOURCE's bit in a capability set.
 const SYS_RESOURCE_BIT: u64 = 1 << 24;
 
-/// What the Docker runtime of one node needs to know.
+/// Configuration of one node's Docker runtime.
 #[derive(Debug, Clone)]
 pub struct DockerConfig {
     /// The engine's socket.
@@ -120,11 +116,11 @@ pub struct DockerConfig {
     pub pause_image: String,
     /// How many starts run at a time.
     pub start_limit: usize,
-    /// Most processes and threads of one pod.
+    /// Maximum processes and threads per pod.
     pub pod_pids_limit: Option<u64>,
-    /// No other node and nobody else uses the engine.
+    /// Docker is dedicated to this node.
     pub own_engine: bool,
-    /// Where it is remembered which images this node has fetched; `None`: nowhere.
+    /// File that records the images this node pulled; `None`: not persisted.
     pub pulled: Option<PathBuf>,
     /// How much of their logs containers keep.
     pub logs: body::LogLimits,
@@ -169,13 +165,13 @@ struct Inner {
     starts: Semaphore,
     sys_resource: AtomicBool,
     recovered: OnceCell<()>,
-    /// The engine did not answer since [`Docker::end_half_started`] looked last, or that has not looked yet.
+    /// Whether Docker was unavailable since [`Docker::end_half_started`] last ran; initially true.
     was_away: AtomicBool,
     looking: tokio::sync::Mutex<()>,
     kept_volumes: Mutex<BTreeSet<String>>,
     sweep: Mutex<sweep::Sweep>,
     verdicts: Mutex<BTreeMap<String, state::OomVerdict>>,
-    /// By pod, how many kills for memory were seen in its group.
+    /// OOM kills observed per pod cgroup.
     oom_kills: Mutex<BTreeMap<String, u64>>,
     containers: Seen<ContainerStatus>,
     pauses: Seen<state::Pause>,
@@ -187,7 +183,7 @@ struct Inner {
 /// Parent of a control group, whole identifier, first process.
 type Place = (String, String, Option<i32>);
 
-/// What was learnt when the engine first answered.
+/// Docker's properties, read on first contact.
 struct Engine {
     api: bollard::Docker,
     version: String,
@@ -341,21 +337,21 @@ impl Docker {
         Ok(place)
     }
 
-    /// Removes a container by force; one that is not there is removed.
+    /// Force-removes a container. Idempotent.
     async fn remove(&self, id: &str) -> RuntimeResult<()> {
         self.end_half_started().await?;
         let api = &self.engine().await?.api;
         let options = bollard::query_parameters::RemoveContainerOptionsBuilder::new().force(true).v(true).build();
         match self.call(Op::Other, SHORT * 3, api.remove_container(id, Some(options))).await {
             Err(RuntimeError::NotFound(_)) => Ok(()),
-            // Somebody else is at it.
+            // A concurrent removal is in progress.
             Err(RuntimeError::Other(message)) if message.contains("already in progress") => Ok(()),
             other => other,
         }
     }
 }
 
-/// The newest version that both know. An engine that says nonsense gets ours, and will say so.
+/// The newest API version that both sides support; ours if Docker's cannot be parsed.
 fn agreed_version(engines: &str) -> ClientVersion {
     let numbers = engines.split_once('.').and_then(|(major, minor)| Some((major.parse().ok()?, minor.parse().ok()?)));
     match numbers {

@@ -12,10 +12,10 @@ use super::error::Op;
 use super::follow::Sent;
 use super::frames::Demultiplexer;
 
-/// Pieces that may wait for the reader; then the engine waits.
+/// Number of buffered chunks before the sender blocks.
 const QUEUE: usize = 32;
 
-/// What is there is read in rounds until one has fewer lines than this; then the log is followed.
+/// The backlog is read in rounds until one has fewer lines than this; then the log is followed.
 const FEW: usize = 1000;
 
 impl Docker {
@@ -24,7 +24,7 @@ impl Docker {
         let terminal = found.config.and_then(|config| config.tty).unwrap_or(false);
         let id = found.id.unwrap_or_else(|| id.to_owned());
         let (sender, receiver) = mpsc::channel(QUEUE);
-        // The lines of a terminal are not told apart by the engine.
+        // Docker does not frame the lines of a terminal.
         if options.follow && !terminal {
             let follower = Follower { docker: self.clone(), id, options: options.clone(), sent: Sent::default(), sender };
             let (first, follows) = follower.next(None, usize::MAX);
@@ -54,7 +54,7 @@ struct Follower {
 }
 
 impl Follower {
-    /// How to ask for the rest, and whether that is followed. `since`: what came before was sent; `lines`: how many came last time.
+    /// The next request, and whether it follows. `since`: the resume point; `lines`: the size of the last round.
     fn next(&self, since: Option<Timestamp>, lines: usize) -> (LogOptions, bool) {
         let follow = lines < FEW || self.options.tail_lines == Some(0);
         let tail_lines = self.options.tail_lines.filter(|_| since.is_none());
@@ -81,7 +81,7 @@ impl Follower {
         }
     }
 
-    /// Passes on what is new; how many lines that was. `Err`: nothing more is to be sent.
+    /// Forwards new lines and returns their count. `Err`: stop sending.
     async fn pass_on(&mut self, mut body: Incoming, lines: &mut Lines) -> Result<usize, ()> {
         let mut demultiplexer = Demultiplexer::new(false);
         let mut frame = BytesMut::new();

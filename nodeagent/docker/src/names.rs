@@ -1,7 +1,6 @@
-//! Names and labels: how an engine object says whose it is. Pure.
+//! Names and labels that tie a Docker object to its pod. Pure.
 //!
-//! Labels carry everything that a new agent needs to know its own again; names only keep two agents, or one agent
-//! twice, from making the same thing.
+//! Labels carry all that a restarted agent needs to recover its objects. Names only prevent duplicate creation.
 
 use std::collections::{BTreeMap, HashMap};
 
@@ -40,10 +39,9 @@ pub const HOST_PORTS: &str = "balsa.host-ports";
 /// What [`CONTAINER`] says on a sandbox. No container can have this name: Kubernetes names are lower case.
 pub const PAUSE: &str = "POD";
 
-/// Whose an engine object is, read back from its labels.
+/// The owner of a Docker object, read from its labels.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Identity {
-    /// Whose.
     pub pod: PodRef,
     /// Container name, or [`PAUSE`].
     pub container: String,
@@ -114,7 +112,7 @@ pub fn container_labels(cluster: &str, node: &str, sandbox: &str, spec: &Contain
     labels
 }
 
-/// Reads an identity back; `None` for what no agent made.
+/// Parses the labels; `None` for objects that no agent created.
 pub fn identify(labels: &HashMap<String, String>) -> Option<Identity> {
     let get = |key: &str| labels.get(key).cloned();
     Some(Identity {

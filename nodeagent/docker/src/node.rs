@@ -1,4 +1,4 @@
-//! The node as a whole: what all its pods use together, the engine's disk, and images that may go.
+//! Node-level usage, Docker's disk and removable images.
 
 use std::path::Path;
 
@@ -10,7 +10,7 @@ use bollard::query_parameters::{InspectContainerOptionsBuilder, ListContainersOp
 use super::error::Op;
 use super::{Docker, SHORT, state};
 
-/// The machine's own word, where groups have none.
+/// System-wide pressure, the fallback when cgroups have none.
 const PRESSURE: &str = "/proc/pressure/cpu";
 
 /// The folder that takes what a process writes to its root, where that is an overlay.
@@ -73,7 +73,7 @@ impl Docker {
 
     pub(super) async fn images_of_node(&self) -> RuntimeResult<OwnImages> {
         let api = &self.engine().await?.api;
-        // Everybody's containers, not only ours: what one of them uses cannot go.
+        // Include containers of other owners: their images are in use too.
         let options = ListContainersOptionsBuilder::new().all(true).build();
         let containers = self.call(Op::Other, SHORT, api.list_containers(Some(options))).await?;
         let used = containers.into_iter().filter_map(|container| container.image_id).collect();
@@ -88,7 +88,7 @@ impl Docker {
 
     pub(super) async fn forget_image(&self, id: &str) -> RuntimeResult<()> {
         let api = &self.engine().await?.api;
-        // An image with several names goes with the last of them.
+        // An image is deleted with its last tag.
         let found = match self.call(Op::Other, SHORT, api.inspect_image(id)).await {
             Ok(found) => state::image(&found),
             Err(RuntimeError::NotFound(_)) => {

@@ -1,13 +1,13 @@
-//! Which images this node has fetched: a small file, because an image does not say who wanted it.
+//! Records the images that this node pulled, because Docker does not track that.
 //!
-//! Losing the file loses nothing but the right to remove those images again.
+//! If the file is lost, those images are no longer garbage collected.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 use parking_lot::Mutex;
 
-/// So many identifiers are remembered at most.
+/// Maximum number of recorded IDs.
 const LIMIT: usize = 10_000;
 
 /// Identifiers of images, in memory and on disk.
@@ -18,7 +18,7 @@ pub struct Pulled {
 }
 
 impl Pulled {
-    /// What an earlier agent has noted. A file that cannot be read counts as empty.
+    /// Loads the file; an unreadable one counts as empty.
     pub fn load(file: Option<&Path>) -> Self {
         let text = file.and_then(|file| std::fs::read_to_string(file).ok()).unwrap_or_default();
         let ids = text.lines().map(str::to_owned).filter(|line| line.starts_with("sha256:")).take(LIMIT).collect();
@@ -30,7 +30,7 @@ impl Pulled {
         self.ids.lock().contains(id)
     }
 
-    /// This node has just fetched it.
+    /// Records a pull.
     pub fn note(&self, id: &str) {
         let mut ids = self.ids.lock();
         if ids.len() < LIMIT && ids.insert(id.to_owned()) {
@@ -38,7 +38,7 @@ impl Pulled {
         }
     }
 
-    /// It is gone.
+    /// Records a removal.
     pub fn forget(&self, id: &str) {
         let mut ids = self.ids.lock();
         if ids.remove(id) {

@@ -1,4 +1,4 @@
-//! Sandboxes: made, adopted, ended, forgotten.
+//! Creates, adopts, stops and removes sandboxes.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -60,7 +60,7 @@ impl Docker {
             if state::has_started(&found) == state::is_running(&found) {
                 return Ok(id);
             }
-            // It has died, or nobody can join it: its network is worth nothing any more.
+            // The sandbox is dead or cannot be joined, so release its network.
             self.end_sandbox(&id).await?;
             self.remove(&id).await?;
         }
@@ -75,7 +75,7 @@ impl Docker {
         result
     }
 
-    /// Starts a container when its turn has come; one that runs is started.
+    /// Starts a container within the concurrency limit. Idempotent.
     pub(super) async fn start_limited(&self, id: &str) -> RuntimeResult<()> {
         let api = &self.engine().await?.api;
         let turn = self.inner.starts.acquire().await;
@@ -121,11 +121,11 @@ impl Docker {
         self.kill_and_wait(&id).await
     }
 
-    /// A pause has nothing to say at its end, so it is not asked first.
+    /// Kills the pause container; it needs no graceful stop.
     async fn kill_and_wait(&self, id: &str) -> RuntimeResult<()> {
         let api = &self.engine().await?.api;
         let options = KillContainerOptionsBuilder::new().signal("SIGKILL").build();
-        // It tries for 12 s by itself.
+        // Docker itself retries for 12 s.
         match self.call(Op::Other, SHORT * 3, api.kill_container(id, Some(options))).await {
             Err(RuntimeError::Other(message)) if message.contains("is not running") => return Ok(()),
             Err(RuntimeError::NotFound(_)) => return Ok(()),
@@ -142,7 +142,7 @@ impl Docker {
                 _ => return Ok(()),
             }
         }
-        // An engine that has missed the end of the process waits for the news of it, which its shim's end brings again.
+        // If Docker missed the process's exit, killing the shim delivers the event again.
         stray::end(&[id.to_owned()]);
         Err(RuntimeError::Timeout(SHORT))
     }
@@ -164,7 +164,7 @@ impl Docker {
         Ok(())
     }
 
-    /// The last sandbox of a pod takes the pod's volumes and control group along.
+    /// Removes the pod's volumes and cgroup with its last sandbox.
     async fn forget_pod(&self, uid: &str, cgroup_parent: Option<String>) -> RuntimeResult<()> {
         let engine = self.engine().await?;
         self.remove_volumes(uid).await?;
@@ -221,18 +221,17 @@ impl Docker {
         Ok(pauses)
     }
 
-    /// Puts the pods' networks right once, as soon as there is a network. No sandbox is made before that: one that is not listed
-    /// yet would be taken for one that is gone, and lose its address.
+    /// Repairs pod networks once, when the node network is ready. Sandbox creation waits for this: an unlisted sandbox would
+    /// count as removed and lose its address.
     async fn recover(&self) -> RuntimeResult<()> {
         if self.inner.network.is_started() {
-            self.inner.recovered.get_or_try_init(|| self.put_right()).await?;
+            self.inner.recovered.get_or_try_init(|| self.repair_networks()).await?;
         }
         Ok(())
     }
 
-    /// What was lost with a network namespace is made again with the same addresses; addresses of sandboxes that are gone are given
-    /// back.
-    async fn put_right(&self) -> RuntimeResult<()> {
+    /// Recreates lost interfaces with the same addresses, and releases the addresses of removed sandboxes.
+    async fn repair_networks(&self) -> RuntimeResult<()> {
         let pauses = self.inspect_pauses().await?;
         let mut alive = BTreeSet::new();
         for found in &pauses {
@@ -243,7 +242,7 @@ impl Docker {
                 continue;
             };
             if let Err(error) = self.inner.network.repair(&id, pid).await {
-                // The pod alone is broken; it reads as not ready and is made anew.
+                // Only this pod is affected; it reports not ready and is recreated.
                 tracing::warn!(sandbox = id, %error, "cannot repair pod network");
             }
         }

@@ -1,4 +1,4 @@
-//! What was inspected is remembered until the engine lists another state of it.
+//! Caches inspect results until Docker lists a different state.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -23,8 +23,8 @@ impl<T: Clone> Seen<T> {
         (*state == listed_state(listed)).then(|| what.clone())
     }
 
-    /// Remembers what came of `found`, unless it has changed since it was listed. A start that failed leaves the state
-    /// `created`, so that one is always looked at.
+    /// Caches the result unless the state changed since the list. `created` is never cached, because a failed start keeps that
+    /// state.
     pub(super) fn note(&self, listed: &ContainerSummary, found: &ContainerInspectResponse, what: &T) {
         let inspected = found.state.as_ref().and_then(|state| state.status).map(|state| state.to_string());
         let state = listed_state(listed);

@@ -14,7 +14,7 @@ use std::process::{Command, Stdio};
 use balsa_nodeagent_runtime::PodResources;
 use balsa_nodeagent_runtime::host::machine_root;
 
-/// Where units live that go with the next start of the machine.
+/// Directory of runtime units, cleared at reboot.
 const UNITS: &str = "run/systemd/system";
 
 /// Unit files of slices, and the `systemctl` of the machine.
@@ -55,7 +55,7 @@ impl Slices {
         self.systemctl(words.chain(assignments))
     }
 
-    /// Forgets a slice, and ends it where it has not ended by itself. Everything that still runs in it is ended too.
+    /// Removes a slice's unit and stops it, including its remaining processes.
     pub fn stop(&self, slice: &str, active: bool) -> io::Result<()> {
         if active {
             self.systemctl(["stop", slice].map(str::to_owned).into_iter())?;

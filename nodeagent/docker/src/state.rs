@@ -1,4 +1,4 @@
-//! What the engine says, as the seam's words. Pure.
+//! Converts Docker's responses to the runtime interface's types. Pure.
 
 use std::net::IpAddr;
 use std::path::PathBuf;
@@ -12,8 +12,7 @@ use jiff::Timestamp;
 
 use super::names::{self, Identity};
 
-/// How long after an out-of-memory event an exit is still its doing. A process that lives on longer lost a child
-/// only; a later SIGKILL of it is not the kernel's.
+/// How long after an OOM event an exit is attributed to it. A process that lives longer only lost a child.
 const OOM_KILLS_WITHIN: Duration = Duration::from_secs(10);
 
 /// What the container's own cgroup said when the engine reported an out-of-memory event. The engine reports one for
@@ -22,11 +21,10 @@ const OOM_KILLS_WITHIN: Duration = Duration::from_secs(10);
 pub struct OomVerdict {
     /// The kernel killed a process of this container.
     pub victim: bool,
-    /// When.
     pub at: Timestamp,
 }
 
-/// A time of the engine; `None` for its zero time and for what is no time.
+/// Parses a Docker timestamp; `None` if it is zero or invalid.
 pub fn time(text: Option<&str>) -> Option<Timestamp> {
     let parsed: Timestamp = text?.parse().ok()?;
     // The zero time is in the year 1.
@@ -37,6 +35,7 @@ pub fn time(text: Option<&str>) -> Option<Timestamp> {
 fn created_at(found: &ContainerInspectResponse) -> Timestamp {
     // bollard's type for this field changes with its features, and another package of a workspace may switch them on.
     // What goes over the wire is the same text with all of them.
+    #[allow(clippy::clone_on_copy, reason = "the type is not Copy with other features")]
     let only = ContainerInspectResponse { created: found.created.clone(), ..ContainerInspectResponse::default() };
     let wire = serde_json::to_value(only).unwrap_or_default();
     time(wire["Created"].as_str()).unwrap_or(Timestamp::UNIX_EPOCH)
@@ -67,7 +66,7 @@ pub fn container(
     })
 }
 
-/// Whose it is, or an error that names it.
+/// The container's owner, or an error that names the container.
 pub fn identity(found: &ContainerInspectResponse) -> RuntimeResult<Identity> {
     let labels = found.config.as_ref().and_then(|config| config.labels.as_ref());
     labels.and_then(names::identify).ok_or_else(|| {
@@ -114,7 +113,7 @@ fn was_oom_killed(exit_code: i32, engine_says: bool, finished_at: Timestamp, oom
 /// A pause container, from `inspect`.
 #[derive(Debug, Clone)]
 pub struct Pause {
-    /// Without what only its network knows.
+    /// The status without network information.
     sandbox: SandboxStatus,
     on_host_network: bool,
     /// It runs, and others can join it.
@@ -153,13 +152,13 @@ pub fn is_running(found: &ContainerInspectResponse) -> bool {
     found.state.as_ref().and_then(|state| state.running).unwrap_or(false)
 }
 
-/// Whether the engine knows that it was started, be it long ago.
+/// Whether Docker has recorded a start.
 pub fn has_started(found: &ContainerInspectResponse) -> bool {
     time(found.state.as_ref().and_then(|state| state.started_at.as_deref())).is_some()
 }
 
-/// Whether the engine runs it without having started it. One that is killed in the middle of a start finds the process when it comes
-/// back, and has forgotten what it had made for it: no other container can join its namespaces ("non-shareable IPC").
+/// Whether the container runs without a recorded start. This happens when Docker is killed during the start; no other container
+/// can then join its namespaces ("non-shareable IPC").
 pub fn is_half_known(found: &ContainerInspectResponse) -> bool {
     is_running(found) && !has_started(found)
 }
@@ -180,7 +179,7 @@ pub fn label_of<'a>(found: &'a ContainerInspectResponse, label: &str) -> Option<
     found.config.as_ref()?.labels.as_ref()?.get(label).map(String::as_str)
 }
 
-/// What went through the interfaces of a pod, from `/proc/PID/net/dev`; loopback is nobody's traffic.
+/// A pod's interface counters from `/proc/PID/net/dev`, without loopback.
 pub fn traffic(text: &str) -> Vec<Traffic> {
     let lines = text.lines().filter_map(|line| line.split_once(':'));
     let read = |(name, counters): (&str, &str)| {

@@ -1,11 +1,10 @@
 //! Strays: containers that run although the engine does not know it.
 //!
-//! An engine that is killed after its containerd has begun a start, and before it has written that down, comes back with a container
-//! that never ran. It cannot start that one any more, and when it removes it the processes stay, with nobody to watch them (seen with
-//! 20.10).
+//! If Docker is killed after containerd begins a start but before recording it, it lists the container as never started. It
+//! cannot start it again, and removing it leaks its processes (seen with 20.10).
 //!
-//! One that is killed a moment earlier leaves a shim without a container, for ever: so after the engine was away, before anything is
-//! started or removed, what it had begun to start is looked for.
+//! A slightly earlier kill leaks a shim without a container. So after a Docker outage, interrupted starts are cleaned up before
+//! anything is started or removed.
 //!
 //! Each container has a *shim*, the process above its first one. When a shim ends, containerd kills what is left of its container,
 //! unmounts it and removes its group. So that is all there is to do here.
@@ -20,13 +19,13 @@ use nix::unistd::Pid;
 
 use super::Docker;
 
-/// How containerd's shims are called, whatever their version.
+/// Process name of containerd's shims, for all versions.
 const SHIM: &str = "containerd-shim";
-/// And their containerd.
+/// Process name of containerd.
 const CONTAINERD: &str = "containerd";
 
 impl Docker {
-    /// For a start that has failed: of a stray nothing stays, so that the next try makes it anew.
+    /// After a failed start, removes the container if it is a stray, so that the retry recreates it.
     pub(super) async fn unless_stray(&self, id: &str, error: RuntimeError) -> RuntimeError {
         let RuntimeError::Start { message, .. } = &error else { return error };
         if !is_of_stray(message) {
@@ -39,8 +38,7 @@ impl Docker {
         }
     }
 
-    /// Ends what an earlier engine had begun to start, and this one does not take for running. Looks only where the engine was away, or
-    /// this agent has not looked yet.
+    /// Kills containers left by an interrupted start. Runs only at agent startup and after a Docker outage.
     pub(super) async fn end_half_started(&self) -> RuntimeResult<()> {
         let _one_looks_and_the_others_wait = self.inner.looking.lock().await;
         if !self.inner.was_away.swap(false, Ordering::Relaxed) {
@@ -64,7 +62,7 @@ impl Docker {
     }
 }
 
-/// Ends the shims of these containers. The engine must not take them for running, or must have failed to end them.
+/// Kills the shims of these containers. Docker must list them as not running, or have failed to kill them.
 pub(super) fn end(ids: &[String]) {
     if !ids.is_empty() {
         end_all(shims(Path::new("/proc"), ids));
@@ -80,7 +78,7 @@ fn end_all(shims: Vec<(i32, String)>) {
     }
 }
 
-/// The engine's and containerd's words for a container whose task is there already.
+/// Matches Docker's and containerd's errors for an already existing task.
 fn is_of_stray(message: &str) -> bool {
     message.ends_with("already exists") && message.contains("task ") || message.contains("id already in use")
 }
@@ -90,13 +88,13 @@ fn processes(proc: &Path) -> impl Iterator<Item = i32> {
     entries.filter_map(|entry| entry.file_name().to_str()?.parse().ok())
 }
 
-/// The name of a process that lives, and when it was started, in ticks since the machine was.
+/// A live process's name and start time, in ticks since boot.
 fn started(proc: &Path, pid: i32) -> Option<(String, u64)> {
     let text = std::fs::read_to_string(proc.join(pid.to_string()).join("stat")).ok()?;
     // The name stands in brackets and may have some itself; the time is the 22nd field, the 20th behind them.
     let (before, after) = text.rsplit_once(')')?;
     let (name, mut fields) = (before.split_once('(')?.1, after.split_whitespace());
-    // One that was killed is there until its parent has heard of it.
+    // A killed process remains as a zombie until it is reaped.
     let lives = fields.next()? != "Z";
     let started = fields.nth(18)?.parse().ok()?;
     lives.then(|| (name.to_owned(), started))

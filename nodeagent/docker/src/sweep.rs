@@ -1,8 +1,7 @@
-//! What is left of pods on this node although nothing of theirs is in the engine: whoever removed their last container, an agent or an
-//! engine, died before the rest was done.
+//! Removes cgroups and volumes of pods without containers, left by an agent or Docker crash during teardown.
 //!
-//! A control group or a volume is taken for left over when two looks, a minute apart, find no container of its pod: a sandbox
-//! that is being made has them for a moment before it has a container.
+//! A resource is orphaned if two scans, a minute apart, find no container of its pod. One scan is not enough: a new sandbox has
+//! them briefly before its container exists.
 
 use std::collections::{BTreeSet, HashMap};
 use std::time::{Duration, Instant};
@@ -13,11 +12,11 @@ use bollard::query_parameters::ListContainersOptionsBuilder;
 use super::error::Op;
 use super::{Docker, SHORT, cgroup, names};
 
-/// Between two looks at the control groups.
+/// Scan interval.
 const LOOK: Duration = Duration::from_secs(60);
 const TIERS: [Tier; 3] = [Tier::Guaranteed, Tier::Burstable, Tier::BestEffort];
 
-/// When somebody looked last, and what was found.
+/// The time and result of the last scan.
 #[derive(Debug, Default)]
 pub(super) struct Sweep {
     looked: Option<Instant>,
@@ -32,7 +31,7 @@ struct Idle {
 }
 
 impl Docker {
-    /// Goes with every listing, which it must not fail; looks now and then.
+    /// Called with every list and never fails it; scans at most once per interval.
     pub(super) async fn sweep(&self) {
         self.remove_kept_volumes().await;
         let now = Instant::now();
@@ -70,8 +69,7 @@ impl Docker {
             self.end_strays(parent).await?;
             cgroups.remove_with_children(parent).await;
         }
-        // Made for a sandbox that never came to be, or without labels: an engine before 24 that comes back with live-restore may
-        // have lost these, and so whose a volume is.
+        // Volumes of sandboxes that were never created, or without labels: Docker before 24 may lose labels on live-restore.
         for name in found.volumes.intersection(&before.volumes) {
             tracing::info!(volume = name, "removing orphaned pod volume");
             self.remove_volume(name).await?;

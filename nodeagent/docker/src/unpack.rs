@@ -1,4 +1,4 @@
-//! The files of an image in a folder: a container is made of it, never started, read out as one archive, and removed.
+//! Unpacks an image by creating a container, exporting it and removing it.
 //!
 //! Limits: the engine puts a few empty files and folders of its own into every container (`/.dockerenv`, `/etc/hosts`,
 //! `/etc/resolv.conf`, `/etc/hostname`, `/dev`, `/proc`, `/sys`); they show.
@@ -17,20 +17,20 @@ use tokio::sync::mpsc;
 use super::error::{self, Op};
 use super::{Docker, START, names};
 
-/// Pieces of the archive that may wait.
+/// Number of buffered chunks before the sender blocks.
 const QUEUE: usize = 16;
 
 impl Docker {
     pub(super) async fn unpack(&self, image: &str, into: &Path) -> RuntimeResult<()> {
         let plain: String = image.chars().filter(char::is_ascii_alphanumeric).collect();
         let name = format!("balsa_unpack_{}_{}_{plain}", self.inner.config.cluster, self.inner.config.node);
-        // One of an agent that was killed while it read.
+        // Remove a container left by an interrupted unpack.
         self.remove(&name).await?;
         let api = &self.engine().await?.api;
         let labels = [(names::CLUSTER, &self.inner.config.cluster), (names::NODE, &self.inner.config.node)];
         let body = ContainerCreateBody {
             image: Some(image.to_owned()),
-            // Never run, but the engine wants to know what would be.
+            // Never run, but Docker requires a command.
             cmd: Some(vec!["none".to_owned()]),
             labels: Some(labels.into_iter().map(|(key, value)| (key.to_owned(), value.clone())).collect::<HashMap<_, _>>()),
             network_disabled: Some(true),
@@ -51,7 +51,7 @@ impl Docker {
         let mut problem = None;
         while let Some(piece) = archive.next().await {
             match piece {
-                // Nobody listens any more where the disk refused.
+                // The receiver is gone after a disk error.
                 Ok(piece) => {
                     if sender.send(piece).await.is_err() {
                         break;

@@ -13,7 +13,7 @@ use bollard::query_parameters::{ListVolumesOptionsBuilder, RemoveVolumeOptions};
 use super::error::Op;
 use super::{Docker, SHORT, names};
 
-/// More names than this are left to the look for idle volumes.
+/// Maximum volumes queued for retry; the sweep handles the rest.
 const KEPT: usize = 4096;
 
 impl Docker {
@@ -40,7 +40,7 @@ impl Docker {
         Ok(())
     }
 
-    /// Tries those again that the engine held on to; the first that it still holds on to ends it.
+    /// Retries queued removals, stopping at the first volume that is still busy.
     pub(super) async fn remove_kept_volumes(&self) {
         loop {
             let Some(name) = self.inner.kept_volumes.lock().first().cloned() else { return };
@@ -61,7 +61,7 @@ impl Docker {
         Ok(())
     }
 
-    /// Whether it is gone; `false`: the engine holds on to it.
+    /// Returns `false` if Docker reports the volume as busy.
     async fn try_remove_volume(&self, name: &str) -> RuntimeResult<bool> {
         let api = &self.engine().await?.api;
         match self.call(Op::Other, SHORT, api.remove_volume(name, None::<RemoveVolumeOptions>)).await {

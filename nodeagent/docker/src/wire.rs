@@ -19,7 +19,7 @@ use tokio::net::UnixStream;
 
 use super::error::{self, Op};
 
-/// An answer that is not a stream is never longer.
+/// Maximum size of a non-streaming response.
 const MAX_BODY: usize = 4 << 20;
 
 /// Makes one connection per request.
@@ -52,13 +52,13 @@ impl Wire {
             .map_err(|error| RuntimeError::Other(format!("invalid response from Docker to {path}: {error}")))
     }
 
-    /// Opens a stream for reading; returns once the engine has agreed.
+    /// Opens a stream; returns after the response headers.
     pub async fn get(&self, op: Op, path: &str) -> RuntimeResult<Incoming> {
         let response = self.send(op, Method::GET, path, Bytes::new(), false).await?;
         Ok(response.into_body())
     }
 
-    /// Sends something that has no answer worth reading.
+    /// Sends a POST and discards the response body.
     pub async fn post(&self, path: &str) -> RuntimeResult<()> {
         self.send(Op::Other, Method::POST, path, Bytes::new(), false).await.map(|_| ())
     }
@@ -122,7 +122,7 @@ fn unavailable(error: &hyper::Error) -> RuntimeError {
     RuntimeError::Unavailable(error_chain(error))
 }
 
-/// The engine wraps its words in `{"message": …}`.
+/// Docker wraps errors in `{"message": …}`.
 fn message_of(body: &[u8]) -> String {
     #[derive(serde::Deserialize)]
     struct Wrapped {

@@ -1,9 +1,8 @@
-//! Whether a pod's cable (a pair of virtual interfaces) still ends on this node's bridge.
+//! Checks that a pod's veth pair still ends in this node's namespace.
 //!
-//! An interface knows its other end by an index in another namespace, and indexes are small numbers that begin anew in
-//! every namespace: after the node's namespace was lost, the cable that another pod got in the new one often has the
-//! index that this pod's had in the old one. So the far end is asked too: its own other end has to be the pod's
-//! interface, in the pod's namespace.
+//! A veth names its peer by interface index, and indexes restart in each namespace. After the node's namespace is recreated,
+//! another pod's veth often has the old index. So the node's end is checked too: its peer must be the pod's interface in the
+//! pod's namespace.
 
 use std::fs::File;
 use std::net::IpAddr;
@@ -25,7 +24,7 @@ use super::{netns, routes};
 pub struct PodEnd {
     /// Its index in the pod.
     pub index: u32,
-    /// Index of the cable's other end, in another namespace.
+    /// Index of the veth peer, in another namespace.
     pub peer: u32,
     /// Its addresses.
     pub addresses: Vec<IpAddr>,
@@ -87,7 +86,7 @@ pub async fn leads_here(namespace: &File, end: &PodEnd) -> bool {
     where_it_leads.is_some() && where_it_leads == number_of(handle, namespace).await
 }
 
-/// The number that our namespace has for another one; the kernel gives it with the first cable between the two.
+/// Our ID (nsid) for another namespace; the kernel assigns it with the first veth pair between the two.
 async fn number_of(mut handle: Handle, namespace: &File) -> Option<i32> {
     let descriptor = u32::try_from(namespace.as_raw_fd()).ok()?;
     let mut question = NsidMessage::default();

@@ -24,11 +24,11 @@ pub struct Plugins {
     pub bin: Vec<PathBuf>,
     /// Where the last result of each sandbox is kept: DEL needs it in newer versions of the protocol.
     pub cache: PathBuf,
-    /// What they are told.
+    /// The plugin configuration.
     pub list: ConfigList,
 }
 
-/// For which sandbox.
+/// The sandbox that a CNI call is for.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Request {
     id: String,
@@ -85,7 +85,7 @@ pub struct Added {
 }
 
 impl Plugins {
-    /// Makes the sandbox's interface.
+    /// Runs CNI ADD.
     pub async fn add(&self, request: &Request) -> Result<Added, String> {
         let mut previous: Option<Value> = None;
         for plugin in &self.list.plugins {
@@ -103,7 +103,7 @@ impl Plugins {
         Ok(Added { ips, node_interfaces: cni_config::node_interfaces(&result) })
     }
 
-    /// Takes it away again; what is not there is a success.
+    /// Runs CNI DEL. Idempotent.
     pub async fn del(&self, request: &Request) -> Result<(), String> {
         let previous = self.result(&request.id);
         for plugin in self.list.plugins.iter().rev() {

@@ -22,7 +22,7 @@ pub type Capabilities = Map<String, Value>;
 pub struct ConfigList {
     /// Name of the network.
     pub name: String,
-    /// Version of the protocol that the plugins are spoken to in.
+    /// CNI specification version used with the plugins.
     pub version: String,
     /// Configuration of each plugin, in the order of ADD.
     pub plugins: Vec<Map<String, Value>>,
@@ -45,16 +45,16 @@ impl ConfigList {
         self.built_in || self.wants("ipRanges")
     }
 
-    /// Whether pods of an earlier list cannot stay: their routes go, or their addresses would be given out again.
+    /// Whether pods of an earlier list must be detached, because their routes would be removed or their addresses reallocated.
     pub fn displaces(&self, earlier: &Self) -> bool {
         let (ours, theirs) = (self.uses_node_routes(), earlier.uses_node_routes());
         ours != theirs || (ours && (self.built_in, &self.name) != (earlier.built_in, &earlier.name))
     }
 
-    /// What its plugins ask to know of a pod, besides the ports.
+    /// The pod's capability arguments that the plugins request, except ports.
     ///
     /// # Errors
-    /// Names the annotation that is no bandwidth.
+    /// Names an invalid bandwidth annotation.
     pub fn capabilities(&self, pod_cidr: Cidr, annotations: &BTreeMap<String, String>) -> Result<Capabilities, String> {
         let mut values = Capabilities::new();
         if self.wants("ipRanges") {
@@ -187,7 +187,7 @@ pub fn parse(text: &str) -> Result<ConfigList, String> {
     })
 }
 
-/// The plugin's program; a path instead of a name is none.
+/// The plugin's executable name; paths are rejected.
 pub fn plugin_type(plugin: &Map<String, Value>) -> Option<&str> {
     plugin.get("type").and_then(Value::as_str).filter(|name| !name.is_empty() && !name.contains('/'))
 }
@@ -208,7 +208,7 @@ pub fn node_interfaces(result: &Value) -> Vec<String> {
     own.filter_map(|interface| interface.get("name")?.as_str().map(str::to_owned)).collect()
 }
 
-/// What a plugin that failed says, in one line.
+/// A failed plugin's error, in one line.
 pub fn failure(plugin: &str, stdout: &str, stderr: &str) -> String {
     let answer: Option<Value> = serde_json::from_str(stdout.trim()).ok();
     let text = |key: &str| answer.as_ref().and_then(|answer| answer.get(key)?.as_str().map(str::to_owned));

@@ -30,11 +30,11 @@ use super::service::plan::Plan;
 use super::service::tests::{planned, service, slice};
 use super::service::text::{Names, replacement, update};
 
-/// What is expected to answer gets this long; what is expected to be silent, that long.
-const PATIENCE: Duration = Duration::from_secs(20);
+/// Timeouts for an expected response and for an expected drop.
+const TIMEOUT: Duration = Duration::from_secs(20);
 const SILENCE: Duration = Duration::from_millis(1200);
 
-/// The namespaces; they go with it.
+/// The test's namespaces, removed on drop.
 struct World {
     prefix: String,
     stop: Arc<AtomicBool>,
@@ -66,7 +66,7 @@ fn run(program: &str, arguments: &[&str], input: &str) -> Result<(), String> {
 }
 
 impl World {
-    /// `Err`: why it cannot be had here.
+    /// `Err`: why this machine cannot run the test.
     fn new() -> Result<Self, String> {
         static NUMBER: AtomicU32 = AtomicU32::new(0);
         let prefix = format!("bt{}x{}", std::process::id(), NUMBER.fetch_add(1, Ordering::Relaxed));
@@ -150,7 +150,7 @@ impl World {
         });
     }
 
-    /// Who answers, and which address it sees.
+    /// The responding server, and the source address that it sees.
     fn ask(&self, from: &str, to: &str, patience: Duration) -> String {
         let to: SocketAddr = to.parse().unwrap();
         self.within(from, move || {
@@ -162,14 +162,14 @@ impl World {
                     _ => return error.to_string(),
                 },
             };
-            stream.set_read_timeout(Some(PATIENCE)).unwrap();
+            stream.set_read_timeout(Some(TIMEOUT)).unwrap();
             let mut answer = String::new();
             stream.read_to_string(&mut answer).map_or_else(|error| error.to_string(), |_| answer)
         })
     }
 
     fn answer(&self, from: &str, to: &str) -> String {
-        self.ask(from, to, PATIENCE)
+        self.ask(from, to, TIMEOUT)
     }
 
     fn silent(&self, from: &str, to: &str) -> bool {
@@ -177,7 +177,7 @@ impl World {
     }
 }
 
-/// `None`: said why not.
+/// `None` if the test is skipped; the reason is printed.
 fn world() -> Option<World> {
     match World::new() {
         Ok(world) => Some(world),
@@ -253,7 +253,7 @@ fn services_are_reached_from_everywhere() {
         ("a", "10.96.0.12:80", "remote 10.244.1.2"),
         ("node", "10.96.0.9:80", "b 10.244.1.1"),
         ("outside", "10.96.0.9:80", "b 10.244.1.1"),
-        // Nobody there, no such port, no such Service.
+        // No endpoints, no such port, no such Service.
         ("a", "10.96.0.11:80", "refused"),
         ("node", "10.96.0.11:80", "refused"),
         ("a", "10.96.0.9:81", "refused"),
@@ -285,7 +285,7 @@ fn services_are_reached_from_everywhere() {
 }
 
 fn assert_spread_and_affinity(world: &World, plan: &Plan, services: &[Service], slices: &[EndpointSlice]) {
-    let until = Instant::now() + PATIENCE;
+    let until = Instant::now() + TIMEOUT;
     let mut seen = std::collections::BTreeSet::new();
     while seen.len() < 2 && Instant::now() < until {
         seen.insert(world.answer("remote", "10.96.0.7:80"));
@@ -320,7 +320,7 @@ fn udp_clients_get_another_endpoint_when_theirs_goes() {
     let socket = world.within("remote", || {
         let socket = UdpSocket::bind("0.0.0.0:0").unwrap();
         socket.connect("10.96.0.8:53").unwrap();
-        socket.set_read_timeout(Some(PATIENCE)).unwrap();
+        socket.set_read_timeout(Some(TIMEOUT)).unwrap();
         socket
     });
     let ask = || {
@@ -393,7 +393,7 @@ fn policies_hold_on_the_node_and_across_nodes() {
     assert_eq!(world.answer("outside", to_b), "b 192.0.2.1");
     assert!(world.silent("remote", to_b) && world.silent("a", "10.244.1.3:9090"));
 
-    // Leaving.
+    // Egress.
     let ports = json!([{"port": 8000, "endPort": 9000}]);
     let out = json!({"policyTypes": ["Egress"], "egress": [{"to": [{"podSelector": {"matchLabels": {"name": "remote"}}}], "ports": ports}]});
     world.nft(&rules(&[policy_of("a", out)])).unwrap();
@@ -403,7 +403,7 @@ fn policies_hold_on_the_node_and_across_nodes() {
     assert_eq!(world.answer("b", to_a), "a 10.244.1.3", "and what enters is not its matter");
 }
 
-/// The node's namespace was lost, and in the new one another pod's cable has the number that this pod's had.
+/// After the node's namespace is recreated, another pod's veth has this pod's old index.
 #[test]
 fn a_cable_of_the_same_number_is_not_the_same_cable() {
     let Some(world) = world() else { return };
@@ -423,7 +423,7 @@ fn a_cable_of_the_same_number_is_not_the_same_cable() {
     assert!(end(&world).addresses.contains(&"10.244.1.2".parse().unwrap()));
     assert!(leads(&world, "node"));
     assert!(!leads(&world, "remote"), "no such interface");
-    // Numbers are free again where the interfaces that have them go.
+    // Deleting the interfaces frees their indexes.
     world.ip("remote", "link del eth0").unwrap();
     let (peer, index) = (end(&world).peer, end(&world).index);
     let stranger = world.name("outside");

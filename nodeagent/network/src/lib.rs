@@ -1,9 +1,9 @@
 //! The network of one node and its pods.
 //!
-//! Each pod has its own network namespace; a CNI plugin puts a cable between it and the *node's* namespace, routes the pod's
-//! address through it and takes that address from the node's pod CIDR. On a local cluster the node's namespace is held by a container of
-//! its own (the *holder*), and the agent runs inside it, so whatever happens to the agent leaves traffic alone.
-//! Without a holder (a cluster in one process, or a real machine) it is the host's.
+//! Each pod has its own network namespace. A CNI plugin connects it to the *node's* namespace with a veth pair, allocates an
+//! address from the node's pod CIDR and routes it. On a local cluster a dedicated container (the *holder*) owns the node's
+//! namespace, so agent restarts do not affect traffic. Without a holder (a single-process cluster, or a real machine) it is the
+//! host's.
 //!
 //! ```text
 //!  pod eth0 ──veth── routing ── the node's interface ── other nodes: one route per pod CIDR, no encapsulation
@@ -11,21 +11,20 @@
 //!                      └ gateway .1     └ masquerade for what leaves the cluster range; hostPort DNAT
 //! ```
 //!
-//! - [`cni`] and [`cni_config`]: running plugins, and what they are told. A directory of configuration lists replaces
-//!   the built-in `ptp` + `host-local`; then the plugins are responsible for routes between nodes too, unless they ask
-//!   for the node's range. `reload` follows that directory.
-//! - [`nft`]: all rules are in tables of our own, each replaced or updated in one transaction ([`tables`]): hostPorts
-//!   and masquerading, [`service`], [`policy`]. Other tables are never touched: the engine's DNS lives in one of them.
-//! - [`routes`]: routes carry a protocol number of ours; those and no others are removed when a peer goes. The cluster
-//!   range as a whole is unreachable, so that a packet to a pod that is not there does not leave by the default route.
-//! - [`cable`]: whether a pod's cable still ends on this node.
-//! - [`netns`]: work inside a pod's namespace, and whether a namespace is still the same one.
-//! - [`records`]: one file per attached sandbox, written before anybody hears of the address.
+//! - [`cni`] and [`cni_config`]: plugins and their configuration. A directory of configuration lists replaces the built-in `ptp`
+//!   + `host-local`; the plugins then also route between nodes, unless they request the node's range. `reload` watches that
+//!   directory.
+//! - [`nft`]: all rules are in our own tables, each replaced or updated in one transaction ([`tables`]): hostPorts and
+//!   masquerading, [`service`], [`policy`]. Other tables are never touched: Docker's DNS uses one of them.
+//! - [`routes`]: routes carry our protocol number, and only those are removed with a peer. The cluster range is unreachable by
+//!   default, so that packets to unallocated addresses do not take the default route.
+//! - [`cable`]: whether a pod's veth pair still ends on this node.
+//! - [`netns`]: entering and comparing network namespaces.
+//! - [`records`]: one file per attached sandbox, written before its address is reported.
 //!
-//! **When the node's namespace was lost** (the holder restarted) the agent's [`check`](Network::check) cannot help: the
-//! agent sits in the old one and must exit. Started again in the new one, [`repair`](Network::repair) finds that a
-//! pod's cable has no other end here and makes DEL, then ADD with the old address. A plain ADD would be refused,
-//! because the address is still given out.
+//! **If the node's namespace is lost** (the holder restarted), [`check`](Network::check) cannot help: the agent is in the old one
+//! and must exit. After its restart, [`repair`](Network::repair) finds that a pod's veth has no peer and runs DEL, then ADD with
+//! the old address. ADD alone would fail, because the address is still allocated.
 //!
 //! Interfaces of the node are never named: after `docker network disconnect` and `connect` the node's `eth0` is
 //! `eth1`, and its routes are gone. So routes are put back every few seconds, by next hop.
@@ -71,7 +70,7 @@ use tables::Tables;
 /// Interface of a pod.
 pub const POD_INTERFACE: &str = "eth0";
 
-/// What the network of a node needs to know.
+/// Configuration of a node's network.
 #[derive(Debug, Clone)]
 pub struct NetworkConfig {
     /// Where records and addresses in use are kept; must outlive the agent.
@@ -122,7 +121,6 @@ pub struct Peer {
 pub struct Attachment {
     /// The engine's identifier of the sandbox.
     pub id: String,
-    /// Whose.
     pub pod: PodRef,
     /// Process on this machine whose network namespace it is.
     pub pid: i32,
@@ -151,9 +149,9 @@ struct State {
     pod_cidr: Option<Cidr>,
     plugins: Option<Plugins>,
     peers: BTreeMap<String, Peer>,
-    /// What Services come to; `None` until they are known: what is there stays.
+    /// The Service plan; while `None`, existing rules are kept.
     services: Option<Arc<service::plan::Plan>>,
-    /// What policies are made from; `None` until that is known: what is there stays.
+    /// The policy inputs; while `None`, existing rules are kept.
     policies: Option<Arc<policy::Inputs>>,
 }
 
@@ -215,21 +213,21 @@ impl Network {
         reloaded.map_err(RuntimeError::Network)
     }
 
-    /// Replaces what Services come to on this node, and carries it out.
+    /// Replaces and applies the Service plan.
     pub async fn set_services(&self, plan: service::plan::Plan) -> RuntimeResult<()> {
         self.state.lock().services = Some(Arc::new(plan));
         let mut tables = self.applying.lock().await;
         self.apply_rules(&mut tables, false).await
     }
 
-    /// Replaces what network policies are made from, and carries them out.
+    /// Replaces the policy inputs and applies the resulting rules.
     pub async fn set_policies(&self, inputs: policy::Inputs) -> RuntimeResult<()> {
         self.state.lock().policies = Some(Arc::new(inputs));
         let mut tables = self.applying.lock().await;
         self.apply_rules(&mut tables, false).await
     }
 
-    /// What the node is called in its tables.
+    /// The node's network configuration.
     pub fn config(&self) -> &NetworkConfig {
         &self.config
     }
@@ -320,11 +318,10 @@ impl Network {
         self.wire(&plugins, record, attachment.pid).await
     }
 
-    /// Runs the plugins and writes the record. A record with addresses wants those again.
+    /// Runs the plugins and writes the record, requesting any addresses that it already has.
     async fn wire(&self, plugins: &Plugins, mut record: Record, pid: i32) -> RuntimeResult<Vec<IpAddr>> {
         let mut request = cni::Request::new(&record, Some(pid));
-        // Leftovers of a try that failed, or of a namespace that is gone, would be in the way; the first time there
-        // are none and the plugins need not be asked.
+        // Clean up after a failed attempt or a lost namespace; the first attempt can skip this.
         if let Some(earlier) = self.records.get(&record.id) {
             self.release(&earlier, Some(pid)).await.map_err(RuntimeError::Network)?;
         }
@@ -332,7 +329,7 @@ impl Network {
         self.records.put(record.clone()).map_err(RuntimeError::Network)?;
         let mut answer = plugins.add(&request).await;
         if answer.is_err() && request.wanted_ip.is_some() {
-            // The old address may belong to somebody else by now.
+            // The old address may have been reallocated.
             plugins.del(&request).await.map_err(RuntimeError::Network)?;
             request.wanted_ip = None;
             answer = plugins.add(&request).await;
@@ -356,7 +353,7 @@ impl Network {
         Ok(ips)
     }
 
-    /// Takes a sandbox's interface and gives its addresses back. Without a process the plugins only forget.
+    /// Removes a sandbox's interface and releases its addresses. Without a process, only plugin state is released.
     pub async fn detach(&self, id: &str, pid: Option<i32>) -> RuntimeResult<()> {
         let turn = self.turn(id).await;
         let held = turn.lock().await;
@@ -373,7 +370,7 @@ impl Network {
         Ok(())
     }
 
-    /// Makes a sandbox's network anew, with the same addresses, where it is broken.
+    /// Recreates a sandbox's broken network with the same addresses.
     pub async fn repair(&self, id: &str, pid: i32) -> RuntimeResult<()> {
         let _same_configuration = self.switching.read().await;
         let turn = self.turn(id).await;
@@ -387,7 +384,7 @@ impl Network {
         self.wire(&plugins, record, pid).await.map(|_| ())
     }
 
-    /// Gives back what belongs to sandboxes that are not among `alive`.
+    /// Releases the resources of sandboxes that are not in `alive`.
     pub async fn forget_all_but(&self, alive: &BTreeSet<String>) {
         for id in self.records.all().into_keys().filter(|id| !alive.contains(id)) {
             if let Err(error) = self.detach(&id, None).await {
@@ -401,7 +398,7 @@ impl Network {
         self.records.get(id).map(|record| record.ips).filter(|ips| !ips.is_empty())
     }
 
-    /// Takes rules and routes away. For clusters on the host's own network; a holder takes all along.
+    /// Removes rules and routes. Needed only on the host's network; a holder's disappear with its namespace.
     pub async fn stop(&self) -> RuntimeResult<()> {
         let mut tables = self.applying.lock().await;
         for table in [&self.config.table, &self.service_table(), &self.policy_table()] {
@@ -421,7 +418,7 @@ impl Network {
         Ok(())
     }
 
-    /// Whether the sandbox's cable is there, with its address, and has its other end here.
+    /// Whether the sandbox's veth exists, has its address, and has its peer in this namespace.
     async fn is_wired(&self, record: &Record, pid: i32) -> bool {
         if record.ips.is_empty() {
             return false;

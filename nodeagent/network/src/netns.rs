@@ -1,4 +1,4 @@
-//! Work inside another process's network namespace, and telling namespaces apart.
+//! Enters and compares network namespaces.
 //!
 //! A thread changes its namespace for good, so each job gets a thread of its own that ends with it.
 

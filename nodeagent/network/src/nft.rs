@@ -147,7 +147,7 @@ fn elements(forwards: &[Forward], of_address: Option<()>) -> String {
     text
 }
 
-/// Carries the text out: all of it or nothing.
+/// Applies the rules atomically.
 pub async fn apply(text: &str) -> Result<(), String> {
     run(&["-f", "-"], text).await.map(drop)
 }
@@ -162,7 +162,7 @@ pub async fn list(table: &str) -> Result<String, String> {
     run(&["-j", "-t", "list", "table", "ip", table], "").await
 }
 
-/// Removes our table; one that is not there is removed.
+/// Removes our table. Idempotent.
 pub async fn delete(table: &str) -> Result<(), String> {
     apply(&format!("table ip {table} {{}}\ndelete table ip {table}\n")).await
 }

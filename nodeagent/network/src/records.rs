@@ -1,7 +1,6 @@
-//! What is known of each attached sandbox, in a file of its own, so that a new agent knows it too.
+//! Persists each attached sandbox in a file, for recovery after a restart.
 //!
-//! A record without addresses says that plugins were asked but nobody heard their answer: they have to be asked to
-//! clean up before anything else.
+//! A record without addresses means that CNI ADD was interrupted; DEL must run first.
 
 use std::collections::BTreeMap;
 use std::io::Write as _;
@@ -15,7 +14,7 @@ use serde::{Deserialize, Serialize};
 
 use super::cni_config::{Capabilities, ConfigList};
 
-/// Whose a sandbox is.
+/// The pod of a sandbox.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PodName {
     /// `metadata.namespace`
@@ -37,7 +36,6 @@ impl From<&PodRef> for PodName {
 pub struct Record {
     /// The engine's identifier of the sandbox.
     pub id: String,
-    /// Whose.
     pub pod: PodName,
     /// Its addresses; empty until the plugins have answered.
     pub ips: Vec<IpAddr>,
@@ -46,7 +44,7 @@ pub struct Record {
     /// The configuration that it was attached with; records of version 0.1 have none.
     #[serde(default)]
     pub list: Option<ConfigList>,
-    /// What those plugins asked to know of it.
+    /// The capability arguments passed to those plugins.
     #[serde(default)]
     pub capabilities: Capabilities,
 }
@@ -66,7 +64,7 @@ pub struct Records {
 }
 
 impl Records {
-    /// Reads what is there. A file that is no record is left alone and named in the log.
+    /// Loads all records. Invalid files are logged and skipped.
     pub fn open(dir: PathBuf) -> Self {
         let mut all = BTreeMap::new();
         for path in std::fs::read_dir(&dir).into_iter().flatten().flatten().map(|entry| entry.path()) {
@@ -92,7 +90,7 @@ impl Records {
         self.all.lock().clone()
     }
 
-    /// Writes, then remembers.
+    /// Writes the file, then updates the cache.
     pub fn put(&self, record: Record) -> Result<(), String> {
         let bytes = serde_json::to_vec(&record).map_err(|error| error.to_string())?;
         write_atomically(&self.file(&record.id), &bytes)?;
@@ -100,7 +98,7 @@ impl Records {
         Ok(())
     }
 
-    /// Forgets; one that is not there is forgotten.
+    /// Removes a record. Idempotent.
     pub fn remove(&self, id: &str) -> Result<(), String> {
         match std::fs::remove_file(self.file(id)) {
             Err(error) if error.kind() != std::io::ErrorKind::NotFound => {

@@ -1,7 +1,7 @@
 //! Routes to the pods of other nodes.
 //!
-//! Which ones is pure; the kernel is told by netlink. Ours carry a protocol number of their own, so that those of a
-//! peer that went are found, whoever set them.
+//! Routes are computed by a pure function and set through netlink. Ours carry their own protocol number, so that stale ones are
+//! found after a restart.
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr};
@@ -40,8 +40,7 @@ pub fn wanted(cluster: Cidr, own: Cidr, peers: &BTreeMap<String, Peer>) -> Vec<R
     routes.into_iter().map(|(destination, via)| Route { destination, via }).collect()
 }
 
-/// Makes ours as wanted. A next hop that is our own address is a node on this same network stack: its pods are routed
-/// like ours.
+/// Reconciles our routes. A next hop that is a local address is a node on the same network stack: its pods are routed like ours.
 ///
 /// # Errors
 /// Names what could not be set; the rest is set all the same.
@@ -65,7 +64,7 @@ pub async fn apply(wanted: &[Route]) -> Result<(), String> {
     if problems.is_empty() { Ok(()) } else { Err(problems.join("; ")) }
 }
 
-/// A route whose range is not wanted; one that is wanted otherwise has been replaced already.
+/// Whether the route's destination is no longer wanted; changed routes were replaced already.
 fn is_stale(there: Route, wanted: &[Route]) -> bool {
     !wanted.iter().any(|route| route.destination == there.destination)
 }
@@ -79,14 +78,14 @@ pub async fn remove(ranges: &[Cidr]) -> Result<(), String> {
     Ok(())
 }
 
-/// Removes an interface; one that is not there is removed.
+/// Removes an interface. Idempotent.
 pub async fn remove_link(name: &str) -> Result<(), String> {
     let handle = connect()?;
     let Some(index) = link_index(&handle, name).await else { return Ok(()) };
     handle.link().del(index).execute().await.map_err(|error| format!("removing {name}: {error}"))
 }
 
-/// Gives the loopback interface these addresses, where it has them not.
+/// Adds these addresses to the loopback interface. Idempotent.
 pub async fn hold(ips: &[Ipv4Addr]) -> Result<(), String> {
     if ips.is_empty() {
         return Ok(());
@@ -101,7 +100,7 @@ pub async fn hold(ips: &[Ipv4Addr]) -> Result<(), String> {
     Ok(())
 }
 
-/// Takes them away again.
+/// Removes these addresses from the loopback interface.
 pub async fn release(ips: &[Ipv4Addr]) -> Result<(), String> {
     let handle = connect()?;
     let mut messages = Box::pin(handle.address().get().execute());
@@ -189,7 +188,7 @@ fn message(route: Route) -> RouteMessage {
         .protocol(RouteProtocol::from(PROTOCOL));
     match route.via {
         Some(via) => builder.gateway(via).build(),
-        // A client of a pod that is gone hears of it at once.
+        // Connections to a deleted pod fail immediately.
         None => builder.kind(RouteType::Unreachable).build(),
     }
 }

@@ -13,7 +13,7 @@ use tokio::process::Command;
 /// `iptables` that takes longer is killed.
 const DEADLINE: Duration = Duration::from_secs(10);
 
-/// Lets the node pass packets on.
+/// Enables IP forwarding.
 pub fn prepare_node() {
     set("net/ipv4/ip_forward", "pods reach no other node");
 }
@@ -61,7 +61,7 @@ pub async fn let_pods_through(pods: Cidr) {
     }
 }
 
-/// Takes the two rules away again.
+/// Removes the two rules.
 pub async fn forget_pods(pods: Cidr) {
     for rule in pod_rules(pods) {
         if let Err(error) = iptables("-D", &rule).await {

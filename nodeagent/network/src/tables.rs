@@ -1,7 +1,6 @@
 //! Our nftables tables: what was written last, and how each is brought up to date.
 //!
-//! A table is written where its text changed. Whether it is still there is looked at now and then only: that takes a
-//! process of its own.
+//! A table is written when its text changes. Its existence is checked only periodically, because that starts a process.
 
 use std::collections::BTreeMap;
 
@@ -18,7 +17,7 @@ use super::service::text::{self, Names};
 pub struct Tables {
     /// By name.
     written: BTreeMap<String, String>,
-    /// What the Services' table has; `None` where that is to be asked for.
+    /// The chains and sets in the Service table; `None` if they must be listed first.
     present: Option<Names>,
     /// The UDP part of the Services that stale flows were last looked for with.
     flows: Option<Flows>,
@@ -27,7 +26,7 @@ pub struct Tables {
 type Flows = (BTreeMap<Target, std::collections::BTreeSet<Target>>, BTreeMap<u16, std::collections::BTreeSet<Target>>);
 
 impl Tables {
-    /// Makes the table be `text`, which replaces it as a whole; `None`: makes it be gone. `chain` is one that it has.
+    /// Replaces the table with `text`, or deletes it for `None`. `chain` is one of its chains.
     pub async fn replace(&mut self, table: &str, chain: &str, text: Option<String>, look: bool) -> Result<(), String> {
         let wanted = text.unwrap_or_default();
         let as_written = self.written.get(table) == Some(&wanted);
@@ -43,7 +42,7 @@ impl Tables {
         Ok(())
     }
 
-    /// Makes the table say what the plan says. Clients stay with their endpoints, as far as these stay.
+    /// Applies the Service plan, keeping session affinity for remaining endpoints.
     pub async fn serve(&mut self, table: &str, plan: &Plan, cluster: Cidr, look: bool) -> Result<(), String> {
         let wanted = text::replacement(table, plan, cluster);
         let as_written = self.written.get(table) == Some(&wanted);
@@ -56,7 +55,7 @@ impl Tables {
     }
 
     async fn write_services(&mut self, table: &str, plan: &Plan, cluster: Cidr, whole: &str) -> Result<(), String> {
-        // Until the write has succeeded nobody knows what is there.
+        // The contents are unknown until the write succeeds.
         let present = match self.present.take() {
             Some(present) => Some(present),
             None => nft::list(table).await.ok().map(|json| Names::from_json(&json)),
@@ -91,7 +90,7 @@ impl Tables {
         }
     }
 
-    /// What is written is not known any more.
+    /// Invalidates the cache of written tables.
     pub fn forget(&mut self) {
         *self = Self::default();
     }

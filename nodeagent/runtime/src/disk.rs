@@ -1,4 +1,4 @@
-//! What lies on a disk and what is free there. IO without a decision.
+//! Measures disk usage and free space.
 
 use std::collections::BTreeSet;
 use std::io;
@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 
 use crate::{Occupied, Space};
 
-/// What the file system of `path` has.
+/// Capacity and free space of the file system of `path`.
 pub fn space(path: &Path) -> io::Result<Space> {
     let stat = rustix::fs::statvfs(path)?;
     Ok(Space {
@@ -18,7 +18,7 @@ pub fn space(path: &Path) -> io::Result<Space> {
     })
 }
 
-/// Whether two paths are on one file system; those that cannot be looked at are taken to be.
+/// Whether two paths are on one file system; true if either cannot be read.
 pub fn same(a: &Path, b: &Path) -> bool {
     match (std::fs::metadata(a), std::fs::metadata(b)) {
         (Ok(a), Ok(b)) => a.dev() == b.dev(),
@@ -26,8 +26,7 @@ pub fn same(a: &Path, b: &Path) -> bool {
     }
 }
 
-/// What a directory and everything below it occupy, hard links counted once. What is mounted below it, and what goes
-/// while this looks, does not count. Blocks: to be called beside the async threads.
+/// Disk usage of a directory tree, counting hard links once. Skips other mounts and files removed meanwhile. Blocking.
 pub fn occupied(root: &Path) -> io::Result<Occupied> {
     let top = std::fs::symlink_metadata(root)?;
     let mut all = Occupied::default();
@@ -53,7 +52,7 @@ pub fn occupied(root: &Path) -> io::Result<Occupied> {
     Ok(all)
 }
 
-/// A file and those beside it whose names begin with its name: a log and what was rotated away of it.
+/// Disk usage of a log file and its rotations: the files that start with its name.
 pub fn beside(file: &Path) -> Occupied {
     let name = file.file_name().map(|name| name.to_string_lossy().into_owned()).unwrap_or_default();
     let entries = file.parent().and_then(|folder| std::fs::read_dir(folder).ok()).into_iter().flatten().flatten();

@@ -1,4 +1,4 @@
-//! A container engine that is not one: containers are entries in memory that follow a script ([`script`]).
+//! A fake container runtime: containers are in-memory entries that follow a [`script`].
 //!
 //! For tests, simulations and hollow nodes by the thousand. Time is tokio's clock, so under a paused clock every run is
 //! the same; identifiers and addresses are counted. Nothing waits but what the script says, and a container that runs
@@ -39,13 +39,13 @@ const MAX_CALLS: usize = 10_000;
 pub struct FakeConfig {
     /// First address for pods; the next ones follow.
     pub first_ip: Ipv4Addr,
-    /// After so many addresses the first one's turn comes again.
+    /// Size of the address pool; allocation wraps around.
     pub addresses: u32,
-    /// What the clock says at the beginning; `None`: the real time.
+    /// Initial clock value; `None`: the real time.
     pub epoch: Option<Timestamp>,
-    /// What making a sandbox takes.
+    /// Time to create a sandbox.
     pub sandbox_takes: Duration,
-    /// What starting a container takes.
+    /// Time to start a container.
     pub start_takes: Duration,
     /// What pulling an image takes; `fake/slow…` takes a hundred times as long, `fake/private…` wants the password
     /// `secret`, `fake/missing…` is in no registry.
@@ -114,7 +114,7 @@ impl FakeRuntime {
         Self { config, epoch, started: Instant::now(), world: Arc::default() }
     }
 
-    /// The next such call fails; several stand in line. `call` is the trait's method: `start_container`.
+    /// Queues a failure for the next call of a trait method, such as `start_container`.
     pub fn fail_next(&self, call: &str, error: RuntimeError) {
         self.world.lock().failures.entry(call.to_owned()).or_default().push(error);
     }
@@ -164,9 +164,9 @@ impl FakeRuntime {
         self.epoch.checked_add(since).unwrap_or(self.epoch)
     }
 
-    /// Remembers the call, or fails as a test wants.
+    /// Records the call, or returns an injected failure.
     fn begin(&self, call: &str, what: impl FnOnce() -> String) -> RuntimeResult<()> {
-        // Before the lock is taken: finding the words takes it too.
+        // Describe the call first, because that takes the lock too.
         let line = self.config.record_calls.then(|| format!("{call} {}", what()).trim().to_owned());
         let mut world = self.world.lock();
         if world.calls.len() < MAX_CALLS {
@@ -242,7 +242,7 @@ impl World {
 
     fn tell(&mut self, pod_uid: &str, container_id: &str, what: &str) {
         let event = RuntimeEvent { pod_uid: pod_uid.to_owned(), container_id: container_id.to_owned(), what: what.to_owned() };
-        // A listener that is gone or too slow is cut off; it lists anew.
+        // A closed or slow listener is dropped and relists.
         self.listeners.retain(|listener| listener.try_send(event.clone()).is_ok());
     }
 

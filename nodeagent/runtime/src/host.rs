@@ -3,11 +3,10 @@
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 
-/// As the kernel has it: more links on one way are a loop.
+/// The kernel's limit on symlinks in one path.
 const MAX_LINKS: usize = 40;
 
-/// Where this process sees the root of the engine's machine: mounted into our container; else through the machine's
-/// first process, which security modules (AppArmor's profile of containers) may forbid; else we live on the machine.
+/// The host's root directory: a mount in our container; else the root of PID 1, which AppArmor may forbid; else `/`.
 pub fn machine_root() -> &'static Path {
     let readable = |root: &&Path| root.read_dir().is_ok_and(|mut entries| entries.next().is_some());
     let places = ["/host/root", "/proc/1/root"].map(Path::new);
@@ -19,8 +18,7 @@ pub fn on_host(path: &Path) -> PathBuf {
     within(machine_root(), path)
 }
 
-/// What `path` means to a machine whose root is `root`: each link on the way (`/var/run` is one almost everywhere) is followed as
-/// that machine follows it. What does not exist yet is left as it is.
+/// Resolves `path` below `root`, following symlinks (such as `/var/run`) as a chroot would. Missing components are kept.
 pub fn within(root: &Path, path: &Path) -> PathBuf {
     let parts = |path: &Path| -> Vec<OsString> { path.components().rev().map(|part| part.as_os_str().to_owned()).collect() };
     let mut found = PathBuf::new();

@@ -1,7 +1,7 @@
-//! What the pod life cycle asks of a container engine, and nothing more.
+//! The interface between the pod life cycle and a container runtime.
 //!
-//! Two implementations: Docker (`docker/`) and a fake (`fake.rs`) that keeps containers in memory for tests and hollow
-//! nodes. Everything here is mechanism: no restart policy, no back-off, no Kubernetes object is known below this seam.
+//! Two implementations: Docker (`balsa-nodeagent-docker`) and [`fake`], which keeps containers in memory for tests and hollow
+//! nodes. Restart policy, back-off and Kubernetes objects stay above this interface.
 
 #![cfg_attr(test, allow(clippy::unwrap_used, reason = "tests"))]
 
@@ -28,8 +28,7 @@ use tokio::sync::mpsc;
 pub use node::{NodeGroup, Occupied, OwnImages, Space, Tier};
 pub use stall::{Stall, Stalls, Waited};
 
-/// Whose sandbox or container it is; kept as labels on the engine's objects, so that an agent that comes back knows
-/// its own.
+/// The pod of a sandbox or container. Stored as labels, so that a restarted agent finds its objects.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct PodRef {
     /// `metadata.namespace`
@@ -43,7 +42,6 @@ pub struct PodRef {
 /// The pod's network, IPC and UTS namespaces, held by a pause container.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct SandboxSpec {
-    /// Whose.
     pub pod: PodRef,
     /// Counts sandboxes of one pod, from 0.
     pub attempt: u32,
@@ -63,7 +61,7 @@ pub struct SandboxSpec {
     pub memory_volumes: BTreeMap<String, Option<u64>>,
     /// Limits of the pod's cgroup.
     pub resources: PodResources,
-    /// Below which group of the node it is.
+    /// The QoS cgroup of the pod.
     pub tier: Tier,
     /// Huge pages that the pod may use, bytes by page size in bytes.
     pub huge_pages: BTreeMap<u64, u64>,
@@ -102,7 +100,6 @@ pub struct PodResources {
 pub struct SandboxStatus {
     /// The engine's identifier.
     pub id: String,
-    /// Whose.
     pub pod: PodRef,
     /// Counts sandboxes of one pod, from 0.
     pub attempt: u32,
@@ -121,7 +118,7 @@ pub struct SandboxStatus {
 pub enum MountSource {
     /// A directory or file that exists on the engine's host.
     Host(PathBuf),
-    /// The same, and mounts below it come and go with the host's.
+    /// A host path with mount propagation.
     Propagated(PathBuf, Propagation),
     /// A memory volume of the sandbox, by name.
     Memory(String),
@@ -139,9 +136,8 @@ pub enum Propagation {
 /// One mount of a container.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Mount {
-    /// Where from.
     pub source: MountSource,
-    /// Where to, absolute.
+    /// Absolute path in the container.
     pub target: String,
     /// Whether the container may not write.
     pub read_only: bool,
@@ -158,7 +154,7 @@ pub struct Security {
     pub add_capabilities: Vec<String>,
     /// Capabilities dropped; `ALL` for all.
     pub drop_capabilities: Vec<String>,
-    /// All that the machine can give.
+    /// All capabilities that the machine allows.
     pub privileged: bool,
     /// Root file system not writable.
     pub read_only_root: bool,
@@ -175,7 +171,6 @@ pub struct Security {
 /// A container, ready to be made.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ContainerSpec {
-    /// Whose.
     pub pod: PodRef,
     /// Container name in the pod.
     pub name: String,
@@ -213,7 +208,7 @@ pub struct ContainerSpec {
     pub tty: bool,
     /// `STOPSIGNAL`; `None` leaves the image's.
     pub stop_signal: Option<String>,
-    /// The engine's identifier of a container whose processes this one sees.
+    /// ID of the container to share a PID namespace with.
     pub process_target: Option<String>,
 }
 
@@ -222,22 +217,18 @@ pub struct ContainerSpec {
 pub enum ContainerState {
     /// Made, never started.
     Created,
-    /// Runs.
     Running {
-        /// Since when.
         started_at: Timestamp,
     },
     /// Ended.
     Exited {
-        /// From when.
         started_at: Timestamp,
-        /// Until when.
         finished_at: Timestamp,
         /// Its exit code; 128+N after signal N.
         exit_code: i32,
         /// Whether the kernel killed it for memory.
         oom_killed: bool,
-        /// The engine's words where it could not be started; else empty.
+        /// The runtime's error if the start failed; else empty.
         error: String,
     },
 }
@@ -247,7 +238,6 @@ pub enum ContainerState {
 pub struct ContainerStatus {
     /// The engine's identifier.
     pub id: String,
-    /// Whose.
     pub pod: PodRef,
     /// Container name in the pod.
     pub name: String,
@@ -259,9 +249,8 @@ pub struct ContainerStatus {
     pub image: String,
     /// Image digest reference or identifier.
     pub image_id: String,
-    /// Now.
     pub state: ContainerState,
-    /// Its first process, as the machine counts them; `None` where there is none to be seen.
+    /// Host PID of its main process, if visible.
     pub pid: Option<i32>,
     /// The file on the engine's host that its log is written to, where there is one.
     pub log: Option<PathBuf>,
@@ -303,10 +292,10 @@ impl std::fmt::Debug for RegistryAuth {
     }
 }
 
-/// Something happened that makes the pod worth a look.
+/// An event that triggers a pod sync.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RuntimeEvent {
-    /// Whose container or sandbox.
+    /// UID of the affected pod.
     pub pod_uid: String,
     /// The engine's identifier of it.
     pub container_id: String,
@@ -394,11 +383,11 @@ pub struct Usage {
     pub stalls: Stalls,
     /// File pages that the kernel keeps for it, bytes.
     pub cache: u64,
-    /// Periods in which its limit of CPU counted, those of them in which it was reached, and nanoseconds that it cost.
+    /// CFS periods, throttled periods, and throttled nanoseconds.
     pub throttled: [u64; 3],
 }
 
-/// What went through one interface of a pod.
+/// Counters of one pod interface.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Traffic {
     /// `eth0`
@@ -418,7 +407,7 @@ pub struct PodUsage {
     pub traffic: Vec<Traffic>,
 }
 
-/// Why the engine did not do it.
+/// An error of the container runtime.
 #[derive(Debug, Clone, Error, PartialEq, Eq)]
 pub enum RuntimeError {
     /// The engine cannot be reached or did not answer in time: try again later.
@@ -427,7 +416,7 @@ pub enum RuntimeError {
     /// No such container, sandbox or image.
     #[error("{0}")]
     NotFound(String),
-    /// The image's name is not one.
+    /// The image reference is invalid.
     #[error("couldn't parse image name {0}")]
     InvalidImageName(String),
     /// The registry refused or failed.
@@ -439,7 +428,7 @@ pub enum RuntimeError {
     /// The container could not be started. The exit code is 127 (no such program), 126 (not executable) or 128.
     #[error("{message}")]
     Start {
-        /// The engine's words.
+        /// The runtime's error message.
         message: String,
         /// As a shell would have it.
         exit_code: i32,
@@ -447,10 +436,10 @@ pub enum RuntimeError {
     /// Pod network could not be set up or taken down.
     #[error("{0}")]
     Network(String),
-    /// It took longer than it may.
+    /// The call timed out.
     #[error("timed out after {0:?}")]
     Timeout(Duration),
-    /// Anything else the engine said.
+    /// Any other runtime error.
     #[error("{0}")]
     Other(String),
 }
@@ -458,8 +447,7 @@ pub enum RuntimeError {
 /// The result of a call to the engine.
 pub type RuntimeResult<T> = Result<T, RuntimeError>;
 
-/// A container engine with the network and cgroup plumbing of one node. Every call has a time-out of its own and may
-/// be repeated: making what exists and removing what does not are successes.
+/// A container runtime with the network and cgroups of one node. Every call has a timeout and is idempotent.
 #[async_trait]
 pub trait Runtime: Send + Sync + 'static {
     /// Name and version as in `containerRuntimeVersion`: `docker://20.10.24`.
@@ -502,12 +490,12 @@ pub trait Runtime: Send + Sync + 'static {
     async fn list_containers(&self) -> RuntimeResult<Vec<ContainerStatus>>;
     /// One container.
     async fn inspect_container(&self, id: &str) -> RuntimeResult<ContainerStatus>;
-    /// Events from now on. The channel is bounded; when it closes, list everything anew and ask again.
+    /// Subscribes to events. The channel is bounded; when it closes, relist and subscribe again.
     async fn events(&self) -> RuntimeResult<mpsc::Receiver<RuntimeEvent>>;
 
     /// The image, where it is in the cache of this node.
     async fn image(&self, name: &str) -> RuntimeResult<Option<ImageInfo>>;
-    /// Fetches an image. `progress` gets one line for a person now and then.
+    /// Pulls an image, calling `progress` periodically with a human-readable line.
     async fn pull_image(
         &self,
         name: &str,

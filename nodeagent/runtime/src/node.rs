@@ -1,18 +1,18 @@
-//! What the seam says of the node as a whole: its groups, its disks, the images that are its own.
+//! Node-level types of the runtime interface: cgroups, disks and removable images.
 
 use std::collections::BTreeSet;
 
 use super::ImageInfo;
 
-/// The groups of a node: what is shared out among the pods of one is decided there.
+/// The QoS cgroups of a node.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Tier {
     /// Directly below the node's own group.
     #[default]
     Guaranteed,
-    /// Those that asked for something.
+    /// Pods with some requests or limits.
     Burstable,
-    /// Those that asked for nothing.
+    /// Pods without requests or limits.
     BestEffort,
 }
 
@@ -29,7 +29,7 @@ pub struct NodeGroup {
     pub pids_limit: Option<u64>,
 }
 
-/// What a file system has.
+/// Capacity and free space of a file system.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Space {
     /// Bytes.
@@ -42,7 +42,7 @@ pub struct Space {
     pub inodes_free: u64,
 }
 
-/// What lies on a disk.
+/// Disk usage.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Occupied {
     /// Bytes.
@@ -56,6 +56,6 @@ pub struct Occupied {
 pub struct OwnImages {
     /// Those that it fetched (or all, where the engine is its own).
     pub images: Vec<ImageInfo>,
-    /// Identifiers of images that a container has, whoever made it.
+    /// IDs of images used by any container, including those of other owners.
     pub used: BTreeSet<String>,
 }

@@ -6,7 +6,7 @@ use crate::{RuntimeError, RuntimeResult};
 /// engine would fetch every tag.
 ///
 /// # Errors
-/// [`RuntimeError::InvalidImageName`] with the words that Kubernetes has for it.
+/// [`RuntimeError::InvalidImageName`] with Kubernetes' message.
 pub fn split_reference(name: &str) -> RuntimeResult<(String, String)> {
     let invalid = |why: &str| RuntimeError::InvalidImageName(format!("{name:?}: {why}"));
     let is_identifier = |text: &str| text.len() == 64 && text.bytes().all(|byte| byte.is_ascii_hexdigit());
@@ -34,7 +34,7 @@ pub fn split_reference(name: &str) -> RuntimeResult<(String, String)> {
     }
 }
 
-/// Whether it is an image's name.
+/// Validates an image reference.
 pub fn check_reference(name: &str) -> RuntimeResult<()> {
     split_reference(name).map(|_| ())
 }

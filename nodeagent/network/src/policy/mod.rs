@@ -3,9 +3,8 @@
 //! - [`plan`]: (policies, namespaces, pods, the addresses given out here) → per isolated pod, what is allowed.
 //! - [`text`]: that in nft's language.
 //!
-//! Filtered is what the node forwards. What the node itself sends to its pods is not forwarded: probes always pass, as
-//! the specification has it, and so does what a pod sends to its own node, where the cluster's DNS answers. Replies
-//! pass by the kernel's flow table; so does the rest of a connection that was allowed when it was opened.
+//! Only forwarded traffic is filtered. Traffic between a node and its own pods is not forwarded, so probes always pass, as the
+//! specification requires, and so does cluster DNS. Replies and established connections pass through conntrack.
 //!
 //! Endpoints behind Services are judged by their own addresses, after translation; sources before it. What comes
 //! through another node's node port (policy `Cluster`) has that node's address.
@@ -71,7 +70,7 @@ impl PolicyPod {
     }
 }
 
-/// What the cluster says.
+/// The cluster state that policies are computed from.
 #[derive(Debug, Clone, Default)]
 pub struct Inputs {
     /// All policies.

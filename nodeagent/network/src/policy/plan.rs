@@ -1,4 +1,4 @@
-//! What may enter and leave each isolated pod of a node. Pure.
+//! Computes allowed ingress and egress for each isolated pod of a node. Pure.
 //!
 //! The rules are those of the NetworkPolicy API: a pod that some policy selects for a direction is isolated in that
 //! direction, and what any of those policies allows is allowed.
@@ -14,14 +14,14 @@ use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use super::{Inputs, LocalPod, PolicyPod};
 use crate::service::backends::Protocol;
 
-/// Who is at the other end.
+/// The remote addresses that a rule matches.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Peers {
-    /// Anybody.
+    /// Any address.
     Any,
     /// These addresses.
     Pods(BTreeSet<Ipv4Addr>),
-    /// A range but for parts of it.
+    /// A CIDR with exceptions.
     Block(Cidr, Vec<Cidr>),
 }
 
@@ -201,7 +201,7 @@ fn peers(policy: &NetworkPolicy, list: Option<&[NetworkPolicyPeer]>, inputs: &In
     all
 }
 
-/// Ranges without those that lie in another: two ranges are never partly in each other.
+/// Drops ranges contained in another; CIDRs never overlap partially.
 fn apart(mut ranges: Vec<Cidr>) -> Vec<Cidr> {
     ranges.sort_unstable_by_key(|range| (range.prefix(), range.address()));
     let mut kept: Vec<Cidr> = Vec::new();
@@ -250,7 +250,7 @@ fn range(port: &NetworkPolicyPort) -> Option<(Protocol, (u16, u16))> {
     }
 }
 
-/// What a port's name means for a pod.
+/// Resolves a named port for a pod.
 fn named<'a>(port: &'a NetworkPolicyPort, pod: &'a PolicyPod) -> impl Iterator<Item = (Protocol, u16)> + 'a {
     let wanted = match &port.port {
         Some(IntOrString::String(name)) => Protocol::parse(port.protocol.as_deref()).map(|protocol| (name.as_str(), protocol)),
@@ -260,7 +260,7 @@ fn named<'a>(port: &'a NetworkPolicyPort, pod: &'a PolicyPod) -> impl Iterator<I
     ports.map(|(_, protocol, number)| (*protocol, *number))
 }
 
-/// Ranges in order, those that touch made one.
+/// Sorts ranges and merges adjacent ones.
 fn merged(ranges: impl Iterator<Item = (Protocol, (u16, u16))>) -> BTreeMap<Protocol, Vec<(u16, u16)>> {
     let mut sorted: Vec<(Protocol, (u16, u16))> = ranges.collect();
     sorted.sort_unstable();

@@ -1,5 +1,4 @@
-//! The plan against the specification: packets through what was planned, and through a reading of the API's words that
-//! shares nothing with the planner.
+//! Compares the planned rules with an independent model of the NetworkPolicy specification.
 
 use std::collections::BTreeMap;
 use std::net::Ipv4Addr;
@@ -268,7 +267,7 @@ proptest! {
                 }
             }
         }
-        // The text hangs together: what is named is defined.
+        // Every referenced name is defined.
         let text = text::table("t", &plan);
         for word in text.split(|c: char| c.is_whitespace() || c == ',') {
             let set = word.strip_prefix('@').unwrap_or_default();

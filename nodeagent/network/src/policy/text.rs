@@ -9,7 +9,7 @@ use std::net::Ipv4Addr;
 use super::plan::{Allow, Peers, Plan, Ports};
 use crate::service::backends::Protocol;
 
-/// Where a packet that may leave its pod goes on.
+/// The chain for packets that passed the egress rules.
 const ENTER: &str = "enter";
 
 type Pairs = BTreeSet<(Ipv4Addr, Protocol, u16)>;
@@ -61,7 +61,7 @@ pub fn table(table: &str, plan: &Plan) -> String {
         let type_ = "ipv4_addr . inet_proto . inet_service";
         let _ = writeln!(out, "  set pairs-{number} {{\n    type {type_};\n{}  }}", elements(list));
     }
-    // What is gone to must be there first: ingress chains, `enter`, egress chains, the hook.
+    // Jump targets come first: ingress chains, `enter`, egress chains, the hook.
     for (rules, number) in &shared.ingress {
         let rules = rules.iter().flat_map(|allow| lines(allow, "saddr", "accept", &shared));
         let _ = writeln!(out, "  chain ingress-{number} {{\n{}    drop\n  }}", rules.collect::<String>());
@@ -117,7 +117,7 @@ fn lines(allow: &Allow, end: &str, verdict: &str, shared: &Shared) -> Vec<String
         Peers::Block(range, except) => {
             let range = if range.prefix() == 0 { String::new() } else { format!("ip {end} {range} ") };
             let parts: Vec<String> = except.iter().map(ToString::to_string).collect();
-            // A part of no bits is everything: nothing is left.
+            // A /0 exception excludes everything.
             if except.iter().any(|part| part.prefix() == 0) {
                 return Vec::new();
             }

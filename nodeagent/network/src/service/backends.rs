@@ -103,14 +103,14 @@ fn backend(endpoint: &Endpoint, port: u16, node: &str) -> Option<Backend> {
     })
 }
 
-/// What a Service's port leads to from here.
+/// The endpoints that this node uses for a Service port.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Choice {
     /// For the policy `Cluster`.
     pub cluster: Vec<Target>,
     /// For the policy `Local`.
     pub local: Vec<Target>,
-    /// Whether anything anywhere would answer: decides between refusing and dropping.
+    /// Whether any node has a usable endpoint; decides between reject and drop.
     pub any: bool,
 }
 
@@ -214,7 +214,7 @@ mod tests {
             (&[][..], " /  / false"),
             (&["ready local", "ready"], "1,2 / 1 / true"),
             (&["ready", "local"], "1 /  / true"),
-            // Nobody is ready: who is ending and still answers.
+            // No ready endpoints: use terminating ones that still serve.
             (&["serving terminating local", "serving", "terminating"], "1 / 1 / true"),
             (&["serving terminating local", "ready"], "2 / 1 / true"),
             (&["", "serving"], " /  / false"),

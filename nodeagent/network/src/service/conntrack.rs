@@ -1,9 +1,8 @@
-//! Making the kernel forget UDP flows that lead to endpoints that are gone.
+//! Deletes conntrack entries of UDP flows to removed endpoints.
 //!
-//! A TCP client notices that nobody answers and connects anew; a UDP client goes on sending from the same port, and the
-//! kernel goes on translating as it did for the first packet. [`stale`] says which flows are to go (kube-proxy's rule:
-//! those to a Service with serving endpoints whose answers come from none of these); [`forget`] is the thin part that
-//! speaks ctnetlink.
+//! A TCP client reconnects, but a UDP client keeps its source port and so its old translation. [`stale`] selects flows by
+//! kube-proxy's rule: the Service has serving endpoints, and the reply source is none of them. [`forget`] deletes them through
+//! ctnetlink.
 
 use std::net::Ipv4Addr;
 
@@ -34,15 +33,13 @@ const NESTED: u16 = 0x8000;
 /// Header of a netlink message, and nfnetlink's behind it.
 const HEADER: usize = 16;
 const NF_HEADER: usize = 4;
-/// More flows than this are not looked at in one go.
+/// Maximum flows examined per pass.
 const MOST: usize = 1 << 20;
 
 /// One direction of a flow.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Tuple {
-    /// From.
     pub source: Target,
-    /// To.
     pub destination: Target,
     /// Number of the IP protocol.
     pub protocol: u8,
@@ -57,7 +54,7 @@ pub struct Flow {
     pub reply: Tuple,
 }
 
-/// The flows that are to go. Pure.
+/// The flows to delete. Pure.
 pub fn stale<'a>(flows: &'a [Flow], plan: &'a Plan) -> impl Iterator<Item = &'a Flow> {
     flows.iter().filter(|flow| {
         let Tuple { destination, protocol, .. } = flow.original;
@@ -66,10 +63,10 @@ pub fn stale<'a>(flows: &'a [Flow], plan: &'a Plan) -> impl Iterator<Item = &'a 
     })
 }
 
-/// Forgets what is stale. Returns how many flows that were. Blocks.
+/// Deletes stale flows and returns their count. Blocking.
 ///
 /// # Errors
-/// Where the kernel does not let us look; a flow that ended by itself meanwhile is none.
+/// The kernel refuses the dump. A flow that expired meanwhile is not an error.
 pub fn forget(plan: &Plan) -> Result<usize, String> {
     let text = |error: std::io::Error| format!("conntrack: {error}");
     let mut socket = Socket::new(NETLINK_NETFILTER).map_err(text)?;
@@ -225,13 +222,13 @@ mod tests {
     #[test]
     fn messages_are_read_as_they_are_written() {
         let flow = flow(UDP, "10.96.0.7:53", "10.244.0.5:53");
-        let reply = attribute(REPLY | NESTED, &attributes(&tuple_attribute(flow.reply))[0].1.to_vec());
+        let reply = attribute(REPLY | NESTED, attributes(&tuple_attribute(flow.reply))[0].1);
         let bytes = [message(NEW, 0, &[tuple_attribute(flow.original), reply].concat()), message(DONE, 0, &[])].concat();
         let all = messages(&bytes);
         assert_eq!(all.iter().map(|(kind, _)| *kind).collect::<Vec<_>>(), [NEW, DONE]);
         assert_eq!(read_flow(all[0].1), Some(flow));
         for end in 0..bytes.len() {
-            let _ = messages(&bytes[..end]).into_iter().map(|(_, body)| read_flow(body)).count();
+            assert!(messages(&bytes[..end]).into_iter().filter_map(|(_, body)| read_flow(body)).all(|read| read == flow));
         }
     }
 }

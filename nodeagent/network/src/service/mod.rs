@@ -4,12 +4,12 @@
 //!  services + slices + this node ── plan ──▶ Plan (maps, chains, affinity sets) ── text ──▶ one `nft -f`
 //! ```
 //!
-//! - [`backends`]: which endpoints of a Service are used here: ready ones; where there are none, those that are
-//!   terminating and still serve; by topology hints; local ones for the policy `Local`. (kube-proxy's rules.)
-//! - [`plan`]: what happens to a packet for a cluster IP, an external address, a load balancer's or a node port.
-//! - [`text`]: the plan in nft's language, to replace the table or to update it with its affinity kept.
-//! - [`health`]: what `healthCheckNodePort` answers.
-//! - [`conntrack`]: which UDP flows still lead to endpoints that are gone; the kernel is told to forget those.
+//! - [`backends`]: endpoint selection by kube-proxy's rules: ready endpoints, else terminating ones that still serve; topology
+//!   hints; local endpoints for the policy `Local`.
+//! - [`plan`]: rules for cluster IPs, external IPs, load balancer addresses and node ports.
+//! - [`text`]: the plan in nft syntax, to replace the table or update it while keeping session affinity.
+//! - [`health`]: serves `healthCheckNodePort`.
+//! - [`conntrack`]: deletes UDP flows to removed endpoints.
 //!
 //! A packet's way: `nat prerouting` (from pods and from outside) or `nat output` (from the node itself) looks up
 //! destination, protocol and port, and goes to a chain of the Service, which picks an endpoint. Only the first packet of

@@ -1,7 +1,7 @@
 //! Services as maps and chains. Pure: (services, slices, this node) → [`Plan`].
 //!
-//! Names of chains say whose they are (`cluster/NAMESPACE/NAME/tcp/80`), so that `nft list ruleset` can be read. The
-//! rules are those of kube-proxy's nftables mode.
+//! Chains are named after their Service (`cluster/NAMESPACE/NAME/tcp/80`), so that `nft list ruleset` is readable. The rules are
+//! those of kube-proxy's nftables mode.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::Ipv4Addr;
@@ -14,7 +14,7 @@ use super::backends::{self, Backend, Choice, Protocol, Target, Uses};
 
 /// The label that ties a slice to its Service.
 pub const SERVICE_NAME: &str = "kubernetes.io/service-name";
-/// Services with this label are somebody else's to route.
+/// Services with this label are handled by another proxy.
 const OTHER_PROXY: &str = "service.kubernetes.io/service-proxy-name";
 /// Slices with this label are for DNS alone.
 const HEADLESS: &str = "service.kubernetes.io/headless";
@@ -29,12 +29,12 @@ pub const MARK: &str = "mark-for-masquerade";
 /// An address, protocol and port on which a Service is reached.
 pub type Front = (Ipv4Addr, Protocol, u16);
 
-/// What happens to what leads nowhere.
+/// The verdict for a destination without endpoints.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Verdict {
-    /// Connection refused: nothing answers anywhere.
+    /// Reject: no node has an endpoint.
     Refuse,
-    /// Silence: others would answer, but the policy `Local` does not let us ask them.
+    /// Drop: only other nodes have endpoints, and the policy is `Local`.
     Drop,
 }
 
@@ -51,7 +51,7 @@ pub struct Node<'a> {
     pub own: &'a [Ipv4Addr],
 }
 
-/// Everything that the table says.
+/// The contents of the table.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Plan {
     /// All cluster IPs: a port of theirs that no Service has is refused.
@@ -94,7 +94,7 @@ pub fn plan<'a>(
         }
     }
     let mut plan = Plan::default();
-    // Two Services may claim one external address; that the later by name has it does not depend on the order here.
+    // If two Services claim one external address, the later by name wins, regardless of input order.
     let mut services: Vec<&Service> = services.into_iter().collect();
     services.sort_by_key(|service| (&service.metadata.namespace, &service.metadata.name));
     for service in services {
@@ -280,7 +280,7 @@ impl Port<'_> {
                 rules.push(format!("fib saddr type local goto {cluster}"));
             }
         } else {
-            // The endpoint may be on another node, whose answer has to come back this way.
+            // The endpoint may be on another node, and replies must return through this one.
             rules.push(format!("jump {MARK}"));
         }
         if reached {
@@ -289,7 +289,7 @@ impl Port<'_> {
         rules
     }
 
-    /// `loadBalancerSourceRanges`: who may use a balancer's address.
+    /// `loadBalancerSourceRanges`: the sources allowed to reach a load balancer address.
     fn write_guard(&self, plan: &mut Plan) {
         let service = self.service;
         if service.sources.is_empty() || service.balancer_ips.is_empty() {

@@ -1,4 +1,4 @@
-//! Services as plans: the cases that kube-proxy tells apart; and that whatever comes in, the table hangs together.
+//! Service plans: kube-proxy's cases, and consistency of the table for any input.
 
 use std::collections::BTreeSet;
 use std::net::Ipv4Addr;
@@ -142,7 +142,7 @@ fn the_policy_local_keeps_sources_and_stays_on_the_node() {
         ]
     );
     assert!(plan.chains["local/ns/web/tcp/80"][0].ends_with("mod 1 map { 0 : 10.244.1.5 . 8080 }"));
-    // Others have it: from outside silence, so that a balancer looks elsewhere; pods still get there.
+    // Only remote endpoints: external traffic is dropped, and pods still reach them.
     let remote = one(spec, &["10.244.2.5"]);
     assert_eq!(remote.refused_node_ports.values().collect::<Vec<_>>(), [&Verdict::Drop]);
     assert_eq!(remote.chains["external/ns/web/tcp/80"].len(), 3);

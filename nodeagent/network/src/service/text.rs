@@ -21,7 +21,7 @@ const FIXED: [(&str, &str, &str); 7] = [
     ("set", "hairpins", "ipv4_addr . ipv4_addr . inet_proto . inet_service"),
 ];
 
-/// Chains of the plan and sets of affinity: what comes and goes with Services.
+/// The per-Service chains and affinity sets.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Names {
     /// Chains.

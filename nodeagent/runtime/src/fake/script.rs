@@ -1,4 +1,4 @@
-//! What a container that does not exist would do. Pure.
+//! Derives a fake container's behaviour from its spec. Pure.
 //!
 //! By environment, then image, then command:
 //!
@@ -14,14 +14,14 @@ use crate::ContainerSpec;
 /// How long a container runs that ends "after a moment".
 const MOMENT: Duration = Duration::from_millis(100);
 
-/// A container's life, told beforehand.
+/// A container's scripted behaviour.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Script {
     /// How long it runs by itself; `None`: until it is stopped.
     pub runs: Option<Duration>,
     /// How it ends by itself.
     pub exit_code: i32,
-    /// Whether that end is the kernel's doing.
+    /// Whether the exit is an OOM kill.
     pub oom_killed: bool,
     /// Why it does not start.
     pub start_error: Option<String>,
@@ -102,7 +102,7 @@ pub fn of_command(words: &[&str]) -> Outcome {
     if text.trim().is_empty() {
         outcome.takes = None;
     }
-    // A container that ends in the same instant would start and end in one look.
+    // Minimum run time, so that a poll sees Running.
     outcome.takes = outcome.takes.map(|takes| takes.max(Duration::from_millis(1)));
     outcome
 }

@@ -9,10 +9,10 @@ use tokio::sync::{mpsc, oneshot};
 use super::{FakeRuntime, script};
 use crate::{Input, LogOptions, Output, RuntimeResult, Session};
 
-/// Pieces that may wait for a reader.
+/// Number of buffered chunks before the sender blocks.
 const QUEUE: usize = 32;
-/// How often a log that is followed is looked at.
-const LOOK_AGAIN: Duration = Duration::from_millis(50);
+/// Poll interval of a followed log.
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 pub(super) fn logs(fake: FakeRuntime, id: String, options: LogOptions) -> mpsc::Receiver<RuntimeResult<Output>> {
     let (sender, receiver) = mpsc::channel(QUEUE);
@@ -37,7 +37,7 @@ pub(super) fn logs(fake: FakeRuntime, id: String, options: LogOptions) -> mpsc::
                 return;
             }
             tokio::select! {
-                () = tokio::time::sleep(LOOK_AGAIN) => {}
+                () = tokio::time::sleep(POLL_INTERVAL) => {}
                 () = sender.closed() => return,
             }
         }
@@ -45,7 +45,7 @@ pub(super) fn logs(fake: FakeRuntime, id: String, options: LogOptions) -> mpsc::
     receiver
 }
 
-/// `cat` gives back what it gets; anything else follows the script.
+/// `cat` echoes its input; other commands follow the script.
 pub(super) fn exec(command: &[String], stdin: bool) -> Session {
     let words: Vec<&str> = command.iter().map(String::as_str).collect();
     let outcome = script::of_command(&words);
@@ -84,7 +84,7 @@ async fn skip_resizes(inputs: &mut mpsc::Receiver<Input>) -> Option<Input> {
     }
 }
 
-/// An attach gives back what it gets until the container ends.
+/// Echoes the input until the container exits.
 pub(super) fn attach(fake: FakeRuntime, id: String) -> Session {
     let (input, mut inputs) = mpsc::channel(QUEUE);
     let (sender, output) = mpsc::channel(QUEUE);
@@ -103,7 +103,7 @@ pub(super) fn attach(fake: FakeRuntime, id: String) -> Session {
                     Some(Input::Eof | Input::Resize(..)) => {}
                     None => open = false,
                 },
-                () = tokio::time::sleep(LOOK_AGAIN) => {}
+                () = tokio::time::sleep(POLL_INTERVAL) => {}
                 () = sender.closed() => return,
             }
         }
@@ -111,7 +111,7 @@ pub(super) fn attach(fake: FakeRuntime, id: String) -> Session {
     Session { input, output, exit }
 }
 
-/// A real connection whose other end gives back what it gets.
+/// A real connection to an echo server.
 pub(super) async fn echo() -> std::io::Result<tokio::net::TcpStream> {
     let listener = tokio::net::TcpListener::bind((std::net::Ipv4Addr::LOCALHOST, 0)).await?;
     let address = listener.local_addr()?;
