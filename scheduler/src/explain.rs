@@ -192,7 +192,7 @@ impl Explanations {
         let response = wire::ExplainResponse {
             message: "Scheduling is blocked due to non-empty scheduling gates".to_owned(),
             fixes: vec![format!(
-                "wait until whoever holds the pod back lets it go, by taking this out of its spec.schedulingGates: {}",
+                "wait for the responsible controller to remove this from the pod's spec.schedulingGates: {}",
                 gates.join(", ")
             )],
             ..wire::ExplainResponse::default()

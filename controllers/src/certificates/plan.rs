@@ -187,7 +187,7 @@ pub fn stale(request: &CertificateSigningRequest, now: Timestamp) -> Option<&'st
     } else if since("Failed", HANDLED_FOR) {
         Some("it failed over an hour ago")
     } else if conditions(request).is_empty() && older(created, PENDING_FOR) {
-        Some("nobody decided on it for a day")
+        Some("neither approved nor denied for a day")
     } else if is_issued(request) && has(request, "Approved") && ended {
         Some("its certificate has run out")
     } else if !is_issued(request) && since("Approved", PENDING_FOR) {

@@ -262,7 +262,7 @@ fn claims_that_are_missing_or_wait() {
     cluster.storage.set_claim(claim(json!({"storageClassName": "fast"})));
     let (told, fixes) = why(&pod("p", mounts.clone()), &mut cluster);
     assert_eq!(told, ["*: PersistentVolumeClaim data has no volume yet: its StorageClass fast does not exist"]);
-    assert_eq!(fixes, ["create StorageClass fast, or make claim data anew with one of `kubectl get storageclass`"]);
+    assert_eq!(fixes, ["create StorageClass fast, or recreate claim data with one of `kubectl get storageclass`"]);
     let class = json!({"metadata": {"name": "fast"}, "provisioner": "example.com/disks"});
     cluster.storage.set_class("fast", Some(Arc::new(serde_json::from_value(class).expect("a class"))));
     let (told, fixes) = why(&pod("p", mounts), &mut cluster);

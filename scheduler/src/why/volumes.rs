@@ -31,7 +31,7 @@ fn claim(case: &Case<'_>, used: &ClaimUse, reason: &str) -> Option<Said> {
     if claim.metadata.deletion_timestamp.is_some() {
         return Some(said(
             format!("the pod mounts PersistentVolumeClaim {name}, which is being deleted"),
-            format!("create PersistentVolumeClaim {name} anew when it is gone"),
+            format!("recreate PersistentVolumeClaim {name} after its deletion"),
             2,
         ));
     }
@@ -46,13 +46,13 @@ fn claim(case: &Case<'_>, used: &ClaimUse, reason: &str) -> Option<Said> {
         "" => said(
             format!("{detail}, and names no StorageClass that would make one"),
             format!(
-                "create a PersistentVolume that suits claim {name}, or make the claim anew with a storageClassName"
+                "create a PersistentVolume that suits claim {name}, or recreate the claim with a storageClassName"
             ),
             3,
         ),
         class if storage.class(class).is_none() => said(
             format!("{detail}: its StorageClass {class} does not exist"),
-            format!("create StorageClass {class}, or make claim {name} anew with one of `kubectl get storageclass`"),
+            format!("create StorageClass {class}, or recreate claim {name} with one of `kubectl get storageclass`"),
             3,
         ),
         class => said(
@@ -127,7 +127,7 @@ fn shared(case: &Case<'_>) -> Said {
 fn lost(claim: &str, volume: &str) -> Said {
     said(
         format!("PersistentVolume {volume} of claim {claim} does not exist any more"),
-        format!("restore PersistentVolume {volume}, or make claim {claim} anew, without its data"),
+        format!("restore PersistentVolume {volume}, or recreate claim {claim}, without its data"),
         6,
     )
 }
