@@ -16,9 +16,10 @@ use super::view::Shown;
 use super::watch::WatchQuery;
 use super::{Exchange, Rest, watch};
 use crate::authz::rbac::Attributes;
+use crate::component_status;
 use crate::pipeline::body::{self, Body};
 use crate::pipeline::decode;
-use crate::pipeline::list::ListQuery;
+use crate::pipeline::list::{ListQuery, Listed};
 use crate::pipeline::patch::{Format, Patch};
 use crate::pipeline::read::Version;
 use crate::pipeline::subresources::{eviction, review};
@@ -27,6 +28,7 @@ use crate::request::{Call, DeleteOptions, Found, Target};
 use crate::scale;
 use crate::streaming::{StreamKind, StreamTarget};
 use crate::value;
+use crate::watch_cache::object::Object;
 use crate::watch_cache::selection::Selection;
 
 /// The resource that a path names.
@@ -139,6 +141,21 @@ impl Rest {
         Ok(Shown { kind: kind.clone(), view, form, include, now: self.at_time.unwrap_or(exchange.call.now) })
     }
 
+    /// Gets or lists ComponentStatuses, which are computed and not stored.
+    async fn component_statuses(&self, exchange: &Exchange, path: &ResourcePath, found: &KindRef) -> ApiResult<Answer> {
+        exchange.call.warn("v1 ComponentStatus is deprecated in v1.19+".to_owned());
+        let (kind, shown) = (&**found, self.shown(exchange, found, true)?);
+        let mut all = component_status::all(&*self.api.store, &self.api.caches, shown.now).await.into_iter();
+        if !path.name.is_empty() {
+            let named = all.find(|status| status["metadata"]["name"] == path.name);
+            return Ok(shown.one(StatusCode::OK, named.ok_or_else(|| ApiError::not_found(&kind.gvr(), &path.name))?));
+        }
+        let query = list_query(kind, path, &exchange.query)?;
+        let selection = Selection::parse(kind, "", &query.labels, &query.fields)?;
+        let items = all.map(|status| Object::from_value(kind, &status, 0)).filter(|status| selection.matches(status));
+        Ok(shown.list(Listed { items: items.map(Into::into).collect(), revision: 0, continue_token: String::new(), remaining: None }))
+    }
+
     /// Answers anything about objects that is no watch and no stream.
     pub(super) async fn answer(
         &self,
@@ -163,19 +180,7 @@ impl Rest {
         };
         match verb {
             "get" | "list" if path.group.is_empty() && path.resource == "componentstatuses" => {
-                use crate::watch_cache::{object::Object, selection::Selection};
-                call.warn("v1 ComponentStatus is deprecated in v1.19+".to_owned());
-                let shown = self.shown(exchange, &found, true)?;
-                let mut all = crate::component_status::all(&*api.store, &api.caches, shown.now).await.into_iter();
-                if verb == "get" {
-                    let named = all.find(|status| status["metadata"]["name"] == path.name);
-                    return Ok(shown.one(StatusCode::OK, named.ok_or_else(|| ApiError::not_found(&kind.gvr(), &path.name))?));
-                }
-                let query = list_query(kind, path, &exchange.query)?;
-                let selection = Selection::parse(kind, "", &query.labels, &query.fields)?;
-                let items = all.map(|status| Object::from_value(kind, &status, 0)).filter(|status| selection.matches(status));
-                let items = items.map(Into::into).collect();
-                Ok(shown.list(crate::pipeline::list::Listed { items, revision: 0, continue_token: String::new(), remaining: None }))
+                self.component_statuses(exchange, path, &found).await
             }
             "get" => {
                 let shown = self.shown(exchange, &found, true)?;
