@@ -1,5 +1,6 @@
 //! Node log queries, `/logs/?query=…`: parsing and filtering. Pure.
 
+use balsa_process::query::Query;
 use jiff::Timestamp;
 use regex::{Regex, RegexBuilder};
 
@@ -30,31 +31,33 @@ pub struct Filter {
 
 /// Parses a query string; `None` where it has no `query` parameter.
 pub fn parse(query: &str) -> Result<Option<(Source, Filter)>, String> {
-    let (mut source, mut filter) = (None, Filter::default());
-    for (key, value) in form_urlencoded::parse(query.as_bytes()) {
-        let invalid = |expected: &str| format!("{key}: invalid value {value:?}: expected {expected}");
-        let time = || value.parse().map_err(|_| invalid("a time in RFC 3339"));
-        match key.as_ref() {
-            "query" if value.is_empty() || source.is_some() => return Err(invalid("exactly one service or /file")),
-            "query" => source = Some(source_of(&value)),
-            "sinceTime" => filter.since = Some(time()?),
-            "untilTime" => filter.until = Some(time()?),
-            "pattern" => {
-                let pattern = RegexBuilder::new(&value).size_limit(MAX_PATTERN_SIZE).build();
-                filter.pattern = Some(pattern.map_err(|error| invalid(&format!("a regular expression ({error})")))?);
-            }
-            "tailLines" => {
-                let lines = value.parse().ok().filter(|lines| *lines <= MAX_TAIL_LINES);
-                filter.tail = Some(lines.ok_or_else(|| invalid(&format!("a number from 0 to {MAX_TAIL_LINES}")))?);
-            }
-            "boot" if value != "0" => return Err(invalid("0: logs of earlier boots are not kept")),
-            _ => {}
-        }
-    }
-    if matches!(source, Some(Source::Files(_))) && filter.since.or(filter.until).is_some() {
+    let query = Query::parse(query);
+    let source = match query.all("query")[..] {
+        [] => return Ok(None),
+        [name] if !name.is_empty() => source_of(name),
+        _ => return Err("query: invalid value: expected exactly one service or /file".to_owned()),
+    };
+    parameter(&query, "boot", "0: logs of earlier boots are not kept", |boot| (boot == "0").then_some(()))?;
+    let time = |name| parameter(&query, name, "a time in RFC 3339", |time| time.parse().ok());
+    let pattern = |text: &str| RegexBuilder::new(text).size_limit(MAX_PATTERN_SIZE).build().ok();
+    let lines = |text: &str| text.parse().ok().filter(|lines| *lines <= MAX_TAIL_LINES);
+    let filter = Filter {
+        since: time("sinceTime")?,
+        until: time("untilTime")?,
+        pattern: parameter(&query, "pattern", "a regular expression that compiles to at most 1 MiB", pattern)?,
+        tail: parameter(&query, "tailLines", &format!("a number from 0 to {MAX_TAIL_LINES}"), lines)?,
+    };
+    if matches!(source, Source::Files(_)) && filter.since.or(filter.until).is_some() {
         return Err("sinceTime and untilTime do not apply to files".to_owned());
     }
-    Ok(source.map(|source| (source, filter)))
+    Ok(Some((source, filter)))
+}
+
+fn parameter<T>(query: &Query, name: &str, expected: &str, parse: impl Fn(&str) -> Option<T>) -> Result<Option<T>, String> {
+    query
+        .first(name)
+        .map(|value| parse(value).ok_or_else(|| format!("{name}: invalid value {value:?}: expected {expected}")))
+        .transpose()
 }
 
 fn source_of(name: &str) -> Source {
