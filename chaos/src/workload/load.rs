@@ -21,7 +21,7 @@ pub async fn write(workload: &Workload<'_>, load: &Load) {
     let then = vec![Op::Put { key, value: "x".repeat(usize::from(load.kib) << 10), lease: 0 }];
     let call = Call::Txn { compare, then, otherwise: Vec::new() };
     let send = async |number: u16| {
-        let due = load.at.0 + load.duration.0 * number.into() / load.writes.into();
+        let due = load.at.0 + load.duration.0 * u32::from(number) / u32::from(load.writes);
         sleep_until((workload.clock.start + due).into()).await;
         matches!(timeout(TIMEOUT, Box::pin(store::send(channel, &call))).await, Ok(Ok(_)))
     };
