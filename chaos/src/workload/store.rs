@@ -130,7 +130,7 @@ pub async fn hold_leases(workload: &Workload<'_>, holder: u64) {
         workload.record.lock().leases.push(life);
         for store in stores.by_ref() {
             let called = workload.clock.now();
-            if let Some(store) = pinned.or((called < granted + RENEW_FOR).then_some(store))
+            if let Some(store) = pinned.or_else(|| (called < granted + RENEW_FOR).then_some(store))
                 && matches!(timeout(limit, workload.proxy.renew(store, id)).await, Ok(Ok(true)))
             {
                 life.renewed = [called, workload.clock.now()];
