@@ -122,11 +122,9 @@ mod tests {
 
     #[test]
     fn queries_are_read_and_checks_can_be_left_out() {
-        let query = Some("exclude=NOSPACE&serializable=true&exclude=CORRUPT&exclude=");
-        assert_eq!(values(query, "exclude"), ["NOSPACE", "CORRUPT"]);
-        assert_eq!(values(None, "exclude"), Vec::<String>::new());
         let checks = || vec![("a", Ok(())), ("b", Err("no".to_owned()))];
         assert_eq!(checked(checks(), None).status(), StatusCode::SERVICE_UNAVAILABLE);
         assert_eq!(checked(checks(), Some("exclude=b")).status(), StatusCode::OK);
+        assert_eq!(checked(checks(), Some("exclude=a&verbose&exclude=b&exclude=")).status(), StatusCode::OK);
     }
 }
