@@ -12,7 +12,7 @@
 //! ```
 //!
 //! - [`cni`] and [`cni_config`]: plugins and their configuration. A directory of configuration lists replaces the built-in `ptp`
-//!   + `host-local`; the plugins then also route between nodes, unless they request the node's range. `reload` watches that
+//!   and `host-local`; the plugins then also route between nodes, unless they request the node's range. `reload` watches that
 //!   directory.
 //! - [`nft`]: all rules are in our own tables, each replaced or updated in one transaction ([`tables`]): hostPorts and
 //!   masquerading, [`service`], [`policy`]. Other tables are never touched: Docker's DNS uses one of them.
