@@ -56,11 +56,11 @@ fn broken(root: &Path, page: &Path, line: &str) -> Vec<String> {
     problems
 }
 
-/// Patterns, commands, build output and hidden directories are not checked.
+/// Patterns (with `*` or `NAME`), commands, build output and hidden directories are not checked.
 fn is_path(root: &Path, span: &str) -> bool {
     let top = span.split_once('/').map_or("", |(top, _)| top);
     let literal = span.chars().all(|letter| letter.is_ascii_alphanumeric() || "/._-".contains(letter));
-    literal && top.starts_with(char::is_alphabetic) && top != "target" && root.join(top).is_dir()
+    literal && !span.contains("NAME") && top.starts_with(char::is_alphabetic) && top != "target" && root.join(top).is_dir()
 }
 
 /// Pairs of function and file.
