@@ -1,0 +1,112 @@
+//! Start-up: opens the record and runs the observer's tasks.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use anyhow::Context as _;
+use balsa_process::observe;
+use balsa_process::tasks::Tasks;
+use balsa_process::tls::TlsFiles;
+use balsa_proto::etcd::etcdserverpb::kv_server::KvServer;
+use balsa_proto::observer::observer_server::ObserverServer;
+use prometheus_client::metrics::gauge::Gauge;
+use prometheus_client::registry::Registry;
+use tokio::sync::watch;
+use tokio_util::sync::CancellationToken;
+use tonic::transport::Server;
+use tonic::transport::server::TcpIncoming;
+
+use crate::archive::Archive;
+use crate::follow::{Follower, now};
+use crate::steps::Steps;
+use crate::traces::Traces;
+use crate::{Config, serve};
+
+/// How often what was recorded is made durable. The store keeps it for minutes.
+const FLUSH: Duration = Duration::from_secs(10);
+
+/// Records and answers until `stop`.
+///
+/// # Errors
+/// A port, an identity or a disk that cannot be used.
+pub async fn run(config: Config, stop: CancellationToken) -> anyhow::Result<()> {
+    let identity = config.tls.as_ref().map(TlsFiles::load).transpose().context("TLS identity")?;
+    for address in [config.listen, config.listen_grpc] {
+        anyhow::ensure!(
+            identity.is_some() || address.ip().is_loopback(),
+            "refusing to listen on {address} without TLS: give --tls-ca, --tls-cert and --tls-key, or a loopback address"
+        );
+    }
+    let settings = config.clone();
+    let (archive, steps) = tokio::task::spawn_blocking(move || {
+        let archive = Archive::open(&settings.data_dir)?;
+        // A fifth of what there may be.
+        let steps = Steps::open(&settings.data_dir.join("steps"), settings.keep_hours, settings.keep_megabytes / 5)?;
+        Ok::<_, anyhow::Error>((Arc::new(archive), Arc::new(steps)))
+    })
+    .await??;
+    let (state, following) = watch::channel(Err("the store was not reached yet".to_owned()));
+    let mut registry = Registry::default();
+    let size: Gauge = Gauge::default();
+    registry.register("balsa_observer_bytes", "Bytes that the record has on disk", size.clone());
+
+    let observed = observe::bind(config.listen).await?;
+    let answering = observe::bind(config.listen_grpc).await?;
+    tracing::info!(observe = %observed.local_addr()?, past = %answering.local_addr()?, "observer starting");
+    let health: observe::Health = Arc::new(move || following.borrow().clone());
+    let observing = observe::serve(observed, identity.clone(), Arc::new(registry), health, stop.clone());
+
+    let mut server = Server::builder();
+    if let Some(identity) = &identity {
+        server = server.tls_config(identity.tonic_server()).context("TLS of the past's port")?;
+    }
+    let is_secure = identity.is_some();
+    let traces = config.otlp_endpoint.clone().map(|endpoint| Traces::start(endpoint, stop.clone()));
+    let past = serve::Past::new(archive.clone(), steps.clone(), traces, stop.clone());
+    let answering = server
+        .add_service(KvServer::with_interceptor(past.clone(), move |request| {
+            serve::identify(request, is_secure).and_then(serve::privileged)
+        }))
+        .add_service(ObserverServer::with_interceptor(past, move |request| serve::identify(request, is_secure)))
+        .serve_with_incoming_shutdown(TcpIncoming::from(answering).with_nodelay(Some(true)), stop.clone().cancelled_owned());
+
+    let follower = Follower {
+        archive: archive.clone(),
+        steps: steps.clone(),
+        endpoints: config.store_endpoints.clone(),
+        identity,
+        keep_secrets: config.keep_secrets,
+        state,
+    };
+    let mut tasks = Tasks::new(&stop);
+    tasks.spawn("metrics-server", observing);
+    tasks.spawn("grpc-server", answering);
+    tasks.spawn("store-watch", follower.run(stop.clone()));
+    tasks.spawn("retention", async move { keep(archive, steps, &config, size, stop).await });
+    tasks.join().await
+}
+
+/// Makes durable, and forgets what is too old or too much.
+async fn keep(
+    archive: Arc<Archive>,
+    steps: Arc<Steps>,
+    config: &Config,
+    size: Gauge,
+    stop: CancellationToken,
+) -> anyhow::Result<()> {
+    let (age, most) = (i64::from(config.keep_hours) * 3_600_000, u64::from(config.keep_megabytes) << 20);
+    loop {
+        let stopped = tokio::time::timeout(FLUSH, stop.cancelled()).await.is_ok();
+        let (archive, steps) = (archive.clone(), steps.clone());
+        let kept = tokio::task::spawn_blocking(move || {
+            archive.trim(now() - age, most)?;
+            archive.flush()?;
+            steps.flush()?;
+            Ok::<_, anyhow::Error>(archive.size())
+        });
+        size.set(i64::try_from(kept.await??).unwrap_or(i64::MAX));
+        if stopped {
+            return Ok(());
+        }
+    }
+}
