@@ -23,8 +23,8 @@ use crate::tls::{self, TlsIdentity};
 const CAPACITY: usize = 20_000;
 /// Steps of one report.
 const BATCH: usize = 500;
-/// How long steps are collected before they are sent.
-const COLLECT: Duration = Duration::from_millis(20);
+/// How long steps are collected before they are sent. Most of their cost is per report; a killed process may lose 100 ms at most.
+const COLLECT: Duration = Duration::from_millis(70);
 /// How long a process that ends waits for the observer.
 const LAST: Duration = Duration::from_millis(500);
 
@@ -166,13 +166,14 @@ async fn report(
     // The answer begins with the first message, which may hold no steps.
     let _ = requests.try_send(stamped(hello));
     let mut told = ObserverClient::new(channel).report(ReceiverStream::new(sending)).await?.into_inner();
+    let collect = || async {
+        reporter.filled.notified().await;
+        tokio::time::sleep(COLLECT).await;
+    };
+    // Outside the loop, so that an acknowledgement neither ends nor restarts the wait.
+    let mut collected = Box::pin(collect());
+    send(reporter, &requests, hello).await;
     loop {
-        let more = async {
-            reporter.filled.notified().await;
-            if !stop.is_cancelled() {
-                tokio::time::sleep(COLLECT).await;
-            }
-        };
         tokio::select! {
             answer = told.message() => match answer? {
                 Some(ReportResponse { recorded }) => {
@@ -184,7 +185,10 @@ async fn report(
                 }
                 None => return Ok(()),
             },
-            () = more => {}
+            () = &mut collected => {
+                collected.set(collect());
+                send(reporter, &requests, hello).await;
+            }
             () = stop.cancelled() => {
                 send(reporter, &requests, hello).await;
                 let rest = async {
@@ -197,7 +201,6 @@ async fn report(
                 return Ok(());
             }
         }
-        send(reporter, &requests, hello).await;
     }
 }
 

@@ -40,7 +40,8 @@ pub fn measure(base: &Layout, pods: usize, rounds: u32) -> Result<()> {
     let start =
         |layout: &Layout| up::up(&up::Options { layout: layout.clone(), profile: Profile::Dev, no_merge: true, wait: 300 });
     let result = layouts.iter().try_for_each(start).and_then(|()| http::runtime()?.block_on(compare(&layouts, pods, rounds)));
-    result.and(wipe())
+    let wiped = wipe();
+    result.and(wiped)
 }
 
 async fn compare([on, off]: &[Layout; 2], pods: usize, rounds: u32) -> Result<()> {
