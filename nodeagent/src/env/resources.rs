@@ -31,14 +31,16 @@ fn positive(amount: Option<i64>) -> Option<u64> {
     amount.and_then(|amount| u64::try_from(amount).ok()).filter(|amount| *amount > 0)
 }
 
-/// What a container asks for and may use. Without a request its limit counts as one.
-pub fn of_container(container: &Container) -> Limits {
+/// What a container asks for and may use. Without a request its limit counts as one. Without a limit it gets the pod-level one:
+/// runtimes such as the JVM size themselves by their own cgroup.
+pub fn of_container(pod: &Pod, container: &Container) -> Limits {
+    let (_, of_pod) = lists(pod.spec.as_ref().and_then(|spec| spec.resources.as_ref()));
     let (requests, limits) = lists(container.resources.as_ref());
     let limit = milli_of(limits, "cpu");
     Limits {
         cpu_shares: shares(milli_of(requests, "cpu").or(limit).unwrap_or(0)),
-        cpu_limit_milli: positive(limit),
-        memory_limit: positive(whole_of(limits, "memory")),
+        cpu_limit_milli: positive(limit).or_else(|| positive(milli_of(of_pod, "cpu"))),
+        memory_limit: positive(whole_of(limits, "memory")).or_else(|| positive(whole_of(of_pod, "memory"))),
     }
 }
 

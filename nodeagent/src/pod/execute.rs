@@ -336,7 +336,7 @@ impl Executor {
             mounts.push(self.volumes.resolve(mount, |text| expand::expand_all(text, lookup))?);
         }
         mounts.extend(self.own_files(container, attempt, &security, &around).await?);
-        let limits = resources::of_container(container);
+        let limits = resources::of_container(&self.pod, container);
         Ok(ContainerSpec {
             pod: view::pod_ref(&self.pod),
             name: container.name.clone(),

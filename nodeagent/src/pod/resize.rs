@@ -44,6 +44,14 @@ struct Amounts {
     memory_limit: i64,
 }
 
+impl Amounts {
+    /// With the pod-level limits where the container has none.
+    fn within(self, pod: &Resources) -> Self {
+        let (pod, or) = (pod.amounts(), |own: i64, inherited: i64| if own > 0 { own } else { inherited });
+        Self { cpu_limit: or(self.cpu_limit, pod.cpu_limit), memory_limit: or(self.memory_limit, pod.memory_limit), ..self }
+    }
+}
+
 impl Resources {
     /// From a spec.
     pub fn of(from: Option<&ResourceRequirements>) -> Self {
@@ -136,6 +144,8 @@ pub struct Actuated {
     pub id: String,
     /// What it has.
     pub resources: Resources,
+    /// The pod-level resources that it inherited limits from; `None` in checkpoints of agents that passed none on.
+    pub pod: Option<Resources>,
 }
 
 /// The node's word on a resize.
@@ -260,8 +270,9 @@ impl Observed {
         let kept = &self.memory.resize.kept;
         let newest = self.newest(unit.name())?;
         let Standing::Running(_) = self.standing(newest) else { return None };
-        let has = kept.actuated.get(unit.name()).filter(|has| has.id == newest.id)?.resources.amounts();
-        let given = kept.allocated.as_ref()?.containers.get(unit.name())?.amounts();
+        let (actuated, allocated) = (kept.actuated.get(unit.name()).filter(|has| has.id == newest.id)?, kept.allocated.as_ref()?);
+        let has = actuated.resources.amounts().within(actuated.pod.as_ref().unwrap_or(&allocated.pod));
+        let given = allocated.containers.get(unit.name())?.amounts().within(&allocated.pod);
         (has != given).then(|| (newest.id.clone(), has, given))
     }
 
@@ -294,7 +305,7 @@ impl Observed {
                 restarting = true;
                 continue;
             }
-            let limits = resources::of_container(&unit.container);
+            let limits = resources::of_container(&allocated, &unit.container);
             let shrinks = given.memory_limit > 0 && (has.memory_limit == 0 || given.memory_limit < has.memory_limit);
             let shrinks_to = limits.memory_limit.filter(|_| shrinks);
             let grows = given.memory_limit > has.memory_limit || given.cpu_limit > has.cpu_limit || given.cpu_request > has.cpu_request;
@@ -330,7 +341,7 @@ impl Observed {
                 Some(known) if known.id == newest.id && known.resources.amounts() == resources.amounts() => known.resources = resources,
                 Some(known) if known.id == newest.id => {}
                 // It was made from what had been given when it was: that has not changed meanwhile.
-                _ => drop(actuated.insert(unit.name().to_owned(), Actuated { id: newest.id, resources })),
+                _ => drop(actuated.insert(unit.name().to_owned(), Actuated { id: newest.id, resources, pod: Some(given.pod.clone()) })),
             }
         }
         if self.sandbox().is_some() && self.memory.resize.kept.cgroup.is_none() {
@@ -378,7 +389,8 @@ impl Observed {
                 Step::Pod(resources) => kept.cgroup = Some(resources.clone()),
                 Step::Container { name, id, .. } => {
                     let given = kept.allocated.as_ref().and_then(|given| given.containers.get(name)).cloned();
-                    kept.actuated.insert(name.clone(), Actuated { id: id.clone(), resources: given.unwrap_or_default() });
+                    let pod = kept.allocated.as_ref().map(|given| given.pod.clone());
+                    kept.actuated.insert(name.clone(), Actuated { id: id.clone(), resources: given.unwrap_or_default(), pod });
                 }
             }
         }

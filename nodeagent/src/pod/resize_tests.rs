@@ -275,3 +275,16 @@ fn spelling_is_no_change() {
     assert!(bench.settle(Verdict::Infeasible("not asked".into())).is_empty());
     assert_eq!((bench.writes.len(), view::status(&bench.pod).observed_generation), (0, Some(2)));
 }
+
+#[test]
+fn a_container_without_limits_follows_those_of_its_pod() {
+    let limited = |generation, memory: &str| {
+        let mut pod = pod(generation, &[json!({"name": "a", "image": "i:1"})]);
+        pod.spec.as_mut().unwrap().resources = serde_json::from_value(json!({"limits": {"cpu": "1", "memory": memory}})).unwrap();
+        pod
+    };
+    let mut bench = Bench::new(limited(1, "2000"));
+    bench.pod = Pod { status: bench.pod.status.take(), ..limited(2, "1000") };
+    bench.settle(Verdict::Fits);
+    assert_eq!(bench.writes, ["start a/0", "a 2 Some(1000) Some(1000) shrinks", "pod 2 Some(1000) Some(1000)"]);
+}

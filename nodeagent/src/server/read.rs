@@ -160,7 +160,7 @@ impl Reader {
 fn limits(pods: &[Arc<Pod>]) -> BTreeMap<(String, String), u64> {
     let each = pods.iter().flat_map(|pod| {
         let units = view::units(pod).into_iter();
-        let limits = units.map(|unit| (unit.name().to_owned(), resources::of_container(&unit.container).memory_limit));
+        let limits = units.map(|unit| (unit.name().to_owned(), resources::of_container(pod, &unit.container).memory_limit));
         limits.collect::<Vec<_>>().into_iter().map(move |(name, limit)| ((view::uid(pod).to_owned(), name), limit))
     });
     each.filter_map(|(whose, limit)| Some((whose, limit?))).collect()
