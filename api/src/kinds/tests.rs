@@ -106,6 +106,13 @@ fn nothing_that_is_checked_can_panic() {
 }
 
 #[test]
+fn a_resize_names_every_container_that_moved() {
+    let of = |names: [&str; 2]| created(pod(json!({"containers": names.map(|name| json!({"name": name, "image": "x"}))}))).0;
+    let findings = kind("v1", "Pod").validate_update(&of(["b", "a"]), &of(["a", "b"]), Part::Other("resize"));
+    assert_eq!(findings.iter().filter(|finding| finding.to_string().contains("renamed or reordered")).count(), 2);
+}
+
+#[test]
 fn a_plain_pod() {
     let (object, findings) = created(pod(container(json!({"resources": {"limits": {"cpu": "1000m", "memory": "1024Mi"}}}))));
     assert_eq!(findings, Vec::<String>::new());

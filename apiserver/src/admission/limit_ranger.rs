@@ -139,10 +139,10 @@ fn check_least(limit: &Value, what: &str, requests: &Amounts, tops: &Amounts, fi
             Some(request) if request.nanos() < least.nanos() => findings.push(format!(
                 "minimum {resource} usage per {what} is {}, but request is {request}", shown(bound)
             )),
-            Some(_) => {}
-        }
-        if let Some(top) = tops.get(resource).filter(|top| top.nanos() < least.nanos()) {
-            findings.push(format!("minimum {resource} usage per {what} is {}, but limit is {top}", shown(bound)));
+            Some(_) => {
+                let below = tops.get(resource).filter(|top| top.nanos() < least.nanos());
+                findings.extend(below.map(|top| format!("minimum {resource} usage per {what} is {}, but limit is {top}", shown(bound))));
+            }
         }
     }
 }
@@ -156,10 +156,10 @@ fn check_one(limit: &Value, what: &str, requests: &Amounts, tops: &Amounts, find
             Some(top) if top.nanos() > most.nanos() => findings.push(format!(
                 "maximum {resource} usage per {what} is {}, but limit is {top}", shown(bound)
             )),
-            Some(_) => {}
-        }
-        if let Some(request) = requests.get(resource).filter(|request| request.nanos() > most.nanos()) {
-            findings.push(format!("maximum {resource} usage per {what} is {}, but request is {request}", shown(bound)));
+            Some(_) => {
+                let above = requests.get(resource).filter(|request| request.nanos() > most.nanos());
+                findings.extend(above.map(|request| format!("maximum {resource} usage per {what} is {}, but request is {request}", shown(bound))));
+            }
         }
     }
     for (resource, bound) in bounds(limit, "maxLimitRequestRatio") {
@@ -228,5 +228,15 @@ mod tests {
         }
         let nothing = claim_violations(&json!({"spec": {}}), &limits);
         assert_eq!(nothing[1], "maximum storage usage per PersistentVolumeClaim is 2Gi.  No request is specified");
+    }
+
+    #[test]
+    fn a_bound_is_reported_once() {
+        let amounts = json!({"cpu": "1m", "memory": "2Gi"});
+        let pod = json!({"spec": {"containers": [{"resources": {"requests": amounts, "limits": amounts}}]}});
+        assert_eq!(violations(&pod, &[json!({"type": "Container", "min": {"cpu": "1"}, "max": {"memory": "1Gi"}})]), [
+            "minimum cpu usage per Container is 1, but request is 1m",
+            "maximum memory usage per Container is 1Gi, but limit is 2Gi",
+        ]);
     }
 }

@@ -305,7 +305,7 @@ fn resized(findings: &mut Findings, new: &Value, old: &Value) {
             if text(wanted, "name") != text(known, "name") {
                 let detail = format!("{field} may not be renamed or reordered on resize");
                 findings.push(FieldError::forbidden(format!("{path}.name"), &detail));
-                return;
+                continue;
             }
             for side in ["requests", "limits"] {
                 let at = format!("resources.{side}");
