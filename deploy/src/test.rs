@@ -39,16 +39,15 @@ const RELEASED: &str = "40bd97f";
 #[derive(Args, Debug, Clone)]
 #[command(after_help = "Tests of one crate, without building anything else: cargo balsa test -p nodeagent [NAME]")]
 pub struct Options {
-    /// lint: clippy and rustfmt on new files. unit: everything that needs no Docker. e2e: a real cluster, the real kubectl. chaos: the same, and processes
-    /// are killed. pressure: a small cluster with a node that runs low. etcd: e2e once more, on a cluster whose stores
-    /// are real etcds. released: data that a released version wrote, opened by this one. machine: the packages on emulated machines with systemd, cgroup v2 and AppArmor; takes hours. Without a
-    /// word: all but the last.
+    /// Test groups; default: all but `machine`. lint: clippy and rustfmt on new files. unit: tests without a cluster. e2e: kubectl
+    /// and other clients on a cluster. chaos: fault injection. pressure: eviction on a node with little memory. etcd: e2e on real
+    /// etcd members. released: data written by a released version. machine: the packages on emulated machines; takes hours.
     #[arg(value_parser = ["lint", "unit", "e2e", "chaos", "pressure", "etcd", "released", "machine"])]
     what: Vec<String>,
-    /// Leave the test cluster up afterwards, to look at.
+    /// Keep the last test cluster running.
     #[arg(long)]
     keep: bool,
-    /// Only the tests whose names have this word in them.
+    /// Run only the tests with this text in their name.
     #[arg(long, value_name = "WORD")]
     only: Option<String>,
 }
@@ -66,7 +65,7 @@ struct Suite {
     layout: Layout,
 }
 
-/// Runs them. The first failing suite ends the suites, after its cluster has been taken down.
+/// Runs them. A part that fails does not stop the others.
 pub fn test(options: &Options) -> Result<()> {
     let steps = Steps::new();
     let suites = suites(options)?;
@@ -75,14 +74,16 @@ pub fn test(options: &Options) -> Result<()> {
     } else {
         timed("compiling the suites", || test_builds::suites(suites.iter().map(|suite| suite.target)))?
     };
-    std::thread::scope(|scope| {
+    let mut result = std::thread::scope(|scope| {
         let compiling = scope.spawn(|| compile_and_lint(options));
         let tested = if suites.is_empty() { Ok(()) } else { on_clusters(&suites, &programs, options) };
         tested.and(compiling.join().unwrap_or_else(|_| bail!("the compiling thread panicked")))
-    })?;
+    });
     if options.wants("unit") {
-        timed("unit", || Ok(run::inherit(test_builds::unit_tests().args(&options.only))?))?;
+        let unit = timed("unit", || Ok(run::inherit(test_builds::unit_tests().args(&options.only))?));
+        result = result.and(unit);
     }
+    result?;
     if options.what.iter().any(|word| word == "machine") {
         run::inherit(Command::new("bash").arg(layout::repository()?.join("tests/machines/run")))?;
     }
@@ -107,13 +108,11 @@ fn compile_and_lint(options: &Options) -> Result<()> {
     if options.wants("chaos") && options.wants("e2e") && options.only.is_none() {
         timed("compiling third-party clients", test_builds::clients)?;
     }
-    if options.wants("lint") {
-        timed("lint", lint::lint)?;
-    }
+    let linted = if options.wants("lint") { timed("lint", lint::lint) } else { Ok(()) };
     if options.wants("unit") {
         timed("compiling the unit tests", || Ok(run::inherit(test_builds::unit_tests().arg("--no-run"))?))?;
     }
-    Ok(())
+    linted
 }
 
 /// e2e comes late, when its clients have been compiled.
@@ -163,18 +162,19 @@ fn on_clusters(suites: &[Suite], programs: &BTreeMap<String, PathBuf>, options: 
     let engine_file = engine_started.map(|_| engine_file);
     let given = std::env::var_os(ENGINE).map(PathBuf::from).filter(|file| file.exists());
     let last = suites.len().saturating_sub(1);
-    let result = suites.iter().enumerate().try_for_each(|(number, suite)| {
+    let results = suites.iter().enumerate().map(|(number, suite)| {
         let options = Options { keep: options.keep && number == last, ..options.clone() };
         let program = programs.get(suite.target).with_context(|| format!("cargo built no test named {}", suite.target))?;
         timed(suite.group, || on_cluster(suite, program, &options, engine_file.as_deref().or(given.as_deref())))
     });
+    let results: Vec<Result<()>> = results.collect();
     if let Some(file) = engine_file.filter(|_| !options.keep) {
         // Only the engine that this run started, or that its chaos tests started after it.
         let process = std::fs::read_to_string(&file).unwrap_or_default();
         run::output(Command::new("kill").arg(process.trim())).ok();
         std::fs::remove_file(&file).ok();
     }
-    result
+    results.into_iter().collect()
 }
 
 /// `engine_file` has the process id of the engine where it is ours.
@@ -189,7 +189,7 @@ fn on_cluster(suite: &Suite, program: &Path, options: &Options, engine_file: Opt
     let up_options = up::Options { layout: layout.clone(), profile: Profile::Dev, no_merge: true, wait: 300 };
     let result = up::up(&up_options).and_then(|()| run_suite(layout, program, options.only.as_deref(), engine_file));
     if result.is_err() {
-        save_logs(layout);
+        save_logs(layout, suite.group);
     }
     if options.keep {
         eprintln!("kept: KUBECONFIG={}", layout.kubeconfig()?.display());
@@ -228,8 +228,8 @@ fn unpack_released(state: &Path) -> Result<()> {
 }
 
 /// What the processes said, for whoever looks into a failure.
-fn save_logs(layout: &Layout) {
-    let Ok(folder) = layout.state_dir().map(|state| state.join("logs")) else { return };
+fn save_logs(layout: &Layout, group: &str) {
+    let Ok(folder) = layout.state_dir().map(|state| state.join("logs").join(group)) else { return };
     std::fs::create_dir_all(&folder).ok();
     let processes = layout
         .store_names()

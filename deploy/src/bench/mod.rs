@@ -36,12 +36,12 @@ pub struct Options {
     /// kube-scheduler. controllers: many Deployments, beside a real kube-controller-manager. node: many pods on one node and
     /// what its agent costs. pods: create → Running beside `docker run`. memory:
     /// every process's. keys: memory and start-up of one member that holds many keys. day: memory, disk and CPU over rounds of
-    /// ordinary use. observer: its cost and the accuracy of stories, on two clusters of its own. node, pods, memory and day need a running cluster. Without a word: store, pods and memory.
+    /// ordinary use. observer: its cost and the accuracy of stories, on two clusters of its own. node, pods, memory and day need a running cluster. Default: store, pods and memory.
     #[arg(value_parser = ["store", "api", "scheduler", "controllers", "node", "pods", "memory", "keys", "day", "observer"])]
     what: Vec<String>,
     #[command(flatten)]
     layout: Layout,
-    /// How to build the store that is measured.
+    /// Build profile of the measured programs.
     #[arg(long, value_enum, default_value_t = Profile::Release)]
     profile: Profile,
     /// The store to measure, in place of one that is built for it; for `store`, `keys` and `api`.
@@ -50,16 +50,16 @@ pub struct Options {
     /// The apiserver to measure, in place of one that is built for it; for `api`.
     #[arg(long, value_name = "PROGRAM")]
     apiserver: Option<PathBuf>,
-    /// Puts for each figure.
+    /// Puts per measurement.
     #[arg(long, default_value_t = 20_000)]
     puts: u64,
-    /// How often each figure is taken, in turn with the peer's (3 by default); rounds of use for `day` (10).
+    /// Rounds per measurement, alternating with the peer (3 by default); rounds of use for `day` (10).
     #[arg(long)]
     rounds: Option<u32>,
     /// How long `day` goes on measuring after its last round.
     #[arg(long, default_value = "10m", value_parser = balsa_api::duration::parse)]
     idle: std::time::Duration,
-    /// Only the workloads of `store` or `scheduler` whose names begin so; all without it.
+    /// Only the workloads of `store` or `scheduler` with this name prefix; default: all.
     #[arg(long, value_name = "NAME")]
     only: Vec<String>,
     /// Keys for `keys`.
@@ -77,13 +77,13 @@ pub struct Options {
     /// Numbers of nodes for `scheduler`, each measured; of nodes for `controllers`, the first of them.
     #[arg(long, value_name = "NODES", value_delimiter = ',', default_value = "500")]
     sizes: Vec<usize>,
-    /// Pods that `scheduler` measures, where not as many as kube-scheduler's own suite has at that size.
+    /// Pods that `scheduler` measures; default: as many as kube-scheduler's own benchmark at that size.
     #[arg(long, value_name = "PODS")]
     measured: Option<usize>,
     /// Deployments that `controllers` makes.
     #[arg(long, default_value_t = 1000)]
     deployments: usize,
-    /// Replicas of each of them.
+    /// Replicas per Deployment.
     #[arg(long, default_value_t = 10)]
     replicas: usize,
     /// Members of the store for `scheduler` and `controllers`, the same number for both sides.
@@ -92,7 +92,7 @@ pub struct Options {
     /// A folder with our programs, in place of building them; for `scheduler` and `controllers`.
     #[arg(long, value_name = "FOLDER")]
     programs: Option<PathBuf>,
-    /// Only our side of `scheduler` and `controllers`.
+    /// Measure only Balsa in `scheduler` and `controllers`.
     #[arg(long)]
     alone: bool,
 }

@@ -39,33 +39,34 @@ const FOLLOW: Duration = Duration::from_millis(500);
 /// How a story is printed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub enum Output {
-    /// For a person.
+    /// Human-readable text.
     Text,
-    /// For a program.
+    /// JSON.
     Json,
 }
 
 /// Flags of `story`.
 #[derive(Args, Debug, Clone)]
 pub struct Options {
-    /// The pod, or any other object: NAME, NAMESPACE/NAME, KIND/NAME or KIND NAME, as kubectl takes them; also one that is gone.
+    /// The pod, or any other object: NAME, NAMESPACE/NAME, KIND/NAME or KIND NAME, as kubectl takes them; deleted objects too.
     #[arg(required = true, num_args = 1..=2, value_name = "OBJECT")]
     object: Vec<String>,
-    /// Its namespace.
+    /// Namespace of the object.
     #[arg(short, long, default_value = "default")]
     namespace: String,
-    /// Every step, repeats and writes to the store too.
+    /// Show every step, including repeats and store writes.
     #[arg(long)]
     all: bool,
-    /// Print what comes next too, until Ctrl-C.
+    /// Follow new steps until Ctrl-C.
     #[arg(short, long)]
     follow: bool,
     /// The story as it was: `-10m`, `14:05`, `rev:2207`.
     #[arg(long, value_name = "WHEN", allow_hyphen_values = true)]
     at: Option<String>,
+    /// Output format.
     #[arg(short, long, value_enum, default_value = "text")]
     output: Output,
-    /// Write a page with all of it to this file.
+    /// Write the story to this HTML file.
     #[arg(long, value_name = "FILE")]
     html: Option<PathBuf>,
     /// Send it as a trace to this OpenTelemetry collector, by OTLP over gRPC: http://HOST:4317.
