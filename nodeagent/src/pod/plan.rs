@@ -272,7 +272,7 @@ impl Planner<'_> {
             return Stage::Admitting;
         }
         let init = self.init();
-        if init == Init::Failed || self.apps_ended() {
+        if memory.reset != Some(true) && (init == Init::Failed || self.apps_ended()) {
             return Stage::Completed;
         }
         match (self.seen.sandbox(), init) {

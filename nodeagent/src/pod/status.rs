@@ -355,7 +355,7 @@ fn phase(pod: &Pod, seen: &Observed, status: &PodStatus) -> &'static str {
         }
     }
     if failed_init {
-        return if seen.anything_alive() { "Pending" } else { "Failed" };
+        return if seen.anything_alive() || seen.memory.reset == Some(true) { "Pending" } else { "Failed" };
     }
     if pending_init {
         return "Pending";

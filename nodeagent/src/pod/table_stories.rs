@@ -316,3 +316,14 @@ fn an_agent_that_is_killed_at_any_step_changes_nothing() {
         }
     }
 }
+
+#[test]
+fn containers_stopped_for_a_sidecars_restart_rule_do_not_end_the_pod() {
+    for policy in POLICIES {
+        for (others, stopped) in [("a", "a"), ("init/i a", "i")] {
+            let pod = format!("pod sidecar/s.reset88 {others} restart={policy}");
+            let (world, out) = told(&lines(&[&pod, "settle", "exit s 88", "settle"]));
+            assert_eq!([container(&world, "s"), container(&world, stopped)], ["Running 1"; 2], "{pod}\n{out}");
+        }
+    }
+}
