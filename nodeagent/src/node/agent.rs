@@ -258,7 +258,17 @@ impl NodeAgent {
             renew_time: Some(MicroTime(clock::now())),
             ..LeaseSpec::default()
         };
+        let uid = self.shared.facts().object.metadata.uid.clone();
+        let owner = uid.map(|uid| OwnerReference {
+            api_version: "v1".to_owned(),
+            kind: "Node".to_owned(),
+            name: self.name.clone(),
+            uid,
+            ..OwnerReference::default()
+        });
         let renewed = |mut lease: Lease| {
+            // The Lease may have been created before the Node's UID was known.
+            lease.metadata.owner_references = owner.clone().map(|owner| vec![owner]).or(lease.metadata.owner_references);
             lease.spec = Some(LeaseSpec { acquire_time: lease.spec.and_then(|spec| spec.acquire_time), ..spec.clone() });
             lease
         };
@@ -275,14 +285,6 @@ impl NodeAgent {
         let lease = match self.client.get::<Lease>(NAMESPACE, &self.name).await {
             Ok(lease) => self.client.update(&renewed(lease), &cause).await?,
             Err(error) if error.is_not_found() => {
-                let uid = self.shared.facts().object.metadata.uid.clone();
-                let owner = uid.map(|uid| OwnerReference {
-                    api_version: "v1".to_owned(),
-                    kind: "Node".to_owned(),
-                    name: self.name.clone(),
-                    uid,
-                    ..OwnerReference::default()
-                });
                 let metadata = ObjectMeta {
                     name: Some(self.name.clone()),
                     namespace: Some(NAMESPACE.to_owned()),
