@@ -113,6 +113,15 @@ fn a_resize_names_every_container_that_moved() {
 }
 
 #[test]
+fn a_resize_may_add_pod_level_resources() {
+    let (old, _) = created(pod(container(json!({"resources": {"requests": {"cpu": "1"}}}))));
+    let mut new = old.clone();
+    new["spec"]["resources"] = json!({"requests": {"cpu": "2"}});
+    let findings = kind("v1", "Pod").validate_update(&new, &old, Part::Other("resize"));
+    assert!(findings.is_empty(), "{findings:?}");
+}
+
+#[test]
 fn a_plain_pod() {
     let (object, findings) = created(pod(container(json!({"resources": {"limits": {"cpu": "1000m", "memory": "1024Mi"}}}))));
     assert_eq!(findings, Vec::<String>::new());

@@ -358,6 +358,9 @@ fn keep_other_resources(holder: &mut Value, known: &Value) {
             }
         }
     }
+    if known.get("resources").is_none() && find(holder, "resources").as_object().is_some_and(serde_json::Map::is_empty) {
+        copy(holder, known, "resources");
+    }
 }
 
 /// What differs, one line per value: the old one with `-`, the new one with `+`.
