@@ -175,6 +175,7 @@ impl Network {
             sysctl::let_pods_through(pod_cidr).await;
         } else {
             sysctl::let_localhost_through("all");
+            sysctl::keep_half_closed_connections();
         }
         self.state.lock().pod_cidr = Some(pod_cidr);
         self.check().await

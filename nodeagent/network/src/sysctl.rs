@@ -15,23 +15,28 @@ const DEADLINE: Duration = Duration::from_secs(10);
 
 /// Enables IP forwarding.
 pub fn prepare_node() {
-    set("net/ipv4/ip_forward", "pods reach no other node");
+    set("net/ipv4/ip_forward", "1", "pods reach no other node");
 }
 
 /// Lets connections from the node's own loopback address leave by an interface, as hostPorts on 127.0.0.1 need; `all` for
 /// every interface of this network namespace.
 pub fn let_localhost_through(interface: &str) {
-    set(&format!("net/ipv4/conf/{interface}/route_localnet"), "hostPorts do not work on 127.0.0.1");
+    set(&format!("net/ipv4/conf/{interface}/route_localnet"), "1", "hostPorts do not work on 127.0.0.1");
 }
 
-fn set(name: &str, otherwise: &str) {
+/// Keeps the address translation of half-closed connections for an hour, as kube-proxy does.
+pub fn keep_half_closed_connections() {
+    set("net/netfilter/nf_conntrack_tcp_timeout_close_wait", "3600", "half-closed connections to Services break after a minute");
+}
+
+fn set(name: &str, wanted: &str, otherwise: &str) {
     let path = PathBuf::from("/proc/sys").join(name);
-    if std::fs::read_to_string(&path).is_ok_and(|value| value.trim() == "1") {
+    if std::fs::read_to_string(&path).is_ok_and(|value| value.trim() == wanted) {
         return;
     }
-    let mut written = std::fs::write(&path, "1");
+    let mut written = std::fs::write(&path, wanted);
     if written.as_ref().is_err_and(|error| error.raw_os_error() == Some(nix::libc::EROFS)) && make_writable() {
-        written = std::fs::write(&path, "1");
+        written = std::fs::write(&path, wanted);
     }
     if let Err(error) = written {
         tracing::warn!(setting = name, %error, consequence = otherwise, "cannot set sysctl");
