@@ -1,6 +1,6 @@
 //! Counts and writes, and watches the kinds that quotas are about.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -13,6 +13,7 @@ use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
 use super::plan::{self, Kind, Observed};
+use super::recounts::Recounts;
 use crate::common::{Key, pods};
 use crate::runtime::context::cause;
 use crate::runtime::{Context, Reconciler, Workers};
@@ -26,7 +27,7 @@ const LISTING: Duration = Duration::from_secs(10);
 pub struct ResourceQuotas {
     context: Context,
     watched: Mutex<Watched>,
-    queue: balsa_client::workqueue::WorkQueue<Key>,
+    recounts: Recounts,
     stop: CancellationToken,
 }
 
@@ -37,14 +38,9 @@ struct Watched {
     feeders: JoinSet<()>,
 }
 
-/// Whether something came into being, which the API server has charged already.
-fn is_charged<K>(change: &Change<K>) -> bool {
+/// Whether the object is new to the informer.
+fn is_creation<K>(change: &Change<K>) -> bool {
     change.old.is_none() && change.new.is_some()
-}
-
-fn quotas_in(context: &Context, namespace: &str) -> Vec<Key> {
-    let quotas = context.resource_quotas.cache().by_namespace(namespace);
-    quotas.iter().map(|quota| Key::of(&quota.metadata)).collect()
 }
 
 impl ResourceQuotas {
@@ -55,43 +51,46 @@ impl ResourceQuotas {
             () = async { context.resource_quotas.synced().await; context.pods.synced().await } => {}
         }
         let mut workers = Workers::default();
+        let recounts = Recounts::new(workers.queue.clone(), context.resource_quotas.clone());
         let controller = Arc::new(Self {
             context: context.clone(),
             watched: Mutex::default(),
-            queue: workers.queue.clone(),
+            recounts: recounts.clone(),
             stop: stop.clone(),
         });
-        workers.feed(&context.resource_quotas, |change| {
+        let own = recounts.clone();
+        workers.feed(&context.resource_quotas, move |change| {
             let Some(new) = &change.new else { return Vec::new() };
             // What the API server charges is no reason to count; what people want is.
             let counted = new.status.as_ref().is_some_and(|status| status.hard.is_some());
             if counted && change.is_same(|old, new| old.spec == new.spec) {
                 return Vec::new();
             }
-            vec![Key::of(&new.metadata)]
+            let same_spec = change.old.as_ref().is_some_and(|old| old.spec == new.spec);
+            vec![own.releasing(new, if same_spec { Vec::new() } else { plan::kinds(new) })]
         });
-        let own = context.clone();
+        let own = recounts.clone();
         workers.feed(&context.pods, move |change| {
-            if is_charged(&change) {
-                return Vec::new();
-            }
             let same = change.is_same(|old, new| {
                 pods::is_finished(old) == pods::is_finished(new)
                     && old.metadata.deletion_timestamp == new.metadata.deletion_timestamp
                     && old.metadata.generation == new.metadata.generation
             });
             let namespace = change.object().and_then(|pod| pod.metadata.namespace.clone()).unwrap_or_default();
-            if same { Vec::new() } else { quotas_in(&own, &namespace) }
+            if same { Vec::new() } else { own.changed(&namespace, &plan::pods(), is_creation(&change)) }
         });
-        let own = context.clone();
+        let (own, pending) = (context.clone(), recounts.clone());
         workers.feed(&context.definitions, move |change| {
             let Some(definition) = change.object() else { return Vec::new() };
             let name = definition.metadata.name.clone().unwrap_or_default();
-            let counts = |quota: &ResourceQuota| plan::kinds(quota).iter().any(|(group, plural)| name == format!("{plural}.{group}"));
+            let defined = |quota: &ResourceQuota| plan::kinds(quota).into_iter().find(|(group, plural)| name == format!("{plural}.{group}"));
             let quotas = own.resource_quotas.cache().list();
-            quotas.iter().filter(|quota| counts(quota)).map(|quota| Key::of(&quota.metadata)).collect()
+            quotas.iter().filter_map(|quota| Some(pending.releasing(quota, [defined(quota)?]))).collect()
         });
-        workers.run(controller, 5, &context.metrics, &stop).await;
+        tokio::select! {
+            () = workers.run(controller, 5, &context.metrics, &stop) => {}
+            () = recounts.resync_every(FULL) => {}
+        }
     }
 
     /// Where a kind whose objects live in namespaces is served: built in, or by a definition.
@@ -118,15 +117,18 @@ impl ResourceQuotas {
         }
         let resource = resource?;
         let informer = Informer::start_dynamic(self.context.client.clone(), resource.clone(), Scope::all(), self.stop.clone());
-        let (mut changes, queue, context) = (informer.subscribe(), self.queue.clone(), self.context.clone());
+        let (mut changes, recounts, own) = (informer.subscribe(), self.recounts.clone(), kind.clone());
+        let context = self.context.clone();
         while watched.feeders.try_join_next().is_some() {}
         watched.feeders.spawn(async move {
             while let Some(change) = changes.recv().await {
-                if is_charged(&change) {
+                let usage = |object: &DynamicObject| balsa_api::quota::usage(&own.0, &own.1, &object.value, context.now());
+                // The scope of a claim depends on more than its usage.
+                if own.1 != "persistentvolumeclaims" && change.is_same(|old, new| usage(old) == usage(new)) {
                     continue;
                 }
                 let namespace = change.object().and_then(|object| object.metadata.namespace.clone()).unwrap_or_default();
-                quotas_in(&context, &namespace).into_iter().for_each(|key| queue.add(key));
+                recounts.changed(&namespace, &own, is_creation(&change)).into_iter().for_each(|key| recounts.queue.add(key));
             }
         });
         watched.informers.insert(kind.clone(), (resource, informer.clone()));
@@ -149,6 +151,21 @@ impl ResourceQuotas {
         }
         Some(observed)
     }
+
+    /// Returns a delay if the count has to be retried.
+    async fn recount(&self, key: &Key, released: &BTreeSet<Kind>) -> Result<Option<Duration>, Error> {
+        // The cached quota may lack a charge and so look correct.
+        let mut quota: ResourceQuota = self.context.client.get(&key.namespace, &key.name).await?;
+        let Some(mut observed) = self.observe(&quota, &key.namespace).await else { return Ok(Some(LISTING)) };
+        observed.keep_charges = plan::kinds(&quota).into_iter().filter(|kind| !released.contains(kind)).collect();
+        let plan = plan::plan(&quota, &observed);
+        if let Some(status) = plan.status.clone() {
+            let why = cause(Self::NAME, &plan.cause(), &quota.metadata);
+            quota.status = Some(status);
+            self.context.client.update_status(&quota, &why).await?;
+        }
+        Ok(None)
+    }
 }
 
 impl Reconciler for ResourceQuotas {
@@ -156,18 +173,14 @@ impl Reconciler for ResourceQuotas {
     const NAME: &'static str = "resourcequota";
 
     async fn reconcile(&self, key: &Key) -> Result<Option<Duration>, Error> {
-        let Some(quota) = self.context.resource_quotas.cache().get(&key.namespace, &key.name) else { return Ok(None) };
-        let Some(observed) = self.observe(&quota, &key.namespace).await else { return Ok(Some(LISTING)) };
-        let plan = plan::plan(&quota, &observed);
-        if let Some(status) = plan.status.clone() {
-            let why = cause(Self::NAME, &plan.cause(), &quota.metadata);
-            let mut quota = ResourceQuota::clone(&quota);
-            quota.status = Some(status);
-            match self.context.client.update_status(&quota, &why).await {
-                Err(error) if error.is_not_found() => return Ok(None),
-                other => drop(other?),
+        let released = self.recounts.take(key);
+        match self.recount(key, &released).await {
+            Ok(None) => Ok(None),
+            Err(error) if error.is_not_found() => Ok(None),
+            retry => {
+                self.recounts.release(key, released);
+                retry
             }
         }
-        Ok(Some(FULL))
     }
 }

@@ -1,11 +1,13 @@
 //! ResourceQuota status: how much of what a namespace holds.
 //!
-//! The API server charges what is created at once; here everything is counted anew when something goes, ends or changes,
-//! and every five minutes. What was created is no reason: a count that has not heard of it yet would take the charge back. Pods come from the shared cache; any other kind is watched from when the first quota names it.
-//!
-//! Limits: kinds that are not built in are not counted.
+//! Admission charges an object before it is stored, so a recount can miss objects that are charged already. It therefore lowers
+//! the usage of a kind only after an object of that kind was deleted or changed, after a change of the quota's spec, and every five
+//! minutes. Pods come from the shared cache; any other kind is watched from when the first quota names it.
 
 pub mod execute;
 pub mod plan;
+mod recounts;
+#[cfg(test)]
+mod tests;
 
 pub use execute::ResourceQuotas;

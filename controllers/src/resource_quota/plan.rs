@@ -19,22 +19,29 @@ pub type Kind = (String, String);
 pub struct Observed {
     /// Objects of each kind that the quota is about and that can be counted. A kind that is not here is not known.
     pub objects: BTreeMap<Kind, Vec<Value>>,
+    /// Kinds for which the usage must not fall: it may include objects that were admitted but are not in `objects` yet.
+    pub keep_charges: Vec<Kind>,
     /// When the objects were looked at.
     pub now: Timestamp,
 }
 
-fn pods() -> Kind {
+/// The kind of pods.
+pub fn pods() -> Kind {
     (String::new(), "pods".to_owned())
+}
+
+/// The kind that uses a resource.
+fn kind_of(resource: &str) -> Option<Kind> {
+    match counted_kind(resource) {
+        Some((group, plural)) => Some((group.to_owned(), plural.to_owned())),
+        None => is_of_pods(resource).then(pods),
+    }
 }
 
 /// The kinds that a quota is about.
 pub fn kinds(quota: &ResourceQuota) -> Vec<Kind> {
     let hard = quota.spec.as_ref().and_then(|spec| spec.hard.as_ref());
-    let of = |name: &String| match counted_kind(name) {
-        Some((group, plural)) => Some((group.to_owned(), plural.to_owned())),
-        None => is_of_pods(name).then(pods),
-    };
-    let mut kinds: Vec<Kind> = hard.into_iter().flatten().filter_map(|(name, _)| of(name)).collect();
+    let mut kinds: Vec<Kind> = hard.into_iter().flatten().filter_map(|(name, _)| kind_of(name)).collect();
     kinds.sort_unstable();
     kinds.dedup();
     kinds
@@ -44,8 +51,16 @@ pub fn kinds(quota: &ResourceQuota) -> Vec<Kind> {
 pub fn plan(quota: &ResourceQuota, observed: &Observed) -> Plan<(), ResourceQuotaStatus> {
     let mut plan = Plan::default();
     let hard = quota.spec.as_ref().and_then(|spec| spec.hard.clone()).unwrap_or_default();
-    let used = count(quota, observed);
+    let mut used = count(quota, observed);
     let present = quota.status.clone().unwrap_or_default();
+    for (name, charged) in present.used.iter().flatten() {
+        if kind_of(name).is_some_and(|kind| observed.keep_charges.contains(&kind))
+            && let Some(counted) = used.get_mut(name)
+            && Quantity::lenient(&counted.0).nanos() < Quantity::lenient(&charged.0).nanos()
+        {
+            counted.clone_from(charged);
+        }
+    }
     let same = |a: &BTreeMap<String, ApiQuantity>, b: &BTreeMap<String, ApiQuantity>| {
         a.len() == b.len() && a.iter().all(|(name, amount)| b.get(name).is_some_and(|other| equal(amount, other)))
     };
@@ -113,6 +128,7 @@ mod tests {
         let idle = json!({"spec": {"containers": [{"name": "a"}]}});
         let kind = |plural: &str| (String::new(), plural.to_owned());
         Observed {
+            keep_charges: Vec::new(),
             objects: [
                 (kind("pods"), vec![pod("500m", "Running"), pod("1", "Running"), pod("7", "Failed"), idle]),
                 (kind("configmaps"), vec![json!({})]),
