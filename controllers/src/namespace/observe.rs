@@ -4,6 +4,7 @@ use balsa_api::cursor::{list as list_of, text};
 use balsa_api::kinds::api_service::is_remote;
 use balsa_api::meta::GroupVersionResource;
 use balsa_client::{Client, ListParams};
+use futures::{StreamExt as _, stream};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use serde::Deserialize as _;
 use serde_json::Value;
@@ -12,6 +13,8 @@ use super::plan::{Observed, Remaining};
 use crate::runtime::definitions;
 
 const PAGE: u64 = 500;
+/// Concurrent lists share one revision check in the API server.
+const CONCURRENT_LISTS: usize = 16;
 
 /// Every resource of namespaces that can be listed and deleted. One of several that show the same objects is enough,
 /// but to delete twice does no harm.
@@ -83,8 +86,10 @@ pub async fn observe(client: &Client, namespace: &str) -> Observed {
         Ok(resources) => all.extend(resources),
         Err(error) => observed.failures.push(format!("cannot list APIServices: {error}")),
     }
-    for (index, resource) in all.into_iter().enumerate() {
-        match list(client, &resource, namespace).await {
+    let lists = stream::iter(all).map(|resource| async move { (list(client, &resource, namespace).await, resource) });
+    let mut lists = lists.buffered(CONCURRENT_LISTS).enumerate();
+    while let Some((index, (listed, resource))) = lists.next().await {
+        match listed {
             Ok(left) if left.is_empty() => {}
             // Its definition has gone in between, and its objects with it.
             Err(error) if index >= built_in && error.is_not_found() => {}
