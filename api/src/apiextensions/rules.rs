@@ -54,6 +54,16 @@ impl TypeProvider for Types {
     }
 }
 
+/// The type of a custom resource and the provider of its fields, for expressions that see more of `metadata` than rules do.
+pub fn resource_type(schema: &Schema, metadata: Type) -> (Type, impl TypeProvider + use<>) {
+    let mut types = Types::default();
+    let root = if schema.properties.is_empty() { Type::Dyn } else { types.object(schema) };
+    if let Some(fields) = types.objects.last_mut() {
+        fields.insert("metadata".to_owned(), metadata);
+    }
+    (root, types)
+}
+
 const RESERVED: [&str; 21] = [
     "true", "false", "null", "in", "as", "break", "const", "continue", "else", "for", "function", "if", "import", "let", "loop",
     "package", "namespace", "return", "var", "void", "while",

@@ -5,7 +5,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use balsa_api::kind::{Kind, Part};
+use balsa_api::apiextensions::rules::resource_type;
+use balsa_api::kind::{Kind, KindRef, Part};
 use balsa_api::kinds::admission::expressions::{Purpose, Scope, compile, environment};
 use balsa_api::schema::{self, schema};
 use balsa_api::status::ApiResult;
@@ -54,9 +55,9 @@ fn type_of(of: &schema::Type) -> Type {
 }
 
 /// The kinds that a policy names one by one; rules with wildcards name none.
-fn kinds_of(policy: &Value, all: &[&'static dyn Kind]) -> Vec<&'static dyn Kind> {
+fn kinds_of(policy: &Value, all: &[KindRef]) -> Vec<KindRef> {
     let rules = policy.pointer("/spec/matchConstraints/resourceRules").and_then(Value::as_array);
-    let mut found: Vec<&'static dyn Kind> = Vec::new();
+    let mut found: Vec<KindRef> = Vec::new();
     for rule in rules.into_iter().flatten() {
         let [groups, versions, resources] =
             ["/apiGroups", "/apiVersions", "/resources"].map(|at| value::strings(rule, at));
@@ -65,7 +66,7 @@ fn kinds_of(policy: &Value, all: &[&'static dyn Kind]) -> Vec<&'static dyn Kind>
             let named = |list: &[String], name: &str| list.iter().any(|own| own == name);
             let is_new = !found.iter().any(|other| other.gvk() == kind.gvk());
             if named(&groups, names.group) && named(&versions, names.version) && named(&resources, names.plural) && is_new {
-                found.push(*kind);
+                found.push(kind.clone());
             }
         }
     }
@@ -76,12 +77,17 @@ fn kinds_of(policy: &Value, all: &[&'static dyn Kind]) -> Vec<&'static dyn Kind>
 /// The environment in which `object` and `oldObject` are of this kind; variables included. None: its type is not known.
 fn typed(kind: &dyn Kind, policy: &Value) -> Option<Environment> {
     let names = kind.names();
-    let message = schema().of_kind(names.group, names.version, names.kind)?;
     let params = policy.pointer("/spec/paramKind").is_some_and(|kind| !kind.is_null());
-    let base = environment(Scope { params, authorizer: true, patches: false })
-        .provider(Arc::new(Table))
-        .variable("object", Type::object(message.name))
-        .variable("oldObject", Type::object(message.name));
+    let base = environment(Scope { params, authorizer: true, patches: false }).provider(Arc::new(Table));
+    let (object, base) = match kind.custom() {
+        Some(custom) => {
+            let metadata = Table.field(schema().of_kind("", "v1", "Pod")?.name, "metadata")?;
+            let (object, fields) = resource_type(&custom.schema, metadata);
+            (object, base.provider(Arc::new(fields)))
+        }
+        None => (Type::object(schema().of_kind(names.group, names.version, names.kind)?.name), base),
+    };
+    let base = base.variable("object", object.clone()).variable("oldObject", object);
     let own = "kubernetes.variables";
     let mut all = base.variable("variables", Type::object(own)).object(own, []);
     for variable in policy.pointer("/spec/variables").and_then(Value::as_array).into_iter().flatten() {
@@ -93,9 +99,9 @@ fn typed(kind: &dyn Kind, policy: &Value) -> Option<Environment> {
 }
 
 /// The warnings about a policy's expressions, as its status has them. Pure.
-pub fn warnings(policy: &Value, all: &[&'static dyn Kind]) -> Vec<Value> {
+pub fn warnings(policy: &Value, all: &[KindRef]) -> Vec<Value> {
     let typed: Vec<_> =
-        kinds_of(policy, all).into_iter().filter_map(|kind| Some((kind.gvk(), typed(kind, policy)?))).collect();
+        kinds_of(policy, all).into_iter().filter_map(|kind| Some((kind.gvk(), typed(&*kind, policy)?))).collect();
     let validations = policy.pointer("/spec/validations").and_then(Value::as_array);
     let mut found = Vec::new();
     for (at, validation) in validations.into_iter().flatten().enumerate() {
@@ -152,7 +158,7 @@ pub async fn run(api: Arc<Api>, stop: CancellationToken) {
 }
 
 async fn check(api: &Api, kind: &'static dyn Kind, policy: &Value, generation: i64) -> ApiResult<()> {
-    let warnings = warnings(policy, balsa_api::kinds::all());
+    let warnings = warnings(policy, &api.kinds.all());
     let target = Target { kind, namespace: "", name: value::name(policy) };
     let change = |old: &Value| {
         let mut new = old.clone();
@@ -171,13 +177,29 @@ mod tests {
     use super::*;
 
     #[test]
+    fn custom_resources_are_checked_against_their_schema() {
+        let names = json!({"plural": "tabs", "singular": "tab", "kind": "Tab", "listKind": "TabList"});
+        let schema = json!({"type": "object", "properties": {"size": {"type": "integer"}}});
+        let definition = json!({"metadata": {"name": "tabs.example.com"},
+            "spec": {"group": "example.com", "scope": "Namespaced", "names": names,
+                "versions": [{"name": "v1", "served": true, "storage": true, "schema": {"openAPIV3Schema": schema}}]},
+            "status": {"acceptedNames": names, "conditions": [{"type": "Established", "status": "True"}]}});
+        let kinds = [KindRef::Custom(Arc::new(balsa_api::apiextensions::kind::of_definition(&definition).0.remove(0)))];
+        let expressions = ["object.size > 1 && object.metadata.labels.a == 'b'", "object.size > '1'", "object.other < 1"];
+        let policy = json!({"spec": {"validations": expressions.map(|text| json!({"expression": text})), "matchConstraints":
+            {"resourceRules": [{"apiGroups": ["example.com"], "apiVersions": ["v1"], "resources": ["tabs"]}]}}});
+        let fields: Vec<Value> = warnings(&policy, &kinds).iter().map(|warning| warning["fieldRef"].clone()).collect();
+        assert_eq!(fields, ["spec.validations[1].expression", "spec.validations[2].expression"]);
+    }
+
+    #[test]
     fn confusions_of_types_are_warned_of() {
         let policy = |expression: &str, message: &str| {
             json!({"spec": {"matchConstraints": {"resourceRules": [
                 {"apiGroups": ["apps"], "apiVersions": ["v1"], "resources": ["deployments"], "operations": ["*"]}]},
                 "validations": [{"expression": expression, "messageExpression": message}]}})
         };
-        let all = balsa_api::kinds::all();
+        let all = &balsa_api::kinds::all().iter().map(|kind| KindRef::BuiltIn(*kind)).collect::<Vec<_>>();
         assert_eq!(warnings(&policy("object.spec.replicas > 1", "'replicas ' + string(object.spec.replicas)"), all), [] as [Value; 0]);
         let found = warnings(&policy("object.spec.replicas > '1'", "'got ' + object.spec.replicas"), all);
         assert_eq!(found.len(), 2, "{found:?}");
