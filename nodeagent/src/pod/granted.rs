@@ -15,11 +15,12 @@ use crate::quantity::milli;
 
 type List = BTreeMap<String, Quantity>;
 
-/// CPU in thousandths, everything else in whole units.
+/// CPU and fractions in thousandths, everything else in whole units.
 fn text(resource: &str, thousandths: i64) -> Quantity {
     let amount = match resource {
         "cpu" => Amount::from_millis(thousandths),
-        _ => Amount::from_units(thousandths.saturating_add(999) / 1000, Format::BinarySi),
+        _ if thousandths % 1000 != 0 && thousandths != i64::MAX => Amount::from_millis(thousandths),
+        _ => Amount::from_units(thousandths / 1000, Format::BinarySi),
     };
     // Read and written once more it is what it stays: an API server may do the same.
     let text = amount.to_string();
@@ -111,5 +112,13 @@ mod tests {
         let own = json!({ "requests": { "cpu": "0.5" }, "limits": { "cpu": "1000m", "memory": "0.5Gi" } });
         let said = said(json!({ "resources": own, "containers": [{ "name": "a" }] }), None);
         assert_eq!(said[1], json!({ "requests": { "cpu": "0.5" }, "limits": { "cpu": "1000m", "memory": "0.5Gi" } }));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn fractions_of_a_byte_are_reported_as_requested() {
+        assert_eq!([10, 1_024_000].map(|amount| super::text("memory", amount).0), ["10m", "1Ki"]);
     }
 }
