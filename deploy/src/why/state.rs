@@ -138,6 +138,11 @@ fn deleted(pod: &Value) -> Finding {
         return Finding::new(text)
             .help("wait for their controllers; if one no longer exists, remove its finalizer with `kubectl edit`");
     }
+    if text(pod, "/kind") == "Namespace" {
+        let conditions = items(pod, "/status/conditions").iter().filter(|condition| condition["status"] == "True");
+        let messages = conditions.map(|condition| text(condition, "/message"));
+        return Finding::new(["its content is deleted first"].into_iter().chain(messages).collect::<Vec<_>>().join(". "));
+    }
     let grace = pod["metadata"]["deletionGracePeriodSeconds"].as_i64().unwrap_or(30);
     Finding::new(format!("its containers have a grace period of {grace} s to run preStop hooks and exit"))
         .help("if its node is permanently lost: `kubectl delete pod --force --grace-period=0`")
@@ -313,6 +318,13 @@ mod tests {
         let status = json!({"name": "c", "restartCount": 3, "ready": false, "state": {"waiting": {"reason": reason, "message": message}},
             "lastState": {"terminated": {"exitCode": 1, "reason": "Error"}}});
         pod(json!({"name": "c", "image": image}), status)
+    }
+
+    #[test]
+    fn a_terminating_namespace_names_what_remains() {
+        let namespace = json!({"kind": "Namespace", "metadata": {"deletionTimestamp": "2026-01-01T00:00:00Z"},
+            "status": {"conditions": [{"status": "False", "message": "Fine"}, {"status": "True", "message": "Pods remain"}]}});
+        assert_eq!(cause(&namespace, &Around::default()).as_deref(), Some("its content is deleted first. Pods remain"));
     }
 
     #[test]
