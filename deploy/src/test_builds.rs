@@ -25,6 +25,10 @@ pub fn suites<'a>(names: impl Iterator<Item = &'a str>) -> Result<BTreeMap<Strin
 pub fn unit_tests() -> Command {
     let mut cargo = build::cargo();
     cargo.args(["test", "--workspace", "--tests", "--no-fail-fast"]);
+    if let (None, Ok(root)) = (std::env::var_os("RUSTC_WRAPPER"), layout::repository()) {
+        cargo.env("RUSTC_WRAPPER", root.join("tests/rustc-wrapper"));
+    }
+    cargo.env("PROPTEST_RNG_SEED", std::env::var_os("PROPTEST_RNG_SEED").unwrap_or_else(|| "1".into()));
     cargo
 }
 
