@@ -21,8 +21,13 @@ use super::{Remote, ask, trust};
 use crate::request::{Call, DeleteOptions, Target, Write};
 use crate::rest::Rest;
 use crate::value;
+use crate::watch_cache::changes::Changes;
 
-/// How often it is looked whether anything changed.
+/// The resources that APIServices depend on.
+const ALWAYS: [(&str, &str); 2] = [("apiregistration.k8s.io", "apiservices"), ("apiextensions.k8s.io", "customresourcedefinitions")];
+/// Those that matter only while there are aggregated servers.
+const WITH_SERVERS: [(&str, &str); 2] = [("", "services"), ("discovery.k8s.io", "endpointslices")];
+/// Pause before a round: a burst of changes is one round.
 const LOOK: Duration = Duration::from_millis(500);
 /// How soon a server that did not answer is asked again.
 const RETRY: Duration = Duration::from_secs(3);
@@ -34,6 +39,8 @@ const AT_ONCE: usize = 8;
 /// Keeps until `stop`.
 pub async fn run(rest: Arc<Rest>, stop: CancellationToken) {
     let (mut seen, mut last, mut settled) = (Vec::new(), None::<Instant>, true);
+    let caches = ALWAYS.iter().chain(&WITH_SERVERS).filter_map(|(group, plural)| rest.api.caches.resource(group, plural));
+    let mut changes = Changes::new(caches.map(|cache| cache.subscribe()));
     while !stop.is_cancelled() {
         let versions = versions(&rest);
         let patience = if settled { FULL } else { RETRY };
@@ -47,6 +54,9 @@ pub async fn run(rest: Arc<Rest>, stop: CancellationToken) {
             }
             last = Some(Instant::now());
         }
+        if settled && let Some(last) = last {
+            stop.run_until_cancelled(changes.wait(FULL.saturating_sub(last.elapsed()))).await;
+        }
         tokio::select! {
             () = stop.cancelled() => return,
             () = tokio::time::sleep(LOOK) => {}
@@ -56,10 +66,8 @@ pub async fn run(rest: Arc<Rest>, stop: CancellationToken) {
 
 /// What decides about APIServices, as versions of the caches. Slices of other Services count only where servers exist.
 fn versions(rest: &Rest) -> Vec<(u64, u64)> {
-    let always = [("apiregistration.k8s.io", "apiservices"), ("apiextensions.k8s.io", "customresourcedefinitions")];
-    let with_servers = [("", "services"), ("discovery.k8s.io", "endpointslices")];
-    let more = if rest.api_services().remotes.is_empty() { 0 } else { with_servers.len() };
-    let all = always.iter().chain(with_servers.iter().take(more));
+    let more = if rest.api_services().remotes.is_empty() { 0 } else { WITH_SERVERS.len() };
+    let all = ALWAYS.iter().chain(WITH_SERVERS.iter().take(more));
     all.filter_map(|(group, plural)| rest.api.caches.resource(group, plural)).map(|cache| cache.version()).collect()
 }
 

@@ -136,7 +136,7 @@ impl Rest {
             let target = format!("/openapi/v3/{name}?hash={hash}");
             return Answer::text(StatusCode::MOVED_PERMANENTLY, "").with(header::LOCATION, target);
         }
-        let mut answer = cached(Answer::json(StatusCode::OK, body.clone()), &format!("\"{hash}\""), known);
+        let mut answer = cached(Answer::json(StatusCode::OK, bytes::Bytes::clone(body)), &format!("\"{hash}\""), known);
         if !asked.is_empty() {
             answer = answer.with(header::CACHE_CONTROL, "public, immutable, max-age=31536000");
         }

@@ -1,7 +1,7 @@
 //! The cache of OpenAPI documents: built-in kinds, custom resources and aggregated APIs.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, OnceLock};
+use std::sync::{Arc, LazyLock, OnceLock};
 
 use balsa_api::apiextensions::Registry;
 use balsa_api::openapi;
@@ -39,11 +39,10 @@ impl BuiltIn {
     }
 
     /// The whole document, with more paths and definitions.
-    fn with(&self, paths: &Value, definitions: &Value) -> Bytes {
-        let mut out = Vec::with_capacity(self.paths.len() + self.definitions.len() + 4096);
+    fn with(&self, [paths, definitions]: &[Vec<u8>; 2]) -> Bytes {
+        let mut out = Vec::with_capacity(self.paths.len() + self.definitions.len() + paths.len() + definitions.len() + 4096);
         out.push(b'{');
-        for (name, own, more) in [("paths", &self.paths, inside(paths)), ("definitions", &self.definitions, inside(definitions))]
-        {
+        for (name, own, more) in [("paths", &self.paths, paths), ("definitions", &self.definitions, definitions)] {
             out.extend(format!("\"{name}\":{{").bytes());
             out.extend(own);
             if !more.is_empty() {
@@ -65,15 +64,29 @@ fn inside(object: &Value) -> Vec<u8> {
 }
 
 /// Documents by path (`api/v1`, `apis/apps/v1`) with their hashes.
-pub(super) type Documents = BTreeMap<String, (String, Bytes)>;
+pub(super) type Documents = BTreeMap<String, (String, Document)>;
+
+/// A v3 document. Clients read few of the built-in ones, so their text is kept only from the first request on.
+pub(super) type Document = Arc<LazyLock<Bytes, Box<dyn FnOnce() -> Bytes + Send>>>;
+
+/// Calls `text` now for the hash, and again when the document is first read.
+fn hashed(text: impl Fn() -> Bytes + Send + 'static) -> (String, Document) {
+    (openapi::hash(&text()), Arc::new(LazyLock::new(Box::new(text))))
+}
+
+/// JSON without spare capacity.
+fn encoded(document: &Value) -> Bytes {
+    Bytes::copy_from_slice(document.to_string().as_bytes())
+}
 
 /// What was made for one state of the custom resources and of what other servers show.
 #[derive(Default)]
 struct Custom {
     /// The serials of the kinds, and of the others' documents.
     of: (Vec<u64>, u64),
-    v2: Option<Bytes>,
-    v2_protobuf: Option<Bytes>,
+    /// Only what is added to the built-in document, which is megabytes: the two are joined for each request.
+    v2: Option<[Vec<u8>; 2]>,
+    v2_protobuf: Option<Vec<u8>>,
     v3: Option<Arc<Documents>>,
 }
 
@@ -119,20 +132,18 @@ impl OpenApi {
         let built_in = self.v2.get_or_init(BuiltIn::new);
         let make = || {
             let part = more.v2();
-            built_in.with(&Value::Object(part.paths), &Value::Object(part.definitions))
+            [part.paths, part.definitions].map(|members| inside(&Value::Object(members)))
         };
-        self.with_custom(more, |custom| custom.v2.get_or_insert_with(make).clone())
+        self.with_custom(more, |custom| built_in.with(custom.v2.get_or_insert_with(make)))
     }
 
     pub(super) fn v2_protobuf(&self, more: &More<'_>) -> Bytes {
         let built_in = self.v2_protobuf.get_or_init(|| openapi::gnostic::encode(&openapi::v2()).into());
         let make = || {
             let part = more.v2();
-            let mut bytes = built_in.to_vec();
-            bytes.extend(openapi::gnostic::encode_part(&part.paths, &part.definitions));
-            Bytes::from(bytes)
+            openapi::gnostic::encode_part(&part.paths, &part.definitions)
         };
-        self.with_custom(more, |custom| custom.v2_protobuf.get_or_insert_with(make).clone())
+        self.with_custom(more, |custom| [&built_in[..], &custom.v2_protobuf.get_or_insert_with(make)[..]].concat().into())
     }
 
     pub(super) fn v3(&self, more: &More<'_>) -> Arc<Documents> {
@@ -143,11 +154,11 @@ impl OpenApi {
                 if let Some(built_in) = openapi::v3(&group, &version) {
                     merge_v3(&mut document, built_in);
                 }
-                let bytes = Bytes::from(serde_json::to_vec(&document).unwrap_or_default());
-                all.insert(openapi::prefix(&group, &version), (openapi::hash(&bytes), bytes));
+                let bytes = encoded(&document);
+                all.insert(openapi::prefix(&group, &version), hashed(move || bytes.clone()));
             }
             let others = more.remote.iter().filter_map(|learned| learned.v3.clone());
-            all.extend(others.map(|(name, bytes)| (name, (openapi::hash(&bytes), bytes))));
+            all.extend(others.map(|(name, bytes)| (name, hashed(move || bytes.clone()))));
             Arc::new(all)
         };
         self.with_custom(more, |custom| custom.v3.get_or_insert_with(make).clone())
@@ -157,10 +168,9 @@ impl OpenApi {
         self.v3.get_or_init(|| {
             openapi::group_versions()
                 .into_iter()
-                .filter_map(|(group, version)| {
-                    let document = openapi::v3(group, version)?;
-                    let bytes = Bytes::from(serde_json::to_vec(&document).unwrap_or_default());
-                    Some((openapi::prefix(group, version), (openapi::hash(&bytes), bytes)))
+                .map(|(group, version)| {
+                    let text = move || encoded(&openapi::v3(group, version).unwrap_or_default());
+                    (openapi::prefix(group, version), hashed(text))
                 })
                 .collect()
         })
@@ -177,5 +187,21 @@ fn merge_v3(document: &mut Value, built_in: Value) {
     for pointer in ["/paths", "/components/schemas"] {
         let more = built_in.pointer(pointer).and_then(Value::as_object).cloned().unwrap_or_default();
         document.pointer_mut(pointer).and_then(Value::as_object_mut).into_iter().for_each(|all| all.extend(more.clone()));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn built_in_documents_are_kept_once_read_and_match_their_hashes() {
+        let cache = OpenApi::default();
+        assert!(cache.built_in_v3().contains_key("api/v1"));
+        for (path, (hash, document)) in cache.built_in_v3() {
+            assert!(LazyLock::get(document).is_none(), "{path}");
+            assert!(document.starts_with(b"{"), "{path}");
+            assert_eq!(*hash, openapi::hash(document), "{path}");
+        }
     }
 }

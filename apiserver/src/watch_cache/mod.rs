@@ -5,6 +5,7 @@
 //! holds no queue: it reads the shared window from its own position, and is cut off when that has fallen out.
 
 pub mod buckets;
+pub mod changes;
 pub mod feed;
 pub mod object;
 pub mod retention;

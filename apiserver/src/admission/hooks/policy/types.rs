@@ -17,6 +17,7 @@ use tokio_util::sync::CancellationToken;
 use crate::pipeline::Api;
 use crate::request::{Call, Target, Write};
 use crate::value;
+use crate::watch_cache::changes::Changes;
 
 /// More types than this are not checked for one policy.
 const MOST_TYPES: usize = 10;
@@ -131,19 +132,13 @@ pub async fn run(api: Arc<Api>, stop: CancellationToken) {
     let Some(kind) = balsa_api::kinds::find("admissionregistration.k8s.io", "v1", "validatingadmissionpolicies") else {
         return;
     };
-    let mut seen = (u64::MAX, u64::MAX);
-    let mut idle = tokio::time::Instant::now();
+    let Ok(cache) = api.cache(kind) else { return };
+    let mut changes = Changes::new([cache.subscribe()]);
     loop {
         tokio::select! {
             () = stop.cancelled() => return,
             () = tokio::time::sleep(PAUSE) => {}
         }
-        let Ok(cache) = api.cache(kind) else { return };
-        let version = cache.version();
-        if version == seen && idle.elapsed() < AGAIN {
-            continue;
-        }
-        (seen, idle) = (version, tokio::time::Instant::now());
         for object in cache.list("") {
             let policy = object.value();
             let generation = policy.pointer("/metadata/generation").and_then(Value::as_i64).unwrap_or_default();
@@ -154,6 +149,7 @@ pub async fn run(api: Arc<Api>, stop: CancellationToken) {
                 tracing::debug!(%error, policy = value::name(&policy), "cannot update the admission policy's status");
             }
         }
+        stop.run_until_cancelled(changes.wait(AGAIN)).await;
     }
 }
 
