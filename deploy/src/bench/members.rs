@@ -64,6 +64,7 @@ pub fn systems(store: &Store) -> Result<Vec<(System, PathBuf)>> {
 /// Running members; they end with this value.
 pub struct Members {
     children: Vec<Child>,
+    names: Vec<String>,
     /// Where clients go.
     pub endpoints: Vec<String>,
 }
@@ -86,11 +87,12 @@ impl Members {
         let peer = |index: u16| first_port + 2 * index + 1;
         let initial: Vec<String> = (0..count).map(|index| format!("m{index}=http://127.0.0.1:{}", peer(index))).collect();
         let initial = initial.join(",");
-        let mut members = Self { children: Vec::new(), endpoints: Vec::new() };
+        let mut members = Self { children: Vec::new(), names: Vec::new(), endpoints: Vec::new() };
         for index in 0..count {
-            let data = folder.join(format!("{system:?}-{index}"));
+            let name = format!("{system:?}-{index}");
+            let data = folder.join(&name);
             fs::create_dir_all(&data).with_context(|| format!("{}", data.display()))?;
-            let log = fs::File::create(folder.join(format!("{system:?}-{index}.log")))?;
+            let log = fs::File::create(folder.join(format!("{name}.log")))?;
             let mut command = Command::new(program);
             command.env("RUST_LOG", "warn");
             let (client, peer) = (client(index), peer(index));
@@ -117,6 +119,7 @@ impl Members {
                 .spawn()
                 .with_context(|| format!("cannot start {}", program.display()))?;
             members.children.push(child);
+            members.names.push(name);
             members.endpoints.push(format!("http://127.0.0.1:{client}"));
         }
         Ok(members)
@@ -131,6 +134,11 @@ impl Members {
             child.wait()?;
         }
         Ok(())
+    }
+
+    /// Each member's name, which is also that of its data directory, and its process id.
+    pub fn processes(&self) -> impl Iterator<Item = (String, u32)> {
+        self.names.iter().cloned().zip(self.children.iter().map(Child::id))
     }
 
     /// Resident memory of all members, bytes.

@@ -59,6 +59,9 @@ pub struct Options {
     /// How long `day` goes on measuring after its last round.
     #[arg(long, default_value = "10m", value_parser = balsa_api::duration::parse)]
     idle: std::time::Duration,
+    /// `day` kills and restarts one service in every Nth round; 0 for never.
+    #[arg(long, value_name = "N", default_value_t = 3)]
+    kill_every: u32,
     /// Only the workloads of `store` or `scheduler` with this name prefix; default: all.
     #[arg(long, value_name = "NAME")]
     only: Vec<String>,
@@ -92,7 +95,7 @@ pub struct Options {
     /// A folder with our programs, in place of building them; for `scheduler` and `controllers`.
     #[arg(long, value_name = "FOLDER")]
     programs: Option<PathBuf>,
-    /// Measure only Balsa in `scheduler` and `controllers`.
+    /// Measure only Balsa in `scheduler`, `controllers` and `day`.
     #[arg(long)]
     alone: bool,
 }
@@ -123,7 +126,8 @@ pub fn bench(options: &Options) -> Result<()> {
         node::measure(&options.layout, options.pods.unwrap_or(100) as usize, options.rounds())?;
     }
     if options.what.iter().any(|word| word == "day") {
-        day::measure(&options.layout, options.rounds.unwrap_or(10), options.idle)?;
+        let amounts = day::Amounts { rounds: options.rounds.unwrap_or(10), kill_every: options.kill_every, idle: options.idle };
+        day::measure(&options.layout, &amounts, options.alone)?;
     }
     if options.what.iter().any(|word| word == "observer") {
         observer::measure(&options.layout, options.pods.unwrap_or(20) as usize, options.rounds())?;

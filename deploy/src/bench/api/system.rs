@@ -39,18 +39,22 @@ pub fn programs(store: &members::Store, apiserver: Option<PathBuf>) -> Result<Ve
             (given_store.unwrap_or(store), given_apiserver.unwrap_or(apiserver))
         }
     };
-    let mut systems = Vec::new();
+    let balsa = Programs { name: "balsa", store: (members::System::Balsa, balsa_store), apiserver: balsa_apiserver };
+    Ok(kubernetes()?.into_iter().chain([balsa]).collect())
+}
+
+/// kube-apiserver and etcd, if both are available.
+pub fn kubernetes() -> Result<Option<Programs>> {
     let peer = layout::repository()?.join("target/peers/kube-apiserver");
     let kubernetes = if peer.exists() { Some(peer) } else { run::find("kube-apiserver") };
     match kubernetes.map(|apiserver| Ok::<_, anyhow::Error>((apiserver, peers::etcd()?))) {
         Some(Ok((apiserver, etcd))) => {
-            systems.push(Programs { name: "kubernetes", store: (members::System::Etcd, etcd), apiserver });
+            return Ok(Some(Programs { name: "kubernetes", store: (members::System::Etcd, etcd), apiserver }));
         }
         Some(Err(error)) => eprintln!("measured alone: {error:#}"),
         None => eprintln!("measured alone: no kube-apiserver in target/peers or on PATH"),
     }
-    systems.push(Programs { name: "balsa", store: (members::System::Balsa, balsa_store), apiserver: balsa_apiserver });
-    Ok(systems)
+    Ok(None)
 }
 
 /// The first of some ports in a row that nobody has now: benchmarks may run beside each other.
@@ -158,6 +162,16 @@ impl System {
     /// A connection as the administrator to whatever listens on a port with a certificate of this system's.
     pub async fn connect_to(&self, port: u16) -> Result<Client> {
         Client::connect(&self.admin, port).await
+    }
+
+    /// The administrator's identity.
+    pub fn admin(&self) -> &TlsIdentity {
+        &self.admin
+    }
+
+    /// Names and process ids of the stores and the API server.
+    pub fn processes(&self) -> impl Iterator<Item = (String, u32)> {
+        self.stores.processes().chain([("apiserver".to_owned(), self.apiserver.id())])
     }
 
     /// Where its files are.

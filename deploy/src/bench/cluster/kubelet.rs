@@ -1,6 +1,7 @@
 //! Kubelets that are none: one loop that says of every pod with a node that it runs, deletes what is to go, and keeps
 //! the nodes' leases alive. The same for both sides.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
@@ -16,6 +17,8 @@ use super::nodes;
 use super::watch::Lines;
 use crate::bench::api::system::System;
 
+/// A pod with this annotation exits at once, with that code.
+pub const EXIT_CODE: &str = "balsa.dev/bench-exit-code";
 /// Requests of the loop at once.
 const AT_ONCE: usize = 50;
 /// Between two renewals of a node's lease.
@@ -44,6 +47,8 @@ struct Metadata {
     #[serde(default)]
     namespace: String,
     deletion_timestamp: Option<String>,
+    #[serde(default)]
+    annotations: BTreeMap<String, String>,
 }
 
 #[derive(Deserialize, Default)]
@@ -57,13 +62,16 @@ struct Status {
 enum Need {
     Nothing,
     Start,
+    Exit(u8),
     End,
 }
 
 fn need(event: &Event) -> Need {
     match (event.what.as_str(), &event.object.metadata.deletion_timestamp) {
         ("ADDED" | "MODIFIED", Some(_)) => Need::End,
-        ("ADDED" | "MODIFIED", None) if event.object.status.phase == "Pending" => Need::Start,
+        ("ADDED" | "MODIFIED", None) if event.object.status.phase == "Pending" => {
+            event.object.metadata.annotations.get(EXIT_CODE).and_then(|code| code.parse().ok()).map_or(Need::Start, Need::Exit)
+        }
         _ => Need::Nothing,
     }
 }
@@ -140,6 +148,7 @@ async fn follow(mut lines: Lines, load: Option<Load>, pods: &AtomicUsize) -> Res
         let request = match need(&event) {
             Need::Nothing => continue,
             Need::Start => ("PATCH", format!("{path}/status"), Some(running().to_string())),
+            Need::Exit(code) => ("PATCH", format!("{path}/status"), Some(exited(code).to_string())),
             Need::End => ("DELETE", format!("{path}?gracePeriodSeconds=0"), None),
         };
         let (place, load) = (places.clone().acquire_owned().await, load.clone());
@@ -162,6 +171,17 @@ fn running() -> serde_json::Value {
         "containerStatuses": [{
             "name": "c", "ready": true, "started": true, "restartCount": 0, "image": "i", "imageID": "i",
             "containerID": "fake://0", "state": {"running": {"startedAt": NOW}},
+        }],
+    }})
+}
+
+/// The status of a pod after its one container has exited.
+fn exited(code: u8) -> serde_json::Value {
+    json!({"status": {
+        "phase": if code == 0 { "Succeeded" } else { "Failed" }, "startTime": NOW,
+        "containerStatuses": [{
+            "name": "c", "ready": false, "restartCount": 0, "image": "i", "imageID": "i",
+            "state": {"terminated": {"exitCode": code, "startedAt": NOW, "finishedAt": NOW}},
         }],
     }})
 }
@@ -231,6 +251,7 @@ mod tests {
         let of = |text: &str| need(&serde_json::from_str(text).unwrap());
         let pending = r#"{"type":"ADDED","object":{"metadata":{"name":"a","namespace":"n"},"status":{"phase":"Pending"}}}"#;
         assert_eq!(of(pending), Need::Start);
+        assert_eq!(of(&pending.replace("\"name\"", &format!(r#""annotations":{{"{EXIT_CODE}":"3"}},"name""#))), Need::Exit(3));
         assert_eq!(of(&pending.replace("Pending", "Running")), Need::Nothing);
         assert_eq!(of(&pending.replace("\"name\"", "\"deletionTimestamp\":\"x\",\"name\"")), Need::End);
         assert_eq!(of(&pending.replace("ADDED", "DELETED")), Need::Nothing);

@@ -53,15 +53,24 @@ pub fn sides(profile: Profile, given: Option<&Path>, alone: bool) -> Result<Vec<
         if programs.name == "balsa" {
             let (scheduler, controllers, agent) = (scheduler.clone(), controllers.clone(), Some(agent.clone()));
             sides.push(Side { programs, scheduler, controllers, agent });
-            continue;
-        }
-        match (peer("kube-scheduler")?, peer("kube-controller-manager")?) {
-            _ if alone => {}
-            (Some(scheduler), Some(controllers)) => sides.push(Side { programs, scheduler, controllers, agent: None }),
-            _ => eprintln!("measured alone: no kube-scheduler or no kube-controller-manager in target/peers or on PATH"),
+        } else if !alone {
+            sides.extend(kubernetes_with(programs)?);
         }
     }
     Ok(sides)
+}
+
+/// The peer's side, if its programs are available. Builds none of ours.
+pub fn kubernetes() -> Result<Option<Side>> {
+    system::kubernetes()?.map_or(Ok(None), kubernetes_with)
+}
+
+fn kubernetes_with(programs: Programs) -> Result<Option<Side>> {
+    let (Some(scheduler), Some(controllers)) = (peer("kube-scheduler")?, peer("kube-controller-manager")?) else {
+        eprintln!("measured alone: no kube-scheduler or no kube-controller-manager in target/peers or on PATH");
+        return Ok(None);
+    };
+    Ok(Some(Side { programs, scheduler, controllers, agent: None }))
 }
 
 fn peer(name: &str) -> Result<Option<PathBuf>> {
@@ -145,6 +154,11 @@ impl<'a> Cluster<'a> {
         let part = self.parts.iter().find(|part| part.name == name)?;
         let answer = self.system.connect_to(part.port).await.ok()?.done("GET", "/metrics", None).await.ok()?;
         parts::sum_of(&String::from_utf8_lossy(&answer), "rest_client_requests_total")
+    }
+
+    /// Names and ids of all its processes.
+    pub fn processes(&self) -> Vec<(String, u32)> {
+        self.system.processes().chain(self.parts.iter().map(|part| (part.name.to_owned(), part.id()))).collect()
     }
 
     /// CPU time and memory now.

@@ -3,6 +3,8 @@
 use serde_json::{Map, Value, json};
 use sha2::{Digest as _, Sha256};
 
+use crate::bench::cluster::kubelet::EXIT_CODE;
+
 /// Marks what the benchmark may delete.
 pub const LABEL: &str = "balsa.dev/bench-day";
 
@@ -30,12 +32,19 @@ pub fn definition(group: &str) -> Value {
 }
 
 /// A pod, or a pod template, that runs a shell script.
-pub fn pod(app: &str, script: &str, restart_policy: &str) -> Value {
+fn pod(app: &str, script: &str, restart_policy: &str) -> Value {
     json!({
         "metadata": {"name": app, "labels": {"app": app}},
         "spec": {"restartPolicy": restart_policy, "terminationGracePeriodSeconds": 1,
             "containers": [{"name": "c", "image": "balsa/busybox:1", "command": ["sh", "-c", script]}]},
     })
+}
+
+/// One that exits with `code` after the script, on real and on simulated kubelets.
+pub fn exiting_pod(app: &str, script: &str, code: u8) -> Value {
+    let mut pod = pod(app, &format!("{script}; exit {code}"), "Never");
+    pod["metadata"]["annotations"] = json!({EXIT_CODE: code.to_string()});
+    pod
 }
 
 /// A version of the Deployment `web`.

@@ -8,25 +8,59 @@ use http_body_util::BodyExt as _;
 use serde_json::{Value, json};
 use tokio::task::JoinSet;
 
+use super::kills;
 use super::objects::{self, LABEL};
 use crate::bench::api::client::Client;
 
 const DEFINITIONS: &str = "/apis/apiextensions.k8s.io/v1/customresourcedefinitions";
 const NAMESPACE: &str = "bench-day";
 const CORE: &str = "/api/v1/namespaces/bench-day";
+const POLL: Duration = Duration::from_millis(200);
 const TIMEOUT: Duration = Duration::from_secs(120);
 
-/// Runs round `number` against one API server.
-pub async fn run(admin: &TlsIdentity, port: u16, number: u32) -> Result<()> {
-    let connect =
-        async || Client::connect(admin, port).await.with_context(|| format!("cannot reach the API server on port {port}"));
-    let mut round = Round { client: connect().await?, number };
+/// The API server that a round uses.
+pub struct Target<'a> {
+    /// The client's identity.
+    pub admin: &'a TlsIdentity,
+    /// On 127.0.0.1.
+    pub port: u16,
+    /// Simulated kubelets serve no logs.
+    pub has_logs: bool,
+}
+
+impl Target<'_> {
+    async fn connect(&self) -> Result<Client> {
+        Client::connect(self.admin, self.port).await.with_context(|| format!("cannot reach the API server on port {}", self.port))
+    }
+
+    /// Retries until the server is ready and has its system namespaces.
+    pub async fn connect_when_ready(&self) -> Result<Client> {
+        let deadline = Instant::now() + TIMEOUT;
+        loop {
+            let attempt = async {
+                let mut client = self.connect().await?;
+                for path in ["/readyz", "/api/v1/namespaces/kube-node-lease"] {
+                    client.done("GET", path, None).await?;
+                }
+                anyhow::Ok(client)
+            };
+            match attempt.await {
+                Err(_) if Instant::now() < deadline => tokio::time::sleep(POLL).await,
+                outcome => return outcome,
+            }
+        }
+    }
+}
+
+/// Runs round `number`. The container `victim` is killed while the round's objects, pods and watches exist.
+pub async fn run(target: &Target<'_>, number: u32, victim: Option<String>) -> Result<()> {
+    let mut round = Round { client: target.connect().await?, number };
     // An interrupted run may have left objects.
     round.clean_up().await?;
     round.send("POST", "/api/v1/namespaces", json!({"metadata": {"name": NAMESPACE, "labels": {LABEL: "true"}}})).await?;
     let mut watches = JoinSet::new();
     for resource in ["pods", "configmaps", "events", "services"].repeat(2) {
-        let answer = connect().await?.begin("GET", &format!("{CORE}/{resource}?watch=true"), None).await?;
+        let answer = target.connect().await?.begin("GET", &format!("{CORE}/{resource}?watch=true"), None).await?;
         ensure!(answer.status().is_success(), "a watch of {resource} was refused: {}", answer.status());
         let mut body = answer.into_body();
         watches.spawn(async move { while let Some(Ok(_)) = body.frame().await {} });
@@ -34,7 +68,15 @@ pub async fn run(admin: &TlsIdentity, port: u16, number: u32) -> Result<()> {
     let worked = async {
         round.definitions().await?;
         round.config_maps().await?;
-        round.workloads().await
+        round.workloads().await?;
+        if target.has_logs {
+            round.logs().await?;
+        }
+        if let Some(container) = victim {
+            tokio::task::spawn_blocking(move || kills::kill_and_start(&container)).await??;
+            round.client = target.connect_when_ready().await?;
+        }
+        anyhow::Ok(())
     };
     worked.await.and(round.clean_up().await).with_context(|| format!("round {number}"))
 }
@@ -58,7 +100,7 @@ impl Round {
                 return Ok(());
             }
             ensure!(Instant::now() < deadline, "timeout after {TIMEOUT:?} waiting for {path}; its status: {}", answer["status"]);
-            tokio::time::sleep(Duration::from_millis(200)).await;
+            tokio::time::sleep(POLL).await;
         }
     }
 
@@ -102,9 +144,9 @@ impl Round {
         self.wait(&format!("{CORE}/serviceaccounts/default"), |account| account["kind"] == "ServiceAccount").await?;
         let service = json!({"metadata": {"name": "web"}, "spec": {"selector": {"app": "web"}, "ports": [{"port": 80}]}});
         self.send("POST", &format!("{CORE}/services"), service).await?;
-        self.send("POST", &format!("{CORE}/pods"), objects::pod("failing", "seq 2000; exit 1", "Never")).await?;
+        self.send("POST", &format!("{CORE}/pods"), objects::exiting_pod("failing", "seq 2000", 1)).await?;
         let jobs = format!("/apis/batch/v1/namespaces/{NAMESPACE}/jobs");
-        let job = json!({"metadata": {"name": "job"}, "spec": {"template": objects::pod("job", "true", "Never")}});
+        let job = json!({"metadata": {"name": "job"}, "spec": {"template": objects::exiting_pod("job", "true", 0)}});
         self.send("POST", &jobs, job).await?;
         let deployments = format!("/apis/apps/v1/namespaces/{NAMESPACE}/deployments");
         let web = format!("{deployments}/web");
@@ -113,7 +155,10 @@ impl Round {
             self.wait(&web, is_rolled_out).await?;
         }
         self.wait(&format!("{jobs}/job"), |job| job["status"]["succeeded"] == 1).await?;
-        self.wait(&format!("{CORE}/pods/failing"), balsa_api::pod::is_terminal_json).await?;
+        self.wait(&format!("{CORE}/pods/failing"), balsa_api::pod::is_terminal_json).await
+    }
+
+    async fn logs(&mut self) -> Result<()> {
         for query in ["tailLines=10", "follow=true", "timestamps=true"] {
             self.send("GET", &format!("{CORE}/pods/failing/log?{query}"), Value::Null).await?;
         }

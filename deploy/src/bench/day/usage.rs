@@ -11,8 +11,7 @@ use serde_json::{Map, Value, json};
 
 use crate::bench::cluster::load_average;
 use crate::bench::cpu_fields;
-use crate::bench::memory::{kibibytes, processes};
-use crate::layout::Layout;
+use crate::bench::memory::kibibytes;
 
 /// CPU time of a process and the children it has waited for.
 struct Cpu {
@@ -35,6 +34,7 @@ impl Cpu {
 
 /// Reads the same processes repeatedly.
 pub struct Meter {
+    system: &'static str,
     services: Vec<(String, Cpu)>,
     /// dockerd and containerd, whichever containers they work for.
     engine: Vec<Cpu>,
@@ -43,15 +43,27 @@ pub struct Meter {
 }
 
 impl Meter {
-    /// Finds the processes of a running cluster.
-    pub fn new(layout: &Layout) -> Result<Self> {
-        let services = processes(layout)?.into_iter().map(|(name, pid)| (name, Cpu::of(pid))).collect();
+    /// Reads `services`, given by name and process id. Each one's files are under its name in `data`.
+    pub fn new(system: &'static str, services: Vec<(String, u32)>, data: PathBuf) -> Self {
+        let services = services.into_iter().map(|(name, pid)| (name, Cpu::of(pid))).collect();
+        Self { system, services, engine: Vec::new(), data, last: Instant::now() }
+    }
+
+    /// Follows a service to its new process. The old one's CPU time since the last reading is lost.
+    pub fn restarted(&mut self, service: &str, pid: u32) {
+        if let Some((_, cpu)) = self.services.iter_mut().find(|(name, _)| name == service) {
+            *cpu = Cpu { pid, micros: 0 };
+        }
+    }
+
+    /// Also reads the Docker Engine's CPU time.
+    pub fn with_engine(self) -> Result<Self> {
         let pids = fs::read_dir("/proc")?.flatten().filter_map(|entry| entry.file_name().to_str()?.parse::<u32>().ok());
         let is_engine = |pid: &u32| {
             fs::read_to_string(format!("/proc/{pid}/comm")).is_ok_and(|name| matches!(name.trim(), "dockerd" | "containerd"))
         };
         let engine = pids.filter(is_engine).map(Cpu::of).collect();
-        Ok(Self { services, engine, data: layout.state_dir()?.join("data"), last: Instant::now() })
+        Ok(Self { engine, ..self })
     }
 
     /// The figures now, CPU since the last reading. Those that only root may read are `null` for other users.
@@ -71,9 +83,9 @@ impl Meter {
             });
             each.insert(name.clone(), figures);
         }
-        let engine = self.engine.iter_mut().map(|cpu| cpu.percent(seconds)).sum();
-        let mut line =
-            json!({"seconds": rounded(seconds), "engine_cpu_percent": rounded(engine), "load_average": load_average()});
+        let engine = self.engine.iter_mut().map(|cpu| cpu.percent(seconds)).reduce(|sum, percent| sum + percent);
+        let mut line = json!({"system": self.system, "seconds": rounded(seconds), "engine_cpu_percent": engine.map(rounded),
+            "load_average": load_average()});
         for key in ["rss_mib", "anon_mib", "pss_mib", "threads", "open_files", "cpu_percent"] {
             line[key] = json!(each.values().map(|figures| figures[key].as_f64()).sum::<Option<f64>>().map(rounded));
         }
