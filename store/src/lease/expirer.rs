@@ -29,7 +29,8 @@ pub async fn run(replica: Arc<Replica>) {
                 }
                 replica.lead_leases();
             }
-            _ = round.tick() => {}
+            // Leases expire only at the leader.
+            _ = round.tick(), if replica.leads() => {}
         }
         if let Err(status) = replica.checkpoint_due(PER_ROUND).await {
             tracing::debug!(%status, "lease checkpoint failed, retrying");
