@@ -5,6 +5,7 @@
 //! configured to share another's network fails if it comes first, and is not tried again.
 
 use std::fs::File;
+use std::os::unix::fs::FileExt as _;
 use std::path::Path;
 use std::time::Duration;
 
@@ -99,16 +100,23 @@ async fn engine(socket: &Path) -> Result<Docker, String> {
 pub async fn watch(socket: &Path, holder: &str, stop: CancellationToken) -> anyhow::Result<()> {
     // Reuse the client: version negotiation makes Docker start two processes.
     let mut kept = None;
+    let mut process = None;
     loop {
         tokio::select! {
             () = stop.cancelled() => return Ok(()),
             () = tokio::time::sleep(PERIOD) => {}
         }
+        // A new namespace comes with a new process, so the engine is asked only after the known one has ended.
+        if process.as_ref().is_some_and(Process::exists) {
+            continue;
+        }
         if kept.is_none() {
             kept = engine(socket).await.ok();
         }
         let Some(engine) = &kept else { continue };
-        if is_elsewhere(engine, holder).await? {
+        let own = Identity::of_self()?;
+        process = inspect(engine, holder).await.and_then(|holder| Process::in_namespace(holder.pid, &own));
+        if process.is_none() && is_elsewhere(engine, holder).await? {
             bail!("{holder} has a new network namespace: exiting to restart in it");
         }
     }
@@ -117,15 +125,44 @@ pub async fn watch(socket: &Path, holder: &str, stop: CancellationToken) -> anyh
 /// Whether the holder runs, and in another network namespace than ours.
 pub async fn is_elsewhere(engine: &Docker, holder: &str) -> std::io::Result<bool> {
     let own = Identity::of_self()?;
-    let inspected = tokio::time::timeout(PERIOD, engine.inspect_container(holder, None)).await;
-    let Some(holder) = inspected.ok().and_then(Result::ok).and_then(Holder::of) else { return Ok(false) };
+    let Some(holder) = inspect(engine, holder).await else { return Ok(false) };
     // Undecidable outside the host's PID namespace.
     Ok(Identity::of(holder.pid).is_ok_and(|theirs| theirs != own))
+}
+
+async fn inspect(engine: &Docker, holder: &str) -> Option<Holder> {
+    Holder::of(tokio::time::timeout(PERIOD, engine.inspect_container(holder, None)).await.ok()?.ok()?)
+}
+
+/// An open file of a process in `/proc`. Reads fail once the process is gone, even if its id is reused.
+struct Process(File);
+
+impl Process {
+    fn in_namespace(pid: i32, namespace: &Identity) -> Option<Self> {
+        let file = File::open(format!("/proc/{pid}/comm")).ok()?;
+        (Identity::of(pid).ok()? == *namespace).then_some(Self(file))
+    }
+
+    fn exists(&self) -> bool {
+        self.0.read_at(&mut [0], 0).is_ok()
+    }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_end_of_a_process_is_seen_without_the_engine() -> anyhow::Result<()> {
+        let mut child = std::process::Command::new("sleep").arg("600").spawn()?;
+        let process = Process::in_namespace(child.id().try_into()?, &Identity::of_self()?);
+        let exists = || process.as_ref().is_some_and(Process::exists);
+        let while_running = [exists(), exists()];
+        child.kill()?;
+        child.wait()?;
+        assert_eq!((while_running, exists()), ([true, true], false));
+        Ok(())
+    }
 
     #[test]
     fn only_a_holder_that_runs_has_a_namespace() {
