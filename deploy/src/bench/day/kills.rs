@@ -16,7 +16,10 @@ pub fn victim(services: &[String], round: u32, every: u32) -> Option<&String> {
 
 /// Sends SIGKILL to a container and starts it again.
 pub fn kill_and_start(container: &str) -> Result<()> {
-    ["kill", "start"].into_iter().try_for_each(|verb| run::output(&mut engine::docker(&[verb, container])).map(drop))
+    for verb in ["kill", "start"] {
+        run::output(&mut engine::docker(&[verb, container]))?;
+    }
+    Ok(())
 }
 
 #[cfg(test)]
