@@ -58,7 +58,7 @@ async fn balsa(layout: &Layout, amounts: &Amounts) -> Result<()> {
     let services = processes(layout)?;
     let names: Vec<String> = services.iter().map(|(name, _)| name.clone()).collect();
     let mut meter = Meter::new("balsa", services, layout.state_dir()?.join("data")).with_engine()?;
-    report(&mut meter, json!({"round": 0}))?;
+    baseline(&mut meter).await?;
     for (number, port) in (1..=amounts.rounds).zip(ports.cycle()) {
         let victim = kills::victim(&names, number, amounts.kill_every);
         round::run(&Target { admin: &admin, port, has_logs: true }, number, victim.map(|name| layout.container(name))).await?;
@@ -80,13 +80,19 @@ async fn kubernetes(side: &Side, layout: &Layout, amounts: &Amounts) -> Result<(
     target.connect_when_ready().await?;
     let _kubelets = Kubelets::of(system, &Load::connect(system).await?, layout.node_names().len()).await?;
     let mut meter = Meter::new("kubernetes", cluster.processes(), system.folder().to_owned());
-    report(&mut meter, json!({"round": 0}))?;
+    baseline(&mut meter).await?;
     for number in 1..=amounts.rounds {
         round::run(&target, number, None).await?;
         report(&mut meter, json!({"round": number}))?;
     }
     idle(&mut meter, amounts.idle).await?;
     cluster.check()
+}
+
+/// The reading before the first round. CPU time advances in ticks of 10 ms, so a share needs a longer interval.
+async fn baseline(meter: &mut Meter) -> Result<()> {
+    tokio::time::sleep(Duration::from_secs(2)).await;
+    report(meter, json!({"round": 0}))
 }
 
 async fn idle(meter: &mut Meter, duration: Duration) -> Result<()> {
