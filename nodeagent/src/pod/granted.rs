@@ -113,12 +113,9 @@ mod tests {
         let said = said(json!({ "resources": own, "containers": [{ "name": "a" }] }), None);
         assert_eq!(said[1], json!({ "requests": { "cpu": "0.5" }, "limits": { "cpu": "1000m", "memory": "0.5Gi" } }));
     }
-}
 
-#[cfg(test)]
-mod tests {
     #[test]
     fn fractions_of_a_byte_are_reported_as_requested() {
-        assert_eq!([10, 1_024_000].map(|amount| super::text("memory", amount).0), ["10m", "1Ki"]);
+        assert_eq!([10, 1_024_000].map(|amount| text("memory", amount).0), ["10m", "1Ki"]);
     }
 }
