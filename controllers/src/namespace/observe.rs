@@ -60,6 +60,12 @@ async fn aggregated(client: &Client, unknown: &mut Vec<String>) -> Result<Vec<Gr
     let mut found = Vec::new();
     for service in client.list_raw(&services, "", &ListParams::default()).await?.items.iter().filter(|service| is_remote(service)) {
         let (group, version) = (text(service, "spec.group"), text(service, "spec.version"));
+        // Requests to an unavailable server would block this worker with retries.
+        let is_down = |condition: &&Value| condition["type"] == "Available" && condition["status"] == "False";
+        if let Some(condition) = list_of(service, "status.conditions").iter().find(is_down) {
+            unknown.push(format!("{group}/{version}: {}", text(condition, "message")));
+            continue;
+        }
         match client.list_raw(&GroupVersionResource::new(group, version, ""), "", &ListParams::default()).await {
             Ok(resources) => {
                 let can = |resource: &Value, verb: &str| list_of(resource, "verbs").iter().any(|own| own == verb);
@@ -98,4 +104,19 @@ pub async fn observe(client: &Client, namespace: &str) -> Observed {
         }
     }
     observed
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn an_unavailable_api_service_is_reported_from_its_condition() {
+        let api = balsa_client::testing::FakeApi::start().await;
+        let service = serde_json::json!({"metadata": {"name": "v1.down.test"},
+            "spec": {"group": "down.test", "version": "v1", "service": {"name": "s", "namespace": "default"}},
+            "status": {"conditions": [{"type": "Available", "status": "False", "message": "no endpoints"}]}});
+        api.put_raw(&GroupVersionResource::new("apiregistration.k8s.io", "v1", "apiservices"), service);
+        assert_eq!(observe(&api.client("test"), "default").await.unknown, ["down.test/v1: no endpoints"]);
+    }
 }
