@@ -8,7 +8,6 @@ use balsa_proto::etcd::etcdserverpb::{
     CompactionRequest, CompactionResponse, DeleteRangeRequest, DeleteRangeResponse, PutRequest, PutResponse,
     RangeRequest, RangeResponse, ResponseHeader, TxnRequest, TxnResponse,
 };
-use tokio::time::Instant;
 use tonic::{Request, Response, Status};
 
 use super::calls::Method;
@@ -157,17 +156,15 @@ impl Service {
 
     async fn forget(&self, caller: &Caller, request: CompactionRequest) -> Result<CompactionResponse, Status> {
         let CompactionRequest { revision, physical } = request;
-        let deadline = Instant::now() + self.replica.config().request_timeout();
         let Outcome::Compact(mut response) = self.write(caller, Command::Compact(request)).await? else {
             return Err(wrong_outcome());
         };
         if physical {
             // Off this replica's disk; the others do the same at their own pace.
             let mut cleaned = self.replica.applied().cleanings();
-            match tokio::time::timeout_at(deadline, cleaned.wait_for(|upto| *upto >= revision)).await {
-                Ok(Ok(_)) => {}
-                Ok(Err(_)) => return Err(Refusal::Stopped.into()),
-                Err(_) => return Err(Refusal::Timeout.into()),
+            // The work grows with the history, so only the client's deadline limits it, as in etcd.
+            if !matches!(self.replica.stop().run_until_cancelled(cleaned.wait_for(|upto| *upto >= revision)).await, Some(Ok(_))) {
+                return Err(Refusal::Stopped.into());
             }
         }
         self.fill(&mut response.header);
