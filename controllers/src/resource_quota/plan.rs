@@ -84,11 +84,7 @@ fn count(quota: &ResourceQuota, observed: &Observed) -> BTreeMap<String, ApiQuan
     let hard = quota.spec.as_ref().and_then(|spec| spec.hard.as_ref());
     let mut sums: BTreeMap<&str, Quantity> = BTreeMap::new();
     for name in hard.into_iter().flatten().map(|(name, _)| name.as_str()) {
-        let kind = counted_kind(name).map(|(group, plural)| (group.to_owned(), plural.to_owned()));
-        let known = match kind {
-            Some(kind) => observed.objects.contains_key(&kind),
-            None => is_of_pods(name) && observed.objects.contains_key(&pods()),
-        };
+        let known = kind_of(name).is_some_and(|kind| observed.objects.contains_key(&kind));
         let is_in_scope = match scoped_resource(&whole) {
             "pods" => is_of_pods(name),
             claims => counted_kind(name) == Some(("", claims)),
