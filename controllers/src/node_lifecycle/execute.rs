@@ -178,7 +178,7 @@ impl Reconciler for NodeLifecycle {
         let mut nodes = self.context.nodes.cache().list();
         nodes.sort_by(|a, b| a.metadata.name.cmp(&b.metadata.name));
         let kept = stream::iter(self.look(&nodes)).map(|observed| self.keep(observed)).buffer_unordered(AT_ONCE);
-        let failed = kept.filter_map(async |result| result.err()).fold(None, async |_, error| Some(error)).await;
+        let failed = kept.fold(None, |failed, result| std::future::ready(result.err().or(failed))).await;
         failed.map_or(Ok(None), Err)
     }
 }
