@@ -55,7 +55,8 @@ pub struct Config {
     /// Identity; without it everything is plaintext and only loopback addresses are listened on.
     #[command(flatten)]
     pub tls: Option<TlsFiles>,
-    /// Heartbeat interval, milliseconds.
+    /// Heartbeat interval, milliseconds. While all members answer, heartbeats are sent only after two thirds of the election
+    /// timeout without other messages.
     #[arg(long, env = "BALSA_HEARTBEAT_INTERVAL", default_value_t = 150)]
     pub heartbeat_interval: u64,
     /// Election timeout, milliseconds; randomized up to twice this value.

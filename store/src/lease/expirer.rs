@@ -9,17 +9,19 @@ use futures::stream::{StreamExt as _, iter};
 
 use crate::replica::Replica;
 
-const ROUND: Duration = Duration::from_millis(200);
+/// Leases that are due within this time share a round.
+const MIN_PAUSE: Duration = Duration::from_millis(200);
+/// The shortest time to live: a lease granted during a pause cannot expire before it ends.
+const MAX_PAUSE: Duration = Duration::from_secs(1);
 /// Leases revoked in one round, and of those at the same time.
 const PER_ROUND: usize = 500;
 const AT_ONCE: usize = 16;
 
 /// Runs until the replica stops.
 pub async fn run(replica: Arc<Replica>) {
-    let mut round = tokio::time::interval(ROUND);
-    round.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
     let mut led = replica.leadership();
     loop {
+        let pause = replica.next_lease_due().unwrap_or(MAX_PAUSE).clamp(MIN_PAUSE, MAX_PAUSE);
         tokio::select! {
             biased;
             () = replica.stop().cancelled() => return,
@@ -30,7 +32,7 @@ pub async fn run(replica: Arc<Replica>) {
                 replica.lead_leases();
             }
             // Leases expire only at the leader.
-            _ = round.tick(), if replica.leads() => {}
+            () = tokio::time::sleep(pause), if replica.leads() => {}
         }
         if let Err(status) = replica.checkpoint_due(PER_ROUND).await {
             tracing::debug!(%status, "lease checkpoint failed, retrying");

@@ -129,6 +129,11 @@ impl Table {
         self.by_expiry.iter().take_while(|(at, _)| *at <= now).take(limit).map(|(_, id)| *id).collect()
     }
 
+    /// When the next lease expires or needs a checkpoint.
+    pub fn next_due(&self) -> Option<u64> {
+        [&self.by_expiry, &self.by_checkpoint].into_iter().filter_map(|queue| queue.first()).map(|(at, _)| *at).min()
+    }
+
     /// Leases whose checkpoint is due, with the seconds left to them, rounded up; at most `limit`. Each is due again
     /// an interval later. None unless this replica leads.
     pub fn checkpoints(&mut self, now: u64, limit: usize) -> Vec<(i64, i64)> {

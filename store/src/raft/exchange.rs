@@ -6,6 +6,9 @@
 //! answers from before, and serve what is no longer true. Two things keep them apart. Requests are taken from openraft only
 //! while it waits for an answer, never while it looks at one; and an answer is held back while another request that ends
 //! at the same entry is on its way, whose own answer says the same. openraft 0.10.2 tells them apart by itself.
+//!
+//! openraft follows each commit with a request that carries only the commit index. While writes come back to back, that request
+//! is deferred for a moment, and the next append replaces it: half the messages.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -28,6 +31,8 @@ use super::{LogId, TypeConfig, codec};
 const PATIENCE: Duration = Duration::from_secs(3);
 /// Requests that may wait for the connection.
 const WAITING: usize = 2;
+/// How long a commit notice is deferred, if the one before it was followed by an append this soon.
+const DEFER: Duration = Duration::from_millis(1);
 
 type Request = AppendEntriesRequest<TypeConfig>;
 type Requests = BoxStream<'static, Request>;
@@ -43,6 +48,57 @@ pub struct Exchange {
     sender: Option<Sender<wire::AppendRequest>>,
     answers: BoxStream<'static, Result<wire::AppendResponse, Status>>,
     unanswered: Unanswered,
+    notices: Notices,
+}
+
+/// A request that has room in the connection's queue.
+struct Taken {
+    room: OwnedPermit<wire::AppendRequest>,
+    end: Option<LogId>,
+    request: wire::AppendRequest,
+}
+
+impl Taken {
+    fn send(self) {
+        drop(self.room.send(self.request));
+    }
+}
+
+/// Commit notices: requests without entries which say that everything sent is committed.
+#[derive(Default)]
+struct Notices {
+    /// When the last one was taken.
+    last: Option<Instant>,
+    /// Whether the last append came within [`DEFER`] of a notice.
+    is_busy: bool,
+    deferred: Option<Taken>,
+}
+
+impl Notices {
+    /// Sends or defers a request.
+    fn pass(&mut self, taken: Taken) {
+        let is_notice = taken.request.entries.is_empty() && taken.request.leader_commit == taken.request.previous;
+        if is_notice {
+            self.last = Some(Instant::now());
+        } else if let Some(last) = self.last.take() {
+            self.is_busy = last.elapsed() < DEFER;
+        }
+        if is_notice && self.is_busy { self.deferred = Some(taken) } else { taken.send() }
+    }
+
+    /// Returns when the deferred notice has to go out.
+    async fn due(&self) {
+        match self.last.filter(|_| self.deferred.is_some()) {
+            Some(last) => sleep_until(last + DEFER).await,
+            None => std::future::pending().await,
+        }
+    }
+
+    fn flush(&mut self) {
+        if let Some(taken) = self.deferred.take() {
+            taken.send();
+        }
+    }
 }
 
 impl Exchange {
@@ -51,7 +107,8 @@ impl Exchange {
         let (sender, receiver) = mpsc::channel(WAITING);
         let call = transport.append(to, lane, ReceiverStream::new(receiver).boxed());
         let unanswered = Unanswered { ends: VecDeque::new(), since: Instant::now() };
-        Self { me, target: to.id, requests, sender: Some(sender), answers: once(call).try_flatten().boxed(), unanswered }
+        let answers = once(call).try_flatten().boxed();
+        Self { me, target: to.id, requests, sender: Some(sender), answers, unanswered, notices: Notices::default() }
     }
 
     /// All answers, until the first that ends the exchange. There may be none: a peer that stops says nothing.
@@ -76,26 +133,31 @@ impl Exchange {
                     }
                 }
                 taken = take(&mut self.requests, self.sender.clone()), if self.sender.is_some() => match taken {
-                    Some((room, end, request)) => {
-                        self.unanswered.sent(end);
-                        drop(room.send(request));
+                    Some(taken) => {
+                        // This request is newer than the deferred one, so its answer stands for both.
+                        if self.notices.deferred.take().is_some() {
+                            self.unanswered.ends.pop_back();
+                        }
+                        self.unanswered.sent(taken.end);
+                        self.notices.pass(taken);
                     }
-                    None => self.sender = None,
+                    None => {
+                        self.notices.flush();
+                        self.sender = None;
+                    }
                 },
+                () = self.notices.due() => self.notices.flush(),
                 () = self.unanswered.too_long() => return Some((Err(silent(self.me, self.target)), None)),
             }
         }
     }
 }
 
-/// The next request, when there is room for it: where it ends, and its message. None when there will be none.
-async fn take(
-    requests: &mut Requests,
-    sender: Option<Sender<wire::AppendRequest>>,
-) -> Option<(OwnedPermit<wire::AppendRequest>, Option<LogId>, wire::AppendRequest)> {
+/// The next request, when there is room for it. None when there will be none.
+async fn take(requests: &mut Requests, sender: Option<Sender<wire::AppendRequest>>) -> Option<Taken> {
     let room = sender?.reserve_owned().await.ok()?;
     let request = requests.next().await?;
-    Some((room, end(&request), codec::wire_append(request).ok()?))
+    Some(Taken { room, end: end(&request), request: codec::wire_append(request).ok()? })
 }
 
 /// The entry that a follower's log ends with, or agrees up to, when it has taken the request.
@@ -154,12 +216,17 @@ mod tests {
         codec::from_wire_append(wire::AppendRequest { vote, previous, entries: entries.collect(), leader_commit: None }).unwrap()
     }
 
-    #[tokio::test]
-    async fn an_answer_is_never_taken_for_one_to_a_later_request_that_ends_at_the_same_entry() {
+    type Answer = Result<wire::AppendResponse, Status>;
+
+    fn matched(index: u64) -> Answer {
+        Ok(wire::AppendResponse { matched: Some(wire::LogId { term: 1, index }), ..Default::default() })
+    }
+
+    /// An exchange, with openraft's requests to it, the peer's inbox and the peer's answers.
+    fn exchange() -> (Exchange, Sender<Request>, mpsc::Receiver<wire::AppendRequest>, Sender<Answer>) {
         let (ask, asked) = mpsc::channel(4);
-        let (sender, mut sent) = mpsc::channel(WAITING);
+        let (sender, sent) = mpsc::channel(WAITING);
         let (answer, answers) = mpsc::channel(4);
-        let matched = |index| Ok(wire::AppendResponse { matched: Some(wire::LogId { term: 1, index }), ..Default::default() });
         let exchange = Exchange {
             me: 1,
             target: 2,
@@ -167,7 +234,36 @@ mod tests {
             sender: Some(sender),
             answers: ReceiverStream::new(answers).boxed(),
             unanswered: Unanswered { ends: VecDeque::new(), since: Instant::now() },
+            notices: Notices::default(),
         };
+        (exchange, ask, sent, answer)
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn between_quick_writes_the_next_append_replaces_a_commit_notice() {
+        let (exchange, ask, mut sent, answer) = exchange();
+        let notice = |index| Request { leader_commit: request(index, index).prev_log_id, ..request(index, index) };
+        let mut told = Box::pin(exchange.answers());
+        // Hands over a request, answers what reaches the peer, and returns how many messages those were.
+        let mut messages = |next: Option<Request>| {
+            next.into_iter().for_each(|request| ask.try_send(request).unwrap());
+            assert!(told.next().now_or_never().is_none());
+            let Ok(message) = sent.try_recv() else { return 0 };
+            let end = message.previous.unwrap().index + message.entries.len() as u64;
+            answer.try_send(matched(end)).unwrap();
+            assert_eq!(told.next().now_or_never().unwrap().unwrap().unwrap().unwrap().unwrap().index(), end);
+            1
+        };
+        let quick = [request(4, 5), notice(5), request(5, 6), notice(6), request(6, 7), notice(7)];
+        assert_eq!(quick.map(|request| messages(Some(request))), [1, 1, 1, 0, 1, 0]);
+        tokio::time::sleep(3 * DEFER).await;
+        assert_eq!(messages(None), 1, "the last notice is only late");
+        assert_eq!([request(7, 8), notice(8)].map(|request| messages(Some(request))), [1, 1], "after a pause none is deferred");
+    }
+
+    #[tokio::test]
+    async fn an_answer_is_never_taken_for_one_to_a_later_request_that_ends_at_the_same_entry() {
+        let (exchange, ask, mut sent, answer) = exchange();
         let mut told = Box::pin(exchange.answers());
         let mut hear = || told.next().now_or_never().map(|answer| answer.unwrap().unwrap().unwrap().unwrap().index());
         // Entry 5, and on its heels that it is committed: both end at 5.

@@ -87,6 +87,12 @@ impl Seen<'_> {
     pub fn heard(self, id: u64) -> Option<Duration> {
         self.0.heartbeat.as_ref()?.get(&id)?.as_ref().map(|at| at.elapsed())
     }
+
+    /// At the leader `me`: the longest that another member has been silent.
+    pub fn longest_silence(self, me: u64) -> Duration {
+        let others = self.0.membership_config.nodes().filter(|(id, _)| **id != me);
+        others.map(|(id, _)| self.heard(*id).unwrap_or(Duration::MAX)).max().unwrap_or_default()
+    }
 }
 
 fn members(config: &Membership) -> (Members, Vec<u64>) {
@@ -138,6 +144,26 @@ pub async fn take_snapshot(raft: &Raft) {
 /// Starts to purge the log up to `index`, as far as a snapshot covers it. Does nothing once consensus has stopped.
 pub async fn purge_log(raft: &Raft, index: u64) {
     let _stopped = raft.trigger().purge_log(index).await;
+}
+
+/// Switches openraft's periodic check of the heartbeat and election timers.
+pub fn set_ticking(raft: &Raft, on: bool) {
+    raft.runtime_config().tick(on);
+}
+
+/// Sends a heartbeat to every member, if this replica leads. Does nothing once consensus has stopped.
+pub async fn heartbeat(raft: &Raft) {
+    let _stopped = raft.trigger().heartbeat().await;
+}
+
+/// How long a leader's message keeps a follower from voting and campaigning.
+pub fn leader_lease(raft: &Raft) -> Duration {
+    Duration::from_millis(raft.config().election_timeout_max)
+}
+
+/// When this replica last accepted a message of an elected leader.
+pub async fn lease_renewed(raft: &Raft) -> Option<crate::rt::Instant> {
+    raft.with_raft_state(|state| state.vote_last_modified().filter(|_| state.vote_ref().committed)).await.ok()?
 }
 
 /// How a leader makes sure that it still leads.

@@ -21,6 +21,8 @@ use openraft::raft::{
 use parking_lot::Mutex;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
+use tokio::sync::mpsc;
+use tokio_stream::wrappers::ReceiverStream;
 use tonic::Status;
 
 use super::exchange::{Appended, Exchange};
@@ -127,17 +129,25 @@ pub struct Link {
     to: To,
     name: String,
     lane: Lane,
+    /// The stream of the last heartbeat, with no request unanswered. The lock only makes the link `Sync`.
+    heartbeats: Mutex<Option<Heartbeats>>,
 }
+
+type Heartbeats = (mpsc::Sender<AppendEntriesRequest<TypeConfig>>, BoxStream<'static, Appended>);
 
 /// Why there is no answer.
 pub fn unreachable(problem: impl std::fmt::Display) -> RPCError<TypeConfig> {
     RPCError::Unreachable(Unreachable::from_string(problem.to_string()))
 }
 
+fn closed() -> RPCError<TypeConfig> {
+    RPCError::Network(NetworkError::from_string("the peer closed the append stream"))
+}
+
 impl Link {
     fn new(network: &Network, target: u64, node: &Peer, lane: Lane) -> Self {
         let to = To { id: target, url: node.peer_url.clone() };
-        Self { network: network.clone(), to, name: node.name.clone(), lane }
+        Self { network: network.clone(), to, name: node.name.clone(), lane, heartbeats: Mutex::default() }
     }
 
     async fn rare<A: DeserializeOwned>(
@@ -169,6 +179,29 @@ impl Link {
         };
         futures::stream::once(begun).flatten().boxed()
     }
+
+    /// Sends one heartbeat. Every linearizable read waits for one, so they share a stream instead of opening a call each.
+    /// A heartbeat that is cancelled drops the stream: its late answer must not confirm the next one.
+    async fn heartbeat(&mut self, request: AppendEntriesRequest<TypeConfig>) -> Appended {
+        if let Some(stream) = self.heartbeats.get_mut().take()
+            // The peer may have restarted since.
+            && let Ok(answer) = self.heartbeat_on(stream, request.clone()).await
+        {
+            return Ok(answer);
+        }
+        let (sender, receiver) = mpsc::channel(1);
+        let answers = self.append(ReceiverStream::new(receiver));
+        self.heartbeat_on((sender, answers), request).await
+    }
+
+    async fn heartbeat_on(&mut self, (sender, mut answers): Heartbeats, request: AppendEntriesRequest<TypeConfig>) -> Appended {
+        sender.try_send(request).map_err(|_| closed())?;
+        let answer = answers.next().await.ok_or_else(closed)??;
+        if answer.is_ok() {
+            *self.heartbeats.get_mut() = Some((sender, answers));
+        }
+        Ok(answer)
+    }
 }
 
 impl RaftNetworkV2<TypeConfig> for Link {
@@ -182,7 +215,7 @@ impl RaftNetworkV2<TypeConfig> for Link {
         let mut answers = self.append(futures::stream::iter([rpc]));
         match answers.next().await {
             Some(answer) => Ok(answer?.into()),
-            None => Err(RPCError::Network(NetworkError::from_string("the peer closed the append stream"))),
+            None => Err(closed()),
         }
     }
 
@@ -194,7 +227,15 @@ impl RaftNetworkV2<TypeConfig> for Link {
     where
         S: Stream<Item = AppendEntriesRequest<TypeConfig>> + OptionalSend + Unpin + 'static,
     {
-        Box::pin(std::future::ready(Ok(self.append(input))))
+        let answers = match self.lane {
+            Lane::Bulk => self.append(input),
+            Lane::Quick => futures::stream::unfold((self, input), |(link, mut input)| async move {
+                let request = input.next().await?;
+                Some((link.heartbeat(request).await, (link, input)))
+            })
+            .boxed(),
+        };
+        Box::pin(std::future::ready(Ok(answers)))
     }
 
     async fn vote(

@@ -115,6 +115,12 @@ impl Replica {
         self.applied.leases.lock().expired(self.applied.now(), limit)
     }
 
+    /// Time until a lease expires or needs a checkpoint.
+    pub fn next_lease_due(&self) -> Option<Duration> {
+        let due = self.applied.leases.lock().next_due()?;
+        Some(Duration::from_millis(due.saturating_sub(self.applied.now())))
+    }
+
     /// Follows in the lease table who leads.
     pub fn lead_leases(&self) {
         let mut leases = self.applied.leases.lock();

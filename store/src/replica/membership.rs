@@ -159,25 +159,33 @@ impl Replica {
                     Err(status) => tracing::debug!(id, %status, "cannot promote new member, retrying"),
                 }
             }
+            let is_unfinished = self.leads() && (self.is_between_memberships() || !self.joining().is_empty());
             tokio::select! {
                 biased;
                 () = self.stop.cancelled() => return,
-                () = tokio::time::sleep(JOINING_ROUND) => {}
+                () = self.reconfigured.notified(), if !is_unfinished => {}
+                () = tokio::time::sleep(JOINING_ROUND), if is_unfinished => {}
             }
         }
     }
 
-    /// Those that were added as voters, do not vote yet, and have caught up.
+    /// Members that were added as voters and do not vote yet.
+    fn joining(&self) -> Vec<u64> {
+        let membership = self.membership();
+        let joining = membership.peers.iter().filter(|(id, peer)| peer.joining && !membership.voters.contains(id));
+        joining.map(|(id, _)| *id).collect()
+    }
+
+    /// The joining members that have caught up.
     fn caught_up(&self) -> Vec<u64> {
-        let (membership, consensus) = (self.membership(), handle::Follow::new(&self.raft));
+        let consensus = handle::Follow::new(&self.raft);
         let close = |id: &u64| {
             if crate::planted::planted!(JoinWithoutCatchUp) {
                 return true;
             }
             consensus.look(|seen| seen.matched(*id).is_some_and(|matched| matched + CLOSE >= seen.log().1))
         };
-        let joining = membership.peers.iter().filter(|(id, peer)| peer.joining && !membership.voters.contains(id));
-        joining.map(|(id, _)| *id).filter(close).collect()
+        self.joining().into_iter().filter(close).collect()
     }
 
     fn is_between_memberships(&self) -> bool {
@@ -207,6 +215,7 @@ impl Replica {
     /// openraft 0.10.0-alpha.37 has begun a transfer, it refuses writes until some member is elected.
     async fn await_transferee(&self, target: u64) -> Result<(), Refusal> {
         let (asked, last) = (crate::rt::Instant::now(), self.log_indexes().1);
+        handle::heartbeat(&self.raft).await;
         while asked.elapsed() < TRANSFEREE_TIMEOUT {
             if !self.leads() {
                 return Err(Refusal::NotLeader);

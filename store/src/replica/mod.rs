@@ -11,6 +11,7 @@ mod quota;
 mod reads;
 pub mod reconfigure;
 mod removal;
+mod timers;
 pub mod tokens;
 
 use std::sync::Arc;
@@ -84,6 +85,8 @@ pub struct Replica {
     checkpointing: tokio::sync::RwLock<()>,
     /// Held while the membership is changed.
     reconfiguring: tokio::sync::Mutex<()>,
+    /// Notified when the leader or the membership has changed.
+    reconfigured: tokio::sync::Notify,
     removed: AtomicBool,
     metrics: Metrics,
     stop: CancellationToken,
@@ -122,14 +125,15 @@ impl Replica {
         let leadership = watch::Sender::new(Leadership::default());
         let voters = members.keys().copied().collect();
         let members = RwLock::new(Arc::new(Membership { peers: members, voters }));
-        let (reconfiguring, checkpointing) = Default::default();
+        let (reconfiguring, checkpointing, reconfigured) = Default::default();
         let replica = Arc::new(Self {
             config, id, cluster_id, members, raft, network, applied, leadership, reads, writes, client_url, reconfiguring,
-            checkpointing,
+            checkpointing, reconfigured,
             removed: AtomicBool::new(false), metrics, stop,
         });
         rt::spawn(replica.clone().confirm_reads(waiting));
         rt::spawn(replica.clone().follow_raft());
+        rt::spawn(replica.clone().run_timers());
         rt::spawn(replica.clone().publish());
         rt::spawn(replica.clone().finish_changes());
         rt::spawn(replica.clone().watch_quota());
@@ -313,6 +317,7 @@ impl Replica {
             belonged = belongs;
             if membership.replace(agreed) != Some(agreed) {
                 self.learn_membership();
+                self.reconfigured.notify_one();
             }
             self.metrics.committed.set(i64::try_from(committed).unwrap_or(i64::MAX));
             let changed = self.leadership.send_if_modified(|known| {
@@ -324,6 +329,7 @@ impl Replica {
                 changed
             });
             if changed {
+                self.reconfigured.notify_one();
                 self.metrics.has_leader.set(i64::from(now.leader.is_some()));
                 self.metrics.is_leader.set(i64::from(now.leader == Some(self.id)));
                 let membership = self.membership();

@@ -19,6 +19,10 @@ use crate::error::Refusal;
 use crate::ledger::admit;
 
 const ROUND: Duration = Duration::from_millis(200);
+/// More than a store writes in one round.
+const ROUND_BYTES: u64 = 100 << 20;
+/// Rounds that are skipped at most while the quota is far away.
+const MAX_ROUNDS: u64 = 25;
 
 impl Replica {
     /// Looks at the size until the replica stops.
@@ -27,7 +31,8 @@ impl Replica {
         let mut applied = self.hub().applied();
         loop {
             // Only writes make the state grow; a full one may shrink by itself.
-            if !self.is_full(quota) {
+            let room = self.room(quota);
+            if room > 0 {
                 tokio::select! {
                     biased;
                     () = self.stop.cancelled() => return,
@@ -37,16 +42,16 @@ impl Replica {
             tokio::select! {
                 biased;
                 () = self.stop.cancelled() => return,
-                () = tokio::time::sleep(ROUND) => {}
+                () = tokio::time::sleep(ROUND * (room / ROUND_BYTES).clamp(1, MAX_ROUNDS) as u32) => {}
             }
         }
     }
 
-    fn is_full(&self, quota: u64) -> bool {
-        let (size, _) = self.state().size();
-        let full = size >= quota;
-        self.applied.set_flag(flag::FULL, full);
-        full
+    /// Bytes left below the quota.
+    fn room(&self, quota: u64) -> u64 {
+        let room = quota.saturating_sub(self.state().size().0);
+        self.applied.set_flag(flag::FULL, room == 0);
+        room
     }
 
     /// Refuses what needs room while there is none, and sees to it that everybody knows.
@@ -59,7 +64,7 @@ impl Replica {
             return Ok(());
         }
         // The flag may be a round old; an alarm that somebody has just cleared must not be raised again for that.
-        if self.config.quota().is_none_or(|quota| !self.is_full(quota)) {
+        if self.config.quota().is_none_or(|quota| self.room(quota) > 0) {
             return Ok(());
         }
         if !self.applied.ledger().is_raised(AlarmType::Nospace) {
