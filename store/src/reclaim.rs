@@ -1,15 +1,20 @@
-//! Gives disk space back: cuts the Raft log by bytes, and rewrites a small state after much of it was compacted away.
+//! Gives disk space back: cuts the Raft log by bytes, rewrites a small state after much of it was compacted away, and replaces a
+//! snapshot whose files the state no longer shares.
 //!
 //! Each member decides for itself. Cutting the log by entries (`--snapshot-count`) is left to consensus.
 
 use std::sync::Arc;
 use std::time::Duration;
 
+use crate::disk::checkpoint;
 use crate::disk::log::LogDisk;
 use crate::raft::handle;
 use crate::replica::Replica;
 
 const PERIOD: Duration = Duration::from_secs(1);
+/// While fewer entries than this are applied, sizes are checked only every `IDLE_PERIOD`.
+const BUSY_ENTRIES: u64 = 16;
+const IDLE_PERIOD: Duration = Duration::from_secs(10);
 /// A rewrite for fewer bytes is not worth its syncs.
 const MIN_GARBAGE: u64 = 4 << 20;
 /// Rewriting a larger state would delay a shutdown; it is left to RocksDB's own compactions.
@@ -26,11 +31,24 @@ fn is_worth_rewriting(garbage: u64, state_bytes: u64) -> bool {
 
 /// Runs until the replica stops.
 pub(crate) async fn run(replica: Arc<Replica>, log: LogDisk) {
+    let mut applied = replica.hub().applied();
+    let mut pinned = 0;
     loop {
+        let busy_at = applied.borrow().index + BUSY_ENTRIES;
         tokio::select! {
             biased;
             () = replica.stop().cancelled() => return,
             () = tokio::time::sleep(PERIOD) => {}
+        }
+        // A snapshot that is being sent stays pinned, so only growth calls for a new one.
+        let before = std::mem::replace(&mut pinned, checkpoint::pinned_bytes(replica.state()));
+        if pinned > before && pinned >= MIN_GARBAGE.max(replica.config().max_log_bytes() / 4) {
+            handle::take_snapshot(replica.raft()).await;
+        }
+        if log.cut_point(replica.config().max_log_bytes()).is_none() && replica.state().garbage() < MIN_GARBAGE {
+            let busy = async { applied.wait_for(|now| now.index >= busy_at).await.is_ok() };
+            replica.stop().run_until_cancelled(tokio::time::timeout(IDLE_PERIOD, busy)).await;
+            continue;
         }
         let state = replica.state().clone();
         let (state_bytes, _) = state.size();

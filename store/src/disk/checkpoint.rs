@@ -76,6 +76,12 @@ pub fn create(state: &State, name: &str) -> Result<SnapshotDir, Fault> {
     Ok(SnapshotDir::adopt(path))
 }
 
+/// Bytes of table files that the state has replaced and that only snapshots keep on disk.
+pub fn pinned_bytes(state: &State) -> u64 {
+    let snapshots = files::list(state.root()).unwrap_or_default().into_iter().filter(|name| name.starts_with("snapshot-"));
+    snapshots.filter_map(|name| files::unshared_bytes(&state.root().join(name)).ok()).sum()
+}
+
 /// Removes what no read at or above revision `compacted` can see; up to `compacted` this was not done yet from where
 /// the last clean-up ended. Stops early, without harm, when `cancelled` says so.
 pub fn clean(state: &State, compacted: i64, cancelled: impl Fn() -> bool) -> Result<(), Fault> {

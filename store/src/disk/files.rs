@@ -45,6 +45,12 @@ pub mod real {
         fs::read_dir(path)?.map(|entry| Ok(entry?.file_name().to_string_lossy().into_owned())).collect()
     }
 
+    /// Bytes of the files in a directory that have no other hard link.
+    pub fn unshared_bytes(path: &Path) -> io::Result<u64> {
+        let files = fs::read_dir(path)?.flatten().filter_map(|entry| entry.metadata().ok());
+        Ok(files.filter(|file| std::os::unix::fs::MetadataExt::nlink(file) == 1).map(|file| file.len()).sum())
+    }
+
     /// A small file's content.
     pub fn read(path: &Path) -> io::Result<String> {
         fs::read_to_string(path)

@@ -7,7 +7,7 @@ use super::sizes::Sizes;
 /// Memtables per column family. More than one exists only while flushes lag; without spare ones writes would stall then.
 const BUFFERS: i32 = 4;
 
-fn common() -> Options {
+fn common(sizes: Sizes) -> Options {
     let mut options = Options::default();
     options.create_if_missing(true);
     options.create_missing_column_families(true);
@@ -16,7 +16,9 @@ fn common() -> Options {
     options.set_max_log_file_size(1 << 20);
     options.set_max_manifest_file_size(4 << 20);
     options.set_manifest_preallocation_size(256 << 10);
-    options.set_max_open_files(512);
+    options.set_max_open_files(sizes.open_files);
+    // The limit is divided among the shards, 64 by default.
+    options.set_table_cache_num_shard_bits(0);
     options.set_max_background_jobs(2);
     options.set_stats_dump_period_sec(0);
     options
@@ -25,7 +27,7 @@ fn common() -> Options {
 /// The log's database. A torn tail of its write-ahead log is what a crash leaves and is cut; damage anywhere else
 /// refuses the database.
 pub fn log(sizes: Sizes) -> Options {
-    let mut options = common();
+    let mut options = common(sizes);
     options.set_wal_recovery_mode(DBRecoveryMode::TolerateCorruptedTailRecords);
     options.set_max_total_wal_size(2 * sizes.log_buffer as u64);
     options.set_write_buffer_size(sizes.log_buffer);
@@ -48,8 +50,8 @@ pub fn log_family(sizes: Sizes) -> Options {
 }
 
 /// The state's database. All its families are flushed together, because they are consistent only together.
-pub fn state() -> Options {
-    let mut options = common();
+pub fn state(sizes: Sizes) -> Options {
+    let mut options = common(sizes);
     options.set_atomic_flush(true);
     options
 }

@@ -20,6 +20,8 @@ pub struct Sizes {
     pub log_tail: usize,
     /// Newest changes kept in memory for watchers; older ones are read from the state.
     pub watch_ring: usize,
+    /// Table files that each database keeps open, with their indexes.
+    pub open_files: i32,
     /// Default of `--max-log-bytes`.
     pub max_log: u64,
 }
@@ -27,12 +29,13 @@ pub struct Sizes {
 impl Sizes {
     /// For members that share a machine, and for tools.
     pub const SMALL: Self = Self {
-        state_cache: 8 * MIB,
+        state_cache: 4 * MIB,
         caches_indexes: false,
         state_buffer: 4 * MIB,
         log_buffer: 4 * MIB,
         log_tail: 2 * MIB,
-        watch_ring: 4 * MIB,
+        watch_ring: 2 * MIB,
+        open_files: 48,
         max_log: 16 << 20,
     };
 
@@ -44,6 +47,7 @@ impl Sizes {
         log_buffer: 64 * MIB,
         log_tail: 32 * MIB,
         watch_ring: 64 * MIB,
+        open_files: 512,
         max_log: 1 << 30,
     };
 

@@ -99,7 +99,7 @@ pub fn decode_position(stored: &[u8]) -> Result<Position, Fault> {
 /// Opens a state directory; also what checks a received snapshot.
 pub fn open(dir: &Path, cache: &Cache, sizes: Sizes) -> Result<Opened, Fault> {
     let families = FAMILIES.iter().map(|name| ColumnFamilyDescriptor::new(*name, options::state_family(cache, sizes)));
-    let db = DB::open_cf_descriptors(&options::state(), dir, families)
+    let db = DB::open_cf_descriptors(&options::state(sizes), dir, families)
         .map_err(|error| Fault(format!("cannot open the state in {}: {error}", dir.display())))?;
     counts::prepare(&db)?;
     Ok(Opened { db: Some(db), dir: dir.to_owned(), doomed: AtomicBool::new(false) })

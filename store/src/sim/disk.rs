@@ -132,6 +132,11 @@ pub mod files {
         Ok(names.into_iter().collect())
     }
 
+    /// Simulated snapshots are copies, and take no room.
+    pub fn unshared_bytes(_: &Path) -> io::Result<u64> {
+        Ok(0)
+    }
+
     pub fn read(path: &Path) -> io::Result<String> {
         with(|disks| match disks.get(path) {
             Some(Entry::File(text)) => Ok(text.clone()),
