@@ -62,5 +62,5 @@ pub use run::run;
 /// # Errors
 /// What ended it before it was asked to stop.
 pub fn main(arguments: Vec<std::ffi::OsString>) -> anyhow::Result<()> {
-    balsa_process::service::main(arguments, run)
+    balsa_process::service::main_with_workers(arguments, |config: &Config| config.memory.profile.workers(), run)
 }

@@ -7,12 +7,18 @@
 
 use std::cell::Cell;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 // Links the library that defines `mi_collect`.
 use mimalloc as _;
 
 const RELEASE_EVERY: Duration = Duration::from_secs(5);
+/// A release costs page faults afterwards, so an idle process does one only this often.
+const IDLE_RELEASE_EVERY: Duration = Duration::from_secs(60);
+/// A process counts as idle below this CPU time in a period.
+const IDLE_CPU: Duration = Duration::from_millis(50);
+/// Most worker threads without the profile `server`. Each has a heap of its own.
+const MAX_WORKERS: usize = 4;
 
 /// Counts the periods; each thread collects its own heap once in each.
 static PERIOD: AtomicU64 = AtomicU64::new(0);
@@ -27,10 +33,10 @@ unsafe extern "C" {
 /// How much memory a service spends on caches and buffers.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, clap::ValueEnum)]
 pub enum Profile {
-    /// A few MiB each: for a cluster that shares one machine.
+    /// A few MiB each, and threads for half of the cores: for a cluster that shares one machine.
     #[default]
     Small,
-    /// Large caches and transparent huge pages: for a large cluster on machines of its own.
+    /// Large caches, transparent huge pages and a thread per core: for a large cluster on machines of its own.
     Server,
 }
 
@@ -43,7 +49,24 @@ pub struct Flags {
     pub profile: Profile,
 }
 
+/// Worker threads of a service that has no profile.
+pub fn default_workers() -> usize {
+    cores().min(MAX_WORKERS)
+}
+
+fn cores() -> usize {
+    std::thread::available_parallelism().map_or(1, usize::from)
+}
+
 impl Profile {
+    /// Worker threads. Replicas on one machine already run in parallel, and handing tasks between threads doubles the wake-ups.
+    pub fn workers(self) -> usize {
+        match self {
+            Self::Small => (cores() / 2).clamp(1, MAX_WORKERS),
+            Self::Server => cores(),
+        }
+    }
+
     /// Allows or forbids transparent huge pages for this process. With them one live byte keeps 2 MiB resident.
     pub fn set_huge_pages(self) {
         if let Err(error) = nix::sys::prctl::set_thp_disable(self == Self::Small) {
@@ -74,10 +97,25 @@ pub(crate) fn release_thread() {
     }
 }
 
+fn cpu_time() -> Duration {
+    let mut time = nix::libc::timespec { tv_sec: 0, tv_nsec: 0 };
+    // SAFETY: `time` is valid for the write.
+    unsafe { nix::libc::clock_gettime(nix::libc::CLOCK_PROCESS_CPUTIME_ID, &raw mut time) };
+    nix::sys::time::TimeSpec::from(time).into()
+}
+
 /// Returns free pages to the system periodically; never ends.
 pub(crate) async fn release_periodically() -> std::convert::Infallible {
+    let (mut released, mut cpu, mut was_busy) = (Instant::now(), Duration::ZERO, true);
     loop {
         tokio::time::sleep(RELEASE_EVERY).await;
+        let before = std::mem::replace(&mut cpu, cpu_time());
+        let is_busy = cpu.saturating_sub(before) >= IDLE_CPU;
+        // Once more after a burst: its last buffers are freed when it has ended.
+        if !std::mem::replace(&mut was_busy, is_busy) && !is_busy && released.elapsed() < IDLE_RELEASE_EVERY {
+            continue;
+        }
+        released = Instant::now();
         PERIOD.fetch_add(1, Ordering::Relaxed);
         release_thread();
         #[cfg(target_env = "gnu")]

@@ -18,9 +18,25 @@ where
     C: Parser,
     F: Future<Output = anyhow::Result<()>>,
 {
+    main_with_workers(arguments, |_| memory::default_workers(), run)
+}
+
+/// [`main`], with as many worker threads as the flags call for.
+///
+/// # Errors
+/// What ended the service before it was asked to stop.
+pub fn main_with_workers<C, F>(
+    arguments: Vec<OsString>,
+    workers: impl FnOnce(&C) -> usize,
+    run: impl FnOnce(C, CancellationToken) -> F,
+) -> anyhow::Result<()>
+where
+    C: Parser,
+    F: Future<Output = anyhow::Result<()>>,
+{
     telemetry::init();
     let config = C::parse_from(arguments);
-    until_signal(|stop| run(config, stop))
+    until_signal_with_workers(workers(&config), |stop| run(config, stop))
 }
 
 /// Runs on a runtime of its own until the future ends; the token is cancelled by SIGTERM and SIGINT.
@@ -31,8 +47,23 @@ pub fn until_signal<F>(run: impl FnOnce(CancellationToken) -> F) -> anyhow::Resu
 where
     F: Future<Output = anyhow::Result<()>>,
 {
+    until_signal_with_workers(memory::default_workers(), run)
+}
+
+/// [`until_signal`] on `workers` threads, unless `TOKIO_WORKER_THREADS` is set.
+///
+/// # Errors
+/// What the future ended with.
+pub fn until_signal_with_workers<F>(workers: usize, run: impl FnOnce(CancellationToken) -> F) -> anyhow::Result<()>
+where
+    F: Future<Output = anyhow::Result<()>>,
+{
     memory::init();
-    let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().on_thread_park(memory::release_thread).build();
+    let mut builder = tokio::runtime::Builder::new_multi_thread();
+    if std::env::var_os("TOKIO_WORKER_THREADS").is_none() {
+        builder.worker_threads(workers);
+    }
+    let runtime = builder.enable_all().on_thread_park(memory::release_thread).build();
     runtime.context("cannot start the runtime's threads")?.block_on(async {
         failpoint::follow()?;
         let service = run(shutdown::on_signal()?);

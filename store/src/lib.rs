@@ -61,5 +61,5 @@ pub fn main(arguments: Vec<OsString>) -> anyhow::Result<()> {
         return service::until_signal(|_| tools::run(tool));
     }
     let config = Config::parse_from(arguments);
-    service::until_signal(|stop| run(config, stop))
+    service::until_signal_with_workers(config.memory.profile.workers(), |stop| run(config, stop))
 }
