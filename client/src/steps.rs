@@ -2,7 +2,7 @@
 
 use balsa_api::kinds;
 use balsa_api::meta::{GroupVersionResource, split_api_version};
-use balsa_process::steps::{Begun, Step};
+use balsa_process::steps::{Begun, Step, is_reported};
 use k8s_openapi::api::core::v1::ObjectReference;
 
 use crate::error::Error;
@@ -13,7 +13,7 @@ fn object(resource: &GroupVersionResource, namespace: &str, name: &str) -> Strin
     if namespace.is_empty() { format!("{resource}/{name}") } else { format!("{resource}/{namespace}/{name}") }
 }
 
-/// Reports a write and how it ended. Those of leases and events say nothing about the cluster.
+/// Reports a write and how it ended.
 pub(crate) fn written(
     begun: Begun,
     (resource, namespace, name): (&GroupVersionResource, &str, &str),
@@ -21,8 +21,9 @@ pub(crate) fn written(
     cause: &Cause,
     result: Result<u64, &Error>,
 ) {
+    let object = object(resource, namespace, name);
     // Reviews have no name.
-    if name.is_empty() || matches!(resource.resource.as_str(), "leases" | "events") {
+    if name.is_empty() || !is_reported(object.as_bytes()) {
         return;
     }
     begun.end(|| {
@@ -31,7 +32,7 @@ pub(crate) fn written(
             Err(error) => format!("not {what}: {}: {error}", cause.text),
         };
         Step {
-            object: object(resource, namespace, name),
+            object,
             stage: "write".to_owned(),
             failed: result.is_err(),
             text,

@@ -111,6 +111,11 @@ impl Archive {
         Ok((position.compacted > 0).then_some(position))
     }
 
+    /// Whether a write would have to wait for another call.
+    pub fn is_busy(&self) -> bool {
+        self.journal.is_locked()
+    }
+
     /// The cluster that it is of.
     pub fn cluster(&self) -> Result<Option<u64>, Refusal> {
         let stored = self.state.meta(APPLIED)?;

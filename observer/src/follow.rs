@@ -26,6 +26,8 @@ use crate::times::Moment;
 const EVERYTHING: Bytes = Bytes::from_static(&[0]);
 /// Keys per read.
 const PAGE: i64 = 1000;
+/// Writing this many events into memory costs less than a switch to another thread.
+const INLINE_EVENTS: usize = 16;
 /// The largest answer accepted.
 const MAX_MESSAGE_BYTES: usize = 512 << 20;
 
@@ -131,7 +133,9 @@ impl Follower {
                     next = last.mod_revision + 1;
                     let cluster = cluster_of(answer.header.as_ref());
                     let events: Vec<Event> = answer.events.into_iter().map(|event| self.redacted_event(event)).collect();
-                    self.on_disk(move |archive| archive.record(events, now(), cluster)).await?;
+                    let (at, is_quick) = (now(), events.len() <= INLINE_EVENTS && !self.archive.is_busy());
+                    let record = move |archive: &Archive| archive.record(events, at, cluster);
+                    if is_quick { record(&self.archive)? } else { self.on_disk(record).await? }
                 }
             }
         }

@@ -22,8 +22,8 @@ use crate::steps::Steps;
 use crate::traces::Traces;
 use crate::{Config, serve};
 
-/// How often what was recorded is made durable. The store keeps it for minutes.
-const FLUSH: Duration = Duration::from_secs(10);
+/// How often what was recorded is made durable. Each flush writes table files; the store keeps the history for five minutes.
+const FLUSH: Duration = Duration::from_secs(60);
 
 /// Records and answers until `stop`.
 ///

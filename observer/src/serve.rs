@@ -143,18 +143,16 @@ impl Past {
     }
 
     /// Records one report and says up to where all is recorded.
-    async fn take(&self, report: ReportRequest, clock: &mut Clock) -> Result<ReportResponse, Status> {
+    ///
+    /// Runs on the calling task: the write is not synced, and costs less than a switch to another thread.
+    fn take(&self, report: ReportRequest, clock: &mut Clock) -> Result<ReportResponse, Status> {
         clock.rebase(report.clock_origin_us);
         clock.heard(report.sent_us, now_us());
         let (recorded, correction) = (report.first + report.steps.len() as u64, clock.correction());
-        let write = move |own: &Self| {
-            let steps = own.steps.record(report, correction).map_err(|error| Status::internal(format!("{error:#}")))?;
-            if let Some(traces) = &own.traces {
-                traces.take(&steps);
-            }
-            Ok(())
-        };
-        self.on_disk(write).await?;
+        let steps = self.steps.record(report, correction).map_err(|error| Status::internal(format!("{error:#}")))?;
+        if let Some(traces) = &self.traces {
+            traces.take(&steps);
+        }
         Ok(ReportResponse { recorded })
     }
 }
@@ -189,7 +187,7 @@ impl Observer for Past {
         tokio::spawn(async move {
             let mut clock = Clock::default();
             while let Some(Ok(Some(report))) = own.stop.run_until_cancelled(reports.message()).await {
-                let answer = own.take(report, &mut clock).await;
+                let answer = own.take(report, &mut clock);
                 let is_over = answer.is_err();
                 if answers.send(answer).await.is_err() || is_over {
                     return;

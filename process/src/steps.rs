@@ -25,6 +25,8 @@ const CAPACITY: usize = 20_000;
 const BATCH: usize = 500;
 /// How long steps are collected before they are sent. Most of their cost is per report; a killed process may lose 100 ms at most.
 const COLLECT: Duration = Duration::from_millis(70);
+/// Steps wait in the buffer while a dead connection goes unnoticed, so pings can be rare.
+const PING_EVERY: Duration = Duration::from_secs(30);
 /// How long a process that ends waits for the observer.
 const LAST: Duration = Duration::from_millis(500);
 
@@ -86,6 +88,15 @@ pub fn is_on() -> bool {
     REPORTER.get().is_some()
 }
 
+/// Whether writes of an object are reported, by its name in steps (`pods/default/web`) or its key in the store. Those of Leases
+/// and Events are frequent and explain nothing.
+pub fn is_reported(object: &[u8]) -> bool {
+    let object = object.strip_prefix(b"/registry/").unwrap_or(object);
+    !["leases.coordination.k8s.io/", "events/", "events.events.k8s.io/"]
+        .iter()
+        .any(|prefix| object.starts_with(prefix.as_bytes()))
+}
+
 /// Unix time in microseconds.
 fn micros(time: SystemTime) -> i64 {
     i64::try_from(time.duration_since(UNIX_EPOCH).unwrap_or_default().as_micros()).unwrap_or(i64::MAX)
@@ -130,7 +141,7 @@ impl Begun {
 /// The address is none.
 pub fn start(flags: &Flags, process: &str, identity: Option<&TlsIdentity>, stop: CancellationToken) -> anyhow::Result<()> {
     let Some(url) = &flags.observer else { return Ok(()) };
-    let endpoint = tls::endpoint("--observer", url, identity)?;
+    let endpoint = tls::endpoint("--observer", url, identity)?.http2_keep_alive_interval(PING_EVERY);
     let mut is_first = false;
     let reporter = REPORTER.get_or_init(|| {
         is_first = true;
@@ -245,6 +256,12 @@ mod tests {
         assert_eq!(numbers(buffer.next()), Some((2, vec![2, 3])));
         buffer.acknowledge(4);
         assert!(buffer.steps.is_empty() && buffer.first == 4 && buffer.sent == 0);
+    }
+
+    #[test]
+    fn leases_and_events_are_not_reported() {
+        assert!(is_reported(b"pods/events/web") && is_reported(b"/registry/leases.example.com/a"));
+        assert!(!is_reported(b"events/default/web.1") && !is_reported(b"/registry/leases.coordination.k8s.io/kube-system/a"));
     }
 
     #[test]

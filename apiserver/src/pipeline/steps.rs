@@ -3,19 +3,17 @@
 use std::time::Duration;
 
 use balsa_api::status::ApiError;
-use balsa_process::steps::{Begun, Step};
+use balsa_process::steps::{Begun, Step, is_on, is_reported};
 
 use crate::request::{Call, Target};
 use crate::storage::ROOT;
 
 /// The step of a request that began when it came in.
 fn report(call: &Call, target: Target<'_>, describe: impl FnOnce(Step) -> Step) {
-    if matches!(target.kind.names().plural, "leases" | "events") {
-        return;
-    }
+    let Some(key) = is_on().then(|| target.key()).filter(|key| is_reported(key.as_bytes())) else { return };
     let took = balsa_process::clock::now().duration_since(call.now);
     Begun::ago(Duration::try_from(took).unwrap_or_default()).end(|| {
-        let object = target.key().trim_start_matches(ROOT).to_owned();
+        let object = key.trim_start_matches(ROOT).to_owned();
         let details = call.annotations.lock().iter().map(|(key, text)| format!("{key}: {text}")).collect();
         describe(Step { object, stage: "request".to_owned(), details, ..Step::default() })
     });

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use balsa_proto::etcd::etcdserverpb::kv_server::Kv;
-use balsa_process::steps::{Begun, Step};
+use balsa_process::steps::{Begun, Step, is_reported};
 use balsa_proto::etcd::etcdserverpb::{
     CompactionRequest, CompactionResponse, DeleteRangeRequest, DeleteRangeResponse, PutRequest, PutResponse,
     RangeRequest, RangeResponse, ResponseHeader, TxnRequest, TxnResponse,
@@ -118,10 +118,11 @@ impl Service {
         check::txn(&request, self.replica.config().max_txn_ops)?;
         if !check::is_read_only(&request) {
             let begun = Begun::now();
+            let is_reported = request.compare.iter().all(|compare| is_reported(&compare.key));
             let Outcome::Txn(mut response) = self.write(caller, Command::Txn(request)).await? else {
                 return Err(wrong_outcome());
             };
-            if response.succeeded {
+            if response.succeeded && is_reported {
                 committed(begun, response.header.as_ref());
             }
             self.fill(&mut response.header);
