@@ -178,7 +178,7 @@ async fn serve_grpc(
         .http2_max_pending_accept_reset_streams(Some(MAX_STREAMS as usize))
         .initial_stream_window_size(1 << 20)
         .initial_connection_window_size(8 << 20)
-        .http2_keepalive_interval(Some(std::time::Duration::from_secs(10)));
+        .http2_keepalive_interval(Some(std::time::Duration::from_secs(30)));
     if let Some(identity) = identity {
         server = server.tls_config(identity.tonic_server())?;
     }

@@ -90,6 +90,11 @@ impl Client {
         self.get_as(&resource_of::<K>(), ns, name, "").await
     }
 
+    /// Reads one object from the apiserver's cache, which may be behind the store.
+    pub async fn get_cached<K: Object>(&self, ns: &str, name: &str) -> Result<K> {
+        self.get_at(&resource_of::<K>(), ns, (name, ""), "0").await
+    }
+
     /// Reads a subresource that has the type of `K` itself or another (`scale`).
     pub async fn get_subresource<K: Decode>(
         &self,
@@ -214,12 +219,22 @@ impl Client {
         name: &str,
         subresource: &str,
     ) -> Result<K> {
+        self.get_at(resource, ns, (name, subresource), "").await
+    }
+
+    async fn get_at<K: Decode>(
+        &self,
+        resource: &GroupVersionResource,
+        ns: &str,
+        (name, subresource): (&str, &str),
+        resource_version: &str,
+    ) -> Result<K> {
         let request = wire::GetRequest {
             resource: wire_resource(resource),
             namespace: ns.to_owned(),
             name: name.to_owned(),
             subresource: subresource.to_owned(),
-            resource_version: String::new(),
+            resource_version: resource_version.to_owned(),
         };
         let object = self
             .endpoints

@@ -37,8 +37,8 @@ const ATTEMPT: Duration = Duration::from_secs(4);
 const DEADLINE: Duration = Duration::from_secs(15);
 /// How often a call is repeated that an overloaded store rejects.
 const OVERLOAD_RETRIES: u32 = 3;
-/// After so long without a change, the watched member has to show that it still has a quorum.
-const QUIET: Duration = Duration::from_secs(2);
+/// After so long without a change, the watched member has to show that it still has a quorum. Leaders renew their Leases more often.
+const QUIET: Duration = Duration::from_millis(4_500);
 /// Writes that share a lease: the store deletes all keys of a lease in one transaction.
 const LEASE_WRITES: u32 = 1_000;
 /// The largest answer accepted: a full range of a large cluster.

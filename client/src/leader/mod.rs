@@ -35,7 +35,7 @@ pub struct LeaderConfig {
     pub lease: Duration,
     /// A leader that cannot renew for this long stops. Less than `lease`.
     pub renew: Duration,
-    /// Between two tries.
+    /// Between two tries. After a successful renewal the leader waits two fifths of `renew`, if that is longer.
     pub retry: Duration,
     /// Hears how the lease does.
     pub health: LeaderHealth,
@@ -74,7 +74,7 @@ where
     Fut: Future<Output = ()>,
 {
     let client = client.with_deadline(config.retry.max(Duration::from_secs(1)).min(config.renew / 2));
-    let mut candidate = Candidate { client, election: Election::new(config.identity.clone(), config.lease), config };
+    let mut candidate = Candidate { client, election: Election::new(config.identity.clone(), config.lease), config, written: None };
     while !stop.is_cancelled() {
         if !candidate.acquire(&stop).await {
             return;
@@ -113,6 +113,8 @@ struct Candidate {
     client: Client,
     config: LeaderConfig,
     election: Election,
+    /// The Lease as the last attempt wrote it.
+    written: Option<Lease>,
 }
 
 impl Candidate {
@@ -144,9 +146,10 @@ impl Candidate {
     async fn keep(&mut self, stop: &CancellationToken) {
         let mut renewed = Instant::now();
         loop {
+            let next = (renewed + self.config.renew * 2 / 5).max(Instant::now() + self.config.retry);
             tokio::select! {
                 () = stop.cancelled() => return,
-                () = tokio::time::sleep(self.config.retry) => {}
+                () = tokio::time::sleep_until(next) => {}
             }
             let deadline = renewed + self.config.renew;
             let started = Instant::now();
@@ -170,12 +173,16 @@ impl Candidate {
     }
 
     /// One try to get or keep the Lease: whether we lead.
+    ///
+    /// A stale Lease can only make the write conflict, so the leader starts from its last write and the others from a cache.
     async fn attempt(&mut self) -> Result<bool> {
-        let (namespace, name) = (self.config.namespace.clone(), self.config.name.clone());
-        let lease = match self.client.get::<Lease>(&namespace, &name).await {
-            Ok(lease) => Some(lease),
-            Err(error) if error.is_not_found() => None,
-            Err(error) => return Err(error),
+        let lease = match self.written.take() {
+            Some(lease) => Some(lease),
+            None => match self.client.get_cached::<Lease>(&self.config.namespace, &self.config.name).await {
+                Ok(lease) => Some(lease),
+                Err(error) if error.is_not_found() => None,
+                Err(error) => return Err(error),
+            },
         };
         let record = lease.as_ref().map(record_of);
         match self.election.decide(record, balsa_process::clock::now(), Instant::now().into_std()) {
@@ -184,7 +191,8 @@ impl Candidate {
                 let cause = Cause::new(format!("leader election: {}", self.config.identity));
                 let written = self.write(lease, &record, &cause).await;
                 match written {
-                    Ok(()) => {
+                    Ok(lease) => {
+                        self.written = Some(lease);
                         self.election.wrote(record, Instant::now().into_std());
                         Ok(true)
                     }
@@ -198,7 +206,7 @@ impl Candidate {
         }
     }
 
-    async fn write(&self, lease: Option<Lease>, record: &Record, cause: &Cause) -> Result<()> {
+    async fn write(&self, lease: Option<Lease>, record: &Record, cause: &Cause) -> Result<Lease> {
         match lease {
             None => {
                 let mut lease = Lease {
@@ -210,21 +218,22 @@ impl Candidate {
                     spec: None,
                 };
                 put_record(&mut lease, record);
-                self.client.create(&self.config.namespace, &lease, cause).await.map(drop)
+                self.client.create(&self.config.namespace, &lease, cause).await
             }
             Some(mut lease) => {
                 put_record(&mut lease, record);
-                self.client.update(&lease, cause).await.map(drop)
+                self.client.update(&lease, cause).await
             }
         }
     }
 
     /// Gives the Lease away, so that nobody has to wait for it to expire. Best effort.
     async fn release(&mut self) {
+        self.written = None;
         let release = async {
             let lease = self.client.get::<Lease>(&self.config.namespace, &self.config.name).await?;
             let Some(record) = self.election.release(record_of(&lease), balsa_process::clock::now()) else { return Ok(()) };
-            self.write(Some(lease), &record, &Cause::new("leader election: released")).await
+            self.write(Some(lease), &record, &Cause::new("leader election: released")).await.map(drop)
         };
         if let Err(error) = release.await {
             tracing::info!(lease = self.config.name, %error, "could not release the lease; it expires by itself");
