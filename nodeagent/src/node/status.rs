@@ -99,7 +99,8 @@ pub fn status(seen: &Seen, old: Option<&NodeStatus>, now: Timestamp) -> NodeStat
         // The engine adds the groups that an image gives to its user, and knows no other way.
         features: Some(NodeFeatures { supplemental_groups_policy: Some(false) }),
         runtime_handlers: Some(vec![NodeRuntimeHandler {
-            name: None,
+            // The default handler, as the API server stores it.
+            name: Some(String::new()),
             features: Some(NodeRuntimeHandlerFeatures { recursive_read_only_mounts: Some(false), user_namespaces: Some(false) }),
         }]),
         daemon_endpoints: Some(NodeDaemonEndpoints { kubelet_endpoint: Some(DaemonEndpoint { port: seen.port }) }),
@@ -218,7 +219,8 @@ pub fn patch(node: &Node, wanted: &NodeStatus) -> (Value, bool) {
             "capacity" | "allocatable" => {
                 value.as_object().into_iter().flatten().any(|(name, amount)| old[key].get(name) != Some(amount))
             }
-            _ => old.get(key) != Some(value),
+            // An empty list is stored as none.
+            _ => old.get(key).unwrap_or(&json!([])) != value,
         };
         if key == "addresses" {
             // Merged by type, and an address that changed is to replace the old one.
@@ -242,6 +244,16 @@ mod tests {
             address: "10.0.0.1".to_owned(),
             ..Seen::default()
         }
+    }
+
+    #[test]
+    fn a_status_as_the_api_server_stores_it_is_unchanged() {
+        let now = Timestamp::from_second(1_700_000_000).unwrap();
+        let kind = balsa_api::kinds::find("", "v1", "nodes").unwrap();
+        let mut stored = json!({"metadata": {"name": "node1"}, "status": status(&seen(), None, now)});
+        kind.check(&mut stored).unwrap();
+        let node: Node = serde_json::from_value(stored).unwrap();
+        assert!(!patch(&node, &status(&seen(), node.status.as_ref(), now)).1, "{:?}", node.status);
     }
 
     #[test]
