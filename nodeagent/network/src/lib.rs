@@ -38,6 +38,7 @@ pub mod cable;
 pub mod cni;
 pub mod cni_config;
 pub mod netns;
+mod nfnetlink;
 pub mod nft;
 pub mod policy;
 pub mod records;
@@ -206,7 +207,10 @@ impl Network {
         // Services work without a configuration too: the pod that installs one needs the API's.
         let reloaded = self.reload().await;
         let mut tables = self.applying.lock().await;
-        self.apply_rules(&mut tables, true).await?;
+        let generation = nfnetlink::nftables_generation();
+        let look = generation.is_none() || generation != tables.checked_generation;
+        self.apply_rules(&mut tables, look).await?;
+        tables.checked_generation = generation;
         routes::hold(&self.config.dns).await.map_err(RuntimeError::Network)?;
         if self.is_started() {
             routes::apply(&self.wanted_routes()?).await.map_err(RuntimeError::Network)?;

@@ -1,6 +1,7 @@
 //! Our nftables tables: what was written last, and how each is brought up to date.
 //!
-//! A table is written when its text changes. Its existence is checked only periodically, because that starts a process.
+//! A table is written when its text changes. Checking its existence starts a process, so that is done only periodically,
+//! and only after the kernel's rules have changed.
 
 use std::collections::BTreeMap;
 
@@ -21,6 +22,8 @@ pub struct Tables {
     present: Option<Names>,
     /// The UDP part of the Services that stale flows were last looked for with.
     flows: Option<Flows>,
+    /// The generation of the kernel's rules before the last check that all tables exist.
+    pub(crate) checked_generation: Option<u32>,
 }
 
 type Flows = (BTreeMap<Target, std::collections::BTreeSet<Target>>, BTreeMap<u16, std::collections::BTreeSet<Target>>);

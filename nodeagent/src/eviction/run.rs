@@ -90,20 +90,21 @@ impl<S: Senses, H: Hands> Evictor<S, H> {
         let mut next = Instant::now();
         loop {
             let due = Instant::now() >= next;
-            if due || self.at_a_glance().await {
+            let memory = self.senses.memory().await;
+            let has_limit = memory.is_some();
+            if due || memory.is_some_and(|memory| self.is_low(memory)) {
                 self.round().await;
                 next = Instant::now() + ROUND;
             }
             tokio::select! {
                 () = stop.cancelled() => return,
-                () = tokio::time::sleep(GLANCE) => {}
+                () = tokio::time::sleep_until(if has_limit { Instant::now() + GLANCE } else { next }) => {}
             }
         }
     }
 
     /// Whether the memory alone calls for a round now.
-    async fn at_a_glance(&self) -> bool {
-        let Some(memory) = self.senses.memory().await else { return false };
+    fn is_low(&self, memory: Observation) -> bool {
         let seen: BTreeMap<Signal, Observation> = [(Signal::MemoryAvailable, memory)].into();
         let hard = self.rules.thresholds.iter().filter(|threshold| threshold.grace.is_zero()).cloned().collect();
         !plan::relieved(&Rules { thresholds: hard, ..self.rules.clone() }, &seen)

@@ -24,6 +24,8 @@ use crate::static_pods::statics::{self, Statics};
 
 /// Between two listings that were asked for.
 const RELIST_LEAST: Duration = Duration::from_millis(100);
+/// After this many listings without an event or a pod change, listings become this many times rarer.
+const QUIET_LISTINGS: u32 = 6;
 
 /// What the engine has of one pod.
 #[derive(Debug, Clone)]
@@ -101,6 +103,8 @@ impl Manager {
         let known = pods.known();
         tokio::pin!(known);
         let mut is_synced = false;
+        // Listings in a row with nothing else happening.
+        let mut quiet_listings = 0;
         loop {
             let event = async {
                 match &mut events {
@@ -135,15 +139,21 @@ impl Manager {
                 }
                 () = relist.relist.notified() => next = next.min(Instant::now() + RELIST_LEAST),
                 () = tokio::time::sleep_until(next) => {
-                    next = Instant::now() + self.shared.relist_after;
-                    if self.list().await && is_synced {
+                    let started = Instant::now();
+                    let is_listed = self.list().await && is_synced;
+                    if is_listed {
                         self.clean_orphans(&pods);
                     }
+                    quiet_listings = if is_listed && events.is_some() { QUIET_LISTINGS.min(quiet_listings + 1) } else { 0 };
+                    next = started + self.shared.relist_after * if quiet_listings < QUIET_LISTINGS { 1 } else { QUIET_LISTINGS };
                     if events.is_none() {
                         events = self.shared.runtime.events().await.ok();
                     }
+                    continue;
                 }
             }
+            quiet_listings = 0;
+            next = next.min(Instant::now() + self.shared.relist_after);
         }
     }
 

@@ -6,10 +6,11 @@
 
 use std::net::Ipv4Addr;
 
-use netlink_sys::{Socket, SocketAddr, protocols::NETLINK_NETFILTER};
+use netlink_sys::Socket;
 
 use super::backends::Target;
 use super::plan::Plan;
+use crate::nfnetlink::{self, ACK, DONE, DUMP, ERROR, NF_HEADER, REQUEST, attribute, attributes, message, messages};
 
 const UDP: u8 = 17;
 /// `NFNL_SUBSYS_CTNETLINK`
@@ -17,22 +18,12 @@ const SUBSYSTEM: u16 = 1;
 const GET: u16 = SUBSYSTEM << 8 | 1;
 const DELETE: u16 = SUBSYSTEM << 8 | 2;
 const NEW: u16 = SUBSYSTEM << 8;
-/// `NLMSG_ERROR`, `NLMSG_DONE`
-const ERROR: u16 = 2;
-const DONE: u16 = 3;
-/// `NLM_F_REQUEST`, `NLM_F_ACK`, `NLM_F_DUMP`
-const REQUEST: u16 = 1;
-const ACK: u16 = 4;
-const DUMP: u16 = 0x300;
 /// Attributes: `CTA_TUPLE_ORIG`, `CTA_TUPLE_REPLY`; within: `CTA_TUPLE_IP`, `CTA_TUPLE_PROTO`, addresses, ports.
 const ORIGINAL: u16 = 1;
 const REPLY: u16 = 2;
 const TUPLE_IP: u16 = 1;
 const TUPLE_PROTO: u16 = 2;
 const NESTED: u16 = 0x8000;
-/// Header of a netlink message, and nfnetlink's behind it.
-const HEADER: usize = 16;
-const NF_HEADER: usize = 4;
 /// Maximum flows examined per pass.
 const MOST: usize = 1 << 20;
 
@@ -69,9 +60,7 @@ pub fn stale<'a>(flows: &'a [Flow], plan: &'a Plan) -> impl Iterator<Item = &'a 
 /// The kernel refuses the dump. A flow that expired meanwhile is not an error.
 pub fn forget(plan: &Plan) -> Result<usize, String> {
     let text = |error: std::io::Error| format!("conntrack: {error}");
-    let mut socket = Socket::new(NETLINK_NETFILTER).map_err(text)?;
-    socket.bind_auto().map_err(text)?;
-    socket.connect(&SocketAddr::new(0, 0)).map_err(text)?;
+    let socket = nfnetlink::connect().map_err(text)?;
     let flows = list(&socket).map_err(text)?;
     let mut gone = 0;
     for flow in stale(&flows, plan) {
@@ -106,26 +95,6 @@ fn list(socket: &Socket) -> std::io::Result<Vec<Flow>> {
     }
 }
 
-fn message(kind: u16, flags: u16, attributes: &[u8]) -> Vec<u8> {
-    let length = u32::try_from(HEADER + NF_HEADER + attributes.len()).unwrap_or(u32::MAX);
-    let mut bytes = Vec::with_capacity(HEADER + NF_HEADER + attributes.len());
-    bytes.extend(length.to_ne_bytes());
-    bytes.extend(kind.to_ne_bytes());
-    bytes.extend(flags.to_ne_bytes());
-    bytes.extend([0; 8]); // sequence number and port: one question at a time needs neither
-    bytes.extend([2, 0, 0, 0]); // AF_INET, NFNETLINK_V0, no resource
-    bytes.extend(attributes);
-    bytes
-}
-
-fn attribute(kind: u16, value: &[u8]) -> Vec<u8> {
-    let length = u16::try_from(4 + value.len()).unwrap_or(u16::MAX);
-    let mut bytes = [length.to_ne_bytes(), kind.to_ne_bytes()].concat();
-    bytes.extend(value);
-    bytes.resize(bytes.len().next_multiple_of(4), 0);
-    bytes
-}
-
 fn tuple_attribute(tuple: Tuple) -> Vec<u8> {
     let ip = [attribute(1, &tuple.source.0.octets()), attribute(2, &tuple.destination.0.octets())].concat();
     let proto = [
@@ -136,31 +105,6 @@ fn tuple_attribute(tuple: Tuple) -> Vec<u8> {
     .concat();
     let both = [attribute(TUPLE_IP | NESTED, &ip), attribute(TUPLE_PROTO | NESTED, &proto)].concat();
     attribute(ORIGINAL | NESTED, &both)
-}
-
-/// Messages in a buffer: type and body. What is cut off ends it.
-fn messages(mut bytes: &[u8]) -> Vec<(u16, &[u8])> {
-    let mut all = Vec::new();
-    while let Some((header, _)) = bytes.split_first_chunk::<HEADER>() {
-        let [a, b, c, d, e, f, ..] = *header;
-        let length = u32::from_ne_bytes([a, b, c, d]) as usize;
-        let Some(body) = bytes.get(HEADER..length) else { break };
-        all.push((u16::from_ne_bytes([e, f]), body));
-        bytes = bytes.get(length.next_multiple_of(4)..).unwrap_or_default();
-    }
-    all
-}
-
-/// Attributes in a buffer: type without flags, and value.
-fn attributes(mut bytes: &[u8]) -> Vec<(u16, &[u8])> {
-    let mut all = Vec::new();
-    while let Some(([a, b, c, d], _)) = bytes.split_first_chunk::<4>() {
-        let length = usize::from(u16::from_ne_bytes([*a, *b]));
-        let Some(value) = bytes.get(4..length) else { break };
-        all.push((u16::from_ne_bytes([*c, *d]) & 0x3fff, value));
-        bytes = bytes.get(length.next_multiple_of(4)..).unwrap_or_default();
-    }
-    all
 }
 
 fn read_flow(body: &[u8]) -> Option<Flow> {

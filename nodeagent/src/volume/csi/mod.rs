@@ -17,6 +17,7 @@
 //! Limits: no block devices, no volume statistics.
 
 pub mod client;
+mod folder_watch;
 pub mod mount;
 pub mod objects;
 pub mod registry;

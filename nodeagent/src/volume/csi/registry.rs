@@ -1,6 +1,4 @@
 //! Which drivers there are: sockets that come and go in the registry directory.
-//!
-//! Looked at every second rather than watched: a registration takes longer than that, and a look costs one directory.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::os::unix::fs::{FileTypeExt as _, MetadataExt as _};
@@ -16,10 +14,12 @@ use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
 use super::client::{self, Driver};
+use super::folder_watch::FolderWatch;
 use super::objects::CsiApi;
 use super::Paths;
 use crate::volume::keeper::Keeper;
 
+/// Between a change and the look at it: a driver creates its socket before it listens. Without inotify, between two looks.
 const PERIOD: Duration = Duration::from_secs(1);
 /// A socket that could not be registered is tried again after this long.
 const RETRY: Duration = Duration::from_secs(10);
@@ -80,8 +80,13 @@ impl Registry {
     /// Looks again and again, until `stop`.
     pub async fn run(&self, stop: CancellationToken) {
         let mut known = Known::default();
+        let watch = FolderWatch::new(&self.paths.registry());
         loop {
             self.look(&mut known).await;
+            if let Ok(watch) = &watch {
+                // The timeout covers failed registrations, and a directory that was replaced.
+                stop.run_until_cancelled(tokio::time::timeout(RETRY, watch.changed())).await;
+            }
             tokio::select! {
                 () = stop.cancelled() => return,
                 () = tokio::time::sleep(PERIOD) => {}
