@@ -15,21 +15,28 @@ use super::{GROUP, RESOURCES};
 use crate::pipeline::Api;
 use crate::request::{Call, Target, Write};
 use crate::value;
+use crate::watch_cache::changes::Changes;
 
-/// How often it is looked whether anything changed.
+/// Pause before a round: a burst of changes is one round.
 const LOOK: Duration = Duration::from_secs(2);
 
 /// Keeps the conditions until `stop`.
 pub async fn run(api: Arc<Api>, stop: CancellationToken) {
     let mut seen = Vec::new();
+    let mut changes =
+        Changes::new(RESOURCES.iter().filter_map(|plural| api.caches.resource(GROUP, plural)).map(|cache| cache.subscribe()));
     while !stop.is_cancelled() {
         let versions: Vec<(u64, u64)> =
             RESOURCES.iter().filter_map(|plural| api.caches.resource(GROUP, plural)).map(|cache| cache.version()).collect();
-        if api.caches.is_loaded() && versions != seen {
+        let is_settled = versions == seen;
+        if api.caches.is_loaded() && !is_settled {
             match once(&api).await {
                 Ok(()) => seen = versions,
                 Err(error) => tracing::debug!(%error, "cannot write the conditions of FlowSchemas"),
             }
+        }
+        if api.caches.is_loaded() && is_settled {
+            stop.run_until_cancelled(changes.wait(Duration::MAX)).await;
         }
         let _ = tokio::time::timeout(LOOK, stop.cancelled()).await;
     }

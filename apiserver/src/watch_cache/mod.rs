@@ -44,6 +44,8 @@ pub struct ResourceCache {
 
 struct State {
     objects: Objects,
+    /// Bytes of the objects' JSON.
+    live_bytes: usize,
     window: Window,
     buckets: Buckets,
     /// Revision of the newest event or of the load.
@@ -69,6 +71,7 @@ impl ResourceCache {
             kind,
             state: RwLock::new(State {
                 objects: Objects::new(),
+                live_bytes: 0,
                 window: Window::new(WINDOW, since),
                 buckets: Buckets::default(),
                 revision: since,
@@ -163,6 +166,7 @@ impl ResourceCache {
 
     fn replace(&self, objects: Objects, revision: u64) {
         let mut state = self.state.write();
+        state.live_bytes = objects.values().map(|object| object.json.len()).sum();
         state.objects = objects;
         state.window = Window::new(WINDOW, revision);
         state.revision = revision;
@@ -187,6 +191,8 @@ impl ResourceCache {
                 Event { revision, object: Arc::new(previous.at(revision)), previous: Some(previous), deleted: true }
             }
         };
+        state.live_bytes += if event.deleted { 0 } else { event.object.json.len() };
+        state.live_bytes -= event.previous.as_ref().map_or(0, |previous| previous.json.len());
         let event = Arc::new(event);
         state.window.push(event.clone());
         state.buckets.tell(&event, &state.window);
