@@ -170,7 +170,8 @@ class Server:
             sent["Authorization"] = f"Bearer {token}"
         if body is not None:
             sent["Content-Type"] = kind
-            body = body if isinstance(body, (str, bytes)) else json.dumps(body)
+            # Without spaces, as kubectl sends it: Kubernetes compares a ControllerRevision's data byte by byte.
+            body = body if isinstance(body, (str, bytes)) else json.dumps(body, separators=(",", ":"))
             body = body.encode() if isinstance(body, str) else body
         for fresh in (False, True):
             if self.connection is None or fresh:
@@ -371,6 +372,7 @@ def main():
     parser.add_argument("--testdata", type=pathlib.Path, help="Kubernetes' fully populated objects")
     parser.add_argument("--only", action="append", default=[], help="the parts to run, as a pattern; all where left out")
     parser.add_argument("--keep", type=pathlib.Path, help="a file for Kubernetes' answers")
+    parser.add_argument("--known", type=pathlib.Path, default=HERE / "api_known.txt", help="accepted differences; /dev/null shows all")
     parser.add_argument("--width", type=int, default=400, help="how much of a value is shown")
     options = parser.parse_args()
     folder = pathlib.Path(tempfile.mkdtemp(prefix="api-differential-"))
@@ -378,8 +380,8 @@ def main():
     processes = Processes(folder)
     kept = options.keep and options.keep.exists()
     peers = options.peers.resolve()
-    client = start_store(processes, options.store.resolve()) if options.store else start_etcd(processes, peers / "etcd", "etcd-of-balsa")
-    servers = [start_balsa(processes, client, options.apiserver.resolve(), folder)]
+    client = start_store(processes, options.store.absolute()) if options.store else start_etcd(processes, peers / "etcd", "etcd-of-balsa")
+    servers = [start_balsa(processes, client, options.apiserver.absolute(), folder)]
     if not kept:
         servers.append(start_kubernetes(processes, peers, folder))
 
@@ -396,7 +398,7 @@ def main():
     kubernetes = pickle.loads(options.keep.read_bytes()) if kept else other[0]
     print(f"asked in {time.monotonic() - started:.0f} s; logs in {folder}")
     kubernetes = {name: answer for name, answer in kubernetes.items() if name in balsa}
-    sys.exit(1 if report(kubernetes, balsa, Known(HERE / "api_known.txt"), options.width) else 0)
+    sys.exit(1 if report(kubernetes, balsa, Known(options.known), options.width) else 0)
 
 
 if __name__ == "__main__":

@@ -153,6 +153,8 @@ def prepare(api):
     for namespace in (NAMESPACE, "default"):
         api.until("namespaces", lambda: api.call("GET", f"/api/v1/namespaces/{namespace}").code == 200)
         api.call("POST", f"/api/v1/namespaces/{namespace}/serviceaccounts", {"metadata": {"name": "default"}})
+    default_class = {"name": "node-local", "annotations": {"storageclass.kubernetes.io/is-default-class": "true"}}
+    api.call("POST", "/apis/storage.k8s.io/v1/storageclasses", {"metadata": default_class, "provisioner": "example.com/local"})
     api.until("pods can be made", lambda: api.call("POST", f"/api/v1/namespaces/{NAMESPACE}/pods?dryRun=All", named(OBJECTS["Pod"], "p")).code == 201)
 
 

@@ -20,6 +20,12 @@ pub fn stamp(review: &Review<'_>, object: &mut Value) {
                 object["status"] = json!({"conditions": [balsa_api::kinds::api_service::locally_available(&now)]});
             }
         }
+        // A new pod's only condition says that it has scheduling gates.
+        ("", "pods", Operation::Create) => {
+            if let Some(time) = object.pointer_mut("/status/conditions/0/lastTransitionTime") {
+                *time = json!(now);
+            }
+        }
         ("", "persistentvolumes", Operation::Create) => {
             value::member(object, "status").insert("lastPhaseTransitionTime".to_owned(), json!(now));
         }

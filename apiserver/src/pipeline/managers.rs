@@ -43,8 +43,11 @@ impl Api {
         let mut object = apply(kind, old, config, writer(call, subresource), force)?;
         kind.check(&mut object).map_err(|mismatch| {
             let gvk = kind.gvk();
-            let text = format!("{}, Kind={}: {}", gvk.api_version(), gvk.kind, mismatch.0);
-            ApiError::internal(format!("failed to convert the configuration: unable to convert unstructured object to {text}"))
+            let version = format!("{}/{}, Kind={}", gvk.group, gvk.version, gvk.kind);
+            let (name, cause) = (crate::value::name(config), mismatch.0);
+            let text = format!("(/{name}; {version}) to proper version: unable to convert unstructured object to {version}: {cause}");
+            // Kubernetes gives this error no reason.
+            ApiError::new(500, "", format!("failed to convert new object {text}"))
         })?;
         Ok(object)
     }

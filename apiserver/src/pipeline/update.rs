@@ -152,10 +152,16 @@ impl Api {
         let kind = target.kind;
         rules::stamp_changed(new, old);
         kind.default(new);
-        kind.prepare_update(new, old, part);
         let subresource = part_name(part);
+        // As in Kubernetes, owners follow what was sent, not what the server then restores or adds.
+        if part == Part::Main {
+            self.track_managers(call, kind, new, Some(old), subresource)?;
+        }
+        kind.prepare_update(new, old, part);
+        if part != Part::Main {
+            self.track_managers(call, kind, new, Some(old), subresource)?;
+        }
         let review = Review { call, target, operation: Operation::Update, subresource, old: Some(old) };
-        self.track_managers(call, kind, new, Some(old), subresource)?;
         admission::mutate(&self.admission(), &self.hooks, &review, new).await?;
         self.authorizer.check_grants(&review, new)?;
         let claims = match part {

@@ -26,11 +26,11 @@ pub static JOB: Definition = Definition {
     default: |object| job_defaults(make_object(object, "spec")),
     prepare_create: |object| {
         job_selector(object);
-        // A Job without labels of its own has those of its pods.
-        let labels = find(object, "spec.template.metadata.labels").clone();
-        let own = make_object(object, "metadata");
-        if labels.is_object() && own.get("labels").and_then(Value::as_object).is_none_or(serde_json::Map::is_empty) {
-            own["labels"] = labels;
+        inherit_labels(object);
+    },
+    prepare_update: |new, _, part| {
+        if part == Part::Main {
+            inherit_labels(new);
         }
     },
     validate: spec::job,
@@ -106,6 +106,15 @@ pub static CRON_JOB: Definition = Definition {
     },
     ..PLAIN
 };
+
+/// A Job without labels of its own has those of its pods.
+fn inherit_labels(job: &mut Value) {
+    let labels = find(job, "spec.template.metadata.labels").clone();
+    let own = make_object(job, "metadata");
+    if labels.is_object() && own.get("labels").and_then(Value::as_object).is_none_or(serde_json::Map::is_empty) {
+        own["labels"] = labels;
+    }
+}
 
 fn job_defaults(spec: &mut Value) {
     let unset = |spec: &Value, name: &str| spec.get(name).is_none_or(Value::is_null);
