@@ -1,10 +1,16 @@
 //! Compiles the program of pause containers, which is no crate: it must stay a kilobyte, without the standard library.
+//! Also chooses how `balsa` itself is linked.
 
 use std::env;
 use std::path::PathBuf;
 use std::process::Command;
 
 fn main() {
+    // At a fixed address, as Go links Kubernetes and etcd: relocating the program costs each of a cluster's processes 4.6 MiB.
+    if env::var("CARGO_CFG_TARGET_FEATURE").is_ok_and(|features| features.contains("crt-static")) {
+        println!("cargo::rustc-link-arg-bins=-no-pie");
+        println!("cargo::rustc-link-arg-bins=-static");
+    }
     let source = "../nodeagent/pause/pause.rs";
     println!("cargo::rerun-if-changed={source}");
     let folder = env::var_os("OUT_DIR").map(PathBuf::from).unwrap_or_default();
