@@ -32,13 +32,20 @@ impl Profile {
     }
 }
 
-/// Builds the programs of some services by themselves, to be measured, and returns where they are, in the order given.
-pub fn binaries(packages: &[&str], profile: Profile) -> Result<Vec<PathBuf>> {
-    let mut cargo = cargo();
-    cargo.args(["build", "--bins", "--profile", profile.name()]);
-    cargo.args(packages.iter().flat_map(|package| ["--package", package]));
-    let built = executables(&mut cargo)?;
-    packages.iter().map(|package| built.get(*package).cloned().with_context(|| format!("cargo built no binary named {package}"))).collect()
+/// Builds `balsa` and returns links to it under the names of some services, in the order given: they are measured as they ship.
+pub fn binaries(services: &[&str], profile: Profile) -> Result<Vec<PathBuf>> {
+    let built = executables(cargo().args(["build", "--package", "balsa", "--profile", profile.name()]))?;
+    let program = built.get("balsa").context("cargo built no binary named balsa")?;
+    let folder = program.with_file_name("services");
+    std::fs::create_dir_all(&folder).with_context(|| format!("{}", folder.display()))?;
+    let link = |service: &&str| {
+        let link = folder.join(service);
+        if !link.is_symlink() {
+            std::os::unix::fs::symlink("../balsa", &link).with_context(|| format!("{}", link.display()))?;
+        }
+        Ok(link)
+    };
+    services.iter().map(link).collect()
 }
 
 /// Runs a cargo command and returns the executables that it built, by target name.

@@ -18,6 +18,8 @@ const PODS: &str = "/api/v1/namespaces/default/pods";
 const EVENT_TIMEOUT: Duration = Duration::from_secs(120);
 /// Pods whose story is compared with a client's clock.
 const STORIES: usize = 15;
+/// One round with a paused observer for this many with a running one.
+const PAUSED_SHARE: u32 = 8;
 const RESTARTS: u64 = 100;
 const PAST_PODS: usize = 1000;
 
@@ -53,33 +55,65 @@ async fn compare([on, off]: &[Layout; 2], pods: usize, rounds: u32) -> Result<()
         cluster.burst("warm-up", 6).await?;
     }
     clusters[0].stories().await?;
-    let cpu_before = cpu_micros(process);
-    let mut bursts: BTreeMap<&str, Vec<Vec<f64>>> = BTreeMap::new();
+    let services = [memory::processes(on)?, memory::processes(off)?];
+    let services_cpu = || services.each_ref().map(|side| side.iter().map(|(_, pid)| cpu_micros(*pid)).sum::<u64>());
+    let (observer_before, services_before, machine_before) = (cpu_micros(process), services_cpu(), machine_cpu_micros());
+    let mut bursts = [Vec::new(), Vec::new()];
     for round in 0..rounds as usize {
         // Each side comes first equally often.
-        for side in ["on", "off", "paused"].into_iter().cycle().skip(round).take(3) {
-            let docker = |verb| (side == "paused").then(|| run::output(&mut engine::docker(&[verb, &container]))).transpose();
-            docker("pause")?;
-            let latencies = clusters[usize::from(side == "off")].burst(&format!("{side}-{round}"), pods).await;
-            docker("unpause")?;
-            bursts.entry(side).or_default().push(latencies?);
-            // Lets the observer and the engine finish the work of this turn.
-            tokio::time::sleep(Duration::from_secs(1)).await;
+        for side in [round % 2, 1 - round % 2] {
+            bursts[side].push(clusters[side].turn(&format!("round-{round}"), pods).await?);
         }
     }
-    for (side, bursts) in bursts {
+    let per_pod = |micros: u64| micros / (pods as u64 * u64::from(rounds));
+    let [with, without] = services_cpu();
+    print_line(&json!({
+        "bench": "observer", "what": "cpu-us-per-pod", "observer": per_pod(cpu_micros(process) - observer_before),
+        "services_on": per_pod(with - services_before[0]), "services_off": per_pod(without - services_before[1]),
+        "machine": per_pod(machine_cpu_micros() - machine_before) / 2, "observer_rss_mib": memory::resident(process) >> 20,
+    }));
+    let rate = |burst: &Vec<f64>| pods as f64 * 1e3 / percentile(burst, 100.0);
+    let p99 = |burst: &Vec<f64>| percentile(burst, 99.0);
+    let [with, without] = &bursts;
+    print_line(&json!({
+        "bench": "observer", "what": "on-against-off", "rounds": rounds,
+        "per_s_percent": difference(with.iter().map(rate).zip(without.iter().map(rate))),
+        "p99_percent": difference(with.iter().map(p99).zip(without.iter().map(p99))),
+    }));
+    let docker = |verb| run::output(&mut engine::docker(&[verb, &container]));
+    docker("pause")?;
+    let mut paused = Vec::new();
+    for round in 0..rounds.div_ceil(PAUSED_SHARE) {
+        paused.push(clusters[0].turn(&format!("paused-{round}"), pods).await);
+    }
+    docker("unpause")?;
+    let paused = paused.into_iter().collect::<Result<Vec<_>>>()?;
+    for (side, bursts) in [("on", with), ("off", without), ("paused", &paused)] {
         print_line(&json!({
-            "bench": "observer", "what": "pods-at-once", "observer": side, "pods": pods, "rounds": rounds,
-            "per_s": spread(bursts.iter().map(|burst| pods as f64 * 1e3 / percentile(burst, 100.0))),
-            "p99_ms": spread(bursts.iter().map(|burst| percentile(burst, 99.0))),
+            "bench": "observer", "what": "pods-at-once", "observer": side, "pods": pods, "rounds": bursts.len(),
+            "per_s": spread(bursts.iter().map(rate)), "p99_ms": spread(bursts.iter().map(p99)),
         }));
     }
-    print_line(&json!({
-        "bench": "observer", "what": "process", "rss_mib": memory::resident(process) >> 20,
-        "cpu_us_per_pod": cpu_micros(process).saturating_sub(cpu_before) / (2 * pods as u64 * u64::from(rounds)),
-    }));
     clusters[0].many_restarts().await?;
     clusters[0].many_pods().await
+}
+
+/// CPU time of the whole machine so far: most of a pod's cost is in short-lived processes and the kernel.
+fn machine_cpu_micros() -> u64 {
+    let stat = std::fs::read_to_string("/proc/stat").unwrap_or_default();
+    let ticks: Vec<u64> = stat.split_whitespace().skip(1).map_while(|field| field.parse().ok()).collect();
+    // user, nice, system, irq and softirq of proc(5), in ticks of 10 ms.
+    [0, 1, 2, 5, 6].iter().filter_map(|field| ticks.get(*field)).sum::<u64>() * 10_000
+}
+
+/// By how many percent the first figure of each pair exceeds the second: the geometric mean, and two standard errors to each side.
+fn difference(pairs: impl Iterator<Item = (f64, f64)>) -> Value {
+    let logs: Vec<f64> = pairs.map(|(first, second)| (first / second).ln()).collect();
+    let count = logs.len() as f64;
+    let mean = logs.iter().sum::<f64>() / count;
+    let error = (logs.iter().map(|log| (log - mean).powi(2)).sum::<f64>() / (count - 1.0) / count).sqrt();
+    let percent = |log: f64| (log.exp_m1() * 1e3).round() / 10.0;
+    json!({"mean": percent(mean), "low": percent(mean - 2.0 * error), "high": percent(mean + 2.0 * error)})
 }
 
 fn spread(sample: impl Iterator<Item = f64>) -> Value {
@@ -142,6 +176,13 @@ impl<'a> Cluster<'a> {
     async fn burst(&mut self, prefix: &str, count: usize) -> Result<Vec<f64>> {
         let latencies = self.start_pods(prefix, count).await?;
         self.delete_pods(count).await.map(|()| latencies)
+    }
+
+    /// A burst, and a pause in which the observer and the engine finish its work.
+    async fn turn(&mut self, prefix: &str, count: usize) -> Result<Vec<f64>> {
+        let latencies = self.burst(prefix, count).await?;
+        tokio::time::sleep(Duration::from_millis(500)).await;
+        Ok(latencies)
     }
 
     /// Runs a `balsa` command once the observer has caught up; returns its output and its milliseconds.
@@ -208,5 +249,16 @@ impl<'a> Cluster<'a> {
         let (table, took) = self.balsa("at", &[&revision, "--", "kubectl", "get", "pods", "--no-headers"]).await?;
         print_line(&json!({"bench": "observer", "what": "kubectl-in-the-past", "pods": table.lines().count(), "ms": took}));
         Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_difference_ignores_drift_that_both_sides_share() {
+        assert_eq!(difference([(1.1, 1.0), (5.5, 5.0)].into_iter()), json!({"mean": 10.0, "low": 10.0, "high": 10.0}));
+        assert_eq!(difference([(2.0, 1.0), (1.0, 2.0)].into_iter()), json!({"mean": 0.0, "low": -75.0, "high": 300.0}));
     }
 }

@@ -36,7 +36,7 @@ impl Cpu {
 pub struct Meter {
     system: &'static str,
     services: Vec<(String, Cpu)>,
-    /// dockerd and containerd, whichever containers they work for.
+    /// dockerd, containerd and the shims present at the start, whichever containers they work for.
     engine: Vec<Cpu>,
     data: PathBuf,
     last: Instant,
@@ -60,7 +60,8 @@ impl Meter {
     pub fn with_engine(self) -> Result<Self> {
         let pids = fs::read_dir("/proc")?.flatten().filter_map(|entry| entry.file_name().to_str()?.parse::<u32>().ok());
         let is_engine = |pid: &u32| {
-            fs::read_to_string(format!("/proc/{pid}/comm")).is_ok_and(|name| matches!(name.trim(), "dockerd" | "containerd"))
+            let name = fs::read_to_string(format!("/proc/{pid}/comm")).unwrap_or_default();
+            matches!(name.trim(), "dockerd" | "containerd" | "containerd-shim")
         };
         let engine = pids.filter(is_engine).map(Cpu::of).collect();
         Ok(Self { engine, ..self })
