@@ -35,13 +35,16 @@ const ENGINE: &str = "BALSA_TEST_ENGINE";
 /// The version whose data later ones have to open: all formats are still its own.
 const RELEASED: &str = "40bd97f";
 
+/// Modules of e2e that a full run does not repeat on etcd: they test kubectl's commands and the nodes.
+const NOT_ABOUT_THE_STORE: [&str; 5] = ["commands::", "policies::", "streams::", "troubles::", "volumes::"];
+
 /// Flags of `test`.
 #[derive(Args, Debug, Clone)]
 #[command(after_help = "Tests of one crate, without building anything else: cargo balsa test -p nodeagent [NAME]")]
 pub struct Options {
     /// Test groups; default: all but `machine`. lint: clippy and rustfmt on new files. unit: tests without a cluster. e2e: kubectl
     /// and other clients on a cluster. chaos: fault injection. pressure: eviction on a node with little memory. etcd: e2e on real
-    /// etcd members. released: data written by a released version. machine: the packages on emulated machines; takes hours.
+    /// etcd members; unless it is named, without the tests of kubectl's commands and of nodes. released: data written by a released version. machine: the packages on emulated machines; takes hours.
     #[arg(value_parser = ["lint", "unit", "e2e", "chaos", "pressure", "etcd", "released", "machine"])]
     what: Vec<String>,
     /// Keep the last test cluster running.
@@ -187,7 +190,7 @@ fn on_cluster(suite: &Suite, program: &Path, options: &Options, engine_file: Opt
         unpack_released(&layout.state_dir()?)?;
     }
     let up_options = up::Options { layout: layout.clone(), profile: Profile::Dev, no_merge: true, wait: 300 };
-    let result = up::up(&up_options).and_then(|()| run_suite(layout, program, options.only.as_deref(), engine_file));
+    let result = up::up(&up_options).and_then(|()| run_suite(layout, program, options, engine_file));
     if result.is_err() {
         save_logs(layout, suite.group);
     }
@@ -198,12 +201,15 @@ fn on_cluster(suite: &Suite, program: &Path, options: &Options, engine_file: Opt
     result.and(down::down(&wipe))
 }
 
-fn run_suite(layout: &Layout, program: &Path, only: Option<&str>, engine_file: Option<&Path>) -> Result<()> {
+fn run_suite(layout: &Layout, program: &Path, options: &Options, engine_file: Option<&Path>) -> Result<()> {
     let mut suite = Command::new(program);
-    suite.current_dir(layout::repository()?.join("tests")).arg("--test-threads=2").args(only);
+    suite.current_dir(layout::repository()?.join("tests")).arg("--test-threads=2").args(&options.only);
     if layout.etcd.is_some() {
         // These bring their own stores along: once is enough.
         suite.args(["--skip", "store_alone", "--skip", "etcdctl::commands", "--skip", "go_client"]);
+        if options.what.is_empty() {
+            suite.args(NOT_ABOUT_THE_STORE.iter().flat_map(|module| ["--skip", module]));
+        }
     }
     suite.env("GOFLAGS", test_builds::go_flags());
     suite.env("BALSA_TEST_STATE", layout.state_dir()?);

@@ -35,7 +35,9 @@ pub fn unit_tests() -> Command {
 /// Fills the build caches of the third-party clients. Failures are left to their tests, which build them too.
 pub fn clients() -> Result<()> {
     let root = layout::repository()?;
-    for (folder, package) in [("etcd-client-go", "."), ("kubernetes-client-go", "."), ("helm", "helm.sh/helm/v4/cmd/helm")] {
+    for (folder, package) in
+        [("etcd-client-go", "."), ("kubernetes-client-go", "."), ("kubernetes-client-go", "helm.sh/helm/v4/cmd/helm")]
+    {
         let mut go = Command::new("go");
         go.args(["build", "-o", "/dev/null", package]).env("GOFLAGS", go_flags()).current_dir(root.join("tests").join(folder));
         run::output(&mut go).ok();

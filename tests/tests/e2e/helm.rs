@@ -1,5 +1,5 @@
-//! Helm, built from its own module, with a chart that has one of everything: a definition of a custom resource, hooks,
-//! a test. It runs where Go is on PATH, else the test says that it did not run.
+//! Helm, built as a tool of the client-go program's module so that client-go compiles once, with a chart that has one of
+//! everything: a definition of a custom resource, hooks, a test. It runs where Go is on PATH, else the test says that it did not run.
 
 use std::path::PathBuf;
 use std::process::Command;
@@ -18,7 +18,7 @@ fn program() -> Option<PathBuf> {
     let ours = std::env::var_os("CARGO_TARGET_DIR").map_or_else(|| repository().join("target"), PathBuf::from);
     let program = ours.join("helm/helm");
     let mut build = Command::new(go);
-    let said = run(build.arg("build").arg("-o").arg(&program).arg("helm.sh/helm/v4/cmd/helm").current_dir(repository().join("tests/helm")));
+    let said = run(build.arg("build").arg("-o").arg(&program).arg("helm.sh/helm/v4/cmd/helm").current_dir(repository().join("tests/kubernetes-client-go")));
     if cannot_fetch(&said) {
         return None;
     }
