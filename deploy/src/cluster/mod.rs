@@ -41,8 +41,8 @@ pub fn start(engine: &Engine, layout: &Layout) -> Result<usize> {
     let changes = plan::plan(&wanted, &present);
     let made = changes.iter().filter(|change| matches!(change, Change::Create(_))).count();
     engine.call("cannot start the containers", async |api| {
-        let remove = |id: String| async move { stop_and_remove(api, &id).await };
-        try_join_all(changes.iter().filter_map(Change::removed).map(remove)).await?;
+        let removed: Vec<String> = changes.iter().filter_map(Change::removed).collect();
+        remove_in_order(api, present.iter().filter(|container| removed.contains(&container.id))).await?;
         let create = |wanted: &Wanted| {
             let options = CreateContainerOptionsBuilder::default().name(&wanted.name).build();
             let body = wanted.body.clone();
@@ -79,10 +79,18 @@ pub fn stop(engine: &Engine, layout: &Layout) -> Result<()> {
     let present = present(engine, layout)?;
     let network = body::network(layout);
     engine.call("cannot stop the containers", async |api| {
-        let all = join_all(present.iter().map(|container| stop_and_remove(api, &container.id))).await;
-        all.into_iter().collect::<Result<Vec<()>, _>>()?;
+        remove_in_order(api, present.iter()).await?;
         ignore_missing(api.remove_network(&network).await)
     })
+}
+
+/// Goes on after an error, and returns the first.
+async fn remove_in_order(api: &bollard::Docker, containers: impl Iterator<Item = &Present>) -> Result<(), EngineError> {
+    let mut results = Vec::new();
+    for wave in plan::stop_waves(containers) {
+        results.extend(join_all(wave.iter().map(|container| stop_and_remove(api, &container.id))).await);
+    }
+    results.into_iter().collect()
 }
 
 async fn stop_and_remove(api: &bollard::Docker, id: &str) -> Result<(), EngineError> {

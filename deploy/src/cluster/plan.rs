@@ -57,6 +57,24 @@ impl Change {
     }
 }
 
+/// The order of stopping: clients before the services that they call; the containers of one wave stop together.
+///
+/// A client that outlives its service keeps looking up its name, and Docker 20.10 can deadlock when its DNS server answers
+/// while a container leaves the network. Leaders also need the API server to release their Leases.
+pub fn stop_waves<'p>(containers: impl Iterator<Item = &'p Present>) -> [Vec<&'p Present>; 3] {
+    let mut waves: [Vec<&Present>; 3] = Default::default();
+    for container in containers {
+        let role = container.name.rsplit('-').next().unwrap_or_default().trim_end_matches(|last: char| last.is_ascii_digit());
+        let wave = match role {
+            "store" | "observer" => 2,
+            "apiserver" | "net" => 1,
+            _ => 0,
+        };
+        waves[wave].push(container);
+    }
+    waves
+}
+
 /// From what is there to what is wanted. A container that has not changed is left alone.
 pub fn plan(wanted: &[Wanted], present: &[Present]) -> Vec<Change> {
     let same = |wanted: &Wanted| present.iter().find(|there| there.name == wanted.name && there.config == wanted.config);
@@ -73,6 +91,15 @@ pub fn plan(wanted: &[Wanted], present: &[Present]) -> Vec<Change> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn clients_stop_before_their_services() {
+        let names = ["store1", "observer", "apiserver2", "node1-net", "node1", "scheduler2", "controllers1"];
+        let all =
+            names.map(|name| Present { id: name.to_owned(), name: format!("a-store-{name}"), config: String::new(), runs: true });
+        let waves = stop_waves(all.iter()).map(|wave| wave.iter().map(|one| one.id.as_str()).collect::<Vec<_>>().join(" "));
+        assert_eq!(waves, ["node1 scheduler2 controllers1", "apiserver2 node1-net", "store1 observer"]);
+    }
 
     fn wanted(name: &str, config: &str) -> Wanted {
         Wanted { name: name.to_owned(), config: config.to_owned(), body: ContainerCreateBody::default() }
