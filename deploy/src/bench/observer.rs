@@ -15,6 +15,7 @@ use crate::layout::Layout;
 use crate::{down, engine, http, pki, run, up};
 
 const PODS: &str = "/api/v1/namespaces/default/pods";
+const REPLICA_SETS: &str = "/apis/apps/v1/namespaces/default/replicasets";
 const EVENT_TIMEOUT: Duration = Duration::from_secs(120);
 /// Pods whose story is compared with a client's clock.
 const STORIES: usize = 15;
@@ -55,6 +56,7 @@ async fn compare([on, off]: &[Layout; 2], pods: usize, rounds: u32) -> Result<()
         cluster.burst("warm-up", 6).await?;
     }
     clusters[0].stories().await?;
+    clusters[0].stories_of_replicas().await?;
     let services = [memory::processes(on)?, memory::processes(off)?];
     let services_cpu = || services.each_ref().map(|side| side.iter().map(|(_, pid)| cpu_micros(*pid)).sum::<u64>());
     let (observer_before, services_before, machine_before) = (cpu_micros(process), services_cpu(), machine_cpu_micros());
@@ -128,6 +130,10 @@ fn pod(name: &str) -> Value {
     json!({"metadata": {"name": name}, "spec": {"terminationGracePeriodSeconds": 1, "containers": [container]}})
 }
 
+fn is_ready(event: &Value) -> bool {
+    event["object"]["status"]["containerStatuses"][0]["ready"] == true
+}
+
 fn millis(since: Instant) -> f64 {
     since.elapsed().as_secs_f64() * 1e3
 }
@@ -165,7 +171,7 @@ impl<'a> Cluster<'a> {
         for body in bodies {
             self.client.done("POST", PODS, Some(body)).await?;
         }
-        self.await_pods(count, started, |event| event["object"]["status"]["containerStatuses"][0]["ready"] == true).await
+        self.await_pods(count, started, is_ready).await
     }
 
     async fn delete_pods(&mut self, count: usize) -> Result<()> {
@@ -195,22 +201,50 @@ impl<'a> Cluster<'a> {
         Ok((output, millis(started)))
     }
 
+    /// Of a pod's story: its milliseconds, the percentage in named steps, and how many processes those belong to.
+    async fn story(&self, pod: &str) -> Result<[f64; 3]> {
+        let story: Value = serde_json::from_str(&self.balsa("story", &[pod, "-o", "json"]).await?.0)?;
+        let mut by_process: BTreeMap<&str, f64> = BTreeMap::new();
+        for segment in story["segments"].as_array().into_iter().flatten() {
+            let took_ms = segment["took_us"].as_f64().unwrap_or_default() / 1e3;
+            *by_process.entry(segment["process"].as_str().unwrap_or_default()).or_default() += took_ms;
+        }
+        let total: f64 = by_process.values().sum();
+        let unnamed = by_process.remove("").unwrap_or_default();
+        Ok([total, 100.0 - 100.0 * unnamed / total, by_process.len() as f64])
+    }
+
+    /// Stories of pods that a controller creates, one at a time.
+    async fn stories_of_replicas(&mut self) -> Result<()> {
+        let labels = json!({"app": "story"});
+        let template = json!({"metadata": {"labels": labels}, "spec": pod("")["spec"]});
+        let spec = json!({"replicas": 0, "selector": {"matchLabels": labels}, "template": template});
+        self.client.done("POST", REPLICA_SETS, Some(json!({"metadata": {"name": "story"}, "spec": spec}).to_string())).await?;
+        let (set, mut figures) = (format!("{REPLICA_SETS}/story"), Vec::new());
+        for replicas in 1..=STORIES {
+            self.client.done("PATCH", &set, Some(json!({"spec": {"replicas": replicas}}).to_string())).await?;
+            self.await_pods(1, Instant::now(), is_ready).await?;
+        }
+        let list: Value = serde_json::from_slice(&self.client.done("GET", PODS, None).await?)?;
+        for pod in list["items"].as_array().into_iter().flatten() {
+            figures.push(self.story(balsa_api::cursor::text(pod, "metadata.name")).await?);
+        }
+        let column = |index: usize| spread(figures.iter().map(|row| row[index]));
+        print_line(&json!({
+            "bench": "observer", "what": "story-of-a-replica", "pods": STORIES, "in_named_steps_percent": column(1), "processes": column(2),
+        }));
+        self.client.done("DELETE", &set, None).await?;
+        self.await_pods(STORIES, Instant::now(), |event| event["type"] == "DELETED").await.map(drop)
+    }
+
     /// The story of a pod's start beside what the client that created it measured.
     async fn stories(&mut self) -> Result<()> {
         let mut figures = Vec::new();
         for number in 0..STORIES {
             let client_ms: f64 = self.start_pods(&format!("story-{number}"), 1).await?.iter().sum();
-            let story: Value =
-                serde_json::from_str(&self.balsa("story", &[&format!("story-{number}-0"), "-o", "json"]).await?.0)?;
-            let mut by_process: BTreeMap<&str, f64> = BTreeMap::new();
-            for segment in story["segments"].as_array().into_iter().flatten() {
-                let took_ms = segment["took_us"].as_f64().unwrap_or_default() / 1e3;
-                *by_process.entry(segment["process"].as_str().unwrap_or_default()).or_default() += took_ms;
-            }
-            let total: f64 = by_process.values().sum();
-            let unnamed = by_process.remove("").unwrap_or_default();
+            let [total, named, processes] = self.story(&format!("story-{number}-0")).await?;
             let error = 100.0 * (client_ms - total).abs() / client_ms;
-            figures.push([client_ms, error, 100.0 - 100.0 * unnamed / total, by_process.len() as f64]);
+            figures.push([client_ms, error, named, processes]);
         }
         let column = |index: usize| spread(figures.iter().map(|row| row[index]));
         print_line(&json!({
