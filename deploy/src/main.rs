@@ -24,6 +24,7 @@ mod kubeconfig;
 mod layout;
 mod lint;
 mod machine;
+mod notices;
 mod package;
 mod peers;
 mod pki;

@@ -11,7 +11,7 @@ use crate::build::Profile;
 use crate::images::{Builder, architecture, gzip, hex};
 use crate::services::SERVICES;
 use crate::tools::{Tools, carrying, own_program};
-use crate::{command, layout};
+use crate::{command, layout, notices};
 
 /// Version of this program.
 const VERSION: &str = env!("CARGO_PKG_VERSION");
@@ -59,6 +59,8 @@ type Documents = Vec<(String, Vec<u8>)>;
 fn documents(root: &Path, tools: &Tools) -> Result<Documents> {
     let read = |name: &str| fs::read(root.join(name)).with_context(|| name.to_owned());
     let mut all = vec![("README.md".to_owned(), read("README.md")?), ("INSTALL.md".to_owned(), read("docs/INSTALL.md")?)];
+    all.push(("LICENSE".to_owned(), read("LICENSE")?));
+    all.push(("third-party/rust-crates".to_owned(), notices::rust_crates()?.into_bytes()));
     all.extend(tools.notices().map(|(package, text)| (format!("third-party/{package}"), text.to_vec())));
     Ok(all)
 }
