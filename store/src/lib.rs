@@ -27,6 +27,7 @@ pub mod ledger;
 pub mod member;
 pub mod metrics;
 pub mod mvcc;
+mod ping_ack;
 mod planted;
 pub mod process;
 pub mod raft;

@@ -13,6 +13,7 @@ use balsa_proto::etcd::etcdserverpb::{
 use balsa_proto::etcd::v3electionpb::election_server::ElectionServer;
 use balsa_proto::etcd::v3lockpb::lock_server::LockServer;
 use balsa_proto::raft::raft_server::RaftServer;
+use futures::TryStreamExt as _;
 use prometheus_client::registry::Registry;
 use tokio::net::TcpListener;
 use tokio_rustls::TlsAcceptor;
@@ -23,6 +24,7 @@ use tonic::transport::server::TcpIncoming;
 
 use crate::grpc::Service;
 use crate::http;
+use crate::ping_ack::DelayedPingAck;
 use crate::raft::network::MAX_MESSAGE;
 use crate::raft::server::PeerService;
 use crate::replica::Replica;
@@ -83,11 +85,12 @@ pub(crate) async fn serve_clients(
     let until = graceful(stop.clone());
     let serving = async {
         match identity {
-            None => router.serve_with_incoming_shutdown(incoming(listener), until).await,
+            None => router.serve_with_incoming_shutdown(incoming(listener).map_ok(DelayedPingAck::new), until).await,
             Some(identity) => {
                 let config = identity.rustls_server(ClientCertificate::Required, &[b"h2", b"http/1.1"]);
                 let acceptor = TlsAcceptor::from(config.map_err(|error| anyhow::anyhow!("{error}"))?);
-                router.serve_with_incoming_shutdown(accept::accepted(listener, acceptor, stop.clone()), until).await
+                let connections = accept::accepted(listener, acceptor, stop.clone()).map_ok(DelayedPingAck::new);
+                router.serve_with_incoming_shutdown(connections, until).await
             }
         }
         .context("the client port failed")
