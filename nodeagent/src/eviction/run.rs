@@ -88,10 +88,12 @@ impl<S: Senses, H: Hands> Evictor<S, H> {
     /// Works until `stop`.
     pub async fn run(mut self, stop: CancellationToken) {
         let mut next = Instant::now();
+        // Stays set, so that one failed reading does not delay the next by a whole round.
+        let mut has_limit = false;
         loop {
             let due = Instant::now() >= next;
             let memory = self.senses.memory().await;
-            let has_limit = memory.is_some();
+            has_limit |= memory.is_some();
             if due || memory.is_some_and(|memory| self.is_low(memory)) {
                 self.round().await;
                 next = Instant::now() + ROUND;
