@@ -1,5 +1,5 @@
 //! Gives disk space back: cuts the Raft log by bytes, rewrites a small state after much of it was compacted away, and replaces a
-//! snapshot whose files the state no longer shares.
+//! snapshot that pins obsolete table files.
 //!
 //! Each member decides for itself. Cutting the log by entries (`--snapshot-count`) is left to consensus.
 
