@@ -45,7 +45,7 @@ const MAX_STREAMS: u32 = 1000;
 pub async fn run(config: Config, stop: CancellationToken) -> anyhow::Result<()> {
     let identity = config.tls.as_ref().map(|files| files.load()).transpose()?;
     config.check(identity.is_some())?;
-    config.memory.profile.set_huge_pages();
+    config.memory.profile.tune_allocators();
     balsa_process::steps::start(&config.steps, &config.name, identity.as_ref(), stop.clone())?;
     let api = Arc::new(api(&config, store(&config, identity.as_ref())?)?);
     let proxy = FrontProxy::load(&config.requestheader)?;

@@ -45,7 +45,7 @@ use clap::{CommandFactory as _, FromArgMatches as _, Parser, Subcommand};
 
 /// Many small, short-lived allocations on many threads are what the services spend their time on.
 #[global_allocator]
-static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+static ALLOCATOR: balsa_process::allocator::Allocator = balsa_process::allocator::Allocator;
 
 /// A light Kubernetes on a Raft: start, inspect, fault-test and stop a cluster on this machine.
 #[derive(Parser)]

@@ -5,6 +5,7 @@
 
 #![deny(unsafe_code)]
 
+pub mod allocator;
 pub mod accept;
 pub mod backoff;
 pub mod clock;

@@ -1,27 +1,32 @@
 //! Keeps a process's resident memory close to what it uses, and the flag that trades memory for speed.
 //!
-//! Rust code allocates from mimalloc, RocksDB from the C library. Both return freed pages only during later calls, so a
-//! process that becomes idle after a burst would stay at its peak.
+//! Small blocks come from mimalloc, large ones and RocksDB's from the C library. Both return freed pages only during later
+//! calls, so a process that becomes idle after a burst would stay at its peak.
 
 #![allow(unsafe_code, reason = "the allocators have no safe interface for returning pages")]
 
 use std::cell::Cell;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 // Links the library that defines `mi_collect`.
 use mimalloc as _;
 
-const RELEASE_EVERY: Duration = Duration::from_secs(5);
+/// How often a busy process of the profile `small` returns free pages.
+const RELEASE_EVERY: Duration = Duration::from_secs(1);
+/// How often other processes check whether they were busy, and then return them.
+const IDLE_CHECK_EVERY: Duration = Duration::from_secs(5);
 /// A release costs page faults afterwards, so an idle process does one only this often.
 const IDLE_RELEASE_EVERY: Duration = Duration::from_secs(60);
-/// A process counts as idle below this CPU time in a period.
-const IDLE_CPU: Duration = Duration::from_millis(50);
+/// A process counts as idle while its CPU time is below the elapsed time divided by this.
+const IDLE_DIVISOR: u32 = 100;
 /// Most worker threads without the profile `server`. Each has a heap of its own.
 const MAX_WORKERS: usize = 4;
 
 /// Counts the periods; each thread collects its own heap once in each.
 static PERIOD: AtomicU64 = AtomicU64::new(0);
+/// Whether the process has the profile `small`.
+static IS_SMALL: AtomicBool = AtomicBool::new(true);
 
 // SAFETY: these are the signatures of mimalloc.h and malloc.h. Both functions are thread-safe and take no pointers.
 unsafe extern "C" {
@@ -67,22 +72,19 @@ impl Profile {
         }
     }
 
-    /// Allows or forbids transparent huge pages for this process. With them one live byte keeps 2 MiB resident.
-    pub fn set_huge_pages(self) {
+    /// Sets how much free memory this process may keep resident.
+    pub fn tune_allocators(self) {
+        IS_SMALL.store(self == Self::Small, Ordering::Relaxed);
+        // By default glibc raises these up to 32 and 64 MiB, and `malloc_trim` does not shorten the heaps of other threads.
+        #[cfg(target_env = "gnu")]
+        for threshold in [nix::libc::M_MMAP_THRESHOLD, nix::libc::M_TRIM_THRESHOLD] {
+            // SAFETY: `mallopt` takes two integers and changes a setting under the allocator's lock.
+            unsafe { nix::libc::mallopt(threshold, if self == Self::Small { 1 << 20 } else { 32 << 20 }) };
+        }
+        // With transparent huge pages one live byte keeps 2 MiB resident.
         if let Err(error) = nix::sys::prctl::set_thp_disable(self == Self::Small) {
             tracing::debug!(%error, "cannot switch transparent huge pages");
         }
-    }
-}
-
-/// Sets the allocators up for a small footprint. Called before the runtime's threads start.
-pub(crate) fn init() {
-    Profile::Small.set_huge_pages();
-    // By default glibc raises these up to 32 and 64 MiB, and `malloc_trim` does not shorten the heaps of other threads.
-    #[cfg(target_env = "gnu")]
-    for threshold in [nix::libc::M_MMAP_THRESHOLD, nix::libc::M_TRIM_THRESHOLD] {
-        // SAFETY: `mallopt` takes two integers and changes a setting under the allocator's lock.
-        unsafe { nix::libc::mallopt(threshold, 1 << 20) };
     }
 }
 
@@ -108,9 +110,10 @@ fn cpu_time() -> Duration {
 pub(crate) async fn release_periodically() -> std::convert::Infallible {
     let (mut released, mut cpu, mut was_busy) = (Instant::now(), Duration::ZERO, true);
     loop {
-        tokio::time::sleep(RELEASE_EVERY).await;
+        let period = if was_busy && IS_SMALL.load(Ordering::Relaxed) { RELEASE_EVERY } else { IDLE_CHECK_EVERY };
+        tokio::time::sleep(period).await;
         let before = std::mem::replace(&mut cpu, cpu_time());
-        let is_busy = cpu.saturating_sub(before) >= IDLE_CPU;
+        let is_busy = cpu.saturating_sub(before) >= period / IDLE_DIVISOR;
         // Once more after a burst: its last buffers are freed when it has ended.
         if !std::mem::replace(&mut was_busy, is_busy) && !is_busy && released.elapsed() < IDLE_RELEASE_EVERY {
             continue;

@@ -58,7 +58,7 @@ pub fn until_signal_with_workers<F>(workers: usize, run: impl FnOnce(Cancellatio
 where
     F: Future<Output = anyhow::Result<()>>,
 {
-    memory::init();
+    memory::Profile::Small.tune_allocators();
     let mut builder = tokio::runtime::Builder::new_multi_thread();
     if std::env::var_os("TOKIO_WORKER_THREADS").is_none() {
         builder.worker_threads(workers);

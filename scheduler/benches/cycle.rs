@@ -18,7 +18,7 @@ use serde_json::{Value, json};
 
 /// As in the process.
 #[global_allocator]
-static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+static ALLOCATOR: balsa_process::allocator::Allocator = balsa_process::allocator::Allocator;
 
 const SIZES: [usize; 5] = [100, 500, 1_000, 5_000, 15_000];
 const PODS: usize = 5_000;

@@ -63,7 +63,7 @@ pub async fn run(config: Config, stop: CancellationToken) -> anyhow::Result<()> 
             );
         }
     }
-    config.memory.profile.set_huge_pages();
+    config.memory.profile.tune_allocators();
     steps::start(&config.steps, &config.name, tls.as_ref(), stop.clone())?;
     let client = Client::new(ClientConfig {
         apiservers: config.apiservers.clone(),

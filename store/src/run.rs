@@ -75,7 +75,7 @@ async fn assemble(config: Config, stop: CancellationToken) -> anyhow::Result<Han
     let signer = jwt::of_flag(&config.auth_token)?;
     let stop = stop.child_token();
     let identity = config.tls.as_ref().map(|files| files.load()).transpose()?;
-    config.memory.profile.set_huge_pages();
+    config.memory.profile.tune_allocators();
     balsa_process::steps::start(&config.steps, &config.name, identity.as_ref(), stop.clone())?;
     let Identity { id, cluster_id, members, begins } = member::identify(&config, identity.as_ref()).await?;
     let client = observe::bind(config.listen_client).await?;
