@@ -19,6 +19,7 @@ use super::negotiate::Form;
 use super::view::Shown;
 use crate::pipeline::Api;
 use crate::pipeline::read::Version;
+use crate::watch_cache::replay::Replay;
 use crate::watch_cache::selection::Selection;
 use crate::watch_cache::watcher::{Notice, Start, Watcher};
 
@@ -104,7 +105,7 @@ impl Api {
             0 => default_timeout(),
             seconds => Duration::from_secs(seconds),
         };
-        let source = (self.cache(&**kind)?, self.lens(kind));
+        let source = (self.cache(&**kind)?, self.lens(kind), Replay::new(self.store.clone(), &**kind));
         Watcher::start(source, selection, start, query.bookmarks, timeout).await
     }
 }

@@ -131,7 +131,8 @@ async fn follow(caches: &Caches, store: &dyn Store, revision: u64) {
     }
 }
 
-fn cached(cache: &ResourceCache, entry: &Entry) -> Result<Object, StoreError> {
+/// A stored value as this cache holds it.
+pub(super) fn cached(cache: &ResourceCache, entry: &Entry) -> Result<Object, StoreError> {
     match cache.kind {
         Some(kind) => Object::from_entry(kind, entry),
         None => Object::as_stored(entry),

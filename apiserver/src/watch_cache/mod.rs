@@ -2,12 +2,13 @@
 //!
 //! One watch on the whole key space feeds all resources ([`feed`]), so that all of them are complete up to one
 //! common revision. Objects are decoded once, for their labels and selectable fields, and encoded once. A watcher
-//! holds no queue: it reads the shared window from its own position, and is cut off when that has fallen out.
+//! holds no queue: it reads the shared window from its own position, and older events from the store ([`replay`]).
 
 pub mod buckets;
 pub mod changes;
 pub mod feed;
 pub mod object;
+pub mod replay;
 pub mod retention;
 pub mod selection;
 pub mod watcher;
@@ -138,6 +139,11 @@ impl ResourceCache {
         Ok((events, reached))
     }
 
+    fn is_replayable(&self, revision: u64, generation: u64) -> bool {
+        let state = self.state.read();
+        state.generation == generation && state.window.is_replayable(revision)
+    }
+
     /// What wakes a watch for this key.
     fn enter(&self, key: &Key) -> watch::Receiver<u64> {
         let mut state = self.state.write();
@@ -180,17 +186,12 @@ impl ResourceCache {
     fn apply(&self, place: String, object: Option<Object>, revision: u64) {
         let mut guard = self.state.write();
         let state = &mut *guard;
-        let event = match object {
-            Some(object) => {
-                let object = Arc::new(object);
-                let previous = state.objects.insert(place, object.clone());
-                Event { revision, object, previous, deleted: false }
-            }
-            None => {
-                let Some(previous) = state.objects.remove(&place) else { return };
-                Event { revision, object: Arc::new(previous.at(revision)), previous: Some(previous), deleted: true }
-            }
+        let object = object.map(Arc::new);
+        let previous = match &object {
+            Some(object) => state.objects.insert(place, object.clone()),
+            None => state.objects.remove(&place),
         };
+        let Some(event) = Event::new(revision, previous, object) else { return };
         state.live_bytes += if event.deleted { 0 } else { event.object.json.len() };
         state.live_bytes -= event.previous.as_ref().map_or(0, |previous| previous.json.len());
         let event = Arc::new(event);

@@ -1,7 +1,7 @@
 //! Drops old events from the watch windows, so that memory follows the objects that exist and not their history.
 //!
-//! Recent events are limited by their number only: a burst of large objects must not cut off watchers that keep up. A watch
-//! from a revision that was dropped gets 410 and lists again.
+//! Recent events are limited by their number only: watchers that keep up never wait for the store. A watch from a revision
+//! that was dropped reads the gap from there; see [`super::replay`].
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -20,7 +20,7 @@ const OLD: usize = 40;
 /// large as the resource's objects (`live`): for a lagging watcher it is cheaper than a new list.
 fn limits(profile: Profile, live: usize) -> [(usize, usize); 2] {
     match profile {
-        Profile::Small => [(1, live.max(2 << 20)), (OLD, 512 << 10)],
+        Profile::Small => [(1, live.max(128 << 10)), (OLD, 128 << 10)],
         Profile::Server => [(5, 1 << 30), (OLD, 64 << 20)],
     }
 }

@@ -10,6 +10,7 @@ use tokio::time::{Instant, Sleep};
 
 use super::buckets::Key;
 use super::object::Object;
+use super::replay::Replay;
 use super::selection::Selection;
 use super::window::{Event, TooOld};
 use super::{ResourceCache, select_namespace};
@@ -90,6 +91,7 @@ impl Drop for Entered {
 /// A running watch.
 pub struct Watcher {
     cache: Arc<ResourceCache>,
+    replay: Replay,
     /// `None`: every event wakes it.
     entered: Option<Entered>,
     /// How a custom resource's objects are shown.
@@ -111,7 +113,7 @@ pub struct Watcher {
 impl Watcher {
     /// Begins a watch; the first notices come with it.
     pub async fn start(
-        (cache, lens): (Arc<ResourceCache>, Option<Lens>),
+        (cache, lens, replay): (Arc<ResourceCache>, Option<Lens>, Replay),
         selection: Selection,
         start: Start,
         bookmarks: bool,
@@ -127,6 +129,7 @@ impl Watcher {
         let definitions = lens.as_ref().and_then(|lens| lens.kinds.definitions()).map(|cache| cache.subscribe());
         let mut watcher = Self {
             lens,
+            replay,
             definitions,
             changed,
             progress,
@@ -185,6 +188,14 @@ impl Watcher {
         Ok(out)
     }
 
+    /// The next events from the store, where the window has dropped them to save memory.
+    async fn replayed(&self) -> Option<(Vec<Arc<Event>>, u64)> {
+        if !self.cache.is_replayable(self.position, self.generation) {
+            return None;
+        }
+        self.replay.after(&self.cache, &self.selection.namespace, self.position).await
+    }
+
     /// Waits for the next notices. After `TooOld` or `End` the watch is over.
     pub async fn next(&mut self) -> Vec<Notice> {
         loop {
@@ -197,7 +208,15 @@ impl Watcher {
             let key = self.entered.as_ref().map(|entered| &entered.key);
             let (events, reached) = match self.cache.events_for(key, self.position, self.generation, BATCH) {
                 Ok(found) => found,
-                Err(TooOld { oldest }) => return vec![Notice::TooOld { at: self.position, oldest }],
+                // Boxed, so that the many watches that never get here stay small.
+                Err(TooOld { oldest }) => match Box::pin(self.replayed()).await {
+                    Some((events, reached)) if events.is_empty() => {
+                        self.position = reached;
+                        continue;
+                    }
+                    Some(found) => found,
+                    None => return vec![Notice::TooOld { at: self.position, oldest }],
+                },
             };
             if events.is_empty() {
                 // A watch in the future stays there.

@@ -19,6 +19,13 @@ pub struct Event {
 }
 
 impl Event {
+    /// The change from `previous` to `object`; `None` if both are absent.
+    pub fn new(revision: u64, previous: Option<Arc<Object>>, object: Option<Arc<Object>>) -> Option<Self> {
+        let deleted = object.is_none();
+        let object = object.or_else(|| Some(Arc::new(previous.as_ref()?.at(revision))))?;
+        Some(Self { revision, object, previous, deleted })
+    }
+
     /// Roughly the bytes that it keeps alive. A deletion holds the last state twice.
     fn weight(&self) -> usize {
         const OVERHEAD: usize = 512;
@@ -43,18 +50,21 @@ pub struct Window {
     bytes: usize,
     /// Every event after this revision is in `events`.
     complete_after: u64,
+    /// Events after this revision were dropped only by [`Self::trim`].
+    replayable_after: u64,
 }
 
 impl Window {
     /// A window that begins at `revision`: nothing before can be watched.
     pub fn new(capacity: usize, revision: u64) -> Self {
-        Self { events: VecDeque::new(), capacity, bytes: 0, complete_after: revision }
+        Self { events: VecDeque::new(), capacity, bytes: 0, complete_after: revision, replayable_after: revision }
     }
 
     /// Adds the newest event; the oldest goes when there is no room.
     pub fn push(&mut self, event: Arc<Event>) {
         if self.events.len() >= self.capacity {
             self.drop_oldest();
+            self.replayable_after = self.complete_after;
         }
         self.bytes += event.weight();
         self.events.push_back(event);
@@ -79,6 +89,11 @@ impl Window {
     /// Nothing after this revision is missing.
     pub fn complete_after(&self) -> u64 {
         self.complete_after
+    }
+
+    /// Whether a watch at `revision` is in reach but for [`Self::trim`]. For one that is further behind a list is cheaper.
+    pub fn is_replayable(&self, revision: u64) -> bool {
+        revision >= self.replayable_after
     }
 
     /// The events of one revision; none if there were none, or if they are no longer here.
