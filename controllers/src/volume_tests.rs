@@ -278,3 +278,24 @@ async fn an_ephemeral_volume_takes_its_name_once_it_is_free() {
     api.until("its own claim is made", owned).await;
     leading.end().await;
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_volume_attributes_class_stays_while_a_claim_names_it() {
+    use k8s_openapi::api::storage::v1::VolumeAttributesClass as Class;
+    let api = FakeApi::start().await;
+    api.put(&namespace("default"));
+    let mut user = claim("data", "");
+    user.spec.as_mut().unwrap().volume_attributes_class_name = Some("used".to_owned());
+    api.put(&user);
+    let leading = Leading::start(&api, "1h");
+    for name in ["used", "unused"] {
+        api.put::<Class>(&typed(json!({"metadata": {"name": name}, "driverName": "d"})));
+        api.until("the class gets its finalizer", |api| api.get::<Class>("", name)?.metadata.finalizers).await;
+        api.client("kubectl").delete::<Class>("", name, DeleteOptions::default(), &Cause::new("test")).await.unwrap();
+    }
+    api.until("the unused class is gone", |api| api.get::<Class>("", "unused").is_none().then_some(())).await;
+    assert!(api.get::<Class>("", "used").is_some());
+    api.remove::<PersistentVolumeClaim>("default", "data");
+    api.until("the class goes with its last claim", |api| api.list::<Class>().is_empty().then_some(())).await;
+    leading.end().await;
+}

@@ -1,5 +1,5 @@
-//! StorageObjectInUseProtection: new claims and volumes get the finalizer that keeps them while they are in use. The
-//! controllers take it away. Pure.
+//! StorageObjectInUseProtection: new claims, volumes and VolumeAttributesClasses get the finalizer that keeps them while
+//! they are in use. The controllers take it away. Pure.
 
 use serde_json::Value;
 
@@ -11,10 +11,13 @@ pub fn admit(review: &Review<'_>, object: &mut Value) {
     if review.operation != Operation::Create {
         return;
     }
+    let names = review.target.kind.names();
     let finalizer = if review.is("persistentvolumeclaims") {
         "kubernetes.io/pvc-protection"
     } else if review.is("persistentvolumes") {
         "kubernetes.io/pv-protection"
+    } else if (names.group, names.plural) == ("storage.k8s.io", "volumeattributesclasses") {
+        "kubernetes.io/vac-protection"
     } else {
         return;
     };

@@ -16,7 +16,7 @@ use k8s_openapi::api::discovery::v1::EndpointSlice;
 use k8s_openapi::api::networking::v1::{Ingress, IngressClass};
 use k8s_openapi::api::policy::v1::PodDisruptionBudget;
 use k8s_openapi::api::rbac::v1::ClusterRole;
-use k8s_openapi::api::storage::v1::{CSIDriver, CSINode, StorageClass, VolumeAttachment};
+use k8s_openapi::api::storage::v1::{CSIDriver, CSINode, StorageClass, VolumeAttachment, VolumeAttributesClass};
 use k8s_openapi::jiff::Timestamp;
 use tokio_util::sync::CancellationToken;
 
@@ -120,6 +120,8 @@ pub struct Context {
     pub volumes: Informer<PersistentVolume>,
     /// All StorageClasses.
     pub storage_classes: Informer<StorageClass>,
+    /// All VolumeAttributesClasses.
+    pub attributes_classes: Informer<VolumeAttributesClass>,
     /// All CSINodes.
     pub csi_nodes: Informer<CSINode>,
     /// All CSIDrivers.
@@ -180,6 +182,7 @@ impl Context {
             volume_claims: Informer::start_indexed(client.clone(), Scope::all(), claim_index, stop.clone()),
             volumes: Informer::start_indexed(client.clone(), Scope::all(), volume_index, stop.clone()),
             storage_classes: Informer::start(client.clone(), Scope::all(), stop.clone()),
+            attributes_classes: Informer::start(client.clone(), Scope::all(), stop.clone()),
             csi_nodes: Informer::start(client.clone(), Scope::all(), stop.clone()),
             csi_drivers: Informer::start(client.clone(), Scope::all(), stop.clone()),
             volume_attachments: Informer::start(client.clone(), Scope::all(), stop.clone()),

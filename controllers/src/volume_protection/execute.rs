@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use balsa_client::informer::Change;
 use balsa_client::{Error, ListParams, Object, Patch};
-use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod};
+use k8s_openapi::api::core::v1::{PersistentVolume, PersistentVolumeClaim, Pod};
 use serde_json::json;
 use tokio_util::sync::CancellationToken;
 
@@ -23,6 +23,8 @@ pub enum Key {
     Claim(String, String),
     /// A volume.
     Volume(String),
+    /// A VolumeAttributesClass.
+    Class(String),
 }
 
 impl fmt::Display for Key {
@@ -30,11 +32,12 @@ impl fmt::Display for Key {
         match self {
             Self::Claim(namespace, name) => write!(f, "claim {namespace}/{name}"),
             Self::Volume(name) => write!(f, "volume {name}"),
+            Self::Class(name) => write!(f, "volume attributes class {name}"),
         }
     }
 }
 
-/// The controller of both finalizers.
+/// The controller of the finalizers.
 pub struct VolumeProtection {
     context: Context,
 }
@@ -48,6 +51,7 @@ impl VolumeProtection {
                 context.pods.synced().await;
                 context.volume_claims.synced().await;
                 context.volumes.synced().await;
+                context.attributes_classes.synced().await;
             } => {}
         }
         let controller = Arc::new(Self { context: context.clone() });
@@ -60,6 +64,17 @@ impl VolumeProtection {
         workers.feed(&context.volumes, |change| {
             let volume = change.new.as_ref().filter(|volume| plan::plan(&volume.metadata, plan::VOLUME, false) != Step::Keep);
             volume.and_then(|volume| volume.metadata.name.clone()).map(Key::Volume).into_iter().collect()
+        });
+        workers.feed(&context.attributes_classes, |change| {
+            change.new.iter().filter_map(|class| class.metadata.name.clone()).map(Key::Class).collect()
+        });
+        // Any class that the old state named may be free now.
+        let class = |name: &str| Key::Class(name.to_owned());
+        workers.feed(&context.volume_claims, move |change| {
+            change.old.iter().flat_map(|claim| plan::classes_of_claim(claim)).map(class).collect()
+        });
+        workers.feed(&context.volumes, move |change| {
+            change.old.iter().filter_map(|volume| plan::class_of_volume(volume)).map(class).collect()
         });
         workers.feed(&context.pods, |change: &Change<Pod>| {
             // A pod that came cannot let a claim go; one that went, or goes without grace, can.
@@ -98,6 +113,22 @@ impl VolumeProtection {
         }
     }
 
+    async fn class(&self, name: &str) -> Result<(), Error> {
+        let Some(class) = self.context.attributes_classes.cache().get("", name) else { return Ok(()) };
+        let Step::Write { finalizers, lets_go } = plan::plan(&class.metadata, plan::CLASS, false) else { return Ok(()) };
+        if lets_go && self.is_class_used(name).await? {
+            return Ok(());
+        }
+        self.write(&*class, &finalizers).await
+    }
+
+    async fn is_class_used(&self, name: &str) -> Result<bool, Error> {
+        let (client, all) = (&self.context.client, ListParams::default());
+        let claims = client.list::<PersistentVolumeClaim>("", &all).await?.items;
+        let volumes = client.list::<PersistentVolume>("", &all).await?.items;
+        Ok(claims.iter().flat_map(plan::classes_of_claim).chain(volumes.iter().filter_map(plan::class_of_volume)).any(|one| one == name))
+    }
+
     /// Only if nobody wrote since: the list is whole.
     async fn write<K: Object>(&self, object: &K, finalizers: &[String]) -> Result<(), Error> {
         let meta = object.metadata();
@@ -119,6 +150,7 @@ impl Reconciler for VolumeProtection {
         match key {
             Key::Claim(namespace, name) => self.claim(namespace, name).await?,
             Key::Volume(name) => self.volume(name).await?,
+            Key::Class(name) => self.class(name).await?,
         }
         Ok(None)
     }

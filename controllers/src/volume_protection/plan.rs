@@ -2,12 +2,29 @@
 
 use std::fmt;
 
+use k8s_openapi::api::core::v1::{PersistentVolume, PersistentVolumeClaim};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 
 /// Finalizer of claims.
 pub const CLAIM: &str = "kubernetes.io/pvc-protection";
 /// Finalizer of volumes.
 pub const VOLUME: &str = "kubernetes.io/pv-protection";
+/// Finalizer of VolumeAttributesClasses.
+pub const CLASS: &str = "kubernetes.io/vac-protection";
+
+/// The VolumeAttributesClasses that a claim wants, has or is changing to.
+pub fn classes_of_claim(claim: &PersistentVolumeClaim) -> Vec<&str> {
+    let status = claim.status.as_ref();
+    let wanted = claim.spec.as_ref().and_then(|spec| spec.volume_attributes_class_name.as_deref());
+    let current = status.and_then(|status| status.current_volume_attributes_class_name.as_deref());
+    let target = status.and_then(|status| status.modify_volume_status.as_ref()?.target_volume_attributes_class_name.as_deref());
+    [wanted, current, target].into_iter().flatten().collect()
+}
+
+/// The VolumeAttributesClass of a volume.
+pub fn class_of_volume(volume: &PersistentVolume) -> Option<&str> {
+    volume.spec.as_ref()?.volume_attributes_class_name.as_deref()
+}
 
 /// What to do with the finalizers of one object.
 #[derive(Debug, Clone, PartialEq, Eq)]
