@@ -48,7 +48,7 @@ impl Call {
             caller: Caller::apiserver(),
             cause: cause.to_owned(),
             dry_run: false,
-            manager: "balsa-apiserver".to_owned(),
+            manager: "kube-apiserver".to_owned(),
             applies: false,
             field_validation: FieldValidation::Ignore,
             now: balsa_process::clock::now(),

@@ -7,7 +7,8 @@ must differ (uids, versions, times, allocated addresses) has been replaced. What
 `api_known.txt`: `REQUEST PLACE  # reason`, both as shell patterns. Of another status code only the place `code` itself is a pattern.
 
 Usage: api_differential.py [--store PROGRAM] --apiserver PROGRAM --peers FOLDER [--only PATTERN …] [--testdata FOLDER]
-FOLDER holds etcd and kube-apiserver. --testdata names the fully populated objects of Kubernetes' k8s.io/api module
+FOLDER holds etcd, kube-apiserver and kube-controller-manager.
+--testdata names the fully populated objects of Kubernetes' k8s.io/api module
 (`testdata/HEAD`); without it they are left out. --keep FILE keeps Kubernetes' answers and takes them from there the next
 time, so that only Balsa is started. Exit code 0 means: nothing differs that is not known.
 """
@@ -120,7 +121,17 @@ def start_kubernetes(processes, peers, pki):
         "--enable-admission-plugins=NodeRestriction",
         "--service-cluster-ip-range=10.96.0.0/16", "--service-account-issuer=https://kubernetes.default.svc.cluster.local",
         f"--service-account-key-file={pki / 'sa.pub'}", f"--service-account-signing-key-file={pki / 'sa.key'}"])
-    return Server("kubernetes", port, pki)
+    server = Server("kubernetes", port, pki)
+    server.until("it is ready", lambda: server.call("GET", "/readyz").code == 200)
+    # Balsa's API server writes the status of admission policies itself; in Kubernetes this controller does.
+    (pki / "kubeconfig").write_text(json.dumps({
+        "apiVersion": "v1", "kind": "Config", "current-context": "c", "contexts": [{"name": "c", "context": {"cluster": "c", "user": "c"}}],
+        "clusters": [{"name": "c", "cluster": {"server": f"https://127.0.0.1:{port}", "certificate-authority": "ca.crt"}}],
+        "users": [{"name": "c", "user": {"client-certificate": "server.crt", "client-key": "server.key"}}]}))
+    processes.start("kube-controller-manager", [
+        peers / "kube-controller-manager", f"--kubeconfig={pki / 'kubeconfig'}", "--leader-elect=false", "--secure-port=0",
+        "--controllers=validatingadmissionpolicy-status-controller"])
+    return server
 
 
 def start_balsa(processes, client, apiserver, pki):
@@ -368,7 +379,7 @@ def main():
     parser = argparse.ArgumentParser(description=__doc__.split("\n\n")[0])
     parser.add_argument("--store", type=pathlib.Path, help="balsa-store; an etcd where left out")
     parser.add_argument("--apiserver", required=True, type=pathlib.Path, help="balsa-apiserver")
-    parser.add_argument("--peers", required=True, type=pathlib.Path, help="the folder of etcd and kube-apiserver")
+    parser.add_argument("--peers", required=True, type=pathlib.Path, help="the folder of etcd, kube-apiserver and kube-controller-manager")
     parser.add_argument("--testdata", type=pathlib.Path, help="Kubernetes' fully populated objects")
     parser.add_argument("--only", action="append", default=[], help="the parts to run, as a pattern; all where left out")
     parser.add_argument("--keep", type=pathlib.Path, help="a file for Kubernetes' answers")

@@ -10,6 +10,7 @@ import json
 import pathlib
 import random
 import re
+import time
 import urllib.parse
 
 OBJECTS = json.loads((pathlib.Path(__file__).resolve().parent / "api_objects.json").read_text())
@@ -54,11 +55,18 @@ def named(thing, name):
     return thing
 
 
+def is_unchanged(api, one):
+    """Whether an object stays the same for longer than these controllers pause between rounds."""
+    before = api.call("GET", one).body
+    time.sleep(1.2)
+    return before == api.call("GET", one).body
+
+
 def settled(api, one):
     """The object after the server's own controllers have said what they have to say of it: those of four kinds."""
     if re.search("/(apiservices|customresourcedefinitions|flowschemas|validatingadmissionpolicies)/", one):
         api.comes_true(lambda: api.call("GET", one)["status"]["conditions"], 2)
-        api.comes_true(lambda: api.call("GET", one).body == api.call("GET", one).body, 2)
+        api.comes_true(lambda: is_unchanged(api, one), 5)
     return api.call("GET", one).body
 
 
@@ -406,6 +414,7 @@ def random_applies(api):
             first["metadata"].setdefault("annotations", {}).update(annotation)
         if api.ask(f"random/{name}/create", "POST", f"{collection(thing)}?fieldManager=kubectl-client-side-apply", first).code != 201:
             continue
+        settled(api, path)
         identity = {key: thing[key] for key in ("apiVersion", "kind")}
         for step in range(10):
             kept = part_of({key: part for key, part in thing.items() if key not in ("apiVersion", "kind", "metadata")}, chance)
@@ -414,7 +423,10 @@ def random_applies(api):
             manager, force = chance.choice(("kubectl", "one", "two")), "&force=true" if chance.random() < 0.6 else ""
             if chance.random() < 0.15:
                 api.ask(f"random/{name}/{step}/merge", "PATCH", f"{path}?fieldManager=three", {"metadata": metadata, **kept}, kind=MERGE)
+                settled(api, path)
             api.ask(f"random/{name}/{step}", "PATCH", f"{path}?fieldManager={manager}{force}", config, kind=APPLY)
+            settled(api, path)
+        api.ask(f"random/{name}/end", "GET", path)
         remove(api, path)
 
 

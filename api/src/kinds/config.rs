@@ -39,6 +39,7 @@ pub static SECRET: Definition = Definition {
         findings.extend(frozen(new, old, part, &["data"]));
         findings
     },
+    warnings: |object, _| tls_warning(object).into_iter().collect(),
     columns: &[NAME, column("Type"), column("Data"), column("Age")],
     cells: |object, now| {
         let keys = At::root(object).get("data").len();
@@ -129,6 +130,16 @@ fn secret_defaults(object: &mut Value) {
             }
         }
     }
+}
+
+/// The usual mistake in a TLS Secret: text that is not PEM. Whether the key matches the certificate is not checked.
+fn tls_warning(object: &Value) -> Option<String> {
+    if text(object, "type") != "kubernetes.io/tls" {
+        return None;
+    }
+    let is_pem = |key: &str| String::from_utf8_lossy(&decoded(&object["data"][key])).contains("-----BEGIN ");
+    let (_, input) = [("tls.crt", "certificate"), ("tls.key", "key")].into_iter().find(|(key, _)| !is_pem(key))?;
+    Some(format!("tls: failed to find any PEM data in {input} input"))
 }
 
 fn secret(object: &Value) -> Vec<FieldError> {

@@ -77,6 +77,7 @@ fn kind() -> ApiResult<&'static dyn balsa_api::kind::Kind> {
 
 /// One round. False: a server is not available, so look again soon.
 pub(super) async fn once(rest: &Rest) -> ApiResult<bool> {
+    rest.drop_stale_documents();
     keep_local(rest).await?;
     keep_trust(rest).await?;
     let table = rest.api_services();
@@ -157,7 +158,7 @@ async fn keep_remote(rest: &Rest, remote: Arc<Remote>) -> ApiResult<bool> {
             value::set_condition(&mut object, condition.clone(), call.now);
             Ok(object)
         };
-        match rest.api.modify(&call, Write { target, part: Part::Status, by_rules: false }, &change).await {
+        match rest.api.update_status(&call, target, &change).await {
             Err(error) if error.is_not_found() => return Ok(true),
             other => drop(other?),
         }

@@ -11,14 +11,13 @@ use balsa_api::apiextensions::CustomKind;
 use balsa_api::apiextensions::definition::FINALIZER;
 use balsa_api::apiextensions::kind::of_definition;
 use balsa_api::apiextensions::status::{self, Condition};
-use balsa_api::kind::Part;
 use balsa_api::status::{ApiError, ApiResult};
 use serde_json::Value;
 use tokio_util::sync::CancellationToken;
 
 use super::{GROUP, PLURAL};
 use crate::pipeline::Api;
-use crate::request::{Call, DeleteOptions, Target, Write};
+use crate::request::{Call, DeleteOptions, Target};
 use crate::value;
 
 /// How often everything is looked at although nothing was heard: a failed step is tried again.
@@ -123,7 +122,7 @@ async fn settle(api: &Api, name: &str, all: &[Value]) -> ApiResult<()> {
         Ok(new)
     };
     let target = Target { kind: kind()?, namespace: "", name };
-    api.modify(&call, Write { target, part: Part::Status, by_rules: false }, &change).await?;
+    api.update_status(&call, target, &change).await?;
     Ok(())
 }
 
@@ -205,7 +204,7 @@ async fn note(api: &Api, definition: &Value, condition: &Condition, finish: bool
         Ok(new)
     };
     let target = Target { kind: kind()?, namespace: "", name: value::name(definition) };
-    api.modify(&call, Write { target, part: Part::Status, by_rules: false }, &change).await?;
+    api.update_status(&call, target, &change).await?;
     Ok(())
 }
 

@@ -5,7 +5,6 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use balsa_api::kind::Part;
 use balsa_api::status::ApiResult;
 use k8s_openapi::jiff::Timestamp;
 use serde_json::{Value, json};
@@ -13,12 +12,14 @@ use tokio_util::sync::CancellationToken;
 
 use super::{GROUP, RESOURCES};
 use crate::pipeline::Api;
-use crate::request::{Call, Target, Write};
+use crate::request::Target;
 use crate::value;
 use crate::watch_cache::changes::Changes;
 
 /// Pause before a round: a burst of changes is one round.
-const LOOK: Duration = Duration::from_secs(2);
+const LOOK: Duration = Duration::from_millis(200);
+/// The field manager, as in Kubernetes.
+const MANAGER: &str = "api-priority-and-fairness-config-consumer-v1";
 
 /// Keeps the conditions until `stop`.
 pub async fn run(api: Arc<Api>, stop: CancellationToken) {
@@ -65,12 +66,12 @@ async fn once(api: &Api) -> ApiResult<()> {
     let (Some(schemas), Some(levels)) = (schemas, levels) else { return Ok(()) };
     let Some(kind) = balsa_api::kinds::find(GROUP, "v1", RESOURCES[0]) else { return Ok(()) };
     let has_level = |name: &str| levels.get("", name).is_some();
-    let call = Call::internal("flow control: looked for the schema's level");
-    for schema in schemas.list("").iter().filter(|schema| judged(&schema.value(), has_level, call.now).is_some()) {
-        let write = Write { target: Target { kind, namespace: "", name: &schema.name }, part: Part::Status, by_rules: true };
-        #[expect(clippy::result_large_err, reason = "the error of the whole pipeline")]
-        let change = |old: &Value| Ok(judged(old, has_level, call.now).unwrap_or_else(|| old.clone()));
-        match api.modify(&call, write, &change).await {
+    for schema in schemas.list("") {
+        let Some(judged) = judged(&schema.value(), has_level, balsa_process::clock::now()) else { continue };
+        let own: Vec<&Value> =
+            balsa_api::cursor::list(&judged, "status.conditions").iter().filter(|one| one["type"] == "Dangling").collect();
+        let target = Target { kind, namespace: "", name: &schema.name };
+        match api.apply_status(MANAGER, "flow control: looked for the schema's level", target, json!({"conditions": own})).await {
             Err(error) if error.is_not_found() => {}
             outcome => drop(outcome?),
         }

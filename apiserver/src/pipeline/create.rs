@@ -127,10 +127,16 @@ impl Api {
 
     /// The store transaction of a creation.
     async fn insert(&self, call: &Call, target: Target<'_>, mut object: Value) -> ApiResult<Found> {
-        let exists = || ApiError::already_exists(&target.kind.gvr(), target.name);
+        let exists = |taken: Option<Found>| {
+            let mut error = ApiError::already_exists(&target.kind.gvr(), target.name);
+            if taken.is_some_and(|taken| value::is_deleting(&taken.value)) {
+                error.message.insert_str(0, "object is being deleted: ");
+            }
+            error
+        };
         if call.dry_run {
-            let taken = self.fetch(target).await?.is_some();
-            return if taken { Err(exists()) } else { Ok(Found { value: object, revision: 0 }) };
+            let taken = self.fetch(target).await?;
+            return if taken.is_some() { Err(exists(taken)) } else { Ok(Found { value: object, revision: 0 }) };
         }
         let bytes = self.close(target.kind, &object).await?;
         let written = self.store.put(&target.key(), bytes, 0, ttl(target.kind)).await;
@@ -144,7 +150,8 @@ impl Api {
                 self.hear_definition(target.kind, revision).await;
                 Ok(Found { value: object, revision })
             }
-            Written::Conflict(_) => Err(exists()),
+            Written::Conflict(Some(entry)) => Err(exists(self.open(target.kind, &entry).await.ok())),
+            Written::Conflict(None) => Err(exists(None)),
         }
     }
 }

@@ -110,6 +110,11 @@ impl Rest {
         })
     }
 
+    /// Frees the schemas and documents of deleted definitions, which would otherwise stay until the next request for them.
+    pub(crate) fn drop_stale_documents(&self) {
+        self.openapi.drop_stale(&self.not_built_in());
+    }
+
     fn not_built_in(&self) -> More<'_> {
         let (serial, remote) = self.aggregation.learned();
         More { kinds: &self.api.kinds, registry: self.api.kinds.custom(), serial, remote }

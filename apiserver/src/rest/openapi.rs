@@ -128,6 +128,11 @@ impl OpenApi {
         make(&mut custom)
     }
 
+    /// Frees the documents of kinds that have changed or are gone.
+    pub(super) fn drop_stale(&self, more: &More<'_>) {
+        self.with_custom(more, |_| ());
+    }
+
     pub(super) fn v2(&self, more: &More<'_>) -> Bytes {
         let built_in = self.v2.get_or_init(BuiltIn::new);
         let make = || {

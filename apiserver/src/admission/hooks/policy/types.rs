@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use balsa_api::apiextensions::rules::resource_type;
-use balsa_api::kind::{Kind, KindRef, Part};
+use balsa_api::kind::{Kind, KindRef};
 use balsa_api::kinds::admission::expressions::{Purpose, Scope, compile, environment};
 use balsa_api::schema::{self, schema};
 use balsa_api::status::ApiResult;
@@ -15,7 +15,7 @@ use serde_json::{Value, json};
 use tokio_util::sync::CancellationToken;
 
 use crate::pipeline::Api;
-use crate::request::{Call, Target, Write};
+use crate::request::Target;
 use crate::value;
 use crate::watch_cache::changes::Changes;
 
@@ -156,16 +156,9 @@ pub async fn run(api: Arc<Api>, stop: CancellationToken) {
 async fn check(api: &Api, kind: &'static dyn Kind, policy: &Value, generation: i64) -> ApiResult<()> {
     let warnings = warnings(policy, &api.kinds.all());
     let target = Target { kind, namespace: "", name: value::name(policy) };
-    let change = |old: &Value| {
-        let mut new = old.clone();
-        let status = value::member(&mut new, "status");
-        status.insert("observedGeneration".to_owned(), json!(generation));
-        let checking = if warnings.is_empty() { json!({}) } else { json!({"expressionWarnings": warnings}) };
-        status.insert("typeChecking".to_owned(), checking);
-        Ok(new)
-    };
-    let call = Call::internal("a policy's expressions were checked");
-    api.modify(&call, Write { target, part: Part::Status, by_rules: true }, &change).await.map(drop)
+    let checking = if warnings.is_empty() { json!({}) } else { json!({"expressionWarnings": warnings}) };
+    let status = json!({"observedGeneration": generation, "typeChecking": checking});
+    api.apply_status("validatingadmissionpolicy-status", "a policy's expressions were checked", target, status).await.map(drop)
 }
 
 #[cfg(test)]
