@@ -11,6 +11,8 @@ pub mod object;
 pub mod replay;
 pub mod retention;
 pub mod selection;
+#[cfg(test)]
+mod tests;
 pub mod watcher;
 pub mod window;
 

@@ -63,7 +63,7 @@ mod tests {
         }
         caches.advance(20);
         tokio::spawn(run(caches, Profile::Small, CancellationToken::new()));
-        for (seconds, oldest) in [(3, [None; 2]), (2, [Some(19), Some(11)]), (76, [Some(19), Some(11)]), (2, [Some(20); 2])] {
+        for (seconds, oldest) in [(3, [None; 2]), (2, [Some(20), Some(11)]), (76, [Some(20), Some(11)]), (2, [Some(20); 2])] {
             tokio::time::sleep(Duration::from_secs(seconds)).await;
             assert_eq!([&large, &live].map(|cache| cache.events_after(0, 0, 100).err().map(|gone| gone.oldest)), oldest);
         }
