@@ -65,6 +65,15 @@ impl Layout {
         self.pod(uid).join("volumes").join(name)
     }
 
+    /// The volume that a kubelet would keep at `path`: `/var/lib/kubelet/pods/UID/volumes/kubernetes.io~TYPE/NAME`, or a path inside it.
+    pub fn kubelet_volume(&self, path: &str) -> Option<PathBuf> {
+        const TYPES: [&str; 5] = ["empty-dir", "configmap", "secret", "projected", "downward-api"];
+        let parts: Vec<&str> = Path::new(path).strip_prefix(csi::KNOWN_AS).ok()?.iter().filter_map(|part| part.to_str()).collect();
+        let ["pods", uid, "volumes", plugin, name, inside @ ..] = parts.as_slice() else { return None };
+        let is_ours = TYPES.contains(&plugin.strip_prefix("kubernetes.io~")?) && !parts.contains(&"..");
+        is_ours.then(|| inside.iter().fold(self.volume(uid, name), |path, part| path.join(part)))
+    }
+
     /// A file of the agent's: `hosts`, `resolv.conf`.
     pub fn etc(&self, uid: &str, name: &str) -> PathBuf {
         self.pod(uid).join("etc").join(name)

@@ -104,6 +104,11 @@ impl PodVolumes {
         is_projected(volume) || (driven && again())
     }
 
+    /// The path of a hostPath volume on the engine's host.
+    pub(super) fn host_place(&self, path: &str) -> std::path::PathBuf {
+        self.layout.kubelet_volume(path).unwrap_or_else(|| self.storage.host_path(path))
+    }
+
     async fn mount(&self, pod: &Pod, volume: &Volume, around: &Surroundings) -> Result<Place, String> {
         let group = fs_group(pod);
         let directory = self.layout.volume(view::uid(pod), &volume.name);
@@ -116,7 +121,7 @@ impl PodVolumes {
             return Ok(Place::Host { path: self.layout.volume(view::uid(pod), &volume.name), read_only: false });
         }
         if let Some(host) = &volume.host_path {
-            let path = self.storage.host_path(&host.path);
+            let path = self.host_place(&host.path);
             let host = HostPathVolumeSource { path: path.to_string_lossy().into_owned(), ..host.clone() };
             self.disk(move || host_path(&host)).await?;
             return Ok(Place::Host { path, read_only: false });

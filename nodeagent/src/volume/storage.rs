@@ -130,6 +130,20 @@ mod tests {
     }
 
     #[test]
+    fn a_pods_volumes_are_found_at_the_kubelets_paths() {
+        let layout = crate::volume::Layout::new(Path::new("/state"));
+        for (path, place) in [
+            ("kubernetes.io~empty-dir/v", Some("/state/pods/u/volumes/v")),
+            ("kubernetes.io~secret/v/key/", Some("/state/pods/u/volumes/v/key")),
+            ("kubernetes.io~csi/v/mount", None),
+            ("kubernetes.io~empty-dir", None),
+            ("kubernetes.io~empty-dir/v/../w", None),
+        ] {
+            assert_eq!(layout.kubelet_volume(&format!("/var/lib/kubelet/pods/u/volumes/{path}")), place.map(PathBuf::from), "{path}");
+        }
+    }
+
+    #[test]
     fn one_pod_at_a_time() {
         let storage = Storage::new("n1", Directories::new(std::path::Path::new("/state"), None), None);
         storage.take_alone("v", "one").unwrap();
