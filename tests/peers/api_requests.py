@@ -55,18 +55,18 @@ def named(thing, name):
     return thing
 
 
-def is_unchanged(api, one):
-    """Whether an object stays the same for longer than these controllers pause between rounds."""
+def is_unchanged(api, one, seconds):
+    """Whether an object stays the same for so long."""
     before = api.call("GET", one).body
-    time.sleep(1.2)
+    time.sleep(seconds)
     return before == api.call("GET", one).body
 
 
-def settled(api, one):
+def settled(api, one, quiet=0):
     """The object after the server's own controllers have said what they have to say of it: those of four kinds."""
     if re.search("/(apiservices|customresourcedefinitions|flowschemas|validatingadmissionpolicies)/", one):
         api.comes_true(lambda: api.call("GET", one)["status"]["conditions"], 2)
-        api.comes_true(lambda: is_unchanged(api, one), 5)
+        api.comes_true(lambda: is_unchanged(api, one, quiet), 2 + 3 * quiet)
     return api.call("GET", one).body
 
 
@@ -386,6 +386,8 @@ def applies(api):
         remove(api, path)
 
 
+# Seconds: longer than the API servers' own controllers pause between rounds.
+ROUND = 1.2
 # Items of lists are found by these.
 KEYS = set("name key containerPort port protocol type ip mountPath devicePath topologyKey whenUnsatisfiable uid conditionType resourceName".split())
 
@@ -414,7 +416,7 @@ def random_applies(api):
             first["metadata"].setdefault("annotations", {}).update(annotation)
         if api.ask(f"random/{name}/create", "POST", f"{collection(thing)}?fieldManager=kubectl-client-side-apply", first).code != 201:
             continue
-        settled(api, path)
+        settled(api, path, ROUND)
         identity = {key: thing[key] for key in ("apiVersion", "kind")}
         for step in range(10):
             kept = part_of({key: part for key, part in thing.items() if key not in ("apiVersion", "kind", "metadata")}, chance)
@@ -423,9 +425,9 @@ def random_applies(api):
             manager, force = chance.choice(("kubectl", "one", "two")), "&force=true" if chance.random() < 0.6 else ""
             if chance.random() < 0.15:
                 api.ask(f"random/{name}/{step}/merge", "PATCH", f"{path}?fieldManager=three", {"metadata": metadata, **kept}, kind=MERGE)
-                settled(api, path)
+                settled(api, path, ROUND)
             api.ask(f"random/{name}/{step}", "PATCH", f"{path}?fieldManager={manager}{force}", config, kind=APPLY)
-            settled(api, path)
+            settled(api, path, ROUND)
         api.ask(f"random/{name}/end", "GET", path)
         remove(api, path)
 
