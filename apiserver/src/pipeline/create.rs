@@ -127,15 +127,15 @@ impl Api {
 
     /// The store transaction of a creation.
     async fn insert(&self, call: &Call, target: Target<'_>, mut object: Value) -> ApiResult<Found> {
-        let exists = |taken: Option<Found>| {
+        let exists = |taken: Option<Value>| {
             let mut error = ApiError::already_exists(&target.kind.gvr(), target.name);
-            if taken.is_some_and(|taken| value::is_deleting(&taken.value)) {
+            if taken.is_some_and(|taken| value::is_deleting(&taken)) {
                 error.message.insert_str(0, "object is being deleted: ");
             }
             error
         };
         if call.dry_run {
-            let taken = self.fetch(target).await?;
+            let taken = self.fetch(target).await?.map(|found| found.value);
             return if taken.is_some() { Err(exists(taken)) } else { Ok(Found { value: object, revision: 0 }) };
         }
         let bytes = self.close(target.kind, &object).await?;
@@ -150,8 +150,7 @@ impl Api {
                 self.hear_definition(target.kind, revision).await;
                 Ok(Found { value: object, revision })
             }
-            Written::Conflict(Some(entry)) => Err(exists(self.open(target.kind, &entry).await.ok())),
-            Written::Conflict(None) => Err(exists(None)),
+            Written::Conflict(entry) => Err(exists(entry.and_then(|entry| envelope::decode(entry.value, entry.revision).ok()))),
         }
     }
 }
