@@ -43,6 +43,10 @@ pub async fn run(api: Arc<Api>, stop: CancellationToken) {
     }
 }
 
+fn own_condition(schema: &Value) -> Option<&Value> {
+    balsa_api::cursor::list(schema, "status.conditions").iter().find(|one| one["type"] == "Dangling")
+}
+
 /// The schema with its condition, where that is to be changed. Pure.
 fn judged(schema: &Value, has_level: impl Fn(&str) -> bool, now: Timestamp) -> Option<Value> {
     let level = value::text(schema, "/spec/priorityLevelConfiguration/name");
@@ -51,9 +55,7 @@ fn judged(schema: &Value, has_level: impl Fn(&str) -> bool, now: Timestamp) -> O
         false => ("True", "NotFound", "but there is no such object"),
     };
     let message = format!("This FlowSchema references the PriorityLevelConfiguration object named \"{level}\" {end}");
-    let conditions = schema.pointer("/status/conditions").and_then(Value::as_array);
-    let known = conditions.into_iter().flatten().find(|one| one["type"] == "Dangling");
-    if known.is_some_and(|known| known["status"] == status && known["message"] == message.as_str()) {
+    if own_condition(schema).is_some_and(|known| known["status"] == status && known["message"] == message.as_str()) {
         return None;
     }
     let mut schema = schema.clone();
@@ -68,10 +70,9 @@ async fn once(api: &Api) -> ApiResult<()> {
     let has_level = |name: &str| levels.get("", name).is_some();
     for schema in schemas.list("") {
         let Some(judged) = judged(&schema.value(), has_level, balsa_process::clock::now()) else { continue };
-        let own: Vec<&Value> =
-            balsa_api::cursor::list(&judged, "status.conditions").iter().filter(|one| one["type"] == "Dangling").collect();
+        let status = json!({"conditions": [own_condition(&judged)]});
         let target = Target { kind, namespace: "", name: &schema.name };
-        match api.apply_status(MANAGER, "flow control: looked for the schema's level", target, json!({"conditions": own})).await {
+        match api.apply_status(MANAGER, "flow control: looked for the schema's level", target, status).await {
             Err(error) if error.is_not_found() => {}
             outcome => drop(outcome?),
         }
