@@ -122,11 +122,16 @@ impl VolumeProtection {
         self.write(&*class, &finalizers).await
     }
 
+    /// The caches suffice to keep a class; to release it the API server is asked.
     async fn is_class_used(&self, name: &str) -> Result<bool, Error> {
+        let (claims, volumes) = (self.context.volume_claims.cache().list(), self.context.volumes.cache().list());
+        if plan::names_class(claims.iter().map(Arc::as_ref), volumes.iter().map(Arc::as_ref), name) {
+            return Ok(true);
+        }
         let (client, all) = (&self.context.client, ListParams::default());
         let claims = client.list::<PersistentVolumeClaim>("", &all).await?.items;
         let volumes = client.list::<PersistentVolume>("", &all).await?.items;
-        Ok(claims.iter().flat_map(plan::classes_of_claim).chain(volumes.iter().filter_map(plan::class_of_volume)).any(|one| one == name))
+        Ok(plan::names_class(claims.iter(), volumes.iter(), name))
     }
 
     /// Only if nobody wrote since: the list is whole.

@@ -26,6 +26,15 @@ pub fn class_of_volume(volume: &PersistentVolume) -> Option<&str> {
     volume.spec.as_ref()?.volume_attributes_class_name.as_deref()
 }
 
+/// Whether one of the claims or volumes names the VolumeAttributesClass.
+pub fn names_class<'a>(
+    claims: impl Iterator<Item = &'a PersistentVolumeClaim>,
+    volumes: impl Iterator<Item = &'a PersistentVolume>,
+    name: &str,
+) -> bool {
+    claims.flat_map(classes_of_claim).chain(volumes.filter_map(class_of_volume)).any(|one| one == name)
+}
+
 /// What to do with the finalizers of one object.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Step {
