@@ -75,10 +75,7 @@ impl PodVolumes {
         }
         let spec = volume.spec.unwrap_or_default();
         if let Some(host) = spec.host_path {
-            let path = self.host_place(&host.path);
-            let host = HostPathVolumeSource { path: path.to_string_lossy().into_owned(), ..host };
-            self.disk(move || host_path(&host)).await?;
-            return Ok(Place::Host { path, read_only });
+            return self.host_place(&host, read_only).await;
         }
         if let Some(local) = spec.local {
             let path = PathBuf::from(&local.path);

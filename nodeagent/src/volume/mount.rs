@@ -104,9 +104,12 @@ impl PodVolumes {
         is_projected(volume) || (driven && again())
     }
 
-    /// The path of a hostPath volume on the engine's host.
-    pub(super) fn host_place(&self, path: &str) -> std::path::PathBuf {
-        self.layout.kubelet_volume(path).unwrap_or_else(|| self.storage.host_path(path))
+    /// Finds a hostPath volume on the engine's host, and checks or creates it as its type says.
+    pub(super) async fn host_place(&self, host: &HostPathVolumeSource, read_only: bool) -> Result<Place, String> {
+        let path = self.layout.kubelet_volume(&host.path).unwrap_or_else(|| self.storage.host_path(&host.path));
+        let host = HostPathVolumeSource { path: path.to_string_lossy().into_owned(), ..host.clone() };
+        self.disk(move || host_path(&host)).await?;
+        Ok(Place::Host { path, read_only })
     }
 
     async fn mount(&self, pod: &Pod, volume: &Volume, around: &Surroundings) -> Result<Place, String> {
@@ -121,10 +124,7 @@ impl PodVolumes {
             return Ok(Place::Host { path: self.layout.volume(view::uid(pod), &volume.name), read_only: false });
         }
         if let Some(host) = &volume.host_path {
-            let path = self.host_place(&host.path);
-            let host = HostPathVolumeSource { path: path.to_string_lossy().into_owned(), ..host.clone() };
-            self.disk(move || host_path(&host)).await?;
-            return Ok(Place::Host { path, read_only: false });
+            return self.host_place(host, false).await;
         }
         if volume.image.is_some() {
             return Ok(self.places.lock().get(&volume.name).cloned().unwrap_or(Place::Image));
