@@ -9,9 +9,6 @@ use std::cell::Cell;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
-// Links the library that defines `mi_collect`.
-use mimalloc as _;
-
 /// How often a busy process of the profile `small` returns free pages.
 const RELEASE_EVERY: Duration = Duration::from_secs(1);
 /// How often other processes check whether they were busy, and then return them.
