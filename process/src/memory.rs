@@ -96,21 +96,15 @@ pub(crate) fn release_thread() {
     }
 }
 
-fn cpu_time() -> Duration {
-    let mut time = nix::libc::timespec { tv_sec: 0, tv_nsec: 0 };
-    // SAFETY: `time` is valid for the write.
-    unsafe { nix::libc::clock_gettime(nix::libc::CLOCK_PROCESS_CPUTIME_ID, &raw mut time) };
-    nix::sys::time::TimeSpec::from(time).into()
-}
-
 /// Returns free pages to the system periodically; never ends.
 pub(crate) async fn release_periodically() -> std::convert::Infallible {
     let (mut released, mut cpu, mut was_busy) = (Instant::now(), Duration::ZERO, true);
     loop {
         let period = if was_busy && IS_SMALL.load(Ordering::Relaxed) { RELEASE_EVERY } else { IDLE_CHECK_EVERY };
-        tokio::time::sleep(period).await;
-        let before = std::mem::replace(&mut cpu, cpu_time());
-        let is_busy = cpu.saturating_sub(before) >= period / IDLE_DIVISOR;
+        let started = tokio::time::Instant::now();
+        tokio::time::sleep_until(crate::clock::next_tick(period)).await;
+        let before = std::mem::replace(&mut cpu, crate::clock::read(nix::libc::CLOCK_PROCESS_CPUTIME_ID));
+        let is_busy = cpu.saturating_sub(before) >= started.elapsed() / IDLE_DIVISOR;
         // Once more after a burst: its last buffers are freed when it has ended.
         if !std::mem::replace(&mut was_busy, is_busy) && !is_busy && released.elapsed() < IDLE_RELEASE_EVERY {
             continue;

@@ -235,7 +235,7 @@ async fn update_gauges(replica: Arc<Replica>) -> anyhow::Result<()> {
     loop {
         tokio::select! {
             () = replica.stop().cancelled() => return Ok(()),
-            () = tokio::time::sleep(Duration::from_secs(2)) => {}
+            () = tokio::time::sleep_until(balsa_process::clock::next_tick(Duration::from_secs(2))) => {}
         }
         let metrics = replica.metrics();
         let number = |number: u64| i64::try_from(number).unwrap_or(i64::MAX);

@@ -51,7 +51,7 @@ pub async fn run(api: Arc<Api>, place: Place, stop: CancellationToken) {
         }
         tokio::select! {
             () = stop.cancelled() => return,
-            () = tokio::time::sleep(RENEW) => {}
+            () = tokio::time::sleep_until(balsa_process::clock::next_tick(RENEW)) => {}
         }
     }
 }

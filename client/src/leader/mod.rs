@@ -11,6 +11,7 @@ use std::future::Future;
 use std::time::Duration;
 
 use jiff::Timestamp;
+use balsa_process::clock::next_tick;
 use k8s_openapi::api::coordination::v1::Lease;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{MicroTime, ObjectMeta};
 use tokio::time::Instant;
@@ -133,11 +134,10 @@ impl Candidate {
                 }
                 Err(error) => tracing::info!(lease = self.config.name, %error, "cannot compete for the lease yet"),
             }
-            // Jitter as client-go has it, so that two copies do not collide for ever.
-            let pause = self.config.retry.mul_f64(1.0 + rand::random::<f64>() * 0.2);
+            // No jitter: of two copies that write at once, one wins the conflict.
             tokio::select! {
                 () = stop.cancelled() => return false,
-                () = tokio::time::sleep(pause) => {}
+                () = tokio::time::sleep_until(next_tick(self.config.retry)) => {}
             }
         }
     }
@@ -146,7 +146,8 @@ impl Candidate {
     async fn keep(&mut self, stop: &CancellationToken) {
         let mut renewed = Instant::now();
         loop {
-            let next = (renewed + self.config.renew * 2 / 5).max(Instant::now() + self.config.retry);
+            let period = (self.config.renew * 2 / 5).max(self.config.retry);
+            let next = (renewed + period).max(Instant::now() + self.config.retry).min(next_tick(period));
             tokio::select! {
                 () = stop.cancelled() => return,
                 () = tokio::time::sleep_until(next) => {}

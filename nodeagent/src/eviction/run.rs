@@ -96,7 +96,7 @@ impl<S: Senses, H: Hands> Evictor<S, H> {
             has_limit |= memory.is_some();
             if due || memory.is_some_and(|memory| self.is_low(memory)) {
                 self.round().await;
-                next = Instant::now() + ROUND;
+                next = balsa_process::clock::next_tick(ROUND);
             }
             tokio::select! {
                 () = stop.cancelled() => return,

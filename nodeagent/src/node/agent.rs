@@ -5,11 +5,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use balsa_client::events::{EventRecorder, EventType};
 use balsa_client::informer::Informer;
 use balsa_client::{Cause, Client, Patch};
+use balsa_process::clock::next_tick;
 use k8s_openapi::api::coordination::v1::{Lease, LeaseSpec};
 use k8s_openapi::api::core::v1::{Node, ObjectReference};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{MicroTime, ObjectMeta, OwnerReference};
@@ -31,8 +33,8 @@ use crate::settings::Settings;
 
 /// Between two looks at the node.
 const PERIOD: Duration = Duration::from_secs(10);
-/// Listing images is expensive for the engine, so the status reuses a list this long, as the kubelet does.
-const IMAGES_FRESH: Duration = Duration::from_secs(30);
+/// Listing images is expensive for the engine, so the status reuses a list this long, unless the agent pulls or removes one.
+const IMAGES_FRESH: Duration = Duration::from_secs(300);
 /// A status that says nothing new is written this seldom.
 const QUIET: Duration = Duration::from_secs(300);
 /// After a failure.
@@ -88,17 +90,17 @@ impl NodeAgent {
         self.event(EventType::Normal, "Starting", "Starting kubelet.");
         let mut standing = Standing::default();
         loop {
-            let wait = match self.report(&mut standing).await {
-                Ok(()) => PERIOD,
+            let next = match self.report(&mut standing).await {
+                Ok(()) => next_tick(PERIOD),
                 Err(error) => {
                     tracing::warn!(%error, "cannot update node status, retrying");
-                    RETRY
+                    Instant::now() + RETRY
                 }
             };
             tokio::select! {
                 () = stop.cancelled() => return,
                 () = self.changed.notified() => {}
-                () = tokio::time::sleep(wait) => {}
+                () = tokio::time::sleep_until(next) => {}
             }
         }
     }
@@ -195,6 +197,9 @@ impl NodeAgent {
                 scheme.clone_into(&mut facts.node.runtime);
             }
         });
+        if self.shared.images_changed.swap(false, Ordering::Relaxed) {
+            standing.images_listed = None;
+        }
         if standing.images_listed.is_none_or(|listed| listed.elapsed() >= IMAGES_FRESH)
             && let Ok(images) = self.shared.runtime.list_images().await
         {
@@ -234,16 +239,16 @@ impl NodeAgent {
     pub async fn keep_lease(&self, stop: CancellationToken) {
         let mut standing = Standing::default();
         loop {
-            let wait = match self.renew(&mut standing).await {
-                Ok(()) => PERIOD,
+            let next = match self.renew(&mut standing).await {
+                Ok(()) => next_tick(PERIOD),
                 Err(error) => {
                     tracing::warn!(%error, "cannot renew node lease, retrying");
-                    RETRY
+                    Instant::now() + RETRY
                 }
             };
             tokio::select! {
                 () = stop.cancelled() => return,
-                () = tokio::time::sleep(wait) => {}
+                () = tokio::time::sleep_until(next) => {}
             }
         }
     }
@@ -312,7 +317,7 @@ impl NodeAgent {
                 Ok(false) => {}
                 Ok(true) => {
                     self.network_is(None);
-                    look = Instant::now() + PERIOD;
+                    look = next_tick(PERIOD);
                 }
                 Err(problem) => {
                     self.network_is(Some(problem));

@@ -190,7 +190,9 @@ impl Executor {
 
     async fn fetch(&self, name: &str, auth: Option<&RegistryAuth>) -> Result<ImageInfo, RuntimeError> {
         let progress = self.progress.clone();
-        self.shared.runtime.pull_image(name, auth, &move |line| progress(line)).await
+        let pulled = self.shared.runtime.pull_image(name, auth, &move |line| progress(line)).await?;
+        self.shared.images_changed.store(true, std::sync::atomic::Ordering::Relaxed);
+        Ok(pulled)
     }
 }
 

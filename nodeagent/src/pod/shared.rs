@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
 use k8s_openapi::api::core::v1::{Node, Pod};
@@ -80,6 +81,8 @@ pub struct Shared {
     pub unpacking: tokio::sync::Mutex<()>,
     /// Who may use images that are here.
     pub images: Records,
+    /// Set when an image was pulled or removed.
+    pub images_changed: AtomicBool,
     /// What probes answered.
     pub probes: Counts,
     /// How often containers exited.
@@ -106,6 +109,7 @@ impl Shared {
         let storage = Storage::new(&facts.node.name, Directories::new(layout.state(), None), None);
         Self {
             images,
+            images_changed: AtomicBool::new(false),
             probes: Counts::default(),
             exits: Exits::default(),
             unpacking: tokio::sync::Mutex::default(),

@@ -75,7 +75,7 @@ impl Reclaimer {
         self.look(now).await.map_err(text)?;
         let old = self.records.lock().too_old(&self.policy, now);
         for id in old {
-            self.shared.runtime.remove_image(&id).await.map_err(text)?;
+            self.remove_image(&id).await.map_err(text)?;
         }
         let (space, _) = self.shared.runtime.image_space(std::path::Path::new("/")).await.map_err(text)?;
         if space.capacity == 0 {
@@ -116,7 +116,7 @@ impl Reclaimer {
             if matches!(need, Need::Bytes(wanted) if freed >= wanted) {
                 break;
             }
-            match self.shared.runtime.remove_image(&id).await {
+            match self.remove_image(&id).await {
                 Ok(()) => {
                     tracing::info!(image = id, bytes, "unused image removed");
                     freed = freed.saturating_add(bytes);
@@ -125,6 +125,12 @@ impl Reclaimer {
             }
         }
         Ok(freed)
+    }
+
+    async fn remove_image(&self, id: &str) -> RuntimeResult<()> {
+        self.shared.runtime.remove_image(id).await?;
+        self.shared.images_changed.store(true, std::sync::atomic::Ordering::Relaxed);
+        Ok(())
     }
 
     async fn dead_containers(&self) {
