@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use balsa_process::tls::TlsFiles;
 use k8s_openapi::jiff::Timestamp;
 
-use crate::allocation::range::{Network, PortRange};
+use crate::allocation::range::{Networks, PortRange};
 use crate::audit::AuditFlags;
 use crate::authn::front_proxy::FrontProxyFlags;
 use crate::flow::config::Limits;
@@ -88,9 +88,9 @@ pub struct Config {
     /// Admission plug-ins that are off by default, separated by commas.
     #[arg(long, env = "BALSA_ENABLE_ADMISSION_PLUGINS", value_delimiter = ',')]
     pub enable_admission_plugins: Vec<PlugIn>,
-    /// IP range for the cluster IPs of Services.
+    /// IP range for the cluster IPs of Services; for dual-stack an IPv4 and an IPv6 range, comma-separated.
     #[arg(long, env = "BALSA_SERVICE_CIDR", default_value = "10.96.0.0/16")]
-    pub service_cidr: Network,
+    pub service_cidr: Networks,
     /// Node port range for NodePort and LoadBalancer Services.
     #[arg(long, env = "BALSA_SERVICE_NODE_PORT_RANGE", default_value_t)]
     pub service_node_port_range: PortRange,

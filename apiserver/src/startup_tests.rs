@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use tokio_util::sync::CancellationToken;
 
-use crate::allocation::range::{Network, PortRange};
+use crate::allocation::range::{Networks, PortRange};
 use crate::authn::token::Signer;
 use crate::authz::Authorizer;
 use crate::flow::FlowControl;
@@ -26,7 +26,7 @@ pub(crate) fn unloaded_api(store: Arc<MemoryStore>) -> Arc<Api> {
         flow: FlowControl::new(caches.clone(), Limits::default()),
         settings: Settings {
             name: "a".into(),
-            service_cidr: Network::default(),
+            service_cidr: Networks::default(),
             node_ports: PortRange::default(),
             pod_node_selector: true,
         },

@@ -3,7 +3,7 @@
 use std::net::SocketAddr;
 use std::path::PathBuf;
 
-use balsa_api::cidr::Cidr;
+use balsa_api::cidr::Cidrs;
 use balsa_process::tls::TlsFiles;
 use clap::Parser;
 
@@ -20,9 +20,9 @@ pub struct Config {
     /// Listen address for health checks and metrics.
     #[arg(long, env = "BALSA_LISTEN", default_value = "0.0.0.0:10257")]
     pub listen: SocketAddr,
-    /// Pod address range; each node is allocated a /24 from it.
+    /// Pod address range; each node is allocated a /24 from it. For dual-stack add a comma and an IPv6 range, for a /64 each.
     #[arg(long, env = "BALSA_CLUSTER_CIDR", default_value = "10.244.0.0/16")]
-    pub cluster_cidr: Cidr,
+    pub cluster_cidr: Cidrs,
     /// CA certificate that pods use to verify the API server, PEM [default: the cluster CA].
     #[arg(long, env = "BALSA_ROOT_CA", value_name = "FILE")]
     pub root_ca: Option<PathBuf>,

@@ -9,6 +9,7 @@ use std::path::PathBuf;
 use anyhow::{Context as _, Result};
 
 use crate::cluster::body::LOG_LIMITS;
+use crate::cluster::dual_stack;
 use crate::cluster::spec::{Container, Network, STATE, containers};
 use crate::layout::{self, Layout};
 
@@ -98,7 +99,8 @@ fn write_container(container: &Container, layout: &Layout, builds: bool, out: &m
 
 /// The compose file of a cluster; one that `builds` lies in a clone and needs nothing that `up` makes.
 fn render(layout: &Layout, builds: bool) -> String {
-    let mut out = format!("{HEAD}networks:\n  cluster: {{}}\n\nservices:");
+    let ipv6 = dual_stack::subnet(layout).map(|subnet| format!("enable_ipv6: true, ipam: {{config: [{{subnet: \"{subnet}\"}}]}}"));
+    let mut out = format!("{HEAD}networks:\n  cluster: {{{}}}\n\nservices:", ipv6.unwrap_or_default());
     let write = |out: &mut String| -> std::fmt::Result {
         if builds {
             write_certificates(layout, out)?;

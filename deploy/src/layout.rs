@@ -47,6 +47,9 @@ pub struct Layout {
     /// empty if a DaemonSet installs them, as Flannel's does.
     #[arg(long, value_name = "DIR")]
     pub cni_conf: Option<PathBuf>,
+    /// Give nodes, pods and Services IPv6 addresses too. A cluster keeps this choice until its data is deleted.
+    #[arg(long)]
+    pub dual_stack: bool,
     /// Disable the observer, which records the history for `story`, `at` and `diff`.
     #[arg(long)]
     pub no_observer: bool,
@@ -66,11 +69,6 @@ fn parse_stores(text: &str) -> Result<u8, String> {
         _ => Err("must be 1, 3 or 5: an even number of replicas adds no fault tolerance".to_owned()),
     }
 }
-
-/// Addresses of pods; each node gets a /24 of it.
-pub const CLUSTER_CIDR: &str = "10.244.0.0/16";
-/// Addresses of Services.
-pub const SERVICE_CIDR: &str = "10.96.0.0/16";
 
 /// The observer's port in a cluster with its first apiserver at `api_port`.
 pub fn observer_port(api_port: u16) -> u16 {
@@ -105,6 +103,16 @@ impl Layout {
     /// The kubeconfig that reaches this cluster and nothing else.
     pub fn kubeconfig(&self) -> Result<PathBuf> {
         Ok(self.state_dir()?.join("kubeconfig"))
+    }
+
+    /// Addresses of pods; each node gets a /24 and a /64.
+    pub fn cluster_cidr(&self) -> &'static str {
+        if self.dual_stack { "10.244.0.0/16,fd00:10:244::/56" } else { "10.244.0.0/16" }
+    }
+
+    /// Addresses of Services.
+    pub fn service_cidr(&self) -> &'static str {
+        if self.dual_stack { "10.96.0.0/16,fd00:10:96::/112" } else { "10.96.0.0/16" }
     }
 
     /// `store1`, `store2`, …

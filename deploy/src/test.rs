@@ -43,9 +43,9 @@ const NOT_ABOUT_THE_STORE: [&str; 5] = ["commands::", "policies::", "streams::",
 #[command(after_help = "Tests of one crate, without building anything else: cargo balsa test -p nodeagent [NAME]")]
 pub struct Options {
     /// Test groups; default: all but `machine`. lint: clippy and rustfmt on new files. unit: tests without a cluster. e2e: kubectl
-    /// and other clients on a cluster. chaos: fault injection. pressure: eviction on a node with little memory. etcd: e2e on real
+    /// and other clients on a cluster. chaos: fault injection. pressure: eviction on a node with little memory. dual-stack: IPv6 beside IPv4. etcd: e2e on real
     /// etcd members; unless it is named, without the tests of kubectl's commands and of nodes. released: data written by a released version. machine: the packages on emulated machines; takes hours.
-    #[arg(value_parser = ["lint", "unit", "e2e", "chaos", "pressure", "etcd", "released", "machine"])]
+    #[arg(value_parser = ["lint", "unit", "e2e", "chaos", "pressure", "dual-stack", "etcd", "released", "machine"])]
     what: Vec<String>,
     /// Keep the last test cluster running.
     #[arg(long)]
@@ -125,6 +125,7 @@ fn suites(options: &Options) -> Result<Vec<Suite>> {
     let all = [
         ("chaos", "chaos", usual.clone()),
         ("pressure", "pressure", Layout { nodes: 2, node_memory: vec!["node2=512Mi".to_owned()], ..small.clone() }),
+        ("dual-stack", "dual_stack", Layout { nodes: 2, dual_stack: true, ..small.clone() }),
         ("released", "released", small),
         ("e2e", "e2e", usual),
         ("etcd", "e2e", test_layout(options.wants("etcd").then(peers::etcd).transpose()?)?),
@@ -146,6 +147,7 @@ fn test_layout(etcd: Option<PathBuf>) -> Result<Layout> {
         no_load_balancer: false,
         no_ingress: false,
         cni_conf: None,
+        dual_stack: false,
         no_observer: false,
         otlp_endpoint: None,
         etcd,

@@ -38,6 +38,7 @@ pub fn up(options: &Options) -> Result<()> {
     options.layout.check()?;
     let layout = &options.layout;
     cluster::cni::check(layout)?;
+    cluster::dual_stack::check(layout)?;
     let steps = Steps::new();
     eprintln!(
         "Balsa {:?}: {} stores, {} apiservers, 2 schedulers, 2 controllers, {} nodes",
@@ -85,6 +86,7 @@ fn start(engine: &Engine, layout: &Layout) -> Result<String> {
         fs::create_dir_all(&folder).with_context(|| format!("{}", folder.display()))?;
     }
     cluster::cni::install(layout)?;
+    cluster::dual_stack::record(layout)?;
     compose::place(layout)?;
     let made = cluster::start(engine, layout).map_err(|error| explain_port(layout, error))?;
     Ok(if made == 0 { "unchanged".to_owned() } else { format!("{made} created") })

@@ -3,7 +3,7 @@
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::path::PathBuf;
 
-use balsa_api::cidr::Cidr;
+use balsa_api::cidr::Cidrs;
 use balsa_process::tls::TlsFiles;
 
 use crate::quantity;
@@ -81,12 +81,13 @@ pub struct Config {
     /// directory. For nodes that share a machine.
     #[arg(long, env = "BALSA_OWN_HOST_PATHS", value_delimiter = ',')]
     pub own_host_paths: Vec<PathBuf>,
-    /// Pod address range of the cluster.
+    /// Pod address range of the cluster; for dual-stack an IPv4 and an IPv6 range, comma-separated.
     #[arg(long, env = "BALSA_CLUSTER_CIDR", default_value = "10.244.0.0/16")]
-    pub cluster_cidr: String,
-    /// Service address range.
-    #[arg(long, env = "BALSA_SERVICE_CIDR", default_value = "10.96.0.0/16")]
-    pub service_cidr: String,
+    pub cluster_cidr: Cidrs,
+    /// Service address range, or two as for pods.
+    #[arg(long, env = "BALSA_SERVICE_CIDR", default_value = "10.96.0.0/16", value_parser = optional_ranges)]
+    // The full path keeps clap from treating the flag as optional: here `None` is a parsed value.
+    pub service_cidr: std::option::Option<Cidrs>,
     /// DNS servers for pods, comma-separated [default: the tenth address of the Service range, served by this agent].
     #[arg(long, env = "BALSA_CLUSTER_DNS", value_delimiter = ',')]
     pub cluster_dns: Vec<IpAddr>,
@@ -99,9 +100,9 @@ pub struct Config {
     /// Maximum number of pods [default: 110].
     #[arg(long, env = "BALSA_MAX_PODS")]
     pub max_pods: Option<u32>,
-    /// IP address of the node [default: that of the default route's interface].
-    #[arg(long, env = "BALSA_NODE_IP")]
-    pub node_ip: Option<IpAddr>,
+    /// IP address of the node; for dual-stack one per family, comma-separated [default: those of the default route's interface].
+    #[arg(long, env = "BALSA_NODE_IP", value_delimiter = ',')]
+    pub node_ip: Vec<IpAddr>,
     /// CPU capacity to report instead of the machine's, for hollow nodes.
     #[arg(long, env = "BALSA_CPUS")]
     pub cpus: Option<u64>,
@@ -150,6 +151,11 @@ pub struct Config {
     pub tls: Option<TlsFiles>,
 }
 
+/// Address ranges; none for the empty text.
+fn optional_ranges(text: &str) -> Result<Option<Cidrs>, String> {
+    (!text.is_empty()).then(|| text.parse()).transpose()
+}
+
 /// A quantity in bytes.
 fn bytes(text: &str) -> Result<u64, String> {
     let amount = quantity::whole(text).and_then(|amount| u64::try_from(amount).ok()).filter(|amount| *amount > 0);
@@ -179,19 +185,17 @@ impl Config {
         if !self.cluster_dns.is_empty() {
             return self.cluster_dns.clone();
         }
-        let range: Option<Cidr> = self.service_cidr.parse().ok();
-        let tenth = range.map(|range| (range, Ipv4Addr::from(u32::from(range.address()).saturating_add(10))));
-        tenth.filter(|(range, ip)| range.contains(*ip)).map(|(_, ip)| IpAddr::V4(ip)).into_iter().collect()
+        self.service_cidr.and_then(|ranges| ranges.v4.at(10)).into_iter().collect()
     }
 
     /// Those of the name servers that this agent is: the ones among the addresses of services.
     pub fn own_name_servers(&self) -> Vec<Ipv4Addr> {
-        let Ok(range) = self.service_cidr.parse::<Cidr>() else { return Vec::new() };
+        let Some(ranges) = self.service_cidr else { return Vec::new() };
         let all = self.name_servers().into_iter().filter_map(|ip| match ip {
             IpAddr::V4(ip) => Some(ip),
             IpAddr::V6(_) => None,
         });
-        all.filter(|ip| !self.dns_elsewhere && range.contains(*ip)).collect()
+        all.filter(|ip| !self.dns_elsewhere && ranges.v4.contains((*ip).into())).collect()
     }
 }
 

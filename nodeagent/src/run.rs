@@ -127,7 +127,7 @@ pub async fn run(config: Config, asked: CancellationToken) -> anyhow::Result<()>
         nodes,
         network: network.clone(),
         name: config.node_name.clone(),
-        address: config.node_ip.or_else(|| Some(config.listen.ip()).filter(|ip| !ip.is_unspecified())),
+        addresses: given_addresses(&config),
         port,
         settings: settings.clone(),
         machine: machine.clone(),
@@ -264,8 +264,8 @@ fn engine(config: &Config, settings: &Settings) -> (Arc<dyn Runtime>, Option<Arc
     let mut network = NetworkConfig::new(config.state_dir.join("network"));
     network.cni_bin.clone_from(&config.cni_bin);
     network.cni_conf.clone_from(&config.cni_conf);
-    network.cluster_cidr.clone_from(&config.cluster_cidr);
-    network.service_cidr = Some(config.service_cidr.clone()).filter(|cidr| !cidr.is_empty());
+    network.cluster_cidr = config.cluster_cidr;
+    network.service_cidr = config.service_cidr;
     network.dns = config.own_name_servers();
     if holder.is_none() {
         // Nodes that share the host's namespace must not share a table.
@@ -300,6 +300,12 @@ fn csi(config: &Config, client: &Client, keeper: Arc<Keeper>) -> Arc<Csi> {
     Arc::new(Csi::new(paths, registry, api, &config.node_name))
 }
 
+/// The node's addresses as far as the flags name them.
+fn given_addresses(config: &Config) -> Vec<std::net::IpAddr> {
+    let listening = Some(config.listen.ip()).filter(|ip| !ip.is_unspecified());
+    if config.node_ip.is_empty() { listening.into_iter().collect() } else { config.node_ip.clone() }
+}
+
 fn machine(config: &Config) -> Machine {
     let machine = Machine::read(&config.state_dir);
     Machine { cpus: config.cpus.unwrap_or(machine.cpus), memory: config.memory.unwrap_or(machine.memory), ..machine }
@@ -313,7 +319,7 @@ fn name_servers(config: &Config) -> Option<(Arc<dns::server::Server>, dns::zone:
     }
     let settings = dns::zone::Settings {
         domain: config.cluster_domain.clone(),
-        own: [&config.cluster_cidr, &config.service_cidr].into_iter().filter_map(|range| range.parse().ok()).collect(),
+        own: config.cluster_cidr.iter().chain(config.service_cidr.into_iter().flat_map(|ranges| ranges.iter())).collect(),
         server: own,
     };
     let zone = dns::zone::Zone::empty(settings.clone());

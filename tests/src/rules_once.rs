@@ -20,7 +20,7 @@ const RULES: [(&str, &[&str]); 13] = [
     ("api/src/owners.rs", &["fn controller_of(", "fn is_controlled_by(", "find(|owner| owner.controller"]),
     ("cel/src/duration.rs", &["fn parse_duration(", "\"ms\" =>"]),
     ("cel/src/quantity.rs", &["struct Quantity {", "unable to parse quantity's suffix"]),
-    ("cel/src/cidr.rs", &["fn split_cidr(", "FromStr for Cidr", "u32::MAX.checked_sh", "u128::MAX.checked_sh"]),
+    ("cel/src/cidr.rs", &["fn split_cidr(", "FromStr for Cidr", "::MAX.checked_sh"]),
     ("process/src/query.rs", &["fn percent_decoded(", "fn flag(&self, name"]),
     ("process/src/errors.rs", &["fn error_chain(", ".source()"]),
 ];

@@ -149,6 +149,8 @@ pub struct Allocator<'a> {
     pub reader: &'a Reader,
     /// The range of node ports.
     pub node_ports: PortRange,
+    /// Whether Services can have IPv6 addresses too.
+    pub dual_stack: bool,
 }
 
 impl Allocator<'_> {

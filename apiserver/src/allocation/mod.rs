@@ -8,6 +8,7 @@
 //! Nothing here routes to an address; that is for whoever watches Services.
 
 pub mod claim;
+pub mod families;
 pub mod order;
 pub mod plan;
 pub mod range;
@@ -16,8 +17,9 @@ pub mod repair;
 mod tests;
 
 use std::collections::BTreeSet;
-use std::net::Ipv4Addr;
+use std::net::IpAddr;
 
+use balsa_api::cidr::Family;
 use balsa_api::field::FieldError;
 use balsa_api::status::{ApiError, ApiResult};
 use serde_json::{Value, json};
@@ -75,7 +77,7 @@ impl Allocator<'_> {
         if !is_service(target) {
             return Ok(Claims::default());
         }
-        let findings = plan::families(new, old);
+        let findings = families::fill(new, old, self.dual_stack);
         if !findings.is_empty() {
             return Err(ApiError::invalid(&target.kind.gvk(), target.name, &findings));
         }
@@ -118,9 +120,9 @@ impl Allocator<'_> {
         wanted: &plan::Plan,
         claims: &mut Claims,
     ) -> ApiResult<()> {
-        if let Some(wish) = &wanted.address {
-            let address = self.claim_address(call, target, wish, claims).await?;
-            plan::set_address(new, &address);
+        for (index, family, wish) in &wanted.addresses {
+            let address = self.claim_address(call, target, *family, wish, claims).await?;
+            plan::set_address(new, *index, &address);
         }
         if wanted.ports.is_empty() {
             return Ok(());
@@ -163,7 +165,14 @@ impl Allocator<'_> {
         Ok(known)
     }
 
-    async fn claim_address(&self, call: &Call, target: Target<'_>, wish: &Wish<String>, claims: &mut Claims) -> ApiResult<String> {
+    async fn claim_address(
+        &self,
+        call: &Call,
+        target: Target<'_>,
+        family: Family,
+        wish: &Wish<String>,
+        claims: &mut Claims,
+    ) -> ApiResult<String> {
         let networks = self.networks().await?;
         let known = self.known_addresses()?;
         match wish {
@@ -178,10 +187,10 @@ impl Allocator<'_> {
                 if known.contains(address) && self.is_held(address, claims).await? {
                     return Err(taken());
                 }
-                self.take(call, Claim::Address(address.clone()), claims).await?.then(|| address.clone()).ok_or_else(taken)
+                self.take(call, Claim::address(address), claims).await?.then(|| address.clone()).ok_or_else(taken)
             }
             Wish::Any => {
-                for network in &networks {
+                for network in networks.iter().filter(|network| network.family() == family) {
                     for address in network.candidates(rand::random()).map(|address| address.to_string()) {
                         if !known.contains(&address) && self.take(call, Claim::Address(address.clone()), claims).await? {
                             return Ok(address);
@@ -259,7 +268,7 @@ impl Allocator<'_> {
 
 /// Whether an address that was asked for may be had from these networks. Pure.
 fn fits(address: &str, networks: &[Network]) -> Result<(), String> {
-    let parsed: Ipv4Addr = address.parse().map_err(|_| "the provided network does not match the current range".to_owned())?;
+    let parsed: IpAddr = address.parse().map_err(|_| "the provided network does not match the current range".to_owned())?;
     let Some(network) = networks.iter().find(|network| network.contains(parsed)) else {
         return Err("the provided network does not match the current range".to_owned());
     };

@@ -1,14 +1,15 @@
 //! What a Service needs of the cluster's addresses and node ports, and what it gives back. Pure.
 //!
-//! Written after `initIPFamilyFields`, `txnAllocClusterIPs`, `initNodePorts`, `updateNodePorts` and
-//! `updateHealthCheckNodePort` of Kubernetes' service allocators, for a cluster whose Services have IPv4 addresses only.
+//! Written after `txnAllocClusterIPs`, `initNodePorts`, `updateNodePorts` and `updateHealthCheckNodePort` of Kubernetes'
+//! service allocators.
 
 use std::fmt;
+use std::net::IpAddr;
 
-use balsa_api::cursor::{At, find, list, text};
-use balsa_api::field::FieldError;
-use balsa_api::kinds::service::{rules, shape};
-use serde_json::{Value, json};
+use balsa_api::cidr::Family;
+use balsa_api::cursor::{find, list, text};
+use balsa_api::kinds::service::shape;
+use serde_json::Value;
 
 /// Something that at most one Service has.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -17,6 +18,13 @@ pub enum Claim {
     Address(String),
     /// A port of every node.
     Port(u16),
+}
+
+impl Claim {
+    /// The claim of an address, the same for every spelling of it.
+    pub fn address(text: &str) -> Self {
+        Self::Address(text.parse::<IpAddr>().map_or_else(|_| text.to_owned(), |address| address.to_string()))
+    }
 }
 
 impl fmt::Display for Claim {
@@ -49,99 +57,17 @@ pub enum Place {
 /// What has to be claimed before a Service is written, and what is free afterwards.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Plan {
-    /// The cluster IP.
-    pub address: Option<Wish<String>>,
+    /// Cluster IPs, each with its index in `clusterIPs`.
+    pub addresses: Vec<(usize, Family, Wish<String>)>,
     /// Node ports, in the order in which they are claimed.
     pub ports: Vec<(Place, Wish<i64>)>,
     /// What the Service has no use for any more.
     pub leaving: Vec<Claim>,
 }
 
-const SPEC_POLICY: &str = "spec.ipFamilyPolicy";
-
-/// Sets what is left of ipFamilyPolicy and ipFamilies, and refuses what this cluster cannot give.
-pub fn families(new: &mut Value, old: Option<&Value>) -> Vec<FieldError> {
-    if !shape::needs_address(new) || !find(new, "spec").is_object() {
-        return Vec::new();
-    }
-    let bare = shape::is_headless(new) && list_is_empty(find(new, "spec.selector"));
-    let former = old.map_or("", |old| text(old, SPEC_POLICY)).to_owned();
-    if text(new, SPEC_POLICY).is_empty() {
-        let policy = if !former.is_empty() { former.as_str() } else if bare { "RequireDualStack" } else { "SingleStack" };
-        new["spec"]["ipFamilyPolicy"] = policy.into();
-    }
-    let mut findings = rules::families(new);
-    if !findings.is_empty() {
-        return findings;
-    }
-    let policy = text(new, SPEC_POLICY).to_owned();
-    if policy == "SingleStack" {
-        shrink(new, old);
-        findings.extend(too_many(new));
-    }
-    for (index, address) in shape::addresses(new).into_iter().enumerate() {
-        let is_known = list(new, "spec.ipFamilies").len() > index;
-        if address != "None" && address.contains(':') && !is_known {
-            let all = find(new, "spec.clusterIPs").clone();
-            findings.push(FieldError::invalid(format!("spec.clusterIPs[{index}]"), all, "IPv6 is not configured on this cluster"));
-        }
-    }
-    let single = policy == "SingleStack";
-    if findings.is_empty() && list(new, "spec.ipFamilies").is_empty() {
-        let both = bare && !single;
-        new["spec"]["ipFamilies"] = if both { json!(["IPv4", "IPv6"]) } else { json!(["IPv4"]) };
-    } else if findings.is_empty() && bare && !single && list(new, "spec.ipFamilies").len() == 1 {
-        let first = list(new, "spec.ipFamilies").first().cloned().unwrap_or_default();
-        let second = if first == "IPv4" { "IPv6" } else { "IPv4" };
-        new["spec"]["ipFamilies"] = json!([first, second]);
-    }
-    if bare || !findings.is_empty() {
-        // Endpoints of any family may be listed behind a name without a selector.
-        return findings;
-    }
-    if policy == "RequireDualStack" {
-        findings.push(FieldError::invalid(SPEC_POLICY, policy, "this cluster is not configured for dual-stack services"));
-    }
-    for family in At::root(new).at("spec.ipFamilies").items().filter(|family| family.str() != "IPv4") {
-        findings.push(family.invalid("not configured on this cluster"));
-    }
-    findings
-}
-
-fn list_is_empty(value: &Value) -> bool {
-    value.as_object().is_none_or(serde_json::Map::is_empty)
-}
-
-/// Back to one family: the second address and family go, if they are what was there.
-fn shrink(new: &mut Value, old: Option<&Value>) {
-    let Some(old) = old else { return };
-    for member in ["clusterIPs", "ipFamilies"] {
-        let path = format!("spec.{member}");
-        let kept = list(new, &path);
-        if kept.len() > 1 && kept == list(old, &path) {
-            new["spec"][member] = json!([kept[0]]);
-        }
-    }
-}
-
-fn too_many(service: &Value) -> Vec<FieldError> {
-    let mut findings = Vec::new();
-    let mut about = |what: &str| {
-        let detail = format!("must be 'RequireDualStack' or 'PreferDualStack' when multiple {what} are specified");
-        findings.push(FieldError::invalid(SPEC_POLICY, text(service, SPEC_POLICY), &detail));
-    };
-    if shape::addresses(service).len() == 2 {
-        about("cluster IPs");
-    }
-    if list(service, "spec.ipFamilies").len() == 2 {
-        about("IP families");
-    }
-    findings
-}
-
 /// What the Service needs beyond what `old` had. `new` has its families already.
 pub fn plan(new: &Value, old: Option<&Value>) -> Plan {
-    let mut plan = Plan { address: address(new, old), ..Plan::default() };
+    let mut plan = Plan { addresses: addresses(new, old), ..Plan::default() };
     match old {
         None => plan.ports = new_ports(new),
         Some(old) => plan.ports = changed_ports(new, old),
@@ -159,17 +85,17 @@ pub fn plan(new: &Value, old: Option<&Value>) -> Plan {
     plan
 }
 
-fn address(new: &Value, old: Option<&Value>) -> Option<Wish<String>> {
-    let given = text(new, "spec.clusterIP");
-    if !shape::needs_address(new) || given == "None" {
-        return None;
+/// One address for each family that has none yet: all for a new Service, the second when it becomes dual-stack.
+fn addresses(new: &Value, old: Option<&Value>) -> Vec<(usize, Family, Wish<String>)> {
+    if !shape::needs_address(new) || text(new, "spec.clusterIP") == "None" {
+        return Vec::new();
     }
     // An object from before addresses were allocated gets one with its next update.
-    let had = old.is_some_and(|old| shape::needs_address(old) && !shape::addresses(old).is_empty());
-    if had {
-        return None;
-    }
-    Some(if given.is_empty() { Wish::Any } else { Wish::This(given.to_owned()) })
+    let had = old.filter(|old| shape::needs_address(old)).map_or(0, |old| shape::addresses(old).len());
+    let given = shape::addresses(new);
+    let wish = |index: usize| given.get(index).filter(|own| !own.is_empty()).map_or(Wish::Any, |own| Wish::This((*own).to_owned()));
+    let families = list(new, "spec.ipFamilies").iter().filter_map(|name| Family::parse(name.as_str()?));
+    families.enumerate().skip(had).map(|(index, family)| (index, family, wish(index))).collect()
 }
 
 fn ports_of(service: &Value) -> impl Iterator<Item = (usize, i64, i64)> + '_ {
@@ -236,7 +162,7 @@ pub fn holdings(service: &Value) -> Vec<Claim> {
     let mut all = Vec::new();
     if shape::needs_address(service) {
         let addresses = shape::addresses(service).into_iter().filter(|address| !address.is_empty() && *address != "None");
-        all.extend(addresses.map(|address| Claim::Address(address.to_owned())));
+        all.extend(addresses.map(Claim::address));
     }
     let mut numbers = if shape::has_node_ports(service) { shape::node_ports(service) } else { Vec::new() };
     if shape::needs_health_check(service) && shape::health_port(service) != 0 {
@@ -250,14 +176,14 @@ pub fn holdings(service: &Value) -> Vec<Claim> {
     all
 }
 
-/// Writes the address that was claimed.
-pub fn set_address(service: &mut Value, address: &str) {
+/// Writes the address that was claimed for the family at `index`.
+pub fn set_address(service: &mut Value, index: usize, address: &str) {
     let mut all: Vec<Value> = list(service, "spec.clusterIPs").to_vec();
-    if all.is_empty() {
-        all.push(Value::Null);
+    match all.get_mut(index) {
+        Some(place) => *place = address.into(),
+        None => all.push(address.into()),
     }
-    all[0] = address.into();
-    service["spec"]["clusterIP"] = address.into();
+    service["spec"]["clusterIP"] = all[0].clone();
     service["spec"]["clusterIPs"] = all.into();
 }
 

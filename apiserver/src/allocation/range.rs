@@ -4,10 +4,10 @@
 //! allocated without being asked for comes from the upper band while that has something free.
 
 use std::fmt;
-use std::net::Ipv4Addr;
+use std::net::IpAddr;
 use std::str::FromStr;
 
-use balsa_api::cidr::{Cidr, split_cidr};
+use balsa_api::cidr::{Cidr, Cidrs, Family, split_cidr};
 
 /// A range of numbers, both ends included, with the first number of its upper band.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -20,11 +20,6 @@ pub struct Band {
 impl Band {
     fn new(first: u32, last: u32, reserved: u32) -> Option<Self> {
         (first <= last).then(|| Self { first, last, upper: first.saturating_add(reserved).min(last) })
-    }
-
-    /// Whether the number lies in it.
-    pub fn contains(&self, number: u32) -> bool {
-        (self.first..=self.last).contains(&number)
     }
 
     /// Every number once: the upper band from a place that `seed` chooses, around its end, then the lower one likewise.
@@ -43,67 +38,92 @@ fn reserved(size: u32, min: u32, max: u32, step: u32) -> u32 {
     if size <= min { 0 } else { (size / step).clamp(min, max) }
 }
 
-/// An IPv4 network for Services.
+/// A network for Services.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Network {
     /// As it was written.
     pub text: String,
     range: Cidr,
+    /// Offsets of the addresses that are given out unasked: at most the first 2^32.
     band: Band,
 }
 
-impl FromStr for Network {
-    type Err = String;
-
-    fn from_str(text: &str) -> Result<Self, String> {
-        Self::parse_masked(text).ok_or_else(|| format!("{text:?} is not an IPv4 range with a prefix length of at most 30"))
-    }
-}
-
-impl Default for Network {
-    /// `10.96.0.0/16`
-    fn default() -> Self {
-        Self::parse("10.96.0.0/16").expect("a valid range")
-    }
-}
-
 impl Network {
-    /// From `10.96.0.0/16`. `None`: no IPv4 network, one with something behind its prefix, or without room for an address.
+    /// From `10.96.0.0/16`. `None`: no network, one with something behind its prefix, or without room for an address.
     pub fn parse(text: &str) -> Option<Self> {
-        let range = text.parse::<Cidr>().ok().filter(|range| range.prefix() <= 30)?;
+        let range = text.parse::<Cidr>().ok().filter(|range| range.last_offset() >= 3)?;
         if split_cidr(text)?.0 != range.address() {
             return None;
         }
-        // The network and broadcast addresses are not usable.
-        let (first, last) = (u32::from(range.address()), u32::from(range.broadcast()));
-        let band = Band::new(first + 1, last - 1, reserved((last - first).saturating_add(1), 16, 256, 16))?;
+        let last = u32::try_from(range.last_offset()).unwrap_or(u32::MAX);
+        // The network address is not usable, nor IPv4's broadcast address.
+        let usable = if range.family() == Family::V4 { last - 1 } else { last };
+        let band = Band::new(1, usable, reserved(last.saturating_add(1), 16, 256, 16))?;
         Some(Self { text: text.to_owned(), range, band })
     }
 
-    /// As [`Self::parse`], but what is behind the prefix is ignored, as Kubernetes does with flags: `172.20.1.0/12` is
-    /// `172.16.0.0/12`.
-    pub fn parse_masked(text: &str) -> Option<Self> {
-        Self::parse(&text.parse::<Cidr>().ok()?.to_string())
+    /// The family of its addresses.
+    pub fn family(&self) -> Family {
+        self.range.family()
     }
 
     /// Whether the address belongs to the network, usable or not.
-    pub fn contains(&self, address: Ipv4Addr) -> bool {
+    pub fn contains(&self, address: IpAddr) -> bool {
         self.range.contains(address)
     }
 
     /// Whether a Service can have the address.
-    pub fn is_usable(&self, address: Ipv4Addr) -> bool {
-        self.band.contains(address.into())
+    pub fn is_usable(&self, address: IpAddr) -> bool {
+        let is_broadcast = address.is_ipv4() && self.range.at(self.range.last_offset()) == Some(address);
+        self.contains(address) && address != self.range.address() && !is_broadcast
     }
 
-    /// Its first usable address: where `kubernetes.default` is.
-    pub fn first(&self) -> Ipv4Addr {
-        self.band.first.into()
+    /// The usable address at this offset. `kubernetes.default` is at 1.
+    pub fn at(&self, offset: u32) -> Option<IpAddr> {
+        self.range.at(offset.into()).filter(|address| self.is_usable(*address))
     }
 
     /// Every usable address, in the order in which they are tried.
-    pub fn candidates(&self, seed: u32) -> impl Iterator<Item = Ipv4Addr> + use<> {
-        self.band.candidates(seed).map(Ipv4Addr::from)
+    pub fn candidates(&self, seed: u32) -> impl Iterator<Item = IpAddr> + use<> {
+        let range = self.range;
+        self.band.candidates(seed).filter_map(move |offset| range.at(offset.into()))
+    }
+}
+
+/// The networks of `--service-cidr`. They decide which IP families Services can have.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Networks {
+    /// IPv4.
+    pub primary: Network,
+    /// IPv6, with dual-stack.
+    pub secondary: Option<Network>,
+}
+
+impl Networks {
+    /// The primary network first.
+    pub fn iter(&self) -> impl Iterator<Item = &Network> {
+        std::iter::once(&self.primary).chain(&self.secondary)
+    }
+}
+
+impl FromStr for Networks {
+    type Err = String;
+
+    /// Host bits are ignored, as Kubernetes does with flags: `172.20.1.0/12` is `172.16.0.0/12`.
+    fn from_str(text: &str) -> Result<Self, String> {
+        let ranges: Cidrs = text.parse()?;
+        let network = |range: Cidr| {
+            let longest = range.family().bits() - 2;
+            Network::parse(&range.to_string()).ok_or_else(|| format!("{range} needs a prefix length of at most {longest}"))
+        };
+        Ok(Self { primary: network(ranges.v4)?, secondary: ranges.v6.map(network).transpose()? })
+    }
+}
+
+impl Default for Networks {
+    /// `10.96.0.0/16`
+    fn default() -> Self {
+        "10.96.0.0/16".parse().expect("a valid range")
     }
 }
 
@@ -160,17 +180,21 @@ mod tests {
     #[test]
     fn networks_leave_their_ends_out() {
         let network = Network::parse("10.96.0.0/16").unwrap();
-        assert_eq!(network.first(), Ipv4Addr::new(10, 96, 0, 1));
-        assert!(network.contains(Ipv4Addr::new(10, 96, 255, 255)) && !network.is_usable(Ipv4Addr::new(10, 96, 255, 255)));
-        assert!(!network.is_usable(Ipv4Addr::new(10, 96, 0, 0)) && !network.contains(Ipv4Addr::new(10, 97, 0, 1)));
+        let ip = |text: &str| text.parse::<IpAddr>().unwrap();
+        assert_eq!(network.at(1), Some(ip("10.96.0.1")));
+        assert!(network.contains(ip("10.96.255.255")) && !network.is_usable(ip("10.96.255.255")));
+        assert!(!network.is_usable(ip("10.96.0.0")) && !network.contains(ip("10.97.0.1")));
+        let wide = Network::parse("fd00::/64").unwrap();
+        assert!(wide.is_usable(ip("fd00::ffff:ffff:ffff:ffff")) && !wide.is_usable(ip("fd00::")));
         for seed in [0, 7, u32::MAX] {
             let first = network.candidates(seed).next().unwrap();
-            assert!(u32::from(first) > u32::from(Ipv4Addr::new(10, 96, 1, 0)), "{first} is of the upper band");
+            assert!(first > ip("10.96.1.0"), "{first} is of the upper band");
+            assert!(wide.candidates(seed).next().is_some_and(|first| wide.is_usable(first) && first > ip("fd00::100")));
         }
         let small = Network::parse("192.168.1.8/29").unwrap();
-        let all: Vec<Ipv4Addr> = small.candidates(9).collect();
+        let all: Vec<IpAddr> = small.candidates(9).collect();
         assert_eq!((all.len(), all.iter().collect::<BTreeSet<_>>().len()), (6, 6));
-        for text in ["", "10.0.0.0", "10.0.0.0/31", "fe80::/64", "10.0.0.0/x", "10.0.0.1/24"] {
+        for text in ["", "10.0.0.0", "10.0.0.0/31", "fd00::/127", "10.0.0.0/x", "10.0.0.1/24"] {
             assert!(Network::parse(text).is_none(), "{text}");
         }
         assert!(Network::parse("0.0.0.0/0").is_some());

@@ -4,7 +4,6 @@ pub mod reconcile;
 pub mod roles;
 pub mod storage;
 
-use std::net::Ipv4Addr;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -52,11 +51,10 @@ async fn once(api: &Api) -> Result<(), ApiError> {
     for name in ["default", "kube-system", "kube-public", "kube-node-lease"] {
         ensure(api, "", &object("v1", "Namespace", name, json!({}))).await?;
     }
-    let network = json!({"spec": {"cidrs": [api.settings.service_cidr.text]}});
-    ensure(api, "", &object("networking.k8s.io/v1", "ServiceCIDR", repair::DEFAULT_NETWORK, network)).await?;
+    ensure_service_cidr(api).await?;
     repair::ready_default(api, Call::internal("bootstrap").now).await?;
-    ensure(api, "default", &kubernetes_service(&api.settings.service_cidr)).await?;
-    if let Some(service) = dns_service(&api.settings.service_cidr) {
+    ensure(api, "default", &kubernetes_service(&api.settings.service_cidr.primary)).await?;
+    if let Some(service) = dns_service(&api.settings.service_cidr.primary) {
         ensure_dns(api, &service).await?;
     }
     for (name, level, description) in [
@@ -91,6 +89,22 @@ async fn once(api: &Api) -> Result<(), ApiError> {
     } else {
         Err(ApiError::unavailable("the caches have not seen the bootstrap roles yet"))
     }
+}
+
+/// Creates the ServiceCIDR of the flags, or adds the IPv6 range when a cluster becomes dual-stack.
+async fn ensure_service_cidr(api: &Api) -> Result<(), ApiError> {
+    let wanted: Vec<String> = api.settings.service_cidr.iter().map(|network| network.text.clone()).collect();
+    let spec = json!({"spec": {"cidrs": wanted}});
+    ensure(api, "", &object("networking.k8s.io/v1", "ServiceCIDR", repair::DEFAULT_NETWORK, spec)).await?;
+    let kind = balsa_api::kinds::find("networking.k8s.io", "v1", "servicecidrs").ok_or_else(ApiError::no_such_path)?;
+    let target = Target { kind, namespace: "", name: repair::DEFAULT_NETWORK };
+    let Some(mut existing) = api.lookup(target).await?.map(|found| found.value) else { return Ok(()) };
+    let present = value::strings(&existing, "/spec/cidrs");
+    if present.len() < wanted.len() && wanted.starts_with(&present) {
+        existing["spec"]["cidrs"] = wanted.into();
+        api.replace(&Call::internal("bootstrap"), target, Part::Main, existing.into()).await?;
+    }
+    Ok(())
 }
 
 /// Makes a role or binding, or adds what it lacks.
@@ -128,7 +142,7 @@ fn object(api_version: &str, kind: &str, name: &str, rest: Value) -> Value {
 
 fn kubernetes_service(network: &Network) -> Value {
     // The first address serves the API.
-    let address = network.first().to_string();
+    let address = network.at(1).map(|address| address.to_string());
     json!({"apiVersion": "v1", "kind": "Service",
         "metadata": {"name": "kubernetes", "namespace": "default", "labels": {"component": "apiserver", "provider": "kubernetes"}},
         "spec": {"type": "ClusterIP", "clusterIP": address, "clusterIPs": [address], "ipFamilies": ["IPv4"], "ipFamilyPolicy": "SingleStack",
@@ -139,8 +153,7 @@ fn kubernetes_service(network: &Network) -> Value {
 /// The Service that names the cluster's DNS: the tenth address, which every node answers itself. `None` for a network
 /// without a tenth address.
 fn dns_service(network: &Network) -> Option<Value> {
-    let tenth = Ipv4Addr::from(u32::from(network.first()).checked_add(9)?);
-    let address = network.is_usable(tenth).then(|| tenth.to_string())?;
+    let address = network.at(10)?.to_string();
     let labels = json!({"k8s-app": "kube-dns", "kubernetes.io/cluster-service": "true", "kubernetes.io/name": "CoreDNS"});
     Some(json!({"apiVersion": "v1", "kind": "Service", "metadata": {"name": "kube-dns", "namespace": "kube-system", "labels": labels},
         "spec": {"type": "ClusterIP", "clusterIP": address, "clusterIPs": [address], "ipFamilies": ["IPv4"], "ipFamilyPolicy": "SingleStack",

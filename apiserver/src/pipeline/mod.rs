@@ -40,7 +40,7 @@ pub struct Settings {
     /// This apiserver's name.
     pub name: String,
     /// The network that Services' addresses come from; its first address is `kubernetes.default`.
-    pub service_cidr: crate::allocation::range::Network,
+    pub service_cidr: crate::allocation::range::Networks,
     /// The ports of nodes that Services may have.
     pub node_ports: crate::allocation::range::PortRange,
     /// Whether namespaces may say on which nodes their pods run.
@@ -97,7 +97,8 @@ impl Api {
 
     /// The allocator of cluster IPs and node ports.
     pub fn allocator(&self) -> Allocator<'_> {
-        Allocator { reader: &self.reader, node_ports: self.settings.node_ports }
+        let dual_stack = self.settings.service_cidr.secondary.is_some();
+        Allocator { reader: &self.reader, node_ports: self.settings.node_ports, dual_stack }
     }
 
     /// 403 unless the caller may. A node agent that heard of its pod from another apiserver is not refused because

@@ -98,11 +98,12 @@ impl LoadBalancers {
 fn place(node: &Node) -> Option<Place> {
     let status = node.status.as_ref()?;
     let is_excluded = node.metadata.labels.as_ref().is_some_and(|labels| labels.contains_key(EXCLUDED));
-    let address = status.addresses.iter().flatten().find(|address| address.type_ == "InternalIP")?.address.clone();
+    let mut internal = status.addresses.iter().flatten().filter(|own| own.type_ == "InternalIP").map(|own| own.address.clone());
+    let (address, secondary) = (internal.next()?, internal.find(|address| address.contains(':')));
     let is_ready = balsa_api::pod::is_node_ready(node);
     let is_going = node.metadata.deletion_timestamp.is_some();
     let name = node.metadata.name.clone()?;
-    (!is_excluded && !is_going).then(|| Place { node: name, address, is_ready, taken: BTreeSet::new() })
+    (!is_excluded && !is_going).then(|| Place { node: name, address, secondary, is_ready, taken: BTreeSet::new() })
 }
 
 fn host_ports(pod: &Pod) -> Vec<Port> {
@@ -125,8 +126,8 @@ impl Reconciler for LoadBalancers {
             };
             let Some(service) = self.context.services.cache().get(&key.namespace, &key.name) else { continue };
             match action {
-                Action::Publish { service: key, uid, address } => {
-                    let ingress: Vec<_> = address.iter().map(|address| json!({"ip": address, "ipMode": "VIP"})).collect();
+                Action::Publish { service: key, uid, addresses } => {
+                    let ingress: Vec<_> = addresses.iter().map(|address| json!({"ip": address, "ipMode": "VIP"})).collect();
                     let patch = json!({"metadata": {"uid": uid}, "status": {"loadBalancer": {"ingress": ingress}}});
                     let why = cause(Self::NAME, &reasons, &service.metadata);
                     match self

@@ -21,10 +21,27 @@ pub struct Place {
     pub node: String,
     /// Its internal address.
     pub address: String,
+    /// Its internal IPv6 address, with dual-stack.
+    pub secondary: Option<String>,
     /// Whether it works.
     pub is_ready: bool,
     /// Ports that pods have there (`hostPort`).
     pub taken: BTreeSet<Port>,
+}
+
+impl Place {
+    /// Its addresses in the Service's IP families.
+    fn addresses_for(&self, service: &Service) -> Vec<String> {
+        let Some(families) = service.spec.as_ref().and_then(|spec| spec.ip_families.as_ref()) else {
+            return vec![self.address.clone()];
+        };
+        let of_family = |family: &String| if family == "IPv6" { self.secondary.clone() } else { Some(self.address.clone()) };
+        families.iter().filter_map(of_family).collect()
+    }
+
+    fn has(&self, address: &str) -> bool {
+        self.address == address || self.secondary.as_deref() == Some(address)
+    }
 }
 
 /// What there is.
@@ -41,14 +58,14 @@ pub struct Observed {
 /// One write.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Action {
-    /// The Service is reached at this address; `None`: at none.
+    /// The Service is reached at these addresses.
     Publish {
         /// The Service.
         service: Key,
         /// Its UID: the precondition.
         uid: String,
-        /// The address.
-        address: Option<String>,
+        /// One for each IP family, or none.
+        addresses: Vec<String>,
     },
     /// Tell a person, about a Service.
     Note {
@@ -62,8 +79,8 @@ pub enum Action {
 impl fmt::Display for Action {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Publish { service, address: Some(address), .. } => write!(f, "{service} at {address}"),
-            Self::Publish { service, address: None, .. } => write!(f, "{service} without an address"),
+            Self::Publish { service, addresses, .. } if addresses.is_empty() => write!(f, "{service} without an address"),
+            Self::Publish { service, addresses, .. } => write!(f, "{service} at {}", addresses.join(", ")),
             Self::Note { service, note } => write!(f, "{service}: {note}"),
         }
     }
@@ -81,10 +98,10 @@ pub fn is_local(service: &Service) -> bool {
     service.spec.as_ref().is_some_and(|spec| spec.external_traffic_policy.as_deref() == Some("Local"))
 }
 
-/// The address that a Service has now.
-fn address(service: &Service) -> Option<&str> {
-    let balancer = service.status.as_ref()?.load_balancer.as_ref()?;
-    balancer.ingress.as_ref()?.first()?.ip.as_deref()
+/// The addresses that a Service has now.
+fn addresses(service: &Service) -> Vec<&str> {
+    let ingress = service.status.as_ref().and_then(|status| status.load_balancer.as_ref()?.ingress.as_ref());
+    ingress.into_iter().flatten().filter_map(|ingress| ingress.ip.as_deref()).collect()
 }
 
 fn ports(service: &Service) -> Vec<Port> {
@@ -115,7 +132,7 @@ impl<'a> Places<'a> {
         let fits = self.all.iter().filter(|place| place.is_ready && will_do(place) && self.has_room(place, wanted));
         let load = |place: &&Place| {
             let given = self.given.get(place.address.as_str()).map_or(0, BTreeSet::len);
-            (Some(place.address.as_str()) != asked_for, given, place.node.clone())
+            (!asked_for.is_some_and(|address| place.has(address)), given, place.node.clone())
         };
         fits.min_by_key(load)
     }
@@ -132,16 +149,21 @@ pub fn plan(observed: &Observed) -> Plan<Action> {
         (is_local(service), nodes)
     };
     let will_do = |service: &Service, place: &Place| match of_endpoints(service) {
-        (true, Some(nodes)) => nodes.contains(&place.node),
-        _ => true,
+        (true, Some(nodes)) if !nodes.contains(&place.node) => false,
+        _ => !place.addresses_for(service).is_empty(),
     };
     let mut waiting = Vec::new();
     for service in services {
-        let present = address(service).and_then(|address| observed.places.iter().find(|place| place.address == address));
+        let present = addresses(service).first().and_then(|address| observed.places.iter().find(|place| place.has(address)));
         let wanted = ports(service);
         match present {
             Some(place) if place.is_ready && will_do(service, place) && places.has_room(place, &wanted) => {
-                places.give(place, wanted)
+                places.give(place, wanted);
+                let own = place.addresses_for(service);
+                if own != addresses(service) {
+                    let uid = service.metadata.uid.clone().unwrap_or_default();
+                    plan.actions.push(Action::Publish { service: Key::of(&service.metadata), uid, addresses: own });
+                }
             }
             // A client that learns an address now would lose it when the first pod comes to another node.
             None if of_endpoints(service) == (true, None) => {
@@ -157,14 +179,15 @@ pub fn plan(observed: &Observed) -> Plan<Action> {
         let chosen = places.choose(&wanted, asked_for, |place| will_do(service, place));
         if let Some(place) = chosen {
             places.give(place, wanted);
-            let text = format!("Ensured load balancer: reached at {} ({})", place.address, place.node);
-            plan.actions.push(Action::Publish { service: key.clone(), uid, address: Some(place.address.clone()) });
+            let addresses = place.addresses_for(service);
+            let text = format!("Ensured load balancer: reached at {} ({})", addresses.join(", "), place.node);
+            plan.actions.push(Action::Publish { service: key.clone(), uid, addresses });
             plan.actions.push(Action::Note { service: key, note: Note::normal("EnsuredLoadBalancer", text) });
             continue;
         }
         let shown: Vec<String> = wanted.iter().map(|(protocol, port)| format!("{port}/{protocol}")).collect();
-        if address(service).is_some() {
-            plan.actions.push(Action::Publish { service: key.clone(), uid, address: None });
+        if !addresses(service).is_empty() {
+            plan.actions.push(Action::Publish { service: key.clone(), uid, addresses: Vec::new() });
         }
         let text = format!(
             "no node has {} free: other Services of the type LoadBalancer or pods with hostPort have them on all {} nodes",
@@ -205,6 +228,20 @@ mod tests {
     fn published(observed: &Observed) -> Vec<String> {
         let actions = plan(observed).actions;
         actions.iter().filter(|action| matches!(action, Action::Publish { .. })).map(ToString::to_string).collect()
+    }
+
+    #[test]
+    fn a_service_gets_one_address_for_each_of_its_families() {
+        let mut places = places(2);
+        places[1].secondary = Some("fd00::2".to_owned());
+        let with = |families: &[&str], address: &str| {
+            let mut service = Service::clone(&service("a", 80, address));
+            service.spec.as_mut().unwrap().ip_families = Some(families.iter().map(|name| (*name).to_owned()).collect());
+            published(&Observed { services: vec![Arc::new(service)], places: places.clone(), ..Observed::default() })
+        };
+        assert_eq!(with(&["IPv6"], ""), ["ns/a at fd00::2"]);
+        assert_eq!(with(&["IPv4", "IPv6"], "10.0.0.2"), ["ns/a at 10.0.0.2, fd00::2"]);
+        assert!(with(&["IPv6"], "fd00::2").is_empty());
     }
 
     #[test]

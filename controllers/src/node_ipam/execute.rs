@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use balsa_api::cidr::Cidr;
+use balsa_api::cidr::Cidrs;
 use balsa_client::{Cause, Error, Patch};
 use k8s_openapi::api::core::v1::Node;
 use serde_json::json;
@@ -17,13 +17,13 @@ use crate::runtime::{Context, Reconciler, Workers};
 /// The address controller.
 pub struct NodeIpam {
     context: Context,
-    cluster: Cidr,
+    cluster: Cidrs,
     in_flight: tokio::sync::Mutex<BTreeMap<String, Given>>,
 }
 
 impl NodeIpam {
     /// Runs until `stop`.
-    pub async fn run(context: Context, cluster: Cidr, stop: CancellationToken) {
+    pub async fn run(context: Context, cluster: Cidrs, stop: CancellationToken) {
         tokio::select! {
             () = stop.cancelled() => return,
             () = context.nodes.synced() => {}
@@ -51,8 +51,7 @@ impl Reconciler for NodeIpam {
             tracing::info!(controller = Self::NAME, %action);
             match action {
                 Action::Assign { node, uid, cidr } => {
-                    let text = cidr.to_string();
-                    let patch = json!({"metadata": {"uid": uid}, "spec": {"podCIDR": text, "podCIDRs": [text]}});
+                    let patch = json!({"metadata": {"uid": uid}, "spec": {"podCIDR": cidr.v4.to_string(), "podCIDRs": cidr.texts()}});
                     let why = Cause::new(format!("{}: node without a pod range", Self::NAME));
                     // Kept also where the answer is lost: the write may have happened.
                     in_flight.insert(uid.clone(), Given { cidr, written: false });

@@ -4,19 +4,21 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::sync::Arc;
 
-use balsa_api::cidr::Cidr;
+use balsa_api::cidr::{Cidr, Cidrs};
 use k8s_openapi::api::core::v1::Node;
 
 use crate::common::{Note, Plan};
 
 /// Prefix length of a node's range.
 pub const NODE_PREFIX: u8 = 24;
+/// The same for IPv6.
+pub const NODE_PREFIX_V6: u8 = 64;
 
 /// A range that was given to a node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Given {
     /// The range.
-    pub cidr: Cidr,
+    pub cidr: Cidrs,
     /// Whether the API server said that it is written. Where it did not, the node is to be given the same one again.
     pub written: bool,
 }
@@ -40,7 +42,7 @@ pub enum Action {
         /// Its UID: the precondition.
         uid: String,
         /// The range.
-        cidr: Cidr,
+        cidr: Cidrs,
     },
     /// Tell a person, about a node.
     Note {
@@ -67,10 +69,10 @@ fn ranges(node: &Node) -> Vec<Cidr> {
 }
 
 /// Gives every node without a range the lowest free one, nodes in order of their names.
-pub fn plan(cluster: Cidr, observed: &Observed) -> Plan<Action> {
+pub fn plan(cluster: Cidrs, observed: &Observed) -> Plan<Action> {
     let mut plan = Plan::default();
     let mut taken: BTreeSet<Cidr> = observed.nodes.iter().flat_map(|node| ranges(node)).collect();
-    taken.extend(observed.in_flight.values().map(|given| given.cidr));
+    taken.extend(observed.in_flight.values().flat_map(|given| given.cidr.iter()));
     let given = |node: &Node| observed.in_flight.get(node.metadata.uid.as_deref().unwrap_or_default());
     let mut waiting: Vec<&Arc<Node>> = observed
         .nodes
@@ -79,20 +81,24 @@ pub fn plan(cluster: Cidr, observed: &Observed) -> Plan<Action> {
         .filter(|node| !given(node).is_some_and(|given| given.written))
         .collect();
     waiting.sort_by(|a, b| a.metadata.name.cmp(&b.metadata.name));
-    let mut candidates = cluster.subnets(NODE_PREFIX);
+    let is_free = |candidate: &Cidr| !taken.iter().any(|other| other.overlaps(*candidate));
+    let mut v6 = cluster.v6.map(|range| range.subnets(NODE_PREFIX_V6).filter(is_free));
+    let mut free = cluster.v4.subnets(NODE_PREFIX).filter(is_free).map_while(|v4| match &mut v6 {
+        Some(v6) => Some(Cidrs { v4, v6: Some(v6.next()?) }),
+        None => Some(Cidrs { v4, v6: None }),
+    });
     for node in waiting {
         let (name, uid) = (node.metadata.name.clone().unwrap_or_default(), node.metadata.uid.clone().unwrap_or_default());
         if let Some(Given { cidr, .. }) = given(node) {
             plan.actions.push(Action::Assign { node: name, uid, cidr: *cidr });
             continue;
         }
-        let Some(cidr) = candidates.find(|candidate| !taken.iter().any(|other| other.overlaps(*candidate))) else {
+        let Some(cidr) = free.next() else {
             let text = format!("Node {name} status is now: CIDRNotAvailable");
             plan.reasons.push(format!("no free range in {cluster} for {name}"));
             plan.actions.push(Action::Note { node: name, note: Note::normal("CIDRNotAvailable", text) });
             continue;
         };
-        taken.insert(cidr);
         plan.actions.push(Action::Assign { node: name, uid, cidr });
     }
     plan
@@ -138,6 +144,14 @@ mod tests {
     }
 
     #[test]
+    fn a_dual_stack_node_gets_both_ranges_or_none() {
+        let nodes = vec![node("a", Some("10.0.0.0/24")), node("b", None), node("c", None), node("d", None)];
+        let actions = planned("10.0.0.0/16,fd00::/63", &Observed { nodes, in_flight: BTreeMap::new() });
+        assert_eq!(actions[..2], ["b gets 10.0.1.0/24,fd00::/64", "c gets 10.0.2.0/24,fd00:0:0:1::/64"]);
+        assert!(actions[2].contains("CIDRNotAvailable"), "{actions:?}");
+    }
+
+    #[test]
     fn a_used_up_range_is_told() {
         let observed = Observed { nodes: vec![node("a", Some("10.0.0.0/24")), node("b", None)], in_flight: BTreeMap::new() };
         assert_eq!(
@@ -158,7 +172,7 @@ mod tests {
         // Nodes come, go and are seen late: no two live nodes ever share a range, and a settled cluster is left alone.
         #[test]
         fn no_double_allocation_and_quiescence(steps in prop::collection::vec((0usize..12, 0u8..3), 1..60)) {
-            let cluster: Cidr = "10.244.0.0/20".parse().unwrap();
+            let cluster: Cidrs = "10.244.0.0/20".parse().unwrap();
             let mut truth: BTreeMap<String, Option<Cidr>> = BTreeMap::new();
             let mut cache = truth.clone();
             let mut in_flight: BTreeMap<String, Given> = BTreeMap::new();
@@ -179,7 +193,7 @@ mod tests {
                         && let Some(slot) = truth.get_mut(&node)
                         && slot.is_none()
                     {
-                        *slot = Some(cidr);
+                        *slot = Some(cidr.v4);
                         // Of some writes the answer is lost.
                         in_flight.insert(uid, Given { cidr, written: which % 2 == 0 });
                     }
@@ -192,7 +206,7 @@ mod tests {
             let observed = Observed { nodes, in_flight: BTreeMap::new() };
             for action in plan(cluster, &observed).actions {
                 if let Action::Assign { node, cidr, .. } = action {
-                    truth.insert(node, Some(cidr));
+                    truth.insert(node, Some(cidr.v4));
                 }
             }
             let nodes = truth.iter().map(|(name, cidr)| node(name, cidr.map(|c| c.to_string()).as_deref())).collect();

@@ -6,12 +6,13 @@
 
 pub mod body;
 pub mod cni;
+pub mod dual_stack;
 pub mod plan;
 pub mod spec;
 
 use anyhow::{Context as _, Result};
 use bollard::errors::Error as EngineError;
-use bollard::models::{ContainerSummaryStateEnum, NetworkCreateRequest};
+use bollard::models::{ContainerSummaryStateEnum, Ipam, IpamConfig, NetworkCreateRequest};
 use bollard::query_parameters::{
     CreateContainerOptionsBuilder, ListContainersOptionsBuilder, RemoveContainerOptionsBuilder, StopContainerOptionsBuilder,
 };
@@ -148,10 +149,13 @@ fn make_network(engine: &Engine, layout: &Layout) -> Result<()> {
         if api.inspect_network(&name, None).await.is_ok() {
             return Ok(());
         }
+        let subnet = dual_stack::subnet(layout).map(|subnet| IpamConfig { subnet: Some(subnet), ..IpamConfig::default() });
         let request = NetworkCreateRequest {
             name: name.clone(),
             driver: Some("bridge".to_owned()),
             labels: Some(body::network_labels(layout)),
+            enable_ipv6: layout.dual_stack.then_some(true),
+            ipam: subnet.map(|subnet| Ipam { config: Some(vec![subnet]), ..Ipam::default() }),
             ..NetworkCreateRequest::default()
         };
         api.create_network(request).await.map(drop)

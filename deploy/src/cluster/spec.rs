@@ -1,6 +1,6 @@
 //! What the containers of a cluster are. Pure: `deploy/compose.yaml` and the Docker Engine's requests are both written from this.
 
-use crate::layout::{CLUSTER_CIDR, Layout, SERVICE_CIDR};
+use crate::layout::Layout;
 
 /// Stands for the folder of certificates and data, in arguments and volumes.
 pub const STATE: &str = "${BALSA_STATE}";
@@ -109,6 +109,7 @@ fn control_plane(layout: &Layout) -> Vec<Container> {
     let initial = joined(&stores, |name| format!("{name}=https://{name}:2380"));
     let store_endpoints = joined(&stores, |name| format!("https://{name}:2379"));
     let api_endpoints = joined(&apiservers, |name| format!("https://{name}:6444"));
+    let (cluster_cidr, service_cidr) = (layout.cluster_cidr(), layout.service_cidr());
     let mut all = Vec::new();
     for (index, name) in stores.iter().enumerate() {
         let mut container = store(layout, name, &initial);
@@ -119,7 +120,7 @@ fn control_plane(layout: &Layout) -> Vec<Container> {
     for (index, name) in apiservers.iter().enumerate() {
         let arguments = format!(
             "--store-endpoints={store_endpoints} --listen=0.0.0.0:6443 --listen-grpc=0.0.0.0:6444 \
-             --service-account-key=/pki/sa.key --service-cidr={SERVICE_CIDR}"
+             --service-account-key=/pki/sa.key --service-cidr={service_cidr}"
         );
         let mut container = Container::control(layout, name, "apiserver", &arguments);
         container.port = Some((layout.api_port_of(index), 6443));
@@ -135,7 +136,7 @@ fn control_plane(layout: &Layout) -> Vec<Container> {
     let ingress = if layout.no_ingress { "--ingress=false" } else { "" };
     for name in ["controllers1", "controllers2"] {
         let arguments = format!(
-            "--apiservers={api_endpoints} --listen=0.0.0.0:10257 --cluster-cidr={CLUSTER_CIDR} \
+            "--apiservers={api_endpoints} --listen=0.0.0.0:10257 --cluster-cidr={cluster_cidr} \
              --cluster-signing-cert-file=/pki/ca.crt --cluster-signing-key-file=/pki/ca.key {balancer} {ingress}"
         );
         all.push(Container::control(layout, name, "controllers", &arguments));
@@ -166,12 +167,14 @@ fn node(layout: &Layout, name: &str) -> [Container; 2] {
         sysctls: vec![("net.ipv4.ip_forward", "1"), ("net.ipv4.conf.all.route_localnet", "1")],
         ..Container::new(&service, "pause", "")
     };
+    let cluster_cidr = layout.cluster_cidr();
+    let services = if layout.dual_stack { format!("--service-cidr={} ", layout.service_cidr()) } else { String::new() };
     let cni = super::cni::arguments(layout, name);
     let memory = layout.memory_of(name).map(|amount| format!("--memory={amount} ")).unwrap_or_default();
     let arguments = format!(
         "--node-name={name} --apiservers={api_endpoints} --listen=0.0.0.0:10250 --state-dir={STATE}/nodes/{name} \
          --shared-dir={STATE}/shared --cluster={cluster} --holder={} --runtime=docker --cgroup-root=/host/cgroup \
-         {cni} --cluster-cidr={CLUSTER_CIDR} {LAPTOP} {memory}{}{TLS} --docker-socket=/host/root/run/docker.sock",
+         {cni} --cluster-cidr={cluster_cidr} {services}{LAPTOP} {memory}{}{TLS} --docker-socket=/host/root/run/docker.sock",
         layout.container(&service),
         observed(layout)
     );

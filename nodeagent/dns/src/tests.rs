@@ -150,6 +150,8 @@ fn names_mean_what_the_specification_says() {
         ("5.0.244.10.in-addr.arpa", PTR, "db-0.db.ns.svc.cluster.local."),
         ("7.0.244.10.in-addr.arpa", PTR, "NXDOMAIN"),
         ("99.0.96.10.in-addr.arpa", PTR, "NXDOMAIN"),
+        ("7.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.d.f.ip6.arpa", PTR, "web.ns.svc.cluster.local."),
+        ("0.0.d.f.ip6.arpa", PTR, "outside"),
         ("1.1.1.1.in-addr.arpa", PTR, "outside"),
         ("0.96.10.in-addr.arpa", PTR, "outside"),
         // The zone itself.

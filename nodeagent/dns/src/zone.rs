@@ -143,14 +143,11 @@ impl Zone {
             }
             return answer;
         }
-        let Some(["in-addr", "arpa"]) = labels.get(4..) else { return Answer::Outside };
-        let octets: Vec<u8> = labels[..4].iter().rev().filter_map(|label| label.parse().ok()).collect();
-        let Some(ip) = octets.first_chunk::<4>().map(|octets| Ipv4Addr::from(*octets)) else { return Answer::Outside };
-        self.name_of(name, ip, kind)
+        reversed(&labels).map_or(Answer::Outside, |ip| self.name_of(name, ip, kind))
     }
 
-    fn name_of(&self, name: &Name, ip: Ipv4Addr, asked: u16) -> Answer {
-        match self.reverse.get(&IpAddr::V4(ip)) {
+    fn name_of(&self, name: &Name, ip: IpAddr, asked: u16) -> Answer {
+        match self.reverse.get(&ip) {
             Some(names) if matches!(asked, kind::PTR | kind::ANY) => {
                 Answer::Known(found(names.iter().map(|target| record(name, Data::Name(kind::PTR, target.clone())))))
             }
@@ -325,6 +322,20 @@ fn data(ip: IpAddr) -> Data {
 
 fn found(records: impl IntoIterator<Item = Record>) -> Reply {
     Reply { authoritative: true, answers: records.into_iter().collect(), ..Reply::default() }
+}
+
+/// The address that a reverse lookup asks about.
+fn reversed(labels: &[&str]) -> Option<IpAddr> {
+    match labels {
+        [d, c, b, a, "in-addr", "arpa"] => {
+            Some([a.parse::<u8>().ok()?, b.parse().ok()?, c.parse().ok()?, d.parse().ok()?].into())
+        }
+        [nibbles @ .., "ip6", "arpa"] if nibbles.len() == 32 && nibbles.iter().all(|nibble| nibble.len() == 1) => {
+            let add = |bits: u128, nibble: &&str| Some(bits << 4 | u128::from_str_radix(nibble, 16).ok()?);
+            Some(IpAddr::V6(nibbles.iter().rev().try_fold(0, add)?.into()))
+        }
+        _ => None,
+    }
 }
 
 /// The address that a dashed name spells: `10-244-0-5`, `fd00--1`.

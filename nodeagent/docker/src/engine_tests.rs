@@ -98,7 +98,7 @@ impl Node {
 
     fn agent(&self) -> Docker {
         let mut network = NetworkConfig::new(self.state.path());
-        network.service_cidr = Some("10.96.0.0/16".to_owned());
+        network.service_cidr = "10.96.0.0/16".parse().ok();
         let mut config = DockerConfig::new(CLUSTER, &self.name);
         config.holder = Some(self.holder.clone());
         Docker::new(config, Arc::new(Network::new(network)))

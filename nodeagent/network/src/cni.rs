@@ -36,8 +36,8 @@ pub struct Request {
     args: String,
     ports: Vec<HostPort>,
     capabilities: Capabilities,
-    /// Address that it had before.
-    pub wanted_ip: Option<IpAddr>,
+    /// Addresses that it had before.
+    pub wanted_ips: Vec<IpAddr>,
 }
 
 impl Request {
@@ -53,12 +53,12 @@ impl Request {
             args,
             ports: record.ports(),
             capabilities: record.capabilities.clone(),
-            wanted_ip: record.ips.first().copied(),
+            wanted_ips: record.ips.clone(),
         }
     }
 
     fn environment(&self, command: &str, path: &str) -> Vec<(&'static str, String)> {
-        let args = match self.wanted_ip.filter(|_| command == "ADD") {
+        let args = match self.wanted_ips.first().filter(|_| command == "ADD") {
             Some(ip) => format!("{};IP={ip}", self.args),
             None => self.args.clone(),
         };
@@ -89,7 +89,11 @@ impl Plugins {
     pub async fn add(&self, request: &Request) -> Result<Added, String> {
         let mut previous: Option<Value> = None;
         for plugin in &self.list.plugins {
-            let input = self.list.input(plugin, previous.as_ref(), &request.ports, &request.capabilities);
+            let mut input = self.list.input(plugin, previous.as_ref(), &request.ports, &request.capabilities);
+            // CNI_ARGS has room for one address.
+            if request.wanted_ips.len() > 1 && input.get("args").is_none() {
+                input["args"] = serde_json::json!({"cni": {"ips": request.wanted_ips[1..]}});
+            }
             let name = cni_config::plugin_type(plugin).unwrap_or_default();
             let answer = self.run(name, "ADD", request, &input).await?;
             previous = answer.or(previous);

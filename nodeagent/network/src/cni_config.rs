@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::path::Path;
 
-use balsa_api::cidr::Cidr;
+use balsa_api::cidr::Cidrs;
 use balsa_api::quantity::Quantity;
 use balsa_nodeagent_runtime::HostPort;
 use serde_json::{Map, Value, json};
@@ -55,10 +55,10 @@ impl ConfigList {
     ///
     /// # Errors
     /// Names an invalid bandwidth annotation.
-    pub fn capabilities(&self, pod_cidr: Cidr, annotations: &BTreeMap<String, String>) -> Result<Capabilities, String> {
+    pub fn capabilities(&self, pod_cidr: Cidrs, annotations: &BTreeMap<String, String>) -> Result<Capabilities, String> {
         let mut values = Capabilities::new();
         if self.wants("ipRanges") {
-            values.insert("ipRanges".to_owned(), json!([[{"subnet": pod_cidr.to_string()}]]));
+            values.insert("ipRanges".to_owned(), ranges(pod_cidr));
         }
         if self.wants(ANNOTATIONS) {
             values.insert(ANNOTATIONS.to_owned(), json!(annotations));
@@ -114,6 +114,11 @@ fn bandwidth(annotations: &BTreeMap<String, String>) -> Result<Option<Value>, St
     Ok((!limits.is_empty()).then_some(Value::Object(limits)))
 }
 
+/// One range set per IP family, so that a pod gets an address of each.
+fn ranges(pod_cidr: Cidrs) -> Value {
+    pod_cidr.iter().map(|range| json!([{"subnet": range.to_string()}])).collect()
+}
+
 fn port_mappings(ports: &[HostPort]) -> Value {
     let each = ports.iter().map(|port| {
         json!({
@@ -129,15 +134,16 @@ fn port_mappings(ports: &[HostPort]) -> Value {
 /// `ptp` and `host-local`: each pod has a link of its own to the node, which routes what pods of one node send to each other.
 /// Packet rules see it like all other traffic; on a bridge they would only with the kernel module `br_netfilter`, which Docker
 /// Engine no longer loads. Masquerading is not the plugin's: it would hide pods from each other across nodes.
-pub fn built_in(pod_cidr: Cidr, data_dir: &Path) -> ConfigList {
+pub fn built_in(pod_cidr: Cidrs, data_dir: &Path) -> ConfigList {
+    let routes: Value = pod_cidr.iter().zip(["0.0.0.0/0", "::/0"]).map(|(_, all)| json!({"dst": all})).collect();
     let plugin = json!({
         "type": "ptp",
         "ipMasq": false,
         "ipam": {
             "type": "host-local",
             "dataDir": data_dir.to_string_lossy(),
-            "ranges": [[{"subnet": pod_cidr.to_string()}]],
-            "routes": [{"dst": "0.0.0.0/0"}],
+            "ranges": ranges(pod_cidr),
+            "routes": routes,
         },
     });
     let plugins = plugin.as_object().cloned().into_iter().collect();
@@ -226,7 +232,7 @@ mod tests {
 
     #[test]
     fn the_built_in_list_has_the_nodes_range() {
-        let cidr: Cidr = "10.244.1.0/24".parse().expect("a range");
+        let cidr: Cidrs = "10.244.1.0/24".parse().expect("a range");
         let list = built_in(cidr, Path::new("/state/cni"));
         let input = list.input(&list.plugins[0], None, &[], &Map::new());
         assert_eq!(input["ipam"]["ranges"][0][0]["subnet"], "10.244.1.0/24");

@@ -16,11 +16,13 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use std::time::{Duration, Instant};
 
-use balsa_api::cidr::Cidr;
+use balsa_api::cidr::{Cidr, Family};
 use k8s_openapi::api::core::v1::Service;
 use k8s_openapi::api::discovery::v1::EndpointSlice;
 use nix::sched::{CloneFlags, setns};
 use serde_json::{Value, json};
+
+mod ipv6;
 
 use super::cable;
 use super::nft;
@@ -129,11 +131,15 @@ impl World {
 
     /// Listens; tells each client its own name and the client's address, by TCP and by UDP.
     fn serve(&self, namespace: &'static str, port: u16) {
+        self.serve_at(namespace, (Ipv4Addr::UNSPECIFIED, port).into());
+    }
+
+    fn serve_at(&self, namespace: &'static str, address: SocketAddr) {
         let stop = self.stop.clone();
         let (tcp, udp) = self.within(namespace, move || {
-            let tcp = TcpListener::bind((Ipv4Addr::UNSPECIFIED, port)).unwrap();
+            let tcp = TcpListener::bind(address).unwrap();
             tcp.set_nonblocking(true).unwrap();
-            (tcp, UdpSocket::bind((Ipv4Addr::UNSPECIFIED, port)).unwrap())
+            (tcp, UdpSocket::bind(address).unwrap())
         });
         udp.set_nonblocking(true).unwrap();
         std::thread::spawn(move || {
@@ -195,13 +201,13 @@ fn cluster() -> Cidr {
 fn base() -> String {
     nft::table(&nft::Rules {
         table: "t",
-        cluster_cidr: "10.244.0.0/16",
-        service_cidr: Some("10.96.0.0/16"),
+        cluster_cidr: cluster(),
+        service_cidr: "10.96.0.0/16".parse().ok(),
         forwards: vec![nft::Forward {
             host_ip: None,
             protocol: "tcp",
             host_port: 8081,
-            pod_ip: Ipv4Addr::new(10, 244, 1, 2),
+            pod_ip: [10, 244, 1, 2].into(),
             pod_port: 8080,
         }],
     })
@@ -334,7 +340,7 @@ fn udp_clients_get_another_endpoint_when_theirs_goes() {
     let later = with("10.244.1.3");
     world.nft(&replacement("t-services", &later, cluster())).unwrap();
     assert_eq!(ask(), "a 10.244.2.5", "the kernel goes on as it began");
-    assert_eq!(world.within("node", move || conntrack::forget(&later)), Ok(1));
+    assert_eq!(world.within("node", move || conntrack::forget(&later, Family::V4)), Ok(1));
     assert_eq!(ask(), "b 10.244.2.5");
 }
 
@@ -353,7 +359,7 @@ fn rules(policies: &[Value]) -> String {
         .iter()
         .map(|pod| LocalPod { namespace: pod.namespace.clone(), name: pod.name.clone(), ips: pod.ips.clone() })
         .collect();
-    policy::text::table("t-policies", &policy::plan::plan(&inputs, &local))
+    policy::text::table(Family::V4, "t-policies", &policy::plan::plan(&inputs, &local))
 }
 
 fn policy_of(pod: &str, spec: Value) -> Value {

@@ -30,7 +30,7 @@
 //! `eth1`, and its routes are gone. So routes are put back every few seconds, by next hop.
 //!
 //! # Limits
-//! IPv4 only. Nodes must reach each other without a router between them (next hops are node addresses).
+//! IPv4, or dual-stack with IPv4 first. Nodes must reach each other without a router between them (next hops are node addresses).
 
 #![cfg_attr(test, allow(clippy::unwrap_used, reason = "tests"))]
 
@@ -58,7 +58,7 @@ use std::net::{IpAddr, Ipv4Addr};
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use balsa_api::cidr::Cidr;
+use balsa_api::cidr::{Cidr, Cidrs, Family};
 use balsa_nodeagent_runtime::{HostPort, PodRef, RuntimeError, RuntimeResult};
 use parking_lot::Mutex;
 use tokio::sync::Mutex as AsyncMutex;
@@ -83,9 +83,9 @@ pub struct NetworkConfig {
     /// Name of our nftables table.
     pub table: String,
     /// Addresses of all pods; what leaves it is masqueraded, what is unknown in it is dropped.
-    pub cluster_cidr: String,
+    pub cluster_cidr: Cidrs,
     /// Addresses of services. What is not translated before is refused instead of leaving by the default route.
-    pub service_cidr: Option<String>,
+    pub service_cidr: Option<Cidrs>,
     /// Addresses of the cluster's DNS that the node answers itself: its loopback interface gets them.
     pub dns: Vec<Ipv4Addr>,
     /// Whether the node's namespace is the host's, whose firewall may drop what is forwarded.
@@ -100,7 +100,7 @@ impl NetworkConfig {
             cni_bin: vec![PathBuf::from("/opt/cni/bin"), PathBuf::from("/usr/lib/cni")],
             cni_conf: None,
             table: "balsa".to_owned(),
-            cluster_cidr: "10.244.0.0/16".to_owned(),
+            cluster_cidr: "10.244.0.0/16".parse().expect("a valid range"),
             service_cidr: None,
             dns: Vec::new(),
             shares_host: false,
@@ -108,12 +108,12 @@ impl NetworkConfig {
     }
 }
 
-/// Another node.
-#[derive(Debug, Clone, PartialEq, Eq)]
+/// The pods of another node, in one IP family.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Peer {
-    /// `Node.spec.podCIDR`
-    pub pod_cidr: String,
-    /// Its InternalIP.
+    /// One of `Node.spec.podCIDRs`.
+    pub pod_cidr: Cidr,
+    /// Its InternalIP of the same family.
     pub node_ip: IpAddr,
 }
 
@@ -147,11 +147,11 @@ pub struct Network {
 
 #[derive(Debug, Default)]
 struct State {
-    pod_cidr: Option<Cidr>,
+    pod_cidr: Option<Cidrs>,
     plugins: Option<Plugins>,
-    peers: BTreeMap<String, Peer>,
-    /// The Service plan; while `None`, existing rules are kept.
-    services: Option<Arc<service::plan::Plan>>,
+    peers: BTreeSet<Peer>,
+    /// The Service plans; while `None`, existing rules are kept.
+    services: Option<Arc<BTreeMap<Family, service::plan::Plan>>>,
     /// The policy inputs; while `None`, existing rules are kept.
     policies: Option<Arc<policy::Inputs>>,
 }
@@ -164,25 +164,33 @@ impl Network {
         Self { config, records, state, applying, switching, attaching }
     }
 
-    /// Sets the node up for pods with addresses of `pod_cidr`. May be repeated.
+    /// Sets the node up for pods with addresses of `pod_cidr`: one range per IP family, comma-separated. May be repeated.
     ///
     /// # Errors
     /// [`RuntimeError::Network`] where the range is none, plugins are missing or the kernel refuses.
     pub async fn start(&self, pod_cidr: &str) -> RuntimeResult<()> {
-        let pod_cidr: Cidr = pod_cidr.parse().map_err(RuntimeError::Network)?;
-        self.config.cluster_cidr.parse::<Cidr>().map_err(RuntimeError::Network)?;
+        let mut pod_cidr: Cidrs = pod_cidr.parse().map_err(RuntimeError::Network)?;
+        pod_cidr.v6 = pod_cidr.v6.filter(|_| self.config.cluster_cidr.v6.is_some());
         sysctl::prepare_node();
+        if pod_cidr.v6.is_some() {
+            sysctl::forward_ipv6();
+        }
         if self.config.shares_host {
-            sysctl::let_pods_through(pod_cidr).await;
+            for range in pod_cidr.iter() {
+                sysctl::let_pods_through(range).await;
+            }
         } else {
             sysctl::let_localhost_through("all");
             sysctl::keep_half_closed_connections();
+            if pod_cidr.v6.is_some() {
+                sysctl::prepare_ipv6_interfaces();
+            }
         }
         self.state.lock().pod_cidr = Some(pod_cidr);
         self.check().await
     }
 
-    fn pod_cidr(&self) -> RuntimeResult<Cidr> {
+    fn pod_cidr(&self) -> RuntimeResult<Cidrs> {
         self.state.lock().pod_cidr.ok_or_else(|| RuntimeError::Network("the node has no pod CIDR yet".to_owned()))
     }
 
@@ -197,7 +205,7 @@ impl Network {
 
     /// Replaces what is known of the other nodes, and with it the routes to their pods. A node that has no route yet
     /// (its interface is down) gets it by a later [`check`](Network::check).
-    pub async fn set_peers(&self, peers: BTreeMap<String, Peer>) -> RuntimeResult<()> {
+    pub async fn set_peers(&self, peers: BTreeSet<Peer>) -> RuntimeResult<()> {
         self.state.lock().peers = peers;
         if self.is_started() { self.check().await } else { Ok(()) }
     }
@@ -213,14 +221,14 @@ impl Network {
         tables.checked_generation = generation;
         routes::hold(&self.config.dns).await.map_err(RuntimeError::Network)?;
         if self.is_started() {
-            routes::apply(&self.wanted_routes()?).await.map_err(RuntimeError::Network)?;
+            routes::apply(&self.wanted_routes()).await.map_err(RuntimeError::Network)?;
         }
         reloaded.map_err(RuntimeError::Network)
     }
 
-    /// Replaces and applies the Service plan.
-    pub async fn set_services(&self, plan: service::plan::Plan) -> RuntimeResult<()> {
-        self.state.lock().services = Some(Arc::new(plan));
+    /// Replaces and applies the Service plans.
+    pub async fn set_services(&self, plans: BTreeMap<Family, service::plan::Plan>) -> RuntimeResult<()> {
+        self.state.lock().services = Some(Arc::new(plans));
         let mut tables = self.applying.lock().await;
         self.apply_rules(&mut tables, false).await
     }
@@ -237,45 +245,41 @@ impl Network {
         &self.config
     }
 
-    fn wanted_routes(&self) -> RuntimeResult<Vec<routes::Route>> {
+    fn wanted_routes(&self) -> Vec<routes::Route> {
         let state = self.state.lock();
-        let cluster: Cidr = self.config.cluster_cidr.parse().map_err(RuntimeError::Network)?;
         let own_plugins = state.plugins.as_ref().is_some_and(|plugins| plugins.list.uses_node_routes());
-        Ok(match (state.pod_cidr, own_plugins) {
-            (Some(own), true) => routes::wanted(cluster, own, &state.peers),
-            _ => Vec::new(),
-        })
+        let own = state.pod_cidr.filter(|_| own_plugins).into_iter().flat_map(Cidrs::iter);
+        self.config.cluster_cidr.iter().zip(own).flat_map(|(cluster, own)| routes::wanted(cluster, own, &state.peers)).collect()
     }
 
     /// Writes the tables that differ from what was written last; with `look` also those that are not there any more.
     async fn apply_rules(&self, tables: &mut Tables, look: bool) -> RuntimeResult<()> {
-        let (text, services, policies) = {
+        let (forwarded, services, policies) = {
             let state = self.state.lock();
             if state.pod_cidr.is_none() {
                 return Ok(());
             }
             let current = state.plugins.as_ref().map(|plugins| &plugins.list);
-            let ours = |record: &&Record| !record.list.as_ref().or(current).is_some_and(|list| list.maps_ports());
-            let forwards = nft::forwards(self.records.all().values().filter(ours));
-            let text = nft::table(&nft::Rules {
-                table: &self.config.table,
-                cluster_cidr: &self.config.cluster_cidr,
-                service_cidr: self.config.service_cidr.as_deref(),
-                forwards,
-            });
-            (text, state.services.clone(), state.policies.clone())
+            let ours = |record: &Record| !record.list.as_ref().or(current).is_some_and(|list| list.maps_ports());
+            let forwarded: Vec<Record> = self.records.all().into_values().filter(ours).collect();
+            (forwarded, state.services.clone(), state.policies.clone())
         };
-        let cluster: Cidr = self.config.cluster_cidr.parse().map_err(RuntimeError::Network)?;
+        let policies = policies.map(|inputs| policy::plan::plan(&inputs, &self.local_pods()));
         let write = async {
-            tables.replace(&self.config.table, "postrouting", Some(text), look).await?;
-            if let Some(inputs) = policies {
-                let plan = policy::plan::plan(&inputs, &self.local_pods());
-                let table = self.policy_table();
-                let text = (!plan.is_empty()).then(|| policy::text::table(&table, &plan));
-                tables.replace(&table, "forward", text, look).await?;
-            }
-            if let Some(plan) = services {
-                tables.serve(&self.service_table(), &plan, cluster, look).await?;
+            for cluster_cidr in self.config.cluster_cidr.iter() {
+                let (family, table) = (cluster_cidr.family(), self.config.table.as_str());
+                let service_cidr = self.config.service_cidr.and_then(|ranges| ranges.of(family));
+                let forwards = nft::forwards(forwarded.iter(), family);
+                let text = nft::table(&nft::Rules { table, cluster_cidr, service_cidr, forwards });
+                tables.replace(family, table, "postrouting", Some(text), look).await?;
+                if let Some(plan) = &policies {
+                    let (table, plan) = (self.policy_table(), policy::plan::of_family(plan, family));
+                    let text = (!plan.is_empty()).then(|| policy::text::table(family, &table, &plan));
+                    tables.replace(family, &table, "forward", text, look).await?;
+                }
+                if let Some(plan) = services.as_ref().and_then(|plans| plans.get(&family)) {
+                    tables.serve(&self.service_table(), plan, cluster_cidr, look).await?;
+                }
             }
             Ok(())
         };
@@ -293,11 +297,8 @@ impl Network {
     /// The pods that have been given an address, as policies see them.
     fn local_pods(&self) -> Vec<LocalPod> {
         let with_address = self.records.all().into_values().filter(|record| !record.ips.is_empty());
-        let local = with_address.map(|record| LocalPod {
-            namespace: record.pod.namespace,
-            name: record.pod.name,
-            ips: record.ips.iter().filter_map(|ip| if let IpAddr::V4(ip) = ip { Some(*ip) } else { None }).collect(),
-        });
+        let local =
+            with_address.map(|record| LocalPod { namespace: record.pod.namespace, name: record.pod.name, ips: record.ips });
         local.collect()
     }
 
@@ -332,11 +333,18 @@ impl Network {
         }
         record.list = Some(plugins.list.clone());
         self.records.put(record.clone()).map_err(RuntimeError::Network)?;
+        if self.pod_cidr()?.v6.is_some() {
+            netns::run_in(pid, || {
+                sysctl::prepare_ipv6_interfaces();
+                Ok(())
+            })
+            .await?;
+        }
         let mut answer = plugins.add(&request).await;
-        if answer.is_err() && request.wanted_ip.is_some() {
+        if answer.is_err() && !request.wanted_ips.is_empty() {
             // The old address may have been reallocated.
             plugins.del(&request).await.map_err(RuntimeError::Network)?;
-            request.wanted_ip = None;
+            request.wanted_ips.clear();
             answer = plugins.add(&request).await;
         }
         let cni::Added { ips, node_interfaces } = match answer {
@@ -406,17 +414,19 @@ impl Network {
     /// Removes rules and routes. Needed only on the host's network; a holder's disappear with its namespace.
     pub async fn stop(&self) -> RuntimeResult<()> {
         let mut tables = self.applying.lock().await;
-        for table in [&self.config.table, &self.service_table(), &self.policy_table()] {
-            nft::delete(table).await.map_err(RuntimeError::Network)?;
+        for range in self.config.cluster_cidr.iter() {
+            for table in [&self.config.table, &self.service_table(), &self.policy_table()] {
+                nft::delete(range.family(), table).await.map_err(RuntimeError::Network)?;
+            }
         }
         tables.forget();
-        let own: Vec<Cidr> = self.wanted_routes()?.into_iter().map(|route| route.destination).collect();
+        let own: Vec<Cidr> = self.wanted_routes().into_iter().map(|route| route.destination).collect();
         routes::remove(&own).await.map_err(RuntimeError::Network)?;
         if self.config.shares_host {
             routes::release(&self.config.dns).await.map_err(RuntimeError::Network)?;
             let pod_cidr = self.state.lock().pod_cidr;
-            if let Some(pod_cidr) = pod_cidr {
-                sysctl::forget_pods(pod_cidr).await;
+            for range in pod_cidr.into_iter().flat_map(Cidrs::iter) {
+                sysctl::forget_pods(range).await;
             }
         }
         *self.state.lock() = State::default();
@@ -444,9 +454,4 @@ impl Network {
     async fn turn(&self, id: &str) -> std::sync::Arc<AsyncMutex<()>> {
         self.attaching.lock().await.entry(id.to_owned()).or_default().clone()
     }
-}
-
-/// The first address of a range after its own: the node's, as its pods see it.
-pub fn gateway(cidr: Cidr) -> Ipv4Addr {
-    Ipv4Addr::from(u32::from(cidr.address()).saturating_add(1))
 }

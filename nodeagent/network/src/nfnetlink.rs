@@ -2,6 +2,7 @@
 
 use std::io;
 
+use balsa_api::cidr::Family;
 use netlink_sys::{Socket, SocketAddr, protocols::NETLINK_NETFILTER};
 
 /// `NLMSG_ERROR`, `NLMSG_DONE`
@@ -31,21 +32,21 @@ pub fn connect() -> io::Result<Socket> {
 /// during the send, so this does not wait.
 pub fn nftables_generation() -> Option<u32> {
     let socket = connect().ok()?;
-    socket.send(&message(GET_GENERATION, REQUEST, &[]), 0).ok()?;
+    socket.send(&message(Family::V4, GET_GENERATION, REQUEST, &[]), 0).ok()?;
     let (bytes, _) = socket.recv_from_full().ok()?;
     let (_, body) = messages(&bytes).into_iter().find(|(kind, _)| *kind == NEW_GENERATION)?;
     let (_, id) = attributes(body.get(NF_HEADER..)?).into_iter().find(|(kind, _)| *kind == GENERATION_ID)?;
     id.try_into().ok().map(u32::from_be_bytes)
 }
 
-pub fn message(kind: u16, flags: u16, attributes: &[u8]) -> Vec<u8> {
+pub fn message(family: Family, kind: u16, flags: u16, attributes: &[u8]) -> Vec<u8> {
     let length = u32::try_from(HEADER + NF_HEADER + attributes.len()).unwrap_or(u32::MAX);
     let mut bytes = Vec::with_capacity(HEADER + NF_HEADER + attributes.len());
     bytes.extend(length.to_ne_bytes());
     bytes.extend(kind.to_ne_bytes());
     bytes.extend(flags.to_ne_bytes());
     bytes.extend([0; 8]); // sequence number and port: one question at a time needs neither
-    bytes.extend([2, 0, 0, 0]); // AF_INET, NFNETLINK_V0, no resource
+    bytes.extend([if family == Family::V4 { 2 } else { 10 }, 0, 0, 0]); // AF_INET or AF_INET6, NFNETLINK_V0, no resource
     bytes.extend(attributes);
     bytes
 }

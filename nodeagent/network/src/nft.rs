@@ -2,10 +2,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
-use std::net::{IpAddr, Ipv4Addr};
+use std::net::IpAddr;
 use std::process::Stdio;
 use std::time::Duration;
 
+use balsa_api::cidr::{Cidr, Family};
 use tokio::io::AsyncWriteExt as _;
 use tokio::process::Command;
 
@@ -18,13 +19,13 @@ const DEADLINE: Duration = Duration::from_secs(10);
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Forward {
     /// On which address of the node; `None` for all.
-    pub host_ip: Option<Ipv4Addr>,
+    pub host_ip: Option<IpAddr>,
     /// `tcp`, `udp` or `sctp`.
     pub protocol: &'static str,
     /// The node's port.
     pub host_port: u16,
     /// The pod.
-    pub pod_ip: Ipv4Addr,
+    pub pod_ip: IpAddr,
     /// The pod's port.
     pub pod_port: u16,
 }
@@ -34,31 +35,41 @@ pub struct Forward {
 pub struct Rules<'a> {
     /// Name of the table.
     pub table: &'a str,
-    /// Addresses of all pods.
-    pub cluster_cidr: &'a str,
+    /// Addresses of all pods. Its family is the table's.
+    pub cluster_cidr: Cidr,
     /// Addresses of all services.
-    pub service_cidr: Option<&'a str>,
+    pub service_cidr: Option<Cidr>,
     /// hostPorts.
     pub forwards: Vec<Forward>,
 }
 
+/// How nft spells what differs between the IP families. Each family has tables of its own, with the same names.
+#[derive(Debug, Clone, Copy)]
+pub struct Syntax {
+    /// The table family, and the keyword of header expressions.
+    pub ip: &'static str,
+    /// The type of an address.
+    pub addr: &'static str,
+    /// The loopback range.
+    pub loopback: &'static str,
+}
+
+/// The spelling for a family.
+pub fn syntax(family: Family) -> Syntax {
+    match family {
+        Family::V4 => Syntax { ip: "ip", addr: "ipv4_addr", loopback: "127.0.0.0/8" },
+        Family::V6 => Syntax { ip: "ip6", addr: "ipv6_addr", loopback: "::1" },
+    }
+}
+
 /// The forwards of some sandboxes. Of two for the same port the first sandbox's counts: the scheduler does not let
 /// that happen, but a leftover may.
-pub fn forwards<'a>(records: impl Iterator<Item = &'a Record>) -> Vec<Forward> {
+pub fn forwards<'a>(records: impl Iterator<Item = &'a Record>, family: Family) -> Vec<Forward> {
     let mut by_port = BTreeMap::new();
     for record in records {
-        let pod_ip = record.ips.iter().find_map(|ip| match ip {
-            IpAddr::V4(ip) => Some(*ip),
-            IpAddr::V6(_) => None,
-        });
-        let Some(pod_ip) = pod_ip else { continue };
-        for port in record.ports() {
-            let host_ip = match port.host_ip {
-                None => None,
-                Some(IpAddr::V4(ip)) if ip.is_unspecified() => None,
-                Some(IpAddr::V4(ip)) => Some(ip),
-                Some(IpAddr::V6(_)) => continue,
-            };
+        let Some(pod_ip) = record.ips.iter().copied().find(|ip| Family::of(*ip) == family) else { continue };
+        for port in record.ports().into_iter().filter(|port| port.host_ip.is_none_or(|ip| Family::of(ip) == family)) {
+            let host_ip = port.host_ip.filter(|ip| !ip.is_unspecified());
             let protocol = match port.protocol.to_ascii_uppercase().as_str() {
                 "UDP" => "udp",
                 "SCTP" => "sctp",
@@ -74,34 +85,38 @@ pub fn forwards<'a>(records: impl Iterator<Item = &'a Record>) -> Vec<Forward> {
 /// The whole table, replacing what is there in one transaction.
 pub fn table(rules: &Rules<'_>) -> String {
     let Rules { table, cluster_cidr, .. } = rules;
+    let Syntax { ip, addr, loopback } = syntax(cluster_cidr.family());
     let any = elements(&rules.forwards, None);
     let one = elements(&rules.forwards, Some(()));
     let refuse = rules.service_cidr.map_or_else(String::new, |services| {
         // What no service rule has translated or refused before would leave by the default route.
-        format!("ip daddr {services} fib daddr type != local reject with icmp type port-unreachable")
+        format!("{ip} daddr {services} fib daddr type != local reject")
     });
-    let hairpins: BTreeSet<Ipv4Addr> = rules.forwards.iter().map(|forward| forward.pod_ip).collect();
+    let hairpins: BTreeSet<IpAddr> = rules.forwards.iter().map(|forward| forward.pod_ip).collect();
     let hairpins: Vec<String> = hairpins.into_iter().map(|ip| format!("{ip} . {ip}")).collect();
     let hairpins = if hairpins.is_empty() { String::new() } else { format!("elements = {{ {} }}", hairpins.join(", ")) };
+    // IPv6 has no `route_localnet`: a translated packet from ::1 would be dropped.
+    let unroutable = if cluster_cidr.family() == Family::V6 { "ip6 daddr ::1 return" } else { "" };
     format!(
-        "table ip {table} {{}}
-delete table ip {table}
-table ip {table} {{
+        "table {ip} {table} {{}}
+delete table {ip} {table}
+table {ip} {table} {{
   map hostports {{
-    type inet_proto . inet_service : ipv4_addr . inet_service
+    type inet_proto . inet_service : {addr} . inet_service
     {any}
   }}
   map hostports_of_address {{
-    type ipv4_addr . inet_proto . inet_service : ipv4_addr . inet_service
+    type {addr} . inet_proto . inet_service : {addr} . inet_service
     {one}
   }}
   set hairpins {{
-    type ipv4_addr . ipv4_addr
+    type {addr} . {addr}
     {hairpins}
   }}
   chain hostports {{
-    dnat ip to ip daddr . meta l4proto . th dport map @hostports_of_address
-    dnat ip to meta l4proto . th dport map @hostports
+    {unroutable}
+    dnat {ip} to {ip} daddr . meta l4proto . th dport map @hostports_of_address
+    dnat {ip} to meta l4proto . th dport map @hostports
   }}
   chain prerouting {{
     type nat hook prerouting priority dstnat; policy accept;
@@ -113,9 +128,9 @@ table ip {table} {{
   }}
   chain postrouting {{
     type nat hook postrouting priority srcnat; policy accept;
-    ip saddr {cluster_cidr} ip daddr != {cluster_cidr} masquerade
-    ip saddr 127.0.0.0/8 ip daddr {cluster_cidr} masquerade
-    ct status dnat ip saddr . ip daddr @hairpins masquerade
+    {ip} saddr {cluster_cidr} {ip} daddr != {cluster_cidr} masquerade
+    {ip} saddr {loopback} {ip} daddr {cluster_cidr} masquerade
+    ct status dnat {ip} saddr . {ip} daddr @hairpins masquerade
   }}
   chain forward {{
     type filter hook forward priority 20; policy accept;
@@ -153,18 +168,19 @@ pub async fn apply(text: &str) -> Result<(), String> {
 }
 
 /// Whether our table is there, by one of its chains.
-pub async fn is_there(table: &str, chain: &str) -> bool {
-    run(&["list", "chain", "ip", table, chain], "").await.is_ok()
+pub async fn is_there(family: Family, table: &str, chain: &str) -> bool {
+    run(&["list", "chain", syntax(family).ip, table, chain], "").await.is_ok()
 }
 
 /// What a table has, without the elements of its sets, as JSON.
-pub async fn list(table: &str) -> Result<String, String> {
-    run(&["-j", "-t", "list", "table", "ip", table], "").await
+pub async fn list(family: Family, table: &str) -> Result<String, String> {
+    run(&["-j", "-t", "list", "table", syntax(family).ip, table], "").await
 }
 
 /// Removes our table. Idempotent.
-pub async fn delete(table: &str) -> Result<(), String> {
-    apply(&format!("table ip {table} {{}}\ndelete table ip {table}\n")).await
+pub async fn delete(family: Family, table: &str) -> Result<(), String> {
+    let ip = syntax(family).ip;
+    apply(&format!("table {ip} {table} {{}}\ndelete table {ip} {table}\n")).await
 }
 
 async fn run(arguments: &[&str], input: &str) -> Result<String, String> {
@@ -209,7 +225,8 @@ mod tests {
     }
 
     fn text(forwards: Vec<Forward>, service_cidr: Option<&str>) -> String {
-        let rules = Rules { table: "t", cluster_cidr: "10.244.0.0/16", service_cidr, forwards };
+        let service_cidr = service_cidr.map(|text| text.parse().unwrap());
+        let rules = Rules { table: "t", cluster_cidr: "10.244.0.0/16".parse().unwrap(), service_cidr, forwards };
         table(&rules)
     }
 
@@ -220,7 +237,7 @@ mod tests {
             record("b", "10.244.1.3", "*/8080/80/TCP,::1/9/9/TCP"),
             record("c", "", "*/7/7/TCP"),
         ];
-        let all = forwards(records.iter());
+        let all = forwards(records.iter(), Family::V4);
         let text = text(all, None);
         assert!(text.contains("elements = { tcp . 81 : 10.244.1.2 . 81, tcp . 8080 : 10.244.1.2 . 80 }"), "{text}");
         assert!(text.contains("elements = { 127.0.0.1 . udp . 53 : 10.244.1.2 . 5353 }"), "{text}");

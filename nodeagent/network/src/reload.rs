@@ -3,7 +3,7 @@
 //! A pod that cannot stay is detached before the new plugins give out any address. Its sandbox then reads as not ready,
 //! and the pod's worker replaces it.
 
-use balsa_api::cidr::Cidr;
+use balsa_api::cidr::Cidrs;
 
 use super::cni::{Plugins, Request};
 use super::cni_config::{self, ConfigList};
@@ -38,7 +38,7 @@ impl Network {
         Ok(())
     }
 
-    fn configured(&self, pod_cidr: Cidr) -> Result<Plugins, String> {
+    fn configured(&self, pod_cidr: Cidrs) -> Result<Plugins, String> {
         if let Some(dir) = &self.config.cni_conf {
             if let Some(list) = cni_config::first_in(dir)? {
                 let plugins = self.plugins(list);
@@ -56,7 +56,7 @@ impl Network {
         Ok(self.plugins(self.built_in(pod_cidr)))
     }
 
-    fn built_in(&self, pod_cidr: Cidr) -> ConfigList {
+    fn built_in(&self, pod_cidr: Cidrs) -> ConfigList {
         cni_config::built_in(pod_cidr, &self.config.state_dir.join("cni"))
     }
 

@@ -3,11 +3,12 @@
 //! Routes are computed by a pure function and set through netlink. Ours carry their own protocol number, so that stale ones are
 //! found after a restart.
 
-use std::collections::BTreeMap;
-use std::net::{IpAddr, Ipv4Addr};
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
 use balsa_api::cidr::Cidr;
 use futures::TryStreamExt as _;
+use rtnetlink::packet_route::AddressFamily;
 use rtnetlink::packet_route::address::AddressAttribute;
 use rtnetlink::packet_route::route::{RouteAddress, RouteAttribute, RouteMessage, RouteProtocol, RouteType};
 use rtnetlink::{Handle, RouteMessageBuilder};
@@ -23,19 +24,15 @@ pub struct Route {
     /// The range.
     pub destination: Cidr,
     /// Next hop; `None`: answered with "unreachable".
-    pub via: Option<Ipv4Addr>,
+    pub via: Option<IpAddr>,
 }
 
-/// What should be there: one route per peer, and "unreachable" for the rest of the cluster range. Peers without a range
-/// yet, or with ours, are left out.
-pub fn wanted(cluster: Cidr, own: Cidr, peers: &BTreeMap<String, Peer>) -> Vec<Route> {
+/// What should be there in one IP family: one route per peer, and "unreachable" for the rest of the cluster range. Peers with our
+/// range are left out.
+pub fn wanted(cluster: Cidr, own: Cidr, peers: &BTreeSet<Peer>) -> Vec<Route> {
     let mut routes = BTreeMap::from([(cluster, None)]);
-    for peer in peers.values() {
-        let (Ok(range), IpAddr::V4(via)) = (peer.pod_cidr.parse::<Cidr>(), peer.node_ip) else { continue };
-        if range != own {
-            routes.insert(range, Some(via));
-        }
-    }
+    let of_family = peers.iter().filter(|peer| peer.pod_cidr.family() == cluster.family());
+    routes.extend(of_family.map(|peer| (peer.pod_cidr, Some(peer.node_ip))));
     routes.remove(&own);
     routes.into_iter().map(|(destination, via)| Route { destination, via }).collect()
 }
@@ -51,7 +48,8 @@ pub async fn apply(wanted: &[Route]) -> Result<(), String> {
     let present = ours(&handle).await?;
     let mut problems = Vec::new();
     for route in wanted.iter().filter(|route| !present.iter().any(|(there, _)| there == *route)) {
-        if let Err(error) = handle.route().add(message(*route)).replace().execute().await {
+        let Some(message) = message(*route) else { continue };
+        if let Err(error) = handle.route().add(message).replace().execute().await {
             let via = route.via.map_or_else(|| "unreachable".to_owned(), |via| format!("via {via}"));
             problems.push(format!("route {} {via}: {error}", route.destination));
         }
@@ -93,7 +91,7 @@ pub async fn hold(ips: &[Ipv4Addr]) -> Result<(), String> {
     let handle = connect()?;
     let own = own_addresses(&handle).await?;
     let loopback = link_index(&handle, "lo").await.ok_or("no loopback interface")?;
-    for ip in ips.iter().filter(|ip| !own.contains(ip)) {
+    for ip in ips.iter().filter(|ip| !own.contains(&IpAddr::V4(**ip))) {
         let added = handle.address().add(loopback, IpAddr::V4(*ip), 32).replace().execute().await;
         added.map_err(|error| format!("address {ip}: {error}"))?;
     }
@@ -142,12 +140,12 @@ pub(super) async fn hosts_through(handle: &Handle, interface: u32) -> Result<Vec
     Ok(found)
 }
 
-async fn own_addresses(handle: &Handle) -> Result<Vec<Ipv4Addr>, String> {
+async fn own_addresses(handle: &Handle) -> Result<Vec<IpAddr>, String> {
     let mut own = Vec::new();
     let mut messages = Box::pin(handle.address().get().execute());
     while let Some(message) = messages.try_next().await.map_err(|error| format!("listing addresses: {error}"))? {
         own.extend(message.attributes.iter().filter_map(|attribute| match attribute {
-            AddressAttribute::Local(IpAddr::V4(ip)) => Some(*ip),
+            AddressAttribute::Local(ip) | AddressAttribute::Address(ip @ IpAddr::V6(_)) => Some(*ip),
             _ => None,
         }));
     }
@@ -156,7 +154,7 @@ async fn own_addresses(handle: &Handle) -> Result<Vec<Ipv4Addr>, String> {
 
 async fn ours(handle: &Handle) -> Result<Vec<(Route, RouteMessage)>, String> {
     let mut found = Vec::new();
-    let all = RouteMessageBuilder::<Ipv4Addr>::new().build();
+    let all = RouteMessageBuilder::<IpAddr>::new().build();
     let mut messages = Box::pin(handle.route().get(all).execute());
     while let Some(message) = messages.try_next().await.map_err(|error| format!("listing routes: {error}"))? {
         if message.header.protocol == RouteProtocol::from(PROTOCOL)
@@ -169,12 +167,18 @@ async fn ours(handle: &Handle) -> Result<Vec<(Route, RouteMessage)>, String> {
 }
 
 fn read(message: &RouteMessage) -> Option<Route> {
-    let mut address = Ipv4Addr::UNSPECIFIED;
+    let ip = |address: &RouteAddress| match address {
+        RouteAddress::Inet(ip) => Some(IpAddr::V4(*ip)),
+        RouteAddress::Inet6(ip) => Some(IpAddr::V6(*ip)),
+        _ => None,
+    };
+    let is_v6 = message.header.address_family == AddressFamily::Inet6;
+    let mut address = if is_v6 { Ipv6Addr::UNSPECIFIED.into() } else { Ipv4Addr::UNSPECIFIED.into() };
     let mut via = None;
     for attribute in &message.attributes {
         match attribute {
-            RouteAttribute::Destination(RouteAddress::Inet(ip)) => address = *ip,
-            RouteAttribute::Gateway(RouteAddress::Inet(ip)) => via = Some(*ip),
+            RouteAttribute::Destination(destination) => address = ip(destination)?,
+            RouteAttribute::Gateway(gateway) => via = ip(gateway),
             _ => {}
         }
     }
@@ -182,48 +186,49 @@ fn read(message: &RouteMessage) -> Option<Route> {
     Some(Route { destination, via })
 }
 
-fn message(route: Route) -> RouteMessage {
-    let builder = RouteMessageBuilder::<Ipv4Addr>::new()
+/// `None` for a next hop of another family.
+fn message(route: Route) -> Option<RouteMessage> {
+    let builder = RouteMessageBuilder::<IpAddr>::new()
         .destination_prefix(route.destination.address(), route.destination.prefix())
+        .ok()?
         .protocol(RouteProtocol::from(PROTOCOL));
-    match route.via {
-        Some(via) => builder.gateway(via).build(),
+    Some(match route.via {
+        Some(via) => builder.gateway(via).ok()?.build(),
         // Connections to a deleted pod fail immediately.
         None => builder.kind(RouteType::Unreachable).build(),
-    }
+    })
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
+    fn cidr(text: &str) -> Cidr {
+        text.parse().expect("a range")
+    }
+
     #[test]
     fn one_route_per_peer_and_the_rest_is_unreachable() {
-        let peer = |cidr: &str, ip: &str| Peer { pod_cidr: cidr.into(), node_ip: ip.parse().expect("an address") };
-        let peers = BTreeMap::from([
-            ("self".to_owned(), peer("10.244.1.0/24", "10.0.0.1")),
-            ("two".to_owned(), peer("10.244.2.0/24", "10.0.0.2")),
-            ("new".to_owned(), peer("", "10.0.0.3")),
-            ("six".to_owned(), peer("10.244.4.0/24", "fd00::4")),
-        ]);
-        let cidr = |text: &str| text.parse::<Cidr>().expect("a range");
+        let peer = |range: &str, ip: &str| Peer { pod_cidr: cidr(range), node_ip: ip.parse().expect("an address") };
+        let peers =
+            BTreeSet::from([peer("10.244.1.0/24", "10.0.0.1"), peer("10.244.2.0/24", "10.0.0.2"), peer("fd01::/64", "fd00::4")]);
         let routes = wanted(cidr("10.244.0.0/16"), cidr("10.244.1.0/24"), &peers);
         assert_eq!(
             routes,
             vec![
                 Route { destination: cidr("10.244.0.0/16"), via: None },
-                Route { destination: cidr("10.244.2.0/24"), via: Some(Ipv4Addr::new(10, 0, 0, 2)) },
+                Route { destination: cidr("10.244.2.0/24"), via: Some([10, 0, 0, 2].into()) },
             ]
         );
-        assert!(wanted(cidr("10.244.0.0/16"), cidr("10.244.0.0/16"), &BTreeMap::new()).is_empty());
+        assert!(wanted(cidr("10.244.0.0/16"), cidr("10.244.0.0/16"), &BTreeSet::new()).is_empty());
         assert!(!is_stale(Route { via: None, ..routes[1] }, &routes));
     }
 
     #[test]
     fn what_is_sent_reads_back() {
-        for via in [None, Some(Ipv4Addr::new(10, 0, 0, 2))] {
-            let route = Route { destination: "10.244.2.0/24".parse().expect("a range"), via };
-            assert_eq!(read(&message(route)), Some(route));
+        for (range, via) in [("10.244.2.0/24", ""), ("10.244.2.0/24", "10.0.0.2"), ("fd01::/64", ""), ("fd01::/64", "fd00::2")] {
+            let route = Route { destination: cidr(range), via: via.parse().ok() };
+            assert_eq!(message(route).as_ref().and_then(read), Some(route));
         }
     }
 }

@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use std::process::Stdio;
 use std::time::Duration;
 
-use balsa_api::cidr::Cidr;
+use balsa_api::cidr::{Cidr, Family};
 use nix::mount::{MsFlags, mount};
 use tokio::process::Command;
 
@@ -16,6 +16,18 @@ const DEADLINE: Duration = Duration::from_secs(10);
 /// Enables IP forwarding.
 pub fn prepare_node() {
     set("net/ipv4/ip_forward", "1", "pods reach no other node");
+}
+
+/// Enables IPv6 forwarding.
+pub fn forward_ipv6() {
+    set("net/ipv6/conf/all/forwarding", "1", "pods reach no other node by IPv6");
+}
+
+/// Lets new interfaces of this thread's network namespace have IPv6 addresses, which Docker disables, and use them at once.
+/// Duplicate address detection takes a second or two, and the plugins wait for it; allocated addresses have no duplicates.
+pub fn prepare_ipv6_interfaces() {
+    set("net/ipv6/conf/default/disable_ipv6", "0", "pods cannot start");
+    set("net/ipv6/conf/default/accept_dad", "0", "pods start a second or two later");
 }
 
 /// Lets connections from the node's own loopback address leave by an interface, as hostPorts on 127.0.0.1 need; `all` for
@@ -58,8 +70,8 @@ fn make_writable() -> bool {
 /// Docker sets the host's forward policy to drop; pods are let through by two rules of the host's own firewall.
 pub async fn let_pods_through(pods: Cidr) {
     for rule in pod_rules(pods) {
-        if iptables("-C", &rule).await.is_err()
-            && let Err(error) = iptables("-I", &rule).await
+        if iptables(pods.family(), "-C", &rule).await.is_err()
+            && let Err(error) = iptables(pods.family(), "-I", &rule).await
         {
             tracing::warn!(%pods, error, "the host's firewall may drop what pods send to each other");
         }
@@ -69,7 +81,7 @@ pub async fn let_pods_through(pods: Cidr) {
 /// Removes the two rules.
 pub async fn forget_pods(pods: Cidr) {
     for rule in pod_rules(pods) {
-        if let Err(error) = iptables("-D", &rule).await {
+        if let Err(error) = iptables(pods.family(), "-D", &rule).await {
             tracing::debug!(%pods, error, "no rule of the host's firewall to remove");
         }
     }
@@ -80,11 +92,12 @@ fn pod_rules(pods: Cidr) -> [Vec<String>; 2] {
     [rule("-s"), rule("-d")]
 }
 
-async fn iptables(action: &str, rule: &[String]) -> Result<(), String> {
-    let run = Command::new("iptables").args(["-w", "5", action]).args(rule).stdin(Stdio::null()).kill_on_drop(true).output();
+async fn iptables(family: Family, action: &str, rule: &[String]) -> Result<(), String> {
+    let program = if family == Family::V4 { "iptables" } else { "ip6tables" };
+    let run = Command::new(program).args(["-w", "5", action]).args(rule).stdin(Stdio::null()).kill_on_drop(true).output();
     let output = tokio::time::timeout(DEADLINE, run)
         .await
-        .map_err(|_| format!("iptables did not end in {DEADLINE:?}"))?
+        .map_err(|_| format!("{program} did not end in {DEADLINE:?}"))?
         .map_err(|error| error.to_string())?;
     if output.status.success() { Ok(()) } else { Err(String::from_utf8_lossy(&output.stderr).trim().to_owned()) }
 }

@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 
-use balsa_api::cidr::Cidr;
+use balsa_api::cidr::{Cidr, Family};
 
 use super::nft;
 use super::service::backends::Target;
@@ -16,12 +16,12 @@ use super::service::text::{self, Names};
 /// The tables of one node.
 #[derive(Debug, Default)]
 pub struct Tables {
-    /// By name.
-    written: BTreeMap<String, String>,
-    /// The chains and sets in the Service table; `None` if they must be listed first.
-    present: Option<Names>,
+    /// By family and name.
+    written: BTreeMap<(Family, String), String>,
+    /// The chains and sets in the Service tables; missing if they must be listed first.
+    present: BTreeMap<Family, Names>,
     /// The UDP part of the Services that stale flows were last looked for with.
-    flows: Option<Flows>,
+    flows: BTreeMap<Family, Flows>,
     /// The generation of the kernel's rules before the last check that all tables exist.
     pub(crate) checked_generation: Option<u32>,
 }
@@ -30,38 +30,45 @@ type Flows = (BTreeMap<Target, std::collections::BTreeSet<Target>>, BTreeMap<u16
 
 impl Tables {
     /// Replaces the table with `text`, or deletes it for `None`. `chain` is one of its chains.
-    pub async fn replace(&mut self, table: &str, chain: &str, text: Option<String>, look: bool) -> Result<(), String> {
+    pub async fn replace(
+        &mut self,
+        family: Family,
+        table: &str,
+        chain: &str,
+        text: Option<String>,
+        look: bool,
+    ) -> Result<(), String> {
         let wanted = text.unwrap_or_default();
-        let as_written = self.written.get(table) == Some(&wanted);
-        if as_written && (!look || wanted.is_empty() || nft::is_there(table, chain).await) {
+        let as_written = self.written.get(&(family, table.to_owned())) == Some(&wanted);
+        if as_written && (!look || wanted.is_empty() || nft::is_there(family, table, chain).await) {
             return Ok(());
         }
         if wanted.is_empty() {
-            nft::delete(table).await?;
+            nft::delete(family, table).await?;
         } else {
             nft::apply(&wanted).await?;
         }
-        self.written.insert(table.to_owned(), wanted);
+        self.written.insert((family, table.to_owned()), wanted);
         Ok(())
     }
 
     /// Applies the Service plan, keeping session affinity for remaining endpoints.
     pub async fn serve(&mut self, table: &str, plan: &Plan, cluster: Cidr, look: bool) -> Result<(), String> {
-        let wanted = text::replacement(table, plan, cluster);
-        let as_written = self.written.get(table) == Some(&wanted);
-        if !as_written || (look && !nft::is_there(table, "postrouting").await) {
+        let (family, wanted) = (cluster.family(), text::replacement(table, plan, cluster));
+        let as_written = self.written.get(&(family, table.to_owned())) == Some(&wanted);
+        if !as_written || (look && !nft::is_there(family, table, "postrouting").await) {
             self.write_services(table, plan, cluster, &wanted).await?;
-            self.written.insert(table.to_owned(), wanted);
+            self.written.insert((family, table.to_owned()), wanted);
         }
-        self.forget_flows(plan).await;
+        self.forget_flows(plan, family).await;
         Ok(())
     }
 
     async fn write_services(&mut self, table: &str, plan: &Plan, cluster: Cidr, whole: &str) -> Result<(), String> {
         // The contents are unknown until the write succeeds.
-        let present = match self.present.take() {
+        let present = match self.present.remove(&cluster.family()) {
             Some(present) => Some(present),
-            None => nft::list(table).await.ok().map(|json| Names::from_json(&json)),
+            None => nft::list(cluster.family(), table).await.ok().map(|json| Names::from_json(&json)),
         };
         let updated = match present {
             Some(present) => nft::apply(&text::update(table, plan, cluster, &present)).await,
@@ -71,21 +78,21 @@ impl Tables {
             tracing::debug!(table, error, "cannot update nftables table, replacing it");
             nft::apply(whole).await?;
         }
-        self.present = Some(Names::of(plan));
+        self.present.insert(cluster.family(), Names::of(plan));
         Ok(())
     }
 
-    async fn forget_flows(&mut self, plan: &Plan) {
+    async fn forget_flows(&mut self, plan: &Plan, family: Family) {
         let flows = (plan.udp.clone(), plan.udp_node_ports.clone());
-        if self.flows.as_ref() == Some(&flows) {
+        if self.flows.get(&family) == Some(&flows) {
             return;
         }
         let plan = Plan { udp: flows.0.clone(), udp_node_ports: flows.1.clone(), ..Plan::default() };
-        self.flows = Some(flows);
+        self.flows.insert(family, flows);
         if plan.udp.is_empty() {
             return;
         }
-        match tokio::task::spawn_blocking(move || conntrack::forget(&plan)).await {
+        match tokio::task::spawn_blocking(move || conntrack::forget(&plan, family)).await {
             Ok(Ok(0)) => {}
             Ok(Ok(count)) => tracing::info!(count, "deleted stale UDP conntrack entries"),
             Ok(Err(error)) => tracing::warn!(error, "cannot delete stale UDP conntrack entries"),

@@ -182,7 +182,7 @@ impl<'a> Common<'a> {
             nodes: self.nodes.clone(),
             network: None,
             name,
-            address: Some(address),
+            addresses: vec![address],
             port: 0,
             settings: self.settings.clone(),
             machine: self.machine.clone(),

@@ -21,9 +21,9 @@ use tokio::sync::Notify;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
-use super::allocatable;
-use super::facts::{self, Machine};
+use super::facts::Machine;
 use super::status::{self, Seen};
+use super::{addresses, allocatable};
 use crate::clock;
 use crate::eviction::signal::{Pressure, Signal};
 use crate::network::{Network, Peer};
@@ -68,8 +68,8 @@ pub struct NodeAgent {
     pub network: Option<Arc<Network>>,
     /// Name of the node.
     pub name: String,
-    /// Given address; else found.
-    pub address: Option<IpAddr>,
+    /// Given addresses; the others are found.
+    pub addresses: Vec<IpAddr>,
     /// Port of the agent's server.
     pub port: u16,
     /// What a person decided about the node.
@@ -171,7 +171,8 @@ impl NodeAgent {
 
     /// Looks at the machine, the engine and the network.
     async fn look(&self, standing: &mut Standing) -> Seen {
-        let address = self.address.unwrap_or_else(facts::own_address);
+        let dual_stack = self.network.as_ref().is_some_and(|network| network.config().cluster_cidr.v6.is_some());
+        let addresses = addresses::own(&self.addresses, dual_stack);
         let mut problems = Vec::new();
         let runtime_version = match self.shared.runtime.version().await {
             Ok(version) => version,
@@ -191,7 +192,7 @@ impl NodeAgent {
             problems.push("node is shutting down".to_owned());
         }
         self.shared.set_facts(|facts| {
-            facts.node.host_ips = vec![address];
+            facts.node.host_ips.clone_from(&addresses);
             facts.node.network_problem.clone_from(&network_problem);
             if let Some((scheme, _)) = runtime_version.split_once("://") {
                 scheme.clone_into(&mut facts.node.runtime);
@@ -210,7 +211,7 @@ impl NodeAgent {
             machine: self.machine.clone(),
             capacity: allocatable::capacity(&self.machine, self.settings.max_pods),
             allocatable: allocatable::allocatable(&self.machine, &self.settings),
-            address: address.to_string(),
+            addresses: addresses.iter().map(ToString::to_string).collect(),
             port: i32::from(self.port),
             runtime_version,
             images: standing.images.clone(),
@@ -309,7 +310,7 @@ impl NodeAgent {
         let Some(network) = self.network.clone() else { return };
         let mut changes = self.nodes.subscribe();
         let mut started = String::new();
-        let mut peers = BTreeMap::new();
+        let mut peers = BTreeSet::new();
         let mut look = Instant::now();
         loop {
             let due = Instant::now() >= look;
@@ -337,24 +338,21 @@ impl NodeAgent {
         &self,
         network: &Network,
         started: &mut String,
-        peers: &mut BTreeMap<String, Peer>,
+        peers: &mut BTreeSet<Peer>,
         due: bool,
     ) -> Result<bool, String> {
         let all = self.nodes.cache().list();
-        let cidr = |node: &Node| node.spec.as_ref().and_then(|spec| spec.pod_cidr.clone()).filter(|cidr| !cidr.is_empty());
-        let own = all.iter().find(|node| node.metadata.name.as_deref() == Some(&self.name));
-        let Some(range) = own.and_then(|node| cidr(node)) else { return Err("node has no podCIDR yet".to_owned()) };
-        let now: BTreeMap<String, Peer> = all
+        let is_own = |node: &&Arc<Node>| node.metadata.name.as_deref() == Some(&self.name);
+        let range = all.iter().find(is_own).map(|node| addresses::pod_ranges(node).join(",")).unwrap_or_default();
+        if range.is_empty() {
+            return Err("node has no podCIDR yet".to_owned());
+        }
+        let now: BTreeSet<Peer> = all
             .iter()
-            .filter(|node| node.metadata.name.as_deref() != Some(&self.name))
-            .filter_map(|node| {
-                let addresses = node.status.as_ref()?.addresses.as_ref()?;
-                let address = addresses.iter().find(|address| address.type_ == "InternalIP")?;
-                let peer = Peer { pod_cidr: cidr(node)?, node_ip: address.address.parse().ok()? };
-                Some((node.metadata.name.clone()?, peer))
-            })
+            .filter(|node| !is_own(node))
+            .flat_map(|node| addresses::peers(node))
             // Nodes that share this one's address share its routes too.
-            .filter(|(_, peer)| Some(peer.node_ip) != self.address && !peer.node_ip.is_loopback())
+            .filter(|peer| !self.addresses.contains(&peer.node_ip) && !peer.node_ip.is_loopback())
             .collect();
         let (new_range, new_peers) = (*started != range, *peers != now);
         if new_range {

@@ -1,7 +1,6 @@
 //! What kind of machine this is: read once, and again where it may change.
 
 use std::collections::BTreeMap;
-use std::net::{IpAddr, Ipv4Addr, UdpSocket};
 use std::path::Path;
 
 /// The machine.
@@ -70,16 +69,6 @@ fn huge_pages(folder: &Path) -> BTreeMap<u64, u64> {
         Some((kibi * 1024, count.saturating_mul(kibi * 1024)))
     });
     sizes.collect()
-}
-
-/// The address with which this machine reaches others: that of the default route's interface. No packet is sent.
-pub fn own_address() -> IpAddr {
-    let address = || -> std::io::Result<IpAddr> {
-        let socket = UdpSocket::bind((Ipv4Addr::UNSPECIFIED, 0))?;
-        socket.connect((Ipv4Addr::new(192, 0, 2, 1), 9))?;
-        Ok(socket.local_addr()?.ip())
-    };
-    address().unwrap_or(IpAddr::V4(Ipv4Addr::LOCALHOST))
 }
 
 /// The machine's working set: memory in use, without file pages that nobody has touched lately. As cAdvisor has it for

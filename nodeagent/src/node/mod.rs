@@ -1,5 +1,6 @@
 //! The node itself: its object, its lease, and whether it takes a pod.
 
+mod addresses;
 pub mod admission;
 pub mod agent;
 pub mod allocatable;

@@ -38,8 +38,8 @@ pub struct Seen {
     pub capacity: BTreeMap<String, String>,
     /// What of it pods may have.
     pub allocatable: BTreeMap<String, String>,
-    /// Its address now.
-    pub address: String,
+    /// Its addresses now, the primary first.
+    pub addresses: Vec<String>,
     /// Port of the agent's server.
     pub port: i32,
     /// `docker://20.10.24`; empty where the engine does not answer.
@@ -91,7 +91,7 @@ pub fn status(seen: &Seen, old: Option<&NodeStatus>, now: Timestamp) -> NodeStat
     };
     let address = |kind: &str, address: &str| NodeAddress { type_: kind.to_owned(), address: address.to_owned() };
     NodeStatus {
-        addresses: Some(vec![address("InternalIP", &seen.address), address("Hostname", &seen.name)]),
+        addresses: Some(seen.addresses.iter().map(|ip| address("InternalIP", ip)).chain([address("Hostname", &seen.name)]).collect()),
         capacity: Some(amounts(seen.capacity.clone())),
         allocatable: Some(amounts(seen.allocatable.clone())),
         conditions: Some(conditions(seen, old, now)),
@@ -241,7 +241,7 @@ mod tests {
             name: "node1".to_owned(),
             machine: Machine { cpus: 2, memory: 1 << 30, storage: 1 << 30, ..Machine::default() },
             capacity: [("cpu".to_owned(), "2".to_owned())].into(),
-            address: "10.0.0.1".to_owned(),
+            addresses: vec!["10.0.0.1".to_owned()],
             ..Seen::default()
         }
     }

@@ -138,9 +138,11 @@ impl Traffic {
         if self.services.is_synced() && lists.slices.is_synced() {
             let (services, slices) = (self.services.cache().list(), lists.slices.cache().list());
             let zone = self.zone();
-            let Ok(cluster_cidr) = self.network.config().cluster_cidr.parse() else { return Ok(()) };
-            let node = plan::Node { name: &self.name, zone: &zone, cluster_cidr, own: &self.network.config().dns };
-            let plan = plan::plan(services.iter().map(AsRef::as_ref), slices.iter().map(AsRef::as_ref), node);
+            let plans = self.network.config().cluster_cidr.iter().map(|cluster_cidr| {
+                let node = plan::Node { name: &self.name, zone: &zone, cluster_cidr, own: &self.network.config().dns };
+                (cluster_cidr.family(), plan::plan(services.iter().map(AsRef::as_ref), slices.iter().map(AsRef::as_ref), node))
+            });
+            let plans = plans.collect();
             checks.set(health::wanted(&services, &slices, &self.name)).await;
             if let Some((server, settings)) = self.dns.as_ref().filter(|_| lists.namespaces.is_synced()) {
                 *zone_serial = zone_serial.wrapping_add(1);
@@ -149,7 +151,7 @@ impl Traffic {
                 let (services, slices) = (services.iter().map(AsRef::as_ref), slices.iter().map(AsRef::as_ref));
                 server.set_zone(Zone::of(settings.clone(), names, services, slices, *zone_serial));
             }
-            served = self.network.set_services(plan).await;
+            served = self.network.set_services(plans).await;
             updates.lock().record(served.is_ok(), crate::clock::now());
         }
         let ruled = match lists.inputs() {

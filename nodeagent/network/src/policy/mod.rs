@@ -1,4 +1,4 @@
-//! NetworkPolicy on a node: what enters and leaves its pods, as one nftables table.
+//! NetworkPolicy on a node: what enters and leaves its pods, as one nftables table per IP family.
 //!
 //! - [`plan`]: (policies, namespaces, pods, the addresses given out here) → per isolated pod, what is allowed.
 //! - [`text`]: that in nft's language.
@@ -10,7 +10,7 @@
 //! through another node's node port (policy `Cluster`) has that node's address.
 //!
 //! # Limits
-//! IPv4. What is not allowed is dropped, not refused.
+//! What is not allowed is dropped, not refused.
 
 pub mod plan;
 pub mod text;
@@ -19,7 +19,7 @@ pub mod text;
 mod tests;
 
 use std::collections::BTreeMap;
-use std::net::Ipv4Addr;
+use std::net::IpAddr;
 use std::sync::Arc;
 
 use k8s_openapi::api::core::v1::Pod;
@@ -37,7 +37,7 @@ pub struct PolicyPod {
     /// `metadata.labels`
     pub labels: BTreeMap<String, String>,
     /// Its addresses; none while it has none, has ended, or has its node's.
-    pub ips: Vec<Ipv4Addr>,
+    pub ips: Vec<IpAddr>,
     /// Its containers' ports that have names.
     pub ports: Vec<(String, Protocol, u16)>,
 }
@@ -50,7 +50,7 @@ impl PolicyPod {
         let on_host = spec.is_some_and(|spec| spec.host_network == Some(true));
         let ips = status.into_iter().flat_map(|status| status.pod_ips.iter().flatten()).map(|ip| ip.ip.as_str());
         let ips = ips.chain(status.and_then(|status| status.pod_ip.as_deref()));
-        let mut ips: Vec<Ipv4Addr> = ips.filter(|_| !ended && !on_host).filter_map(|ip| ip.parse().ok()).collect();
+        let mut ips: Vec<IpAddr> = ips.filter(|_| !ended && !on_host).filter_map(|ip| ip.parse().ok()).collect();
         ips.sort_unstable();
         ips.dedup();
         let sidecars = spec.into_iter().flat_map(|spec| spec.init_containers.iter().flatten());
@@ -89,5 +89,5 @@ pub struct LocalPod {
     /// Its name.
     pub name: String,
     /// Addresses given out to it.
-    pub ips: Vec<Ipv4Addr>,
+    pub ips: Vec<IpAddr>,
 }

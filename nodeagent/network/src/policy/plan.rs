@@ -4,9 +4,9 @@
 //! direction, and what any of those policies allows is allowed.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::net::Ipv4Addr;
+use std::net::IpAddr;
 
-use balsa_api::cidr::Cidr;
+use balsa_api::cidr::{Cidr, Family};
 use balsa_api::pod::selector_matches;
 use k8s_openapi::api::networking::v1::{NetworkPolicy, NetworkPolicyPeer, NetworkPolicyPort};
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
@@ -20,7 +20,7 @@ pub enum Peers {
     /// Any address.
     Any,
     /// These addresses.
-    Pods(BTreeSet<Ipv4Addr>),
+    Pods(BTreeSet<IpAddr>),
     /// A CIDR with exceptions.
     Block(Cidr, Vec<Cidr>),
 }
@@ -34,7 +34,7 @@ pub enum Allow {
     /// These peers, to these ports.
     Peers(Peers, Ports),
     /// Exactly these ports of these pods: what a named port of an egress rule comes to.
-    Pairs(BTreeSet<(Ipv4Addr, Protocol, u16)>),
+    Pairs(BTreeSet<(IpAddr, Protocol, u16)>),
 }
 
 /// The two directions of one pod. `None`: not isolated.
@@ -47,7 +47,7 @@ pub struct PodRules {
 }
 
 /// Rules by address of an isolated pod of this node.
-pub type Plan = BTreeMap<Ipv4Addr, PodRules>;
+pub type Plan = BTreeMap<IpAddr, PodRules>;
 
 /// Plans for the pods of this node. A pod that is not known yet, in a namespace that has policies, is closed until it
 /// is: its labels may be those of the strictest of them.
@@ -74,6 +74,25 @@ pub fn plan(inputs: &Inputs, local: &[LocalPod]) -> Plan {
         }
     }
     plan
+}
+
+/// The part of a plan that is about one IP family.
+pub fn of_family(plan: &Plan, family: Family) -> Plan {
+    let fits = |ip: &IpAddr| Family::of(*ip) == family;
+    let narrowed = |allow: &Allow| match allow {
+        Allow::Peers(Peers::Any, _) => Some(allow.clone()),
+        Allow::Peers(Peers::Block(range, except), ports) => {
+            let except = except.iter().copied().filter(|part| part.family() == family).collect();
+            (range.family() == family).then(|| Allow::Peers(Peers::Block(*range, except), ports.clone()))
+        }
+        Allow::Peers(Peers::Pods(ips), ports) => {
+            Some(Allow::Peers(Peers::Pods(ips.iter().copied().filter(fits).collect()), ports.clone()))
+        }
+        Allow::Pairs(pairs) => Some(Allow::Pairs(pairs.iter().copied().filter(|(ip, ..)| fits(ip)).collect())),
+    };
+    let list = |rules: &Option<Vec<Allow>>| rules.as_ref().map(|rules| rules.iter().filter_map(narrowed).collect());
+    let own = plan.iter().filter(|(ip, _)| fits(ip));
+    own.map(|(ip, rules)| (*ip, PodRules { ingress: list(&rules.ingress), egress: list(&rules.egress) })).collect()
 }
 
 fn selects(policy: &NetworkPolicy, pod: &PolicyPod) -> bool {
@@ -170,7 +189,7 @@ fn add_egress(
 }
 
 /// Whether an address is among the peers.
-pub fn covers(peers: &Peers, ip: Ipv4Addr) -> bool {
+pub fn covers(peers: &Peers, ip: IpAddr) -> bool {
     match peers {
         Peers::Any => true,
         Peers::Pods(ips) => ips.contains(&ip),
@@ -213,11 +232,7 @@ fn apart(mut ranges: Vec<Cidr>) -> Vec<Cidr> {
     kept
 }
 
-fn selected<'a>(
-    policy: &'a NetworkPolicy,
-    peer: &'a NetworkPolicyPeer,
-    inputs: &'a Inputs,
-) -> impl Iterator<Item = Ipv4Addr> + 'a {
+fn selected<'a>(policy: &'a NetworkPolicy, peer: &'a NetworkPolicyPeer, inputs: &'a Inputs) -> impl Iterator<Item = IpAddr> + 'a {
     let something = peer.namespace_selector.is_some() || peer.pod_selector.is_some();
     let pods = inputs.pods.iter().filter(move |pod| {
         let namespace = match &peer.namespace_selector {

@@ -1,9 +1,10 @@
 //! Compares the planned rules with an independent model of the NetworkPolicy specification.
 
 use std::collections::BTreeMap;
-use std::net::Ipv4Addr;
+use std::net::IpAddr;
 use std::sync::Arc;
 
+use balsa_api::cidr::Family;
 use k8s_openapi::api::core::v1::Pod;
 use k8s_openapi::api::networking::v1::NetworkPolicy;
 use proptest::prelude::*;
@@ -16,15 +17,15 @@ use crate::service::backends::Protocol;
 /// A new connection.
 #[derive(Debug, Clone, Copy)]
 struct Packet {
-    from: Ipv4Addr,
-    to: Ipv4Addr,
+    from: IpAddr,
+    to: IpAddr,
     protocol: Protocol,
     port: u16,
 }
 
 /// What the planned rules do with a packet that the node forwards.
 fn passes(plan: &Plan, packet: Packet) -> bool {
-    let allowed = |rules: &[Allow], other: Ipv4Addr| {
+    let allowed = |rules: &[Allow], other: IpAddr| {
         rules.iter().any(|allow| match allow {
             Allow::Pairs(pairs) => pairs.contains(&(packet.to, packet.protocol, packet.port)),
             Allow::Peers(peers, ports) => {
@@ -48,7 +49,7 @@ mod specification {
     use super::*;
 
     pub fn passes(policies: &[Value], pods: &[Value], namespaces: &Value, packet: Packet) -> bool {
-        let find = |ip: Ipv4Addr| pods.iter().find(|pod| pod["status"]["podIP"] == json!(ip.to_string()));
+        let find = |ip: IpAddr| pods.iter().find(|pod| pod["status"]["podIP"] == json!(ip.to_string()));
         let (from, to) = (find(packet.from), find(packet.to));
         if packet.from == packet.to {
             return true;
@@ -64,7 +65,7 @@ mod specification {
         namespaces: &Value,
         pod: &Value,
         which: &str,
-        other: Ipv4Addr,
+        other: IpAddr,
         packet: Packet,
     ) -> bool {
         let applies = |policy: &&Value| {
@@ -94,11 +95,12 @@ mod specification {
         })
     }
 
-    fn is_peer(peer: &Value, policy: &Value, pods: &[Value], namespaces: &Value, ip: Ipv4Addr) -> bool {
+    fn is_peer(peer: &Value, policy: &Value, pods: &[Value], namespaces: &Value, ip: IpAddr) -> bool {
         let within = |range: &Value| {
             let (base, bits) = range.as_str().unwrap().split_once('/').unwrap();
             let mask = u32::MAX.checked_shl(32 - bits.parse::<u32>().unwrap()).unwrap_or(0);
-            u32::from(ip) & mask == u32::from(base.parse::<Ipv4Addr>().unwrap()) & mask
+            let bits = |text: &str| u32::from(text.parse::<std::net::Ipv4Addr>().unwrap());
+            bits(&ip.to_string()) & mask == bits(base) & mask
         };
         if let Some(block) = peer.get("ipBlock") {
             return within(&block["cidr"]) && !block["except"].as_array().into_iter().flatten().any(within);
@@ -268,7 +270,7 @@ proptest! {
             }
         }
         // Every referenced name is defined.
-        let text = text::table("t", &plan);
+        let text = text::table(Family::V4, "t", &plan);
         for word in text.split(|c: char| c.is_whitespace() || c == ',') {
             let set = word.strip_prefix('@').unwrap_or_default();
             let defined = set.is_empty() || text.contains(&format!(" {set} {{"));
@@ -310,7 +312,7 @@ fn the_table_reads_as_it_is_meant() {
         "egress": [{"to": [{"podSelector": {}}]}]}});
     let pods = [pod("ns", "a", "10.244.1.1", json!({}), json!([])), pod("ns", "b", "10.244.2.1", json!({}), json!([]))];
     let inputs = inputs(&[policy], &pods, &json!({"ns": {}}));
-    let text = text::table("t", &plan(&inputs, &local(&pods[..1])));
+    let text = text::table(Family::V4, "t", &plan(&inputs, &local(&pods[..1])));
     for line in [
         "    ip saddr 10.0.0.0/8 ip saddr != { 10.1.0.0/16 } tcp dport { 80-90, 100 } accept\n",
         "    ip saddr 10.0.0.0/8 ip saddr != { 10.1.0.0/16 } meta l4proto udp accept\n",
@@ -322,5 +324,5 @@ fn the_table_reads_as_it_is_meant() {
         assert!(text.contains(line), "{line} is missing in {text}");
     }
     let empty: BTreeMap<_, _> = Plan::new();
-    assert!(text::table("t", &empty).contains("goto enter"));
+    assert!(text::table(Family::V4, "t", &empty).contains("goto enter"));
 }

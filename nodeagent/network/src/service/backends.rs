@@ -4,8 +4,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
-use std::net::Ipv4Addr;
+use std::net::IpAddr;
 
+use balsa_api::cidr::Family;
 use k8s_openapi::api::discovery::v1::{Endpoint, EndpointSlice};
 
 /// A transport protocol, as nft spells it.
@@ -42,7 +43,7 @@ impl fmt::Display for Protocol {
 }
 
 /// An address with a port: where a connection is sent.
-pub type Target = (Ipv4Addr, u16);
+pub type Target = (IpAddr, u16);
 
 /// An endpoint as far as routing goes.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -64,16 +65,16 @@ pub struct Backend {
 }
 
 /// The endpoints of one port of one Service. An endpoint that several slices name is taken once, ready if one says so.
-pub fn of_port(slices: &[&EndpointSlice], port_name: &str, protocol: Protocol, node: &str) -> Vec<Backend> {
+pub fn of_port(slices: &[&EndpointSlice], family: Family, port_name: &str, protocol: Protocol, node: &str) -> Vec<Backend> {
     let mut found: BTreeMap<Target, Backend> = BTreeMap::new();
-    for slice in slices.iter().filter(|slice| slice.address_type == "IPv4") {
+    for slice in slices.iter().filter(|slice| slice.address_type == family.name()) {
         let ports = slice.ports.iter().flatten().filter(|port| {
             port.name.as_deref().unwrap_or_default() == port_name && Protocol::parse(port.protocol.as_deref()) == Some(protocol)
         });
         let numbers: Vec<u16> = ports.filter_map(|port| u16::try_from(port.port?).ok()).filter(|port| *port != 0).collect();
         for endpoint in slice.endpoints.iter().flatten() {
             for number in &numbers {
-                let Some(backend) = backend(endpoint, *number, node) else { continue };
+                let Some(backend) = backend(endpoint, family, *number, node) else { continue };
                 match found.get(&backend.target) {
                     Some(known) if known.ready || !backend.ready => {}
                     _ => drop(found.insert(backend.target, backend)),
@@ -85,8 +86,8 @@ pub fn of_port(slices: &[&EndpointSlice], port_name: &str, protocol: Protocol, n
 }
 
 /// Of the addresses the first counts, as in kube-proxy: the others are the same endpoint.
-fn backend(endpoint: &Endpoint, port: u16, node: &str) -> Option<Backend> {
-    let address: Ipv4Addr = endpoint.addresses.first()?.parse().ok()?;
+fn backend(endpoint: &Endpoint, family: Family, port: u16, node: &str) -> Option<Backend> {
+    let address = family.parse_address(endpoint.addresses.first()?)?;
     let conditions = endpoint.conditions.as_ref();
     let ready = conditions.and_then(|conditions| conditions.ready).unwrap_or(true);
     let hints = endpoint.hints.as_ref();
@@ -190,7 +191,7 @@ mod tests {
         let after =
             |prefix: &str| words.split_whitespace().filter_map(|own| own.strip_prefix(prefix)).map(str::to_owned).collect();
         Backend {
-            target: (Ipv4Addr::new(10, 244, 0, last), 80),
+            target: ([10, 244, 0, last].into(), 80),
             local: has("local"),
             ready: has("ready"),
             serving: has("ready") || has("serving"),
@@ -200,11 +201,16 @@ mod tests {
         }
     }
 
+    fn last_byte(ip: IpAddr) -> u8 {
+        let IpAddr::V4(ip) = ip else { panic!("{ip} is not IPv4") };
+        ip.octets()[3]
+    }
+
     /// Last bytes of the chosen: cluster / local / any.
     fn chosen(backends: &[&str]) -> String {
         let backends: Vec<Backend> = (1u8..).zip(backends).map(|(last, words)| backend(last, words)).collect();
         let choice = choose(&backends, Uses { cluster: true, local: true }, "n1", "z1");
-        let last = |targets: &[Target]| targets.iter().map(|(ip, _)| ip.octets()[3].to_string()).collect::<Vec<_>>().join(",");
+        let last = |targets: &[Target]| targets.iter().map(|(ip, _)| last_byte(*ip).to_string()).collect::<Vec<_>>().join(",");
         format!("{} / {} / {}", last(&choice.cluster), last(&choice.local), choice.any)
     }
 
@@ -247,9 +253,9 @@ mod tests {
             serde_json::json!({"name": "dns", "port": 53, "protocol": "UDP"}),
             serde_json::json!([{"addresses": ["10.0.0.9"]}]),
         );
-        let all = of_port(&[&one, &two, &other], "http", Protocol::Tcp, "n1");
-        let shown: Vec<_> = all.iter().map(|backend| (backend.target.0.octets()[3], backend.ready, backend.local)).collect();
+        let all = of_port(&[&one, &two, &other], Family::V4, "http", Protocol::Tcp, "n1");
+        let shown: Vec<_> = all.iter().map(|backend| (last_byte(backend.target.0), backend.ready, backend.local)).collect();
         assert_eq!(shown, [(1, true, false), (2, true, true)]);
-        assert!(of_port(&[&one], "http", Protocol::Udp, "n1").is_empty());
+        assert!(of_port(&[&one], Family::V4, "http", Protocol::Udp, "n1").is_empty());
     }
 }

@@ -4,8 +4,9 @@
 //! kube-proxy's rule: the Service has serving endpoints, and the reply source is none of them. [`forget`] deletes them through
 //! ctnetlink.
 
-use std::net::Ipv4Addr;
+use std::net::IpAddr;
 
+use balsa_api::cidr::Family;
 use netlink_sys::Socket;
 
 use super::backends::Target;
@@ -23,6 +24,8 @@ const ORIGINAL: u16 = 1;
 const REPLY: u16 = 2;
 const TUPLE_IP: u16 = 1;
 const TUPLE_PROTO: u16 = 2;
+/// `CTA_IP_V6_SRC` and `CTA_IP_V6_DST` follow the two of IPv4.
+const V6_OFFSET: u16 = 2;
 const NESTED: u16 = 0x8000;
 /// Maximum flows examined per pass.
 const MOST: usize = 1 << 20;
@@ -58,13 +61,13 @@ pub fn stale<'a>(flows: &'a [Flow], plan: &'a Plan) -> impl Iterator<Item = &'a 
 ///
 /// # Errors
 /// The kernel refuses the dump. A flow that expired meanwhile is not an error.
-pub fn forget(plan: &Plan) -> Result<usize, String> {
+pub fn forget(plan: &Plan, family: Family) -> Result<usize, String> {
     let text = |error: std::io::Error| format!("conntrack: {error}");
     let socket = nfnetlink::connect().map_err(text)?;
-    let flows = list(&socket).map_err(text)?;
+    let flows = list(&socket, family).map_err(text)?;
     let mut gone = 0;
     for flow in stale(&flows, plan) {
-        let message = message(DELETE, REQUEST | ACK, &tuple_attribute(flow.original));
+        let message = message(family, DELETE, REQUEST | ACK, &tuple_attribute(flow.original));
         socket.send(&message, 0).map_err(text)?;
         // Its acknowledgement; "no such flow" is as good as done.
         socket.recv_from_full().map_err(text)?;
@@ -73,8 +76,8 @@ pub fn forget(plan: &Plan) -> Result<usize, String> {
     Ok(gone)
 }
 
-fn list(socket: &Socket) -> std::io::Result<Vec<Flow>> {
-    socket.send(&message(GET, REQUEST | DUMP, &[]), 0)?;
+fn list(socket: &Socket, family: Family) -> std::io::Result<Vec<Flow>> {
+    socket.send(&message(family, GET, REQUEST | DUMP, &[]), 0)?;
     let mut flows = Vec::new();
     loop {
         let (bytes, _) = socket.recv_from_full()?;
@@ -96,7 +99,11 @@ fn list(socket: &Socket) -> std::io::Result<Vec<Flow>> {
 }
 
 fn tuple_attribute(tuple: Tuple) -> Vec<u8> {
-    let ip = [attribute(1, &tuple.source.0.octets()), attribute(2, &tuple.destination.0.octets())].concat();
+    let address = |kind: u16, ip: IpAddr| match ip {
+        IpAddr::V4(ip) => attribute(kind, &ip.octets()),
+        IpAddr::V6(ip) => attribute(kind + V6_OFFSET, &ip.octets()),
+    };
+    let ip = [address(1, tuple.source.0), address(2, tuple.destination.0)].concat();
     let proto = [
         attribute(1, &[tuple.protocol]),
         attribute(2, &tuple.source.1.to_be_bytes()),
@@ -119,7 +126,10 @@ fn read_tuple(bytes: &[u8]) -> Option<Tuple> {
         let (_, value) = outer.iter().find(|(own, _)| *own == part)?;
         attributes(value).into_iter().find(|(own, _)| *own == kind).map(|(_, value)| value)
     };
-    let address = |kind: u16| get(TUPLE_IP, kind)?.first_chunk::<4>().map(|octets| Ipv4Addr::from(*octets));
+    let address = |kind: u16| match get(TUPLE_IP, kind) {
+        Some(octets) => octets.first_chunk::<4>().copied().map(IpAddr::from),
+        None => get(TUPLE_IP, kind + V6_OFFSET)?.first_chunk::<16>().copied().map(IpAddr::from),
+    };
     let port =
         |kind: u16| get(TUPLE_PROTO, kind).and_then(|value| value.first_chunk()).map_or(0, |port| u16::from_be_bytes(*port));
     Some(Tuple { source: (address(1)?, port(2)), destination: (address(2)?, port(3)), protocol: *get(TUPLE_PROTO, 1)?.first()? })
@@ -167,7 +177,8 @@ mod tests {
     fn messages_are_read_as_they_are_written() {
         let flow = flow(UDP, "10.96.0.7:53", "10.244.0.5:53");
         let reply = attribute(REPLY | NESTED, attributes(&tuple_attribute(flow.reply))[0].1);
-        let bytes = [message(NEW, 0, &[tuple_attribute(flow.original), reply].concat()), message(DONE, 0, &[])].concat();
+        let tuples = [tuple_attribute(flow.original), reply].concat();
+        let bytes = [message(Family::V4, NEW, 0, &tuples), message(Family::V4, DONE, 0, &[])].concat();
         let all = messages(&bytes);
         assert_eq!(all.iter().map(|(kind, _)| *kind).collect::<Vec<_>>(), [NEW, DONE]);
         assert_eq!(read_flow(all[0].1), Some(flow));

@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
-use std::net::Ipv4Addr;
+use std::net::{Ipv4Addr, Ipv6Addr};
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -15,6 +15,8 @@ use hyper::{Response, StatusCode};
 use hyper_util::rt::TokioIo;
 use k8s_openapi::api::core::v1::Service;
 use k8s_openapi::api::discovery::v1::EndpointSlice;
+use nix::sys::socket::getsockopt;
+use nix::sys::socket::sockopt::Ipv6V6Only;
 use parking_lot::Mutex;
 use serde_json::json;
 use tokio::net::TcpListener;
@@ -44,6 +46,9 @@ pub fn wanted(services: &[Arc<Service>], slices: &[Arc<EndpointSlice>], node: &s
             slice.metadata.namespace.as_ref() == Some(namespace)
                 && labels.and_then(|labels| labels.get(SERVICE_NAME)) == Some(name)
         });
+        // A dual-stack Service lists each pod twice.
+        let family = spec.ip_families.iter().flatten().next();
+        let own = own.filter(|slice| family.is_none_or(|family| slice.address_type == *family));
         let endpoints = own.flat_map(|slice| slice.endpoints.iter().flatten()).filter(|endpoint| {
             let is_ready = endpoint.conditions.as_ref().and_then(|conditions| conditions.ready).unwrap_or(true);
             is_ready && endpoint.node_name.as_deref() == Some(node)
@@ -74,7 +79,7 @@ impl Checks {
                 *served.check.lock() = check;
                 continue;
             }
-            match TcpListener::bind((Ipv4Addr::UNSPECIFIED, port)).await {
+            match listen(port).await {
                 Ok(listener) => {
                     let (stop, check) = (CancellationToken::new(), Arc::new(Mutex::new(check)));
                     tokio::spawn(serve(listener, check.clone(), stop.clone()));
@@ -83,6 +88,14 @@ impl Checks {
                 Err(error) => tracing::warn!(port, %error, service = check.name, "healthCheckNodePort cannot be served"),
             }
         }
+    }
+}
+
+/// Listens in both IP families, or for IPv4 alone if the kernel has no IPv6.
+async fn listen(port: u16) -> std::io::Result<TcpListener> {
+    match TcpListener::bind((Ipv6Addr::UNSPECIFIED, port)).await {
+        Ok(listener) if getsockopt(&listener, Ipv6V6Only) == Ok(false) => Ok(listener),
+        _ => TcpListener::bind((Ipv4Addr::UNSPECIFIED, port)).await,
     }
 }
 

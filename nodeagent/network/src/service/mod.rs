@@ -1,4 +1,4 @@
-//! Services on a node: what kube-proxy does, as one nftables table that the agent replaces.
+//! Services on a node: what kube-proxy does, as one nftables table per IP family that the agent replaces.
 //!
 //! ```text
 //!  services + slices + this node ── plan ──▶ Plan (maps, chains, affinity sets) ── text ──▶ one `nft -f`
@@ -20,7 +20,7 @@
 //! network to a cluster IP or through a node port to any node's endpoint (policy `Cluster`), and from a pod to itself.
 //!
 //! # Limits
-//! IPv4. Node ports do not answer on 127.0.0.1.
+//! Node ports do not answer on loopback addresses.
 
 pub mod backends;
 pub mod conntrack;

@@ -4,13 +4,14 @@
 //! those of kube-proxy's nftables mode.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::net::Ipv4Addr;
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 
 use balsa_api::cidr::Cidr;
 use k8s_openapi::api::core::v1::{Service, ServicePort};
 use k8s_openapi::api::discovery::v1::EndpointSlice;
 
 use super::backends::{self, Backend, Choice, Protocol, Target, Uses};
+use crate::nft::syntax;
 
 /// The label that ties a slice to its Service.
 pub const SERVICE_NAME: &str = "kubernetes.io/service-name";
@@ -27,7 +28,7 @@ pub const REFUSE: &str = "refuse";
 pub const MARK: &str = "mark-for-masquerade";
 
 /// An address, protocol and port on which a Service is reached.
-pub type Front = (Ipv4Addr, Protocol, u16);
+pub type Front = (IpAddr, Protocol, u16);
 
 /// The verdict for a destination without endpoints.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -45,7 +46,7 @@ pub struct Node<'a> {
     pub name: &'a str,
     /// Its zone; empty where it has none.
     pub zone: &'a str,
-    /// Addresses of all pods: what comes from elsewhere is from outside.
+    /// Addresses of all pods: what comes from elsewhere is from outside. The plan is for its IP family.
     pub cluster_cidr: Cidr,
     /// Addresses that the node answers itself; Services that have them are not routed.
     pub own: &'a [Ipv4Addr],
@@ -55,7 +56,7 @@ pub struct Node<'a> {
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Plan {
     /// All cluster IPs: a port of theirs that no Service has is refused.
-    pub cluster_ips: BTreeSet<Ipv4Addr>,
+    pub cluster_ips: BTreeSet<IpAddr>,
     /// Which chain a destination goes to.
     pub fronts: BTreeMap<Front, String>,
     /// Which chain a port of the node goes to.
@@ -67,7 +68,7 @@ pub struct Plan {
     /// Destinations that only some sources may use.
     pub guarded: BTreeMap<Front, String>,
     /// Endpoints that are pods of this node: what they send to themselves needs another source.
-    pub hairpins: BTreeSet<(Ipv4Addr, Protocol, u16)>,
+    pub hairpins: BTreeSet<(IpAddr, Protocol, u16)>,
     /// Rules by chain.
     pub chains: BTreeMap<String, Vec<String>>,
     /// Sets of clients that stay with an endpoint: seconds by name.
@@ -113,9 +114,9 @@ pub fn plan<'a>(
 struct Routed<'a> {
     namespace: &'a str,
     name: &'a str,
-    cluster_ip: Ipv4Addr,
-    external_ips: Vec<Ipv4Addr>,
-    balancer_ips: Vec<Ipv4Addr>,
+    cluster_ip: IpAddr,
+    external_ips: Vec<IpAddr>,
+    balancer_ips: Vec<IpAddr>,
     sources: Vec<Cidr>,
     internal_local: bool,
     external_local: bool,
@@ -130,8 +131,9 @@ fn routed<'a>(service: &'a Service, node: Node<'_>) -> Option<Routed<'a>> {
     if kind == "ExternalName" || elsewhere {
         return None;
     }
-    let cluster_ip: Ipv4Addr = spec.cluster_ip.as_deref()?.parse().ok()?;
-    if node.own.contains(&cluster_ip) {
+    let family = node.cluster_cidr.family();
+    let cluster_ip = spec.cluster_ip.iter().chain(spec.cluster_ips.iter().flatten()).find_map(|ip| family.parse_address(ip))?;
+    if node.own.iter().any(|own| *own == cluster_ip) {
         return None;
     }
     let (namespace, name) = (service.metadata.namespace.as_deref()?, service.metadata.name.as_deref()?);
@@ -140,26 +142,27 @@ fn routed<'a>(service: &'a Service, node: Node<'_>) -> Option<Routed<'a>> {
     if !clean(namespace) || !clean(name) || namespace.len() + name.len() > 180 {
         return None;
     }
-    let parse = |ips: &Option<Vec<String>>| ips.iter().flatten().filter_map(|ip| ip.parse().ok()).collect::<Vec<_>>();
+    let parse = |ips: &Option<Vec<String>>| ips.iter().flatten().filter_map(|ip| family.parse_address(ip)).collect::<Vec<_>>();
     let ingress =
         service.status.iter().filter_map(|status| status.load_balancer.as_ref()).flat_map(|one| one.ingress.iter().flatten());
     // A balancer in mode Proxy sends to node ports; its address is not ours to take.
     let vips = ingress.filter(|ingress| ingress.ip_mode.as_deref() != Some("Proxy"));
-    let balancer_ips: Vec<Ipv4Addr> = match kind {
-        "LoadBalancer" => vips.filter_map(|ingress| ingress.ip.as_deref()?.parse().ok()).collect(),
+    let balancer_ips: Vec<IpAddr> = match kind {
+        "LoadBalancer" => vips.filter_map(|ingress| family.parse_address(ingress.ip.as_deref()?)).collect(),
         _ => Vec::new(),
     };
     let external_ips = parse(&spec.external_ips);
     let external = kind == "NodePort" || kind == "LoadBalancer" || !external_ips.is_empty();
     let client = spec.session_affinity_config.as_ref().and_then(|config| config.client_ip.as_ref());
     let seconds = client.and_then(|client| u32::try_from(client.timeout_seconds?).ok()).filter(|seconds| *seconds > 0);
+    let sources = spec.load_balancer_source_ranges.iter().flatten().filter_map(|text| text.trim().parse::<Cidr>().ok());
     Some(Routed {
         namespace,
         name,
         cluster_ip,
         external_ips,
         balancer_ips,
-        sources: spec.load_balancer_source_ranges.iter().flatten().filter_map(|text| text.trim().parse().ok()).collect(),
+        sources: sources.filter(|range| range.family() == family).collect(),
         internal_local: spec.internal_traffic_policy.as_deref() == Some("Local"),
         external_local: external && spec.external_traffic_policy.as_deref() == Some("Local"),
         external,
@@ -181,7 +184,8 @@ struct Port<'a> {
 fn service_port<'a>(service: &'a Routed<'a>, port: &ServicePort, slices: &[&EndpointSlice], node: Node<'_>) -> Option<Port<'a>> {
     let protocol = Protocol::parse(port.protocol.as_deref())?;
     let number = |port: i32| u16::try_from(port).ok().filter(|port| *port != 0);
-    let backends = backends::of_port(slices, port.name.as_deref().unwrap_or_default(), protocol, node.name);
+    let name = port.name.as_deref().unwrap_or_default();
+    let backends = backends::of_port(slices, node.cluster_cidr.family(), name, protocol, node.name);
     let uses =
         Uses { cluster: !service.internal_local || service.external, local: service.internal_local || service.external_local };
     Some(Port {
@@ -202,11 +206,17 @@ impl Port<'_> {
     }
 
     fn endpoint_chain(&self, (ip, port): Target) -> String {
-        format!("{}/{ip}/{port}", self.chain("endpoint"))
+        // Names in nft have no colons.
+        format!("{}/{ip}/{port}", self.chain("endpoint")).replace(':', ".")
     }
 
     fn affinity_set(&self, seconds: u32, (ip, port): Target) -> String {
-        format!("{}/{ip}/{port}/{seconds}", self.chain("affinity"))
+        format!("{}/{ip}/{port}/{seconds}", self.chain("affinity")).replace(':', ".")
+    }
+
+    /// `ip` or `ip6`
+    fn ip(&self) -> &'static str {
+        syntax(self.cluster_cidr.family()).ip
     }
 
     fn targets(&self, local: bool) -> &[Target] {
@@ -275,7 +285,7 @@ impl Port<'_> {
             // Pods and the node itself are not "external": they get any endpoint, as if by way of a balancer outside.
             let cluster = (!self.choice.cluster.is_empty()).then(|| self.policy_chain(false));
             if let Some(cluster) = cluster {
-                rules.push(format!("ip saddr {} goto {cluster}", self.cluster_cidr));
+                rules.push(format!("{} saddr {} goto {cluster}", self.ip(), self.cluster_cidr));
                 rules.push(format!("fib saddr type local jump {MARK}"));
                 rules.push(format!("fib saddr type local goto {cluster}"));
             }
@@ -297,7 +307,7 @@ impl Port<'_> {
         }
         let chain = self.chain("guard");
         // One rule per range: ranges may overlap, which a set would refuse.
-        let mut rules: Vec<String> = service.sources.iter().map(|range| format!("ip saddr {range} return")).collect();
+        let mut rules: Vec<String> = service.sources.iter().map(|range| format!("{} saddr {range} return", self.ip())).collect();
         rules.push("drop".to_owned());
         plan.chains.insert(chain.clone(), rules);
         for ip in &service.balancer_ips {
@@ -328,20 +338,22 @@ impl Port<'_> {
     fn spread(&self, targets: &[Target]) -> String {
         let elements: Vec<String> =
             targets.iter().enumerate().map(|(index, (ip, port))| format!("{index} : {ip} . {port}")).collect();
-        format!("meta l4proto {} dnat ip to numgen random mod {} map {{ {} }}", self.protocol, targets.len(), elements.join(", "))
+        let (protocol, ip) = (self.protocol, self.ip());
+        format!("meta l4proto {protocol} dnat {ip} to numgen random mod {} map {{ {} }}", targets.len(), elements.join(", "))
     }
 
     /// The endpoint that the client had, else any.
     fn sticky(&self, targets: &[Target], seconds: u32, plan: &mut Plan) -> Vec<String> {
         let mut rules = Vec::new();
         let mut elements = Vec::new();
+        let ip = self.ip();
         for (index, target) in targets.iter().enumerate() {
             let (chain, set) = (self.endpoint_chain(*target), self.affinity_set(seconds, *target));
-            rules.push(format!("ip saddr @{set} goto {chain}"));
+            rules.push(format!("{ip} saddr @{set} goto {chain}"));
             elements.push(format!("{index} : goto {chain}"));
-            let (ip, port) = target;
+            let to = SocketAddr::from(*target);
             let endpoint =
-                vec![format!("update @{set} {{ ip saddr }}"), format!("meta l4proto {} dnat to {ip}:{port}", self.protocol)];
+                vec![format!("update @{set} {{ {ip} saddr }}"), format!("meta l4proto {} dnat to {to}", self.protocol)];
             plan.chains.insert(chain, endpoint);
             plan.affinity.insert(set, seconds);
         }

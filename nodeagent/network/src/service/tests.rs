@@ -1,7 +1,7 @@
 //! Service plans: kube-proxy's cases, and consistency of the table for any input.
 
 use std::collections::BTreeSet;
-use std::net::Ipv4Addr;
+use std::net::{IpAddr, Ipv4Addr};
 
 use balsa_api::cidr::Cidr;
 use k8s_openapi::api::core::v1::Service;
@@ -254,7 +254,7 @@ proptest! {
         prop_assert_eq!(sets, plan.affinity.keys().map(String::as_str).collect());
         // A cluster IP either leads somewhere or is refused, never both.
         for object in &objects {
-            let ip: Ipv4Addr = object.spec.as_ref().unwrap().cluster_ip.as_deref().unwrap().parse().unwrap();
+            let ip: IpAddr = object.spec.as_ref().unwrap().cluster_ip.as_deref().unwrap().parse().unwrap();
             let leads = plan.fronts.keys().filter(|(own, ..)| *own == ip).count();
             let refused = plan.refused.keys().filter(|(own, ..)| *own == ip).count();
             prop_assert_eq!(leads + refused, 2);

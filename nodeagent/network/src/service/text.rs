@@ -9,17 +9,20 @@ use std::fmt::Write as _;
 use balsa_api::cidr::Cidr;
 
 use super::plan::{MARK, MASQUERADE, Plan, REFUSE, Verdict};
+use crate::nft::{Syntax, syntax};
 
 /// Maps and sets that every table has, emptied before an update: (kind, name, type).
-const FIXED: [(&str, &str, &str); 7] = [
-    ("set", "cluster-ips", "ipv4_addr"),
-    ("map", "fronts", "ipv4_addr . inet_proto . inet_service : verdict"),
-    ("map", "node-ports", "inet_proto . inet_service : verdict"),
-    ("map", "refused", "ipv4_addr . inet_proto . inet_service : verdict"),
-    ("map", "refused-node-ports", "inet_proto . inet_service : verdict"),
-    ("map", "guarded", "ipv4_addr . inet_proto . inet_service : verdict"),
-    ("set", "hairpins", "ipv4_addr . ipv4_addr . inet_proto . inet_service"),
-];
+fn fixed(addr: &str) -> [(&'static str, &'static str, String); 7] {
+    [
+        ("set", "cluster-ips", addr.to_owned()),
+        ("map", "fronts", format!("{addr} . inet_proto . inet_service : verdict")),
+        ("map", "node-ports", "inet_proto . inet_service : verdict".to_owned()),
+        ("map", "refused", format!("{addr} . inet_proto . inet_service : verdict")),
+        ("map", "refused-node-ports", "inet_proto . inet_service : verdict".to_owned()),
+        ("map", "guarded", format!("{addr} . inet_proto . inet_service : verdict")),
+        ("set", "hairpins", format!("{addr} . {addr} . inet_proto . inet_service")),
+    ]
+}
 
 /// The per-Service chains and affinity sets.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -50,31 +53,34 @@ impl Names {
 
 /// Replaces the table as a whole.
 pub fn replacement(table: &str, plan: &Plan, cluster: Cidr) -> String {
-    format!("table ip {table} {{}}\ndelete table ip {table}\n{}", body(table, plan, cluster))
+    let ip = syntax(cluster.family()).ip;
+    format!("table {ip} {table} {{}}\ndelete table {ip} {table}\n{}", body(table, plan, cluster))
 }
 
 /// Updates a table that has `present`: rules and elements are all new, affinity stays.
 pub fn update(table: &str, plan: &Plan, cluster: Cidr, present: &Names) -> String {
+    let Syntax { ip, addr, .. } = syntax(cluster.family());
     let wanted = Names::of(plan);
-    let mut out = format!("add table ip {table}\nflush table ip {table}\n");
-    for (kind, name, type_) in FIXED {
-        let _ = writeln!(out, "add {kind} ip {table} {name} {{ type {type_}; }}\nflush {kind} ip {table} {name}");
+    let mut out = format!("add table {ip} {table}\nflush table {ip} {table}\n");
+    for (kind, name, type_) in fixed(addr) {
+        let _ = writeln!(out, "add {kind} {ip} {table} {name} {{ type {type_}; }}\nflush {kind} {ip} {table} {name}");
     }
     for chain in present.chains.difference(&wanted.chains) {
-        let _ = writeln!(out, "delete chain ip {table} {chain}");
+        let _ = writeln!(out, "delete chain {ip} {table} {chain}");
     }
     for set in present.sets.difference(&wanted.sets) {
-        let _ = writeln!(out, "delete set ip {table} {set}");
+        let _ = writeln!(out, "delete set {ip} {table} {set}");
     }
     out + &body(table, plan, cluster)
 }
 
 fn body(table: &str, plan: &Plan, cluster: Cidr) -> String {
-    let mut out = format!("table ip {table} {{\n");
+    let Syntax { ip, addr, .. } = syntax(cluster.family());
+    let mut out = format!("table {ip} {table} {{\n");
     for (set, seconds) in &plan.affinity {
-        let _ = writeln!(out, "  set {set} {{ type ipv4_addr; flags dynamic,timeout; timeout {seconds}s; }}");
+        let _ = writeln!(out, "  set {set} {{ type {addr}; flags dynamic,timeout; timeout {seconds}s; }}");
     }
-    for (kind, name, type_) in FIXED {
+    for (kind, name, type_) in fixed(addr) {
         let elements = elements(plan, name);
         let _ = writeln!(out, "  {kind} {name} {{\n    type {type_};\n{elements}  }}");
     }
@@ -108,6 +114,7 @@ fn elements(plan: &Plan, name: &str) -> String {
 
 /// The chains that every table has.
 fn frame(cluster: Cidr) -> String {
+    let Syntax { ip, loopback, .. } = syntax(cluster.family());
     format!(
         "  chain {REFUSE} {{
     reject
@@ -116,21 +123,21 @@ fn frame(cluster: Cidr) -> String {
     meta mark set meta mark or {MASQUERADE:#x}
   }}
   chain services {{
-    ip daddr @cluster-ips ip saddr != {cluster} jump {MARK}
-    ip daddr . meta l4proto . th dport vmap @fronts
-    ip daddr != 127.0.0.0/8 fib daddr type local meta l4proto . th dport vmap @node-ports
+    {ip} daddr @cluster-ips {ip} saddr != {cluster} jump {MARK}
+    {ip} daddr . meta l4proto . th dport vmap @fronts
+    {ip} daddr != {loopback} fib daddr type local meta l4proto . th dport vmap @node-ports
   }}
   chain unreachable {{
-    ip daddr . meta l4proto . th dport vmap @refused
+    {ip} daddr . meta l4proto . th dport vmap @refused
   }}
   chain unreachable-node-ports {{
-    ip daddr != 127.0.0.0/8 fib daddr type local meta l4proto . th dport vmap @refused-node-ports
+    {ip} daddr != {loopback} fib daddr type local meta l4proto . th dport vmap @refused-node-ports
   }}
   chain strange-ports {{
-    ip daddr @cluster-ips goto {REFUSE}
+    {ip} daddr @cluster-ips goto {REFUSE}
   }}
   chain guard {{
-    ip daddr . meta l4proto . th dport vmap @guarded
+    {ip} daddr . meta l4proto . th dport vmap @guarded
   }}
   chain guard-prerouting {{
     type filter hook prerouting priority -110; policy accept;
@@ -151,7 +158,7 @@ fn frame(cluster: Cidr) -> String {
   chain postrouting {{
     type nat hook postrouting priority 100; policy accept;
     meta mark and {MASQUERADE:#x} != 0 meta mark set meta mark xor {MASQUERADE:#x} masquerade fully-random
-    ct status dnat ip saddr . ip daddr . meta l4proto . th dport @hairpins masquerade fully-random
+    ct status dnat {ip} saddr . {ip} daddr . meta l4proto . th dport @hairpins masquerade fully-random
   }}
   chain filter-input {{
     type filter hook input priority 0; policy accept;
