@@ -88,10 +88,10 @@ impl Docker {
         Some(digest)
     }
 
-    pub(super) async fn find_containers(&self) -> RuntimeResult<Vec<ContainerStatus>> {
+    pub(super) async fn find_containers(&self, pod_uid: Option<&str>) -> RuntimeResult<Vec<ContainerStatus>> {
         let mut statuses = Vec::new();
         let mut there = BTreeSet::new();
-        for listed in self.list_labelled(None).await? {
+        for listed in self.list_labelled(pod_uid.map(|uid| (names::POD_UID, uid))).await? {
             let identity = listed.labels.as_ref().and_then(names::identify);
             if identity.is_none_or(|identity| identity.is_sandbox()) {
                 continue;
@@ -102,8 +102,10 @@ impl Docker {
                 None => statuses.extend(self.look_at(&listed).await?),
             }
         }
-        self.inner.containers.forget_all_but(&there);
-        self.inner.verdicts.lock().retain(|id, _| there.contains(id));
+        if pod_uid.is_none() {
+            self.inner.containers.forget_all_but(&there);
+            self.inner.verdicts.lock().retain(|id, _| there.contains(id));
+        }
         Ok(statuses)
     }
 

@@ -436,7 +436,11 @@ impl Runtime for Docker {
     }
 
     async fn list_containers(&self) -> RuntimeResult<Vec<ContainerStatus>> {
-        self.find_containers().await
+        self.find_containers(None).await
+    }
+
+    async fn list_pod_containers(&self, uid: &str) -> RuntimeResult<Vec<ContainerStatus>> {
+        self.find_containers(Some(uid)).await
     }
 
     async fn inspect_container(&self, id: &str) -> RuntimeResult<ContainerStatus> {

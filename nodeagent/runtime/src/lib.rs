@@ -488,6 +488,10 @@ pub trait Runtime: Send + Sync + 'static {
     async fn list_sandboxes(&self) -> RuntimeResult<Vec<SandboxStatus>>;
     /// Every container of this node, pauses excepted.
     async fn list_containers(&self) -> RuntimeResult<Vec<ContainerStatus>>;
+    /// The same for one pod. It does not wait for other pods: Docker answers nothing about a container while starting it.
+    async fn list_pod_containers(&self, uid: &str) -> RuntimeResult<Vec<ContainerStatus>> {
+        Ok(self.list_containers().await?.into_iter().filter(|container| container.pod.uid == uid).collect())
+    }
     /// One container.
     async fn inspect_container(&self, id: &str) -> RuntimeResult<ContainerStatus>;
     /// Subscribes to events. The channel is bounded; when it closes, relist and subscribe again.

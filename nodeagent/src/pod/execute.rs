@@ -382,10 +382,10 @@ impl Executor {
             return Ok(None);
         };
         let uid = view::uid(&self.pod);
-        let all = self.shared.runtime.list_containers().await.map_err(|error| error.to_string())?;
+        let all = self.shared.runtime.list_pod_containers(uid).await.map_err(|error| error.to_string())?;
         let newest = all
             .into_iter()
-            .filter(|one| one.pod.uid == uid && one.name == target)
+            .filter(|one| one.name == target)
             .filter(|one| matches!(one.state, ContainerState::Running { .. }))
             .max_by_key(|one| one.attempt);
         newest.map(|one| Some(one.id)).ok_or_else(|| format!("unable to find target container {target}"))

@@ -38,7 +38,7 @@ impl Finder {
         if let Some(id) = fresh(&self.containers).and_then(|list| running(&list, wanted)) {
             return Ok(Some(id));
         }
-        let list = Arc::new(self.runtime.list_containers().await.map_err(|error| engine(&error))?);
+        let list = Arc::new(self.runtime.list_pod_containers(&wanted.pod_uid).await.map_err(|error| engine(&error))?);
         *self.containers.lock() = Some((Instant::now(), list.clone()));
         Ok(running(&list, wanted))
     }
@@ -153,7 +153,7 @@ pub fn log_container(
 
 #[cfg(test)]
 mod tests {
-    use super::super::testing::{container, pod, wanted};
+    use super::super::testing::{Engine, container, pod, wanted};
     use super::*;
 
     fn waiting(reason: &str) -> Pod {
@@ -223,6 +223,15 @@ mod tests {
         assert_eq!(asked(&status(&ended, &none), &[], false).message(), text);
         let running = serde_json::json!({"running": {}});
         assert_eq!(asked(&status(&running, &ended), &[container("c", 1, "running")], true).message(), text);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_slow_start_in_another_pod_does_not_block_an_exec() {
+        let mut starting = container("slow", 0, "created");
+        starting.pod.uid = "other".to_owned();
+        let finder = Finder::new(Arc::new(Engine { containers: vec![container("c", 0, "running"), starting] }));
+        let found = tokio::time::timeout(FRESH, finder.running(&wanted("c"))).await;
+        assert_eq!(found.unwrap().unwrap().as_deref(), Some("c-0"));
     }
 
     #[test]

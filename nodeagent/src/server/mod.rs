@@ -185,7 +185,7 @@ impl Node for NodeService {
         let asked = logs::Asked::read(&request)?;
         let wanted = container_of(request.container)?;
         let pod = self.pods.pod(&wanted.namespace, &wanted.pod);
-        let containers = self.runtime.list_containers().await.map_err(|error| engine(&error))?;
+        let containers = self.runtime.list_pod_containers(&wanted.pod_uid).await.map_err(|error| engine(&error))?;
         let id = find::log_container(pod.as_deref(), &wanted, &containers, request.previous)?;
         let chunks = logs::stream(self.runtime.as_ref(), &id, asked).await?;
         Ok(Response::new(Box::pin(ReceiverStream::new(chunks))))

@@ -60,7 +60,7 @@ pub fn container(name: &str, attempt: u32, state: &str) -> ContainerStatus {
     }
 }
 
-/// Has the containers that it is given and one ready sandbox.
+/// Has the containers that it is given and one ready sandbox. A container named `slow` blocks the list of all.
 pub struct Engine {
     pub containers: Vec<ContainerStatus>,
 }
@@ -151,7 +151,13 @@ impl Runtime for Engine {
         Ok(vec![SandboxStatus { id: "s-0".into(), pod, attempt: 0, running: true, ready: true, ips: vec![], created_at }])
     }
     async fn list_containers(&self) -> RuntimeResult<Vec<ContainerStatus>> {
+        if self.containers.iter().any(|container| container.name == "slow") {
+            std::future::pending::<()>().await;
+        }
         Ok(self.containers.clone())
+    }
+    async fn list_pod_containers(&self, uid: &str) -> RuntimeResult<Vec<ContainerStatus>> {
+        Ok(self.containers.iter().filter(|container| container.pod.uid == uid).cloned().collect())
     }
     async fn inspect_container(&self, _: &str) -> RuntimeResult<ContainerStatus> {
         absent()
