@@ -34,6 +34,7 @@ import time
 import api_requests
 
 HERE = pathlib.Path(__file__).resolve().parent
+SERVICE_CIDR = "10.96.0.0/16"
 ADMIN = "admin-token"
 USERS = f"""{ADMIN},admin,admin-uid,"system:masters"
 alice-token,alice,alice-uid,"developers,testers"
@@ -112,14 +113,14 @@ def start_store(processes, program):
     return client
 
 
-def start_kubernetes(processes, peers, pki):
+def start_kubernetes(processes, peers, pki, service_cidr=SERVICE_CIDR):
     client, port = start_etcd(processes, peers / "etcd", "etcd"), free_port()
     processes.start("kube-apiserver", [
         peers / "kube-apiserver", f"--etcd-servers=http://127.0.0.1:{client}", "--bind-address=127.0.0.1", f"--secure-port={port}",
         f"--client-ca-file={pki / 'ca.crt'}", f"--tls-cert-file={pki / 'server.crt'}", f"--tls-private-key-file={pki / 'server.key'}",
         f"--token-auth-file={pki / 'tokens.csv'}", "--authorization-mode=Node,RBAC", "--allow-privileged=true",
         "--enable-admission-plugins=NodeRestriction",
-        "--service-cluster-ip-range=10.96.0.0/16", "--service-account-issuer=https://kubernetes.default.svc.cluster.local",
+        f"--service-cluster-ip-range={service_cidr}", "--service-account-issuer=https://kubernetes.default.svc.cluster.local",
         f"--service-account-key-file={pki / 'sa.pub'}", f"--service-account-signing-key-file={pki / 'sa.key'}"])
     server = Server("kubernetes", port, pki)
     server.until("it is ready", lambda: server.call("GET", "/readyz").code == 200)
@@ -134,12 +135,13 @@ def start_kubernetes(processes, peers, pki):
     return server
 
 
-def start_balsa(processes, client, apiserver, pki):
+def start_balsa(processes, client, apiserver, pki, service_cidr=SERVICE_CIDR):
     port, grpc = free_port(), free_port()
     processes.start("balsa-apiserver", [
         apiserver, f"--store-endpoints=http://127.0.0.1:{client}", f"--listen=127.0.0.1:{port}", f"--listen-grpc=127.0.0.1:{grpc}",
         f"--tls-ca={pki / 'ca.crt'}", f"--tls-cert={pki / 'server.crt'}", f"--tls-key={pki / 'server.key'}",
-        f"--service-account-key={pki / 'sa.key'}", f"--token-auth-file={pki / 'tokens.csv'}", "--anonymous-auth=true"])
+        f"--service-account-key={pki / 'sa.key'}", f"--token-auth-file={pki / 'tokens.csv'}", "--anonymous-auth=true",
+        f"--service-cidr={service_cidr}"])
     return Server("balsa", port, pki)
 
 
