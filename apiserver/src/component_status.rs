@@ -15,6 +15,9 @@ const STORE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Whether the store answers a linearizable read.
 pub async fn store_health(store: &dyn Store) -> Result<(), String> {
+    if let Some(cause) = store.refusal() {
+        return Err(cause);
+    }
     let read = tokio::time::timeout(STORE_TIMEOUT, store.revision()).await.map_err(|_| "the store does not answer in time")?;
     read.map(drop).map_err(|error| error.to_string())
 }

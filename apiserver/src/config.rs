@@ -10,6 +10,7 @@ use crate::allocation::range::{Networks, PortRange};
 use crate::audit::AuditFlags;
 use crate::authn::front_proxy::FrontProxyFlags;
 use crate::flow::config::Limits;
+use crate::storage::etcd::Timeouts;
 
 /// Admission plug-ins that are off by default.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
@@ -29,6 +30,9 @@ pub struct Config {
     /// The store's client URLs, separated by commas.
     #[arg(long, env = "BALSA_STORE_ENDPOINTS", value_delimiter = ',', required = true)]
     pub store_endpoints: Vec<String>,
+    /// How long to wait for the store; no flag.
+    #[arg(skip)]
+    pub store_timeouts: Timeouts,
     /// Listen address of the REST API.
     #[arg(long, env = "BALSA_LISTEN", default_value = "127.0.0.1:6443")]
     pub listen: SocketAddr,

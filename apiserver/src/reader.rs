@@ -14,7 +14,7 @@ use crate::apiextensions::convert::Converter;
 use crate::apiextensions::present::{Lens, show, show_values};
 use crate::apiextensions::{self, Kinds};
 use crate::request::{Found, Target, store_error};
-use crate::storage::{Entry, Store, envelope, faces};
+use crate::storage::{Entry, Store, StoreError, envelope, faces};
 use crate::value;
 use crate::watch_cache::object::Object;
 use crate::watch_cache::{Caches, Objects, ResourceCache};
@@ -55,6 +55,9 @@ impl Reader {
     /// The kind behind a resource's name; 404 where nothing is served there. Every request for a resource starts here, and gets 503
     /// until the caches are loaded: with empty ones it would pass every budget, quota, limit and webhook.
     pub async fn kind(&self, group: &str, version: &str, plural: &str) -> ApiResult<KindRef> {
+        if let Some(cause) = self.store.refusal() {
+            return Err(store_error(StoreError::Unavailable(cause)));
+        }
         if !self.caches.is_loaded() && !self.caches.wait_for(1, FRESHNESS).await {
             return Err(ApiError::unavailable("this apiserver has not loaded the cluster's state yet; retry"));
         }
@@ -65,14 +68,14 @@ impl Reader {
             return Err(ApiError::no_such_path());
         }
         // Another apiserver may have established it just now, and the client seen that there.
-        let now = self.store.revision().await.map_err(|error| store_error(error, false))?;
+        let now = self.store.revision().await.map_err(store_error)?;
         self.wait_until_fresh(now).await?;
         self.kinds.find(group, version, plural).ok_or_else(ApiError::no_such_path)
     }
 
     /// The object as the store has it now.
     pub async fn fetch(&self, target: Target<'_>) -> ApiResult<Option<Found>> {
-        let (entry, _) = self.store.get(&target.key()).await.map_err(|error| store_error(error, false))?;
+        let (entry, _) = self.store.get(&target.key()).await.map_err(store_error)?;
         match entry {
             Some(entry) => Ok(Some(self.open(target.kind, &entry).await?)),
             None => Ok(None),
@@ -132,7 +135,7 @@ impl Reader {
     /// What the store holds as this kind shows it.
     pub async fn open(&self, kind: &dyn Kind, entry: &Entry) -> ApiResult<Found> {
         let Some(custom) = kind.custom() else { return decode(kind, entry) };
-        let value = envelope::decode(entry.value.clone(), entry.revision).map_err(|error| store_error(error, false))?;
+        let value = envelope::decode(entry.value.clone(), entry.revision).map_err(store_error)?;
         let value = show_values(&self.converter, custom, vec![value]).await?.pop().ok_or_else(lost)?;
         Ok(Found { value, revision: entry.revision })
     }
@@ -157,9 +160,9 @@ impl Reader {
     /// brings it into that version.
     pub async fn is_stored_otherwise(&self, target: Target<'_>) -> ApiResult<bool> {
         let Some(custom) = target.kind.custom() else { return Ok(false) };
-        let (entry, _) = self.store.get(&target.key()).await.map_err(|error| store_error(error, false))?;
+        let (entry, _) = self.store.get(&target.key()).await.map_err(store_error)?;
         let Some(entry) = entry else { return Ok(false) };
-        let stored = envelope::decode(entry.value, entry.revision).map_err(|error| store_error(error, false))?;
+        let stored = envelope::decode(entry.value, entry.revision).map_err(store_error)?;
         Ok(value::text(&stored, "/apiVersion") != custom.storage_api_version())
     }
 }
@@ -179,7 +182,7 @@ pub fn too_large(asked: u64, current: u64) -> ApiError {
 
 /// Decodes what the store holds, as the kind shows it.
 pub fn decode(kind: &dyn Kind, entry: &Entry) -> ApiResult<Found> {
-    let value = envelope::decode(entry.value.clone(), entry.revision).map_err(|error| store_error(error, false))?;
+    let value = envelope::decode(entry.value.clone(), entry.revision).map_err(store_error)?;
     Ok(Found { value: faces::from_stored(kind, value), revision: entry.revision })
 }
 

@@ -239,12 +239,24 @@ impl Preconditions {
     }
 }
 
-/// A store error as an API error. `writing`: the outcome may be unknown.
-pub fn store_error(error: StoreError, writing: bool) -> ApiError {
+/// The cause by which a client tells [`outcome_unknown`] from other timeouts.
+const OUTCOME_UNKNOWN: &str = "OutcomeUnknown";
+
+/// 504: a write may have taken effect. Without `Retry-After`, because client-go would send the request again.
+pub fn outcome_unknown(cause: &str) -> ApiError {
+    let message = format!("the outcome of the request is unknown; read the object before repeating it: {cause}");
+    ApiError::timeout(message, 0).with_cause(OUTCOME_UNKNOWN, cause, "")
+}
+
+/// Whether the error is an [`outcome_unknown`]: nothing may be undone or done again.
+pub fn is_outcome_unknown(error: &ApiError) -> bool {
+    error.details.causes.iter().any(|cause| cause.reason == OUTCOME_UNKNOWN)
+}
+
+/// A store error as an API error.
+pub fn store_error(error: StoreError) -> ApiError {
     match error {
-        StoreError::Unavailable(text) if writing => {
-            ApiError::timeout(format!("the store did not answer, the write may or may not have happened: {text}"), 1)
-        }
+        StoreError::OutcomeUnknown(text) => outcome_unknown(&text),
         StoreError::Unavailable(text) => {
             ApiError::unavailable(format!("the store cannot be reached: {text}")).with_retry_after(1)
         }
@@ -253,6 +265,7 @@ pub fn store_error(error: StoreError, writing: bool) -> ApiError {
         StoreError::Future => ApiError::timeout("Too large resource version", 1),
         StoreError::TooLarge(text) => ApiError::too_large(format!("Request entity too large: {text}")),
         StoreError::ReadOnly(_) => ApiError::new(405, "MethodNotAllowed", error.to_string()),
+        StoreError::Full(_) => ApiError::internal(error),
         StoreError::Refused(text) => ApiError::internal(text),
     }
 }

@@ -41,13 +41,17 @@ const MAX_GRPC_BYTES: usize = 64 << 20;
 /// Requests that one gRPC connection may have open, watches included: a component has a few dozens.
 const MAX_STREAMS: u32 = 1000;
 
+/// How long watches get to deliver their 410 before the process exits.
+const WATCH_DRAIN: std::time::Duration = std::time::Duration::from_secs(1);
+
 /// Runs an apiserver until `stop`.
 pub async fn run(config: Config, stop: CancellationToken) -> anyhow::Result<()> {
     let identity = config.tls.as_ref().map(|files| files.load()).transpose()?;
     config.check(identity.is_some())?;
     config.memory.profile.tune_allocators();
     balsa_process::steps::start(&config.steps, &config.name, identity.as_ref(), stop.clone())?;
-    let api = Arc::new(api(&config, store(&config, identity.as_ref())?)?);
+    let etcd = Arc::new(etcd(&config, identity.as_ref())?);
+    let api = Arc::new(api(&config, store(&config, etcd.clone())?)?);
     let proxy = FrontProxy::load(&config.requestheader)?;
     let mut tasks = Tasks::new(&stop);
     let audit = Arc::new(Auditor::start(&config.audit, &mut tasks, stop.clone())?);
@@ -74,6 +78,7 @@ pub async fn run(config: Config, stop: CancellationToken) -> anyhow::Result<()> 
         api.authorizer.set_complete();
     } else {
         api.hooks.set_dial(rest.dialer());
+        tasks.spawn("store-check", check_store(etcd, api.caches.clone(), stop.clone()));
         let ca = identity.as_ref().map(|identity| identity.ca_pem().to_vec()).unwrap_or_default();
         spawn_controllers(&mut tasks, &config, &rest, ca, &stop);
     }
@@ -121,11 +126,23 @@ fn api(config: &Config, store: Arc<dyn Store>) -> anyhow::Result<Api> {
     })
 }
 
-/// The store client; read-only with `--at-revision`.
-fn store(config: &Config, identity: Option<&TlsIdentity>) -> anyhow::Result<Arc<dyn Store>> {
+/// The store client.
+fn etcd(config: &Config, identity: Option<&TlsIdentity>) -> anyhow::Result<EtcdStore> {
     let store_identity =
         config.store_files().map(|files| files.load()).transpose().context("--store-ca, --store-cert, --store-key")?;
-    let store = encrypted(config, Arc::new(EtcdStore::new(&config.store_endpoints, store_identity.as_ref().or(identity))?))?;
+    EtcdStore::new(&config.store_endpoints, store_identity.as_ref().or(identity), config.store_timeouts)
+}
+
+/// Fails when the store was replaced: a new process is the one sure way to drop everything that was derived from the old one.
+async fn check_store(etcd: Arc<EtcdStore>, caches: Arc<Caches>, stop: CancellationToken) -> anyhow::Result<()> {
+    let Some(cause) = stop.run_until_cancelled(etcd.until_replaced(|| caches.expire_watches())).await else { return Ok(()) };
+    tokio::time::sleep(WATCH_DRAIN).await;
+    anyhow::bail!("the store was replaced or restored from a backup; restart the API server to load its state: {cause}")
+}
+
+/// The store as the pipeline uses it; read-only with `--at-revision`.
+fn store(config: &Config, etcd: Arc<EtcdStore>) -> anyhow::Result<Arc<dyn Store>> {
+    let store = encrypted(config, etcd)?;
     Ok(match config.at_revision {
         Some(revision) => Arc::new(Past::new(store, revision)),
         None => store,

@@ -28,7 +28,7 @@ pub async fn admit(cx: &Context<'_>, review: &Review<'_>, object: &Value) -> Api
     let is_uncounted = quotas.iter().any(|quota| quota.value().pointer("/status/hard").is_none());
     if is_uncounted || quotas.is_empty() && is_new(cx, target.namespace, review.call.now)? {
         // Another apiserver may have heard of the quota, or of its first count, and its client of that.
-        let now = cx.reader.store.revision().await.map_err(|error| store_error(error, false))?;
+        let now = cx.reader.store.revision().await.map_err(store_error)?;
         cx.reader.wait_until_fresh(now).await?;
         quotas = cache.list(target.namespace);
     }

@@ -104,7 +104,9 @@ fn encoded(claim: &Claim, owner: &Owner, now: Timestamp) -> ApiResult<Bytes> {
     Ok(match claim {
         Claim::Address(address) => encode(address_kind()?, &address_object(address, owner, now)),
         Claim::Port(_) => {
-            let held = json!({"namespace": owner.namespace, "name": owner.name, "uid": owner.uid, "since": value::timestamp(now)});
+            // `write` tells this claim from an equal one of a concurrent request.
+            let held = json!({"namespace": owner.namespace, "name": owner.name, "uid": owner.uid, "since": value::timestamp(now),
+                "write": rand::random::<u64>()});
             Bytes::from(held.to_string())
         }
     })
@@ -157,7 +159,7 @@ impl Allocator<'_> {
     /// Claims a value for a Service.
     pub(super) async fn claim(&self, claim: &Claim, owner: &Owner, now: Timestamp) -> ApiResult<Claimed> {
         let written = self.reader.store.put(&key(claim), encoded(claim, owner, now)?, 0, None).await;
-        match written.map_err(|error| store_error(error, true))? {
+        match written.map_err(store_error)? {
             Written::Done(_) => Ok(Claimed::Yes),
             Written::Conflict(_) => Ok(Claimed::Taken),
         }
@@ -165,7 +167,7 @@ impl Allocator<'_> {
 
     /// The claim as the store has it now.
     pub(super) async fn held(&self, claim: &Claim) -> ApiResult<Option<Held>> {
-        let (entry, _) = self.reader.store.get(&key(claim)).await.map_err(|error| store_error(error, false))?;
+        let (entry, _) = self.reader.store.get(&key(claim)).await.map_err(store_error)?;
         let Some(entry) = entry else { return Ok(None) };
         match claim {
             Claim::Address(_) => Ok(Some(held_address(&decode(address_kind()?, &entry)?.value, entry.revision))),
@@ -190,23 +192,23 @@ impl Allocator<'_> {
     /// Removes a claim as it was read. False: it changed since.
     pub(super) async fn drop_claim(&self, held: &Held) -> ApiResult<bool> {
         let written = self.reader.store.delete(&key(&held.claim), held.revision).await;
-        Ok(matches!(written.map_err(|error| store_error(error, true))?, Written::Done(_)))
+        Ok(matches!(written.map_err(store_error)?, Written::Done(_)))
     }
 
     /// All claims of node ports.
     pub(super) async fn held_ports(&self) -> ApiResult<Vec<Held>> {
         let prefix = port_prefix();
         let page = self.reader.store.range(&prefix, &prefix_end(&prefix), 0, 0).await;
-        Ok(page.map_err(|error| store_error(error, false))?.entries.iter().filter_map(held_port).collect())
+        Ok(page.map_err(store_error)?.entries.iter().filter_map(held_port).collect())
     }
 
     /// All claims of addresses.
     pub(super) async fn held_addresses(&self) -> ApiResult<Vec<Held>> {
         let prefix = resource_prefix("networking.k8s.io", "ipaddresses");
         let page = self.reader.store.range(&prefix, &prefix_end(&prefix), 0, 0).await;
-        let entries = page.map_err(|error| store_error(error, false))?.entries;
+        let entries = page.map_err(store_error)?.entries;
         let read = |entry: &Entry| envelope::decode(entry.value.clone(), entry.revision).map(|object| held_address(&object, entry.revision));
-        entries.iter().map(read).collect::<Result<_, _>>().map_err(|error| store_error(error, false))
+        entries.iter().map(read).collect::<Result<_, _>>().map_err(store_error)
     }
 
     /// The Service of a claim, linearizably.

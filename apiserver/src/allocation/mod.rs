@@ -25,7 +25,7 @@ use balsa_api::status::{ApiError, ApiResult};
 use serde_json::{Value, json};
 
 use crate::reader::decode;
-use crate::request::{Call, Target, store_error};
+use crate::request::{Call, Target, is_outcome_unknown, store_error};
 use crate::storage::{prefix_end, resource_prefix};
 use crate::value;
 use claim::{Allocator, Claimed, Owner};
@@ -55,7 +55,7 @@ pub enum Fate {
 impl Fate {
     /// Of a failed write.
     pub fn of_error(error: &ApiError) -> Self {
-        if error.code == 504 { Self::Unknown } else { Self::Refused }
+        if is_outcome_unknown(error) { Self::Unknown } else { Self::Refused }
     }
 }
 
@@ -144,7 +144,7 @@ impl Allocator<'_> {
     async fn networks(&self) -> ApiResult<Vec<Network>> {
         let kind = balsa_api::kinds::find("networking.k8s.io", "v1", "servicecidrs").ok_or_else(ApiError::no_such_path)?;
         let prefix = resource_prefix("networking.k8s.io", "servicecidrs");
-        let page = self.reader.store.range(&prefix, &prefix_end(&prefix), 0, 0).await.map_err(|error| store_error(error, false))?;
+        let page = self.reader.store.range(&prefix, &prefix_end(&prefix), 0, 0).await.map_err(store_error)?;
         let mut networks = Vec::new();
         for entry in &page.entries {
             let object = decode(kind, entry)?.value;

@@ -165,7 +165,7 @@ async fn clear(api: &Api, definition: &Value) -> ApiResult<bool> {
     let (group, plural) = (value::text(definition, "/spec/group"), value::text(definition, "/spec/names/plural"));
     let prefix = crate::storage::resource_prefix(group, plural);
     let end = crate::storage::prefix_end(&prefix);
-    let error = |error| crate::request::store_error(error, false);
+    let error = crate::request::store_error;
     // The store's own word: what is not heard of yet is there, too.
     let entries = api.store.range(&prefix, &end, 0, 0).await.map_err(error)?.entries;
     if entries.is_empty() {

@@ -140,7 +140,7 @@ impl Api {
         }
         let bytes = self.close(target.kind, &object).await?;
         let written = self.store.put(&target.key(), bytes, 0, ttl(target.kind)).await;
-        match written.map_err(|error| store_error(error, true))? {
+        match written.map_err(store_error)? {
             Written::Done(revision) => {
                 tracing::debug!(
                     key = target.key(), revision, user = call.caller.user, cause = call.cause, "created"

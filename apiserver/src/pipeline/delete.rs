@@ -8,7 +8,7 @@ use super::graceful::{self, Outcome};
 use super::list::{ListQuery, Listed};
 use super::{Api, steps};
 use crate::admission;
-use crate::request::{Call, DeleteOptions, Found, Operation, Review, Target, store_error};
+use crate::request::{Call, DeleteOptions, Found, Operation, Review, Target, outcome_unknown, store_error};
 use crate::storage::{Written, envelope};
 
 /// How often a delete is tried again after others wrote in between.
@@ -64,9 +64,9 @@ impl Api {
         let key = target.key();
         if !gone {
             let ttl = super::create::ttl(target.kind);
-            return self.store.put(&key, self.close(target.kind, new).await?, old.revision, ttl).await.map_err(|error| store_error(error, true));
+            return self.store.put(&key, self.close(target.kind, new).await?, old.revision, ttl).await.map_err(store_error);
         }
-        self.store.delete(&key, old.revision).await.map_err(|error| store_error(error, true))
+        self.store.delete(&key, old.revision).await.map_err(store_error)
     }
 
     /// Deletes everything that a query selects. Returns what was selected.
@@ -78,10 +78,14 @@ impl Api {
         options: &DeleteOptions,
     ) -> ApiResult<Listed> {
         let listed = self.list(kind, query).await?;
-        for object in &listed.items {
+        for (done, object) in listed.items.iter().enumerate() {
             let target = Target { kind, namespace: &object.namespace, name: &object.name };
             match self.delete(call, target, options).await {
                 Err(error) if error.is_not_found() => {}
+                // An error that invites a repetition would say that nothing was deleted.
+                Err(error) if done > 0 && error.details.retry_after_seconds > 0 => {
+                    return Err(outcome_unknown(&format!("{done} of {} objects were deleted: {error}", listed.items.len())));
+                }
                 outcome => drop(outcome?),
             }
         }

@@ -148,7 +148,7 @@ impl Api {
         let floor = match source(query)? {
             Source::Exactly(revision) => return self.page_in_the_past(kind, &selection, "", query.limit, revision).await,
             Source::NotOlderThan(revision) => revision,
-            Source::Newest => self.store.revision().await.map_err(|error| store_error(error, false))?,
+            Source::Newest => self.store.revision().await.map_err(store_error)?,
         };
         // Even "any" state is none before the first load.
         self.wait_until_fresh(floor.max(1)).await?;
@@ -170,7 +170,7 @@ impl Api {
         }
         let token = Token::decode(&query.continue_token)?;
         if token.revision == 0 {
-            let now = self.store.revision().await.map_err(|error| store_error(error, false))?;
+            let now = self.store.revision().await.map_err(store_error)?;
             self.wait_until_fresh(now).await?;
             let snapshot = self.cache(kind)?.snapshot();
             let objects = self.show_all(kind, snapshot.objects, &selection.namespace).await?;
@@ -197,7 +197,7 @@ impl Api {
         let entries = match read {
             Ok(page) => page.entries,
             Err(StoreError::Future) => return Err(crate::reader::too_large(revision, self.caches.progress())),
-            Err(error) => return Err(store_error(error, false)),
+            Err(error) => return Err(store_error(error)),
         };
         let mut objects = Objects::new();
         for entry in &entries {
@@ -205,7 +205,7 @@ impl Api {
                 Some(_) => Object::as_stored(entry),
                 None => Object::from_entry(kind, entry),
             };
-            let object = object.map_err(|error| store_error(error, false))?;
+            let object = object.map_err(store_error)?;
             objects.insert(entry.key[prefix.len()..].to_owned(), Arc::new(object));
         }
         let objects = self.show_all(kind, objects, &selection.namespace).await?;

@@ -154,18 +154,16 @@ impl Api {
             preconditions.check(target, old)?;
             self.apply_config(call, kind, Some(old), &config, part_name(part), force)
         };
-        match self.modify(call, write, &change).await {
-            Err(error) if error.is_not_found() && part == Part::Main && error.details.kind == kind.names().plural => {
-                if preconditions != Preconditions::default() {
-                    return Err(ApiError::conflict(&kind.gvr(), target.name, "the object does not exist, but a uid or resourceVersion was given"));
-                }
-                super::create::refuse_terminating(kind)?;
-                let mut object = self.apply_config(call, kind, None, &config, "", force)?;
-                body::name_matches(&mut object, target.name)?;
-                Ok((self.create_checked(call, kind, target.namespace, object).await?, true))
+        let new = |_| {
+            if preconditions != Preconditions::default() {
+                return Err(ApiError::conflict(&kind.gvr(), target.name, "the object does not exist, but a uid or resourceVersion was given"));
             }
-            outcome => Ok((outcome?, false)),
-        }
+            super::create::refuse_terminating(kind)?;
+            let mut object = self.apply_config(call, kind, None, &config, "", force)?;
+            body::name_matches(&mut object, target.name)?;
+            Ok(object)
+        };
+        self.modify_or_create(call, write, &change, new).await
     }
 }
 

@@ -80,7 +80,7 @@ impl Api {
     /// Whether the caches hold what the store holds now. The store is asked for its revision only, once for all who
     /// ask at the same time; a reader does not wait for an event that is still under way.
     async fn is_newest(&self) -> ApiResult<bool> {
-        let now = self.store.revision().await.map_err(|error| store_error(error, false))?;
+        let now = self.store.revision().await.map_err(store_error)?;
         Ok(self.caches.is_loaded() && self.caches.progress() >= now)
     }
 }

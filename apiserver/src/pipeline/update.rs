@@ -9,7 +9,7 @@ use super::create::ttl;
 use super::{Api, rules, steps};
 use crate::admission;
 use crate::allocation::{Claims, Fate};
-use crate::request::{Call, Change, Found, Operation, Review, Target, Write, store_error};
+use crate::request::{Call, Change, Found, Operation, Review, Target, Write, is_outcome_unknown, store_error};
 use crate::storage::{Written, envelope};
 use crate::value;
 
@@ -35,21 +35,38 @@ impl Api {
             rules::check_submitted(target, &object, old, false)?;
             Ok(object.clone())
         };
-        match self.modify(call, Write { target, part, by_rules: true }, &change).await {
-            Err(error)
-                if error.is_not_found() && error.details.kind == target.kind.names().plural
-                    && target.kind.create_on_update() && part == Part::Main =>
-            {
-                let mut object = object.clone();
-                if !value::uid(&object).is_empty() {
-                    return Err(error);
-                }
-                value::metadata(&mut object).remove("resourceVersion");
-                let found = self.create_checked(call, target.kind, target.namespace, object).await?;
-                Ok((found, true))
+        let new = |not_found| {
+            if !target.kind.create_on_update() || !value::uid(&object).is_empty() {
+                return Err(not_found);
             }
-            outcome => Ok((outcome?, false)),
+            let mut object = object.clone();
+            value::metadata(&mut object).remove("resourceVersion");
+            Ok(object)
+        };
+        self.modify_or_create(call, Write { target, part, by_rules: true }, &change, new).await
+    }
+
+    /// Changes an object or, where there is none, creates what `new` makes of the 404. True: it was created.
+    pub(super) async fn modify_or_create(
+        &self,
+        call: &Call,
+        write: Write<'_>,
+        change: Change<'_>,
+        new: impl Fn(ApiError) -> ApiResult<Value>,
+    ) -> ApiResult<(Found, bool)> {
+        let Write { target, part, .. } = write;
+        for _ in 0..ATTEMPTS {
+            let object = match self.modify(call, write, change).await {
+                Err(error) if error.is_not_found() && error.details.kind == target.kind.names().plural && part == Part::Main => new(error)?,
+                outcome => return Ok((outcome?, false)),
+            };
+            match self.create_checked(call, target.kind, target.namespace, object).await {
+                // Another request has created it since.
+                Err(error) if error.is_already_exists() => {}
+                outcome => return Ok((outcome?, true)),
+            }
         }
+        Err(ApiError::modified(&target.kind.gvr(), target.name))
     }
 
     /// Changes an object by a function of its present state. 404 where there is none.
@@ -75,7 +92,7 @@ impl Api {
                 Ok(Attempt::Done(found)) => return Ok(found),
                 Ok(Attempt::Lost(fresh)) => (current, is_live) = (fresh, true),
                 // What the cache was wrong about may be what was refused.
-                Err(error) if !is_live => {
+                Err(error) if !is_live && !is_outcome_unknown(&error) => {
                     let fresh = self.fetch(target).await?;
                     // It was not: nobody need be asked twice.
                     if fresh.as_ref().is_some_and(|fresh| fresh.revision == old.revision) {
@@ -110,7 +127,7 @@ impl Api {
     async fn write_changed(&self, call: &Call, target: Target<'_>, old: &Found, mut new: Value) -> ApiResult<Attempt> {
         let kind = target.kind;
         let is_same = rules::is_same(&new, &old.value) && !rules::is_released(kind, &new, &old.value);
-        let is_stale = async || self.store.is_stale(&target.key()).await.map_err(|error| store_error(error, false));
+        let is_stale = async || self.store.is_stale(&target.key()).await.map_err(store_error);
         if is_same && !self.is_stored_otherwise(target).await? && (call.dry_run || !is_stale().await?) {
             // Nothing to write; but only the store knows whether this is still the state.
             return self.unchanged(call, target, old).await;
@@ -125,7 +142,7 @@ impl Api {
         } else {
             self.store.put(&key, self.close(kind, &new).await?, old.revision, ttl(kind)).await
         };
-        match written.map_err(|error| store_error(error, true))? {
+        match written.map_err(store_error)? {
             Written::Done(revision) => {
                 tracing::debug!(key, revision, gone, user = call.caller.user, cause = call.cause, "changed");
                 steps::written(call, target, if gone { "deleted" } else { "changed" }, value::uid(&new), revision);

@@ -22,7 +22,7 @@ use crate::audit::Origin;
 use crate::audit::policy::Level;
 use crate::authn::Caller;
 use crate::authz::rbac::Attributes;
-use crate::request::{Call, FieldValidation, store_error};
+use crate::request::{Call, FieldValidation, outcome_unknown, store_error};
 use crate::resource_metrics;
 
 /// Characters of a client's own Audit-ID that are kept.
@@ -140,7 +140,7 @@ impl Rest {
         if let (Route::Resource(path), Some(error)) = (route, self.api.store.read_only())
             && !is_of_the_past(path, asked)
         {
-            return Err(store_error(error, true));
+            return Err(store_error(error));
         }
         match route {
             Route::Resource(path) => match self.remote(&path.group, &path.version) {
@@ -192,7 +192,9 @@ impl Rest {
             return self.stream(exchange, path, asked, request).await;
         }
         let answered = tokio::time::timeout(DEADLINE, self.answer(exchange, path, verb, request.into_body())).await;
-        let answer = answered.map_err(|_| ApiError::timeout("request timed out waiting for the store or a webhook", 1))??;
+        let timed_out = "request timed out waiting for the store or a webhook";
+        let is_read = exchange.method.is_safe();
+        let answer = answered.map_err(|_| if is_read { ApiError::timeout(timed_out, 1) } else { outcome_unknown(timed_out) })??;
         Ok(answer.into_response(exchange.accepted))
     }
 }

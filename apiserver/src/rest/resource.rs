@@ -175,6 +175,10 @@ impl Rest {
         }
         let target = target(kind, path);
         let (api, call) = (&self.api, &exchange.call);
+        if !matches!(verb, "get" | "list" | "create") {
+            // A request for a form that does not exist is refused before the write, not after it.
+            self.shown(exchange, &found, true)?;
+        }
         let one = |state: Found, status: StatusCode| -> ApiResult<Answer> {
             Ok(self.shown(exchange, &found, true)?.one(status, state.value))
         };
@@ -288,6 +292,9 @@ impl Rest {
         }
         let target = target(kind, path);
         let (api, call) = (&self.api, &exchange.call);
+        if matches!(verb, "update" | "patch") {
+            self.shown(exchange, found, true)?;
+        }
         let scale = |scale: Value| -> ApiResult<Answer> {
             Ok(self.shown(exchange, found, true)?.scale(scale))
         };

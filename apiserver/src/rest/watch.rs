@@ -95,7 +95,7 @@ impl Api {
         let floor = match start {
             // The newest state is asked for: as the store has it now.
             Start::Now | Start::Initial if query.version.is_empty() => {
-                self.store.revision().await.map_err(|error| crate::request::store_error(error, false))?
+                self.store.revision().await.map_err(crate::request::store_error)?
             }
             _ => floor,
         };
@@ -106,7 +106,17 @@ impl Api {
             seconds => Duration::from_secs(seconds),
         };
         let source = (self.cache(&**kind)?, self.lens(kind), Replay::new(self.store.clone(), &**kind));
-        Watcher::start(source, selection, start, query.bookmarks, timeout).await
+        let (watcher, mut first) = Watcher::start(source, selection, start, query.bookmarks, timeout).await?;
+        if let Start::After(revision) = start
+            && revision > self.caches.progress()
+        {
+            // A revision that the store has not reached is from before a restore. Informers list again only after a 410.
+            let now = self.store.revision().await.map_err(crate::request::store_error)?;
+            if revision > now {
+                first.push(Notice::Failed(ApiError::expired(format!("too new resource version: {revision} ({now})"))));
+            }
+        }
+        Ok((watcher, first))
     }
 }
 

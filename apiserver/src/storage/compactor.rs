@@ -33,7 +33,7 @@ pub async fn run(store: Arc<dyn Store>, every: Duration, stop: CancellationToken
 }
 
 /// One round: whoever finds the key unchanged since the last look writes it and compacts to the revision of that look.
-/// Returns the key's revision for the next round.
+/// Returns the key's revision for the next round. Two that write at the same moment may both compact, which does no harm.
 async fn round(store: &dyn Store, seen: u64) -> Result<u64, StoreError> {
     match store.put(KEY, Bytes::from(seen.to_string()), seen, None).await? {
         Written::Done(revision) => {

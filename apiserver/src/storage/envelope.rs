@@ -1,4 +1,5 @@
-//! How an object lies in the store: `balsa.api.v1.Object` with revision 0, whose body is JSON without resourceVersion.
+//! How an object lies in the store: `balsa.api.v1.Object` with revision 0, whose body is JSON without resourceVersion,
+//! followed by the id of the write.
 
 use balsa_proto::api;
 use bytes::Bytes;
@@ -8,7 +9,14 @@ use serde_json::Value;
 
 use super::StoreError;
 
-/// Encodes an object for the store.
+/// Makes the values of two writes differ, as [`super::Store::put`] requires. To a reader of `Object` it is an unknown field.
+#[derive(prost::Message)]
+struct WriteId {
+    #[prost(fixed64, tag = "100")]
+    random: u64,
+}
+
+/// Encodes an object for one write to the store.
 pub fn encode(group: &str, version: &str, kind: &str, namespace: &str, name: &str, object: &Value) -> Bytes {
     let body = serde_json::to_vec(&Unversioned(object)).unwrap_or_default();
     let envelope = api::Object {
@@ -20,7 +28,12 @@ pub fn encode(group: &str, version: &str, kind: &str, namespace: &str, name: &st
         revision: 0,
         body: body.into(),
     };
-    envelope.encode_to_vec().into()
+    let id = WriteId { random: rand::random() }.encode_to_vec();
+    let mut value = Vec::with_capacity(envelope.encoded_len() + id.len());
+    // Fails only where a buffer cannot grow.
+    envelope.encode(&mut value).ok();
+    value.extend(id);
+    value.into()
 }
 
 /// An object without its resourceVersion, which the store gives it.
@@ -80,6 +93,7 @@ mod tests {
         let body = api::Object::decode(stored.clone()).unwrap().body;
         let expected = json!({"kind": "K", "metadata": {"name": "a"}, "spec": {"metadata": {"resourceVersion": "8"}}});
         assert_eq!(serde_json::from_slice::<Value>(&body).unwrap(), expected);
+        assert_ne!(encode("g", "v1", "K", "", "a", &object), stored, "two writes of one object");
         assert_eq!(decode(stored, 7).unwrap(), object);
     }
 }

@@ -1,53 +1,52 @@
-//! The store over etcd v3 gRPC: Balsa's own replicas or a real etcd, with fail-over between endpoints.
+//! The store over etcd v3 gRPC: Balsa's own replicas or a real etcd.
 //!
-//! A call goes to the endpoint that answered last; when that one does not answer, the next is tried after a short
-//! back-off, until the call's deadline. A write that is tried again may find its own first attempt: equal bytes under a
-//! later revision are taken for that.
+//! Reads, leases and watches are here. Fail-over is in [`super::endpoints`], guarded writes are in [`super::write`].
 
-use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
 use async_trait::async_trait;
-use balsa_process::backoff::Backoff;
-use balsa_process::tls::{self, TlsIdentity};
-use balsa_proto::etcd::etcdserverpb::compare::{CompareResult, CompareTarget, TargetUnion};
+use balsa_process::tls::TlsIdentity;
 use balsa_proto::etcd::etcdserverpb::kv_client::KvClient;
 use balsa_proto::etcd::etcdserverpb::lease_client::LeaseClient;
 use balsa_proto::etcd::etcdserverpb::maintenance_client::MaintenanceClient;
 use balsa_proto::etcd::etcdserverpb::watch_client::WatchClient;
-use balsa_proto::etcd::etcdserverpb::{
-    self as pb, Compare, DeleteRangeRequest, PutRequest, RangeRequest, RequestOp, TxnRequest, request_op, response_op,
-    watch_request,
-};
+use balsa_proto::etcd::etcdserverpb::{self as pb, RangeRequest, watch_request};
 use balsa_proto::etcd::mvccpb::{KeyValue, event::EventType};
 use bytes::Bytes;
 use parking_lot::Mutex;
 use tokio::sync::mpsc;
 use tonic::metadata::MetadataValue;
-use tonic::transport::Channel;
 use tonic::{Code, Status};
 
+use super::endpoints::{Endpoints, Member};
 use super::newest::Newest;
 use super::{Change, Entry, Page, Store, StoreError, StoreResult, Told, Watch, Written, prefix_end};
 
-/// How long one attempt may take before the next endpoint is tried.
-const ATTEMPT: Duration = Duration::from_secs(4);
-/// How long a call may take in all.
-const DEADLINE: Duration = Duration::from_secs(15);
-/// How often a call is repeated that an overloaded store rejects.
-const OVERLOAD_RETRIES: u32 = 3;
 /// After so long without a change, the watched member has to show that it still has a quorum. Leaders renew their Leases more often.
 const QUIET: Duration = Duration::from_millis(4_500);
 /// Writes that share a lease: the store deletes all keys of a lease in one transaction.
 const LEASE_WRITES: u32 = 1_000;
 /// The largest answer accepted: a full range of a large cluster.
-const MAX_MESSAGE_BYTES: usize = 512 << 20;
+pub(super) const MAX_MESSAGE_BYTES: usize = 512 << 20;
+
+/// How long the store is waited for.
+#[derive(Debug, Clone, Copy)]
+pub struct Timeouts {
+    /// One attempt, before the next endpoint is tried.
+    pub attempt: Duration,
+    /// A call with all its attempts.
+    pub call: Duration,
+}
+
+impl Default for Timeouts {
+    fn default() -> Self {
+        Self { attempt: Duration::from_secs(4), call: Duration::from_secs(15) }
+    }
+}
 
 /// See the module.
 pub struct EtcdStore {
-    channels: Vec<Channel>,
-    current: Arc<AtomicUsize>,
+    endpoints: Endpoints,
     lease: Mutex<Option<SharedLease>>,
     newest: Newest<StoreResult<u64>>,
 }
@@ -60,28 +59,13 @@ struct SharedLease {
     writes: u32,
 }
 
-/// The endpoint that a call or a watch uses.
-#[derive(Clone)]
-struct Member {
-    channel: Channel,
-    index: usize,
-    next: usize,
-    current: Arc<AtomicUsize>,
-}
-
 impl Member {
-    /// Moves on from this endpoint, unless another caller already has.
-    fn leave(&self) {
-        self.current.compare_exchange(self.index, self.next, Ordering::Relaxed, Ordering::Relaxed).ok();
-    }
-
     /// Returns when a linearizable read fails here. A member that is cut off from its peers keeps its connections, and may
     /// still take itself for the leader: its watch looks like that of a quiet cluster.
     async fn lost_quorum(&self) {
         loop {
             tokio::time::sleep(QUIET).await;
-            let mut client = KvClient::new(self.channel.clone());
-            match tokio::time::timeout(ATTEMPT, client.range(revision_request())).await {
+            match tokio::time::timeout(self.timeouts().attempt, self.clone().range(revision_request())).await {
                 Ok(Err(status)) if is_retryable(&status) => return,
                 Ok(_) => {}
                 Err(_) => return,
@@ -90,8 +74,8 @@ impl Member {
     }
 
     async fn warn_if_old(self) {
-        let mut client = MaintenanceClient::new(self.channel);
-        let Ok(Ok(status)) = tokio::time::timeout(ATTEMPT, client.status(pb::StatusRequest {})).await else { return };
+        let mut client = MaintenanceClient::new(self.channel());
+        let Ok(Ok(status)) = tokio::time::timeout(self.timeouts().attempt, client.status(pb::StatusRequest {})).await else { return };
         let version = status.into_inner().version;
         if reports_progress_early(&version) {
             tracing::warn!(version, "with this etcd a list can miss the newest writes: use 3.4.31, 3.5.13 or later");
@@ -106,82 +90,26 @@ fn reports_progress_early(version: &str) -> bool {
 }
 
 /// The cheapest linearizable read.
-fn revision_request() -> RangeRequest {
+pub(super) fn revision_request() -> RangeRequest {
     RangeRequest { key: Bytes::from_static(super::compactor::KEY.as_bytes()), count_only: true, ..RangeRequest::default() }
 }
 
 impl EtcdStore {
     /// Never waits for a server. `endpoints` are URLs (`https://store1:2379`).
-    pub fn new(endpoints: &[String], identity: Option<&TlsIdentity>) -> anyhow::Result<Self> {
-        anyhow::ensure!(!endpoints.is_empty(), "--store-endpoints is empty");
-        let channels = endpoints.iter().map(|url| channel(url, identity)).collect::<anyhow::Result<Vec<_>>>()?;
-        Ok(Self { channels, current: Arc::default(), lease: Mutex::new(None), newest: Newest::default() })
+    pub fn new(endpoints: &[String], identity: Option<&TlsIdentity>, timeouts: Timeouts) -> anyhow::Result<Self> {
+        Ok(Self { endpoints: Endpoints::new(endpoints, identity, timeouts)?, lease: Mutex::new(None), newest: Newest::default() })
     }
 
-    fn pick(&self) -> Member {
-        let index = self.current.load(Ordering::Relaxed);
-        let next = (index + 1) % self.channels.len();
-        Member { channel: self.channels[index].clone(), index, next, current: self.current.clone() }
+    /// Returns the cause once the endpoints lead to another store, such as a restored backup. `suspended` is called whenever
+    /// [`Store::refusal`] begins, also before the return.
+    pub async fn until_replaced(&self, suspended: impl Fn()) -> String {
+        self.endpoints.pin().until_replaced(suspended).await
     }
 
-    /// Calls until an endpoint answers. Says whether an earlier attempt may have gone through.
-    async fn call<T, F, Fut>(&self, what: F) -> StoreResult<(T, bool)>
-    where
-        F: Fn(Channel) -> Fut,
-        Fut: Future<Output = Result<T, Status>>,
-    {
-        let start = Instant::now();
-        let mut backoff = Backoff::connection();
-        let mut repeated = false;
-        let mut overloads = 0;
-        loop {
-            let member = self.pick();
-            let status = match tokio::time::timeout(ATTEMPT, what(member.channel.clone())).await {
-                Ok(Ok(answer)) => return Ok((answer, repeated)),
-                Ok(Err(status)) => status,
-                Err(_) => Status::deadline_exceeded("request timed out"),
-            };
-            if status.message().contains("too many requests") {
-                overloads += 1;
-                // After an attempt of unknown outcome the caller must not hear that nothing was written.
-                if overloads > OVERLOAD_RETRIES && !repeated {
-                    return Err(StoreError::Overloaded(status.message().to_owned()));
-                }
-            } else if is_retryable(&status) {
-                repeated = true;
-            } else if !is_wrong_member(&status) {
-                return Err(translate(&status));
-            }
-            member.leave();
-            let delay = backoff.next_delay();
-            if start.elapsed() + delay > DEADLINE {
-                return Err(StoreError::Unavailable(status.message().to_owned()));
-            }
-            tracing::debug!(endpoint = member.index, code = ?status.code(), message = status.message(), "retrying the store request");
-            tokio::time::sleep(delay).await;
-        }
-    }
-
-    async fn txn(&self, request: TxnRequest) -> StoreResult<(pb::TxnResponse, bool)> {
-        self.call(|channel| {
-            let request = request.clone();
-            async move {
-                let mut client = KvClient::new(channel).max_decoding_message_size(MAX_MESSAGE_BYTES);
-                client.txn(request).await.map(tonic::Response::into_inner)
-            }
-        })
-        .await
-    }
-
-    async fn read(&self, request: RangeRequest) -> StoreResult<pb::RangeResponse> {
-        let call = self.call(|channel| {
-            let request = request.clone();
-            async move {
-                let mut client = KvClient::new(channel).max_decoding_message_size(MAX_MESSAGE_BYTES);
-                client.range(request).await.map(tonic::Response::into_inner)
-            }
-        });
-        Ok(call.await?.0)
+    /// Limits a write, which may take several calls.
+    async fn in_time(&self, write: impl Future<Output = StoreResult<Written>>) -> StoreResult<Written> {
+        let written = tokio::time::timeout(2 * self.endpoints.timeouts().call, write).await;
+        written.unwrap_or_else(|_| Err(StoreError::OutcomeUnknown("the store did not answer in time".to_owned())))
     }
 
     /// A lease of at least `ttl` seconds, shared by the writes of one minute.
@@ -195,11 +123,8 @@ impl EtcdStore {
             return Ok(shared.id);
         }
         let request = pb::LeaseGrantRequest { ttl: i64::from(ttl) + 60, id: 0 };
-        let (granted, _) = self
-            .call(|channel| async move {
-                LeaseClient::new(channel).lease_grant(request).await.map(tonic::Response::into_inner)
-            })
-            .await?;
+        let grant = |member: Member| async move { LeaseClient::new(member.channel()).lease_grant(request).await };
+        let granted = self.endpoints.call(grant).await.result?.into_inner();
         *self.lease.lock() = Some(SharedLease { id: granted.id, ttl, until: Instant::now() + Duration::from_secs(60), writes: 1 });
         Ok(granted.id)
     }
@@ -209,12 +134,7 @@ impl EtcdStore {
     }
 }
 
-fn channel(url: &str, identity: Option<&TlsIdentity>) -> anyhow::Result<Channel> {
-    let endpoint = tls::endpoint("--store-endpoints", url, identity)?;
-    Ok(endpoint.initial_stream_window_size(4 << 20).initial_connection_window_size(16 << 20).connect_lazy())
-}
-
-fn is_retryable(status: &Status) -> bool {
+pub(super) fn is_retryable(status: &Status) -> bool {
     match status.code() {
         Code::Unavailable | Code::DeadlineExceeded | Code::Cancelled | Code::Aborted => true,
         // A connection that broke below gRPC.
@@ -229,18 +149,18 @@ fn is_retryable(status: &Status) -> bool {
 }
 
 /// The member did nothing, and another one may serve the call.
-fn is_wrong_member(status: &Status) -> bool {
+pub(super) fn is_wrong_member(status: &Status) -> bool {
     ["not supported for learner", "not leader", "not capable"].iter().any(|part| status.message().contains(part))
 }
 
-fn translate(status: &Status) -> StoreError {
+pub(super) fn translate(status: &Status) -> StoreError {
     let text = status.message();
     if text.contains("has been compacted") {
         StoreError::Compacted
     } else if text.contains("future revision") {
         StoreError::Future
     } else if text.contains("database space exceeded") {
-        StoreError::Refused(format!("the store is full: compact and defragment it, then disarm its alarm ({text})"))
+        StoreError::Full(text.to_owned())
     } else if text.contains("too large") || text.contains("larger than max") {
         StoreError::TooLarge(text.to_owned())
     } else {
@@ -248,46 +168,24 @@ fn translate(status: &Status) -> StoreError {
     }
 }
 
-fn entry(kv: KeyValue) -> Option<Entry> {
+pub(super) fn entry(kv: KeyValue) -> Option<Entry> {
     let key = String::from_utf8(kv.key.to_vec()).ok()?;
     Some(Entry { key, value: kv.value, revision: u64::try_from(kv.mod_revision).unwrap_or_default() })
 }
 
-fn revision_of(header: Option<&pb::ResponseHeader>) -> u64 {
+pub(super) fn revision_of(header: Option<&pb::ResponseHeader>) -> u64 {
     header.map_or(0, |header| u64::try_from(header.revision).unwrap_or_default())
 }
 
-fn signed(revision: u64) -> i64 {
+pub(super) fn signed(revision: u64) -> i64 {
     i64::try_from(revision).unwrap_or(i64::MAX)
-}
-
-fn modified_at(key: &str, revision: u64) -> Compare {
-    Compare {
-        result: CompareResult::Equal.into(),
-        target: CompareTarget::Mod.into(),
-        key: Bytes::copy_from_slice(key.as_bytes()),
-        target_union: Some(TargetUnion::ModRevision(signed(revision))),
-        range_end: Bytes::new(),
-    }
-}
-
-fn read_op(key: &str) -> RequestOp {
-    let range = RangeRequest { key: Bytes::copy_from_slice(key.as_bytes()), ..RangeRequest::default() };
-    RequestOp { request: Some(request_op::Request::RequestRange(range)) }
-}
-
-fn found(response: pb::TxnResponse) -> Option<Entry> {
-    response.responses.into_iter().find_map(|op| match op.response {
-        Some(response_op::Response::ResponseRange(range)) => range.kvs.into_iter().next().and_then(entry),
-        _ => None,
-    })
 }
 
 #[async_trait]
 impl Store for EtcdStore {
     async fn get(&self, key: &str) -> StoreResult<(Option<Entry>, u64)> {
         let request = RangeRequest { key: Bytes::copy_from_slice(key.as_bytes()), ..RangeRequest::default() };
-        let response = self.read(request).await?;
+        let response = self.endpoints.read(request).await?;
         let revision = revision_of(response.header.as_ref());
         Ok((response.kvs.into_iter().next().and_then(entry), revision))
     }
@@ -300,7 +198,7 @@ impl Store for EtcdStore {
             revision: signed(revision),
             ..RangeRequest::default()
         };
-        let response = self.read(request).await?;
+        let response = self.endpoints.read(request).await?;
         Ok(Page {
             more: response.more,
             count: u64::try_from(response.count).unwrap_or_default(),
@@ -315,62 +213,24 @@ impl Store for EtcdStore {
                 Some(ttl) => self.lease(ttl).await?,
                 None => 0,
             };
-            let put = PutRequest {
-                key: Bytes::copy_from_slice(key.as_bytes()),
-                value: value.clone(),
-                lease,
-                ..PutRequest::default()
-            };
-            let request = TxnRequest {
-                compare: vec![modified_at(key, expected)],
-                success: vec![RequestOp { request: Some(request_op::Request::RequestPut(put)) }],
-                failure: vec![read_op(key)],
-            };
-            match self.txn(request).await {
-                Ok((response, _)) if response.succeeded => {
-                    return Ok(Written::Done(revision_of(response.header.as_ref())));
-                }
-                Ok((response, repeated)) => {
-                    let current = found(response);
-                    return Ok(match current {
-                        Some(own) if repeated && own.value == value && own.revision > expected => {
-                            Written::Done(own.revision)
-                        }
-                        other => Written::Conflict(other),
-                    });
-                }
+            match self.in_time(self.endpoints.put(key, value.clone(), expected, lease)).await {
                 // The shared lease is gone (a store that was restored, say): once more with a new one.
                 Err(StoreError::Refused(text)) if ttl.is_some() && !fresh_lease && text.contains("lease") => {
                     self.forget_lease();
                 }
-                Err(error) => return Err(error),
+                written => return written,
             }
         }
         Err(StoreError::Refused("cannot grant a lease".to_owned()))
     }
 
     async fn delete(&self, key: &str, expected: u64) -> StoreResult<Written> {
-        let delete = DeleteRangeRequest { key: Bytes::copy_from_slice(key.as_bytes()), ..DeleteRangeRequest::default() };
-        let request = TxnRequest {
-            compare: vec![modified_at(key, expected)],
-            success: vec![RequestOp { request: Some(request_op::Request::RequestDeleteRange(delete)) }],
-            failure: vec![read_op(key)],
-        };
-        let (response, repeated) = self.txn(request).await?;
-        let revision = revision_of(response.header.as_ref());
-        if response.succeeded {
-            return Ok(Written::Done(revision));
-        }
-        match found(response) {
-            // An attempt of ours that went unanswered did it.
-            None if repeated => Ok(Written::Done(revision)),
-            current => Ok(Written::Conflict(current)),
-        }
+        self.in_time(self.endpoints.delete(key, expected)).await
     }
 
     async fn watch(&self, prefix: &str, start_revision: u64) -> StoreResult<Watch> {
-        let member = self.pick();
-        let opened = tokio::time::timeout(ATTEMPT, open_watch(member.clone(), prefix, start_revision)).await;
+        let member = self.endpoints.connect().await.map_err(StoreError::Unavailable)?;
+        let opened = tokio::time::timeout(member.timeouts().attempt, open_watch(member.clone(), prefix, start_revision)).await;
         match opened {
             Ok(Ok(watch)) => Ok(watch),
             Ok(Err(status)) => {
@@ -386,20 +246,20 @@ impl Store for EtcdStore {
 
     async fn compact(&self, revision: u64) -> StoreResult<()> {
         let request = pb::CompactionRequest { revision: signed(revision), physical: false };
-        let compacted = self
-            .call(|channel| async move {
-                KvClient::new(channel).compact(request).await.map(tonic::Response::into_inner)
-            })
-            .await;
-        match compacted {
+        let compact = |member: Member| async move { KvClient::new(member.channel()).compact(request).await };
+        match self.endpoints.call(compact).await.result {
             Ok(_) | Err(StoreError::Compacted) => Ok(()),
             Err(error) => Err(error),
         }
     }
 
     async fn revision(&self) -> StoreResult<u64> {
-        let confirmed = || async { Ok(revision_of(self.read(revision_request()).await?.header.as_ref())) };
+        let confirmed = || async { Ok(revision_of(self.endpoints.read(revision_request()).await?.header.as_ref())) };
         self.newest.ask(confirmed).await
+    }
+
+    fn refusal(&self) -> Option<String> {
+        self.endpoints.pin().refusal()
     }
 }
 
@@ -414,7 +274,7 @@ async fn open_watch(member: Member, prefix: &str, start_revision: u64) -> Result
     };
     let create = pb::WatchRequest { request_union: Some(watch_request::RequestUnion::CreateRequest(create)) };
     requests.send(create).await.map_err(|_| Status::internal("watch request channel closed"))?;
-    let mut client = WatchClient::new(member.channel.clone()).max_decoding_message_size(MAX_MESSAGE_BYTES);
+    let mut client = WatchClient::new(member.channel()).max_decoding_message_size(MAX_MESSAGE_BYTES);
     let mut request = tonic::Request::new(tokio_stream::wrappers::ReceiverStream::new(receiver));
     // Only then does a member without a leader refuse or end the watch.
     request.metadata_mut().insert("hasleader", MetadataValue::from_static("true"));
@@ -446,7 +306,7 @@ async fn pump(
                 }
             },
             () = &mut lost_quorum => {
-                tracing::warn!(endpoint = member.index, "the watched store member has no quorum: watching the next one");
+                tracing::warn!(endpoint = member.url(), "the watched store member has no quorum: watching the next one");
                 return member.leave();
             }
             Some(()) = asked.recv() => {
@@ -458,6 +318,10 @@ async fn pump(
             }
             () = sender.closed() => return,
         };
+        let newest_put = response.events.iter().rfind(|event| event.r#type() == EventType::Put).and_then(|event| event.kv.as_ref());
+        if member.accept(response.header.as_ref(), false, newest_put).is_err() {
+            return member.leave();
+        }
         if !response.events.is_empty() {
             lost_quorum.set(member.lost_quorum());
         }

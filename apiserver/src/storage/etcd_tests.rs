@@ -17,7 +17,7 @@ use tonic::transport::server::{Server, TcpIncoming};
 use tonic::{Request, Response, Status, Streaming};
 
 use super::Store as _;
-use super::etcd::EtcdStore;
+use super::etcd::{EtcdStore, Timeouts};
 use crate::request::store_error;
 use crate::watch_cache::{Caches, feed};
 
@@ -134,7 +134,7 @@ fn cluster<const N: usize>() -> ([Arc<Member>; N], EtcdStore) {
         tokio::spawn(server.serve_with_incoming(incoming));
         url
     });
-    (members, EtcdStore::new(&urls, None).expect("a client"))
+    (members, EtcdStore::new(&urls, None, Timeouts::default()).expect("a client"))
 }
 
 fn watched_cluster<const N: usize>() -> [Arc<Member>; N] {
@@ -178,7 +178,7 @@ async fn overload_a_full_store_and_a_large_value_have_answers_of_their_own() {
         ("etcdserver: too many requests", 429, "overloaded"),
     ] {
         *member.refusals.lock() = vec![Status::resource_exhausted(refusal); 1_000];
-        let error = store_error(store.put("k", "v".into(), 0, None).await.expect_err("refused"), true);
+        let error = store_error(store.put("k", "v".into(), 0, None).await.expect_err("refused"));
         assert!(error.code == code && error.message.contains(words), "{error:?}");
     }
 }

@@ -1,18 +1,24 @@
 //! The seam to the store: keys, values and revisions, nothing of Kubernetes but the key layout.
 //!
 //! What is asked of a store is little, and all of it is standard etcd v3: read a key or a range (at a revision),
-//! one-key transactions guarded by the key's last modification, a watch, compaction.
+//! transactions guarded by a key's last modification, a watch, compaction.
 
 pub mod compactor;
+mod connection;
 pub mod encryption;
+mod endpoints;
 pub mod envelope;
 pub mod etcd;
 #[cfg(test)]
 mod etcd_tests;
 pub mod faces;
+mod identity;
 pub mod memory;
 mod newest;
+mod outcome;
 pub mod past;
+mod pin;
+mod write;
 
 use async_trait::async_trait;
 use bytes::Bytes;
@@ -78,9 +84,15 @@ pub enum Told {
 /// Why the store did not do it.
 #[derive(Debug, Clone, Error)]
 pub enum StoreError {
-    /// No replica answered in time; the write may or may not have happened.
+    /// No replica answered in time; nothing was written.
     #[error("the store cannot be reached: {0}")]
     Unavailable(String),
+    /// The write may have happened or may still happen, once. After every other error nothing was written.
+    #[error("the outcome of the write is unknown: {0}")]
+    OutcomeUnknown(String),
+    /// The store's space quota is used up.
+    #[error("the store is full: compact and defragment it, then disarm its alarm ({0})")]
+    Full(String),
     /// The store takes no more requests for now; nothing was written.
     #[error("the store is overloaded: {0}")]
     Overloaded(String),
@@ -120,6 +132,7 @@ pub trait Store: Send + Sync + 'static {
     /// Up to `limit` (0: all) entries from `start` (inclusive) to `end` (exclusive), as of `revision` (0: now, linearizably).
     async fn range(&self, start: &str, end: &str, limit: u64, revision: u64) -> StoreResult<Page>;
     /// Writes `key` if its modification revision is `expected` (0: absent). With `ttl` (seconds) it goes by itself.
+    /// `value` must differ from that of every other write of the key: by it a write is recognised after a lost answer.
     async fn put(&self, key: &str, value: Bytes, expected: u64, ttl: Option<u32>) -> StoreResult<Written>;
     /// Deletes `key` if its modification revision is `expected`.
     async fn delete(&self, key: &str, expected: u64) -> StoreResult<Written>;
@@ -131,6 +144,10 @@ pub trait Store: Send + Sync + 'static {
     async fn revision(&self) -> StoreResult<u64>;
     /// Why nothing can be written, where that is so.
     fn read_only(&self) -> Option<StoreError> {
+        None
+    }
+    /// Why nothing may be served, not even from caches: the endpoints that answer lead to another store than was read.
+    fn refusal(&self) -> Option<String> {
         None
     }
     /// Whether a value should be written again although it would not change: it is sealed with a key of yesterday.

@@ -22,7 +22,7 @@ use std::time::Duration;
 
 use balsa_api::kind::Kind;
 use imbl::OrdMap;
-use parking_lot::RwLock;
+use parking_lot::{RwLock, RwLockWriteGuard};
 use tokio::sync::watch;
 
 use buckets::{Buckets, Key};
@@ -176,6 +176,11 @@ impl ResourceCache {
         let mut state = self.state.write();
         state.live_bytes = objects.values().map(|object| object.json.len()).sum();
         state.objects = objects;
+        self.restart(state, revision);
+    }
+
+    /// Forgets the events up to `revision`; running watches get 410.
+    fn restart(&self, mut state: RwLockWriteGuard<'_, State>, revision: u64) {
         state.window = Window::new(WINDOW, revision);
         state.revision = revision;
         state.generation += 1;
@@ -313,6 +318,16 @@ impl Caches {
         }
         for (name, objects) in loaded {
             self.custom_named(&name).replace(objects, revision);
+        }
+    }
+
+    /// Ends all running watches with 410, so that their clients list again.
+    pub fn expire_watches(&self) {
+        let custom: Vec<Arc<ResourceCache>> = self.custom.read().by_name.values().cloned().collect();
+        for cache in self.resources.values().chain(&custom) {
+            let state = cache.state.write();
+            let revision = state.revision;
+            cache.restart(state, revision);
         }
     }
 

@@ -57,7 +57,7 @@ pub enum Notice {
         /// The oldest one possible.
         oldest: u64,
     },
-    /// What happened cannot be shown: no conversion to the version asked for. The watch is over.
+    /// What happened cannot be shown, such as without a conversion to the version asked for. The watch is over.
     Failed(ApiError),
     /// The watch's time is over.
     End,

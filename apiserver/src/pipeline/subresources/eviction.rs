@@ -17,7 +17,7 @@ use crate::value;
 /// What a budget says to one disruption.
 #[derive(Debug, PartialEq)]
 pub enum Answer {
-    /// Yes; the budget with one disruption less.
+    /// Yes; the budget with the pod's disruption taken.
     Allowed(Value),
     /// No, and whether its status is only not computed yet.
     Refused(ApiError),
@@ -98,6 +98,10 @@ pub fn ask(budget: &Value, pod: &str, now: Timestamp) -> Answer {
     let name = value::name(budget);
     if number("/status/observedGeneration") < number("/metadata/generation") {
         return Answer::Refused(still_processed(name));
+    }
+    // An earlier eviction of this pod has taken its disruption, and the budget's controller counts the pod as gone.
+    if budget["status"]["disruptedPods"].get(pod).is_some() {
+        return Answer::Allowed(budget.clone());
     }
     let allowed = number("/status/disruptionsAllowed");
     let noted = budget.pointer("/status/disruptedPods").and_then(Value::as_object).map_or(0, serde_json::Map::len);

@@ -132,6 +132,10 @@ impl Store for EncryptedStore {
         self.inner.revision().await
     }
 
+    fn refusal(&self) -> Option<String> {
+        self.inner.refusal()
+    }
+
     async fn is_stale(&self, key: &str) -> StoreResult<bool> {
         let Some(transformers) = self.encryption.of_key(key) else { return Ok(false) };
         let (entry, _) = self.inner.get(key).await?;

@@ -1,0 +1,81 @@
+//! A gRPC channel that connects once. tonic's own reconnects unnoticed, and the process behind an address may then be another.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use balsa_process::tls::{self, TlsIdentity};
+use futures::TryFutureExt as _;
+use http::Uri;
+use hyper::rt::{Read, Write};
+use hyper_util::client::legacy::connect::HttpConnector;
+use hyper_util::rt::TokioIo;
+use tokio::net::UnixStream;
+use tonic::transport::{Channel, Endpoint};
+use tower::{BoxError, ServiceExt as _};
+
+/// Where a store member listens.
+pub struct Address {
+    /// As in `--store-endpoints`.
+    pub url: String,
+    endpoint: Endpoint,
+}
+
+/// See the module.
+#[derive(Clone)]
+pub struct Connection {
+    /// Once its connection is lost, every call fails without being sent.
+    pub channel: Channel,
+    closed: Arc<AtomicBool>,
+}
+
+impl Address {
+    /// Refuses what is no URL, or needs an identity that is not given.
+    pub fn new(url: &str, identity: Option<&TlsIdentity>) -> anyhow::Result<Self> {
+        let endpoint = tls::endpoint("--store-endpoints", url, identity)?;
+        Ok(Self {
+            url: url.to_owned(),
+            endpoint: endpoint.initial_stream_window_size(4 << 20).initial_connection_window_size(16 << 20),
+        })
+    }
+
+    /// Connects at the first call.
+    pub fn connection(&self) -> Connection {
+        if let Some(path) = self.url.strip_prefix("unix:") {
+            let path = path.strip_prefix("//").unwrap_or(path).to_owned();
+            return self.connect_once(move |_| UnixStream::connect(path).map_ok(TokioIo::new).err_into());
+        }
+        let mut tcp = HttpConnector::new();
+        tcp.enforce_http(false);
+        tcp.set_nodelay(true);
+        // Shared among the addresses of a name, so that one that does not answer leaves time for the next.
+        tcp.set_connect_timeout(self.endpoint.get_connect_timeout());
+        self.connect_once(move |uri| tcp.oneshot(uri).err_into())
+    }
+
+    fn connect_once<S, F>(&self, connect: impl FnOnce(Uri) -> F + Send + 'static) -> Connection
+    where
+        S: Read + Write + Send + Unpin + 'static,
+        F: Future<Output = Result<S, BoxError>> + Send + 'static,
+    {
+        let (mut connect, closed) = (Some(connect), Arc::new(AtomicBool::new(false)));
+        let is_closed = closed.clone();
+        let connector = tower::service_fn(move |uri| {
+            let connecting = connect.take().map(|connect| connect(uri));
+            is_closed.fetch_or(connecting.is_none(), Ordering::Relaxed);
+            async move { connecting.ok_or("the connection is closed")?.await }
+        });
+        Connection { channel: self.endpoint.connect_with_connector_lazy(connector), closed }
+    }
+}
+
+impl Connection {
+    /// Whether a new one is needed.
+    pub fn is_closed(&self) -> bool {
+        self.closed.load(Ordering::Relaxed)
+    }
+
+    /// Marks it as not to be used again.
+    pub fn close(&self) {
+        self.closed.store(true, Ordering::Relaxed);
+    }
+}
