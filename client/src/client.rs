@@ -73,6 +73,13 @@ impl Client {
         self
     }
 
+    /// A client that also asks the next apiserver when an answer takes this long, instead of half the deadline.
+    #[must_use]
+    pub(crate) fn with_failover_after(mut self, time: Duration) -> Self {
+        self.endpoints.overdue_after = Some(time);
+        self
+    }
+
     /// A client that writes under another field manager.
     #[must_use]
     pub fn with_component(mut self, component: impl Into<String>) -> Self {

@@ -2,7 +2,8 @@
 //!
 //! Decides when a call is tried again. A read always is, on another endpoint. A write is only where it certainly was
 //! not sent, or where its caller says that sending it twice does no harm; else the caller learns that the outcome is
-//! unknown and has to look.
+//! unknown and has to look. A call that may be repeated also goes to the next endpoint when an answer is overdue; the
+//! earlier attempt stays open, so that a late answer still counts.
 
 use std::future::Future;
 use std::sync::Arc;
@@ -13,6 +14,8 @@ use anyhow::Context as _;
 use balsa_process::backoff::Backoff;
 use balsa_process::tls::TlsIdentity;
 use balsa_proto::api::api_client::ApiClient;
+use futures::FutureExt as _;
+use futures::stream::{FuturesUnordered, StreamExt as _};
 use prometheus_client::metrics::counter::Counter;
 use tokio::time::Instant;
 use tonic::transport::{Channel, Endpoint};
@@ -39,6 +42,8 @@ pub(crate) enum Repeat {
 #[derive(Clone)]
 pub(crate) struct Endpoints {
     inner: Arc<Inner>,
+    /// When an answer is overdue; `None`: after half of the call's deadline.
+    pub(crate) overdue_after: Option<Duration>,
 }
 
 struct Inner {
@@ -54,12 +59,14 @@ impl Endpoints {
     pub(crate) fn new(addresses: &[String], identity: Option<&TlsIdentity>) -> anyhow::Result<Self> {
         anyhow::ensure!(!addresses.is_empty(), "no apiserver is named: at least one URL is needed");
         let clients = addresses.iter().map(|address| client(address, identity)).collect::<anyhow::Result<_>>()?;
-        Ok(Self { inner: Arc::new(Inner { names: addresses.to_vec(), clients, current: AtomicUsize::new(0), sent: Counter::default() }) })
+        let inner = Inner { names: addresses.to_vec(), clients, current: AtomicUsize::new(0), sent: Counter::default() };
+        Ok(Self { inner: Arc::new(inner), overdue_after: None })
     }
 
-    pub(crate) fn current(&self) -> (usize, ApiClient<Channel>) {
-        let index = self.inner.current.load(Ordering::Relaxed);
-        (index, self.inner.clients[index].clone())
+    /// The first endpoint from the current one on that is not among `busy`.
+    fn free(&self, busy: &[usize]) -> Option<usize> {
+        let (current, count) = (self.inner.current.load(Ordering::Relaxed), self.inner.clients.len());
+        (current..current + count).map(|index| index % count).find(|index| !busy.contains(index))
     }
 
     /// How many requests were sent so far; clones share the number.
@@ -77,35 +84,62 @@ impl Endpoints {
     }
 
     /// Runs `call` until it has an answer, `deadline` has passed or it may not be repeated.
-    pub(crate) async fn call<T, F, Fut>(&self, deadline: Duration, repeat: Repeat, mut call: F) -> Result<T>
+    pub(crate) async fn call<T, F, Fut>(&self, deadline: Duration, repeat: Repeat, call: F) -> Result<T>
     where
         F: FnMut(ApiClient<Channel>, Duration) -> Fut,
         Fut: Future<Output = std::result::Result<Response<T>, Status>>,
     {
-        let end = Instant::now() + deadline;
-        // With another endpoint at hand, one that hangs may not use up the whole time.
-        let several = self.inner.clients.len() > 1 && repeat == Repeat::Always;
-        let share = if several { deadline / 2 } else { deadline };
+        Ok(self.call_with_index(deadline, repeat, call).await?.1)
+    }
+
+    /// [`Self::call`], with the endpoint that answered.
+    pub(crate) async fn call_with_index<T, F, Fut>(&self, deadline: Duration, repeat: Repeat, mut call: F) -> Result<(usize, T)>
+    where
+        F: FnMut(ApiClient<Channel>, Duration) -> Fut,
+        Fut: Future<Output = std::result::Result<Response<T>, Status>>,
+    {
+        let mut next = Instant::now();
+        let end = next + deadline;
+        let overdue_after = if repeat == Repeat::Always { self.overdue_after.unwrap_or(deadline / 2) } else { deadline };
         let mut backoff = Backoff::connection();
+        // The open attempts, and their endpoints in the order of sending.
+        let (mut attempts, mut busy) = (FuturesUnordered::new(), Vec::new());
         loop {
-            let (index, client) = self.current();
-            let time = share.min(end.saturating_duration_since(Instant::now()));
-            self.inner.sent.inc();
-            let (failure, again) = match tokio::time::timeout(time, call(client, time)).await {
-                Ok(Ok(response)) => return Ok(response.into_inner()),
-                Ok(Err(status)) => judge(&status, repeat),
-                Err(_) => (Error::Unavailable(format!("no answer within {time:?}")), repeat == Repeat::Always),
-            };
-            if failed_over(&failure) {
-                self.rotate(index, &failure);
-            }
-            let pause = backoff.next_delay();
-            let first_round = (backoff.failures() as usize) < self.inner.clients.len();
-            let pause = if first_round { Duration::ZERO } else { pause };
-            if !again || Instant::now() + pause >= end {
+            let now = Instant::now();
+            if now >= end {
+                let failure = Error::Unavailable(format!("no answer within {deadline:?}"));
+                busy.iter().take(1).for_each(|index| self.rotate(*index, &failure));
                 return Err(failure);
             }
-            tokio::time::sleep(pause).await;
+            if now >= next {
+                next = now + overdue_after;
+                if let Some(index) = self.free(&busy) {
+                    self.inner.sent.inc();
+                    busy.push(index);
+                    attempts.push(call(self.inner.clients[index].clone(), end - now).map(move |answer| (index, answer)));
+                }
+            }
+            let (index, answer) = tokio::select! {
+                biased;
+                Some(answered) = attempts.next() => answered,
+                () = tokio::time::sleep_until(next.min(end)) => continue,
+            };
+            let answer = answer.map_err(|status| judge(&status, repeat));
+            match &answer {
+                Err((failure, _)) if failed_over(failure) => self.rotate(index, failure),
+                _ => busy.iter().take_while(|earlier| **earlier != index).for_each(|slow| self.rotate(*slow, &"it is slower")),
+            }
+            busy.retain(|other| *other != index);
+            let (failure, again) = match answer {
+                Ok(response) => return Ok((index, response.into_inner())),
+                Err(failed) => failed,
+            };
+            let pause = backoff.next_delay();
+            let first_round = (backoff.failures() as usize) < self.inner.clients.len();
+            next = Instant::now() + if first_round { Duration::ZERO } else { pause };
+            if !again || (busy.is_empty() && next >= end) {
+                return Err(failure);
+            }
         }
     }
 }

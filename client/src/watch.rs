@@ -34,10 +34,8 @@ pub(crate) async fn open<K: Decode>(
         timeout_seconds: params.timeout_seconds,
     };
     let endpoints = client.endpoints.clone();
-    let mut used = 0;
-    let events = endpoints
-        .call(client.deadline, Repeat::Always, |mut api, _| {
-            used = endpoints.current().0;
+    let (used, events) = endpoints
+        .call_with_index(client.deadline, Repeat::Always, |mut api, _| {
             let request = Request::new(request.clone());
             async move { api.watch(request).await }
         })

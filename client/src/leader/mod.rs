@@ -74,21 +74,20 @@ where
     F: FnMut(CancellationToken) -> Fut,
     Fut: Future<Output = ()>,
 {
-    let client = client.with_deadline(config.retry.max(Duration::from_secs(1)).min(config.renew / 2));
+    // Half the renew deadline for a request, as in client-go. An apiserver that hangs costs only a tenth.
+    let client = client.with_deadline(config.renew / 2).with_failover_after(config.renew / 10);
     let mut candidate = Candidate { client, election: Election::new(config.identity.clone(), config.lease), config, written: None };
     while !stop.is_cancelled() {
-        if !candidate.acquire(&stop).await {
-            return;
-        }
+        let Some(acquired) = candidate.acquire(&stop).await else { return };
         tracing::info!(lease = candidate.config.name, identity = candidate.config.identity, "leading");
-        candidate.config.health.renewed(Instant::now());
+        candidate.config.health.renewed(acquired);
         let lost = stop.child_token();
         let held = {
             let work = work(lost.clone());
             tokio::pin!(work);
             let ended = tokio::select! {
                 () = &mut work => true,
-                () = candidate.keep(&lost) => false,
+                () = candidate.keep(acquired, &lost) => false,
             };
             lost.cancel();
             if !ended {
@@ -119,13 +118,13 @@ struct Candidate {
 }
 
 impl Candidate {
-    /// Returns true when we lead, false on `stop`.
-    async fn acquire(&mut self, stop: &CancellationToken) -> bool {
+    /// Returns since when we lead, `None` on `stop`.
+    async fn acquire(&mut self, stop: &CancellationToken) -> Option<Instant> {
         let mut reported = String::new();
         loop {
             match self.attempt().await {
-                Ok(true) => return true,
-                Ok(false) => {
+                Ok(Some(sent)) => return Some(sent),
+                Ok(None) => {
                     let holder = self.election.holder().to_owned();
                     if holder != reported {
                         tracing::info!(lease = self.config.name, %holder, "another copy leads");
@@ -136,36 +135,36 @@ impl Candidate {
             }
             // No jitter: of two copies that write at once, one wins the conflict.
             tokio::select! {
-                () = stop.cancelled() => return false,
+                () = stop.cancelled() => return None,
                 () = tokio::time::sleep_until(next_tick(self.config.retry)) => {}
             }
         }
     }
 
     /// Renews; returns when that has failed for too long, somebody else leads, or `stop`.
-    async fn keep(&mut self, stop: &CancellationToken) {
-        let mut renewed = Instant::now();
+    async fn keep(&mut self, mut renewed: Instant, stop: &CancellationToken) {
+        let period = (self.config.renew * 2 / 5).max(self.config.retry);
+        let mut next = renewed + period;
         loop {
-            let period = (self.config.renew * 2 / 5).max(self.config.retry);
-            let next = (renewed + period).max(Instant::now() + self.config.retry).min(next_tick(period));
+            let deadline = renewed + self.config.renew;
             tokio::select! {
                 () = stop.cancelled() => return,
-                () = tokio::time::sleep_until(next) => {}
+                () = tokio::time::sleep_until(next.min(next_tick(period)).min(deadline)) => {}
             }
-            let deadline = renewed + self.config.renew;
-            let started = Instant::now();
             match tokio::time::timeout_at(deadline, self.attempt()).await {
-                Ok(Ok(true)) => {
-                    renewed = started;
-                    self.config.health.renewed(started);
+                Ok(Ok(Some(sent))) => {
+                    (renewed, next) = (sent, sent + period);
+                    self.config.health.renewed(sent);
+                    continue;
                 }
-                Ok(Ok(false)) => {
+                Ok(Ok(None)) => {
                     tracing::warn!(lease = self.config.name, holder = self.election.holder(), "lost the lease");
                     return;
                 }
                 Ok(Err(error)) => tracing::info!(lease = self.config.name, %error, "cannot renew the lease yet"),
                 Err(_) => {}
             }
+            next = Instant::now() + self.config.retry;
             if Instant::now() >= deadline {
                 tracing::warn!(lease = self.config.name, "could not renew the lease for {:?}", self.config.renew);
                 return;
@@ -173,10 +172,11 @@ impl Candidate {
         }
     }
 
-    /// One try to get or keep the Lease: whether we lead.
+    /// One try to get or keep the Lease. If we lead, returns when the write was sent: the others may count from then on,
+    /// however late the answer comes.
     ///
     /// A stale Lease can only make the write conflict, so the leader starts from its last write and the others from a cache.
-    async fn attempt(&mut self) -> Result<bool> {
+    async fn attempt(&mut self) -> Result<Option<Instant>> {
         let lease = match self.written.take() {
             Some(lease) => Some(lease),
             None => match self.client.get_cached::<Lease>(&self.config.namespace, &self.config.name).await {
@@ -187,15 +187,16 @@ impl Candidate {
         };
         let record = lease.as_ref().map(record_of);
         match self.election.decide(record, balsa_process::clock::now(), Instant::now().into_std()) {
-            Action::Wait => Ok(false),
+            Action::Wait => Ok(None),
             Action::Write(record) => {
                 let cause = Cause::new(format!("leader election: {}", self.config.identity));
+                let sent = Instant::now();
                 let written = self.write(lease, &record, &cause).await;
                 match written {
                     Ok(lease) => {
                         self.written = Some(lease);
                         self.election.wrote(record, Instant::now().into_std());
-                        Ok(true)
+                        Ok(Some(sent))
                     }
                     // Somebody was faster: not an error, look again.
                     Err(error) if error.is_conflict() || error.is_already_exists() => {

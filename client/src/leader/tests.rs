@@ -3,8 +3,11 @@
 use std::sync::Arc;
 
 use parking_lot::Mutex;
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::net::{TcpListener, TcpStream};
 
 use super::*;
+use crate::client::ClientConfig;
 use crate::testing::FakeApi;
 
 fn config(identity: &str) -> LeaderConfig {
@@ -49,4 +52,85 @@ async fn the_second_leads_when_the_first_stops() {
     fake.until("b gave up", |_| leading.lock().is_empty().then_some(())).await;
     stop_b.cancel();
     b.await.expect("b ends");
+}
+
+/// The URL of a relay to the double that passes requests on at once, and answers after `delay`.
+async fn relay(fake: &FakeApi, delay: Duration) -> String {
+    let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
+    let url = format!("http://{}", listener.local_addr().expect("an address"));
+    let server = fake.url().replace("http://", "");
+    tokio::spawn(async move {
+        while let Ok((client, _)) = listener.accept().await {
+            let (mut requests, mut to_client) = client.into_split();
+            let (mut answers, mut to_server) = TcpStream::connect(&server).await.expect("the double").into_split();
+            let (hold, mut held) = tokio::sync::mpsc::unbounded_channel();
+            tokio::spawn(async move { tokio::io::copy(&mut requests, &mut to_server).await });
+            tokio::spawn(async move {
+                let mut bytes = Vec::new();
+                while answers.read_buf(&mut bytes).await.is_ok_and(|count| count > 0) {
+                    hold.send((Instant::now() + delay, std::mem::take(&mut bytes))).ok();
+                }
+            });
+            tokio::spawn(async move {
+                while let Some((due, bytes)) = held.recv().await {
+                    tokio::time::sleep_until(due).await;
+                    to_client.write_all(&bytes).await.ok();
+                }
+            });
+        }
+    });
+    url
+}
+
+async fn client_with_delays(fake: &FakeApi, delays: [Duration; 2]) -> Client {
+    let apiservers = vec![relay(fake, delays[0]).await, relay(fake, delays[1]).await];
+    Client::new(ClientConfig { apiservers, identity: None, component: "a".to_owned() }).expect("a client")
+}
+
+/// With the usual times, a candidate gets the Lease and leads without a break for longer than the renew deadline.
+async fn leads_without_a_break(delays: [Duration; 2]) {
+    let fake = FakeApi::start().await;
+    let terms: Arc<Mutex<Vec<CancellationToken>>> = Arc::default();
+    let (client, stop, told) = (client_with_delays(&fake, delays).await, CancellationToken::new(), terms.clone());
+    let _ends = stop.clone().drop_guard();
+    tokio::spawn(run(client, LeaderConfig::new("test", "a"), stop, move |lost| {
+        told.lock().push(lost.clone());
+        lost.cancelled_owned()
+    }));
+    fake.until("it leads", |_| (!terms.lock().is_empty()).then_some(())).await;
+    for _ in 0..4 {
+        let revision = fake.revision();
+        fake.until("it renews", |fake| (fake.revision() > revision).then_some(())).await;
+    }
+    assert_eq!(terms.lock().iter().map(CancellationToken::is_cancelled).collect::<Vec<_>>(), [false]);
+}
+
+#[tokio::test]
+async fn it_leads_although_every_apiserver_answers_two_seconds_late() {
+    leads_without_a_break([Duration::from_secs(2); 2]).await;
+}
+
+#[tokio::test]
+async fn it_leads_although_one_apiserver_never_answers() {
+    leads_without_a_break([Duration::from_secs(3600), Duration::ZERO]).await;
+}
+
+/// As the node's Lease is renewed.
+#[tokio::test]
+async fn an_answer_counts_until_the_deadline_of_its_call() {
+    let fake = FakeApi::start().await;
+    let metadata = ObjectMeta { name: Some("node1".to_owned()), namespace: Some("ns".to_owned()), ..ObjectMeta::default() };
+    let mut lease = fake.put(&Lease { metadata, spec: None });
+    lease.spec.get_or_insert_default().holder_identity = Some("node1".to_owned());
+    let client = client_with_delays(&fake, [Duration::from_secs(6); 2]).await;
+    assert_eq!(client.update(&lease, &Cause::new("test")).await.expect("the late answer").spec, lease.spec);
+}
+
+#[tokio::test]
+async fn a_term_counts_from_when_its_write_was_sent() {
+    let (fake, delay) = (FakeApi::start().await, Duration::from_millis(500));
+    let (client, config) = (client_with_delays(&fake, [delay; 2]).await, LeaderConfig::new("test", "a"));
+    let election = Election::new(config.identity.clone(), config.lease);
+    let since = Candidate { client, config, election, written: None }.acquire(&CancellationToken::new()).await;
+    assert!(since.expect("it leads").elapsed() >= delay);
 }
