@@ -13,9 +13,9 @@ use balsa_proto::etcd::etcdserverpb::{RangeRequest, RangeResponse};
 use balsa_proto::etcd::mvccpb::event::EventType;
 use balsa_proto::etcd::mvccpb::{Event, KeyValue};
 use balsa_proto::observer::{self as wire, ChangesRequest, ChangesResponse};
-use balsa_store::disk::checkpoint;
-use balsa_store::disk::state::{APPLIED, Batch, State};
-use balsa_store::disk::view::DiskView;
+use balsa_store::disk::state::{APPLIED, Batch, KEYS, State, unlogged};
+use balsa_store::disk::view::{DiskView, family};
+use balsa_store::disk::{checkpoint, keys};
 use balsa_store::error::Refusal;
 use balsa_store::mvcc::writer::Changes;
 use balsa_store::mvcc::{Change, KeyRange, Position, Version, View as _, live, range};
@@ -217,6 +217,39 @@ impl Archive {
         self.write(versions, Position { revision, ..known }, cluster)?;
         let lines = journal.times.note(Moment { revision, at });
         journal.write(lines)
+    }
+
+    /// Replaces the value of every version of the keys with a prefix (which has no zero byte), and removes the old values from
+    /// the disk.
+    ///
+    /// # Errors
+    /// The disk's.
+    pub fn replace_values(&self, prefix: &[u8], replace: impl Fn(&[u8], &Bytes) -> Bytes) -> Result<()> {
+        let _journal = self.journal.lock();
+        let opened = self.state.current();
+        let (db, mut is_changed) = (opened.db(), false);
+        let versions = family(db, KEYS)?;
+        for entry in db.iterator_cf(versions, rocksdb::IteratorMode::From(prefix, rocksdb::Direction::Forward)) {
+            let (place, stored) = entry?;
+            if !place.starts_with(prefix) {
+                break;
+            }
+            let (key, main, sub) = keys::split(&place)?;
+            let version = keys::decode_version(main, sub, &stored, false)?;
+            if version.is_tombstone() {
+                continue;
+            }
+            let value = replace(&keys::user_key(key)?, &version.value);
+            if value != version.value {
+                db.put_cf_opt(versions, &place, keys::encode_version(&Version { value, ..version }), &unlogged())?;
+                is_changed = true;
+            }
+        }
+        if is_changed {
+            self.state.flush(0)?;
+            self.state.squeeze()?;
+        }
+        Ok(())
     }
 
     /// Answers etcd's read of the past.
@@ -482,5 +515,32 @@ mod tests {
             (archive.cluster().expect("read"), archive.range(&everything(12)).expect("the past").kvs),
             (Some(8), truth.at(12).kvs)
         );
+    }
+
+    #[test]
+    fn secrets_in_an_older_record_are_redacted_on_disk() {
+        use crate::redact::tests::{KEY, UNKEYED_HASH, secret};
+        const CLEAR: &str = "Zq8!xW3#vK7@";
+        let folder = tempfile::tempdir().expect("a folder");
+        let is_on_disk = || {
+            let files = fs::read_dir(folder.path().join("state-0")).expect("the state").flatten();
+            files.filter_map(|file| fs::read(file.path()).ok()).any(|bytes| String::from_utf8_lossy(&bytes).contains(CLEAR))
+        };
+        let archive = Archive::open(folder.path()).expect("an archive");
+        let kv = |key: &'static [u8], value| KeyValue { key: key.into(), value, mod_revision: 2, create_revision: 2, version: 1, lease: 0 };
+        let other = kv(b"/registry/services/ns/s", "kept".into());
+        archive.load(vec![kv(KEY, secret(UNKEYED_HASH, CLEAR)), other.clone()], Moment { revision: 2, at: 0 }, 7).expect("loaded");
+        let deleted = KeyValue { key: KEY.into(), mod_revision: 3, ..KeyValue::default() };
+        archive.record(vec![Event { r#type: EventType::Delete.into(), kv: Some(deleted), prev_kv: None }], 1, 7).expect("recorded");
+        archive.flush().expect("flushed");
+        assert!(is_on_disk());
+        let redactor = crate::redact::Redactor::new(b"key");
+        for _ in 0..2 {
+            archive.replace_values(crate::redact::SECRETS, |key, value| redactor.recorded(key, value)).expect("replaced");
+            let redacted = kv(KEY, redactor.stored(KEY, &secret("hunter2", CLEAR)));
+            assert_eq!(archive.range(&everything(2)).expect("the past").kvs, [redacted, other.clone()]);
+            assert_eq!(archive.range(&everything(3)).expect("the past").kvs, std::slice::from_ref(&other));
+        }
+        assert!(!is_on_disk());
     }
 }

@@ -18,7 +18,7 @@ use tokio_util::sync::CancellationToken;
 use tonic::transport::Channel;
 
 use crate::archive::Archive;
-use crate::redact;
+use crate::redact::Redactor;
 use crate::steps::Steps;
 use crate::times::Moment;
 
@@ -41,8 +41,8 @@ pub struct Follower {
     pub endpoints: Vec<String>,
     /// Our identity.
     pub identity: Option<TlsIdentity>,
-    /// Record Secrets as they are.
-    pub keep_secrets: bool,
+    /// `None` records Secrets as they are.
+    pub redactor: Option<Redactor>,
     /// Whether the store is being followed; else why not.
     pub state: watch::Sender<Result<(), String>>,
 }
@@ -157,7 +157,8 @@ impl Follower {
     }
 
     fn redacted(&self, kv: KeyValue) -> KeyValue {
-        if self.keep_secrets { kv } else { KeyValue { value: redact::stored(&kv.key, &kv.value), ..kv } }
+        let Some(redactor) = &self.redactor else { return kv };
+        KeyValue { value: redactor.stored(&kv.key, &kv.value), ..kv }
     }
 
     fn redacted_event(&self, event: Event) -> Event {
@@ -232,7 +233,7 @@ mod tests {
                 steps: self.steps.clone(),
                 endpoints: vec![format!("http://{}", self.handle.client_addr)],
                 identity: None,
-                keep_secrets: false,
+                redactor: None,
                 state: watch::Sender::new(Ok(())),
             };
             (stop.clone(), tokio::spawn(follower.run(stop)))

@@ -6,7 +6,7 @@ use std::time::Duration;
 use anyhow::Context as _;
 use balsa_process::observe;
 use balsa_process::tasks::Tasks;
-use balsa_process::tls::TlsFiles;
+use balsa_process::tls::{TlsFiles, TlsIdentity};
 use balsa_proto::etcd::etcdserverpb::kv_server::KvServer;
 use balsa_proto::observer::observer_server::ObserverServer;
 use prometheus_client::metrics::gauge::Gauge;
@@ -18,6 +18,7 @@ use tonic::transport::server::TcpIncoming;
 
 use crate::archive::Archive;
 use crate::follow::{Follower, now};
+use crate::redact::{self, Redactor};
 use crate::steps::Steps;
 use crate::traces::Traces;
 use crate::{Config, serve};
@@ -37,9 +38,13 @@ pub async fn run(config: Config, stop: CancellationToken) -> anyhow::Result<()> 
             "refusing to listen on {address} without TLS: give --tls-ca, --tls-cert and --tls-key, or a loopback address"
         );
     }
-    let settings = config.clone();
+    let redactor = (!config.keep_secrets).then(|| redactor(identity.as_ref())).transpose()?;
+    let (settings, of_record) = (config.clone(), redactor.clone());
     let (archive, steps) = tokio::task::spawn_blocking(move || {
         let archive = Archive::open(&settings.data_dir)?;
+        if let Some(redactor) = of_record {
+            archive.replace_values(redact::SECRETS, |key, value| redactor.recorded(key, value))?;
+        }
         // A fifth of what there may be.
         let steps = Steps::open(&settings.data_dir.join("steps"), settings.keep_hours, settings.keep_megabytes / 5)?;
         Ok::<_, anyhow::Error>((Arc::new(archive), Arc::new(steps)))
@@ -62,7 +67,7 @@ pub async fn run(config: Config, stop: CancellationToken) -> anyhow::Result<()> 
     }
     let is_secure = identity.is_some();
     let traces = config.otlp_endpoint.clone().map(|endpoint| Traces::start(endpoint, stop.clone()));
-    let past = serve::Past::new(archive.clone(), steps.clone(), traces, stop.clone());
+    let past = serve::Past::new(archive.clone(), steps.clone(), traces, config.keep_secrets, stop.clone());
     let answering = server
         .add_service(KvServer::with_interceptor(past.clone(), move |request| {
             serve::identify(request, is_secure).and_then(serve::privileged)
@@ -75,7 +80,7 @@ pub async fn run(config: Config, stop: CancellationToken) -> anyhow::Result<()> 
         steps: steps.clone(),
         endpoints: config.store_endpoints.clone(),
         identity,
-        keep_secrets: config.keep_secrets,
+        redactor,
         state,
     };
     let mut tasks = Tasks::new(&stop);
@@ -84,6 +89,15 @@ pub async fn run(config: Config, stop: CancellationToken) -> anyhow::Result<()> 
     tasks.spawn("store-watch", follower.run(stop.clone()));
     tasks.spawn("retention", async move { keep(archive, steps, &config, size, stop).await });
     tasks.join().await
+}
+
+/// The key of the hashes comes from the TLS key, which outlasts a restart and is not in the record. Without TLS it is random.
+fn redactor(identity: Option<&TlsIdentity>) -> anyhow::Result<Redactor> {
+    if let Some(identity) = identity {
+        return Ok(Redactor::new(identity.credentials().1.secret_der()));
+    }
+    let random = ring::rand::generate::<[u8; 32]>(&ring::rand::SystemRandom::new()).ok().context("the system has no random numbers")?;
+    Ok(Redactor::new(&random.expose()))
 }
 
 /// Makes durable, and forgets what is too old or too much.

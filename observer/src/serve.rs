@@ -21,7 +21,7 @@ use tonic::{Request, Response, Status, Streaming};
 use crate::archive::Archive;
 use crate::follow::now_us;
 use crate::steps::{Clock, Steps};
-use crate::times;
+use crate::{redact, times};
 use crate::traces::Traces;
 
 /// Where objects are in the store.
@@ -33,14 +33,15 @@ pub struct Past {
     archive: Arc<Archive>,
     steps: Arc<Steps>,
     traces: Option<Traces>,
+    keep_secrets: bool,
     /// Ends the streams of processes that report.
     stop: CancellationToken,
 }
 
 impl Past {
     /// Of this archive, until `stop`.
-    pub fn new(archive: Arc<Archive>, steps: Arc<Steps>, traces: Option<Traces>, stop: CancellationToken) -> Self {
-        Self { archive, steps, traces, stop }
+    pub fn new(archive: Arc<Archive>, steps: Arc<Steps>, traces: Option<Traces>, keep_secrets: bool, stop: CancellationToken) -> Self {
+        Self { archive, steps, traces, keep_secrets, stop }
     }
 
     async fn on_disk<T: Send + 'static>(
@@ -145,7 +146,10 @@ impl Past {
     /// Records one report and says up to where all is recorded.
     ///
     /// Runs on the calling task: the write is not synced, and costs less than a switch to another thread.
-    fn take(&self, report: ReportRequest, clock: &mut Clock) -> Result<ReportResponse, Status> {
+    fn take(&self, mut report: ReportRequest, clock: &mut Clock) -> Result<ReportResponse, Status> {
+        if !self.keep_secrets {
+            report.steps.iter_mut().for_each(redact::step);
+        }
         clock.rebase(report.clock_origin_us);
         clock.heard(report.sent_us, now_us());
         let (recorded, correction) = (report.first + report.steps.len() as u64, clock.correction());
