@@ -18,6 +18,8 @@ enum Event {
     Wait(u64),
     SandboxDies,
     AgentRestarts,
+    /// All containers are removed while the agent is away.
+    DownAndUp,
     FailStart(usize, bool),
     NewImage,
     Delete(i64),
@@ -31,6 +33,7 @@ fn events() -> impl Strategy<Value = Vec<Event>> {
         8 => prop_oneof![Just(1u64), Just(10), Just(60), Just(700)].prop_map(Event::Wait),
         1 => Just(Event::SandboxDies),
         1 => Just(Event::AgentRestarts),
+        1 => Just(Event::DownAndUp),
         2 => (0..3usize, any::<bool>()).prop_map(|(which, made)| Event::FailStart(which, made)),
         1 => Just(Event::NewImage),
         1 => prop_oneof![Just(1i64), Just(30)].prop_map(Event::Delete),
@@ -77,6 +80,10 @@ fn apply(world: &mut World, event: &Event) {
         Event::Wait(seconds) => format!("wait {seconds}"),
         Event::SandboxDies => "sandbox-dies".to_owned(),
         Event::AgentRestarts => "agent-restarts".to_owned(),
+        Event::DownAndUp => {
+            let _ = world.line("all-vanish");
+            "agent-restarts".to_owned()
+        }
         Event::FailStart(which, true) => format!("fail {} RunContainerError no", name(*which)),
         Event::FailStart(which, false) => format!("fail {} ErrImagePull no", name(*which)),
         Event::NewImage => "image img:2".to_owned(),

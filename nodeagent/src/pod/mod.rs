@@ -57,4 +57,6 @@ mod scripts;
 #[cfg(test)]
 mod table_stories;
 #[cfg(test)]
+mod vanished_tests;
+#[cfg(test)]
 mod worker_tests;

@@ -7,7 +7,7 @@ use std::net::IpAddr;
 use std::time::Duration;
 
 use jiff::Timestamp;
-use k8s_openapi::api::core::v1::Pod;
+use k8s_openapi::api::core::v1::{ContainerStateTerminated, Pod};
 
 pub use super::doom::{Doom, Why};
 pub use super::probed::Probes;
@@ -49,8 +49,6 @@ pub enum Admission {
     },
 }
 
-/// Why a container ended that used more memory than it may.
-pub use super::exits::OOM_KILLED;
 /// Why a container ended that the engine could not start.
 pub const START_ERROR: &str = "StartError";
 /// What failed is tried again after this time at the latest.
@@ -159,7 +157,7 @@ pub struct Retry {
 }
 
 /// What the agent remembers of a pod.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq)]
 pub struct Memory {
     /// `status.startTime`
     pub start_time: Timestamp,
@@ -185,6 +183,8 @@ pub struct Memory {
     pub deleted: bool,
     /// Termination messages and log tails, by instance.
     pub messages: BTreeMap<String, String>,
+    /// The ends of the instances that are known only from the pod status, by instance.
+    pub restored: BTreeMap<String, ContainerStateTerminated>,
     /// Resources: given, had, on the way.
     pub resize: Resizing,
     /// Whether all containers are being taken away to start over; `None`: not looked at yet.
@@ -192,7 +192,7 @@ pub struct Memory {
 }
 
 /// Everything a plan is made from, besides the pod.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq)]
 pub struct Observed {
     /// Sandboxes of this pod, newest first.
     pub sandboxes: Vec<SandboxStatus>,
@@ -283,6 +283,7 @@ impl Memory {
             torn_down: false,
             deleted: false,
             messages: BTreeMap::new(),
+            restored: BTreeMap::new(),
             resize: Resizing::default(),
             reset: None,
         }
@@ -371,13 +372,13 @@ impl Observed {
     /// that passed, containers that have to end, back-off after a restart of the agent.
     pub fn notice(&mut self, pod: &Pod, now: Timestamp) {
         self.memory.notice_clock(now);
-        self.notice_pruned(pod);
+        self.notice_pruned(pod, now);
         if let Some(start_time) = view::status(pod).start_time.as_ref() {
             self.memory.start_time = start_time.0;
         }
         self.sandboxes.sort_by(|a, b| b.attempt.cmp(&a.attempt).then_with(|| b.created_at.cmp(&a.created_at)));
         self.containers.sort_by(|a, b| b.attempt.cmp(&a.attempt).then_with(|| b.created_at.cmp(&a.created_at)));
-        if self.memory.admission == Admission::Pending && !self.containers.is_empty() {
+        if self.memory.admission == Admission::Pending && self.containers.iter().any(|one| !self.is_restored(one)) {
             // It runs here already: an agent that comes back never asks again.
             self.memory.admission = Admission::Accepted;
         }
@@ -420,7 +421,8 @@ impl Observed {
         let Some(newest) = self.newest(unit.name()).cloned() else { return };
         let hash = view::spec_hash(&unit.container);
         let running = matches!(newest.state, ContainerState::Running { .. });
-        let known = self.memory.containers.contains_key(unit.name());
+        // A container that was removed while the agent was away did not crash: it gets no back-off.
+        let known = self.memory.containers.contains_key(unit.name()) || self.is_restored(&newest);
         let sandbox_lost = !self.is_current(&newest);
         let resize_restarts = self.resize_restarts(unit);
         let limits = self.node.restarts.of(pod);

@@ -268,12 +268,12 @@ impl Planner<'_> {
         if view::is_terminal(self.pod) {
             return Stage::Completed;
         }
-        if memory.admission == Admission::Pending {
-            return Stage::Admitting;
-        }
         let init = self.init();
         if memory.reset != Some(true) && (init == Init::Failed || self.apps_ended()) {
             return Stage::Completed;
+        }
+        if memory.admission == Admission::Pending {
+            return Stage::Admitting;
         }
         match (self.seen.sandbox(), init) {
             (None, _) => Stage::Preparing,
@@ -323,7 +323,7 @@ impl Planner<'_> {
                 Role::Init if app_has_run => {}
                 Role::Init => match self.seen.newest(unit.name()) {
                     Some(newest) => match self.seen.standing(newest) {
-                        Standing::Dead { exit_code: 0, .. } if self.seen.is_current(newest) || self.ended_before() => {}
+                        Standing::Dead { exit_code: 0, .. } if self.seen.is_current(newest) || self.init_stays_done() => {}
                         Standing::Dead { exit_code, .. }
                             if exit_code != 0 && !restart::wanted(self.pod, unit.role, &unit.container, exit_code) =>
                         {
@@ -338,9 +338,9 @@ impl Planner<'_> {
         Init::Done
     }
 
-    /// The sandbox is gone because the pod had ended: what succeeded then still counts.
-    fn ended_before(&self) -> bool {
-        self.seen.sandbox().is_none() && self.apps_ended()
+    /// Whether an init container that succeeded in an earlier sandbox still counts: the pod has ended, or never restarts anything.
+    fn init_stays_done(&self) -> bool {
+        view::restart_policy(self.pod) == view::RestartPolicy::Never || (self.seen.sandbox().is_none() && self.apps_ended())
     }
 
     /// Whether every app container has ended for good.

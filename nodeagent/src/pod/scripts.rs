@@ -351,7 +351,12 @@ impl World {
             }
             "vanish" => {
                 let name = args.next_pos().ok_or("which?")?;
-                self.seen.containers.retain(|one| one.name != name);
+                let only = args.next_pos().map(|_| self.newest(name)).transpose()?;
+                self.seen.containers.retain(|one| one.name != name || only.as_ref().is_some_and(|id| *id != one.id));
+            }
+            "all-vanish" => {
+                self.seen.containers.clear();
+                self.seen.sandboxes.clear();
             }
             "sandbox-dies" => self.seen.sandboxes.iter_mut().for_each(|sandbox| (sandbox.running, sandbox.ready) = (false, false)),
             "older-sandbox-lives" => self.seen.sandboxes.iter_mut().skip(1).for_each(|sandbox| sandbox.running = true),
@@ -378,8 +383,10 @@ impl World {
             "agent-restarts" => {
                 // A pod that is gone from the API stays gone.
                 let gone = self.seen.memory.gone;
+                self.seen.containers.retain(|one| !self.seen.memory.restored.contains_key(&one.id));
                 self.seen.memory = Memory { gone, ..Memory::new(self.now) };
                 self.stage = None;
+                self.held.clear();
             }
             other => return Err(format!("what is {other}?").into()),
         }

@@ -111,7 +111,8 @@ fn container(pod: &Pod, seen: &Observed, unit: &Unit<'_>, waiting: &Waiting) -> 
     };
     let skip = usize::from(!is_waiting);
     let last = seen.instances(name).skip(skip).find_map(ended).or_else(|| seen.taken_away(name));
-    let last = if newest.is_none() { last.or_else(|| lost(pod, name)) } else { last };
+    let container_id = newest.map(|newest| format!("{}://{}", seen.node.runtime, newest.id));
+    let last = last.or_else(|| lost(pod, name, container_id.as_ref()));
     let running = matches!(standing, Some(Standing::Running(_)));
     let started = seen.is_started(unit);
     ContainerStatus {
@@ -124,7 +125,7 @@ fn container(pod: &Pod, seen: &Observed, unit: &Unit<'_>, waiting: &Waiting) -> 
         restart_count: i32::try_from(newest.map_or_else(|| seen.next_attempt(pod, name), |newest| newest.attempt)).unwrap_or(i32::MAX),
         image: newest.map_or_else(|| unit.container.image.clone().unwrap_or_default(), |newest| newest.image.clone()),
         image_id: newest.map_or_else(String::new, |newest| newest.image_id.clone()),
-        container_id: newest.map(|newest| format!("{}://{}", seen.node.runtime, newest.id)),
+        container_id,
         started: (unit.role != Role::Ephemeral).then_some(started),
         last_state: Some(ContainerState { terminated: last, ..ContainerState::default() }),
         state: Some(state),
@@ -181,15 +182,21 @@ fn was_due(pod: &Pod, seen: &Observed, unit: &Unit<'_>) -> bool {
     }
 }
 
-/// How an instance ended that the engine does not know any more although its pod goes on.
-fn lost(pod: &Pod, name: &str) -> Option<ContainerStateTerminated> {
+/// How the instance before the one with the ID `newest` ended, where only the API remembers it.
+fn lost(pod: &Pod, name: &str, newest: Option<&String>) -> Option<ContainerStateTerminated> {
     let record = view::record(pod, name)?;
-    let state = record.state.clone().unwrap_or_default();
+    let is_newest = |id: &Option<String>| newest.is_some() && id.as_ref() == newest;
+    let state = record.state.clone().filter(|_| !is_newest(&record.container_id)).unwrap_or_default();
     if state.running.is_some() {
-        let message = "The container could not be located when the pod was deleted.  The container used to be Running";
-        return Some(ContainerStateTerminated { message: Some(message.to_owned()), ..vanished() });
+        return Some(removed_while_running());
     }
-    state.terminated.or_else(|| record.last_state.clone().and_then(|last| last.terminated))
+    state.terminated.or_else(|| record.last_state.clone()?.terminated).filter(|last| !is_newest(&last.container_id))
+}
+
+/// The end of a container that was running when it was last seen, in the kubelet's words.
+pub(super) fn removed_while_running() -> ContainerStateTerminated {
+    let message = "The container could not be located when the pod was deleted.  The container used to be Running";
+    ContainerStateTerminated { message: Some(message.to_owned()), ..vanished() }
 }
 
 fn runs_as(pod: &Pod, seen: &Observed, newest: &runtime::ContainerStatus) -> Option<ContainerUser> {
@@ -312,6 +319,9 @@ fn last_words(pod: &Pod, engine: &str, own: &str) -> Option<String> {
 }
 
 fn terminated(pod: &Pod, seen: &Observed, instance: &runtime::ContainerStatus, standing: &Standing) -> ContainerStateTerminated {
+    if let Some(restored) = seen.memory.restored.get(&instance.id) {
+        return restored.clone();
+    }
     let Standing::Dead { started_at, finished_at, exit_code, reason, message } = standing else { return vanished() };
     let noted = seen.memory.messages.get(&instance.id).map_or("", String::as_str);
     ContainerStateTerminated {
