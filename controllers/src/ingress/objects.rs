@@ -59,7 +59,7 @@ pub fn service() -> Value {
 pub fn deployment() -> Value {
     let ports = json!([{"name": "http", "containerPort": 8080}, {"name": "https", "containerPort": 8443}]);
     let container = json!({
-        "name": "proxy", "image": IMAGE, "imagePullPolicy": "IfNotPresent", "args": [format!("--table=/table/{FILE}")],
+        "name": "proxy", "image": IMAGE, "imagePullPolicy": "Never", "args": [format!("--table=/table/{FILE}")],
         "ports": ports, "volumeMounts": [{"name": "table", "mountPath": "/table"}],
         "readinessProbe": {"tcpSocket": {"port": "http"}, "periodSeconds": 2},
         "resources": {"requests": {"cpu": "10m", "memory": "16Mi"}},

@@ -7,7 +7,7 @@ use std::collections::HashMap;
 use balsa_nodeagent_runtime::{ContainerSpec, Mount, MountSource, Propagation, SandboxSpec, Security};
 use bollard::models::{
     ContainerCreateBody, ContainerUpdateBody, HealthConfig, HostConfig, HostConfigLogConfig, Mount as EngineMount,
-    MountBindOptions, MountBindOptionsPropagationEnum, MountType, MountVolumeOptions,
+    MountBindOptions, MountBindOptionsPropagationEnum, MountType, MountVolumeOptions, ResourcesUlimits,
 };
 
 use super::names;
@@ -18,6 +18,8 @@ const MIN_MEMORY: u64 = 6 * 1024 * 1024;
 const CPU_PERIOD: i64 = 100_000;
 /// The kernel refuses a CFS quota below this, in microseconds.
 const MIN_CPU_QUOTA: i64 = 1_000;
+/// The usual limit of open files on Kubernetes nodes. Above it, programs that close every possible descriptor hang.
+const MAX_OPEN_FILES: i64 = 1 << 20;
 
 /// What this machine lets the engine give to containers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -26,6 +28,8 @@ pub struct Machine {
     pub sys_resource: bool,
     /// The engine labels containers for SELinux, which then keeps them from the files that are mounted into them.
     pub selinux: bool,
+    /// The hard limit of open files that the engine gives to containers, where it is known.
+    pub open_files: Option<i64>,
 }
 
 /// The option that keeps SELinux out of a container, where it is in force.
@@ -138,6 +142,7 @@ pub fn container(
         memory,
         memory_swap: memory,
         oom_score_adj: Some(oom_score(spec.oom_score_adj, machine)),
+        ulimits: machine.open_files.map(|hard| vec![open_files(hard)]),
         log_config: Some(HostConfigLogConfig {
             typ: Some("json-file".to_owned()),
             config: Some(HashMap::from([
@@ -160,6 +165,7 @@ pub fn container(
         stdin_once: Some(spec.stdin && spec.stdin_once),
         tty: Some(spec.tty),
         stop_signal: spec.stop_signal.clone(),
+        stop_timeout: Some(spec.stop_grace_seconds.max(0)),
         // Kubernetes ignores an image's own health check.
         healthcheck: Some(HealthConfig { test: Some(vec!["NONE".to_owned()]), ..HealthConfig::default() }),
         host_config: Some(host),
@@ -258,6 +264,12 @@ fn volume_mount(source: String, target: String, read_only: bool) -> EngineMount 
         volume_options: Some(MountVolumeOptions { no_copy: Some(true), ..MountVolumeOptions::default() }),
         ..EngineMount::default()
     }
+}
+
+/// Docker 29 sets the soft limit to 1024. Raising it to the hard one needs no privilege.
+fn open_files(hard: i64) -> ResourcesUlimits {
+    let limit = Some(hard.min(MAX_OPEN_FILES));
+    ResourcesUlimits { name: Some("nofile".to_owned()), soft: limit, hard: limit }
 }
 
 fn oom_score(wanted: i64, machine: Machine) -> i64 {

@@ -9,8 +9,8 @@ use serde_json::{Value, json};
 use super::*;
 
 const OWNER: Owner<'static> = Owner { cluster: "c", node: "n" };
-const FULL: Machine = Machine { sys_resource: true, selinux: false };
-const POOR: Machine = Machine { sys_resource: false, selinux: false };
+const FULL: Machine = Machine { sys_resource: true, selinux: false, open_files: None };
+const POOR: Machine = Machine { sys_resource: false, selinux: false, open_files: None };
 
 fn pod() -> PodRef {
     PodRef { namespace: "ns".into(), name: "p".into(), uid: "u".into() }
@@ -59,6 +59,8 @@ fn container_spec() -> ContainerSpec {
         stdin_once: true,
         tty: false,
         stop_signal: None,
+        stop_grace_seconds: 30,
+        is_sidecar: false,
         process_target: None,
     }
 }
@@ -193,4 +195,12 @@ fn what_is_asked_of_proc_and_apparmor_is_passed_on() {
     assert_eq!(host["ReadonlyPaths"], json!([]));
     assert_eq!(host["SecurityOpt"], json!(["apparmor=strict"]));
     assert_eq!(host["LogConfig"]["Config"], json!({ "max-size": "4096", "max-file": "2" }));
+}
+
+#[test]
+fn the_soft_limit_of_open_files_is_raised_to_the_hard_one() {
+    let limits = |open_files| made(Security::default(), Machine { open_files, ..POOR })["Ulimits"].clone();
+    assert_eq!(limits(Some(524_288)), json!([{"Name": "nofile", "Soft": 524_288, "Hard": 524_288}]));
+    assert_eq!(limits(Some(1 << 30)), json!([{"Name": "nofile", "Soft": 1_048_576, "Hard": 1_048_576}]));
+    assert_eq!(limits(None), Value::Null);
 }

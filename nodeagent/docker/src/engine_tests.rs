@@ -179,6 +179,8 @@ fn app(pod_name: &str, name: &str, script: &str) -> ContainerSpec {
         stdin_once: false,
         tty: false,
         stop_signal: None,
+        stop_grace_seconds: 30,
+        is_sidecar: false,
         process_target: None,
     }
 }

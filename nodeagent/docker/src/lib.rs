@@ -164,6 +164,7 @@ struct Inner {
     engine: OnceCell<Engine>,
     starts: Semaphore,
     sys_resource: AtomicBool,
+    open_files: Option<i64>,
     recovered: OnceCell<()>,
     /// Whether Docker was unavailable since [`Docker::end_half_started`] last ran; initially true.
     was_away: AtomicBool,
@@ -237,6 +238,8 @@ impl Docker {
             engine: OnceCell::new(),
             starts: Semaphore::new(config.start_limit.max(1)),
             sys_resource: AtomicBool::new(machine_has_sys_resource()),
+            // An agent with a holder is a container itself, and has the limit that the engine gives.
+            open_files: config.holder.as_ref().and_then(|_| own_hard_limit_of_open_files()),
             recovered: OnceCell::new(),
             was_away: AtomicBool::new(true),
             looking: tokio::sync::Mutex::default(),
@@ -299,7 +302,7 @@ impl Docker {
 
     fn machine(&self) -> Machine {
         let selinux = self.inner.engine.get().is_some_and(|engine| engine.selinux);
-        Machine { sys_resource: self.inner.sys_resource.load(Ordering::Relaxed), selinux }
+        Machine { sys_resource: self.inner.sys_resource.load(Ordering::Relaxed), selinux, open_files: self.inner.open_files }
     }
 
     /// Remembers that a start failed for want of the capability.
@@ -366,6 +369,11 @@ fn agreed_version(engines: &str) -> ClientVersion {
 /// process 1, whose answer errs to the safe side.
 fn machine_has_sys_resource() -> bool {
     std::fs::read_to_string("/proc/1/status").is_ok_and(|status| bounding_set_has(&status, SYS_RESOURCE_BIT))
+}
+
+fn own_hard_limit_of_open_files() -> Option<i64> {
+    let limits = std::fs::read_to_string("/proc/self/limits").ok()?;
+    limits.lines().find_map(|line| line.strip_prefix("Max open files"))?.split_whitespace().nth(1)?.parse().ok()
 }
 
 fn bounding_set_has(status: &str, bit: u64) -> bool {

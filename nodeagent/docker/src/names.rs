@@ -25,6 +25,8 @@ pub const ATTEMPT: &str = "balsa.attempt";
 pub const SPEC_HASH: &str = "balsa.spec-hash";
 /// The sandbox's engine identifier, on containers.
 pub const SANDBOX: &str = "balsa.sandbox";
+/// `true` on restartable init containers; `balsa down` stops them after the others.
+pub const SIDECAR: &str = "balsa.sidecar";
 /// `true` on sandboxes whose containers share a process namespace.
 pub const SHARE_PROCESSES: &str = "balsa.share-processes";
 /// `true` on sandboxes whose containers see the host's processes.
@@ -109,6 +111,7 @@ pub fn container_labels(cluster: &str, node: &str, sandbox: &str, spec: &Contain
     labels.insert(ATTEMPT.to_owned(), spec.attempt.to_string());
     labels.insert(SPEC_HASH.to_owned(), spec.spec_hash.clone());
     labels.insert(SANDBOX.to_owned(), sandbox.to_owned());
+    labels.extend(spec.is_sidecar.then(|| (SIDECAR.to_owned(), true.to_string())));
     labels
 }
 

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use balsa_nodeagent_network::Attachment;
+use balsa_nodeagent_runtime::own_images;
 use balsa_nodeagent_runtime::{RuntimeError, RuntimeResult, SandboxSpec, SandboxStatus};
 use bollard::models::ContainerInspectResponse;
 use bollard::query_parameters::{CreateContainerOptionsBuilder, KillContainerOptionsBuilder, ListContainersOptionsBuilder};
@@ -50,7 +51,9 @@ impl Docker {
             let options = CreateContainerOptionsBuilder::new().name(name).build();
             match self.call(Op::Create, START, api.create_container(Some(options), body.clone())).await {
                 Ok(made) => return Ok(made.id),
-                Err(RuntimeError::NotFound(message)) => return Err(RuntimeError::Create(message)),
+                Err(RuntimeError::NotFound(message)) => {
+                    return Err(RuntimeError::Create(own_images::missing(&self.inner.config.pause_image).unwrap_or(message)));
+                }
                 Err(error) if !is_name_conflict(&error) => return Err(error),
                 Err(_) => {}
             }

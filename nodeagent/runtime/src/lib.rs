@@ -9,6 +9,7 @@ pub mod disk;
 pub mod fake;
 pub mod host;
 mod node;
+pub mod own_images;
 pub mod ports;
 pub mod reference;
 mod stall;
@@ -208,6 +209,10 @@ pub struct ContainerSpec {
     pub tty: bool,
     /// `STOPSIGNAL`; `None` leaves the image's.
     pub stop_signal: Option<String>,
+    /// The time between signal and kill when it is stopped without the agent.
+    pub stop_grace_seconds: i64,
+    /// A restartable init container, which is stopped after the others.
+    pub is_sidecar: bool,
     /// ID of the container to share a PID namespace with.
     pub process_target: Option<String>,
 }

@@ -333,9 +333,10 @@ impl Executor {
         let words = |list: &Option<Vec<String>>| list.iter().flatten().map(|word| expand::expand(word, lookup)).collect();
         let mut mounts = Vec::new();
         for mount in container.volume_mounts.iter().flatten() {
-            mounts.push(self.volumes.resolve(mount, |text| expand::expand_all(text, lookup))?);
+            mounts.push(self.volumes.resolve(&self.pod, mount, |text| expand::expand_all(text, lookup))?);
         }
         mounts.extend(self.own_files(container, attempt, &security, &around).await?);
+        self.volumes.make_mount_points(&self.pod, container, &mounts).await?;
         let limits = resources::of_container(&self.pod, container);
         Ok(ContainerSpec {
             pod: view::pod_ref(&self.pod),
@@ -356,6 +357,8 @@ impl Executor {
             stdin_once: container.stdin_once.unwrap_or(false),
             tty: container.tty.unwrap_or(false),
             stop_signal: container.lifecycle.as_ref().and_then(|lifecycle| lifecycle.stop_signal.clone()),
+            stop_grace_seconds: view::spec_grace_seconds(&self.pod),
+            is_sidecar: unit.role == Role::Sidecar,
             process_target: self.process_target(unit).await?,
             env,
         })

@@ -2,6 +2,8 @@
 //!
 //! Pure. It neither pulls nor knows what is in the cache.
 
+use crate::runtime::own_images;
+
 /// When an image is fetched.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum PullPolicy {
@@ -24,9 +26,11 @@ pub enum PullDecision {
     Refuse,
 }
 
-/// The policy of a container; where it is silent, `Always` for `:latest` and `IfNotPresent` for the rest.
+/// The policy of a container; where it is silent, `Always` for `:latest` and `IfNotPresent` for the rest. Balsa's own
+/// images are never pulled.
 pub fn policy(word: Option<&str>, image: &str) -> PullPolicy {
     match word {
+        _ if own_images::is_own(image) => PullPolicy::Never,
         Some("Always") => PullPolicy::Always,
         Some("Never") => PullPolicy::Never,
         Some("IfNotPresent") => PullPolicy::IfNotPresent,

@@ -15,7 +15,7 @@ use super::view::{self, Unit};
 use crate::api;
 use crate::clock;
 use crate::env::registry_auth::{self, Candidate};
-use crate::runtime::{ImageInfo, RegistryAuth, RuntimeError};
+use crate::runtime::{ImageInfo, RegistryAuth, RuntimeError, own_images};
 
 /// Why there is no image.
 enum Trouble {
@@ -55,7 +55,8 @@ impl Executor {
             }
         };
         let never = || {
-            let message = format!("Container image \"{asked}\" is not present with pull policy of Never");
+            let message = own_images::missing(asked)
+                .unwrap_or_else(|| format!("Container image \"{asked}\" is not present with pull policy of Never"));
             self.event(Some(unit), true, "ErrImageNeverPull", &message);
             self.event(Some(unit), true, "Failed", "Error: ErrImageNeverPull");
             fail("ErrImageNeverPull", message)

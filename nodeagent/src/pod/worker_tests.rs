@@ -552,3 +552,18 @@ async fn a_hook_is_content_with_any_answer() {
     let text = format!("W  LifecycleHTTPFallback: request to HTTPS lifecycle hook 127.0.0.1:{port} got HTTP response, retry with HTTP succeeded");
     assert!(bench.api.events.lock().contains(&text), "{:?}", bench.api.events.lock());
 }
+
+#[tokio::test(start_paused = true)]
+async fn balsas_own_images_are_never_pulled() {
+    for image in ["balsa/busybox:1", "balsa/busybox", "docker.io/balsa/ingress:1", "index.docker.io/balsa/store:2"] {
+        let spec = json!({ "containers": [{ "name": "c", "image": image, "imagePullPolicy": "Always" }] });
+        let empty = FakeRuntime::new(FakeConfig { epoch: Some(clock::now()), ..FakeConfig::default() });
+        let missing = Bench::over(empty, Arc::default(), pod(spec.clone())).await;
+        missing.until("a verdict", |status| waits(status, "ErrImageNeverPull") || phase("Running")(status)).await;
+        let events = missing.api.events.lock().join("\n");
+        assert!(events.contains("`balsa up` makes balsa/") && !events.contains("Pulling"), "{events}");
+        let present = Bench::new(spec).await;
+        present.until("Running", phase("Running")).await;
+        assert!(!present.api.events.lock().join("\n").contains("Pulling"), "{image}");
+    }
+}

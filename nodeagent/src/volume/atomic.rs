@@ -1,17 +1,20 @@
 //! Writes a set of files so that a reader sees the old set or the new one, never a mixture.
 //!
 //! The files lie in a directory of their own; `..data` is a link to it that is replaced in one step, and what
-//! containers open are links through `..data`.
+//! containers open are links through `..data`. Mount points are real directories and files, which outlive every version:
+//! such a directory holds links for what the set has below it, and such a file a copy of the file that it covers.
 
 use std::collections::BTreeSet;
 use std::fs;
 use std::io;
-use std::os::unix::fs::{PermissionsExt as _, chown, symlink};
-use std::path::Path;
+use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _, chown, symlink};
+use std::path::{Path, PathBuf};
 
 use super::content::Files;
 
 const DATA: &str = "..data";
+/// The mode of a file that is only a mount point. No file of a set has the sticky bit.
+const MOUNT_POINT: u32 = 0o1644;
 
 /// Makes `directory` hold `files` and nothing else; whether anything had to change. `group` owns all of it.
 pub fn write(directory: &Path, files: &Files, group: Option<u32>, stamp: &str) -> io::Result<bool> {
@@ -49,7 +52,7 @@ pub fn write(directory: &Path, files: &Files, group: Option<u32>, stamp: &str) -
     let _ = fs::remove_file(&next);
     symlink(&fresh, &next)?;
     fs::rename(&next, directory.join(DATA))?;
-    link_all(directory, files)?;
+    link_all(directory, Path::new(""))?;
     if let Some(old) = old.filter(|old| old.as_path() != Path::new(&fresh)) {
         fs::remove_dir_all(directory.join(old))?;
     }
@@ -64,23 +67,84 @@ fn tops(files: &Files) -> BTreeSet<&str> {
     files.keys().filter_map(|path| path.split('/').next()).collect()
 }
 
-fn link_all(directory: &Path, files: &Files) -> io::Result<()> {
-    let wanted = tops(files);
-    for name in &wanted {
-        let link = directory.join(name);
-        if link.symlink_metadata().is_err() {
-            symlink(Path::new(DATA).join(name), link)?;
-        }
-    }
-    for entry in fs::read_dir(directory)? {
+/// Makes the real directory `below` show what the current version has there.
+fn link_all(directory: &Path, below: &Path) -> io::Result<()> {
+    let (shown, held) = (directory.join(below), directory.join(DATA).join(below));
+    for entry in fs::read_dir(&shown)? {
         let entry = entry?;
-        let name = entry.file_name();
-        let name = name.to_string_lossy();
-        if !name.starts_with("..") && !wanted.contains(name.as_ref()) {
+        let (name, kind) = (entry.file_name(), entry.file_type()?);
+        if is_reserved(&below.join(&name)) {
+            continue;
+        }
+        if kind.is_dir() {
+            link_all(directory, &below.join(name))?;
+        } else if !kind.is_symlink() {
+            copy_or_empty(&held.join(name), &entry.path())?;
+        } else if !held.join(name).exists() {
             fs::remove_file(entry.path())?;
         }
     }
+    let up: PathBuf = below.components().map(|_| "..").collect();
+    for entry in held.is_dir().then(|| fs::read_dir(&held)).transpose()?.into_iter().flatten() {
+        let name = entry?.file_name();
+        if shown.join(&name).symlink_metadata().is_err() {
+            symlink(up.join(DATA).join(below).join(&name), shown.join(name))?;
+        }
+    }
     Ok(())
+}
+
+/// Whether a path in the volume is one of the versions or their link.
+fn is_reserved(below: &Path) -> bool {
+    below.as_os_str().as_encoded_bytes().starts_with(b"..")
+}
+
+/// Writes in place: a file that is replaced loses the mounts on it.
+fn copy_or_empty(from: &Path, to: &Path) -> io::Result<()> {
+    let Some(meta) = from.metadata().ok().filter(fs::Metadata::is_file) else {
+        fs::write(to, "")?;
+        return set_mode(to, MOUNT_POINT);
+    };
+    let data = fs::read(from)?;
+    if fs::read(to).ok().as_ref() != Some(&data) {
+        fs::write(to, data)?;
+    }
+    chown(to, Some(meta.uid()), Some(meta.gid()))?;
+    fs::set_permissions(to, meta.permissions())
+}
+
+/// Makes `below`, a path without `..`, a mount point in a volume or in a directory of its current version. A path that has the
+/// other type already is left for the engine to refuse.
+pub fn make_mount_point(directory: &Path, below: &Path, is_directory: bool) -> io::Result<()> {
+    if is_reserved(below) {
+        return Ok(());
+    }
+    let mut done = PathBuf::new();
+    for part in below.components() {
+        done.push(part);
+        let (path, wants_directory) = (directory.join(&done), is_directory || done != below);
+        if path.exists() && path.is_dir() != wants_directory {
+            return Ok(());
+        }
+        if path.is_symlink() {
+            fs::remove_file(&path)?;
+        } else if path.exists() {
+            continue;
+        }
+        if wants_directory {
+            fs::create_dir(&path)?;
+            set_mode(&path, 0o755)?;
+            link_all(directory, &done)?;
+        } else {
+            copy_or_empty(&directory.join(DATA).join(&done), &path)?;
+        }
+    }
+    Ok(())
+}
+
+/// The path in a volume for a subPath mount: into the current version if that has it, past any mount point of the same name.
+pub fn sub_path(directory: &Path, below: &str) -> String {
+    if directory.join(DATA).join(below).exists() { format!("{DATA}/{below}") } else { below.to_owned() }
 }
 
 fn is_same(directory: &Path, files: &Files) -> bool {
@@ -104,7 +168,7 @@ fn list(root: &Path, below: &str) -> io::Result<Vec<String>> {
         let path = if below.is_empty() { name } else { format!("{below}/{name}") };
         if entry.file_type()?.is_dir() {
             out.extend(list(root, &path)?);
-        } else {
+        } else if entry.metadata()?.mode() & 0o7777 != MOUNT_POINT {
             out.push(path);
         }
     }
@@ -138,5 +202,28 @@ mod tests {
         assert!(!root.join(version).exists(), "the old version is removed");
         assert!(write(&root, &Files::new(), None, "one").unwrap(), "an optional source that vanished");
         assert!(root.join("a").symlink_metadata().is_err());
+    }
+
+    #[test]
+    fn mount_points_outlive_versions_and_hide_no_file() {
+        let directory = tempfile::tempdir().unwrap();
+        let root = directory.path().join("v");
+        let version = |text| files(&[("a", text, 0o644), ("d/e/b", text, 0o644)]);
+        write(&root, &version("1"), None, "one").unwrap();
+        let points = [("x/y", true), ("d/e/more", true), ("d/file", false), ("a", false)];
+        for (below, is_directory) in points {
+            make_mount_point(&root, Path::new(below), is_directory).unwrap();
+        }
+        let inodes = || points.map(|(below, _)| root.join(below).metadata().map(|meta| (meta.ino(), meta.is_dir())).unwrap());
+        let read = || ["a", "d/e/b"].map(|path| fs::read_to_string(root.join(path)).unwrap_or_default());
+        let before = inodes();
+        assert_eq!(before.map(|(_, is_directory)| is_directory), points.map(|(_, is_directory)| is_directory));
+        assert_eq!(read(), ["1", "1"]);
+        make_mount_point(&root.join(sub_path(&root, "d")), Path::new("in-sub-path"), false).unwrap();
+        assert!(!write(&root, &version("1"), None, "one").unwrap(), "a mount point is no change");
+        for (set, shown) in [(version("2"), "2"), (Files::new(), ""), (version("3"), "3")] {
+            assert!(write(&root, &set, None, "one").unwrap());
+            assert_eq!((inodes(), read()), (before, [shown; 2].map(str::to_owned)));
+        }
     }
 }

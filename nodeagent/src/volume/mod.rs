@@ -21,6 +21,7 @@ pub mod directories;
 pub mod host;
 pub mod keeper;
 pub mod mount;
+mod nested;
 pub mod ownership;
 pub mod propagation;
 pub mod storage;

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::{
-    HostPathVolumeSource, KeyToPath, Pod, ProjectedVolumeSource, Volume, VolumeMount, VolumeProjection,
+    Container, HostPathVolumeSource, KeyToPath, Pod, ProjectedVolumeSource, Volume, VolumeMount, VolumeProjection,
 };
 use parking_lot::Mutex;
 
@@ -16,7 +16,7 @@ use super::content::{self, Files};
 use super::csi::mount::Source;
 use super::host::{host_path, machine_root, on_host};
 use super::storage::Storage;
-use super::{Layout, atomic, propagation, subpath};
+use super::{Layout, atomic, nested, propagation, subpath};
 use crate::api::{ApiFailure, PodApi, Token};
 use crate::clock;
 use crate::env::fields::Surroundings;
@@ -52,6 +52,8 @@ pub struct PodVolumes {
     pub(super) hollow: bool,
     places: Mutex<BTreeMap<String, Place>>,
     tokens: Mutex<BTreeMap<String, (Token, Timestamp)>>,
+    /// Held while files or mount points are written into a projected volume.
+    writing: Arc<Mutex<()>>,
 }
 
 /// Which volume could not be mounted, and why.
@@ -66,7 +68,7 @@ pub struct MountFailure {
 impl PodVolumes {
     /// None mounted yet.
     pub fn new(layout: Layout, storage: Arc<Storage>, api: Arc<dyn PodApi>, hollow: bool) -> Self {
-        Self { layout, storage, api, hollow, places: Mutex::default(), tokens: Mutex::default() }
+        Self { layout, storage, api, hollow, places: Mutex::default(), tokens: Mutex::default(), writing: Arc::default() }
     }
 
     /// Mounts everything, or says what could not be. May be repeated: content is brought up to date.
@@ -145,10 +147,32 @@ impl PodVolumes {
             content::for_group(&mut files);
         }
         let stamp = clock::now().strftime("%Y_%m_%d_%H_%M_%S").to_string();
-        let target = directory.clone();
-        self.disk(move || atomic::write(&target, &files, group, &stamp).map(|_| ()).map_err(|error| error.to_string()))
-            .await?;
+        let (target, writing) = (directory.clone(), self.writing.clone());
+        self.disk(move || {
+            let _writing = writing.lock();
+            atomic::write(&target, &files, group, &stamp).map(|_| ()).map_err(|error| error.to_string())
+        })
+        .await?;
         Ok(ours(true))
+    }
+
+    /// Creates the mount points that a container needs in projected volumes. `mounts` begin with its `volumeMounts`, in order.
+    pub async fn make_mount_points(&self, pod: &Pod, container: &Container, mounts: &[Mount]) -> Result<(), String> {
+        for nested::MountPoint { outer, below, inner } in nested::mount_points(mounts) {
+            let Some(name) = container.volume_mounts.iter().flatten().nth(outer).map(|mount| mount.name.clone()) else { continue };
+            let (MountSource::Host(directory) | MountSource::Propagated(directory, _)) = mounts[outer].source.clone() else { continue };
+            if !is_projected_by_name(pod, &name) {
+                continue;
+            }
+            let (source, writing) = (inner.map(|inner| mounts[inner].source.clone()), self.writing.clone());
+            self.disk(move || {
+                let _writing = writing.lock();
+                atomic::make_mount_point(&directory, &below, source.as_ref().is_some_and(nested::is_directory))
+                    .map_err(|error| format!("cannot create the mount point {} in volume \"{name}\": {error}", below.display()))
+            })
+            .await?;
+        }
+        Ok(())
     }
 
     /// Runs disk work beside the async threads.
@@ -273,7 +297,7 @@ impl PodVolumes {
 
     /// A container's mount of a volume. `expand` resolves `subPathExpr`. An `Err` is the message of
     /// CreateContainerConfigError.
-    pub fn resolve(&self, mount: &VolumeMount, expand: impl Fn(&str) -> Result<String, String>) -> Result<Mount, String> {
+    pub fn resolve(&self, pod: &Pod, mount: &VolumeMount, expand: impl Fn(&str) -> Result<String, String>) -> Result<Mount, String> {
         let place = self.places.lock().get(&mount.name).cloned();
         let place = place.ok_or_else(|| format!("volume \"{}\" is not mounted", mount.name))?;
         let below = match (&mount.sub_path_expr, &mount.sub_path) {
@@ -301,7 +325,8 @@ impl PodVolumes {
             )),
             Place::Image => Err(format!("volume \"{}\": the files of its image are not here", mount.name)),
             Place::Host { path, read_only } => {
-                let source = if below.is_empty() || self.hollow { path } else { self.below(&path, &below, &mount.name)? };
+                let is_projected = is_projected_by_name(pod, &mount.name);
+                let source = if below.is_empty() || self.hollow { path } else { self.below(&path, &below, &mount.name, is_projected)? };
                 let source = match mount.mount_propagation.as_deref() {
                     Some("Bidirectional") => {
                         self.storage.share(&source);
@@ -329,10 +354,10 @@ impl PodVolumes {
         read.map_err(|error| error.to_string())?.map_err(|error| error.to_string())
     }
 
-    fn below(&self, root: &Path, below: &str, name: &str) -> Result<PathBuf, String> {
+    fn below(&self, root: &Path, below: &str, name: &str, is_projected: bool) -> Result<PathBuf, String> {
         let ours = root.starts_with(self.layout.pods()) || self.storage.directories.owns(root);
         let from = if ours { root.to_owned() } else { on_host(root) };
-        subpath::resolve(&from, below)
+        subpath::resolve(&from, &if is_projected { atomic::sub_path(&from, below) } else { below.to_owned() })
             .map(|path| path.strip_prefix(machine_root()).map(|path| Path::new("/").join(path)).unwrap_or(path))
             .map_err(|error| format!("failed to prepare subPath for volumeMount \"{name}\": {error}"))
     }
@@ -356,6 +381,10 @@ impl PodVolumes {
 
 fn is_projected(volume: &Volume) -> bool {
     volume.config_map.is_some() || volume.secret.is_some() || volume.downward_api.is_some() || volume.projected.is_some()
+}
+
+fn is_projected_by_name(pod: &Pod, name: &str) -> bool {
+    view::spec(pod).volumes.iter().flatten().any(|volume| volume.name == name && is_projected(volume))
 }
 
 pub(super) fn fs_group(pod: &Pod) -> Option<u32> {

@@ -126,3 +126,46 @@ fn limits_are_cgroups() {
     let uid = pod["metadata"]["uid"].as_str().expect("a UID");
     assert!(said.out.starts_with("67108864 25000/100000 /") && said.out.contains(uid), "{}", said.out);
 }
+
+#[test]
+fn removed_containers_run_again_only_if_the_restart_policy_says_so() {
+    let cluster = Cluster::under_test();
+    let namespace = cluster.namespace("removed");
+    let ns = namespace.name.as_str();
+    for (name, restart) in [("once", "Never"), ("again", "Always")] {
+        cluster.kubectl_with_input(&["apply", "-n", ns], &pod(name, restart, "sleep 1000"));
+        let running = cluster.wait_phase(ns, name, "Running");
+        let node = cluster.container(running["spec"]["nodeName"].as_str().expect("a node"));
+        // Paused, the agent sees no exit code, as after `balsa down`.
+        assert!(docker(&["pause", &node]).success);
+        for container in cluster.pod_containers(running["metadata"]["uid"].as_str().expect("a UID")) {
+            docker(&["rm", "--force", &container]);
+        }
+        assert!(docker(&["unpause", &node]).success);
+    }
+    let once = &cluster.wait_phase(ns, "once", "Failed")["status"]["containerStatuses"][0];
+    assert!(once["restartCount"] == 0 && once["state"]["terminated"]["reason"] == "ContainerStatusUnknown", "{once}");
+    wait_for("the restart", Duration::from_secs(90), || {
+        let again = &cluster.get(&["pod", "again", "-n", ns])?["status"]["containerStatuses"][0];
+        let is_back = again["ready"] == true && again["restartCount"] == 1 && again["lastState"]["terminated"]["exitCode"] == 137;
+        if is_back { Ok(()) } else { Err(again.to_string()) }
+    });
+}
+
+#[test]
+fn the_engine_knows_how_to_stop_a_container() {
+    let cluster = Cluster::under_test();
+    let namespace = cluster.namespace("stopping");
+    let ns = namespace.name.as_str();
+    let manifest = "{apiVersion: v1, kind: Pod, metadata: {name: p}, spec: {terminationGracePeriodSeconds: 3, os: {name: linux}, \
+        initContainers: [{name: side, restartPolicy: Always, image: 'balsa/busybox:1', command: [sleep, '1000']}], \
+        containers: [{name: c, image: 'balsa/busybox:1', command: [sleep, '1000'], lifecycle: {stopSignal: SIGUSR1}}]}}";
+    cluster.kubectl_with_input(&["apply", "-n", ns], manifest);
+    let pod = cluster.wait_phase(ns, "p", "Running");
+    let shown = ["containerStatuses", "initContainerStatuses"].map(|list| {
+        let id = pod["status"][list][0]["containerID"].as_str().expect("an ID").trim_start_matches("docker://");
+        let config: serde_json::Value = serde_json::from_str(&docker(&["inspect", "--format", "{{json .Config}}", id]).out).expect("JSON");
+        format!("{} {} {}", config["StopSignal"], config["StopTimeout"], config["Labels"]["balsa.sidecar"])
+    });
+    assert_eq!(shown, [r#""SIGUSR1" 3 null"#, r#"null 3 "true""#]);
+}

@@ -172,3 +172,39 @@ fn a_stateful_set_keeps_its_volumes_over_a_nodes_death() {
         if table.contains("NotReady") { Err(table) } else { Ok(()) }
     });
 }
+
+#[test]
+fn volumes_are_mounted_below_config_maps_and_secrets_and_stay_there_when_these_change() {
+    let cluster = Cluster::under_test();
+    let namespace = cluster.namespace("nested-mounts");
+    let ns = namespace.name.as_str();
+    cluster.kubectl_ok(&["create", "configmap", "cm", "--from-literal=a=old", "--from-literal=b=covered", "-n", ns]);
+    cluster.kubectl_ok(&["create", "secret", "generic", "s", "--from-literal=key=secret", "-n", ns]);
+    apply(
+        &cluster,
+        ns,
+        "{apiVersion: v1, kind: Pod, metadata: {name: nested}, spec: {restartPolicy: Never, terminationGracePeriodSeconds: 0, \
+         volumes: [{name: cm, configMap: {name: cm}}, {name: s, secret: {secretName: s}}, {name: scratch, emptyDir: {}}, \
+           {name: all, projected: {sources: [{configMap: {name: cm, items: [{key: a, path: conf.d/a}]}}]}}, \
+           {name: own, downwardAPI: {items: [{path: name, fieldRef: {fieldPath: metadata.name}}]}}], \
+         initContainers: [{name: i, image: 'balsa/busybox:1', command: [sh, -c, 'echo -n written > /own/x/y/note'], \
+           volumeMounts: [{name: own, mountPath: /own}, {name: scratch, mountPath: /own/x/y}]}], \
+         containers: [{name: c, image: 'balsa/busybox:1', command: [sleep, '1000'], volumeMounts: [ \
+           {name: cm, mountPath: /conf}, {name: all, mountPath: /conf/all}, {name: scratch, mountPath: /conf/all/conf.d/more}, \
+           {name: s, mountPath: /conf/key, subPath: key}, {name: s, mountPath: /conf/b, subPath: key}, \
+           {name: s, mountPath: /var/run/secrets}]}]}}",
+    );
+    cluster.wait_phase(ns, "nested", "Running");
+    let script = "cd /conf; for file in a all/conf.d/a all/conf.d/more/note key b /var/run/secrets/key \
+                  /var/run/secrets/kubernetes.io/serviceaccount/namespace; do echo $(cat $file); done";
+    let read = || cluster.kubectl_ok(&["exec", "nested", "-n", ns, "--", "sh", "-c", script]);
+    let mounted = format!("written\nsecret\nsecret\nsecret\n{ns}\n");
+    assert_eq!(read(), format!("old\nold\n{mounted}"));
+    cluster.kubectl_ok(&["patch", "configmap", "cm", "-p", r#"{"data": {"a": "new"}}"#, "-n", ns]);
+    // A change of the pod's annotations refreshes its volumes at once.
+    cluster.kubectl_ok(&["annotate", "pod", "nested", "refresh=now", "-n", ns]);
+    wait_for("the update", Duration::from_secs(120), || {
+        let files = read();
+        if files == format!("new\nnew\n{mounted}") { Ok(()) } else { Err(files) }
+    });
+}
