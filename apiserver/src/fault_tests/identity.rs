@@ -1,7 +1,6 @@
 //! Endpoints that lead to another cluster, to a restored backup or to a learner.
 
 use std::net::SocketAddr;
-use std::path::Path;
 use std::time::Duration;
 
 use balsa_proto::etcd::etcdserverpb::cluster_client::ClusterClient;
@@ -68,7 +67,7 @@ async fn revision(member: &Member) -> i64 {
 }
 
 async fn tool(words: &str) {
-    tools::run(Tools::parse_from(format!("balsa-store {words}").split(' '))).await.expect("the tool succeeds");
+    tools::run(Tools::parse_from(format!("balsa-store {words}").split_whitespace())).await.expect("the tool succeeds");
 }
 
 #[tokio::test]
@@ -106,45 +105,68 @@ async fn endpoints_that_disagree_at_the_start_are_not_used() {
     server.until_readyz_has("ok").await;
 }
 
-/// Restores a backup under a running API server, with `later_writes` before it reconnects. Returns why the server exits.
-async fn restore_under_a_server(folder: &Path, token: &str, later_writes: usize) -> String {
-    let original = Member::single(&folder.join("original"), "original").await;
-    let relay = Relay::to(Some(&original)).await;
-    let endpoints = [relay.url.clone()];
-    let mut server = ApiServer::start(&endpoints, TIMEOUTS).await;
-    server.client.must(&create("kept")).await;
-    let (backup, data) = (folder.join("backup"), folder.join("restored"));
-    tool(&format!("backup {} --endpoint {}", backup.display(), original.url)).await;
-    for number in 0..10 {
-        server.client.must(&create(&format!("lost-{number}"))).await;
-    }
-    let seen = server.client.must(&list()).await.revision().expect("a revision");
-    let open_watch = server.client.watch(seen).await;
-    tool(&format!("restore {} --data-dir {} --cluster-token {token}", backup.display(), data.display())).await;
-    let restored = Member::single(&data, token).await;
-    for _ in 0..later_writes {
-        kv(&restored.url).put(PutRequest { key: "k".into(), ..Default::default() }).await.expect("a write");
-    }
-    relay.switch(Some(&restored));
+/// An API server under which the store was restored from a backup with the ConfigMap `kept`.
+struct Restored {
+    server: ApiServer,
+    relay: Relay,
+    /// The newest revision that a client saw before.
+    seen: i64,
+    _member: Member,
+    _folder: tempfile::TempDir,
+}
 
-    assert_eq!(open_watch.await["object"]["code"], 410);
-    let exit = tokio::time::timeout(PATIENCE, &mut server.running).await.expect("the server exits").expect("no panic");
-    let restarted = ApiServer::start(&endpoints, TIMEOUTS).await;
-    assert_eq!(restarted.client.watch(seen).await.await["object"]["code"], 410);
-    let listed = restarted.client.rest_with(&list(), "&resourceVersion=0").await.body;
-    assert_eq!(listed["items"].as_array().into_iter().flatten().map(crate::value::name).collect::<Vec<_>>(), ["kept"]);
-    exit.expect_err("an error").to_string()
+impl Restored {
+    /// `flags`: of `restore`. The store takes `later_writes` before the server reconnects. Returns when an open watch has got 410.
+    async fn new(flags: &str, later_writes: usize) -> Self {
+        let folder = tempfile::tempdir().expect("a folder");
+        let original = Member::single(&folder.path().join("original"), "balsa").await;
+        let relay = Relay::to(Some(&original)).await;
+        let server = ApiServer::start(std::slice::from_ref(&relay.url), TIMEOUTS).await;
+        server.client.must(&create("kept")).await;
+        let (backup, data) = (folder.path().join("backup"), folder.path().join("restored"));
+        tool(&format!("backup {} --endpoint {}", backup.display(), original.url)).await;
+        for number in 0..10 {
+            server.client.must(&create(&format!("lost-{number}"))).await;
+        }
+        let seen = server.client.must(&list()).await.revision().expect("a revision");
+        let open_watch = server.client.watch(seen).await;
+        tool(&format!("restore {} --data-dir {} {flags}", backup.display(), data.display())).await;
+        let member = Member::start(balsa_store::Config::single(data)).await;
+        for _ in 0..later_writes {
+            kv(&member.url).put(PutRequest { key: "k".into(), ..Default::default() }).await.expect("a write");
+        }
+        relay.switch(Some(&member));
+        assert_eq!(open_watch.await["object"]["code"], 410);
+        Self { server, relay, seen, _member: member, _folder: folder }
+    }
+
+    async fn assert_backup_is_served(&self) {
+        assert_eq!(self.server.client.watch(self.seen).await.await["object"]["code"], 410);
+        let listed = self.server.client.rest_with(&list(), "&resourceVersion=0").await.body;
+        assert_eq!(listed["items"].as_array().into_iter().flatten().map(crate::value::name).collect::<Vec<_>>(), ["kept"]);
+        self.server.client.must(&create("lost-0")).await;
+    }
 }
 
 #[tokio::test]
 async fn a_restored_backup_ends_watches_and_the_server() {
-    for (token, later_writes, cause) in
-        [("original", 0, "is at revision"), ("original", 50, "has another history"), ("new", 0, "belongs to store cluster")]
+    for (flags, later_writes, cause) in
+        [("", 0, "is at revision"), ("", 50, "has another history"), ("--cluster-token new", 0, "belongs to store cluster")]
     {
-        let folder = tempfile::tempdir().expect("a folder");
-        let exit = restore_under_a_server(folder.path(), token, later_writes).await;
+        let mut restored = Restored::new(flags, later_writes).await;
+        let exit = tokio::time::timeout(PATIENCE, &mut restored.server.running).await.expect("the server exits");
+        let exit = exit.expect("no panic").expect_err("an error").to_string();
         assert!(exit.contains("restored from a backup") && exit.contains(cause), "{exit}");
+        restored.server = ApiServer::start(std::slice::from_ref(&restored.relay.url), TIMEOUTS).await;
+        restored.assert_backup_is_served().await;
     }
+}
+
+#[tokio::test]
+async fn a_backup_restored_with_a_bumped_revision_is_loaded_by_the_running_server() {
+    let restored = Restored::new("--bump-revision 1000 --mark-compacted", 0).await;
+    restored.assert_backup_is_served().await;
+    assert!(!restored.server.running.is_finished());
 }
 
 #[tokio::test]
