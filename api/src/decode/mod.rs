@@ -6,8 +6,10 @@
 mod json;
 mod lines;
 mod yaml;
+mod yaml_writer;
 
 pub use lines::duplicate_lines;
+pub use yaml_writer::to_yaml;
 
 use serde_json::Value;
 
@@ -64,11 +66,6 @@ pub fn yaml(bytes: &[u8]) -> Result<Decoded, String> {
         return Ok(decoded);
     }
     yaml::decode(bytes)
-}
-
-/// A value as YAML text.
-pub fn to_yaml(value: &Value) -> Option<String> {
-    serde_yaml_ng::to_string(value).ok()
 }
 
 /// Reads JSON, or YAML where the text does not look like JSON.
