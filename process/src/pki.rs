@@ -1,21 +1,32 @@
 //! The cluster's certificates: one CA, one leaf per process.
 //!
 //! Leaves name their holder by user and groups (for the server) and by host names (for clients); identities are names,
-//! and addresses appear only for loopback.
+//! and addresses appear only for loopback. A certificate that is due for renewal is replaced whenever it is asked for; the CA
+//! keeps its key, so that what it has signed stays valid.
 
 use std::fs;
 use std::io::Write as _;
 use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 
+use jiff::{SignedDuration, Timestamp};
 use rcgen::{
     BasicConstraints, CertificateParams, DnType, ExtendedKeyUsagePurpose, IsCa, Issuer, KeyPair, KeyUsagePurpose,
-    date_time_ymd,
+    PublicKeyData as _, date_time_ymd,
 };
 use thiserror::Error;
+use x509_parser::oid_registry::OID_X509_EXT_AUTHORITY_KEY_IDENTIFIER;
+use x509_parser::prelude::X509Certificate;
 
 use crate::identity::Actor;
 use crate::tls::TlsFiles;
+
+/// The common name of every cluster's CA.
+const AUTHORITY: &str = "balsa-ca";
+/// How many years a new certificate is valid.
+const YEARS: i32 = 20;
+/// A certificate is renewed this long before it expires.
+const RENEWAL: SignedDuration = SignedDuration::from_hours(365 * 24);
 
 /// What went wrong while making or reading certificates. Never contains key material.
 #[derive(Debug, Error)]
@@ -48,6 +59,8 @@ pub enum PkiError {
 pub struct Authority {
     certificate_pem: String,
     issuer: Issuer<'static, KeyPair>,
+    /// When it was opened.
+    now: Timestamp,
 }
 
 impl std::fmt::Debug for Authority {
@@ -69,33 +82,65 @@ fn file_error(path: &Path) -> impl FnOnce(std::io::Error) -> PkiError {
 /// Writes `content` so that only the owner may read it. The file appears whole or not at all, beside its old content
 /// until then; an older file of other rights is replaced, not written into.
 pub fn write_private(path: &Path, content: &str) -> Result<(), PkiError> {
+    replace_file(path, content, 0o600)
+}
+
+/// [`write_private`] with any permissions.
+pub fn replace_file(path: &Path, content: &str, mode: u32) -> Result<(), PkiError> {
     let mut name = path.as_os_str().to_owned();
     name.push(".partial");
     let partial = Path::new(&name);
     fs::remove_file(partial).ok();
     let mut file =
-        fs::OpenOptions::new().write(true).create_new(true).mode(0o600).open(partial).map_err(file_error(partial))?;
+        fs::OpenOptions::new().write(true).create_new(true).mode(mode).open(partial).map_err(file_error(partial))?;
     file.write_all(content.as_bytes()).map_err(file_error(partial))?;
+    file.sync_data().map_err(file_error(partial))?;
     drop(file);
     fs::rename(partial, path).map_err(file_error(path))
+}
+
+/// Reads something from the first certificate of a PEM text.
+fn inspect<T>(pem: &[u8], read: impl FnOnce(&X509Certificate<'_>) -> T) -> Option<T> {
+    let (_, block) = x509_parser::pem::parse_x509_pem(pem).ok()?;
+    Some(read(&block.parse_x509().ok()?))
+}
+
+/// Whether the CA of a Balsa cluster, any one, has issued this certificate.
+pub fn is_issued_by_balsa(pem: &[u8]) -> bool {
+    inspect(pem, |found| found.issuer().iter_common_name().any(|name| name.as_str() == Ok(AUTHORITY))).unwrap_or(false)
+}
+
+/// Whether a certificate has expired at `now`, or soon will.
+pub fn is_due_for_renewal(pem: &[u8], now: Timestamp) -> bool {
+    crate::signing::not_after(pem).is_some_and(|end| end.duration_since(now) < RENEWAL)
 }
 
 impl Authority {
     /// The authority kept in `dir` as `ca.crt` and `ca.key`; made there if it is absent.
     pub fn open_or_create(dir: &Path) -> Result<Self, PkiError> {
+        Self::open_at(dir, Timestamp::now())
+    }
+
+    fn open_at(dir: &Path, now: Timestamp) -> Result<Self, PkiError> {
         let (certificate_path, key_path) = (dir.join("ca.crt"), dir.join("ca.key"));
+        let sign = |key: &KeyPair| {
+            let certificate = authority_params(now).self_signed(key).map_err(certificate_error("the CA"))?;
+            replace_file(&certificate_path, &certificate.pem(), 0o644)
+        };
         if !key_path.exists() {
             fs::create_dir_all(dir).map_err(file_error(dir))?;
             let key = KeyPair::generate().map_err(certificate_error("the CA"))?;
-            let certificate = authority_params().self_signed(&key).map_err(certificate_error("the CA"))?;
-            fs::write(&certificate_path, certificate.pem()).map_err(file_error(&certificate_path))?;
+            sign(&key)?;
             write_private(&key_path, &key.serialize_pem())?;
         }
-        let certificate_pem = fs::read_to_string(&certificate_path).map_err(file_error(&certificate_path))?;
         let key_pem = fs::read_to_string(&key_path).map_err(file_error(&key_path))?;
         let key = KeyPair::from_pem(&key_pem).map_err(certificate_error("the CA"))?;
+        if fs::read(&certificate_path).is_ok_and(|pem| is_issued_by_balsa(&pem) && is_due_for_renewal(&pem, now)) {
+            sign(&key)?;
+        }
+        let certificate_pem = fs::read_to_string(&certificate_path).map_err(file_error(&certificate_path))?;
         let issuer = Issuer::from_ca_cert_pem(&certificate_pem, key).map_err(certificate_error("the CA"))?;
-        Ok(Self { certificate_pem, issuer })
+        Ok(Self { certificate_pem, issuer, now })
     }
 
     /// The CA's certificate, PEM.
@@ -117,30 +162,45 @@ impl Authority {
         if let Some(group) = actor.groups.first() {
             params.distinguished_name.push(DnType::OrganizationName, group.clone());
         }
-        params.not_before = date_time_ymd(2024, 1, 1);
-        params.not_after = date_time_ymd(2044, 1, 1);
+        set_validity(&mut params, self.now);
+        // RFC 5280, 4.2.1.1: strict verifiers, such as Python's since 3.13, require it.
+        params.use_authority_key_identifier_extension = true;
+        params.is_ca = IsCa::ExplicitNoCa;
         params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
         params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ClientAuth, ExtendedKeyUsagePurpose::ServerAuth];
         let certificate = params.signed_by(&key, &self.issuer).map_err(error())?;
         Ok((certificate.pem(), key.serialize_pem()))
     }
 
-    /// Issues a leaf into `dir/NAME.crt` and `dir/NAME.key` unless both are there, and says where they are.
+    /// Issues a leaf into `dir/NAME.crt` and `dir/NAME.key` unless a current one is there, and says where they are.
     /// `localhost` and the loopback addresses are always among its hosts.
     pub fn issue_files(&self, dir: &Path, name: &str, actor: &Actor, hosts: &[String]) -> Result<TlsFiles, PkiError> {
         let files =
             TlsFiles { ca: dir.join("ca.crt"), cert: dir.join(format!("{name}.crt")), key: dir.join(format!("{name}.key")) };
-        if !(files.cert.exists() && files.key.exists()) {
+        if !self.is_current(&files) {
             let mut all = hosts.to_vec();
             all.extend(["localhost", "127.0.0.1", "::1"].map(str::to_owned));
             let (certificate, key) = self.issue(actor, &all)?;
             write_private(&files.key, &key)?;
-            fs::write(&files.cert, certificate).map_err(file_error(&files.cert))?;
+            replace_file(&files.cert, &certificate, 0o644)?;
         }
-        if !files.ca.exists() {
-            fs::write(&files.ca, &self.certificate_pem).map_err(file_error(&files.ca))?;
+        if fs::read_to_string(&files.ca).ok().is_none_or(|there| there != self.certificate_pem) {
+            replace_file(&files.ca, &self.certificate_pem, 0o644)?;
         }
         Ok(files)
+    }
+
+    /// Whether a leaf is of this authority and of its key file, passes strict verification, and is not due for renewal.
+    fn is_current(&self, files: &TlsFiles) -> bool {
+        let (Ok(pem), Ok(key)) = (fs::read(&files.cert), fs::read_to_string(&files.key)) else { return false };
+        let Ok(key) = KeyPair::from_pem(&key) else { return false };
+        let fits = |leaf: &X509Certificate<'_>| {
+            let signed = inspect(self.certificate_pem.as_bytes(), |ca| leaf.verify_signature(Some(ca.public_key())).is_ok());
+            signed == Some(true)
+                && leaf.public_key().subject_public_key.data.as_ref() == key.der_bytes()
+                && leaf.extensions().iter().any(|extension| extension.oid == OID_X509_EXT_AUTHORITY_KEY_IDENTIFIER)
+        };
+        inspect(&pem, fits) == Some(true) && !is_due_for_renewal(&pem, self.now)
     }
 }
 
@@ -150,12 +210,17 @@ pub fn signing_key_pem() -> Result<String, PkiError> {
     Ok(key.serialize_pem())
 }
 
-fn authority_params() -> CertificateParams {
+/// From a fixed day in the past, so that a clock that is behind does no harm.
+fn set_validity(params: &mut CertificateParams, now: Timestamp) {
+    params.not_before = date_time_ymd(2024, 1, 1);
+    params.not_after = date_time_ymd(i32::from(now.to_zoned(jiff::tz::TimeZone::UTC).year()).max(2024) + YEARS, 1, 1);
+}
+
+fn authority_params(now: Timestamp) -> CertificateParams {
     let mut params = CertificateParams::default();
     params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
-    params.distinguished_name.push(DnType::CommonName, "balsa-ca");
-    params.not_before = date_time_ymd(2024, 1, 1);
-    params.not_after = date_time_ymd(2044, 1, 1);
+    params.distinguished_name.push(DnType::CommonName, AUTHORITY);
+    set_validity(&mut params, now);
     params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign, KeyUsagePurpose::DigitalSignature];
     params
 }
@@ -172,6 +237,46 @@ mod tests {
         let files = authority.issue_files(dir.path(), "n1", &actor, &["n1".into()]).unwrap();
         let identity = files.load().unwrap();
         assert_eq!(Actor::from_certificate(identity.certificate()).unwrap(), actor);
+    }
+
+    #[test]
+    fn a_leaf_is_kept_unless_it_is_unfit() {
+        let (dir, other) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+        let authority = Authority::open_or_create(dir.path()).unwrap();
+        let actor = Actor { user: "u".into(), groups: vec![] };
+        let files = authority.issue_files(dir.path(), "u", &actor, &[]).unwrap();
+        let key = KeyPair::generate().unwrap();
+        let without_key_identifier = (CertificateParams::default().signed_by(&key, &authority.issuer).unwrap().pem(), key.serialize_pem());
+        let (good, good_key) = authority.issue(&actor, &[]).unwrap();
+        for (case, (certificate, key), kept) in [
+            ("good", (good.clone(), good_key.clone()), true),
+            ("no authority key identifier", without_key_identifier, false),
+            ("another key", (good, key.serialize_pem()), false),
+            ("another CA", Authority::open_or_create(other.path()).unwrap().issue(&actor, &[]).unwrap(), false),
+            ("empty", (String::new(), good_key), false),
+        ] {
+            fs::write(&files.cert, &certificate).unwrap();
+            fs::write(&files.key, key).unwrap();
+            authority.issue_files(dir.path(), "u", &actor, &[]).unwrap();
+            assert_eq!(fs::read_to_string(&files.cert).unwrap() == certificate, kept, "{case}");
+            assert!(authority.is_current(&files), "{case}");
+        }
+    }
+
+    #[test]
+    fn certificates_are_renewed_before_they_expire() {
+        let dir = tempfile::tempdir().unwrap();
+        let actor = Actor { user: "u".into(), groups: vec![] };
+        let ends = |now: &str| {
+            let authority = Authority::open_at(dir.path(), now.parse().unwrap()).unwrap();
+            let files = authority.issue_files(dir.path(), "u", &actor, &[]).unwrap();
+            [files.ca, files.cert].map(|path| crate::signing::not_after(&fs::read(path).unwrap()).unwrap().to_string())
+        };
+        assert_eq!(ends("2026-06-01T00:00:00Z"), ["2046-01-01T00:00:00Z"; 2]);
+        let key = fs::read(dir.path().join("ca.key")).unwrap();
+        assert_eq!(ends("2044-06-01T00:00:00Z"), ["2046-01-01T00:00:00Z"; 2]);
+        assert_eq!(ends("2045-06-01T00:00:00Z"), ["2065-01-01T00:00:00Z"; 2]);
+        assert_eq!(fs::read(dir.path().join("ca.key")).unwrap(), key);
     }
 
     #[test]
