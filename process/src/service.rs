@@ -50,6 +50,15 @@ where
     until_signal_with_workers(memory::default_workers(), run)
 }
 
+/// Raises the soft limit to the hard one, as Go's runtime does: shells and Docker Engine 29 start a process with 1024.
+fn raise_open_file_limit() {
+    use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
+    let Rlimit { maximum, .. } = getrlimit(Resource::Nofile);
+    if let Err(error) = setrlimit(Resource::Nofile, Rlimit { current: maximum, maximum }) {
+        tracing::warn!(%error, "cannot raise the limit of open files");
+    }
+}
+
 /// [`until_signal`] on `workers` threads, unless `TOKIO_WORKER_THREADS` is set.
 ///
 /// # Errors
@@ -58,6 +67,7 @@ pub fn until_signal_with_workers<F>(workers: usize, run: impl FnOnce(Cancellatio
 where
     F: Future<Output = anyhow::Result<()>>,
 {
+    raise_open_file_limit();
     memory::Profile::Small.tune_allocators();
     let mut builder = tokio::runtime::Builder::new_multi_thread();
     if std::env::var_os("TOKIO_WORKER_THREADS").is_none() {
