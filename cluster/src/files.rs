@@ -1,0 +1,62 @@
+//! Small file operations that the cluster's folder, the index and the kubeconfig share.
+
+use std::fs;
+use std::io::{ErrorKind, Result};
+use std::os::unix::fs::{MetadataExt as _, lchown};
+use std::path::{Component, Path, PathBuf};
+
+/// An absolute path without links, `.` and `..`. Its end need not exist.
+pub fn resolve(path: &Path) -> PathBuf {
+    let mut resolved = PathBuf::new();
+    for part in path.components() {
+        if part == Component::ParentDir {
+            resolved.pop();
+        } else {
+            resolved.push(part);
+            resolved = fs::canonicalize(&resolved).unwrap_or(resolved);
+        }
+    }
+    resolved
+}
+
+/// The names in a folder, sorted; none if it does not exist.
+pub fn names(folder: &Path) -> Result<Vec<String>> {
+    let entries = match fs::read_dir(folder) {
+        Err(error) if matches!(error.kind(), ErrorKind::NotFound | ErrorKind::NotADirectory) => return Ok(Vec::new()),
+        other => other?,
+    };
+    let mut names = entries.map(|entry| Ok(entry?.file_name().to_string_lossy().into_owned())).collect::<Result<Vec<_>>>()?;
+    names.sort();
+    Ok(names)
+}
+
+/// Gives a new file to the owner of its folder, so that `sudo -E` leaves nothing of root's in a user's home. Only root can.
+pub fn own_like_folder(path: &Path) {
+    if let Some(folder) = path.parent().and_then(|folder| fs::metadata(folder).ok()) {
+        lchown(path, Some(folder.uid()), Some(folder.gid())).ok();
+    }
+}
+
+/// Makes a folder and those above it, each owned like the one that holds it.
+pub fn create_folder(folder: &Path) -> Result<()> {
+    let missing: Vec<&Path> = folder.ancestors().take_while(|above| !above.exists()).collect();
+    fs::create_dir_all(folder)?;
+    missing.into_iter().rev().for_each(own_like_folder);
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_folder_has_one_path_however_it_is_spelled() {
+        let temporary = tempfile::tempdir().unwrap();
+        let root = fs::canonicalize(temporary.path()).unwrap();
+        fs::create_dir(root.join("real")).unwrap();
+        std::os::unix::fs::symlink("real", root.join("link")).unwrap();
+        for spelling in ["real/new", "link/new/", "./real/../link/new", "absent/../link/new"] {
+            assert_eq!(resolve(&root.join(spelling)), root.join("real/new"), "{spelling}");
+        }
+    }
+}

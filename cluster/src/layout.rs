@@ -1,0 +1,299 @@
+//! A cluster with every setting decided: its name, its size, its ports, and where its files are.
+
+use std::path::{Path, PathBuf};
+
+use anyhow::{Result, anyhow, bail, ensure};
+
+use crate::settings::{MAX_APISERVERS, MAX_NODES, Settings, parse_stores};
+
+/// The name of a cluster that was given none.
+pub const DEFAULT_NAME: &str = "balsa";
+
+/// [`Settings`] has the meaning of each field.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Layout {
+    pub cluster: String,
+    /// Absolute.
+    pub state: PathBuf,
+    pub nodes: u8,
+    pub stores: u8,
+    pub apiservers: u8,
+    pub api_port: u16,
+    pub store_port: u16,
+    pub node_memory: Vec<String>,
+    pub no_load_balancer: bool,
+    pub no_ingress: bool,
+    pub cni_conf: Option<PathBuf>,
+    pub dual_stack: bool,
+    pub no_observer: bool,
+    pub keep_secrets: bool,
+    pub otlp_endpoint: Option<String>,
+    pub etcd: Option<PathBuf>,
+}
+
+impl Default for Layout {
+    fn default() -> Self {
+        Self::new(Settings::default())
+    }
+}
+
+/// The observer's port in a cluster with its first apiserver at `api_port`.
+pub fn observer_port(api_port: u16) -> u16 {
+    api_port.saturating_add(3818)
+}
+
+/// The number of `store2` or `node3`, given `store` or `node`.
+pub fn number_of(name: &str, role: &str) -> Option<u8> {
+    let digits = name.strip_prefix(role)?;
+    digits.parse::<u8>().ok().filter(|number| *number > 0 && number.to_string() == digits)
+}
+
+/// Refuses names that Docker, Compose or a path could not carry.
+pub fn check_name(name: &str) -> Result<()> {
+    let fits = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '-';
+    let is_valid = (1..=40).contains(&name.len()) && name.chars().all(fits) && !name.starts_with('-');
+    ensure!(is_valid, "--cluster {name:?}: use up to 40 of a-z, 0-9 and -, not starting with -");
+    Ok(())
+}
+
+impl Layout {
+    /// Defaults take the place of what is left out or empty.
+    pub fn new(settings: Settings) -> Self {
+        let path = |path: Option<PathBuf>| path.filter(|path| path != Path::new(""));
+        Self {
+            cluster: settings.cluster.unwrap_or_else(|| DEFAULT_NAME.to_owned()),
+            state: settings.state.unwrap_or_default(),
+            nodes: settings.nodes.unwrap_or(3),
+            stores: settings.stores.unwrap_or(3),
+            apiservers: settings.apiservers.unwrap_or(2),
+            api_port: settings.api_port.unwrap_or(6443),
+            store_port: settings.store_port.unwrap_or(2379),
+            node_memory: settings.node_memory.into_iter().flatten().filter(|word| !word.is_empty()).collect(),
+            no_load_balancer: settings.no_load_balancer.unwrap_or_default(),
+            no_ingress: settings.no_ingress.unwrap_or_default(),
+            cni_conf: path(settings.cni_conf),
+            dual_stack: settings.dual_stack.unwrap_or_default(),
+            no_observer: settings.no_observer.unwrap_or_default(),
+            keep_secrets: settings.keep_secrets.unwrap_or_default(),
+            otlp_endpoint: settings.otlp_endpoint.filter(|url| !url.is_empty()),
+            etcd: path(settings.etcd),
+        }
+    }
+
+    /// The settings that give this layout.
+    pub fn settings(&self) -> Settings {
+        Settings {
+            cluster: Some(self.cluster.clone()),
+            state: Some(self.state.clone()),
+            nodes: Some(self.nodes),
+            stores: Some(self.stores),
+            apiservers: Some(self.apiservers),
+            api_port: Some(self.api_port),
+            store_port: Some(self.store_port),
+            node_memory: Some(self.node_memory.clone()),
+            no_load_balancer: Some(self.no_load_balancer),
+            no_ingress: Some(self.no_ingress),
+            cni_conf: self.cni_conf.clone(),
+            dual_stack: Some(self.dual_stack),
+            no_observer: Some(self.no_observer),
+            keep_secrets: Some(self.keep_secrets),
+            otlp_endpoint: self.otlp_endpoint.clone(),
+            etcd: self.etcd.clone(),
+        }
+    }
+
+    /// `balsa VERB` for this cluster, as a hint.
+    pub fn hint(&self, verb: &str) -> String {
+        let flag = if self.cluster == DEFAULT_NAME { String::new() } else { format!(" --cluster {}", self.cluster) };
+        format!("{} {verb}{flag}", crate::command())
+    }
+
+    /// The same with the folder, which is needed where several clusters have the name.
+    pub fn exact_hint(&self, verb: &str) -> String {
+        format!("{} --state {}", self.hint(verb), crate::shell_word(&self.state.to_string_lossy()))
+    }
+
+    /// The kubeconfig that reaches this cluster and nothing else.
+    pub fn kubeconfig(&self) -> PathBuf {
+        self.state.join("kubeconfig")
+    }
+
+    /// Addresses of pods; each node gets a /24 and a /64.
+    pub fn cluster_cidr(&self) -> &'static str {
+        if self.dual_stack { "10.244.0.0/16,fd00:10:244::/56" } else { "10.244.0.0/16" }
+    }
+
+    /// Addresses of Services.
+    pub fn service_cidr(&self) -> &'static str {
+        if self.dual_stack { "10.96.0.0/16,fd00:10:96::/112" } else { "10.96.0.0/16" }
+    }
+
+    /// `store1`, `store2`, …
+    pub fn store_names(&self) -> Vec<String> {
+        (1..=self.stores).map(|number| format!("store{number}")).collect()
+    }
+
+    /// `apiserver1`, …
+    pub fn apiserver_names(&self) -> Vec<String> {
+        (1..=self.apiservers).map(|number| format!("apiserver{number}")).collect()
+    }
+
+    /// `node1`, …
+    pub fn node_names(&self) -> Vec<String> {
+        (1..=self.nodes).map(|number| format!("node{number}")).collect()
+    }
+
+    /// What `--node-memory` says of a node: of itself before of all.
+    pub fn memory_of(&self, node: &str) -> Option<&str> {
+        let own = self.node_memory.iter().rev().find_map(|word| word.strip_prefix(node)?.strip_prefix('='));
+        own.or_else(|| self.node_memory.iter().rev().find(|word| !word.contains('=')).map(String::as_str))
+    }
+
+    /// Client port on 127.0.0.1 of the store with this index, from 0: 2379, 22379, 32379, 42379, 52379.
+    pub fn store_port_of(&self, index: usize) -> u16 {
+        let offset = if index == 0 { 0 } else { (index as u16 + 1) * 10_000 };
+        self.store_port.saturating_add(offset)
+    }
+
+    /// Port on 127.0.0.1 of the apiserver with this index, from 0: 6443, 16443, …
+    pub fn api_port_of(&self, index: usize) -> u16 {
+        self.api_port.saturating_add(index as u16 * 10_000)
+    }
+
+    /// Port on 127.0.0.1 where the scheduler with this index, from 0, explains itself: 3817 above an apiserver's, which
+    /// is 10260 and 20260 by default.
+    pub fn scheduler_port_of(&self, index: usize) -> u16 {
+        self.api_port_of(index).saturating_add(3817)
+    }
+
+    /// Port on 127.0.0.1 where the observer shows the past: next to the first scheduler's, 10261 by default.
+    pub fn observer_port(&self) -> u16 {
+        observer_port(self.api_port)
+    }
+
+    /// The name of the container that runs `process`.
+    pub fn container(&self, process: &str) -> String {
+        format!("{}-{process}", self.cluster)
+    }
+
+    /// The ports that follow from `api_port`.
+    pub fn api_ports(&self) -> Vec<u16> {
+        let apiservers = (0..usize::from(self.apiservers)).map(|index| self.api_port_of(index));
+        let observer = (!self.no_observer).then(|| self.observer_port());
+        apiservers.chain([0, 1].map(|index| self.scheduler_port_of(index))).chain(observer).collect()
+    }
+
+    /// The ports that follow from `store_port`.
+    pub fn store_ports(&self) -> Vec<u16> {
+        (0..usize::from(self.stores)).map(|index| self.store_port_of(index)).collect()
+    }
+
+    /// Every port that the cluster has on 127.0.0.1.
+    pub fn ports(&self) -> Vec<u16> {
+        [self.api_ports(), self.store_ports()].concat()
+    }
+
+    /// The names of all its processes, with the holders of the nodes' networks.
+    pub fn services(&self) -> Vec<String> {
+        let pairs = ["scheduler1", "scheduler2", "controllers1", "controllers2"].map(str::to_owned).to_vec();
+        let nodes = self.node_names().into_iter().flat_map(|node| [format!("{node}-net"), node]).collect();
+        let observer = if self.no_observer { Vec::new() } else { vec!["observer".to_owned()] };
+        [self.store_names(), self.apiserver_names(), pairs, observer, nodes].concat()
+    }
+
+    /// Refuses values that cannot work.
+    pub fn check(&self) -> Result<()> {
+        check_name(&self.cluster)?;
+        parse_stores(&self.stores.to_string()).map_err(|problem| anyhow!("--stores {}: {problem}", self.stores))?;
+        ensure!((1..=MAX_NODES).contains(&self.nodes), "--nodes {}: must be 1 to {MAX_NODES}", self.nodes);
+        ensure!(
+            (1..=MAX_APISERVERS).contains(&self.apiservers),
+            "--apiservers {}: must be 1 to {MAX_APISERVERS}",
+            self.apiservers
+        );
+        let mountable = self.state.to_str().is_some_and(|path| !path.contains(|c: char| c == ':' || c.is_control()));
+        ensure!(
+            mountable,
+            "Docker cannot mount {:?}: choose a folder without `:` and control characters with --state",
+            self.state
+        );
+        for word in &self.node_memory {
+            let (node, amount) = word.split_once('=').map_or((None, word.as_str()), |(node, amount)| (Some(node), amount));
+            if let Some(node) = node.filter(|node| !self.node_names().iter().any(|name| name == node)) {
+                bail!("--node-memory {word:?}: there is no {node}");
+            }
+            let digits = amount.trim_end_matches(|c: char| c.is_ascii_alphabetic());
+            let suffix = &amount[digits.len()..];
+            if digits.parse::<u64>().is_err() || !["", "k", "M", "G", "T", "Ki", "Mi", "Gi", "Ti"].contains(&suffix) {
+                bail!("--node-memory {word:?}: {amount:?} is not a memory quantity such as 1Gi");
+            }
+        }
+        if let Some(url) = &self.otlp_endpoint {
+            ensure!(url.chars().all(|c| c.is_ascii_graphic()), "--otlp-endpoint {url:?} is not a URL such as http://HOST:4317");
+            ensure!(!self.no_observer, "--otlp-endpoint needs the observer: add --no-observer=false, or --otlp-endpoint=");
+        }
+        let mut ports = self.ports();
+        ports.sort_unstable();
+        ensure!(ports.first() != Some(&0), "--store-port and --api-port cannot be 0: leave them out to get free ports");
+        ensure!(
+            ports.last() != Some(&u16::MAX),
+            "--store-port or --api-port is too high: the last replica's port would exceed 65535"
+        );
+        if let Some(pair) = ports.windows(2).find(|pair| pair[0] == pair[1]) {
+            bail!("--store-port and --api-port both lead to port {}: change one", pair[0]);
+        }
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use clap::Parser;
+
+    use super::*;
+
+    #[derive(Parser)]
+    struct Line {
+        #[command(flatten)]
+        settings: Settings,
+    }
+
+    fn layout(words: &[&str]) -> Layout {
+        Layout::new(Line::parse_from([&["x"], words].concat()).settings)
+    }
+
+    #[test]
+    fn default_ports_are_those_that_etcd_users_know() {
+        let layout = layout(&[]);
+        assert_eq!([0, 1, 2].map(|index| layout.store_port_of(index)), [2379, 22379, 32379]);
+        assert_eq!([0, 1].map(|index| layout.api_port_of(index)), [6443, 16443]);
+        assert!(layout.check().is_ok());
+    }
+
+    #[test]
+    fn memory_is_for_all_nodes_or_for_one() {
+        let both = layout(&["--node-memory", "1Gi,node2=512Mi"]);
+        assert_eq!((both.memory_of("node1"), both.memory_of("node2")), (Some("1Gi"), Some("512Mi")));
+        assert!(both.check().is_ok());
+        assert_eq!(layout(&["--node-memory", "node2=512Mi"]).memory_of("node1"), None);
+        assert!(layout(&["--node-memory", "node9=1Gi"]).check().is_err());
+        assert!(layout(&["--node-memory", "much"]).check().is_err());
+        assert!(layout(&["--node-memory", "1 Gi"]).check().is_err());
+    }
+
+    #[test]
+    fn odd_names_even_quorums_and_clashing_ports_are_refused() {
+        assert!(layout(&["--cluster", "a b"]).check().is_err());
+        assert!(Line::try_parse_from(["x", "--stores", "2"]).is_err());
+        assert!(Layout { stores: 2, ..Layout::default() }.check().is_err());
+        assert!(layout(&["--store-port", "6443"]).check().is_err());
+    }
+
+    #[test]
+    fn every_choice_can_be_taken_back() {
+        let chosen = layout(&["--no-ingress", "--node-memory", "1Gi", "--cni-conf", "/c", "--otlp-endpoint", "http://h:1"]);
+        let undo = Line::parse_from(["x", "--no-ingress=false", "--node-memory=", "--cni-conf=", "--otlp-endpoint="]).settings;
+        assert_eq!(Layout::new(Settings::default().or(chosen.settings())), chosen);
+        assert_eq!(Layout::new(undo.or(chosen.settings())), Layout::default());
+    }
+}
