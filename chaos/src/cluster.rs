@@ -5,6 +5,8 @@ use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, anyhow, ensure};
+use balsa_cluster::owner::Container;
+pub use balsa_cluster::owner::{PROJECT, SERVICE};
 use balsa_process::https::{Answer, Api};
 use balsa_process::tls::{self, TlsIdentity};
 use balsa_proto::etcd::etcdserverpb::maintenance_client::MaintenanceClient;
@@ -23,10 +25,6 @@ use tonic::transport::Channel;
 
 use crate::target::Role;
 
-/// The label with the cluster's name on its processes' containers.
-pub const PROJECT: &str = "com.docker.compose.project";
-/// The label with the process's name.
-pub const SERVICE: &str = "com.docker.compose.service";
 /// The label with the cluster's name on its pods' containers.
 pub const POD_CLUSTER: &str = "balsa.cluster";
 /// The deadline of one request.
@@ -117,7 +115,7 @@ impl Cluster {
         let docker = docker.negotiate_version().await.context("the Docker Engine does not answer")?;
         let mut cluster =
             Self { site, docker, processes: vec![], stores: vec![], apiservers: vec![], api_port: u16::MAX, observer: None };
-        let mut found = cluster.containers(&[(PROJECT, &cluster.site.name)]).await?;
+        let mut found = cluster.process_containers().await?;
         found.sort_by(|a, b| label(a, SERVICE).cmp(label(b, SERVICE)));
         let id_of = |service: &str| found.iter().find(|container| label(container, SERVICE) == service)?.id.clone();
         for name in found.iter().map(|container| label(container, SERVICE).to_owned()) {
@@ -168,6 +166,18 @@ impl Cluster {
     pub async fn containers(&self, labels: &[(&str, &str)]) -> Result<Vec<ContainerSummary>> {
         let options = ListContainersOptionsBuilder::default().all(true).filters(&label_filter(labels)).build();
         self.docker.list_containers(Some(options)).await.context("the Docker Engine does not list containers")
+    }
+
+    /// The containers of the cluster's processes, without those of a user's Compose project with the same name.
+    pub async fn process_containers(&self) -> Result<Vec<ContainerSummary>> {
+        let is_own = |found: &ContainerSummary| {
+            let name = found.names.iter().flatten().next().map_or("", |name| name.trim_start_matches('/')).to_owned();
+            let labels = found.labels.clone().into_iter().flatten().collect();
+            let container =
+                Container { name, labels, command: found.command.clone().unwrap_or_default(), ..Container::default() };
+            container.cluster() == Some(&self.site.name)
+        };
+        Ok(self.containers(&[]).await?.into_iter().filter(is_own).collect())
     }
 
     /// The labels of the containers and volumes of a namespace's pods.

@@ -23,5 +23,5 @@ mod target;
 mod ticket;
 mod workload;
 
-pub use cluster::{PROJECT, SERVICE, Site};
+pub use cluster::Site;
 pub use report::escaped;

@@ -14,7 +14,7 @@ use k8s_openapi::api::core::v1::{Node, Pod};
 use k8s_openapi::api::policy::v1::PodDisruptionBudget;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 
-use crate::cluster::{Cluster, PROJECT, TIMEOUT, collection, is_running};
+use crate::cluster::{Cluster, TIMEOUT, collection, is_running};
 use crate::target::{Role, leader_lease};
 use crate::workload::pods::{CALLER, DB, UNREADY, WEB, app, is_complete};
 use crate::workload::{self, Workload};
@@ -28,7 +28,7 @@ fn name(metadata: &ObjectMeta) -> &str {
 
 /// What is wrong with the cluster's processes. Leaders must have renewed their Leases after `since`.
 pub async fn cluster_problems(cluster: &Cluster, since: Timestamp) -> Result<Vec<String>> {
-    let containers = cluster.containers(&[(PROJECT, &cluster.site.name)]).await?;
+    let containers = cluster.process_containers().await?;
     let runs = |id: &String| containers.iter().any(|found| found.id.as_ref() == Some(id) && is_running(found));
     let stopped = cluster.processes.iter().filter(|process| !runs(&process.container));
     let mut problems: Vec<String> = stopped.map(|process| format!("{} is not running", process.name)).collect();

@@ -20,8 +20,8 @@ use tonic::transport::{Channel, Endpoint};
 
 use crate::dev::free_ports;
 use crate::http::{self, Api};
-use crate::layout::Layout;
-use crate::{kubeconfig, pki};
+use crate::layout::{Flags, Layout};
+use crate::pki;
 
 /// The largest history that is taken.
 pub const MAX_ANSWER: usize = 256 << 20;
@@ -30,7 +30,7 @@ pub const MAX_ANSWER: usize = 256 << 20;
 #[derive(Args, Debug, Clone)]
 pub struct Options {
     #[command(flatten)]
-    layout: Layout,
+    cluster: Flags,
     /// Time or revision: `-10m` (ago), `14:05`, `2026-12-23T14:05:30`, with or without an offset, or `rev:2207`.
     #[arg(allow_hyphen_values = true)]
     when: String,
@@ -148,7 +148,7 @@ pub struct Past {
 
 /// Shows a moment. Nothing is logged meanwhile.
 pub fn open(layout: &Layout, identity: &TlsIdentity, runtime: &Runtime, when: &str) -> Result<Past> {
-    let pki = layout.state_dir()?.join("pki");
+    let pki = layout.state.join("pki");
     telemetry::init_with("off");
     let moment = runtime.block_on(moment(layout, identity, when))?;
     let ports = free_ports()?;
@@ -195,13 +195,13 @@ async fn run(program: &OsStr, arguments: &[OsString], kubeconfig: &Path) -> Resu
 
 /// Runs a command in the past, or serves it. Ends this process with the command's own code.
 pub fn at(options: &Options) -> Result<()> {
-    options.layout.check()?;
-    let (admin, identity) = pki::admin(&options.layout)?;
+    let layout = &options.cluster.find()?;
+    let (admin, identity) = pki::admin(layout)?;
     let runtime = http::runtime()?;
-    let past = open(&options.layout, &identity, &runtime, &options.when)?;
+    let past = open(layout, &identity, &runtime, &options.when)?;
     let folder = tempfile::Builder::new().prefix("balsa-past-").tempdir()?;
     let config = folder.path().join("kubeconfig");
-    kubeconfig::write_to(&config, &past.layout, &admin)?;
+    balsa_cluster::kubeconfig::write_to(&config, &past.layout, &admin)?;
     let ended = match options.command.split_first() {
         Some((program, arguments)) => runtime.block_on(run(program, arguments, &config)),
         None => {

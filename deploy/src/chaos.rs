@@ -8,7 +8,7 @@ use balsa_chaos::command::{self, ChaosOptions, FaultOptions};
 use clap::{Arg, Args};
 
 use crate::engine::Engine;
-use crate::layout::Layout;
+use crate::layout::{Flags, Layout};
 use crate::{http, pki, story};
 
 /// Flags of `chaos`.
@@ -17,7 +17,7 @@ pub struct Chaos {
     #[command(flatten)]
     options: ChaosOptions,
     #[command(flatten)]
-    layout: Layout,
+    cluster: Flags,
 }
 
 /// Flags of `fault`.
@@ -26,32 +26,32 @@ pub struct Fault {
     #[command(flatten)]
     options: FaultOptions,
     #[command(flatten)]
-    layout: Layout,
+    cluster: Flags,
 }
 
-/// The flags of `up` are accepted after a subcommand too. Only two matter: the engine knows the cluster's size and ports.
+/// The flags of `up` are accepted after a subcommand too. Only those that select the cluster matter: the engine knows the cluster's size and ports.
 pub fn layout_flag(flag: Arg) -> Arg {
-    let is_layout = Layout::augment_args(clap::Command::new("")).get_arguments().any(|known| known.get_id() == flag.get_id());
-    let matters = matches!(flag.get_id().as_str(), "cluster" | "state");
+    let is_layout = Flags::augment_args(clap::Command::new("")).get_arguments().any(|known| known.get_id() == flag.get_id());
+    let matters = matches!(flag.get_id().as_str(), "cluster" | "state" | "config");
     if is_layout { flag.global(true).hide(!matters) } else { flag }
 }
 
-fn site(layout: &Layout) -> Result<Site> {
-    layout.check()?;
+fn site(cluster: &Flags) -> Result<Site> {
+    let layout = &cluster.find()?;
     let (identity, socket) = (pki::admin(layout)?.1, Engine::connect()?.socket);
-    Ok(Site { name: layout.cluster.clone(), state: layout.state_dir()?, identity, socket, program: crate::command().to_owned() })
+    Ok(Site { name: layout.cluster.clone(), state: layout.state.clone(), identity, socket, program: crate::command().to_owned() })
 }
 
 /// An error is not a broken promise, so it does not exit with 1.
-pub fn chaos(Chaos { options, layout }: &Chaos) -> ExitCode {
-    let write_story = |api_port, pod: &str, page: &_| story::write_page(&Layout { api_port, ..layout.clone() }, pod, page);
-    let result = http::runtime().and_then(|runtime| command::chaos(options, &runtime, || site(layout), &write_story));
+pub fn chaos(Chaos { options, cluster }: &Chaos) -> ExitCode {
+    let write_story = |api_port, pod: &str, page: &_| story::write_page(&Layout { api_port, ..cluster.find()? }, pod, page);
+    let result = http::runtime().and_then(|runtime| command::chaos(options, &runtime, || site(cluster), &write_story));
     result.unwrap_or_else(|error| {
         eprintln!("{}: {error:#}", crate::command());
         ExitCode::from(command::UNKNOWN)
     })
 }
 
-pub fn fault(Fault { options, layout }: &Fault) -> Result<()> {
-    http::runtime()?.block_on(command::fault(options, site(layout)?))
+pub fn fault(Fault { options, cluster }: &Fault) -> Result<()> {
+    http::runtime()?.block_on(command::fault(options, site(cluster)?))
 }

@@ -9,7 +9,8 @@ use std::net::TcpListener;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-use anyhow::{Context as _, Result};
+use anyhow::{Context as _, Result, bail};
+use balsa_cluster::folder::Content;
 use balsa_client::{Client, ClientConfig, ListParams};
 use balsa_process::identity::{Actor, names};
 use balsa_process::pki::Authority;
@@ -63,6 +64,11 @@ pub fn dev(options: &Options) -> Result<()> {
     let started = Instant::now();
     let own = std::env::temp_dir().join(format!("balsa-dev-{}", std::process::id()));
     let state = options.state.clone().unwrap_or_else(|| own.clone());
+    match crate::layout::content(&state)? {
+        Content::Empty | Content::Dev => {}
+        Content::Foreign(entry) => bail!("{} is not empty (it has {entry:?}): choose an empty or new folder with --state", state.display()),
+        Content::Cluster(_) | Content::Deleting(_) => bail!("{} holds a cluster of `up`: choose another folder with --state", state.display()),
+    }
     fs::create_dir_all(&state).with_context(|| format!("{}", state.display()))?;
     let result = service::until_signal(|stop| cluster(options, &state, started, stop));
     if options.state.is_none() {

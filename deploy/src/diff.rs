@@ -15,7 +15,7 @@ use clap::Args;
 use serde_json::Value;
 use tonic::transport::Channel;
 
-use crate::layout::Layout;
+use crate::layout::{Flags, Layout};
 use crate::{at, http, pki};
 
 /// Keys of one answer.
@@ -52,7 +52,7 @@ pub struct Options {
     #[arg(long)]
     all: bool,
     #[command(flatten)]
-    layout: Layout,
+    cluster: Flags,
 }
 
 /// A field that is not what it was.
@@ -174,8 +174,7 @@ async fn by(layout: &Layout, identity: &TlsIdentity, place: &Place<'_>, what: &s
     Ok(last.map(|step| format!("  ({})", step.text)).unwrap_or_default())
 }
 
-async fn compared(options: &Options, identity: &TlsIdentity) -> Result<String> {
-    let layout = &options.layout;
+async fn compared(options: &Options, layout: &Layout, identity: &TlsIdentity) -> Result<String> {
     let moments = [at::moment(layout, identity, &options.from).await?, at::moment(layout, identity, &options.to).await?];
     let [from, to] = [moments[0].revision, moments[1].revision];
     anyhow::ensure!(from <= to, "{} is later than {}", options.from, options.to);
@@ -215,8 +214,9 @@ async fn compared(options: &Options, identity: &TlsIdentity) -> Result<String> {
 
 /// Prints the differences.
 pub fn diff(options: &Options) -> Result<()> {
-    let (_, identity) = pki::admin(&options.layout)?;
-    print!("{}", http::runtime()?.block_on(compared(options, &identity))?);
+    let layout = &options.cluster.find()?;
+    let (_, identity) = pki::admin(layout)?;
+    print!("{}", http::runtime()?.block_on(compared(options, layout, &identity))?);
     Ok(())
 }
 

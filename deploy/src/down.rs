@@ -1,86 +1,82 @@
-//! `down`: the processes stop, the pods' containers go; data stays unless it is to be wiped.
+//! `down`: the pods and the processes stop, and their containers go; data stays unless it is to be wiped.
 
-use anyhow::{Result, bail};
+use anyhow::Result;
+use balsa_cluster::index::Index;
+use balsa_cluster::plan::{self, Step};
+use balsa_cluster::{kubeconfig, lock};
 use balsa_start::needs::is_root;
-use bollard::errors::Error as EngineError;
-use bollard::query_parameters::{ListContainersOptionsBuilder, ListVolumesOptionsBuilder, RemoveContainerOptionsBuilder};
 use clap::Args;
-use futures::future::join_all;
 
-use crate::engine::{Engine, by_label};
-use crate::layout::Layout;
-use crate::{cluster, command, kubeconfig, machine};
+use crate::cluster::{pods, present};
+use crate::engine::Engine;
+use crate::layout::{self, Flags};
+use crate::{cluster, command, compose, machine};
 
 /// Flags of `down`.
 #[derive(Args, Debug, Clone)]
 pub struct Options {
     #[command(flatten)]
-    pub layout: Layout,
+    pub cluster: Flags,
     /// Also delete the cluster's data, certificates and kubeconfig.
     #[arg(long)]
     pub wipe: bool,
+    /// Seconds that a pod gets after its stop signal, unless its own grace period is shorter; 0 kills pods at once.
+    #[arg(long, value_name = "SECONDS", default_value_t = pods::GRACE, value_parser = clap::value_parser!(u16).range(..=240))]
+    pub grace: u16,
+}
+
+/// Deletes a cluster of the tests or benchmarks, without waiting for its pods.
+pub fn discard(layout: &layout::Layout) -> Result<()> {
+    down(&Options { cluster: layout.settings().into(), wipe: true, grace: 0 })
 }
 
 /// Takes the cluster down.
 pub fn down(options: &Options) -> Result<()> {
-    let layout = &options.layout;
-    layout.check()?;
+    let settings = options.cluster.settings()?;
     let engine = match Engine::connect() {
         Ok(engine) => Some(engine),
         // Containers and the files that belong to root can only be removed by way of the engine.
         Err(error) if !is_root() => return Err(error),
-        Err(_) => None,
-    };
-    if let Some(engine) = &engine {
-        // First the control plane and the agents: nothing may bring pods back while they are removed.
-        cluster::stop(engine, layout)?;
-        remove_pods(engine, layout)?;
-    }
-    if options.wipe {
-        kubeconfig::remove_from_users(layout)?;
-    }
-    machine::remove_leftovers(engine.as_ref(), layout, options.wipe)?;
-    eprintln!(
-        "Balsa {:?} is down{}",
-        layout.cluster,
-        if options.wipe { " and its data is deleted".to_owned() } else { format!("; `{} up` restarts it with its data", command()) }
-    );
-    Ok(())
-}
-
-/// Pods outlive their agents on purpose; here their containers and volumes end with the cluster.
-fn remove_pods(engine: &Engine, layout: &Layout) -> Result<()> {
-    let filter = by_label("balsa.cluster", &layout.cluster);
-    engine.call("cannot remove pod containers", async |api| {
-        let all = ListContainersOptionsBuilder::default().all(true).filters(&filter).build();
-        let ids: Vec<String> = api.list_containers(Some(all)).await?.into_iter().filter_map(|found| found.id).collect();
-        let force = RemoveContainerOptionsBuilder::default().force(true).v(true).build();
-        for some in ids.chunks(20) {
-            for removed in join_all(some.iter().map(|id| api.remove_container(id, Some(force.clone())))).await {
-                match removed {
-                    Err(EngineError::DockerResponseServerError { status_code: 404 | 409, .. }) => {}
-                    other => other?,
-                }
-            }
+        Err(error) => {
+            eprintln!("no containers are removed: {error:#}");
+            None
         }
-        Ok(())
-    })?;
-    let held = engine.call("cannot remove pod volumes", async |api| {
-        let own = ListVolumesOptionsBuilder::default().filters(&filter).build();
-        let volumes = api.list_volumes(Some(own)).await?.volumes.unwrap_or_default();
-        let removed = join_all(
-            volumes.iter().map(|volume| api.remove_volume(&volume.name, None::<bollard::query_parameters::RemoveVolumeOptions>)),
-        );
-        Ok(removed.await.into_iter().filter_map(Result::err).map(|error| error.to_string()).collect::<Vec<_>>())
-    })?;
-    // An engine before 24 that died and came back (nodeagent/docker/src/volume.rs): empty, and a name only.
-    if let Some(other) = held.iter().find(|error| !error.contains("volume has active mounts")) {
-        bail!("a pod's volume cannot be removed: {other}");
+    };
+    let containers = engine.as_ref().map(present::containers).transpose()?.unwrap_or_default();
+    let (name, folder) = layout::select(&settings, &containers, options.wipe)?;
+    let _lock = lock::cluster(&name)?;
+    let facts = layout::facts(engine.as_ref(), name, folder)?;
+    let steps = plan::down(&facts, options.wipe)?;
+    if steps.is_empty() && !facts.content.is_cluster() {
+        eprintln!("{}: nothing was changed. `{} list` shows the clusters", layout::absent(&facts, &settings), command());
+        return Ok(());
     }
-    if !held.is_empty() {
-        eprintln!(
-            "Docker reports some empty volumes as in use: `docker volume prune` removes them after Docker restarts"
-        );
+    let layout = &facts.layout();
+    let (stops, wipes) = (steps.contains(&Step::Stop), steps.contains(&Step::Wipe));
+    if let Some(engine) = engine.as_ref().filter(|_| stops) {
+        cluster::stop(engine, layout, options.grace)?;
+    }
+    if let Some(engine) = engine.as_ref().filter(|_| steps.contains(&Step::RemoveLeftovers)) {
+        cluster::remove(engine, facts.own().filter(|container| container.folder().as_ref() == Some(&layout.state)))?;
+    }
+    if wipes {
+        if let Err(error) = kubeconfig::remove_from(&[kubeconfig::users_files(), vec![layout.kubeconfig()]].concat(), layout) {
+            eprintln!("the context {:?} stays in your kubeconfig: {error:#}", layout.cluster);
+        }
+        compose::forget(layout);
+    }
+    machine::remove_leftovers(engine.as_ref(), layout, stops, wipes)?;
+    let index = Index::of_user();
+    if wipes {
+        index.inspect(|index| index.remove(&layout.cluster, &layout.state));
+        let rest = if layout.state.exists() { "; the folder stays, with other files" } else { "" };
+        eprintln!("Balsa {:?} is down and its data is deleted from {}{rest}", layout.cluster, layout.state.display());
+    } else if facts.content.is_cluster() {
+        // Without containers, only the index leads to a cluster that has no record yet.
+        index.inspect(|index| drop(index.add(&layout.cluster, &layout.state)));
+        eprintln!("Balsa {:?} is down; `{}` restarts it with its data", layout.cluster, layout::hint(layout, "up"));
+    } else {
+        eprintln!("Balsa {:?} is down; {} holds no data of it", layout.cluster, layout.state.display());
     }
     Ok(())
 }

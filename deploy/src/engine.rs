@@ -167,11 +167,22 @@ impl Engine {
         self.runtime.block_on(self.api.inspect_image(image)).ok()?.id
     }
 
-    /// Removes images that lost their names to newer ones; one that is still used stays.
+    /// The names of an image.
+    pub fn image_names(&self, image: &str) -> Vec<String> {
+        self.runtime.block_on(self.api.inspect_image(image)).ok().and_then(|found| found.repo_tags).unwrap_or_default()
+    }
+
+    /// Gives an image a further name.
+    pub fn tag_image(&self, image: &str, repository: &str, tag: &str) -> Result<()> {
+        let options = bollard::query_parameters::TagImageOptionsBuilder::default().repo(repository).tag(tag).build();
+        self.call("tagging an image", async |api| api.tag_image(image, Some(options)).await)
+    }
+
+    /// Removes images that lost their names to newer ones; one that is still used, or has another name, stays.
     pub fn remove_images(&self, ids: &[String]) {
         let remove =
             |id| self.runtime.block_on(self.api.remove_image(id, None::<bollard::query_parameters::RemoveImageOptions>, None));
-        ids.iter().for_each(|id| drop(remove(id)));
+        ids.iter().filter(|id| self.image_names(id).is_empty()).for_each(|id| drop(remove(id)));
     }
 
     /// An image's label; `None` where there is no such image or label.

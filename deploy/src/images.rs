@@ -3,6 +3,9 @@
 //!
 //! All services are one program, and their images share the layer that holds it. An image carries a fingerprint of its content as
 //! a label and is left alone while that has not changed.
+//!
+//! Each installation of the program has its own tag, which its clusters run from. The tag `1`, which pods and Compose use, follows
+//! the last `up`; an image that loses it keeps a name.
 
 use std::io::Write as _;
 use std::path::Path;
@@ -22,6 +25,15 @@ const FINGERPRINT: &str = "balsa.fingerprint";
 const PATH: &str = "PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
 /// Holds the namespaces of pods and nodes; compiled with this program.
 const PAUSE: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/pause"));
+
+/// The tag of the images that pods and Compose use.
+pub const SHARED_TAG: &str = "1";
+
+/// The tag of this installation's images: its version, and a hash of the program's path.
+pub fn own_tag() -> String {
+    let path = std::env::current_exe().unwrap_or_default();
+    format!("{}-{}", env!("CARGO_PKG_VERSION"), &hex(&Sha256::digest(path.as_os_str().as_encoded_bytes()))[..8])
+}
 
 /// Files as a layer of images.
 pub struct Layer {
@@ -184,11 +196,16 @@ fn userland(tools: &Tools) -> Result<Layer> {
     layer.layer()
 }
 
+/// Refuses an etcd program that cannot run in an image of its own.
+pub fn check_etcd(program: &Path) -> Result<()> {
+    if !is_static(program) {
+        bail!("{} is missing or dynamically linked: name a static etcd with --etcd", program.display());
+    }
+    Ok(())
+}
+
 /// A real etcd, for a cluster on it.
 fn etcd(program: &Path) -> Result<Layer> {
-    if !is_static(program) {
-        bail!("{} is missing or dynamically linked: use a static etcd", program.display());
-    }
     let mut layer = Builder::default();
     layer.file("/etcd", &std::fs::read(program)?, 0o755)?;
     layer.folder("tmp", 0o1777)?;
@@ -200,7 +217,7 @@ fn etcd(program: &Path) -> Result<Layer> {
 pub struct Made {
     /// For a person.
     pub note: String,
-    /// Identifiers of the images that had the names before.
+    /// Identifiers of this installation's earlier images.
     pub replaced: Vec<String>,
 }
 
@@ -215,7 +232,8 @@ pub fn make(engine: &Engine, real_etcd: Option<&Path>, say: &dyn Fn(&str)) -> Re
     let (program, on_node, userland, pause) = (program()?, on_node.layer()?, userland(&tools)?, pause.layer()?);
     let etcd = real_etcd.map(etcd).transpose()?;
     let mut images = Vec::new();
-    let image = |name: &str, run: Value, layers: Vec<_>| Image { name: format!("balsa/{name}:1"), run, layers };
+    let tag = own_tag();
+    let image = |name: &str, run: Value, layers: Vec<_>| Image { name: format!("balsa/{name}:{tag}"), run, layers };
     for service in &SERVICES {
         let run = json!({"Entrypoint": [format!("/balsa-{}", service.word)], "Env": [PATH]});
         let mut layers = vec![&program];
@@ -231,15 +249,30 @@ pub fn make(engine: &Engine, real_etcd: Option<&Path>, say: &dyn Fn(&str)) -> Re
         .iter()
         .filter(|image| engine.image_label(&image.name, FINGERPRINT).is_none_or(|there| there != image.config().1))
         .collect();
-    if changed.is_empty() {
-        return Ok(Made { note: "unchanged".to_owned(), replaced: Vec::new() });
+    let replaced: Vec<String> = changed.iter().filter_map(|image| engine.image_id(&image.name)).collect();
+    let mut note = "unchanged".to_owned();
+    if !changed.is_empty() {
+        say("loading");
+        let parts = archive(&changed)?;
+        note = format!("{} built, {} MB", changed.len(), parts.iter().map(Bytes::len).sum::<usize>() / 1_000_000);
+        engine.load(parts)?;
     }
-    let replaced = changed.iter().filter_map(|image| engine.image_id(&image.name)).collect();
-    say("loading");
-    let parts = archive(&changed)?;
-    let bytes: usize = parts.iter().map(Bytes::len).sum();
-    engine.load(parts)?;
-    Ok(Made { note: format!("{} built, {} MB", changed.len(), bytes / 1_000_000), replaced })
+    images.iter().try_for_each(|image| share(engine, &image.name, &replaced))?;
+    Ok(Made { note, replaced })
+}
+
+/// Moves the shared tag to one of our images. An image of another version that would be left without a name gets `kept-ID`.
+fn share(engine: &Engine, image: &str, replaced: &[String]) -> Result<()> {
+    let repository = image.split(':').next().unwrap_or(image);
+    let holder = engine.image_id(&format!("{repository}:{SHARED_TAG}"));
+    if holder == engine.image_id(image) {
+        return Ok(());
+    }
+    if let Some(id) = holder.filter(|id| !replaced.contains(id) && engine.image_names(id).len() == 1) {
+        let short: String = id.trim_start_matches("sha256:").chars().take(12).collect();
+        engine.tag_image(&id, repository, &format!("kept-{short}"))?;
+    }
+    engine.tag_image(image, repository, SHARED_TAG)
 }
 
 /// Packs with gzip.

@@ -1,78 +1,38 @@
-//! Which cluster: its name, its size, its ports, and where its files are.
-//!
-//! Two clusters of different names, state folders and ports live side by side on one machine; the tests use that.
+//! Which cluster a command means: from its flags to the cluster's folder and record.
 
-use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, Result, bail};
+use balsa_cluster::adopt::Services;
+use balsa_cluster::files;
+use balsa_cluster::folder::{self, Content};
+use balsa_cluster::index::Index;
+use balsa_cluster::layout::{DEFAULT_NAME, check_name};
+pub use balsa_cluster::layout::{Layout, observer_port};
+use balsa_cluster::locate::{Known, locate};
+use balsa_cluster::owner::Container;
+use balsa_cluster::plan::Facts;
+use balsa_cluster::settings::Settings;
 use clap::Args;
 
-/// What a person can choose about a cluster. The same flags go with `up`, `down` and `status`.
+use crate::cluster::present;
+use crate::command;
+use crate::engine::Engine;
+
+/// The flags that all verbs about a cluster take. Only `up` changes a cluster; the others read its record.
 #[derive(Args, Clone, Debug)]
-pub struct Layout {
-    /// Name of the cluster: the compose project, the kubectl context and the prefix of every container.
-    #[arg(long, default_value = "balsa", env = "BALSA_CLUSTER")]
-    pub cluster: String,
-    /// Directory for certificates, data and kubeconfig [default: in a checkout .balsa at its root, elsewhere
-    /// ~/.local/share/balsa/CLUSTER].
-    #[arg(long, env = "BALSA_STATE_DIR")]
-    pub state: Option<PathBuf>,
-    /// Number of nodes.
-    #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u8).range(1..=50))]
-    pub nodes: u8,
-    /// Number of store replicas: 1, 3 or 5.
-    #[arg(long, default_value_t = 3, value_parser = parse_stores)]
-    pub stores: u8,
-    /// Number of apiservers.
-    #[arg(long, default_value_t = 2, value_parser = clap::value_parser!(u8).range(1..=5))]
-    pub apiservers: u8,
-    /// Port of the first apiserver on 127.0.0.1; the second one's is 10000 higher, and so on.
-    #[arg(long, default_value_t = 6443)]
-    pub api_port: u16,
-    /// Client port of the first store on 127.0.0.1; the others' are 20000, 30000, … higher.
-    #[arg(long, default_value_t = 2379)]
-    pub store_port: u16,
-    /// Memory limit for the pods of each node, or of one: `1Gi`, `node2=512Mi`. Lets you test memory pressure
-    /// without exhausting the host [default: the host's memory].
-    #[arg(long, value_name = "[NODE=]AMOUNT", value_delimiter = ',')]
-    pub node_memory: Vec<String>,
-    /// Disable the built-in load balancer, to use another such as MetalLB.
-    #[arg(long)]
-    pub no_load_balancer: bool,
-    /// Disable the built-in ingress controller, to use another such as ingress-nginx or Traefik.
-    #[arg(long)]
-    pub no_ingress: bool,
-    /// Use a custom pod network: every node gets the CNI configuration in DIR and the plugins in DIR/bin. DIR may be
-    /// empty if a DaemonSet installs them, as Flannel's does.
-    #[arg(long, value_name = "DIR")]
-    pub cni_conf: Option<PathBuf>,
-    /// Give nodes, pods and Services IPv6 addresses too. A cluster keeps this choice until its data is deleted.
-    #[arg(long)]
-    pub dual_stack: bool,
-    /// Disable the observer, which records the history for `story`, `at` and `diff`.
-    #[arg(long)]
-    pub no_observer: bool,
-    /// Send traces of pods by OTLP over gRPC to this address, which has to be reachable from containers: http://HOST:4317.
-    #[arg(long, value_name = "URL", conflicts_with = "no_observer")]
-    pub otlp_endpoint: Option<String>,
-    /// Run this etcd program in place of Balsa's store: static, 3.5 or newer.
-    #[arg(long, value_name = "PROGRAM", env = "BALSA_ETCD")]
-    pub etcd: Option<PathBuf>,
+pub struct Flags {
+    #[command(flatten)]
+    settings: Settings,
+    /// Read these flags from a YAML file, such as a copy of a cluster's cluster.yaml. The command line overrides it.
+    #[arg(long, value_name = "FILE")]
+    config: Option<PathBuf>,
 }
 
-fn parse_stores(text: &str) -> Result<u8, String> {
-    match text {
-        "1" => Ok(1),
-        "3" => Ok(3),
-        "5" => Ok(5),
-        _ => Err("must be 1, 3 or 5: an even number of replicas adds no fault tolerance".to_owned()),
+impl From<Settings> for Flags {
+    fn from(settings: Settings) -> Self {
+        Self { settings, config: None }
     }
-}
-
-/// The observer's port in a cluster with its first apiserver at `api_port`.
-pub fn observer_port(api_port: u16) -> u16 {
-    api_port.saturating_add(3818)
 }
 
 /// The checkout that the current folder is in.
@@ -80,113 +40,136 @@ pub fn repository() -> Result<PathBuf> {
     balsa_start::repository().context("the current folder is not inside a checkout of Balsa")
 }
 
-/// Where clusters are kept outside a checkout, as the XDG Base Directory Specification has it.
-fn data_folder(data_home: Option<OsString>, home: Option<OsString>) -> Result<PathBuf> {
-    // The specification ignores relative paths.
-    let named = data_home.map(PathBuf::from).filter(|path| path.is_absolute());
-    let folder = named.or_else(|| home.map(|home| Path::new(&home).join(".local/share")));
-    Ok(folder.context("no home directory: set --state")?.join("balsa"))
+fn checkout_folder() -> Option<PathBuf> {
+    balsa_start::repository().map(|checkout| files::resolve(&checkout.join(".balsa")))
 }
 
-impl Layout {
-    /// Where the cluster's files are; absolute.
-    pub fn state_dir(&self) -> Result<PathBuf> {
-        match &self.state {
-            Some(path) => std::path::absolute(path).with_context(|| format!("{}", path.display())),
-            None => match balsa_start::repository() {
-                Some(checkout) => Ok(checkout.join(".balsa")),
-                None => Ok(data_folder(std::env::var_os("XDG_DATA_HOME"), std::env::var_os("HOME"))?.join(&self.cluster)),
-            },
+/// A folder's content, without asking the engine.
+pub fn content(folder: &Path) -> Result<Content> {
+    folder::inspect(folder, || Ok(Services::new()))
+}
+
+/// Whether a folder that has files but no cluster may take one: those that Balsa chose itself may.
+fn is_own_place(folder: &Path) -> bool {
+    folder.iter().any(|part| part == ".balsa")
+        || checkout_folder().is_some_and(|own| folder.starts_with(own))
+        || Index::of_user().is_some_and(|index| index.contains(folder))
+}
+
+/// The clusters of this user and this checkout, and all that have containers.
+pub fn known(containers: &[Container]) -> Vec<Known> {
+    let started = containers.iter().filter_map(|container| {
+        Some(Known { name: container.cluster()?.to_owned(), folder: container.folder()?, has_containers: true })
+    });
+    let mut all: Vec<Known> = started.collect();
+    let filed = Index::of_user().map(|index| index.entries()).unwrap_or_default();
+    for (filed_as, folder) in filed.into_iter().chain(checkout_folder().map(|folder| (DEFAULT_NAME.to_owned(), folder))) {
+        let name = match content(&folder) {
+            Ok(content) if !content.is_cluster() => continue,
+            Ok(content) => content.name().map_or(filed_as, str::to_owned),
+            // A damaged record is reported to the command that means this cluster.
+            Err(_) => filed_as,
+        };
+        if !all.iter().any(|other| other.folder == folder) {
+            all.push(Known { name, folder, has_containers: false });
         }
     }
+    all.sort();
+    all.dedup();
+    all
+}
 
-    /// The kubeconfig that reaches this cluster and nothing else.
-    pub fn kubeconfig(&self) -> Result<PathBuf> {
-        Ok(self.state_dir()?.join("kubeconfig"))
+/// The name and the folder that the settings mean. For a cluster that does not exist, the folder that it would get.
+pub fn select(settings: &Settings, containers: &[Container], deletes: bool) -> Result<(String, PathBuf)> {
+    settings.cluster.as_deref().map(check_name).transpose()?;
+    let known = known(containers);
+    if let Some(folder) = &settings.state {
+        let found = known.iter().find(|cluster| cluster.folder == *folder).map(|cluster| cluster.name.clone());
+        let name = settings.cluster.clone().or(found).or_else(|| content(folder).ok()?.name().map(str::to_owned));
+        return Ok((name.unwrap_or_else(|| DEFAULT_NAME.to_owned()), folder.clone()));
     }
+    let name = settings.cluster.as_deref().unwrap_or(DEFAULT_NAME);
+    let usual: Vec<PathBuf> = checkout_folder().into_iter().chain(Index::of_user().map(|index| index.folder(name))).collect();
+    let unused = usual.iter().find(|folder| known.iter().all(|cluster| cluster.folder != **folder)).or_else(|| usual.last());
+    let folder = locate(name, &known, &usual, deletes)?.or_else(|| unused.cloned());
+    Ok((name.to_owned(), folder.context("no home directory: set --state")?))
+}
 
-    /// Addresses of pods; each node gets a /24 and a /64.
-    pub fn cluster_cidr(&self) -> &'static str {
-        if self.dual_stack { "10.244.0.0/16,fd00:10:244::/56" } else { "10.244.0.0/16" }
-    }
-
-    /// Addresses of Services.
-    pub fn service_cidr(&self) -> &'static str {
-        if self.dual_stack { "10.96.0.0/16,fd00:10:96::/112" } else { "10.96.0.0/16" }
-    }
-
-    /// `store1`, `store2`, …
-    pub fn store_names(&self) -> Vec<String> {
-        (1..=self.stores).map(|number| format!("store{number}")).collect()
-    }
-
-    /// `apiserver1`, …
-    pub fn apiserver_names(&self) -> Vec<String> {
-        (1..=self.apiservers).map(|number| format!("apiserver{number}")).collect()
-    }
-
-    /// `node1`, …
-    pub fn node_names(&self) -> Vec<String> {
-        (1..=self.nodes).map(|number| format!("node{number}")).collect()
-    }
-
-    /// What `--node-memory` says of a node: of itself before of all.
-    pub fn memory_of(&self, node: &str) -> Option<&str> {
-        let own = self.node_memory.iter().rev().find_map(|word| word.strip_prefix(node)?.strip_prefix('='));
-        own.or_else(|| self.node_memory.iter().rev().find(|word| !word.contains('=')).map(String::as_str))
-    }
-
-    /// Client port on 127.0.0.1 of the store with this index, from 0: 2379, 22379, 32379, 42379, 52379.
-    pub fn store_port_of(&self, index: usize) -> u16 {
-        let offset = if index == 0 { 0 } else { (index as u16 + 1) * 10_000 };
-        self.store_port.saturating_add(offset)
-    }
-
-    /// Port on 127.0.0.1 of the apiserver with this index, from 0: 6443, 16443, …
-    pub fn api_port_of(&self, index: usize) -> u16 {
-        self.api_port.saturating_add(index as u16 * 10_000)
-    }
-
-    /// Port on 127.0.0.1 where the scheduler with this index, from 0, explains itself: 3817 above an apiserver's, which
-    /// is 10260 and 20260 by default.
-    pub fn scheduler_port_of(&self, index: usize) -> u16 {
-        self.api_port_of(index).saturating_add(3817)
-    }
-
-    /// Port on 127.0.0.1 where the observer shows the past: next to the first scheduler's, 10261 by default.
-    pub fn observer_port(&self) -> u16 {
-        observer_port(self.api_port)
-    }
-
-    /// The name of the container that runs `process`.
-    pub fn container(&self, process: &str) -> String {
-        format!("{}-{process}", self.cluster)
-    }
-
-    /// Refuses names that Docker, compose or a path could not carry.
-    pub fn check(&self) -> Result<()> {
-        let fits = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '-';
-        if self.cluster.is_empty() || self.cluster.len() > 40 || !self.cluster.chars().all(fits) || self.cluster.starts_with('-')
-        {
-            bail!("--cluster {:?}: use up to 40 of a-z, 0-9 and -, not starting with -", self.cluster);
+/// What exists of the cluster with this name in this folder.
+pub fn facts(engine: Option<&Engine>, name: String, folder: PathBuf) -> Result<Facts> {
+    let containers = engine.map(present::containers).transpose()?.unwrap_or_default();
+    let mut facts = Facts { name, folder, containers, ..Facts::default() };
+    let is_here = facts.own().any(|container| container.folder().as_ref() == Some(&facts.folder));
+    let running =
+        || engine.filter(|_| is_here).map_or_else(|| Ok(Services::new()), |engine| present::services(engine, facts.own()));
+    facts.content = match folder::inspect(&facts.folder, running)? {
+        Content::Foreign(_) if is_own_place(&facts.folder) && !facts.folder.join(folder::RECORD).exists() => Content::Empty,
+        Content::Cluster(mut saved) if !saved.has_record => {
+            let filed = known(&facts.containers).into_iter().find(|cluster| cluster.folder == facts.folder);
+            saved.settings.cluster = filed.map(|cluster| cluster.name).or(saved.settings.cluster);
+            Content::Cluster(saved)
         }
-        for word in &self.node_memory {
-            let (node, amount) = word.split_once('=').map_or((None, word.as_str()), |(node, amount)| (Some(node), amount));
-            if let Some(node) = node.filter(|node| !self.node_names().iter().any(|name| name == node)) {
-                bail!("--node-memory {word:?}: there is no {node}");
+        other => other,
+    };
+    if let Some(engine) = engine {
+        let has_containers = facts.own().next().is_some();
+        facts.network = present::network(engine, &facts.layout(), has_containers)?;
+    }
+    for other in known(&facts.containers).into_iter().filter(|other| other.name != facts.name) {
+        if let Ok(Content::Cluster(saved)) = content(&other.folder) {
+            facts.reserved.extend(Layout::new(saved.settings).ports());
+        }
+    }
+    Ok(facts)
+}
+
+/// `balsa VERB` with the flags that lead to this cluster, from any folder.
+pub fn hint(layout: &Layout, verb: &str) -> String {
+    let mut named = known(&[]).into_iter().filter(|cluster| cluster.name == layout.cluster).map(|cluster| cluster.folder);
+    if named.next().as_ref() == Some(&layout.state) && named.next().is_none() {
+        layout.hint(verb)
+    } else {
+        layout.exact_hint(verb)
+    }
+}
+
+/// What a command says of a cluster that does not exist.
+pub fn absent(facts: &Facts, settings: &Settings) -> String {
+    let place = settings.state.as_ref().map(|folder| format!(" in {}", folder.display())).unwrap_or_default();
+    format!("there is no cluster {:?}{place}", facts.name)
+}
+
+impl Flags {
+    /// The command line over the file, with absolute paths.
+    pub fn settings(&self) -> Result<Settings> {
+        let file = self.config.as_deref().map(Settings::read).transpose().context("--config")?;
+        // In a folder that was deleted, absolute paths still work.
+        let settings =
+            self.settings.clone().relative_to(&std::env::current_dir().unwrap_or_default()).or(file.unwrap_or_default());
+        Ok(Settings { state: settings.state.filter(|folder| folder != Path::new("")), ..settings })
+    }
+
+    /// The cluster that exists, as its record has it. Without a record, as under `dev`, the flags describe it.
+    pub fn find(&self) -> Result<Layout> {
+        let settings = self.settings()?;
+        let has_record = settings.state.as_ref().is_some_and(|state| state.join(folder::RECORD).exists());
+        let engine = if has_record { None } else { Engine::connect().ok() };
+        let containers = engine.as_ref().map(present::containers).transpose()?.unwrap_or_default();
+        let (name, folder) = select(&settings, &containers, false)?;
+        let facts = facts(engine.as_ref(), name, folder)?;
+        let saved = match &facts.content {
+            Content::Empty | Content::Foreign(_) => {
+                let hint = facts.layout().hint("up");
+                bail!("{}: `{} list` shows the clusters, and `{hint}` creates it", absent(&facts, &settings), command())
             }
-            let digits = amount.trim_end_matches(|c: char| c.is_ascii_alphabetic());
-            let suffix = &amount[digits.len()..];
-            if digits.parse::<u64>().is_err() || !["", "k", "M", "G", "T", "Ki", "Mi", "Gi", "Ti"].contains(&suffix) {
-                bail!("--node-memory {word:?}: {amount:?} is not a memory quantity such as 1Gi");
+            Content::Dev => Settings::default(),
+            Content::Deleting(_) | Content::Cluster(_) => {
+                facts.check_folder()?;
+                facts.saved().map(|saved| saved.settings.clone()).unwrap_or_default()
             }
-        }
-        let top = self.store_port_of(usize::from(self.stores) - 1);
-        let last_api = self.api_port_of(usize::from(self.apiservers) - 1);
-        if [top, last_api, self.scheduler_port_of(1)].contains(&u16::MAX) {
-            bail!("--store-port or --api-port is too high: the last replica's port would exceed 65535");
-        }
-        Ok(())
+        };
+        let has_record = facts.saved().is_some_and(|saved| saved.has_record);
+        Ok(facts.with(if has_record { saved } else { saved.or(settings) }))
     }
 }
 
@@ -198,45 +181,11 @@ pub mod tests {
     #[derive(Parser)]
     struct Line {
         #[command(flatten)]
-        layout: Layout,
+        settings: Settings,
     }
 
     /// What these flags ask for.
     pub fn layout(words: &[&str]) -> Layout {
-        Line::parse_from([&["x"], words].concat()).layout
-    }
-
-    #[test]
-    fn default_ports_are_those_that_etcd_users_know() {
-        let layout = layout(&[]);
-        assert_eq!([0, 1, 2].map(|index| layout.store_port_of(index)), [2379, 22379, 32379]);
-        assert_eq!([0, 1].map(|index| layout.api_port_of(index)), [6443, 16443]);
-        assert!(layout.check().is_ok());
-    }
-
-    #[test]
-    fn memory_is_for_all_nodes_or_for_one() {
-        let both = layout(&["--node-memory", "1Gi,node2=512Mi"]);
-        assert_eq!((both.memory_of("node1"), both.memory_of("node2")), (Some("1Gi"), Some("512Mi")));
-        assert!(both.check().is_ok());
-        assert_eq!(layout(&["--node-memory", "node2=512Mi"]).memory_of("node1"), None);
-        assert!(layout(&["--node-memory", "node9=1Gi"]).check().is_err());
-        assert!(layout(&["--node-memory", "much"]).check().is_err());
-        assert!(layout(&["--node-memory", "1 Gi"]).check().is_err());
-    }
-
-    #[test]
-    fn clusters_outside_a_checkout_are_the_users() {
-        let folder = |data: Option<&str>, home: Option<&str>| data_folder(data.map(Into::into), home.map(Into::into)).ok();
-        assert_eq!(folder(None, Some("/home/u")), Some("/home/u/.local/share/balsa".into()));
-        assert_eq!(folder(Some("/data"), Some("/home/u")), Some("/data/balsa".into()));
-        assert_eq!(folder(Some("data"), Some("/home/u")), Some("/home/u/.local/share/balsa".into()));
-        assert_eq!(folder(None, None), None);
-    }
-
-    #[test]
-    fn odd_names_and_even_quorums_are_refused() {
-        assert!(layout(&["--cluster", "a b"]).check().is_err());
-        assert!(Line::try_parse_from(["x", "--stores", "2"]).is_err());
+        Layout::new(Line::parse_from([&["x"], words].concat()).settings)
     }
 }

@@ -27,15 +27,18 @@ pub struct Options {
     /// Also delete the cluster's data in this state directory.
     #[arg(long)]
     wipe: Option<PathBuf>,
+    /// Leave the control groups, which another cluster of this name uses.
+    #[arg(long)]
+    data_only: bool,
     /// Enter the host's file system first; for a container in the host's PID namespace.
     #[arg(long)]
     in_container: bool,
 }
 
-/// Removes what a cluster has left, and with `wipe` its data.
-pub fn remove_leftovers(engine: Option<&Engine>, layout: &Layout, wipe: bool) -> Result<()> {
-    let state = layout.state_dir()?;
-    let options = Options { cluster: layout.cluster.clone(), wipe: wipe.then_some(state), in_container: false };
+/// Removes the control groups of a cluster that has been `stopped`, and with `wipe` its data.
+pub fn remove_leftovers(engine: Option<&Engine>, layout: &Layout, stopped: bool, wipe: bool) -> Result<()> {
+    let wipe = wipe.then(|| layout.state.clone());
+    let options = Options { cluster: layout.cluster.clone(), wipe, data_only: !stopped, in_container: false };
     match engine {
         Some(engine) if !is_root() => in_container(engine, &options),
         _ => clean_up(&options),
@@ -47,12 +50,15 @@ fn in_container(engine: &Engine, options: &Options) -> Result<()> {
     images::make(engine, None, &|_| {})?;
     let mut words = vec!["--cluster".to_owned(), options.cluster.clone(), "--in-container".to_owned()];
     words.extend(options.wipe.iter().flat_map(|state| ["--wipe".to_owned(), state.display().to_string()]));
+    words.extend(options.data_only.then(|| "--data-only".to_owned()));
     engine.run_to_end(ContainerCreateBody {
-        image: Some("balsa/nodeagent:1".to_owned()),
+        image: Some(format!("balsa/nodeagent:{}", images::own_tag())),
         entrypoint: Some(["/balsa", "clean-up"].map(str::to_owned).to_vec()),
         cmd: Some(words),
         host_config: Some(HostConfig {
-            privileged: Some(true),
+            // A node agent's rights: an engine that runs nodes may still refuse privileged containers.
+            cap_add: Some(["SYS_ADMIN", "SYS_PTRACE"].map(str::to_owned).to_vec()),
+            security_opt: Some(["label=disable", "apparmor=unconfined"].map(str::to_owned).to_vec()),
             pid_mode: Some("host".to_owned()),
             network_mode: Some("none".to_owned()),
             ..HostConfig::default()
@@ -69,12 +75,13 @@ pub fn clean_up(options: &Options) -> Result<()> {
         let machine = File::open(path).context(path)?;
         setns(machine, CloneFlags::CLONE_NEWNS).context("cannot enter the host's file system")?;
     }
-    remove_slices(&options.cluster);
-    remove_cgroups(&options.cluster);
-    match &options.wipe {
-        Some(state) => wipe(state),
-        None => Ok(()),
+    if !options.data_only {
+        remove_slices(&options.cluster);
+        remove_cgroups(&options.cluster);
     }
+    let Some(state) = &options.wipe else { return Ok(()) };
+    unmount_below(&state.join("nodes"))?;
+    balsa_cluster::wipe::wipe(state, &options.cluster)
 }
 
 /// systemd's groups of the pods, and what it was told of them.
@@ -133,26 +140,6 @@ fn mounts_below(mountinfo: &str, folder: &Path) -> Vec<String> {
     below
 }
 
-/// Removes only what `up` makes, so that a mistaken --state costs nobody their files.
-fn wipe(state: &Path) -> Result<()> {
-    unmount_below(&state.join("nodes"))?;
-    for name in ["pki", "data", "nodes", "shared", "chaos-runs"] {
-        let path = state.join(name);
-        if path.exists() {
-            fs::remove_dir_all(&path).with_context(|| format!("{}", path.display()))?;
-        }
-    }
-    for name in ["kubeconfig", "compose.yaml", ".env"] {
-        fs::remove_file(state.join(name)).ok();
-    }
-    // Stays where a person has put something else there.
-    fs::remove_dir(state).ok();
-    if let Some(above) = state.parent().filter(|above| above.ends_with("share/balsa")) {
-        fs::remove_dir(above).ok();
-    }
-    Ok(())
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -163,15 +150,5 @@ mod tests {
                      3 2 0:9 / /s/nodes/n1/kubelet/pods/u\\040v rw - tmpfs t rw\n4 1 0:8 / /s/nodes2 rw - tmpfs t rw";
         let points = mounts_below(table, Path::new("/s/nodes"));
         assert_eq!(points, ["/s/nodes/n1/kubelet/pods/u v", "/s/nodes/n1/kubelet"]);
-    }
-
-    #[test]
-    fn only_what_a_cluster_has_made_is_wiped() {
-        let state = tempfile::tempdir().expect("temp dir");
-        fs::create_dir_all(state.path().join("data/store1")).expect("a folder");
-        fs::write(state.path().join("mine"), "text").expect("a file");
-        wipe(state.path()).expect("wiped");
-        let left: Vec<_> = fs::read_dir(state.path()).expect("the folder").flatten().map(|entry| entry.file_name()).collect();
-        assert_eq!(left, ["mine"]);
     }
 }

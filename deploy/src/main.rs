@@ -14,16 +14,19 @@ mod compose;
 mod dev;
 mod diff;
 mod down;
+mod drain;
 mod engine;
 #[cfg(test)]
 mod flags_page;
 mod folder;
+mod health;
 mod http;
 mod images;
-mod kubeconfig;
 mod layout;
 mod lint;
+mod list;
 mod machine;
+mod membership;
 mod notices;
 mod package;
 mod peers;
@@ -40,6 +43,7 @@ mod why;
 
 use std::process::ExitCode;
 
+use balsa_cluster::command;
 use balsa_start::run;
 use clap::{CommandFactory as _, FromArgMatches as _, Parser, Subcommand};
 
@@ -57,11 +61,13 @@ struct Arguments {
 
 #[derive(Subcommand)]
 enum Verb {
-    /// Start a cluster: create missing images and certificates, start the containers, wait until ready.
+    /// Create a cluster, start it as its record has it, or change it; wait until it is ready.
     Up(up::Options),
     /// Stop the cluster; its data is kept unless --wipe is given.
     Down(down::Options),
-    /// Show the status of stores, API servers, leaders, nodes and pods.
+    /// List the clusters of this machine.
+    List,
+    /// Show the status of stores, API servers, leaders, nodes and pods; exit with 1 if the cluster is not sound.
     Status(status::Options),
     /// Explain a pod's placement, or why it is pending or failing, and suggest a fix.
     Why(why::Options),
@@ -87,7 +93,7 @@ enum Verb {
     Bench(bench::Options),
     /// Build the .tar.gz and .deb packages and their checksums (in a checkout).
     Package(package::Options),
-    /// Make a cluster's certificates and kubeconfig, and nothing else. For `docker compose up`.
+    /// Check a cluster's record, and make its certificates and kubeconfig. For `docker compose up`.
     #[command(hide = true)]
     Certificates(pki::Options),
     /// Remove what a cluster leaves on the machine. Called by `down`, as root.
@@ -96,12 +102,6 @@ enum Verb {
     /// Hold one fault and heal it. Started by `chaos` and `fault`.
     #[command(hide = true)]
     Inject(balsa_chaos::inject::Options),
-}
-
-/// What a person types for this program: `balsa`, or `cargo balsa` in a checkout.
-pub fn command() -> &'static str {
-    static NAME: std::sync::OnceLock<String> = std::sync::OnceLock::new();
-    NAME.get_or_init(|| std::env::var("BALSA_COMMAND").unwrap_or_else(|_| "balsa".to_owned()))
 }
 
 fn main() -> ExitCode {
@@ -119,6 +119,7 @@ fn main() -> ExitCode {
     let result = match arguments.verb {
         Verb::Up(options) => up::up(&options),
         Verb::Down(options) => down::down(&options),
+        Verb::List => list::list(),
         Verb::Status(options) => status::status(&options),
         Verb::Why(options) => why::why(&options),
         Verb::Story(options) => story::story(&options),

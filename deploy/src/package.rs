@@ -16,6 +16,9 @@ use crate::{command, layout, notices};
 /// Version of this program.
 const VERSION: &str = env!("CARGO_PKG_VERSION");
 
+/// The Debian package. Debian and Ubuntu have a `balsa`, a mail client, which apt would take for a newer version.
+const PACKAGE: &str = "balsa-k8s";
+
 /// Flags of `package`.
 #[derive(Args, Debug, Clone)]
 pub struct Options {
@@ -33,7 +36,7 @@ pub fn package(options: &Options) -> Result<()> {
     let program = carrying(own_program()?, &tools)?;
     let documents = documents(&root, &tools)?;
     let name = format!("balsa-{VERSION}-linux-{}", architecture());
-    let debian = format!("balsa_{VERSION}_{}.deb", architecture());
+    let debian = format!("{PACKAGE}_{VERSION}_{}.deb", architecture());
     let files = [(format!("{name}.tar.gz"), gzip(&tarball(&name, &program, &documents)?)?), (debian, deb(&program, &documents)?)];
     let mut sums = String::new();
     for (name, content) in &files {
@@ -77,7 +80,8 @@ fn tarball(name: &str, program: &[u8], documents: &Documents) -> Result<Vec<u8>>
 /// A package for Debian and Ubuntu, as deb(5) has it.
 fn deb(program: &[u8], documents: &Documents) -> Result<Vec<u8>> {
     let mut data = Builder::default();
-    for folder in ["usr", "usr/bin", "usr/share", "usr/share/doc", "usr/share/doc/balsa", "usr/share/doc/balsa/third-party"] {
+    let docs = format!("usr/share/doc/{PACKAGE}");
+    for folder in ["usr", "usr/bin", "usr/share", "usr/share/doc", &docs, &format!("{docs}/third-party")] {
         data.folder(folder, 0o755)?;
     }
     data.file("usr/bin/balsa", program, 0o755)?;
@@ -85,12 +89,12 @@ fn deb(program: &[u8], documents: &Documents) -> Result<Vec<u8>> {
         data.link(&format!("usr/bin/balsa-{}", service.word), "balsa")?;
     }
     for (name, text) in documents {
-        data.file(&format!("usr/share/doc/balsa/{name}"), text, 0o644)?;
+        data.file(&format!("{docs}/{name}"), text, 0o644)?;
     }
     let kibibytes = program.len() / 1024;
     let control = format!(
-        "Package: balsa\nVersion: {VERSION}\nArchitecture: {}\nMaintainer: The Balsa authors\nInstalled-Size: {kibibytes}\n\
-         Recommends: docker.io | docker-ce | moby-engine\nSection: admin\nPriority: optional\n\
+        "Package: {PACKAGE}\nVersion: {VERSION}\nArchitecture: {}\nMaintainer: The Balsa authors\nInstalled-Size: {kibibytes}\n\
+         Conflicts: balsa\nRecommends: docker.io | docker-ce | moby-engine\nSection: admin\nPriority: optional\n\
          Description: light Kubernetes on a Raft\n \
          Brings up a multi-node cluster on this machine: store, API server, scheduler,\n \
          controllers and node agents in one program, pods as containers of the Docker Engine.\n",

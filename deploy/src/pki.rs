@@ -1,4 +1,4 @@
-//! Who is who in a cluster: one certificate per process, made once and kept.
+//! Who is who in a cluster: one certificate per process, kept until it is due for renewal.
 //!
 //! `pki/ca.crt`, `pki/admin.crt`, `pki/admin.key` are for people; `pki/PROCESS/` is what that process's container sees
 //! and nothing else. The authority's key is seen by the controllers alone, which sign for node agents that ask.
@@ -8,33 +8,42 @@ use std::os::unix::fs::{MetadataExt as _, chown};
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, Result};
+use balsa_cluster::plan::{self, Step};
+use balsa_cluster::{folder, kubeconfig};
 use balsa_process::identity::{Actor, names};
 use balsa_process::pki::{Authority, signing_key_pem, write_private};
 use balsa_process::tls::{TlsFiles, TlsIdentity};
 use clap::Args;
 
-use crate::kubeconfig;
-use crate::layout::Layout;
+use crate::layout::{self, Flags, Layout};
 
 /// Flags of `certificates`.
 #[derive(Args, Debug, Clone)]
 pub struct Options {
     #[command(flatten)]
-    layout: Layout,
+    cluster: Flags,
     /// Path of a kubeconfig to write for the host; it gets the owner of its directory's parent.
     #[arg(long)]
     kubeconfig: PathBuf,
 }
 
-/// Makes what `docker compose up` cannot.
+/// Makes what `docker compose up` cannot, or keeps it from starting a cluster that has another shape.
 pub fn certificates(options: &Options) -> Result<()> {
-    options.layout.check()?;
-    let admin = make(&options.layout)?;
+    let settings = options.cluster.settings()?;
+    settings.state.as_ref().context("--state is missing")?;
+    let layout = &Layout::new(settings);
+    layout.check()?;
+    for step in plan::compose(&layout::facts(None, layout.cluster.clone(), layout.state.clone())?, layout)? {
+        if let Step::Record(record) = step {
+            folder::write_record(&record)?;
+        }
+    }
+    let admin = make(layout)?;
     let folder = options.kubeconfig.parent().context("the kubeconfig path has no parent")?;
     let owner = folder.parent().and_then(|above| fs::metadata(above).ok());
     let is_new = !folder.exists();
     fs::create_dir_all(folder).with_context(|| format!("{}", folder.display()))?;
-    kubeconfig::write_to(&options.kubeconfig, &options.layout, &admin)?;
+    kubeconfig::write_to(&options.kubeconfig, layout, &admin)?;
     if let Some(owner) = owner {
         chown(&options.kubeconfig, Some(owner.uid()), Some(owner.gid()))?;
         if is_new {
@@ -50,7 +59,7 @@ fn actor(user: impl Into<String>, groups: &[&str]) -> Actor {
 
 /// Makes what is missing. Returns the admin's identity.
 pub fn make(layout: &Layout) -> Result<TlsFiles> {
-    let folder = layout.state_dir()?.join("pki");
+    let folder = layout.state.join("pki");
     let authority = Authority::open_or_create(&folder)?;
     let issue = |name: &str, actor: &Actor, hosts: &[&str]| -> Result<()> {
         let own = folder.join(name);
@@ -97,11 +106,10 @@ pub fn issue_admin(authority: &Authority, folder: &Path) -> Result<TlsFiles> {
 
 /// The identity for people, once it was made.
 pub fn admin(layout: &Layout) -> Result<(TlsFiles, TlsIdentity)> {
-    let folder = layout.state_dir()?.join("pki");
+    let folder = layout.state.join("pki");
     let [ca, cert, key] = ["ca.crt", "admin.crt", "admin.key"].map(|name| folder.join(name));
     let files = TlsFiles { ca, cert, key };
-    let identity =
-        files.load().with_context(|| format!("is the cluster up? `{} up` creates its certificates", crate::command()))?;
+    let identity = files.load().with_context(|| format!("is the cluster up? `{}` creates its certificates", layout.hint("up")))?;
     Ok((files, identity))
 }
 

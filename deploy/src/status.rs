@@ -2,21 +2,18 @@
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
-use std::time::Duration;
 
-use anyhow::{Context as _, Result};
+use anyhow::{Result, bail};
 use balsa_api::quantity::Quantity;
 use balsa_process::tls::TlsIdentity;
-use balsa_proto::etcd::etcdserverpb::maintenance_client::MaintenanceClient;
-use balsa_proto::etcd::etcdserverpb::{StatusRequest, StatusResponse};
 use clap::Args;
+use k8s_openapi::jiff::Timestamp;
 use serde_json::Value;
-use tonic::transport::Endpoint;
 
 use crate::engine::Engine;
+use crate::health::{self, Reply};
 use crate::http::{self, Api};
-use crate::layout::Layout;
-use crate::up::node_is_ready;
+use crate::layout::{self, Flags, Layout};
 use crate::{at, pki};
 
 /// Flags of `status`.
@@ -26,13 +23,13 @@ pub struct Options {
     #[arg(long, value_name = "WHEN", allow_hyphen_values = true)]
     pub at: Option<String>,
     #[command(flatten)]
-    pub layout: Layout,
+    pub cluster: Flags,
 }
 
-/// Prints the screen. Parts that do not answer are shown as such.
+/// Prints the screen. Parts that do not answer are shown as such, and make it fail.
 pub fn status(options: &Options) -> Result<()> {
-    let layout = &options.layout;
-    let (_, identity) = pki::admin(layout)?;
+    let layout = &options.cluster.find()?;
+    let (admin, identity) = pki::admin(layout)?;
     let runtime = http::runtime()?;
     if let Some(when) = &options.at {
         let past = at::open(layout, &identity, &runtime, when)?;
@@ -41,53 +38,83 @@ pub fn status(options: &Options) -> Result<()> {
         print!("{}", out.trim_start());
         return Ok(());
     }
-    let (text, answers) = runtime.block_on(screen(layout, &identity));
+    let (text, problems) = runtime.block_on(screen(layout, &identity));
     print!("{text}");
-    if !answers && let Err(error) = Engine::connect() {
-        println!("{error:#}, then `{} up`", crate::command());
+    if std::fs::read(admin.cert).is_ok_and(|pem| balsa_process::pki::is_due_for_renewal(&pem, Timestamp::now())) {
+        println!("the certificates expire within a year: `{}` renews them", layout::hint(layout, "up"));
     }
-    Ok(())
+    if problems.is_empty() {
+        return Ok(());
+    }
+    match Engine::connect().and_then(|engine| crate::cluster::present::processes(&engine, layout)) {
+        Err(error) => bail!("the cluster is not sound: {error:#}, then `{}`", layout::hint(layout, "up")),
+        Ok(containers) if containers.is_empty() => bail!("the cluster is not running: `{}` starts it", layout::hint(layout, "up")),
+        Ok(_) => bail!("the cluster is not sound: {}", problems.join("; ")),
+    }
 }
 
-/// The screen, and whether any apiserver answers.
-async fn screen(layout: &Layout, identity: &TlsIdentity) -> (String, bool) {
-    let mut stores = Vec::new();
-    for (index, name) in layout.store_names().into_iter().enumerate() {
-        stores.push((name, store(identity, layout.store_port_of(index)).await));
+/// What is wrong with the stores.
+async fn store_problems(layout: &Layout, identity: &TlsIdentity, replies: &[Reply]) -> Vec<String> {
+    if let Some(split) = health::split(layout, replies) {
+        return vec![split];
     }
+    let problem = |Reply { number, status }: &Reply| match status {
+        Err(_) => Some(format!("store{number} is down")),
+        Ok(status) if !status.errors.is_empty() => Some(format!("store{number} reports {}", status.errors.join(", "))),
+        Ok(status) => (status.leader == 0).then(|| format!("store{number} has no leader")),
+    };
+    let voters = async {
+        let leader = health::leader(replies)?;
+        let listed = async { health::members(&health::connect(layout, identity, leader).await?).await };
+        let members = listed.await.map_err(|error| format!("store{leader} claims to lead, but does not list the members: {error:#}"))?;
+        let is_whole = members.keys().copied().eq(1..=layout.stores) && members.values().all(|member| !member.is_learner);
+        let hint = layout::hint(layout, "up");
+        if is_whole { Ok(()) } else { Err(format!("the voters are not the record's {} stores: `{hint}` changes them", layout.stores)) }
+    };
+    replies.iter().filter_map(problem).chain(voters.await.err()).collect()
+}
+
+/// The screen, and what is not sound.
+async fn screen(layout: &Layout, identity: &TlsIdentity) -> (String, Vec<String>) {
+    let stores = health::stores(layout, identity, 1..=layout.stores).await;
+    let mut problems = store_problems(layout, identity, &stores).await;
     let mut out = format!("cluster {}\n\n", layout.cluster);
     write_stores(&mut out, &stores);
     let mut answering = None;
     writeln!(out, "\n{:<14}{:<10}", "APISERVER", "READY").ok();
     for (index, name) in layout.apiserver_names().into_iter().enumerate() {
         let api = Api::new(identity.clone(), layout.api_port_of(index));
-        let ready = api.send(::http::Method::GET, "/readyz", None, Duration::from_secs(3)).await;
-        let shown = match &ready {
-            Ok(answer) if answer.code == 200 => "yes".to_owned(),
-            Ok(answer) => format!("no: {}", answer.body.lines().next().unwrap_or_default()),
-            Err(error) => format!("no: {error:#}"),
-        };
-        writeln!(out, "{name:<14}{shown}").ok();
-        if answering.is_none() && shown == "yes" {
-            answering = Some(api);
+        match health::apiserver(&api).await {
+            Ok(()) => {
+                writeln!(out, "{name:<14}yes").ok();
+                answering.get_or_insert(api);
+            }
+            Err(cause) => {
+                writeln!(out, "{name:<14}no: {cause}").ok();
+                problems.push(format!("{name} is not ready"));
+            }
         }
     }
     let Some(api) = answering else {
         writeln!(out, "\nno API server is ready: leaders, nodes and pods are unknown").ok();
-        return (out, false);
+        return (out, problems);
     };
-    if let Some(pods) = write_objects(&mut out, &api).await {
-        write_machine(&mut out, &pods, &Machine::read());
+    match write_objects(&mut out, &api).await {
+        Some((nodes, pods)) => {
+            write_machine(&mut out, &pods, &Machine::read());
+            problems.extend(health::unready_nodes(&nodes, layout.nodes).iter().map(|node| format!("{node} is not Ready")));
+        }
+        None => problems.push("the API does not list nodes and pods".to_owned()),
     }
     if !layout.no_observer {
         let since = at::since(layout, identity).await.unwrap_or_else(|error| format!("{error:#}"));
         writeln!(out, "recorded since: {since}").ok();
     }
-    (out, true)
+    (out, problems)
 }
 
-/// What the API says: leaders, nodes, pods. Returns the pods.
-async fn write_objects(out: &mut String, api: &Api) -> Option<Value> {
+/// What the API says: leaders, nodes, pods. Returns the nodes and the pods.
+async fn write_objects(out: &mut String, api: &Api) -> Option<(Value, Value)> {
     match api.get("/apis/coordination.k8s.io/v1/namespaces/kube-system/leases").await {
         Ok(leases) => write_leaders(out, &leases),
         Err(error) => drop(writeln!(out, "\nleaders: {error:#}")),
@@ -96,7 +123,7 @@ async fn write_objects(out: &mut String, api: &Api) -> Option<Value> {
         (Ok(nodes), Ok(pods)) => {
             write_nodes(out, &nodes, &pods);
             write_pods(out, &pods);
-            Some(pods)
+            Some((nodes, pods))
         }
         (Err(error), _) | (_, Err(error)) => {
             writeln!(out, "\nnodes and pods: {error:#}").ok();
@@ -105,21 +132,11 @@ async fn write_objects(out: &mut String, api: &Api) -> Option<Value> {
     }
 }
 
-async fn store(identity: &TlsIdentity, port: u16) -> Result<StatusResponse> {
-    let channel = Endpoint::from_shared(format!("https://localhost:{port}"))?
-        .tls_config(identity.tonic_client())?
-        .connect_timeout(Duration::from_secs(2))
-        .timeout(Duration::from_secs(3))
-        .connect()
-        .await
-        .context("unreachable")?;
-    Ok(MaintenanceClient::new(channel).status(StatusRequest {}).await?.into_inner())
-}
-
-fn write_stores(out: &mut String, stores: &[(String, Result<StatusResponse>)]) {
-    let newest = stores.iter().filter_map(|(_, status)| status.as_ref().ok()).map(|status| status.raft_index).max();
+fn write_stores(out: &mut String, stores: &[Reply]) {
+    let newest = stores.iter().filter_map(|reply| reply.status.as_ref().ok()).map(|status| status.raft_index).max();
     writeln!(out, "{:<14}{:<10}{:>6}{:>10}{:>10}{:>6}{:>12}", "STORE", "ROLE", "TERM", "INDEX", "APPLIED", "LAG", "DB").ok();
-    for (name, status) in stores {
+    for Reply { number, status } in stores {
+        let name = format!("store{number}");
         match status {
             Err(error) => writeln!(out, "{name:<14}down: {error:#}").ok(),
             Ok(status) => {
@@ -179,7 +196,7 @@ fn write_nodes(out: &mut String, nodes: &Value, pods: &Value) {
             .and_then(|addresses| addresses.iter().find(|address| address["type"] == "InternalIP"))
             .map_or("-", |address| text(&address["address"], "-"));
         let own = items(pods).iter().filter(|pod| pod["spec"]["nodeName"] == *name).count();
-        let ready = if node_is_ready(node) { "yes" } else { "NO" };
+        let ready = if balsa_api::pod::is_ready_json(node) { "yes" } else { "NO" };
         let cidr = text(&node["spec"]["podCIDR"], "-");
         writeln!(out, "{name:<14}{ready:<12}{address:<18}{cidr:<18}{own:>5}").ok();
     }

@@ -6,11 +6,11 @@ use std::process::Command;
 use std::time::Instant;
 
 use anyhow::{Context as _, Result, bail};
+use balsa_cluster::settings::Settings;
 use clap::Args;
 
 use balsa_start::needs::{Need, Packages, ensure};
 
-use crate::build::Profile;
 use crate::layout::{self, Layout};
 use crate::steps::{Steps, duration};
 use crate::{down, engine, lint, peers, run, test_builds, up};
@@ -32,8 +32,8 @@ const CLIENT: Need = Need {
 /// Names a file with the process id of an engine that the chaos tests may kill; the file follows the engine.
 const ENGINE: &str = "BALSA_TEST_ENGINE";
 
-/// The version whose data later ones have to open: all formats are still its own.
-const RELEASED: &str = "40bd97f";
+/// The versions whose data later ones have to open.
+const RELEASED: [&str; 2] = ["40bd97f", "561612f"];
 
 /// Modules of e2e that a full run does not repeat on etcd: they test kubectl's commands and the nodes.
 const NOT_ABOUT_THE_STORE: [&str; 5] = ["commands::", "policies::", "streams::", "troubles::", "volumes::"];
@@ -42,10 +42,10 @@ const NOT_ABOUT_THE_STORE: [&str; 5] = ["commands::", "policies::", "streams::",
 #[derive(Args, Debug, Clone)]
 #[command(after_help = "Tests of one crate, without building anything else: cargo balsa test -p nodeagent [NAME]")]
 pub struct Options {
-    /// Test groups; default: all but `machine`. lint: clippy and rustfmt on new files. unit: tests without a cluster. e2e: kubectl
+    /// Test groups; default: all but `sequences` and `machine`. lint: clippy and rustfmt on new files. unit: tests without a cluster. e2e: kubectl
     /// and other clients on a cluster. chaos: fault injection. pressure: eviction on a node with little memory. dual-stack: IPv6 beside IPv4. etcd: e2e on real
-    /// etcd members; unless it is named, without the tests of kubectl's commands and of nodes. released: data written by a released version. machine: the packages on emulated machines; takes hours.
-    #[arg(value_parser = ["lint", "unit", "e2e", "chaos", "pressure", "dual-stack", "etcd", "released", "machine"])]
+    /// etcd members; unless it is named, without the tests of kubectl's commands and of nodes. released: data written by a released version. lifecycle: up and down with changing flags, beside a user's own things. sequences: 30 random sequences of up, down and Compose, with kills. machine: the packages on emulated machines; takes hours.
+    #[arg(value_parser = ["lint", "unit", "e2e", "chaos", "pressure", "dual-stack", "etcd", "released", "lifecycle", "sequences", "machine"])]
     what: Vec<String>,
     /// Keep the last test cluster running.
     #[arg(long)]
@@ -57,7 +57,7 @@ pub struct Options {
 
 impl Options {
     fn wants(&self, group: &str) -> bool {
-        self.what.is_empty() || self.what.iter().any(|word| word == group)
+        (self.what.is_empty() && group != "sequences") || self.what.iter().any(|word| word == group)
     }
 }
 
@@ -65,7 +65,10 @@ impl Options {
 struct Suite {
     group: &'static str,
     target: &'static str,
-    layout: Layout,
+    /// `None` for a suite that starts its own clusters.
+    layout: Option<Layout>,
+    /// The version whose data the cluster starts with.
+    released: Option<&'static str>,
 }
 
 /// Runs them. A part that fails does not stop the others.
@@ -122,42 +125,37 @@ fn compile_and_lint(options: &Options) -> Result<()> {
 fn suites(options: &Options) -> Result<Vec<Suite>> {
     let usual = test_layout(None)?;
     let small = Layout { nodes: 1, stores: 1, apiservers: 1, ..usual.clone() };
+    let on = |group, target, layout| Suite { group, target, layout, released: None };
     let all = [
-        ("chaos", "chaos", usual.clone()),
-        ("pressure", "pressure", Layout { nodes: 2, node_memory: vec!["node2=512Mi".to_owned()], ..small.clone() }),
-        ("dual-stack", "dual_stack", Layout { nodes: 2, dual_stack: true, ..small.clone() }),
-        ("released", "released", small),
-        ("e2e", "e2e", usual),
-        ("etcd", "e2e", test_layout(options.wants("etcd").then(peers::etcd).transpose()?)?),
+        on("chaos", "chaos", Some(usual.clone())),
+        on("pressure", "pressure", Some(Layout { nodes: 2, node_memory: vec!["node2=512Mi".to_owned()], ..small.clone() })),
+        on("dual-stack", "dual_stack", Some(Layout { nodes: 2, dual_stack: true, ..small.clone() })),
+        Suite { released: Some(RELEASED[0]), ..on("released", "released", Some(small)) },
+        Suite { released: Some(RELEASED[1]), ..on("released", "released", Some(usual.clone())) },
+        on("lifecycle", "lifecycle", None),
+        on("sequences", "sequences", None),
+        on("e2e", "e2e", Some(usual)),
+        on("etcd", "e2e", Some(test_layout(options.wants("etcd").then(peers::etcd).transpose()?)?)),
     ];
-    Ok(all.into_iter().map(|(group, target, layout)| Suite { group, target, layout }).filter(|suite| options.wants(suite.group)).collect())
+    Ok(all.into_iter().filter(|suite| options.wants(suite.group)).collect())
 }
 
 /// A cluster of its own, beside any that runs already.
 fn test_layout(etcd: Option<PathBuf>) -> Result<Layout> {
     Ok(Layout {
         cluster: "balsa-test".to_owned(),
-        state: Some(layout::repository()?.join(".balsa/test")),
-        nodes: 3,
-        stores: 3,
-        apiservers: 2,
+        state: balsa_cluster::files::resolve(&layout::repository()?.join(".balsa/test")),
         api_port: 6553,
         store_port: 2389,
-        node_memory: Vec::new(),
-        no_load_balancer: false,
-        no_ingress: false,
-        cni_conf: None,
-        dual_stack: false,
-        no_observer: false,
-        otlp_endpoint: None,
         etcd,
+        ..Layout::default()
     })
 }
 
 /// One after the other, on one engine. What is to be kept is the last cluster.
 fn on_clusters(suites: &[Suite], programs: &BTreeMap<String, PathBuf>, options: &Options) -> Result<()> {
     ensure(&[&KUBECTL, &CLIENT], &|text| eprintln!("  … {text}"))?;
-    let state = test_layout(None)?.state_dir()?;
+    let state = test_layout(None)?.state;
     let (_, engine_started) = engine::ensure(&state, &|_| {})?;
     // Beside the folder of the state, which goes with each cluster.
     let engine_file = state.with_file_name("test-engine.pid");
@@ -184,28 +182,31 @@ fn on_clusters(suites: &[Suite], programs: &BTreeMap<String, PathBuf>, options: 
 
 /// `engine_file` has the process id of the engine where it is ours.
 fn on_cluster(suite: &Suite, program: &Path, options: &Options, engine_file: Option<&Path>) -> Result<()> {
-    let layout = &suite.layout;
-    let wipe = down::Options { layout: layout.clone(), wipe: true };
+    let mut command = Command::new(program);
+    command.current_dir(layout::repository()?.join("tests")).arg("--test-threads=2").args(&options.only);
+    command.env("BALSA_TEST_PROGRAM", std::env::current_exe()?);
+    let Some(layout) = &suite.layout else { return Ok(run::inherit(&mut command)?) };
     // What an interrupted run left behind.
-    down::down(&wipe)?;
-    if suite.group == "released" {
-        unpack_released(&layout.state_dir()?)?;
+    down::discard(layout)?;
+    let mut settings = layout.settings();
+    if let Some(version) = suite.released {
+        unpack_released(version, &layout.state)?;
+        command.env("BALSA_TEST_RELEASED", version);
+        // `up` has to find that in the data.
+        settings = Settings { stores: None, ..settings };
     }
-    let up_options = up::Options { layout: layout.clone(), profile: Profile::Dev, no_merge: true, wait: 300 };
-    let result = up::up(&up_options).and_then(|()| run_suite(layout, program, options, engine_file));
+    let result = up::up(&up::Options::unattended(settings)).and_then(|()| run_suite(layout, command, options, engine_file));
     if result.is_err() {
         save_logs(layout, suite.group);
     }
     if options.keep {
-        eprintln!("kept: KUBECONFIG={}", layout.kubeconfig()?.display());
+        eprintln!("kept: KUBECONFIG={}", layout.kubeconfig().display());
         return result;
     }
-    result.and(down::down(&wipe))
+    result.and(down::discard(layout))
 }
 
-fn run_suite(layout: &Layout, program: &Path, options: &Options, engine_file: Option<&Path>) -> Result<()> {
-    let mut suite = Command::new(program);
-    suite.current_dir(layout::repository()?.join("tests")).arg("--test-threads=2").args(&options.only);
+fn run_suite(layout: &Layout, mut suite: Command, options: &Options, engine_file: Option<&Path>) -> Result<()> {
     if layout.etcd.is_some() {
         // These bring their own stores along: once is enough.
         suite.args(["--skip", "store_alone", "--skip", "etcdctl::commands", "--skip", "go_client"]);
@@ -214,14 +215,12 @@ fn run_suite(layout: &Layout, program: &Path, options: &Options, engine_file: Op
         }
     }
     suite.env("GOFLAGS", test_builds::go_flags());
-    suite.env("BALSA_TEST_STATE", layout.state_dir()?);
+    suite.env("BALSA_TEST_STATE", &layout.state);
     suite.env("BALSA_TEST_CLUSTER", &layout.cluster);
     suite.env("BALSA_TEST_STORE_PORT", layout.store_port.to_string());
     suite.env("BALSA_TEST_API_PORT", layout.api_port.to_string());
-    suite.env("BALSA_TEST_PROGRAM", std::env::current_exe()?);
     suite.env("BALSA_TEST_ETCDCTL", peers::etcdctl()?);
-    suite.env("KUBECONFIG", layout.kubeconfig()?);
-    suite.env("BALSA_TEST_RELEASED", RELEASED);
+    suite.env("KUBECONFIG", layout.kubeconfig());
     if let Some(file) = engine_file {
         suite.env(ENGINE, file);
     }
@@ -229,15 +228,15 @@ fn run_suite(layout: &Layout, program: &Path, options: &Options, engine_file: Op
 }
 
 /// Fills a cluster's folder with what the released version has left.
-fn unpack_released(state: &Path) -> Result<()> {
-    let path = layout::repository()?.join("tests/released").join(RELEASED).join("state.tar.gz");
+fn unpack_released(version: &str, state: &Path) -> Result<()> {
+    let path = layout::repository()?.join("tests/released").join(version).join("state.tar.gz");
     let file = std::fs::File::open(&path).with_context(|| format!("{}", path.display()))?;
     tar::Archive::new(flate2::read::GzDecoder::new(file)).unpack(state).with_context(|| format!("{}", state.display()))
 }
 
 /// What the processes said, for whoever looks into a failure.
 fn save_logs(layout: &Layout, group: &str) {
-    let Ok(folder) = layout.state_dir().map(|state| state.join("logs").join(group)) else { return };
+    let folder = layout.state.join("logs").join(group);
     std::fs::create_dir_all(&folder).ok();
     let processes = layout
         .store_names()

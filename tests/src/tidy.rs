@@ -7,7 +7,7 @@ use std::process::Command;
 
 /// Which of our own crates each crate may use. An arrow that is not here is a mistake or a decision for
 /// ARCHITECTURE.md. `features` has no code and is used by all.
-pub const ARROWS: [(&str, &[&str]); 22] = [
+pub const ARROWS: [(&str, &[&str]); 23] = [
     ("proto", &[]),
     ("api", &["cel"]),
     ("cel", &[]),
@@ -26,8 +26,9 @@ pub const ARROWS: [(&str, &[&str]); 22] = [
     ("ingress", &["process"]),
     ("observer", &["process", "proto", "store"]),
     ("checks", &["api", "proto"]),
-    ("chaos", &["api", "checks", "process", "proto"]),
-    ("deploy", &["api", "apiserver", "chaos", "client", "controllers", "ingress", "labs", "nodeagent", "observer", "process", "proto", "scheduler", "start", "store"]),
+    ("cluster", &["api", "process"]),
+    ("chaos", &["api", "checks", "cluster", "process", "proto"]),
+    ("deploy", &["api", "apiserver", "chaos", "client", "cluster", "controllers", "ingress", "labs", "nodeagent", "observer", "process", "proto", "scheduler", "start", "store"]),
     ("deploy/start", &[]),
     ("labs", &[]),
 ];

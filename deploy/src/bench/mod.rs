@@ -26,7 +26,7 @@ use clap::Args;
 use serde_json::{Value, json};
 
 use crate::build::Profile;
-use crate::layout::Layout;
+use crate::layout::Flags;
 
 /// Flags of `bench`.
 #[derive(Args, Debug, Clone)]
@@ -40,7 +40,7 @@ pub struct Options {
     #[arg(value_parser = ["store", "api", "scheduler", "controllers", "node", "pods", "memory", "keys", "day", "observer"])]
     what: Vec<String>,
     #[command(flatten)]
-    layout: Layout,
+    cluster: Flags,
     /// Build profile of the measured programs.
     #[arg(long, value_enum, default_value_t = Profile::Release)]
     profile: Profile,
@@ -123,20 +123,20 @@ pub fn bench(options: &Options) -> Result<()> {
     }
     clusters(options)?;
     if options.what.iter().any(|word| word == "node") {
-        node::measure(&options.layout, options.pods.unwrap_or(100) as usize, options.rounds())?;
+        node::measure(&options.cluster.find()?, options.pods.unwrap_or(100) as usize, options.rounds())?;
     }
     if options.what.iter().any(|word| word == "day") {
         let amounts = day::Amounts { rounds: options.rounds.unwrap_or(10), kill_every: options.kill_every, idle: options.idle };
-        day::measure(&options.layout, &amounts, options.alone)?;
+        day::measure(&options.cluster.find()?, &amounts, options.alone)?;
     }
     if options.what.iter().any(|word| word == "observer") {
-        observer::measure(&options.layout, options.pods.unwrap_or(20) as usize, options.rounds())?;
+        observer::measure(&options.cluster.settings()?, options.pods.unwrap_or(20) as usize, options.rounds())?;
     }
     if wants("pods") {
-        pods::measure(&options.layout, options.pods.unwrap_or(20))?;
+        pods::measure(&options.cluster.find()?, options.pods.unwrap_or(20))?;
     }
     if wants("memory") {
-        memory::measure(&options.layout)?;
+        memory::measure(&options.cluster.find()?)?;
     }
     Ok(())
 }

@@ -27,7 +27,7 @@ const LIMIT: Duration = Duration::from_secs(600);
 /// Measures and prints; everything that was made is taken away again.
 pub fn measure(layout: &Layout, count: usize, rounds: u32) -> Result<()> {
     ensure!(count <= 100, "a node takes 110 pods; give --pods 100 or fewer");
-    let pki = layout.state_dir()?.join("pki");
+    let pki = layout.state.join("pki");
     let admin = TlsFiles { ca: pki.join("ca.crt"), cert: pki.join("admin.crt"), key: pki.join("admin.key") };
     let identity = admin.load().with_context(|| format!("is a cluster up? `{} up`", crate::command()))?;
     let node = layout.node_names().pop().context("no node")?;

@@ -5,13 +5,13 @@ use std::process::Command;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, ensure};
+use balsa_cluster::settings::Settings;
 use serde_json::{Value, json};
 
 use super::api::client::Client;
 use super::cluster::watch::Lines;
 use super::{cpu_micros, memory, percentile, print_line};
-use crate::build::Profile;
-use crate::layout::Layout;
+use crate::layout::{self, Layout};
 use crate::{down, engine, http, pki, run, up};
 
 const PODS: &str = "/api/v1/namespaces/default/pods";
@@ -25,12 +25,12 @@ const RESTARTS: u64 = 100;
 const PAST_PODS: usize = 1000;
 
 /// Measures and prints; both clusters are removed again.
-pub fn measure(base: &Layout, pods: usize, rounds: u32) -> Result<()> {
+pub fn measure(settings: &Settings, pods: usize, rounds: u32) -> Result<()> {
     ensure!(pods > 0 && rounds > 0, "--pods and --rounds must be at least 1");
-    let state = base.state_dir()?;
+    let (base, (_, state)) = (Layout::new(settings.clone()), layout::select(settings, &[], false)?);
     let layouts = [("on", 200), ("off", 300)].map(|(name, offset)| Layout {
         cluster: format!("{}-observer-{name}", base.cluster),
-        state: Some(state.join(format!("observer-{name}"))),
+        state: state.join(format!("observer-{name}")),
         api_port: base.api_port.saturating_add(offset),
         store_port: base.store_port.saturating_add(offset),
         no_observer: name == "off",
@@ -38,10 +38,9 @@ pub fn measure(base: &Layout, pods: usize, rounds: u32) -> Result<()> {
         no_load_balancer: true,
         ..base.clone()
     });
-    let wipe = || layouts.iter().try_for_each(|layout| down::down(&down::Options { layout: layout.clone(), wipe: true }));
+    let wipe = || layouts.iter().try_for_each(|layout| down::discard(layout));
     wipe()?;
-    let start =
-        |layout: &Layout| up::up(&up::Options { layout: layout.clone(), profile: Profile::Dev, no_merge: true, wait: 300 });
+    let start = |layout: &Layout| up::up(&up::Options::unattended(layout.settings()));
     let result = layouts.iter().try_for_each(start).and_then(|()| http::runtime()?.block_on(compare(&layouts, pods, rounds)));
     let wiped = wipe();
     result.and(wiped)
@@ -197,7 +196,7 @@ impl<'a> Cluster<'a> {
         let mut command = Command::new(std::env::current_exe()?);
         command.args([verb, "--cluster", &self.layout.cluster, "--api-port", &self.layout.api_port.to_string(), "--state"]);
         let started = Instant::now();
-        let output = run::output(command.arg(self.layout.state_dir()?).args(arguments))?;
+        let output = run::output(command.arg(&self.layout.state).args(arguments))?;
         Ok((output, millis(started)))
     }
 

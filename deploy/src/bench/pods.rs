@@ -15,7 +15,7 @@ const IMAGE: &str = "balsa/busybox:1";
 
 /// Measures and prints. The pods are deleted again.
 pub fn measure(layout: &Layout, count: u32) -> Result<()> {
-    let pki = layout.state_dir()?.join("pki");
+    let pki = layout.state.join("pki");
     let admin = TlsFiles { ca: pki.join("ca.crt"), cert: pki.join("admin.crt"), key: pki.join("admin.key") };
     let identity = admin.load().with_context(|| format!("is a cluster up? `{} up`", crate::command()))?;
     let api = Api::new(identity, layout.api_port_of(0));

@@ -3,7 +3,7 @@
 use std::collections::HashMap;
 use std::path::Path;
 
-pub use balsa_chaos::{PROJECT, SERVICE};
+use balsa_cluster::owner::{self, CONFIG, PROJECT, SERVICE};
 use bollard::models::{
     ContainerCreateBody, EndpointSettings, HostConfig, HostConfigLogConfig, NetworkingConfig, PortBinding, RestartPolicy,
     RestartPolicyNameEnum,
@@ -14,8 +14,6 @@ use super::plan::Wanted;
 use super::spec::{Container, Network, STATE};
 use crate::layout::Layout;
 
-/// Our label for what the container was made from.
-pub const CONFIG: &str = "balsa.config";
 /// Log files of a container: bytes of one, and how many.
 pub const LOG_LIMITS: [(&str, &str); 2] = [("max-file", "3"), ("max-size", "10m")];
 
@@ -24,9 +22,10 @@ pub fn network(layout: &Layout) -> String {
     format!("{}_cluster", layout.cluster)
 }
 
-/// Labels by which compose knows it.
+/// Labels by which compose knows it, and ours.
 pub fn network_labels(layout: &Layout) -> HashMap<String, String> {
-    let labels = [(PROJECT, layout.cluster.as_str()), ("com.docker.compose.network", "cluster")];
+    let labels =
+        [(PROJECT, layout.cluster.as_str()), ("com.docker.compose.network", "cluster"), (owner::CLUSTER, &layout.cluster)];
     labels.map(|(name, value)| (name.to_owned(), value.to_owned())).into()
 }
 
@@ -34,9 +33,10 @@ fn some_if_any<T>(list: Vec<T>) -> Option<Vec<T>> {
     if list.is_empty() { None } else { Some(list) }
 }
 
-/// The request that makes a container, with a label that changes when the request or the image does.
-pub fn wanted(container: &Container, layout: &Layout, state: &Path, socket: &Path, image: &str) -> Wanted {
-    let placed = |text: &String| text.replace(STATE, &state.display().to_string());
+/// The request that makes a container, with a label that changes when the request does, or its `inputs`: image and certificate.
+pub fn wanted(container: &Container, layout: &Layout, socket: &Path, inputs: &str) -> Wanted {
+    let state = layout.state.display().to_string();
+    let placed = |text: &String| text.replace(STATE, &state);
     let mut body = body(container, layout, placed);
     if let Some(command) = &mut body.cmd {
         // The usual socket is a link on some machines: agents look it up below the machine's root.
@@ -47,8 +47,13 @@ pub fn wanted(container: &Container, layout: &Layout, state: &Path, socket: &Pat
             .filter(|word| *word == usual)
             .for_each(|word| *word = format!("--docker-socket=/host/root{}", own.display()));
     }
-    let text = serde_json::to_value(&body).unwrap_or_default().to_string();
-    let config: String = Sha256::digest(format!("{image} {text}")).iter().take(12).map(|byte| format!("{byte:02x}")).collect();
+    // A store with data ignores how it was to find its cluster, so that is no reason to restart it. But one that would found a
+    // cluster alone if it lost its data must not stay when it gets peers.
+    let mut compared = body.clone();
+    compared.cmd.iter_mut().for_each(|words| words.retain(|word| !word.starts_with("--initial-cluster")));
+    let alone = if container.service.starts_with("store") && layout.stores == 1 { " alone" } else { "" };
+    let text = format!("{inputs} {}{alone}", serde_json::to_value(&compared).unwrap_or_default());
+    let config: String = Sha256::digest(text).iter().take(12).map(|byte| format!("{byte:02x}")).collect();
     let labels = [
         (PROJECT, layout.cluster.as_str()),
         (SERVICE, &container.service),
@@ -56,6 +61,8 @@ pub fn wanted(container: &Container, layout: &Layout, state: &Path, socket: &Pat
         ("com.docker.compose.oneoff", "False"),
         ("com.docker.compose.config-hash", &config),
         (CONFIG, &config),
+        (owner::CLUSTER, &layout.cluster),
+        (owner::STATE, &state),
     ];
     body.labels = Some(labels.map(|(name, value)| (name.to_owned(), value.to_owned())).into());
     Wanted { name: layout.container(&container.service), config, body }
@@ -110,8 +117,9 @@ mod tests {
     use crate::layout::tests::layout;
 
     fn made(socket: &str, image: &str) -> Vec<Wanted> {
-        let layout = layout(&[]);
-        containers(&layout).iter().map(|one| wanted(one, &layout, Path::new("/s"), Path::new(socket), image)).collect()
+        let layout = layout(&["--state", "/s"]);
+        let all = containers(&layout, &balsa_cluster::plan::Stores::Bootstrap, "1");
+        all.iter().map(|one| wanted(one, &layout, Path::new(socket), image)).collect()
     }
 
     #[test]

@@ -46,7 +46,7 @@ pub fn check(layout: &Layout) -> Result<()> {
 /// Makes each node's directories and copies plugins and configuration into them.
 pub fn install(layout: &Layout) -> Result<()> {
     let Some(dir) = &layout.cni_conf else { return Ok(()) };
-    let state = layout.state_dir()?;
+    let state = &layout.state;
     for node in layout.node_names() {
         for folder in MOUNTED.iter().chain([&BIN]).map(|path| state.join(own(&node, path))) {
             fs::create_dir_all(&folder).with_context(|| format!("{}", folder.display()))?;

@@ -8,38 +8,72 @@ pub mod body;
 pub mod cni;
 pub mod dual_stack;
 pub mod plan;
+pub mod pods;
+pub mod present;
 pub mod spec;
 
+use std::time::{Duration, Instant};
+
 use anyhow::{Context as _, Result};
+use balsa_cluster::owner::{CONFIG, Container, Network};
+use balsa_cluster::plan::Stores;
 use bollard::errors::Error as EngineError;
-use bollard::models::{ContainerSummaryStateEnum, Ipam, IpamConfig, NetworkCreateRequest};
-use bollard::query_parameters::{
-    CreateContainerOptionsBuilder, ListContainersOptionsBuilder, RemoveContainerOptionsBuilder, StopContainerOptionsBuilder,
-};
+use bollard::models::{Ipam, IpamConfig, NetworkCreateRequest};
+use bollard::query_parameters::{CreateContainerOptionsBuilder, RemoveContainerOptionsBuilder, StopContainerOptionsBuilder};
 use futures::future::{join_all, try_join_all};
 
-use crate::engine::{Engine, by_label};
+use crate::engine::Engine;
+use crate::images;
 use crate::layout::Layout;
-use body::{CONFIG, PROJECT, SERVICE};
 use plan::{Change, Present, Wanted};
 
 /// Seconds that a process gets to end by itself.
 const GRACE: i32 = 10;
 
 /// Makes and starts what is missing, replaces what has changed. Returns how many containers were made.
-pub fn start(engine: &Engine, layout: &Layout) -> Result<usize> {
-    let images = image_ids(engine, layout)?;
-    let state = layout.state_dir()?;
-    let wanted: Vec<Wanted> = spec::containers(layout)
-        .iter()
-        .map(|container| {
-            let image = images.iter().find(|(name, _)| *name == container.image).map_or("", |(_, id)| id);
-            body::wanted(container, layout, &state, &engine.socket, image)
-        })
-        .collect();
-    let present = present(engine, layout)?;
-    make_network(engine, layout)?;
-    let changes = plan::plan(&wanted, &present);
+pub fn start(engine: &Engine, layout: &Layout, stores: &Stores) -> Result<usize> {
+    converge(engine, layout, Some(stores), |_| true)
+}
+
+/// The same for one service. Without `stores`, its container is removed.
+pub fn set_service(engine: &Engine, layout: &Layout, stores: Option<&Stores>, service: &str) -> Result<()> {
+    converge(engine, layout, stores, |name| name == layout.container(service)).map(drop)
+}
+
+/// The engine finishes the calls of a command that was killed. Where those are in the way, it is looked at again.
+fn retrying<T>(attempt: impl Fn() -> Result<T>) -> Result<T> {
+    let deadline = Instant::now() + Duration::from_secs(20);
+    let is_conflict = |error: &anyhow::Error| {
+        matches!(error.downcast_ref(), Some(EngineError::DockerResponseServerError { status_code: 403 | 404 | 409, .. }))
+    };
+    loop {
+        match attempt() {
+            Err(error) if is_conflict(&error) && Instant::now() < deadline => std::thread::sleep(Duration::from_millis(500)),
+            result => return result,
+        }
+    }
+}
+
+fn converge(engine: &Engine, layout: &Layout, stores: Option<&Stores>, includes: impl Fn(&str) -> bool) -> Result<usize> {
+    let mut containers = stores.map(|stores| spec::containers(layout, stores, &images::own_tag())).unwrap_or_default();
+    containers.retain(|container| includes(&layout.container(&container.service)));
+    let describe = |container: &spec::Container| {
+        let image = engine.image_id(&container.image).with_context(|| format!("the image {} is missing", container.image))?;
+        // A process reads its certificate when it starts.
+        let certificate = std::fs::read_to_string(layout.state.join("pki").join(&container.service).join("tls.crt"));
+        Ok(body::wanted(container, layout, &engine.socket, &format!("{image}{}", certificate.unwrap_or_default())))
+    };
+    let wanted = containers.iter().map(describe).collect::<Result<Vec<Wanted>>>()?;
+    retrying(|| {
+        let mut present = as_present(present::processes(engine, layout)?);
+        present.retain(|container| includes(&container.name));
+        make_network(engine, layout)?;
+        apply(engine, &wanted, &present)
+    })
+}
+
+fn apply(engine: &Engine, wanted: &[Wanted], present: &[Present]) -> Result<usize> {
+    let changes = plan::plan(wanted, present);
     let made = changes.iter().filter(|change| matches!(change, Change::Create(_))).count();
     engine.call("cannot start the containers", async |api| {
         let removed: Vec<String> = changes.iter().filter_map(Change::removed).collect();
@@ -49,8 +83,8 @@ pub fn start(engine: &Engine, layout: &Layout) -> Result<usize> {
             let body = wanted.body.clone();
             async move { api.create_container(Some(options), body).await }
         };
-        try_join_all(changes.iter().filter_map(|change| change.created(&wanted)).map(create)).await?;
-        let (all, create) = (&wanted, &create);
+        try_join_all(changes.iter().filter_map(|change| change.created(wanted)).map(create)).await?;
+        let (all, create) = (wanted, &create);
         let start = |name| async move {
             let started = api.start_container(name, None).await;
             let known = all.iter().find(|wanted| wanted.name == name);
@@ -63,10 +97,19 @@ pub fn start(engine: &Engine, layout: &Layout) -> Result<usize> {
                 (started, _) => started,
             }
         };
-        try_join_all(changes.iter().filter_map(|change| change.started(&wanted)).map(start)).await?;
+        try_join_all(changes.iter().filter_map(|change| change.started(wanted)).map(start)).await?;
         Ok(())
     })?;
     Ok(made)
+}
+
+/// Starts the containers that have exited since [`start`] saw them run: a killed `down` may still have been stopping them.
+pub fn revive(engine: &Engine, layout: &Layout) -> Result<()> {
+    for container in present::processes(engine, layout)?.iter().filter(|container| !container.runs) {
+        // One that keeps exiting is reported by the wait for it.
+        engine.call("starting a container", async |api| api.start_container(&container.id, None).await).ok();
+    }
+    Ok(())
 }
 
 /// An engine that was ended before its containers may believe for ever that one still runs, and then never starts it again. Another
@@ -75,13 +118,37 @@ fn is_left_behind(error: &EngineError) -> bool {
     matches!(error, EngineError::DockerResponseServerError { message, .. } if message.contains("task") && message.contains("already exists"))
 }
 
-/// Stops and removes every container of the cluster and its network.
-pub fn stop(engine: &Engine, layout: &Layout) -> Result<()> {
-    let present = present(engine, layout)?;
-    let network = body::network(layout);
-    engine.call("cannot stop the containers", async |api| {
-        remove_in_order(api, present.iter()).await?;
-        ignore_missing(api.remove_network(&network).await)
+/// Stops and removes every container of the cluster, and its network. Pods get up to `grace` seconds.
+pub fn stop(engine: &Engine, layout: &Layout, grace: u16) -> Result<()> {
+    retrying(|| {
+        let present = as_present(present::processes(engine, layout)?);
+        let network = present::network(engine, layout, !present.is_empty())?;
+        // Without agents nothing restarts the pods, which keep their network and the API while they terminate.
+        let [clients, services, stores] = plan::stop_waves(present.iter());
+        engine.call("cannot stop the containers", async |api| remove_in_order(api, clients.into_iter()).await)?;
+        pods::remove_all(engine, layout, None, grace)?;
+        engine.call("cannot stop the containers", async |api| remove_in_order(api, services.into_iter().chain(stores)).await)?;
+        if network == Some(Network::Ours) { remove_network(engine, layout) } else { Ok(()) }
+    })
+}
+
+/// Stops and removes these containers of a cluster.
+pub fn remove<'c>(engine: &Engine, containers: impl Iterator<Item = &'c Container>) -> Result<()> {
+    let present = as_present(containers.cloned().collect());
+    engine.call("cannot stop the containers", async |api| remove_in_order(api, present.iter()).await)
+}
+
+/// A network stays while containers of the user's are connected to it.
+fn remove_network(engine: &Engine, layout: &Layout) -> Result<()> {
+    let name = body::network(layout);
+    engine.call("cannot remove the network", async |api| {
+        let connected = api.inspect_network(&name, None).await?.containers.into_iter().flatten();
+        let own = layout.services().iter().map(|service| layout.container(service)).collect::<Vec<_>>();
+        match connected.filter_map(|(_, container)| container.name).find(|name| !own.contains(name)) {
+            Some(other) => eprintln!("the network {name} stays: the container {other} is connected to it"),
+            None => ignore_missing(api.remove_network(&name).await)?,
+        }
+        Ok(())
     })
 }
 
@@ -97,6 +164,10 @@ async fn remove_in_order(api: &bollard::Docker, containers: impl Iterator<Item =
 async fn stop_and_remove(api: &bollard::Docker, id: &str) -> Result<(), EngineError> {
     let patience = StopContainerOptionsBuilder::default().t(GRACE).build();
     ignore_missing(api.stop_container(id, Some(patience)).await)?;
+    force_remove(api, id).await
+}
+
+async fn force_remove(api: &bollard::Docker, id: &str) -> Result<(), EngineError> {
     let force = RemoveContainerOptionsBuilder::default().force(true).v(true).build();
     match api.remove_container(id, Some(force)).await {
         // Another call is at it.
@@ -112,35 +183,10 @@ fn ignore_missing(result: Result<(), EngineError>) -> Result<(), EngineError> {
     }
 }
 
-/// What the engine has of this cluster, whichever way it was made.
-fn present(engine: &Engine, layout: &Layout) -> Result<Vec<Present>> {
-    let filter = by_label(PROJECT, &layout.cluster);
-    let options = ListContainersOptionsBuilder::default().all(true).filters(&filter).build();
-    let listed = engine.call("listing containers", async |api| api.list_containers(Some(options)).await)?;
-    let present = listed.into_iter().filter_map(|found| {
-        let labels = found.labels.unwrap_or_default();
-        // Without a service it is none of compose's, whatever its project is called.
-        labels.get(SERVICE)?;
-        Some(Present {
-            id: found.id?,
-            name: found.names?.first()?.trim_start_matches('/').to_owned(),
-            config: labels.get(CONFIG).cloned().unwrap_or_default(),
-            runs: found.state == Some(ContainerSummaryStateEnum::RUNNING),
-        })
-    });
-    Ok(present.collect())
-}
-
-fn image_ids(engine: &Engine, layout: &Layout) -> Result<Vec<(String, String)>> {
-    let mut names: Vec<String> = spec::containers(layout).into_iter().map(|container| container.image).collect();
-    names.sort();
-    names.dedup();
-    let found = engine.call("images", async |api| try_join_all(names.iter().map(|name| api.inspect_image(name))).await)?;
-    names
-        .into_iter()
-        .zip(found)
-        .map(|(name, found)| found.id.map(|id| (name, id)).context("an image without an identifier"))
-        .collect()
+fn as_present(containers: Vec<Container>) -> Vec<Present> {
+    let present =
+        |found: Container| Present { config: found.label(CONFIG).to_owned(), id: found.id, name: found.name, runs: found.runs };
+    containers.into_iter().map(present).collect()
 }
 
 fn make_network(engine: &Engine, layout: &Layout) -> Result<()> {

@@ -1,5 +1,7 @@
 //! What the containers of a cluster are. Pure: `deploy/compose.yaml` and the Docker Engine's requests are both written from this.
 
+use balsa_cluster::plan::Stores;
+
 use crate::layout::Layout;
 
 /// Stands for the folder of certificates and data, in arguments and volumes.
@@ -59,7 +61,7 @@ impl Container {
     fn new(service: &str, image: &str, arguments: &str) -> Self {
         Self {
             service: service.to_owned(),
-            image: format!("balsa/{image}:1"),
+            image: format!("balsa/{image}"),
             hostname: service.to_owned(),
             command: arguments.split_whitespace().map(str::to_owned).collect(),
             network: Network::Cluster(Vec::new()),
@@ -104,16 +106,22 @@ fn store(layout: &Layout, name: &str, initial: &str) -> Container {
     Container::control(layout, name, "store", &arguments)
 }
 
-fn control_plane(layout: &Layout) -> Vec<Container> {
+fn control_plane(layout: &Layout, started: &Stores) -> Vec<Container> {
     let (stores, apiservers) = (layout.store_names(), layout.apiserver_names());
-    let initial = joined(&stores, |name| format!("{name}=https://{name}:2380"));
+    // Once the Raft group exists, no store is told to found one.
+    let (numbers, state): (Vec<u8>, _) = match started {
+        Stores::Bootstrap => ((1..=layout.stores).collect(), ""),
+        Stores::Existing(numbers) => (numbers.iter().copied().collect(), " --initial-cluster-state=existing"),
+    };
+    let members: Vec<String> = numbers.iter().map(|number| format!("store{number}")).collect();
+    let initial = joined(&members, |name| format!("{name}=https://{name}:2380")) + state;
     let store_endpoints = joined(&stores, |name| format!("https://{name}:2379"));
     let api_endpoints = joined(&apiservers, |name| format!("https://{name}:6444"));
     let (cluster_cidr, service_cidr) = (layout.cluster_cidr(), layout.service_cidr());
     let mut all = Vec::new();
-    for (index, name) in stores.iter().enumerate() {
+    for (number, name) in numbers.iter().zip(&members) {
         let mut container = store(layout, name, &initial);
-        container.port = Some((layout.store_port_of(index), 2379));
+        container.port = Some((layout.store_port_of(usize::from(number - 1)), 2379));
         container.volumes.push(format!("{STATE}/data/{name}:/data"));
         all.push(container);
     }
@@ -143,8 +151,10 @@ fn control_plane(layout: &Layout) -> Vec<Container> {
     }
     if !layout.no_observer {
         let traces = layout.otlp_endpoint.as_ref().map(|url| format!("--otlp-endpoint={url} ")).unwrap_or_default();
+        let secrets = if layout.keep_secrets { "--keep-secrets " } else { "" };
         let arguments = format!(
-            "--store-endpoints={store_endpoints} --data-dir=/data --listen=0.0.0.0:10262 --listen-grpc=0.0.0.0:10261 {traces}{TLS}"
+            "--store-endpoints={store_endpoints} --data-dir=/data --listen=0.0.0.0:10262 --listen-grpc=0.0.0.0:10261 \
+             {traces}{secrets}{TLS}"
         );
         let mut container = Container::new("observer", "observer", &arguments);
         container.port = Some((layout.observer_port(), 10261));
@@ -193,8 +203,14 @@ fn node(layout: &Layout, name: &str) -> [Container; 2] {
     [holder, agent]
 }
 
-/// All of a cluster.
-pub fn containers(layout: &Layout) -> Vec<Container> {
+/// All of a cluster, from the images with this tag. The holders of the nodes' networks use the shared one, so that another
+/// installation of the program does not replace them.
+pub fn containers(layout: &Layout, stores: &Stores, tag: &str) -> Vec<Container> {
     let nodes = layout.node_names();
-    control_plane(layout).into_iter().chain(nodes.iter().flat_map(|name| node(layout, name))).collect()
+    let all = control_plane(layout, stores).into_iter().chain(nodes.iter().flat_map(|name| node(layout, name)));
+    all.map(|container| {
+        let tag = if container.image == "balsa/pause" { crate::images::SHARED_TAG } else { tag };
+        Container { image: format!("{}:{tag}", container.image), ..container }
+    })
+    .collect()
 }

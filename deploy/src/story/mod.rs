@@ -27,7 +27,7 @@ use serde_json::Value;
 
 use crate::at;
 use crate::http;
-use crate::layout::Layout;
+use crate::layout::{Flags, Layout};
 use crate::pki;
 use crate::why::name;
 use life::Life;
@@ -73,7 +73,7 @@ pub struct Options {
     #[arg(long, value_name = "URL")]
     otlp: Option<String>,
     #[command(flatten)]
-    layout: Layout,
+    cluster: Flags,
 }
 
 /// What happened to an object. Times are in microseconds, `began_us` is Unix time.
@@ -169,7 +169,7 @@ pub fn write_page(layout: &Layout, pod: &str, page: &Path) -> Result<()> {
 
 /// Prints the story of an object.
 pub fn story(options: &Options) -> Result<()> {
-    let layout = &options.layout;
+    let layout = &options.cluster.find()?;
     let (_, identity) = pki::admin(layout)?;
     let named = name::parse(&options.object)?;
     let namespace = named.namespace.unwrap_or(&options.namespace);

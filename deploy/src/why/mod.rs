@@ -19,7 +19,7 @@ use serde_json::Value;
 
 use crate::engine::Engine;
 use crate::http::{self, Api};
-use crate::layout::Layout;
+use crate::layout::{Flags, Layout};
 use crate::{at, pki};
 
 /// Lines of a log that are shown.
@@ -40,12 +40,12 @@ pub struct Options {
     #[arg(long, value_name = "WHEN", allow_hyphen_values = true)]
     pub at: Option<String>,
     #[command(flatten)]
-    pub layout: Layout,
+    pub cluster: Flags,
 }
 
 /// Prints the answer.
 pub fn why(options: &Options) -> Result<()> {
-    let layout = &options.layout;
+    let layout = &options.cluster.find()?;
     let (_, identity) = pki::admin(layout)?;
     let named = name::parse(&options.object)?;
     let runtime = http::runtime()?;
@@ -192,7 +192,7 @@ impl Asker<'_> {
     /// What is wrong with a pod's node.
     async fn node(&self, name: &str) -> String {
         let Ok(node) = self.json(&format!("/api/v1/nodes/{name}")).await else { return String::new() };
-        if name.is_empty() || crate::up::node_is_ready(&node) {
+        if name.is_empty() || balsa_api::pod::is_ready_json(&node) {
             return String::new();
         }
         format!("Its node is not ready, so this status may be stale: `{} status`, `{0} up`.\n", crate::command())

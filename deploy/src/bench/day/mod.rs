@@ -57,7 +57,7 @@ async fn balsa(layout: &Layout, amounts: &Amounts) -> Result<()> {
     let ports = (0..usize::from(layout.apiservers)).map(|index| layout.api_port_of(index));
     let services = processes(layout)?;
     let names: Vec<String> = services.iter().map(|(name, _)| name.clone()).collect();
-    let mut meter = Meter::new("balsa", services, layout.state_dir()?.join("data")).with_engine()?;
+    let mut meter = Meter::new("balsa", services, layout.state.join("data")).with_engine()?;
     baseline(&mut meter).await?;
     for (number, port) in (1..=amounts.rounds).zip(ports.cycle()) {
         let victim = kills::victim(&names, number, amounts.kill_every);

@@ -1,0 +1,76 @@
+//! Stopping the pods of nodes that have no agent any more: each container gets its stop signal and a bounded grace period.
+
+use std::time::{Duration, Instant};
+
+use anyhow::{Result, bail};
+use bollard::Docker;
+use bollard::errors::Error as EngineError;
+use bollard::models::{ContainerSummary, ContainerSummaryStateEnum};
+use bollard::query_parameters::{
+    ListContainersOptionsBuilder, ListVolumesOptionsBuilder, RemoveVolumeOptions, StopContainerOptionsBuilder,
+};
+use futures::future::{join_all, try_join_all};
+
+use super::{force_remove, ignore_missing};
+use crate::engine::{Engine, by_label};
+use crate::layout::Layout;
+
+/// The default limit of a pod's grace period, seconds: Kubernetes' default period.
+pub const GRACE: u16 = 30;
+/// What sidecars get at least, after the other containers have taken all the time.
+const SIDECAR_GRACE: Duration = Duration::from_secs(2);
+
+fn label<'c>(container: &'c ContainerSummary, name: &str) -> &'c str {
+    container.labels.as_ref().and_then(|labels| labels.get(name)).map_or("", String::as_str)
+}
+
+/// Waits for the container's own grace period, or `limit` if that is shorter.
+async fn stop(api: &Docker, id: &str, limit: Duration) -> Result<(), EngineError> {
+    let limit = i32::try_from(limit.as_secs()).unwrap_or(i32::MAX);
+    let own = api.inspect_container(id, None).await?.config.and_then(|config| config.stop_timeout?.try_into().ok());
+    let options = StopContainerOptionsBuilder::default().t(own.map_or(limit, |own: i32| own.clamp(0, limit))).build();
+    api.stop_container(id, Some(options)).await
+}
+
+/// Stops and removes the containers and memory volumes of the cluster's pods, on one node or on all.
+pub fn remove_all(engine: &Engine, layout: &Layout, node: Option<&str>, grace: u16) -> Result<()> {
+    let mut filter = by_label("balsa.cluster", &layout.cluster);
+    filter.values_mut().for_each(|labels| labels.extend(node.map(|node| format!("balsa.node={node}"))));
+    engine.call("cannot remove pod containers", async |api| {
+        let all = api.list_containers(Some(ListContainersOptionsBuilder::default().all(true).filters(&filter).build())).await?;
+        let running = all.iter().filter(|found| found.state == Some(ContainerSummaryStateEnum::RUNNING));
+        let signalled = running.filter(|found| grace > 0 && label(found, "balsa.container") != "POD");
+        let (sidecars, others): (Vec<_>, Vec<_>) = signalled.partition(|found| label(found, "balsa.sidecar") == "true");
+        if !others.is_empty() {
+            eprintln!("stopping {} pod containers: they get up to {grace} s (--grace)", others.len());
+        }
+        let (started, grace) = (Instant::now(), Duration::from_secs(grace.into()));
+        for (wave, least) in [(others, grace), (sidecars, SIDECAR_GRACE)] {
+            let limit = grace.saturating_sub(started.elapsed()).max(least);
+            let ids = wave.iter().filter_map(|found| found.id.as_deref());
+            try_join_all(ids.map(async |id| ignore_missing(stop(api, id, limit).await))).await?;
+        }
+        for some in all.chunks(20) {
+            try_join_all(some.iter().filter_map(|found| found.id.as_deref()).map(|id| force_remove(api, id))).await?;
+        }
+        Ok(())
+    })?;
+    let held = engine.call("cannot remove pod volumes", async |api| {
+        let own = ListVolumesOptionsBuilder::default().filters(&filter).build();
+        let volumes = api.list_volumes(Some(own)).await?.volumes.unwrap_or_default();
+        let removed = join_all(volumes.iter().map(|volume| api.remove_volume(&volume.name, None::<RemoveVolumeOptions>))).await;
+        Ok(removed
+            .into_iter()
+            .filter_map(|result| ignore_missing(result).err())
+            .map(|error| error.to_string())
+            .collect::<Vec<_>>())
+    })?;
+    // An engine before 24 that died and came back (nodeagent/docker/src/volume.rs): empty, and a name only.
+    if let Some(other) = held.iter().find(|error| !error.contains("volume has active mounts")) {
+        bail!("a pod's volume cannot be removed: {other}");
+    }
+    if !held.is_empty() {
+        eprintln!("Docker reports some empty volumes as in use: `docker volume prune` removes them after Docker restarts");
+    }
+    Ok(())
+}

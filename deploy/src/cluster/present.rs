@@ -1,0 +1,65 @@
+//! What the engine has, as the plans take it.
+
+use std::path::Path;
+
+use anyhow::Result;
+use balsa_cluster::adopt::{Service, Services};
+use balsa_cluster::files::resolve;
+use balsa_cluster::owner::{self, Container, Network, STATE};
+use bollard::errors::Error as EngineError;
+use bollard::models::{ContainerSummary, ContainerSummaryStateEnum};
+use bollard::query_parameters::ListContainersOptionsBuilder;
+
+use super::body;
+use crate::engine::Engine;
+use crate::layout::Layout;
+
+fn container(found: ContainerSummary) -> Option<Container> {
+    let mut labels: std::collections::BTreeMap<String, String> = found.labels.into_iter().flatten().collect();
+    // Compose passes BALSA_STATE on as it was typed.
+    if let Some(folder) = labels.get_mut(STATE) {
+        *folder = resolve(Path::new(folder)).display().to_string();
+    }
+    let pki = found.mounts.into_iter().flatten().find(|mount| mount.destination.as_deref() == Some("/pki"));
+    Some(Container {
+        id: found.id?,
+        name: found.names?.first()?.trim_start_matches('/').to_owned(),
+        labels,
+        command: found.command.unwrap_or_default(),
+        pki: pki.and_then(|mount| mount.source).map(|source| resolve(Path::new(&source))),
+        ports: found.ports.into_iter().flatten().filter_map(|port| port.public_port).collect(),
+        runs: found.state == Some(ContainerSummaryStateEnum::RUNNING),
+    })
+}
+
+/// All containers, of any owner.
+pub fn containers(engine: &Engine) -> Result<Vec<Container>> {
+    let options = ListContainersOptionsBuilder::default().all(true).build();
+    let listed = engine.call("listing containers", async |api| api.list_containers(Some(options)).await)?;
+    Ok(listed.into_iter().filter_map(container).collect())
+}
+
+/// The containers of a cluster's processes, whether `up` or Compose made them.
+pub fn processes(engine: &Engine, layout: &Layout) -> Result<Vec<Container>> {
+    Ok(containers(engine)?.into_iter().filter(|container| container.cluster() == Some(&layout.cluster)).collect())
+}
+
+/// How these containers were started.
+pub fn services<'c>(engine: &Engine, containers: impl Iterator<Item = &'c Container>) -> Result<Services> {
+    let describe = |container: &Container| {
+        let found = engine.call("inspecting a container", async |api| api.inspect_container(&container.id, None).await)?;
+        let bindings = found.host_config.and_then(|host| host.port_bindings).unwrap_or_default();
+        let port = bindings.into_values().flatten().flatten().find_map(|binding| binding.host_port?.parse().ok());
+        Ok((container.service().to_owned(), Service { arguments: found.args.unwrap_or_default(), port }))
+    };
+    containers.map(describe).collect()
+}
+
+/// Whose the network with the name of this cluster's is; `None` if there is none.
+pub fn network(engine: &Engine, layout: &Layout, has_containers: bool) -> Result<Option<Network>> {
+    engine.call("inspecting the network", async |api| match api.inspect_network(&body::network(layout), None).await {
+        Ok(found) => Ok(Some(owner::network(&found.labels.into_iter().flatten().collect(), has_containers))),
+        Err(EngineError::DockerResponseServerError { status_code: 404, .. }) => Ok(None),
+        Err(error) => Err(error),
+    })
+}

@@ -1,0 +1,139 @@
+//! Whether a cluster is sound: what its stores, API servers and nodes say, and what is wrong with that. For `up` and `status`.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use anyhow::{Context as _, Result};
+use balsa_cluster::layout::number_of;
+use balsa_cluster::plan::split_message;
+use balsa_process::tls::TlsIdentity;
+use balsa_proto::etcd::etcdserverpb::cluster_client::ClusterClient;
+use balsa_proto::etcd::etcdserverpb::maintenance_client::MaintenanceClient;
+use balsa_proto::etcd::etcdserverpb::{Member, MemberListRequest, StatusRequest, StatusResponse};
+use futures::future::join_all;
+use serde_json::Value;
+use tonic::transport::{Channel, Endpoint};
+
+use crate::http::Api;
+use crate::layout::Layout;
+
+/// What one store says of itself.
+pub struct Reply {
+    pub number: u8,
+    pub status: Result<StatusResponse>,
+}
+
+impl Reply {
+    /// Whether it takes itself for the leader.
+    pub fn leads(&self) -> bool {
+        self.status.as_ref().is_ok_and(|status| status.header.as_ref().is_some_and(|header| header.member_id == status.leader))
+    }
+}
+
+/// A connection to the store with this number.
+pub async fn connect(layout: &Layout, identity: &TlsIdentity, number: u8) -> Result<Channel> {
+    Endpoint::from_shared(format!("https://localhost:{}", layout.store_port_of(usize::from(number - 1))))?
+        .tls_config(identity.tonic_client())?
+        .connect_timeout(Duration::from_secs(2))
+        .timeout(Duration::from_secs(10))
+        .connect()
+        .await
+        .context("unreachable")
+}
+
+/// Asks these stores, all at once.
+pub async fn stores(layout: &Layout, identity: &TlsIdentity, numbers: impl Iterator<Item = u8>) -> Vec<Reply> {
+    let ask = async |number| {
+        let status =
+            async { Ok(MaintenanceClient::new(connect(layout, identity, number).await?).status(StatusRequest {}).await?) };
+        let status: Result<_> =
+            tokio::time::timeout(Duration::from_secs(3), status).await.context("no answer within 3 s").flatten();
+        Reply { number, status: status.map(tonic::Response::into_inner) }
+    };
+    join_all(numbers.map(ask)).await
+}
+
+/// The committed membership, by the numbers in the peer URLs. Members that the user has added under other names are left out.
+pub async fn members(leader: &Channel) -> Result<BTreeMap<u8, Member>> {
+    let listed = ClusterClient::new(leader.clone()).member_list(MemberListRequest { linearizable: true }).await?;
+    let number =
+        |member: &Member| number_of(member.peer_ur_ls.first()?.strip_prefix("https://")?.strip_suffix(":2380")?, "store");
+    Ok(listed.into_inner().members.into_iter().filter_map(|member| Some((number(&member)?, member))).collect())
+}
+
+/// What the user is told if the stores that answer are of several Raft groups.
+pub fn split(layout: &Layout, replies: &[Reply]) -> Option<String> {
+    let mut groups: BTreeMap<u64, Vec<u8>> = BTreeMap::new();
+    for reply in replies {
+        if let Some(header) = reply.status.as_ref().ok().and_then(|status| status.header.as_ref()) {
+            groups.entry(header.cluster_id).or_default().push(reply.number);
+        }
+    }
+    (groups.len() > 1)
+        .then(|| split_message(layout, &groups.into_values().collect::<BTreeSet<_>>().into_iter().collect::<Vec<_>>()))
+}
+
+/// The number of the one store that leads, or why there is none.
+pub fn leader(replies: &[Reply]) -> Result<u8, String> {
+    match replies.iter().filter(|reply| reply.leads()).collect::<Vec<_>>()[..] {
+        [only] => Ok(only.number),
+        [] => Err("the stores have no leader".to_owned()),
+        _ => Err("several stores claim to lead".to_owned()),
+    }
+}
+
+/// Whether an API server is ready, or why not.
+pub async fn apiserver(api: &Api) -> Result<(), String> {
+    match api.send(::http::Method::GET, "/readyz", None, Duration::from_secs(3)).await {
+        Ok(answer) if answer.code == 200 => Ok(()),
+        Ok(answer) => Err(failing_checks(&answer.body)),
+        Err(error) => Err(format!("{error:#}")),
+    }
+}
+
+/// The lines of `/readyz` that fail.
+fn failing_checks(body: &str) -> String {
+    let failing: Vec<&str> = body.lines().filter(|line| line.starts_with("[-]")).collect();
+    if failing.is_empty() { body.lines().next().unwrap_or("no answer").to_owned() } else { failing.join(", ") }
+}
+
+/// Which of the first `count` nodes are not Ready in a node list.
+pub fn unready_nodes(list: &Value, count: u8) -> BTreeSet<String> {
+    let items = list["items"].as_array().map_or(&[][..], Vec::as_slice);
+    let is_ready =
+        |name: &String| items.iter().any(|node| node["metadata"]["name"] == *name && balsa_api::pod::is_ready_json(node));
+    (1..=count).map(|number| format!("node{number}")).filter(|name| !is_ready(name)).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use balsa_proto::etcd::etcdserverpb::ResponseHeader;
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn only_our_nodes_with_a_true_condition_count() {
+        let node =
+            |name, status| json!({"metadata": {"name": name}, "status": {"conditions": [{"type": "Ready", "status": status}]}});
+        let list = json!({"items": [node("node1", "True"), node("node2", "Unknown"), node("hollow", "True"), {}]});
+        assert_eq!(Vec::from_iter(unready_nodes(&list, 3)), ["node2", "node3"]);
+    }
+
+    #[test]
+    fn the_failing_check_is_quoted() {
+        assert_eq!(failing_checks("[+]ping ok\n[-]etcd failed: no leader\nreadyz check failed"), "[-]etcd failed: no leader");
+    }
+
+    #[test]
+    fn two_raft_groups_are_a_split() {
+        let reply = |number: u8, cluster_id, leader| {
+            let header = Some(ResponseHeader { cluster_id, member_id: number.into(), ..ResponseHeader::default() });
+            Reply { number, status: Ok(StatusResponse { header, leader, ..StatusResponse::default() }) }
+        };
+        let sound = [reply(1, 7, 2), reply(2, 7, 2)];
+        assert_eq!((split(&Layout::default(), &sound), leader(&sound)), (None, Ok(2)));
+        let two = [reply(1, 9, 1), reply(2, 7, 2), reply(3, 7, 2)];
+        assert!(split(&Layout::default(), &two).unwrap().contains("(store1) and (store2, store3)") && leader(&two).is_err());
+    }
+}

@@ -1,0 +1,42 @@
+//! `list`: the clusters of this machine.
+
+use anyhow::Result;
+use balsa_cluster::folder::Content;
+use balsa_cluster::locate::Known;
+
+use crate::cluster::present;
+use crate::engine::Engine;
+use crate::layout;
+
+/// Prints a line for each.
+pub fn list() -> Result<()> {
+    let engine = Engine::connect().inspect_err(|error| eprintln!("{error:#}")).ok();
+    let containers = engine.as_ref().map(present::containers).transpose()?.unwrap_or_default();
+    let header = ["NAME", "STATUS", "STORES", "APISERVERS", "NODES", "API PORT", "FOLDER"].map(str::to_owned);
+    let mut rows = vec![header];
+    rows.extend(layout::known(&containers).into_iter().map(|cluster| row(engine.as_ref(), cluster)));
+    for row in &rows {
+        let width = |column: usize| rows.iter().map(|row| row[column].len()).max().unwrap_or(0) + 3;
+        let cells: Vec<String> = row.iter().enumerate().map(|(column, cell)| format!("{cell:<0$}", width(column))).collect();
+        println!("{}", cells.concat().trim_end());
+    }
+    Ok(())
+}
+
+fn row(engine: Option<&Engine>, Known { name, folder, has_containers }: Known) -> [String; 7] {
+    let facts = layout::facts(engine, name.clone(), folder.clone());
+    let status = match facts.as_ref().map(|facts| (facts, &facts.content)) {
+        Err(_) => "unreadable",
+        Ok((_, Content::Deleting(_))) => "deleting",
+        Ok((_, Content::Cluster(saved))) if saved.sides().len() > 1 => "split",
+        Ok((facts, Content::Cluster(_))) if has_containers && facts.own().any(|container| container.runs) => "running",
+        Ok((_, Content::Cluster(_))) if engine.is_none() => "unknown",
+        Ok((_, Content::Cluster(_))) => "stopped",
+        Ok(_) => "no-data",
+    };
+    let settings = facts.ok().and_then(|facts| Some(facts.saved()?.settings.clone())).unwrap_or_default();
+    let [stores, apiservers, nodes] = [settings.stores, settings.apiservers, settings.nodes].map(|count| count.map(u16::from));
+    let [stores, apiservers, nodes, port] = [stores, apiservers, nodes, settings.api_port]
+        .map(|number| number.map_or_else(|| "-".to_owned(), |number| number.to_string()));
+    [name, status.to_owned(), stores, apiservers, nodes, port, folder.display().to_string()]
+}
