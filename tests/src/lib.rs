@@ -10,6 +10,7 @@ use std::time::{Duration, Instant};
 use serde_json::Value;
 
 pub mod doc_references;
+pub mod laptop;
 pub mod rules_once;
 pub mod tidy;
 
