@@ -14,7 +14,7 @@ use tonic::transport::Channel;
 
 use crate::cluster::retry;
 use crate::target::Role;
-use crate::workload::{self, KEYS, Workload, prefix_end};
+use crate::workload::{self, KEYS, Workload, prefix_end, writes};
 
 const MAX_MESSAGE: usize = 256 << 20;
 
@@ -35,6 +35,7 @@ fn decode(key: &str, value: &[u8]) -> Result<Object> {
         "Node" => Object::Node(from_slice(&stored.body)?),
         "Lease" => Object::Lease(from_slice(&stored.body)?),
         "PodDisruptionBudget" => Object::Budget(from_slice(&stored.body)?),
+        "PodTemplate" => Object::Tokens(writes::tokens(from_slice(&stored.body)?)),
         _ => Object::Value(
             from_slice::<ConfigMap>(&stored.body)?.data.and_then(|mut data| data.remove("value")).unwrap_or_default(),
         ),
@@ -49,7 +50,9 @@ pub async fn read(workload: &Workload<'_>, observer: &Channel, start: i64) -> Re
     let leases = [Role::Scheduler, Role::Controllers].into_iter().filter_map(Role::lease);
     let mut prefixes: Vec<String> =
         leases.map(|name| format!("/registry/leases.coordination.k8s.io/kube-system/{name}")).collect();
-    prefixes.extend(["configmaps", "poddisruptionbudgets.policy"].map(|resource| workload.registry_prefix(resource)));
+    prefixes.extend(
+        ["configmaps", "poddisruptionbudgets.policy", writes::RESOURCE].map(|resource| workload.registry_prefix(resource)),
+    );
     prefixes.extend(existing.iter().cloned().chain([workload.key_prefix()]));
 
     let mut client = ObserverClient::new(observer.clone()).max_decoding_message_size(MAX_MESSAGE);

@@ -18,7 +18,7 @@ macro_rules! built_in {
     ($($name:literal),* $(,)?) => { [$(($name, include_str!(concat!("../experiments/", $name, ".yaml")))),*] };
 }
 
-const BUILT_IN: [(&str, &str); 20] = built_in![
+const BUILT_IN: [(&str, &str); 21] = built_in![
     "leader-hunted",
     "leader-isolated",
     "leader-paused",
@@ -31,6 +31,7 @@ const BUILT_IN: [(&str, &str); 20] = built_in![
     "bad-network",
     "apiserver-isolated",
     "apiservers-restart",
+    "late-answers",
     "scheduler-killed",
     "scheduler-split-brain",
     "controllers-killed",
@@ -79,6 +80,8 @@ pub struct SteadyState {
 pub struct Workload {
     /// Run Deployments, a StatefulSet, Jobs, a Service and evictions besides the key-value clients.
     pub pods: bool,
+    /// Create, patch, apply and delete objects at all apiservers. Default: as `pods`.
+    pub api_writes: Option<bool>,
     /// The pause between two operations of a store client.
     pub interval: Span,
     /// Store watchers and lease holders stay at one store each, and leases are renewed without end.
@@ -109,10 +112,17 @@ pub struct Load {
     pub log_only: bool,
 }
 
+impl Workload {
+    pub fn has_api_writes(&self) -> bool {
+        self.api_writes.unwrap_or(self.pods)
+    }
+}
+
 impl Default for Workload {
     fn default() -> Self {
         Self {
             pods: true,
+            api_writes: None,
             interval: Span(Duration::from_millis(30)),
             pinned: false,
             audit: false,

@@ -21,6 +21,7 @@ use crate::report::{self, Report, progress};
 use crate::target::Role;
 use crate::ticket::{self, Action, Effect, Order};
 use crate::workload::proxy::Proxy;
+use crate::workload::rest::Rest;
 use crate::workload::{self, Clock, Workload, audit, pods};
 use crate::{archive, settle};
 
@@ -115,12 +116,13 @@ pub async fn run(cluster: &Cluster, experiment: &Experiment, options: &RunOption
     let start = workload::revision(&cluster.stores[0].1).await?;
     prepare(cluster, namespace, experiment).await?;
     let restart_counts = if settings.audit { Some(audit::restart_counts(cluster).await?) } else { None };
+    let writers = if settings.has_api_writes() { Rest::all(cluster).await? } else { Vec::new() };
     let planted = if let Some(bug) = &options.plant { Some(plant(cluster, bug).await?) } else { None };
 
     let clock = Clock::start();
     let record = Mutex::new(Record { namespace: namespace.clone(), has_pods: settings.pods, ..Record::default() });
     let proxy = Proxy::new(clock, options.lie);
-    let workload = Workload { cluster, settings, namespace, seed, clock, proxy, record, terms: Mutex::default() };
+    let workload = Workload { cluster, settings, namespace, seed, clock, proxy, writers, record, terms: Mutex::default() };
     let nemesis = Nemesis { cluster, clock, namespace, shared_engine: options.engine.shared_engine };
     let phases = async {
         if settings.pods {

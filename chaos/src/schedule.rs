@@ -26,7 +26,7 @@ const TARGETS: [(Role, Choice); 7] = [
 ];
 
 /// Draws faults for this long. No kind comes twice before each has come once. An engine restart affects other containers, so it
-/// is drawn only if `only` names it.
+/// is drawn only if `only` names it. An unrestricted run of three slots or more begins with [`late_answers`].
 pub fn draw(seed: u64, duration: Duration, only: &[Kind], targets: &[Target]) -> Result<Vec<Fault>> {
     ensure!(duration.as_secs() >= 5, "--for must be at least 5s");
     let mut rng = Xoshiro256PlusPlus::seed_from_u64(seed);
@@ -39,6 +39,7 @@ pub fn draw(seed: u64, duration: Duration, only: &[Kind], targets: &[Target]) ->
         kinds.extend(Kind::value_variants().iter().filter(|kind| **kind != Kind::EngineRestart && fits(kind)));
     }
     kinds.shuffle(&mut rng);
+    let is_unrestricted = only.is_empty() && targets.is_empty();
     let usual = TARGETS.map(|(role, choice)| Target::Chosen(Some(role), choice));
     let targets = if targets.is_empty() { &usual } else { targets };
     let slots = (duration.as_secs() / SLOT.as_secs()).max(1) as u32;
@@ -53,7 +54,21 @@ pub fn draw(seed: u64, duration: Duration, only: &[Kind], targets: &[Target]) ->
             ..Fault::new(kind)
         }
     };
-    Ok((0..slots).zip(kinds.iter().cycle()).map(fault).collect())
+    let mut faults: Vec<Fault> = (0..slots).zip(kinds.iter().cycle()).map(fault).collect();
+    if is_unrestricted && slots >= 3 {
+        faults[0] = Fault { at: faults[0].at, ..late_answers() };
+    }
+    Ok(faults)
+}
+
+/// An apiserver's requests reach the stores, but the answers come only after it has retried them, which it does after 4 s.
+fn late_answers() -> Fault {
+    Fault {
+        target: Some(Target::Chosen(Some(Role::Apiserver), Choice::Random)),
+        from: Some(Target::Chosen(Some(Role::Store), Choice::All)),
+        duration: Some(Span(Duration::from_secs(5))),
+        ..Fault::new(Kind::PartitionOneWay)
+    }
 }
 
 #[cfg(test)]
@@ -70,6 +85,14 @@ mod tests {
                 fault.validate().unwrap();
                 assert!(fault.at.0 + fault.duration() <= duration && fault.kind != Kind::EngineRestart, "{fault:?}");
             }
+        }
+    }
+
+    #[test]
+    fn the_default_run_has_late_answers_with_every_seed() {
+        for seed in 0..20 {
+            let first = draw(seed, Duration::from_secs(60), &[], &[]).unwrap().remove(0);
+            assert_eq!(Fault { at: Span::default(), ..first }, late_answers());
         }
     }
 

@@ -2,6 +2,7 @@
 
 #![forbid(unsafe_code)]
 
+mod api_writes;
 mod containers;
 pub mod history;
 mod leases;
@@ -150,7 +151,10 @@ const POD_CHECKS: [(u8, &str, Checker); 11] = [
 
 /// The checks of evidence that only some experiments collect.
 fn optional_checks(record: &Record) -> impl Iterator<Item = (u8, &'static str, Checker)> {
-    let checks: [(bool, u8, &str, Checker); 4] = [
+    let checks: [(bool, u8, &str, Checker); 7] = [
+        (record.api_writes.is_some(), 1, "an API write is applied at most once", api_writes::at_most_once),
+        (record.api_writes.is_some(), 1, "an API write's answer tells whether it was applied", api_writes::answered_truly),
+        (record.api_writes.is_some(), 1, "concurrent applies of a new object merge", api_writes::applies_merge),
         (record.claims.is_some(), 1, "a Raft term has one leader", stores::one_leader),
         (record.digests.is_some(), 1, "the stores hold the same data", stores::same_data),
         (record.member.is_some(), 1, "a listed membership change is committed", stores::members_committed),

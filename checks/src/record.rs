@@ -40,6 +40,7 @@ pub struct Record {
     pub digests: Option<Vec<Digest>>,
     pub restarts: Option<Restarts>,
     pub member: Option<AbsentMember>,
+    pub api_writes: Option<Vec<ApiWrite>>,
 }
 
 impl Record {
@@ -81,6 +82,8 @@ pub enum Object {
     Deleted,
     /// The value of a key in the history.
     Value(String),
+    /// The tokens of the [`ApiWrite`]s in an object.
+    Tokens(Vec<String>),
     Pod(Box<Pod>),
     Node(Box<Node>),
     /// A Lease used for leader election.
@@ -197,4 +200,39 @@ pub struct Listing {
     pub returned: Micros,
     pub is_linearizable: bool,
     pub address: u16,
+}
+
+/// A request to an apiserver that changes one object.
+#[derive(Debug, Clone)]
+pub struct ApiWrite {
+    pub client: String,
+    pub verb: Verb,
+    /// The object's name, or the prefix of a generated one.
+    pub object: String,
+    /// What it adds to the object; for a delete the object's name. No other write has the same.
+    pub token: String,
+    pub called: Micros,
+    /// Equal to `called` without a response.
+    pub returned: Micros,
+    pub answer: ApiAnswer,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Verb {
+    Create,
+    Patch,
+    Apply,
+    Delete,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum ApiAnswer {
+    Done,
+    /// A client error, with the reason in its Status.
+    Refused {
+        code: u16,
+        reason: String,
+    },
+    /// A server error, a timeout or no response.
+    Unknown,
 }

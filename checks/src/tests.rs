@@ -9,19 +9,19 @@ use super::record::*;
 use super::*;
 
 #[track_caller]
-fn passes(checker: Checker, record: &Record) {
+pub(crate) fn passes(checker: Checker, record: &Record) {
     let mut cases = 0;
     assert_eq!(checker(record, &mut cases), Ok(()));
     assert!(cases > 0);
 }
 
 #[track_caller]
-fn fails(checker: Checker, record: &Record, reason: &str) {
+pub(crate) fn fails(checker: Checker, record: &Record, reason: &str) {
     let Err(Problem::Violated(example)) = checker(record, &mut 0) else { panic!("no violation, expected: {reason}") };
     assert!(example.reason.contains(reason) && (1..=MAX_OPERATIONS).contains(&example.operations.len()), "{example:?}");
 }
 
-fn write(record: &mut Record, key: &str, object: Object) {
+pub(crate) fn write(record: &mut Record, key: &str, object: Object) {
     let count = record.changes.len();
     record.changes.push(Change { revision: count as i64 + 2, at: count as u64 * SECOND, key: key.to_owned(), object });
 }

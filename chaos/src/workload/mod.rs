@@ -7,7 +7,9 @@ mod member;
 mod monitor;
 pub mod pods;
 pub mod proxy;
+pub mod rest;
 mod store;
+pub mod writes;
 
 use std::time::{Duration, Instant};
 
@@ -79,6 +81,8 @@ pub struct Workload<'a> {
     pub seed: u64,
     pub clock: Clock,
     pub proxy: Proxy,
+    /// The connections of `workload.apiWrites`; empty without it.
+    pub writers: Vec<rest::Rest>,
     pub record: Mutex<Record>,
     pub terms: Mutex<Vec<Term>>,
 }
@@ -98,6 +102,9 @@ pub async fn install(cluster: &Cluster, namespace: &str, settings: &experiment::
     create(cluster, "", &own).await?;
     if settings.absent_member {
         retry(Duration::from_secs(30), async || member::add(&cluster.stores[0].1).await).await?;
+    }
+    if settings.has_api_writes() {
+        retry(Duration::from_secs(30), async || create(cluster, namespace, &writes::contended()).await).await?;
     }
     for object in pods::objects().iter().filter(|_| settings.pods) {
         retry(Duration::from_secs(30), async || create(cluster, namespace, object).await).await?;
@@ -155,6 +162,7 @@ impl Workload<'_> {
             tasks.extend([api::client(self, server).boxed_local(), api::watch(self, server, "configmaps").boxed_local()]);
             tasks.extend(self.settings.pods.then(|| api::watch(self, server, "pods").boxed_local()));
         }
+        tasks.extend(self.settings.has_api_writes().then(|| writes::run(self, &self.writers).boxed_local()));
         tasks.extend(self.settings.pods.then(|| monitor::containers(self).boxed_local()));
         tasks.extend(self.settings.absent_member.then(|| member::update(self).boxed_local()));
         tasks.extend(self.settings.compact_every.map(|period| load::compact(self, period.0).boxed_local()));
