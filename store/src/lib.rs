@@ -18,6 +18,7 @@ pub mod config;
 pub mod corruption;
 pub mod disk;
 pub mod error;
+mod first_start;
 pub mod gateway;
 pub mod grpc;
 pub mod http;

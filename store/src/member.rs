@@ -1,24 +1,17 @@
 //! Which member this data directory belongs to. Written once, when the replica starts for the first time; from then on
 //! the flags about the cluster are not looked at.
-//!
-//! A replica that is to join does not know its id: it asks the others in `--initial-cluster` for the members, and is
-//! the one with its own peer URL, as with etcd.
 
 use std::path::Path;
-use std::time::Duration;
 
-use anyhow::{Context as _, bail, ensure};
-use balsa_process::tls::TlsIdentity;
+use anyhow::Context as _;
 use serde::{Deserialize, Serialize};
 
-use crate::config::{self, ClusterState, Config};
+use crate::config::{self, Config};
 use crate::disk;
-use crate::raft::{Members, network};
+use crate::raft::Members;
 use crate::replica::Description;
 
 const FILE: &str = "MEMBER";
-/// How long the existing members are asked.
-const PATIENCE: Duration = Duration::from_secs(60);
 
 /// Who a replica is.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -64,48 +57,16 @@ pub fn of(config: &Config, members: Members) -> Identity {
     Identity { id: config::member_id(&config.name), cluster_id, members, begins: true }
 }
 
-/// Who this replica is: as noted, or found out now and noted.
-pub async fn identify(config: &Config, tls: Option<&TlsIdentity>) -> anyhow::Result<Identity> {
-    if let Some(known) = read(&config.data_dir)? {
+/// Who a data directory with data belongs to; `None` for one without.
+pub fn of_data(config: &Config) -> anyhow::Result<Option<Identity>> {
+    let known = read(&config.data_dir)?;
+    if known.is_some() || !config.data_dir.join("STATE").exists() {
         return Ok(known);
     }
-    let flags = of_flags(config)?;
-    let identity = match config.initial_cluster_state {
-        ClusterState::New => flags,
-        // With data, but from before this file was written: it is a founding member.
-        ClusterState::Existing if config.data_dir.join("STATE").exists() => flags,
-        ClusterState::Existing => ask(config, &flags, tls).await?,
-    };
+    // With data, but from before this file was written: it is a founding member.
+    let identity = of_flags(config)?;
     write(&config.data_dir, &identity)?;
-    Ok(identity)
-}
-
-async fn ask(config: &Config, flags: &Identity, tls: Option<&TlsIdentity>) -> anyhow::Result<Identity> {
-    let own = config.advertise_peer.clone();
-    let own = own.or_else(|| flags.members.get(&flags.id).map(|peer| peer.peer_url.clone())).unwrap_or_default();
-    let others: Vec<&str> =
-        flags.members.iter().filter(|(id, _)| **id != flags.id).map(|(_, peer)| peer.peer_url.as_str()).collect();
-    ensure!(!others.is_empty(), "--initial-cluster-state existing needs the existing members in --initial-cluster");
-    let asked = tokio::time::timeout(PATIENCE, async {
-        let mut problem = String::new();
-        loop {
-            for url in &others {
-                match network::describe(url, tls).await {
-                    Ok(described) => match found(described, &own) {
-                        Ok(identity) => return identity,
-                        Err(missing) => problem = missing,
-                    },
-                    Err(status) => problem = format!("{url}: {}", status.message()),
-                }
-            }
-            tracing::info!(problem, "waiting for the existing members");
-            tokio::time::sleep(Duration::from_millis(500)).await;
-        }
-    });
-    match asked.await {
-        Ok(identity) => Ok(identity),
-        Err(_) => bail!("the members in --initial-cluster know no member at {own}; add it first (etcdctl member add)"),
-    }
+    Ok(Some(identity))
 }
 
 /// Who has the peer URL `own` among those who were described, as one that joins them.
@@ -126,7 +87,7 @@ mod tests {
     fn who_joins_is_the_member_with_its_url_and_stays_it() {
         let peer = |url: &str| Peer { peer_url: url.to_owned(), ..Peer::default() };
         let members = Members::from([(1, peer("http://a:1")), (7, peer("http://b:1"))]);
-        let described = Description { cluster_id: 5, members, agreed: 3 };
+        let described = Description { cluster_id: 5, members, agreed: 3, started: None };
         let identity = found(described.clone(), "http://b:1").unwrap();
         assert_eq!((identity.id, identity.cluster_id, identity.begins), (7, 5, false));
         assert!(found(described, "http://c:1").is_err());

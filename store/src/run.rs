@@ -10,6 +10,7 @@ use balsa_process::observe;
 use balsa_process::tasks::Tasks;
 use futures::future::BoxFuture;
 use prometheus_client::registry::Registry;
+use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
 use crate::config::Config;
@@ -24,13 +25,14 @@ use crate::metrics::Metrics;
 use crate::raft::handle;
 use crate::raft::log_store::LogStore;
 use crate::raft::network::Network;
+use crate::raft::server::Phase;
 use crate::raft::settings::raft_config;
 use crate::raft::state_machine::{self, StateMachine};
 use crate::raft::{Members, Raft};
 use crate::replica::applied::flag;
 use crate::replica::{Applied, Parts, Replica};
 use crate::server::{serve_clients, serve_peers};
-use crate::{compaction, corruption, jwt, reclaim};
+use crate::{compaction, corruption, first_start, jwt, reclaim};
 
 /// A running replica and its addresses.
 pub struct Handle {
@@ -59,12 +61,19 @@ impl Handle {
     }
 }
 
+#[derive(Debug, thiserror::Error)]
+#[error("stopped while it waited for its peers")]
+struct StoppedEarly;
+
 /// Runs a replica until `stop`.
 pub async fn run(config: Config, stop: CancellationToken) -> anyhow::Result<()> {
-    start(config, stop).await?.finished().await
+    match start(config, stop).await {
+        Err(error) if error.is::<StoppedEarly>() => Ok(()),
+        started => started?.finished().await,
+    }
 }
 
-/// Starts a replica; it listens when this returns.
+/// Starts a replica; it listens when this returns. One without data first waits for its peers.
 // Boxed, so that it is compiled once in this crate instead of in each caller.
 pub fn start(config: Config, stop: CancellationToken) -> BoxFuture<'static, anyhow::Result<Handle>> {
     Box::pin(assemble(config, stop))
@@ -77,11 +86,24 @@ async fn assemble(config: Config, stop: CancellationToken) -> anyhow::Result<Han
     let identity = config.tls.as_ref().map(|files| files.load()).transpose()?;
     config.memory.profile.tune_allocators();
     balsa_process::steps::start(&config.steps, &config.name, identity.as_ref(), stop.clone())?;
-    let Identity { id, cluster_id, members, begins } = member::identify(&config, identity.as_ref()).await?;
-    let client = observe::bind(config.listen_client).await?;
+    let known = member::of_data(&config)?;
     let peer = observe::bind(config.listen_peer).await?;
+    let peer_addr = peer.local_addr()?;
+    let phase = watch::Sender::new(if known.is_some() { Phase::Opening } else { Phase::Empty });
+    let mut tasks = Tasks::new(&stop);
+    tasks.spawn("peer-server", serve_peers(phase.subscribe(), peer, identity.clone(), stop.clone()));
+    let Identity { id, cluster_id, members, begins } = match known {
+        Some(known) => known,
+        None => {
+            let found = stop.run_until_cancelled(first_start::identify(&config, identity.as_ref())).await.ok_or(StoppedEarly)??;
+            phase.send_replace(Phase::Opening);
+            member::write(&config.data_dir, &found)?;
+            found
+        }
+    };
+    let client = observe::bind(config.listen_client).await?;
     let metrics_port = observe::bind(config.listen_metrics).await?;
-    let (client_addr, peer_addr, metrics_addr) = (client.local_addr()?, peer.local_addr()?, metrics_port.local_addr()?);
+    let (client_addr, metrics_addr) = (client.local_addr()?, metrics_port.local_addr()?);
 
     let mut registry = Registry::default();
     let metrics = Metrics::new(&mut registry);
@@ -114,11 +136,10 @@ async fn assemble(config: Config, stop: CancellationToken) -> anyhow::Result<Han
     let replica = Replica::start(parts);
     tracing::info!(name = config.name, %client_addr, %peer_addr, id, cluster_id, "store started");
 
-    let mut tasks = Tasks::new(&stop);
+    phase.send_replace(Phase::Running(replica.clone()));
     let registry = Arc::new(registry);
     let service = Service::with_tokens(replica.clone(), signer);
     tasks.spawn("client-server", serve_clients(replica.clone(), service, client, identity.clone(), registry.clone()));
-    tasks.spawn("peer-server", serve_peers(replica.clone(), peer, identity.clone()));
     let health_of = replica.clone();
     let health: observe::Health = Arc::new(move || match health_of.leadership().borrow().leader {
         Some(_) => Ok(()),

@@ -16,6 +16,7 @@ use balsa_proto::raft::raft_server::RaftServer;
 use futures::TryStreamExt as _;
 use prometheus_client::registry::Registry;
 use tokio::net::TcpListener;
+use tokio::sync::watch;
 use tokio_rustls::TlsAcceptor;
 use tokio_util::sync::CancellationToken;
 use tonic::service::Routes;
@@ -26,7 +27,7 @@ use crate::grpc::Service;
 use crate::http;
 use crate::ping_ack::DelayedPingAck;
 use crate::raft::network::MAX_MESSAGE;
-use crate::raft::server::PeerService;
+use crate::raft::server::{PeerService, Phase};
 use crate::replica::Replica;
 use crate::gateway;
 
@@ -101,9 +102,13 @@ pub(crate) async fn serve_clients(
     }
 }
 
-pub(crate) async fn serve_peers(replica: Arc<Replica>, listener: TcpListener, identity: Option<TlsIdentity>) -> anyhow::Result<()> {
-    let stop = replica.stop().clone();
-    let service = RaftServer::new(PeerService::new(replica))
+pub(crate) async fn serve_peers(
+    phase: watch::Receiver<Phase>,
+    listener: TcpListener,
+    identity: Option<TlsIdentity>,
+    stop: CancellationToken,
+) -> anyhow::Result<()> {
+    let service = RaftServer::new(PeerService::new(phase, identity.is_some()))
         .max_decoding_message_size(MAX_MESSAGE)
         .max_encoding_message_size(MAX_MESSAGE);
     let serving = builder(identity.as_ref())?

@@ -9,7 +9,8 @@ use balsa_proto::raft::raft_server::Raft as RaftService;
 use balsa_proto::raft::{AppendRequest, AppendResponse, ForwardRequest, Payload, SnapshotChunk};
 use futures::stream::{BoxStream, Stream, StreamExt as _};
 use tokio::io::AsyncWriteExt as _;
-use tonic::{Request, Response, Status, Streaming};
+use tokio::sync::watch;
+use tonic::{Code, Request, Response, Status, Streaming};
 
 use super::network::{CLUSTER_HEADER, Rare, TARGET_HEADER};
 use super::{Raft, TypeConfig, Vote, codec};
@@ -20,9 +21,24 @@ use crate::replica::Replica;
 /// The group in a peer's certificate.
 pub const STORES: &str = "balsa:stores";
 
+/// The code with which a member without data answers `Describe`.
+pub const NO_DATA: Code = Code::NotFound;
+
+/// How far the start of a member is. The peer port is served from the beginning.
+#[derive(Clone)]
+pub enum Phase {
+    /// It has no data, and asks its peers whether it may start.
+    Empty,
+    /// It opens its disk.
+    Opening,
+    /// It runs.
+    Running(Arc<Replica>),
+}
+
 /// The peer port's service.
 pub struct PeerService {
-    replica: Arc<Replica>,
+    phase: watch::Receiver<Phase>,
+    uses_tls: bool,
     snapshots: AtomicU64,
 }
 
@@ -35,23 +51,30 @@ fn stopped(error: impl std::fmt::Display) -> Status {
 }
 
 impl PeerService {
-    /// Serves for `replica`.
-    pub fn new(replica: Arc<Replica>) -> Self {
-        Self { replica, snapshots: AtomicU64::new(0) }
+    /// Serves for a member that is starting.
+    pub fn new(phase: watch::Receiver<Phase>, uses_tls: bool) -> Self {
+        Self { phase, uses_tls, snapshots: AtomicU64::new(0) }
     }
 
-    fn raft(&self) -> &Raft {
-        self.replica.raft()
+    /// Waits until the replica runs: a vote that was refused instead would cost a new cluster an election timeout.
+    async fn replica(&self) -> Result<Arc<Replica>, Status> {
+        let mut phase = self.phase.clone();
+        loop {
+            if let Phase::Running(replica) = &*phase.borrow_and_update() {
+                return Ok(replica.clone());
+            }
+            phase.changed().await.map_err(|_| stopped("it did not start"))?;
+        }
     }
 
     async fn rare(&self, request: Request<Payload>, call: Rare) -> Result<Response<Payload>, Status> {
-        self.admit(&request)?;
-        let data = rare(self.raft(), call, &request.into_inner().data).await?.into();
+        let replica = self.admit(&request)?.await?;
+        let data = rare(replica.raft(), call, &request.into_inner().data).await?.into();
         Ok(Response::new(Payload { data }))
     }
 
     fn admit_peer<T>(&self, request: &Request<T>) -> Result<(), Status> {
-        if self.replica.uses_tls() {
+        if self.uses_tls {
             let certificates = request.peer_certs();
             let leaf = certificates.as_ref().and_then(|chain| chain.first());
             let actor = leaf.and_then(|leaf| Actor::from_certificate(leaf).ok());
@@ -62,16 +85,21 @@ impl PeerService {
         Ok(())
     }
 
-    fn admit<T>(&self, request: &Request<T>) -> Result<(), Status> {
+    /// Checks the caller at once, and that the call is meant for this replica once it runs.
+    fn admit<T>(&self, request: &Request<T>) -> Result<impl Future<Output = Result<Arc<Replica>, Status>> + use<'_, T>, Status> {
         self.admit_peer(request)?;
         let number = |name: &str| request.metadata().get(name)?.to_str().ok()?.parse::<u64>().ok();
-        match (number(CLUSTER_HEADER), number(TARGET_HEADER)) {
-            (Some(cluster), Some(target)) if cluster == self.replica.cluster_id() && target == self.replica.id() => Ok(()),
-            (Some(cluster), _) if cluster != self.replica.cluster_id() => {
-                Err(Status::failed_precondition("this replica belongs to another cluster"))
+        let meant_for = (number(CLUSTER_HEADER), number(TARGET_HEADER));
+        Ok(async move {
+            let replica = self.replica().await?;
+            match meant_for {
+                (Some(cluster), Some(target)) if cluster == replica.cluster_id() && target == replica.id() => Ok(replica),
+                (Some(cluster), _) if cluster != replica.cluster_id() => {
+                    Err(Status::failed_precondition("this replica belongs to another cluster"))
+                }
+                _ => Err(Status::failed_precondition("this replica is not the member that the call is meant for")),
             }
-            _ => Err(Status::failed_precondition("this replica is not the member that the call is meant for")),
-        }
+        })
     }
 }
 
@@ -129,12 +157,12 @@ impl RaftService for PeerService {
     type AppendStream = BoxStream<'static, Result<AppendResponse, Status>>;
 
     async fn append(&self, request: Request<Streaming<AppendRequest>>) -> Result<Response<Self::AppendStream>, Status> {
-        self.admit(&request)?;
+        let replica = self.admit(&request)?.await?;
         // A peer that has nothing to send would keep the stream, and with it this replica's databases, open.
-        let stop = self.replica.stop().clone();
+        let stop = replica.stop().clone();
         let received = request.into_inner().take_until(stop.cancelled_owned());
         let requests = tokio_stream::StreamExt::map_while(received, Result::ok);
-        Ok(Response::new(appends(self.raft(), requests)))
+        Ok(Response::new(appends(replica.raft(), requests)))
     }
 
     async fn vote(&self, request: Request<Payload>) -> Result<Response<Payload>, Status> {
@@ -150,33 +178,36 @@ impl RaftService for PeerService {
     }
 
     async fn snapshot(&self, request: Request<Streaming<SnapshotChunk>>) -> Result<Response<Payload>, Status> {
-        self.admit(&request)?;
+        let replica = self.admit(&request)?.await?;
         let mut pieces = request.into_inner();
         let first = pieces.message().await?.ok_or_else(|| Status::invalid_argument("a snapshot without a header"))?;
         let (vote, meta) = snapshot_header(&first.header)?;
         let number = self.snapshots.fetch_add(1, Ordering::Relaxed);
-        let path = self.replica.state().root().join(format!("incoming-{number}"));
+        let path = replica.state().root().join(format!("incoming-{number}"));
         tokio::fs::create_dir_all(&path).await?;
         let dir = SnapshotDir::adopt(path);
         tracing::info!(index = meta.last_log_id.map(|id| id.index()), "receiving a snapshot");
         tokio::select! {
             received = receive(&mut pieces, dir.path()) => received?,
-            () = self.replica.stop().cancelled() => return Err(stopped("in the middle of a snapshot")),
+            () = replica.stop().cancelled() => return Err(stopped("in the middle of a snapshot")),
         }
-        let data = install(self.raft(), vote, meta, dir).await?.into();
+        let data = install(replica.raft(), vote, meta, dir).await?.into();
         Ok(Response::new(Payload { data }))
     }
 
     async fn forward(&self, request: Request<ForwardRequest>) -> Result<Response<Payload>, Status> {
-        self.admit(&request)?;
+        let replica = self.admit(&request)?.await?;
         let ForwardRequest { kind, body } = request.into_inner();
-        let data = self.replica.serve_forwarded(kind, body).await?;
+        let data = replica.serve_forwarded(kind, body).await?;
         Ok(Response::new(Payload { data }))
     }
 
     async fn describe(&self, request: Request<Payload>) -> Result<Response<Payload>, Status> {
         self.admit_peer(&request)?;
-        let data = encoded(&self.replica.description())?.into();
+        if matches!(*self.phase.borrow(), Phase::Empty) {
+            return Err(Status::new(NO_DATA, "this member has no data and belongs to no cluster yet"));
+        }
+        let data = encoded(&self.replica().await?.description())?.into();
         Ok(Response::new(Payload { data }))
     }
 }

@@ -14,6 +14,7 @@ mod removal;
 mod timers;
 pub mod tokens;
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -66,6 +67,9 @@ pub struct Description {
     /// The log index at which that was agreed on; 0 when it was not yet.
     #[serde(default)]
     pub agreed: u64,
+    /// The members that are known to have run; `None` from a version that does not tell.
+    #[serde(default)]
+    pub started: Option<BTreeSet<u64>>,
 }
 
 /// A running replica.
@@ -250,7 +254,11 @@ impl Replica {
     pub fn description(&self) -> Description {
         let agreed = handle::look(&self.raft, |seen| seen.agreed_at().map(|at| (seen.agreed_members().0, at)));
         let (members, agreed) = agreed.unwrap_or_else(|| (self.membership().peers.clone(), 0));
-        Description { cluster_id: self.cluster_id, members, agreed }
+        let ledger = self.applied.ledger();
+        let has_published = |id: &u64| ledger.members.get(id).is_some_and(|member| !member.client_urls.is_empty());
+        let has_entries = |id: &u64| handle::look(&self.raft, |seen| seen.matched(*id).is_some());
+        let started = Some(members.keys().copied().filter(|id| has_published(id) || has_entries(id)).collect());
+        Description { cluster_id: self.cluster_id, members, agreed, started }
     }
 
     /// A header at `revision`.

@@ -32,7 +32,8 @@ fn voters(roll: &Roll) -> impl Iterator<Item = (&u64, &Known)> {
     roll.iter().filter(|(_, member)| !member.learner)
 }
 
-fn majority(voters: usize) -> usize {
+/// The size of a quorum.
+pub(crate) fn majority(voters: usize) -> usize {
     voters / 2 + 1
 }
 

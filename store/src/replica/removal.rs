@@ -73,7 +73,7 @@ mod tests {
     #[test]
     fn only_a_later_membership_of_the_same_cluster_removes() {
         let members = Members::from([(1, Peer::default()), (2, Peer::default())]);
-        let described = |cluster_id, agreed| Description { cluster_id, members: members.clone(), agreed };
+        let described = |cluster_id, agreed| Description { cluster_id, members: members.clone(), agreed, started: None };
         for (name, id, cluster_id, agreed, removed) in [
             ("removed", 3, 9, 12, true),
             ("still a member", 2, 9, 12, false),

@@ -9,6 +9,7 @@ mod cluster;
 mod counts;
 mod damage;
 mod faults;
+mod first_start;
 mod gateway;
 mod growth;
 mod http;

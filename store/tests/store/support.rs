@@ -66,21 +66,29 @@ impl Cluster {
         let dir = tempfile::tempdir().unwrap();
         let configs = configs(dir.path(), adjust);
         let mut cluster = Self { dir, configs, replicas: vec![None, None, None] };
-        for number in 0..3 {
-            cluster.run(number).await;
-        }
+        cluster.run_together(&[0, 1, 2]).await;
         cluster
     }
 
     /// Starts a replica.
     pub async fn run(&mut self, number: usize) {
-        // What holds the database of one that was just stopped (a call in flight) may end a moment later.
-        let config = &self.configs[number];
-        let started = eventually("a replica starts", async || {
-            let started = balsa_store::start(config.clone(), CancellationToken::new()).await;
-            started.inspect_err(|error| eprintln!("replica {number} does not start yet: {error:#}")).ok()
+        self.run_together(&[number]).await;
+    }
+
+    /// Starts replicas at the same time: those without data wait for each other.
+    pub async fn run_together(&mut self, numbers: &[usize]) {
+        let starts = numbers.iter().map(async |number| {
+            // What holds the database of one that was just stopped (a call in flight) may end a moment later.
+            let config = &self.configs[*number];
+            let started = eventually("a replica starts", async || {
+                let started = balsa_store::start(config.clone(), CancellationToken::new()).await;
+                started.inspect_err(|error| eprintln!("replica {number} does not start yet: {error:#}")).ok()
+            });
+            (*number, started.await)
         });
-        self.replicas[number] = Some(started.await);
+        for (number, started) in futures::future::join_all(starts).await {
+            self.replicas[number] = Some(started);
+        }
     }
 
     /// A running replica.
