@@ -44,7 +44,8 @@ impl Container {
 
     /// The cluster of which this is a process.
     pub fn cluster(&self) -> Option<&str> {
-        let cluster = self.name.strip_suffix(self.service())?.strip_suffix('-')?;
+        // Compose makes a replacement as `ID_NAME` and then renames it, unless it is interrupted.
+        let cluster = self.name.rsplit('_').next()?.strip_suffix(self.service())?.strip_suffix('-')?;
         // Version 0.1's Compose file set no label of ours.
         let program = self.command.split(' ').next().unwrap_or_default();
         let is_our_program = program == "/balsa"
@@ -94,6 +95,7 @@ mod tests {
     fn composes_labels_do_not_make_a_container_ours() {
         for (case, name, service, command, more, ours) in [
             ("ours", "shop-store1", "store1", "/etcd", &[(CLUSTER, "shop")][..], true),
+            ("half replaced by Compose", "0123456789ab_shop-store1", "store1", "/etcd", &[(CLUSTER, "shop")], true),
             ("by 0.1's up", "shop-store1", "store1", "/etcd", &[(CONFIG, "1f")], true),
             ("by 0.1's Compose file", "shop-store1", "store1", "/balsa-store --name=store1", &[], true),
             ("its network holder", "shop-node1-net", "node1-net", "/pause", &[], true),

@@ -8,7 +8,7 @@ use std::process::{Command, Stdio};
 use std::time::Duration;
 
 use balsa_tests::laptop::Laptop;
-use balsa_tests::{docker, repository, run};
+use balsa_tests::{docker, repository, run, wait_for};
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom as _;
 use rand::{RngExt as _, SeedableRng as _};
@@ -86,14 +86,23 @@ impl Sequence {
         flags
     }
 
-    /// Runs a command; one in three is killed. Returns how it ended, unless it was.
+    /// Runs a command; some are killed. Returns how it ended, unless it was.
     fn run_or_kill(&mut self, mut command: Command, shown: &str) -> Option<(bool, String)> {
-        let kill_after = self.rng.random_bool(0.33).then(|| Duration::from_millis(self.rng.random_range(0..7000)));
-        self.say(&format!("{shown}{}", kill_after.map(|time| format!(", killed after {time:?}")).unwrap_or_default()));
+        // After some lines of output, so that every step is hit on a machine of any speed.
+        let kill = self.rng.random_bool(0.4).then(|| (self.rng.random_range(0..8), self.rng.random_range(0..1500)));
+        self.say(&format!(
+            "{shown}{}",
+            kill.map(|(lines, delay)| format!(", killed {delay} ms after line {lines}")).unwrap_or_default()
+        ));
         let log = self.laptop.home.join("log");
         let mut child = command.stdout(Stdio::null()).stderr(fs::File::create(&log).unwrap()).spawn().expect("the program");
-        if let Some(time) = kill_after {
-            std::thread::sleep(time);
+        if let Some((lines, delay)) = kill {
+            let lines = if shown.starts_with("down") { 0 } else { lines };
+            wait_for(shown, Duration::from_secs(300), || {
+                let said = fs::read_to_string(&log).unwrap();
+                if said.lines().count() >= lines || child.try_wait().unwrap().is_some() { Ok(()) } else { Err(said) }
+            });
+            std::thread::sleep(Duration::from_millis(delay));
             child.kill().unwrap();
         }
         let code = child.wait().unwrap().code()?;
