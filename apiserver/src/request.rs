@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 
 pub use balsa_api::decode::FieldValidation;
 use balsa_api::kind::{Kind, Part};
+use balsa_api::quota::Amounts;
 use balsa_api::status::{ApiError, ApiResult};
 use k8s_openapi::jiff::Timestamp;
 use parking_lot::Mutex;
@@ -39,6 +40,19 @@ pub struct Call {
     pub warnings: Mutex<Vec<String>>,
     /// What admission adds to the audit log.
     pub annotations: Mutex<BTreeMap<String, String>>,
+    /// What quotas were charged so far. Admission runs again after a conflict, and must not charge the same again.
+    pub charges: Mutex<Vec<Charge>>,
+}
+
+/// An amount that was added to a ResourceQuota's usage.
+#[derive(Debug, PartialEq)]
+pub struct Charge {
+    /// The quota's name.
+    pub quota: String,
+    /// The key of the object that uses it.
+    pub key: String,
+    /// The amount.
+    pub usage: Amounts,
 }
 
 impl Call {
@@ -54,6 +68,7 @@ impl Call {
             now: balsa_process::clock::now(),
             warnings: Mutex::default(),
             annotations: Mutex::default(),
+            charges: Mutex::default(),
         }
     }
 

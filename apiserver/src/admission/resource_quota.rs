@@ -9,7 +9,7 @@ use k8s_openapi::jiff::{SignedDuration, Timestamp};
 use serde_json::{Value, json};
 
 use super::context::Context;
-use crate::request::{Operation, Review, Target, Write, store_error};
+use crate::request::{Charge, Operation, Review, Target, Write, store_error};
 use crate::value;
 
 /// Namespaces younger than this are new.
@@ -49,6 +49,10 @@ pub async fn admit(cx: &Context<'_>, review: &Review<'_>, object: &Value) -> Api
         if before.is_some_and(|old| !quota::is_scoped(&quota.value()) || quota::in_scope(&quota.value(), old)) {
             continue;
         }
+        let this = Charge { quota: quota.name.clone(), key: target.key(), usage: usage.clone() };
+        if review.call.charges.lock().contains(&this) {
+            continue;
+        }
         let refuse = |detail: String| ApiError::forbidden(&target.kind.gvr(), target.name, &detail);
         match charge(&quota.value(), object, &usage).map_err(refuse)? {
             None => {}
@@ -61,6 +65,7 @@ pub async fn admit(cx: &Context<'_>, review: &Review<'_>, object: &Value) -> Api
                     None => Ok(quota.clone()),
                 };
                 cx.writer.write(review.call, write, &change).await?;
+                review.call.charges.lock().push(this);
             }
         }
     }

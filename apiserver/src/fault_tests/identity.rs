@@ -35,7 +35,8 @@ impl Relay {
                 tokio::spawn(async move {
                     let target = *targets.borrow_and_update();
                     let mut member = TcpStream::connect(target?).await.ok()?;
-                    client.set_nodelay(true).and(member.set_nodelay(true)).ok()?;
+                    client.set_nodelay(true).ok()?;
+                    member.set_nodelay(true).ok()?;
                     tokio::select! {
                         biased;
                         _ = targets.changed() => None,

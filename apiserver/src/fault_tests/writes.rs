@@ -185,6 +185,20 @@ async fn two_evictions_of_one_pod_take_one_disruption() {
 }
 
 #[tokio::test]
+async fn a_resize_that_meets_a_conflict_charges_the_quota_once() {
+    let world = World::start().await;
+    let spec = |cpu: &str| json!({"containers": [{"name": "c", "image": "i", "resources": {"requests": {"cpu": cpu}}}]});
+    world.other().must(&request(Verb::Create, "pods", json!({"metadata": {"name": "sized"}, "spec": spec("1")}))).await;
+    let status = json!({"status": {"hard": {"requests.cpu": "10"}, "used": {"requests.cpu": "1"}}});
+    world.other().must(&request(Verb::MergePatch, "resourcequotas/quota/status", status)).await;
+    // A list waits until the caches have the quota's status.
+    world.linked.client.must(&request(Verb::Get, "resourcequotas", Value::Null)).await;
+    let resize = request(Verb::MergePatch, "pods/sized/resize", json!({"spec": spec("3")}));
+    let answer = world.send(&resize, "/pods/test/sized", Fault::DelayRequest, world.other().must(&label("pods/sized"))).await;
+    assert_eq!((answer.code, &world.get("resourcequotas/quota").await["status"]["used"]["requests.cpu"]), (200, &json!("3")));
+}
+
+#[tokio::test]
 async fn an_apply_or_put_that_loses_the_race_to_create_modifies() {
     let world = World::start().await;
     let mut outcomes = Vec::new();

@@ -137,6 +137,7 @@ fn call(caller: Caller, cause: Option<pb::Cause>, dry_run: bool, manager: String
         now: balsa_process::clock::now(),
         warnings: parking_lot::Mutex::default(),
         annotations: parking_lot::Mutex::default(),
+        charges: parking_lot::Mutex::default(),
     }
 }
 

@@ -268,6 +268,7 @@ fn call(request: &Parts, query: &Query, caller: Caller, now: Timestamp) -> ApiRe
         now,
         warnings: Mutex::default(),
         annotations: Mutex::default(),
+        charges: Mutex::default(),
     })
 }
 
