@@ -54,10 +54,10 @@ use clap::Parser as _;
 /// What ended it before it was asked to stop.
 pub fn main(arguments: Vec<std::ffi::OsString>) -> anyhow::Result<()> {
     telemetry::init();
-    let config = Config::parse_from(arguments);
+    let mut config = Config::parse_from(arguments);
     // Before there are threads: each keeps the network namespace that it began in.
     if !config.holder.is_empty() && config.runtime == config::Engine::Docker && config.hollow.is_none() {
-        docker::holder::join(&config.docker_socket, &config.holder)?;
+        config.holder = docker::holder::join(&config.docker_socket, &config.holder)?;
     }
     balsa_process::service::until_signal(|stop| run(config, stop))
 }

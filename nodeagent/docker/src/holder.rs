@@ -14,6 +14,7 @@ use balsa_nodeagent_network::netns::Identity;
 use balsa_nodeagent_runtime::host::on_host;
 use bollard::Docker;
 use bollard::models::ContainerInspectResponse;
+use bollard::query_parameters::ListContainersOptionsBuilder;
 use nix::sched::{CloneFlags, setns};
 use tokio_util::sync::CancellationToken;
 
@@ -24,6 +25,7 @@ const START_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// A holder that runs.
 struct Holder {
+    name: String,
     pid: i32,
     /// Its name resolution: the engine's files on the machine, and where this process reads them.
     files: Vec<(String, &'static str)>,
@@ -35,25 +37,25 @@ impl Holder {
         let pid = i32::try_from(state.pid.filter(|_| state.running == Some(true))?).ok().filter(|pid| *pid > 0)?;
         let files = [(inspected.resolv_conf_path, "/etc/resolv.conf"), (inspected.hosts_path, "/etc/hosts")];
         let files = files.into_iter().filter_map(|(theirs, ours)| Some((theirs.filter(|path| !path.is_empty())?, ours)));
-        Some(Self { pid, files: files.collect() })
+        Some(Self { name: inspected.name?.trim_start_matches('/').to_owned(), pid, files: files.collect() })
     }
 }
 
 /// Moves this process into the node's network namespace. To be called before there are other threads: each thread keeps the
-/// namespace that it began in.
+/// namespace that it began in. Returns the name that the holder has.
 ///
 /// # Errors
 /// When the holder does not run, or this process may not enter its namespace.
-pub fn join(socket: &Path, name: &str) -> anyhow::Result<()> {
+pub fn join(socket: &Path, name: &str) -> anyhow::Result<String> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().context("cannot start the async runtime")?;
     let holder = runtime.block_on(running(socket, name))?;
     drop(runtime);
     let Ok(theirs) = Identity::of(holder.pid) else {
         tracing::warn!(holder = name, "the host's processes are not visible: staying in this network namespace");
-        return Ok(());
+        return Ok(holder.name);
     };
     if theirs == Identity::of_self().context("cannot read this process's network namespace")? {
-        return Ok(());
+        return Ok(holder.name);
     }
     let path = format!("/proc/{}/ns/net", holder.pid);
     let namespace = File::open(&path).with_context(|| path.clone())?;
@@ -63,7 +65,21 @@ pub fn join(socket: &Path, name: &str) -> anyhow::Result<()> {
         let text = std::fs::read(on_host(Path::new(theirs))).with_context(|| theirs.clone())?;
         std::fs::write(ours, text).with_context(|| format!("cannot write {ours}"))?;
     }
-    Ok(())
+    Ok(holder.name)
+}
+
+/// An interrupted `docker compose up` leaves a container as `ID_NAME`, and the next one starts it under that name.
+async fn find(engine: &Docker, name: &str) -> Result<ContainerInspectResponse, bollard::errors::Error> {
+    let found = engine.inspect_container(name, None).await;
+    if found.is_ok() {
+        return found;
+    }
+    let filters = std::collections::HashMap::from([("name", vec![format!("^/?[0-9a-f]{{12}}_{name}$")])]);
+    let listed = engine.list_containers(Some(ListContainersOptionsBuilder::default().filters(&filters).build())).await?;
+    match listed.into_iter().find_map(|container| container.id) {
+        Some(id) => engine.inspect_container(&id, None).await,
+        None => found,
+    }
 }
 
 /// The holder, as soon as it runs.
@@ -72,7 +88,7 @@ async fn running(socket: &Path, name: &str) -> anyhow::Result<Holder> {
     let mut logged = false;
     loop {
         let found = match engine(socket).await {
-            Ok(engine) => engine.inspect_container(name, None).await.map_err(|error| error.to_string()),
+            Ok(engine) => find(&engine, name).await.map_err(|error| error.to_string()),
             Err(error) => Err(error),
         };
         let problem = match found.map(Holder::of) {
@@ -168,12 +184,12 @@ mod tests {
     fn only_a_holder_that_runs_has_a_namespace() {
         let inspected = |running: bool, pid: i64| -> ContainerInspectResponse {
             serde_json::from_value(serde_json::json!({
-                "State": {"Running": running, "Pid": pid}, "ResolvConfPath": "/d/resolv.conf", "HostsPath": ""
+                "Name": "/net", "State": {"Running": running, "Pid": pid}, "ResolvConfPath": "/d/resolv.conf", "HostsPath": ""
             }))
             .expect("an answer")
         };
         let holder = Holder::of(inspected(true, 42)).expect("it runs");
-        assert_eq!((holder.pid, holder.files.len()), (42, 1));
+        assert_eq!((holder.name.as_str(), holder.pid, holder.files.len()), ("net", 42, 1));
         assert!(Holder::of(inspected(false, 0)).is_none());
         assert!(Holder::of(inspected(true, 0)).is_none());
     }

@@ -8,7 +8,7 @@ use std::process::{Command, Stdio};
 use std::time::Duration;
 
 use balsa_tests::laptop::Laptop;
-use balsa_tests::{docker, repository, run, wait_for};
+use balsa_tests::{docker, repository, wait_for};
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom as _;
 use rand::{RngExt as _, SeedableRng as _};
@@ -43,7 +43,8 @@ impl Sequence {
     fn compose(&self, words: &[&str]) -> Command {
         let name = &self.laptop.name;
         let mut text = fs::read_to_string(repository().join("deploy/compose.yaml")).unwrap();
-        for prefix in ["container_name: ", "--holder=", "--cluster=", "balsa.project: "] {
+        text = text.replace("balsa.project: balsa", &format!("balsa.project: {name:?}"));
+        for prefix in ["container_name: ", "--holder=", "--cluster="] {
             text = text.replace(&format!("{prefix}balsa"), &format!("{prefix}{name}"));
         }
         for (flag, usual, own, offsets) in [
@@ -193,8 +194,9 @@ fn sequence(seed: u64) {
     sequence.up(&[]);
     sequence.laptop.ok("down", &["--wipe"]);
     assert_eq!(sequence.laptop.belongings(), before);
-    let left = run(Command::new("docker").args(["ps", "-aq", "--filter", &format!("label=balsa.project={name}")])).out;
-    assert!(left.is_empty() && !sequence.laptop.state().exists(), "{left}");
+    let left = docker(&["ps", "--all", "--filter", &format!("name=(^|_){name}-"), "--format", "{{.Names}}"]).out;
+    let networks = docker(&["network", "ls", "--quiet", "--filter", &format!("name=^{name}_")]).out;
+    assert_eq!((left, networks, sequence.laptop.state().exists()), (format!("{name}-db-1\n"), String::new(), false));
     sequence.say("passed");
 }
 
