@@ -75,14 +75,18 @@ pub fn has_custom_network(services: &Services) -> bool {
     value(services, "node1", "--cni-conf").is_some()
 }
 
-/// The name, the number of apiservers and the first one's port, from the cluster's own kubeconfig.
-pub fn of_kubeconfig(config: &Value) -> Settings {
-    let first = &config["clusters"][0];
+/// The name, the number of apiservers and the first one's port, from the cluster's own kubeconfig. That may hold other clusters
+/// too; this one's entries have its `authority`.
+pub fn of_kubeconfig(config: &Value, authority: &str) -> Settings {
+    let entries = config["clusters"].as_array().into_iter().flatten();
+    let own: Vec<&Value> = entries.filter(|entry| entry["cluster"]["certificate-authority-data"] == authority).collect();
+    let port = |entry: &Value| entry["cluster"]["server"].as_str()?.rsplit(':').next()?.parse::<u16>().ok();
+    let Some(first) = own.iter().min_by_key(|entry| port(entry)) else { return Settings::default() };
     Settings {
         // The entries' names were not quoted, and may have become numbers.
-        cluster: config["current-context"].as_str().map(str::to_owned),
-        apiservers: config["clusters"].as_array().and_then(|clusters| clusters.len().try_into().ok()),
-        api_port: first["cluster"]["server"].as_str().and_then(|url| url.rsplit(':').next()?.parse().ok()),
+        cluster: first["name"].as_str().or_else(|| config["current-context"].as_str()).map(str::to_owned),
+        apiservers: own.len().try_into().ok(),
+        api_port: port(first),
         ..Settings::default()
     }
 }
@@ -92,6 +96,14 @@ mod tests {
     use serde_json::json;
 
     use super::*;
+
+    #[test]
+    fn another_clusters_context_in_the_kubeconfig_does_not_count() {
+        let entry = |name, port: u16, ca| json!({"name": name, "cluster": {"server": format!("https://127.0.0.1:{port}"), "certificate-authority-data": ca}});
+        let clusters = [entry("b", 6443, "other"), entry("me-2", 17443, "own"), entry("me", 7443, "own")];
+        let found = of_kubeconfig(&json!({"current-context": "b", "clusters": clusters}), "own");
+        assert_eq!((found.cluster.as_deref(), found.apiservers, found.api_port), (Some("me"), Some(2), Some(7443)));
+    }
 
     #[test]
     fn a_compose_file_gives_the_flags_that_made_it() {

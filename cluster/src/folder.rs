@@ -150,21 +150,22 @@ fn read_record(folder: &Path) -> Result<Settings> {
 
 fn without_record(folder: &Path, running: Services) -> Result<Saved> {
     let (own, etcd) = (stores(folder, false)?, stores(folder, true)?);
-    let reached = adopt::of_kubeconfig(&yaml(&folder.join("kubeconfig")));
+    let authority = crate::kubeconfig::authority(folder).unwrap_or_default();
+    let reached = adopt::of_kubeconfig(&yaml(&folder.join("kubeconfig")), &authority);
+    let nodes = names(&folder.join("nodes"))?.iter().filter_map(|name| number_of(name, "node")).max();
     let is_ours = fs::read_to_string(folder.join("compose.yaml")).is_ok_and(|text| text.starts_with(COMPOSE_HEAD));
     let mut services = running;
     if services.is_empty() && is_ours {
         let file = adopt::of_compose_file(&yaml(&folder.join("compose.yaml")));
         // In a checkout the file is of the last start that did not have the default shape.
         let described = adopt::settings(&file);
-        let is_stale =
-            reached.api_port.is_some() && (reached.api_port, reached.apiservers) != (described.api_port, described.apiservers);
+        let has_other_ports = (reached.api_port, reached.apiservers) != (described.api_port, described.apiservers);
+        let is_stale = folder.ends_with(".balsa") && ((reached.api_port.is_some() && has_other_ports) || described.nodes < nodes);
         services = if is_stale { Services::new() } else { file };
     }
     let runs_etcd = !etcd.is_empty() && (own.is_empty() || adopt::runs_etcd(&services) == Some(true));
     let stores = if runs_etcd { etcd } else { own };
     let members = stores.iter().map(|(number, store)| store.founders.max(*number)).max();
-    let nodes = names(&folder.join("nodes"))?.iter().filter_map(|name| number_of(name, "node")).max();
     let on_disk = Settings { stores: members.map(|count| count | 1), nodes, ..Settings::default() };
     let needs = [("--etcd", runs_etcd), ("--cni-conf", adopt::has_custom_network(&services))];
     Ok(Saved {

@@ -33,6 +33,11 @@ fn encoded(path: &Path) -> Result<String> {
     Ok(STANDARD.encode(fs::read(path).with_context(|| path.display().to_string())?))
 }
 
+/// The CA of the cluster in this folder, as a kubeconfig has it.
+pub fn authority(state: &Path) -> Option<String> {
+    encoded(&state.join("pki/ca.crt")).ok()
+}
+
 /// The contents of the three entries that make a context.
 fn contents(name: &str, port: u16, admin: &TlsFiles) -> Result<[Value; 3]> {
     Ok([
@@ -240,7 +245,7 @@ pub fn merge_into(paths: &[PathBuf], layout: &Layout, admin: &TlsFiles) -> Resul
 
 /// Takes the cluster's context out of `paths`. That of another cluster with the same name, which has another CA, stays.
 pub fn remove_from(paths: &[PathBuf], layout: &Layout) -> Result<()> {
-    let Ok(authority) = encoded(&layout.state.join("pki/ca.crt")) else { return Ok(()) };
+    let Some(authority) = authority(&layout.state) else { return Ok(()) };
     let name = &layout.cluster;
     let is_this = |entry: &Value| {
         (entry["name"] == *name || is_misspelled(entry, name)) && entry["cluster"]["certificate-authority-data"] == authority

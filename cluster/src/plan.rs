@@ -101,6 +101,11 @@ impl Facts {
         self.containers.iter().filter(|container| container.cluster() == Some(&self.name))
     }
 
+    /// Whether any of them runs from this folder.
+    pub fn has_containers(&self) -> bool {
+        self.own().any(|container| container.folder().as_ref() == Some(&self.folder))
+    }
+
     /// The folder of another cluster that has this name on the engine.
     fn namesake(&self) -> Option<PathBuf> {
         self.own().filter_map(Container::folder).find(|folder| *folder != self.folder)
@@ -151,7 +156,7 @@ impl Saved {
     /// The least number of voters of the Raft group; `None` if it was never founded.
     fn least_voters(&self) -> Option<u8> {
         let founders = self.settings.stores?;
-        self.voters.or((self.stores.len() >= majority(founders)).then_some(founders))
+        self.voters.or_else(|| (self.stores.len() >= majority(founders)).then_some(founders))
     }
 }
 
@@ -173,6 +178,14 @@ pub fn up(facts: &Facts, wanted: &Settings, keep_side: Option<u8>, is_free: &dyn
     facts.check_folder()?;
     let saved = facts.saved().cloned().unwrap_or_default();
     let current = facts.layout();
+    ensure!(
+        facts.content != Content::Empty || !facts.has_containers(),
+        "{} is gone, but its cluster is still running: put the folder back, or run `{}` first",
+        facts.folder.display(),
+        current.exact_hint("down")
+    );
+    // A store that is starting may write its data at any moment.
+    let has_begun = !saved.stores.is_empty() || (saved.has_record && facts.has_containers());
     let settings = wanted.clone().or(saved.settings.clone());
     let mut layout = facts.with(settings.clone());
     let node_memory = layout.node_memory.clone();
@@ -183,7 +196,7 @@ pub fn up(facts: &Facts, wanted: &Settings, keep_side: Option<u8>, is_free: &dyn
     }
     choose_ports(facts, &settings, &mut layout, is_free)?;
     layout.check()?;
-    check_changes(&saved, &current, &layout)?;
+    check_changes(&saved, has_begun, &current, &layout)?;
 
     // Until they are drained, the nodes that go stay in the record.
     let started = facts.own().filter_map(|container| number_of(container.service(), "node")).max();
@@ -206,9 +219,8 @@ pub fn up(facts: &Facts, wanted: &Settings, keep_side: Option<u8>, is_free: &dyn
             Step::Members(layout.stores),
         ]);
     } else {
-        let is_founding = !with_data.is_empty() || (saved.has_record && facts.own().next().is_some());
         ensure!(
-            !is_founding || layout.stores == current.stores,
+            !has_begun || layout.stores == current.stores,
             "the first start of this cluster's {} stores is not complete: run `{}` without --stores first",
             current.stores,
             current.hint("up")
@@ -264,12 +276,12 @@ pub fn check_volumes(volumes: &BTreeMap<u8, PathBuf>, leaving: &RangeInclusive<u
 }
 
 /// Refuses changes that the cluster's data would not survive.
-fn check_changes(saved: &Saved, current: &Layout, layout: &Layout) -> Result<()> {
+fn check_changes(saved: &Saved, has_begun: bool, current: &Layout, layout: &Layout) -> Result<()> {
     for (flag, given) in [("--etcd", &layout.etcd), ("--cni-conf", &layout.cni_conf)] {
         let is_missing = saved.needs.contains(&flag) && given.is_none();
         ensure!(!is_missing, "this cluster was started with {flag}: give that flag once more, and it is remembered");
     }
-    if !saved.stores.is_empty() {
+    if has_begun {
         let fixed = [
             ("--dual-stack", current.dual_stack, layout.dual_stack),
             ("--etcd", current.etcd.is_some() || saved.needs.contains(&"--etcd"), layout.etcd.is_some()),
@@ -346,8 +358,7 @@ fn choose_ports(facts: &Facts, settings: &Settings, layout: &mut Layout, is_free
 /// Plans `down`. No steps: there is no such cluster.
 pub fn down(facts: &Facts, wipe: bool) -> Result<Vec<Step>> {
     facts.check_name()?;
-    let is_here = |container: &Container| container.folder().as_ref() == Some(&facts.folder);
-    let has_containers = facts.own().any(is_here);
+    let has_containers = facts.has_containers();
     if let (Content::Foreign(_) | Content::Dev, false) = (&facts.content, has_containers) {
         bail!(
             "{} holds no cluster of `up`: nothing was changed. `{} list` shows the clusters",

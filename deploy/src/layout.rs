@@ -99,7 +99,7 @@ pub fn select(settings: &Settings, containers: &[Container], deletes: bool) -> R
 pub fn facts(engine: Option<&Engine>, name: String, folder: PathBuf) -> Result<Facts> {
     let containers = engine.map(present::containers).transpose()?.unwrap_or_default();
     let mut facts = Facts { name, folder, containers, ..Facts::default() };
-    let is_here = facts.own().any(|container| container.folder().as_ref() == Some(&facts.folder));
+    let is_here = facts.has_containers();
     let running =
         || engine.filter(|_| is_here).map_or_else(|| Ok(Services::new()), |engine| present::services(engine, facts.own()));
     facts.content = match folder::inspect(&facts.folder, running)? {

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
 
-use anyhow::{Result, bail};
+use anyhow::{Result, bail, ensure};
 use balsa_api::quantity::Quantity;
 use balsa_process::tls::TlsIdentity;
 use clap::Args;
@@ -38,19 +38,25 @@ pub fn status(options: &Options) -> Result<()> {
         print!("{}", out.trim_start());
         return Ok(());
     }
-    let (text, problems) = runtime.block_on(screen(layout, &identity));
+    let (text, mut problems) = runtime.block_on(screen(layout, &identity));
     print!("{text}");
     if std::fs::read(admin.cert).is_ok_and(|pem| balsa_process::pki::is_due_for_renewal(&pem, Timestamp::now())) {
         println!("the certificates expire within a year: `{}` renews them", layout::hint(layout, "up"));
     }
-    if problems.is_empty() {
-        return Ok(());
-    }
+    let up = layout::hint(layout, "up");
     match Engine::connect().and_then(|engine| crate::cluster::present::processes(&engine, layout)) {
-        Err(error) => bail!("the cluster is not sound: {error:#}, then `{}`", layout::hint(layout, "up")),
-        Ok(containers) if containers.is_empty() => bail!("the cluster is not running: `{}` starts it", layout::hint(layout, "up")),
-        Ok(_) => bail!("the cluster is not sound: {}", problems.join("; ")),
+        Err(_) if problems.is_empty() => {}
+        Err(error) => bail!("the cluster is not sound: {error:#}, then `{up}`"),
+        Ok(containers) if containers.is_empty() => bail!("the cluster's containers are not running: `{up}` starts them"),
+        Ok(containers) => {
+            // Stores and API servers have been asked.
+            let others = layout.services().into_iter().filter(|name| !name.starts_with("store") && !name.starts_with("apiserver"));
+            let stopped = others.filter(|name| !containers.iter().any(|container| container.runs && container.service() == name));
+            problems.extend(stopped.map(|name| format!("{name} is not running")));
+        }
     }
+    ensure!(problems.is_empty(), "the cluster is not sound: {}", problems.join("; "));
+    Ok(())
 }
 
 /// What is wrong with the stores.

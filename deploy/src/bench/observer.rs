@@ -38,7 +38,7 @@ pub fn measure(settings: &Settings, pods: usize, rounds: u32) -> Result<()> {
         no_load_balancer: true,
         ..base.clone()
     });
-    let wipe = || layouts.iter().try_for_each(|layout| down::discard(layout));
+    let wipe = || layouts.iter().try_for_each(down::discard);
     wipe()?;
     let start = |layout: &Layout| up::up(&up::Options::unattended(layout.settings()));
     let result = layouts.iter().try_for_each(start).and_then(|()| http::runtime()?.block_on(compare(&layouts, pods, rounds)));
