@@ -147,6 +147,7 @@ impl Settings {
         match fields.remove("version").map(|version| version.as_u64().ok_or(version)) {
             Some(Ok(VERSION)) => {}
             Some(Ok(later)) if later > VERSION => bail!("version {later} is of a later Balsa; this one reads version {VERSION}"),
+            Some(Err(other)) => bail!("version: {other} is not the number {VERSION}"),
             _ => bail!("the line `version: {VERSION}` is missing"),
         }
         let known = Self::default().fields();
@@ -158,6 +159,8 @@ impl Settings {
             let value = match (key.as_str(), value) {
                 ("node-memory", Value::String(list)) => list.split(',').collect(),
                 ("cluster", Value::Number(_) | Value::Bool(_)) => bail!("cluster: put this name in quotes"),
+                // It would select the default cluster.
+                ("cluster" | "state", value) if value.is_null() || value == "" => bail!("{key} has no value"),
                 (_, value) => value,
             };
             settings = settings.or(serde_json::from_value(json!({&key: value})).context(key)?);
@@ -218,6 +221,8 @@ mod tests {
             ("version: 1\nnodes: 1\nnodes: 2", "\"nodes\" is set twice"),
             ("version: 1\nnodes: many", "nodes: invalid type"),
             ("version: 1\ncluster: 1e3", "put this name in quotes"),
+            ("version: 1\ncluster:", "cluster has no value"),
+            ("version: '1'", "is not the number 1"),
             ("version: 1\nnodes: [", "line 3"),
         ] {
             let error = format!("{:#}", Settings::parse(text.as_bytes()).unwrap_err());
