@@ -51,6 +51,9 @@ fn in_container(engine: &Engine, options: &Options) -> Result<()> {
     let mut words = vec!["--cluster".to_owned(), options.cluster.clone(), "--in-container".to_owned()];
     words.extend(options.wipe.iter().flat_map(|state| ["--wipe".to_owned(), state.display().to_string()]));
     words.extend(options.data_only.then(|| "--data-only".to_owned()));
+    // For an engine whose containers may not enter the host's file system.
+    let folders = options.wipe.iter().map(PathBuf::as_path).filter(|state| state.exists()).chain([Path::new("/sys/fs/cgroup")]);
+    let binds = folders.map(|folder| format!("{0}:{0}", folder.display())).collect();
     engine.run_to_end(ContainerCreateBody {
         image: Some(format!("balsa/nodeagent:{}", images::own_tag())),
         entrypoint: Some(["/balsa", "clean-up"].map(str::to_owned).to_vec()),
@@ -59,21 +62,27 @@ fn in_container(engine: &Engine, options: &Options) -> Result<()> {
             // A node agent's rights: an engine that runs nodes may still refuse privileged containers.
             cap_add: Some(["SYS_ADMIN", "SYS_PTRACE"].map(str::to_owned).to_vec()),
             security_opt: Some(["label=disable", "apparmor=unconfined"].map(str::to_owned).to_vec()),
+            binds: Some(binds),
             pid_mode: Some("host".to_owned()),
             network_mode: Some("none".to_owned()),
             ..HostConfig::default()
         }),
         ..ContainerCreateBody::default()
     })?;
+    // The container cannot remove a folder that is mounted into it.
+    options.wipe.iter().for_each(|state| drop(fs::remove_dir(state)));
     Ok(())
 }
 
 /// The verb `clean-up`.
 pub fn clean_up(options: &Options) -> Result<()> {
     if options.in_container {
-        let path = "/proc/1/ns/mnt";
-        let machine = File::open(path).context(path)?;
-        setns(machine, CloneFlags::CLONE_NEWNS).context("cannot enter the host's file system")?;
+        match File::open("/proc/1/ns/mnt") {
+            Ok(machine) => setns(machine, CloneFlags::CLONE_NEWNS).context("cannot enter the host's file system")?,
+            // The mounted folders have to do.
+            Err(error) if error.kind() == std::io::ErrorKind::PermissionDenied => {}
+            Err(error) => return Err(error).context("/proc/1/ns/mnt"),
+        }
     }
     if !options.data_only {
         remove_slices(&options.cluster);
