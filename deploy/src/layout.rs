@@ -144,9 +144,7 @@ impl Flags {
     pub fn settings(&self) -> Result<Settings> {
         let file = self.config.as_deref().map(Settings::read).transpose().context("--config")?;
         // In a folder that was deleted, absolute paths still work.
-        let settings =
-            self.settings.clone().relative_to(&std::env::current_dir().unwrap_or_default()).or(file.unwrap_or_default());
-        Ok(Settings { state: settings.state.filter(|folder| folder != Path::new("")), ..settings })
+        Ok(self.settings.clone().relative_to(&std::env::current_dir().unwrap_or_default()).or(file.unwrap_or_default()))
     }
 
     /// The cluster that exists, as its record has it. Without a record, as under `dev`, the flags describe it.
