@@ -527,11 +527,22 @@ mod tests {
             files.filter_map(|file| fs::read(file.path()).ok()).any(|bytes| String::from_utf8_lossy(&bytes).contains(CLEAR))
         };
         let archive = Archive::open(folder.path()).expect("an archive");
-        let kv = |key: &'static [u8], value| KeyValue { key: key.into(), value, mod_revision: 2, create_revision: 2, version: 1, lease: 0 };
+        let kv = |key: &'static [u8], value| KeyValue {
+            key: key.into(),
+            value,
+            mod_revision: 2,
+            create_revision: 2,
+            version: 1,
+            lease: 0,
+        };
         let other = kv(b"/registry/services/ns/s", "kept".into());
-        archive.load(vec![kv(KEY, secret(UNKEYED_HASH, CLEAR)), other.clone()], Moment { revision: 2, at: 0 }, 7).expect("loaded");
+        archive
+            .load(vec![kv(KEY, secret(UNKEYED_HASH, CLEAR)), other.clone()], Moment { revision: 2, at: 0 }, 7)
+            .expect("loaded");
         let deleted = KeyValue { key: KEY.into(), mod_revision: 3, ..KeyValue::default() };
-        archive.record(vec![Event { r#type: EventType::Delete.into(), kv: Some(deleted), prev_kv: None }], 1, 7).expect("recorded");
+        archive
+            .record(vec![Event { r#type: EventType::Delete.into(), kv: Some(deleted), prev_kv: None }], 1, 7)
+            .expect("recorded");
         archive.flush().expect("flushed");
         assert!(is_on_disk());
         let redactor = crate::redact::Redactor::new(b"key");

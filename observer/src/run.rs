@@ -96,7 +96,8 @@ fn redactor(identity: Option<&TlsIdentity>) -> anyhow::Result<Redactor> {
     if let Some(identity) = identity {
         return Ok(Redactor::new(identity.credentials().1.secret_der()));
     }
-    let random = ring::rand::generate::<[u8; 32]>(&ring::rand::SystemRandom::new()).ok().context("the system has no random numbers")?;
+    let random =
+        ring::rand::generate::<[u8; 32]>(&ring::rand::SystemRandom::new()).ok().context("the system has no random numbers")?;
     Ok(Redactor::new(&random.expose()))
 }
 

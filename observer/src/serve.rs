@@ -21,8 +21,8 @@ use tonic::{Request, Response, Status, Streaming};
 use crate::archive::Archive;
 use crate::follow::now_us;
 use crate::steps::{Clock, Steps};
-use crate::{redact, times};
 use crate::traces::Traces;
+use crate::{redact, times};
 
 /// Where objects are in the store.
 const REGISTRY: &str = "/registry/";
@@ -40,7 +40,13 @@ pub struct Past {
 
 impl Past {
     /// Of this archive, until `stop`.
-    pub fn new(archive: Arc<Archive>, steps: Arc<Steps>, traces: Option<Traces>, keep_secrets: bool, stop: CancellationToken) -> Self {
+    pub fn new(
+        archive: Arc<Archive>,
+        steps: Arc<Steps>,
+        traces: Option<Traces>,
+        keep_secrets: bool,
+        stop: CancellationToken,
+    ) -> Self {
         Self { archive, steps, traces, keep_secrets, stop }
     }
 

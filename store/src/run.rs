@@ -95,7 +95,8 @@ async fn assemble(config: Config, stop: CancellationToken) -> anyhow::Result<Han
     let Identity { id, cluster_id, members, begins } = match known {
         Some(known) => known,
         None => {
-            let found = stop.run_until_cancelled(first_start::identify(&config, identity.as_ref())).await.ok_or(StoppedEarly)??;
+            let found =
+                stop.run_until_cancelled(first_start::identify(&config, identity.as_ref())).await.ok_or(StoppedEarly)??;
             phase.send_replace(Phase::Opening);
             member::write(&config.data_dir, &found)?;
             found

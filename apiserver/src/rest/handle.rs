@@ -194,7 +194,8 @@ impl Rest {
         let answered = tokio::time::timeout(DEADLINE, self.answer(exchange, path, verb, request.into_body())).await;
         let timed_out = "request timed out waiting for the store or a webhook";
         let is_read = exchange.method.is_safe();
-        let answer = answered.map_err(|_| if is_read { ApiError::timeout(timed_out, 1) } else { outcome_unknown(timed_out) })??;
+        let answer =
+            answered.map_err(|_| if is_read { ApiError::timeout(timed_out, 1) } else { outcome_unknown(timed_out) })??;
         Ok(answer.into_response(exchange.accepted))
     }
 }
