@@ -40,7 +40,7 @@ pub fn measure(layout: &Layout, count: u32) -> Result<()> {
 fn docker_run(layout: &Layout) -> Result<f64> {
     let name = layout.container("bench-run");
     let started = Instant::now();
-    run::output(&mut engine::docker(&["run", "--detach", "--name", &name, IMAGE, "sleep", "1000"]))?;
+    run::output(&mut engine::docker(&["run", "--pull=never", "--detach", "--name", &name, IMAGE, "sleep", "1000"]))?;
     let elapsed = started.elapsed().as_secs_f64() * 1e3;
     run::output(&mut engine::docker(&["rm", "--force", &name]))?;
     Ok(elapsed)
