@@ -192,6 +192,9 @@ fn on_cluster(suite: &Suite, program: &Path, options: &Options, engine_file: Opt
     if let Some(version) = suite.released {
         unpack_released(version, &layout.state)?;
         command.env("BALSA_TEST_RELEASED", version);
+        if !layout::repository()?.join("tests/released").join(version).join("saved.json").exists() {
+            command.args(["--skip", "specifications_are_unchanged"]);
+        }
         // `up` has to find that in the data.
         settings = Settings { stores: None, ..settings };
     }

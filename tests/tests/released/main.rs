@@ -12,8 +12,8 @@ fn version() -> String {
     std::env::var("BALSA_TEST_RELEASED").expect("run `cargo balsa test released`")
 }
 
-fn saved(version: &str, file: &str) -> String {
-    let path = repository().join("tests/released").join(version).join(file);
+fn saved(file: &str) -> String {
+    let path = repository().join("tests/released").join(version()).join(file);
     std::fs::read_to_string(&path).unwrap_or_else(|error| panic!("{}: {error}", path.display()))
 }
 
@@ -21,7 +21,7 @@ fn saved(version: &str, file: &str) -> String {
 fn every_object_is_there() {
     let cluster = Cluster::under_test();
     let mut by_resource: BTreeMap<String, Vec<(String, String, String)>> = BTreeMap::new();
-    for line in saved(&version(), "objects.tsv").lines() {
+    for line in saved("objects.tsv").lines() {
         let [resource, namespace, name, uid] = line.split('\t').collect::<Vec<_>>()[..] else { panic!("{line:?}") };
         let object = (namespace.to_owned(), name.to_owned(), uid.to_owned());
         by_resource.entry(resource.to_owned()).or_default().push(object);
@@ -40,8 +40,7 @@ fn every_object_is_there() {
 #[test]
 fn specifications_are_unchanged() {
     let cluster = Cluster::under_test();
-    // All samples were made from the same manifests.
-    let objects: Vec<Value> = serde_json::from_str(&saved("40bd97f", "saved.json")).expect("JSON");
+    let objects: Vec<Value> = serde_json::from_str(&saved("saved.json")).expect("JSON");
     assert!(!objects.is_empty());
     for object in objects {
         let (kind, name) = (object["kind"].as_str().expect("a kind"), object["metadata"]["name"].as_str().expect("a name"));
@@ -72,7 +71,7 @@ fn pods_run_again() {
         ]);
         if phase == "True" { Ok(()) } else { Err(phase) }
     });
-    // The first sample has neither volumes nor a history.
+    // The first sample has no volumes.
     if version() != "40bd97f" {
         wait_for("the volume's data", Duration::from_secs(120), || {
             let said = cluster.kubectl(&["exec", "reader", "--", "cat", "/v/note"]);
