@@ -61,7 +61,7 @@ impl Container {
     }
 }
 
-/// Whose the network with a cluster's network name is.
+/// The owner of the network that has a cluster's network name.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Network {
     Ours,

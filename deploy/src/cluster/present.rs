@@ -55,7 +55,7 @@ pub fn services<'c>(engine: &Engine, containers: impl Iterator<Item = &'c Contai
     containers.map(describe).collect()
 }
 
-/// Whose the network with the name of this cluster's is; `None` if there is none.
+/// The owner of the network that has this cluster's network name; `None` if there is none.
 pub fn network(engine: &Engine, layout: &Layout, has_containers: bool) -> Result<Option<Network>> {
     engine.call("inspecting the network", async |api| match api.inspect_network(&body::network(layout), None).await {
         Ok(found) => Ok(Some(owner::network(&found.labels.into_iter().flatten().collect(), has_containers))),
