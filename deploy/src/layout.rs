@@ -155,19 +155,19 @@ impl Flags {
         let containers = engine.as_ref().map(present::containers).transpose()?.unwrap_or_default();
         let (name, folder) = select(&settings, &containers, false)?;
         let facts = facts(engine.as_ref(), name, folder)?;
-        let saved = match &facts.content {
+        let settings = match &facts.content {
             Content::Empty | Content::Foreign(_) => {
                 let hint = facts.layout().hint("up");
                 bail!("{}: `{} list` shows the clusters, and `{hint}` creates it", absent(&facts, &settings), command())
             }
-            Content::Dev => Settings::default(),
+            Content::Dev => settings,
             Content::Deleting(_) | Content::Cluster(_) => {
                 facts.check_folder()?;
-                facts.saved().map(|saved| saved.settings.clone()).unwrap_or_default()
+                let saved = facts.saved().cloned().unwrap_or_default();
+                if saved.has_record { saved.settings } else { saved.settings.or(settings) }
             }
         };
-        let has_record = facts.saved().is_some_and(|saved| saved.has_record);
-        Ok(facts.with(if has_record { saved } else { saved.or(settings) }))
+        Ok(facts.with(settings))
     }
 }
 

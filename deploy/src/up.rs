@@ -113,12 +113,12 @@ pub fn up(options: &Options) -> Result<()> {
         layout.cluster, layout.stores, layout.apiservers, layout.nodes
     );
     let run = Run { engine: &engine, layout: &layout, runtime: http::runtime()?, limit: Duration::from_secs(options.wait) };
-    let mut is_prepared = false;
     for step in &planned {
         if let Step::Containers(first, stores) = step
-            && !std::mem::replace(&mut is_prepared, true)
+            && let Some(claims) = claims.take()
         {
-            drop(claims.take());
+            // The record is written, and the first containers are due.
+            drop(claims);
             let replaced = prepare(&engine, first, stores, &steps)?;
             carry_out(&run, step, &steps)?;
             engine.remove_images(&replaced);

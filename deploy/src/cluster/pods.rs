@@ -3,9 +3,9 @@
 use std::time::{Duration, Instant};
 
 use anyhow::{Result, bail};
+use balsa_chaos::{POD_CLUSTER, is_running, is_sandbox, label};
 use bollard::Docker;
 use bollard::errors::Error as EngineError;
-use bollard::models::{ContainerSummary, ContainerSummaryStateEnum};
 use bollard::query_parameters::{
     ListContainersOptionsBuilder, ListVolumesOptionsBuilder, RemoveVolumeOptions, StopContainerOptionsBuilder,
 };
@@ -20,10 +20,6 @@ pub const GRACE: u16 = 30;
 /// What sidecars get at least, after the other containers have taken all the time.
 const SIDECAR_GRACE: Duration = Duration::from_secs(2);
 
-fn label<'c>(container: &'c ContainerSummary, name: &str) -> &'c str {
-    container.labels.as_ref().and_then(|labels| labels.get(name)).map_or("", String::as_str)
-}
-
 /// Waits for the container's own grace period, or `limit` if that is shorter.
 async fn stop(api: &Docker, id: &str, limit: Duration) -> Result<(), EngineError> {
     let limit = i32::try_from(limit.as_secs()).unwrap_or(i32::MAX);
@@ -34,12 +30,12 @@ async fn stop(api: &Docker, id: &str, limit: Duration) -> Result<(), EngineError
 
 /// Stops and removes the containers and memory volumes of the cluster's pods, on one node or on all.
 pub fn remove_all(engine: &Engine, layout: &Layout, node: Option<&str>, grace: u16) -> Result<()> {
-    let mut filter = by_label("balsa.cluster", &layout.cluster);
+    let mut filter = by_label(POD_CLUSTER, &layout.cluster);
     filter.values_mut().for_each(|labels| labels.extend(node.map(|node| format!("balsa.node={node}"))));
     engine.call("cannot remove pod containers", async |api| {
         let all = api.list_containers(Some(ListContainersOptionsBuilder::default().all(true).filters(&filter).build())).await?;
-        let running = all.iter().filter(|found| found.state == Some(ContainerSummaryStateEnum::RUNNING));
-        let signalled = running.filter(|found| grace > 0 && label(found, "balsa.container") != "POD");
+        let running = all.iter().filter(|found| is_running(found));
+        let signalled = running.filter(|found| grace > 0 && !is_sandbox(found));
         let (sidecars, others): (Vec<_>, Vec<_>) = signalled.partition(|found| label(found, "balsa.sidecar") == "true");
         if !others.is_empty() {
             eprintln!("stopping {} pod containers: they get up to {grace} s (--grace)", others.len());
