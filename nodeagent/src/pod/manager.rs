@@ -255,7 +255,7 @@ impl Manager {
     }
 
     /// Lists what the engine has and tells each worker whose pod looks different; whether the engine answered.
-    async fn list(&mut self) -> bool {
+    pub(super) async fn list(&mut self) -> bool {
         let began = Instant::now();
         let runtime = &self.shared.runtime;
         let listed = tokio::join!(runtime.list_sandboxes(), runtime.list_containers());

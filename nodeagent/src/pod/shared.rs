@@ -269,7 +269,7 @@ impl Shared {
         over.map(|(_, pod)| pod.clone()).collect()
     }
 
-    /// A pod could not use the last listing.
+    /// Passes the next listing to a pod's worker even if it equals the last one.
     pub fn ask_again(&self, uid: &str) {
         self.again.lock().insert(uid.to_owned());
     }

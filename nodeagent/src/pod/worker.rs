@@ -299,6 +299,8 @@ impl Worker {
                 }
                 self.running.remove(&op);
                 self.acted_at = Instant::now();
+                // What the action made may be removed before any listing has it: two listings would then look the same.
+                self.shared.ask_again(view::uid(&self.pod));
                 if let Outcome::Started(status, _) = &outcome {
                     // It may be over already.
                     report::exited(&self.shared.exits, &self.pod, status);

@@ -567,3 +567,20 @@ async fn balsas_own_images_are_never_pulled() {
         assert!(!present.api.events.lock().join("\n").contains("Pulling"), "{image}");
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn containers_that_no_listing_ever_had_are_missed_when_they_are_removed() {
+    let bench = Bench::new(json!({ "containers": [{ "name": "a", "image": "i", "command": ["sleep", "1000"] }] })).await;
+    bench.worker.abort();
+    // Unlike `Bench::live`, the manager passes a listing on only if it has a reason to.
+    let mut manager = super::manager::Manager::new(bench.shared.clone());
+    manager.desire(Arc::new(bench.pod.clone()));
+    tokio::time::sleep(Duration::from_secs(1)).await;
+    assert!(phase("Running")(&bench.api.status.lock()));
+    crate::runtime::teardown::remove_all(&bench.runtime, "u1").await.unwrap();
+    for _ in 0..30 {
+        tokio::time::sleep(Duration::from_secs(1)).await;
+        assert!(manager.list().await);
+    }
+    assert_eq!((bench.restarts(), bench.runtime.list_sandboxes().await.unwrap().len()), (1, 1));
+}
