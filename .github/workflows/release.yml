@@ -1,0 +1,226 @@
+# Turns a tag such as v0.1.0 into a release: packages and images for amd64 and arm64.
+# Checked with actionlint; it has not run on a forge.
+name: Release
+
+on:
+  push:
+    tags: ["v*"]
+
+permissions:
+  contents: read
+
+defaults:
+  run:
+    shell: bash
+
+jobs:
+  version:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 5
+    outputs:
+      version: ${{ steps.read.outputs.version }}
+      rust: ${{ steps.read.outputs.rust }}
+    steps:
+      - uses: actions/checkout@v6
+        with:
+          persist-credentials: false
+
+      - name: Compare the tag with Cargo.toml
+        id: read
+        run: |
+          field() { python3 -c 'import sys, tomllib; print(tomllib.load(open("Cargo.toml", "rb"))["workspace"]["package"][sys.argv[1]])' "$1"; }
+          version=$(field version)
+          rust=$(field rust-version)
+          if [ "$GITHUB_REF_NAME" != "v$version" ]; then
+            echo "::error::Cargo.toml has the version $version, so the tag must be v$version"
+            exit 1
+          fi
+          printf 'version=%s\nrust=%s\n' "$version" "$rust" >>"$GITHUB_OUTPUT"
+
+  ci:
+    needs: version
+    uses: ./.github/workflows/ci.yml
+
+  # Without a cache: what is published is built from source.
+  package:
+    needs: version
+    strategy:
+      matrix:
+        include:
+          - { arch: amd64, runner: ubuntu-24.04 }
+          - { arch: arm64, runner: ubuntu-24.04-arm }
+    runs-on: ${{ matrix.runner }}
+    timeout-minutes: 120
+    steps:
+      - uses: actions/checkout@v6
+        with:
+          persist-credentials: false
+
+      - name: Install packages and Rust
+        env:
+          RUST: ${{ needs.version.outputs.rust }}
+        run: |
+          sudo apt-get update
+          sudo apt-get install -y --no-install-recommends g++ libclang-dev containernetworking-plugins nftables make bzip2
+          rustup toolchain install "$RUST" --profile minimal --no-self-update
+          rustup default "$RUST"
+
+      - run: cargo balsa package
+
+      - name: Check that busybox was compiled
+        # If its source cannot be fetched, `package` takes the distribution's, which lacks `wget -T` and `nc -u`.
+        run: ls ~/.cache/balsa/busybox-*/busybox
+
+      - uses: actions/upload-artifact@v7
+        with:
+          name: package-${{ matrix.arch }}
+          path: target/package
+          if-no-files-found: error
+          overwrite: true
+
+  # Each package on a fresh runner, as a user without root.
+  smoke:
+    needs: [version, package]
+    strategy:
+      fail-fast: false
+      matrix:
+        arch: [amd64, arm64]
+        format: [tarball, deb]
+        include:
+          - { arch: amd64, runner: ubuntu-24.04 }
+          - { arch: arm64, runner: ubuntu-24.04-arm }
+    runs-on: ${{ matrix.runner }}
+    timeout-minutes: 20
+    env:
+      VERSION: ${{ needs.version.outputs.version }}
+      PACKAGE: >-
+        ${{ format(matrix.format == 'deb' && 'balsa-k8s_{0}_{1}.deb' || 'balsa-{0}-linux-{1}.tar.gz', needs.version.outputs.version, matrix.arch) }}
+    steps:
+      - uses: actions/checkout@v6
+        with:
+          persist-credentials: false
+          sparse-checkout: .github
+
+      - uses: actions/download-artifact@v7
+        with:
+          name: package-${{ matrix.arch }}
+          path: package
+
+      - name: Check the sums
+        working-directory: package
+        run: sha256sum --check SHA256SUMS
+
+      - name: Install with apt
+        if: matrix.format == 'deb'
+        run: |
+          sudo apt-get install -y --no-install-recommends "./package/$PACKAGE"
+          /usr/bin/balsa --version
+
+      - uses: ./.github/actions/start
+        with:
+          package: package/${{ env.PACKAGE }}
+
+      - name: Run a pod
+        run: |
+          balsa --version | grep -F "$VERSION"
+          balsa status
+          timeout 60 sh -c 'until kubectl get serviceaccount default; do sleep 1; done'
+          kubectl run smoke --image=balsa/busybox:1 --restart=Never -- echo hello
+          kubectl wait pod/smoke --for='jsonpath={.status.phase}=Succeeded' --timeout=120s
+          kubectl logs smoke | grep -x hello
+
+      # `up` has made the images from the packaged program. deploy/Dockerfile would compile it again, unoptimised.
+      - name: Save the images
+        if: matrix.format == 'tarball'
+        run: |
+          mkdir images
+          docker images 'balsa/*:1' --format '{{.Repository}}:{{.Tag}}' | sort >images/names
+          xargs docker save --output images/images.tar <images/names
+
+      - uses: actions/upload-artifact@v7
+        if: matrix.format == 'tarball'
+        with:
+          name: images-${{ matrix.arch }}
+          path: images
+          overwrite: true
+
+      - run: balsa down --wipe
+
+      - name: Collect the logs
+        if: failure()
+        run: balsa logs --output balsa-logs.tar.gz
+
+      - uses: actions/upload-artifact@v7
+        if: failure()
+        with:
+          name: smoke-logs-${{ matrix.arch }}-${{ matrix.format }}-${{ github.run_attempt }}
+          path: balsa-logs.tar.gz
+          retention-days: 14
+
+  # The two jobs that may write neither check out nor run Balsa.
+  images:
+    needs: [version, ci, smoke]
+    runs-on: ubuntu-24.04
+    timeout-minutes: 30
+    permissions:
+      packages: write
+    env:
+      VERSION: ${{ needs.version.outputs.version }}
+    steps:
+      - uses: actions/download-artifact@v7
+        with:
+          pattern: images-*
+
+      - name: Push the images
+        env:
+          TOKEN: ${{ github.token }}
+        run: |
+          host=${GITHUB_SERVER_URL#https://}
+          if [ "$host" = github.com ]; then registry=ghcr.io; else registry=containers.$host; fi
+          docker login "$registry" --username "$GITHUB_ACTOR" --password-stdin <<<"$TOKEN"
+
+          diff images-amd64/names images-arm64/names
+          mapfile -t images <images-amd64/names
+          # balsa/store:1 becomes REGISTRY/OWNER/REPOSITORY/store:VERSION.
+          published() { echo "$registry/${GITHUB_REPOSITORY,,}/$(basename "$1" :1):$VERSION"; }
+
+          for arch in amd64 arm64; do
+            docker load --input "images-$arch/images.tar"
+            for image in "${images[@]}"; do
+              docker tag "$image" "$(published "$image")-$arch"
+              docker push "$(published "$image")-$arch"
+            done
+          done
+          for image in "${images[@]}"; do
+            name=$(published "$image")
+            docker buildx imagetools create --tag "$name" "$name-amd64" "$name-arm64"
+          done
+
+  release:
+    needs: [version, images]
+    runs-on: ubuntu-24.04
+    timeout-minutes: 10
+    permissions:
+      contents: write
+    steps:
+      - uses: actions/download-artifact@v7
+        with:
+          pattern: package-*
+
+      - name: Merge the sums
+        run: |
+          mkdir assets
+          cp package-*/*.tar.gz package-*/*.deb assets
+          sort -k 2 package-*/SHA256SUMS >assets/SHA256SUMS
+          cd assets
+          sha256sum --check SHA256SUMS
+
+      - name: Create the release
+        env:
+          GH_TOKEN: ${{ github.token }}
+          GH_REPO: ${{ github.server_url }}/${{ github.repository }}
+          VERSION: ${{ needs.version.outputs.version }}
+        run: |
+          flags=(--verify-tag --generate-notes --title "Balsa $VERSION")
+          if [[ $VERSION == *-* ]]; then flags+=(--prerelease); fi
+          gh release create "v$VERSION" "${flags[@]}" assets/*
