@@ -42,7 +42,7 @@ fn folder(home: &Path) -> PathBuf {
 pub fn built(say: &dyn Fn(&str)) -> Option<Built> {
     let folder = folder(&PathBuf::from(std::env::var_os("HOME")?));
     if !folder.join("busybox").exists() {
-        balsa_start::repository()?;
+        balsa_host::repository()?;
         say("compiling busybox, once per machine");
         let made = run::output(Command::new("sh").args(["-c", SCRIPT, "busybox.sh"]).arg(&folder));
         if let Err(error) = made {

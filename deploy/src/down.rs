@@ -4,7 +4,7 @@ use anyhow::Result;
 use balsa_cluster::index::Index;
 use balsa_cluster::plan::{self, Step};
 use balsa_cluster::{kubeconfig, lock};
-use balsa_start::needs::is_root;
+use balsa_host::needs::is_root;
 use clap::Args;
 
 use crate::cluster::{pods, present};

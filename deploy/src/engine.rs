@@ -10,7 +10,7 @@ use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, anyhow, bail};
-use balsa_start::needs::{Need, Packages, ensure as ensure_needs, is_root};
+use balsa_host::needs::{Need, Packages, ensure as ensure_needs, is_root};
 use bollard::Docker;
 use bollard::models::SystemInfo;
 use bytes::Bytes;

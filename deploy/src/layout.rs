@@ -37,11 +37,11 @@ impl From<Settings> for Flags {
 
 /// The checkout that the current folder is in.
 pub fn repository() -> Result<PathBuf> {
-    balsa_start::repository().context("the current folder is not inside a checkout of Balsa")
+    balsa_host::repository().context("the current folder is not inside a checkout of Balsa")
 }
 
 fn checkout_folder() -> Option<PathBuf> {
-    balsa_start::repository().map(|checkout| files::resolve(&checkout.join(".balsa")))
+    balsa_host::repository().map(|checkout| files::resolve(&checkout.join(".balsa")))
 }
 
 /// A folder's content, without asking the engine.

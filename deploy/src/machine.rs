@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use anyhow::{Context as _, Result};
-use balsa_start::needs::is_root;
+use balsa_host::needs::is_root;
 use bollard::models::{ContainerCreateBody, HostConfig};
 use clap::Args;
 use nix::sched::{CloneFlags, setns};

@@ -44,7 +44,7 @@ mod why;
 use std::process::ExitCode;
 
 use balsa_cluster::command;
-use balsa_start::run;
+use balsa_host::run;
 use clap::{CommandFactory as _, FromArgMatches as _, Parser, Subcommand};
 
 /// Many small, short-lived allocations on many threads are what the services spend their time on.

@@ -10,7 +10,7 @@ pub struct Steps {
     started: Instant,
 }
 
-pub use balsa_start::duration;
+pub use balsa_host::duration;
 
 impl Steps {
     /// Starts the clock.

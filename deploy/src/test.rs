@@ -9,7 +9,7 @@ use anyhow::{Context as _, Result, bail};
 use balsa_cluster::settings::Settings;
 use clap::Args;
 
-use balsa_start::needs::{Need, Packages, ensure};
+use balsa_host::needs::{Need, Packages, ensure};
 
 use crate::layout::{self, Layout};
 use crate::steps::{Steps, duration};

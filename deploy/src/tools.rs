@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use anyhow::{Context as _, Result};
-use balsa_start::needs::{Need, Packages, ensure};
+use balsa_host::needs::{Need, Packages, ensure};
 
 use crate::images::{Builder, gzip};
 use crate::{busybox, run};

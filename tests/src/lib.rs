@@ -25,9 +25,7 @@ pub struct Cluster {
 
 /// Where the repository is. Asked when a test runs: what was built in a shared target folder may come from another checkout.
 pub fn repository() -> PathBuf {
-    let start = std::env::current_dir().expect("a current folder");
-    let found = start.ancestors().find(|folder| folder.join("deploy/src/layout.rs").exists());
-    found.unwrap_or_else(|| panic!("{} is not inside a checkout of Balsa", start.display())).to_owned()
+    balsa_host::repository().expect("the current folder is inside a checkout of Balsa")
 }
 
 /// What a program said.

@@ -7,7 +7,7 @@ use std::process::Command;
 
 /// Which of our own crates each crate may use. An arrow that is not here is a mistake or a decision for
 /// ARCHITECTURE.md. `features` has no code and is used by all.
-pub const ARROWS: [(&str, &[&str]); 23] = [
+pub const ARROWS: [(&str, &[&str]); 24] = [
     ("proto", &[]),
     ("api", &["cel"]),
     ("cel", &[]),
@@ -28,8 +28,9 @@ pub const ARROWS: [(&str, &[&str]); 23] = [
     ("checks", &["api", "proto"]),
     ("cluster", &["api", "process"]),
     ("chaos", &["api", "checks", "cluster", "process", "proto"]),
-    ("deploy", &["api", "apiserver", "chaos", "client", "cluster", "controllers", "ingress", "labs", "nodeagent", "observer", "process", "proto", "scheduler", "start", "store"]),
-    ("deploy/start", &[]),
+    ("deploy", &["api", "apiserver", "chaos", "client", "cluster", "controllers", "host", "ingress", "labs", "nodeagent", "observer", "process", "proto", "scheduler", "start", "store"]),
+    ("xtask/start", &["host"]),
+    ("cluster/host", &[]),
     ("labs", &[]),
 ];
 
@@ -85,7 +86,7 @@ pub fn uneven_features(root: &Path) -> Vec<String> {
         text.lines().map(|line| line.trim_end_matches(" (*)").to_owned()).filter(|line| !line.contains(" (/")).collect()
     };
     let whole = features(&["--workspace"]);
-    let members = ARROWS.iter().filter(|(member, _)| !["deploy/start", "labs"].contains(member)).map(|(member, _)| match *member {
+    let members = ARROWS.iter().filter(|(member, _)| !["xtask/start", "cluster/host", "labs"].contains(member)).map(|(member, _)| match *member {
         "deploy" => "balsa".to_owned(),
         other => format!("balsa-{}", other.replace('/', "-")),
     });
@@ -94,7 +95,7 @@ pub fn uneven_features(root: &Path) -> Vec<String> {
         let other: Vec<String> = own.difference(&whole).map(|line| format!("{member} alone has {line}")).collect();
         other
     });
-    uneven.map(|finding| format!("{finding}: name the features of both in deploy/features/Cargo.toml")).collect()
+    uneven.map(|finding| format!("{finding}: name the features of both in xtask/features/Cargo.toml")).collect()
 }
 
 /// Files whose head does not say what they are about.

@@ -58,8 +58,9 @@ fn wiping_one_name_leaves_another_clusters_data() {
     fs::write(laptop.home.join("small.yaml"), "\u{feff}version: 1\r\nstores: 1\r\napiservers: 1\r\nnodes: 1\r\n").unwrap();
     // A checkout, in which every name once meant the same folder.
     let checkout = laptop.home.join("checkout");
-    fs::create_dir_all(checkout.join("deploy/src")).unwrap();
-    fs::write(checkout.join("deploy/src/layout.rs"), "").unwrap();
+    let marker = checkout.join(balsa_host::CHECKOUT_MARKER);
+    fs::create_dir_all(marker.parent().unwrap()).unwrap();
+    fs::write(marker, "").unwrap();
     fs::create_dir(laptop.home.join("elsewhere")).unwrap();
     std::os::unix::fs::symlink("../elsewhere", checkout.join(".balsa")).unwrap();
     assert!(run(laptop.command("up", &SMALL).current_dir(&checkout)).success);

@@ -4,28 +4,15 @@
 
 #![forbid(unsafe_code)]
 
-pub mod needs;
+mod prerequisites;
 pub mod rocksdb;
-pub mod run;
 
 use std::fs;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::Command;
-use std::time::Duration;
 
-use run::{Error, Result};
-
-/// `1.2 s`, `3 min 04 s`
-pub fn duration(time: Duration) -> String {
-    let seconds = time.as_secs_f64();
-    if seconds < 100.0 { format!("{seconds:.1} s") } else { format!("{} min {:02} s", time.as_secs() / 60, time.as_secs() % 60) }
-}
-
-/// The folder that holds the workspace's Cargo.toml, looked for from the current folder upwards.
-pub fn repository() -> Option<PathBuf> {
-    let start = std::env::current_dir().ok()?;
-    start.ancestors().find(|folder| folder.join("deploy/src/layout.rs").exists()).map(Path::to_owned)
-}
+use balsa_host::needs;
+use balsa_host::run::{Error, Result};
 
 /// cargo, at the repository's root.
 pub fn cargo(repository: &Path) -> Command {
@@ -44,7 +31,7 @@ pub fn cargo(repository: &Path) -> Command {
 /// Installs or names what a build needs, and writes `.cargo/local.toml`, which `.cargo/config.toml` includes: so that plain
 /// cargo and an editor link the same RocksDB and compile nothing a second time.
 pub fn prepare_build(repository: &Path) -> Result<()> {
-    let note = needs::ensure(&needs::BUILD.iter().collect::<Vec<_>>(), &|text| eprintln!("  … {text}"))?;
+    let note = needs::ensure(&prerequisites::BUILD.iter().collect::<Vec<_>>(), &|text| eprintln!("  … {text}"))?;
     if let Some(note) = note {
         eprintln!("  ✓ {note}");
     }

@@ -7,8 +7,9 @@ use std::os::unix::process::CommandExt as _;
 use std::path::Path;
 use std::process::{Command, ExitCode};
 
-use balsa_start::run::{self, Error, Result};
-use balsa_start::{cargo, prepare_build, repository};
+use balsa_host::repository;
+use balsa_host::run::{self, Error, Result};
+use balsa_start::{cargo, prepare_build};
 
 /// The value of `--NAME VALUE` or `--NAME=VALUE`.
 fn option<'a>(words: &'a [String], name: &str) -> Option<&'a str> {

@@ -11,8 +11,10 @@ use std::process::Command;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Instant;
 
-use crate::run::{self, Error, Result};
-use crate::{cargo, duration};
+use balsa_host::duration;
+use balsa_host::run::{self, Error, Result};
+
+use crate::cargo;
 
 /// Files to a translation unit: more save little, and cost memory and an even load of the cores.
 const TOGETHER: usize = 30;

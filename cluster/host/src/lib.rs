@@ -1,0 +1,26 @@
+//! The host machine: running programs ([`run`]), installing missing packages ([`needs`]), finding the checkout.
+//!
+//! Only the standard library is used, because `cargo balsa` needs this before anything else is compiled.
+
+#![forbid(unsafe_code)]
+
+pub mod needs;
+pub mod run;
+
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+/// A file that every checkout of Balsa has, of any version, and no package does.
+pub const CHECKOUT_MARKER: &str = "proto/proto/balsa/raft.proto";
+
+/// The root of the checkout that contains the current folder.
+pub fn repository() -> Option<PathBuf> {
+    let start = std::env::current_dir().ok()?;
+    start.ancestors().find(|folder| folder.join(CHECKOUT_MARKER).exists()).map(Path::to_owned)
+}
+
+/// The duration of a build or of a step of `up`: `1.2 s`, `3 min 04 s`.
+pub fn duration(time: Duration) -> String {
+    let seconds = time.as_secs_f64();
+    if seconds < 100.0 { format!("{seconds:.1} s") } else { format!("{} min {:02} s", time.as_secs() / 60, time.as_secs() % 60) }
+}
