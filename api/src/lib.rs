@@ -32,4 +32,4 @@ pub mod status;
 pub mod table;
 pub mod validate;
 
-pub use balsa_cel::{cidr, quantity};
+pub use balsa_units::{cidr, quantity};

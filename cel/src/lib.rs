@@ -7,8 +7,6 @@
 mod ast;
 mod budget;
 mod check;
-pub mod cidr;
-pub mod duration;
 mod compare;
 mod cost;
 mod environment;
@@ -19,7 +17,6 @@ mod kube;
 mod lexer;
 mod macros;
 mod parser;
-pub mod quantity;
 mod types;
 mod value;
 
@@ -30,11 +27,13 @@ mod tests;
 
 use std::collections::BTreeMap;
 
+use balsa_units::{cidr, quantity};
+
 pub use budget::{Budget, MATCH_CONDITIONS, PER_CALL, PER_REQUEST};
 pub use cost::Sizes;
 pub use environment::{Environment, TypeProvider};
 pub use error::{CompileError, EvalError, Issue};
-pub use duration::parse_duration;
+pub use balsa_units::duration::parse_duration;
 pub use functions::time::parse_timestamp;
 pub use kube::authz::{AccessRequest, Authorizer, Decision};
 pub use types::Type;

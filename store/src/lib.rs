@@ -42,7 +42,7 @@ mod sim;
 pub mod tools;
 pub mod watch;
 
-pub use balsa_cel::duration;
+pub use balsa_units::duration;
 pub use config::Config;
 pub use run::{Handle, run, start};
 

@@ -18,9 +18,9 @@ const RULES: [(&str, &[&str]); 13] = [
     ),
     ("api/src/pod/percent.rs", &["fn scaled_count(", "strip_suffix('%')?"]),
     ("api/src/owners.rs", &["fn controller_of(", "fn is_controlled_by(", "find(|owner| owner.controller"]),
-    ("cel/src/duration.rs", &["fn parse_duration(", "\"ms\" =>"]),
-    ("cel/src/quantity.rs", &["struct Quantity {", "unable to parse quantity's suffix"]),
-    ("cel/src/cidr.rs", &["fn split_cidr(", "FromStr for Cidr", "::MAX.checked_sh"]),
+    ("units/src/duration.rs", &["fn parse_duration(", "\"ms\" =>"]),
+    ("units/src/quantity.rs", &["struct Quantity {", "unable to parse quantity's suffix"]),
+    ("units/src/cidr.rs", &["fn split_cidr(", "FromStr for Cidr", "::MAX.checked_sh"]),
     ("process/src/query.rs", &["fn percent_decoded(", "fn flag(&self, name"]),
     ("process/src/errors.rs", &["fn error_chain(", ".source()"]),
 ];

@@ -7,13 +7,14 @@ use std::process::Command;
 
 /// Which of our own crates each crate may use. An arrow that is not here is a mistake or a decision for
 /// ARCHITECTURE.md. `features` has no code and is used by all.
-pub const ARROWS: [(&str, &[&str]); 24] = [
+pub const ARROWS: [(&str, &[&str]); 25] = [
     ("proto", &[]),
-    ("api", &["cel"]),
-    ("cel", &[]),
+    ("units", &[]),
+    ("api", &["cel", "units"]),
+    ("cel", &["units"]),
     ("process", &["proto"]),
     ("client", &["api", "process", "proto"]),
-    ("store", &["cel", "process", "proto"]),
+    ("store", &["process", "proto", "units"]),
     ("store/sim", &[]),
     ("apiserver", &["api", "cel", "process", "proto"]),
     ("scheduler", &["api", "client", "process", "proto"]),

@@ -1,4 +1,4 @@
-//! IP ranges in CIDR notation. Defined here because CEL needs them too; other crates use `balsa_api::cidr`.
+//! IP ranges in CIDR notation.
 
 use std::fmt;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};

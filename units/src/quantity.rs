@@ -1,13 +1,14 @@
 //! Kubernetes quantities: `100m`, `1.5Gi`, `2e3`: parsing, the one canonical text, arithmetic, comparison.
 //!
 //! Held as nano-units in an `i128`, so nothing is lost between 1n and 2^63; finer values are rounded up. Resource amounts are
-//! capped at 2^63-1. Defined here because CEL needs them too; other crates use `balsa_api::quantity`.
+//! capped at 2^63-1.
 
 use std::cmp::Ordering;
 use std::fmt;
 use std::str::FromStr;
 
-pub(crate) const NANO: i128 = 1_000_000_000;
+/// Nano-units per unit.
+pub const NANO: i128 = 1_000_000_000;
 const MAX: i128 = i64::MAX as i128 * NANO;
 
 /// Which family of suffixes a quantity is written with.
@@ -212,12 +213,12 @@ impl FromStr for Quantity {
 
 /// CEL computes with values beyond 2^63-1.
 impl Quantity {
-    pub(crate) fn from_nanos(nanos: i128) -> Self {
+    pub fn from_nanos(nanos: i128) -> Self {
         Self { nanos, format: Format::DecimalSi }
     }
 
     /// Caps only values with a binary suffix, as Kubernetes' parser does.
-    pub(crate) fn parse_wide(text: &str) -> Result<Self, ParseError> {
+    pub fn parse_wide(text: &str) -> Result<Self, ParseError> {
         let unsigned = text.strip_prefix(['+', '-']).unwrap_or(text);
         let end = unsigned.find(|c: char| !c.is_ascii_digit() && c != '.').unwrap_or(unsigned.len());
         let (number, rest) = unsigned.split_at(end);
