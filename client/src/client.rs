@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use balsa_api::meta::GroupVersionResource;
-use balsa_process::steps::Begun;
+use balsa_process::steps::{Begun, Verb};
 use balsa_process::tls::TlsIdentity;
 use balsa_proto::api as wire;
 use k8s_openapi::api::core::v1::Pod;
@@ -181,7 +181,7 @@ impl Client {
     pub async fn bind(&self, ns: &str, pod: &str, uid: &str, node: &str, cause: &Cause) -> Result<()> {
         let begun = Begun::now();
         let result = self.bind_once(ns, (pod, uid), node, cause).await;
-        steps::written(begun, (&resource_of::<Pod>(), ns, pod), "bound", cause, result.as_ref().map(|()| 0));
+        steps::written(begun, (&resource_of::<Pod>(), ns, pod), Verb::Bind, cause, result.as_ref().map(|()| 0));
         result
     }
 
@@ -320,7 +320,7 @@ impl Client {
             .await;
         // The apiserver may have made the name.
         let name = answer.as_ref().map_or(name, |object| object.name.as_str());
-        steps::written(begun, (resource, ns, name), "created", cause, answer.as_ref().map(|object| object.revision));
+        steps::written(begun, (resource, ns, name), Verb::Create, cause, answer.as_ref().map(|object| object.revision));
         answer
     }
 
@@ -352,7 +352,7 @@ impl Client {
             })
             .await;
         let place = (resource, request.namespace.as_str(), request.name.as_str());
-        steps::written(begun, place, "changed", cause, answer.as_ref().map(|object| object.revision));
+        steps::written(begun, place, Verb::Update, cause, answer.as_ref().map(|object| object.revision));
         decode_object(&answer?)
     }
 
@@ -387,7 +387,7 @@ impl Client {
                 async move { client.patch(request).await }
             })
             .await;
-        steps::written(begun, (resource, ns, name), "changed", cause, answer.as_ref().map(|object| object.revision));
+        steps::written(begun, (resource, ns, name), Verb::Update, cause, answer.as_ref().map(|object| object.revision));
         decode_object(&answer?)
     }
 
@@ -420,7 +420,7 @@ impl Client {
             })
             .await;
         let revision = |answer: &wire::DeleteResponse| answer.object.as_ref().map_or(0, |object| object.revision);
-        steps::written(begun, (resource, ns, name), "deleted", cause, answer.as_ref().map(revision));
+        steps::written(begun, (resource, ns, name), Verb::Delete, cause, answer.as_ref().map(revision));
         let answer = answer?;
         let object = answer.object.filter(|object| !object.body.is_empty());
         Ok(Deleted { object: object.as_ref().map(decode_object).transpose()?, gone: answer.gone })

@@ -2,7 +2,7 @@
 
 use balsa_api::kinds;
 use balsa_api::meta::{GroupVersionResource, split_api_version};
-use balsa_process::steps::{Begun, Step, is_reported};
+use balsa_process::steps::{Begun, Stage, Step, Verb, is_reported};
 use k8s_openapi::api::core::v1::ObjectReference;
 
 use crate::error::Error;
@@ -17,7 +17,7 @@ fn object(resource: &GroupVersionResource, namespace: &str, name: &str) -> Strin
 pub(crate) fn written(
     begun: Begun,
     (resource, namespace, name): (&GroupVersionResource, &str, &str),
-    what: &str,
+    verb: Verb,
     cause: &Cause,
     result: Result<u64, &Error>,
 ) {
@@ -26,19 +26,14 @@ pub(crate) fn written(
     if name.is_empty() || !is_reported(object.as_bytes()) {
         return;
     }
-    begun.end(|| {
-        let text = match result {
-            Ok(_) => format!("{what}: {}", cause.text),
-            Err(error) => format!("not {what}: {}: {error}", cause.text),
-        };
-        Step {
-            object,
-            stage: "write".to_owned(),
-            failed: result.is_err(),
-            text,
-            wrote: result.map_or(0, |revision| i64::try_from(revision).unwrap_or(i64::MAX)),
-            ..Step::default()
-        }
+    begun.end(|| Step {
+        object,
+        verb: verb.into(),
+        cause: cause.text.to_string(),
+        failed: result.is_err(),
+        message: result.err().map(ToString::to_string).unwrap_or_default(),
+        wrote: result.map_or(0, |revision| i64::try_from(revision).unwrap_or(i64::MAX)),
+        ..Step::new(Stage::Write)
     });
 }
 
@@ -57,11 +52,11 @@ pub(crate) fn event(about: &ObjectReference, is_warning: bool, reason: &str, mes
         Step {
             object: object(&resource, &text(&about.namespace), &text(&about.name)),
             uid: text(&about.uid),
-            stage: "event".to_owned(),
             part: part.to_owned(),
             failed: is_warning,
-            text: format!("{reason}: {message}"),
-            ..Step::default()
+            reason: reason.to_owned(),
+            message: message.to_owned(),
+            ..Step::new(Stage::Event)
         }
     });
 }

@@ -117,12 +117,12 @@ impl Follower {
                 backoff.reset();
                 if answer.canceled {
                     ensure!(answer.compact_revision > 0, "the store refuses the watch: {}", answer.cancel_reason);
-                    tracing::warn!(from = next, "the store has compacted what was not recorded yet");
+                    tracing::warn!(from = next, "the store compacted revisions before they were recorded");
                     next = self.load(channel.clone()).await? + 1;
                     break;
                 }
                 if answer.created && self.is_another(channel.clone(), &answer, next).await? {
-                    tracing::warn!("this is another store than the one that was recorded: beginning anew");
+                    tracing::warn!("store changed; resetting the history");
                     let steps = self.steps.clone();
                     self.on_disk(move |archive| archive.begin_again().and_then(|()| steps.begin_again())).await?;
                     next = self.load(channel.clone()).await? + 1;
@@ -217,8 +217,9 @@ mod tests {
         /// Writes a key and returns the revision.
         async fn put(&mut self, value: &'static str) -> i64 {
             let request = PutRequest { key: "k".into(), value: value.into(), ..PutRequest::default() };
+            let deadline = tokio::time::Instant::now() + Duration::from_secs(30);
             loop {
-                // Until it leads.
+                assert!(tokio::time::Instant::now() < deadline, "the store elected no leader");
                 match self.client.put(request.clone()).await {
                     Ok(answer) => return answer.into_inner().header.expect("a header").revision,
                     Err(_) => tokio::time::sleep(Duration::from_millis(20)).await,

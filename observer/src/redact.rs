@@ -94,7 +94,9 @@ pub fn step(step: &mut Step) {
     if step.object.starts_with(SECRET_STEPS) {
         step.details.clear();
         if step.failed {
-            step.text = "failed (messages about Secrets are not recorded)".to_owned();
+            step.message = "failed (messages about Secrets are not recorded)".to_owned();
+            step.text.clone_from(&step.message);
+            step.cause.clear();
         }
     }
 }
@@ -147,10 +149,11 @@ pub(crate) mod tests {
     fn a_refusal_of_a_secret_is_recorded_without_its_message() {
         let refusal = |object: &str| {
             let (text, details) = ("Invalid value: hunter2".to_owned(), vec!["policy/value: hunter2".to_owned()]);
-            let mut refusal = Step { object: object.to_owned(), failed: true, text, details, ..Step::default() };
+            let mut refusal =
+                Step { object: object.to_owned(), failed: true, message: text.clone(), text, details, ..Step::default() };
             step(&mut refusal);
             format!("{refusal:?}").matches("hunter2").count()
         };
-        assert_eq!([refusal("secrets/ns/s"), refusal("pods/secrets/p")], [0, 2]);
+        assert_eq!([refusal("secrets/ns/s"), refusal("pods/secrets/p")], [0, 3]);
     }
 }

@@ -63,7 +63,7 @@ pub async fn run(config: Config, stop: CancellationToken) -> anyhow::Result<()> 
 
     let mut server = Server::builder();
     if let Some(identity) = &identity {
-        server = server.tls_config(identity.tonic_server()).context("TLS of the past's port")?;
+        server = server.tls_config(identity.tonic_server()).context("cannot configure TLS for the history API")?;
     }
     let is_secure = identity.is_some();
     let traces = config.otlp_endpoint.clone().map(|endpoint| Traces::start(endpoint, stop.clone()));

@@ -74,7 +74,7 @@ pub fn privileged<T>(request: Request<T>) -> Result<Request<T>, Status> {
         Some(Some(actor)) if actor.is_privileged() => Ok(request),
         caller => {
             let user = caller.and_then(Option::as_ref).map(|actor| actor.user.as_str()).unwrap_or_default();
-            Err(Status::permission_denied(format!("{user:?} may not see the past; only {} may", names::MASTERS)))
+            Err(Status::permission_denied(format!("{user:?} may not read the history; only {} may", names::MASTERS)))
         }
     }
 }
@@ -190,7 +190,10 @@ impl Observer for Past {
         if let Some(Some(actor)) = request.extensions().get::<Option<Actor>>()
             && !may_report(actor)
         {
-            return Err(Status::permission_denied(format!("{:?} is no process of the cluster", actor.user)));
+            return Err(Status::permission_denied(format!(
+                "{:?} is not a cluster component and may not report steps",
+                actor.user
+            )));
         }
         let (answers, answering) = mpsc::channel(16);
         let (own, mut reports) = (self.clone(), request.into_inner());

@@ -101,6 +101,7 @@ impl Steps {
             step.process.clone_from(&report.process);
             step.process_started_us = report.started_us + correction;
             step.began_us += correction;
+            step.upgrade();
             batch.put(key, step.encode_to_vec());
         }
         self.db.write(batch).context("steps")?;
@@ -131,6 +132,7 @@ impl Steps {
         for revision in revisions {
             steps.extend(self.with(&of_revision(revision))?);
         }
+        steps.iter_mut().for_each(Step::upgrade);
         steps.sort_by_key(|step| step.began_us);
         Ok(steps)
     }

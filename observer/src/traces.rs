@@ -4,7 +4,8 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use balsa_proto::observer::Step;
+use balsa_proto::observer::{Step, Verb};
+use balsa_proto::steps::Stage;
 use opentelemetry::trace::{SpanContext, SpanId, SpanKind, Status, TraceFlags, TraceId, TraceState};
 use opentelemetry::{InstrumentationScope, KeyValue};
 use opentelemetry_otlp::{SpanExporter, WithExportConfig as _};
@@ -69,31 +70,34 @@ fn trace(uid: &str) -> Option<TraceId> {
     TraceId::from_hex(&uid.replace('-', "")).ok().filter(|id| *id != TraceId::INVALID)
 }
 
-fn is_creation(step: &Step) -> bool {
-    step.stage == "request" && step.text.starts_with("created by ")
-}
-
 /// A step as a span. Pure.
 fn span(step: &Step, uid: &str) -> Option<SpanData> {
     let root = SpanId::from_bytes(hash(&[uid.as_bytes()]));
     let of_request = |revision: i64| SpanId::from_bytes(hash(&[b"request", &revision.to_be_bytes()]));
-    let (own, parent) = match step.stage.as_str() {
-        "request" if is_creation(step) => (root, SpanId::INVALID),
-        "request" if step.wrote > 0 => (of_request(step.wrote), root),
+    let is_creation = step.is_request(Verb::Create);
+    let (own, parent) = match step.stage() {
+        _ if is_creation => (root, SpanId::INVALID),
+        Stage::Request if step.wrote > 0 => (of_request(step.wrote), root),
         _ => {
             let times = [step.began_us, step.took_us, step.process_started_us].map(i64::to_be_bytes).concat();
             (SpanId::from_bytes(hash(&[step.stage.as_bytes(), step.part.as_bytes(), step.text.as_bytes(), &times])), root)
         }
     };
-    let name = if is_creation(step) { step.object.trim_start_matches("pods/").to_owned() } else { step.stage.clone() };
+    let name = if is_creation { step.object.trim_start_matches("pods/").to_owned() } else { step.stage.clone() };
     let mut attributes = vec![
         KeyValue::new("k8s.pod.uid", uid.to_owned()),
         KeyValue::new("balsa.stage", step.stage.clone()),
         KeyValue::new("balsa.result", step.text.clone()),
     ];
-    if !step.part.is_empty() {
-        attributes.push(KeyValue::new("k8s.container.name", step.part.clone()));
-    }
+    let optional: [(&'static str, &str); 4] = [
+        ("k8s.container.name", &step.part),
+        ("balsa.verb", step.verb().name()),
+        ("user.name", &step.user),
+        ("balsa.reason", &step.reason),
+    ];
+    attributes.extend(
+        optional.iter().filter(|(_, value)| !value.is_empty()).map(|(key, value)| KeyValue::new(*key, (*value).to_owned())),
+    );
     if step.wrote > 0 {
         attributes.push(KeyValue::new("balsa.revision", step.wrote));
     }
@@ -182,13 +186,13 @@ async fn run(endpoint: String, mut steps: mpsc::Receiver<Step>, stop: Cancellati
             if !exporters.contains_key(process) {
                 match exporter(&endpoint, process) {
                     Ok(exporter) => drop(exporters.insert(process.to_owned(), exporter)),
-                    Err(error) => return tracing::error!(endpoint, %error, "traces cannot be sent there"),
+                    Err(error) => return tracing::error!(endpoint, %error, "cannot create the OTLP exporter"),
                 }
             }
             if let Some(exporter) = exporters.get(process)
                 && let Err(error) = exporter.export(spans).await
             {
-                tracing::warn!(endpoint, %error, "traces are lost");
+                tracing::warn!(endpoint, %error, "cannot export traces; dropping them");
             }
         }
     }
@@ -200,20 +204,20 @@ mod tests {
 
     const UID: &str = "11111111-2222-3333-4444-555555555555";
 
-    fn step(stage: &str, text: &str, wrote: i64, uid: &str) -> Step {
-        let object = if stage == "commit" { "" } else { "pods/d/web" };
-        let [object, stage, text, uid] = [object, stage, text, uid].map(str::to_owned);
-        Step { object, stage, text, uid, wrote, began_us: 5, took_us: 3, ..Step::default() }
+    fn step(stage: Stage, verb: Verb, wrote: i64, uid: &str) -> Step {
+        let object = if stage == Stage::Commit { "" } else { "pods/d/web" };
+        let [object, uid] = [object, uid].map(str::to_owned);
+        Step { object, uid, verb: verb.into(), wrote, began_us: 5, took_us: 3, ..Step::new(stage) }
     }
 
     #[test]
     fn a_pods_spans_are_one_tree() {
         let steps = [
-            step("commit", "", 7, ""),
-            step("write", "created: web", 7, ""),
-            step("request", "created by admin", 7, UID),
-            step("schedule", "chose node1", 0, UID),
-            step("request", "changed by system:kube-scheduler", 8, UID),
+            step(Stage::Commit, Verb::None, 7, ""),
+            step(Stage::Write, Verb::Create, 7, ""),
+            step(Stage::Request, Verb::Create, 7, UID),
+            step(Stage::Schedule, Verb::None, 0, UID),
+            step(Stage::Request, Verb::Update, 8, UID),
         ];
         let mut pods = Pods::default();
         steps.iter().for_each(|step| pods.learn(step));
@@ -224,7 +228,7 @@ mod tests {
         assert_eq!((roots.len(), roots[0].name.as_ref()), (1, "d/web"));
         let root = roots[0].span_context.span_id();
         assert!(spans.iter().filter(|span| span.parent_span_id != SpanId::INVALID).all(|span| span.parent_span_id == root));
-        let other = Step { object: "services/d/web".to_owned(), ..step("event", "", 0, "u") };
+        let other = Step { object: "services/d/web".to_owned(), ..step(Stage::Event, Verb::None, 0, "u") };
         assert!(pods.of(&other).is_none());
     }
 }

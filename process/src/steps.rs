@@ -7,9 +7,10 @@ use std::collections::VecDeque;
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
-pub use balsa_proto::observer::Step;
 use balsa_proto::observer::observer_client::ObserverClient;
 use balsa_proto::observer::{ReportRequest, ReportResponse};
+pub use balsa_proto::observer::{Step, Verb};
+pub use balsa_proto::steps::Stage;
 use parking_lot::Mutex;
 use tokio::sync::{Notify, mpsc};
 use tokio_stream::wrappers::ReceiverStream;
@@ -130,7 +131,7 @@ impl Begun {
     pub fn end_after(self, took: Duration, describe: impl FnOnce() -> Step) {
         let Some(reporter) = REPORTER.get() else { return };
         let took_us = i64::try_from(took.as_micros()).unwrap_or(i64::MAX);
-        reporter.buffer.lock().push(Step { began_us: micros(self.at), took_us, ..describe() });
+        reporter.buffer.lock().push(Step { began_us: micros(self.at), took_us, ..describe().summarized() });
         reporter.filled.notify_one();
     }
 }

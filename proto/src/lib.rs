@@ -1,4 +1,4 @@
-//! The wires as generated code: modules only, no logic.
+//! The wires as generated code, and the vocabulary of the observer's steps.
 //!
 //! Every `bytes` field is a `bytes::Bytes`, so that an object's encoding is shared, not copied, on its way.
 
@@ -71,3 +71,6 @@ pub mod scheduler {
 pub mod observer {
     tonic::include_proto!("balsa.observer.v1");
 }
+
+#[warn(clippy::all)]
+pub mod steps;

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
-use balsa_process::steps::Step;
+use balsa_process::steps::{Stage, Step};
 use balsa_proto::scheduler as wire;
 use parking_lot::Mutex;
 use tonic::{Request, Response, Status};
@@ -218,15 +218,14 @@ impl Explanations {
             let reasons: Vec<String> = node.rejections.iter().map(said).collect();
             if reasons.is_empty() { format!("{}: score {}", node.node, node.score) } else { format!("{}: {}", node.node, reasons.join("; ")) }
         };
-        let text = if told.node.is_empty() { told.message.clone() } else { format!("chose {}", told.node) };
+        let message = if told.node.is_empty() { told.message.clone() } else { format!("chose {}", told.node) };
         Step {
             object: format!("pods/{}", pod.key()),
             uid: pod.uid.to_string(),
-            stage: "schedule".to_owned(),
             failed: told.node.is_empty(),
-            text,
+            message,
             details: told.nodes.iter().take(VERDICTS).map(verdict).collect(),
-            ..Step::default()
+            ..Step::new(Stage::Schedule)
         }
     }
 

@@ -4,6 +4,7 @@ use balsa_api::field::FieldError;
 use balsa_api::kind::Kind;
 use balsa_api::names;
 use balsa_api::status::{ApiError, ApiResult};
+use balsa_process::steps::Verb;
 use serde_json::Value;
 
 use super::body::{self, Body};
@@ -73,7 +74,7 @@ impl Api {
         let name = value::name(&object).to_owned();
         let outcome = self.admit_and_insert(call, kind, namespace, object).await;
         if let Err(error) = &outcome {
-            steps::refused(call, Target { kind, namespace, name: &name }, "create", error);
+            steps::refused(call, Target { kind, namespace, name: &name }, Verb::Create, error);
         }
         outcome
     }
@@ -145,7 +146,7 @@ impl Api {
                 tracing::debug!(
                     key = target.key(), revision, user = call.caller.user, cause = call.cause, "created"
                 );
-                steps::written(call, target, "created", value::uid(&object), revision);
+                steps::written(call, target, Verb::Create, value::uid(&object), revision);
                 envelope::set_revision(&mut object, revision);
                 self.hear_definition(target.kind, revision).await;
                 Ok(Found { value: object, revision })

@@ -2,6 +2,7 @@
 
 use balsa_api::kind::Kind;
 use balsa_api::status::{ApiError, ApiResult};
+use balsa_process::steps::Verb;
 use serde_json::Value;
 
 use super::graceful::{self, Outcome};
@@ -48,8 +49,8 @@ impl Api {
                     }
                     let (user, cause) = (&call.caller.user, &call.cause);
                     tracing::debug!(key = target.key(), revision, gone, user, cause, "deleted");
-                    let what = if gone { "deleted" } else { "marked as deleted" };
-                    steps::written(call, target, what, crate::value::uid(&new), revision);
+                    let verb = if gone { Verb::Delete } else { Verb::MarkDeleted };
+                    steps::written(call, target, verb, crate::value::uid(&new), revision);
                     envelope::set_revision(&mut new, revision);
                     return Ok(Deleted { found: Found { value: new, revision }, gone });
                 }

@@ -3,47 +3,32 @@
 use std::time::Duration;
 
 use balsa_api::status::ApiError;
-use balsa_process::steps::{Begun, Step, is_on, is_reported};
+use balsa_process::steps::{Begun, Stage, Step, Verb, is_on, is_reported};
 
 use crate::request::{Call, Target};
 use crate::storage::ROOT;
 
 /// The step of a request that began when it came in.
-fn report(call: &Call, target: Target<'_>, describe: impl FnOnce(Step) -> Step) {
+fn report(call: &Call, target: Target<'_>, verb: Verb, describe: impl FnOnce(Step) -> Step) {
     let Some(key) = is_on().then(|| target.key()).filter(|key| is_reported(key.as_bytes())) else { return };
     let took = balsa_process::clock::now().duration_since(call.now);
     Begun::ago(Duration::try_from(took).unwrap_or_default()).end(|| {
         let object = key.trim_start_matches(ROOT).to_owned();
         let details = call.annotations.lock().iter().map(|(key, text)| format!("{key}: {text}")).collect();
-        describe(Step { object, stage: "request".to_owned(), details, ..Step::default() })
+        let (user, cause) = (call.caller.user.clone(), call.cause.clone());
+        describe(Step { object, details, verb: verb.into(), user, cause, ..Step::new(Stage::Request) })
     });
 }
 
-fn by(call: &Call) -> String {
-    match call.cause.as_str() {
-        "" => call.caller.user.clone(),
-        cause => format!("{} ({cause})", call.caller.user),
-    }
-}
-
-/// Something was written at a revision: `created`, `changed`, `deleted`.
-pub(super) fn written(call: &Call, target: Target<'_>, what: &str, uid: &str, revision: u64) {
-    report(call, target, |step| Step {
-        uid: uid.to_owned(),
-        text: format!("{what} by {}", by(call)),
-        wrote: i64::try_from(revision).unwrap_or(i64::MAX),
-        ..step
-    });
+/// Something was written at a revision.
+pub(super) fn written(call: &Call, target: Target<'_>, verb: Verb, uid: &str, revision: u64) {
+    report(call, target, verb, |step| Step { uid: uid.to_owned(), wrote: i64::try_from(revision).unwrap_or(i64::MAX), ..step });
 }
 
 /// Something was not allowed, or not valid. Conflicts and missing objects are no refusals: they are the caller's to see.
-pub(super) fn refused(call: &Call, target: Target<'_>, what: &str, error: &ApiError) {
+pub(super) fn refused(call: &Call, target: Target<'_>, verb: Verb, error: &ApiError) {
     if call.dry_run || matches!(error.code, 404 | 409 | 503 | 504) {
         return;
     }
-    report(call, target, |step| Step {
-        failed: true,
-        text: format!("{what} by {}: refused: {}", by(call), error.message),
-        ..step
-    });
+    report(call, target, verb, |step| Step { failed: true, message: error.message.clone(), ..step });
 }

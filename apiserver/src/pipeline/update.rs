@@ -2,6 +2,7 @@
 
 use balsa_api::kind::Part;
 use balsa_api::status::{ApiError, ApiResult};
+use balsa_process::steps::Verb;
 use serde_json::Value;
 
 use super::body::{self, Body};
@@ -73,7 +74,7 @@ impl Api {
     pub async fn modify(&self, call: &Call, write: Write<'_>, change: Change<'_>) -> ApiResult<Found> {
         let outcome = self.modify_latest(call, write, change).await;
         if let Err(error) = &outcome {
-            steps::refused(call, write.target, "change", error);
+            steps::refused(call, write.target, Verb::Update, error);
         }
         outcome
     }
@@ -145,7 +146,7 @@ impl Api {
         match written.map_err(store_error)? {
             Written::Done(revision) => {
                 tracing::debug!(key, revision, gone, user = call.caller.user, cause = call.cause, "changed");
-                steps::written(call, target, if gone { "deleted" } else { "changed" }, value::uid(&new), revision);
+                steps::written(call, target, if gone { Verb::Delete } else { Verb::Update }, value::uid(&new), revision);
                 if gone {
                     self.allocator().release_all(target, &old.value).await;
                 }

@@ -141,7 +141,7 @@ impl EventRecorder {
             at: balsa_process::clock::now(),
         };
         if self.queue.try_send(Command::Record(Box::new(observation))).is_err() {
-            tracing::warn!(reason, object = object.name, "the event queue is full: an event is dropped");
+            tracing::warn!(reason, object = object.name, "the event queue is full; dropping an event");
         }
     }
 
@@ -242,7 +242,7 @@ async fn write_one(client: &Client, mut correlator: Option<&mut Correlator>, mut
             Err(error) => {
                 let pause = backoff.next_delay();
                 if backoff.failures() >= TRIES {
-                    tracing::warn!(%error, "an event is given up");
+                    tracing::warn!(%error, "dropping an event after repeated failures");
                     return;
                 }
                 tokio::time::sleep(pause).await;

@@ -93,12 +93,12 @@ where
             if !ended {
                 let rest = candidate.config.lease.saturating_sub(candidate.config.renew);
                 if tokio::time::timeout(rest, &mut work).await.is_err() {
-                    tracing::warn!(lease = candidate.config.name, "the work of a leader did not end in time: dropped");
+                    tracing::warn!(lease = candidate.config.name, "leader tasks did not stop in time; aborted");
                 }
             }
             ended || stop.is_cancelled()
         };
-        tracing::info!(lease = candidate.config.name, "leading no longer");
+        tracing::info!(lease = candidate.config.name, "no longer the leader");
         candidate.config.health.leads_no_longer();
         if held {
             candidate.release().await;
@@ -127,7 +127,7 @@ impl Candidate {
                 Ok(None) => {
                     let holder = self.election.holder().to_owned();
                     if holder != reported {
-                        tracing::info!(lease = self.config.name, %holder, "another copy leads");
+                        tracing::info!(lease = self.config.name, %holder, "another replica is the leader");
                         reported = holder;
                     }
                 }

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use balsa_process::steps::{Begun, Step};
+use balsa_process::steps::{Begun, Stage, Step};
 use k8s_openapi::api::core::v1::{Container, Pod};
 
 use super::observed::{Admission, Outcome, StartFailure, Why};
@@ -224,10 +224,10 @@ impl Executor {
             return silent();
         }
         let begun = Begun::now();
-        let reported = |stage: &str, begun: Begun, result: Result<(), &dyn std::fmt::Display>| {
+        let reported = |stage: Stage, begun: Begun, result: Result<(), &dyn std::fmt::Display>| {
             begun.end(|| Step {
                 failed: result.is_err(),
-                text: result.err().map(ToString::to_string).unwrap_or_default(),
+                message: result.err().map(ToString::to_string).unwrap_or_default(),
                 ..report::step(&self.pod, stage, name)
             });
         };
@@ -235,7 +235,7 @@ impl Executor {
         (self.progress)(super::worker::CREATING.to_owned());
         let spec = self.container_spec(&unit, attempt, &image).await.map_err(|message| {
             self.event(Some(&unit), true, "Failed", &format!("Error: {message}"));
-            reported("create", begun, Err(&message));
+            reported(Stage::Create, begun, Err(&message));
             fail("CreateContainerConfigError", message, None)
         })?;
         let runtime = &self.shared.runtime;
@@ -244,19 +244,19 @@ impl Executor {
             Err(RuntimeError::Unavailable(message)) => return Ok(Outcome::Failed(message)),
             Err(error) => {
                 self.event(Some(&unit), true, "Failed", &format!("Error: {error}"));
-                reported("create", begun, Err(&error));
+                reported(Stage::Create, begun, Err(&error));
                 return Err(fail("CreateContainerError", error.to_string(), None));
             }
         };
         self.event(Some(&unit), false, "Created", "Container created");
-        reported("create", begun, Ok(()));
+        reported(Stage::Create, begun, Ok(()));
         let begun = Begun::now();
         match runtime.start_container(&id).await {
             Ok(()) => {}
             Err(RuntimeError::Unavailable(message)) => return Ok(Outcome::Failed(message)),
             Err(error) => {
                 self.event(Some(&unit), true, "Failed", &format!("Error: {error}"));
-                reported("start", begun, Err(&error));
+                reported(Stage::Start, begun, Err(&error));
                 let instance = self.unstarted(&sandbox, &spec, &id, &image).await;
                 let failure = fail("RunContainerError", error.to_string(), Some(id));
                 return Err(StartFailure { instance: Some(Box::new(instance)), ..failure });
@@ -264,7 +264,7 @@ impl Executor {
         }
         self.event(Some(&unit), false, "Started", "Container started");
         let inspected = runtime.inspect_container(&id).await;
-        reported("start", begun, Ok(()));
+        reported(Stage::Start, begun, Ok(()));
         match inspected {
             Ok(status) => {
                 let user = status.pid.and_then(super::user::look);

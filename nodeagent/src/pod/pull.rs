@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use balsa_api::status::aggregate;
-use balsa_process::steps::{Begun, Step};
+use balsa_process::steps::{Begun, Stage, Step};
 
 use super::access;
 use super::execute::Executor;
@@ -95,12 +95,12 @@ impl Executor {
     /// Reports what came of looking for an image, or of fetching it.
     pub(super) fn report_image(&self, begun: Begun, container: &str, found: &Result<Option<ImageInfo>, StartFailure>) {
         begun.end(|| {
-            let text = match found {
+            let message = match found {
                 Ok(Some(image)) => format!("{} bytes", image.size),
                 Ok(None) => "the container engine does not answer".to_owned(),
                 Err(failure) => failure.message.clone(),
             };
-            Step { failed: !matches!(found, Ok(Some(_))), text, ..report::step(&self.pod, "image", container) }
+            Step { failed: !matches!(found, Ok(Some(_))), message, ..report::step(&self.pod, Stage::Image, container) }
         });
     }
 

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use balsa_process::steps::{Begun, Step};
+use balsa_process::steps::{Begun, Stage, Step};
 use k8s_openapi::api::core::v1::Pod;
 
 use super::exits::Exits;
@@ -13,30 +13,29 @@ use crate::clock;
 use crate::runtime::{ContainerState, ContainerStatus};
 
 /// A step about a pod, or about one of its containers.
-pub fn step(pod: &Pod, stage: &str, container: &str) -> Step {
+pub fn step(pod: &Pod, stage: Stage, container: &str) -> Step {
     Step {
         object: format!("pods/{}/{}", view::namespace(pod), pod.metadata.name.as_deref().unwrap_or_default()),
         uid: view::uid(pod).to_owned(),
-        stage: stage.to_owned(),
         part: container.to_owned(),
-        ..Step::default()
+        ..Step::new(stage)
     }
 }
 
 /// Stage and container of an action; `None` where its parts are reported by themselves.
-fn stage(action: &Action) -> Option<(&'static str, &str)> {
+fn stage(action: &Action) -> Option<(Stage, &str)> {
     Some(match action {
-        Action::Admit => ("admit", ""),
-        Action::MountVolumes => ("volumes", ""),
-        Action::CreateSandbox { .. } => ("sandbox", ""),
+        Action::Admit => (Stage::Admit, ""),
+        Action::MountVolumes => (Stage::Volumes, ""),
+        Action::CreateSandbox { .. } => (Stage::Sandbox, ""),
         Action::Start { .. } | Action::Delete => return None,
-        Action::PostStart { container, .. } => ("post-start", container),
-        Action::PreStop { container, .. } => ("pre-stop", container),
-        Action::Stop { container, .. } => ("stop", container),
-        Action::Remove { container, .. } => ("remove", container),
-        Action::StopSandbox { .. } => ("stop-sandbox", ""),
-        Action::Allocate | Action::Resize { .. } => ("resize", ""),
-        Action::Teardown => ("teardown", ""),
+        Action::PostStart { container, .. } => (Stage::PostStart, container),
+        Action::PreStop { container, .. } => (Stage::PreStop, container),
+        Action::Stop { container, .. } => (Stage::Stop, container),
+        Action::Remove { container, .. } => (Stage::Remove, container),
+        Action::StopSandbox { .. } => (Stage::StopSandbox, ""),
+        Action::Allocate | Action::Resize { .. } => (Stage::Resize, ""),
+        Action::Teardown => (Stage::Teardown, ""),
     })
 }
 
@@ -48,8 +47,9 @@ pub fn exited(exits: &Exits, pod: &Pod, now: &ContainerStatus) {
     let ago = Duration::try_from(clock::now().duration_since(*finished_at)).unwrap_or_default();
     Begun::ago(took + ago).end_after(took, || Step {
         failed: *exit_code != 0,
-        text: format!("exit code {exit_code}{}", if *oom_killed { ", killed for its memory" } else { "" }),
-        ..step(pod, "run", &now.name)
+        reason: if *oom_killed { "OOMKilled" } else { "" }.to_owned(),
+        message: format!("exit code {exit_code}"),
+        ..step(pod, Stage::Run, &now.name)
     });
 }
 
@@ -65,7 +65,7 @@ pub fn noticed(exits: &Exits, pod: &Pod, known: &[ContainerStatus], now: &Contai
 fn result(outcome: &Outcome) -> Result<String, String> {
     match outcome {
         Outcome::Failed(problem) => Err(problem.clone()),
-        Outcome::Admitted(Admission::Rejected { reason, message }) => Err(format!("{reason}: {message}")),
+        Outcome::Admitted(Admission::Rejected { message, .. }) => Err(message.clone()),
         Outcome::PostStart(_, Err(problem)) => Err(problem.clone()),
         Outcome::Sandbox(sandbox) => {
             let addresses: Vec<String> = sandbox.ips.iter().map(ToString::to_string).collect();
@@ -86,7 +86,11 @@ pub fn ended(begun: Begun, pod: &Pod, action: &Action, outcome: &Outcome) {
             _ => String::new(),
         };
         let text = result.unwrap_or_else(|problem| problem);
-        let text = if what.is_empty() || text.is_empty() { what + &text } else { format!("{what}: {text}") };
-        Step { failed, text, ..step(pod, stage, container) }
+        let message = if what.is_empty() || text.is_empty() { what + &text } else { format!("{what}: {text}") };
+        let reason = match outcome {
+            Outcome::Admitted(Admission::Rejected { reason, .. }) => reason.clone(),
+            _ => String::new(),
+        };
+        Step { failed, reason, message, ..step(pod, stage, container) }
     });
 }

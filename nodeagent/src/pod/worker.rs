@@ -10,7 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use balsa_process::steps::{Begun, Step};
+use balsa_process::steps::{self, Begun, Step};
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::{Pod, PodStatus};
 use tokio::sync::{mpsc, watch};
@@ -345,8 +345,8 @@ impl Worker {
         // The state that ends here lasted since the last change.
         std::mem::replace(since, Begun::now()).end(|| Step {
             failed: !result,
-            text: format!("{} probe {}", key.kind, if result { "succeeded" } else { "failed" }),
-            ..report::step(&self.pod, "probe", &key.container)
+            message: format!("{} probe {}", key.kind, if result { "succeeded" } else { "failed" }),
+            ..report::step(&self.pod, steps::Stage::Probe, &key.container)
         });
         let Some(memory) = self.seen.memory.containers.get_mut(&key.container) else { return };
         if memory.probes.id != key.id {

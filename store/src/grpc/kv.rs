@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use balsa_proto::etcd::etcdserverpb::kv_server::Kv;
-use balsa_process::steps::{Begun, Step, is_reported};
+use balsa_process::steps::{Begun, Stage, Step, is_reported};
 use balsa_proto::etcd::etcdserverpb::{
     CompactionRequest, CompactionResponse, DeleteRangeRequest, DeleteRangeResponse, PutRequest, PutResponse,
     RangeRequest, RangeResponse, ResponseHeader, TxnRequest, TxnResponse,
@@ -40,7 +40,7 @@ async fn read<T: Send + 'static>(
 /// Reports to the observer that a revision was replicated and applied.
 fn committed(begun: Begun, header: Option<&ResponseHeader>) {
     let wrote = header.map_or(0, |header| header.revision);
-    begun.end(|| Step { stage: "commit".to_owned(), wrote, ..Step::default() });
+    begun.end(|| Step { wrote, ..Step::new(Stage::Commit) });
 }
 
 impl Service {
