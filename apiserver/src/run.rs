@@ -5,7 +5,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use anyhow::Context as _;
-use balsa_process::observe;
+use balsa_process::health;
 use balsa_process::tasks::Tasks;
 use balsa_process::tls::TlsIdentity;
 use balsa_proto::api::api_server::ApiServer;
@@ -55,8 +55,8 @@ pub async fn run(config: Config, stop: CancellationToken) -> anyhow::Result<()> 
     let proxy = FrontProxy::load(&config.requestheader)?;
     let mut tasks = Tasks::new(&stop);
     let audit = Arc::new(Auditor::start(&config.audit, &mut tasks, stop.clone())?);
-    let rest_listener = observe::bind(config.listen).await?;
-    let grpc_listener = observe::bind(config.listen_grpc).await?;
+    let rest_listener = health::bind(config.listen).await?;
+    let grpc_listener = health::bind(config.listen_grpc).await?;
     tracing::info!(name = config.name, rest = %config.listen, grpc = %config.listen_grpc, "API server listening");
     let rest = Arc::new(Rest {
         api: api.clone(),

@@ -7,7 +7,7 @@ use balsa_client::events::EventRecorder;
 use balsa_client::leader::{self, LeaderConfig};
 use balsa_client::{Client, ClientConfig};
 use balsa_process::tasks::Tasks;
-use balsa_process::{identity, observe};
+use balsa_process::{health, identity};
 use prometheus_client::registry::Registry;
 use tokio_util::sync::CancellationToken;
 
@@ -36,12 +36,12 @@ pub async fn run(config: Config, stop: CancellationToken) -> anyhow::Result<()> 
     let mut registry = Registry::default();
     let metrics = Metrics::register(&mut registry);
     client.register(&mut registry);
-    let listener = observe::bind(config.listen).await?;
+    let listener = health::bind(config.listen).await?;
     tracing::info!(name = config.name, listen = %listener.local_addr()?, "controllers are up");
     let election = LeaderConfig::new(LEASE, &config.name);
     let health = Arc::new(election.check());
     let mut tasks = Tasks::new(&stop);
-    tasks.spawn("metrics-server", observe::serve(listener, tls, Arc::new(registry), health, stop.clone()));
+    tasks.spawn("metrics-server", health::serve(listener, tls, Arc::new(registry), health, stop.clone()));
     let recorder = EventRecorder::new(client.clone(), "kube-controller-manager", "");
     let leading = leader::run(client.clone(), election, stop.clone(), move |lost| {
         let (config, root_ca, client) = (config.clone(), root_ca.clone(), client.clone());

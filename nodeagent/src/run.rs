@@ -8,7 +8,7 @@ use anyhow::Context as _;
 use balsa_client::events::EventRecorder;
 use balsa_client::informer::{Informer, Scope};
 use balsa_client::{Client, ClientConfig};
-use balsa_process::observe;
+use balsa_process::health;
 use balsa_process::tasks::Tasks;
 use balsa_process::tls::TlsFiles;
 use k8s_openapi::api::core::v1::{Node, Pod, Service};
@@ -94,7 +94,7 @@ pub async fn run(config: Config, asked: CancellationToken) -> anyhow::Result<()>
     let pods = Informer::<Pod>::start(client.clone(), own, stop.clone());
     let services = Informer::<Service>::start(client.clone(), Scope::all(), stop.clone());
     let nodes = Informer::<Node>::start(client.clone(), Scope::all(), stop.clone());
-    let listener = observe::bind(config.listen).await?;
+    let listener = health::bind(config.listen).await?;
     let port = listener.local_addr().context("cannot read the listen address")?.port();
 
     let machine = machine(&config);

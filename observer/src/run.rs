@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::Context as _;
-use balsa_process::observe;
+use balsa_process::health;
 use balsa_process::tasks::Tasks;
 use balsa_process::tls::{TlsFiles, TlsIdentity};
 use balsa_proto::etcd::etcdserverpb::kv_server::KvServer;
@@ -55,11 +55,11 @@ pub async fn run(config: Config, stop: CancellationToken) -> anyhow::Result<()> 
     let size: Gauge = Gauge::default();
     registry.register("balsa_observer_bytes", "Bytes that the record has on disk", size.clone());
 
-    let observed = observe::bind(config.listen).await?;
-    let answering = observe::bind(config.listen_grpc).await?;
+    let observed = health::bind(config.listen).await?;
+    let answering = health::bind(config.listen_grpc).await?;
     tracing::info!(observe = %observed.local_addr()?, past = %answering.local_addr()?, "observer starting");
-    let health: observe::Health = Arc::new(move || following.borrow().clone());
-    let observing = observe::serve(observed, identity.clone(), Arc::new(registry), health, stop.clone());
+    let health: health::Health = Arc::new(move || following.borrow().clone());
+    let observing = health::serve(observed, identity.clone(), Arc::new(registry), health, stop.clone());
 
     let mut server = Server::builder();
     if let Some(identity) = &identity {

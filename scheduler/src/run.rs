@@ -10,7 +10,7 @@ use balsa_client::leader::{self, LeaderConfig};
 use balsa_client::{Client, ClientConfig};
 use balsa_process::tasks::Tasks;
 use balsa_process::tls::TlsFiles;
-use balsa_process::{identity, observe, steps};
+use balsa_process::{health, identity, steps};
 use balsa_proto::scheduler::scheduler_server::SchedulerServer;
 use prometheus_client::registry::Registry;
 use tokio_util::sync::CancellationToken;
@@ -82,8 +82,8 @@ pub async fn run(config: Config, stop: CancellationToken) -> anyhow::Result<()> 
     client.register(&mut registry);
     let explanations = Explanations::default();
 
-    let observed = observe::bind(config.listen).await?;
-    let explained = observe::bind(config.listen_grpc).await?;
+    let observed = health::bind(config.listen).await?;
+    let explained = health::bind(config.listen_grpc).await?;
     tracing::info!(
         name = config.name,
         observe = %observed.local_addr()?,
@@ -91,8 +91,8 @@ pub async fn run(config: Config, stop: CancellationToken) -> anyhow::Result<()> 
         "scheduler starting"
     );
     let election = LeaderConfig::new(&settings.lease, &config.name);
-    let health: observe::Health = Arc::new(election.check());
-    let observing = observe::serve(observed, tls.clone(), Arc::new(registry), health, stop.clone());
+    let health: health::Health = Arc::new(election.check());
+    let observing = health::serve(observed, tls.clone(), Arc::new(registry), health, stop.clone());
     let mut server = tonic::transport::Server::builder();
     if let Some(tls) = &tls {
         server = server.tls_config(tls.tonic_server()).context("cannot configure TLS for --listen-grpc")?;

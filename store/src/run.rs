@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::Context as _;
-use balsa_process::observe;
+use balsa_process::health;
 use balsa_process::tasks::Tasks;
 use futures::future::BoxFuture;
 use prometheus_client::registry::Registry;
@@ -87,7 +87,7 @@ async fn assemble(config: Config, stop: CancellationToken) -> anyhow::Result<Han
     config.memory.profile.tune_allocators();
     balsa_process::steps::start(&config.steps, &config.name, identity.as_ref(), stop.clone())?;
     let known = member::of_data(&config)?;
-    let peer = observe::bind(config.listen_peer).await?;
+    let peer = health::bind(config.listen_peer).await?;
     let peer_addr = peer.local_addr()?;
     let phase = watch::Sender::new(if known.is_some() { Phase::Opening } else { Phase::Empty });
     let mut tasks = Tasks::new(&stop);
@@ -102,8 +102,8 @@ async fn assemble(config: Config, stop: CancellationToken) -> anyhow::Result<Han
             found
         }
     };
-    let client = observe::bind(config.listen_client).await?;
-    let metrics_port = observe::bind(config.listen_metrics).await?;
+    let client = health::bind(config.listen_client).await?;
+    let metrics_port = health::bind(config.listen_metrics).await?;
     let (client_addr, metrics_addr) = (client.local_addr()?, metrics_port.local_addr()?);
 
     let mut registry = Registry::default();
@@ -142,11 +142,11 @@ async fn assemble(config: Config, stop: CancellationToken) -> anyhow::Result<Han
     let service = Service::with_tokens(replica.clone(), signer);
     tasks.spawn("client-server", serve_clients(replica.clone(), service, client, identity.clone(), registry.clone()));
     let health_of = replica.clone();
-    let health: observe::Health = Arc::new(move || match health_of.leadership().borrow().leader {
+    let health: health::Health = Arc::new(move || match health_of.leadership().borrow().leader {
         Some(_) => Ok(()),
         None => Err("no leader".to_owned()),
     });
-    let observed = observe::serve(metrics_port, identity.clone(), registry, health, stop.clone());
+    let observed = health::serve(metrics_port, identity.clone(), registry, health, stop.clone());
     tasks.spawn("metrics-server", observed);
     if begins {
         tasks.spawn_finite("bootstrap", bootstrap(replica.clone(), members));

@@ -21,7 +21,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::tls::{ClientCertificate, TlsError, TlsIdentity};
 
-/// Says whether the process can do its work; an `Err` is what is missing, for a person.
+/// Whether the process can do its work; an `Err` names what is missing.
 pub type Health = Arc<dyn Fn() -> Result<(), String> + Send + Sync>;
 
 /// Serves health and metrics on `listener` until `stop`.
@@ -33,9 +33,7 @@ pub async fn serve(
     stop: CancellationToken,
 ) -> Result<(), TlsError> {
     let acceptor = match identity {
-        Some(identity) => Some(TlsAcceptor::from(
-            identity.rustls_server(ClientCertificate::Optional, &[b"h2", b"http/1.1"])?,
-        )),
+        Some(identity) => Some(TlsAcceptor::from(identity.rustls_server(ClientCertificate::Optional, &[b"h2", b"http/1.1"])?)),
         None => None,
     };
     loop {
@@ -44,7 +42,7 @@ pub async fn serve(
             accepted = listener.accept() => match accepted {
                 Ok((stream, _)) => stream,
                 Err(error) => {
-                    tracing::warn!(%error, "cannot accept on the observation port");
+                    tracing::warn!(%error, "cannot accept on the health port");
                     tokio::time::sleep(std::time::Duration::from_millis(100)).await;
                     continue;
                 }
@@ -58,11 +56,11 @@ pub async fn serve(
                 None => builder.serve_connection(TokioIo::new(stream), service).await,
                 Some(acceptor) => match acceptor.accept(stream).await {
                     Ok(stream) => builder.serve_connection(TokioIo::new(stream), service).await,
-                    Err(error) => return tracing::debug!(%error, "TLS handshake on the observation port failed"),
+                    Err(error) => return tracing::debug!(%error, "TLS handshake on the health port failed"),
                 },
             };
             if let Err(error) = served {
-                tracing::debug!(%error, "connection to the observation port ended");
+                tracing::debug!(%error, "connection to the health port ended");
             }
         });
     }
