@@ -14,7 +14,7 @@ use tokio_util::sync::CancellationToken;
 /// Handshakes that may be under way at one time; more wait to be accepted.
 const HANDSHAKES: usize = 256;
 /// How long one may take.
-const PATIENCE: Duration = Duration::from_secs(10);
+pub(crate) const PATIENCE: Duration = Duration::from_secs(10);
 /// Finished ones that may wait to be served.
 const WAITING: usize = 64;
 

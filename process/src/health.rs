@@ -54,9 +54,10 @@ pub async fn serve(
             let builder = Builder::new(TokioExecutor::new());
             let served = match acceptor {
                 None => builder.serve_connection(TokioIo::new(stream), service).await,
-                Some(acceptor) => match acceptor.accept(stream).await {
-                    Ok(stream) => builder.serve_connection(TokioIo::new(stream), service).await,
-                    Err(error) => return tracing::debug!(%error, "TLS handshake on the health port failed"),
+                Some(acceptor) => match tokio::time::timeout(crate::accept::PATIENCE, acceptor.accept(stream)).await {
+                    Err(_) => return tracing::debug!("TLS handshake on the health port timed out"),
+                    Ok(Ok(stream)) => builder.serve_connection(TokioIo::new(stream), service).await,
+                    Ok(Err(error)) => return tracing::debug!(%error, "TLS handshake on the health port failed"),
                 },
             };
             if let Err(error) = served {
