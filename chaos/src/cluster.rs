@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, anyhow, ensure};
+pub use balsa_cluster::containers::summary::{POD_CLUSTER, is_running, is_sandbox, label};
 use balsa_cluster::owner::Container;
 pub use balsa_cluster::owner::{PROJECT, SERVICE};
 use balsa_process::https::{Answer, Api};
@@ -12,7 +13,7 @@ use balsa_process::tls::{self, TlsIdentity};
 use balsa_proto::etcd::etcdserverpb::maintenance_client::MaintenanceClient;
 use balsa_proto::etcd::etcdserverpb::{MoveLeaderRequest, StatusRequest, StatusResponse};
 use bollard::Docker;
-use bollard::models::{ContainerSummary, ContainerSummaryStateEnum};
+use bollard::models::ContainerSummary;
 use bollard::query_parameters::ListContainersOptionsBuilder;
 use futures::future::{join_all, select_ok};
 use http::Method;
@@ -25,8 +26,6 @@ use tonic::transport::Channel;
 
 use crate::target::Role;
 
-/// The label with the cluster's name on its pods' containers.
-pub const POD_CLUSTER: &str = "balsa.cluster";
 /// The deadline of one request.
 pub const TIMEOUT: Duration = Duration::from_secs(3);
 
@@ -66,19 +65,6 @@ pub struct Cluster {
     /// The port of the first apiserver.
     pub api_port: u16,
     pub observer: Option<Channel>,
-}
-
-/// A container's label; empty if it has none.
-pub fn label<'a>(container: &'a ContainerSummary, name: &str) -> &'a str {
-    container.labels.as_ref().and_then(|labels| labels.get(name)).map_or("", String::as_str)
-}
-
-pub fn is_running(container: &ContainerSummary) -> bool {
-    container.state == Some(ContainerSummaryStateEnum::RUNNING)
-}
-
-pub fn is_sandbox(container: &ContainerSummary) -> bool {
-    label(container, "balsa.container") == "POD"
 }
 
 /// The engine's filter for objects with all these labels.

@@ -23,5 +23,5 @@ mod target;
 mod ticket;
 mod workload;
 
-pub use cluster::{POD_CLUSTER, Site, is_running, is_sandbox, label};
+pub use cluster::Site;
 pub use report::escaped;

@@ -105,12 +105,12 @@ impl Layout {
     /// `balsa VERB` for this cluster, as a hint.
     pub fn hint(&self, verb: &str) -> String {
         let flag = if self.cluster == DEFAULT_NAME { String::new() } else { format!(" --cluster {}", self.cluster) };
-        format!("{} {verb}{flag}", crate::command())
+        format!("{} {verb}{flag}", crate::shell::command())
     }
 
     /// The same with the folder, which is needed where several clusters have the name.
     pub fn exact_hint(&self, verb: &str) -> String {
-        format!("{} --state {}", self.hint(verb), crate::shell_word(&self.state.to_string_lossy()))
+        format!("{} --state {}", self.hint(verb), crate::shell::shell_word(&self.state.to_string_lossy()))
     }
 
     /// The kubeconfig that reaches this cluster and nothing else.
@@ -243,6 +243,23 @@ impl Layout {
             bail!("--store-port and --api-port both lead to port {}: change one", pair[0]);
         }
         Ok(())
+    }
+}
+
+#[cfg(test)]
+pub(crate) mod testing {
+    use super::*;
+    use clap::Parser;
+
+    #[derive(Parser)]
+    struct Line {
+        #[command(flatten)]
+        settings: Settings,
+    }
+
+    /// What these flags ask for.
+    pub fn layout(words: &[&str]) -> Layout {
+        Layout::new(Line::parse_from([&["x"], words].concat()).settings)
     }
 }
 

@@ -1,35 +1,52 @@
-//! A local cluster as a record: what it is ([`settings`], [`layout`]), where it is ([`folder`], [`index`], [`locate`]), what on the
-//! engine belongs to it ([`owner`]), and what `up`, `down` and Compose may do to it ([`plan`], [`members`]).
+//! A local cluster on a Docker Engine. No service is linked here: the services are images that this crate starts.
 //!
-//! The plans are pure. The program carries them out on the Docker Engine, and `sequence_tests` on a model of one.
+//! | job | modules |
+//! |---|---|
+//! | what a cluster is | [`settings`], [`layout`] |
+//! | where it is | [`folder`], [`index`], [`locate`], [`select`] |
+//! | what `up`, `down` and Compose may do to it (pure) | [`plan`], [`members`], [`owner`] |
+//! | doing it | [`up`], [`down`], [`containers`], [`engine`], [`leftovers`] |
+//! | what it needs | [`images`], [`tools`], [`pki`], [`kubeconfig`], [`compose`] |
+//!
+//! `sequence_tests` runs the plans on a model of the engine.
 
 #![forbid(unsafe_code)]
 
 pub mod adopt;
+pub mod archive;
+mod busybox;
+pub mod compose;
+pub mod containers;
+mod context;
+pub mod down;
+mod drain;
+pub mod engine;
 pub mod files;
 pub mod folder;
+pub mod health;
+pub mod images;
 pub mod index;
 pub mod kubeconfig;
 pub mod layout;
+pub mod leftovers;
 pub mod locate;
 pub mod lock;
 pub mod members;
+mod membership;
 pub mod owner;
+pub mod pki;
 pub mod plan;
+mod preflight;
+pub mod progress;
+pub mod runtime;
+pub mod select;
 pub mod settings;
+mod shell;
+pub mod tools;
+pub mod up;
 pub mod wipe;
 
 #[cfg(test)]
 mod sequence_tests;
 
-/// What a person types for this program: `balsa`, or `cargo balsa` in a checkout.
-pub fn command() -> &'static str {
-    static NAME: std::sync::OnceLock<String> = std::sync::OnceLock::new();
-    NAME.get_or_init(|| std::env::var("BALSA_COMMAND").unwrap_or_else(|_| "balsa".to_owned()))
-}
-
-/// Text as one word of a shell command.
-pub fn shell_word(text: &str) -> String {
-    let is_plain = !text.is_empty() && text.chars().all(|c| c.is_ascii_alphanumeric() || "/._-+".contains(c));
-    if is_plain { text.to_owned() } else { format!("'{}'", text.replace('\'', r"'\''")) }
-}
+pub use shell::{command, shell_word};

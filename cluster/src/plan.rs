@@ -168,8 +168,8 @@ pub fn split_message(layout: &Layout, sides: &[Vec<u8>]) -> String {
          which sets the other stores' data aside. After `down`, `{} store dump {}` lists the objects of a store",
         groups.join(" and "),
         layout.hint("up --keep-side STORE"),
-        crate::command(),
-        crate::shell_word(&layout.state.join("data/STORE").to_string_lossy()),
+        crate::shell::command(),
+        crate::shell::shell_word(&layout.state.join("data/STORE").to_string_lossy()),
     )
 }
 
@@ -258,7 +258,7 @@ fn check_quorum(current: &Layout, with_data: &BTreeSet<u8>, voters: u8) -> Resul
          or delete the cluster with `{}`",
         store_list((1..=voters).filter(|number| !with_data.contains(number))),
         current.state.join("data").display(),
-        crate::command(),
+        crate::shell::command(),
         current.hint("down --wipe")
     );
     Ok(())
@@ -363,7 +363,7 @@ pub fn down(facts: &Facts, wipe: bool) -> Result<Vec<Step>> {
         bail!(
             "{} holds no cluster of `up`: nothing was changed. `{} list` shows the clusters",
             facts.folder.display(),
-            crate::command()
+            crate::shell::command()
         );
     }
     let is_alone = facts.namesake().is_none();

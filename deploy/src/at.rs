@@ -7,6 +7,10 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, bail};
+use balsa_cluster::layout::Layout;
+use balsa_cluster::select::Flags;
+use balsa_cluster::{pki, runtime};
+use balsa_process::https::Api;
 use balsa_process::telemetry;
 use balsa_process::tls::TlsIdentity;
 use balsa_proto::observer::observer_client::ObserverClient;
@@ -19,9 +23,6 @@ use tokio_util::sync::{CancellationToken, DropGuard};
 use tonic::transport::{Channel, Endpoint};
 
 use crate::dev::free_ports;
-use crate::http::{self, Api};
-use crate::layout::{Flags, Layout};
-use crate::pki;
 
 /// The largest history that is taken.
 pub const MAX_ANSWER: usize = 256 << 20;
@@ -159,7 +160,7 @@ pub fn open(layout: &Layout, identity: &TlsIdentity, runtime: &Runtime, when: &s
     let api = Api::new(identity.clone(), ports[0]);
     let deadline = Instant::now() + Duration::from_secs(60);
     while runtime
-        .block_on(api.send(::http::Method::GET, "/readyz", None, Duration::from_secs(3)))
+        .block_on(api.send(http::Method::GET, "/readyz", None, Duration::from_secs(3)))
         .map_or(true, |answer| answer.code != 200)
     {
         if serving.is_finished() {
@@ -197,7 +198,7 @@ async fn run(program: &OsStr, arguments: &[OsString], kubeconfig: &Path) -> Resu
 pub fn at(options: &Options) -> Result<()> {
     let layout = &options.cluster.find()?;
     let (admin, identity) = pki::admin(layout)?;
-    let runtime = http::runtime()?;
+    let runtime = runtime::new()?;
     let past = open(layout, &identity, &runtime, &options.when)?;
     let folder = tempfile::Builder::new().prefix("balsa-past-").tempdir()?;
     let config = folder.path().join("kubeconfig");

@@ -5,8 +5,7 @@ use std::path::PathBuf;
 use std::process::Command;
 
 use anyhow::{Context as _, Result};
-
-use crate::layout;
+use balsa_cluster::select;
 
 /// The five services, as packages and as binaries.
 pub const SERVICES: [&str; 5] = ["balsa-store", "balsa-apiserver", "balsa-scheduler", "balsa-controllers", "balsa-nodeagent"];
@@ -64,5 +63,5 @@ pub fn executables(cargo: &mut Command) -> Result<BTreeMap<String, PathBuf>> {
 
 /// cargo, at the repository's root.
 pub fn cargo() -> Command {
-    balsa_start::cargo(&layout::repository().unwrap_or_default())
+    balsa_start::cargo(&select::repository().unwrap_or_default())
 }

@@ -5,11 +5,13 @@ use std::process::ExitCode;
 use anyhow::Result;
 use balsa_chaos::Site;
 use balsa_chaos::command::{self, ChaosOptions, FaultOptions};
+use balsa_cluster::engine::Engine;
+use balsa_cluster::layout::Layout;
+use balsa_cluster::select::Flags;
+use balsa_cluster::{pki, runtime};
 use clap::{Arg, Args};
 
-use crate::engine::Engine;
-use crate::layout::{Flags, Layout};
-use crate::{http, pki, story};
+use crate::story;
 
 /// Flags of `chaos`.
 #[derive(Args, Debug, Clone)]
@@ -39,19 +41,25 @@ pub fn layout_flag(flag: Arg) -> Arg {
 fn site(cluster: &Flags) -> Result<Site> {
     let layout = &cluster.find()?;
     let (identity, socket) = (pki::admin(layout)?.1, Engine::connect()?.socket);
-    Ok(Site { name: layout.cluster.clone(), state: layout.state.clone(), identity, socket, program: crate::command().to_owned() })
+    Ok(Site {
+        name: layout.cluster.clone(),
+        state: layout.state.clone(),
+        identity,
+        socket,
+        program: balsa_cluster::command().to_owned(),
+    })
 }
 
 /// An error is not a broken promise, so it does not exit with 1.
 pub fn chaos(Chaos { options, cluster }: &Chaos) -> ExitCode {
     let write_story = |api_port, pod: &str, page: &_| story::write_page(&Layout { api_port, ..cluster.find()? }, pod, page);
-    let result = http::runtime().and_then(|runtime| command::chaos(options, &runtime, || site(cluster), &write_story));
+    let result = runtime::new().and_then(|runtime| command::chaos(options, &runtime, || site(cluster), &write_story));
     result.unwrap_or_else(|error| {
-        eprintln!("{}: {error:#}", crate::command());
+        eprintln!("{}: {error:#}", balsa_cluster::command());
         ExitCode::from(command::UNKNOWN)
     })
 }
 
 pub fn fault(Fault { options, cluster }: &Fault) -> Result<()> {
-    http::runtime()?.block_on(command::fault(options, site(cluster)?))
+    runtime::new()?.block_on(command::fault(options, site(cluster)?))
 }

@@ -10,8 +10,8 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, bail};
-use balsa_cluster::folder::Content;
 use balsa_client::{Client, ClientConfig, ListParams};
+use balsa_cluster::folder::Content;
 use balsa_process::identity::{Actor, names};
 use balsa_process::pki::Authority;
 use balsa_process::tls::TlsFiles;
@@ -64,7 +64,7 @@ pub fn dev(options: &Options) -> Result<()> {
     let started = Instant::now();
     let own = std::env::temp_dir().join(format!("balsa-dev-{}", std::process::id()));
     let state = options.state.clone().unwrap_or_else(|| own.clone());
-    match crate::layout::content(&state)? {
+    match balsa_cluster::select::content(&state)? {
         Content::Empty | Content::Dev => {}
         Content::Foreign(entry) => bail!("{} is not empty (it has {entry:?}): choose an empty or new folder with --state", state.display()),
         Content::Cluster(_) | Content::Deleting(_) => bail!("{} holds a cluster of `up`: choose another folder with --state", state.display()),
@@ -130,14 +130,14 @@ fn spawn(parts: &mut JoinSet<Result<()>>, name: &'static str, part: impl Future<
 
 /// The cluster does not depend on the observer and goes on without it. All parts report their steps as the process `dev`.
 fn spawn_observer(authority: &Authority, state: &Path, ports: &Ports, stop: &CancellationToken) -> Result<()> {
-    let port = crate::layout::observer_port(ports.rest);
+    let port = balsa_cluster::layout::observer_port(ports.rest);
     let files = identity(authority, state, "observer", "balsa:observer", &[])?;
     let mut words = flags(&files, &format!("--store-endpoints https://localhost:{} --listen 127.0.0.1:0 --listen-grpc 127.0.0.1:{port}", ports.store));
     words.push(format!("--data-dir={}", state.join("observer").display()));
     let observing = balsa_observer::run(balsa_observer::Config::parse_from(words), stop.clone());
     tokio::spawn(async { observing.await.map_err(|error| eprintln!("the observer exited, so nothing is recorded: {error:#}")) });
     // Where `story`, `at` and `diff` look for it.
-    let admin = crate::pki::issue_admin(authority, &state.join("pki"))?.load()?;
+    let admin = balsa_cluster::pki::issue_admin(authority, &state.join("pki"))?.load()?;
     steps::start(&steps::Flags { observer: Some(format!("https://localhost:{port}")) }, "dev", Some(&admin), stop.clone())
 }
 
@@ -237,7 +237,7 @@ async fn announce(
                  {} story node/node1 --state {} --api-port {rest}\n\nPress Ctrl-C to stop; --log prints the logs.",
                 started.elapsed().as_secs_f64(),
                 kubeconfig.display(),
-                crate::command(),
+                balsa_cluster::command(),
                 kubeconfig.parent().unwrap_or(&kubeconfig).display()
             );
             return Ok(());

@@ -5,6 +5,9 @@ use std::fmt::Write as _;
 
 use anyhow::Result;
 use balsa_apiserver::storage::{ROOT, envelope, split_key};
+use balsa_cluster::layout::Layout;
+use balsa_cluster::select::Flags;
+use balsa_cluster::{pki, runtime};
 use balsa_process::tls::TlsIdentity;
 use balsa_proto::etcd::etcdserverpb::RangeRequest;
 use balsa_proto::etcd::etcdserverpb::kv_client::KvClient;
@@ -15,8 +18,7 @@ use clap::Args;
 use serde_json::Value;
 use tonic::transport::Channel;
 
-use crate::layout::{Flags, Layout};
-use crate::{at, http, pki};
+use crate::at;
 
 /// Keys of one answer.
 const PAGE: i64 = 500;
@@ -216,7 +218,7 @@ async fn compared(options: &Options, layout: &Layout, identity: &TlsIdentity) ->
 pub fn diff(options: &Options) -> Result<()> {
     let layout = &options.cluster.find()?;
     let (_, identity) = pki::admin(layout)?;
-    print!("{}", http::runtime()?.block_on(compared(options, layout, &identity))?);
+    print!("{}", runtime::new()?.block_on(compared(options, layout, &identity))?);
     Ok(())
 }
 

@@ -2,9 +2,9 @@
 //!
 //! It reads the definitions instead of `--help`, which depends on the terminal and shows the values of environment variables.
 
+use balsa_cluster::select::{self, Flags};
 use clap::{Arg, Args as _, Command, CommandFactory as _};
 
-use crate::layout::{self, Flags};
 use crate::services::SERVICES;
 
 const UPDATE: &str = "UPDATE_GOLDENFILES=1 cargo balsa test -p balsa flags_page";
@@ -116,7 +116,7 @@ fn sentence(text: &str) -> String {
 
 #[test]
 fn the_page_is_current() -> anyhow::Result<()> {
-    let (path, expected) = (layout::repository()?.join("docs/FLAGS.md"), page());
+    let (path, expected) = (select::repository()?.join("docs/FLAGS.md"), page());
     if std::env::var_os("UPDATE_GOLDENFILES").is_some() {
         std::fs::write(&path, &expected)?;
     }

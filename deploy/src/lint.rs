@@ -4,16 +4,18 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
 use anyhow::{Context as _, Result, bail};
+use balsa_cluster::select;
+use balsa_host::run;
 use serde_json::Value;
 
-use crate::{build, layout, run};
+use crate::build;
 
 /// The last commit without the checks.
 const BEFORE: &str = "40bd97f";
 
 /// Fails where a new file has a finding, which it prints.
 pub fn lint() -> Result<()> {
-    let root = layout::repository()?;
+    let root = select::repository()?;
     let new = new_files(&root)?;
     let mut findings = unformatted(&root, &new)?;
     findings.extend(warnings(&new)?);

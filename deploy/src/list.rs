@@ -1,12 +1,11 @@
 //! `list`: the clusters of this machine.
 
 use anyhow::Result;
+use balsa_cluster::containers::present;
+use balsa_cluster::engine::Engine;
 use balsa_cluster::folder::Content;
 use balsa_cluster::locate::Known;
-
-use crate::cluster::present;
-use crate::engine::Engine;
-use crate::layout;
+use balsa_cluster::select;
 
 /// Prints a line for each.
 pub fn list() -> Result<()> {
@@ -14,7 +13,7 @@ pub fn list() -> Result<()> {
     let containers = engine.as_ref().map(present::containers).transpose()?.unwrap_or_default();
     let header = ["NAME", "STATUS", "STORES", "APISERVERS", "NODES", "API PORT", "FOLDER"].map(str::to_owned);
     let mut rows = vec![header];
-    rows.extend(layout::known(&containers).into_iter().map(|cluster| row(engine.as_ref(), cluster)));
+    rows.extend(select::known(&containers).into_iter().map(|cluster| row(engine.as_ref(), cluster)));
     for row in &rows {
         let width = |column: usize| rows.iter().map(|row| row[column].len()).max().unwrap_or(0) + 3;
         let cells: Vec<String> = row.iter().enumerate().map(|(column, cell)| format!("{cell:<0$}", width(column))).collect();
@@ -24,7 +23,7 @@ pub fn list() -> Result<()> {
 }
 
 fn row(engine: Option<&Engine>, Known { name, folder, has_containers }: Known) -> [String; 7] {
-    let facts = layout::facts(engine, name.clone(), folder.clone());
+    let facts = select::facts(engine, name.clone(), folder.clone());
     let status = match facts.as_ref().map(|facts| (facts, &facts.content)) {
         Err(_) => "unreadable",
         Ok((_, Content::Deleting(_))) => "deleting",

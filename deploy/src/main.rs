@@ -7,44 +7,28 @@
 mod at;
 mod bench;
 mod build;
-mod busybox;
 mod chaos;
-mod cluster;
-mod compose;
 mod dev;
 mod diff;
-mod down;
-mod drain;
-mod engine;
 #[cfg(test)]
 mod flags_page;
-mod folder;
-mod health;
-mod http;
-mod images;
-mod layout;
 mod lint;
 mod list;
-mod machine;
-mod membership;
 mod notices;
 mod package;
 mod peers;
-mod pki;
+mod program;
 mod services;
 mod status;
-mod steps;
 mod story;
 mod test;
 mod test_builds;
-mod tools;
 mod up;
 mod why;
 
 use std::process::ExitCode;
 
-use balsa_cluster::command;
-use balsa_host::run;
+use balsa_cluster::{command, down, leftovers, pki};
 use clap::{CommandFactory as _, FromArgMatches as _, Parser, Subcommand};
 
 /// Many small, short-lived allocations on many threads are what the services spend their time on.
@@ -98,7 +82,7 @@ enum Verb {
     Certificates(pki::Options),
     /// Remove what a cluster leaves on the machine. Called by `down`, as root.
     #[command(hide = true)]
-    CleanUp(machine::Options),
+    CleanUp(leftovers::Options),
     /// Hold one fault and heal it. Started by `chaos` and `fault`.
     #[command(hide = true)]
     Inject(balsa_chaos::inject::Options),
@@ -134,7 +118,7 @@ fn main() -> ExitCode {
         Verb::Bench(options) => bench::bench(&options),
         Verb::Package(options) => package::package(&options),
         Verb::Certificates(options) => pki::certificates(&options),
-        Verb::CleanUp(options) => machine::clean_up(&options),
+        Verb::CleanUp(options) => leftovers::clean_up(&options),
     };
     match result {
         Ok(()) => ExitCode::SUCCESS,

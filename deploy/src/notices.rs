@@ -5,9 +5,10 @@ use std::fs;
 use std::path::Path;
 
 use anyhow::{Context as _, Result};
+use balsa_host::run;
 use serde_json::Value;
 
-use crate::{build, run};
+use crate::build;
 
 /// Folders of a crate that hold licence files: its own, and those of the C and C++ libraries that it bundles.
 const FOLDERS: [&str; 4] = ["", "rocksdb", "liblz4/lib", "c_src/mimalloc/v3"];

@@ -4,14 +4,16 @@ use std::fs;
 use std::path::Path;
 
 use anyhow::{Context as _, Result};
+use balsa_cluster::archive::{Builder, gzip, hex};
+use balsa_cluster::images::architecture;
+use balsa_cluster::tools::{Tools, carrying, own_program};
+use balsa_cluster::{command, select};
 use clap::Args;
 use sha2::{Digest as _, Sha256};
 
 use crate::build::Profile;
-use crate::images::{Builder, architecture, gzip, hex};
+use crate::notices;
 use crate::services::SERVICES;
-use crate::tools::{Tools, carrying, own_program};
-use crate::{command, layout, notices};
 
 /// Version of this program.
 const VERSION: &str = env!("CARGO_PKG_VERSION");
@@ -29,7 +31,7 @@ pub struct Options {
 
 /// Packs this program with all that it needs.
 pub fn package(options: &Options) -> Result<()> {
-    let root = layout::repository()?;
+    let root = select::repository()?;
     let folder = root.join("target/package");
     fs::create_dir_all(&folder).with_context(|| format!("{}", folder.display()))?;
     let tools = Tools::of_machine(&|text| eprintln!("  … {text}"))?;

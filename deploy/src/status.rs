@@ -5,16 +5,18 @@ use std::fmt::Write as _;
 
 use anyhow::{Result, bail, ensure};
 use balsa_api::quantity::Quantity;
+use balsa_cluster::engine::Engine;
+use balsa_cluster::health::{self, Reply};
+use balsa_cluster::layout::Layout;
+use balsa_cluster::select::{self, Flags};
+use balsa_cluster::{runtime, pki};
+use balsa_process::https::Api;
 use balsa_process::tls::TlsIdentity;
 use clap::Args;
 use k8s_openapi::jiff::Timestamp;
 use serde_json::Value;
 
-use crate::engine::Engine;
-use crate::health::{self, Reply};
-use crate::http::{self, Api};
-use crate::layout::{self, Flags, Layout};
-use crate::{at, pki};
+use crate::at;
 
 /// Flags of `status`.
 #[derive(Args, Debug, Clone)]
@@ -30,7 +32,7 @@ pub struct Options {
 pub fn status(options: &Options) -> Result<()> {
     let layout = &options.cluster.find()?;
     let (admin, identity) = pki::admin(layout)?;
-    let runtime = http::runtime()?;
+    let runtime = runtime::new()?;
     if let Some(when) = &options.at {
         let past = at::open(layout, &identity, &runtime, when)?;
         let mut out = String::new();
@@ -41,10 +43,10 @@ pub fn status(options: &Options) -> Result<()> {
     let (text, mut problems) = runtime.block_on(screen(layout, &identity));
     print!("{text}");
     if std::fs::read(admin.cert).is_ok_and(|pem| balsa_process::pki::is_due_for_renewal(&pem, Timestamp::now())) {
-        println!("the certificates expire within a year: `{}` renews them", layout::hint(layout, "up"));
+        println!("the certificates expire within a year: `{}` renews them", select::hint(layout, "up"));
     }
-    let up = layout::hint(layout, "up");
-    match Engine::connect().and_then(|engine| crate::cluster::present::processes(&engine, layout)) {
+    let up = select::hint(layout, "up");
+    match Engine::connect().and_then(|engine| balsa_cluster::containers::present::processes(&engine, layout)) {
         Err(_) if problems.is_empty() => {}
         Err(error) => bail!("the cluster is not sound: {error:#}, then `{up}`"),
         Ok(containers) if containers.is_empty() => bail!("the cluster's containers are not running: `{up}` starts them"),
@@ -74,7 +76,7 @@ async fn store_problems(layout: &Layout, identity: &TlsIdentity, replies: &[Repl
         let listed = async { health::members(&health::connect(layout, identity, leader).await?).await };
         let members = listed.await.map_err(|error| format!("store{leader} claims to lead, but does not list the members: {error:#}"))?;
         let is_whole = members.keys().copied().eq(1..=layout.stores) && members.values().all(|member| !member.is_learner);
-        let hint = layout::hint(layout, "up");
+        let hint = select::hint(layout, "up");
         if is_whole { Ok(()) } else { Err(format!("the voters are not the record's {} stores: `{hint}` changes them", layout.stores)) }
     };
     replies.iter().filter_map(problem).chain(voters.await.err()).collect()

@@ -6,14 +6,15 @@ use std::process::Command;
 use std::time::Instant;
 
 use anyhow::{Context as _, Result, bail};
+use balsa_cluster::layout::Layout;
+use balsa_cluster::progress::Progress;
 use balsa_cluster::settings::Settings;
+use balsa_cluster::{select, engine};
+use balsa_host::needs::{Need, Packages, ensure};
+use balsa_host::{duration, run};
 use clap::Args;
 
-use balsa_host::needs::{Need, Packages, ensure};
-
-use crate::layout::{self, Layout};
-use crate::steps::{Steps, duration};
-use crate::{down, engine, lint, peers, run, test_builds, up};
+use crate::{lint, peers, test_builds, program};
 
 /// To talk to a cluster; any kubectl on PATH is preferred to the distribution's.
 const KUBECTL: Need = Need {
@@ -73,7 +74,7 @@ struct Suite {
 
 /// Runs them. A part that fails does not stop the others.
 pub fn test(options: &Options) -> Result<()> {
-    let steps = Steps::new();
+    let steps = Progress::start();
     let suites = suites(options)?;
     let programs = if suites.is_empty() {
         BTreeMap::new()
@@ -91,7 +92,7 @@ pub fn test(options: &Options) -> Result<()> {
     }
     result?;
     if options.what.iter().any(|word| word == "machine") {
-        run::inherit(Command::new("bash").arg(layout::repository()?.join("tests/machines/run")))?;
+        run::inherit(Command::new("bash").arg(select::repository()?.join("tests/machines/run")))?;
     }
     eprintln!("\nAll done in {}", duration(steps.total()));
     Ok(())
@@ -144,7 +145,7 @@ fn suites(options: &Options) -> Result<Vec<Suite>> {
 fn test_layout(etcd: Option<PathBuf>) -> Result<Layout> {
     Ok(Layout {
         cluster: "balsa-test".to_owned(),
-        state: balsa_cluster::files::resolve(&layout::repository()?.join(".balsa/test")),
+        state: balsa_cluster::files::resolve(&select::repository()?.join(".balsa/test")),
         api_port: 6553,
         store_port: 2389,
         etcd,
@@ -183,22 +184,22 @@ fn on_clusters(suites: &[Suite], programs: &BTreeMap<String, PathBuf>, options: 
 /// `engine_file` has the process id of the engine where it is ours.
 fn on_cluster(suite: &Suite, program: &Path, options: &Options, engine_file: Option<&Path>) -> Result<()> {
     let mut command = Command::new(program);
-    command.current_dir(layout::repository()?.join("tests")).arg("--test-threads=2").args(&options.only);
-    command.env("BALSA_TEST_PROGRAM", std::env::current_exe()?);
+    command.current_dir(select::repository()?.join("tests")).arg("--test-threads=2").args(&options.only);
+    command.env("BALSA_TEST_PROGRAM", program::path()?);
     let Some(layout) = &suite.layout else { return Ok(run::inherit(&mut command)?) };
     // What an interrupted run left behind.
-    down::discard(layout)?;
+    program::discard(layout)?;
     let mut settings = layout.settings();
     if let Some(version) = suite.released {
         unpack_released(version, &layout.state)?;
         command.env("BALSA_TEST_RELEASED", version);
-        if !layout::repository()?.join("tests/released").join(version).join("saved.json").exists() {
+        if !select::repository()?.join("tests/released").join(version).join("saved.json").exists() {
             command.args(["--skip", "specifications_are_unchanged"]);
         }
         // `up` has to find that in the data.
         settings = Settings { stores: None, ..settings };
     }
-    let result = up::up(&up::Options::unattended(settings)).and_then(|()| run_suite(layout, command, options, engine_file));
+    let result = program::up(&settings).and_then(|()| run_suite(layout, command, options, engine_file));
     if result.is_err() {
         save_logs(layout, suite.group);
     }
@@ -206,7 +207,7 @@ fn on_cluster(suite: &Suite, program: &Path, options: &Options, engine_file: Opt
         eprintln!("kept: KUBECONFIG={}", layout.kubeconfig().display());
         return result;
     }
-    result.and(down::discard(layout))
+    result.and(program::discard(layout))
 }
 
 fn run_suite(layout: &Layout, mut suite: Command, options: &Options, engine_file: Option<&Path>) -> Result<()> {
@@ -232,7 +233,7 @@ fn run_suite(layout: &Layout, mut suite: Command, options: &Options, engine_file
 
 /// Fills a cluster's folder with what the released version has left.
 fn unpack_released(version: &str, state: &Path) -> Result<()> {
-    let path = layout::repository()?.join("tests/released").join(version).join("state.tar.gz");
+    let path = select::repository()?.join("tests/released").join(version).join("state.tar.gz");
     let file = std::fs::File::open(&path).with_context(|| format!("{}", path.display()))?;
     tar::Archive::new(flate2::read::GzDecoder::new(file)).unpack(state).with_context(|| format!("{}", state.display()))
 }

@@ -5,8 +5,10 @@ use std::path::PathBuf;
 use std::process::Command;
 
 use anyhow::Result;
+use balsa_cluster::select;
+use balsa_host::run;
 
-use crate::{build, layout, run};
+use crate::build;
 
 /// The user's `GOFLAGS`, without optimisation: the Go clients run only for seconds.
 pub fn go_flags() -> String {
@@ -25,7 +27,7 @@ pub fn suites<'a>(names: impl Iterator<Item = &'a str>) -> Result<BTreeMap<Strin
 pub fn unit_tests() -> Command {
     let mut cargo = build::cargo();
     cargo.args(["test", "--workspace", "--tests", "--no-fail-fast"]);
-    if let (None, Ok(root)) = (std::env::var_os("RUSTC_WRAPPER"), layout::repository()) {
+    if let (None, Ok(root)) = (std::env::var_os("RUSTC_WRAPPER"), select::repository()) {
         cargo.env("RUSTC_WRAPPER", root.join("tests/rustc-wrapper"));
     }
     cargo.env("PROPTEST_RNG_SEED", std::env::var_os("PROPTEST_RNG_SEED").unwrap_or_else(|| "1".into()));
@@ -34,7 +36,7 @@ pub fn unit_tests() -> Command {
 
 /// Fills the build caches of the third-party clients. Failures are left to their tests, which build them too.
 pub fn clients() -> Result<()> {
-    let root = layout::repository()?;
+    let root = select::repository()?;
     for (folder, package) in
         [("etcd-client-go", "."), ("kubernetes-client-go", "."), ("kubernetes-client-go", "helm.sh/helm/v4/cmd/helm")]
     {

@@ -27,7 +27,7 @@ pub const ARROWS: [(&str, &[&str]); 25] = [
     ("ingress", &["process"]),
     ("observer", &["process", "proto", "store"]),
     ("checks", &["api", "proto"]),
-    ("cluster", &["api", "process"]),
+    ("cluster", &["api", "host", "process", "proto"]),
     ("chaos", &["api", "checks", "cluster", "process", "proto"]),
     ("deploy", &["api", "apiserver", "chaos", "client", "cluster", "controllers", "host", "ingress", "labs", "nodeagent", "observer", "process", "proto", "scheduler", "start", "store"]),
     ("xtask/start", &["host"]),

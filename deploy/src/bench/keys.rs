@@ -3,11 +3,11 @@
 use std::time::Instant;
 
 use anyhow::Result;
+use balsa_cluster::{runtime, select};
 use serde_json::json;
 
 use super::members::{self, Members};
 use super::{load, print_line};
-use crate::{http, layout};
 
 /// Puts that share a transaction: under etcd's limit of 128.
 const BATCH: u64 = 100;
@@ -15,9 +15,9 @@ const BATCH: u64 = 100;
 /// Measures and prints, Balsa first, then etcd where it is at hand.
 pub fn measure(store: &members::Store, keys: u64) -> Result<()> {
     let systems = members::systems(store)?;
-    let folder = layout::repository()?.join("target/bench-keys");
+    let folder = select::repository()?.join("target/bench-keys");
     std::fs::remove_dir_all(&folder).ok();
-    let runtime = http::runtime()?;
+    let runtime = runtime::new()?;
     for (system, program) in systems.into_iter().rev() {
         let start = || Members::start(system, &program, &folder, 1, 21_750);
         let members = start()?;

@@ -5,9 +5,10 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 
 use anyhow::{Context as _, Result};
+use balsa_host::run;
 
 use crate::build::{self, Profile};
-use crate::{peers, run};
+use crate::peers;
 
 /// Whose.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

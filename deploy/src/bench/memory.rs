@@ -3,11 +3,12 @@
 use std::fs;
 
 use anyhow::{Context as _, Result};
+use balsa_cluster::engine;
+use balsa_cluster::layout::Layout;
+use balsa_host::run;
 use serde_json::json;
 
 use super::print_line;
-use crate::layout::Layout;
-use crate::{engine, run};
 
 /// A line like `VmRSS:  1234 kB` of a process's status, kibibytes.
 pub fn kibibytes(status: &str, key: &str) -> Option<u64> {
@@ -31,7 +32,7 @@ pub fn processes(layout: &Layout) -> Result<Vec<(String, u32)>> {
     let find = |name: String| {
         let container = layout.container(&name);
         let id = run::output(&mut engine::docker(&["inspect", "--format", "{{.State.Pid}}", &container]));
-        let id = id.with_context(|| format!("is the cluster up? `{} up`", crate::command()))?;
+        let id = id.with_context(|| format!("is the cluster up? `{} up`", balsa_cluster::command()))?;
         Ok((name, id.trim().parse()?))
     };
     // A cluster may run without an observer.

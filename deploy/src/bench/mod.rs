@@ -22,11 +22,11 @@ use std::fs;
 use std::path::PathBuf;
 
 use anyhow::Result;
+use balsa_cluster::select::Flags;
 use clap::Args;
 use serde_json::{Value, json};
 
 use crate::build::Profile;
-use crate::layout::Flags;
 
 /// Flags of `bench`.
 #[derive(Args, Debug, Clone)]

@@ -6,14 +6,15 @@ use std::process::{Child, Stdio};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, bail, ensure};
+use balsa_cluster::layout::Layout;
+use balsa_cluster::{engine, runtime};
+use balsa_host::run;
 use balsa_process::tls::{TlsFiles, TlsIdentity};
 use serde_json::{Value, json};
 
 use super::api::client::Client;
 use super::cluster::watch::Lines;
 use super::{cpu_micros, memory, percentile, print_line};
-use crate::layout::Layout;
-use crate::{engine, http, run};
 
 const IMAGE: &str = "balsa/busybox:1";
 /// Starts at once where the engine is measured alone: more made it no faster.
@@ -29,11 +30,11 @@ pub fn measure(layout: &Layout, count: usize, rounds: u32) -> Result<()> {
     ensure!(count <= 100, "a node takes 110 pods; give --pods 100 or fewer");
     let pki = layout.state.join("pki");
     let admin = TlsFiles { ca: pki.join("ca.crt"), cert: pki.join("admin.crt"), key: pki.join("admin.key") };
-    let identity = admin.load().with_context(|| format!("is a cluster up? `{} up`", crate::command()))?;
+    let identity = admin.load().with_context(|| format!("is a cluster up? `{} up`", balsa_cluster::command()))?;
     let node = layout.node_names().pop().context("no node")?;
     let id = run::output(&mut engine::docker(&["inspect", "--format", "{{.State.Pid}}", &layout.container(&node)]))?;
     let bench = Bench { identity, port: layout.api_port_of(0), node, agent: id.trim().parse()?, count };
-    let runtime = http::runtime()?;
+    let runtime = runtime::new()?;
     idle(&bench, "agent-before", 0);
     for round in 0..rounds {
         docker(layout, count, round)?;

@@ -5,14 +5,16 @@ use std::process::Command;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, ensure};
+use balsa_cluster::layout::Layout;
 use balsa_cluster::settings::Settings;
+use balsa_cluster::{engine, pki, runtime, select};
+use balsa_host::run;
 use serde_json::{Value, json};
 
 use super::api::client::Client;
 use super::cluster::watch::Lines;
 use super::{cpu_micros, memory, percentile, print_line};
-use crate::layout::{self, Layout};
-use crate::{down, engine, http, pki, run, up};
+use crate::program;
 
 const PODS: &str = "/api/v1/namespaces/default/pods";
 const REPLICA_SETS: &str = "/apis/apps/v1/namespaces/default/replicasets";
@@ -27,7 +29,7 @@ const PAST_PODS: usize = 1000;
 /// Measures and prints; both clusters are removed again.
 pub fn measure(settings: &Settings, pods: usize, rounds: u32) -> Result<()> {
     ensure!(pods > 0 && rounds > 0, "--pods and --rounds must be at least 1");
-    let (base, (_, state)) = (Layout::new(settings.clone()), layout::select(settings, &[], false)?);
+    let (base, (_, state)) = (Layout::new(settings.clone()), select::select(settings, &[], false)?);
     let layouts = [("on", 200), ("off", 300)].map(|(name, offset)| Layout {
         cluster: format!("{}-observer-{name}", base.cluster),
         state: state.join(format!("observer-{name}")),
@@ -38,10 +40,10 @@ pub fn measure(settings: &Settings, pods: usize, rounds: u32) -> Result<()> {
         no_load_balancer: true,
         ..base.clone()
     });
-    let wipe = || layouts.iter().try_for_each(down::discard);
+    let wipe = || layouts.iter().try_for_each(program::discard);
     wipe()?;
-    let start = |layout: &Layout| up::up(&up::Options::unattended(layout.settings()));
-    let result = layouts.iter().try_for_each(start).and_then(|()| http::runtime()?.block_on(compare(&layouts, pods, rounds)));
+    let start = |layout: &Layout| program::up(&layout.settings());
+    let result = layouts.iter().try_for_each(start).and_then(|()| runtime::new()?.block_on(compare(&layouts, pods, rounds)));
     let wiped = wipe();
     result.and(wiped)
 }

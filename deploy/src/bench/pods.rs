@@ -3,13 +3,14 @@
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, bail};
+use balsa_cluster::layout::Layout;
+use balsa_cluster::{runtime, engine};
+use balsa_host::run;
+use balsa_process::https::Api;
 use balsa_process::tls::TlsFiles;
 use serde_json::{Value, json};
 
 use super::{percentile, print_line};
-use crate::http::{self, Api};
-use crate::layout::Layout;
-use crate::{engine, run};
 
 const IMAGE: &str = "balsa/busybox:1";
 
@@ -17,9 +18,9 @@ const IMAGE: &str = "balsa/busybox:1";
 pub fn measure(layout: &Layout, count: u32) -> Result<()> {
     let pki = layout.state.join("pki");
     let admin = TlsFiles { ca: pki.join("ca.crt"), cert: pki.join("admin.crt"), key: pki.join("admin.key") };
-    let identity = admin.load().with_context(|| format!("is a cluster up? `{} up`", crate::command()))?;
+    let identity = admin.load().with_context(|| format!("is a cluster up? `{} up`", balsa_cluster::command()))?;
     let api = Api::new(identity, layout.api_port_of(0));
-    let runtime = http::runtime()?;
+    let runtime = runtime::new()?;
     let mut pods = Vec::new();
     let mut containers = Vec::new();
     for number in 0..count {
@@ -56,7 +57,7 @@ async fn one_pod(api: &Api, number: u32) -> Result<f64> {
     });
     let limit = Duration::from_secs(30);
     let started = Instant::now();
-    let created = api.send(::http::Method::POST, "/api/v1/namespaces/default/pods", Some(&pod), limit).await?;
+    let created = api.send(http::Method::POST, "/api/v1/namespaces/default/pods", Some(&pod), limit).await?;
     if created.code != 201 {
         bail!("creating {name}: {} {}", created.code, created.body);
     }
@@ -70,6 +71,6 @@ async fn one_pod(api: &Api, number: u32) -> Result<f64> {
         }
         tokio::time::sleep(Duration::from_millis(5)).await;
     };
-    api.send(::http::Method::DELETE, &format!("{path}?gracePeriodSeconds=0"), None, limit).await?;
+    api.send(http::Method::DELETE, &format!("{path}?gracePeriodSeconds=0"), None, limit).await?;
     Ok(elapsed)
 }

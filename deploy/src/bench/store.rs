@@ -7,11 +7,12 @@
 use std::path::Path;
 
 use anyhow::Result;
+use balsa_cluster::{runtime, select};
 use serde_json::{Value, json};
 
+use crate::peers;
 use super::members::{self, Members, System};
 use super::{load, percentile, print_line, workloads};
-use crate::{http, layout, peers};
 
 /// Keys that the range workload reads.
 const RANGE_KEYS: u64 = 10_000;
@@ -23,7 +24,7 @@ pub fn measure(store: &members::Store, puts: u64, rounds: u32, only: &[String]) 
     if benchmark.is_none() {
         eprintln!("no etcd `benchmark` program in target/peers or on PATH: puts only, with a client of our own");
     }
-    let folder = layout::repository()?.join("target/bench");
+    let folder = select::repository()?.join("target/bench");
     std::fs::remove_dir_all(&folder).ok();
     let profile_name = store.name();
     for round in 0..rounds {
@@ -45,7 +46,7 @@ pub fn measure(store: &members::Store, puts: u64, rounds: u32, only: &[String]) 
 }
 
 fn with_benchmark(program: &Path, members: &Members, puts: u64, only: &[String], print: &dyn Fn(Value)) -> Result<()> {
-    let runtime = http::runtime()?;
+    let runtime = runtime::new()?;
     let leader = runtime.block_on(load::leader(&members.endpoints))?;
     // What the reads read; it warms both systems up as well.
     let key = |number: u64| if number == RANGE_KEYS { "foo".to_owned() } else { format!("r/{number:05}") };
@@ -59,7 +60,7 @@ fn with_benchmark(program: &Path, members: &Members, puts: u64, only: &[String],
 
 fn with_own_client(members: &Members, puts: u64, print: &dyn Fn(Value)) -> Result<()> {
     let key = |number: u64| format!("{number:08x}");
-    let runtime = http::runtime()?;
+    let runtime = runtime::new()?;
     let leader = runtime.block_on(load::leader(&members.endpoints))?;
     // So that neither pays for its first pages.
     runtime.block_on(load::puts(&leader, 100, 2_000, key))?;

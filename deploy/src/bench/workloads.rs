@@ -7,10 +7,10 @@ use std::path::Path;
 use std::process::Command;
 
 use anyhow::{Context as _, Result};
+use balsa_host::run;
 use serde_json::{Value, json};
 
 use super::members::Members;
-use crate::run;
 
 /// One measurement.
 pub struct Workload {

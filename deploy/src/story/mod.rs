@@ -20,15 +20,15 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use anyhow::{Context as _, Result, bail};
 use balsa_api::kind::Kind;
+use balsa_cluster::layout::Layout;
+use balsa_cluster::select::Flags;
+use balsa_cluster::{pki, runtime};
 use balsa_process::tls::TlsIdentity;
 use balsa_proto::observer::{HistoryRequest, HistoryResponse};
 use clap::{Args, ValueEnum};
 use serde_json::Value;
 
 use crate::at;
-use crate::http;
-use crate::layout::{Flags, Layout};
-use crate::pki;
 use crate::why::name;
 use life::Life;
 pub use lines::Line;
@@ -163,7 +163,7 @@ async fn tell(
 /// Writes the story of a pod (`namespace/name`) as a page.
 pub fn write_page(layout: &Layout, pod: &str, page: &Path) -> Result<()> {
     let observer = Observer { layout, identity: &pki::admin(layout)?.1, revision: 0 };
-    let story = http::runtime()?.block_on(tell(&observer, false, (name::pods()?, pod), [0, now_us()]))?;
+    let story = runtime::new()?.block_on(tell(&observer, false, (name::pods()?, pod), [0, now_us()]))?;
     std::fs::write(page, html::render(&story)).with_context(|| format!("{}", page.display()))
 }
 
@@ -174,7 +174,7 @@ pub fn story(options: &Options) -> Result<()> {
     let named = name::parse(&options.object)?;
     let namespace = named.namespace.unwrap_or(&options.namespace);
     let place = if named.kind.namespaced() { format!("{namespace}/{}", named.name) } else { named.name.to_owned() };
-    let runtime = http::runtime()?;
+    let runtime = runtime::new()?;
     let moment = options.at.as_deref().map(|when| runtime.block_on(at::moment(layout, &identity, when))).transpose()?;
     let observer = Observer { layout, identity: &identity, revision: moment.as_ref().map_or(0, |moment| moment.revision) };
     let now = || moment.as_ref().map_or_else(now_us, |moment| moment.at_ms * 1000);

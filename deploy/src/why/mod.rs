@@ -13,14 +13,16 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use anyhow::{Result, bail};
 use balsa_api::kind::Kind;
+use balsa_cluster::engine::Engine;
+use balsa_cluster::layout::Layout;
+use balsa_cluster::select::Flags;
+use balsa_cluster::{pki, runtime};
+use balsa_process::https::Api;
 use balsa_process::tls::TlsIdentity;
 use clap::Args;
 use serde_json::Value;
 
-use crate::engine::Engine;
-use crate::http::{self, Api};
-use crate::layout::{Flags, Layout};
-use crate::{at, pki};
+use crate::at;
 
 /// Lines of a log that are shown.
 const LINES: usize = 5;
@@ -48,7 +50,7 @@ pub fn why(options: &Options) -> Result<()> {
     let layout = &options.cluster.find()?;
     let (_, identity) = pki::admin(layout)?;
     let named = name::parse(&options.object)?;
-    let runtime = http::runtime()?;
+    let runtime = runtime::new()?;
     let past = options.at.as_deref().map(|when| at::open(layout, &identity, &runtime, when)).transpose()?;
     let layout = past.as_ref().map_or(layout, |past| &past.layout);
     let namespace = named.namespace.unwrap_or(&options.namespace);
@@ -97,11 +99,11 @@ struct Asker<'a> {
 
 impl Asker<'_> {
     /// The first apiserver that answers does.
-    async fn ask(&self, path: &str) -> Result<http::Answer> {
+    async fn ask(&self, path: &str) -> Result<balsa_process::https::Answer> {
         let mut last = anyhow::anyhow!("there is no apiserver");
         for index in 0..self.layout.apiserver_names().len() {
             let api = Api::new(self.identity.clone(), self.layout.api_port_of(index));
-            match api.send(::http::Method::GET, path, None, Duration::from_secs(5)).await {
+            match api.send(http::Method::GET, path, None, Duration::from_secs(5)).await {
                 Ok(answer) if answer.code < 500 => return Ok(answer),
                 Ok(answer) => last = anyhow::anyhow!("{} {}", answer.code, answer.body),
                 Err(error) => last = error,
@@ -195,7 +197,7 @@ impl Asker<'_> {
         if name.is_empty() || balsa_api::pod::is_ready_json(&node) {
             return String::new();
         }
-        format!("Its node is not ready, so this status may be stale: `{} status`, `{0} up`.\n", crate::command())
+        format!("Its node is not ready, so this status may be stale: `{} status`, `{0} up`.\n", balsa_cluster::command())
     }
 
     /// What the scheduler says.

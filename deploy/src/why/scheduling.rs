@@ -5,6 +5,7 @@ use std::fmt::Write as _;
 use std::time::Duration;
 
 use anyhow::{Result, bail};
+use balsa_cluster::layout::Layout;
 use balsa_process::tls::TlsIdentity;
 use balsa_proto::scheduler::scheduler_client::SchedulerClient;
 use balsa_proto::scheduler::{ExplainRequest, ExplainResponse, NodeVerdict};
@@ -12,7 +13,6 @@ use serde_json::Value;
 use tonic::transport::Endpoint;
 
 use super::text;
-use crate::layout::Layout;
 
 /// Rows that are shown; the rest is counted.
 const ROWS: usize = 20;

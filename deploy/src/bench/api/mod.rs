@@ -11,12 +11,12 @@ mod work;
 use std::path::PathBuf;
 
 use anyhow::Result;
+use balsa_cluster::{runtime, select};
 use serde_json::{Value, json};
 
 use self::system::System;
 use super::members::Store;
 use super::print_line;
-use crate::{http, layout};
 
 /// How much of everything.
 #[derive(Debug, Clone, Copy)]
@@ -32,11 +32,11 @@ pub struct Amounts {
 /// Measures and prints.
 pub fn measure(store: &Store, apiserver: Option<PathBuf>, amounts: Amounts) -> Result<()> {
     let programs = system::programs(store, apiserver)?;
-    let folder = layout::repository()?.join("target/bench-api");
+    let folder = select::repository()?.join("target/bench-api");
     for round in 0..amounts.rounds {
         for programs in &programs {
             std::fs::remove_dir_all(&folder).ok();
-            let runtime = http::runtime()?;
+            let runtime = runtime::new()?;
             let system = runtime.block_on(System::start(programs, &folder, 3))?;
             let about = json!({"bench": "api", "system": programs.name, "round": round});
             let print = |figures: Value| print_line(&super::joined(&about, figures));

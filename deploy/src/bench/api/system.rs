@@ -6,14 +6,16 @@ use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, bail};
+use balsa_cluster::select;
+use balsa_host::run;
 use balsa_process::identity::{Actor, names};
 use balsa_process::pki::{Authority, signing_key_pem, write_private};
 use balsa_process::tls::{TlsFiles, TlsIdentity};
 
-use super::client::Client;
 use crate::bench::members::{self, Members};
 use crate::bench::{cpu_micros, memory};
-use crate::{build, layout, peers, run};
+use crate::{build, peers};
+use super::client::Client;
 
 /// Two ports for each member of the store, then those of the API server and of what is connected to it.
 const PORTS: u16 = 20;
@@ -45,7 +47,7 @@ pub fn programs(store: &members::Store, apiserver: Option<PathBuf>) -> Result<Ve
 
 /// kube-apiserver and etcd, if both are available.
 pub fn kubernetes() -> Result<Option<Programs>> {
-    let peer = layout::repository()?.join("target/peers/kube-apiserver");
+    let peer = select::repository()?.join("target/peers/kube-apiserver");
     let kubernetes = if peer.exists() { Some(peer) } else { run::find("kube-apiserver") };
     match kubernetes.map(|apiserver| Ok::<_, anyhow::Error>((apiserver, peers::etcd()?))) {
         Some(Ok((apiserver, etcd))) => {

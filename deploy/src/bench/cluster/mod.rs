@@ -12,13 +12,14 @@ pub mod watch;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, Result};
+use balsa_cluster::select;
+use balsa_host::run;
 use serde_json::{Value, json};
 
+use crate::build::{self, Profile};
 use self::parts::Part;
 use super::api::system::{self, Programs, System};
 use super::members::Store;
-use crate::build::{self, Profile};
-use crate::{layout, run};
 
 /// One of the two systems that are compared.
 pub struct Side {
@@ -74,7 +75,7 @@ fn kubernetes_with(programs: Programs) -> Result<Option<Side>> {
 }
 
 fn peer(name: &str) -> Result<Option<PathBuf>> {
-    let built = layout::repository()?.join("target/peers").join(name);
+    let built = select::repository()?.join("target/peers").join(name);
     Ok(if built.exists() { Some(built) } else { run::find(name) })
 }
 
@@ -178,7 +179,7 @@ impl<'a> Cluster<'a> {
 }
 
 fn folder() -> Result<PathBuf> {
-    Ok(layout::repository()?.join("target/bench-cluster"))
+    Ok(select::repository()?.join("target/bench-cluster"))
 }
 
 fn remove() {

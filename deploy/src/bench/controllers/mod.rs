@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use anyhow::{Result, ensure};
+use balsa_cluster::runtime;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
@@ -16,7 +17,6 @@ use super::cluster::load::Load;
 use super::cluster::watch::Lines;
 use super::cluster::{self, Cluster, Side, Usage, load_average};
 use super::print_line;
-use crate::http;
 
 const LIMIT: Duration = Duration::from_secs(1800);
 const NAMESPACE: &str = "bench";
@@ -40,7 +40,7 @@ pub struct Amounts {
 
 /// Measures and prints.
 pub fn measure(sides: &[Side], amounts: Amounts) -> Result<()> {
-    let runtime = http::runtime()?;
+    let runtime = runtime::new()?;
     let mut failed = false;
     for round in 0..amounts.rounds {
         for side in sides {

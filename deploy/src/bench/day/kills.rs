@@ -1,9 +1,9 @@
 //! Which service is killed in which round: the same in every run.
 
 use anyhow::Result;
+use balsa_cluster::engine;
+use balsa_host::run;
 use sha2::{Digest as _, Sha256};
-
-use crate::{engine, run};
 
 /// The service to kill in `round`, in one round of `every`; none for 0. A restart hides growth, so the first replica of each
 /// service is spared.

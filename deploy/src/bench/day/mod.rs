@@ -11,6 +11,8 @@ mod usage;
 use std::time::Duration;
 
 use anyhow::Result;
+use balsa_cluster::layout::Layout;
+use balsa_cluster::{pki, runtime};
 use serde_json::{Value, json};
 
 use self::round::Target;
@@ -20,8 +22,6 @@ use super::cluster::load::Load;
 use super::cluster::{self, Cluster, Side};
 use super::memory::processes;
 use super::{joined, print_line};
-use crate::layout::Layout;
-use crate::{http, pki};
 
 /// The idle phase is reported in steps of this length.
 const IDLE_STEP: Duration = Duration::from_secs(60);
@@ -38,11 +38,11 @@ pub struct Amounts {
 
 /// Prints, for each system, one line at the start, one after each round, and one for each idle minute.
 pub fn measure(layout: &Layout, amounts: &Amounts, alone: bool) -> Result<()> {
-    let runtime = http::runtime()?;
+    let runtime = runtime::new()?;
     runtime.block_on(balsa(layout, amounts))?;
     // Kubernetes keeps its files in a clone's `target`.
     if !alone
-        && crate::layout::repository().is_ok()
+        && balsa_cluster::select::repository().is_ok()
         && let Some(side) = cluster::kubernetes()?
     {
         let measured = runtime.block_on(kubernetes(&side, layout, amounts));

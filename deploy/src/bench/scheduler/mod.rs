@@ -9,6 +9,7 @@ mod workloads;
 use std::time::{Duration, Instant};
 
 use anyhow::Result;
+use balsa_cluster::runtime;
 use serde_json::{Value, json};
 use tokio::task::JoinSet;
 
@@ -19,7 +20,6 @@ use super::cluster::load::{AT_ONCE, Load};
 use super::cluster::nodes::{self, NAMESPACES};
 use super::cluster::{self, Cluster, Side, load_average};
 use super::{percentile, print_line};
-use crate::http;
 
 /// A workload that is not done by then is told as far as it got.
 const LIMIT: Duration = Duration::from_secs(900);
@@ -43,7 +43,7 @@ pub struct Amounts {
 
 /// Measures and prints.
 pub fn measure(sides: &[Side], amounts: &Amounts) -> Result<()> {
-    let runtime = http::runtime()?;
+    let runtime = runtime::new()?;
     let mut failed = false;
     for round in 0..amounts.rounds {
         for nodes in &amounts.sizes {

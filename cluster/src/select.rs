@@ -3,21 +3,20 @@
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, Result, bail};
-use balsa_cluster::adopt::Services;
-use balsa_cluster::files;
-use balsa_cluster::folder::{self, Content};
-use balsa_cluster::index::Index;
-use balsa_cluster::layout::{DEFAULT_NAME, check_name};
-pub use balsa_cluster::layout::{Layout, observer_port};
-use balsa_cluster::locate::{Known, locate};
-use balsa_cluster::owner::Container;
-use balsa_cluster::plan::Facts;
-use balsa_cluster::settings::Settings;
 use clap::Args;
 
-use crate::cluster::present;
-use crate::command;
+use crate::adopt::Services;
+use crate::containers::present;
 use crate::engine::Engine;
+use crate::files;
+use crate::folder::{self, Content};
+use crate::index::Index;
+use crate::layout::{DEFAULT_NAME, Layout, check_name};
+use crate::locate::{Known, locate};
+use crate::owner::Container;
+use crate::plan::Facts;
+use crate::settings::Settings;
+use crate::shell::command;
 
 /// The flags that all verbs about a cluster take. Only `up` changes a cluster; the others read its record.
 #[derive(Args, Clone, Debug)]
@@ -168,22 +167,5 @@ impl Flags {
             }
         };
         Ok(facts.with(settings))
-    }
-}
-
-#[cfg(test)]
-pub mod tests {
-    use super::*;
-    use clap::Parser;
-
-    #[derive(Parser)]
-    struct Line {
-        #[command(flatten)]
-        settings: Settings,
-    }
-
-    /// What these flags ask for.
-    pub fn layout(words: &[&str]) -> Layout {
-        Layout::new(Line::parse_from([&["x"], words].concat()).settings)
     }
 }

@@ -3,19 +3,18 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::{Context as _, Result, anyhow, bail};
-use balsa_cluster::folder;
-use balsa_cluster::layout::number_of;
-use balsa_cluster::members::{self, Change, Member, Observed};
-use balsa_cluster::plan::Stores;
 use balsa_process::tls::TlsIdentity;
 use balsa_proto::etcd::etcdserverpb::cluster_client::ClusterClient;
 use balsa_proto::etcd::etcdserverpb::maintenance_client::MaintenanceClient;
 use balsa_proto::etcd::etcdserverpb::{MemberAddRequest, MemberPromoteRequest, MemberRemoveRequest, MoveLeaderRequest};
 use tonic::transport::Channel;
 
-use crate::cluster::{self, present};
-use crate::health;
-use crate::up::Run;
+use crate::containers::{self, present};
+use crate::context::Run;
+use crate::layout::number_of;
+use crate::members::{self, Change, Member, Observed};
+use crate::plan::Stores;
+use crate::{folder, health};
 
 /// The Raft group, as its leader has it.
 struct Group {
@@ -73,11 +72,11 @@ pub fn change(run: &Run<'_>, wanted: u8, say: &dyn Fn(&str)) -> Result<String> {
         match change {
             Change::Start(number) => {
                 let members = Stores::Existing(group.ids.keys().copied().collect());
-                cluster::set_service(run.engine, run.layout, Some(&members), &format!("store{number}"))?;
+                containers::set_service(run.engine, run.layout, Some(&members), &format!("store{number}"))?;
                 notes.push(format!("store{number} joined"));
             }
             Change::Discard(number) => {
-                cluster::set_service(run.engine, run.layout, None, &format!("store{number}"))?;
+                containers::set_service(run.engine, run.layout, None, &format!("store{number}"))?;
                 let aside = folder::set_aside(&folder::store_folder(&run.layout.state, number))?;
                 notes.extend(aside.map(|path| format!("store{number} left, its data is in {}", path.display())));
             }

@@ -7,7 +7,6 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, Result, anyhow};
-use balsa_nodeagent::network::cni_config;
 
 use super::spec::STATE;
 use crate::layout::Layout;
@@ -37,10 +36,10 @@ pub fn volumes(layout: &Layout, node: &str) -> Vec<String> {
 }
 
 /// Refuses a directory that cannot be read or holds a malformed configuration.
-pub fn check(layout: &Layout) -> Result<()> {
+pub fn check(layout: &Layout, configurations: impl Fn(&Path) -> Result<(), String>) -> Result<()> {
     let Some(dir) = &layout.cni_conf else { return Ok(()) };
     fs::read_dir(dir).with_context(|| format!("--cni-conf {}", dir.display()))?;
-    cni_config::first_in(dir).map(drop).map_err(|problem| anyhow!("--cni-conf: {problem}"))
+    configurations(dir).map_err(|problem| anyhow!("--cni-conf: {problem}"))
 }
 
 /// Makes each node's directories and copies plugins and configuration into them.
@@ -88,7 +87,7 @@ fn mirror(from: &Path, to: &Path) -> Result<()> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::layout::tests::layout;
+    use crate::layout::testing::layout;
 
     #[test]
     fn nodes_follow_the_directory_and_keep_what_pods_installed() -> Result<()> {
@@ -97,7 +96,7 @@ mod tests {
         fs::create_dir(dir.path().join("bin"))?;
         fs::write(dir.path().join("bin/mine"), "program")?;
         fs::write(dir.path().join("10.conf"), r#"{"name":"n","type":"mine"}"#)?;
-        check(&layout)?;
+        check(&layout, |_| Ok(()))?;
         install(&layout)?;
         let conf = state.path().join("nodes/node3/host/etc/cni/net.d");
         fs::write(conf.join("30.conf"), "of a pod")?;
@@ -111,9 +110,9 @@ mod tests {
     #[test]
     fn a_missing_directory_and_a_malformed_file_are_named() -> Result<()> {
         let dir = tempfile::tempdir()?;
-        fs::write(dir.path().join("10.conf"), "{")?;
         for (path, named) in [(dir.path().join("absent"), "absent"), (dir.path().to_owned(), "10.conf")] {
-            let error = check(&layout(&["--cni-conf", &path.to_string_lossy()])).expect_err("refused");
+            let error = check(&layout(&["--cni-conf", &path.to_string_lossy()]), |_| Err("10.conf: malformed".to_owned()))
+                .expect_err("refused");
             assert!(error.to_string().contains(named), "{error}");
         }
         Ok(())

@@ -3,13 +3,13 @@
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
+use balsa_host::run;
 use sha2::{Digest as _, Sha256};
 
-use crate::images::hex;
-use crate::run;
+use crate::archive::hex;
 
 /// Fetches, configures and compiles it.
-const SCRIPT: &str = include_str!("../busybox.sh");
+const SCRIPT: &str = include_str!("../../deploy/busybox.sh");
 
 /// A folder with the program and its licence.
 pub struct Built(PathBuf);

@@ -4,8 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use anyhow::{Context as _, Result};
-use balsa_cluster::layout::number_of;
-use balsa_cluster::plan::split_message;
+use balsa_process::https::Api;
 use balsa_process::tls::TlsIdentity;
 use balsa_proto::etcd::etcdserverpb::cluster_client::ClusterClient;
 use balsa_proto::etcd::etcdserverpb::maintenance_client::MaintenanceClient;
@@ -14,8 +13,8 @@ use futures::future::join_all;
 use serde_json::Value;
 use tonic::transport::{Channel, Endpoint};
 
-use crate::http::Api;
-use crate::layout::Layout;
+use crate::layout::{Layout, number_of};
+use crate::plan::split_message;
 
 /// What one store says of itself.
 pub struct Reply {
@@ -84,7 +83,7 @@ pub fn leader(replies: &[Reply]) -> Result<u8, String> {
 
 /// Whether an API server is ready, or why not.
 pub async fn apiserver(api: &Api) -> Result<(), String> {
-    match api.send(::http::Method::GET, "/readyz", None, Duration::from_secs(3)).await {
+    match api.send(http::Method::GET, "/readyz", None, Duration::from_secs(3)).await {
         Ok(answer) if answer.code == 200 => Ok(()),
         Ok(answer) => Err(failing_checks(&answer.body)),
         Err(error) => Err(format!("{error:#}")),

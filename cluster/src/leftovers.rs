@@ -7,13 +7,14 @@ use std::process::Command;
 
 use anyhow::{Context as _, Result};
 use balsa_host::needs::is_root;
+use balsa_host::run;
 use bollard::models::{ContainerCreateBody, HostConfig};
 use clap::Args;
 use nix::sched::{CloneFlags, setns};
 
 use crate::engine::Engine;
+use crate::images;
 use crate::layout::Layout;
-use crate::{images, run};
 
 /// Where the machine's root is for a container that cleans up.
 const UNITS: &str = "/run/systemd/system";
@@ -90,7 +91,7 @@ pub fn clean_up(options: &Options) -> Result<()> {
     }
     let Some(state) = &options.wipe else { return Ok(()) };
     unmount_below(&state.join("nodes"))?;
-    balsa_cluster::wipe::wipe(state, &options.cluster)
+    crate::wipe::wipe(state, &options.cluster)
 }
 
 /// systemd's groups of the pods, and what it was told of them.

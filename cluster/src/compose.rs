@@ -6,17 +6,16 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, Result};
-use balsa_cluster::layout::DEFAULT_NAME;
-use balsa_cluster::plan::Stores;
-use balsa_cluster::wipe::is_generated;
-use balsa_cluster::{folder, owner};
 use serde_json::{Map, Value, json};
 
-use crate::cluster::body::LOG_LIMITS;
-use crate::cluster::dual_stack;
-use crate::cluster::spec::{Container, Network, STATE, containers};
+use crate::containers::body::LOG_LIMITS;
+use crate::containers::dual_stack;
+use crate::containers::spec::{Container, Network, STATE, containers};
 use crate::images::{SHARED_TAG, own_tag};
-use crate::layout::{self, Layout};
+use crate::layout::{DEFAULT_NAME, Layout};
+use crate::plan::Stores;
+use crate::wipe::is_generated;
+use crate::{folder, owner, select};
 
 /// Follows [`folder::COMPOSE_HEAD`].
 const HEAD: &str = "\
@@ -129,7 +128,7 @@ fn render(layout: &Layout, builds: bool) -> Result<String> {
 /// The `.env` that leads Compose to this cluster.
 fn environment(layout: &Layout) -> String {
     let state = layout.state.display().to_string();
-    let is_plain = balsa_cluster::shell_word(&state) == state;
+    let is_plain = crate::shell::shell_word(&state) == state;
     let state = if is_plain { state } else { format!("'{}'", state.replace('\'', "\\'")) };
     format!("BALSA_STATE={state}\nCOMPOSE_PROJECT_NAME={}\n", layout.cluster)
 }
@@ -147,7 +146,7 @@ pub fn place(layout: &Layout) -> Result<()> {
 
 /// The checkout's `.env`, if its compose file takes over this cluster's containers.
 fn checkouts_environment(layout: &Layout) -> Option<PathBuf> {
-    layout::repository().ok().filter(|_| layout.cluster == DEFAULT_NAME).map(|root| root.join("deploy/.env"))
+    select::repository().ok().filter(|_| layout.cluster == DEFAULT_NAME).map(|root| root.join("deploy/.env"))
 }
 
 /// Leads `docker compose up` in the checkout to this cluster's folder, where it finds the record.
@@ -164,7 +163,7 @@ pub fn forget(layout: &Layout) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::layout::tests::layout;
+    use crate::layout::testing::layout;
 
     #[test]
     fn the_committed_file_is_what_the_defaults_give() {

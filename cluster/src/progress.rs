@@ -4,17 +4,16 @@ use std::io::{IsTerminal as _, Write as _};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result};
+use balsa_host::duration;
 
 /// Shows steps and remembers the total.
-pub struct Steps {
+pub struct Progress {
     started: Instant,
 }
 
-pub use balsa_host::duration;
-
-impl Steps {
+impl Progress {
     /// Starts the clock.
-    pub fn new() -> Self {
+    pub fn start() -> Self {
         Self { started: Instant::now() }
     }
 

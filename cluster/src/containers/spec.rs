@@ -1,8 +1,7 @@
 //! What the containers of a cluster are. Pure: `deploy/compose.yaml` and the Docker Engine's requests are both written from this.
 
-use balsa_cluster::plan::Stores;
-
 use crate::layout::Layout;
+use crate::plan::Stores;
 
 /// Stands for the folder of certificates and data, in arguments and volumes.
 pub const STATE: &str = "${BALSA_STATE}";

@@ -1,16 +1,16 @@
 //! `down`: the pods and the processes stop, and their containers go; data stays unless it is to be wiped.
 
 use anyhow::Result;
-use balsa_cluster::index::Index;
-use balsa_cluster::plan::{self, Step};
-use balsa_cluster::{kubeconfig, lock};
 use balsa_host::needs::is_root;
 use clap::Args;
 
-use crate::cluster::{pods, present};
+use crate::containers::{self, pods, present};
 use crate::engine::Engine;
-use crate::layout::{self, Flags};
-use crate::{cluster, command, compose, machine};
+use crate::index::Index;
+use crate::plan::{self, Step};
+use crate::select::{self, Flags};
+use crate::shell::command;
+use crate::{compose, kubeconfig, leftovers, lock};
 
 /// Flags of `down`.
 #[derive(Args, Debug, Clone)]
@@ -23,11 +23,6 @@ pub struct Options {
     /// Seconds that a pod gets after its stop signal, unless its own grace period is shorter; 0 kills pods at once.
     #[arg(long, value_name = "SECONDS", default_value_t = pods::GRACE, value_parser = clap::value_parser!(u16).range(..=240))]
     pub grace: u16,
-}
-
-/// Deletes a cluster of the tests or benchmarks, without waiting for its pods.
-pub fn discard(layout: &layout::Layout) -> Result<()> {
-    down(&Options { cluster: layout.settings().into(), wipe: true, grace: 0 })
 }
 
 /// Takes the cluster down.
@@ -43,21 +38,21 @@ pub fn down(options: &Options) -> Result<()> {
         }
     };
     let containers = engine.as_ref().map(present::containers).transpose()?.unwrap_or_default();
-    let (name, folder) = layout::select(&settings, &containers, options.wipe)?;
+    let (name, folder) = select::select(&settings, &containers, options.wipe)?;
     let _lock = lock::cluster(&name)?;
-    let facts = layout::facts(engine.as_ref(), name, folder)?;
+    let facts = select::facts(engine.as_ref(), name, folder)?;
     let steps = plan::down(&facts, options.wipe)?;
     if steps.is_empty() && !facts.content.is_cluster() {
-        eprintln!("{}: nothing was changed. `{} list` shows the clusters", layout::absent(&facts, &settings), command());
+        eprintln!("{}: nothing was changed. `{} list` shows the clusters", select::absent(&facts, &settings), command());
         return Ok(());
     }
     let layout = &facts.layout();
     let (stops, wipes) = (steps.contains(&Step::Stop), steps.contains(&Step::Wipe));
     if let Some(engine) = engine.as_ref().filter(|_| stops) {
-        cluster::stop(engine, layout, options.grace)?;
+        containers::stop(engine, layout, options.grace)?;
     }
     if let Some(engine) = engine.as_ref().filter(|_| steps.contains(&Step::RemoveLeftovers)) {
-        cluster::remove(engine, facts.own().filter(|container| container.folder().as_ref() == Some(&layout.state)))?;
+        containers::remove(engine, facts.own().filter(|container| container.folder().as_ref() == Some(&layout.state)))?;
     }
     if wipes {
         if let Err(error) = kubeconfig::remove_from(&[kubeconfig::users_files(), vec![layout.kubeconfig()]].concat(), layout) {
@@ -65,7 +60,7 @@ pub fn down(options: &Options) -> Result<()> {
         }
         compose::forget(layout);
     }
-    machine::remove_leftovers(engine.as_ref(), layout, stops, wipes)?;
+    leftovers::remove_leftovers(engine.as_ref(), layout, stops, wipes)?;
     let index = Index::of_user();
     if wipes {
         index.inspect(|index| index.remove(&layout.cluster, &layout.state));
@@ -74,7 +69,7 @@ pub fn down(options: &Options) -> Result<()> {
     } else if facts.content.is_cluster() {
         // Without containers, only the index leads to a cluster that has no record yet.
         index.inspect(|index| drop(index.add(&layout.cluster, &layout.state)));
-        eprintln!("Balsa {:?} is down; `{}` restarts it with its data", layout.cluster, layout::hint(layout, "up"));
+        eprintln!("Balsa {:?} is down; `{}` restarts it with its data", layout.cluster, select::hint(layout, "up"));
     } else {
         eprintln!("Balsa {:?} is down; {} holds no data of it", layout.cluster, layout.state.display());
     }

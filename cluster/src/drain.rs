@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use anyhow::{Result, bail, ensure};
 use balsa_api::pod::{controller_of, is_terminal, node_term};
-use balsa_cluster::{folder, plan};
+use balsa_process::https::{Answer, Api};
 use http::Method;
 use k8s_openapi::api::core::v1::{Node, PersistentVolume, Pod};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
@@ -13,9 +13,9 @@ use k8s_openapi::{List, ListableResource};
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
-use crate::cluster::pods;
-use crate::http::{Answer, Api};
-use crate::up::Run;
+use crate::containers::pods;
+use crate::context::Run;
+use crate::{folder, plan};
 
 /// On a node from the start of its drain; the value is what `spec.unschedulable` was before.
 const DRAINING: &str = "balsa.dev/draining";

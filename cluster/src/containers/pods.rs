@@ -3,7 +3,6 @@
 use std::time::{Duration, Instant};
 
 use anyhow::{Result, bail};
-use balsa_chaos::{POD_CLUSTER, is_running, is_sandbox, label};
 use bollard::Docker;
 use bollard::errors::Error as EngineError;
 use bollard::query_parameters::{
@@ -11,8 +10,8 @@ use bollard::query_parameters::{
 };
 use futures::future::{join_all, try_join_all};
 
-use super::{force_remove, ignore_missing};
-use crate::engine::{Engine, by_label};
+use super::summary::{POD_CLUSTER, is_running, is_sandbox, label};
+use crate::engine::{Engine, by_label, force_remove, ignore_missing};
 use crate::layout::Layout;
 
 /// The default limit of a pod's grace period, seconds: Kubernetes' default period.

@@ -3,7 +3,6 @@
 use std::collections::HashMap;
 use std::path::Path;
 
-use balsa_cluster::owner::{self, CONFIG, PROJECT, SERVICE};
 use bollard::models::{
     ContainerCreateBody, EndpointSettings, HostConfig, HostConfigLogConfig, NetworkingConfig, PortBinding, RestartPolicy,
     RestartPolicyNameEnum,
@@ -13,6 +12,7 @@ use sha2::{Digest as _, Sha256};
 use super::plan::Wanted;
 use super::spec::{Container, Network, STATE};
 use crate::layout::Layout;
+use crate::owner::{self, CONFIG, PROJECT, SERVICE};
 
 /// Log files of a container: bytes of one, and how many.
 pub const LOG_LIMITS: [(&str, &str); 2] = [("max-file", "3"), ("max-size", "10m")];
@@ -113,12 +113,12 @@ fn body(container: &Container, layout: &Layout, placed: impl Fn(&String) -> Stri
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cluster::spec::containers;
-    use crate::layout::tests::layout;
+    use crate::containers::spec::containers;
+    use crate::layout::testing::layout;
 
     fn made(socket: &str, image: &str) -> Vec<Wanted> {
         let layout = layout(&["--state", "/s"]);
-        let all = containers(&layout, &balsa_cluster::plan::Stores::Bootstrap, "1");
+        let all = containers(&layout, &crate::plan::Stores::Bootstrap, "1");
         all.iter().map(|one| wanted(one, &layout, Path::new(socket), image)).collect()
     }
 

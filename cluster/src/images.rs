@@ -7,7 +7,6 @@
 //! Each installation of the program has its own tag, which its clusters run from. The tag `1`, which pods and Compose use, follows
 //! the last `up`; an image that loses it keeps a name.
 
-use std::io::Write as _;
 use std::path::Path;
 
 use anyhow::{Context as _, Result, bail};
@@ -15,13 +14,16 @@ use bytes::Bytes;
 use serde_json::{Value, json};
 use sha2::{Digest as _, Sha256};
 
+use crate::archive::{Builder, hex};
 use crate::engine::Engine;
-use crate::services::SERVICES;
 use crate::tools::{self, Tools, is_static, libraries_of, own_program};
+
+/// The services of a cluster. Each is this program under the name `balsa-SERVICE`, and has an image.
+pub const SERVICES: [&str; 7] = ["store", "apiserver", "scheduler", "controllers", "nodeagent", "ingress", "observer"];
 
 /// The label that holds the fingerprint.
 const FINGERPRINT: &str = "balsa.fingerprint";
-/// What a person who looks around with `docker exec` has on the search path.
+/// The search path in containers, for `docker exec`.
 const PATH: &str = "PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
 /// Holds the namespaces of pods and nodes; compiled with this program.
 const PAUSE: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/pause"));
@@ -36,66 +38,17 @@ pub fn own_tag() -> String {
 }
 
 /// Files as a layer of images.
-pub struct Layer {
+struct Layer {
     tar: Bytes,
     digest: String,
 }
 
-/// A layer while it is filled.
-pub struct Builder(tar::Builder<Vec<u8>>);
-
-impl Default for Builder {
-    fn default() -> Self {
-        Self(tar::Builder::new(Vec::new()))
-    }
-}
-
-impl Builder {
-    fn header(kind: tar::EntryType, mode: u32, size: u64) -> tar::Header {
-        let mut header = tar::Header::new_gnu();
-        header.set_entry_type(kind);
-        header.set_mode(mode);
-        header.set_size(size);
-        header.set_uid(0);
-        header.set_gid(0);
-        // A fixed time keeps the digest the same for the same content.
-        header.set_mtime(0);
-        header
-    }
-
-    /// A file with this content.
-    pub fn file(&mut self, path: &str, content: &[u8], mode: u32) -> Result<()> {
-        let mut header = Self::header(tar::EntryType::Regular, mode, content.len() as u64);
-        Ok(self.0.append_data(&mut header, path.trim_start_matches('/'), content)?)
-    }
-
-    /// An empty folder.
-    pub fn folder(&mut self, path: &str, mode: u32) -> Result<()> {
-        let mut header = Self::header(tar::EntryType::Directory, mode, 0);
-        Ok(self.0.append_data(&mut header, format!("{}/", path.trim_matches('/')), std::io::empty())?)
-    }
-
-    /// A symbolic link.
-    pub fn link(&mut self, path: &str, target: &str) -> Result<()> {
-        let mut header = Self::header(tar::EntryType::Symlink, 0o777, 0);
-        Ok(self.0.append_link(&mut header, path.trim_start_matches('/'), target)?)
-    }
-
-    /// The archive.
-    pub fn finish(self) -> Result<Vec<u8>> {
-        Ok(self.0.into_inner()?)
-    }
-
-    fn layer(self) -> Result<Layer> {
-        let tar = self.finish()?;
+impl Layer {
+    fn of(files: Builder) -> Result<Self> {
+        let tar = files.finish()?;
         let digest = hex(&Sha256::digest(&tar));
-        Ok(Layer { tar: tar.into(), digest })
+        Ok(Self { tar: tar.into(), digest })
     }
-}
-
-/// Bytes as text.
-pub fn hex(bytes: &[u8]) -> String {
-    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
 /// An image: a name, what the engine is to run, and layers from the lowest up.
@@ -170,8 +123,8 @@ fn archive(images: &[&Image<'_>]) -> Result<Vec<Bytes>> {
 fn program() -> Result<Layer> {
     let mut layer = Builder::default();
     layer.file("/balsa", &own_program()?, 0o755)?;
-    for service in &SERVICES {
-        layer.link(&format!("/balsa-{}", service.word), "/balsa")?;
+    for service in SERVICES {
+        layer.link(&format!("/balsa-{service}"), "/balsa")?;
     }
     let own = std::env::current_exe().context("cannot locate this program")?;
     for library in libraries_of(&own) {
@@ -179,7 +132,7 @@ fn program() -> Result<Layer> {
         layer.file(&library.to_string_lossy(), &content, 0o755)?;
     }
     layer.folder("tmp", 0o1777)?;
-    layer.layer()
+    Layer::of(layer)
 }
 
 /// A small userland for pods.
@@ -193,7 +146,7 @@ fn userland(tools: &Tools) -> Result<Layer> {
     layer.file("/etc/group", b"root:x:0:\nnogroup:x:65534:\n", 0o644)?;
     layer.folder("www", 0o755)?;
     layer.file("/www/index.html", b"Balsa: this page comes from a pod.\n", 0o644)?;
-    layer.layer()
+    Layer::of(layer)
 }
 
 /// Refuses an etcd program that cannot run in an image of its own.
@@ -209,13 +162,13 @@ fn etcd(program: &Path) -> Result<Layer> {
     let mut layer = Builder::default();
     layer.file("/etcd", &std::fs::read(program)?, 0o755)?;
     layer.folder("tmp", 0o1777)?;
-    layer.layer()
+    Layer::of(layer)
 }
 
 /// What making the images has done.
 #[derive(Debug, Default)]
 pub struct Made {
-    /// For a person.
+    /// For the progress line.
     pub note: String,
     /// Identifiers of this installation's earlier images.
     pub replaced: Vec<String>,
@@ -229,18 +182,18 @@ pub fn make(engine: &Engine, real_etcd: Option<&Path>, say: &dyn Fn(&str)) -> Re
     pause.file("/pause", PAUSE, 0o755)?;
     let mut on_node = Builder::default();
     tools.all(&mut on_node)?;
-    let (program, on_node, userland, pause) = (program()?, on_node.layer()?, userland(&tools)?, pause.layer()?);
+    let (program, on_node, userland, pause) = (program()?, Layer::of(on_node)?, userland(&tools)?, Layer::of(pause)?);
     let etcd = real_etcd.map(etcd).transpose()?;
     let mut images = Vec::new();
     let tag = own_tag();
     let image = |name: &str, run: Value, layers: Vec<_>| Image { name: format!("balsa/{name}:{tag}"), run, layers };
-    for service in &SERVICES {
-        let run = json!({"Entrypoint": [format!("/balsa-{}", service.word)], "Env": [PATH]});
+    for service in SERVICES {
+        let run = json!({"Entrypoint": [format!("/balsa-{service}")], "Env": [PATH]});
         let mut layers = vec![&program];
-        if service.word == "nodeagent" {
+        if service == "nodeagent" {
             layers.push(&on_node);
         }
-        images.push(image(service.word, run, layers));
+        images.push(image(service, run, layers));
     }
     images.push(image("pause", json!({"Entrypoint": ["/pause"]}), vec![&pause]));
     images.push(image("busybox", json!({"Cmd": ["sh"], "Env": [PATH]}), vec![&userland]));
@@ -275,13 +228,6 @@ fn share(engine: &Engine, image: &str, replaced: &[String]) -> Result<()> {
     engine.tag_image(image, repository, SHARED_TAG)
 }
 
-/// Packs with gzip.
-pub fn gzip(content: &[u8]) -> Result<Vec<u8>> {
-    let mut encoder = flate2::write::GzEncoder::new(Vec::new(), flate2::Compression::best());
-    encoder.write_all(content)?;
-    Ok(encoder.finish()?)
-}
-
 #[cfg(test)]
 mod tests {
     use std::io::Read as _;
@@ -292,7 +238,7 @@ mod tests {
     fn a_layer_that_two_images_share_is_in_the_archive_once() {
         let mut shared = Builder::default();
         shared.file("/a", b"content", 0o755).expect("a file");
-        let layer = shared.layer().expect("a layer");
+        let layer = Layer::of(shared).expect("a layer");
         let image = |name: &str| Image { name: name.to_owned(), run: json!({"Entrypoint": ["/a"]}), layers: vec![&layer] };
         let (one, two) = (image("x/one:1"), image("x/two:1"));
         let bytes = archive(&[&one, &two]).expect("an archive").concat();
@@ -318,7 +264,7 @@ mod tests {
         let layer = |text: &[u8]| {
             let mut builder = Builder::default();
             builder.file("/a", text, 0o644).expect("a file");
-            builder.layer().expect("a layer")
+            Layer::of(builder).expect("a layer")
         };
         let of = |layer: &Layer| Image { name: "x".to_owned(), run: json!({}), layers: vec![layer] }.config().1;
         assert_eq!(of(&layer(b"1")), of(&layer(b"1")));

@@ -11,9 +11,10 @@ use std::process::Command;
 
 use anyhow::{Context as _, Result};
 use balsa_host::needs::{Need, Packages, ensure};
+use balsa_host::run;
 
-use crate::images::{Builder, gzip};
-use crate::{busybox, run};
+use crate::archive::{Builder, gzip};
+use crate::busybox;
 
 /// Ends a program that carries tools; before it stands their size.
 const MARK: &[u8; 16] = b"balsa-tools-v1\0\n";

@@ -3,18 +3,20 @@
 use std::path::Path;
 
 use anyhow::Result;
-use balsa_cluster::adopt::{Service, Services};
-use balsa_cluster::files::resolve;
-use balsa_cluster::owner::{self, Container, Network, STATE};
 use bollard::errors::Error as EngineError;
-use bollard::models::{ContainerSummary, ContainerSummaryStateEnum};
+use bollard::models::ContainerSummary;
 use bollard::query_parameters::ListContainersOptionsBuilder;
 
 use super::body;
+use super::summary::is_running;
+use crate::adopt::{Service, Services};
 use crate::engine::Engine;
+use crate::files::resolve;
 use crate::layout::Layout;
+use crate::owner::{self, Container, Network, STATE};
 
 fn container(found: ContainerSummary) -> Option<Container> {
+    let runs = is_running(&found);
     let mut labels: std::collections::BTreeMap<String, String> = found.labels.into_iter().flatten().collect();
     // Compose passes BALSA_STATE on as it was typed.
     if let Some(folder) = labels.get_mut(STATE) {
@@ -28,7 +30,7 @@ fn container(found: ContainerSummary) -> Option<Container> {
         command: found.command.unwrap_or_default(),
         pki: pki.and_then(|mount| mount.source).map(|source| resolve(Path::new(&source))),
         ports: found.ports.into_iter().flatten().filter_map(|port| port.public_port).collect(),
-        runs: found.state == Some(ContainerSummaryStateEnum::RUNNING),
+        runs,
     })
 }
 

@@ -11,12 +11,13 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, anyhow, bail};
 use balsa_host::needs::{Need, Packages, ensure as ensure_needs, is_root};
+use balsa_host::run;
 use bollard::Docker;
+use bollard::errors::Error as EngineError;
 use bollard::models::SystemInfo;
+use bollard::query_parameters::RemoveContainerOptionsBuilder;
 use bytes::Bytes;
 use futures::{StreamExt as _, TryStreamExt as _};
-
-use crate::run;
 
 /// Where an engine listens, unless DOCKER_HOST says otherwise.
 const SOCKET: &str = "/var/run/docker.sock";
@@ -116,23 +117,19 @@ impl Engine {
         if let Err(trouble) = look(&socket) {
             return Err(explain(&trouble, &socket));
         }
-        let runtime = crate::http::runtime()?;
+        let runtime = crate::runtime::new()?;
         let connected = runtime.block_on(async {
             let api = Docker::connect_with_unix(&socket.to_string_lossy(), CALL_SECONDS, bollard::API_DEFAULT_VERSION)?;
             let api = api.negotiate_version().await?;
             let info = api.info().await?;
-            Ok::<_, bollard::errors::Error>((api, info))
+            Ok::<_, EngineError>((api, info))
         });
         let (api, info) = connected.with_context(|| format!("the Docker Engine at {} is unreachable", socket.display()))?;
         Ok(Self { api, runtime, socket, info })
     }
 
     /// Runs a call of the engine's API to its end.
-    pub fn call<T>(
-        &self,
-        what: &str,
-        call: impl AsyncFnOnce(&Docker) -> std::result::Result<T, bollard::errors::Error>,
-    ) -> Result<T> {
+    pub fn call<T>(&self, what: &str, call: impl AsyncFnOnce(&Docker) -> std::result::Result<T, EngineError>) -> Result<T> {
         let answer = self.runtime.block_on(call(&self.api));
         if answer.is_err() && look(&self.socket).is_err() {
             bail!("{what}: the Docker Engine has stopped. Start it and repeat the command: completed steps are kept");
@@ -199,7 +196,7 @@ impl Engine {
                 api.start_container(&made.id, None).await?;
                 let code = match api.wait_container(&made.id, None).next().await {
                     Some(Ok(answer)) => answer.status_code,
-                    Some(Err(bollard::errors::Error::DockerContainerWaitError { code, .. })) => code,
+                    Some(Err(EngineError::DockerContainerWaitError { code, .. })) => code,
                     Some(Err(error)) => return Err(error),
                     None => 0,
                 };
@@ -208,7 +205,7 @@ impl Engine {
                 Ok((code, said.iter().map(ToString::to_string).collect::<String>()))
             };
             let ended = ended.await;
-            let options = bollard::query_parameters::RemoveContainerOptionsBuilder::default().force(true).build();
+            let options = RemoveContainerOptionsBuilder::default().force(true).build();
             api.remove_container(&made.id, Some(options)).await?;
             ended
         })
@@ -219,6 +216,24 @@ impl Engine {
 /// `label=value` as a filter of the engine's lists.
 pub fn by_label(name: &str, value: &str) -> HashMap<String, Vec<String>> {
     HashMap::from([("label".to_owned(), vec![format!("{name}={value}")])])
+}
+
+/// Removes a container with its anonymous volumes, running or not.
+pub async fn force_remove(api: &Docker, id: &str) -> Result<(), EngineError> {
+    let force = RemoveContainerOptionsBuilder::default().force(true).v(true).build();
+    match api.remove_container(id, Some(force)).await {
+        // Another call is at it.
+        Err(EngineError::DockerResponseServerError { status_code: 409, .. }) => Ok(()),
+        other => ignore_missing(other),
+    }
+}
+
+/// "Not modified" and "not found" count as success.
+pub fn ignore_missing(result: Result<(), EngineError>) -> Result<(), EngineError> {
+    match result {
+        Err(EngineError::DockerResponseServerError { status_code: 304 | 404, .. }) => Ok(()),
+        other => other,
+    }
 }
 
 fn explain(trouble: &Trouble, socket: &Path) -> anyhow::Error {

@@ -8,14 +8,15 @@ use std::os::unix::fs::{MetadataExt as _, chown};
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, Result};
-use balsa_cluster::plan::{self, Step};
-use balsa_cluster::{folder, kubeconfig};
 use balsa_process::identity::{Actor, names};
 use balsa_process::pki::{Authority, signing_key_pem, write_private};
 use balsa_process::tls::{TlsFiles, TlsIdentity};
 use clap::Args;
 
-use crate::layout::{self, Flags, Layout};
+use crate::layout::Layout;
+use crate::plan::{self, Step};
+use crate::select::{self, Flags};
+use crate::{folder, kubeconfig};
 
 /// Flags of `certificates`.
 #[derive(Args, Debug, Clone)]
@@ -33,7 +34,7 @@ pub fn certificates(options: &Options) -> Result<()> {
     settings.state.as_ref().context("--state is missing")?;
     let layout = &Layout::new(settings);
     layout.check()?;
-    for step in plan::compose(&layout::facts(None, layout.cluster.clone(), layout.state.clone())?, layout)? {
+    for step in plan::compose(&select::facts(None, layout.cluster.clone(), layout.state.clone())?, layout)? {
         if let Step::Record(record) = step {
             folder::write_record(&record)?;
         }
@@ -109,7 +110,8 @@ pub fn admin(layout: &Layout) -> Result<(TlsFiles, TlsIdentity)> {
     let folder = layout.state.join("pki");
     let [ca, cert, key] = ["ca.crt", "admin.crt", "admin.key"].map(|name| folder.join(name));
     let files = TlsFiles { ca, cert, key };
-    let identity = files.load().with_context(|| format!("is the cluster up? `{}` creates its certificates", layout.hint("up")))?;
+    let identity =
+        files.load().with_context(|| format!("is the cluster up? `{}` creates its certificates", layout.hint("up")))?;
     Ok((files, identity))
 }
 

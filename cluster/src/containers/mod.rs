@@ -11,20 +11,21 @@ pub mod plan;
 pub mod pods;
 pub mod present;
 pub mod spec;
+pub mod summary;
 
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result};
-use balsa_cluster::owner::{CONFIG, Container, Network};
-use balsa_cluster::plan::Stores;
 use bollard::errors::Error as EngineError;
 use bollard::models::{Ipam, IpamConfig, NetworkCreateRequest};
-use bollard::query_parameters::{CreateContainerOptionsBuilder, RemoveContainerOptionsBuilder, StopContainerOptionsBuilder};
+use bollard::query_parameters::{CreateContainerOptionsBuilder, StopContainerOptionsBuilder};
 use futures::future::{join_all, try_join_all};
 
-use crate::engine::Engine;
+use crate::engine::{Engine, force_remove, ignore_missing};
 use crate::images;
 use crate::layout::Layout;
+use crate::owner::{CONFIG, Container, Network};
+use crate::plan::Stores;
 use plan::{Change, Present, Wanted};
 
 /// Seconds that a process gets to end by itself.
@@ -165,22 +166,6 @@ async fn stop_and_remove(api: &bollard::Docker, id: &str) -> Result<(), EngineEr
     let patience = StopContainerOptionsBuilder::default().t(GRACE).build();
     ignore_missing(api.stop_container(id, Some(patience)).await)?;
     force_remove(api, id).await
-}
-
-async fn force_remove(api: &bollard::Docker, id: &str) -> Result<(), EngineError> {
-    let force = RemoveContainerOptionsBuilder::default().force(true).v(true).build();
-    match api.remove_container(id, Some(force)).await {
-        // Another call is at it.
-        Err(EngineError::DockerResponseServerError { status_code: 409, .. }) => Ok(()),
-        other => ignore_missing(other),
-    }
-}
-
-fn ignore_missing(result: Result<(), EngineError>) -> Result<(), EngineError> {
-    match result {
-        Err(EngineError::DockerResponseServerError { status_code: 304 | 404, .. }) => Ok(()),
-        other => other,
-    }
 }
 
 fn as_present(containers: Vec<Container>) -> Vec<Present> {
