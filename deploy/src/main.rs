@@ -5,24 +5,16 @@
 #![forbid(unsafe_code)]
 
 mod at;
-mod bench;
-mod build;
 mod chaos;
+mod checkout;
 mod dev;
 mod diff;
 #[cfg(test)]
 mod flags_page;
-mod lint;
 mod list;
-mod notices;
-mod package;
-mod peers;
-mod program;
 mod services;
 mod status;
 mod story;
-mod test;
-mod test_builds;
 mod up;
 mod why;
 
@@ -37,7 +29,7 @@ static ALLOCATOR: balsa_process::allocator::Allocator = balsa_process::allocator
 
 /// A light Kubernetes on a Raft: start, inspect, fault-test and stop a cluster on this machine.
 #[derive(Parser)]
-#[command(version, after_help = services::HELP)]
+#[command(version)]
 struct Arguments {
     #[command(subcommand)]
     verb: Verb,
@@ -71,12 +63,6 @@ enum Verb {
     Dev(dev::Options),
     /// Coursework: eight labs on distributed systems, with a grader.
     Lab(balsa_labs::Options),
-    /// Run the test suites (in a checkout).
-    Test(test::Options),
-    /// Run benchmarks and print JSON lines (in a checkout); an etcd on PATH is measured for comparison.
-    Bench(bench::Options),
-    /// Build the .tar.gz and .deb packages and their checksums (in a checkout).
-    Package(package::Options),
     /// Check a cluster's record, and make its certificates and kubeconfig. For `docker compose up`.
     #[command(hide = true)]
     Certificates(pki::Options),
@@ -98,7 +84,12 @@ fn main() -> ExitCode {
             }
         };
     }
-    let matches = Arguments::command().name(command()).bin_name(command()).get_matches();
+    if let Err(error) = checkout::delegate(std::env::args_os().skip(1).collect()) {
+        eprintln!("{}: {error:#}", command());
+        return ExitCode::FAILURE;
+    }
+    let more = format!("{}{}", services::HELP, checkout::help());
+    let matches = Arguments::command().name(command()).bin_name(command()).after_help(more).get_matches();
     let arguments = Arguments::from_arg_matches(&matches).unwrap_or_else(|error| error.exit());
     let result = match arguments.verb {
         Verb::Up(options) => up::up(&options),
@@ -114,9 +105,6 @@ fn main() -> ExitCode {
         Verb::Inject(options) => balsa_chaos::inject::inject(&options),
         Verb::Dev(options) => dev::dev(&options),
         Verb::Lab(options) => return balsa_labs::run(&options),
-        Verb::Test(options) => test::test(&options),
-        Verb::Bench(options) => bench::bench(&options),
-        Verb::Package(options) => package::package(&options),
         Verb::Certificates(options) => pki::certificates(&options),
         Verb::CleanUp(options) => leftovers::clean_up(&options),
     };

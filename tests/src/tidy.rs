@@ -7,7 +7,7 @@ use std::process::Command;
 
 /// Which of our own crates each crate may use. An arrow that is not here is a mistake or a decision for
 /// ARCHITECTURE.md. `features` has no code and is used by all.
-pub const ARROWS: [(&str, &[&str]); 25] = [
+pub const ARROWS: [(&str, &[&str]); 26] = [
     ("proto", &[]),
     ("units", &[]),
     ("api", &["cel", "units"]),
@@ -29,7 +29,8 @@ pub const ARROWS: [(&str, &[&str]); 25] = [
     ("checks", &["api", "proto"]),
     ("cluster", &["api", "host", "process", "proto"]),
     ("chaos", &["api", "checks", "cluster", "process", "proto"]),
-    ("deploy", &["api", "apiserver", "chaos", "client", "cluster", "controllers", "host", "ingress", "labs", "nodeagent", "observer", "process", "proto", "scheduler", "start", "store"]),
+    ("deploy", &["api", "apiserver", "chaos", "client", "cluster", "controllers", "host", "ingress", "labs", "nodeagent", "observer", "process", "proto", "scheduler", "store"]),
+    ("xtask", &["api", "cluster", "host", "process", "proto", "start"]),
     ("xtask/start", &["host"]),
     ("cluster/host", &[]),
     ("labs", &[]),

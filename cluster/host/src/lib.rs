@@ -7,11 +7,21 @@
 pub mod needs;
 pub mod run;
 
+use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 /// A file that every checkout of Balsa has, of any version, and no package does.
 pub const CHECKOUT_MARKER: &str = "proto/proto/balsa/raft.proto";
+
+/// The verbs of `cargo balsa` that `xtask` has, not the shipped program.
+pub const DEVELOPER_VERBS: [&str; 3] = ["test", "bench", "package"];
+
+/// The developer verb that these arguments run, or ask `help` about.
+pub fn developer_verb(arguments: &[OsString]) -> Option<&'static str> {
+    let word = arguments.get(usize::from(arguments.first()? == "help"))?;
+    DEVELOPER_VERBS.into_iter().find(|verb| word == verb)
+}
 
 /// The root of the checkout that contains the current folder.
 pub fn repository() -> Option<PathBuf> {

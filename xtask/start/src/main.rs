@@ -1,4 +1,4 @@
-//! `cargo balsa VERB …`: builds the `balsa` program of this checkout, with cargo's own progress display, and becomes it.
+//! `cargo balsa VERB …`: builds the `balsa` program of this checkout and runs it. For a developer verb, it runs `xtask`.
 
 #![forbid(unsafe_code)]
 
@@ -7,8 +7,8 @@ use std::os::unix::process::CommandExt as _;
 use std::path::Path;
 use std::process::{Command, ExitCode};
 
-use balsa_host::repository;
 use balsa_host::run::{self, Error, Result};
+use balsa_host::{developer_verb, repository};
 use balsa_start::{cargo, prepare_build};
 
 /// The value of `--NAME VALUE` or `--NAME=VALUE`.
@@ -24,16 +24,20 @@ fn one_crate(words: &[String]) -> Option<(String, Vec<&String>)> {
     let [verb, rest @ ..] = words else { return None };
     let at = rest.iter().position(|word| word == "-p" || word == "--package").filter(|_| verb == "test")?;
     let name = rest.get(at + 1)?;
-    let package = if name.starts_with("balsa") { name.clone() } else { format!("balsa-{name}") };
+    let package = match name.as_str() {
+        "cli" => "balsa".to_owned(),
+        name if name.starts_with("balsa") => name.to_owned(),
+        name => format!("balsa-{name}"),
+    };
     let others = rest.iter().enumerate().filter(|(index, _)| ![at, at + 1].contains(index));
     Some((package, others.map(|(_, word)| word).collect()))
 }
 
 /// Where cargo puts programs of a profile: this one lies beside them, but for the profile's folder.
-fn program(profile: &str) -> Result<std::path::PathBuf> {
+fn program(profile: &str, name: &str) -> Result<std::path::PathBuf> {
     let own = std::env::current_exe().map_err(|error| Error(format!("this program's own path: {error}")))?;
     let folder = own.parent().and_then(Path::parent).unwrap_or_else(|| Path::new("/"));
-    Ok(folder.join(if profile == "dev" { "debug" } else { profile }).join("balsa"))
+    Ok(folder.join(if profile == "dev" { "debug" } else { profile }).join(name))
 }
 
 fn start(arguments: Vec<OsString>) -> Result<()> {
@@ -47,8 +51,9 @@ fn start(arguments: Vec<OsString>) -> Result<()> {
         (Some("package"), None) => "dist",
         (_, named) => named.unwrap_or("dev"),
     };
-    run::inherit(cargo(&root).args(["build", "--package", "balsa", "--profile", profile]))?;
-    let mut balsa = Command::new(program(profile)?);
+    let name = if developer_verb(&arguments).is_some() { "balsa-xtask" } else { "balsa" };
+    run::inherit(cargo(&root).args(["build", "--package", "balsa", "--package", name, "--profile", profile]))?;
+    let mut balsa = Command::new(program(profile, name)?);
     // Only returns where it could not be started.
     let error = balsa.args(arguments).env("BALSA_COMMAND", "cargo balsa").exec();
     Err(Error(format!("cannot run {}: {error}", balsa.get_program().to_string_lossy())))

@@ -55,7 +55,16 @@ fn docker(layout: &Layout, count: usize, round: u32) -> Result<()> {
             if number >= count {
                 return Ok(());
             }
-            run::output(&mut engine::docker(&["run", "--pull=never", "--detach", "--name", &name(number), IMAGE, "sleep", "100000"]))?;
+            run::output(&mut engine::docker(&[
+                "run",
+                "--pull=never",
+                "--detach",
+                "--name",
+                &name(number),
+                IMAGE,
+                "sleep",
+                "100000",
+            ]))?;
         };
         let starters: Vec<_> = (0..STARTS).map(|_| scope.spawn(start)).collect();
         starters.into_iter().map(|starter| starter.join().unwrap_or_else(|_| bail!("a starter panicked"))).collect()

@@ -16,10 +16,10 @@ use balsa_cluster::select;
 use balsa_host::run;
 use serde_json::{Value, json};
 
-use crate::build::{self, Profile};
 use self::parts::Part;
 use super::api::system::{self, Programs, System};
 use super::members::Store;
+use crate::build::{self, Profile};
 
 /// One of the two systems that are compared.
 pub struct Side {

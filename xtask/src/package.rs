@@ -5,15 +5,14 @@ use std::path::Path;
 
 use anyhow::{Context as _, Result};
 use balsa_cluster::archive::{Builder, gzip, hex};
-use balsa_cluster::images::architecture;
-use balsa_cluster::tools::{Tools, carrying, own_program};
+use balsa_cluster::images::{SERVICES, architecture};
+use balsa_cluster::tools::{Tools, carrying};
 use balsa_cluster::{command, select};
 use clap::Args;
 use sha2::{Digest as _, Sha256};
 
 use crate::build::Profile;
-use crate::notices;
-use crate::services::SERVICES;
+use crate::{notices, program};
 
 /// Version of this program.
 const VERSION: &str = env!("CARGO_PKG_VERSION");
@@ -29,13 +28,14 @@ pub struct Options {
     profile: Profile,
 }
 
-/// Packs this program with all that it needs.
+/// Packs the program with all that it needs.
 pub fn package(options: &Options) -> Result<()> {
     let root = select::repository()?;
     let folder = root.join("target/package");
     fs::create_dir_all(&folder).with_context(|| format!("{}", folder.display()))?;
     let tools = Tools::of_machine(&|text| eprintln!("  … {text}"))?;
-    let program = carrying(own_program()?, &tools)?;
+    let built = program::path()?;
+    let program = carrying(fs::read(&built).with_context(|| format!("{}", built.display()))?, &tools)?;
     let documents = documents(&root, &tools)?;
     let name = format!("balsa-{VERSION}-linux-{}", architecture());
     let debian = format!("{PACKAGE}_{VERSION}_{}.deb", architecture());
@@ -87,8 +87,8 @@ fn deb(program: &[u8], documents: &Documents) -> Result<Vec<u8>> {
         data.folder(folder, 0o755)?;
     }
     data.file("usr/bin/balsa", program, 0o755)?;
-    for service in &SERVICES {
-        data.link(&format!("usr/bin/balsa-{}", service.word), "balsa")?;
+    for service in SERVICES {
+        data.link(&format!("usr/bin/balsa-{service}"), "balsa")?;
     }
     for (name, text) in documents {
         data.file(&format!("{docs}/{name}"), text, 0o644)?;

@@ -12,10 +12,10 @@ use balsa_process::identity::{Actor, names};
 use balsa_process::pki::{Authority, signing_key_pem, write_private};
 use balsa_process::tls::{TlsFiles, TlsIdentity};
 
+use super::client::Client;
 use crate::bench::members::{self, Members};
 use crate::bench::{cpu_micros, memory};
 use crate::{build, peers};
-use super::client::Client;
 
 /// Two ports for each member of the store, then those of the API server and of what is connected to it.
 const PORTS: u16 = 20;

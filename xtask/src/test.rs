@@ -9,12 +9,12 @@ use anyhow::{Context as _, Result, bail};
 use balsa_cluster::layout::Layout;
 use balsa_cluster::progress::Progress;
 use balsa_cluster::settings::Settings;
-use balsa_cluster::{select, engine};
+use balsa_cluster::{engine, select};
 use balsa_host::needs::{Need, Packages, ensure};
 use balsa_host::{duration, run};
 use clap::Args;
 
-use crate::{lint, peers, test_builds, program};
+use crate::{lint, peers, program, test_builds};
 
 /// To talk to a cluster; any kubectl on PATH is preferred to the distribution's.
 const KUBECTL: Need = Need {

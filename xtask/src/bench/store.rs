@@ -10,9 +10,9 @@ use anyhow::Result;
 use balsa_cluster::{runtime, select};
 use serde_json::{Value, json};
 
-use crate::peers;
 use super::members::{self, Members, System};
 use super::{load, percentile, print_line, workloads};
+use crate::peers;
 
 /// Keys that the range workload reads.
 const RANGE_KEYS: u64 = 10_000;

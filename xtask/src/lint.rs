@@ -83,8 +83,8 @@ mod tests {
     fn only_messages_about_new_files_count() {
         let message =
             |file: &str| json!({"message": {"rendered": "warning: x", "spans": [{"is_primary": true, "file_name": file}]}});
-        let new = [PathBuf::from("deploy/src/lint.rs")];
-        assert_eq!(finding(&message("deploy/src/lint.rs"), &new).as_deref(), Some("warning: x"));
+        let new = [PathBuf::from("xtask/src/lint.rs")];
+        assert_eq!(finding(&message("xtask/src/lint.rs"), &new).as_deref(), Some("warning: x"));
         assert_eq!(finding(&message("deploy/src/up.rs"), &new), None);
         assert_eq!(finding(&json!({"reason": "build-finished"}), &new), None);
     }

@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, bail};
 use balsa_cluster::layout::Layout;
-use balsa_cluster::{runtime, engine};
+use balsa_cluster::{engine, runtime};
 use balsa_host::run;
 use balsa_process::https::Api;
 use balsa_process::tls::TlsFiles;

@@ -1,0 +1,46 @@
+//! The developer verbs of `cargo balsa`: tests, benchmarks and packages. None of this is in the shipped program.
+//!
+//! `xtask/start` builds this program together with `balsa`, and runs it.
+
+#![forbid(unsafe_code)]
+
+mod bench;
+mod build;
+mod lint;
+mod notices;
+mod package;
+mod peers;
+mod program;
+mod test;
+mod test_builds;
+
+use std::process::ExitCode;
+
+use clap::Parser;
+
+/// Test, measure and package this checkout.
+#[derive(Parser)]
+#[command(name = "cargo balsa", bin_name = "cargo balsa")]
+enum Verb {
+    /// Run the test suites.
+    Test(test::Options),
+    /// Run benchmarks and print JSON lines; an etcd on PATH is measured for comparison.
+    Bench(Box<bench::Options>),
+    /// Build the .tar.gz and .deb packages and their checksums.
+    Package(package::Options),
+}
+
+fn main() -> ExitCode {
+    let result = match Verb::parse() {
+        Verb::Test(options) => test::test(&options),
+        Verb::Bench(options) => bench::bench(&options),
+        Verb::Package(options) => package::package(&options),
+    };
+    match result {
+        Ok(()) => ExitCode::SUCCESS,
+        Err(error) => {
+            eprintln!("cargo balsa: {error:#}");
+            ExitCode::FAILURE
+        }
+    }
+}
