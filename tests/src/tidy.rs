@@ -29,7 +29,7 @@ pub const ARROWS: [(&str, &[&str]); 26] = [
     ("checks", &["api", "proto"]),
     ("cluster", &["api", "host", "process", "proto"]),
     ("chaos", &["api", "checks", "cluster", "process", "proto"]),
-    ("deploy", &["api", "apiserver", "chaos", "client", "cluster", "controllers", "host", "ingress", "labs", "nodeagent", "observer", "process", "proto", "scheduler", "store"]),
+    ("cli", &["api", "apiserver", "chaos", "client", "cluster", "controllers", "host", "ingress", "labs", "nodeagent", "observer", "process", "proto", "scheduler", "store"]),
     ("xtask", &["api", "cluster", "host", "process", "proto", "start"]),
     ("xtask/start", &["host"]),
     ("cluster/host", &[]),
@@ -89,7 +89,7 @@ pub fn uneven_features(root: &Path) -> Vec<String> {
     };
     let whole = features(&["--workspace"]);
     let members = ARROWS.iter().filter(|(member, _)| !["xtask/start", "cluster/host", "labs"].contains(member)).map(|(member, _)| match *member {
-        "deploy" => "balsa".to_owned(),
+        "cli" => "balsa".to_owned(),
         other => format!("balsa-{}", other.replace('/', "-")),
     });
     let uneven = members.flat_map(|member| {

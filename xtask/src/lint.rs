@@ -85,7 +85,7 @@ mod tests {
             |file: &str| json!({"message": {"rendered": "warning: x", "spans": [{"is_primary": true, "file_name": file}]}});
         let new = [PathBuf::from("xtask/src/lint.rs")];
         assert_eq!(finding(&message("xtask/src/lint.rs"), &new).as_deref(), Some("warning: x"));
-        assert_eq!(finding(&message("deploy/src/up.rs"), &new), None);
+        assert_eq!(finding(&message("cli/src/up.rs"), &new), None);
         assert_eq!(finding(&json!({"reason": "build-finished"}), &new), None);
     }
 }
