@@ -29,7 +29,7 @@ pub const ARROWS: [(&str, &[&str]); 26] = [
     ("checks", &["api", "proto"]),
     ("cluster", &["api", "host", "process", "proto"]),
     ("chaos", &["api", "checks", "cluster", "process", "proto"]),
-    ("cli", &["api", "apiserver", "chaos", "client", "cluster", "controllers", "host", "ingress", "labs", "nodeagent", "observer", "process", "proto", "scheduler", "store"]),
+    ("cli", &["api", "apiserver", "chaos", "client", "cluster", "controllers", "explain", "host", "ingress", "labs", "nodeagent", "observer", "process", "proto", "scheduler", "store"]),
     ("xtask", &["api", "cluster", "host", "process", "proto", "start"]),
     ("xtask/start", &["host"]),
     ("cluster/host", &[]),

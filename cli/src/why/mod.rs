@@ -3,9 +3,7 @@
 //! Of a pod without a node the scheduler knows: the verdicts of its last attempt ([`scheduling`]). Of one that has a node its status
 //! and events tell ([`state`]). Of what makes pods, such as a Deployment, the pod that is worst off is explained.
 
-pub mod name;
 mod scheduling;
-pub mod state;
 
 use std::collections::BTreeSet;
 use std::fmt::Write as _;
@@ -17,6 +15,8 @@ use balsa_cluster::engine::Engine;
 use balsa_cluster::layout::Layout;
 use balsa_cluster::select::Flags;
 use balsa_cluster::{pki, runtime};
+use balsa_explain::name;
+pub use balsa_explain::why::{state, text};
 use balsa_process::https::Api;
 use balsa_process::tls::TlsIdentity;
 use clap::Args;
@@ -67,11 +67,6 @@ pub fn why(options: &Options) -> Result<()> {
     }
     print!("{text}");
     Ok(())
-}
-
-/// The text at a place of an object; empty where there is none.
-pub fn text<'v>(value: &'v Value, pointer: &str) -> &'v str {
-    value.pointer(pointer).and_then(Value::as_str).unwrap_or_default()
 }
 
 fn items(list: &Value) -> &[Value] {

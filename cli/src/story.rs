@@ -1,19 +1,4 @@
-//! `story`: what happened to an object, from the observer's record.
-//!
-//! | what | where |
-//! |---|---|
-//! | versions and steps of the last object of a name (pure) | `life.rs` |
-//! | state, cause, what comes next (pure) | `sentence.rs` |
-//! | where the time went (pure) | `bar.rs` |
-//! | the steps as lines (pure) | `lines.rs` |
-//! | terminal, page (pure) | `text.rs`, `html.rs` |
-
-mod bar;
-mod html;
-mod life;
-mod lines;
-mod sentence;
-mod text;
+//! `story`: fetches an object's history and prints it.
 
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
@@ -23,15 +8,15 @@ use balsa_api::kind::Kind;
 use balsa_cluster::layout::Layout;
 use balsa_cluster::select::Flags;
 use balsa_cluster::{pki, runtime};
+use balsa_explain::name;
+use balsa_explain::story::life::Life;
+use balsa_explain::story::{Story, bar, html, lines, sentence, text};
 use balsa_process::tls::TlsIdentity;
 use balsa_proto::observer::{HistoryRequest, HistoryResponse};
 use clap::{Args, ValueEnum};
 use serde_json::Value;
 
 use crate::at;
-use crate::why::name;
-use life::Life;
-pub use lines::Line;
 
 /// How often `--follow` looks.
 const FOLLOW: Duration = Duration::from_millis(500);
@@ -74,29 +59,6 @@ pub struct Options {
     otlp: Option<String>,
     #[command(flatten)]
     cluster: Flags,
-}
-
-/// What happened to an object. Times are in microseconds, `began_us` is Unix time.
-#[derive(Debug, serde::Serialize)]
-pub struct Story {
-    object: String,
-    sentence: String,
-    began_us: i64,
-    segments: Vec<bar::Segment>,
-    lines: Vec<Line>,
-    /// Every step by itself, for the page.
-    #[serde(skip)]
-    steps: Vec<Line>,
-    /// What it was made from, for a trace.
-    #[serde(skip)]
-    life: Life,
-}
-
-impl Story {
-    /// When the newest of its lines began.
-    fn newest(&self) -> i64 {
-        self.began_us + self.lines.iter().map(|line| line.last_us).max().unwrap_or(0)
-    }
 }
 
 /// Reads the record.

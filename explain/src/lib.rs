@@ -1,0 +1,7 @@
+//! What `why` and `story` print.
+
+#![forbid(unsafe_code)]
+
+pub mod name;
+pub mod story;
+pub mod why;
