@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use balsa_tests::{Cluster, wait_for};
+use base64::prelude::{BASE64_STANDARD, Engine as _};
 use serde_json::{Value, json};
 
 const MINUTE: Duration = Duration::from_secs(60);
@@ -140,12 +141,15 @@ fn a_namespace_of_a_thousand_objects_goes() {
 fn a_node_agent_asks_for_a_certificate() {
     let cluster = Cluster::under_test();
     // Made as a node agent makes it: by the name of a node, for a client of the API server.
-    let key = balsa_process::pki::signing_key_pem().expect("a key");
-    let key = balsa_process::signing::key_from_pem(&key).expect("a key");
-    let request = balsa_process::signing::request_pem(&key, "system:node:story", &["system:nodes"], &[]).expect("a request");
+    let mut params = rcgen::CertificateParams::default();
+    params.distinguished_name = rcgen::DistinguishedName::new();
+    params.distinguished_name.push(rcgen::DnType::OrganizationName, "system:nodes");
+    params.distinguished_name.push(rcgen::DnType::CommonName, "system:node:story");
+    let key = rcgen::KeyPair::generate().expect("a key");
+    let request = params.serialize_request(&key).and_then(|request| request.pem()).expect("a request");
     let object = json!({"apiVersion": "certificates.k8s.io/v1", "kind": "CertificateSigningRequest", "metadata": {"name": "story"},
         "spec": {"signerName": "kubernetes.io/kube-apiserver-client-kubelet", "usages": ["digital signature", "client auth"],
-            "expirationSeconds": 3600, "request": balsa_process::signing::base64(request.as_bytes())}});
+            "expirationSeconds": 3600, "request": BASE64_STANDARD.encode(request)}});
     cluster.kubectl(&["delete", "csr", "story", "--ignore-not-found"]);
     let said = cluster.kubectl_with_input(&["create"], &object.to_string());
     assert!(said.success, "{}", said.err);
