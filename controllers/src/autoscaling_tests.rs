@@ -3,8 +3,7 @@
 use balsa_api::meta::GroupVersionResource;
 use balsa_client::ApiError;
 use balsa_client::testing::FakeApi;
-use balsa_process::pki::{Authority, signing_key_pem};
-use balsa_process::signing::{key_from_pem, not_after, request_pem};
+use balsa_process::pki::{Authority, not_after, signing_key_pem};
 use k8s_openapi::ByteString;
 use k8s_openapi::api::apps::v1::Deployment;
 use k8s_openapi::api::autoscaling::v2::HorizontalPodAutoscaler;
@@ -14,6 +13,7 @@ use k8s_openapi::jiff::Timestamp;
 use serde_json::{Value, json};
 
 use crate::certificates::plan::KUBELET_CLIENT;
+use crate::certificates::signing::{key_from_pem, request_pem};
 use crate::cluster_tests::{Leading, namespace, typed};
 use crate::common::pods;
 

@@ -21,7 +21,6 @@ pub mod query;
 pub mod recent_log;
 pub mod service;
 pub mod shutdown;
-pub mod signing;
 pub mod steps;
 pub mod tasks;
 pub mod telemetry;

@@ -14,9 +14,11 @@ use rcgen::{
     BasicConstraints, CertificateParams, DnType, ExtendedKeyUsagePurpose, IsCa, Issuer, KeyPair, KeyUsagePurpose,
     PublicKeyData as _, date_time_ymd,
 };
+use rustls::pki_types::CertificateDer;
+use rustls::pki_types::pem::PemObject as _;
 use thiserror::Error;
 use x509_parser::oid_registry::OID_X509_EXT_AUTHORITY_KEY_IDENTIFIER;
-use x509_parser::prelude::X509Certificate;
+use x509_parser::prelude::{FromDer as _, X509Certificate};
 
 use crate::identity::Actor;
 use crate::tls::TlsFiles;
@@ -110,9 +112,16 @@ pub fn is_issued_by_balsa(pem: &[u8]) -> bool {
     inspect(pem, |found| found.issuer().iter_common_name().any(|name| name.as_str() == Ok(AUTHORITY))).unwrap_or(false)
 }
 
+/// Until when a certificate (PEM) is valid; `None` where it cannot be read.
+pub fn not_after(pem: &[u8]) -> Option<Timestamp> {
+    let found = CertificateDer::from_pem_slice(pem).ok()?;
+    let (_, parsed) = X509Certificate::from_der(&found).ok()?;
+    Timestamp::from_second(parsed.validity().not_after.timestamp()).ok()
+}
+
 /// Whether a certificate has expired at `now`, or soon will.
 pub fn is_due_for_renewal(pem: &[u8], now: Timestamp) -> bool {
-    crate::signing::not_after(pem).is_some_and(|end| end.duration_since(now) < RENEWAL)
+    not_after(pem).is_some_and(|end| end.duration_since(now) < RENEWAL)
 }
 
 impl Authority {
@@ -270,7 +279,7 @@ mod tests {
         let ends = |now: &str| {
             let authority = Authority::open_at(dir.path(), now.parse().unwrap()).unwrap();
             let files = authority.issue_files(dir.path(), "u", &actor, &[]).unwrap();
-            [files.ca, files.cert].map(|path| crate::signing::not_after(&fs::read(path).unwrap()).unwrap().to_string())
+            [files.ca, files.cert].map(|path| not_after(&fs::read(path).unwrap()).unwrap().to_string())
         };
         assert_eq!(ends("2026-06-01T00:00:00Z"), ["2046-01-01T00:00:00Z"; 2]);
         let key = fs::read(dir.path().join("ca.key")).unwrap();

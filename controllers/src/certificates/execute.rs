@@ -6,7 +6,6 @@ use std::time::Duration;
 
 use balsa_api::meta::GroupVersionResource;
 use balsa_client::{DeleteOptions, Error};
-use balsa_process::signing::{Signer, SigningRequest};
 use k8s_openapi::ByteString;
 use k8s_openapi::api::certificates::v1::{CertificateSigningRequest, CertificateSigningRequestCondition};
 use serde_json::{Value, json};
@@ -14,6 +13,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::Settings;
 use super::plan::{self, Approval};
+use super::signing::{Signer, SigningRequest};
 use crate::common::time;
 use crate::runtime::context::cause;
 use crate::runtime::{Context, Reconciler, Workers};

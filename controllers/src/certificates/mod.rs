@@ -8,6 +8,7 @@
 
 pub mod execute;
 pub mod plan;
+pub mod signing;
 
 pub use execute::{Cleaner, Requests};
 

@@ -4,12 +4,13 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use balsa_process::signing::{SigningRequest, Terms, not_after};
+use balsa_process::pki::not_after;
 use k8s_openapi::api::certificates::v1::{
     CertificateSigningRequest, CertificateSigningRequestCondition, CertificateSigningRequestSpec,
 };
 use k8s_openapi::jiff::{SignedDuration, Timestamp};
 
+use super::signing::{SigningRequest, Terms};
 use crate::common::time;
 
 /// Clients of the API server that are node agents.

@@ -6,8 +6,7 @@ use std::path::PathBuf;
 use std::sync::atomic::{AtomicU32, Ordering};
 
 use balsa_client::testing::{FakeApi, Written};
-use balsa_process::pki::{Authority, signing_key_pem};
-use balsa_process::signing::{key_from_pem, not_after, request_pem};
+use balsa_process::pki::{Authority, not_after, signing_key_pem};
 use k8s_openapi::ByteString;
 use k8s_openapi::api::certificates::v1::{CertificateSigningRequest, CertificateSigningRequestCondition};
 use k8s_openapi::jiff::Timestamp;
@@ -17,6 +16,7 @@ use serde_json::{Value, json};
 
 use super::world::{State, Story, config, list, play, text, upsets};
 use crate::certificates::plan::{CLIENT, KUBELET_CLIENT};
+use crate::certificates::signing::{key_from_pem, request_pem};
 use crate::cluster_tests::typed;
 use crate::common::time;
 

@@ -358,13 +358,6 @@ fn pem(der: &[u8]) -> String {
     out
 }
 
-/// Until when a certificate (PEM) is valid; `None` where it cannot be read.
-pub fn not_after(pem: &[u8]) -> Option<Timestamp> {
-    let found = CertificateDer::from_pem_slice(pem).ok()?;
-    let (_, parsed) = X509Certificate::from_der(&found).ok()?;
-    Timestamp::from_second(parsed.validity().not_after.timestamp()).ok()
-}
-
 /// A signing request for `key`, PEM, as a node agent makes one.
 pub fn request_pem(key: &KeyPair, common_name: &str, organizations: &[&str], hosts: &[String]) -> Result<String, SigningError> {
     let wrong = |error: rcgen::Error| SigningError::Request(error.to_string());
@@ -381,9 +374,10 @@ pub fn request_pem(key: &KeyPair, common_name: &str, organizations: &[&str], hos
 
 #[cfg(test)]
 mod tests {
+    use balsa_process::identity::Actor;
+    use balsa_process::pki::{Authority, not_after};
+
     use super::*;
-    use crate::identity::Actor;
-    use crate::pki::Authority;
 
     fn signer(dir: &Path) -> Signer {
         Authority::open_or_create(dir).unwrap();
