@@ -1,46 +1,52 @@
-//! Certificates for whoever asks by a signing request (PKCS#10): what a request says, and the certificate that an
-//! authority makes of it.
+//! Reads certificate signing requests (PKCS#10) and issues certificates for them. [`super::plan`] decides which are signed.
 //!
-//! Subject and public key are taken over byte for byte, so that no group in a subject is lost; of the extensions the
-//! alternative names alone. Who may have which certificate is not decided here.
+//! Subject and public key are copied byte for byte, as in Kubernetes; of the requested extensions, only the alternative names.
 
 use std::fs;
 use std::net::IpAddr;
 use std::path::Path;
+use std::time::Duration;
 
+use der::asn1::{Any, AnyRef, BitStringRef, Ia5String, ObjectIdentifier, OctetString};
+use der::flagset::FlagSet;
+use der::oid::db::{rfc5280, rfc5912, rfc8410};
+use der::pem::LineEnding;
+use der::{DateTime, Decode as _, Encode as _, Sequence};
 use jiff::Timestamp;
 use rcgen::{KeyPair, PublicKeyData as _, SigningKey as _};
 use rustls_pki_types::CertificateDer;
 use rustls_pki_types::pem::PemObject as _;
 use thiserror::Error;
+use x509_cert::ext::pkix::name::GeneralName as AltName;
+use x509_cert::ext::pkix::{AuthorityKeyIdentifier, BasicConstraints, ExtendedKeyUsage, KeyUsage, KeyUsages, SubjectAltName};
+use x509_cert::ext::{Extension, ToExtension};
+use x509_cert::name::Name;
+use x509_cert::time::{Time, Validity};
+use x509_cert::{AlgorithmIdentifier, Version};
 use x509_parser::certification_request::X509CertificationRequest;
 use x509_parser::cri_attributes::ParsedCriAttribute;
 use x509_parser::extensions::{GeneralName, ParsedExtension};
 use x509_parser::pem::Pem;
 use x509_parser::prelude::{FromDer as _, X509Certificate};
 
-const INTEGER: u8 = 0x02;
-const BIT_STRING: u8 = 0x03;
-const OCTET_STRING: u8 = 0x04;
-const UTC_TIME: u8 = 0x17;
-const GENERALIZED_TIME: u8 = 0x18;
-const SEQUENCE: u8 = 0x30;
-
 /// What went wrong. Never contains key material.
 #[derive(Debug, Error, Clone, PartialEq, Eq)]
 pub enum SigningError {
-    /// The request is none.
+    /// The request is malformed.
     #[error("{0}")]
     Request(String),
     /// The authority cannot be used.
     #[error("{0}")]
     Authority(String),
-    /// A usage that certificates do not know.
+    /// An unknown usage.
     #[error("unrecognized usage values: [{0}]")]
     Usage(String),
-    /// The authority's own certificate has run out (seconds since 1970).
+    /// The authority's certificate has expired.
     #[error("the signer has expired: NotAfter={0}")]
     Expired(Timestamp),
+    /// A value that a certificate cannot hold.
+    #[error("failed to encode certificate: {0}")]
+    Encoding(#[from] der::Error),
 }
 
 /// What a signing request asks for. Its signature has been checked.
@@ -73,7 +79,8 @@ impl SigningRequest {
         let block = Pem::iter_from_buffer(pem).next().and_then(Result::ok);
         let block = block.filter(|block| block.label == "CERTIFICATE REQUEST");
         let block = block.ok_or_else(|| wrong("PEM block type must be CERTIFICATE REQUEST"))?;
-        let (_, request) = X509CertificationRequest::from_der(&block.contents).map_err(|error| wrong(&format!("asn1: {error}")))?;
+        let (_, request) =
+            X509CertificationRequest::from_der(&block.contents).map_err(|error| wrong(&format!("asn1: {error}")))?;
         request.verify_signature().map_err(|_| wrong("unable to verify certificate request signature"))?;
         let info = &request.certification_request_info;
         let texts = |names: Vec<Option<&str>>| names.into_iter().flatten().map(str::to_owned).collect::<Vec<_>>();
@@ -92,6 +99,7 @@ impl SigningRequest {
                 }
             }
         }
+        read.alternative_names().map_err(|_| wrong("x509: a subject alternative name is not ASCII"))?;
         Ok(read)
     }
 
@@ -105,95 +113,78 @@ impl SigningRequest {
         }
     }
 
-    /// The alternative names as the value of their extension; `None` where there are none.
-    fn alternative_names(&self) -> Option<Vec<u8>> {
-        let mut names = Vec::new();
-        self.dns_names.iter().for_each(|text| names.extend(der(0x82, text.as_bytes())));
-        self.emails.iter().for_each(|text| names.extend(der(0x81, text.as_bytes())));
-        for address in &self.addresses {
-            let bytes = match address {
-                IpAddr::V4(four) => four.octets().to_vec(),
-                IpAddr::V6(six) => six.octets().to_vec(),
-            };
-            names.extend(der(0x87, &bytes));
-        }
-        self.uris.iter().for_each(|text| names.extend(der(0x86, text.as_bytes())));
-        (!names.is_empty()).then(|| der(SEQUENCE, &names))
+    /// Fails for a name that is not ASCII.
+    fn alternative_names(&self) -> der::Result<Vec<AltName>> {
+        let hosts = self.dns_names.iter().map(|text| Ia5String::new(text).map(AltName::DnsName));
+        let emails = self.emails.iter().map(|text| Ia5String::new(text).map(AltName::Rfc822Name));
+        let addresses = self.addresses.iter().map(|address| Ok(AltName::from(*address)));
+        let uris = self.uris.iter().map(|text| Ia5String::new(text).map(AltName::UniformResourceIdentifier));
+        hosts.chain(emails).chain(addresses).chain(uris).collect()
     }
 }
 
-/// One value in DER.
-fn der(tag: u8, content: &[u8]) -> Vec<u8> {
-    let mut out = vec![tag];
-    let length = content.len();
-    if length < 0x80 {
-        out.push(length as u8);
-    } else {
-        let bytes: Vec<u8> = length.to_be_bytes().into_iter().skip_while(|byte| *byte == 0).collect();
-        out.push(0x80 | bytes.len() as u8);
-        out.extend(bytes);
-    }
-    out.extend_from_slice(content);
-    out
+/// The signed part of a certificate (RFC 5280, 4.1), with names and key left encoded.
+///
+/// The libraries' builders would change the subject: rcgen keeps one value per attribute type, and x509-cert sorts the values of
+/// a multi-valued RDN, after which the first common name may differ from the one that was approved.
+#[derive(Sequence)]
+struct TbsCertificate<'a> {
+    #[asn1(context_specific = "0")]
+    version: Version,
+    serial_number: u128,
+    signature: AlgorithmIdentifier,
+    issuer: AnyRef<'a>,
+    validity: Validity,
+    subject: AnyRef<'a>,
+    subject_public_key_info: AnyRef<'a>,
+    #[asn1(context_specific = "3")]
+    extensions: Vec<Extension>,
 }
 
-fn sequence(parts: &[&[u8]]) -> Vec<u8> {
-    der(SEQUENCE, &parts.concat())
+#[derive(Sequence)]
+struct Certificate<'a> {
+    tbs_certificate: TbsCertificate<'a>,
+    signature_algorithm: AlgorithmIdentifier,
+    signature: BitStringRef<'a>,
 }
 
-/// RFC 5280: two digits for the year until 2049.
-fn time(at: Timestamp) -> Vec<u8> {
-    let zoned = at.to_zoned(jiff::tz::TimeZone::UTC);
-    if zoned.year() < 2050 {
-        der(UTC_TIME, zoned.strftime("%y%m%d%H%M%SZ").to_string().as_bytes())
-    } else {
-        der(GENERALIZED_TIME, zoned.strftime("%Y%m%d%H%M%SZ").to_string().as_bytes())
-    }
-}
-
-/// `2.5.29.number`, its value in an octet string.
-fn extension(number: u8, critical: bool, value: &[u8]) -> Vec<u8> {
-    let critical: &[u8] = if critical { &[0x01, 0x01, 0xff] } else { &[] };
-    sequence(&[&[0x06, 0x03, 0x55, 0x1d, number], critical, &der(OCTET_STRING, value)])
-}
-
-/// Bits of KeyUsage by Kubernetes' names.
-const KEY_USAGES: [(&str, u16); 10] = [
-    ("signing", 0),
-    ("digital signature", 0),
-    ("content commitment", 1),
-    ("key encipherment", 2),
-    ("data encipherment", 3),
-    ("key agreement", 4),
-    ("cert sign", 5),
-    ("crl sign", 6),
-    ("encipher only", 7),
-    ("decipher only", 8),
+/// Key usages by their names in Kubernetes.
+const KEY_USAGES: [(&str, KeyUsages); 10] = [
+    ("signing", KeyUsages::DigitalSignature),
+    ("digital signature", KeyUsages::DigitalSignature),
+    ("content commitment", KeyUsages::NonRepudiation),
+    ("key encipherment", KeyUsages::KeyEncipherment),
+    ("data encipherment", KeyUsages::DataEncipherment),
+    ("key agreement", KeyUsages::KeyAgreement),
+    ("cert sign", KeyUsages::KeyCertSign),
+    ("crl sign", KeyUsages::CRLSign),
+    ("encipher only", KeyUsages::EncipherOnly),
+    ("decipher only", KeyUsages::DecipherOnly),
 ];
 
-/// Encoded identifiers of extended usages by Kubernetes' names.
-const EXTENDED_USAGES: [(&str, &[u8]); 13] = [
-    ("any", &[0x55, 0x1d, 0x25, 0x00]),
-    ("server auth", &[0x2b, 6, 1, 5, 5, 7, 3, 1]),
-    ("client auth", &[0x2b, 6, 1, 5, 5, 7, 3, 2]),
-    ("code signing", &[0x2b, 6, 1, 5, 5, 7, 3, 3]),
-    ("email protection", &[0x2b, 6, 1, 5, 5, 7, 3, 4]),
-    ("s/mime", &[0x2b, 6, 1, 5, 5, 7, 3, 4]),
-    ("ipsec end system", &[0x2b, 6, 1, 5, 5, 7, 3, 5]),
-    ("ipsec tunnel", &[0x2b, 6, 1, 5, 5, 7, 3, 6]),
-    ("ipsec user", &[0x2b, 6, 1, 5, 5, 7, 3, 7]),
-    ("timestamping", &[0x2b, 6, 1, 5, 5, 7, 3, 8]),
-    ("ocsp signing", &[0x2b, 6, 1, 5, 5, 7, 3, 9]),
-    ("microsoft sgc", &[0x2b, 6, 1, 4, 1, 0x82, 0x37, 10, 3, 3]),
-    ("netscape sgc", &[0x60, 0x86, 0x48, 1, 0x86, 0xf8, 0x42, 4, 1]),
+/// Extended key usages by their names in Kubernetes.
+const EXTENDED_USAGES: [(&str, ObjectIdentifier); 13] = [
+    ("any", rfc5280::ANY_EXTENDED_KEY_USAGE),
+    ("server auth", rfc5280::ID_KP_SERVER_AUTH),
+    ("client auth", rfc5280::ID_KP_CLIENT_AUTH),
+    ("code signing", rfc5280::ID_KP_CODE_SIGNING),
+    ("email protection", rfc5280::ID_KP_EMAIL_PROTECTION),
+    ("s/mime", rfc5280::ID_KP_EMAIL_PROTECTION),
+    ("ipsec end system", ObjectIdentifier::new_unwrap("1.3.6.1.5.5.7.3.5")),
+    ("ipsec tunnel", ObjectIdentifier::new_unwrap("1.3.6.1.5.5.7.3.6")),
+    ("ipsec user", ObjectIdentifier::new_unwrap("1.3.6.1.5.5.7.3.7")),
+    ("timestamping", rfc5280::ID_KP_TIME_STAMPING),
+    ("ocsp signing", rfc5280::ID_KP_OCSP_SIGNING),
+    ("microsoft sgc", ObjectIdentifier::new_unwrap("1.3.6.1.4.1.311.10.3.3")),
+    ("netscape sgc", ObjectIdentifier::new_unwrap("2.16.840.1.113730.4.1")),
 ];
 
-/// The extensions KeyUsage and ExtendedKeyUsage, as far as there is something to say.
-fn usages(names: &[String]) -> Result<Vec<u8>, SigningError> {
-    let (mut bits, mut extended, mut unknown) = (0u16, Vec::new(), Vec::new());
+/// The extensions KeyUsage and ExtendedKeyUsage; an empty one is left out.
+fn usages(names: &[String]) -> Result<Vec<Extension>, SigningError> {
+    let (mut flags, mut extended, mut unknown) = (FlagSet::default(), Vec::new(), Vec::new());
     for name in names {
-        if let Some((_, bit)) = KEY_USAGES.iter().find(|(known, _)| known == name) {
-            bits |= 0x8000 >> bit;
+        if let Some((_, flag)) = KEY_USAGES.iter().find(|(known, _)| known == name) {
+            flags |= *flag;
         } else if let Some((_, identifier)) = EXTENDED_USAGES.iter().find(|(known, _)| known == name) {
             extended.push(*identifier);
         } else {
@@ -203,23 +194,28 @@ fn usages(names: &[String]) -> Result<Vec<u8>, SigningError> {
     if !unknown.is_empty() {
         return Err(SigningError::Usage(unknown.join(" ")));
     }
-    let mut out = Vec::new();
-    if bits != 0 {
-        let unused = bits.trailing_zeros();
-        let [high, low] = bits.to_be_bytes();
-        let content = if unused < 8 { vec![unused as u8, high, low] } else { vec![(unused - 8) as u8, high] };
-        out.extend(extension(15, true, &der(BIT_STRING, &content)));
+    let mut extensions = Vec::new();
+    if !flags.is_empty() {
+        extensions.push(extension(true, &KeyUsage(flags))?);
     }
-    extended.sort_unstable();
+    extended.sort_unstable_by(|a, b| a.as_bytes().cmp(b.as_bytes()));
     extended.dedup();
     if !extended.is_empty() {
-        let identifiers: Vec<u8> = extended.into_iter().flat_map(|identifier| der(0x06, identifier)).collect();
-        out.extend(extension(37, false, &der(SEQUENCE, &identifiers)));
+        extensions.push(extension(false, &ExtendedKeyUsage(extended))?);
     }
-    Ok(out)
+    Ok(extensions)
 }
 
-/// From when to when, and for what.
+fn extension<T: der::Encode + der::oid::AssociatedOid>(critical: bool, value: &T) -> der::Result<Extension> {
+    (critical, value).to_extension(&Name::default(), &[])
+}
+
+fn time(at: Timestamp) -> der::Result<Time> {
+    let seconds = u64::try_from(at.as_second()).map_err(|_| der::ErrorKind::DateTime)?;
+    DateTime::from_unix_duration(Duration::from_secs(seconds)).map(Time::from)
+}
+
+/// Usages, validity and serial number of a certificate.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Terms {
     /// Kubernetes' names: `client auth`, `digital signature`, ….
@@ -239,7 +235,7 @@ pub struct Signer {
     name: Vec<u8>,
     /// Its key identifier; empty where its certificate has none.
     key_id: Vec<u8>,
-    algorithm: &'static [u8],
+    algorithm: AlgorithmIdentifier,
     not_after: Timestamp,
 }
 
@@ -249,17 +245,17 @@ impl std::fmt::Debug for Signer {
     }
 }
 
-/// The signature algorithm of a key, DER.
-fn algorithm(key: &KeyPair) -> Result<&'static [u8], SigningError> {
+/// The signature algorithm of a key.
+fn algorithm(key: &KeyPair) -> Result<AlgorithmIdentifier, SigningError> {
     let own = key.algorithm();
     if own == &rcgen::PKCS_ECDSA_P256_SHA256 {
-        Ok(&[0x30, 0x0a, 0x06, 0x08, 0x2a, 0x86, 0x48, 0xce, 0x3d, 4, 3, 2])
+        Ok(AlgorithmIdentifier { oid: rfc5912::ECDSA_WITH_SHA_256, parameters: None })
     } else if own == &rcgen::PKCS_ECDSA_P384_SHA384 {
-        Ok(&[0x30, 0x0a, 0x06, 0x08, 0x2a, 0x86, 0x48, 0xce, 0x3d, 4, 3, 3])
+        Ok(AlgorithmIdentifier { oid: rfc5912::ECDSA_WITH_SHA_384, parameters: None })
     } else if own == &rcgen::PKCS_ED25519 {
-        Ok(&[0x30, 0x05, 0x06, 0x03, 0x2b, 0x65, 0x70])
+        Ok(AlgorithmIdentifier { oid: rfc8410::ID_ED_25519, parameters: None })
     } else if own == &rcgen::PKCS_RSA_SHA256 {
-        Ok(&[0x30, 0x0d, 0x06, 0x09, 0x2a, 0x86, 0x48, 0x86, 0xf7, 0x0d, 1, 1, 0x0b, 0x05, 0x00])
+        Ok(AlgorithmIdentifier { oid: rfc5912::SHA_256_WITH_RSA_ENCRYPTION, parameters: Some(Any::null()) })
     } else {
         Err(SigningError::Authority("the signing key is of a kind that is not known here".to_owned()))
     }
@@ -310,55 +306,42 @@ impl Signer {
         }
         let end = terms.not_after.min(self.not_after);
         let mut extensions = usages(&terms.usages)?;
-        // No authority itself.
-        extensions.extend(extension(19, true, &sequence(&[])));
+        extensions.push(extension(true, &BasicConstraints { ca: false, path_len_constraint: None })?);
         if !self.key_id.is_empty() {
-            extensions.extend(extension(35, false, &sequence(&[&der(0x80, &self.key_id)])));
+            let key_identifier = Some(OctetString::new(self.key_id.as_slice())?);
+            extensions.push(extension(false, &AuthorityKeyIdentifier { key_identifier, ..Default::default() })?);
         }
-        if let Some(names) = request.alternative_names() {
-            extensions.extend(extension(17, false, &names));
+        let names = request.alternative_names()?;
+        if !names.is_empty() {
+            extensions.push(extension(false, &SubjectAltName(names))?);
         }
-        // The top bit is cleared: an integer in DER would be negative with it, and the one below set: it is never zero.
-        let serial = (terms.serial >> 1) | (1 << 126);
-        let body = sequence(&[
-            &[0xa0, 0x03, INTEGER, 0x01, 0x02],
-            &der(INTEGER, &serial.to_be_bytes()),
-            self.algorithm,
-            &self.name,
-            &sequence(&[&time(terms.not_before), &time(end)]),
-            &request.subject,
-            &request.public_key,
-            &der(0xa3, &der(SEQUENCE, &extensions)),
-        ]);
-        let signature = self.key.sign(&body).map_err(|error| SigningError::Authority(format!("failed to sign certificate: {error}")))?;
-        let whole = sequence(&[&body, self.algorithm, &der(BIT_STRING, &[&[0], signature.as_slice()].concat())]);
-        Ok(pem(&whole))
+        let tbs_certificate = TbsCertificate {
+            version: Version::V3,
+            // Never zero, and always 16 bytes long.
+            serial_number: (terms.serial >> 1) | (1 << 126),
+            signature: self.algorithm.clone(),
+            issuer: AnyRef::from_der(&self.name)?,
+            validity: Validity::new(time(terms.not_before)?, time(end)?),
+            subject: AnyRef::from_der(&request.subject)?,
+            subject_public_key_info: AnyRef::from_der(&request.public_key)?,
+            extensions,
+        };
+        let signature = self.key.sign(&tbs_certificate.to_der()?);
+        let signature = signature.map_err(|error| SigningError::Authority(format!("failed to sign certificate: {error}")))?;
+        let signature = BitStringRef::from_bytes(&signature)?;
+        let certificate = Certificate { tbs_certificate, signature_algorithm: self.algorithm.clone(), signature }.to_der()?;
+        Ok(der::pem::encode_string("CERTIFICATE", LineEnding::LF, &certificate).map_err(der::Error::from)?)
     }
 }
 
-/// As bytes travel in JSON.
-pub fn base64(bytes: &[u8]) -> String {
-    use base64::Engine as _;
-    base64::engine::general_purpose::STANDARD.encode(bytes)
-}
-
 /// A key from PKCS#8, PEM.
+#[cfg(test)]
 pub fn key_from_pem(pem: &str) -> Result<KeyPair, SigningError> {
     KeyPair::from_pem(pem).map_err(|error| SigningError::Authority(error.to_string()))
 }
 
-fn pem(der: &[u8]) -> String {
-    let text = base64(der);
-    let mut out = String::from("-----BEGIN CERTIFICATE-----\n");
-    for line in text.as_bytes().chunks(64) {
-        out.push_str(&String::from_utf8_lossy(line));
-        out.push('\n');
-    }
-    out.push_str("-----END CERTIFICATE-----\n");
-    out
-}
-
 /// A signing request for `key`, PEM, as a node agent makes one.
+#[cfg(test)]
 pub fn request_pem(key: &KeyPair, common_name: &str, organizations: &[&str], hosts: &[String]) -> Result<String, SigningError> {
     let wrong = |error: rcgen::Error| SigningError::Request(error.to_string());
     if organizations.len() > 1 {
@@ -391,12 +374,15 @@ mod tests {
     }
 
     #[test]
-    fn a_request_becomes_a_certificate_that_tls_believes() {
+    fn a_request_becomes_a_valid_certificate() {
         let dir = tempfile::tempdir().unwrap();
         let (key, hosts) = (KeyPair::generate().unwrap(), ["node1".to_owned(), "10.0.0.1".to_owned()]);
         let text = request_pem(&key, "system:node:node1", &["system:nodes"], &hosts).unwrap();
         let request = SigningRequest::from_pem(text.as_bytes()).unwrap();
-        assert_eq!((request.common_name.as_str(), request.organizations.as_slice()), ("system:node:node1", ["system:nodes".to_owned()].as_slice()));
+        assert_eq!(
+            (request.common_name.as_str(), request.organizations.as_slice()),
+            ("system:node:node1", ["system:nodes".to_owned()].as_slice())
+        );
         assert_eq!((request.dns_names.as_slice(), request.addresses.len()), (["node1".to_owned()].as_slice(), 1));
         let made = signer(dir.path()).sign(&request, &terms(&["digital signature", "server auth", "client auth"])).unwrap();
         let found = CertificateDer::from_pem_slice(made.as_bytes()).unwrap();
@@ -416,7 +402,23 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_request_is_refused() {
+    fn the_subject_is_copied_unchanged() {
+        let dir = tempfile::tempdir().unwrap();
+        let text = request_pem(&KeyPair::generate().unwrap(), "a", &[], &[]).unwrap();
+        let mut request = SigningRequest::from_pem(text.as_bytes()).unwrap();
+        request.subject = "CN=a+CN=b,O=two,O=one".parse::<Name>().unwrap().to_der().unwrap();
+        // Swap the two common names, of 10 bytes each, so that their set is not sorted.
+        let start = request.subject.len() - 20;
+        request.subject[start..].rotate_left(10);
+        let made = signer(dir.path()).sign(&request, &terms(&["client auth"])).unwrap();
+        let found = CertificateDer::from_pem_slice(made.as_bytes()).unwrap();
+        assert_eq!(X509Certificate::from_der(&found).unwrap().1.subject().as_raw(), request.subject);
+        let actor = Actor { user: "b".into(), groups: vec!["one".into(), "two".into()] };
+        assert_eq!(Actor::from_certificate(&found).unwrap(), actor);
+    }
+
+    #[test]
+    fn bad_requests_usages_and_keys_are_refused() {
         let dir = tempfile::tempdir().unwrap();
         assert!(SigningRequest::from_pem(b"nonsense").is_err());
         let key = KeyPair::generate().unwrap();
