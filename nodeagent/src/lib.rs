@@ -53,7 +53,8 @@ use clap::Parser as _;
 /// # Errors
 /// What ended it before it was asked to stop.
 pub fn main(arguments: Vec<std::ffi::OsString>) -> anyhow::Result<()> {
-    telemetry::init();
+    // hickory-proto warns of malformed queries, with which a pod could fill the log.
+    telemetry::init_with("info,hickory_proto=error");
     let mut config = Config::parse_from(arguments);
     // Before there are threads: each keeps the network namespace that it began in.
     if !config.holder.is_empty() && config.runtime == config::Engine::Docker && config.hollow.is_none() {

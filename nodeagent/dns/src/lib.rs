@@ -6,7 +6,7 @@
 //! ```
 //!
 //! - [`zone`]: resolves names from a snapshot of Services, EndpointSlices and namespaces.
-//! - [`wire`]: message encoding (RFC 1035, EDNS of RFC 6891).
+//! - [`wire`]: accepted queries, EDNS sizes and truncation; hickory-proto parses and encodes.
 //! - [`server`]: sockets, external CNAMEs and forwarding.
 //!
 //! The Service `kube-system/kube-dns` has the address, so that clients find it, and no endpoints: the address belongs to

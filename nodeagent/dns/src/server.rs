@@ -7,13 +7,15 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
+use hickory_proto::op::ResponseCode;
+use hickory_proto::rr::{DNSClass, Name, Record, RecordType};
 use parking_lot::RwLock;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpStream, UdpSocket};
 use tokio::sync::Semaphore;
 use tokio_util::sync::CancellationToken;
 
-use super::wire::{self, Name, Query, Record, Reply, code, kind};
+use super::wire::{self, Query, Reply};
 use super::zone::{Answer, Zone};
 
 /// Timeout per upstream resolver.
@@ -166,13 +168,13 @@ impl Server {
             Err(Some(refused)) => return Quick::Say(wire::refusal(refused)),
             Err(None) => return Quick::Nothing,
         };
-        if query.class != wire::IN {
-            return Quick::Say(encode(&query, &Reply { code: code::REFUSED, ..Reply::default() }, transport));
+        if query.question.query_class != DNSClass::IN {
+            return Quick::Say(encode(&query, &Reply { code: ResponseCode::Refused, ..Reply::default() }, transport));
         }
-        match self.zone.read().answer(&query.name, query.kind, self.turn()) {
+        match self.zone.read().answer(&query.question.name, query.question.query_type, self.turn()) {
             Answer::Known(reply) => Quick::Say(encode(&query, &reply, transport)),
-            Answer::Alias(reply, target) => Quick::Ask(query, Some((reply, target))),
-            Answer::Outside => Quick::Ask(query, None),
+            Answer::Alias(reply, target) => Quick::Ask(Box::new(query), Some((reply, target))),
+            Answer::Outside => Quick::Ask(Box::new(query), None),
         }
     }
 
@@ -184,14 +186,14 @@ impl Server {
         match follow {
             None => match self.forward(query, message, transport).await {
                 Some(answer) => answer,
-                None => encode(query, &Reply { code: code::FAILED, ..Reply::default() }, transport),
+                None => encode(query, &Reply { code: ResponseCode::ServFail, ..Reply::default() }, transport),
             },
-            Some((reply, target)) => encode(query, &self.follow(query.kind, reply, target).await, transport),
+            Some((reply, target)) => encode(query, &self.follow(query.question.query_type, reply, target).await, transport),
         }
     }
 
     /// Follows an alias to its end.
-    async fn follow(&self, asked: u16, mut reply: Reply, mut target: Name) -> Reply {
+    async fn follow(&self, asked: RecordType, mut reply: Reply, mut target: Name) -> Reply {
         for _ in 0..MAX_ALIASES {
             let answer = self.zone.read().clone().answer(&target, asked, self.turn());
             match answer {
@@ -204,21 +206,21 @@ impl Server {
                     target = next;
                 }
                 Answer::Outside => {
-                    let (code, answers) = self.look_up(&target, asked).await.unwrap_or((code::FAILED, Vec::new()));
+                    let (code, answers) = self.look_up(&target, asked).await.unwrap_or((ResponseCode::ServFail, Vec::new()));
                     reply.answers.extend(answers);
                     return Reply { code, authoritative: false, ..reply };
                 }
             }
         }
-        Reply { code: code::FAILED, ..reply }
+        Reply { code: ResponseCode::ServFail, ..reply }
     }
 
-    async fn look_up(&self, name: &Name, asked: u16) -> Option<(u8, Vec<Record>)> {
-        let message = wire::write_query(0, name, asked);
+    async fn look_up(&self, name: &Name, asked: RecordType) -> Option<(ResponseCode, Vec<Record>)> {
+        let message = wire::write_query(0, name, asked).ok()?;
         let query = wire::read_query(&message).ok()?;
         let answer = self.forward(&query, &message, Transport::Udp).await?;
         let (code, answers) = wire::read_answers(&answer)?;
-        let wanted = |record: &Record| matches!(&record.data, wire::Data::Name(kind::CNAME, _)) || record.data.kind() == asked;
+        let wanted = |record: &Record| [RecordType::CNAME, asked].contains(&record.record_type());
         Some((code, answers.into_iter().filter(wanted).collect()))
     }
 
@@ -250,7 +252,7 @@ impl Server {
 /// What is to be done with a message.
 enum Quick {
     Say(Vec<u8>),
-    Ask(Query, Option<(Reply, Name)>),
+    Ask(Box<Query>, Option<(Reply, Name)>),
     Nothing,
 }
 

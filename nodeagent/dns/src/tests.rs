@@ -1,8 +1,11 @@
 //! Names of a small cluster, as a table; messages as bytes; a server over real sockets.
 
-use std::net::{IpAddr, Ipv4Addr, SocketAddr};
+use std::net::{Ipv4Addr, SocketAddr};
 use std::time::Duration;
 
+use hickory_proto::op::{Message, ResponseCode};
+use hickory_proto::rr::rdata::CNAME;
+use hickory_proto::rr::{RData, Record, RecordType};
 use k8s_openapi::api::core::v1::Service;
 use k8s_openapi::api::discovery::v1::EndpointSlice;
 use proptest::prelude::*;
@@ -10,7 +13,7 @@ use serde_json::{Value, json};
 use tokio::net::{TcpListener, TcpStream, UdpSocket};
 
 use super::server::{Server, resolvers};
-use super::wire::{self, Data, Name, Record, Reply, code, kind};
+use super::wire::{self, Reply, parse_name};
 use super::zone::{Answer, NEGATIVE_TTL, Settings, TTL, Zone};
 
 fn service(name: &str, spec: Value) -> Service {
@@ -64,28 +67,27 @@ fn zone() -> Zone {
 
 fn shown(records: &[Record]) -> String {
     let words = records.iter().map(|record| match &record.data {
-        Data::A(ip) => ip.to_string(),
-        Data::Aaaa(ip) => ip.to_string(),
-        Data::Name(_, name) => name.to_string(),
-        Data::Srv(priority, weight, port, host) => format!("{priority} {weight} {port} {host}"),
-        Data::Txt(text) => text.clone(),
-        Data::Soa(..) => "SOA".to_owned(),
-        Data::Raw(kind, _) => format!("raw {kind}"),
+        RData::SOA(_) => "SOA".to_owned(),
+        data => data.to_string(),
     });
     words.collect::<Vec<_>>().join(", ")
 }
 
-fn ask(zone: &Zone, name: &str, kind: u16) -> String {
-    match zone.answer(&Name::parse(name).unwrap(), kind, 0) {
+fn ask(zone: &Zone, name: &str, kind: RecordType) -> String {
+    match zone.answer(&parse_name(name).unwrap(), kind, 0) {
         Answer::Outside => "outside".to_owned(),
         Answer::Alias(reply, target) => format!("{} -> {target}", shown(&reply.answers)),
         Answer::Known(reply) if reply.answers.is_empty() => {
             assert_eq!(shown(&reply.authority), "SOA", "{name}");
             assert_eq!(reply.authority[0].ttl, NEGATIVE_TTL);
-            if reply.code == code::NO_NAME { "NXDOMAIN".to_owned() } else { "NODATA".to_owned() }
+            if reply.code == ResponseCode::NXDomain { "NXDOMAIN".to_owned() } else { "NODATA".to_owned() }
         }
         Answer::Known(reply) => {
-            assert!(reply.authoritative && reply.code == code::OK && reply.answers.iter().all(|record| record.ttl == TTL));
+            assert!(
+                reply.authoritative
+                    && reply.code == ResponseCode::NoError
+                    && reply.answers.iter().all(|record| record.ttl == TTL)
+            );
             shown(&reply.answers)
         }
     }
@@ -93,7 +95,7 @@ fn ask(zone: &Zone, name: &str, kind: u16) -> String {
 
 #[test]
 fn names_mean_what_the_specification_says() {
-    use kind::{A, AAAA, ANY, CNAME, NS, PTR, SOA, SRV, TXT};
+    use RecordType::{A, AAAA, ANY, CNAME, NS, PTR, SOA, SRV, TXT};
     let zone = zone();
     for (name, kind, expected) in [
         ("web.ns.svc.cluster.local", A, "10.96.0.7"),
@@ -165,15 +167,15 @@ fn names_mean_what_the_specification_says() {
     ] {
         assert_eq!(ask(&zone, name, kind), expected, "{name} {kind}");
     }
-    let Answer::Known(start) = zone.answer(&Name::parse("cluster.local").unwrap(), SOA, 0) else { panic!() };
+    let Answer::Known(start) = zone.answer(&parse_name("cluster.local").unwrap(), SOA, 0) else { panic!() };
     assert_eq!(shown(&start.answers), "SOA");
 }
 
 #[test]
 fn addresses_take_turns() {
     let zone = zone();
-    let name = Name::parse("db.ns.svc.cluster.local").unwrap();
-    let first = |turn| match zone.answer(&name, kind::A, turn) {
+    let name = parse_name("db.ns.svc.cluster.local").unwrap();
+    let first = |turn| match zone.answer(&name, RecordType::A, turn) {
         Answer::Known(reply) => shown(&reply.answers[..1]),
         _ => String::new(),
     };
@@ -183,14 +185,14 @@ fn addresses_take_turns() {
 #[test]
 fn before_all_is_known_nothing_is_denied() {
     let zone = Zone::empty(settings());
-    let Answer::Known(reply) = zone.answer(&Name::parse("web.ns.svc.cluster.local").unwrap(), kind::A, 0) else { panic!() };
-    assert_eq!((reply.code, reply.answers.len()), (code::FAILED, 0));
-    assert_eq!(zone.answer(&Name::parse("example.com").unwrap(), kind::A, 0), Answer::Outside);
+    let Answer::Known(reply) = zone.answer(&parse_name("web.ns.svc.cluster.local").unwrap(), RecordType::A, 0) else { panic!() };
+    assert_eq!((reply.code, reply.answers.len()), (ResponseCode::ServFail, 0));
+    assert_eq!(zone.answer(&parse_name("example.com").unwrap(), RecordType::A, 0), Answer::Outside);
 }
 
 /// A question as a stub resolver sends it.
-fn question(name: &str, kind: u16, edns: Option<u16>) -> Vec<u8> {
-    let mut bytes = wire::write_query(7, &Name::parse(name).unwrap(), kind);
+fn question(name: &str, kind: RecordType, edns: Option<u16>) -> Vec<u8> {
+    let mut bytes = wire::write_query(7, &parse_name(name).unwrap(), kind).unwrap();
     if let Some(size) = edns {
         bytes[11] = 1;
         bytes.extend([0, 0, 41]);
@@ -202,11 +204,11 @@ fn question(name: &str, kind: u16, edns: Option<u16>) -> Vec<u8> {
 
 #[test]
 fn what_does_not_fit_is_said_to_be_missing() {
-    let name = Name::parse("big.ns.svc.cluster.local").unwrap();
-    let record = |last| Record { name: name.clone(), ttl: 30, data: Data::A(Ipv4Addr::new(10, 0, 0, last)) };
+    let name = parse_name("big.ns.svc.cluster.local").unwrap();
+    let record = |last| Record::from_rdata(name.clone(), 30, Ipv4Addr::new(10, 0, 0, last).into());
     let reply = Reply { answers: (0..100).map(record).collect(), ..Reply::default() };
     for (edns, limit, fit) in [(None, 512, 29), (Some(1232), 1232, 73), (Some(4096), 1232, 73), (Some(100), 512, 28)] {
-        let query = wire::read_query(&question("big.ns.svc.cluster.local", kind::A, edns)).unwrap();
+        let query = wire::read_query(&question("big.ns.svc.cluster.local", RecordType::A, edns)).unwrap();
         let bytes = wire::write_reply(&query, &reply, wire::udp_limit(&query));
         assert!(bytes.len() <= limit && bytes[2] & 2 != 0, "{edns:?}: {}", bytes.len());
         assert_eq!(wire::read_answers(&bytes).unwrap().1.len(), fit, "{edns:?}");
@@ -216,8 +218,32 @@ fn what_does_not_fit_is_said_to_be_missing() {
 }
 
 #[test]
+fn long_replies_stay_compressed_and_additional_records_are_optional() {
+    let query = wire::read_query(&question("big.ns.svc.cluster.local", RecordType::A, None)).unwrap();
+    let record = |ip| Record::from_rdata(query.question.name.clone(), 30, Ipv4Addr::from_bits(ip).into());
+    let reply = Reply { answers: (0..4000).map(record).collect(), ..Reply::default() };
+    assert_eq!(wire::read_answers(&wire::write_reply(&query, &reply, 65_535)).unwrap().1, reply.answers);
+    let reply = Reply { answers: vec![record(0)], additional: reply.answers, ..Reply::default() };
+    let message = Message::from_vec(&wire::write_reply(&query, &reply, 512)).unwrap();
+    assert_eq!((message.truncation, message.answers.len(), message.additionals.len()), (false, 1, 28));
+}
+
+#[test]
+fn a_reply_repeats_the_spelling_of_the_question() {
+    let mut asked = question("web.ns.svc.cluster.local", RecordType::A, None);
+    asked[13..16].copy_from_slice(b"WeB");
+    let query = wire::read_query(&asked).unwrap();
+    let Answer::Known(reply) = zone().answer(&query.question.name, RecordType::A, 0) else { panic!() };
+    let message = Message::from_vec(&wire::write_reply(&query, &reply, 512)).unwrap();
+    assert_eq!(
+        [&message.queries[0].name, &message.answers[0].name].map(|name| name.to_ascii()),
+        ["WeB.ns.svc.cluster.local."; 2]
+    );
+}
+
+#[test]
 fn what_cannot_be_read_is_refused() {
-    let good = question("a.b", kind::A, None);
+    let good = question("a.b", RecordType::A, None);
     let changed = |at: usize, value: u8| {
         let mut bytes = good.clone();
         bytes[at] = value;
@@ -225,10 +251,10 @@ fn what_cannot_be_read_is_refused() {
     };
     assert_eq!(wire::read_query(&good[..1]).err(), Some(None));
     assert_eq!(changed(2, 0x80), Some(None), "an answer");
-    assert_eq!(changed(2, 0x28), Some(Some((7, code::NOT_IMPLEMENTED))), "an update");
-    assert_eq!(changed(5, 2), Some(Some((7, code::FORMAT))), "two questions");
-    assert_eq!(changed(12, 0xc0), Some(Some((7, code::FORMAT))), "a pointer");
-    let mut strange = question("a.b", kind::A, Some(512));
+    assert_eq!(changed(2, 0x28), Some(Some((7, ResponseCode::NotImp))), "an update");
+    assert_eq!(changed(5, 2), Some(Some((7, ResponseCode::FormErr))), "two questions");
+    assert_eq!(changed(12, 0xc0), Some(Some((7, ResponseCode::FormErr))), "a pointer");
+    let mut strange = question("a.b", RecordType::A, Some(512));
     let version = strange.len() - 5;
     strange[version] = 1;
     let query = wire::read_query(&strange).unwrap();
@@ -241,7 +267,7 @@ proptest! {
     fn any_bytes_are_read_without_harm(bytes in proptest::collection::vec(any::<u8>(), 0..300)) {
         let _ = wire::read_query(&bytes);
         let _ = wire::read_answers(&bytes);
-        let mut headed = question("a.b", kind::A, None);
+        let mut headed = question("a.b", RecordType::A, None);
         headed[2] = 0x81;
         headed[7] = 3;
         headed.extend(&bytes);
@@ -254,15 +280,15 @@ proptest! {
 
     #[test]
     fn answers_read_as_they_were_written(names in proptest::collection::vec("[a-z]{1,8}(\\.[a-z]{1,8}){0,3}", 1..12)) {
-        let name = |text: &String| Name::parse(text).unwrap();
-        let query = wire::read_query(&question(&names[0], kind::CNAME, None)).unwrap();
+        let name = |text: &String| parse_name(text).unwrap();
+        let query = wire::read_query(&question(&names[0], RecordType::CNAME, None)).unwrap();
         let pairs: Vec<Record> = names
             .iter()
-            .map(|own| Record { name: name(own), ttl: 5, data: Data::Name(kind::CNAME, name(&names[0])) })
+            .map(|own| Record::from_rdata(name(own), 5, RData::CNAME(CNAME(name(&names[0])))))
             .collect();
         let reply = Reply { answers: pairs.clone(), ..Reply::default() };
         let bytes = wire::write_reply(&query, &reply, 65_535);
-        prop_assert_eq!(wire::read_answers(&bytes), Some((code::OK, pairs)));
+        prop_assert_eq!(wire::read_answers(&bytes), Some((ResponseCode::NoError, pairs)));
     }
 }
 
@@ -283,13 +309,9 @@ async fn udp(server: SocketAddr, message: &[u8]) -> Vec<u8> {
     buffer
 }
 
-fn answers(message: &[u8]) -> (u8, String) {
+fn answers(message: &[u8]) -> (ResponseCode, String) {
     let (code, records) = wire::read_answers(message).unwrap();
-    let read = records.iter().map(|record| match &record.data {
-        Data::Raw(kind::A, bytes) => IpAddr::from(<[u8; 4]>::try_from(bytes.as_slice()).unwrap()).to_string(),
-        _ => shown(std::slice::from_ref(record)),
-    });
-    (code, read.collect::<Vec<_>>().join(", "))
+    (code, shown(&records))
 }
 
 /// An upstream resolver that has only `foo.example.com`.
@@ -300,11 +322,11 @@ async fn start_resolver() -> SocketAddr {
         let mut buffer = vec![0; 4096];
         while let Ok((length, from)) = socket.recv_from(&mut buffer).await {
             let query = wire::read_query(&buffer[..length]).unwrap();
-            let known = query.name == Name::parse("foo.example.com").unwrap();
-            let record = Record { name: query.name.clone(), ttl: 60, data: Data::A(Ipv4Addr::new(192, 0, 2, 1)) };
+            let known = query.question.name == parse_name("foo.example.com").unwrap();
+            let record = Record::from_rdata(query.question.name.clone(), 60, Ipv4Addr::new(192, 0, 2, 1).into());
             let reply = match known {
                 true => Reply { answers: vec![record], ..Reply::default() },
-                false => Reply { code: code::NO_NAME, ..Reply::default() },
+                false => Reply { code: ResponseCode::NXDomain, ..Reply::default() },
             };
             socket.send_to(&wire::write_reply(&query, &reply, 512), from).await.unwrap();
         }
@@ -325,23 +347,23 @@ async fn start_server(resolvers: Vec<SocketAddr>) -> (SocketAddr, SocketAddr) {
 async fn a_server_answers_passes_on_and_follows() {
     let (at, tcp) = start_server(vec![start_resolver().await]).await;
     for (name, expected) in [
-        ("web.ns.svc.cluster.local", (code::OK, "10.96.0.7")),
-        ("foo.example.com", (code::OK, "192.0.2.1")),
-        ("bar.example.com", (code::NO_NAME, "")),
-        ("out.ns.svc.cluster.local", (code::OK, "foo.example.com., 192.0.2.1")),
-        ("in.ns.svc.cluster.local", (code::OK, "web.ns.svc.cluster.local., 10.96.0.7")),
-        ("none.ns.svc.cluster.local", (code::NO_NAME, "")),
+        ("web.ns.svc.cluster.local", (ResponseCode::NoError, "10.96.0.7")),
+        ("foo.example.com", (ResponseCode::NoError, "192.0.2.1")),
+        ("bar.example.com", (ResponseCode::NXDomain, "")),
+        ("out.ns.svc.cluster.local", (ResponseCode::NoError, "foo.example.com., 192.0.2.1")),
+        ("in.ns.svc.cluster.local", (ResponseCode::NoError, "web.ns.svc.cluster.local., 10.96.0.7")),
+        ("none.ns.svc.cluster.local", (ResponseCode::NXDomain, "")),
     ] {
-        let answer = udp(at, &question(name, kind::A, Some(1232))).await;
+        let answer = udp(at, &question(name, RecordType::A, Some(1232))).await;
         assert_eq!(answer[..2], [0, 7], "the client's own number");
         assert_eq!(answers(&answer), (expected.0, expected.1.to_owned()), "{name}");
     }
-    assert_eq!(udp(at, &[0, 9, 0x28, 0]).await[..4], [0, 9, 0x80, code::NOT_IMPLEMENTED]);
+    assert_eq!(udp(at, &[0, 9, 0x28, 0]).await[..4], [0, 9, 0x80, ResponseCode::NotImp.low()]);
 
     use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
     let mut stream = TcpStream::connect(tcp).await.unwrap();
     for _ in 0..2 {
-        let message = question("db.ns.svc.cluster.local", kind::A, None);
+        let message = question("db.ns.svc.cluster.local", RecordType::A, None);
         stream.write_u16(u16::try_from(message.len()).unwrap()).await.unwrap();
         stream.write_all(&message).await.unwrap();
         let length = stream.read_u16().await.unwrap();
@@ -354,7 +376,10 @@ async fn a_server_answers_passes_on_and_follows() {
 #[tokio::test]
 async fn without_a_resolver_that_answers_a_question_fails() {
     let (at, _) = start_server(Vec::new()).await;
-    assert_eq!(answers(&udp(at, &question("foo.example.com", kind::A, None)).await), (code::FAILED, String::new()));
-    let alias = udp(at, &question("out.ns.svc.cluster.local", kind::A, None)).await;
-    assert_eq!(answers(&alias), (code::FAILED, "foo.example.com.".to_owned()));
+    assert_eq!(
+        answers(&udp(at, &question("foo.example.com", RecordType::A, None)).await),
+        (ResponseCode::ServFail, String::new())
+    );
+    let alias = udp(at, &question("out.ns.svc.cluster.local", RecordType::A, None)).await;
+    assert_eq!(answers(&alias), (ResponseCode::ServFail, "foo.example.com.".to_owned()));
 }

@@ -15,10 +15,13 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
 use balsa_api::cidr::Cidr;
 use balsa_nodeagent_network::service::plan::SERVICE_NAME;
+use hickory_proto::op::ResponseCode;
+use hickory_proto::rr::rdata::{CNAME, NS, PTR, SOA, SRV, TXT};
+use hickory_proto::rr::{Name, RData, Record, RecordType};
 use k8s_openapi::api::core::v1::Service;
 use k8s_openapi::api::discovery::v1::EndpointSlice;
 
-use super::wire::{Data, Name, Record, Reply, code, kind};
+use super::wire::{Reply, parse_name};
 
 /// TTL of answers, seconds.
 pub const TTL: u32 = 30;
@@ -79,7 +82,7 @@ pub enum Answer {
 impl Zone {
     /// A zone that knows nothing yet.
     pub fn empty(settings: Settings) -> Self {
-        let domain = Name::parse(&settings.domain).unwrap_or_default();
+        let domain = parse_name(&settings.domain).unwrap_or_default();
         Self { settings, domain, complete: false, namespaces: BTreeMap::new(), reverse: BTreeMap::new(), serial: 0 }
     }
 
@@ -125,16 +128,17 @@ impl Zone {
     }
 
     fn name(&self, labels: &[&str]) -> Option<Name> {
-        Name::parse(&format!("{}.{}", labels.join("."), self.settings.domain))
+        parse_name(&format!("{}.{}", labels.join("."), self.settings.domain))
     }
 
     /// Answers a question. `turn` says which of several addresses comes first.
-    pub fn answer(&self, name: &Name, kind: u16, turn: usize) -> Answer {
-        let Some(labels) = name.labels() else { return Answer::Outside };
-        let Some(domain) = self.domain.labels() else { return Answer::Outside };
+    pub fn answer(&self, name: &Name, kind: RecordType, turn: usize) -> Answer {
+        let lowercase = name.to_lowercase();
+        let Some(labels) = ascii_labels(&lowercase) else { return Answer::Outside };
+        let Some(domain) = ascii_labels(&self.domain) else { return Answer::Outside };
         if let Some(relative) = labels.strip_suffix(domain.as_slice()) {
             if !self.complete {
-                return Answer::Known(Reply { code: code::FAILED, ..Reply::default() });
+                return Answer::Known(Reply { code: ResponseCode::ServFail, ..Reply::default() });
             }
             let mut answer = self.inside(name, relative, kind);
             if let Answer::Known(reply) = &mut answer {
@@ -146,64 +150,69 @@ impl Zone {
         reversed(&labels).map_or(Answer::Outside, |ip| self.name_of(name, ip, kind))
     }
 
-    fn name_of(&self, name: &Name, ip: IpAddr, asked: u16) -> Answer {
+    fn name_of(&self, name: &Name, ip: IpAddr, asked: RecordType) -> Answer {
         match self.reverse.get(&ip) {
-            Some(names) if matches!(asked, kind::PTR | kind::ANY) => {
-                Answer::Known(found(names.iter().map(|target| record(name, Data::Name(kind::PTR, target.clone())))))
+            Some(names) if matches!(asked, RecordType::PTR | RecordType::ANY) => {
+                Answer::Known(found(names.iter().map(|target| record(name, RData::PTR(PTR(target.clone()))))))
             }
-            Some(_) => Answer::Known(self.nothing(code::OK)),
-            None if self.settings.own.iter().any(|range| range.contains(ip)) => Answer::Known(self.nothing(code::NO_NAME)),
+            Some(_) => Answer::Known(self.nothing(ResponseCode::NoError)),
+            None if self.settings.own.iter().any(|range| range.contains(ip)) => {
+                Answer::Known(self.nothing(ResponseCode::NXDomain))
+            }
             None => Answer::Outside,
         }
     }
 
     /// Under the cluster's domain.
-    fn inside(&self, name: &Name, labels: &[&str], asked: u16) -> Answer {
+    fn inside(&self, name: &Name, labels: &[&str], asked: RecordType) -> Answer {
         let reply = match labels {
             [] => self.apex(name, asked),
-            ["dns-version"] => self.of_kind(asked, vec![record(name, Data::Txt("1.1.0".to_owned()))], kind::TXT),
-            ["dns" | "svc" | "pod"] => self.nothing(code::OK),
+            ["dns-version"] => {
+                let version = TXT::try_from("1.1.0".to_owned()).map(|text| record(name, RData::TXT(text)));
+                self.of_kind(asked, version.into_iter().collect(), RecordType::TXT)
+            }
+            ["dns" | "svc" | "pod"] => self.nothing(ResponseCode::NoError),
             ["ns", "dns"] => {
                 let ips: Vec<IpAddr> = self.settings.server.iter().map(|ip| IpAddr::V4(*ip)).collect();
                 self.addresses(name, &ips, asked)
             }
             [namespace, "svc" | "pod"] => self.nothing(self.exists(namespace)),
             [dashed, namespace, "pod"] => match (self.exists(namespace), spelt(dashed)) {
-                (code::OK, Some(ip)) => self.addresses(name, &[ip], asked),
-                _ => self.nothing(code::NO_NAME),
+                (ResponseCode::NoError, Some(ip)) => self.addresses(name, &[ip], asked),
+                _ => self.nothing(ResponseCode::NXDomain),
             },
             [rest @ .., service, namespace, "svc"] => {
                 let entry = self.namespaces.get(*namespace).and_then(|services| services.get(*service));
                 return match entry {
                     Some(entry) => self.service(name, rest, (service, namespace), entry, asked),
-                    None => Answer::Known(self.nothing(code::NO_NAME)),
+                    None => Answer::Known(self.nothing(ResponseCode::NXDomain)),
                 };
             }
-            _ => self.nothing(code::NO_NAME),
+            _ => self.nothing(ResponseCode::NXDomain),
         };
         Answer::Known(reply)
     }
 
-    fn exists(&self, namespace: &str) -> u8 {
-        if self.namespaces.contains_key(namespace) { code::OK } else { code::NO_NAME }
+    fn exists(&self, namespace: &str) -> ResponseCode {
+        if self.namespaces.contains_key(namespace) { ResponseCode::NoError } else { ResponseCode::NXDomain }
     }
 
-    fn service(&self, name: &Name, rest: &[&str], place: (&str, &str), entry: &Entry, asked: u16) -> Answer {
+    fn service(&self, name: &Name, rest: &[&str], place: (&str, &str), entry: &Entry, asked: RecordType) -> Answer {
         let reply = match (entry, rest) {
-            (Entry::Alias(target), []) => match Name::parse(target) {
+            (Entry::Alias(target), []) => match parse_name(target) {
                 Some(target) => {
-                    let reply = found([record(name, Data::Name(kind::CNAME, target.clone()))]);
-                    if !matches!(asked, kind::CNAME | kind::ANY) {
+                    let reply = found([record(name, RData::CNAME(CNAME(target.clone())))]);
+                    if !matches!(asked, RecordType::CNAME | RecordType::ANY) {
                         return Answer::Alias(reply, target);
                     }
                     reply
                 }
-                None => self.nothing(code::FAILED),
+                None => self.nothing(ResponseCode::ServFail),
             },
-            (Entry::Alias(_), _) => self.nothing(code::NO_NAME),
+            (Entry::Alias(_), _) => self.nothing(ResponseCode::NXDomain),
             // Without a ready endpoint such a Service has no name (section 2.4.1).
-            (Entry::Headless(hosts), _) if hosts.is_empty() => self.nothing(code::NO_NAME),
-            (_, []) if asked == kind::SRV => self.srv(name, place, entry, None, None),
+            (Entry::Headless(hosts), _) if hosts.is_empty() => self.nothing(ResponseCode::NXDomain),
+            (_, []) if asked == RecordType::SRV => self.srv(name, place, entry, None, None),
             (Entry::Address { ips, .. }, []) => self.addresses(name, ips, asked),
             (Entry::Headless(hosts), []) => {
                 let ips: BTreeSet<IpAddr> = hosts.iter().map(|host| host.ip).collect();
@@ -216,24 +225,32 @@ impl Zone {
             (Entry::Headless(hosts), [host]) => {
                 let ips: BTreeSet<IpAddr> = hosts.iter().filter(|own| own.name == *host).map(|own| own.ip).collect();
                 match ips.is_empty() {
-                    true => self.nothing(code::NO_NAME),
+                    true => self.nothing(ResponseCode::NXDomain),
                     false => self.addresses(name, &ips.into_iter().collect::<Vec<_>>(), asked),
                 }
             }
-            _ => self.nothing(code::NO_NAME),
+            _ => self.nothing(ResponseCode::NXDomain),
         };
         Answer::Known(reply)
     }
 
     /// `_port._proto` and `_proto` before a Service's name.
-    fn under(&self, name: &Name, place: (&str, &str), entry: &Entry, port: Option<&str>, protocol: &str, asked: u16) -> Reply {
+    fn under(
+        &self,
+        name: &Name,
+        place: (&str, &str),
+        entry: &Entry,
+        port: Option<&str>,
+        protocol: &str,
+        asked: RecordType,
+    ) -> Reply {
         let port = port.map(|port| port.trim_start_matches('_'));
         let protocol = protocol.trim_start_matches('_');
         let reply = self.srv(name, place, entry, port, Some(protocol));
         match (reply.answers.is_empty(), port) {
-            (true, _) => self.nothing(code::NO_NAME),
-            (false, Some(_)) if matches!(asked, kind::SRV | kind::ANY) => reply,
-            (false, _) => self.nothing(code::OK),
+            (true, _) => self.nothing(ResponseCode::NXDomain),
+            (false, Some(_)) if matches!(asked, RecordType::SRV | RecordType::ANY) => reply,
+            (false, _) => self.nothing(ResponseCode::NoError),
         }
     }
 
@@ -255,8 +272,10 @@ impl Zone {
             if numbers.is_empty() {
                 return;
             }
-            reply.answers.extend(numbers.into_iter().map(|number| record(name, Data::Srv(0, 100, number, host.clone()))));
-            reply.additional.extend(ips.iter().map(|ip| record(&host, data(*ip))));
+            reply
+                .answers
+                .extend(numbers.into_iter().map(|number| record(name, RData::SRV(SRV::new(0, 100, number, host.clone())))));
+            reply.additional.extend(ips.iter().map(|ip| record(&host, RData::from(*ip))));
         };
         match entry {
             Entry::Address { ips, ports } => add(self.name(&[service, namespace, "svc"]), ips, ports),
@@ -267,57 +286,55 @@ impl Zone {
             }
             Entry::Alias(_) => {}
         }
-        reply.additional.sort();
+        reply.additional.sort_by(|a, b| a.name.iter().cmp(b.name.iter()).then_with(|| a.data.ip_addr().cmp(&b.data.ip_addr())));
         reply.additional.dedup();
-        if reply.answers.is_empty() { self.nothing(code::OK) } else { reply }
+        if reply.answers.is_empty() { self.nothing(ResponseCode::NoError) } else { reply }
     }
 
-    fn addresses(&self, name: &Name, ips: &[IpAddr], asked: u16) -> Reply {
+    fn addresses(&self, name: &Name, ips: &[IpAddr], asked: RecordType) -> Reply {
         let fits = |ip: &&IpAddr| match ip {
-            IpAddr::V4(_) => matches!(asked, kind::A | kind::ANY),
-            IpAddr::V6(_) => matches!(asked, kind::AAAA | kind::ANY),
+            IpAddr::V4(_) => matches!(asked, RecordType::A | RecordType::ANY),
+            IpAddr::V6(_) => matches!(asked, RecordType::AAAA | RecordType::ANY),
         };
-        let records: Vec<Record> = ips.iter().filter(fits).map(|ip| record(name, data(*ip))).collect();
-        if records.is_empty() { self.nothing(code::OK) } else { found(records) }
+        let records: Vec<Record> = ips.iter().filter(fits).map(|ip| record(name, RData::from(*ip))).collect();
+        if records.is_empty() { self.nothing(ResponseCode::NoError) } else { found(records) }
     }
 
-    fn of_kind(&self, asked: u16, records: Vec<Record>, own: u16) -> Reply {
-        if asked == own || asked == kind::ANY { found(records) } else { self.nothing(code::OK) }
+    fn of_kind(&self, asked: RecordType, records: Vec<Record>, own: RecordType) -> Reply {
+        if asked == own || asked == RecordType::ANY { found(records) } else { self.nothing(ResponseCode::NoError) }
     }
 
-    fn apex(&self, name: &Name, asked: u16) -> Reply {
-        let server = self.name(&["ns", "dns"]).map(|server| record(name, Data::Name(kind::NS, server)));
+    fn apex(&self, name: &Name, asked: RecordType) -> Reply {
+        let server = self.name(&["ns", "dns"]).map(|server| record(name, RData::NS(NS(server))));
         let mut records = Vec::new();
-        if matches!(asked, kind::NS | kind::ANY) {
+        if matches!(asked, RecordType::NS | RecordType::ANY) {
             records.extend(server);
         }
-        if matches!(asked, kind::SOA | kind::ANY) {
+        if matches!(asked, RecordType::SOA | RecordType::ANY) {
             records.extend(self.start());
         }
-        if records.is_empty() { self.nothing(code::OK) } else { found(records) }
+        if records.is_empty() { self.nothing(ResponseCode::NoError) } else { found(records) }
     }
 
     fn start(&self) -> Option<Record> {
         let (server, person) = (self.name(&["ns", "dns"])?, self.name(&["hostmaster"])?);
-        let numbers = [self.serial, 7200, 1800, 86400, NEGATIVE_TTL];
-        Some(Record { name: self.domain.clone(), ttl: NEGATIVE_TTL, data: Data::Soa(server, person, numbers) })
+        let soa = SOA::new(server, person, self.serial, 7200, 1800, 86400, NEGATIVE_TTL);
+        Some(Record::from_rdata(self.domain.clone(), NEGATIVE_TTL, RData::SOA(soa)))
     }
 
     /// NXDOMAIN or NODATA, with the SOA for negative caching.
-    fn nothing(&self, code: u8) -> Reply {
+    fn nothing(&self, code: ResponseCode) -> Reply {
         Reply { code, authoritative: true, authority: self.start().into_iter().collect(), ..Reply::default() }
     }
 }
 
-fn record(name: &Name, data: Data) -> Record {
-    Record { name: name.clone(), ttl: TTL, data }
+fn record(name: &Name, data: RData) -> Record {
+    Record::from_rdata(name.clone(), TTL, data)
 }
 
-fn data(ip: IpAddr) -> Data {
-    match ip {
-        IpAddr::V4(ip) => Data::A(ip),
-        IpAddr::V6(ip) => Data::Aaaa(ip),
-    }
+/// A name's labels from the left; `None` if one is not ASCII.
+fn ascii_labels(name: &Name) -> Option<Vec<&str>> {
+    name.iter().map(|label| std::str::from_utf8(label).ok().filter(|label| label.is_ascii())).collect()
 }
 
 fn found(records: impl IntoIterator<Item = Record>) -> Reply {
