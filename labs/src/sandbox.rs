@@ -5,16 +5,19 @@
 
 use std::fs::{self, File};
 use std::io::{self, Read as _, Write as _};
-use std::os::fd::{AsRawFd as _, OwnedFd};
+use std::os::fd::OwnedFd;
 use std::os::unix::process::CommandExt as _;
 use std::process::{Child, Command, ExitStatus, Stdio};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, ensure};
+use rustix::event::{PollFd, PollFlags, Timespec, poll};
+use rustix::process::{Pid, Resource, Rlimit, Signal, kill_process_group, setrlimit};
 
 /// Prefixes of the environment variables that compilers and interpreters need. All others are removed.
 const INHERITED: &str = "PATH HOME LANG LC_ TMPDIR XDG_CACHE_HOME RUSTUP_ CARGO_HOME GOROOT GOCACHE PYENV_ JAVA_HOME";
 const CENSUS_INTERVAL: Duration = Duration::from_millis(200);
+const POLL_TIMEOUT: Timespec = Timespec { tv_sec: 0, tv_nsec: 5_000_000 };
 
 #[derive(Clone, Copy)]
 pub struct Limits {
@@ -47,6 +50,7 @@ impl Group {
     fn members(&self) -> Vec<u64> {
         let ids =
             fs::read_dir("/proc").into_iter().flatten().flatten().filter_map(|entry| entry.file_name().to_str()?.parse().ok());
+        // Not rustix's getpgid: its result cannot hold 0, the group of kernel threads and of groups in another PID namespace.
         // SAFETY: getpgid takes no pointers.
         let members = ids.filter(|id: &i32| *id != self.id() && unsafe { libc::getpgid(*id) } == self.id());
         let resident = |id| {
@@ -59,8 +63,8 @@ impl Group {
 
 impl Drop for Group {
     fn drop(&mut self) {
-        // SAFETY: killpg takes no pointers. The leader has not been reaped, so the id is still ours.
-        unsafe { libc::killpg(self.id(), libc::SIGKILL) };
+        // The leader has not been reaped, so the id is still ours.
+        let _ = kill_process_group(Pid::from_child(&self.0), Signal::KILL);
         let _ = self.0.wait();
     }
 }
@@ -99,8 +103,7 @@ impl Sandbox {
             child.stderr.take().map(OwnedFd::from),
         ];
         for pipe in pipes.iter().flatten() {
-            // SAFETY: the descriptor is open, and F_SETFL takes an integer.
-            checked(unsafe { libc::fcntl(pipe.as_raw_fd(), libc::F_SETFL, libc::O_NONBLOCK) })?;
+            rustix::io::ioctl_fionbio(pipe, true)?;
         }
         let pipes = pipes.map(|pipe| pipe.map(File::from));
         Ok(Self { child, group, limits, pipes, census: Instant::now(), input: vec![], output: vec![], errors: vec![] })
@@ -114,16 +117,14 @@ impl Sandbox {
             self.input.drain(..pipe.write(&self.input).unwrap_or(0));
         }
         let status = self.child.try_wait()?;
-        let mut polled = [1, 2].map(|at| libc::pollfd {
-            fd: self.pipes[at].as_ref().map_or(-1, File::as_raw_fd),
-            events: libc::POLLIN,
-            revents: 0,
-        });
-        // SAFETY: `polled` has two entries; negative descriptors are ignored.
-        unsafe { libc::poll(polled.as_mut_ptr(), 2, if status.is_some() { 0 } else { 5 }) };
+        if status.is_none() {
+            let mut open: Vec<_> = self.pipes[1..].iter().flatten().map(|pipe| PollFd::new(pipe, PollFlags::IN)).collect();
+            // Only a wait: the reads below do not block.
+            let _ = poll(&mut open, Some(&POLL_TIMEOUT));
+        }
         let Limits { memory_mib, processes, output_kib } = self.limits;
-        for ((slot, buffer), polled) in self.pipes[1..].iter_mut().zip([&mut self.output, &mut self.errors]).zip(polled) {
-            let Some(pipe) = slot.as_mut().filter(|_| polled.revents != 0) else { continue };
+        for (slot, buffer) in self.pipes[1..].iter_mut().zip([&mut self.output, &mut self.errors]) {
+            let Some(pipe) = slot else { continue };
             // An open pipe ends this with WouldBlock, and keeps what was read.
             if pipe.take((output_kib << 10) as u64 + 1).read_to_end(buffer).is_ok() {
                 *slot = None;
@@ -165,10 +166,6 @@ impl Drop for Sandbox {
     }
 }
 
-fn checked(result: libc::c_int) -> io::Result<()> {
-    if result < 0 { Err(io::Error::last_os_error()) } else { Ok(()) }
-}
-
 /// A seccomp program that refuses sockets, leaving the process group, and `kill`.
 fn filter() -> Result<Vec<libc::sock_filter>> {
     use libc::{BPF_ABS, BPF_JEQ, BPF_JGE, BPF_JMP, BPF_LD, BPF_RET, BPF_W};
@@ -195,14 +192,13 @@ fn filter() -> Result<Vec<libc::sock_filter>> {
 
 /// Runs in the child, between fork and exec.
 fn confine(limits: Limits, filter: &mut [libc::sock_filter]) -> io::Result<()> {
-    for (resource, mib) in [(libc::RLIMIT_DATA, limits.memory_mib), (libc::RLIMIT_FSIZE, 64), (libc::RLIMIT_CORE, 0)] {
-        // SAFETY: the pointer is valid during the call. It fails only if the limit is lower already.
-        unsafe { libc::setrlimit(resource, &libc::rlimit { rlim_cur: mib << 20, rlim_max: mib << 20 }) };
+    for (resource, mib) in [(Resource::Data, limits.memory_mib), (Resource::Fsize, 64), (Resource::Core, 0)] {
+        // It fails only if the limit is lower already.
+        let _ = setrlimit(resource, Rlimit { current: Some(mib << 20), maximum: Some(mib << 20) });
     }
+    rustix::thread::set_no_new_privs(true)?;
     let program = libc::sock_fprog { len: filter.len() as u16, filter: filter.as_mut_ptr() };
     // SAFETY: the arguments have the types that prctl(2) names, and the kernel copies `program`.
-    unsafe {
-        checked(libc::prctl(libc::PR_SET_NO_NEW_PRIVS, 1_u64, 0_u64, 0_u64, 0_u64))?;
-        checked(libc::prctl(libc::PR_SET_SECCOMP, u64::from(libc::SECCOMP_MODE_FILTER), &raw const program))
-    }
+    let result = unsafe { libc::prctl(libc::PR_SET_SECCOMP, u64::from(libc::SECCOMP_MODE_FILTER), &raw const program) };
+    if result < 0 { Err(io::Error::last_os_error()) } else { Ok(()) }
 }
