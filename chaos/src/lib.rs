@@ -24,4 +24,3 @@ mod ticket;
 mod workload;
 
 pub use cluster::Site;
-pub use report::escaped;

@@ -161,7 +161,7 @@ impl Report {
             self.files.push(file.to_owned());
         }
         let page = folder.join("report.html");
-        write(&page, &html::render(self))?;
+        write(&page, &html::render(self)?)?;
         Ok(page)
     }
 }
@@ -191,9 +191,12 @@ pub fn environment(cluster: &Cluster, engine: &SystemInfo, clock: Clock) -> Vec<
 }
 
 /// Text for HTML and XML, in content and in attributes with double quotes.
-pub fn escaped(text: &str) -> String {
-    let text = text.replace(|c: char| c.is_control() && !"\n\t".contains(c), "\u{fffd}");
-    text.replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;").replace('"', "&quot;")
+fn escaped(text: &str) -> String {
+    without_controls(text).replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;").replace('"', "&quot;")
+}
+
+fn without_controls(text: &str) -> String {
+    text.replace(|c: char| c.is_control() && !"\n\t".contains(c), "\u{fffd}")
 }
 
 pub fn seconds(time: Micros) -> String {
@@ -242,9 +245,9 @@ mod tests {
         let problem = Some(Problem::violated(text, [Operation::at(0, text, text)]));
         let report =
             Report { command: text.into(), ..Report::new(&experiment, vec![Finding { problem, ..condition(text, 1, None) }]) };
-        for page in [html::render(&report), junit::render(&[report])] {
+        for page in [html::render(&report).expect("a page"), junit::render(&[report])] {
             assert!(
-                page.contains("&lt;script&gt;&quot;&amp;")
+                ["&lt;script&gt;&quot;&amp;", "&#60;script&#62;&#34;&#38;"].iter().any(|text| page.contains(text))
                     && !page.contains("<script")
                     && !page.contains(['\u{1}'])
                     && !page.contains("NaN")
