@@ -5,13 +5,13 @@
 
 use std::fs;
 use std::future::Future;
-use std::net::TcpListener;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, bail};
 use balsa_client::{Client, ClientConfig, ListParams};
 use balsa_cluster::folder::Content;
+use balsa_cluster::layout::observer_port;
 use balsa_process::identity::{Actor, names};
 use balsa_process::pki::Authority;
 use balsa_process::tls::TlsFiles;
@@ -20,18 +20,23 @@ use clap::{Args, Parser as _};
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
+use crate::ports::{free_ports, is_free};
+
+/// Also the port of the default cluster's second API server, so it is only used if it is free.
+const USUAL_PORT: u16 = 16443;
+
 /// Flags of `dev`.
 #[derive(Args, Debug, Clone)]
 pub struct Options {
     /// Number of nodes.
     #[arg(long, default_value_t = 1)]
     nodes: u16,
-    /// Container runtime: Docker, or an in-memory fake.
+    /// Container runtime: Docker, or a fake with which pods become Running but run nothing.
     #[arg(long, default_value = "fake", value_parser = ["docker", "fake"])]
     runtime: String,
-    /// REST port on 127.0.0.1; 0 picks a free port.
-    #[arg(long, default_value_t = 16443)]
-    port: u16,
+    /// REST port on 127.0.0.1; 0 picks a free port [default: 16443, or a free port if that is taken].
+    #[arg(long)]
+    port: Option<u16>,
     /// State directory [default: a temporary directory, removed on exit].
     #[arg(long)]
     state: Option<PathBuf>,
@@ -48,26 +53,20 @@ struct Ports {
     grpc: u16,
 }
 
-/// Different free ports. Another process may take one before we do; then that part says so and all stop.
-pub fn free_ports<const N: usize>() -> Result<[u16; N]> {
-    let listeners = (0..N).map(|_| TcpListener::bind(("127.0.0.1", 0))).collect::<std::io::Result<Vec<_>>>()?;
-    let mut ports = [0; N];
-    for (port, listener) in ports.iter_mut().zip(&listeners) {
-        *port = listener.local_addr()?.port();
-    }
-    Ok(ports)
-}
-
 /// Runs it until Ctrl-C.
 pub fn dev(options: &Options) -> Result<()> {
-    telemetry::init_with(if options.log { "info,openraft=error" } else { "off" });
+    telemetry::init_with(if options.log { "info,openraft=error,hickory_proto=error" } else { "off" });
     let started = Instant::now();
     let own = std::env::temp_dir().join(format!("balsa-dev-{}", std::process::id()));
     let state = options.state.clone().unwrap_or_else(|| own.clone());
     match balsa_cluster::select::content(&state)? {
         Content::Empty | Content::Dev => {}
-        Content::Foreign(entry) => bail!("{} is not empty (it has {entry:?}): choose an empty or new folder with --state", state.display()),
-        Content::Cluster(_) | Content::Deleting(_) => bail!("{} holds a cluster of `up`: choose another folder with --state", state.display()),
+        Content::Foreign(entry) => {
+            bail!("{} is not empty (it has {entry:?}): choose an empty or new folder with --state", state.display())
+        }
+        Content::Cluster(_) | Content::Deleting(_) => {
+            bail!("{} holds a cluster of `up`: choose another folder with --state", state.display())
+        }
     }
     fs::create_dir_all(&state).with_context(|| format!("{}", state.display()))?;
     let result = service::until_signal(|stop| cluster(options, &state, started, stop));
@@ -80,7 +79,8 @@ pub fn dev(options: &Options) -> Result<()> {
 async fn cluster(options: &Options, state: &Path, started: Instant, stop: CancellationToken) -> Result<()> {
     let authority = Authority::open_or_create(&state.join("pki"))?;
     let [store, peer, rest, grpc] = free_ports()?;
-    let ports = Ports { store, peer, rest: if options.port == 0 { rest } else { options.port }, grpc };
+    let port = options.port.or_else(|| (is_free(USUAL_PORT) && is_free(observer_port(USUAL_PORT))).then_some(USUAL_PORT));
+    let ports = Ports { store, peer, rest: port.filter(|port| *port != 0).unwrap_or(rest), grpc };
     let mut parts = JoinSet::new();
     spawn_observer(&authority, state, &ports, &stop)?;
     spawn_control_plane(&mut parts, &authority, state, &ports, &stop)?;
@@ -89,7 +89,7 @@ async fn cluster(options: &Options, state: &Path, started: Instant, stop: Cancel
     }
     let admin = identity(&authority, state, "admin", "kubernetes-admin", &[names::MASTERS])?;
     let kubeconfig = write_kubeconfig(state, &admin, ports.rest)?;
-    let announced = announce(admin, ports, options.nodes, kubeconfig, started, stop.clone());
+    let announced = announce(admin, ports, options.clone(), kubeconfig, started, stop.clone());
     parts.spawn(async move {
         announced.await?;
         stop.cancelled().await;
@@ -114,7 +114,7 @@ fn identity(authority: &Authority, state: &Path, name: &str, user: &str, groups:
     Ok(authority.issue_files(&folder, "tls", &actor, &[name.to_owned()])?)
 }
 
-/// Flags as a person would give them, with the identity's behind.
+/// A command line, followed by the TLS flags.
 fn flags(files: &TlsFiles, words: &str) -> Vec<String> {
     let tls = [("--tls-ca", &files.ca), ("--tls-cert", &files.cert), ("--tls-key", &files.key)];
     std::iter::once("balsa-dev")
@@ -130,9 +130,12 @@ fn spawn(parts: &mut JoinSet<Result<()>>, name: &'static str, part: impl Future<
 
 /// The cluster does not depend on the observer and goes on without it. All parts report their steps as the process `dev`.
 fn spawn_observer(authority: &Authority, state: &Path, ports: &Ports, stop: &CancellationToken) -> Result<()> {
-    let port = balsa_cluster::layout::observer_port(ports.rest);
+    let port = observer_port(ports.rest);
     let files = identity(authority, state, "observer", "balsa:observer", &[])?;
-    let mut words = flags(&files, &format!("--store-endpoints https://localhost:{} --listen 127.0.0.1:0 --listen-grpc 127.0.0.1:{port}", ports.store));
+    let mut words = flags(
+        &files,
+        &format!("--store-endpoints https://localhost:{} --listen 127.0.0.1:0 --listen-grpc 127.0.0.1:{port}", ports.store),
+    );
     words.push(format!("--data-dir={}", state.join("observer").display()));
     let observing = balsa_observer::run(balsa_observer::Config::parse_from(words), stop.clone());
     tokio::spawn(async { observing.await.map_err(|error| eprintln!("the observer exited, so nothing is recorded: {error:#}")) });
@@ -213,11 +216,11 @@ fn spawn_node(
     Ok(())
 }
 
-/// Waits until every node is Ready and says where to go from here.
+/// Waits until every node is Ready and prints how to connect.
 async fn announce(
     admin: TlsFiles,
     Ports { rest, grpc, .. }: Ports,
-    nodes: u16,
+    Options { nodes, runtime, .. }: Options,
     kubeconfig: PathBuf,
     started: Instant,
     stop: CancellationToken,
@@ -232,8 +235,10 @@ async fn announce(
         if let Ok(list) = client.list::<Node>("", &ListParams::default()).await
             && list.items.iter().filter(|node| balsa_api::pod::is_node_ready(node)).count() >= usize::from(nodes)
         {
+            let fake = "\nPods are fake: they become Running but run nothing. --runtime docker runs real containers.";
+            let note = if runtime == "fake" { fake } else { "" };
             eprintln!(
-                "Balsa in one process: {nodes} of {nodes} nodes Ready after {:.1} s.\n\n  export KUBECONFIG={}\n  kubectl get nodes\n  \
+                "Balsa in one process: {nodes} of {nodes} nodes Ready after {:.1} s.{note}\n\n  export KUBECONFIG={}\n  kubectl get nodes\n  \
                  {} story node/node1 --state {} --api-port {rest}\n\nPress Ctrl-C to stop; --log prints the logs.",
                 started.elapsed().as_secs_f64(),
                 kubeconfig.display(),

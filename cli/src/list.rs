@@ -6,6 +6,9 @@ use balsa_cluster::engine::Engine;
 use balsa_cluster::folder::Content;
 use balsa_cluster::locate::Known;
 use balsa_cluster::select;
+use balsa_explain::terminal::table;
+
+use crate::output::print;
 
 /// Prints a line for each.
 pub fn list() -> Result<()> {
@@ -14,12 +17,7 @@ pub fn list() -> Result<()> {
     let header = ["NAME", "STATUS", "STORES", "APISERVERS", "NODES", "API PORT", "FOLDER"].map(str::to_owned);
     let mut rows = vec![header];
     rows.extend(select::known(&containers).into_iter().map(|cluster| row(engine.as_ref(), cluster)));
-    for row in &rows {
-        let width = |column: usize| rows.iter().map(|row| row[column].len()).max().unwrap_or(0) + 3;
-        let cells: Vec<String> = row.iter().enumerate().map(|(column, cell)| format!("{cell:<0$}", width(column))).collect();
-        println!("{}", cells.concat().trim_end());
-    }
-    Ok(())
+    print(&table(&rows, 3))
 }
 
 fn row(engine: Option<&Engine>, Known { name, folder, has_containers }: Known) -> [String; 7] {

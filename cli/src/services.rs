@@ -3,29 +3,31 @@
 use std::ffi::OsString;
 use std::path::Path;
 
-/// A service.
+use clap::CommandFactory as _;
+
 pub struct Service {
     /// The word after `balsa`, and behind the dash of its own name.
     pub word: &'static str,
     /// Runs it; the arguments begin with the program's name.
     pub main: fn(Vec<OsString>) -> anyhow::Result<()>,
+    /// Its flags.
+    pub command: fn() -> clap::Command,
 }
 
-/// All of them.
 pub const SERVICES: [Service; 7] = [
-    Service { word: "store", main: balsa_store::main },
-    Service { word: "apiserver", main: balsa_apiserver::main },
-    Service { word: "scheduler", main: balsa_scheduler::main },
-    Service { word: "controllers", main: balsa_controllers::main },
-    Service { word: "nodeagent", main: balsa_nodeagent::main },
-    Service { word: "ingress", main: balsa_ingress::main },
-    Service { word: "observer", main: balsa_observer::main },
+    Service { word: "store", main: balsa_store::main, command: balsa_store::Config::command },
+    Service { word: "apiserver", main: balsa_apiserver::main, command: balsa_apiserver::Config::command },
+    Service { word: "scheduler", main: balsa_scheduler::main, command: balsa_scheduler::Config::command },
+    Service { word: "controllers", main: balsa_controllers::main, command: balsa_controllers::Config::command },
+    Service { word: "nodeagent", main: balsa_nodeagent::main, command: balsa_nodeagent::Config::command },
+    Service { word: "ingress", main: balsa_ingress::main, command: balsa_ingress::Config::command },
+    Service { word: "observer", main: balsa_observer::main, command: balsa_observer::Config::command },
 ];
 
 /// For the end of `--help`.
 pub const HELP: &str = "Services, each with --help: store, apiserver, scheduler, controllers, nodeagent, ingress, observer";
 
-/// The service that is called for, and its arguments.
+/// The service that a command line names, and its arguments.
 pub fn called(arguments: Vec<OsString>) -> Option<(&'static Service, Vec<OsString>)> {
     let program = Path::new(arguments.first()?).file_name()?.to_str()?;
     let by_name = |word: &str| SERVICES.iter().find(|service| service.word == word);
@@ -40,6 +42,12 @@ pub fn called(arguments: Vec<OsString>) -> Option<(&'static Service, Vec<OsStrin
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn every_service_has_an_image_and_is_in_the_help() {
+        assert_eq!(SERVICES.map(|service| service.word), balsa_cluster::images::SERVICES);
+        assert!(HELP.ends_with(&balsa_cluster::images::SERVICES.join(", ")));
+    }
 
     #[test]
     fn a_service_is_called_by_a_word_or_by_the_programs_name() {

@@ -1,24 +1,26 @@
-//! `story`: fetches an object's history and prints it.
+//! `story`: fetches an object's history and prints, saves or exports it.
 
 use std::path::{Path, PathBuf};
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::Duration;
 
-use anyhow::{Context as _, Result, bail};
+use anyhow::{Context as _, Result, bail, ensure};
 use balsa_api::kind::Kind;
 use balsa_cluster::layout::Layout;
 use balsa_cluster::select::Flags;
 use balsa_cluster::{pki, runtime};
+use balsa_explain::json::text;
 use balsa_explain::name;
-use balsa_explain::story::life::Life;
-use balsa_explain::story::{Story, bar, html, lines, sentence, text};
-use balsa_process::tls::TlsIdentity;
-use balsa_proto::observer::{HistoryRequest, HistoryResponse};
+use balsa_explain::story::{Filter, Story, Timeline};
+use balsa_proto::observer::Moment;
 use clap::{Args, ValueEnum};
+use jiff::tz::TimeZone;
+use jiff::{Timestamp, Zoned};
 use serde_json::Value;
 
-use crate::at;
+use crate::history::{History, shown};
+use crate::output::print;
 
-/// How often `--follow` looks.
+/// How often `--follow` polls.
 const FOLLOW: Duration = Duration::from_millis(500);
 
 /// How a story is printed.
@@ -61,108 +63,87 @@ pub struct Options {
     cluster: Flags,
 }
 
-/// Reads the record.
-struct Observer<'a> {
-    layout: &'a Layout,
-    identity: &'a TlsIdentity,
-    /// The revision of `--at`; 0: now.
-    revision: i64,
+/// An object in a cluster's history.
+struct Subject<'a> {
+    history: History,
+    kind: &'a dyn Kind,
+    /// `default/web`, or `node1`.
+    name: String,
+    /// `--at`
+    moment: Option<Moment>,
 }
 
-impl Observer<'_> {
-    async fn history(&self, object: String, versions: i64) -> Result<HistoryResponse> {
-        let mut client = at::observer(self.layout, self.identity).await?;
-        let request = HistoryRequest { object, revision: self.revision, versions };
-        Ok(client.history(request).await.map_err(|status| anyhow::anyhow!("{}", status.message().to_owned()))?.into_inner())
+impl Subject<'_> {
+    async fn story(&self, filter: Filter) -> Result<(Story, Timeline)> {
+        let Self { history, kind, name, moment } = self;
+        let (names, revision) = (kind.names(), moment.map_or(0, |moment| moment.revision));
+        let object = format!("{} {name}", names.singular);
+        let Some(timeline) = history.timeline(format!("{}/{name}", kind.gvr()), revision, 0).await? else {
+            let start = history.start().await?.map(|start| format!("the history starts at {}", shown(&start)));
+            let start = start.unwrap_or_else(|| "nothing is recorded yet".to_owned());
+            bail!("no {object} is recorded: {start} (`kubectl get {} -A` lists those that exist)", names.plural);
+        };
+        let node = match text(timeline.object(), "/spec/nodeName") {
+            "" => None,
+            node => history.timeline(format!("nodes/{node}"), revision, 1).await?,
+        };
+        let now = match moment {
+            Some(moment) => Timestamp::from_millisecond(moment.at_ms)?.to_zoned(TimeZone::system()),
+            None => Zoned::now(),
+        };
+        Ok((Story::new(&object, &timeline, node.as_ref().map_or(&Value::Null, Timeline::object), &now, filter), timeline))
     }
 }
 
-fn now_us() -> i64 {
-    let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-    i64::try_from(since.as_micros()).unwrap_or(i64::MAX)
-}
-
-/// The story until a time; of what happened, only what began after another.
-async fn tell(
-    observer: &Observer<'_>,
-    all: bool,
-    (kind, place): (&dyn Kind, &str),
-    [after_us, now_us]: [i64; 2],
-) -> Result<Story> {
-    let names = kind.names();
-    let history = observer.history(format!("{}/{place}", kind.gvr()), 0).await?;
-    let Some(life) = Life::last(&history) else {
-        let first = history.first.as_ref().map_or_else(
-            || "nothing is recorded yet".to_owned(),
-            |first| format!("the record goes from {} to now", at::shown(first)),
-        );
-        bail!(
-            "no {} {place} is recorded: {first} (`kubectl get {} -A` lists those that are there)",
-            names.singular,
-            names.plural
-        );
-    };
-    let node = crate::why::text(life.object(), "/spec/nodeName");
-    let node = match node {
-        "" => None,
-        name => Life::last(&observer.history(format!("nodes/{name}"), 1).await?),
-    };
-    let name = format!("{} {place}", names.singular);
-    let node = node.as_ref().map_or(&Value::Null, Life::object);
-    let about = sentence::About { name: &name, life: &life, node, now_us };
-    let until_us = bar::until(&life, now_us);
-    Ok(Story {
-        sentence: about.sentence(),
-        object: name,
-        began_us: life.began_us,
-        segments: bar::segments(&life, until_us),
-        lines: lines::lines(&life, all, after_us),
-        steps: lines::lines(&life, true, after_us),
-        life,
-    })
+fn save(story: &Story, page: &Path) -> Result<()> {
+    std::fs::write(page, story.html()?).with_context(|| format!("{}", page.display()))
 }
 
 /// Writes the story of a pod (`namespace/name`) as a page.
 pub fn write_page(layout: &Layout, pod: &str, page: &Path) -> Result<()> {
-    let observer = Observer { layout, identity: &pki::admin(layout)?.1, revision: 0 };
-    let story = runtime::new()?.block_on(tell(&observer, false, (name::pods()?, pod), [0, now_us()]))?;
-    std::fs::write(page, html::render(&story)).with_context(|| format!("{}", page.display()))
+    runtime::new()?.block_on(async {
+        let history = History::connect(layout, &pki::admin(layout)?.1).await?;
+        let subject = Subject { history, kind: name::pods()?, name: pod.to_owned(), moment: None };
+        save(&subject.story(Filter::default()).await?.0, page)
+    })
 }
 
-/// Prints the story of an object.
 pub fn story(options: &Options) -> Result<()> {
-    let layout = &options.cluster.find()?;
-    let (_, identity) = pki::admin(layout)?;
+    let layout = options.cluster.find()?;
+    runtime::new()?.block_on(run(options, &layout))
+}
+
+async fn run(options: &Options, layout: &Layout) -> Result<()> {
     let named = name::parse(&options.object)?;
     let namespace = named.namespace.unwrap_or(&options.namespace);
-    let place = if named.kind.namespaced() { format!("{namespace}/{}", named.name) } else { named.name.to_owned() };
-    let runtime = runtime::new()?;
-    let moment = options.at.as_deref().map(|when| runtime.block_on(at::moment(layout, &identity, when))).transpose()?;
-    let observer = Observer { layout, identity: &identity, revision: moment.as_ref().map_or(0, |moment| moment.revision) };
-    let now = || moment.as_ref().map_or_else(now_us, |moment| moment.at_ms * 1000);
-    let told = runtime.block_on(tell(&observer, options.all, (named.kind, &place), [0, now()]))?;
+    let name = if named.kind.namespaced() { format!("{namespace}/{}", named.name) } else { named.name.to_owned() };
+    let history = History::connect(layout, &pki::admin(layout)?.1).await?;
+    let moment = match &options.at {
+        Some(when) => Some(history.moment(when).await?),
+        None => None,
+    };
+    let subject = Subject { history, kind: named.kind, name, moment };
+    let (story, timeline) = subject.story(Filter { all: options.all, after_us: None }).await?;
     if let Some(url) = &options.otlp {
-        let uid = crate::why::text(told.life.object(), "/metadata/uid");
-        anyhow::ensure!(!uid.is_empty(), "{} was never created, so it has no trace", told.object);
-        let spans = runtime.block_on(balsa_observer::traces::export(url, uid, &told.life.steps));
-        eprintln!("{} spans sent as trace {}", spans.with_context(|| format!("--otlp {url}"))?, uid.replace('-', ""));
+        ensure!(!timeline.uid().is_empty(), "{} was never created, so it has no trace", subject.name);
+        let spans = balsa_observer::traces::export(url, timeline.uid(), &timeline.steps).await;
+        eprintln!("{} spans sent as trace {}", spans.with_context(|| format!("--otlp {url}"))?, timeline.uid().replace('-', ""));
     }
-    if let Some(path) = &options.html {
-        std::fs::write(path, html::render(&told)).with_context(|| format!("{}", path.display()))?;
-        println!("{}\n\nwritten to {}", told.sentence, path.display());
-        return Ok(());
+    if let Some(page) = &options.html {
+        save(&story, page)?;
+        return print(&format!("{}\n\nwritten to {}\n", story.sentence, page.display()));
     }
     match options.output {
-        Output::Json => println!("{}", serde_json::to_string_pretty(&told)?),
-        Output::Text => print!("{}", text::render(&told)),
+        Output::Json => println!("{}", serde_json::to_string_pretty(&story)?),
+        Output::Text => print(&story.text())?,
     }
-    let mut shown = told.newest();
+    let mut newest_us = story.newest_us().unwrap_or(timeline.began_us);
     while options.follow && moment.is_none() {
-        std::thread::sleep(FOLLOW);
-        let more = runtime.block_on(tell(&observer, options.all, (named.kind, &place), [shown, now_us()]))?;
-        if !more.lines.is_empty() {
-            shown = shown.max(more.newest());
-            print!("\n{}", text::render(&Story { segments: Vec::new(), ..more }));
+        tokio::time::sleep(FOLLOW).await;
+        let (more, _) = subject.story(Filter { all: options.all, after_us: Some(newest_us) }).await?;
+        if let Some(newer) = more.newest_us() {
+            newest_us = newer;
+            print(&format!("\n{}", more.text()))?;
         }
     }
     Ok(())

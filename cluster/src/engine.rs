@@ -188,6 +188,14 @@ impl Engine {
         found.config?.labels?.remove(label)
     }
 
+    /// The last lines of a container's output.
+    pub fn logs(&self, id: &str, lines: u32) -> Result<String> {
+        let options = bollard::query_parameters::LogsOptionsBuilder::default().stdout(true).stderr(true).tail(&lines.to_string());
+        let options = options.build();
+        let parts: Vec<_> = self.call("reading a log", async |api| api.logs(id, Some(options)).try_collect().await)?;
+        Ok(parts.iter().map(ToString::to_string).collect())
+    }
+
     /// Runs a container to its end and returns what it printed; another exit code than 0 is an error.
     pub fn run_to_end(&self, body: bollard::models::ContainerCreateBody) -> Result<String> {
         self.call("running a maintenance container", async |api| {

@@ -1,16 +1,14 @@
-//! Which object a person means: `web`, `pod/web`, `shop/web`, `deploy/web`, `deployment.apps web`.
+//! Object names on the command line: `web`, `pod/web`, `shop/web`, `deploy/web`, `deployment.apps web`.
 
 use anyhow::{Result, bail};
 use balsa_api::kind::Kind;
 
-/// An object.
+/// An object as the user named it.
 #[derive(Clone, Copy)]
 pub struct Named<'a> {
-    /// Its kind.
     pub kind: &'static dyn Kind,
-    /// Its namespace, where the name says one.
+    /// Set if the name includes one.
     pub namespace: Option<&'a str>,
-    /// Its name.
     pub name: &'a str,
 }
 
@@ -26,7 +24,6 @@ fn kind(word: &str) -> Option<&'static dyn Kind> {
     balsa_api::kinds::all().iter().find(is_called).copied()
 }
 
-/// The kind Pod.
 pub fn pods() -> Result<&'static dyn Kind> {
     kind("pods").ok_or_else(|| anyhow::anyhow!("pods are not known"))
 }
@@ -42,7 +39,7 @@ pub fn parse(words: &[String]) -> Result<Named<'_>> {
         [word] => match word.split_once('/') {
             None => Ok(Named { kind: pods()?, namespace: None, name: word }),
             Some((before, name)) if kind(before).is_some() => of_kind(before, name),
-            // As the answers themselves write it.
+            // The form that `why` and `story` print.
             Some((namespace, name)) => Ok(Named { kind: pods()?, namespace: Some(namespace), name }),
         },
         _ => bail!("name one object: POD, KIND/NAME or NAMESPACE/POD"),

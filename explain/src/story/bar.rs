@@ -1,92 +1,141 @@
-//! Where the time went: each moment belongs to the innermost step that was under way, else to the object's state. Pure.
+//! Where the time went: each moment belongs to the innermost step that was under way, else to the object's state.
 
-use balsa_proto::observer::Step;
+use balsa_api::pod::{is_ready_json, is_terminal_json};
+use balsa_proto::steps::Stage;
+use serde::{Serialize, Serializer};
 use serde_json::Value;
 
-use super::life::{Life, condition, end};
-use crate::why::text;
+use super::timeline::{Timeline, end};
+use crate::json::{condition, items, text};
 
-/// Time that no step and no state explains.
-pub const UNKNOWN: &str = "unknown";
+/// What time was spent on: a step, or a state of the pod between steps.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Activity {
+    Step(Stage),
+    AwaitingScheduler,
+    Unschedulable,
+    BackOff,
+    NotReady,
+    Ready,
+    Terminated,
+    /// Neither a step nor a state explains it.
+    Unknown,
+}
 
-/// A part of the time.
-#[derive(Debug, Clone, PartialEq, Eq, serde::Serialize)]
+impl Activity {
+    /// The name in text and on the page.
+    pub fn label(self) -> &'static str {
+        match self {
+            Self::Step(Stage::Request) => "API server",
+            Self::Step(Stage::Commit) => "store",
+            Self::Step(Stage::Write) => "API call",
+            Self::Step(Stage::Schedule) => "scheduling",
+            Self::Step(Stage::Admit) => "admission",
+            Self::Step(Stage::Sandbox) => "network and sandbox",
+            Self::Step(Stage::Create) => "create container",
+            Self::Step(Stage::Start) => "start container",
+            Self::Step(Stage::Probe) => "waiting for a probe",
+            Self::Step(Stage::Run) => "running",
+            Self::Step(other) => other.name(),
+            Self::AwaitingScheduler => "waiting for a scheduler",
+            Self::Unschedulable => "unschedulable",
+            Self::BackOff => "back-off",
+            Self::NotReady => "not ready",
+            Self::Ready => "ready",
+            Self::Terminated => "terminated",
+            Self::Unknown => "unknown",
+        }
+    }
+
+    /// The name in JSON. Programs match these, so they stay as released when a label changes.
+    pub fn json_name(self) -> &'static str {
+        match self {
+            Self::Step(Stage::Write) => "call to the API",
+            Self::Step(Stage::Admit) => "node's admission",
+            Self::Step(Stage::Create) => "container's creation",
+            Self::Step(Stage::Start) => "container's start",
+            Self::Unschedulable => "no node",
+            Self::Terminated => "ended",
+            other => other.label(),
+        }
+    }
+}
+
+impl Serialize for Activity {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.serialize_str(self.json_name())
+    }
+}
+
+/// A stretch of time with one activity.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct Segment {
-    /// What it went into.
-    pub stage: String,
-    /// Who did it; empty for states and the unknown.
+    #[serde(rename = "stage")]
+    pub activity: Activity,
+    /// Empty unless the activity is a step.
     pub process: String,
-    /// From when: microseconds since the beginning.
+    /// Microseconds since the object's creation was requested.
     pub from_us: i64,
-    /// How long.
     pub took_us: i64,
 }
 
-/// What a person calls a step's stage.
-pub fn name(step: &Step) -> String {
-    let word = match step.stage.as_str() {
-        "request" => "API server",
-        "commit" => "store",
-        "write" => "call to the API",
-        "schedule" => "scheduling",
-        "admit" => "node's admission",
-        "sandbox" => "network and sandbox",
-        "create" => "container's creation",
-        "start" => "container's start",
-        "probe" => "waiting for a probe",
-        "run" => "running",
-        other => other,
-    };
-    word.to_owned()
-}
-
-/// What a pod waits for or does, where no step says more.
-fn state(pod: &Value) -> Option<&'static str> {
-    let statuses = pod.pointer("/status/containerStatuses").and_then(Value::as_array);
-    let waits = |reason: &str| statuses.into_iter().flatten().any(|one| text(one, "/state/waiting/reason") == reason);
+fn state(pod: &Value) -> Option<Activity> {
+    let waits =
+        |reason: &str| items(pod, "/status/containerStatuses").iter().any(|one| text(one, "/state/waiting/reason") == reason);
     match text(pod, "/status/phase") {
-        phase if balsa_api::pod::is_terminal_phase(phase) => Some("ended"),
-        _ if condition(pod, "PodScheduled") == "False" => Some("no node"),
-        "Pending" if text(pod, "/spec/nodeName").is_empty() => Some("waiting for a scheduler"),
-        _ if waits("CrashLoopBackOff") || waits("ImagePullBackOff") => Some("back-off"),
-        _ if condition(pod, "Ready") == "True" => Some("ready"),
-        "Running" => Some("not ready"),
+        _ if is_terminal_json(pod) => Some(Activity::Terminated),
+        _ if condition(pod, "PodScheduled")["status"] == "False" => Some(Activity::Unschedulable),
+        "Pending" if text(pod, "/spec/nodeName").is_empty() => Some(Activity::AwaitingScheduler),
+        _ if waits("CrashLoopBackOff") || waits("ImagePullBackOff") => Some(Activity::BackOff),
+        _ if is_ready_json(pod) => Some(Activity::Ready),
+        "Running" => Some(Activity::NotReady),
         _ => None,
     }
 }
 
-/// The stretch of a life that the bar shows: until a pod that is well was ready first; else until now, or its end.
-pub fn until(life: &Life, now_us: i64) -> i64 {
-    let is_ready = |object: &Value| condition(object, "Ready") == "True";
-    let ready = life.first(is_ready).filter(|_| is_ready(life.object()) && life.gone_us.is_none());
-    let ended = life.since(balsa_api::pod::is_terminal_json);
-    ready.or(life.gone_us).or(ended).unwrap_or(now_us)
+/// Where the bar ends: when a ready pod first became ready, when the object was deleted or terminated, or else now.
+pub fn until(timeline: &Timeline, now_us: i64) -> i64 {
+    let ready = timeline.first(is_ready_json).filter(|_| is_ready_json(timeline.object()) && timeline.deleted_us.is_none());
+    ready.or(timeline.deleted_us).or_else(|| timeline.since(is_terminal_json)).unwrap_or(now_us)
 }
 
-/// Cuts the time of a life into parts that follow each other without a gap.
-pub fn segments(life: &Life, until_us: i64) -> Vec<Segment> {
+/// Each activity with its total time, the longest first.
+pub fn totals(segments: &[Segment]) -> Vec<(Activity, i64)> {
+    let mut totals: Vec<(Activity, i64)> = Vec::new();
+    for segment in segments {
+        match totals.iter_mut().find(|(activity, _)| *activity == segment.activity) {
+            Some((_, total)) => *total += segment.took_us,
+            None => totals.push((segment.activity, segment.took_us)),
+        }
+    }
+    totals.sort_by_key(|(_, total)| std::cmp::Reverse(*total));
+    totals
+}
+
+/// Cuts the time since the creation into segments without gaps.
+pub fn segments(timeline: &Timeline, until_us: i64) -> Vec<Segment> {
     struct Span {
         from: i64,
         to: i64,
         is_state: bool,
-        stage: String,
+        activity: Activity,
         process: String,
     }
-    let steps = life.steps.iter().filter(|step| step.took_us > 0).map(|step| Span {
+    let steps = timeline.steps.iter().filter(|step| step.took_us > 0).map(|step| Span {
         from: step.began_us,
         to: end(step),
-        is_state: step.stage == "run",
-        stage: name(step),
+        is_state: step.stage() == Stage::Run,
+        activity: Activity::Step(step.stage()),
         process: step.process.clone(),
     });
-    let ends = life.versions.iter().skip(1).map(|next| next.at_us).chain([until_us]);
-    let states = life.versions.iter().zip(ends).filter_map(|(version, to)| {
-        let stage = state(&version.object)?.to_owned();
-        Some(Span { from: version.at_us, to, is_state: true, stage, process: String::new() })
+    let ends = timeline.versions.iter().skip(1).map(|next| next.at_us).chain([until_us]);
+    let states = timeline.versions.iter().zip(ends).filter_map(|(version, to)| {
+        let activity = state(&version.object)?;
+        Some(Span { from: version.at_us, to, is_state: true, activity, process: String::new() })
     });
     let spans: Vec<Span> = steps.chain(states).collect();
-    let mut cuts: Vec<i64> = spans.iter().flat_map(|span| [span.from, span.to]).chain([life.began_us, until_us]).collect();
-    cuts.retain(|cut| (life.began_us..=until_us).contains(cut));
+    let mut cuts: Vec<i64> = spans.iter().flat_map(|span| [span.from, span.to]).chain([timeline.began_us, until_us]).collect();
+    cuts.retain(|cut| (timeline.began_us..=until_us).contains(cut));
     cuts.sort_unstable();
     cuts.dedup();
     let mut found: Vec<Segment> = Vec::new();
@@ -95,13 +144,13 @@ pub fn segments(life: &Life, until_us: i64) -> Vec<Segment> {
         let active = spans.iter().filter(|span| span.from <= from && span.to >= to);
         // The innermost: the one that began last.
         let inner = active.max_by_key(|span| (!span.is_state, span.from, -span.to));
-        let (stage, process) = inner.map_or((UNKNOWN, ""), |span| (span.stage.as_str(), span.process.as_str()));
+        let (activity, process) = inner.map_or((Activity::Unknown, ""), |span| (span.activity, span.process.as_str()));
         match found.last_mut() {
-            Some(last) if last.stage == stage && last.process == process => last.took_us += to - from,
+            Some(last) if last.activity == activity && last.process == process => last.took_us += to - from,
             _ => found.push(Segment {
-                stage: stage.to_owned(),
+                activity,
                 process: process.to_owned(),
-                from_us: from - life.began_us,
+                from_us: from - timeline.began_us,
                 took_us: to - from,
             }),
         }
@@ -114,27 +163,33 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-    use crate::story::life::Seen;
+    use crate::story::timeline::Version;
+    use balsa_proto::observer::Step;
 
     #[test]
     fn every_moment_belongs_to_the_innermost_step() {
-        let step = |stage: &str, began_us, took_us| Step { stage: stage.to_owned(), began_us, took_us, ..Step::default() };
+        let step = |stage, began_us, took_us| Step { began_us, took_us, ..Step::new(stage) };
         let waiting = json!({"status": {"containerStatuses": [{"state": {"waiting": {"reason": "CrashLoopBackOff"}}}]}});
-        let life = Life {
-            versions: vec![Seen { revision: 2, at_us: 160, object: waiting }],
-            steps: vec![step("write", 100, 50), step("request", 110, 30), step("commit", 120, 10), step("sandbox", 170, 10)],
+        let timeline = Timeline {
+            versions: vec![Version { revision: 2, at_us: 160, object: waiting }],
+            steps: vec![
+                step(Stage::Write, 100, 50),
+                step(Stage::Request, 110, 30),
+                step(Stage::Commit, 120, 10),
+                step(Stage::Sandbox, 170, 10),
+            ],
             began_us: 100,
-            ..Life::default()
+            ..Timeline::default()
         };
-        let found = segments(&life, 200);
-        let shown: Vec<(&str, i64)> = found.iter().map(|segment| (segment.stage.as_str(), segment.took_us)).collect();
+        let found = segments(&timeline, 200);
+        let shown: Vec<(&str, i64)> = found.iter().map(|segment| (segment.activity.label(), segment.took_us)).collect();
         let expected = [
-            ("call to the API", 10),
+            ("API call", 10),
             ("API server", 10),
             ("store", 10),
             ("API server", 10),
-            ("call to the API", 10),
-            (UNKNOWN, 10),
+            ("API call", 10),
+            ("unknown", 10),
             ("back-off", 10),
             ("network and sandbox", 10),
             ("back-off", 20),

@@ -1,115 +1,114 @@
-//! The steps of a story as lines: what says nothing new is left out, and repeats are one line. Pure.
+//! The steps of a story as lines: redundant steps are left out, and repeats share a line.
 
 use std::collections::BTreeMap;
 
-use balsa_proto::observer::Step;
+use balsa_proto::observer::{Step, Verb};
+use balsa_proto::steps::Stage;
+use serde::Serialize;
 
-use super::bar;
-use super::life::Life;
+use super::bar::Activity;
+use super::timeline::Timeline;
+use crate::time::span;
 
-/// Events that say what a step says too, with its duration.
-const REPEATED: [&str; 8] =
+/// Reasons of Events that duplicate a step.
+const DUPLICATED: [&str; 8] =
     ["Scheduled", "Pulled", "Created", "Started", "FailedScheduling", "Killing", "FailedMount", "FailedCreatePodSandBox"];
 
-/// One line of a story, or several steps that say the same.
-#[derive(Debug, Clone, PartialEq, Eq, serde::Serialize)]
+/// One step, or several that differ only in numbers. Times are microseconds since the object's creation was requested.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct Line {
-    /// When the first one began: microseconds since the object's creation was asked for.
+    /// When the first one began.
     pub at_us: i64,
-    /// How long it took.
+    /// How long the first one took.
     pub took_us: i64,
-    /// Who did it.
     pub process: String,
-    /// What was done.
-    pub what: String,
-    /// The result.
+    /// The activity's JSON name, with the container.
+    what: String,
     pub result: String,
-    /// Whether it failed.
     pub failed: bool,
-    /// How often it happened.
     pub times: usize,
     /// When the last one began.
     pub last_us: i64,
-    /// More of the result, such as the verdict on each node.
+    /// More of the result, such as the scheduler's verdict on each node.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub details: Vec<String>,
+    stage: &'static str,
+    #[serde(skip_serializing_if = "String::is_empty")]
+    container: String,
+    #[serde(skip_serializing_if = "str::is_empty")]
+    verb: &'static str,
+    #[serde(skip_serializing_if = "String::is_empty")]
+    user: String,
+    #[serde(skip_serializing_if = "String::is_empty")]
+    reason: String,
+    #[serde(skip)]
+    pub activity: Activity,
 }
 
-/// Whether a step says something that others do not.
-fn is_telling(step: &Step) -> bool {
-    match step.stage.as_str() {
-        "commit" | "write" | "remove" => false,
-        "event" => !REPEATED.contains(&step.text.split(':').next().unwrap_or_default()),
-        // Node agents and controllers write down what other steps say.
-        "request" => step.failed || !step.text.starts_with("changed by system:"),
-        _ => true,
-    }
+fn with_container(name: &str, container: &str) -> String {
+    if container.is_empty() { name.to_owned() } else { format!("{name} ({container})") }
 }
 
-/// A result without its numbers: two that differ in them alone are the same for a person.
-fn shape(text: &str) -> String {
-    text.chars().filter(|character| !character.is_ascii_digit()).collect()
-}
-
-/// The lines of what began after a time, in the order in which they happened first.
-pub fn lines(life: &Life, all: bool, after_us: i64) -> Vec<Line> {
-    let mut lines: Vec<Line> = Vec::new();
-    let mut known: BTreeMap<(String, String, bool, String), usize> = BTreeMap::new();
-    for step in life.steps.iter().filter(|step| step.began_us > after_us && (all || is_telling(step))) {
-        let stage = if step.stage == "event" { "event".to_owned() } else { bar::name(step) };
-        let what = if step.part.is_empty() { stage } else { format!("{stage} ({})", step.part) };
-        let at_us = step.began_us - life.began_us;
-        let key = (step.process.clone(), what.clone(), step.failed, shape(&step.text));
-        if !all && let Some(line) = known.get(&key).and_then(|index| lines.get_mut(*index)) {
-            line.times += 1;
-            line.last_us = at_us;
-            // The newest numbers.
-            line.result.clone_from(&step.text);
-            line.details.clone_from(&step.details);
-            continue;
-        }
-        known.insert(key, lines.len());
-        lines.push(Line {
+impl Line {
+    fn new(step: &Step, at_us: i64) -> Self {
+        let activity = Activity::Step(step.stage());
+        Self {
             at_us,
             took_us: step.took_us,
             process: step.process.clone(),
-            what,
+            what: with_container(activity.json_name(), &step.part),
             result: step.text.clone(),
             failed: step.failed,
             times: 1,
             last_us: at_us,
             details: step.details.clone(),
-        });
+            stage: step.stage().name(),
+            container: step.part.clone(),
+            verb: step.verb().name(),
+            user: step.user.clone(),
+            reason: step.reason.clone(),
+            activity,
+        }
     }
-    lines
+
+    /// `start container (web)`
+    pub fn label(&self) -> String {
+        with_container(self.activity.label(), &self.container)
+    }
+
+    /// The duration; empty for a step without one, such as an Event.
+    pub fn took(&self) -> String {
+        if self.took_us > 0 { span(self.took_us) } else { String::new() }
+    }
 }
 
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn repeats_are_one_line() {
-        let step = |stage: &str, began_us, text: &str| Step {
-            stage: stage.to_owned(),
-            began_us,
-            text: text.to_owned(),
-            ..Step::default()
-        };
-        let steps = vec![
-            step("request", 0, "created by admin"),
-            step("commit", 1, ""),
-            step("run", 10, "exit code 1 after 2 s"),
-            step("event", 11, "Pulled: already present"),
-            step("event", 12, "BackOff: 10s"),
-            step("run", 20, "exit code 1 after 3 s"),
-            step("request", 21, "changed by system:node:node1 (pod is running)"),
-        ];
-        let life = Life { steps, ..Life::default() };
-        let shown: Vec<(String, usize, i64)> =
-            lines(&life, false, -1).into_iter().map(|line| (line.result, line.times, line.last_us)).collect();
-        let expected = [("created by admin", 1, 0), ("exit code 1 after 3 s", 2, 20), ("BackOff: 10s", 1, 12)];
-        assert_eq!(shown, expected.map(|(text, times, last)| (text.to_owned(), times, last)));
-        assert_eq!(lines(&life, true, -1).len(), 7);
+/// Whether other steps already show what this one does.
+fn is_redundant(step: &Step) -> bool {
+    match step.stage() {
+        Stage::Commit | Stage::Write | Stage::Remove => true,
+        Stage::Event => DUPLICATED.contains(&step.reason.as_str()),
+        // Status updates by node agents and controllers.
+        _ => step.is_request(Verb::Update) && step.user.starts_with("system:"),
     }
+}
+
+/// The lines of the steps that began after a Unix time, in the order of their first occurrence.
+pub fn lines(timeline: &Timeline, all: bool, after_us: Option<i64>) -> Vec<Line> {
+    let mut lines: Vec<Line> = Vec::new();
+    let mut index_of = BTreeMap::new();
+    let is_shown = |step: &&Step| after_us.is_none_or(|after| step.began_us > after) && (all || !is_redundant(step));
+    for step in timeline.steps.iter().filter(is_shown) {
+        let at_us = step.began_us - timeline.began_us;
+        let key = (&step.process, step.stage(), &step.part, step.failed, step.text.replace(|c: char| c.is_ascii_digit(), ""));
+        match index_of.get(&key).filter(|_| !all).and_then(|index: &usize| lines.get_mut(*index)) {
+            Some(line) => {
+                *line = Line { at_us: line.at_us, took_us: line.took_us, times: line.times + 1, ..Line::new(step, at_us) }
+            }
+            None => {
+                index_of.insert(key, lines.len());
+                lines.push(Line::new(step, at_us));
+            }
+        }
+    }
+    lines
 }

@@ -2,41 +2,80 @@
 //!
 //! | what | where |
 //! |---|---|
-//! | versions and steps of the last object of a name (pure) | `life.rs` |
-//! | state, cause, what comes next (pure) | `sentence.rs` |
-//! | where the time went (pure) | `bar.rs` |
-//! | the steps as lines (pure) | `lines.rs` |
-//! | terminal, page (pure) | `text.rs`, `html.rs` |
+//! | versions and steps of the newest object with a name | `timeline.rs` |
+//! | the first sentence: state, cause, what comes next | `sentence.rs` |
+//! | where the time went | `bar.rs` |
+//! | the steps as lines | `lines.rs` |
+//! | output for terminals and browsers | `text.rs`, `html.rs` with `templates/` |
 
-pub mod bar;
-pub mod html;
-pub mod life;
-pub mod lines;
-pub mod sentence;
-pub mod text;
+mod bar;
+mod html;
+mod lines;
+mod sentence;
+mod text;
+mod timeline;
 
-use life::Life;
-pub use lines::Line;
+use jiff::Zoned;
+use serde::Serialize;
+use serde_json::Value;
 
-/// What happened to an object. Times are in microseconds, `began_us` is Unix time.
-#[derive(Debug, serde::Serialize)]
+use crate::time::clock;
+pub use sentence::Sentence;
+pub use timeline::{Recorded, Timeline};
+
+/// What happened to an object; serialized, this is `story -o json`. Times are in microseconds.
+#[derive(Debug, Serialize)]
 pub struct Story {
-    pub object: String,
-    pub sentence: String,
-    pub began_us: i64,
-    pub segments: Vec<bar::Segment>,
-    pub lines: Vec<Line>,
-    /// Every step by itself, for the page.
+    object: String,
+    pub sentence: Sentence,
+    /// Unix time of the request that created the object.
+    began_us: i64,
+    segments: Vec<bar::Segment>,
+    lines: Vec<lines::Line>,
+    /// `began_us` as a time of day.
     #[serde(skip)]
-    pub steps: Vec<Line>,
-    /// What it was made from, for a trace.
+    began: String,
+    /// One line per step, for the page.
     #[serde(skip)]
-    pub life: Life,
+    steps: Vec<lines::Line>,
+}
+
+/// Which steps get a line.
+#[derive(Debug, Clone, Copy, Default)]
+pub struct Filter {
+    /// Also repeats, store commits and routine status updates.
+    pub all: bool,
+    /// Only steps that began after this Unix time, and no time bar; for `--follow`.
+    pub after_us: Option<i64>,
 }
 
 impl Story {
-    /// When the newest of its lines began.
-    pub fn newest(&self) -> i64 {
-        self.began_us + self.lines.iter().map(|line| line.last_us).max().unwrap_or(0)
+    /// `object` is `pod default/web`. `node` is the newest state of the pod's node, or null.
+    pub fn new(object: &str, timeline: &Timeline, node: &Value, now: &Zoned, filter: Filter) -> Self {
+        let until_us = bar::until(timeline, now.timestamp().as_microsecond());
+        Self {
+            object: object.to_owned(),
+            sentence: sentence::sentence(object, timeline, node, now),
+            began_us: timeline.began_us,
+            segments: if filter.after_us.is_none() { bar::segments(timeline, until_us) } else { Vec::new() },
+            lines: lines::lines(timeline, filter.all, filter.after_us),
+            began: clock(timeline.began_us, now.time_zone()),
+            steps: lines::lines(timeline, true, filter.after_us),
+        }
+    }
+
+    /// The Unix time at which the newest step with a line began.
+    pub fn newest_us(&self) -> Option<i64> {
+        self.lines.iter().map(|line| self.began_us + line.last_us).max()
+    }
+
+    /// For a terminal.
+    pub fn text(&self) -> String {
+        text::render(&self.sentence, &self.began, &self.segments, &self.lines)
+    }
+
+    /// One page that needs no network.
+    pub fn html(&self) -> askama::Result<String> {
+        html::render(&self.object, &self.sentence, &self.began, &self.segments, &self.steps, &self.lines)
     }
 }

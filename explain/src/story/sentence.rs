@@ -1,211 +1,211 @@
-//! The first line of a story: state, cause, since when, and what comes next. Pure.
+//! The first line of a story: the object's state, its cause, and what comes next.
 
-use balsa_proto::observer::Step;
-use k8s_openapi::jiff::{SignedDuration, Timestamp, Unit, tz::TimeZone};
-use serde_json::{Value, json};
+use std::fmt;
 
-use super::life::{Life, condition, conditions, end};
-use crate::why::state::{self, Around};
-use crate::why::text;
+use balsa_api::pod::{is_ready_json, is_terminal_json};
+use balsa_proto::observer::{Step, Verb};
+use balsa_proto::steps::Stage;
+use jiff::{Timestamp, Zoned};
+use serde::{Serialize, Serializer};
+use serde_json::Value;
 
-/// A pod that no scheduler has looked at for longer waits for one, microseconds.
+use super::timeline::{Timeline, end};
+use crate::json::{condition, conditions, container_statuses, is_terminating, text};
+use crate::kubelet;
+use crate::time::{clock, span};
+use crate::why::pod::{Event, Evidence, cause};
+
+/// After this many microseconds without a scheduling attempt, no scheduler is responsible for the pod or none runs.
 const UNSCHEDULED: i64 = 5_000_000;
 
-/// What a sentence is about.
-pub struct About<'a> {
-    /// `pod default/web`
-    pub name: &'a str,
-    /// What is recorded.
-    pub life: &'a Life,
-    /// The node that it is on, as it is now; null where there is none.
-    pub node: &'a Value,
-    /// Unix time in microseconds.
-    pub now_us: i64,
+/// Displayed as `state: detail; detail.`
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Sentence {
+    pub state: String,
+    /// The cause first.
+    pub details: Vec<String>,
+    /// Whether the object is in a state that needs attention.
+    pub is_problem: bool,
 }
 
-/// A time span for a person.
-pub fn span(us: i64) -> String {
-    let span = SignedDuration::from_micros(us.max(0));
-    match us {
-        ..1000 => format!("{us} µs"),
-        1000..1_000_000 => format!("{} ms", us / 1000),
-        1_000_000..10_000_000 => format!("{:.2} s", us as f64 / 1e6),
-        10_000_000..120_000_000 => format!("{} s", us / 1_000_000),
-        _ => {
-            let smallest = if us < 36_000_000_000 { Unit::Second } else { Unit::Minute };
-            format!("{:#}", span.round(smallest).unwrap_or(span))
+impl Sentence {
+    fn fine(state: String, details: impl IntoIterator<Item = String>) -> Self {
+        let details =
+            details.into_iter().map(|detail| detail.trim_end_matches('.').to_owned()).filter(|detail| !detail.is_empty());
+        Self { state, details: details.collect(), is_problem: false }
+    }
+
+    fn problem(state: String, details: impl IntoIterator<Item = String>) -> Self {
+        Self { is_problem: true, ..Self::fine(state, details) }
+    }
+}
+
+impl fmt::Display for Sentence {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if self.details.is_empty() {
+            write!(f, "{}.", self.state)
+        } else {
+            write!(f, "{}: {}.", self.state, self.details.join("; "))
         }
     }
 }
 
-/// The time of day for a person.
-pub fn clock(us: i64) -> String {
-    let time = Timestamp::from_microsecond(us).unwrap_or_default().to_zoned(TimeZone::system());
-    time.strftime("%H:%M:%S").to_string()
-}
-
-/// Events as the API has them.
-fn around(life: &Life) -> Around {
-    let event = |step: &Step| {
-        let (reason, message) = step.text.split_once(": ").unwrap_or((&step.text, ""));
-        json!({"type": if step.failed { "Warning" } else { "Normal" }, "reason": reason, "message": message})
-    };
-    let events = life.steps.iter().filter(|step| step.stage == "event").map(event).collect();
-    Around { events, ..Around::default() }
-}
-
-/// The newest event with one of these reasons: its message.
-fn event<'l>(life: &'l Life, reasons: &[&str]) -> Option<&'l str> {
-    let events = life.steps.iter().rev().filter(|step| step.stage == "event");
-    events.filter_map(|step| step.text.split_once(": ")).find(|(reason, _)| reasons.contains(reason)).map(|(_, message)| message)
-}
-
-/// Why it goes, or went.
-fn end_of(life: &Life) -> String {
-    let object = life.object();
-    let disruption = conditions(object).find(|one| one["type"] == "DisruptionTarget" && one["status"] == "True");
-    let asked = life.steps.iter().find(|step| step.stage == "request" && step.text.contains("deleted by "));
-    let by = asked.and_then(|step| step.text.split_once("deleted by ")).map_or("", |(_, by)| by);
-    let message = disruption.map_or("", |one| text(one, "/message"));
-    match disruption.map_or("", |one| text(one, "/reason")) {
-        "PreemptionByScheduler" => {
-            format!("it was preempted: {}", event(life, &["Preempted"]).unwrap_or("a pod of higher priority took its place"))
-        }
-        "EvictionByEvictionAPI" => format!("it was evicted through the API, as `kubectl drain` does, by {by}"),
-        "DeletionByTaintManager" => format!("its node was lost or tainted: {message}"),
-        "TerminationByKubelet" => format!("its node ended it: {message}"),
-        "" if by.is_empty() => "it was deleted".to_owned(),
-        "" => format!("it was deleted by {by}"),
-        reason => format!("{reason}: {message}"),
+impl Serialize for Sentence {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.collect_str(self)
     }
 }
 
-/// When a container that crashes is started again.
-fn next_start(pod: &Value, now_us: i64) -> Option<String> {
-    let statuses = pod.pointer("/status/containerStatuses").and_then(Value::as_array);
-    let initial = pod.pointer("/status/initContainerStatuses").and_then(Value::as_array);
-    let status =
-        initial.into_iter().chain(statuses).flatten().find(|one| text(one, "/state/waiting/reason") == "CrashLoopBackOff")?;
-    let wait = text(status, "/state/waiting/message").strip_prefix("back-off ")?.split(' ').next()?;
-    let wait: SignedDuration = wait.parse().ok()?;
-    let ended: Timestamp = text(status, "/lastState/terminated/finishedAt").parse().ok()?;
-    let left = ended.checked_add(wait).ok()?.as_microsecond() - now_us;
-    Some(if left > 0 { format!("next start in {}", span(left)) } else { "it is started again now".to_owned() })
+/// `name` is `pod default/web`; `node` is the newest state of the pod's node, or null.
+pub fn sentence(name: &str, timeline: &Timeline, node: &Value, now: &Zoned) -> Sentence {
+    let subject = Subject { name, timeline, now };
+    let object = timeline.object();
+    if object.is_null() {
+        let refusal = timeline.steps.iter().rev().find(|step| step.failed);
+        let cause = refusal.map(|step| format!("at {}, {}", clock(step.began_us, now.time_zone()), step.text));
+        return Sentence::problem(format!("{name} does not exist"), cause);
+    }
+    if let Some(deleted) = timeline.deleted_us {
+        return Sentence::fine(format!("{name} was deleted {}", subject.at(deleted)), subject.deletion());
+    }
+    if let Some(since) = timeline.since(is_terminating) {
+        let details = subject.deletion().into_iter().chain(subject.cause());
+        return Sentence::fine(format!("{name} has been Terminating for {}", subject.age(since)), details);
+    }
+    match (text(object, "/kind"), text(object, "/spec/nodeName")) {
+        ("Pod", "") => subject.unscheduled_pod(),
+        ("Pod", _) => subject.scheduled_pod(node),
+        _ => subject.other(),
+    }
 }
 
-impl About<'_> {
-    fn since(&self, at_us: i64) -> String {
-        format!("since {} ({})", clock(at_us), span(self.now_us - at_us))
+struct Subject<'a> {
+    name: &'a str,
+    timeline: &'a Timeline,
+    now: &'a Zoned,
+}
+
+impl Subject<'_> {
+    fn now_us(&self) -> i64 {
+        self.now.timestamp().as_microsecond()
     }
 
-    /// The sentence.
-    pub fn sentence(&self) -> String {
-        let (name, life) = (self.name, self.life);
-        let object = life.object();
-        if object.is_null() {
-            let refusal = life.steps.iter().rev().find(|step| step.failed);
-            let why = refusal.map_or("nothing more is recorded", |step| step.text.as_str());
-            return format!("{name} does not exist. {}: {why}.", clock(life.began_us));
-        }
-        if let Some(gone) = life.gone_us {
-            return format!("{name} is gone {}: {}.", self.since(gone), end_of(life));
-        }
-        if !text(object, "/metadata/deletionTimestamp").is_empty() {
-            let asked = life.since(|object| !text(object, "/metadata/deletionTimestamp").is_empty()).unwrap_or(self.now_us);
-            let left = state::cause(object, &around(life)).unwrap_or_default();
-            return format!("{name} is ending {}: {}; {left}.", self.since(asked), end_of(life));
-        }
-        match text(object, "/kind") {
-            "Pod" => self.pod(object),
-            _ => self.other(object),
-        }
+    fn age(&self, since_us: i64) -> String {
+        span(self.now_us() - since_us)
     }
 
-    fn pod(&self, pod: &Value) -> String {
-        let (name, life) = (self.name, self.life);
-        let node = text(pod, "/spec/nodeName");
-        let phase = text(pod, "/status/phase");
-        let in_phase = life.since(|object| text(object, "/status/phase") == phase).unwrap_or(life.began_us);
-        if node.is_empty() {
-            return self.unscheduled(pod);
-        }
-        if balsa_api::pod::is_terminal_phase(phase) {
-            let how = state::cause(pod, &around(life));
-            let how = how.unwrap_or_else(|| "it has done its work".to_owned());
-            return format!(
-                "{name} {} {}: {how}.",
-                if phase == "Failed" { "has failed" } else { "has succeeded" },
-                self.since(in_phase)
-            );
-        }
-        let lost = Some(self.node).filter(|node| !node.is_null() && condition(node, "Ready") != "True");
-        if let Some(lost) = lost {
-            let ready = conditions(lost).find(|one| one["type"] == "Ready");
-            let at: Option<Timestamp> = ready.and_then(|one| text(one, "/lastTransitionTime").parse().ok());
-            let since = at.map(|at| self.since(at.as_microsecond())).unwrap_or_default();
-            return format!(
-                "{name} is on {node}, which is not ready {since}: {}; what is known of the pod is older.",
-                ready.map_or("", |one| text(one, "/message"))
-            );
-        }
-        if condition(pod, "Ready") == "True" {
-            let ready = life.since(|object| condition(object, "Ready") == "True").unwrap_or(in_phase);
-            let first = life.first(|object| condition(object, "Ready") == "True").unwrap_or(ready);
-            let took = span(first - life.began_us);
-            return format!(
-                "{name} runs on {node} and is ready {}; it became ready {took} after its creation.",
-                self.since(ready)
-            );
-        }
-        let since = life.since(|object| condition(object, "Ready") != "True").unwrap_or(life.began_us);
-        let next = next_start(pod, self.now_us).map(|next| format!("; {next}")).unwrap_or_default();
-        match state::cause(pod, &around(life)) {
-            Some(cause) => format!("{name} on {node} is not ready {}: {cause}{next}.", self.since(since)),
-            None => format!("{name} on {node} is not ready {}{next}.", self.since(since)),
-        }
+    fn at(&self, us: i64) -> String {
+        format!("at {} ({} ago)", clock(us, self.now.time_zone()), self.age(us))
     }
 
-    fn unscheduled(&self, pod: &Value) -> String {
-        let (name, life) = (self.name, self.life);
-        let since = self.since(life.began_us);
-        let tried = life.steps.iter().filter(|step| step.stage == "schedule").count();
-        let condition = conditions(pod).find(|one| one["type"] == "PodScheduled");
-        match condition.map(|one| (text(one, "/reason"), text(one, "/message"))) {
-            Some(("SchedulingGated", _)) => format!("{name} has no node {since}: its scheduling gates hold it back."),
-            Some((_, message)) => {
-                let times = if tried > 1 { format!(" (tried {tried} times)") } else { String::new() };
-                format!(
-                    "{name} has no node {since}: {}{times}; it is tried again when that changes.",
-                    message.trim_end_matches('.')
-                )
+    /// What `why` would find first.
+    fn cause(&self) -> Option<String> {
+        let event = |step: &Step| Event { is_warning: step.failed, reason: step.reason.clone(), message: step.message.clone() };
+        let events = self.timeline.steps_of(Stage::Event).map(event).collect();
+        cause(self.timeline.object(), &Evidence { events, ..Evidence::default() })
+    }
+
+    /// The cause of a deletion, if it is recorded.
+    fn deletion(&self) -> Option<String> {
+        let request = self.timeline.steps.iter().find(|step| step.is_request(Verb::MarkDeleted) || step.is_request(Verb::Delete));
+        let requester = request.map(Step::requester);
+        let disruption = condition(self.timeline.object(), "DisruptionTarget");
+        if disruption["status"] != "True" {
+            return requester.map(|requester| format!("requested by {requester}"));
+        }
+        let message = text(disruption, "/message");
+        Some(match text(disruption, "/reason") {
+            "PreemptionByScheduler" => {
+                let event = self.timeline.steps_of(Stage::Event).rfind(|step| step.reason == "Preempted");
+                event.map_or_else(|| "preempted by a pod of higher priority".to_owned(), |event| event.message.clone())
             }
-            None if self.now_us - life.began_us > UNSCHEDULED && tried == 0 => {
-                let scheduler = text(pod, "/spec/schedulerName");
-                format!("{name} has no node {since}: no scheduler has looked at it (it names {scheduler:?}).")
+            "EvictionByEvictionAPI" => {
+                let by = requester.map(|requester| format!(" by {requester}")).unwrap_or_default();
+                format!("evicted{by} through the Eviction API, as `kubectl drain` does")
             }
-            None => format!("{name} was created {} ago and is about to get a node.", span(self.now_us - life.began_us)),
+            "DeletionByTaintManager" => format!("its node was lost or tainted ({message})"),
+            "TerminationByKubelet" => format!("terminated by the node agent ({message})"),
+            reason => format!("{reason} ({message})"),
+        })
+    }
+
+    fn unscheduled_pod(&self) -> Sentence {
+        let Self { name, timeline, .. } = *self;
+        let (pod, age) = (timeline.object(), self.age(timeline.began_us));
+        let pending = format!("{name} has been Pending for {age}");
+        let attempts = timeline.steps_of(Stage::Schedule).count();
+        let scheduled = condition(pod, "PodScheduled");
+        if scheduled["reason"] == "SchedulingGated" {
+            Sentence::problem(pending, ["its scheduling gates block it".to_owned()])
+        } else if !scheduled.is_null() {
+            let tried = (attempts > 1).then(|| format!("tried {attempts} times"));
+            let details =
+                [Some(text(scheduled, "/message").to_owned()), tried, Some("retried when the cluster changes".to_owned())];
+            Sentence::problem(pending, details.into_iter().flatten())
+        } else if attempts == 0 && self.now_us() - timeline.began_us > UNSCHEDULED {
+            let scheduler = text(pod, "/spec/schedulerName");
+            Sentence::problem(pending, [format!("no scheduling attempt is recorded (its schedulerName is {scheduler:?})")])
+        } else {
+            Sentence::fine(format!("{name} was created {age} ago and is waiting for the scheduler"), None)
         }
     }
 
-    /// Objects that are no pods: their conditions, replicas, and the newest warning.
-    fn other(&self, object: &Value) -> String {
-        let (name, life) = (self.name, self.life);
-        let mut said = vec![format!("{name} exists {}", self.since(life.began_us))];
+    fn scheduled_pod(&self, node: &Value) -> Sentence {
+        let Self { name, timeline, .. } = *self;
+        let pod = timeline.object();
+        let node_name = text(pod, "/spec/nodeName");
+        if let Some(since) = timeline.since(is_terminal_json) {
+            return match text(pod, "/status/phase") {
+                "Failed" => Sentence::problem(format!("{name} failed {}", self.at(since)), self.cause()),
+                _ => Sentence::fine(format!("{name} completed {}", self.at(since)), self.cause()),
+            };
+        }
+        if !node.is_null() && !is_ready_json(node) {
+            let ready = condition(node, "Ready");
+            let state = match text(ready, "/lastTransitionTime").parse::<Timestamp>() {
+                Ok(since) => format!("has not been ready for {}", self.age(since.as_microsecond())),
+                Err(_) => "is not ready".to_owned(),
+            };
+            let details = [text(ready, "/message"), "the pod's status may be stale"].map(str::to_owned);
+            return Sentence::problem(format!("{name} is on {node_name}, which {state}"), details);
+        }
+        if let Some(since) = timeline.since(is_ready_json) {
+            let took = span(timeline.first(is_ready_json).unwrap_or(since) - timeline.began_us);
+            let state = format!("{name} has been ready on {node_name} for {}", self.age(since));
+            return Sentence::fine(state, [format!("it first became ready {took} after its creation")]);
+        }
+        let since = timeline.since(|pod| !is_ready_json(pod)).unwrap_or(timeline.began_us);
+        let details = self.cause().into_iter().chain(self.next_restart());
+        Sentence::problem(format!("{name} on {node_name} has not been ready for {}", self.age(since)), details)
+    }
+
+    /// Of a container in CrashLoopBackOff.
+    fn next_restart(&self) -> Option<String> {
+        let status =
+            container_statuses(self.timeline.object()).find(|one| text(one, "/state/waiting/reason") == "CrashLoopBackOff")?;
+        let exited: Timestamp = text(status, "/lastState/terminated/finishedAt").parse().ok()?;
+        let due = exited.checked_add(kubelet::back_off(text(status, "/state/waiting/message"))?).ok()?;
+        let left = due.as_microsecond() - self.now_us();
+        Some(if left > 0 { format!("next restart in {}", span(left)) } else { "its restart is due".to_owned() })
+    }
+
+    /// For any other kind: replicas, bad conditions, and the newest warning.
+    fn other(&self) -> Sentence {
+        let Self { name, timeline, .. } = *self;
+        let object = timeline.object();
         let number = |pointer: &str| object.pointer(pointer).and_then(Value::as_i64);
-        if let Some(wanted) = number("/spec/replicas") {
-            said.push(format!("{} of {wanted} replicas are ready", number("/status/readyReplicas").unwrap_or(0)));
-        }
+        let replicas = number("/spec/replicas").map(|wanted| (number("/status/readyReplicas").unwrap_or(0), wanted));
         let is_bad = |one: &&Value| match text(one, "/type") {
             "Ready" | "Available" | "Progressing" | "Established" => one["status"] != "True",
-            kind => {
-                one["status"] == "True" && (kind.contains("Fail") || kind.contains("Pressure") || kind.contains("Unavailable"))
-            }
+            kind => one["status"] == "True" && ["Fail", "Pressure", "Unavailable"].iter().any(|word| kind.contains(word)),
         };
-        said.extend(conditions(object).filter(is_bad).map(|one| {
-            format!("{} is {}: {}", text(one, "/type"), text(one, "/status"), text(one, "/message").trim_end_matches('.'))
-        }));
-        let warning = life.steps.iter().rev().find(|step| step.failed && step.stage == "event");
-        said.extend(warning.map(|step| format!("last warning, {} ago: {}", span(self.now_us - end(step)), step.text)));
-        format!("{}.", said.join("; "))
+        let describe = |one: &Value| format!("{} is {}: {}", text(one, "/type"), text(one, "/status"), text(one, "/message"));
+        let bad: Vec<String> = conditions(object).iter().filter(is_bad).map(describe).collect();
+        let is_problem = !bad.is_empty() || replicas.is_some_and(|(ready, wanted)| ready < wanted);
+        let warning = timeline.steps_of(Stage::Event).rfind(|step| step.failed);
+        let details = (replicas.map(|(ready, wanted)| format!("{ready} of {wanted} replicas are ready")).into_iter())
+            .chain(bad)
+            .chain(warning.map(|step| format!("last warning, {} ago: {}", self.age(end(step)), step.text)));
+        Sentence { is_problem, ..Sentence::fine(format!("{name} was created {}", self.at(timeline.began_us)), details) }
     }
 }

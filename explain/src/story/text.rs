@@ -1,75 +1,62 @@
-//! A story in a terminal. Pure.
+//! A story in a terminal.
 
-use std::fmt::Write as _;
-
-use super::Story;
-use super::bar::{Segment, UNKNOWN};
-use super::sentence::{clock, span};
+use super::bar::{Activity, Segment, totals};
+use super::lines::Line;
+use super::sentence::Sentence;
+use crate::time::span;
 
 /// Columns of the bar.
 const WIDTH: i64 = 72;
-/// Stages that the bar names.
-const NAMED: usize = 8;
-/// What a stage is drawn with, in turn.
+/// The characters of the longest activities; the others are summed up as blank.
 const FILLS: [char; 8] = ['█', '▒', '░', '▓', '#', '=', '+', '-'];
 
-/// Stages with the time that went into each, the longest first.
-pub fn sums(segments: &[Segment]) -> Vec<(&str, i64)> {
-    let mut sums: Vec<(&str, i64)> = Vec::new();
-    for segment in segments {
-        match sums.iter_mut().find(|(stage, _)| *stage == segment.stage) {
-            Some((_, sum)) => *sum += segment.took_us,
-            None => sums.push((&segment.stage, segment.took_us)),
-        }
-    }
-    sums.sort_by_key(|(_, sum)| std::cmp::Reverse(*sum));
-    sums
-}
-
-fn bar(out: &mut String, story: &Story) {
-    let total: i64 = story.segments.iter().map(|segment| segment.took_us).sum();
-    let sums = sums(&story.segments);
-    let named: Vec<&str> = sums.iter().take(NAMED).map(|(stage, _)| *stage).collect();
-    let fill = |stage: &str| match named.iter().position(|name| *name == stage) {
-        _ if stage == UNKNOWN => '·',
-        Some(index) => FILLS[index % FILLS.len()],
-        None => ' ',
+fn bar(began: &str, segments: &[Segment]) -> String {
+    let totals = totals(segments);
+    let total: i64 = totals.iter().map(|(_, total)| total).sum();
+    let fill = |activity: Activity| match activity {
+        Activity::Unknown => '·',
+        _ => totals.iter().zip(FILLS).find(|((known, _), _)| *known == activity).map_or(' ', |(_, fill)| fill),
     };
-    writeln!(out, "\n{} in all, from {}:", span(total), clock(story.began_us)).ok();
-    let mut drawn = String::new();
-    for column in 0..WIDTH {
+    let column = |column: i64| {
         let at = total * (2 * column + 1) / (2 * WIDTH);
-        let segment = story.segments.iter().find(|segment| segment.from_us + segment.took_us > at);
-        drawn.push(segment.map_or(' ', |segment| fill(&segment.stage)));
-    }
-    let parts = sums.iter().take(NAMED).map(|(stage, sum)| format!("{} {stage} {}", fill(stage), span(*sum)));
-    let more: i64 = sums.iter().skip(NAMED).map(|(_, sum)| sum).sum();
-    let rest = (more > 0).then(|| format!("others {}", span(more)));
-    writeln!(out, "  {drawn}\n  {}", parts.chain(rest).collect::<Vec<_>>().join("  ")).ok();
+        segments.iter().find(|segment| segment.from_us + segment.took_us > at).map_or(' ', |segment| fill(segment.activity))
+    };
+    let (named, others) = totals.split_at(totals.len().min(FILLS.len()));
+    let mut key: Vec<String> =
+        named.iter().map(|(activity, us)| format!("{} {} {}", fill(*activity), activity.label(), span(*us))).collect();
+    key.extend((!others.is_empty()).then(|| format!("others {}", span(others.iter().map(|(_, us)| us).sum()))));
+    let drawn: String = (0..WIDTH).map(column).collect();
+    format!("\n{} in total, from {began}:\n  {}\n  {}\n", span(total), drawn.trim_end(), key.join("  "))
 }
 
-/// The whole story.
-pub fn render(story: &Story) -> String {
-    let mut out = format!("{}\n", story.sentence);
-    if !story.segments.is_empty() {
-        bar(&mut out, story);
-    }
-    if story.lines.is_empty() {
-        return out;
-    }
-    let width = |of: fn(&super::Line) -> &str| story.lines.iter().map(|line| of(line).chars().count()).max().unwrap_or(0);
-    let (process, what) = (width(|line| &line.process), width(|line| &line.what));
-    writeln!(out).ok();
-    for line in &story.lines {
-        let took = if line.took_us > 0 { span(line.took_us) } else { String::new() };
-        let mark = if line.failed { '✗' } else { ' ' };
+fn table(lines: &[Line]) -> String {
+    let process = lines.iter().map(|line| line.process.chars().count()).max().unwrap_or(0);
+    let label = lines.iter().map(|line| line.label().chars().count()).max().unwrap_or(0);
+    let mut out = String::from("\n");
+    for line in lines {
+        let (at, mark) = (format!("+{}", span(line.at_us)), if line.failed { '✗' } else { ' ' });
         let times = if line.times > 1 { format!("  ×{}, last +{}", line.times, span(line.last_us)) } else { String::new() };
-        let at = format!("+{}", span(line.at_us));
-        let text = format!("{at:>12} {took:>8} {mark} {:<process$}  {:<what$}  {}{times}", line.process, line.what, line.result);
-        writeln!(out, "{}", text.trim_end()).ok();
-        for detail in &line.details {
-            writeln!(out, "{:>24}   {detail}", "").ok();
-        }
+        let row = format!(
+            "{at:>12} {:>8} {mark} {:<process$}  {:<label$}  {}{times}",
+            line.took(),
+            line.process,
+            line.label(),
+            line.result
+        );
+        out += row.trim_end();
+        out.push('\n');
+        out.extend(line.details.iter().map(|detail| format!("{:>24}   {detail}\n", "")));
+    }
+    out
+}
+
+pub fn render(sentence: &Sentence, began: &str, segments: &[Segment], lines: &[Line]) -> String {
+    let mut out = format!("{sentence}\n");
+    if !segments.is_empty() {
+        out += &bar(began, segments);
+    }
+    if !lines.is_empty() {
+        out += &table(lines);
     }
     out
 }

@@ -111,7 +111,7 @@ fn the_pods_of_a_dead_node_run_elsewhere_in_time() {
     let found = cluster.get(&["node", &node]).expect("the node");
     let taints = found["spec"]["taints"].as_array().cloned().unwrap_or_default();
     assert!(taints.iter().any(|taint| taint["key"] == "node.kubernetes.io/unreachable" && taint["effect"] == "NoExecute"), "{taints:?}");
-    cluster.wait_story(ns, "patient", &[&format!("is on {node}, which is not ready since")]);
+    cluster.wait_story(ns, "patient", &[&format!("is on {node}, which has not been ready for")]);
     cluster.kubectl_ok(&["delete", "pod", "patient", "-n", ns, "--wait=false"]);
     drop(frozen);
     wait_for("the node to be back and empty of what was given up", Duration::from_secs(120), || {
@@ -144,6 +144,6 @@ fn killing_the_leading_scheduler_while_it_binds_loses_no_pod() {
         super::kill(&cluster, &leader);
     });
     for number in 0..12 {
-        cluster.wait_story(ns, &format!("p{number}"), &["runs on node", "is ready since"]);
+        cluster.wait_story(ns, &format!("p{number}"), &["has been ready on node"]);
     }
 }

@@ -42,7 +42,7 @@ fn the_first_sentence_names_the_cause() {
     apply(&cluster, ns, &manifests.join("---\n"));
     let ready = ["-n", ns, "--for=condition=Ready", "--timeout=60s"];
     cluster.kubectl_ok(&[&["wait", "pod/drained", "pod/slow"], &ready[..]].concat());
-    cluster.wait_story(ns, "slow", &["runs on node", "is ready since", "after its creation"]);
+    cluster.wait_story(ns, "slow", &["has been ready on node", "after its creation"]);
     let eviction = format!(
         "{{\"apiVersion\":\"policy/v1\",\"kind\":\"Eviction\",\"metadata\":{{\"name\":\"drained\",\"namespace\":\"{ns}\"}}}}"
     );
@@ -50,24 +50,24 @@ fn the_first_sentence_names_the_cause() {
     let said = cluster.kubectl_with_input(&["create", "--raw", &path], &eviction);
     assert!(said.success, "{}{}", said.out, said.err);
     for (name, words) in [
-        ("greedy", &["has no node since", "Insufficient cpu"][..]),
-        ("waiting", &["is not ready since", "configmap \"settings\" not found"]),
-        ("good", &["has succeeded since"]),
-        ("bad", &["has failed since", "exit code 3"]),
-        ("crash", &["is not ready since", "exit code 1", "restarted", "next start in"]),
-        ("no-image", &["is not ready since", "no.such.host/image:1"]),
+        ("greedy", &["has been Pending for", "Insufficient cpu"][..]),
+        ("waiting", &["has not been ready for", "configmap \"settings\" not found"]),
+        ("good", &["completed at"]),
+        ("bad", &["failed at", "exited with code 3"]),
+        ("crash", &["has not been ready for", "exited with code 1", "restarted", "next restart in"]),
+        ("no-image", &["has not been ready for", "no.such.host/image:1"]),
         ("no-command", &["\"nosuch\"", "not found"]),
         ("greedy-memory", &["OOMKilled"]),
         ("sick", &["Liveness probe failed", "restarted"]),
-        ("unready", &["is not ready since", "Readiness probe failed"]),
-        ("bad-init", &["init container prepare", "exit code 4"]),
-        ("no-claim", &["has no node since", "persistentvolumeclaim \"nosuch\" not found"]),
-        ("drained", &["is gone since", "evicted through the API", "by kubernetes-admin"]),
+        ("unready", &["has not been ready for", "Readiness probe failed"]),
+        ("bad-init", &["init container prepare", "exited with code 4"]),
+        ("no-claim", &["has been Pending for", "persistentvolumeclaim \"nosuch\" not found"]),
+        ("drained", &["was deleted at", "evicted by kubernetes-admin through the Eviction API"]),
     ] {
         cluster.wait_story(ns, name, words);
     }
     cluster.kubectl_ok(&["delete", "pod", "slow", "-n", ns, "--grace-period=20", "--wait=false"]);
-    cluster.wait_story(ns, "slow", &["is ending since", "deleted by kubernetes-admin"]);
+    cluster.wait_story(ns, "slow", &["has been Terminating for", "requested by kubernetes-admin"]);
     let json = cluster.balsa("story", &["crash", "-n", ns, "-o", "json"]);
     let story: serde_json::Value = serde_json::from_str(&json.out).expect("JSON");
     let lines = story["lines"].as_array().expect("lines");
@@ -93,8 +93,8 @@ fn a_pod_that_gave_way_says_to_whom() {
     apply(&cluster, ns, &pod("low", port, node));
     cluster.kubectl_ok(&["wait", "pod/low", "-n", ns, "--for=condition=Ready", "--timeout=60s"]);
     apply(&cluster, ns, &pod("high", port, &format!("{node} priorityClassName: {class},")));
-    cluster.wait_story(ns, "low", &["is gone since", "it was preempted"]);
-    cluster.wait_story(ns, "high", &["runs on node1"]);
+    cluster.wait_story(ns, "low", &["was deleted at", "Preempted by pod"]);
+    cluster.wait_story(ns, "high", &["has been ready on node1"]);
     cluster.kubectl_ok(&["delete", "priorityclass", &class]);
 }
 

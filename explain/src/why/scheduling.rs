@@ -1,61 +1,20 @@
-//! Why a pending pod fits no node: the verdicts of the scheduler's last attempt, for a person.
+//! Why a pod fits no node, or got the node that it has: the verdicts of the scheduler's last attempt.
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
-use std::time::Duration;
 
-use anyhow::{Result, bail};
-use balsa_cluster::layout::Layout;
-use balsa_process::tls::TlsIdentity;
-use balsa_proto::scheduler::scheduler_client::SchedulerClient;
-use balsa_proto::scheduler::{ExplainRequest, ExplainResponse, NodeVerdict};
+use balsa_proto::scheduler::{ExplainResponse, NodeVerdict};
 use serde_json::Value;
-use tonic::transport::Endpoint;
 
-use super::text;
+use crate::json::{condition, is_terminating, text};
+use crate::terminal::table;
 
 /// Rows that are shown; the rest is counted.
 const ROWS: usize = 20;
 
-/// Asks the schedulers one after the other: the one that leads knows.
-pub async fn explain(layout: &Layout, identity: &TlsIdentity, namespace: &str, pod: &str) -> Result<ExplainResponse> {
-    let mut last = anyhow::anyhow!("no scheduler is reachable: is one running?");
-    for index in 0..2 {
-        let request = ExplainRequest { namespace: namespace.to_owned(), pod: pod.to_owned() };
-        match ask(identity, layout.scheduler_port_of(index), request).await {
-            Ok(Ok(answer)) => return Ok(answer),
-            Ok(Err(status)) if status.code() == tonic::Code::NotFound => {
-                bail!("no scheduling attempt is recorded: {}", status.message())
-            }
-            Ok(Err(status)) if status.code() == tonic::Code::FailedPrecondition => {}
-            Ok(Err(status)) => last = anyhow::anyhow!("{}", status.message().to_owned()),
-            Err(_) => {}
-        }
-    }
-    Err(last)
-}
-
-async fn ask(
-    identity: &TlsIdentity,
-    port: u16,
-    request: ExplainRequest,
-) -> Result<std::result::Result<ExplainResponse, tonic::Status>> {
-    let channel = Endpoint::from_shared(format!("https://localhost:{port}"))?
-        .tls_config(identity.tonic_client())?
-        .connect_timeout(Duration::from_secs(2))
-        .timeout(Duration::from_secs(5))
-        .connect()
-        .await?;
-    Ok(SchedulerClient::new(channel).explain(request).await.map(tonic::Response::into_inner))
-}
-
-/// Whether it waits for a scheduler that is not ours; with a profile of another name ours answers for it.
-pub fn is_anothers(pod: &Value) -> bool {
-    let attempted = pod
-        .pointer("/status/conditions")
-        .and_then(Value::as_array)
-        .is_some_and(|all| all.iter().any(|one| one["type"] == "PodScheduled"));
-    !attempted && !matches!(text(pod, "/spec/schedulerName"), "" | "default-scheduler")
+/// Whether the pod waits for a scheduler that is not Balsa's. Balsa's also serves profiles with other names, and sets the condition.
+pub fn waits_for_other_scheduler(pod: &Value) -> bool {
+    condition(pod, "PodScheduled").is_null() && !matches!(text(pod, "/spec/schedulerName"), "" | "default-scheduler")
 }
 
 /// The first line of every answer.
@@ -64,7 +23,7 @@ pub fn headline(pod: &Value) -> String {
     let phase = text(pod, "/status/phase");
     let node = text(pod, "/spec/nodeName");
     let scheduler = text(pod, "/spec/schedulerName");
-    if !text(pod, "/metadata/deletionTimestamp").is_empty() {
+    if is_terminating(pod) {
         return format!("{name} is being deleted.");
     }
     if !node.is_empty() {
@@ -79,11 +38,9 @@ pub fn headline(pod: &Value) -> String {
     format!("{name} is {phase}: not scheduled yet.")
 }
 
-/// What the pod's own conditions say of its scheduling.
-pub fn told(pod: &Value) -> String {
-    let conditions = pod.pointer("/status/conditions").and_then(Value::as_array);
-    let scheduled = conditions.into_iter().flatten().find(|one| one["type"] == "PodScheduled");
-    let message = scheduled.map_or("", |one| text(one, "/message"));
+/// The answer from the pod's own condition, for a past state that no scheduler remembers.
+pub fn from_condition(pod: &Value) -> String {
+    let message = text(condition(pod, "PodScheduled"), "/message");
     if message.is_empty() { format!("{}\n", headline(pod)) } else { format!("{}\nScheduler message: {message}\n", headline(pod)) }
 }
 
@@ -133,13 +90,13 @@ pub fn render(pod: &Value, answer: &ExplainResponse, now_ms: i64) -> String {
     out
 }
 
-/// Rows that say the same are one row.
+/// Nodes, plugin and reason; nodes with the same reason share a row.
 fn grouped(nodes: &[NodeVerdict]) -> Vec<(Vec<&str>, String, String)> {
     let mut order: Vec<(String, String)> = Vec::new();
     let mut names: BTreeMap<(String, String), Vec<&str>> = BTreeMap::new();
     for verdict in nodes {
         for rejection in &verdict.rejections {
-            // Where the detail says more than the phrase, the phrase is for those who know Kubernetes.
+            // The detail is more specific than Kubernetes' standard phrase.
             let detail = if rejection.detail.is_empty() { rejection.reason.clone() } else { rejection.detail.clone() };
             let key = (rejection.plugin.clone(), detail);
             if !names.contains_key(&key) {
@@ -177,23 +134,17 @@ fn named(nodes: &[&str], total: u32) -> String {
 fn obstacles(out: &mut String, answer: &ExplainResponse) {
     let total = answer.total_nodes;
     let mut groups = grouped(&answer.nodes);
-    // What is wrong everywhere is what to read first: nothing else helps while it lasts.
+    // A reason that holds on every node comes first: no other fix helps while it holds.
     groups.sort_by_key(|(nodes, ..)| !are_all(nodes, total));
-    let rows: Vec<(String, String, String)> =
-        groups.into_iter().map(|(nodes, plugin, detail)| (named(&nodes, total), detail, plugin)).collect();
-    if rows.is_empty() {
+    if groups.is_empty() {
         return;
     }
-    let width = |column: fn(&(String, String, String)) -> &String, head: &str| {
-        rows.iter().take(ROWS).map(|row| column(row).chars().count()).chain([head.len()]).max().unwrap_or(0)
-    };
-    let (first, second) = (width(|row| &row.0, "NODE"), width(|row| &row.1, "REASON"));
-    writeln!(out, "\n{:<first$}  {:<second$}  PLUGIN", "NODE", "REASON").ok();
-    for (node, detail, plugin) in rows.iter().take(ROWS) {
-        writeln!(out, "{node:<first$}  {detail:<second$}  {plugin}").ok();
-    }
-    if rows.len() > ROWS {
-        writeln!(out, "… and {} more rows", rows.len() - ROWS).ok();
+    let hidden = groups.len().saturating_sub(ROWS);
+    let mut rows = vec![["NODE", "REASON", "PLUGIN"].map(str::to_owned)];
+    rows.extend(groups.into_iter().take(ROWS).map(|(nodes, plugin, detail)| [named(&nodes, total), detail, plugin]));
+    write!(out, "\n{}", table(&rows, 2)).ok();
+    if hidden > 0 {
+        writeln!(out, "… and {hidden} more rows").ok();
     }
     let seen = answer.nodes.iter().filter(|verdict| verdict.node != "*").count();
     if seen < answer.total_nodes as usize && seen > 0 {
@@ -231,7 +182,7 @@ mod tests {
     }
 
     #[test]
-    fn a_pod_that_waits() {
+    fn a_pending_pod() {
         let answer = ExplainResponse {
             nodes: vec![
                 rejected("node-1", "TaintToleration", "the taint dedicated=db:NoSchedule keeps out pods that do not tolerate it"),
@@ -291,7 +242,7 @@ Suggested fixes (any one is enough), smallest first:
     }
 
     #[test]
-    fn a_pod_that_is_somewhere() {
+    fn a_scheduled_pod() {
         let pod =
             json!({"metadata": {"namespace": "d", "name": "p"}, "spec": {"nodeName": "n1"}, "status": {"phase": "Running"}});
         let score = |plugin: &str, score: i64| PluginScore { plugin: plugin.to_owned(), score };
@@ -308,13 +259,13 @@ Suggested fixes (any one is enough), smallest first:
     }
 
     #[test]
-    fn whose_pod_it_is() {
+    fn another_scheduler_and_many_nodes() {
         let mut other = pending();
         other["spec"]["schedulerName"] = json!("mine");
         let expected = "default/web is Pending and waits for the scheduler \"mine\" (spec.schedulerName). \
                         If no such scheduler runs, recreate the pod without that field.";
         assert_eq!(headline(&other), expected);
-        assert!(is_anothers(&other) && !is_anothers(&pending()));
+        assert!(waits_for_other_scheduler(&other) && !waits_for_other_scheduler(&pending()));
         let many: Vec<NodeVerdict> = (0..5).map(|at| rejected(&format!("n{at}"), "P", "x")).collect();
         let answer = ExplainResponse { nodes: many, total_nodes: 9, ..ExplainResponse::default() };
         let text = render(&pending(), &answer, 0);

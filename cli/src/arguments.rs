@@ -1,0 +1,90 @@
+//! The verbs of the command line, and its completion scripts.
+
+use balsa_cluster::{down, leftovers, pki};
+use clap::{CommandFactory as _, Parser, Subcommand};
+
+use crate::services::SERVICES;
+use crate::{at, chaos, dev, diff, logs, status, story, up, why};
+
+/// A light Kubernetes on a Raft: start, inspect, fault-test and stop a cluster on this machine.
+#[derive(Parser)]
+#[command(version)]
+pub struct Arguments {
+    #[command(subcommand)]
+    pub verb: Verb,
+}
+
+#[derive(Subcommand)]
+pub enum Verb {
+    /// Create a cluster, start it as its record has it, or change it; wait until it is ready.
+    Up(up::Options),
+    /// Stop the cluster; its data is kept unless --wipe is given.
+    Down(down::Options),
+    /// List the clusters of this machine.
+    List,
+    /// Show the status of stores, API servers, leaders, nodes and pods; exit with 1 if the cluster is not sound.
+    Status(status::Options),
+    /// Explain a pod's placement, or why it is pending or failing, and suggest a fix.
+    Why(why::Options),
+    /// Show the timeline of a pod or another object, even a deleted one.
+    Story(story::Options),
+    /// Run a command against a past state of the cluster: `at -10m -- kubectl get pods`.
+    At(at::Options),
+    /// List the objects created, changed and deleted between two times: `diff -10m now`.
+    Diff(diff::Options),
+    /// Collect logs, status and objects into one archive for a bug report, without keys and Secrets.
+    Logs(logs::Options),
+    /// Inject faults for a minute under a recording workload, then check the cluster's promises: PASS, FAIL or UNKNOWN.
+    #[command(mut_args = chaos::layout_flag)]
+    Chaos(chaos::Chaos),
+    /// Inject one fault, which ends by itself: `fault pause store:leader --for 10s`.
+    #[command(mut_args = chaos::layout_flag)]
+    Fault(chaos::Fault),
+    /// Run a whole cluster in one process, with fake pods by default.
+    Dev(dev::Options),
+    /// Coursework: eight labs on distributed systems, with a grader.
+    Lab(balsa_labs::Options),
+    /// Print a shell completion script: `source <(balsa completion bash)`.
+    Completion {
+        /// The shell.
+        shell: clap_complete::Shell,
+    },
+    /// Check a cluster's record, and make its certificates and kubeconfig. For `docker compose up`.
+    #[command(hide = true)]
+    Certificates(pki::Options),
+    /// Remove what a cluster leaves on the machine. Called by `down`, as root.
+    #[command(hide = true)]
+    CleanUp(leftovers::Options),
+    /// Hold one fault and heal it. Started by `chaos` and `fault`.
+    #[command(hide = true)]
+    Inject(balsa_chaos::inject::Options),
+}
+
+/// The script for a shell. It completes the services and their flags too.
+pub fn completion(shell: clap_complete::Shell) -> String {
+    let services = SERVICES.map(|service| (service.command)().name(service.word));
+    let mut script = Vec::new();
+    clap_complete::generate(shell, &mut Arguments::command().subcommands(services), "balsa", &mut script);
+    String::from_utf8_lossy(&script).into_owned()
+}
+
+#[cfg(test)]
+mod tests {
+    use std::process::Command;
+
+    use super::*;
+
+    #[test]
+    fn bash_completes_verbs_and_flags() -> anyhow::Result<()> {
+        let file = tempfile::NamedTempFile::new()?;
+        std::fs::write(file.path(), completion(clap_complete::Shell::Bash))?;
+        let script = r#"source "$0"; COMP_WORDS=(balsa "$@"); COMP_CWORD=$#; _balsa balsa "${@: -1}" ""; echo "${COMPREPLY[*]}""#;
+        for (words, expected) in
+            [(&["stor"][..], "story store"), (&["up", "--dual"], "--dual-stack"), (&["observer", "--keep-h"], "--keep-hours")]
+        {
+            let output = Command::new("bash").args(["-c", script]).arg(file.path()).args(words).output()?;
+            assert_eq!(String::from_utf8_lossy(&output.stdout).trim(), expected, "{}", String::from_utf8_lossy(&output.stderr));
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,92 @@
+//! The client of the observer's history.
+
+use std::time::Duration;
+
+use anyhow::{Context as _, Result, anyhow, bail};
+use balsa_apiserver::storage::envelope;
+use balsa_cluster::layout::Layout;
+use balsa_explain::story::{Recorded, Timeline};
+use balsa_explain::time;
+use balsa_process::tls::TlsIdentity;
+use balsa_proto::etcd::etcdserverpb::kv_client::KvClient;
+use balsa_proto::observer::find_request::Wanted;
+use balsa_proto::observer::observer_client::ObserverClient;
+use balsa_proto::observer::{FindRequest, FindResponse, HistoryRequest, HistoryResponse, Moment, Step, Version};
+use jiff::Zoned;
+use jiff::tz::TimeZone;
+use tonic::transport::{Channel, Endpoint};
+
+/// The largest answer that is accepted, in bytes.
+const MAX_ANSWER: usize = 256 << 20;
+
+/// A moment in the user's time zone.
+pub fn shown(moment: &Moment) -> String {
+    time::moment(moment, &TimeZone::system())
+}
+
+fn message(status: tonic::Status) -> anyhow::Error {
+    anyhow!("{}", status.message())
+}
+
+/// A connection to a cluster's observer.
+pub struct History(Channel);
+
+impl History {
+    pub async fn connect(layout: &Layout, identity: &TlsIdentity) -> Result<Self> {
+        let channel = Endpoint::from_shared(format!("https://localhost:{}", layout.observer_port()))?
+            .tls_config(identity.tonic_client())?
+            .connect_timeout(Duration::from_secs(2))
+            .timeout(Duration::from_secs(10))
+            .connect()
+            .await;
+        channel.map(Self).with_context(|| format!("the observer is unreachable: is {} running?", layout.container("observer")))
+    }
+
+    /// Reads keys at any recorded revision.
+    pub fn keys(&self) -> KvClient<Channel> {
+        KvClient::new(self.0.clone()).max_decoding_message_size(MAX_ANSWER)
+    }
+
+    fn observer(&self) -> ObserverClient<Channel> {
+        ObserverClient::new(self.0.clone()).max_decoding_message_size(MAX_ANSWER)
+    }
+
+    async fn find(&self, wanted: Wanted) -> Result<FindResponse> {
+        Ok(self.observer().find(FindRequest { wanted: Some(wanted) }).await.map_err(message)?.into_inner())
+    }
+
+    /// The oldest recorded moment.
+    pub async fn start(&self) -> Result<Option<Moment>> {
+        Ok(self.find(Wanted::Revision(0)).await?.first)
+    }
+
+    /// The recorded moment for a time or revision as the user typed it.
+    pub async fn moment(&self, when: &str) -> Result<Moment> {
+        match self.find(time::parse(when, &Zoned::now())?).await? {
+            FindResponse { found: Some(found), .. } => Ok(found),
+            FindResponse { first: Some(first), last: Some(last), .. } => {
+                bail!("no history at {when}; available from {} to {}", shown(&first), shown(&last))
+            }
+            _ => bail!("nothing is recorded yet"),
+        }
+    }
+
+    /// The steps and the newest `versions` versions (0: all) of `pods/default/web`, up to a revision (0: the newest).
+    pub async fn of(&self, object: String, revision: i64, versions: i64) -> Result<HistoryResponse> {
+        let mut history =
+            self.observer().history(HistoryRequest { object, revision, versions }).await.map_err(message)?.into_inner();
+        // An observer of 561612f may still be running.
+        history.steps.iter_mut().for_each(Step::upgrade);
+        Ok(history)
+    }
+
+    /// The same for the newest object with that name. Versions that cannot be decoded, such as encrypted ones, are left out.
+    pub async fn timeline(&self, object: String, revision: i64, versions: i64) -> Result<Option<Timeline>> {
+        let history = self.of(object, revision, versions).await?;
+        let decode = |Version { revision, at_ms, value }| {
+            let object = if value.is_empty() { None } else { Some(envelope::decode(value, i64::unsigned_abs(revision)).ok()?) };
+            Some(Recorded { revision, at_ms, object })
+        };
+        Ok(Timeline::newest(history.versions.into_iter().filter_map(decode).collect(), history.steps))
+    }
+}

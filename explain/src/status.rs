@@ -1,0 +1,111 @@
+//! The parts of `status` that show API objects.
+
+use std::collections::BTreeMap;
+
+use balsa_api::pod::{is_ready_json, is_terminal_json};
+use balsa_api::quantity::Quantity;
+use serde_json::Value;
+
+use crate::json::{is_terminating, items, text};
+use crate::terminal::table;
+
+fn or(text: &str, otherwise: &str) -> String {
+    if text.is_empty() { otherwise } else { text }.to_owned()
+}
+
+/// A table of a list of Leases.
+pub fn leaders(leases: &Value) -> String {
+    let row = |lease: &Value| {
+        // `scheduler1_<uuid>`
+        let holder = text(lease, "/spec/holderIdentity").split('_').next().unwrap_or_default();
+        [text(lease, "/metadata/name").to_owned(), or(holder, "<none>"), or(text(lease, "/spec/renewTime"), "never")]
+    };
+    let mut rows = vec![["LEASE", "HOLDER", "RENEWED"].map(str::to_owned)];
+    rows.extend(items(leases, "/items").iter().map(row));
+    table(&rows, 3)
+}
+
+/// A table of a list of nodes.
+pub fn nodes(nodes: &Value, pods: &Value) -> String {
+    let mut counts: BTreeMap<&str, usize> = BTreeMap::new();
+    items(pods, "/items").iter().for_each(|pod| *counts.entry(text(pod, "/spec/nodeName")).or_default() += 1);
+    let row = |node: &Value| {
+        let name = text(node, "/metadata/name");
+        let address = items(node, "/status/addresses").iter().find(|address| address["type"] == "InternalIP");
+        [
+            name.to_owned(),
+            if is_ready_json(node) { "yes" } else { "NO" }.to_owned(),
+            address.map_or("-", |address| text(address, "/address")).to_owned(),
+            or(text(node, "/spec/podCIDR"), "-"),
+            counts.get(name).unwrap_or(&0).to_string(),
+        ]
+    };
+    let mut rows = vec![["NODE", "READY", "ADDRESS", "POD CIDR", "PODS"].map(str::to_owned)];
+    rows.extend(items(nodes, "/items").iter().map(row));
+    table(&rows, 3)
+}
+
+/// The number of pods in each phase.
+pub fn pods(pods: &Value) -> String {
+    let mut phases: BTreeMap<String, usize> = BTreeMap::new();
+    for pod in items(pods, "/items") {
+        let phase = if is_terminating(pod) { "Terminating" } else { text(pod, "/status/phase") };
+        *phases.entry(or(phase, "Unknown")).or_default() += 1;
+    }
+    let shown: Vec<String> = phases.iter().map(|(phase, count)| format!("{count} {phase}")).collect();
+    format!("pods: {}\n", or(&shown.join(", "), "none"))
+}
+
+/// The host that all nodes share. Memory is in bytes.
+pub struct Machine {
+    pub cpus: usize,
+    pub memory: u64,
+    pub free: u64,
+}
+
+/// Every node reports the whole machine as its capacity, so the sum of all requests is shown beside what there really is.
+pub fn machine(pods: &Value, machine: &Machine) -> String {
+    let runs = |pod: &&Value| pod["spec"]["nodeName"].is_string() && !is_terminal_json(pod);
+    let (mut cpu, mut memory) = (Quantity::ZERO, Quantity::ZERO);
+    for container in items(pods, "/items").iter().filter(runs).flat_map(|pod| items(pod, "/spec/containers")) {
+        cpu = cpu.plus(&Quantity::lenient(text(container, "/resources/requests/cpu")));
+        memory = memory.plus(&Quantity::lenient(text(container, "/resources/requests/memory")));
+    }
+    let gib = |bytes: f64| bytes / f64::from(1 << 30);
+    format!(
+        "machine: {} CPUs and {:.1} GiB for all nodes together, {:.1} GiB free; pods request {:.1} CPUs and {:.1} GiB\n",
+        machine.cpus,
+        gib(machine.memory as f64),
+        gib(machine.free as f64),
+        cpu.as_f64(),
+        gib(memory.as_f64())
+    )
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn what_pods_request_stands_beside_what_there_is() {
+        let pod = |phase: &str| {
+            serde_json::json!({"status": {"phase": phase}, "spec": {"nodeName": "n", "containers": [
+                {"resources": {"requests": {"cpu": "250m", "memory": "1Gi"}}}, {"resources": {}}]}})
+        };
+        let host = Machine { cpus: 2, memory: 8 << 30, free: 5 << 30 };
+        let out = machine(&serde_json::json!({"items": [pod("Running"), pod("Pending"), pod("Succeeded")]}), &host);
+        let expected = "machine: 2 CPUs and 8.0 GiB for all nodes together, 5.0 GiB free; pods request 0.5 CPUs and 2.0 GiB";
+        assert_eq!(out.trim(), expected);
+    }
+
+    #[test]
+    fn a_pod_that_is_being_deleted_is_no_longer_counted_as_running() {
+        let pods = serde_json::json!({"items": [
+            {"metadata": {"deletionTimestamp": "2026-01-01T00:00:00Z"}, "status": {"phase": "Running"}},
+            {"metadata": {}, "status": {"phase": "Running"}},
+            {"metadata": {}, "status": {"phase": "Running"}},
+        ]});
+        let out = super::pods(&pods);
+        assert_eq!(out.trim(), "pods: 2 Running, 1 Terminating");
+    }
+}
