@@ -196,7 +196,12 @@ async fn what_is_missing(layout: &Layout, nodes: u8, identity: &TlsIdentity) -> 
             return Some(format!("{name} ({cause})"));
         }
     }
-    match Api::new(identity.clone(), layout.api_port).get("/api/v1/nodes").await {
+    let api = Api::new(identity.clone(), layout.api_port);
+    // Admission refuses pods until the controllers have created it.
+    if api.get("/api/v1/namespaces/default/serviceaccounts/default").await.is_err() {
+        return Some("the ServiceAccount default".to_owned());
+    }
+    match api.get("/api/v1/nodes").await {
         Err(error) => Some(format!("the node list ({error:#})")),
         Ok(list) => {
             let missing: BTreeSet<String> = health::unready_nodes(&list, nodes);
