@@ -93,7 +93,7 @@ fn skeletons_fail_alike_and_solutions_pass_in_every_language() {
     if Command::new("go").arg("version").output().is_ok() {
         languages.push("go");
     } else {
-        eprintln!("Go is not installed: its skeletons and solutions are not tested");
+        balsa_skip::skip("Go is not installed: only Python and Rust were tested");
     }
     for lab in 1..=8 {
         let verdicts: Vec<String> = languages

@@ -11,6 +11,7 @@ use serde_json::Value;
 
 pub mod doc_references;
 pub mod laptop;
+pub mod module_cycles;
 pub mod rules_once;
 pub mod tidy;
 
@@ -26,6 +27,37 @@ pub struct Cluster {
 /// Where the repository is. Asked when a test runs: what was built in a shared target folder may come from another checkout.
 pub fn repository() -> PathBuf {
     balsa_host::repository().expect("the current folder is inside a checkout of Balsa")
+}
+
+/// Fills a state folder with the saved sample of a released version.
+pub fn unpack_released(version: &str, state: &Path) -> std::io::Result<()> {
+    let file = std::fs::File::open(repository().join("tests/released").join(version).join("state.tar.gz"))?;
+    tar::Archive::new(flate2::read::GzDecoder::new(file)).unpack(state)
+}
+
+/// The `balsa` program under test, as `balsa`: `cargo balsa` would put its own name into messages.
+pub fn program() -> Command {
+    let mut command = Command::new(std::env::var_os("BALSA_TEST_PROGRAM").expect("`cargo balsa test` sets BALSA_TEST_PROGRAM"));
+    command.env_remove("BALSA_COMMAND").stdin(Stdio::null());
+    command
+}
+
+/// A process that is killed when this is dropped.
+#[derive(Debug)]
+pub struct Background(pub std::process::Child);
+
+impl Background {
+    /// Starts it.
+    pub fn start(command: &mut Command) -> Self {
+        Self(command.spawn().unwrap_or_else(|error| panic!("cannot run {command:?}: {error}")))
+    }
+}
+
+impl Drop for Background {
+    fn drop(&mut self) {
+        self.0.kill().ok();
+        self.0.wait().ok();
+    }
 }
 
 /// What a program said.

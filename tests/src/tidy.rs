@@ -7,7 +7,7 @@ use std::process::Command;
 
 /// Which of our own crates each crate may use. An arrow that is not here is a mistake or a decision for
 /// ARCHITECTURE.md. `features` has no code and is used by all.
-pub const ARROWS: [(&str, &[&str]); 26] = [
+pub const ARROWS: [(&str, &[&str]); 28] = [
     ("proto", &[]),
     ("units", &[]),
     ("api", &["cel", "units"]),
@@ -29,8 +29,10 @@ pub const ARROWS: [(&str, &[&str]); 26] = [
     ("checks", &["api", "proto"]),
     ("cluster", &["api", "host", "process", "proto"]),
     ("chaos", &["api", "checks", "cluster", "process", "proto"]),
+    ("explain", &["api", "proto"]),
     ("cli", &["api", "apiserver", "chaos", "client", "cluster", "controllers", "explain", "host", "ingress", "labs", "nodeagent", "observer", "process", "proto", "scheduler", "store"]),
-    ("xtask", &["api", "cluster", "host", "process", "proto", "start"]),
+    ("xtask", &["api", "cluster", "host", "process", "proto", "skip", "start", "tests"]),
+    ("xtask/skip", &[]),
     ("xtask/start", &["host"]),
     ("cluster/host", &[]),
     ("labs", &[]),
@@ -60,7 +62,11 @@ pub fn sources(root: &Path) -> Vec<PathBuf> {
 /// Arrows between our crates that are not allowed.
 pub fn forbidden_arrows(root: &Path) -> Vec<String> {
     let allowed: BTreeMap<&str, &[&str]> = ARROWS.into_iter().collect();
-    let mut findings = Vec::new();
+    let manifests = sources(root).into_iter().filter(|path| path.ends_with("src/lib.rs") || path.ends_with("src/main.rs"));
+    let crates = manifests.filter_map(|path| Some(path.parent()?.parent()?.to_str()?.to_owned()));
+    let is_outside = |name: &str| ["tests", "store/patches/", "xtask/features"].iter().any(|start| name.starts_with(start));
+    let unlisted = crates.filter(|name| root.join(name).join("Cargo.toml").exists() && !is_outside(name) && !allowed.contains_key(name.as_str()));
+    let mut findings: Vec<String> = unlisted.map(|name| format!("{name} is missing in ARROWS")).collect();
     for (member, may) in allowed {
         let manifest = fs::read_to_string(root.join(member).join("Cargo.toml")).unwrap_or_default();
         // Dev-dependencies may point anywhere below.
@@ -88,7 +94,7 @@ pub fn uneven_features(root: &Path) -> Vec<String> {
         text.lines().map(|line| line.trim_end_matches(" (*)").to_owned()).filter(|line| !line.contains(" (/")).collect()
     };
     let whole = features(&["--workspace"]);
-    let members = ARROWS.iter().filter(|(member, _)| !["xtask/start", "cluster/host", "labs"].contains(member)).map(|(member, _)| match *member {
+    let members = ARROWS.iter().filter(|(member, _)| !["xtask/start", "xtask/skip", "cluster/host", "labs"].contains(member)).map(|(member, _)| match *member {
         "cli" => "balsa".to_owned(),
         other => format!("balsa-{}", other.replace('/', "-")),
     });

@@ -12,6 +12,11 @@ fn crates_point_one_way() {
 }
 
 #[test]
+fn modules_of_the_top_floor_point_one_way() {
+    none(balsa_tests::module_cycles::findings(&repository()));
+}
+
+#[test]
 fn dependencies_are_compiled_once_for_all_crates() {
     none(tidy::uneven_features(&repository()));
 }

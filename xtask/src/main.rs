@@ -6,13 +6,11 @@
 
 mod bench;
 mod build;
-mod lint;
 mod notices;
 mod package;
 mod peers;
 mod program;
 mod test;
-mod test_builds;
 
 use std::process::ExitCode;
 

@@ -1,13 +1,16 @@
 //! `package`: what people install Balsa from.
 
+use std::collections::BTreeSet;
 use std::fs;
 use std::path::Path;
+use std::process::Command;
 
 use anyhow::{Context as _, Result};
 use balsa_cluster::archive::{Builder, gzip, hex};
 use balsa_cluster::images::{SERVICES, architecture};
 use balsa_cluster::tools::{Tools, carrying};
 use balsa_cluster::{command, select};
+use balsa_host::run;
 use clap::Args;
 use sha2::{Digest as _, Sha256};
 
@@ -39,7 +42,10 @@ pub fn package(options: &Options) -> Result<()> {
     let documents = documents(&root, &tools)?;
     let name = format!("balsa-{VERSION}-linux-{}", architecture());
     let debian = format!("{PACKAGE}_{VERSION}_{}.deb", architecture());
-    let files = [(format!("{name}.tar.gz"), gzip(&tarball(&name, &program, &documents)?)?), (debian, deb(&program, &documents)?)];
+    let files = [
+        (format!("{name}.tar.gz"), gzip(&tarball(&name, &program, &documents)?)?),
+        (debian, deb(&program, &documents, completions(&built)?)?),
+    ];
     let mut sums = String::new();
     for (name, content) in &files {
         write(&folder, name, content)?;
@@ -58,16 +64,47 @@ fn write(folder: &Path, name: &str, content: &[u8]) -> Result<()> {
     fs::write(&path, content).with_context(|| format!("{}", path.display()))
 }
 
-/// File names and texts.
+/// Paths and contents.
 type Documents = Vec<(String, Vec<u8>)>;
 
+/// Files and folders of the checkout that a package holds at the same paths, so that README's links and tour work there.
+const DOCUMENTS: [&str; 7] =
+    ["README.md", "LICENSE", "ARCHITECTURE.md", "CONTRIBUTING.md", "SECURITY.md", "docs", "deploy/tour.yaml"];
+
+/// Shells, and where Debian has their completion scripts.
+const COMPLETIONS: [(&str, &str); 3] = [
+    ("bash", "usr/share/bash-completion/completions/balsa"),
+    ("zsh", "usr/share/zsh/vendor-completions/_balsa"),
+    ("fish", "usr/share/fish/vendor_completions.d/balsa.fish"),
+];
+
+fn own_documents(root: &Path) -> Result<Documents> {
+    let (mut pending, mut all) = (DOCUMENTS.map(str::to_owned).to_vec(), Documents::new());
+    while let Some(name) = pending.pop() {
+        if root.join(&name).is_dir() {
+            for entry in fs::read_dir(root.join(&name))? {
+                pending.push(format!("{name}/{}", entry?.file_name().to_string_lossy()));
+            }
+        } else {
+            all.push((name.clone(), fs::read(root.join(&name)).context(name)?));
+        }
+    }
+    all.sort();
+    Ok(all)
+}
+
 fn documents(root: &Path, tools: &Tools) -> Result<Documents> {
-    let read = |name: &str| fs::read(root.join(name)).with_context(|| name.to_owned());
-    let mut all = vec![("README.md".to_owned(), read("README.md")?), ("INSTALL.md".to_owned(), read("docs/INSTALL.md")?)];
-    all.push(("LICENSE".to_owned(), read("LICENSE")?));
+    let mut all = own_documents(root)?;
     all.push(("third-party/rust-crates".to_owned(), notices::rust_crates()?.into_bytes()));
     all.extend(tools.notices().map(|(package, text)| (format!("third-party/{package}"), text.to_vec())));
     Ok(all)
+}
+
+fn completions(program: &Path) -> Result<Documents> {
+    let script = |(shell, path): &(&str, &str)| {
+        Ok(((*path).to_owned(), run::output(Command::new(program).args(["completion", shell]))?.into_bytes()))
+    };
+    COMPLETIONS.iter().map(script).collect()
 }
 
 fn tarball(name: &str, program: &[u8], documents: &Documents) -> Result<Vec<u8>> {
@@ -76,23 +113,30 @@ fn tarball(name: &str, program: &[u8], documents: &Documents) -> Result<Vec<u8>>
     for (document, text) in documents {
         archive.file(&format!("{name}/{document}"), text, 0o644)?;
     }
+    archive.link(&format!("{name}/INSTALL.md"), "docs/INSTALL.md")?;
     archive.finish()
 }
 
 /// A package for Debian and Ubuntu, as deb(5) has it.
-fn deb(program: &[u8], documents: &Documents) -> Result<Vec<u8>> {
+fn deb(program: &[u8], documents: &Documents, mut files: Documents) -> Result<Vec<u8>> {
     let mut data = Builder::default();
     let docs = format!("usr/share/doc/{PACKAGE}");
-    for folder in ["usr", "usr/bin", "usr/share", "usr/share/doc", &docs, &format!("{docs}/third-party")] {
+    files.extend(documents.iter().map(|(name, text)| (format!("{docs}/{name}"), text.clone())));
+    let copyright = "Balsa: Apache-2.0, see LICENSE in this folder.\nThe libraries and programs in it: see third-party/.\n";
+    files.push((format!("{docs}/copyright"), copyright.into()));
+    // dpkg needs each folder before its content.
+    let parents = files.iter().flat_map(|(path, _)| path.match_indices('/').map(|(end, _)| &path[..end]));
+    for folder in parents.chain(["usr/bin"]).collect::<BTreeSet<_>>() {
         data.folder(folder, 0o755)?;
     }
     data.file("usr/bin/balsa", program, 0o755)?;
     for service in SERVICES {
         data.link(&format!("usr/bin/balsa-{service}"), "balsa")?;
     }
-    for (name, text) in documents {
-        data.file(&format!("{docs}/{name}"), text, 0o644)?;
+    for (path, content) in &files {
+        data.file(path, content, 0o644)?;
     }
+    data.link(&format!("{docs}/INSTALL.md"), "docs/INSTALL.md")?;
     let kibibytes = program.len() / 1024;
     let control = format!(
         "Package: {PACKAGE}\nVersion: {VERSION}\nArchitecture: {}\nMaintainer: The Balsa authors\nInstalled-Size: {kibibytes}\n\
@@ -126,8 +170,21 @@ mod tests {
     use super::*;
 
     #[test]
+    fn a_package_has_every_file_that_readme_links_to() -> Result<()> {
+        let root = select::repository()?;
+        let names: Vec<String> = own_documents(&root)?.into_iter().map(|(name, _)| name).collect();
+        let readme = fs::read_to_string(root.join("README.md"))?;
+        let targets = readme.split("](").skip(1).filter_map(|rest| rest.split([')', '#']).next());
+        let local: Vec<&str> =
+            targets.filter(|target| !target.is_empty() && !target.contains("://")).chain(["deploy/tour.yaml"]).collect();
+        let missing: Vec<_> = local.iter().filter(|target| !names.iter().any(|name| name == *target)).collect();
+        assert!(local.len() > 10 && missing.is_empty(), "{missing:?}");
+        Ok(())
+    }
+
+    #[test]
     fn a_debian_package_has_its_three_members_in_order() {
-        let package = deb(b"program", &vec![("README.md".to_owned(), b"text".to_vec())]).expect("a package");
+        let package = deb(b"program", &vec![("README.md".to_owned(), b"text".to_vec())], Vec::new()).expect("a package");
         let mut at = 8;
         let mut names = Vec::new();
         while at < package.len() {

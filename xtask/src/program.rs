@@ -1,13 +1,15 @@
 //! The `balsa` program that tests and benchmarks start their clusters with. A cluster runs from the program that made it.
 
 use std::io::Write as _;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use anyhow::{Context as _, Result};
 use balsa_cluster::layout::Layout;
+use balsa_cluster::select::Flags;
 use balsa_cluster::settings::Settings;
 use balsa_host::run;
+use clap::Args as _;
 
 /// `cargo balsa` has built it beside this one.
 pub fn path() -> Result<PathBuf> {
@@ -24,8 +26,34 @@ pub fn discard(layout: &Layout) -> Result<()> {
     with_settings(&["down", "--wipe", "--grace=0"], &layout.settings())
 }
 
+/// Saves what `balsa logs` collects.
+pub fn logs(layout: &Layout, archive: &Path) -> Result<()> {
+    with_settings(&["logs", "--output", &archive.to_string_lossy()], &layout.settings())
+}
+
 fn with_settings(words: &[&str], settings: &Settings) -> Result<()> {
     let mut file = tempfile::NamedTempFile::new().context("cannot create a temporary file")?;
     file.write_all(settings.to_yaml()?.as_bytes())?;
-    Ok(run::inherit(Command::new(path()?).args(words).arg("--config").arg(file.path()))?)
+    Ok(run::inherit(isolate(&mut Command::new(path()?)).args(words).arg("--config").arg(file.path()))?)
+}
+
+/// Removes the variables of the cluster flags. They override a config file, and would point `down --wipe` at the user's cluster.
+pub fn isolate(command: &mut Command) -> &mut Command {
+    for variable in Flags::augment_args(clap::Command::new("")).get_arguments().filter_map(clap::Arg::get_env) {
+        command.env_remove(variable);
+    }
+    command
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_users_environment_does_not_select_the_cluster() {
+        let mut command = Command::new("balsa");
+        let removed: Vec<_> =
+            isolate(&mut command).get_envs().filter(|(_, value)| value.is_none()).map(|(name, _)| name).collect();
+        assert!(["BALSA_CLUSTER", "BALSA_STATE_DIR", "BALSA_ETCD"].iter().all(|name| removed.contains(&name.as_ref())));
+    }
 }

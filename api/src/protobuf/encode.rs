@@ -359,12 +359,13 @@ mod tests {
         assert_eq!(frame, [&15u32.to_be_bytes()[..], &event].concat());
     }
 
-    /// Against the bytes that Kubernetes' own types give: `go mod download k8s.io/api`, then
-    /// `BALSA_TESTDATA=…/k8s.io/api@v0.36.3/testdata/HEAD cargo test -p balsa-api -- --ignored byte_for_byte`.
+    /// Against the bytes that Kubernetes' own types give. `cargo balsa test` sets `BALSA_TESTDATA` to `testdata/HEAD` of the
+    /// Go module k8s.io/api.
     #[test]
-    #[ignore = "needs the test data of k8s.io/api"]
     fn byte_for_byte() {
-        let folder = std::env::var("BALSA_TESTDATA").expect("BALSA_TESTDATA names the folder");
+        let Ok(folder) = std::env::var("BALSA_TESTDATA") else {
+            return balsa_skip::skip("BALSA_TESTDATA does not name the test data of the Go module k8s.io/api");
+        };
         let (mut same, mut different) = (0, Vec::new());
         for entry in std::fs::read_dir(folder).expect("the folder").flatten() {
             let path = entry.path();

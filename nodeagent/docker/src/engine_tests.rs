@@ -1,5 +1,5 @@
 //! The runtime against a real engine: needs root, an engine, `balsa/pause:1` and `balsa/busybox:1`, CNI plugins and
-//! nft; says so and passes where one is missing.
+//! nft; skipped where one is missing.
 //!
 //! Each test has a node of its own: a holder container owns a network namespace, and the test runs on a thread that
 //! has entered it, as an agent would.
@@ -38,7 +38,7 @@ impl Node {
     /// `None`, with the reason printed, where no engine can be used.
     fn start(name: &str) -> Option<Self> {
         let missing = |what: &str| {
-            println!("skipped: {what}");
+            balsa_skip::skip(what);
             None
         };
         if !nix::unistd::Uid::effective().is_root() {

@@ -188,7 +188,7 @@ fn world() -> Option<World> {
     match World::new() {
         Ok(world) => Some(world),
         Err(reason) => {
-            eprintln!("not run: {reason}");
+            balsa_skip::skip(reason);
             None
         }
     }

@@ -26,7 +26,7 @@ struct Node {
 impl Node {
     fn new() -> Option<Self> {
         if unshare(CloneFlags::CLONE_NEWNET).is_err() || std::process::Command::new("nft").arg("-v").output().is_err() {
-            eprintln!("not run: needs root and nft");
+            balsa_skip::skip("needs root and nft");
             return None;
         }
         let dir = tempfile::tempdir().expect("temp dir");

@@ -78,7 +78,7 @@ fn seeds_break_no_promise() {
 
 #[test]
 fn one_seed() {
-    let Some(seed) = number("BALSA_SIM_SEED") else { return };
+    let seed = number("BALSA_SIM_SEED").unwrap_or(0);
     let mutation = std::env::var("BALSA_SIM_MUTATION").ok();
     let mutation = mutation.and_then(|name| Mutation::ALL.into_iter().find(|mutation| format!("{mutation:?}") == name));
     let report = run_apart(seed, mutation);

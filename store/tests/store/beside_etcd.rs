@@ -1,6 +1,6 @@
 //! The same random requests to this store and to a real etcd, and the same answers: ranges with all options, puts,
-//! deletions, transactions, compactions, leases. Not run where there is no etcd: it is looked for in `BALSA_ETCD` and
-//! in `target/peers`.
+//! deletions, transactions, compactions, leases. Skipped without an etcd: it is looked for in `BALSA_TEST_ETCD`, which
+//! `cargo balsa test` sets, in `BALSA_ETCD` and in `target/peers`.
 
 use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};
@@ -31,7 +31,7 @@ impl Drop for Etcd {
 
 fn binary() -> Option<PathBuf> {
     let beside = PathBuf::from("../target/peers/etcd");
-    std::env::var_os("BALSA_ETCD").map(PathBuf::from).into_iter().chain([beside]).find(|path| path.is_file())
+    ["BALSA_TEST_ETCD", "BALSA_ETCD"].iter().filter_map(std::env::var_os).map(PathBuf::from).chain([beside]).find(|path| path.is_file())
 }
 
 /// Numbers that look random, the same every time.
@@ -230,7 +230,7 @@ async fn ask(client: &mut Client, asked: Asked) -> String {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn random_requests_are_answered_as_etcd_answers_them() {
     let Some(binary) = binary() else {
-        println!("not run: there is no etcd in BALSA_ETCD or target/peers");
+        balsa_skip::skip("there is no etcd in BALSA_TEST_ETCD or target/peers");
         return;
     };
     for seed in SEEDS {

@@ -175,7 +175,7 @@ async fn a_full_disk_stops_one_replica_and_loses_nothing() {
     let small = &configs[2].data_dir;
     std::fs::create_dir_all(small).unwrap();
     let Some(_mounted) = Mounted::tmpfs(small, 24 << 20) else {
-        println!("not run: a tmpfs cannot be mounted here (root only)");
+        balsa_skip::skip("a tmpfs cannot be mounted here (root only)");
         return;
     };
     let urls: Vec<String> = configs.iter().map(|config| format!("http://{}", config.listen_client)).collect();

@@ -91,7 +91,7 @@ fn partitions_of_real_networks_in_one_and_both_directions_break_no_promise() {
     let lan = match Lan::of(4) {
         Ok(lan) => Arc::new(lan),
         Err(reason) => {
-            println!("not run: {reason}");
+            balsa_skip::skip(reason);
             return;
         }
     };

@@ -135,7 +135,7 @@ fn keys_of_openssl_are_read() {
         std::process::Command::new("openssl").args(words.split(' ')).output().is_ok_and(|output| output.status.success())
     };
     if !openssl("genrsa -out DIR/rsa.key 2048") {
-        println!("not run: there is no openssl here");
+        balsa_skip::skip("there is no openssl here");
         return;
     }
     assert!(openssl("rsa -in DIR/rsa.key -traditional -out DIR/rsa1.key") || openssl("rsa -in DIR/rsa.key -out DIR/rsa1.key"));

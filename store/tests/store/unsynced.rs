@@ -69,7 +69,7 @@ async fn lose(loss: impl Fn(u64) -> Loss) {
     let mut machines = match Machines::start(dir.path()) {
         Ok(machines) => machines,
         Err(reason) => {
-            println!("not run: {reason}");
+            balsa_skip::skip(reason);
             return;
         }
     };
@@ -118,7 +118,7 @@ async fn the_disk_that_forgets_is_a_file_system_like_others_until_it_forgets() {
     let mounted = match Mounted::at(dir.path(), Duration::ZERO) {
         Ok(mounted) => mounted,
         Err(reason) => {
-            println!("not run: {reason}");
+            balsa_skip::skip(reason);
             return;
         }
     };

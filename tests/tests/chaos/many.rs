@@ -204,7 +204,7 @@ fn agents_and_the_engine_die_for_minutes_and_nothing_is_lost_or_left() {
     let (agents, engines, changes) = havoc(&cluster, ns, changing, engine.as_ref(), &mut chance);
     eprintln!("killed: agents {agents} times, the engine {engines} times; {changes} times another number of replicas");
     if engine.is_none() {
-        eprintln!("the engine was there before the tests: it was left alone");
+        balsa_skip::skip("only agents were killed: the tests kill no engine that they did not start");
     }
     cluster.kubectl_ok(&["scale", "deployment/changing", "-n", ns, "--replicas", &changing.to_string()]);
     cluster.kubectl_ok(&["rollout", "status", "deployment/changing", "-n", ns, &format!("--timeout={}s", 120 + pods)]);

@@ -19,7 +19,7 @@ pub fn go() -> Option<PathBuf> {
 pub fn cannot_fetch(said: &Said) -> bool {
     let cannot = said.err.contains("dial tcp: lookup") && said.out.is_empty();
     if cannot {
-        eprintln!("Go cannot fetch what the program needs here: not run\n{}", said.err);
+        balsa_skip::skip("Go cannot download the modules");
     }
     cannot
 }
@@ -27,7 +27,7 @@ pub fn cannot_fetch(said: &Said) -> bool {
 /// Runs one of the programs under tests/ and shows what it said; none where there is no Go, or it cannot fetch the client.
 fn go_run(program: &str, arguments: &[&str]) -> Option<Said> {
     let Some(go) = go() else {
-        eprintln!("no Go here: not run");
+        balsa_skip::skip("Go is not installed");
         return None;
     };
     let said = run(Command::new(go).args(["run", "."]).args(arguments).current_dir(repository().join("tests").join(program)));

@@ -12,7 +12,7 @@ use crate::go_client::{cannot_fetch, go};
 /// The program; none where there is no Go, or it cannot fetch the module.
 fn program() -> Option<PathBuf> {
     let Some(go) = go() else {
-        eprintln!("no Go here: not run");
+        balsa_skip::skip("Go is not installed");
         return None;
     };
     let ours = std::env::var_os("CARGO_TARGET_DIR").map_or_else(|| repository().join("target"), PathBuf::from);

@@ -17,7 +17,7 @@ fn python() -> Option<PathBuf> {
     if !own.exists() {
         let made = run(Command::new("python3").arg("-m").arg("venv").arg(&folder));
         if !made.success {
-            eprintln!("no Python with venv here: {}{}", made.out, made.err);
+            balsa_skip::skip(format!("Python has no venv: {}{}", made.out, made.err));
             return None;
         }
     }
@@ -31,7 +31,6 @@ fn python() -> Option<PathBuf> {
 #[test]
 fn creates_watches_execs_and_deletes() {
     let Some(python) = python() else {
-        eprintln!("not run");
         return;
     };
     let cluster = Cluster::under_test();

@@ -23,22 +23,41 @@ use std::path::PathBuf;
 
 use anyhow::Result;
 use balsa_cluster::select::Flags;
-use clap::Args;
+use clap::{Args, ValueEnum};
 use serde_json::{Value, json};
 
 use crate::build::Profile;
 
+#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
+enum Benchmark {
+    /// Puts, reads, transactions and watches, beside etcd.
+    Store,
+    /// The API server, beside kube-apiserver.
+    Api,
+    /// Pods per second and their latency by workload, beside kube-scheduler.
+    Scheduler,
+    /// Many Deployments, beside kube-controller-manager.
+    Controllers,
+    /// Many pods on one node, and what its agent costs. Needs a running cluster.
+    Node,
+    /// From create to Running, beside `docker run`. Needs a running cluster.
+    Pods,
+    /// The memory of every process. Needs a running cluster.
+    Memory,
+    /// Memory and start-up of one store member with many keys.
+    Keys,
+    /// Memory, disk and CPU over rounds of ordinary use. Needs a running cluster.
+    Day,
+    /// The observer's cost and the accuracy of stories, on two clusters of its own.
+    Observer,
+}
+
 /// Flags of `bench`.
 #[derive(Args, Debug, Clone)]
 pub struct Options {
-    /// store: puts, reads, transactions and watches beside etcd's. api: the apiserver
-    /// beside a real kube-apiserver. scheduler: pods per second and their latency by workload, beside a real
-    /// kube-scheduler. controllers: many Deployments, beside a real kube-controller-manager. node: many pods on one node and
-    /// what its agent costs. pods: create → Running beside `docker run`. memory:
-    /// every process's. keys: memory and start-up of one member that holds many keys. day: memory, disk and CPU over rounds of
-    /// ordinary use. observer: its cost and the accuracy of stories, on two clusters of its own. node, pods, memory and day need a running cluster. Default: store, pods and memory.
-    #[arg(value_parser = ["store", "api", "scheduler", "controllers", "node", "pods", "memory", "keys", "day", "observer"])]
-    what: Vec<String>,
+    /// What to measure.
+    #[arg(value_enum, default_values = ["store", "pods", "memory"])]
+    what: Vec<Benchmark>,
     #[command(flatten)]
     cluster: Flags,
     /// Build profile of the measured programs.
@@ -108,34 +127,34 @@ impl Options {
 
 /// Measures.
 pub fn bench(options: &Options) -> Result<()> {
-    let wants = |what: &str| options.what.is_empty() || options.what.iter().any(|word| word == what);
+    let wants = |benchmark| options.what.contains(&benchmark);
     print_line(&machine());
     let store = || members::Store { profile: options.profile, program: options.program.clone() };
-    if wants("store") {
+    if wants(Benchmark::Store) {
         store::measure(&store(), options.puts, options.rounds(), &options.only)?;
     }
-    if options.what.iter().any(|word| word == "keys") {
+    if wants(Benchmark::Keys) {
         keys::measure(&store(), options.keys)?;
     }
-    if options.what.iter().any(|word| word == "api") {
+    if wants(Benchmark::Api) {
         let amounts = api::Amounts { pods: options.api_pods.max(1), watchers: options.watchers, rounds: options.rounds() };
         api::measure(&store(), options.apiserver.clone(), amounts)?;
     }
     clusters(options)?;
-    if options.what.iter().any(|word| word == "node") {
+    if wants(Benchmark::Node) {
         node::measure(&options.cluster.find()?, options.pods.unwrap_or(100) as usize, options.rounds())?;
     }
-    if options.what.iter().any(|word| word == "day") {
+    if wants(Benchmark::Day) {
         let amounts = day::Amounts { rounds: options.rounds.unwrap_or(10), kill_every: options.kill_every, idle: options.idle };
         day::measure(&options.cluster.find()?, &amounts, options.alone)?;
     }
-    if options.what.iter().any(|word| word == "observer") {
+    if wants(Benchmark::Observer) {
         observer::measure(&options.cluster.settings()?, options.pods.unwrap_or(20) as usize, options.rounds())?;
     }
-    if wants("pods") {
+    if wants(Benchmark::Pods) {
         pods::measure(&options.cluster.find()?, options.pods.unwrap_or(20))?;
     }
-    if wants("memory") {
+    if wants(Benchmark::Memory) {
         memory::measure(&options.cluster.find()?)?;
     }
     Ok(())
@@ -143,12 +162,12 @@ pub fn bench(options: &Options) -> Result<()> {
 
 /// What is measured on whole control planes.
 fn clusters(options: &Options) -> Result<()> {
-    let asked = |what: &str| options.what.iter().any(|word| word == what);
-    if !asked("scheduler") && !asked("controllers") {
+    let asked = |benchmark| options.what.contains(&benchmark);
+    if !asked(Benchmark::Scheduler) && !asked(Benchmark::Controllers) {
         return Ok(());
     }
     let sides = cluster::sides(options.profile, options.programs.as_deref(), options.alone)?;
-    if asked("scheduler") {
+    if asked(Benchmark::Scheduler) {
         let amounts = scheduler::Amounts {
             sizes: options.sizes.clone(),
             measured: options.measured,
@@ -158,7 +177,7 @@ fn clusters(options: &Options) -> Result<()> {
         };
         scheduler::measure(&sides, &amounts)?;
     }
-    if asked("controllers") {
+    if asked(Benchmark::Controllers) {
         let amounts = controllers::Amounts {
             nodes: options.sizes.first().copied().unwrap_or(500),
             deployments: options.deployments,
@@ -242,9 +261,9 @@ mod tests {
 
     #[test]
     fn our_own_cpu_time_can_be_read() {
-        let mut sum = 0u64;
+        let started = std::time::Instant::now();
         while cpu_micros(std::process::id()) == 0 {
-            sum = std::hint::black_box(sum.wrapping_add(1));
+            assert!(started.elapsed().as_secs() < 30, "no CPU time after 30 s of spinning");
         }
     }
 }

@@ -11,7 +11,7 @@ fn dual_stack_world() -> Option<World> {
     let world = world()?;
     let settings = "echo 1 > /proc/sys/net/ipv6/conf/all/forwarding";
     if let Err(reason) = run("ip", &["netns", "exec", &world.name("node"), "sh", "-c", settings], "") {
-        eprintln!("not run: {reason}");
+        balsa_skip::skip(reason);
         return None;
     }
     for (name, own, node) in [("a", "fd01::2", "fd01::1"), ("b", "fd01::3", "fd01::1"), ("outside", "fd09::2", "fd09::1")] {

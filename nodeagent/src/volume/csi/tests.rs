@@ -429,14 +429,12 @@ async fn an_inline_volume_with_a_file_system_gets_the_group() {
     assert!(csi.mount(&Pods, &pod("one"), &source).await.unwrap().1);
 }
 
-/// The host-path driver of kubernetes-csi, where its binary is at hand (`BALSA_TEST_CSI_HOSTPATH`) and this process may
-/// mount.
+/// The host-path driver of kubernetes-csi, which `cargo balsa test` does not build. As root:
+/// `BALSA_TEST_CSI_HOSTPATH=…/hostpathplugin cargo balsa test -p nodeagent host_path_driver -- --ignored`.
 #[tokio::test]
+#[ignore = "by hand: needs the binary of kubernetes-csi's host-path driver"]
 async fn the_real_host_path_driver() {
-    let Some(binary) = std::env::var_os("BALSA_TEST_CSI_HOSTPATH") else {
-        eprintln!("not run: BALSA_TEST_CSI_HOSTPATH does not name the host-path driver's binary");
-        return;
-    };
+    let binary = std::env::var_os("BALSA_TEST_CSI_HOSTPATH").expect("BALSA_TEST_CSI_HOSTPATH names the driver's binary");
     let base = tempfile::tempdir().unwrap();
     let socket = base.path().join("csi.sock");
     let arguments = [

@@ -1,17 +1,17 @@
-//! `test lint`: clippy and rustfmt on the files that are newer than these checks. Older files keep their form.
+//! `test lint`: clippy and rustfmt on all Rust files but those in `xtask/lint-exempt.txt`, which are older than these checks.
 
+use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
 use anyhow::{Context as _, Result, bail};
 use balsa_cluster::select;
-use balsa_host::run;
 use serde_json::Value;
 
 use crate::build;
 
-/// The last commit without the checks.
-const BEFORE: &str = "40bd97f";
+/// One path per line; `#` starts a comment.
+const EXEMPT: &str = "xtask/lint-exempt.txt";
 
 /// Fails where a new file has a finding, which it prints.
 pub fn lint() -> Result<()> {
@@ -26,13 +26,14 @@ pub fn lint() -> Result<()> {
     bail!("{} findings in new files:\n{}", findings.len(), findings.join("\n"))
 }
 
-/// Rust files that the last commit without the checks does not have, relative to the root.
+/// The Rust files that are not exempt, relative to the root.
 fn new_files(root: &Path) -> Result<Vec<PathBuf>> {
-    let git = |words: &[&str]| run::output(Command::new("git").current_dir(root).args(words));
-    let changed = git(&["diff", "--no-renames", "--diff-filter=A", "--name-only", BEFORE, "--", "*.rs"])
-        .context("the commit to compare with is missing: this clone needs its whole history")?;
-    let untracked = git(&["ls-files", "--others", "--exclude-standard", "--", "*.rs"])?;
-    Ok(changed.lines().chain(untracked.lines()).map(PathBuf::from).filter(|path| root.join(path).exists()).collect())
+    let list = std::fs::read_to_string(root.join(EXEMPT)).context(EXEMPT)?;
+    let exempt: BTreeSet<&Path> = list.lines().filter(|line| !line.starts_with('#')).map(Path::new).collect();
+    if let Some(gone) = exempt.iter().find(|path| !root.join(path).exists()) {
+        bail!("{} was moved or deleted: remove it from {EXEMPT}", gone.display());
+    }
+    Ok(balsa_tests::tidy::sources(root).into_iter().filter(|path| !exempt.contains(path.as_path())).collect())
 }
 
 fn unformatted(root: &Path, new: &[PathBuf]) -> Result<Vec<String>> {
