@@ -3,10 +3,12 @@
 mod bad_input;
 mod commands;
 mod deployment;
+mod dev;
 mod etcdctl;
 mod everyday;
 mod go_client;
 mod helm;
+mod history;
 mod pods;
 mod policies;
 mod python;
@@ -16,6 +18,7 @@ mod store_alone;
 mod stores;
 mod stories;
 mod streams;
+mod tour;
 mod troubles;
 mod volumes;
 

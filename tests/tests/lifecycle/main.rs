@@ -4,4 +4,5 @@
 
 mod belongings;
 mod changes;
+mod network;
 mod record;
