@@ -124,7 +124,6 @@ jobs:
         run: |
           balsa --version | grep -F "$VERSION"
           balsa status
-          timeout 60 sh -c 'until kubectl get serviceaccount default; do sleep 1; done'
           kubectl run smoke --image=balsa/busybox:1 --restart=Never -- echo hello
           kubectl wait pod/smoke --for='jsonpath={.status.phase}=Succeeded' --timeout=120s
           kubectl logs smoke | grep -x hello

@@ -167,7 +167,7 @@ mod tests {
 
     #[test]
     fn the_committed_file_is_what_the_defaults_give() {
-        let path = std::path::Path::new("compose.yaml");
+        let path = std::path::Path::new("../deploy/compose.yaml");
         let rendered = render(&layout(&[]), true).expect("rendered");
         if std::env::var_os("UPDATE_GOLDENFILES").is_some() {
             fs::write(path, &rendered).expect("written");

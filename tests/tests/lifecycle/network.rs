@@ -27,6 +27,6 @@ fn pods_get_the_network_that_the_folder_describes() {
     let script = "cat /sys/class/net/eth0/mtu; until nslookup kubernetes.default.svc.cluster.local; do sleep 1; done";
     let created = laptop.kubectl(&["run", "p", "--image=balsa/busybox:1", "--restart=Never", "--", "sh", "-c", script]);
     assert!(created.success, "{}", created.err);
-    let log = laptop.until(&["logs", "p"], "10.96.0.1\n");
+    let log = laptop.until(&["logs", "p"], "10.96.0.1 kubernetes.default");
     assert!(log.starts_with("1234\n"), "{log}");
 }

@@ -51,7 +51,8 @@ fn unformatted(root: &Path, new: &[PathBuf]) -> Result<Vec<String>> {
 
 fn warnings(new: &[PathBuf]) -> Result<Vec<String>> {
     let mut cargo = build::cargo();
-    cargo.args(["clippy", "--workspace", "--all-targets", "--message-format", "json"]);
+    // `--all-targets` leaves out the suites that need a cluster.
+    cargo.args(["clippy", "--workspace", "--all-targets", "--test", "*", "--message-format", "json"]);
     let output = cargo.stderr(Stdio::inherit()).output().context("cannot run cargo clippy")?;
     if !output.status.success() {
         bail!("cargo clippy failed ({})", output.status);
