@@ -51,6 +51,15 @@ pub fn clients() -> Result<()> {
     Ok(())
 }
 
+/// The etcd that `tests/peers` pins, for the store's comparison: the 3.5.1 from PyPI crashes on its requests. `None` without Go.
+pub fn pinned_etcd() -> Option<PathBuf> {
+    let root = select::repository().ok()?;
+    let program = root.join("target/etcd-pinned/etcd");
+    let mut go = Command::new("go");
+    go.args(["build", "-buildvcs=false", "-o"]).arg(&program).arg("go.etcd.io/etcd/server/v3").env("GOFLAGS", go_flags());
+    run::output(go.current_dir(root.join("tests/peers/etcd"))).ok().map(|_| program)
+}
+
 /// Lowers the priority of the calling thread and of the processes that it starts.
 pub fn yield_to_others() {
     // On Linux the nice value belongs to the thread.

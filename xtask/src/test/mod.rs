@@ -86,7 +86,7 @@ pub fn test(options: &Options) -> Result<()> {
         summary.part("unit", || {
             let mut unit = builds::unit_tests();
             // Without these, the tests that need them are skipped.
-            unit.envs(peers::etcd().map(|etcd| ("BALSA_TEST_ETCD", etcd)));
+            unit.envs(builds::pinned_etcd().map(|etcd| ("BALSA_TEST_ETCD", etcd)));
             unit.envs(peers::api_test_data().map(|folder| ("BALSA_TESTDATA", folder)));
             Ok(run::inherit(summary.collect_skips(unit.args(&options.only)))?)
         });
@@ -108,6 +108,9 @@ fn compile_and_lint(options: &Options, summary: &Summary) {
         summary.part("lint", lint::lint);
     }
     if options.wants(Group::Unit) {
-        summary.part("compiling the unit tests", || Ok(run::inherit(builds::unit_tests().arg("--no-run"))?));
+        summary.part("compiling the unit tests", || {
+            builds::pinned_etcd();
+            Ok(run::inherit(builds::unit_tests().arg("--no-run"))?)
+        });
     }
 }
