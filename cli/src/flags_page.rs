@@ -90,7 +90,8 @@ fn usage(flag: &Arg) -> String {
     }
     // clap's default value name only repeats the flag.
     let value = if value.eq_ignore_ascii_case(flag.get_id().as_str()) { type_name(flag) } else { value };
-    format!("{names}={value}")
+    let is_optional = flag.get_num_args().is_some_and(|count| count.min_values() == 0);
+    if is_optional { format!("{names}[={value}]") } else { format!("{names}={value}") }
 }
 
 /// What kind of value a flag takes.

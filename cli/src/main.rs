@@ -1,4 +1,4 @@
-//! `balsa`: the command that people use, and every service of a cluster in the same program.
+//! `balsa`: the command line, and every service of a cluster in the same program.
 //!
 //! Each verb is a thin module: it parses flags, fetches, and prints. `balsa_cluster` makes clusters, `balsa_explain` makes text.
 

@@ -10,9 +10,9 @@ use serde_json::{Map, Value, json};
 
 use crate::containers::body::LOG_LIMITS;
 use crate::containers::dual_stack;
-use crate::containers::spec::{Container, Network, STATE, containers};
+use crate::containers::spec::{Container, Network, containers};
 use crate::images::{SHARED_TAG, own_tag};
-use crate::layout::{DEFAULT_NAME, Layout};
+use crate::layout::{DEFAULT_NAME, Layout, STATE};
 use crate::plan::Stores;
 use crate::wipe::is_generated;
 use crate::{folder, owner, select};
@@ -64,7 +64,7 @@ fn preparations(layout: &Layout) -> [(String, Value); 3] {
     });
     // Builders before BuildKit would compile everything for these at the same time.
     let after = |command: &str| json!({"depends_on": [CERTIFICATES], "network_mode": "none", "command": [command]});
-    // Images of pods alone: what people try first, and the proxy for Ingresses.
+    // Images that only pods use: busybox for the examples, and the proxy for Ingresses.
     [(CERTIFICATES, "apiserver", certificates), ("busybox", "busybox", after("true")), ("ingress", "ingress", after("--help"))]
         .map(|(name, image, own)| service(layout, name, &format!("balsa/{image}:{SHARED_TAG}"), true, own))
 }

@@ -46,7 +46,7 @@ pub struct Engine {
     runtime: tokio::runtime::Runtime,
     /// Its socket.
     pub socket: PathBuf,
-    /// What it says of itself.
+    /// As `docker info` shows it.
     pub info: SystemInfo,
 }
 
@@ -209,15 +209,15 @@ impl Engine {
                     None => 0,
                 };
                 let options = bollard::query_parameters::LogsOptionsBuilder::default().stdout(true).stderr(true).build();
-                let said: Vec<_> = api.logs(&made.id, Some(options)).try_collect().await?;
-                Ok((code, said.iter().map(ToString::to_string).collect::<String>()))
+                let output: Vec<_> = api.logs(&made.id, Some(options)).try_collect().await?;
+                Ok((code, output.iter().map(ToString::to_string).collect::<String>()))
             };
             let ended = ended.await;
             let options = RemoveContainerOptionsBuilder::default().force(true).build();
             api.remove_container(&made.id, Some(options)).await?;
             ended
         })
-        .and_then(|(code, said)| if code == 0 { Ok(said) } else { Err(anyhow!("exit code {code}: {}", said.trim())) })
+        .and_then(|(code, output)| if code == 0 { Ok(output) } else { Err(anyhow!("exit code {code}: {}", output.trim())) })
     }
 }
 

@@ -1,4 +1,4 @@
-//! Whether a cluster is sound: what its stores, API servers and nodes say, and what is wrong with that. For `up` and `status`.
+//! Whether a cluster is sound: the status of its stores, API servers and nodes, and what is wrong with that. For `up` and `status`.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -16,7 +16,7 @@ use tonic::transport::{Channel, Endpoint};
 use crate::layout::{Layout, number_of};
 use crate::plan::split_message;
 
-/// What one store says of itself.
+/// One store's answer to a status request.
 pub struct Reply {
     pub number: u8,
     pub status: Result<StatusResponse>,
@@ -60,7 +60,7 @@ pub async fn members(leader: &Channel) -> Result<BTreeMap<u8, Member>> {
     Ok(listed.into_inner().members.into_iter().filter_map(|member| Some((number(&member)?, member))).collect())
 }
 
-/// What the user is told if the stores that answer are of several Raft groups.
+/// The error message if the stores that answer are of several Raft groups.
 pub fn split(layout: &Layout, replies: &[Reply]) -> Option<String> {
     let mut groups: BTreeMap<u64, Vec<u8>> = BTreeMap::new();
     for reply in replies {

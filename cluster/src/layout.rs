@@ -6,6 +6,9 @@ use anyhow::{Result, anyhow, bail, ensure};
 
 use crate::settings::{MAX_APISERVERS, MAX_NODES, Settings, parse_stores};
 
+/// Stands for the state folder in the containers' specifications, as in a Compose file.
+pub const STATE: &str = "${BALSA_STATE}";
+
 /// The name of a cluster that was given none.
 pub const DEFAULT_NAME: &str = "balsa";
 

@@ -16,7 +16,7 @@ use crate::engine::Engine;
 use crate::images;
 use crate::layout::Layout;
 
-/// Where the machine's root is for a container that cleans up.
+/// systemd's runtime units; it exists only where systemd runs.
 const UNITS: &str = "/run/systemd/system";
 
 /// Flags of `clean-up`.
@@ -47,7 +47,7 @@ pub fn remove_leftovers(engine: Option<&Engine>, layout: &Layout, stopped: bool,
 }
 
 fn in_container(engine: &Engine, options: &Options) -> Result<()> {
-    // Somebody may have removed the images meanwhile.
+    // The images may have been removed since `up`.
     images::make(engine, None, &|_| {})?;
     let mut words = vec!["--cluster".to_owned(), options.cluster.clone(), "--in-container".to_owned()];
     words.extend(options.wipe.iter().flat_map(|state| ["--wipe".to_owned(), state.display().to_string()]));
@@ -94,7 +94,7 @@ pub fn clean_up(options: &Options) -> Result<()> {
     crate::wipe::wipe(state, &options.cluster)
 }
 
-/// systemd's groups of the pods, and what it was told of them.
+/// Stops the pods' systemd slices and removes their unit files.
 fn remove_slices(cluster: &str) {
     // systemd reads a dash as a step down.
     let slice = format!("balsa-{}", cluster.replace('-', "_"));

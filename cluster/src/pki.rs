@@ -1,6 +1,6 @@
-//! Who is who in a cluster: one certificate per process, kept until it is due for renewal.
+//! The identities of a cluster: one certificate per process, kept until it is due for renewal.
 //!
-//! `pki/ca.crt`, `pki/admin.crt`, `pki/admin.key` are for people; `pki/PROCESS/` is what that process's container sees
+//! `pki/ca.crt`, `pki/admin.crt`, `pki/admin.key` are for the user; `pki/PROCESS/` is what that process's container sees
 //! and nothing else. The authority's key is seen by the controllers alone, which sign for node agents that ask.
 
 use std::fs;
@@ -105,7 +105,7 @@ pub fn issue_admin(authority: &Authority, folder: &Path) -> Result<TlsFiles> {
     Ok(authority.issue_files(folder, "admin", &actor("kubernetes-admin", &[names::MASTERS]), &[])?)
 }
 
-/// The identity for people, once it was made.
+/// The administrator's identity, which `make` has created.
 pub fn admin(layout: &Layout) -> Result<(TlsFiles, TlsIdentity)> {
     let folder = layout.state.join("pki");
     let [ca, cert, key] = ["ca.crt", "admin.crt", "admin.key"].map(|name| folder.join(name));

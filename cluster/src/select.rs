@@ -132,7 +132,7 @@ pub fn hint(layout: &Layout, verb: &str) -> String {
     }
 }
 
-/// What a command says of a cluster that does not exist.
+/// The message for a cluster that does not exist.
 pub fn absent(facts: &Facts, settings: &Settings) -> String {
     let place = settings.state.as_ref().map(|folder| format!(" in {}", folder.display())).unwrap_or_default();
     format!("there is no cluster {:?}{place}", facts.name)

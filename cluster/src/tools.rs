@@ -1,4 +1,4 @@
-//! What the images hold besides our own program: CNI plugins and `nft` for nodes, busybox for people and pods.
+//! What the images hold besides our own program: CNI plugins and `nft` for nodes, busybox for `docker exec` and pods.
 //!
 //! A packaged `balsa` carries them behind its own end, compressed, with their licences. A program that was built from a checkout takes
 //! those of this machine,
@@ -103,8 +103,8 @@ fn payload_start(program: &[u8]) -> Option<usize> {
     rest.len().checked_sub(usize::try_from(u64::from_le_bytes(*size)).ok()?)
 }
 
-/// A program with tools behind its end.
-pub fn carrying(mut program: Vec<u8>, tools: &Tools) -> Result<Vec<u8>> {
+/// Appends the tools to a program.
+pub fn embed(mut program: Vec<u8>, tools: &Tools) -> Result<Vec<u8>> {
     let mut archive = Builder::default();
     for File { path, content, mode } in &tools.files {
         archive.file(path, content, *mode)?;
@@ -117,7 +117,7 @@ pub fn carrying(mut program: Vec<u8>, tools: &Tools) -> Result<Vec<u8>> {
     Ok(program)
 }
 
-fn carried(program: &[u8]) -> Result<Option<Tools>> {
+fn embedded(program: &[u8]) -> Result<Option<Tools>> {
     let Some(start) = payload_start(program) else { return Ok(None) };
     let mut archive = tar::Archive::new(flate2::read::GzDecoder::new(&program[start..]));
     let mut tools = Tools { files: Vec::new(), applets: Vec::new() };
@@ -140,7 +140,7 @@ fn carried(program: &[u8]) -> Result<Option<Tools>> {
 pub fn tools(say: &dyn Fn(&str)) -> Result<Tools> {
     let path = std::env::current_exe().context("cannot locate this program")?;
     let own = std::fs::read(&path).with_context(|| format!("{}", path.display()))?;
-    match carried(&own).context("cannot read the embedded tools")? {
+    match embedded(&own).context("cannot read the embedded tools")? {
         Some(tools) => Ok(tools),
         None => Tools::of_machine(say),
     }
@@ -248,12 +248,12 @@ mod tests {
 
     #[test]
     fn what_a_program_carries_comes_out_again() {
-        let program = carrying(b"program".to_vec(), &some()).expect("packed");
+        let program = embed(b"program".to_vec(), &some()).expect("packed");
         assert_eq!(&program[..payload_start(&program).expect("a payload")], b"program");
-        let tools = carried(&program).expect("readable").expect("there");
+        let tools = embedded(&program).expect("readable").expect("there");
         assert_eq!((tools.files.len(), tools.applets.as_slice()), (3, ["sh".to_owned(), "ls".to_owned()].as_slice()));
         assert_eq!(tools.notices().next(), Some(("busybox-static", b"GPL".as_slice())));
-        assert!(carried(b"program").expect("readable").is_none());
+        assert!(embedded(b"program").expect("readable").is_none());
         assert_eq!(payload_start(&[&[255u8; 8][..], MARK].concat()), None, "a size that cannot be");
     }
 

@@ -1,4 +1,4 @@
-//! `package`: what people install Balsa from.
+//! `package`: the tarball and the Debian package.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -8,7 +8,7 @@ use std::process::Command;
 use anyhow::{Context as _, Result};
 use balsa_cluster::archive::{Builder, gzip, hex};
 use balsa_cluster::images::{SERVICES, architecture};
-use balsa_cluster::tools::{Tools, carrying};
+use balsa_cluster::tools::{Tools, embed};
 use balsa_cluster::{command, select};
 use balsa_host::run;
 use clap::Args;
@@ -38,7 +38,7 @@ pub fn package(options: &Options) -> Result<()> {
     fs::create_dir_all(&folder).with_context(|| format!("{}", folder.display()))?;
     let tools = Tools::of_machine(&|text| eprintln!("  … {text}"))?;
     let built = program::path()?;
-    let program = carrying(fs::read(&built).with_context(|| format!("{}", built.display()))?, &tools)?;
+    let program = embed(fs::read(&built).with_context(|| format!("{}", built.display()))?, &tools)?;
     let documents = documents(&root, &tools)?;
     let name = format!("balsa-{VERSION}-linux-{}", architecture());
     let debian = format!("{PACKAGE}_{VERSION}_{}.deb", architecture());

@@ -9,7 +9,7 @@ use crate::run::{self, Error, Result};
 
 /// Something that must be there.
 pub struct Need {
-    /// For a person.
+    /// Its name in messages.
     pub what: &'static str,
     /// The packages that bring it; the first name that the distribution knows is taken.
     pub packages: Packages,
@@ -88,7 +88,7 @@ pub fn is_root() -> bool {
     run::output(Command::new("id").arg("-u")).is_ok_and(|id| id.trim() == "0")
 }
 
-/// The command that a person types for what is missing, with the names that this distribution uses.
+/// The command that installs what is missing, with the names that this distribution uses.
 fn command(manager: Option<Manager>, missing: &[&Need]) -> String {
     let Some(manager) = manager else { return "install them with this machine's package manager".to_owned() };
     let name = |need: &&Need| {

@@ -1,4 +1,4 @@
-//! A container of the cluster as the Docker Engine is told. Pure.
+//! A container of the cluster as a request to the Docker Engine. Pure.
 
 use std::collections::HashMap;
 use std::path::Path;
@@ -10,8 +10,8 @@ use bollard::models::{
 use sha2::{Digest as _, Sha256};
 
 use super::plan::Wanted;
-use super::spec::{Container, Network, STATE};
-use crate::layout::Layout;
+use super::spec::{Container, Network};
+use crate::layout::{Layout, STATE};
 use crate::owner::{self, CONFIG, PROJECT, SERVICE};
 
 /// Log files of a container: bytes of one, and how many.

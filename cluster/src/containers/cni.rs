@@ -8,8 +8,7 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, Result, anyhow};
 
-use super::spec::STATE;
-use crate::layout::Layout;
+use crate::layout::{Layout, STATE};
 
 const CONF: &str = "/etc/cni/net.d";
 /// In the agent's container this holds the image's plugins, so the node's copy is not mounted over it.

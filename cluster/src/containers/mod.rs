@@ -1,5 +1,5 @@
-//! The containers of a cluster: what they are ([`spec`]), as the Docker Engine is told ([`body`]), which of those that are there
-//! have to change ([`plan`]), and doing it.
+//! The containers of a cluster: their specification ([`spec`]), the requests that create them ([`body`]), which existing
+//! ones have to change ([`plan`]), and applying those changes.
 //!
 //! The engine is spoken to directly: no docker or compose program has to be there. The containers carry compose's labels all the
 //! same, so that `docker compose -f deploy/compose.yaml ps`, `logs` or `restart` know them.

@@ -9,7 +9,7 @@ pub struct Wanted {
     pub name: String,
     /// Changes with anything that makes it another container.
     pub config: String,
-    /// What the engine is told.
+    /// The request that creates it.
     pub body: ContainerCreateBody,
 }
 

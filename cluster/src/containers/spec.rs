@@ -1,20 +1,17 @@
 //! What the containers of a cluster are. Pure: `deploy/compose.yaml` and the Docker Engine's requests are both written from this.
 
-use crate::layout::Layout;
+use crate::layout::{Layout, STATE};
 use crate::plan::Stores;
 
-/// Stands for the folder of certificates and data, in arguments and volumes.
-pub const STATE: &str = "${BALSA_STATE}";
-
-/// What real etcd members are told about certificates.
+/// The TLS flags of real etcd members.
 const ETCD_TLS: &str = "--client-cert-auth --trusted-ca-file=/pki/ca.crt --cert-file=/pki/tls.crt --key-file=/pki/tls.key \
     --peer-client-cert-auth --peer-trusted-ca-file=/pki/ca.crt --peer-cert-file=/pki/tls.crt --peer-key-file=/pki/tls.key";
 
 /// Capabilities of a node agent: networks of pods, mounts, setns into pods, signals to what an exec left behind.
 const NODE_CAPABILITIES: [&str; 4] = ["NET_ADMIN", "NET_RAW", "SYS_ADMIN", "SYS_PTRACE"];
 
-/// The disk belongs to a person, not to the nodes: they are content with less of it free than a machine of their own
-/// would have to have, and remove no image because it is full of other things. SIGPWR shuts a node down.
+/// Local nodes share the user's disk, so their eviction thresholds are lower, and a full disk does not start image
+/// garbage collection. SIGPWR shuts a node down.
 const LAPTOP: &str = "--eviction-hard=memory.available<100Mi,nodefs.available<1Gi,nodefs.inodesFree<1%,imagefs.available<1Gi,\
     imagefs.inodesFree<1% --image-gc-high-threshold=100 --shutdown-grace-period=30s --shutdown-grace-period-critical-pods=10s";
 
@@ -107,7 +104,7 @@ fn store(layout: &Layout, name: &str, initial: &str) -> Container {
 
 fn control_plane(layout: &Layout, started: &Stores) -> Vec<Container> {
     let (stores, apiservers) = (layout.store_names(), layout.apiserver_names());
-    // Once the Raft group exists, no store is told to found one.
+    // Once the Raft group exists, no store may bootstrap another.
     let (numbers, state): (Vec<u8>, _) = match started {
         Stores::Bootstrap => ((1..=layout.stores).collect(), ""),
         Stores::Existing(numbers) => (numbers.iter().copied().collect(), " --initial-cluster-state=existing"),

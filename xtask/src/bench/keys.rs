@@ -6,8 +6,9 @@ use anyhow::Result;
 use balsa_cluster::{runtime, select};
 use serde_json::json;
 
+use super::figures::print_line;
+use super::load;
 use super::members::{self, Members};
-use super::{load, print_line};
 
 /// Puts that share a transaction: under etcd's limit of 128.
 const BATCH: u64 = 100;

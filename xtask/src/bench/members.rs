@@ -7,6 +7,7 @@ use std::process::{Child, Command, Stdio};
 use anyhow::{Context as _, Result};
 use balsa_host::run;
 
+use super::figures::cpu_micros;
 use crate::build::{self, Profile};
 use crate::peers;
 
@@ -149,6 +150,6 @@ impl Members {
 
     /// CPU time of all members so far, microseconds.
     pub fn cpu_micros(&self) -> u64 {
-        self.children.iter().map(|child| super::cpu_micros(child.id())).sum()
+        self.children.iter().map(|child| cpu_micros(child.id())).sum()
     }
 }

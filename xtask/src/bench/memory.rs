@@ -8,7 +8,7 @@ use balsa_cluster::layout::Layout;
 use balsa_host::run;
 use serde_json::json;
 
-use super::print_line;
+use super::figures::print_line;
 
 /// A line like `VmRSS:  1234 kB` of a process's status, kibibytes.
 pub fn kibibytes(status: &str, key: &str) -> Option<u64> {

@@ -1,5 +1,5 @@
 //! One node of a running cluster: many pods at once beside the engine's own best, what its agent costs with many idle
-//! pods and with none, and how soon a container's death is told.
+//! pods and with none, and how soon a container's exit is reported.
 
 use std::collections::BTreeMap;
 use std::process::{Child, Stdio};
@@ -14,7 +14,8 @@ use serde_json::{Value, json};
 
 use super::api::client::Client;
 use super::cluster::watch::Lines;
-use super::{cpu_micros, memory, percentile, print_line};
+use super::figures::{cpu_micros, percentile, print_line};
+use super::memory;
 
 const IMAGE: &str = "balsa/busybox:1";
 /// Starts at once where the engine is measured alone: more made it no faster.
@@ -210,7 +211,7 @@ impl Bench {
             let killed = Instant::now();
             let victim = id.clone();
             let kill = tokio::task::spawn_blocking(move || run::output(&mut engine::docker(&["kill", &victim])));
-            until(lines, seen, "a death is told", |seen| seen.ended.contains_key(&name)).await?;
+            until(lines, seen, "an exit is reported", |seen| seen.ended.contains_key(&name)).await?;
             kill.await??;
             let Some(told) = seen.ended.get(&name).copied() else { continue };
             let known = known.await??;

@@ -13,7 +13,8 @@ use serde_json::{Value, json};
 
 use super::api::client::Client;
 use super::cluster::watch::Lines;
-use super::{cpu_micros, memory, percentile, print_line};
+use super::figures::{cpu_micros, percentile, print_line};
+use super::memory;
 use crate::program;
 
 const PODS: &str = "/api/v1/namespaces/default/pods";

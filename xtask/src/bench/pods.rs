@@ -10,7 +10,7 @@ use balsa_process::https::Api;
 use balsa_process::tls::TlsFiles;
 use serde_json::{Value, json};
 
-use super::{percentile, print_line};
+use super::figures::{percentile, print_line};
 
 const IMAGE: &str = "balsa/busybox:1";
 

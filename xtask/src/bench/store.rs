@@ -10,8 +10,9 @@ use anyhow::Result;
 use balsa_cluster::{runtime, select};
 use serde_json::{Value, json};
 
+use super::figures::{joined, percentile, print_line};
 use super::members::{self, Members, System};
-use super::{load, percentile, print_line, workloads};
+use super::{load, workloads};
 use crate::peers;
 
 /// Keys that the range workload reads.
@@ -34,7 +35,7 @@ pub fn measure(store: &members::Store, puts: u64, rounds: u32, only: &[String]) 
                 "bench": "store", "system": system.name(), "round": round, "members": 3,
                 "synced": "majority", "profile": if *system == System::Balsa { profile_name.as_str() } else { "" },
             });
-            let print = |figures: Value| print_line(&super::joined(&about, figures));
+            let print = |figures: Value| print_line(&joined(&about, figures));
             match &benchmark {
                 Some(program) => with_benchmark(program, &members, puts, only, &print)?,
                 None => with_own_client(&members, puts, &print)?,

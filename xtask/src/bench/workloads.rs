@@ -1,6 +1,6 @@
 //! What etcd's own `benchmark` program measures, on either system: puts, reads, transactions, watches.
 //!
-//! The client's CPU time is told beside the servers': all run on one machine, so that the client's share bounds what
+//! The client's CPU time is reported beside the servers': all run on one machine, so that the client's share bounds what
 //! any server could reach there.
 
 use std::path::Path;
@@ -10,6 +10,7 @@ use anyhow::{Context as _, Result};
 use balsa_host::run;
 use serde_json::{Value, json};
 
+use super::figures::children_cpu_micros;
 use super::members::Members;
 
 /// One measurement.
@@ -90,7 +91,7 @@ impl Workload {
     pub fn measure(&self, benchmark: &Path, members: &Members, puts: u64) -> Result<Value> {
         let total = (puts * self.share / 100).max(100);
         let endpoints: Vec<&str> = members.endpoints.iter().map(|url| url.trim_start_matches("http://")).collect();
-        let (servers_before, client_before) = (members.cpu_micros(), super::children_cpu_micros());
+        let (servers_before, client_before) = (members.cpu_micros(), children_cpu_micros());
         let total_word = total.to_string();
         let printed = run::output(
             Command::new(benchmark)
@@ -99,7 +100,7 @@ impl Workload {
                 .args(self.words.split(' ').map(|word| if word == "TOTAL" { &total_word } else { word })),
         )?;
         let servers = members.cpu_micros().saturating_sub(servers_before);
-        let client = super::children_cpu_micros().saturating_sub(client_before);
+        let client = children_cpu_micros().saturating_sub(client_before);
         let all = summaries(&printed);
         let summary = if self.last { all.last() } else { all.first() };
         let summary = summary.with_context(|| format!("benchmark {} printed no summary:\n{printed}", self.words))?;

@@ -70,7 +70,7 @@ impl Client {
         if (200..300).contains(&answer.code) {
             return Ok(answer.body);
         }
-        let said: String = String::from_utf8_lossy(&answer.body).chars().take(300).collect();
-        anyhow::bail!("{method} {path}: {} {said}", answer.code)
+        let output: String = String::from_utf8_lossy(&answer.body).chars().take(300).collect();
+        anyhow::bail!("{method} {path}: {} {output}", answer.code)
     }
 }

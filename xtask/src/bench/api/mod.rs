@@ -15,19 +15,10 @@ use balsa_cluster::{runtime, select};
 use serde_json::{Value, json};
 
 use self::system::System;
+use super::figures::{joined, print_line};
 use super::members::Store;
-use super::print_line;
 
-/// How much of everything.
-#[derive(Debug, Clone, Copy)]
-pub struct Amounts {
-    /// Pods that are created, and listed afterwards.
-    pub pods: u64,
-    /// Watchers, and the changes that each is told.
-    pub watchers: usize,
-    /// How often everything is measured.
-    pub rounds: u32,
-}
+pub use work::Amounts;
 
 /// Measures and prints.
 pub fn measure(store: &Store, apiserver: Option<PathBuf>, amounts: Amounts) -> Result<()> {
@@ -39,7 +30,7 @@ pub fn measure(store: &Store, apiserver: Option<PathBuf>, amounts: Amounts) -> R
             let runtime = runtime::new()?;
             let system = runtime.block_on(System::start(programs, &folder, 3))?;
             let about = json!({"bench": "api", "system": programs.name, "round": round});
-            let print = |figures: Value| print_line(&super::joined(&about, figures));
+            let print = |figures: Value| print_line(&joined(&about, figures));
             print(json!({"workload": "start", "ready_ms": system.ready_ms, "rss_mib": system.resident_mib()}));
             runtime.block_on(work::all(&system, amounts, &print))?;
         }

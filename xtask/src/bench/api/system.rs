@@ -13,8 +13,9 @@ use balsa_process::pki::{Authority, signing_key_pem, write_private};
 use balsa_process::tls::{TlsFiles, TlsIdentity};
 
 use super::client::Client;
+use crate::bench::figures::cpu_micros;
 use crate::bench::members::{self, Members};
-use crate::bench::{cpu_micros, memory};
+use crate::bench::memory;
 use crate::{build, peers};
 
 /// Two ports for each member of the store, then those of the API server and of what is connected to it.
@@ -59,7 +60,7 @@ pub fn kubernetes() -> Result<Option<Programs>> {
     Ok(None)
 }
 
-/// The first of some ports in a row that nobody has now: benchmarks may run beside each other.
+/// The first of some consecutive free ports: benchmarks may run beside each other.
 fn free_ports() -> Result<u16> {
     let free = |port: &u16| std::net::TcpListener::bind(("127.0.0.1", *port)).is_ok();
     let first = (21_760..31_000).step_by(usize::from(PORTS)).find(|first| (*first..first + PORTS).all(|port| free(&port)));
@@ -75,7 +76,7 @@ pub struct System {
     folder: PathBuf,
     /// Where the API is served; gRPC, where there is any, at the next one, and six more are free.
     pub port: u16,
-    /// From the start of the API server's process until it says that it is ready.
+    /// From the start of the API server's process until it is ready.
     pub ready_ms: f64,
 }
 

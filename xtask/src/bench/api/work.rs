@@ -9,10 +9,20 @@ use http_body_util::BodyExt as _;
 use serde_json::{Value, json};
 use tokio::task::JoinSet;
 
-use super::Amounts;
 use super::client::Client;
 use super::system::System;
-use crate::bench::percentile;
+use crate::bench::figures::percentile;
+
+/// How much of everything.
+#[derive(Debug, Clone, Copy)]
+pub struct Amounts {
+    /// Pods that are created, and listed afterwards.
+    pub pods: u64,
+    /// Watchers, and the changes that each receives.
+    pub watchers: usize,
+    /// How often everything is measured.
+    pub rounds: u32,
+}
 
 const CLIENTS: u64 = 50;
 /// Requests share connections as those of one program do.
@@ -180,7 +190,7 @@ async fn watch(
     Ok(())
 }
 
-/// Reads `changes` events; says how long each took, milliseconds.
+/// Reads `changes` events; returns the latency of each in milliseconds.
 async fn follow(answer: http::Response<hyper::body::Incoming>, changes: u64, begun: Instant) -> Result<Vec<f64>> {
     let mut body = answer.into_body();
     let (mut took, mut line) = (Vec::new(), Vec::new());

@@ -9,7 +9,6 @@ use anyhow::Result;
 use tokio::sync::watch::{Receiver, Sender, channel};
 use tokio::task::JoinHandle;
 
-use super::Cluster;
 use super::watch::{Lines, member};
 use crate::bench::api::system::System;
 
@@ -59,8 +58,8 @@ impl Bound {
         lock(&self.seen).count
     }
 
-    /// Waits until `count` pods have been seen bound in all; `false` where `limit` is over or nothing happens any more.
-    pub async fn until(&mut self, cluster: &mut Cluster<'_>, count: usize, limit: Duration) -> Result<bool> {
+    /// Waits until `count` pods have been seen bound; `false` after `limit`, or if there is no progress. `check` fails if a process has exited.
+    pub async fn until(&mut self, mut check: impl FnMut() -> Result<()>, count: usize, limit: Duration) -> Result<bool> {
         let deadline = Instant::now() + limit;
         let mut last = (self.count(), Instant::now());
         while self.count() < count {
@@ -76,7 +75,7 @@ impl Bound {
                 anyhow::bail!("the watch of bound pods ended: {}", problem.unwrap_or_default());
             }
             if heard.is_err() {
-                cluster.check()?;
+                check()?;
             }
         }
         Ok(true)

@@ -1,4 +1,4 @@
-//! Kubelets that are none: one loop that says of every pod with a node that it runs, deletes what is to go, and keeps
+//! Fake kubelets: one loop that reports every scheduled pod as Running, deletes terminating pods, and keeps
 //! the nodes' leases alive. The same for both sides.
 
 use std::collections::BTreeMap;
@@ -23,7 +23,7 @@ pub const EXIT_CODE: &str = "balsa.dev/bench-exit-code";
 const AT_ONCE: usize = 50;
 /// Between two renewals of a node's lease.
 const LEASE_PERIOD: Duration = Duration::from_secs(10);
-/// Any moment: nobody reads it.
+/// An arbitrary time; it is never read.
 const NOW: &str = "2026-01-01T00:00:00Z";
 
 #[derive(Deserialize)]
@@ -90,7 +90,7 @@ impl Drop for Kubelets {
 }
 
 impl Kubelets {
-    /// Only counts pods: somebody else is their kubelet.
+    /// Only counts pods: hollow nodes run them.
     pub async fn counting(system: &System) -> Result<Self> {
         Self::start(system, None).await
     }

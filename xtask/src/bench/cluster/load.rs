@@ -12,7 +12,7 @@ use crate::bench::api::system::System;
 
 /// Connections that all requests share.
 const CONNECTIONS: usize = 8;
-/// Requests at once where nobody says otherwise.
+/// The default number of concurrent requests.
 pub const AT_ONCE: usize = 50;
 
 /// Method, path, body.

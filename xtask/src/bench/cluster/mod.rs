@@ -17,28 +17,11 @@ use balsa_host::run;
 use serde_json::{Value, json};
 
 use self::parts::Part;
+pub use self::parts::Side;
 use super::api::system::{self, Programs, System};
+use super::figures::cpu_micros;
 use super::members::Store;
 use crate::build::{self, Profile};
-
-/// One of the two systems that are compared.
-pub struct Side {
-    /// API server and store.
-    pub programs: Programs,
-    /// kube-scheduler or balsa-scheduler.
-    pub scheduler: PathBuf,
-    /// kube-controller-manager or balsa-controllers.
-    pub controllers: PathBuf,
-    /// balsa-nodeagent; none for the other side, whose kubelet cannot be hollow.
-    pub agent: Option<PathBuf>,
-}
-
-impl Side {
-    /// Whether this is the peer.
-    pub fn is_kubernetes(&self) -> bool {
-        self.agent.is_none()
-    }
-}
 
 /// Both sides, the peer first; ours alone where the peer is not at hand or not wanted. `given`: a folder that holds our
 /// programs, which are built otherwise.
@@ -166,13 +149,13 @@ impl<'a> Cluster<'a> {
     pub fn usage(&self) -> Usage {
         let (apiserver, stores) = self.system.cpu_micros();
         let mut processes = vec![
-            ("client", super::cpu_micros(std::process::id()), 0),
+            ("client", cpu_micros(std::process::id()), 0),
             ("apiserver", apiserver, self.system.resident_mib()),
             ("stores", stores, self.system.stores_resident_mib()),
         ];
         for part in &self.parts {
             let id = part.id();
-            processes.push((part.name, super::cpu_micros(id), super::memory::resident(id) >> 20));
+            processes.push((part.name, cpu_micros(id), super::memory::resident(id) >> 20));
         }
         Usage { processes }
     }

@@ -22,7 +22,7 @@ pub fn node(number: usize, zones: &[&str]) -> Value {
         "status": {
             "capacity": size, "allocatable": size,
             "addresses": [{"type": "InternalIP", "address": address}],
-            "conditions": [{"type": "Ready", "status": "True", "reason": "KubeletReady", "message": "it is said to be"}],
+            "conditions": [{"type": "Ready", "status": "True", "reason": "KubeletReady", "message": "simulated"}],
         },
     })
 }
@@ -39,7 +39,7 @@ pub async fn create(load: &Load, count: usize, zones: &'static [&'static str]) -
     Ok(())
 }
 
-/// Takes the taint of nodes that nobody has looked at yet off; for clusters without the controller that does it.
+/// Removes the not-ready taint of new nodes; for clusters without the controller that does it.
 pub async fn untaint(load: &Load, count: usize) -> Result<()> {
     let untaint =
         |number: usize| ("PATCH", format!("/api/v1/nodes/{}", name(number)), Some(json!({"spec": {"taints": null}}).to_string()));

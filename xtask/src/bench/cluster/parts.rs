@@ -1,7 +1,7 @@
 //! Scheduler, controllers and hollow nodes of either side, as processes of their own.
 
 use std::fs;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 
 use anyhow::{Context as _, Result, bail};
@@ -9,8 +9,26 @@ use balsa_process::identity::names;
 use balsa_process::tls::TlsFiles;
 use serde_json::json;
 
-use super::Side;
-use crate::bench::api::system::System;
+use crate::bench::api::system::{Programs, System};
+
+/// One of the two systems that are compared.
+pub struct Side {
+    /// API server and store.
+    pub programs: Programs,
+    /// kube-scheduler or balsa-scheduler.
+    pub scheduler: PathBuf,
+    /// kube-controller-manager or balsa-controllers.
+    pub controllers: PathBuf,
+    /// balsa-nodeagent; none for the other side, whose kubelet cannot be hollow.
+    pub agent: Option<PathBuf>,
+}
+
+impl Side {
+    /// Whether this is the peer.
+    pub fn is_kubernetes(&self) -> bool {
+        self.agent.is_none()
+    }
+}
 
 /// Where the scheduler shows its figures, counted from the API server's port.
 const SCHEDULER: u16 = 3;

@@ -16,7 +16,7 @@ use super::cluster::kubelet::Kubelets;
 use super::cluster::load::Load;
 use super::cluster::watch::Lines;
 use super::cluster::{self, Cluster, Side, Usage, load_average};
-use super::print_line;
+use super::figures::{joined, print_line};
 
 const LIMIT: Duration = Duration::from_secs(1800);
 const NAMESPACE: &str = "bench";
@@ -53,7 +53,7 @@ pub fn measure(sides: &[Side], amounts: Amounts) -> Result<()> {
                     "round": round, "nodes": amounts.nodes, "deployments": amounts.deployments, "replicas": amounts.replicas,
                     "members": amounts.members, "load_average": load_average(),
                 });
-                let print = |figures: Value| print_line(&super::joined(&about, figures));
+                let print = |figures: Value| print_line(&joined(&about, figures));
                 if let Err(error) = runtime.block_on(one(side, hollow, amounts, &print)) {
                     failed = true;
                     print(json!({"failed": format!("{error:#}")}));
@@ -145,7 +145,7 @@ async fn one(side: &Side, hollow: bool, amounts: Amounts, print: &dyn Fn(Value))
     cluster.check()
 }
 
-/// Asks until it is so; says when it was.
+/// Polls until the condition holds, and returns when it did.
 async fn until<Ask, Answer>(what: &str, mut ask: Ask) -> Result<Instant>
 where
     Ask: FnMut() -> Answer,
@@ -228,7 +228,7 @@ struct Status {
     ready_replicas: usize,
 }
 
-/// Reads events until every Deployment has said that all of its replicas are ready.
+/// Reads events until every Deployment reports that all of its replicas are ready.
 async fn all_ready(lines: &mut Lines, amounts: Amounts) -> Result<Instant> {
     let mut ready: BTreeMap<String, usize> = BTreeMap::new();
     let mut done = 0;

@@ -20,8 +20,8 @@ use self::usage::Meter;
 use super::cluster::kubelet::Kubelets;
 use super::cluster::load::Load;
 use super::cluster::{self, Cluster, Side};
+use super::figures::{joined, print_line};
 use super::memory::processes;
-use super::{joined, print_line};
 
 /// The idle phase is reported in steps of this length.
 const IDLE_STEP: Duration = Duration::from_secs(60);

@@ -10,7 +10,7 @@ use anyhow::{Context as _, Result};
 use serde_json::{Map, Value, json};
 
 use crate::bench::cluster::load_average;
-use crate::bench::cpu_fields;
+use crate::bench::figures::cpu_fields;
 use crate::bench::memory::kibibytes;
 
 /// CPU time of a process and the children it has waited for.

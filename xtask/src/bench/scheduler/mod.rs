@@ -19,9 +19,9 @@ use super::cluster::bound::Bound;
 use super::cluster::load::{AT_ONCE, Load};
 use super::cluster::nodes::{self, NAMESPACES};
 use super::cluster::{self, Cluster, Side, load_average};
-use super::{percentile, print_line};
+use super::figures::{joined, percentile, print_line};
 
-/// A workload that is not done by then is told as far as it got.
+/// A workload that is not done by then is reported with its progress.
 const LIMIT: Duration = Duration::from_secs(900);
 /// Between two pods that never fit.
 const CHURN: Duration = Duration::from_millis(200);
@@ -61,7 +61,7 @@ pub fn measure(sides: &[Side], amounts: &Amounts) -> Result<()> {
                             json!({"failed": format!("{error:#}")})
                         }
                     };
-                    print_line(&super::joined(&about, figures));
+                    print_line(&joined(&about, figures));
                 }
             }
         }
@@ -90,13 +90,13 @@ async fn one(side: &Side, workload: &Workload, count: usize, amounts: &Amounts) 
         create(NAMESPACES[0], before[number], number, node)
     };
     load.all(AT_ONCE, first, request).await?;
-    if !bound.until(&mut cluster, first, LIMIT).await? {
+    if !bound.until(|| cluster.check(), first, LIMIT).await? {
         anyhow::bail!("of {first} pods that should be there before only {} were bound within {LIMIT:?}", bound.count());
     }
     if first == 0 || placed {
         // Until it works it has not started.
         load.done(create(NAMESPACES[0], Shape::Basic, first + total, None)).await?;
-        bound.until(&mut cluster, first + 1, LIMIT).await?;
+        bound.until(|| cluster.check(), first + 1, LIMIT).await?;
     }
     if placed {
         return Ok(json!({"pods": first, "rss_mib": cluster.usage().resident()}));
@@ -104,7 +104,7 @@ async fn one(side: &Side, workload: &Workload, count: usize, amounts: &Amounts) 
     measured(&mut cluster, &load, &mut bound, workload, (first, total)).await
 }
 
-/// Makes the pods that are measured and says how long they took.
+/// Makes the pods that are measured and returns how long they took.
 async fn measured(
     cluster: &mut Cluster<'_>,
     load: &Load,
@@ -125,7 +125,7 @@ async fn measured(
         _ => load.all(AT_ONCE, total, request).await?,
     };
     let created = started.elapsed();
-    let all = bound.until(cluster, already + total, LIMIT).await?;
+    let all = bound.until(|| cluster.check(), already + total, LIMIT).await?;
     let used = cluster.usage();
     churn.abort_all();
     let times = bound.times(first, total);
@@ -148,7 +148,7 @@ async fn waiting(cluster: &mut Cluster<'_>, load: &Load, bound: &mut Bound, shap
     load.all(AT_ONCE, total, move |number| create(NAMESPACES[1], shape, number, None)).await?;
     let (before, started) = (cluster.usage(), Instant::now());
     cluster.start_scheduler()?;
-    let all = bound.until(cluster, total, LIMIT).await?;
+    let all = bound.until(|| cluster.check(), total, LIMIT).await?;
     let used = cluster.usage();
     let mut times: Vec<Instant> = bound.times(0, total).into_iter().flatten().collect();
     times.sort_unstable();
