@@ -215,5 +215,5 @@ fn the_cluster_is_shown_as_it_was() {
     let refused = shown(&then, &["delete", "configmap", "c", "-n", ns]);
     assert!(!refused.success && refused.err.contains("this is the cluster as it was at revision"), "{}", refused.err);
     let unknown = shown("rev:999999999", &["get", "nodes"]);
-    assert!(unknown.err.contains("that is not recorded: the record goes from"), "{}", unknown.err);
+    assert!(unknown.err.contains("no history at rev:999999999; available from"), "{}", unknown.err);
 }
