@@ -4,11 +4,11 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, bail, ensure};
+use balsa_api::cursor::text;
 use balsa_api::kind::Kind;
 use balsa_cluster::layout::Layout;
 use balsa_cluster::select::Flags;
 use balsa_cluster::{pki, runtime};
-use balsa_explain::json::text;
 use balsa_explain::name;
 use balsa_explain::story::{Filter, Story, Timeline};
 use balsa_proto::observer::Moment;
@@ -83,7 +83,7 @@ impl Subject<'_> {
             let start = start.unwrap_or_else(|| "nothing is recorded yet".to_owned());
             bail!("no {object} is recorded: {start} (`kubectl get {} -A` lists those that exist)", names.plural);
         };
-        let node = match text(timeline.object(), "/spec/nodeName") {
+        let node = match text(timeline.object(), "spec.nodeName") {
             "" => None,
             node => history.timeline(format!("nodes/{node}"), revision, 1).await?,
         };

@@ -4,12 +4,13 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use anyhow::{Result, anyhow, bail};
+use balsa_api::cursor::{list, text};
 use balsa_api::kind::Kind;
 use balsa_cluster::engine::Engine;
 use balsa_cluster::layout::Layout;
 use balsa_cluster::select::Flags;
 use balsa_cluster::{command, pki, runtime};
-use balsa_explain::json::{is_terminating, items, text};
+use balsa_explain::json::is_terminating;
 use balsa_explain::name;
 use balsa_explain::why::pod::{Event, Evidence, failed_containers};
 use balsa_explain::why::{self, scheduling, workload};
@@ -69,11 +70,11 @@ pub fn why(options: &Options) -> Result<()> {
 
 /// The images of a pod that this machine's engine has.
 fn local_images(pod: &Value) -> BTreeSet<String> {
-    let may_pull = matches!(text(pod, "/status/phase"), "Pending" | "Running");
+    let may_pull = matches!(text(pod, "status.phase"), "Pending" | "Running");
     let Some(engine) = may_pull.then(Engine::connect).and_then(Result::ok) else { return BTreeSet::new() };
-    let containers = items(pod, "/spec/initContainers").iter().chain(items(pod, "/spec/containers"));
+    let containers = list(pod, "spec.initContainers").iter().chain(list(pod, "spec.containers"));
     containers
-        .map(|container| text(container, "/image"))
+        .map(|container| text(container, "image"))
         .filter(|image| engine.image_id(image).is_some())
         .map(str::to_owned)
         .collect()
@@ -109,14 +110,14 @@ impl Source<'_> {
     }
 
     async fn list(&self, group: &str, plural: &str) -> Result<Vec<Value>> {
-        let list = self.api.json(&format!("/{group}/namespaces/{}/{plural}", self.namespace)).await?;
-        Ok(items(&list, "/items").to_vec())
+        let listed = self.api.json(&format!("/{group}/namespaces/{}/{plural}", self.namespace)).await?;
+        Ok(list(&listed, "items").to_vec())
     }
 
     async fn events(&self, object: &Value) -> Vec<Event> {
-        let namespace = Some(text(object, "/metadata/namespace")).filter(|own| !own.is_empty()).unwrap_or("default");
+        let namespace = Some(text(object, "metadata.namespace")).filter(|own| !own.is_empty()).unwrap_or("default");
         let path =
-            format!("/api/v1/namespaces/{namespace}/events?fieldSelector=involvedObject.uid%3D{}", text(object, "/metadata/uid"));
+            format!("/api/v1/namespaces/{namespace}/events?fieldSelector=involvedObject.uid%3D{}", text(object, "metadata.uid"));
         why::events(&self.api.json(&path).await.unwrap_or_default())
     }
 
@@ -139,7 +140,7 @@ impl Source<'_> {
     }
 
     async fn pod(&self, pod: &Value, images: BTreeSet<String>) -> String {
-        let (name, node) = (text(pod, "/metadata/name"), text(pod, "/spec/nodeName"));
+        let (name, node) = (text(pod, "metadata.name"), text(pod, "spec.nodeName"));
         if node.is_empty() && !is_terminating(pod) {
             return self.placement(pod).await;
         }
@@ -160,7 +161,7 @@ impl Source<'_> {
         if self.is_past || scheduling::waits_for_other_scheduler(pod) {
             return scheduling::from_condition(pod);
         }
-        match self.verdicts(text(pod, "/metadata/name")).await {
+        match self.verdicts(text(pod, "metadata.name")).await {
             Ok(verdicts) => scheduling::render(pod, &verdicts, Timestamp::now().as_millisecond()),
             Err(error) => format!("{}\n{error:#}\n", scheduling::headline(pod)),
         }

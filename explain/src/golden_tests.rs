@@ -5,13 +5,14 @@
 use std::collections::BTreeMap;
 use std::fs;
 
+use balsa_api::cursor::text;
 use balsa_proto::observer::{Step, Verb};
 use jiff::tz::TimeZone;
 use jiff::{Timestamp, Zoned};
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use crate::json::{is_terminating, text};
+use crate::json::is_terminating;
 use crate::story::{Filter, Recorded, Story, Timeline};
 use crate::why::pod::{Event, Evidence};
 use crate::why::{self, scheduling};
@@ -103,7 +104,7 @@ impl Case {
                 |step: &CaseStep| Event { is_warning: step.failed, reason: step.reason.clone(), message: step.message.clone() };
             let events = self.steps.iter().filter(|step| step.stage == "event").map(event).collect();
             let evidence = Evidence { events, images: self.images.iter().cloned().collect(), logs: self.logs.clone() };
-            let is_scheduled = !text(pod, "/spec/nodeName").is_empty() || is_terminating(pod);
+            let is_scheduled = !text(pod, "spec.nodeName").is_empty() || is_terminating(pod);
             let answer = why::scheduled_pod(pod, &self.node, &evidence, "balsa").filter(|_| is_scheduled);
             out += &format!("\n$ why\n{}", answer.unwrap_or_else(|| scheduling::from_condition(pod)));
         }

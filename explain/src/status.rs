@@ -2,11 +2,12 @@
 
 use std::collections::BTreeMap;
 
+use balsa_api::cursor::{list, text};
 use balsa_api::pod::{is_ready_json, is_terminal_json};
 use balsa_api::quantity::Quantity;
 use serde_json::Value;
 
-use crate::json::{is_terminating, items, text};
+use crate::json::is_terminating;
 use crate::terminal::table;
 
 fn or(text: &str, otherwise: &str) -> String {
@@ -17,39 +18,39 @@ fn or(text: &str, otherwise: &str) -> String {
 pub fn leaders(leases: &Value) -> String {
     let row = |lease: &Value| {
         // `scheduler1_<uuid>`
-        let holder = text(lease, "/spec/holderIdentity").split('_').next().unwrap_or_default();
-        [text(lease, "/metadata/name").to_owned(), or(holder, "<none>"), or(text(lease, "/spec/renewTime"), "never")]
+        let holder = text(lease, "spec.holderIdentity").split('_').next().unwrap_or_default();
+        [text(lease, "metadata.name").to_owned(), or(holder, "<none>"), or(text(lease, "spec.renewTime"), "never")]
     };
     let mut rows = vec![["LEASE", "HOLDER", "RENEWED"].map(str::to_owned)];
-    rows.extend(items(leases, "/items").iter().map(row));
+    rows.extend(list(leases, "items").iter().map(row));
     table(&rows, 3)
 }
 
 /// A table of a list of nodes.
 pub fn nodes(nodes: &Value, pods: &Value) -> String {
     let mut counts: BTreeMap<&str, usize> = BTreeMap::new();
-    items(pods, "/items").iter().for_each(|pod| *counts.entry(text(pod, "/spec/nodeName")).or_default() += 1);
+    list(pods, "items").iter().for_each(|pod| *counts.entry(text(pod, "spec.nodeName")).or_default() += 1);
     let row = |node: &Value| {
-        let name = text(node, "/metadata/name");
-        let address = items(node, "/status/addresses").iter().find(|address| address["type"] == "InternalIP");
+        let name = text(node, "metadata.name");
+        let address = list(node, "status.addresses").iter().find(|address| address["type"] == "InternalIP");
         [
             name.to_owned(),
             if is_ready_json(node) { "yes" } else { "NO" }.to_owned(),
-            address.map_or("-", |address| text(address, "/address")).to_owned(),
-            or(text(node, "/spec/podCIDR"), "-"),
+            address.map_or("-", |address| text(address, "address")).to_owned(),
+            or(text(node, "spec.podCIDR"), "-"),
             counts.get(name).unwrap_or(&0).to_string(),
         ]
     };
     let mut rows = vec![["NODE", "READY", "ADDRESS", "POD CIDR", "PODS"].map(str::to_owned)];
-    rows.extend(items(nodes, "/items").iter().map(row));
+    rows.extend(list(nodes, "items").iter().map(row));
     table(&rows, 3)
 }
 
 /// The number of pods in each phase.
 pub fn pods(pods: &Value) -> String {
     let mut phases: BTreeMap<String, usize> = BTreeMap::new();
-    for pod in items(pods, "/items") {
-        let phase = if is_terminating(pod) { "Terminating" } else { text(pod, "/status/phase") };
+    for pod in list(pods, "items") {
+        let phase = if is_terminating(pod) { "Terminating" } else { text(pod, "status.phase") };
         *phases.entry(or(phase, "Unknown")).or_default() += 1;
     }
     let shown: Vec<String> = phases.iter().map(|(phase, count)| format!("{count} {phase}")).collect();
@@ -67,9 +68,9 @@ pub struct Machine {
 pub fn machine(pods: &Value, machine: &Machine) -> String {
     let runs = |pod: &&Value| pod["spec"]["nodeName"].is_string() && !is_terminal_json(pod);
     let (mut cpu, mut memory) = (Quantity::ZERO, Quantity::ZERO);
-    for container in items(pods, "/items").iter().filter(runs).flat_map(|pod| items(pod, "/spec/containers")) {
-        cpu = cpu.plus(&Quantity::lenient(text(container, "/resources/requests/cpu")));
-        memory = memory.plus(&Quantity::lenient(text(container, "/resources/requests/memory")));
+    for container in list(pods, "items").iter().filter(runs).flat_map(|pod| list(pod, "spec.containers")) {
+        cpu = cpu.plus(&Quantity::lenient(text(container, "resources.requests.cpu")));
+        memory = memory.plus(&Quantity::lenient(text(container, "resources.requests.memory")));
     }
     let gib = |bytes: f64| bytes / f64::from(1 << 30);
     format!(

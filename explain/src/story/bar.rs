@@ -1,12 +1,13 @@
 //! Where the time went: each moment belongs to the innermost step that was under way, else to the object's state.
 
+use balsa_api::cursor::{list, text};
 use balsa_api::pod::{is_ready_json, is_terminal_json};
 use balsa_proto::steps::Stage;
 use serde::{Serialize, Serializer};
 use serde_json::Value;
 
 use super::timeline::{Timeline, end};
-use crate::json::{condition, items, text};
+use crate::json::condition;
 
 /// What time was spent on: a step, or a state of the pod between steps.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -81,11 +82,11 @@ pub struct Segment {
 
 fn state(pod: &Value) -> Option<Activity> {
     let waits =
-        |reason: &str| items(pod, "/status/containerStatuses").iter().any(|one| text(one, "/state/waiting/reason") == reason);
-    match text(pod, "/status/phase") {
+        |reason: &str| list(pod, "status.containerStatuses").iter().any(|one| text(one, "state.waiting.reason") == reason);
+    match text(pod, "status.phase") {
         _ if is_terminal_json(pod) => Some(Activity::Terminated),
         _ if condition(pod, "PodScheduled")["status"] == "False" => Some(Activity::Unschedulable),
-        "Pending" if text(pod, "/spec/nodeName").is_empty() => Some(Activity::AwaitingScheduler),
+        "Pending" if text(pod, "spec.nodeName").is_empty() => Some(Activity::AwaitingScheduler),
         _ if waits("CrashLoopBackOff") || waits("ImagePullBackOff") => Some(Activity::BackOff),
         _ if is_ready_json(pod) => Some(Activity::Ready),
         "Running" => Some(Activity::NotReady),

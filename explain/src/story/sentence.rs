@@ -2,6 +2,7 @@
 
 use std::fmt;
 
+use balsa_api::cursor::{find, text};
 use balsa_api::pod::{is_ready_json, is_terminal_json};
 use balsa_proto::observer::{Step, Verb};
 use balsa_proto::steps::Stage;
@@ -10,7 +11,7 @@ use serde::{Serialize, Serializer};
 use serde_json::Value;
 
 use super::timeline::{Timeline, end};
-use crate::json::{condition, conditions, container_statuses, is_terminating, text};
+use crate::json::{condition, conditions, container_statuses, is_terminating};
 use crate::kubelet;
 use crate::time::{clock, span};
 use crate::why::pod::{Event, Evidence, cause};
@@ -72,7 +73,7 @@ pub fn sentence(name: &str, timeline: &Timeline, node: &Value, now: &Zoned) -> S
         let details = subject.deletion().into_iter().chain(subject.cause());
         return Sentence::fine(format!("{name} has been Terminating for {}", subject.age(since)), details);
     }
-    match (text(object, "/kind"), text(object, "/spec/nodeName")) {
+    match (text(object, "kind"), text(object, "spec.nodeName")) {
         ("Pod", "") => subject.unscheduled_pod(),
         ("Pod", _) => subject.scheduled_pod(node),
         _ => subject.other(),
@@ -113,8 +114,8 @@ impl Subject<'_> {
         if disruption["status"] != "True" {
             return requester.map(|requester| format!("requested by {requester}"));
         }
-        let message = text(disruption, "/message");
-        Some(match text(disruption, "/reason") {
+        let message = text(disruption, "message");
+        Some(match text(disruption, "reason") {
             "PreemptionByScheduler" => {
                 let event = self.timeline.steps_of(Stage::Event).rfind(|step| step.reason == "Preempted");
                 event.map_or_else(|| "preempted by a pod of higher priority".to_owned(), |event| event.message.clone())
@@ -140,10 +141,10 @@ impl Subject<'_> {
         } else if !scheduled.is_null() {
             let tried = (attempts > 1).then(|| format!("tried {attempts} times"));
             let details =
-                [Some(text(scheduled, "/message").to_owned()), tried, Some("retried when the cluster changes".to_owned())];
+                [Some(text(scheduled, "message").to_owned()), tried, Some("retried when the cluster changes".to_owned())];
             Sentence::problem(pending, details.into_iter().flatten())
         } else if attempts == 0 && self.now_us() - timeline.began_us > UNSCHEDULED {
-            let scheduler = text(pod, "/spec/schedulerName");
+            let scheduler = text(pod, "spec.schedulerName");
             Sentence::problem(pending, [format!("no scheduling attempt is recorded (its schedulerName is {scheduler:?})")])
         } else {
             Sentence::fine(format!("{name} was created {age} ago and is waiting for the scheduler"), None)
@@ -153,20 +154,20 @@ impl Subject<'_> {
     fn scheduled_pod(&self, node: &Value) -> Sentence {
         let Self { name, timeline, .. } = *self;
         let pod = timeline.object();
-        let node_name = text(pod, "/spec/nodeName");
+        let node_name = text(pod, "spec.nodeName");
         if let Some(since) = timeline.since(is_terminal_json) {
-            return match text(pod, "/status/phase") {
+            return match text(pod, "status.phase") {
                 "Failed" => Sentence::problem(format!("{name} failed {}", self.at(since)), self.cause()),
                 _ => Sentence::fine(format!("{name} completed {}", self.at(since)), self.cause()),
             };
         }
         if !node.is_null() && !is_ready_json(node) {
             let ready = condition(node, "Ready");
-            let state = match text(ready, "/lastTransitionTime").parse::<Timestamp>() {
+            let state = match text(ready, "lastTransitionTime").parse::<Timestamp>() {
                 Ok(since) => format!("has not been ready for {}", self.age(since.as_microsecond())),
                 Err(_) => "is not ready".to_owned(),
             };
-            let details = [text(ready, "/message"), "the pod's status may be stale"].map(str::to_owned);
+            let details = [text(ready, "message"), "the pod's status may be stale"].map(str::to_owned);
             return Sentence::problem(format!("{name} is on {node_name}, which {state}"), details);
         }
         if let Some(since) = timeline.since(is_ready_json) {
@@ -182,9 +183,9 @@ impl Subject<'_> {
     /// Of a container in CrashLoopBackOff.
     fn next_restart(&self) -> Option<String> {
         let status =
-            container_statuses(self.timeline.object()).find(|one| text(one, "/state/waiting/reason") == "CrashLoopBackOff")?;
-        let exited: Timestamp = text(status, "/lastState/terminated/finishedAt").parse().ok()?;
-        let due = exited.checked_add(kubelet::back_off(text(status, "/state/waiting/message"))?).ok()?;
+            container_statuses(self.timeline.object()).find(|one| text(one, "state.waiting.reason") == "CrashLoopBackOff")?;
+        let exited: Timestamp = text(status, "lastState.terminated.finishedAt").parse().ok()?;
+        let due = exited.checked_add(kubelet::back_off(text(status, "state.waiting.message"))?).ok()?;
         let left = due.as_microsecond() - self.now_us();
         Some(if left > 0 { format!("next restart in {}", span(left)) } else { "its restart is due".to_owned() })
     }
@@ -193,13 +194,13 @@ impl Subject<'_> {
     fn other(&self) -> Sentence {
         let Self { name, timeline, .. } = *self;
         let object = timeline.object();
-        let number = |pointer: &str| object.pointer(pointer).and_then(Value::as_i64);
-        let replicas = number("/spec/replicas").map(|wanted| (number("/status/readyReplicas").unwrap_or(0), wanted));
-        let is_bad = |one: &&Value| match text(one, "/type") {
+        let number = |path: &str| find(object, path).as_i64();
+        let replicas = number("spec.replicas").map(|wanted| (number("status.readyReplicas").unwrap_or(0), wanted));
+        let is_bad = |one: &&Value| match text(one, "type") {
             "Ready" | "Available" | "Progressing" | "Established" => one["status"] != "True",
             kind => one["status"] == "True" && ["Fail", "Pressure", "Unavailable"].iter().any(|word| kind.contains(word)),
         };
-        let describe = |one: &Value| format!("{} is {}: {}", text(one, "/type"), text(one, "/status"), text(one, "/message"));
+        let describe = |one: &Value| format!("{} is {}: {}", text(one, "type"), text(one, "status"), text(one, "message"));
         let bad: Vec<String> = conditions(object).iter().filter(is_bad).map(describe).collect();
         let is_problem = !bad.is_empty() || replicas.is_some_and(|(ready, wanted)| ready < wanted);
         let warning = timeline.steps_of(Stage::Event).rfind(|step| step.failed);

@@ -1,10 +1,9 @@
 //! The versions and steps of the newest object with a name, picked from the history of that name.
 
+use balsa_api::cursor::text;
 use balsa_proto::observer::Step;
 use balsa_proto::steps::Stage;
 use serde_json::Value;
-
-use crate::json::text;
 
 /// One write to an object's key, as the observer recorded it.
 #[derive(Debug, Clone)]
@@ -57,7 +56,7 @@ impl Timeline {
                 timeline.deleted_us = Some(at_us);
                 continue;
             };
-            if timeline.deleted_us.is_some() || timeline.uid() != text(&object, "/metadata/uid") {
+            if timeline.deleted_us.is_some() || timeline.uid() != text(&object, "metadata.uid") {
                 timeline = Self::default();
             }
             timeline.versions.push(Version { revision: recorded.revision, at_us, object });
@@ -89,7 +88,7 @@ impl Timeline {
     }
 
     pub fn uid(&self) -> &str {
-        text(self.object(), "/metadata/uid")
+        text(self.object(), "metadata.uid")
     }
 
     /// When the predicate last became true; `None` if it is false for the newest version.

@@ -2,9 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use balsa_api::cursor::{list, text};
 use serde_json::Value;
 
-use crate::json::{condition, conditions, container_statuses, is_terminating, items, text};
+use crate::json::{condition, conditions, container_statuses, is_terminating};
 use crate::kubelet;
 
 /// What is known besides the pod.
@@ -78,7 +79,7 @@ pub fn failed_containers(pod: &Value) -> Vec<(String, bool)> {
     let one = |status: &Value| {
         let previous = !failed(&status["state"]);
         let is_wanted = failed(&status["state"]) || failed(&status["lastState"]);
-        is_wanted.then(|| (text(status, "/name").to_owned(), previous && status["state"]["running"].is_object()))
+        is_wanted.then(|| (text(status, "name").to_owned(), previous && status["state"]["running"].is_object()))
     };
     container_statuses(pod).filter_map(one).collect()
 }
@@ -94,19 +95,19 @@ pub fn findings(pod: &Value, evidence: &Evidence) -> Vec<Finding> {
         return vec![terminating(pod)];
     }
     let mut found = Vec::new();
-    let reason = text(pod, "/status/reason");
+    let reason = text(pod, "status.reason");
     if !reason.is_empty() {
-        found.push(Finding::new(format!("{reason}: {}", text(pod, "/status/message"))));
+        found.push(Finding::new(format!("{reason}: {}", text(pod, "status.message"))));
     }
     // While an init container does not succeed, those behind it only wait.
     let lists = [
-        ("init container", "/spec/initContainers", "/status/initContainerStatuses"),
-        ("container", "/spec/containers", "/status/containerStatuses"),
+        ("init container", "spec.initContainers", "status.initContainerStatuses"),
+        ("container", "spec.containers", "status.containerStatuses"),
     ];
     for (word, specs, statuses) in lists {
-        for status in items(pod, statuses) {
-            let name = text(status, "/name");
-            let spec = items(pod, specs).iter().find(|spec| text(spec, "/name") == name).unwrap_or(&Value::Null);
+        for status in list(pod, statuses) {
+            let name = text(status, "name");
+            let spec = list(pod, specs).iter().find(|spec| text(spec, "name") == name).unwrap_or(&Value::Null);
             if let Some(finding) = container(pod, spec, status, evidence) {
                 found.push(Finding { container: Some(format!("{word} {name}")), ..finding });
             }
@@ -116,11 +117,10 @@ pub fn findings(pod: &Value, evidence: &Evidence) -> Vec<Finding> {
         }
     }
     let has_run = |status: &Value| status["state"]["running"].is_object() || status["state"]["terminated"].is_object();
-    if found.is_empty() && text(pod, "/status/phase") == "Pending" && !items(pod, "/status/containerStatuses").iter().any(has_run)
-    {
+    if found.is_empty() && text(pod, "status.phase") == "Pending" && !list(pod, "status.containerStatuses").iter().any(has_run) {
         found.push(starting(evidence));
     }
-    let gates = items(pod, "/spec/readinessGates").iter().map(|gate| text(gate, "/conditionType"));
+    let gates = list(pod, "spec.readinessGates").iter().map(|gate| text(gate, "conditionType"));
     let closed: Vec<&str> = gates.filter(|gate| condition(pod, gate)["status"] != "True").collect();
     if found.is_empty() && !closed.is_empty() {
         let text = format!("its containers are ready, but these readiness gates are not: {}", closed.join(", "));
@@ -130,15 +130,15 @@ pub fn findings(pod: &Value, evidence: &Evidence) -> Vec<Finding> {
 }
 
 fn terminating(pod: &Value) -> Finding {
-    let finalizers: Vec<&str> = items(pod, "/metadata/finalizers").iter().filter_map(Value::as_str).collect();
+    let finalizers: Vec<&str> = list(pod, "metadata.finalizers").iter().filter_map(Value::as_str).collect();
     if !finalizers.is_empty() {
         let text = format!("deletion is blocked by finalizers: {}", finalizers.join(", "));
         return Finding::new(text)
             .help("wait for their controllers; if one no longer exists, remove its finalizer with `kubectl edit`");
     }
-    if text(pod, "/kind") == "Namespace" {
+    if text(pod, "kind") == "Namespace" {
         let conditions = conditions(pod).iter().filter(|condition| condition["status"] == "True");
-        let messages = conditions.map(|condition| text(condition, "/message"));
+        let messages = conditions.map(|condition| text(condition, "message"));
         return Finding::new(["its content is deleted first"].into_iter().chain(messages).collect::<Vec<_>>().join(". "));
     }
     let grace = pod["metadata"]["deletionGracePeriodSeconds"].as_i64().unwrap_or(30);
@@ -149,7 +149,7 @@ fn terminating(pod: &Value) -> Finding {
 fn container(pod: &Value, spec: &Value, status: &Value, evidence: &Evidence) -> Option<Finding> {
     let state = &status["state"];
     if let Some(waiting) = state.get("waiting") {
-        let (reason, message) = (text(waiting, "/reason"), text(waiting, "/message"));
+        let (reason, message) = (text(waiting, "reason"), text(waiting, "message"));
         return Some(match reason {
             "ErrImagePull" | "ImagePullBackOff" | "ErrImageNeverPull" | "InvalidImageName" => {
                 image(spec, reason, message, evidence)
@@ -165,7 +165,7 @@ fn container(pod: &Value, spec: &Value, status: &Value, evidence: &Evidence) -> 
         let failed = ended["exitCode"].as_i64() != Some(0);
         return failed.then(|| crash(pod, spec, status, ended, evidence));
     }
-    let is_app = !items(pod, "/status/initContainerStatuses").iter().any(|init| text(init, "/name") == text(status, "/name"));
+    let is_app = !list(pod, "status.initContainerStatuses").iter().any(|init| text(init, "name") == text(status, "name"));
     (is_app && status["ready"] == false).then(|| unready(spec, status, evidence))
 }
 
@@ -188,7 +188,7 @@ fn starting(evidence: &Evidence) -> Finding {
 }
 
 fn image(spec: &Value, reason: &str, message: &str, evidence: &Evidence) -> Finding {
-    let image = text(spec, "/image");
+    let image = text(spec, "image");
     let finding = Finding::new(format!("{reason} for {image:?}: {message}"));
     let repository = image.rsplit('/').next().unwrap_or_default();
     match reason {
@@ -240,7 +240,7 @@ fn start(reason: &str, message: &str) -> Finding {
 }
 
 fn crash(pod: &Value, spec: &Value, status: &Value, ended: &Value, evidence: &Evidence) -> Finding {
-    let (code, reason) = (ended["exitCode"].as_i64().unwrap_or_default(), text(ended, "/reason"));
+    let (code, reason) = (ended["exitCode"].as_i64().unwrap_or_default(), text(ended, "reason"));
     let times = match status["restartCount"].as_i64().unwrap_or_default() {
         0 => String::new(),
         1 => ", restarted once".to_owned(),
@@ -250,15 +250,15 @@ fn crash(pod: &Value, spec: &Value, status: &Value, ended: &Value, evidence: &Ev
     let probe =
         probe.filter(|_| matches!(code, 137 | 143) && reason != "OOMKilled").map(|text| text.trim_end_matches([':', ' ']));
     let stopped = probe.map(|probe| format!(", killed after a failed probe: {probe}")).unwrap_or_default();
-    let log = evidence.logs.get(text(status, "/name")).map_or_else(|| text(ended, "/message"), String::as_str).to_owned();
+    let log = evidence.logs.get(text(status, "name")).map_or_else(|| text(ended, "message"), String::as_str).to_owned();
     let finding = Finding { log, ..Finding::new(format!("exited with code {code} ({reason}){times}{stopped}")) };
-    let limit = text(spec, "/resources/limits/memory");
+    let limit = text(spec, "resources.limits.memory");
     match (reason, code, probe) {
         ("OOMKilled", ..) if limit.is_empty() => finding.help("the node ran out of memory: set a memory limit, or add memory"),
         ("OOMKilled", ..) => {
             finding.help(format!("it needed more memory than its limit of {limit}: raise resources.limits.memory"))
         }
-        (_, 0, _) if matches!(text(pod, "/spec/restartPolicy"), "" | "Always") => {
+        (_, 0, _) if matches!(text(pod, "spec.restartPolicy"), "" | "Always") => {
             finding.help("the program runs to completion: use a Job; restartPolicy Always is for long-running programs")
         }
         (_, 126 | 127, _) => finding.help("the image has no such program, or it is not executable: check command and args"),

@@ -3,10 +3,11 @@
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
 
+use balsa_api::cursor::text;
 use balsa_proto::scheduler::{ExplainResponse, NodeVerdict};
 use serde_json::Value;
 
-use crate::json::{condition, is_terminating, text};
+use crate::json::{condition, is_terminating};
 use crate::terminal::table;
 
 /// Rows that are shown; the rest is counted.
@@ -14,15 +15,15 @@ const ROWS: usize = 20;
 
 /// Whether the pod waits for a scheduler that is not Balsa's. Balsa's also serves profiles with other names, and sets the condition.
 pub fn waits_for_other_scheduler(pod: &Value) -> bool {
-    condition(pod, "PodScheduled").is_null() && !matches!(text(pod, "/spec/schedulerName"), "" | "default-scheduler")
+    condition(pod, "PodScheduled").is_null() && !matches!(text(pod, "spec.schedulerName"), "" | "default-scheduler")
 }
 
 /// The first line of every answer.
 pub fn headline(pod: &Value) -> String {
-    let name = format!("{}/{}", text(pod, "/metadata/namespace"), text(pod, "/metadata/name"));
-    let phase = text(pod, "/status/phase");
-    let node = text(pod, "/spec/nodeName");
-    let scheduler = text(pod, "/spec/schedulerName");
+    let name = format!("{}/{}", text(pod, "metadata.namespace"), text(pod, "metadata.name"));
+    let phase = text(pod, "status.phase");
+    let node = text(pod, "spec.nodeName");
+    let scheduler = text(pod, "spec.schedulerName");
     if is_terminating(pod) {
         return format!("{name} is being deleted.");
     }
@@ -40,7 +41,7 @@ pub fn headline(pod: &Value) -> String {
 
 /// The answer from the pod's own condition, for a past state that no scheduler remembers.
 pub fn from_condition(pod: &Value) -> String {
-    let message = text(condition(pod, "PodScheduled"), "/message");
+    let message = text(condition(pod, "PodScheduled"), "message");
     if message.is_empty() { format!("{}\n", headline(pod)) } else { format!("{}\nScheduler message: {message}\n", headline(pod)) }
 }
 
@@ -55,7 +56,7 @@ fn ago(milliseconds: i64) -> String {
 /// The answer as text. `now_ms`: Unix time.
 pub fn render(pod: &Value, answer: &ExplainResponse, now_ms: i64) -> String {
     let mut out = format!("{}\n", headline(pod));
-    let waits = text(pod, "/spec/nodeName").is_empty();
+    let waits = text(pod, "spec.nodeName").is_empty();
     if waits && !answer.message.is_empty() {
         writeln!(out, "Scheduler message: {}", answer.message).ok();
     }

@@ -2,10 +2,11 @@
 
 use std::collections::BTreeSet;
 
+use balsa_api::cursor::{list, text};
 use serde_json::Value;
 
 use super::pod::Event;
-use crate::json::{conditions, items, text};
+use crate::json::conditions;
 
 /// Events that are shown, the newest ones.
 const EVENTS: usize = 5;
@@ -19,11 +20,11 @@ pub fn selected<'p>(service: &Value, pods: &'p [Value]) -> Vec<&'p Value> {
 /// The pods that an object owns, directly or through one of the ReplicaSets and Jobs in `between`.
 pub fn owned<'p>(object: &Value, between: &[Value], pods: &'p [Value]) -> Vec<&'p Value> {
     let is_owned = |one: &Value, owners: &BTreeSet<&str>| {
-        items(one, "/metadata/ownerReferences").iter().any(|reference| owners.contains(text(reference, "/uid")))
+        list(one, "metadata.ownerReferences").iter().any(|reference| owners.contains(text(reference, "uid")))
     };
-    let top = BTreeSet::from([text(object, "/metadata/uid")]);
+    let top = BTreeSet::from([text(object, "metadata.uid")]);
     let mut owners = top.clone();
-    owners.extend(between.iter().filter(|one| is_owned(one, &top)).map(|one| text(one, "/metadata/uid")));
+    owners.extend(between.iter().filter(|one| is_owned(one, &top)).map(|one| text(one, "metadata.uid")));
     pods.iter().filter(|pod| is_owned(pod, &owners)).collect()
 }
 
@@ -31,14 +32,14 @@ pub fn owned<'p>(object: &Value, between: &[Value], pods: &'p [Value]) -> Vec<&'
 pub fn worst<'p>(kind: &str, object: &Value, pods: &[&'p Value]) -> Option<(String, &'p Value)> {
     let worst = pods.iter().max_by_key(|pod| severity(pod))?;
     let healthy = pods.iter().filter(|pod| severity(pod) == 0).count();
-    Some((format!("{kind} {}: {healthy} of {} pods are healthy.\n", text(object, "/metadata/name"), pods.len()), worst))
+    Some((format!("{kind} {}: {healthy} of {} pods are healthy.\n", text(object, "metadata.name"), pods.len()), worst))
 }
 
 /// The answer for an object without pods: its conditions and its events.
 pub fn without_pods(kind: &str, object: &Value, events: &[Event]) -> String {
-    let mut out = format!("{kind} {}\n", text(object, "/metadata/name"));
+    let mut out = format!("{kind} {}\n", text(object, "metadata.name"));
     for condition in conditions(object) {
-        let [kind, status, reason, message] = ["/type", "/status", "/reason", "/message"].map(|field| text(condition, field));
+        let [kind, status, reason, message] = ["type", "status", "reason", "message"].map(|field| text(condition, field));
         out += &format!("  {kind}={status} {reason} {message}\n");
     }
     if kind == "service" {
@@ -50,7 +51,7 @@ pub fn without_pods(kind: &str, object: &Value, events: &[Event]) -> String {
 
 /// 0 for a healthy pod.
 fn severity(pod: &Value) -> u8 {
-    match text(pod, "/status/phase") {
+    match text(pod, "status.phase") {
         "Succeeded" => 0,
         "Running" if balsa_api::pod::is_ready_json(pod) => 0,
         "Failed" => 1,
