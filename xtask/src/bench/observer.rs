@@ -196,7 +196,7 @@ impl<'a> Cluster<'a> {
     /// Runs a `balsa` command once the observer has caught up; returns its output and its milliseconds.
     async fn balsa(&self, verb: &str, arguments: &[&str]) -> Result<(String, f64)> {
         tokio::time::sleep(Duration::from_millis(500)).await;
-        let mut command = Command::new(std::env::current_exe()?);
+        let mut command = Command::new(program::path()?);
         command.args([verb, "--cluster", &self.layout.cluster, "--api-port", &self.layout.api_port.to_string(), "--state"]);
         let started = Instant::now();
         let output = run::output(command.arg(&self.layout.state).args(arguments))?;
