@@ -1,24 +1,30 @@
-//! The proxy that leads HTTP requests from outside to Services, as Ingress objects say.
+//! The proxy that leads HTTP requests from outside to the pods of Services, as Ingress objects say.
 //!
-//! It asks the API nothing: `balsa-controllers` makes a [`Table`](table::Table) of all Ingress objects and puts it into a Secret,
-//! which the proxy's pod mounts. So it needs no rights, and goes on while the API is away.
+//! `balsa-controllers` makes a [`Table`](table::Table) of all Ingress objects and puts it into a Secret. The proxy watches that
+//! Secret and the EndpointSlices. Its pod also mounts the Secret, so it starts and goes on while the API is away.
 //!
 //! | what | where |
 //! |---|---|
 //! | hosts, paths, backends, certificates | `table.rs` |
-//! | where a request goes (pure) | `route.rs` |
+//! | which route a request takes (pure) | `route.rs` |
+//! | which pod gets it (pure) | `endpoints.rs` |
+//! | its headers (pure) | `headers.rs` |
 //! | the certificate for a name | `tls.rs` |
-//! | connections | `serve.rs` |
-//!
-//! Limits: backends speak HTTP/1.1 without TLS; annotations of other ingress controllers mean nothing here.
+//! | connections from clients, to pods, to the API | `serve.rs`, `backend.rs`, `watch.rs` |
 
 #![forbid(unsafe_code)]
 
+mod backend;
+pub mod endpoints;
+mod headers;
 pub mod route;
 mod run;
 mod serve;
 pub mod table;
+#[cfg(test)]
+mod tests;
 mod tls;
+mod watch;
 
 use std::net::SocketAddr;
 use std::path::PathBuf;
@@ -26,6 +32,7 @@ use std::path::PathBuf;
 use clap::Parser;
 
 pub use run::run;
+pub use tls::check_certificate;
 
 /// Routes HTTP requests to Services according to Ingress objects.
 #[derive(Debug, Clone, Parser)]
@@ -34,6 +41,9 @@ pub struct Config {
     /// Routing table, JSON; reloaded when it changes.
     #[arg(long, value_name = "FILE")]
     pub table: PathBuf,
+    /// In a pod: watch the EndpointSlices, and the table in this Secret, with the pod's ServiceAccount. The file is then read once.
+    #[arg(long, value_name = "NAMESPACE/NAME")]
+    pub watch: Option<String>,
     /// Listen address for HTTP.
     #[arg(long, default_value = "0.0.0.0:8080")]
     pub http: SocketAddr,

@@ -11,7 +11,6 @@ use crate::table::{Route, Table};
 #[derive(Debug, Default)]
 pub struct Routes {
     by_host: BTreeMap<String, Vec<Route>>,
-    default: Option<String>,
 }
 
 /// A host as clients send it: without its port, in lower case.
@@ -40,21 +39,22 @@ fn fits(route: &Route, path: &str) -> bool {
 impl Routes {
     /// Sorts a table's routes.
     pub fn new(table: &Table) -> Self {
+        let default = table.default.clone().map(|backend| Route { backend, fallback: true, ..Route::default() });
         let mut by_host: BTreeMap<String, Vec<Route>> = BTreeMap::new();
-        for route in &table.routes {
-            by_host.entry(route.host.to_ascii_lowercase()).or_default().push(route.clone());
+        for route in table.routes.iter().cloned().chain(default) {
+            by_host.entry(route.host.to_ascii_lowercase()).or_default().push(route);
         }
         // The sort is stable: of equal routes the first stays first.
         let order = |route: &Route| std::cmp::Reverse((route.path.trim_end_matches('/').len(), route.exact));
         by_host.values_mut().for_each(|routes| routes.sort_by_key(order));
-        Self { by_host, default: table.default.clone() }
+        Self { by_host }
     }
 
-    /// The backend for a request.
-    pub fn find(&self, host: &str, path: &str) -> Option<&str> {
+    /// The route of a request.
+    pub fn find(&self, host: &str, path: &str) -> Option<&Route> {
         let host = host_name(host);
-        let found = holders(&host).find_map(|holder| self.by_host.get(&holder)?.iter().find(|route| fits(route, path)));
-        found.map(|route| route.backend.as_str()).or(self.default.as_deref())
+        let of_host = || holders(&host).filter_map(|holder| self.by_host.get(&holder)).flatten();
+        of_host().find(|route| !route.fallback && fits(route, path)).or_else(|| of_host().find(|route| route.fallback))
     }
 }
 
@@ -69,10 +69,15 @@ mod tests {
             let (place, backend) = line.split_once(" -> ").unwrap();
             let (place, exact) = place.strip_prefix('=').map_or((place, false), |place| (place, true));
             let (host, path) = place.split_once('/').unwrap();
-            Route { host: host.to_owned(), path: format!("/{path}"), exact, backend: backend.to_owned() }
+            let (host, path, fallback) = (host.to_owned(), format!("/{path}"), backend == "fallback");
+            Route { host, path, exact, fallback, backend: backend.to_owned(), ..Route::default() }
         };
         let table = Table { routes: lines.iter().map(route).collect(), default: default.map(str::to_owned), ..Table::default() };
         Routes::new(&table)
+    }
+
+    fn backend<'r>(routes: &'r Routes, host: &str, path: &str) -> Option<&'r str> {
+        routes.find(host, path).map(|route| route.backend.as_str())
     }
 
     #[test]
@@ -88,7 +93,7 @@ mod tests {
             ],
             None,
         );
-        for (host, path, backend) in [
+        for (host, path, expected) in [
             ("shop.io", "/", "root"),
             ("SHOP.io:8080", "/x", "root"),
             ("shop.io", "/cart", "exactly"),
@@ -98,14 +103,16 @@ mod tests {
             ("a.b.shop.io", "/", "all"),
             ("", "/", "all"),
         ] {
-            assert_eq!(routes.find(host, path), Some(backend), "{host}{path}");
+            assert_eq!(backend(&routes, host, path), Some(expected), "{host}{path}");
         }
     }
 
     #[test]
     fn what_fits_nothing_goes_to_the_default() {
-        assert_eq!(routes(&["a.io/x -> x"], None).find("a.io", "/y"), None);
-        assert_eq!(routes(&["a.io/x -> x"], Some("d")).find("b.io", "/"), Some("d"));
+        assert_eq!(backend(&routes(&["a.io/x -> x"], None), "a.io", "/y"), None);
+        let all = routes(&["a.io/ -> fallback", "a.io/x -> x", "/shared -> shared"], Some("default"));
+        let asked = [("a.io", "/x"), ("a.io", "/shared"), ("a.io", "/y"), ("b.io", "/")];
+        assert_eq!(asked.map(|(host, path)| backend(&all, host, path).unwrap()), ["x", "shared", "fallback", "default"]);
     }
 
     proptest! {

@@ -7,15 +7,19 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result};
 use balsa_process::tasks::Tasks;
+use k8s_openapi::api::core::v1::Secret;
+use k8s_openapi::api::discovery::v1::EndpointSlice;
 use tokio::net::TcpListener;
 use tokio_rustls::TlsAcceptor;
 use tokio_util::sync::CancellationToken;
 
 use crate::Config;
+use crate::endpoints::Endpoints;
 use crate::route::Routes;
 use crate::serve::{Proxy, listen};
-use crate::table::Table;
+use crate::table::{FILE, Table};
 use crate::tls::{Certificates, server};
+use crate::watch::{Change, watch};
 
 /// How often the table's file is checked for changes.
 const POLL: Duration = Duration::from_millis(500);
@@ -49,15 +53,9 @@ pub async fn run(config: Config, stop: CancellationToken) -> Result<()> {
     let mut tasks = Tasks::new(&stop);
     tasks.spawn("http-server", listen(proxy.clone(), plain, None, stop.clone()));
     tasks.spawn("https-server", listen(proxy.clone(), secure, Some(acceptor), stop.clone()));
-    tasks.spawn("route-reload", async move { watch_table(&config.table, &proxy, &certificates, &stop).await });
-    tasks.join().await
-}
-
-/// Applies each new version of the table until `stop`.
-async fn watch_table(path: &Path, proxy: &Proxy, certificates: &Certificates, stop: &CancellationToken) {
-    let (mut text, mut poll) = (None, tokio::time::interval(POLL));
-    while stop.run_until_cancelled(poll.tick()).await.is_some() {
-        match reload(path, &mut text).await {
+    let apply = {
+        let proxy = proxy.clone();
+        move |loaded: Result<Option<Table>>| match loaded {
             Ok(Some(table)) => {
                 tracing::info!(routes = table.routes.len(), certificates = table.certificates.len(), "routes loaded");
                 certificates.set(&table);
@@ -66,5 +64,44 @@ async fn watch_table(path: &Path, proxy: &Proxy, certificates: &Certificates, st
             Ok(None) => {}
             Err(error) => tracing::warn!(error = format!("{error:#}"), "cannot load routes, keeping the previous ones"),
         }
-    }
+    };
+    let mut text = None;
+    apply(reload(&config.table, &mut text).await);
+    let secret = config.watch.as_deref().map(|name| name.split_once('/').context("--watch: use NAMESPACE/NAME")).transpose()?;
+    let secret = secret.map(|(namespace, name)| (namespace.to_owned(), name.to_owned()));
+    let follow = async move {
+        if let Some((namespace, name)) = secret {
+            tokio::join!(watch_table(&namespace, &name, &apply), watch_endpoints(&proxy));
+        }
+        loop {
+            tokio::time::sleep(POLL).await;
+            apply(reload(&config.table, &mut text).await);
+        }
+    };
+    tasks.spawn("route-reload", async move { stop.run_until_cancelled(follow).await.unwrap_or(()) });
+    tasks.join().await
+}
+
+async fn watch_table(namespace: &str, name: &str, apply: &impl Fn(Result<Option<Table>>)) {
+    let report = |change: Change<Secret>| {
+        let secret = match change {
+            Change::All(mut all) => all.pop(),
+            Change::One(secret, exists) => exists.then_some(secret),
+        };
+        let text = secret.and_then(|secret| secret.data?.remove(FILE));
+        apply(text.map(|text| serde_json::from_slice(&text.0).context(FILE)).transpose());
+    };
+    watch(&format!("/api/v1/namespaces/{namespace}/secrets"), &format!("&fieldSelector=metadata.name%3D{name}"), report).await;
+}
+
+async fn watch_endpoints(proxy: &Proxy) {
+    let report = |change: Change<EndpointSlice>| match change {
+        Change::All(slices) => {
+            let mut endpoints = Endpoints::default();
+            slices.iter().for_each(|slice| endpoints.apply(slice, true));
+            *proxy.endpoints.write() = Some(endpoints);
+        }
+        Change::One(slice, exists) => proxy.endpoints.write().iter_mut().for_each(|endpoints| endpoints.apply(&slice, exists)),
+    };
+    watch("/apis/discovery.k8s.io/v1/endpointslices", "", report).await;
 }

@@ -2,12 +2,19 @@
 
 use serde::{Deserialize, Serialize};
 
+/// Name of the table's Secret, and of the proxy's other objects.
+pub const NAME: &str = "balsa-ingress";
+/// Where they are.
+pub const NAMESPACE: &str = "kube-system";
+/// The table's key in its Secret.
+pub const FILE: &str = "table.json";
+
 /// All Ingress objects together.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Table {
     /// The routes. Of two that say the same the first counts.
     pub routes: Vec<Route>,
-    /// Where requests go that no route fits.
+    /// `HOST:PORT` for requests that no route fits.
     pub default: Option<String>,
     /// Certificates.
     pub certificates: Vec<Certificate>,
@@ -22,8 +29,29 @@ pub struct Route {
     pub path: String,
     /// The path alone, and not what lies below it.
     pub exact: bool,
-    /// `HOST:PORT`
+    /// `HOST:PORT`; with `service`, used only until the endpoints are known.
     pub backend: String,
+    /// The Service whose ready endpoints get the requests.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub service: Option<ServicePort>,
+    /// A default backend: only for requests that fit no other route.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub fallback: bool,
+    /// The backend speaks HTTP/2 without TLS.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub h2c: bool,
+    /// Why there is no backend; clients get this with a 503.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub problem: Option<String>,
+}
+
+/// One port of a Service.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ServicePort {
+    /// `NAMESPACE/NAME`
+    pub name: String,
+    /// The port's name, which may be empty.
+    pub port: String,
 }
 
 /// A certificate for some hosts.

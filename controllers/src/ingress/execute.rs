@@ -1,66 +1,97 @@
 //! Keeps the proxy and its table, and says in each Ingress where it is reached.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
 use balsa_api::meta::GroupVersionResource;
+use balsa_client::informer::{Informer, Scope};
+use balsa_client::workqueue::WorkQueue;
 use balsa_client::{Cause, DeleteOptions, Error, Patch};
-use k8s_openapi::api::core::v1::{Pod, Secret, Service};
+use balsa_ingress::table::{NAME, NAMESPACE, Table};
+use k8s_openapi::api::apps::v1::Deployment;
+use k8s_openapi::api::core::v1::{Secret, Service};
 use k8s_openapi::api::networking::v1::Ingress;
 use serde_json::{Value, json};
+use tokio::sync::Mutex;
 use tokio_util::sync::CancellationToken;
 
-use super::{objects, plan};
-use crate::common::{Key, Note};
+use super::objects;
+use super::plan::{self, Notes};
+use crate::common::Key;
 use crate::runtime::context::cause;
 use crate::runtime::{Context, Reconciler, Workers};
 
-/// Certificates in Secrets are looked at again this often.
-const CERTIFICATES: Duration = Duration::from_secs(60);
+/// The proxy's objects are written again and the warnings repeated this often: events expire.
+const RESYNC: Duration = Duration::from_secs(600);
+/// How long a certificate's Secret may take to be listed.
+const LISTING: Duration = Duration::from_secs(5);
 /// All Ingresses are one table.
 const ALL: &str = "ingresses";
+/// The same work, without trust in what was written before.
+const AFRESH: &str = "resync";
 
 /// The Ingress controller.
 pub struct Ingresses {
     context: Context,
+    queue: WorkQueue<String>,
+    stop: CancellationToken,
+    memory: Mutex<Memory>,
+}
+
+#[derive(Default)]
+struct Memory {
+    /// A watch for each Secret that an Ingress names.
+    secrets: BTreeMap<Key, Informer<Secret>>,
+    /// The table that was written last.
+    written: Option<Table>,
+    /// The warnings that were given, as `INGRESS-UID message`.
+    warned: BTreeSet<String>,
 }
 
 fn resource(group: &str, plural: &str) -> GroupVersionResource {
     GroupVersionResource::new(group, "v1", plural)
 }
 
+fn namespace_of(object: &Value) -> &str {
+    object["metadata"]["namespace"].as_str().unwrap_or_default()
+}
+
 impl Ingresses {
     /// Runs until `stop`.
     pub async fn run(context: Context, stop: CancellationToken) {
-        let complete = async {
-            tokio::join!(
-                context.ingresses.synced(),
-                context.ingress_classes.synced(),
-                context.services.synced(),
-                context.pods.synced()
-            )
-        };
-        tokio::select! {
-            () = stop.cancelled() => return,
-            _ = complete => {}
+        let Context { ingresses, ingress_classes, services, deployments, .. } = &context;
+        let complete =
+            async { tokio::join!(ingresses.synced(), ingress_classes.synced(), services.synced(), deployments.synced()) };
+        if stop.run_until_cancelled(complete).await.is_none() {
+            return;
         }
         let mut workers = Workers::default();
-        workers.feed(&context.ingresses, |_| vec![ALL.to_owned()]);
-        workers.feed(&context.ingress_classes, |_| vec![ALL.to_owned()]);
+        workers.feed(ingresses, |_| vec![ALL.to_owned()]);
+        workers.feed(ingress_classes, |_| vec![ALL.to_owned()]);
         // Without an Ingress this is over at once.
-        workers.feed(&context.services, |_| vec![ALL.to_owned()]);
-        let controller = Arc::new(Self { context: context.clone() });
-        if let Err(error) = controller.make(&resource("networking.k8s.io", "ingressclasses"), "", objects::class()).await {
+        workers.feed(services, |_| vec![ALL.to_owned()]);
+        workers.feed(deployments, |change| {
+            change
+                .object()
+                .iter()
+                .filter(|object| object.metadata.name.as_deref() == Some(NAME))
+                .map(|_| ALL.to_owned())
+                .collect()
+        });
+        workers.tick(AFRESH.to_owned(), RESYNC);
+        let controller =
+            Self { context: context.clone(), queue: workers.queue.clone(), stop: stop.clone(), memory: Mutex::default() };
+        if let Err(error) = controller.make("networking.k8s.io", "ingressclasses", &objects::class()).await {
             tracing::warn!(%error, "cannot create IngressClass; the next leader will retry");
         }
-        workers.run(controller, 1, &context.metrics, &stop).await;
+        workers.run(Arc::new(controller), 1, &context.metrics, &stop).await;
     }
 
     /// Makes an object where there is none.
-    async fn make(&self, resource: &GroupVersionResource, namespace: &str, object: Value) -> Result<(), Error> {
+    async fn make(&self, group: &str, plural: &str, object: &Value) -> Result<(), Error> {
         let why = Cause::new(format!("{}: there are Ingresses", Self::NAME));
-        match self.context.client.create_raw(resource, namespace, &object, &why).await {
+        match self.context.client.create_raw(&resource(group, plural), namespace_of(object), object, &why).await {
             Err(error) if !error.is_already_exists() => Err(error),
             _ => Ok(()),
         }
@@ -68,15 +99,12 @@ impl Ingresses {
 
     /// Without an Ingress no proxy is needed.
     async fn remove(&self) -> Result<(), Error> {
-        if self.context.services.cache().get(objects::NAMESPACE, objects::NAME).is_none() {
-            return Ok(());
-        }
         let why = Cause::new(format!("{}: there is no Ingress any more", Self::NAME));
         // The Service last: it tells whether something is left to do.
-        for (group, plural) in [("apps", "deployments"), ("", "secrets"), ("", "services")] {
+        for (group, plural, object) in [("", "secrets", objects::secret(&Table::default()))].into_iter().chain(objects::others())
+        {
             let options = DeleteOptions { propagation: Some("Background".to_owned()), ..DeleteOptions::default() };
-            match self.context.client.delete_raw(&resource(group, plural), objects::NAMESPACE, objects::NAME, options, &why).await
-            {
+            match self.context.client.delete_raw(&resource(group, plural), namespace_of(&object), NAME, options, &why).await {
                 Err(error) if !error.is_not_found() => return Err(error),
                 _ => {}
             }
@@ -84,38 +112,69 @@ impl Ingresses {
         Ok(())
     }
 
-    async fn keep(&self, table: &balsa_ingress::table::Table) -> Result<(), Error> {
-        let client = &self.context.client;
-        let (secrets, secret) = (resource("", "secrets"), objects::secret(table));
-        self.make(&secrets, objects::NAMESPACE, secret.clone()).await?;
-        let why = Cause::new(format!("{}: new routes", Self::NAME));
+    async fn write_table(&self, table: &Table) -> Result<(), Error> {
+        let (secret, why) = (objects::secret(table), Cause::new(format!("{}: new routes", Self::NAME)));
         let data = Patch::Merge(json!({"stringData": secret["stringData"]}));
-        client.patch::<Secret>(objects::NAMESPACE, objects::NAME, "", data, &why).await?;
-        self.make(&resource("apps", "deployments"), objects::NAMESPACE, objects::deployment()).await?;
-        self.make(&resource("", "services"), objects::NAMESPACE, objects::service()).await?;
-        let fingerprint = objects::fingerprint(table);
-        let is_stale = |pod: &Arc<Pod>| {
-            let has = |map: &Option<BTreeMap<String, String>>, key: &str, value: &str| {
-                map.as_ref().and_then(|map| map.get(key)).is_some_and(|own| own == value)
-            };
-            has(&pod.metadata.labels, "app", objects::NAME) && !has(&pod.metadata.annotations, objects::FINGERPRINT, &fingerprint)
-        };
-        for pod in self.context.pods.cache().by_namespace(objects::NAMESPACE).iter().filter(|pod| is_stale(pod)) {
-            let patch = Patch::Merge(json!({"metadata": {"annotations": {objects::FINGERPRINT: fingerprint}}}));
-            let name = pod.metadata.name.as_deref().unwrap_or_default();
-            match client.patch::<Pod>(objects::NAMESPACE, name, "", patch, &why).await {
-                Err(error) if !error.is_not_found() => return Err(error),
-                _ => {}
+        match self.context.client.patch::<Secret>(NAMESPACE, NAME, "", data, &why).await {
+            Err(error) if error.is_not_found() => self.make("", "secrets", &secret).await,
+            other => other.map(drop),
+        }
+    }
+
+    /// Makes the proxy's objects, and brings the Deployment of an earlier version up to date.
+    async fn install(&self) -> Result<(), Error> {
+        for (group, plural, object) in objects::others() {
+            self.make(group, plural, &object).await?;
+            if plural == "deployments" {
+                let (patch, why) =
+                    (Patch::Strategic(json!({"spec": object["spec"]})), Cause::new(format!("{}: the proxy", Self::NAME)));
+                self.context.client.patch::<Deployment>(NAMESPACE, NAME, "", patch, &why).await?;
             }
         }
         Ok(())
+    }
+
+    /// Watches exactly these Secrets, and returns those that exist.
+    async fn certificates(&self, memory: &mut Memory, wanted: BTreeSet<Key>) -> BTreeMap<Key, Arc<Secret>> {
+        memory.secrets.retain(|key, _| wanted.contains(key));
+        for key in wanted {
+            memory.secrets.entry(key).or_insert_with_key(|key| {
+                let scope = Scope { namespace: key.namespace.clone(), ..Scope::fields(format!("metadata.name={}", key.name)) };
+                let informer = Informer::<Secret>::start(self.context.client.clone(), scope, self.stop.clone());
+                let (mut changes, queue) = (informer.subscribe(), self.queue.clone());
+                // Ends with the informer.
+                tokio::spawn(async move {
+                    while changes.recv().await.is_some() {
+                        queue.add(ALL.to_owned());
+                    }
+                });
+                informer
+            });
+        }
+        // One that is listed later brings another round.
+        tokio::time::timeout(LISTING, futures::future::join_all(memory.secrets.values().map(Informer::synced))).await.ok();
+        let found =
+            |(key, informer): (&Key, &Informer<Secret>)| Some((key.clone(), informer.cache().get(&key.namespace, &key.name)?));
+        memory.secrets.iter().filter_map(found).collect()
+    }
+
+    /// Records each warning once for as long as it holds.
+    fn warn(&self, memory: &mut Memory, notes: Notes) {
+        let earlier = std::mem::take(&mut memory.warned);
+        for (key, note) in notes {
+            let Some(ingress) = self.context.ingresses.cache().get(&key.namespace, &key.name) else { continue };
+            let mark = format!("{} {}", ingress.metadata.uid.as_deref().unwrap_or_default(), note.message);
+            if !earlier.contains(&mark) {
+                self.context.note(&*ingress, &note);
+            }
+            memory.warned.insert(mark);
+        }
     }
 
     /// Each Ingress is reached where the proxy is.
-    async fn publish(&self, ingresses: &[Arc<Ingress>]) -> Result<(), Error> {
-        let service = self.context.services.cache().get(objects::NAMESPACE, objects::NAME);
-        let balancer = service.and_then(|service| service.status.as_ref()?.load_balancer.clone()).unwrap_or_default();
-        let points = balancer.ingress.unwrap_or_default();
+    async fn publish(&self, ingresses: &[Arc<Ingress>], service: &Service) -> Result<(), Error> {
+        let points =
+            service.status.as_ref().and_then(|status| status.load_balancer.as_ref()?.ingress.clone()).unwrap_or_default();
         let wanted: Vec<Value> = points.iter().map(|point| json!({"ip": point.ip, "hostname": point.hostname})).collect();
         for ingress in ingresses {
             let present =
@@ -141,29 +200,36 @@ impl Reconciler for Ingresses {
     type Key = String;
     const NAME: &'static str = "ingress";
 
-    async fn reconcile(&self, _: &String) -> Result<Option<Duration>, Error> {
-        let ingresses = plan::ours(&self.context.ingresses.cache().list(), &self.context.ingress_classes.cache().list());
+    async fn reconcile(&self, key: &String) -> Result<Option<Duration>, Error> {
+        let (context, memory) = (&self.context, &mut *self.memory.lock().await);
+        if key == AFRESH {
+            (memory.written, memory.warned) = Default::default();
+        }
+        let (ingresses, mut notes) = plan::ours(&context.ingresses.cache().list(), &context.ingress_classes.cache().list());
+        let secrets = self.certificates(memory, plan::secrets(&ingresses)).await;
+        let (service, deployment) =
+            (context.services.cache().get(NAMESPACE, NAME), context.deployments.cache().get(NAMESPACE, NAME));
         if ingresses.is_empty() {
-            return self.remove().await.map(|()| None);
+            self.warn(memory, notes);
+            memory.written = None;
+            return if service.is_some() { self.remove().await.map(|()| None) } else { Ok(None) };
         }
-        let mut secrets = BTreeMap::new();
-        for key in plan::secrets(&ingresses) {
-            match self.context.client.get::<Secret>(&key.namespace, &key.name).await {
-                Ok(secret) => drop(secrets.insert(key, secret)),
-                Err(error) if error.is_not_found() => {}
-                Err(error) => return Err(error),
-            }
+        let services = context.services.cache().list().into_iter().map(|service| (Key::of(&service.metadata), service)).collect();
+        let (table, ignored) = plan::table(&ingresses, &services, &secrets);
+        notes.extend(ignored);
+        self.warn(memory, notes);
+        if memory.written.as_ref() != Some(&table) {
+            self.write_table(&table).await?;
         }
-        let services: BTreeMap<Key, Arc<Service>> =
-            self.context.services.cache().list().into_iter().map(|service| (Key::of(&service.metadata), service)).collect();
-        let (table, missing) = plan::table(&ingresses, &services, &secrets);
-        for (key, text) in missing {
-            if let Some(ingress) = self.context.ingresses.cache().get(&key.namespace, &key.name) {
-                self.context.note(&*ingress, &Note::warning("BackendNotFound", text));
-            }
+        if memory.written.is_none() || service.is_none() || deployment.is_none() {
+            self.install().await?;
         }
-        self.keep(&table).await?;
-        self.publish(&ingresses).await?;
-        Ok(Some(CERTIFICATES))
+        memory.written = Some(table);
+        // Clients wait for the address, and then expect an answer.
+        let is_ready = deployment.is_some_and(|proxy| proxy.status.as_ref().and_then(|status| status.ready_replicas) > Some(0));
+        if let Some(service) = service.filter(|_| is_ready) {
+            self.publish(&ingresses, &service).await?;
+        }
+        Ok(None)
     }
 }

@@ -1,19 +1,10 @@
 //! What runs the proxy. Pure.
 
-use balsa_ingress::table::Table;
+use balsa_ingress::table::{FILE, NAME, NAMESPACE, Table};
 use serde_json::{Value, json};
-use sha2::{Digest as _, Sha256};
 
-use super::plan::CONTROLLER;
+use super::plan::{CONTROLLER, DEFAULT_CLASS};
 
-/// Name of the Deployment, the Service and the Secret.
-pub const NAME: &str = "balsa-ingress";
-/// Where they are.
-pub const NAMESPACE: &str = "kube-system";
-/// On the proxy's pods: the table that they should have. A change of it makes node agents refresh the volume at once.
-pub const FINGERPRINT: &str = "balsa.dev/ingress-table";
-/// The table in the Secret.
-const FILE: &str = "table.json";
 /// The image, which `balsa up` makes.
 const IMAGE: &str = "balsa/ingress:1";
 
@@ -21,15 +12,9 @@ const IMAGE: &str = "balsa/ingress:1";
 pub fn class() -> Value {
     json!({
         "apiVersion": "networking.k8s.io/v1", "kind": "IngressClass",
-        "metadata": {"name": "balsa", "annotations": {"ingressclass.kubernetes.io/is-default-class": "true"}},
+        "metadata": {"name": "balsa", "annotations": {DEFAULT_CLASS: "true"}},
         "spec": {"controller": CONTROLLER},
     })
-}
-
-/// What tells one table from another.
-pub fn fingerprint(table: &Table) -> String {
-    let digest = Sha256::digest(serde_json::to_vec(table).unwrap_or_default());
-    digest.iter().take(8).map(|byte| format!("{byte:02x}")).collect()
 }
 
 fn metadata() -> Value {
@@ -42,8 +27,41 @@ pub fn secret(table: &Table) -> Value {
     json!({"apiVersion": "v1", "kind": "Secret", "metadata": metadata(), "stringData": {FILE: text}})
 }
 
+/// The objects besides the Secret, each with its API group and plural. The Service comes last.
+pub fn others() -> [(&'static str, &'static str, Value); 7] {
+    const RBAC: &str = "rbac.authorization.k8s.io";
+    let object = |kind: &str, mut rest: Value| {
+        rest["apiVersion"] = format!("{RBAC}/v1").into();
+        rest["kind"] = kind.into();
+        rest["metadata"] = if kind.starts_with("Cluster") { json!({"name": NAME}) } else { metadata() };
+        rest
+    };
+    let role = |kind: &str, group: &str, resource: &str, names: &[&str]| {
+        object(
+            kind,
+            json!({"rules": [{"apiGroups": [group], "resources": [resource], "resourceNames": names, "verbs": ["list", "watch"]}]}),
+        )
+    };
+    let binding = |role: &str| {
+        let subjects = json!([{"kind": "ServiceAccount", "name": NAME, "namespace": NAMESPACE}]);
+        object(
+            &format!("{role}Binding"),
+            json!({"roleRef": {"apiGroup": RBAC, "kind": role, "name": NAME}, "subjects": subjects}),
+        )
+    };
+    [
+        ("", "serviceaccounts", json!({"apiVersion": "v1", "kind": "ServiceAccount", "metadata": metadata()})),
+        (RBAC, "roles", role("Role", "", "secrets", &[NAME])),
+        (RBAC, "rolebindings", binding("Role")),
+        (RBAC, "clusterroles", role("ClusterRole", "discovery.k8s.io", "endpointslices", &[])),
+        (RBAC, "clusterrolebindings", binding("ClusterRole")),
+        ("apps", "deployments", deployment()),
+        ("", "services", service()),
+    ]
+}
+
 /// The address from outside.
-pub fn service() -> Value {
+fn service() -> Value {
     json!({
         "apiVersion": "v1", "kind": "Service", "metadata": metadata(),
         "spec": {
@@ -56,10 +74,11 @@ pub fn service() -> Value {
 }
 
 /// The proxy.
-pub fn deployment() -> Value {
+fn deployment() -> Value {
     let ports = json!([{"name": "http", "containerPort": 8080}, {"name": "https", "containerPort": 8443}]);
     let container = json!({
-        "name": "proxy", "image": IMAGE, "imagePullPolicy": "Never", "args": [format!("--table=/table/{FILE}")],
+        "name": "proxy", "image": IMAGE, "imagePullPolicy": "Never",
+        "args": [format!("--table=/table/{FILE}"), format!("--watch={NAMESPACE}/{NAME}")],
         "ports": ports, "volumeMounts": [{"name": "table", "mountPath": "/table"}],
         "readinessProbe": {"tcpSocket": {"port": "http"}, "periodSeconds": 2},
         "resources": {"requests": {"cpu": "10m", "memory": "16Mi"}},
@@ -73,7 +92,7 @@ pub fn deployment() -> Value {
                 "metadata": {"labels": {"app": NAME}},
                 "spec": {
                     "containers": [container], "volumes": [{"name": "table", "secret": {"secretName": NAME}}],
-                    "automountServiceAccountToken": false, "priorityClassName": "system-cluster-critical",
+                    "serviceAccountName": NAME, "automountServiceAccountToken": true, "priorityClassName": "system-cluster-critical",
                     "terminationGracePeriodSeconds": 5,
                 },
             },

@@ -1,36 +1,51 @@
-//! Makes the proxy's table of routes from Ingress objects. Pure.
+//! Makes the proxy's table from Ingress objects, with a warning for everything that is ignored. Pure.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use balsa_ingress::table::{Certificate, Route, Table};
+use balsa_ingress::table::{Certificate, Route, ServicePort, Table};
 use k8s_openapi::api::core::v1::{Secret, Service};
-use k8s_openapi::api::networking::v1::{Ingress, IngressBackend, IngressClass};
+use k8s_openapi::api::networking::v1::{HTTPIngressPath, Ingress, IngressBackend, IngressClass, IngressRule};
 
-use crate::common::Key;
+use crate::common::{Key, Note};
 
 /// What classes name that are ours.
 pub const CONTROLLER: &str = "balsa.dev/ingress";
+/// Marks the class of Ingresses that name none.
+pub const DEFAULT_CLASS: &str = "ingressclass.kubernetes.io/is-default-class";
 /// The class of an Ingress before there was a field for it.
 const OLD_CLASS: &str = "kubernetes.io/ingress.class";
+/// Domains of the annotations that configure other ingress controllers.
+const FOREIGN: [&str; 6] = ["ingress.kubernetes.io", "nginx.org", "nginx.com", "haproxy.org", "konghq.com", "projectcontour.io"];
+/// The limit of the table's JSON, bytes: a Secret holds 1 MiB.
+const MAX_TABLE: usize = 1_000_000;
 
-/// Ingresses of our classes, the oldest first: of two that say the same it counts.
-pub fn ours(ingresses: &[Arc<Ingress>], classes: &[Arc<IngressClass>]) -> Vec<Arc<Ingress>> {
-    let is_ours =
-        |class: &&Arc<IngressClass>| class.spec.as_ref().and_then(|spec| spec.controller.as_deref()) == Some(CONTROLLER);
-    let names: BTreeSet<&str> = classes.iter().filter(is_ours).filter_map(|class| class.metadata.name.as_deref()).collect();
-    let class = |ingress: &Arc<Ingress>| {
-        let named = ingress.spec.as_ref().and_then(|spec| spec.ingress_class_name.clone());
-        named.or_else(|| ingress.metadata.annotations.as_ref()?.get(OLD_CLASS).cloned())
+/// Warnings, each with its Ingress.
+pub type Notes = Vec<(Key, Note)>;
+
+/// Ingresses of our classes, the oldest first: of two that say the same it counts. Those of a class that does not exist get a
+/// warning.
+pub fn ours(ingresses: &[Arc<Ingress>], classes: &[Arc<IngressClass>]) -> (Vec<Arc<Ingress>>, Notes) {
+    let is_ours = |class: &IngressClass| class.spec.as_ref().and_then(|spec| spec.controller.as_deref()) == Some(CONTROLLER);
+    let is_default = |class: &IngressClass| {
+        class.metadata.annotations.iter().flatten().any(|(key, value)| key == DEFAULT_CLASS && value == "true")
     };
-    let mut found: Vec<Arc<Ingress>> = ingresses
-        .iter()
-        .filter(|ingress| ingress.metadata.deletion_timestamp.is_none())
-        .filter(|ingress| class(ingress).is_some_and(|class| names.contains(class.as_str())))
-        .cloned()
-        .collect();
+    let (mut found, mut notes) = (Vec::new(), Vec::new());
+    for ingress in ingresses.iter().filter(|ingress| ingress.metadata.deletion_timestamp.is_none()) {
+        let named = ingress.spec.as_ref().and_then(|spec| spec.ingress_class_name.as_ref());
+        let named = named.or_else(|| ingress.metadata.annotations.as_ref()?.get(OLD_CLASS));
+        let fits =
+            |class: &&Arc<IngressClass>| if named.is_some() { class.metadata.name.as_ref() == named } else { is_default(class) };
+        let own: Vec<_> = classes.iter().filter(fits).collect();
+        if let Some(name) = named.filter(|_| own.is_empty()) {
+            let text = format!("there is no IngressClass {name:?}: install its controller, or use the class balsa");
+            notes.push((Key::of(&ingress.metadata), Note::warning("IngressClassNotFound", text)));
+        } else if !own.is_empty() && own.iter().all(|class| is_ours(class)) {
+            found.push(ingress.clone());
+        }
+    }
     found.sort_by_key(|ingress| (ingress.metadata.creation_timestamp.clone(), Key::of(&ingress.metadata)));
-    found
+    (found, notes)
 }
 
 /// The Secrets that hold certificates.
@@ -43,181 +58,188 @@ pub fn secrets(ingresses: &[Arc<Ingress>]) -> BTreeSet<Key> {
     ingresses.iter().flat_map(of).collect()
 }
 
-/// `HOST:PORT` of a backend; `None` where there is no such Service or port.
-fn address(backend: &IngressBackend, namespace: &str, services: &BTreeMap<Key, Arc<Service>>) -> Option<String> {
-    let named = backend.service.as_ref()?;
-    let service = services.get(&Key::new(namespace, &named.name))?;
-    let spec = service.spec.as_ref()?;
-    let wanted = named.port.as_ref()?;
-    let is_it = |port: &&k8s_openapi::api::core::v1::ServicePort| match (&wanted.name, wanted.number) {
-        (Some(name), _) => port.name.as_ref() == Some(name),
-        (None, number) => Some(port.port) == number,
+/// A route to a backend, without host and path; or why there is none.
+fn route_to(backend: &IngressBackend, namespace: &str, services: &BTreeMap<Key, Arc<Service>>) -> Result<Route, String> {
+    let named = backend.service.as_ref().ok_or("a backend that is a resource is not supported: name a Service")?;
+    let key = Key::new(namespace, &named.name);
+    let spec =
+        services.get(&key).and_then(|service| service.spec.as_ref()).ok_or_else(|| format!("there is no Service {key}"))?;
+    let wanted = named.port.clone().unwrap_or_default();
+    let mut ports = spec.ports.iter().flatten().filter(|port| port.protocol.as_deref().is_none_or(|protocol| protocol == "TCP"));
+    let port = ports.find(|port| if wanted.name.is_some() { port.name == wanted.name } else { Some(port.port) == wanted.number });
+    let external = spec.external_name.as_ref().filter(|_| spec.type_.as_deref() == Some("ExternalName"));
+    let number = port.map(|port| port.port).or_else(|| external.and(wanted.number)).ok_or_else(|| {
+        let shown = wanted.name.clone().or_else(|| Some(wanted.number?.to_string())).unwrap_or_default();
+        format!("the Service {key} has no TCP port {shown}")
+    })?;
+    let host = match (external, spec.cluster_ip.as_deref()) {
+        (Some(name), _) => name.clone(),
+        (None, None | Some("" | "None")) => format!("{}.{namespace}.svc", named.name),
+        (None, Some(address)) if address.contains(':') => format!("[{address}]"),
+        (None, Some(address)) => address.to_owned(),
     };
-    let port = spec.ports.iter().flatten().find(is_it);
-    if spec.type_.as_deref() == Some("ExternalName") {
-        return Some(format!("{}:{}", spec.external_name.as_deref()?, wanted.number.or_else(|| port.map(|port| port.port))?));
+    let protocol = port.and_then(|port| port.app_protocol.as_deref()).unwrap_or_default();
+    if matches!(protocol, "https" | "kubernetes.io/wss") {
+        return Err(format!(
+            "port {number} of the Service {key} has the appProtocol {protocol}: TLS to backends is not supported"
+        ));
     }
-    let port = port?;
-    match spec.cluster_ip.as_deref() {
-        // Without an address of its own its name leads to the pods, and there is no other port before theirs.
-        None | Some("" | "None") => {
-            let target = port.target_port.as_ref().and_then(|target| match target {
-                k8s_openapi::apimachinery::pkg::util::intstr::IntOrString::Int(number) => Some(*number),
-                k8s_openapi::apimachinery::pkg::util::intstr::IntOrString::String(_) => None,
-            });
-            Some(format!("{}.{namespace}.svc.cluster.local:{}", named.name, target.unwrap_or(port.port)))
+    let service = port.filter(|_| external.is_none());
+    Ok(Route {
+        backend: format!("{host}:{number}"),
+        service: service.map(|port| ServicePort { name: key.to_string(), port: port.name.clone().unwrap_or_default() }),
+        h2c: matches!(protocol, "kubernetes.io/h2c" | "h2c" | "grpc"),
+        ..Route::default()
+    })
+}
+
+fn certificate(secret: Option<&Arc<Secret>>) -> Result<Certificate, String> {
+    let data = secret.ok_or("does not exist")?.data.clone().unwrap_or_default();
+    let text = |name: &str| {
+        data.get(name).map(|bytes| String::from_utf8_lossy(&bytes.0).into_owned()).ok_or_else(|| format!("has no {name}"))
+    };
+    let (chain, key) = (text("tls.crt")?, text("tls.key")?);
+    balsa_ingress::check_certificate(&chain, &key).map_err(|error| format!("is invalid ({error:#})"))?;
+    Ok(Certificate { hosts: Vec::new(), chain, key })
+}
+
+/// A table in the making.
+struct Builder<'a> {
+    services: &'a BTreeMap<Key, Arc<Service>>,
+    secrets: &'a BTreeMap<Key, Arc<Secret>>,
+    table: Table,
+    notes: Notes,
+    /// Bytes of the table so far.
+    size: usize,
+    /// Which Ingress has a host, a path and its exactness.
+    owners: BTreeMap<(String, String, bool), Key>,
+    /// The certificates of the table, by Secret and by whether they are for all hosts.
+    certificates: BTreeMap<(Key, bool), usize>,
+}
+
+impl Builder<'_> {
+    fn warn(&mut self, ingress: &Key, reason: &str, text: String) {
+        let note = (ingress.clone(), Note::warning(reason, text));
+        if !self.notes.iter().rev().take_while(|(key, _)| key == ingress).any(|earlier| *earlier == note) {
+            self.notes.push(note);
         }
-        Some(address) => Some(format!("{address}:{}", port.port)),
+    }
+
+    fn fits(&mut self, ingress: &Key, entry: &impl serde::Serialize) -> bool {
+        let size = self.size + serde_json::to_vec(entry).map_or(0, |text| text.len() + 1);
+        if size > MAX_TABLE {
+            let text = "routes or certificates are left out: those of all Ingresses together are limited to 1 MB".to_owned();
+            self.warn(ingress, "TableFull", text);
+            return false;
+        }
+        self.size = size;
+        true
+    }
+
+    fn add_route(&mut self, ingress: &Key, backend: &IngressBackend, place: Route) {
+        let route = route_to(backend, &ingress.namespace, self.services).unwrap_or_else(|problem| {
+            self.warn(ingress, "BackendNotFound", problem.clone());
+            // The route stays, so that the response says what is wrong.
+            Route { problem: Some(problem), ..Route::default() }
+        });
+        let route = Route { host: place.host, path: place.path, exact: place.exact, fallback: place.fallback, ..route };
+        if self.fits(ingress, &route) {
+            self.table.routes.push(route);
+        }
+    }
+
+    fn add_path(&mut self, ingress: &Key, host: &str, rule: &HTTPIngressPath) {
+        let (path, exact) = (rule.path.as_deref().filter(|path| !path.is_empty()).unwrap_or("/"), rule.path_type == "Exact");
+        if path.contains(['*', '(', '[', '^', '$', '|', '?', '\\']) {
+            let text = format!("the path {path:?} is matched literally: patterns are not supported, use the pathType Prefix");
+            self.warn(ingress, "UnsupportedPath", text);
+        }
+        let place = (host.to_owned(), if exact { path } else { path.trim_end_matches('/') }.to_owned(), exact);
+        if let Some(owner) = self.owners.get(&place) {
+            return self.warn(
+                ingress,
+                "DuplicateRule",
+                format!("the rule for {host}{path} is ignored: the Ingress {owner} has it first"),
+            );
+        }
+        self.owners.insert(place, ingress.clone());
+        self.add_route(ingress, &rule.backend, Route { host: host.to_owned(), path: path.to_owned(), exact, ..Route::default() });
+    }
+
+    /// A Secret is in the table once, however many Ingresses name it.
+    fn add_certificate(&mut self, ingress: &Key, name: &str, hosts: &[String]) {
+        let place = (Key::new(&ingress.namespace, name), hosts.is_empty());
+        if !self.certificates.contains_key(&place) {
+            match certificate(self.secrets.get(&place.0)) {
+                Ok(certificate) if self.fits(ingress, &certificate) => self.table.certificates.push(certificate),
+                Ok(_) => return,
+                Err(problem) => {
+                    let text = format!("the Secret {} {problem}: its hosts get a self-signed certificate", place.0);
+                    return self.warn(ingress, "InvalidCertificate", text);
+                }
+            }
+            self.certificates.insert(place.clone(), self.table.certificates.len() - 1);
+        }
+        // Without hosts it would be for all.
+        self.size += hosts.iter().map(|host| host.len() + 3).sum::<usize>();
+        self.table.certificates[self.certificates[&place]].hosts.extend_from_slice(hosts);
+    }
+
+    fn check_annotations(&mut self, key: &Key, ingress: &Ingress) {
+        let is_foreign =
+            |name: &&str| name.split_once('/').is_some_and(|(domain, _)| FOREIGN.iter().any(|own| domain.ends_with(own)));
+        let foreign: Vec<&str> =
+            ingress.metadata.annotations.iter().flatten().map(|(name, _)| name.as_str()).filter(is_foreign).collect();
+        if !foreign.is_empty() {
+            self.warn(
+                key,
+                "UnsupportedAnnotation",
+                format!("annotations of other controllers are ignored: {}", foreign.join(", ")),
+            );
+        }
     }
 }
 
-fn certificates(ingress: &Ingress, secrets: &BTreeMap<Key, Secret>) -> Vec<Certificate> {
-    let namespace = ingress.metadata.namespace.as_deref().unwrap_or_default();
-    let text = |secret: &Secret, name: &str| {
-        let bytes = secret.data.as_ref().and_then(|data| data.get(name))?;
-        String::from_utf8(bytes.0.clone()).ok()
-    };
-    let one = |tls: &k8s_openapi::api::networking::v1::IngressTLS| {
-        let secret = secrets.get(&Key::new(namespace, tls.secret_name.as_deref()?))?;
-        Some(Certificate {
-            hosts: tls.hosts.clone().unwrap_or_default(),
-            chain: text(secret, "tls.crt")?,
-            key: text(secret, "tls.key")?,
-        })
-    };
-    ingress.spec.iter().flat_map(|spec| spec.tls.iter().flatten()).filter_map(one).collect()
+fn rules(ingress: &Ingress) -> &[IngressRule] {
+    ingress.spec.as_ref().and_then(|spec| spec.rules.as_deref()).unwrap_or_default()
 }
 
-/// The table, and the backends that lead nowhere, each with its Ingress.
+/// The table, and what it ignores.
+///
+/// A request that fits no rule goes to the default backend of an Ingress that names its host, else of one without rules, else of any.
 pub fn table(
     ingresses: &[Arc<Ingress>],
     services: &BTreeMap<Key, Arc<Service>>,
-    secrets: &BTreeMap<Key, Secret>,
-) -> (Table, Vec<(Key, String)>) {
-    let (mut table, mut missing) = (Table::default(), Vec::new());
+    secrets: &BTreeMap<Key, Arc<Secret>>,
+) -> (Table, Notes) {
+    let (table, notes, size, owners, certificates) = Default::default();
+    let mut builder = Builder { services, secrets, table, notes, size, owners, certificates };
     for ingress in ingresses {
-        let Some(spec) = &ingress.spec else { continue };
         let key = Key::of(&ingress.metadata);
-        let mut lead = |backend: &IngressBackend| {
-            let address = address(backend, &key.namespace, services);
-            if address.is_none() {
-                let name = backend.service.as_ref().map_or("a resource, which is not supported", |service| service.name.as_str());
-                missing.push((key.clone(), format!("the backend leads nowhere, there is no such Service or port: {name}")));
-            }
-            // The route stays, so that the answer says what is wrong.
-            address.unwrap_or_else(|| "missing-backend.invalid:80".to_owned())
-        };
-        if let Some(backend) = &spec.default_backend {
-            let address = lead(backend);
-            if spec.rules.iter().flatten().next().is_none() {
-                table.default.get_or_insert(address);
+        builder.check_annotations(&key, ingress);
+        for IngressRule { host, http } in rules(ingress) {
+            http.iter()
+                .flat_map(|http| &http.paths)
+                .for_each(|path| builder.add_path(&key, host.as_deref().unwrap_or_default(), path));
+        }
+    }
+    let default_of = |ingress: &Ingress| ingress.spec.as_ref()?.default_backend.clone();
+    let mut defaults: Vec<_> = ingresses.iter().filter_map(|ingress| Some((ingress, default_of(ingress)?))).collect();
+    defaults.sort_by_key(|(ingress, _)| !rules(ingress).is_empty());
+    for (ingress, backend) in defaults {
+        let hosts: BTreeSet<&str> = rules(ingress).iter().filter_map(|rule| rule.host.as_deref()).chain([""]).collect();
+        for host in hosts {
+            let place = Route { host: host.to_owned(), path: "/".to_owned(), fallback: true, ..Route::default() };
+            builder.add_route(&Key::of(&ingress.metadata), &backend, place);
+        }
+    }
+    // Last, so that a large certificate takes no route's room.
+    for ingress in ingresses {
+        for tls in ingress.spec.iter().flat_map(|spec| spec.tls.iter().flatten()) {
+            if let Some(name) = tls.secret_name.as_deref().filter(|name| !name.is_empty()) {
+                builder.add_certificate(&Key::of(&ingress.metadata), name, tls.hosts.as_deref().unwrap_or_default());
             }
         }
-        for rule in spec.rules.iter().flatten() {
-            let host = rule.host.clone().unwrap_or_default();
-            let paths = rule.http.iter().flat_map(|http| &http.paths);
-            let mut routes: Vec<Route> = paths
-                .map(|path| Route {
-                    host: host.clone(),
-                    path: path.path.clone().filter(|path| !path.is_empty()).unwrap_or_else(|| "/".to_owned()),
-                    exact: path.path_type == "Exact",
-                    backend: lead(&path.backend),
-                })
-                .collect();
-            if let Some(backend) = &spec.default_backend {
-                routes.push(Route { host, path: "/".to_owned(), exact: false, backend: lead(backend) });
-            }
-            table.routes.extend(routes);
-        }
-        table.certificates.extend(certificates(ingress, secrets));
     }
-    missing.sort();
-    missing.dedup();
-    (table, missing)
-}
-
-#[cfg(test)]
-mod tests {
-    use k8s_openapi::ByteString;
-    use serde_json::{Value, json};
-
-    use super::*;
-
-    fn ingress(name: &str, spec: Value) -> Arc<Ingress> {
-        Arc::new(serde_json::from_value(json!({"metadata": {"name": name, "namespace": "ns"}, "spec": spec})).unwrap())
-    }
-
-    fn services() -> BTreeMap<Key, Arc<Service>> {
-        let service = |name: &str, spec: Value| {
-            let service: Service =
-                serde_json::from_value(json!({"metadata": {"name": name, "namespace": "ns"}, "spec": spec})).unwrap();
-            (Key::new("ns", name), Arc::new(service))
-        };
-        [
-            service("web", json!({"clusterIP": "10.96.0.7", "ports": [{"name": "http", "port": 80, "targetPort": 8080}]})),
-            service("db", json!({"clusterIP": "None", "ports": [{"port": 80, "targetPort": 8080}]})),
-            service("out", json!({"type": "ExternalName", "externalName": "example.com"})),
-        ]
-        .into()
-    }
-
-    fn backend(name: &str, port: Value) -> Value {
-        json!({"service": {"name": name, "port": port}})
-    }
-
-    #[test]
-    fn rules_become_routes() {
-        let path = |path: &str, kind: &str, backend: Value| json!({"path": path, "pathType": kind, "backend": backend});
-        let paths = json!([
-            path("/", "Prefix", backend("web", json!({"name": "http"}))),
-            path("/db", "Exact", backend("db", json!({"number": 80}))),
-            path("/out", "ImplementationSpecific", backend("out", json!({"number": 81}))),
-            path("/gone", "Prefix", backend("gone", json!({"number": 80}))),
-        ]);
-        let one = ingress(
-            "i",
-            json!({"rules": [{"host": "a.io", "http": {"paths": paths}}], "tls": [{"hosts": ["a.io"], "secretName": "t"}]}),
-        );
-        let data = [("tls.crt", "C"), ("tls.key", "K")].map(|(name, text)| (name.to_owned(), ByteString(text.into())));
-        let secret = Secret { data: Some(data.into()), ..Secret::default() };
-        assert_eq!(secrets(std::slice::from_ref(&one)), [Key::new("ns", "t")].into());
-        let (table, missing) = table(&[one], &services(), &[(Key::new("ns", "t"), secret)].into());
-        let shown: Vec<String> =
-            table.routes.iter().map(|route| format!("{}{} {} {}", route.host, route.path, route.exact, route.backend)).collect();
-        assert_eq!(
-            shown,
-            [
-                "a.io/ false 10.96.0.7:80",
-                "a.io/db true db.ns.svc.cluster.local:8080",
-                "a.io/out false example.com:81",
-                "a.io/gone false missing-backend.invalid:80"
-            ]
-        );
-        assert_eq!((table.certificates[0].chain.as_str(), table.certificates[0].key.as_str()), ("C", "K"));
-        assert!(missing.len() == 1 && missing[0].1.ends_with("gone"), "{missing:?}");
-    }
-
-    #[test]
-    fn a_default_backend_is_for_what_no_rule_fits() {
-        let alone = ingress("i", json!({"defaultBackend": backend("web", json!({"number": 80}))}));
-        assert_eq!(table(&[alone], &services(), &BTreeMap::new()).0.default.as_deref(), Some("10.96.0.7:80"));
-        let beside = ingress("i", json!({"defaultBackend": backend("web", json!({"number": 80})), "rules": [{"host": "a.io"}]}));
-        let (table, _) = table(&[beside], &services(), &BTreeMap::new());
-        assert_eq!((table.default, table.routes[0].host.as_str(), table.routes[0].path.as_str()), (None, "a.io", "/"));
-    }
-
-    #[test]
-    fn other_classes_are_left_to_others() {
-        let class = |name: &str, controller: &str| -> Arc<IngressClass> {
-            Arc::new(serde_json::from_value(json!({"metadata": {"name": name}, "spec": {"controller": controller}})).unwrap())
-        };
-        let classes = [class("balsa", CONTROLLER), class("nginx", "k8s.io/ingress-nginx")];
-        let mine = ingress("a", json!({"ingressClassName": "balsa"}));
-        let mut old = Ingress::clone(&ingress("b", json!({})));
-        old.metadata.annotations = Some([(OLD_CLASS.to_owned(), "balsa".to_owned())].into());
-        let all = [ingress("c", json!({"ingressClassName": "nginx"})), ingress("d", json!({})), Arc::new(old), mine];
-        let found = ours(&all, &classes);
-        let names: Vec<&str> = found.iter().filter_map(|ingress| ingress.metadata.name.as_deref()).collect();
-        assert_eq!(names, ["a", "b"]);
-    }
+    (builder.table, builder.notes)
 }

@@ -1,0 +1,140 @@
+//! Connections to backends, and requests that can be sent again.
+
+use std::collections::HashMap;
+use std::pin::Pin;
+use std::sync::Arc;
+use std::task::{Context, Poll};
+use std::time::Duration;
+
+use balsa_process::errors::error_chain;
+use bytes::Bytes;
+use http::uri::{Authority, PathAndQuery, Scheme};
+use http::{Request, Response, Uri, Version};
+use hyper::body::{Body, Frame, Incoming, SizeHint};
+use hyper::client::conn::http2;
+use hyper_util::client::legacy::Client;
+use hyper_util::client::legacy::connect::HttpConnector;
+use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
+use parking_lot::Mutex;
+use tokio::net::TcpStream;
+
+/// How long a backend may take to accept a connection.
+const CONNECT: Duration = Duration::from_secs(5);
+/// How often an HTTP/2 connection is checked, and how long the answer may take.
+const PING: Duration = Duration::from_secs(60);
+
+/// A client's body. It stays available for another attempt until a backend has read from it.
+#[derive(Clone)]
+pub struct Unread {
+    body: Arc<Mutex<Option<Incoming>>>,
+    size: SizeHint,
+    is_empty: bool,
+}
+
+impl Unread {
+    pub fn new(body: Incoming) -> Self {
+        Self { size: body.size_hint(), is_empty: body.is_end_stream(), body: Arc::new(Mutex::new(Some(body))) }
+    }
+
+    /// The body for one attempt; `None` once an earlier one has read from it.
+    pub fn attempt(&self) -> Option<Outgoing> {
+        // The connection of a failed attempt may still hold its share.
+        let body = self.body.lock().take()?;
+        Some(Outgoing { unread: Self { body: Arc::new(Mutex::new(Some(body))), ..self.clone() }, reading: None })
+    }
+}
+
+/// The body of one attempt.
+pub struct Outgoing {
+    pub unread: Unread,
+    reading: Option<Incoming>,
+}
+
+impl Body for Outgoing {
+    type Data = Bytes;
+    type Error = hyper::Error;
+
+    fn poll_frame(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Option<Result<Frame<Bytes>, hyper::Error>>> {
+        if self.reading.is_none() && !self.unread.is_empty {
+            let body = self.unread.body.lock().take();
+            self.reading = body;
+        }
+        self.reading.as_mut().map_or(Poll::Ready(None), |body| Pin::new(body).poll_frame(context))
+    }
+
+    fn is_end_stream(&self) -> bool {
+        self.reading.as_ref().map_or(self.unread.is_empty, Body::is_end_stream)
+    }
+
+    fn size_hint(&self) -> SizeHint {
+        self.reading.as_ref().map_or_else(|| self.unread.size, Body::size_hint)
+    }
+}
+
+/// An attempt that got no response.
+pub struct Failure {
+    pub cause: String,
+    /// The backend may have received the request.
+    pub was_sent: bool,
+}
+
+fn unsent(error: impl std::error::Error) -> Failure {
+    Failure { cause: error_chain(&error), was_sent: false }
+}
+
+/// Pools of connections, by the backend's address.
+pub struct Backends {
+    http1: Client<HttpConnector, Outgoing>,
+    http2: Mutex<HashMap<Authority, http2::SendRequest<Outgoing>>>,
+}
+
+impl Backends {
+    pub fn new() -> Self {
+        let mut connector = HttpConnector::new();
+        connector.set_connect_timeout(Some(CONNECT));
+        connector.set_nodelay(true);
+        // Without a timer, idle connections to pods that are gone would stay for ever.
+        let http1 = Client::builder(TokioExecutor::new()).pool_timer(TokioTimer::new()).build(connector);
+        Self { http1, http2: Mutex::default() }
+    }
+
+    /// Sends a request to `HOST:PORT`. With `h2c_host` it goes by HTTP/2, for that host.
+    pub async fn send(
+        &self,
+        address: &str,
+        h2c_host: Option<&str>,
+        mut request: Request<Outgoing>,
+    ) -> Result<Response<Incoming>, Failure> {
+        let address: Authority = address.parse().map_err(unsent)?;
+        let path = request.uri().path_and_query().cloned().unwrap_or_else(|| PathAndQuery::from_static("/"));
+        let authority = h2c_host.and_then(|host| host.parse().ok()).unwrap_or_else(|| address.clone());
+        *request.uri_mut() =
+            Uri::builder().scheme(Scheme::HTTP).authority(authority).path_and_query(path).build().map_err(unsent)?;
+        if h2c_host.is_none() {
+            *request.version_mut() = Version::HTTP_11;
+            let sent = self.http1.request(request).await;
+            return sent.map_err(|error| Failure { was_sent: !error.is_connect(), ..unsent(error) });
+        }
+        *request.version_mut() = Version::HTTP_2;
+        let sent = self.connection(address).await?.try_send_request(request).await;
+        sent.map_err(|error| Failure { was_sent: error.message().is_none(), ..unsent(error.into_error()) })
+    }
+
+    async fn connection(&self, address: Authority) -> Result<http2::SendRequest<Outgoing>, Failure> {
+        if let Some(open) = self.http2.lock().get(&address).filter(|sender| !sender.is_closed()) {
+            return Ok(open.clone());
+        }
+        let stream =
+            tokio::time::timeout(CONNECT, TcpStream::connect(address.as_str())).await.map_err(unsent)?.map_err(unsent)?;
+        stream.set_nodelay(true).map_err(unsent)?;
+        let mut builder = http2::Builder::new(TokioExecutor::new());
+        // gRPC servers end connections that ping more often than every five minutes.
+        builder.timer(TokioTimer::new()).keep_alive_interval(6 * PING).keep_alive_timeout(PING).keep_alive_while_idle(true);
+        let (sender, connection) = builder.handshake(TokioIo::new(stream)).await.map_err(unsent)?;
+        tokio::spawn(connection);
+        let mut all = self.http2.lock();
+        all.retain(|_, sender| !sender.is_closed());
+        all.insert(address, sender.clone());
+        Ok(sender)
+    }
+}

@@ -1,0 +1,211 @@
+//! Requests through the proxy, over real sockets on loopback.
+
+use std::convert::Infallible;
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use bytes::Bytes;
+use http::{HeaderMap, Request, Response};
+use http_body_util::{BodyExt as _, Full};
+use hyper::body::Incoming;
+use hyper::client::conn::http2;
+use hyper::service::service_fn;
+use hyper_util::rt::{TokioExecutor, TokioIo};
+use hyper_util::server::conn::auto;
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::net::{TcpListener, TcpStream};
+use tokio_util::sync::CancellationToken;
+
+use crate::Config;
+use crate::endpoints::Endpoints;
+use crate::endpoints::tests::{slice, web};
+use crate::route::Routes;
+use crate::serve::{Proxy, listen};
+use crate::table::{Route, Table};
+
+async fn listener() -> (TcpListener, SocketAddr) {
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let address = listener.local_addr().unwrap();
+    (listener, address)
+}
+
+/// Answers with its name and the request, then a trailer; after an upgrade, with an echo. It keeps connections alive.
+async fn pod(name: &'static str) -> SocketAddr {
+    let answer = move |mut request: Request<Incoming>| async move {
+        let mut response = Response::builder();
+        if request.headers().contains_key("upgrade") {
+            let upgraded = hyper::upgrade::on(&mut request);
+            tokio::spawn(async {
+                let (mut reader, mut writer) = tokio::io::split(TokioIo::new(upgraded.await.unwrap()));
+                tokio::io::copy(&mut reader, &mut writer).await
+            });
+            response = response.status(101).header("connection", "upgrade").header("upgrade", "echo");
+        }
+        let (head, body) = request.into_parts();
+        let text = format!("{name} {head:?} {:?}", body.collect().await.unwrap().to_bytes());
+        let trailers = HeaderMap::from_iter([("grpc-status".parse().unwrap(), "0".parse().unwrap())]);
+        Ok::<_, Infallible>(response.body(Full::new(Bytes::from(text)).with_trailers(async { Some(Ok(trailers)) })).unwrap())
+    };
+    let (listener, address) = listener().await;
+    tokio::spawn(async move {
+        while let Ok((stream, _)) = listener.accept().await {
+            tokio::spawn(async move {
+                let mut server = auto::Builder::new(TokioExecutor::new());
+                server.http2().max_header_list_size(1 << 20);
+                server.serve_connection_with_upgrades(TokioIo::new(stream), service_fn(answer)).await
+            });
+        }
+    });
+    address
+}
+
+/// A proxy with one route, to the Service `ns/web`, and one HTTP/2 connection to it.
+struct Bed {
+    proxy: Arc<Proxy>,
+    client: http2::SendRequest<Full<Bytes>>,
+}
+
+impl Bed {
+    async fn new(h2c: bool, pods: &[SocketAddr]) -> Self {
+        let (proxy, (listener, address)) = (Arc::new(Proxy::new()), listener().await);
+        let routes = vec![Route { service: Some(web()), h2c, ..Route::default() }];
+        *proxy.routes.write() = Arc::new(Routes::new(&Table { routes, ..Table::default() }));
+        tokio::spawn(listen(proxy.clone(), listener, None, CancellationToken::new()));
+        let stream = TokioIo::new(TcpStream::connect(address).await.unwrap());
+        let mut builder = http2::Builder::new(TokioExecutor::new());
+        let (client, connection) = builder.max_header_list_size(1 << 20).handshake(stream).await.unwrap();
+        tokio::spawn(connection);
+        let bed = Self { proxy, client };
+        bed.set(pods);
+        bed
+    }
+
+    fn set(&self, pods: &[SocketAddr]) {
+        let mut endpoints = Endpoints::default();
+        pods.iter().for_each(|pod| endpoints.apply(&slice(&pod.to_string(), pod.port(), &["127.0.0.1"]), true));
+        *self.proxy.endpoints.write() = Some(endpoints);
+    }
+
+    /// `STATUS BODY TRAILERS`
+    async fn ask(&mut self, method: &str, headers: &[(&str, &str)], body: &'static str) -> String {
+        let request = Request::builder().method(method).uri("http://web.localhost:8080/x?y=1");
+        let request = headers.iter().fold(request, |request, (name, value)| request.header(*name, *value));
+        let (head, body) = self.client.send_request(request.body(body.into()).unwrap()).await.unwrap().into_parts();
+        let body = body.collect().await.unwrap();
+        let trailers = body.trailers().cloned().unwrap_or_default();
+        format!("{} {} {trailers:?}", head.status.as_u16(), String::from_utf8_lossy(&body.to_bytes()))
+    }
+}
+
+#[tokio::test]
+async fn requests_follow_the_endpoints_although_connections_are_kept() {
+    let (blue, green) = (pod("blue").await, pod("green").await);
+    let mut bed = Bed::new(false, &[]).await;
+    assert!(bed.ask("GET", &[], "").await.starts_with("503 the Service ns/web has no ready endpoints"));
+    for (pods, expected) in [(&[blue][..], 10), (&[blue, green], 5), (&[green], 0)] {
+        bed.set(pods);
+        let mut blues = 0;
+        for _ in 0..10 {
+            blues += usize::from(bed.ask("GET", &[], "").await.starts_with("200 blue"));
+        }
+        assert_eq!(blues, expected);
+    }
+}
+
+#[tokio::test]
+async fn a_request_goes_to_another_pod_only_if_that_is_safe() {
+    let (alive, gone) = (pod("alive").await, listener().await.1);
+    let mut bed = Bed::new(false, &[alive, gone]).await;
+    for _ in 0..4 {
+        let answer = bed.ask("POST", &[], "order").await;
+        assert!(answer.starts_with("200 alive") && answer.contains("b\"order\""), "{answer}");
+    }
+    bed.set(&[gone]);
+    let answer = bed.ask("GET", &[], "").await;
+    assert!(answer.starts_with("502 ns/web does not answer") && answer.contains("Connection refused"), "{answer}");
+
+    // It reads a request and exits.
+    let (listener, crashing) = listener().await;
+    tokio::spawn(async move {
+        while let Ok((mut stream, _)) = listener.accept().await {
+            stream.read_u8().await.ok();
+        }
+    });
+    bed.set(&[alive, crashing]);
+    for (method, failures) in [("GET", 0), ("POST", 2)] {
+        let mut failed = 0;
+        for _ in 0..4 {
+            failed += usize::from(bed.ask(method, &[], "").await.starts_with("502"));
+        }
+        assert_eq!(failed, failures, "{method}");
+    }
+}
+
+#[tokio::test]
+async fn a_backend_gets_one_cookie_line_and_learns_of_the_client() {
+    let mut bed = Bed::new(false, &[pod("pod").await]).await;
+    let large = "x".repeat(20_000);
+    let headers = [("cookie", "a=1"), ("cookie", "b=2"), ("x-forwarded-for", "192.0.2.9"), ("x-large", &large)];
+    let answer = bed.ask("GET", &headers, "").await;
+    for part in [
+        "uri: /x?y=1, version: HTTP/1.1",
+        r#""cookie": "a=1; b=2""#,
+        r#""host": "web.localhost:8080""#,
+        r#""x-forwarded-for": "192.0.2.9, 127.0.0.1""#,
+        r#""x-forwarded-port": "8080""#,
+        r#""x-forwarded-proto": "http""#,
+        r#""x-real-ip": "127.0.0.1""#,
+        &large,
+    ] {
+        assert!(answer.contains(part), "{part:.60}: {answer:.600}");
+    }
+}
+
+#[tokio::test]
+async fn an_h2c_backend_gets_the_host_and_sends_trailers() {
+    let mut bed = Bed::new(true, &[pod("pod").await]).await;
+    let answer = bed.ask("POST", &[("te", "trailers")], "call").await;
+    for part in
+        ["uri: http://web.localhost:8080/x?y=1, version: HTTP/2.0", r#""te": "trailers""#, "call", r#""grpc-status": "0""#]
+    {
+        assert!(answer.contains(part), "{part}: {answer}");
+    }
+}
+
+#[tokio::test]
+async fn a_table_of_version_0_1_is_loaded_from_its_file_and_upgrades_pass() {
+    let folder = tempfile::tempdir().unwrap();
+    let (table, http) = (folder.path().join("table.json"), listener().await.1);
+    let config = Config { table: table.clone(), watch: None, http, https: "127.0.0.1:0".parse().unwrap() };
+    let stop = CancellationToken::new();
+    let served = tokio::spawn(crate::run(config, stop.clone()));
+    let answers = async |status: &str| {
+        let deadline = Instant::now() + Duration::from_secs(10);
+        loop {
+            if let Ok(mut stream) = TcpStream::connect(http).await {
+                stream
+                    .write_all(b"GET / HTTP/1.1\r\nHost: shop.io\r\nConnection: Upgrade\r\nUpgrade: echo\r\n\r\n")
+                    .await
+                    .unwrap();
+                let mut head = Vec::new();
+                while !head.ends_with(b"\r\n\r\n") {
+                    head.push(stream.read_u8().await.unwrap());
+                }
+                if head.starts_with(status.as_bytes()) {
+                    return stream;
+                }
+            }
+            assert!(Instant::now() < deadline, "no {status}");
+            tokio::time::sleep(Duration::from_millis(20)).await;
+        }
+    };
+    answers("HTTP/1.1 404").await;
+    let route = serde_json::json!({"host": "shop.io", "path": "/", "exact": false, "backend": pod("pod").await.to_string()});
+    std::fs::write(&table, serde_json::json!({"routes": [route], "default": null, "certificates": []}).to_string()).unwrap();
+    let mut stream = answers("HTTP/1.1 101").await;
+    stream.write_all(b"!").await.unwrap();
+    assert_eq!(stream.read_u8().await.unwrap(), b'!');
+    stop.cancel();
+    served.await.unwrap().unwrap();
+}
