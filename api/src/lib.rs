@@ -17,6 +17,7 @@ pub mod duration;
 pub mod field;
 pub mod kind;
 pub mod kinds;
+pub mod load_balancer;
 pub mod meta;
 pub mod names;
 pub mod openapi;

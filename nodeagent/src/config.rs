@@ -45,6 +45,9 @@ pub struct Config {
     /// Directory for volumes and network state; must have the same path on the Docker host.
     #[arg(long, env = "BALSA_STATE_DIR")]
     pub state_dir: PathBuf,
+    /// A mount of the agent's container that holds its directories. It is mounted again at the path that it has on the Docker host.
+    #[arg(long, env = "BALSA_STATE_MOUNT")]
+    pub state_mount: Option<PathBuf>,
     /// Directory shared by all nodes, for multi-node volumes; must have the same path on the Docker host.
     #[arg(long, env = "BALSA_SHARED_DIR")]
     pub shared_dir: Option<PathBuf>,
@@ -62,10 +65,16 @@ pub struct Config {
     /// Container that owns the node's network namespace; empty for the host's network.
     #[arg(long, env = "BALSA_HOLDER", default_value = "")]
     pub holder: String,
+    /// Offer the last addresses of the holder's subnet to Services of type LoadBalancer, and answer for them in turn with other nodes.
+    #[arg(long, env = "BALSA_ANNOUNCE_LOAD_BALANCERS")]
+    pub announce_load_balancers: bool,
+    /// Found at startup.
+    #[arg(skip)]
+    pub place: crate::container::Place,
     /// Container runtime.
     #[arg(long, env = "BALSA_RUNTIME", value_enum, default_value = "docker")]
     pub runtime: Engine,
-    /// Socket of the Docker Engine.
+    /// Socket of the Docker Engine; `auto` finds that of the agent's own container.
     #[arg(long, env = "BALSA_DOCKER_SOCKET", default_value = "/var/run/docker.sock")]
     pub docker_socket: PathBuf,
     /// Mount point of the host's cgroups.

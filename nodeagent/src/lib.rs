@@ -33,6 +33,7 @@ pub mod static_pods;
 pub mod server;
 
 pub mod config;
+pub mod container;
 pub mod hollow;
 mod run;
 mod upkeep;
@@ -56,9 +57,6 @@ pub fn main(arguments: Vec<std::ffi::OsString>) -> anyhow::Result<()> {
     // hickory-proto warns of malformed queries, with which a pod could fill the log.
     telemetry::init_with("info,hickory_proto=error");
     let mut config = Config::parse_from(arguments);
-    // Before there are threads: each keeps the network namespace that it began in.
-    if !config.holder.is_empty() && config.runtime == config::Engine::Docker && config.hollow.is_none() {
-        config.holder = docker::holder::join(&config.docker_socket, &config.holder)?;
-    }
+    container::settle(&mut config)?;
     balsa_process::service::until_signal(|stop| run(config, stop))
 }

@@ -19,6 +19,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::api::RealApi;
 use crate::config::{Config, Engine};
+use crate::container::HOST_NAMES;
 use crate::dns;
 use crate::docker::body::LogLimits;
 use crate::docker::holder;
@@ -26,6 +27,7 @@ use crate::docker::{Docker, DockerConfig};
 use crate::env::files::{self, Dns};
 use crate::eviction::signal::Signal;
 use crate::log_files;
+use crate::network::service::announce;
 use crate::network::{Network, NetworkConfig};
 use crate::node::agent::NodeAgent;
 use crate::node::facts::Machine;
@@ -267,6 +269,11 @@ fn engine(config: &Config, settings: &Settings) -> (Arc<dyn Runtime>, Option<Arc
     network.cluster_cidr = config.cluster_cidr;
     network.service_cidr = config.service_cidr;
     network.dns = config.own_name_servers();
+    network.mtu = config.place.uplink.mtu;
+    if config.announce_load_balancers {
+        network.balancer_ranges =
+            config.place.uplink.addresses.iter().filter_map(|(own, prefix)| announce::range(*own, *prefix)).collect();
+    }
     if holder.is_none() {
         // Nodes that share the host's namespace must not share a table.
         let hash = Sha256::digest(format!("{}/{}", config.cluster, config.node_name));
@@ -321,6 +328,10 @@ fn name_servers(config: &Config) -> Option<(Arc<dns::server::Server>, dns::zone:
         domain: config.cluster_domain.clone(),
         own: config.cluster_cidr.iter().chain(config.service_cidr.into_iter().flat_map(|ranges| ranges.iter())).collect(),
         server: own,
+        hosts: HOST_NAMES
+            .iter()
+            .flat_map(|name| config.place.host.iter().map(|address| ((*name).to_owned(), *address)))
+            .collect(),
     };
     let zone = dns::zone::Zone::empty(settings.clone());
     Some((dns::server::Server::new(zone, dns::server::resolvers(&node_resolver(), &config.name_servers())), settings))

@@ -1,9 +1,11 @@
-//! The host machine: running programs ([`run`]), installing missing packages ([`needs`]), finding the checkout.
+//! The host machine: running programs ([`run`]), installing missing packages ([`needs`]), finding the checkout, and
+//! finding the engine's machine from inside a container ([`machine`]).
 //!
 //! Only the standard library is used, because `cargo balsa` needs this before anything else is compiled.
 
 #![forbid(unsafe_code)]
 
+pub mod machine;
 pub mod needs;
 pub mod run;
 

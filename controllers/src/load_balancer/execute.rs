@@ -5,18 +5,19 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use balsa_api::cidr::Cidr;
+use balsa_api::load_balancer::{is_eligible, is_local, is_ours, ranges};
 use balsa_client::{Error, Patch};
 use k8s_openapi::api::core::v1::{Node, Pod, Service};
 use serde_json::json;
 use tokio_util::sync::CancellationToken;
 
 use super::plan::{self, Action, Observed, Place, Port};
+use super::pool;
 use crate::common::{Key, pods};
 use crate::runtime::context::{cause, on_node};
 use crate::runtime::{Context, Reconciler, Workers};
 
-/// The label of nodes that no load balancer sends to.
-const EXCLUDED: &str = "node.kubernetes.io/exclude-from-external-load-balancers";
 /// Ties a slice to its Service.
 const SERVICE_NAME: &str = "kubernetes.io/service-name";
 /// All Services are planned together: they share the nodes' ports.
@@ -48,17 +49,21 @@ impl LoadBalancers {
         let follows = follows_endpoints.clone();
         let mut workers = Workers::default();
         let all = |counts: bool| if counts { vec![ALL.to_owned()] } else { Vec::new() };
-        workers.feed(&context.services, move |change| {
-            all(change.old.iter().chain(&change.new).any(|service| plan::is_ours(service)))
-        });
-        workers.feed(&context.nodes, move |change| all(change.old.as_deref().map(place) != change.new.as_deref().map(place)));
+        workers.feed(&context.services, move |change| all(change.old.iter().chain(&change.new).any(|service| is_ours(service))));
+        let seen = |node: &Node| (place(node), ranges(node));
+        workers.feed(&context.nodes, move |change| all(change.old.as_deref().map(seen) != change.new.as_deref().map(seen)));
         workers.feed(&context.endpoint_slices, move |_| all(follows.load(Ordering::Relaxed)));
         workers.run(Arc::new(Self { context: context.clone(), follows_endpoints }), 1, &context.metrics, &stop).await;
     }
 
-    fn observe(&self) -> Observed {
-        let services: Vec<Arc<Service>> =
-            self.context.services.cache().list().into_iter().filter(|service| plan::is_ours(service)).collect();
+    /// The ranges that the nodes offer. After a restart those that are not ready may still name an earlier subnet.
+    fn ranges(&self) -> Vec<Cidr> {
+        let nodes = self.context.nodes.cache().list();
+        let offers = nodes.iter().map(|node| (balsa_api::pod::is_node_ready(node), ranges(node)));
+        offers.filter(|(_, ranges)| !ranges.is_empty()).max().unwrap_or_default().1
+    }
+
+    fn observe(&self, services: Vec<Arc<Service>>) -> Observed {
         if services.is_empty() {
             self.follows_endpoints.store(false, Ordering::Relaxed);
             return Observed::default();
@@ -71,7 +76,7 @@ impl LoadBalancers {
         };
         let places = self.context.nodes.cache().list().iter().filter_map(with_ports).collect();
         let local: BTreeSet<Key> =
-            services.iter().filter(|service| plan::is_local(service)).map(|service| Key::of(&service.metadata)).collect();
+            services.iter().filter(|service| is_local(service)).map(|service| Key::of(&service.metadata)).collect();
         self.follows_endpoints.store(!local.is_empty(), Ordering::Relaxed);
         let endpoints = if local.is_empty() { BTreeMap::new() } else { self.endpoints(local) };
         Observed { services, places, endpoints }
@@ -97,13 +102,11 @@ impl LoadBalancers {
 /// A node that may give its address.
 fn place(node: &Node) -> Option<Place> {
     let status = node.status.as_ref()?;
-    let is_excluded = node.metadata.labels.as_ref().is_some_and(|labels| labels.contains_key(EXCLUDED));
     let mut internal = status.addresses.iter().flatten().filter(|own| own.type_ == "InternalIP").map(|own| own.address.clone());
     let (address, secondary) = (internal.next()?, internal.find(|address| address.contains(':')));
     let is_ready = balsa_api::pod::is_node_ready(node);
-    let is_going = node.metadata.deletion_timestamp.is_some();
     let name = node.metadata.name.clone()?;
-    (!is_excluded && !is_going).then(|| Place { node: name, address, secondary, is_ready, taken: BTreeSet::new() })
+    is_eligible(node).then(|| Place { node: name, address, secondary, is_ready, taken: BTreeSet::new() })
 }
 
 fn host_ports(pod: &Pod) -> Vec<Port> {
@@ -117,7 +120,14 @@ impl Reconciler for LoadBalancers {
     const NAME: &'static str = "service-load-balancer";
 
     async fn reconcile(&self, _: &String) -> Result<Option<Duration>, Error> {
-        let plan = plan::plan(&self.observe());
+        let services: Vec<_> = self.context.services.cache().list().into_iter().filter(|service| is_ours(service)).collect();
+        let plan = match self.ranges() {
+            ranges if ranges.is_empty() => plan::plan(&self.observe(services)),
+            ranges => {
+                self.follows_endpoints.store(false, Ordering::Relaxed);
+                pool::plan(&services, &ranges)
+            }
+        };
         let reasons = plan.cause();
         for action in plan.actions {
             tracing::debug!(controller = Self::NAME, %action);

@@ -1,10 +1,11 @@
-//! Decides which node's address a Service gets. Pure.
+//! Decides which node's address a Service gets, where the nodes offer no range. Pure.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::sync::Arc;
 
-use k8s_openapi::api::core::v1::{Service, ServiceSpec};
+use balsa_api::load_balancer::{addresses, is_local, is_ours};
+use k8s_openapi::api::core::v1::Service;
 
 use crate::common::{Key, Note, Plan};
 
@@ -84,24 +85,6 @@ impl fmt::Display for Action {
             Self::Note { service, note } => write!(f, "{service}: {note}"),
         }
     }
-}
-
-/// Whether a Service gets its address from here.
-pub fn is_ours(service: &Service) -> bool {
-    let spec = service.spec.as_ref();
-    let wants = |spec: &ServiceSpec| spec.type_.as_deref() == Some("LoadBalancer") && spec.load_balancer_class.is_none();
-    service.metadata.deletion_timestamp.is_none() && spec.is_some_and(wants)
-}
-
-/// Whether only nodes with endpoints of it will do.
-pub fn is_local(service: &Service) -> bool {
-    service.spec.as_ref().is_some_and(|spec| spec.external_traffic_policy.as_deref() == Some("Local"))
-}
-
-/// The addresses that a Service has now.
-fn addresses(service: &Service) -> Vec<&str> {
-    let ingress = service.status.as_ref().and_then(|status| status.load_balancer.as_ref()?.ingress.as_ref());
-    ingress.into_iter().flatten().filter_map(|ingress| ingress.ip.as_deref()).collect()
 }
 
 fn ports(service: &Service) -> Vec<Port> {

@@ -34,6 +34,7 @@ fn settings() -> Settings {
         domain: "cluster.local".to_owned(),
         server: vec![Ipv4Addr::new(10, 96, 0, 10)],
         own: vec![range("10.96.0.0/16"), range("10.244.0.0/16")],
+        hosts: Vec::new(),
     }
 }
 

@@ -54,6 +54,8 @@ pub struct Settings {
     pub server: Vec<Ipv4Addr>,
     /// Pod and Service ranges, for which this server is authoritative in reverse lookups.
     pub own: Vec<Cidr>,
+    /// Names outside the domain that this server answers itself, in lower case.
+    pub hosts: Vec<(String, IpAddr)>,
 }
 
 /// A snapshot of the cluster's names.
@@ -146,6 +148,12 @@ impl Zone {
                 reply.answers.rotate_left(turn % count);
             }
             return answer;
+        }
+        let is_asked = |host: &&(String, IpAddr)| host.0.split('.').eq(labels.iter().copied());
+        let known: Vec<IpAddr> = self.settings.hosts.iter().filter(is_asked).map(|(_, address)| *address).collect();
+        if !known.is_empty() {
+            // The cluster's SOA record says nothing about this name.
+            return Answer::Known(Reply { authority: Vec::new(), ..self.addresses(name, &known, kind) });
         }
         reversed(&labels).map_or(Answer::Outside, |ip| self.name_of(name, ip, kind))
     }

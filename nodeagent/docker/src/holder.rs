@@ -5,13 +5,14 @@
 //! configured to share another's network fails if it comes first, and is not tried again.
 
 use std::fs::File;
+use std::net::IpAddr;
 use std::os::unix::fs::FileExt as _;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anyhow::{Context as _, bail};
 use balsa_nodeagent_network::netns::Identity;
-use balsa_nodeagent_runtime::host::on_host;
+use balsa_nodeagent_runtime::host::{engine_socket, on_host, own_container};
 use bollard::Docker;
 use bollard::models::ContainerInspectResponse;
 use bollard::query_parameters::ListContainersOptionsBuilder;
@@ -23,9 +24,23 @@ const PERIOD: Duration = Duration::from_secs(5);
 /// How long the agent waits for the holder before it exits.
 const START_TIMEOUT: Duration = Duration::from_secs(60);
 
+/// The option of a Docker network with its MTU.
+const MTU: &str = "com.docker.network.driver.mtu";
+
+/// The network that a holder is connected to.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Uplink {
+    /// The node's addresses, each with the prefix length of its subnet.
+    pub addresses: Vec<(IpAddr, u8)>,
+    /// The lowest that the engine has for that network and for its default one.
+    pub mtu: Option<u32>,
+}
+
 /// A holder that runs.
 struct Holder {
     name: String,
+    networks: Vec<String>,
+    uplink: Uplink,
     pid: i32,
     /// Its name resolution: the engine's files on the machine, and where this process reads them.
     files: Vec<(String, &'static str)>,
@@ -37,25 +52,57 @@ impl Holder {
         let pid = i32::try_from(state.pid.filter(|_| state.running == Some(true))?).ok().filter(|pid| *pid > 0)?;
         let files = [(inspected.resolv_conf_path, "/etc/resolv.conf"), (inspected.hosts_path, "/etc/hosts")];
         let files = files.into_iter().filter_map(|(theirs, ours)| Some((theirs.filter(|path| !path.is_empty())?, ours)));
-        Some(Self { name: inspected.name?.trim_start_matches('/').to_owned(), pid, files: files.collect() })
+        let networks = inspected.network_settings.and_then(|settings| settings.networks).unwrap_or_default();
+        let addresses = networks
+            .values()
+            .flat_map(|own| [(&own.ip_address, own.ip_prefix_len), (&own.global_ipv6_address, own.global_ipv6_prefix_len)]);
+        let addresses =
+            addresses.filter_map(|(address, prefix)| Some((address.as_ref()?.parse().ok()?, prefix?.try_into().ok()?)));
+        let (name, uplink) =
+            (inspected.name?.trim_start_matches('/').to_owned(), Uplink { addresses: addresses.collect(), mtu: None });
+        Some(Self { name, networks: networks.into_keys().collect(), uplink, pid, files: files.collect() })
+    }
+
+    /// Compose gives a network 1500 whatever the engine's own setting is.
+    async fn with_mtu(mut self, engine: &Docker) -> Self {
+        for name in self.networks.iter().map(String::as_str).chain(["bridge"]) {
+            let options = engine.inspect_network(name, None).await.ok().and_then(|network| network.options).unwrap_or_default();
+            self.uplink.mtu = self.uplink.mtu.into_iter().chain(options.get(MTU).and_then(|mtu| mtu.parse().ok())).min();
+        }
+        self
     }
 }
 
+fn block_on<T>(work: impl Future<Output = anyhow::Result<T>>) -> anyhow::Result<T> {
+    tokio::runtime::Builder::new_current_thread().enable_all().build().context("cannot start the async runtime")?.block_on(work)
+}
+
+/// The socket of the engine that runs this process's container.
+pub fn own_engine() -> anyhow::Result<PathBuf> {
+    engine_socket(false, START_TIMEOUT).map_err(anyhow::Error::msg)
+}
+
+/// The path on the engine's machine of what is mounted at `target` in this process's container.
+pub fn mount_source(socket: &Path, target: &Path) -> anyhow::Result<PathBuf> {
+    let id = own_container().context("this process is not in a Docker container")?;
+    let own = block_on(async { Ok(engine(socket).await.map_err(anyhow::Error::msg)?.inspect_container(&id, None).await?) })?;
+    let mount = own.mounts.into_iter().flatten().find(|mount| mount.destination.as_deref().map(Path::new) == Some(target));
+    mount.and_then(|mount| mount.source).map(PathBuf::from).with_context(|| format!("nothing is mounted at {}", target.display()))
+}
+
 /// Moves this process into the node's network namespace. To be called before there are other threads: each thread keeps the
-/// namespace that it began in. Returns the name that the holder has.
+/// namespace that it began in. Returns the name that the holder has, and its network.
 ///
 /// # Errors
 /// When the holder does not run, or this process may not enter its namespace.
-pub fn join(socket: &Path, name: &str) -> anyhow::Result<String> {
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().context("cannot start the async runtime")?;
-    let holder = runtime.block_on(running(socket, name))?;
-    drop(runtime);
+pub fn join(socket: &Path, name: &str) -> anyhow::Result<(String, Uplink)> {
+    let holder = block_on(running(socket, name))?;
     let Ok(theirs) = Identity::of(holder.pid) else {
         tracing::warn!(holder = name, "the host's processes are not visible: staying in this network namespace");
-        return Ok(holder.name);
+        return Ok((holder.name, holder.uplink));
     };
     if theirs == Identity::of_self().context("cannot read this process's network namespace")? {
-        return Ok(holder.name);
+        return Ok((holder.name, holder.uplink));
     }
     let path = format!("/proc/{}/ns/net", holder.pid);
     let namespace = File::open(&path).with_context(|| path.clone())?;
@@ -65,7 +112,7 @@ pub fn join(socket: &Path, name: &str) -> anyhow::Result<String> {
         let text = std::fs::read(on_host(Path::new(theirs))).with_context(|| theirs.clone())?;
         std::fs::write(ours, text).with_context(|| format!("cannot write {ours}"))?;
     }
-    Ok(holder.name)
+    Ok((holder.name, holder.uplink))
 }
 
 /// An interrupted `docker compose up` leaves a container as `ID_NAME`, and the next one starts it under that name.
@@ -87,11 +134,12 @@ async fn running(socket: &Path, name: &str) -> anyhow::Result<Holder> {
     let deadline = tokio::time::Instant::now() + START_TIMEOUT;
     let mut logged = false;
     loop {
-        let found = match engine(socket).await {
-            Ok(engine) => find(&engine, name).await.map_err(|error| error.to_string()),
-            Err(error) => Err(error),
+        let found = async {
+            let engine = engine(socket).await?;
+            let Some(holder) = Holder::of(find(&engine, name).await.map_err(|error| error.to_string())?) else { return Ok(None) };
+            Ok::<_, String>(Some(holder.with_mtu(&engine).await))
         };
-        let problem = match found.map(Holder::of) {
+        let problem = match found.await {
             Ok(Some(holder)) => return Ok(holder),
             Ok(None) => "it does not run".to_owned(),
             Err(error) => error,

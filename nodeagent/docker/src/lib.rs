@@ -220,7 +220,13 @@ impl InfoAnswer {
     fn images(&self) -> PathBuf {
         let status = self.driver_status.iter().flatten();
         let containerds = status.into_iter().any(|(name, value)| name == "driver-type" && value.contains("containerd"));
-        if containerds { PathBuf::from("/var/lib/containerd") } else { self.docker_root_dir.clone() }
+        if !containerds {
+            return self.docker_root_dir.clone();
+        }
+        // An agent in a container runs from a snapshot in that store.
+        let own = std::fs::read_to_string("/proc/self/mountinfo").ok().and_then(|mounts| node::upper_of_root(&mounts));
+        let store = own.as_deref().and_then(|upper| upper.split_once("/io.containerd.snapshotter"));
+        PathBuf::from(store.map_or("/var/lib/containerd", |(store, _)| store))
     }
 
     fn has_selinux(&self) -> bool {
@@ -365,10 +371,11 @@ fn agreed_version(engines: &str) -> ClientVersion {
     }
 }
 
-/// Whether process 1 of the machine could have CAP_SYS_RESOURCE. Without the host's process namespace it is our own
-/// process 1, whose answer errs to the safe side.
+/// Whether the engine's processes could have CAP_SYS_RESOURCE. Without the host's process namespace our own
+/// process 1 is asked, whose answer errs to the safe side.
 fn machine_has_sys_resource() -> bool {
-    std::fs::read_to_string("/proc/1/status").is_ok_and(|status| bounding_set_has(&status, SYS_RESOURCE_BIT))
+    let status = balsa_nodeagent_runtime::host::machine_process().join("status");
+    std::fs::read_to_string(status).is_ok_and(|status| bounding_set_has(&status, SYS_RESOURCE_BIT))
 }
 
 fn own_hard_limit_of_open_files() -> Option<i64> {

@@ -14,7 +14,7 @@ use super::{Docker, SHORT, state};
 const PRESSURE: &str = "/proc/pressure/cpu";
 
 /// The folder that takes what a process writes to its root, where that is an overlay.
-fn upper_of_root(mountinfo: &str) -> Option<String> {
+pub(super) fn upper_of_root(mountinfo: &str) -> Option<String> {
     let root = mountinfo.lines().find(|line| line.split(' ').nth(4) == Some("/"))?;
     let options = root.split(" - overlay ").nth(1)?.split(' ').nth(1)?;
     options.split(',').find_map(|option| option.strip_prefix("upperdir=")).map(str::to_owned)

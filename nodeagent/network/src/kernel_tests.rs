@@ -210,6 +210,7 @@ fn base() -> String {
             pod_ip: [10, 244, 1, 2].into(),
             pod_port: 8080,
         }],
+        local: crate::service::tests::local(),
     })
 }
 

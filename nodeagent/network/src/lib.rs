@@ -41,6 +41,7 @@ pub mod netns;
 mod nfnetlink;
 pub mod nft;
 pub mod policy;
+pub mod probe;
 pub mod records;
 mod reload;
 pub mod routes;
@@ -90,6 +91,10 @@ pub struct NetworkConfig {
     pub dns: Vec<Ipv4Addr>,
     /// Whether the node's namespace is the host's, whose firewall may drop what is forwarded.
     pub shares_host: bool,
+    /// MTU of the pods' links on the built-in network [default: 1500].
+    pub mtu: Option<u32>,
+    /// The ranges in which this node answers for load balancers.
+    pub balancer_ranges: Vec<Cidr>,
 }
 
 impl NetworkConfig {
@@ -104,6 +109,8 @@ impl NetworkConfig {
             service_cidr: None,
             dns: Vec::new(),
             shares_host: false,
+            mtu: None,
+            balancer_ranges: Vec::new(),
         }
     }
 }
@@ -152,6 +159,8 @@ struct State {
     peers: BTreeSet<Peer>,
     /// The Service plans; while `None`, existing rules are kept.
     services: Option<Arc<BTreeMap<Family, service::plan::Plan>>>,
+    /// The addresses of load balancers that this node answers for; while `None`, existing ones are kept.
+    announced: Option<BTreeSet<IpAddr>>,
     /// The policy inputs; while `None`, existing rules are kept.
     policies: Option<Arc<policy::Inputs>>,
 }
@@ -220,6 +229,7 @@ impl Network {
         self.apply_rules(&mut tables, look).await?;
         tables.checked_generation = generation;
         routes::hold(&self.config.dns).await.map_err(RuntimeError::Network)?;
+        self.announce().await?;
         if self.is_started() {
             routes::apply(&self.wanted_routes()).await.map_err(RuntimeError::Network)?;
         }
@@ -231,6 +241,20 @@ impl Network {
         self.state.lock().services = Some(Arc::new(plans));
         let mut tables = self.applying.lock().await;
         self.apply_rules(&mut tables, false).await
+    }
+
+    /// Replaces the addresses of load balancers that this node answers for.
+    pub async fn set_announced(&self, addresses: BTreeSet<IpAddr>) -> RuntimeResult<()> {
+        if self.state.lock().announced.replace(addresses.clone()) == Some(addresses) {
+            return Ok(());
+        }
+        let _one_writer = self.applying.lock().await;
+        self.announce().await
+    }
+
+    async fn announce(&self) -> RuntimeResult<()> {
+        let Some(wanted) = self.state.lock().announced.clone() else { return Ok(()) };
+        service::neighbours::answer_for(&wanted, &self.config.balancer_ranges).await.map_err(RuntimeError::Network)
     }
 
     /// Replaces the policy inputs and applies the resulting rules.
@@ -266,11 +290,17 @@ impl Network {
         };
         let policies = policies.map(|inputs| policy::plan::plan(&inputs, &self.local_pods()));
         let write = async {
+            let mut own = routes::own_addresses(&routes::connect()?).await?;
+            own.retain(|address| !self.config.balancer_ranges.iter().any(|range| range.contains(*address)));
             for cluster_cidr in self.config.cluster_cidr.iter() {
                 let (family, table) = (cluster_cidr.family(), self.config.table.as_str());
                 let service_cidr = self.config.service_cidr.and_then(|ranges| ranges.of(family));
                 let forwards = nft::forwards(forwarded.iter(), family);
-                let text = nft::table(&nft::Rules { table, cluster_cidr, service_cidr, forwards });
+                // Link-local addresses come and go with every container.
+                let is_link_local = |address: &IpAddr| matches!(address, IpAddr::V6(address) if address.is_unicast_link_local());
+                let local: BTreeSet<IpAddr> =
+                    own.iter().copied().filter(|own| Family::of(*own) == family && !is_link_local(own)).collect();
+                let text = nft::table(&nft::Rules { table, cluster_cidr, service_cidr, forwards, local: local.clone() });
                 tables.replace(family, table, "postrouting", Some(text), look).await?;
                 if let Some(plan) = &policies {
                     let (table, plan) = (self.policy_table(), policy::plan::of_family(plan, family));
@@ -278,7 +308,9 @@ impl Network {
                     tables.replace(family, &table, "forward", text, look).await?;
                 }
                 if let Some(plan) = services.as_ref().and_then(|plans| plans.get(&family)) {
-                    tables.serve(&self.service_table(), plan, cluster_cidr, look).await?;
+                    tables
+                        .serve(&self.service_table(), &service::plan::Plan { local, ..plan.clone() }, cluster_cidr, look)
+                        .await?;
                 }
             }
             Ok(())

@@ -1,4 +1,7 @@
 //! The node's packet rules, as text for `nft -f`. Building the text is pure; applying it replaces the table as a whole.
+//!
+//! No rule uses `fib` or `numgen`, which the kernels of small virtual machines lack: the node's addresses are in a set, and
+//! chance comes from `meta random`.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
@@ -41,6 +44,8 @@ pub struct Rules<'a> {
     pub service_cidr: Option<Cidr>,
     /// hostPorts.
     pub forwards: Vec<Forward>,
+    /// The node's own addresses in this family.
+    pub local: BTreeSet<IpAddr>,
 }
 
 /// How nft spells what differs between the IP families. Each family has tables of its own, with the same names.
@@ -90,11 +95,11 @@ pub fn table(rules: &Rules<'_>) -> String {
     let one = elements(&rules.forwards, Some(()));
     let refuse = rules.service_cidr.map_or_else(String::new, |services| {
         // What no service rule has translated or refused before would leave by the default route.
-        format!("{ip} daddr {services} fib daddr type != local reject")
+        format!("{ip} daddr {services} {ip} daddr != @local reject")
     });
     let hairpins: BTreeSet<IpAddr> = rules.forwards.iter().map(|forward| forward.pod_ip).collect();
-    let hairpins: Vec<String> = hairpins.into_iter().map(|ip| format!("{ip} . {ip}")).collect();
-    let hairpins = if hairpins.is_empty() { String::new() } else { format!("elements = {{ {} }}", hairpins.join(", ")) };
+    let hairpins = members(hairpins.into_iter().map(|ip| format!("{ip} . {ip}")));
+    let local = members(rules.local.iter().map(ToString::to_string));
     // IPv6 has no `route_localnet`: a translated packet from ::1 would be dropped.
     let unroutable = if cluster_cidr.family() == Family::V6 { "ip6 daddr ::1 return" } else { "" };
     format!(
@@ -113,6 +118,10 @@ table {ip} {table} {{
     type {addr} . {addr}
     {hairpins}
   }}
+  set local {{
+    type {addr}
+    {local}
+  }}
   chain hostports {{
     {unroutable}
     dnat {ip} to {ip} daddr . meta l4proto . th dport map @hostports_of_address
@@ -120,11 +129,12 @@ table {ip} {table} {{
   }}
   chain prerouting {{
     type nat hook prerouting priority dstnat; policy accept;
-    fib daddr type local jump hostports
+    {ip} daddr @local jump hostports
   }}
   chain output {{
     type nat hook output priority -100; policy accept;
-    fib daddr type local jump hostports
+    {ip} daddr {loopback} goto hostports
+    {ip} daddr @local goto hostports
   }}
   chain postrouting {{
     type nat hook postrouting priority srcnat; policy accept;
@@ -143,6 +153,18 @@ table {ip} {table} {{
 }}
 "
     )
+}
+
+/// `elements = {…}` of a set; nothing for an empty one.
+fn members(all: impl Iterator<Item = String>) -> String {
+    all.reduce(|all, next| format!("{all}, {next}")).map_or_else(String::new, |all| format!("elements = {{ {all} }}"))
+}
+
+/// The elements of a map from `meta random` to each of `values` with the same chance.
+pub fn at_random(values: &[String]) -> String {
+    let start = |index: usize| (1_u64 << 32) * index as u64 / values.len() as u64;
+    let element = |(index, value)| format!("{}-{} : {value}", start(index), start(index + 1) - 1);
+    values.iter().enumerate().map(element).collect::<Vec<_>>().join(", ")
 }
 
 /// `elements = {…}` of the forwards for all addresses, or for one.
@@ -226,7 +248,8 @@ mod tests {
 
     fn text(forwards: Vec<Forward>, service_cidr: Option<&str>) -> String {
         let service_cidr = service_cidr.map(|text| text.parse().unwrap());
-        let rules = Rules { table: "t", cluster_cidr: "10.244.0.0/16".parse().unwrap(), service_cidr, forwards };
+        let rules =
+            Rules { table: "t", cluster_cidr: "10.244.0.0/16".parse().unwrap(), service_cidr, forwards, local: BTreeSet::new() };
         table(&rules)
     }
 
@@ -249,7 +272,7 @@ mod tests {
         let text = text(vec![], Some("10.96.0.0/16"));
         assert!(text.starts_with("table ip t {}\ndelete table ip t\ntable ip t {"), "{text}");
         assert!(!text.contains("flush") && !text.contains("elements"), "{text}");
-        assert_eq!(text.matches("ip daddr 10.96.0.0/16 fib daddr type != local reject").count(), 2);
+        assert_eq!(text.matches("ip daddr 10.96.0.0/16 ip daddr != @local reject").count(), 2);
         assert!(text.contains("ip saddr 10.244.0.0/16 ip daddr != 10.244.0.0/16 masquerade"));
     }
 }

@@ -57,7 +57,9 @@ impl Network {
     }
 
     fn built_in(&self, pod_cidr: Cidrs) -> ConfigList {
-        cni_config::built_in(pod_cidr, &self.config.state_dir.join("cni"))
+        let mut list = cni_config::built_in(pod_cidr, &self.config.state_dir.join("cni"));
+        list.plugins.iter_mut().for_each(|plugin| plugin.extend(self.config.mtu.map(|mtu| ("mtu".to_owned(), mtu.into()))));
+        list
     }
 
     fn plugins(&self, list: ConfigList) -> Plugins {

@@ -140,7 +140,7 @@ pub(super) async fn hosts_through(handle: &Handle, interface: u32) -> Result<Vec
     Ok(found)
 }
 
-async fn own_addresses(handle: &Handle) -> Result<Vec<IpAddr>, String> {
+pub(super) async fn own_addresses(handle: &Handle) -> Result<Vec<IpAddr>, String> {
     let mut own = Vec::new();
     let mut messages = Box::pin(handle.address().get().execute());
     while let Some(message) = messages.try_next().await.map_err(|error| format!("listing addresses: {error}"))? {

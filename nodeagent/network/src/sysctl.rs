@@ -36,6 +36,11 @@ pub fn let_localhost_through(interface: &str) {
     set(&format!("net/ipv4/conf/{interface}/route_localnet"), "1", "hostPorts do not work on 127.0.0.1");
 }
 
+/// Lets an interface answer neighbour solicitations for the addresses that it has proxy entries for.
+pub fn proxy_neighbours(interface: &str) {
+    set(&format!("net/ipv6/conf/{interface}/proxy_ndp"), "1", "IPv6 load balancers are reached only from the cluster");
+}
+
 /// Keeps the address translation of half-closed connections for an hour, as kube-proxy does.
 pub fn keep_half_closed_connections() {
     set("net/netfilter/nf_conntrack_tcp_timeout_close_wait", "3600", "half-closed connections to Services break after a minute");

@@ -7,13 +7,14 @@
 
 pub mod disk;
 pub mod fake;
-pub mod host;
 mod node;
 pub mod own_images;
 pub mod ports;
 pub mod reference;
 mod stall;
 pub mod teardown;
+
+pub use balsa_host::machine as host;
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;

@@ -8,6 +8,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use balsa_api::load_balancer::RANGES;
 use balsa_client::events::{EventRecorder, EventType};
 use balsa_client::informer::Informer;
 use balsa_client::{Cause, Client, Patch};
@@ -162,10 +163,13 @@ impl NodeAgent {
             },
         };
         let present = found.metadata.labels.clone().unwrap_or_default();
-        if labels.iter().all(|(key, value)| present.get(key) == Some(value)) {
+        let ranges = self.network.iter().flat_map(|network| &network.config().balancer_ranges);
+        let ranges = ranges.map(ToString::to_string).reduce(|all, range| format!("{all},{range}"));
+        let offered = found.metadata.annotations.as_ref().and_then(|annotations| annotations.get(RANGES));
+        if labels.iter().all(|(key, value)| present.get(key) == Some(value)) && offered == ranges.as_ref() {
             return Ok(found);
         }
-        let patch = Patch::Merge(json!({ "metadata": { "labels": labels } }));
+        let patch = Patch::Merge(json!({ "metadata": { "labels": labels, "annotations": { RANGES: ranges } } }));
         self.client.patch("", &self.name, "", patch, &cause).await
     }
 

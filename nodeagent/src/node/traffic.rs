@@ -23,6 +23,7 @@ use crate::dns::server::Server;
 use crate::dns::zone::{Settings, Zone};
 use crate::network::Network;
 use crate::network::policy::{Inputs, PolicyPod};
+use crate::network::service::announce;
 use crate::network::service::health::{self, Checks};
 use crate::network::service::plan;
 use crate::runtime::RuntimeResult;
@@ -89,6 +90,7 @@ impl Traffic {
         };
         let mut changes = (self.services.subscribe(), lists.slices.subscribe(), lists.namespaces.subscribe(), lists.policies.subscribe());
         let mut pod_changes: Option<Subscription<KeptPod>> = None;
+        let mut node_changes = (!self.network.config().balancer_ranges.is_empty()).then(|| self.nodes.subscribe());
         let mut zone_serial = 0;
         let checks = Checks::default();
         let (nodes, name) = (self.nodes.clone(), self.name.clone());
@@ -106,6 +108,7 @@ impl Traffic {
                 change = changes.2.recv() => if change.is_none() { return },
                 change = changes.3.recv() => if change.is_none() { return },
                 () = any(&mut pod_changes) => {}
+                () = any(&mut node_changes) => {}
                 () = self.services.synced(), if !self.services.is_synced() => {}
                 () = lists.complete() => {}
                 () = tokio::time::sleep_until(retry.unwrap_or_else(Instant::now)), if retry.is_some() => {}
@@ -116,6 +119,7 @@ impl Traffic {
             drain(&mut changes.2);
             drain(&mut changes.3);
             pod_changes.iter_mut().for_each(drain);
+            node_changes.iter_mut().for_each(drain);
             self.follow_pods(&mut lists, &mut pod_changes, &stop);
         }
     }
@@ -153,6 +157,10 @@ impl Traffic {
             }
             served = self.network.set_services(plans).await;
             updates.lock().record(served.is_ok(), crate::clock::now());
+            if served.is_ok() && self.nodes.is_synced() {
+                let candidates = announce::candidates(&self.nodes.cache().list());
+                served = self.network.set_announced(announce::wanted(&services, &slices, &candidates, &self.name)).await;
+            }
         }
         let ruled = match lists.inputs() {
             Some(inputs) => self.network.set_policies(inputs).await,
@@ -210,7 +218,7 @@ async fn synced(pods: Option<&Informer<KeptPod>>) {
     }
 }
 
-async fn any(changes: &mut Option<Subscription<KeptPod>>) {
+async fn any<K: Decode>(changes: &mut Option<Subscription<K>>) {
     match changes {
         Some(changes) => drop(changes.recv().await),
         None => std::future::pending().await,

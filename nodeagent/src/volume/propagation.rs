@@ -10,6 +10,8 @@ use std::path::{Path, PathBuf};
 use nix::mount::{MsFlags, mount};
 use nix::sched::{CloneFlags, setns, unshare};
 
+use crate::runtime::host::machine_process;
+
 /// Which mount a path is on, and whether it is shared, from the text of a `mountinfo`. Pure.
 pub fn mount_of(mountinfo: &str, path: &Path) -> Option<(PathBuf, bool)> {
     let mounts = mountinfo.lines().filter_map(|line| {
@@ -25,17 +27,17 @@ pub fn mount_of(mountinfo: &str, path: &Path) -> Option<(PathBuf, bool)> {
 
 /// Whether what is mounted below a path on the host can be seen elsewhere.
 pub fn is_shared(path: &Path) -> bool {
-    let info = std::fs::read_to_string("/proc/1/mountinfo").unwrap_or_default();
+    let info = std::fs::read_to_string(machine_process().join("mountinfo")).unwrap_or_default();
     mount_of(&info, path).is_some_and(|(_, shared)| shared)
 }
 
 /// Does it, where it is not so already. An `Err` says why it cannot be.
 pub fn share(path: &Path) -> Result<(), String> {
-    let info = std::fs::read_to_string("/proc/1/mountinfo").map_err(|error| format!("/proc/1/mountinfo: {error}"))?;
+    let info = std::fs::read_to_string(machine_process().join("mountinfo")).map_err(|error| format!("the host's mounts: {error}"))?;
     if mount_of(&info, path).is_some_and(|(_, shared)| shared) {
         return Ok(());
     }
-    let host = File::open("/proc/1/ns/mnt").map_err(|error| format!("/proc/1/ns/mnt: {error}"))?;
+    let host = File::open(machine_process().join("ns/mnt")).map_err(|error| format!("the host's mount namespace: {error}"))?;
     let path = path.to_owned();
     let work = std::thread::spawn(move || -> nix::Result<()> {
         // A thread that shares its working directory with others may not change its mount namespace.

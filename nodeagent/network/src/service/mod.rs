@@ -9,6 +9,7 @@
 //! - [`plan`]: rules for cluster IPs, external IPs, load balancer addresses and node ports.
 //! - [`text`]: the plan in nft syntax, to replace the table or update it while keeping session affinity.
 //! - [`health`]: serves `healthCheckNodePort`.
+//! - [`announce`] and [`neighbours`]: which node answers for a load balancer's address, and how.
 //! - [`conntrack`]: deletes UDP flows to removed endpoints.
 //!
 //! A packet's way: `nat prerouting` (from pods and from outside) or `nat output` (from the node itself) looks up
@@ -22,9 +23,11 @@
 //! # Limits
 //! Node ports do not answer on loopback addresses.
 
+pub mod announce;
 pub mod backends;
 pub mod conntrack;
 pub mod health;
+pub mod neighbours;
 pub mod plan;
 pub mod text;
 

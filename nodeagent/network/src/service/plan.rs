@@ -11,7 +11,7 @@ use k8s_openapi::api::core::v1::{Service, ServicePort};
 use k8s_openapi::api::discovery::v1::EndpointSlice;
 
 use super::backends::{self, Backend, Choice, Protocol, Target, Uses};
-use crate::nft::syntax;
+use crate::nft::{at_random, syntax};
 
 /// The label that ties a slice to its Service.
 pub const SERVICE_NAME: &str = "kubernetes.io/service-name";
@@ -55,6 +55,8 @@ pub struct Node<'a> {
 /// The contents of the table.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Plan {
+    /// The node's own addresses, at which node ports answer. Filled in when the plan is applied.
+    pub local: BTreeSet<IpAddr>,
     /// All cluster IPs: a port of theirs that no Service has is refused.
     pub cluster_ips: BTreeSet<IpAddr>,
     /// Which chain a destination goes to.
@@ -286,8 +288,8 @@ impl Port<'_> {
             let cluster = (!self.choice.cluster.is_empty()).then(|| self.policy_chain(false));
             if let Some(cluster) = cluster {
                 rules.push(format!("{} saddr {} goto {cluster}", self.ip(), self.cluster_cidr));
-                rules.push(format!("fib saddr type local jump {MARK}"));
-                rules.push(format!("fib saddr type local goto {cluster}"));
+                rules.push(format!("{} saddr @local jump {MARK}", self.ip()));
+                rules.push(format!("{} saddr @local goto {cluster}", self.ip()));
             }
         } else {
             // The endpoint may be on another node, and replies must return through this one.
@@ -336,10 +338,12 @@ impl Port<'_> {
 
     /// Each endpoint with the same chance.
     fn spread(&self, targets: &[Target]) -> String {
-        let elements: Vec<String> =
-            targets.iter().enumerate().map(|(index, (ip, port))| format!("{index} : {ip} . {port}")).collect();
         let (protocol, ip) = (self.protocol, self.ip());
-        format!("meta l4proto {protocol} dnat {ip} to numgen random mod {} map {{ {} }}", targets.len(), elements.join(", "))
+        if let [only] = targets {
+            return format!("meta l4proto {protocol} dnat to {}", SocketAddr::from(*only));
+        }
+        let elements: Vec<String> = targets.iter().map(|(ip, port)| format!("{ip} . {port}")).collect();
+        format!("meta l4proto {protocol} dnat {ip} to meta random map {{ {} }}", at_random(&elements))
     }
 
     /// The endpoint that the client had, else any.
@@ -347,17 +351,17 @@ impl Port<'_> {
         let mut rules = Vec::new();
         let mut elements = Vec::new();
         let ip = self.ip();
-        for (index, target) in targets.iter().enumerate() {
+        for target in targets {
             let (chain, set) = (self.endpoint_chain(*target), self.affinity_set(seconds, *target));
             rules.push(format!("{ip} saddr @{set} goto {chain}"));
-            elements.push(format!("{index} : goto {chain}"));
+            elements.push(format!("goto {chain}"));
             let to = SocketAddr::from(*target);
             let endpoint =
                 vec![format!("update @{set} {{ {ip} saddr }}"), format!("meta l4proto {} dnat to {to}", self.protocol)];
             plan.chains.insert(chain, endpoint);
             plan.affinity.insert(set, seconds);
         }
-        rules.push(format!("numgen random mod {} vmap {{ {} }}", targets.len(), elements.join(", ")));
+        rules.push(format!("meta random vmap {{ {} }}", at_random(&elements)));
         rules
     }
 

@@ -46,7 +46,12 @@ const OWN: [Ipv4Addr; 1] = [Ipv4Addr::new(10, 96, 0, 10)];
 
 pub(crate) fn planned(services: &[Service], slices: &[EndpointSlice]) -> Plan {
     let node = Node { name: "n1", zone: "", cluster_cidr: cluster(), own: &OWN };
-    plan(services, slices, node)
+    Plan { local: local(), ..plan(services, slices, node) }
+}
+
+/// The node's addresses in the kernel tests.
+pub(crate) fn local() -> BTreeSet<IpAddr> {
+    ["10.96.0.10", "10.244.1.1", "10.244.2.1", "192.0.2.2"].map(|address| address.parse().unwrap()).into()
 }
 
 fn one(spec: Value, endpoints: &[&str]) -> Plan {
@@ -74,7 +79,8 @@ fn shown(plan: &Plan) -> String {
     lines.join("\n")
 }
 
-const SPREAD: &str = "meta l4proto tcp dnat ip to numgen random mod 2 map { 0 : 10.244.1.5 . 8080, 1 : 10.244.2.5 . 8080 }";
+const SPREAD: &str =
+    "meta l4proto tcp dnat ip to meta random map { 0-2147483647 : 10.244.1.5 . 8080, 2147483648-4294967295 : 10.244.2.5 . 8080 }";
 
 #[test]
 fn a_cluster_ip_is_spread_over_what_is_ready() {
@@ -136,8 +142,8 @@ fn the_policy_local_keeps_sources_and_stays_on_the_node() {
         plan.chains["external/ns/web/tcp/80"],
         [
             "ip saddr 10.244.0.0/16 goto cluster/ns/web/tcp/80",
-            "fib saddr type local jump mark-for-masquerade",
-            "fib saddr type local goto cluster/ns/web/tcp/80",
+            "ip saddr @local jump mark-for-masquerade",
+            "ip saddr @local goto cluster/ns/web/tcp/80",
             "goto local/ns/web/tcp/80"
         ]
     );
@@ -179,7 +185,7 @@ fn a_client_stays_with_its_endpoint() {
     );
     let chain = &plan.chains["cluster/ns/web/tcp/80"];
     assert_eq!(chain[0], format!("ip saddr @{set} goto {first}"));
-    assert!(chain[2].starts_with("numgen random mod 2 vmap { 0 : goto endpoint/"), "{chain:?}");
+    assert!(chain[2].starts_with("meta random vmap { 0-2147483647 : goto endpoint/"), "{chain:?}");
     // An update leaves sets that stay alone, and removes chains that go before it names new ones.
     let names = Names::of(&plan);
     let fewer = one(
@@ -187,6 +193,7 @@ fn a_client_stays_with_its_endpoint() {
         &["10.244.1.5"],
     );
     let text = update("t", &fewer, cluster(), &names);
+    assert!(!text.contains("numgen") && !text.contains("fib "), "small kernels lack these: {text}");
     assert!(!text.contains("delete table") && !text.contains(&format!("delete set ip t {set}")), "{text}");
     assert!(text.contains("delete set ip t affinity/ns/web/tcp/80/10.244.2.5/8080/60\n"), "{text}");
     assert!(text.contains("delete chain ip t endpoint/ns/web/tcp/80/10.244.2.5/8080\n"), "{text}");

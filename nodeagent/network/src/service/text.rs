@@ -12,8 +12,9 @@ use super::plan::{MARK, MASQUERADE, Plan, REFUSE, Verdict};
 use crate::nft::{Syntax, syntax};
 
 /// Maps and sets that every table has, emptied before an update: (kind, name, type).
-fn fixed(addr: &str) -> [(&'static str, &'static str, String); 7] {
+fn fixed(addr: &str) -> [(&'static str, &'static str, String); 8] {
     [
+        ("set", "local", addr.to_owned()),
         ("set", "cluster-ips", addr.to_owned()),
         ("map", "fronts", format!("{addr} . inet_proto . inet_service : verdict")),
         ("map", "node-ports", "inet_proto . inet_service : verdict".to_owned()),
@@ -97,6 +98,7 @@ fn elements(plan: &Plan, name: &str) -> String {
         Verdict::Drop => "drop".to_owned(),
     };
     let list: Vec<String> = match name {
+        "local" => plan.local.iter().map(ToString::to_string).collect(),
         "cluster-ips" => plan.cluster_ips.iter().map(ToString::to_string).collect(),
         "fronts" => plan.fronts.iter().map(|((ip, proto, port), to)| format!("{ip} . {proto} . {port} : goto {to}")).collect(),
         "node-ports" => plan.node_ports.iter().map(|((proto, port), to)| format!("{proto} . {port} : goto {to}")).collect(),
@@ -125,13 +127,13 @@ fn frame(cluster: Cidr) -> String {
   chain services {{
     {ip} daddr @cluster-ips {ip} saddr != {cluster} jump {MARK}
     {ip} daddr . meta l4proto . th dport vmap @fronts
-    {ip} daddr != {loopback} fib daddr type local meta l4proto . th dport vmap @node-ports
+    {ip} daddr != {loopback} {ip} daddr @local meta l4proto . th dport vmap @node-ports
   }}
   chain unreachable {{
     {ip} daddr . meta l4proto . th dport vmap @refused
   }}
   chain unreachable-node-ports {{
-    {ip} daddr != {loopback} fib daddr type local meta l4proto . th dport vmap @refused-node-ports
+    {ip} daddr != {loopback} {ip} daddr @local meta l4proto . th dport vmap @refused-node-ports
   }}
   chain strange-ports {{
     {ip} daddr @cluster-ips goto {REFUSE}

@@ -1,0 +1,70 @@
+//! An agent in a container finds its place: the engine's socket, its folders on the engine's machine, and its node's network.
+
+use std::fs;
+use std::net::IpAddr;
+use std::path::{Path, PathBuf};
+
+use anyhow::{Context as _, Result};
+use nix::mount::{MsFlags, mount};
+
+use crate::config::{Config, Engine};
+use crate::docker::holder::{self, Uplink};
+use crate::runtime::host::{MOUNTED_ROOT, machine_root, on_host};
+
+/// The names under which pods find the user's computer. The agent's container gets the first from the engine.
+pub const HOST_NAMES: [&str; 2] = ["host.balsa.internal", "host.docker.internal"];
+
+/// What the agent has learned of its surroundings.
+#[derive(Debug, Clone, Default)]
+pub struct Place {
+    pub uplink: Uplink,
+    /// The address behind [`HOST_NAMES`].
+    pub host: Vec<IpAddr>,
+}
+
+/// Completes the configuration. To be called before there are threads: each keeps the network namespace that it began in.
+pub fn settle(config: &mut Config) -> Result<()> {
+    if config.runtime != Engine::Docker || config.hollow.is_some() {
+        return Ok(());
+    }
+    if config.docker_socket == Path::new("auto") {
+        config.docker_socket = holder::own_engine()?;
+        if machine_root() != Path::new(MOUNTED_ROOT) {
+            // Then the mounted cgroups may be another machine's too.
+            config.cgroup_root = on_host(Path::new("/sys/fs/cgroup"));
+        }
+    }
+    if let Some(mounted) = config.state_mount.clone() {
+        let source = holder::mount_source(&config.docker_socket, &mounted).context("--state-mount")?;
+        bind(&mounted, &source)?;
+        let folders = [&mut config.shared_dir, &mut config.kubelet_dir, &mut config.log_dir].into_iter().flatten();
+        folders.chain([&mut config.state_dir]).for_each(|folder| *folder = rebased(folder, &mounted, &source));
+        // CNI plugins run in this container, and share these folders with the pods of their network.
+        for path in config.own_host_paths.iter().filter(|path| !config.cni_bin.contains(path)) {
+            bind(&rebased(path, Path::new("/"), &config.state_dir.join("host")), path)?;
+        }
+    }
+    if !config.holder.is_empty() {
+        // Joining replaces the file.
+        config.place.host = addresses_of(&fs::read_to_string("/etc/hosts").unwrap_or_default(), HOST_NAMES[0]);
+        (config.holder, config.place.uplink) = holder::join(&config.docker_socket, &config.holder)?;
+    }
+    Ok(())
+}
+
+fn rebased(path: &Path, from: &Path, to: &Path) -> PathBuf {
+    path.strip_prefix(from).map_or_else(|_| path.to_owned(), |rest| to.join(rest))
+}
+
+/// Mounts a folder in this container alone.
+fn bind(folder: &Path, target: &Path) -> Result<()> {
+    let none: Option<&str> = None;
+    let mounted = fs::create_dir_all(folder).and_then(|()| fs::create_dir_all(target));
+    let mounted = mounted.and_then(|()| Ok(mount(Some(folder), target, none, MsFlags::MS_BIND, none)?));
+    mounted.with_context(|| format!("cannot mount {} at {}", folder.display(), target.display()))
+}
+
+fn addresses_of(hosts: &str, name: &str) -> Vec<IpAddr> {
+    let lines = hosts.lines().filter(|line| line.split_whitespace().skip(1).any(|word| word == name));
+    lines.filter_map(|line| line.split_whitespace().next()?.parse().ok()).collect()
+}
