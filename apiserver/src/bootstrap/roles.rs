@@ -24,6 +24,14 @@ ClusterRole balsa:scheduler
 ClusterRoleBinding balsa:scheduler
   role ClusterRole/balsa:scheduler
   subject User system:kube-scheduler
+ClusterRole balsa:door
+  list,watch core nodes,services
+  list,watch discovery.k8s.io endpointslices
+  list,watch networking.k8s.io ingresses
+  create,get,patch,update core,events.k8s.io events
+ClusterRoleBinding balsa:door
+  role ClusterRole/balsa:door
+  subject User balsa:door
 ClusterRole balsa:aggregated-metrics-reader
   label rbac.authorization.k8s.io/aggregate-to-admin=true
   label rbac.authorization.k8s.io/aggregate-to-edit=true

@@ -1,0 +1,113 @@
+//! Starts the door, or a publisher.
+
+use std::net::{Ipv4Addr, SocketAddr};
+use std::sync::Arc;
+use std::time::Duration;
+
+use anyhow::{Context as _, Result};
+use balsa_api::cidr::Cidr;
+use balsa_client::events::EventRecorder;
+use balsa_client::informer::{Informer, Scope};
+use balsa_client::{Client, ClientConfig};
+use balsa_ingress::endpoints::Endpoints;
+use balsa_ingress::table::{NAME, NAMESPACE};
+use balsa_nodeagent_network::routes;
+use balsa_process::tasks::Tasks;
+use balsa_process::tls::TlsFiles;
+use k8s_openapi::api::core::v1::{Node, Service};
+use k8s_openapi::api::discovery::v1::EndpointSlice;
+use k8s_openapi::api::networking::v1::Ingress;
+use parking_lot::RwLock;
+use tokio::net::{TcpListener, UdpSocket};
+use tokio_util::sync::CancellationToken;
+
+use crate::plan::{self, Relay, Target};
+use crate::publishers::Publishers;
+use crate::{Config, relay};
+
+/// How often the routes are put back; they go when the container is disconnected from its network.
+const REPAIR: Duration = Duration::from_secs(30);
+
+async fn listen(port: u16) -> Result<TcpListener> {
+    TcpListener::bind((Ipv4Addr::UNSPECIFIED, port)).await.with_context(|| format!("cannot listen on port {port}"))
+}
+
+/// Serves until `stop`.
+pub async fn run(config: Config, stop: CancellationToken) -> Result<()> {
+    let stop = stop.child_token();
+    let mut tasks = Tasks::new(&stop);
+    let mut spawn = |name, work: futures::future::BoxFuture<'static, ()>| {
+        let stop = stop.clone();
+        tasks.spawn(name, async move { stop.run_until_cancelled(work).await.unwrap_or(()) });
+    };
+    for Relay { listen: port, is_udp, to } in config.relay.iter().copied() {
+        if is_udp {
+            let socket =
+                UdpSocket::bind((Ipv4Addr::UNSPECIFIED, port)).await.with_context(|| format!("cannot listen on port {port}"))?;
+            let serve = async move {
+                relay::udp(socket, to).await.unwrap_or_else(|error| tracing::error!(port, %error, "UDP relay failed"))
+            };
+            spawn("udp-relay", Box::pin(serve));
+        } else {
+            spawn("tcp-relay", Box::pin(relay::tcp(listen(port).await?, false, move |_| Ok(to))));
+        }
+    }
+    if !config.relay.is_empty() {
+        return tasks.join().await;
+    }
+    let identity = config.tls.as_ref().map(TlsFiles::load).transpose().context("cannot load the TLS identity")?;
+    let client = Client::new(ClientConfig { apiservers: config.apiservers, identity, component: "door".to_owned() });
+    let client = client.context("invalid --apiservers")?;
+    let services = Informer::<Service>::start(client.clone(), Scope::all(), stop.clone());
+    let ingresses = Informer::<Ingress>::start(client.clone(), Scope::all(), stop.clone());
+    let endpoints = Arc::new(RwLock::new(Endpoints::default()));
+    let address = |target: Box<dyn Fn() -> Result<Target, String> + Send + Sync>| {
+        let (endpoints, services) = (endpoints.clone(), services.clone());
+        move |failed: &[SocketAddr]| match target() {
+            _ if !services.is_synced() => Err("the door has not reached an API server yet".to_owned()),
+            Ok(Target::Endpoints(port)) => {
+                endpoints.read().next(&port, failed).ok_or_else(|| format!("the Service {} has no ready endpoints", port.name))
+            }
+            Ok(Target::Address(address)) => Ok(address),
+            Err(cause) => Err(cause),
+        }
+    };
+    for (own, port) in [(config.http_port, 80), (config.https_port, 443)] {
+        let (services, ingresses) = (services.clone(), ingresses.clone());
+        let target =
+            move || plan::of_ingresses(port, services.cache().get(NAMESPACE, NAME).as_deref(), &ingresses.cache().list());
+        spawn("ingress-port", Box::pin(relay::tcp(listen(own).await?, port == 80, address(Box::new(target)))));
+    }
+    for mapping in config.port {
+        let (listener, services) = (listen(mapping.host).await?, services.cache());
+        let target = move || plan::of_mapping(&mapping, services.get(&mapping.namespace, &mapping.service).as_deref());
+        spawn("service-port", Box::pin(relay::tcp(listener, false, address(Box::new(target)))));
+    }
+    spawn(
+        "endpoints",
+        Box::pin(follow_endpoints(Informer::start(client.clone(), Scope::all(), stop.clone()), endpoints.clone())),
+    );
+    spawn("routes", Box::pin(keep_routes(Informer::start(client.clone(), Scope::all(), stop.clone()), config.cluster_cidr)));
+    let events = EventRecorder::new(client, "door", "door".to_owned());
+    spawn("publishers", Box::pin(Publishers { cluster: config.cluster, services: services.clone(), events }.run()));
+    tracing::info!(http = config.http_port, https = config.https_port, "door is open");
+    tasks.join().await
+}
+
+async fn follow_endpoints(slices: Informer<EndpointSlice>, endpoints: Arc<RwLock<Endpoints>>) {
+    let mut changes = slices.subscribe();
+    while let Some(change) = changes.recv().await {
+        let mut endpoints = endpoints.write();
+        change.old.iter().filter(|_| change.new.is_none()).for_each(|slice| endpoints.apply(slice, false));
+        change.new.iter().for_each(|slice| endpoints.apply(slice, true));
+    }
+}
+
+async fn keep_routes(nodes: Informer<Node>, pods: Cidr) {
+    let mut changes = nodes.subscribe();
+    while !matches!(tokio::time::timeout(REPAIR, changes.recv()).await, Ok(None)) {
+        if let Err(error) = routes::apply(&plan::routes(&nodes.cache().list(), pods)).await {
+            tracing::warn!(error, "cannot set the routes to pods");
+        }
+    }
+}
