@@ -1,7 +1,7 @@
 # The images of a cluster, built in a clone by `docker compose up`: all services are one program. `cargo balsa up` and installed
 # packages do not need this file, they make the same images from the program itself.
 #
-# RUST needs cargo and Debian's packages; DEBIAN gives CNI plugins and nft.
+# RUST needs cargo and Debian's packages; DEBIAN gives CNI plugins and nft, and kubectl and Python for the service `balsa`.
 ARG RUST=rust:1-trixie
 ARG DEBIAN=debian:trixie-slim
 
@@ -10,14 +10,16 @@ RUN command -v c++ >/dev/null && ls /usr/lib/llvm-*/lib/libclang.so* >/dev/null 
  || (apt-get update && apt-get install -y --no-install-recommends g++ libclang-dev)
 WORKDIR /source
 COPY . .
+# Git for Windows may have checked text files out with CRLF, and some are compiled into the program.
+RUN grep -rlIZ "$(printf '\r')$" . | xargs -0r sed -i 's/\r$//'
 RUN cargo balsa --version && cp "$(find "${CARGO_TARGET_DIR:-target}" -path '*/debug/balsa' -type f | head -n 1)" /balsa \
  && strip /balsa && mkdir /layer && cp /balsa /layer/balsa && mkdir -m 1777 /layer/tmp \
- && for service in store apiserver scheduler controllers nodeagent ingress observer; do ln -s /balsa "/layer/balsa-$service"; done \
+ && for service in store apiserver scheduler controllers nodeagent ingress observer door; do ln -s /balsa "/layer/balsa-$service"; done \
  && cp "$(find "${CARGO_TARGET_DIR:-target}" -path '*/out/pause' -type f | head -n 1)" /pause
 
 FROM ${RUST} AS busybox-source
 COPY deploy/busybox.sh /
-RUN mkdir /made && (sh /busybox.sh /made \
+RUN sed -i 's/\r$//' /busybox.sh && mkdir /made && (sh /busybox.sh /made \
  || { command -v busybox >/dev/null || (apt-get update && apt-get install -y --no-install-recommends busybox-static); cp "$(command -v busybox)" /made/; })
 
 FROM ${DEBIAN} AS tools
@@ -54,6 +56,16 @@ FROM program AS ingress
 ENTRYPOINT ["/balsa-ingress"]
 FROM program AS observer
 ENTRYPOINT ["/balsa-observer"]
+FROM program AS door
+ENTRYPOINT ["/balsa-door"]
+
+# For `docker compose run balsa`. Debian 12 has kubectl in kubernetes-client.
+FROM ${DEBIAN} AS cli
+RUN command -v kubectl >/dev/null && command -v python3 >/dev/null \
+ || (apt-get update && { apt-get install -y --no-install-recommends python3 kubectl \
+ || apt-get install -y --no-install-recommends python3 kubernetes-client; } && rm -rf /var/lib/apt/lists)
+COPY --from=build /layer/balsa /balsa
+ENTRYPOINT ["/balsa"]
 
 FROM scratch AS pause
 COPY --from=build /pause /pause

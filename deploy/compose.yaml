@@ -1,14 +1,15 @@
-# A Balsa cluster on one machine: `docker compose up` in a clone builds the images where there are none, makes certificates,
-# starts the cluster and writes a kubeconfig to .balsa/kubeconfig. Written by `cargo balsa up`. Works with compose v2 and with
-# docker-compose 1.29.
+# A Balsa cluster on one machine. It is generated; docs/COMPOSE.md says how to use the one in a clone.
 #
-# BALSA_STATE is the folder of certificates and data; after `cargo balsa up` deploy/.env names that cluster's. A node's folder has
-# the same path in its container as outside, because the engine, which mounts volumes into pods, sees the outside one.
-# BALSA_RUST and BALSA_DEBIAN are the images that the build starts from.
+# BALSA_STATE names a folder for certificates and data, in place of the volume. BALSA_HTTP_PORT and BALSA_HTTPS_PORT move the ports of
+# Ingresses, BALSA_NODE_CIDR the network. BALSA_RUST and BALSA_DEBIAN are the images that the build starts from.
 networks:
   cluster:
+    ipam:
+      config:
+      - subnet: ${BALSA_NODE_CIDR:-172.16.213.0/24}
     labels:
       balsa.project: balsa
+    name: balsa_cluster
 services:
   apiserver1:
     build:
@@ -23,21 +24,27 @@ services:
     - --store-endpoints=https://store1:2379,https://store2:2379,https://store3:2379
     - --listen=0.0.0.0:6443
     - --listen-grpc=0.0.0.0:6444
-    - --service-account-key=/pki/sa.key
+    - --service-account-key=/state/pki/apiserver1/sa.key
     - --service-cidr=10.96.0.0/16
     - --observer=https://observer:10261
-    - --tls-ca=/pki/ca.crt
-    - --tls-cert=/pki/tls.crt
-    - --tls-key=/pki/tls.key
+    - --tls-ca=/state/pki/apiserver1/ca.crt
+    - --tls-cert=/state/pki/apiserver1/tls.crt
+    - --tls-key=/state/pki/apiserver1/tls.key
     container_name: balsa-apiserver1
     depends_on:
       certificates:
         condition: service_completed_successfully
+      store1:
+        condition: service_started
+      store2:
+        condition: service_started
+      store3:
+        condition: service_started
     hostname: apiserver1
     image: balsa/apiserver:1
     labels:
       balsa.project: balsa
-      balsa.state: ${BALSA_STATE:-/var/lib/balsa}
+      balsa.state: ${BALSA_STATE:-state}
     logging:
       driver: json-file
       options:
@@ -52,35 +59,34 @@ services:
     security_opt:
     - label=disable
     volumes:
-    - ${BALSA_STATE:-/var/lib/balsa}/pki/apiserver1:/pki:ro
+    - ${BALSA_STATE:-state}:/state:ro
   apiserver2:
-    build:
-      args:
-      - RUST=${BALSA_RUST:-rust:1-trixie}
-      - DEBIAN=${BALSA_DEBIAN:-debian:trixie-slim}
-      context: ".."
-      dockerfile: deploy/Dockerfile
-      target: apiserver
     command:
     - --name=apiserver2
     - --store-endpoints=https://store1:2379,https://store2:2379,https://store3:2379
     - --listen=0.0.0.0:6443
     - --listen-grpc=0.0.0.0:6444
-    - --service-account-key=/pki/sa.key
+    - --service-account-key=/state/pki/apiserver2/sa.key
     - --service-cidr=10.96.0.0/16
     - --observer=https://observer:10261
-    - --tls-ca=/pki/ca.crt
-    - --tls-cert=/pki/tls.crt
-    - --tls-key=/pki/tls.key
+    - --tls-ca=/state/pki/apiserver2/ca.crt
+    - --tls-cert=/state/pki/apiserver2/tls.crt
+    - --tls-key=/state/pki/apiserver2/tls.key
     container_name: balsa-apiserver2
     depends_on:
       certificates:
         condition: service_completed_successfully
+      store1:
+        condition: service_started
+      store2:
+        condition: service_started
+      store3:
+        condition: service_started
     hostname: apiserver2
     image: balsa/apiserver:1
     labels:
       balsa.project: balsa
-      balsa.state: ${BALSA_STATE:-/var/lib/balsa}
+      balsa.state: ${BALSA_STATE:-state}
     logging:
       driver: json-file
       options:
@@ -95,7 +101,41 @@ services:
     security_opt:
     - label=disable
     volumes:
-    - ${BALSA_STATE:-/var/lib/balsa}/pki/apiserver2:/pki:ro
+    - ${BALSA_STATE:-state}:/state:ro
+  balsa:
+    build:
+      args:
+      - RUST=${BALSA_RUST:-rust:1-trixie}
+      - DEBIAN=${BALSA_DEBIAN:-debian:trixie-slim}
+      context: ".."
+      dockerfile: deploy/Dockerfile
+      target: cli
+    cap_add:
+    - NET_ADMIN
+    - NET_RAW
+    - SYS_ADMIN
+    - SYS_PTRACE
+    entrypoint:
+    - /balsa
+    - toolbox
+    - --source=${BALSA_STATE:-state}
+    - --
+    environment:
+      BALSA_CLUSTER: balsa
+    image: balsa/cli:1
+    network_mode: none
+    pid: host
+    profiles:
+    - cli
+    pull_policy: never
+    security_opt:
+    - label=disable
+    - apparmor=unconfined
+    volumes:
+    - /:/host/root
+    - ${BALSA_STATE:-state}:/state
+    - ..:/clone
+    working_dir: /clone
   busybox:
     build:
       args:
@@ -108,11 +148,12 @@ services:
     - 'true'
     container_name: balsa-busybox
     depends_on:
-    - certificates
+      certificates:
+        condition: service_completed_successfully
     image: balsa/busybox:1
     labels:
       balsa.project: balsa
-      balsa.state: ${BALSA_STATE:-/var/lib/balsa}
+      balsa.state: ${BALSA_STATE:-state}
     network_mode: none
     pull_policy: never
   certificates:
@@ -122,27 +163,39 @@ services:
       - DEBIAN=${BALSA_DEBIAN:-debian:trixie-slim}
       context: ".."
       dockerfile: deploy/Dockerfile
-      target: apiserver
+      target: nodeagent
+    cap_add:
+    - NET_ADMIN
+    - NET_RAW
+    - SYS_ADMIN
+    - SYS_PTRACE
     command:
     - --cluster=balsa
     - --api-port=6443
     - --store-port=2379
-    - --state=${BALSA_STATE:-/var/lib/balsa}
+    - --http-port=${BALSA_HTTP_PORT:-8080}
+    - --https-port=${BALSA_HTTPS_PORT:-8443}
+    - --node-cidr=${BALSA_NODE_CIDR:-172.16.213.0/24}
+    - --state=/state
+    - --source=${BALSA_STATE:-state}
     - --kubeconfig=/clone/.balsa/kubeconfig
     container_name: balsa-certificates
     entrypoint:
     - /balsa
     - certificates
-    image: balsa/apiserver:1
+    image: balsa/nodeagent:1
     labels:
       balsa.project: balsa
-      balsa.state: ${BALSA_STATE:-/var/lib/balsa}
+      balsa.state: ${BALSA_STATE:-state}
     network_mode: none
+    pid: host
     pull_policy: never
     security_opt:
     - label=disable
+    - apparmor=unconfined
     volumes:
-    - ${BALSA_STATE:-/var/lib/balsa}:${BALSA_STATE:-/var/lib/balsa}
+    - /:/host/root
+    - ${BALSA_STATE:-state}:/state
     - ..:/clone
   controllers1:
     build:
@@ -157,12 +210,12 @@ services:
     - --apiservers=https://apiserver1:6444,https://apiserver2:6444
     - --listen=0.0.0.0:10257
     - --cluster-cidr=10.244.0.0/16
-    - --cluster-signing-cert-file=/pki/ca.crt
-    - --cluster-signing-key-file=/pki/ca.key
+    - --cluster-signing-cert-file=/state/pki/controllers1/ca.crt
+    - --cluster-signing-key-file=/state/pki/controllers1/ca.key
     - --observer=https://observer:10261
-    - --tls-ca=/pki/ca.crt
-    - --tls-cert=/pki/tls.crt
-    - --tls-key=/pki/tls.key
+    - --tls-ca=/state/pki/controllers1/ca.crt
+    - --tls-cert=/state/pki/controllers1/tls.crt
+    - --tls-key=/state/pki/controllers1/tls.key
     container_name: balsa-controllers1
     depends_on:
       certificates:
@@ -171,7 +224,7 @@ services:
     image: balsa/controllers:1
     labels:
       balsa.project: balsa
-      balsa.state: ${BALSA_STATE:-/var/lib/balsa}
+      balsa.state: ${BALSA_STATE:-state}
     logging:
       driver: json-file
       options:
@@ -184,26 +237,19 @@ services:
     security_opt:
     - label=disable
     volumes:
-    - ${BALSA_STATE:-/var/lib/balsa}/pki/controllers1:/pki:ro
+    - ${BALSA_STATE:-state}:/state:ro
   controllers2:
-    build:
-      args:
-      - RUST=${BALSA_RUST:-rust:1-trixie}
-      - DEBIAN=${BALSA_DEBIAN:-debian:trixie-slim}
-      context: ".."
-      dockerfile: deploy/Dockerfile
-      target: controllers
     command:
     - --name=controllers2
     - --apiservers=https://apiserver1:6444,https://apiserver2:6444
     - --listen=0.0.0.0:10257
     - --cluster-cidr=10.244.0.0/16
-    - --cluster-signing-cert-file=/pki/ca.crt
-    - --cluster-signing-key-file=/pki/ca.key
+    - --cluster-signing-cert-file=/state/pki/controllers2/ca.crt
+    - --cluster-signing-key-file=/state/pki/controllers2/ca.key
     - --observer=https://observer:10261
-    - --tls-ca=/pki/ca.crt
-    - --tls-cert=/pki/tls.crt
-    - --tls-key=/pki/tls.key
+    - --tls-ca=/state/pki/controllers2/ca.crt
+    - --tls-cert=/state/pki/controllers2/tls.crt
+    - --tls-key=/state/pki/controllers2/tls.key
     container_name: balsa-controllers2
     depends_on:
       certificates:
@@ -212,7 +258,7 @@ services:
     image: balsa/controllers:1
     labels:
       balsa.project: balsa
-      balsa.state: ${BALSA_STATE:-/var/lib/balsa}
+      balsa.state: ${BALSA_STATE:-state}
     logging:
       driver: json-file
       options:
@@ -225,7 +271,61 @@ services:
     security_opt:
     - label=disable
     volumes:
-    - ${BALSA_STATE:-/var/lib/balsa}/pki/controllers2:/pki:ro
+    - ${BALSA_STATE:-state}:/state:ro
+  door:
+    build:
+      args:
+      - RUST=${BALSA_RUST:-rust:1-trixie}
+      - DEBIAN=${BALSA_DEBIAN:-debian:trixie-slim}
+      context: ".."
+      dockerfile: deploy/Dockerfile
+      target: door
+    cap_add:
+    - NET_ADMIN
+    - SYS_PTRACE
+    command:
+    - --apiservers=https://apiserver1:6444,https://apiserver2:6444
+    - --cluster=balsa
+    - --cluster-cidr=10.244.0.0/16
+    - --http-port=${BALSA_HTTP_PORT:-8080}
+    - --https-port=${BALSA_HTTPS_PORT:-8443}
+    - --tls-ca=/state/pki/door/ca.crt
+    - --tls-cert=/state/pki/door/tls.crt
+    - --tls-key=/state/pki/door/tls.key
+    container_name: balsa-door
+    depends_on:
+      busybox:
+        condition: service_completed_successfully
+      certificates:
+        condition: service_completed_successfully
+      ingress:
+        condition: service_completed_successfully
+      ready:
+        condition: service_completed_successfully
+    hostname: door
+    image: balsa/door:1
+    labels:
+      balsa.project: balsa
+      balsa.state: ${BALSA_STATE:-state}
+    logging:
+      driver: json-file
+      options:
+        max-file: "3"
+        max-size: 10m
+    networks:
+    - cluster
+    pid: host
+    ports:
+    - "127.0.0.1:${BALSA_HTTP_PORT:-8080}:${BALSA_HTTP_PORT:-8080}"
+    - "127.0.0.1:${BALSA_HTTPS_PORT:-8443}:${BALSA_HTTPS_PORT:-8443}"
+    pull_policy: never
+    restart: always
+    security_opt:
+    - label=disable
+    - apparmor=unconfined
+    volumes:
+    - /:/host/root
+    - ${BALSA_STATE:-state}:/state:ro
   ingress:
     build:
       args:
@@ -235,24 +335,18 @@ services:
       dockerfile: deploy/Dockerfile
       target: ingress
     command:
-    - --help
+    - --version
     container_name: balsa-ingress
     depends_on:
-    - certificates
+      certificates:
+        condition: service_completed_successfully
     image: balsa/ingress:1
     labels:
       balsa.project: balsa
-      balsa.state: ${BALSA_STATE:-/var/lib/balsa}
+      balsa.state: ${BALSA_STATE:-state}
     network_mode: none
     pull_policy: never
   node1:
-    build:
-      args:
-      - RUST=${BALSA_RUST:-rust:1-trixie}
-      - DEBIAN=${BALSA_DEBIAN:-debian:trixie-slim}
-      context: ".."
-      dockerfile: deploy/Dockerfile
-      target: nodeagent
     cap_add:
     - NET_ADMIN
     - NET_RAW
@@ -262,32 +356,39 @@ services:
     - --node-name=node1
     - --apiservers=https://apiserver1:6444,https://apiserver2:6444
     - --listen=0.0.0.0:10250
-    - --state-dir=${BALSA_STATE:-/var/lib/balsa}/nodes/node1
-    - --shared-dir=${BALSA_STATE:-/var/lib/balsa}/shared
+    - --state-mount=/state
+    - --state-dir=/state/nodes/node1
+    - --shared-dir=/state/shared
     - --cluster=balsa
     - --holder=balsa-node1-net
     - --runtime=docker
     - --cgroup-root=/host/cgroup
     - --cni-bin=/opt/cni/bin
     - --cluster-cidr=10.244.0.0/16
+    - --service-cidr=10.96.0.0/16
+    - --announce-load-balancers
     - --eviction-hard=memory.available<100Mi,nodefs.available<1Gi,nodefs.inodesFree<1%,imagefs.available<1Gi,imagefs.inodesFree<1%
     - --image-gc-high-threshold=100
     - --shutdown-grace-period=30s
     - --shutdown-grace-period-critical-pods=10s
     - --observer=https://observer:10261
-    - --tls-ca=/pki/ca.crt
-    - --tls-cert=/pki/tls.crt
-    - --tls-key=/pki/tls.key
-    - --docker-socket=/host/root/run/docker.sock
+    - --tls-ca=/state/pki/node1/ca.crt
+    - --tls-cert=/state/pki/node1/tls.crt
+    - --tls-key=/state/pki/node1/tls.key
+    - --docker-socket=auto
     container_name: balsa-node1
     depends_on:
       certificates:
         condition: service_completed_successfully
+      pods:
+        condition: service_started
+    extra_hosts:
+    - host.balsa.internal:host-gateway
     hostname: node1
     image: balsa/nodeagent:1
     labels:
       balsa.project: balsa
-      balsa.state: ${BALSA_STATE:-/var/lib/balsa}
+      balsa.state: ${BALSA_STATE:-state}
     logging:
       driver: json-file
       options:
@@ -301,11 +402,9 @@ services:
     - label=disable
     - apparmor=unconfined
     volumes:
-    - /sys/fs/cgroup:/host/cgroup
     - /:/host/root
-    - ${BALSA_STATE:-/var/lib/balsa}/nodes/node1:${BALSA_STATE:-/var/lib/balsa}/nodes/node1
-    - ${BALSA_STATE:-/var/lib/balsa}/shared:${BALSA_STATE:-/var/lib/balsa}/shared
-    - ${BALSA_STATE:-/var/lib/balsa}/pki/node1:/pki:ro
+    - /sys/fs/cgroup:/host/cgroup
+    - ${BALSA_STATE:-state}:/state
   node1-net:
     build:
       args:
@@ -322,7 +421,7 @@ services:
     image: balsa/pause:1
     labels:
       balsa.project: balsa
-      balsa.state: ${BALSA_STATE:-/var/lib/balsa}
+      balsa.state: ${BALSA_STATE:-state}
     logging:
       driver: json-file
       options:
@@ -340,13 +439,6 @@ services:
       net.ipv4.conf.all.route_localnet: "1"
       net.ipv4.ip_forward: "1"
   node2:
-    build:
-      args:
-      - RUST=${BALSA_RUST:-rust:1-trixie}
-      - DEBIAN=${BALSA_DEBIAN:-debian:trixie-slim}
-      context: ".."
-      dockerfile: deploy/Dockerfile
-      target: nodeagent
     cap_add:
     - NET_ADMIN
     - NET_RAW
@@ -356,32 +448,39 @@ services:
     - --node-name=node2
     - --apiservers=https://apiserver1:6444,https://apiserver2:6444
     - --listen=0.0.0.0:10250
-    - --state-dir=${BALSA_STATE:-/var/lib/balsa}/nodes/node2
-    - --shared-dir=${BALSA_STATE:-/var/lib/balsa}/shared
+    - --state-mount=/state
+    - --state-dir=/state/nodes/node2
+    - --shared-dir=/state/shared
     - --cluster=balsa
     - --holder=balsa-node2-net
     - --runtime=docker
     - --cgroup-root=/host/cgroup
     - --cni-bin=/opt/cni/bin
     - --cluster-cidr=10.244.0.0/16
+    - --service-cidr=10.96.0.0/16
+    - --announce-load-balancers
     - --eviction-hard=memory.available<100Mi,nodefs.available<1Gi,nodefs.inodesFree<1%,imagefs.available<1Gi,imagefs.inodesFree<1%
     - --image-gc-high-threshold=100
     - --shutdown-grace-period=30s
     - --shutdown-grace-period-critical-pods=10s
     - --observer=https://observer:10261
-    - --tls-ca=/pki/ca.crt
-    - --tls-cert=/pki/tls.crt
-    - --tls-key=/pki/tls.key
-    - --docker-socket=/host/root/run/docker.sock
+    - --tls-ca=/state/pki/node2/ca.crt
+    - --tls-cert=/state/pki/node2/tls.crt
+    - --tls-key=/state/pki/node2/tls.key
+    - --docker-socket=auto
     container_name: balsa-node2
     depends_on:
       certificates:
         condition: service_completed_successfully
+      pods:
+        condition: service_started
+    extra_hosts:
+    - host.balsa.internal:host-gateway
     hostname: node2
     image: balsa/nodeagent:1
     labels:
       balsa.project: balsa
-      balsa.state: ${BALSA_STATE:-/var/lib/balsa}
+      balsa.state: ${BALSA_STATE:-state}
     logging:
       driver: json-file
       options:
@@ -395,19 +494,10 @@ services:
     - label=disable
     - apparmor=unconfined
     volumes:
-    - /sys/fs/cgroup:/host/cgroup
     - /:/host/root
-    - ${BALSA_STATE:-/var/lib/balsa}/nodes/node2:${BALSA_STATE:-/var/lib/balsa}/nodes/node2
-    - ${BALSA_STATE:-/var/lib/balsa}/shared:${BALSA_STATE:-/var/lib/balsa}/shared
-    - ${BALSA_STATE:-/var/lib/balsa}/pki/node2:/pki:ro
+    - /sys/fs/cgroup:/host/cgroup
+    - ${BALSA_STATE:-state}:/state
   node2-net:
-    build:
-      args:
-      - RUST=${BALSA_RUST:-rust:1-trixie}
-      - DEBIAN=${BALSA_DEBIAN:-debian:trixie-slim}
-      context: ".."
-      dockerfile: deploy/Dockerfile
-      target: pause
     container_name: balsa-node2-net
     depends_on:
       certificates:
@@ -416,7 +506,7 @@ services:
     image: balsa/pause:1
     labels:
       balsa.project: balsa
-      balsa.state: ${BALSA_STATE:-/var/lib/balsa}
+      balsa.state: ${BALSA_STATE:-state}
     logging:
       driver: json-file
       options:
@@ -434,13 +524,6 @@ services:
       net.ipv4.conf.all.route_localnet: "1"
       net.ipv4.ip_forward: "1"
   node3:
-    build:
-      args:
-      - RUST=${BALSA_RUST:-rust:1-trixie}
-      - DEBIAN=${BALSA_DEBIAN:-debian:trixie-slim}
-      context: ".."
-      dockerfile: deploy/Dockerfile
-      target: nodeagent
     cap_add:
     - NET_ADMIN
     - NET_RAW
@@ -450,32 +533,39 @@ services:
     - --node-name=node3
     - --apiservers=https://apiserver1:6444,https://apiserver2:6444
     - --listen=0.0.0.0:10250
-    - --state-dir=${BALSA_STATE:-/var/lib/balsa}/nodes/node3
-    - --shared-dir=${BALSA_STATE:-/var/lib/balsa}/shared
+    - --state-mount=/state
+    - --state-dir=/state/nodes/node3
+    - --shared-dir=/state/shared
     - --cluster=balsa
     - --holder=balsa-node3-net
     - --runtime=docker
     - --cgroup-root=/host/cgroup
     - --cni-bin=/opt/cni/bin
     - --cluster-cidr=10.244.0.0/16
+    - --service-cidr=10.96.0.0/16
+    - --announce-load-balancers
     - --eviction-hard=memory.available<100Mi,nodefs.available<1Gi,nodefs.inodesFree<1%,imagefs.available<1Gi,imagefs.inodesFree<1%
     - --image-gc-high-threshold=100
     - --shutdown-grace-period=30s
     - --shutdown-grace-period-critical-pods=10s
     - --observer=https://observer:10261
-    - --tls-ca=/pki/ca.crt
-    - --tls-cert=/pki/tls.crt
-    - --tls-key=/pki/tls.key
-    - --docker-socket=/host/root/run/docker.sock
+    - --tls-ca=/state/pki/node3/ca.crt
+    - --tls-cert=/state/pki/node3/tls.crt
+    - --tls-key=/state/pki/node3/tls.key
+    - --docker-socket=auto
     container_name: balsa-node3
     depends_on:
       certificates:
         condition: service_completed_successfully
+      pods:
+        condition: service_started
+    extra_hosts:
+    - host.balsa.internal:host-gateway
     hostname: node3
     image: balsa/nodeagent:1
     labels:
       balsa.project: balsa
-      balsa.state: ${BALSA_STATE:-/var/lib/balsa}
+      balsa.state: ${BALSA_STATE:-state}
     logging:
       driver: json-file
       options:
@@ -489,19 +579,10 @@ services:
     - label=disable
     - apparmor=unconfined
     volumes:
-    - /sys/fs/cgroup:/host/cgroup
     - /:/host/root
-    - ${BALSA_STATE:-/var/lib/balsa}/nodes/node3:${BALSA_STATE:-/var/lib/balsa}/nodes/node3
-    - ${BALSA_STATE:-/var/lib/balsa}/shared:${BALSA_STATE:-/var/lib/balsa}/shared
-    - ${BALSA_STATE:-/var/lib/balsa}/pki/node3:/pki:ro
+    - /sys/fs/cgroup:/host/cgroup
+    - ${BALSA_STATE:-state}:/state
   node3-net:
-    build:
-      args:
-      - RUST=${BALSA_RUST:-rust:1-trixie}
-      - DEBIAN=${BALSA_DEBIAN:-debian:trixie-slim}
-      context: ".."
-      dockerfile: deploy/Dockerfile
-      target: pause
     container_name: balsa-node3-net
     depends_on:
       certificates:
@@ -510,7 +591,7 @@ services:
     image: balsa/pause:1
     labels:
       balsa.project: balsa
-      balsa.state: ${BALSA_STATE:-/var/lib/balsa}
+      balsa.state: ${BALSA_STATE:-state}
     logging:
       driver: json-file
       options:
@@ -537,12 +618,12 @@ services:
       target: observer
     command:
     - --store-endpoints=https://store1:2379,https://store2:2379,https://store3:2379
-    - --data-dir=/data
+    - --data-dir=/state/data/observer
     - --listen=0.0.0.0:10262
     - --listen-grpc=0.0.0.0:10261
-    - --tls-ca=/pki/ca.crt
-    - --tls-cert=/pki/tls.crt
-    - --tls-key=/pki/tls.key
+    - --tls-ca=/state/pki/observer/ca.crt
+    - --tls-cert=/state/pki/observer/tls.crt
+    - --tls-key=/state/pki/observer/tls.key
     container_name: balsa-observer
     depends_on:
       certificates:
@@ -551,7 +632,7 @@ services:
     image: balsa/observer:1
     labels:
       balsa.project: balsa
-      balsa.state: ${BALSA_STATE:-/var/lib/balsa}
+      balsa.state: ${BALSA_STATE:-state}
     logging:
       driver: json-file
       options:
@@ -566,8 +647,72 @@ services:
     security_opt:
     - label=disable
     volumes:
-    - ${BALSA_STATE:-/var/lib/balsa}/pki/observer:/pki:ro
-    - ${BALSA_STATE:-/var/lib/balsa}/data/observer:/data
+    - ${BALSA_STATE:-state}:/state
+  pods:
+    cap_add:
+    - NET_ADMIN
+    - NET_RAW
+    - SYS_ADMIN
+    - SYS_PTRACE
+    container_name: balsa-pods
+    depends_on:
+      apiserver1:
+        condition: service_started
+      apiserver2:
+        condition: service_started
+      certificates:
+        condition: service_completed_successfully
+      node1-net:
+        condition: service_started
+      node2-net:
+        condition: service_started
+      node3-net:
+        condition: service_started
+    entrypoint:
+    - /balsa
+    - stop-pods
+    - --cluster=balsa
+    image: balsa/nodeagent:1
+    labels:
+      balsa.project: balsa
+      balsa.state: ${BALSA_STATE:-state}
+    network_mode: none
+    pid: host
+    pull_policy: never
+    restart: always
+    security_opt:
+    - label=disable
+    - apparmor=unconfined
+    stop_grace_period: 60s
+    volumes:
+    - /:/host/root
+    - ${BALSA_STATE:-state}:/state:ro
+  ready:
+    container_name: balsa-ready
+    depends_on:
+      apiserver1:
+        condition: service_started
+      certificates:
+        condition: service_completed_successfully
+      node1:
+        condition: service_started
+      node2:
+        condition: service_started
+      node3:
+        condition: service_started
+    entrypoint:
+    - /balsa
+    - await-ready
+    image: balsa/apiserver:1
+    labels:
+      balsa.project: balsa
+      balsa.state: ${BALSA_STATE:-state}
+    network_mode: service:apiserver1
+    pull_policy: never
+    security_opt:
+    - label=disable
+    volumes:
+    - ${BALSA_STATE:-state}:/state:ro
   scheduler1:
     build:
       args:
@@ -582,9 +727,9 @@ services:
     - --listen=0.0.0.0:10259
     - --listen-grpc=0.0.0.0:10260
     - --observer=https://observer:10261
-    - --tls-ca=/pki/ca.crt
-    - --tls-cert=/pki/tls.crt
-    - --tls-key=/pki/tls.key
+    - --tls-ca=/state/pki/scheduler1/ca.crt
+    - --tls-cert=/state/pki/scheduler1/tls.crt
+    - --tls-key=/state/pki/scheduler1/tls.key
     container_name: balsa-scheduler1
     depends_on:
       certificates:
@@ -593,7 +738,7 @@ services:
     image: balsa/scheduler:1
     labels:
       balsa.project: balsa
-      balsa.state: ${BALSA_STATE:-/var/lib/balsa}
+      balsa.state: ${BALSA_STATE:-state}
     logging:
       driver: json-file
       options:
@@ -608,24 +753,17 @@ services:
     security_opt:
     - label=disable
     volumes:
-    - ${BALSA_STATE:-/var/lib/balsa}/pki/scheduler1:/pki:ro
+    - ${BALSA_STATE:-state}:/state:ro
   scheduler2:
-    build:
-      args:
-      - RUST=${BALSA_RUST:-rust:1-trixie}
-      - DEBIAN=${BALSA_DEBIAN:-debian:trixie-slim}
-      context: ".."
-      dockerfile: deploy/Dockerfile
-      target: scheduler
     command:
     - --name=scheduler2
     - --apiservers=https://apiserver1:6444,https://apiserver2:6444
     - --listen=0.0.0.0:10259
     - --listen-grpc=0.0.0.0:10260
     - --observer=https://observer:10261
-    - --tls-ca=/pki/ca.crt
-    - --tls-cert=/pki/tls.crt
-    - --tls-key=/pki/tls.key
+    - --tls-ca=/state/pki/scheduler2/ca.crt
+    - --tls-cert=/state/pki/scheduler2/tls.crt
+    - --tls-key=/state/pki/scheduler2/tls.key
     container_name: balsa-scheduler2
     depends_on:
       certificates:
@@ -634,7 +772,7 @@ services:
     image: balsa/scheduler:1
     labels:
       balsa.project: balsa
-      balsa.state: ${BALSA_STATE:-/var/lib/balsa}
+      balsa.state: ${BALSA_STATE:-state}
     logging:
       driver: json-file
       options:
@@ -649,7 +787,7 @@ services:
     security_opt:
     - label=disable
     volumes:
-    - ${BALSA_STATE:-/var/lib/balsa}/pki/scheduler2:/pki:ro
+    - ${BALSA_STATE:-state}:/state:ro
   store1:
     build:
       args:
@@ -660,7 +798,7 @@ services:
       target: store
     command:
     - --name=store1
-    - --data-dir=/data
+    - --data-dir=/state/data/store1
     - --listen-client=0.0.0.0:2379
     - --listen-peer=0.0.0.0:2380
     - --listen-metrics=0.0.0.0:2381
@@ -668,9 +806,9 @@ services:
     - --advertise-peer=https://store1:2380
     - --initial-cluster=store1=https://store1:2380,store2=https://store2:2380,store3=https://store3:2380
     - --observer=https://observer:10261
-    - --tls-ca=/pki/ca.crt
-    - --tls-cert=/pki/tls.crt
-    - --tls-key=/pki/tls.key
+    - --tls-ca=/state/pki/store1/ca.crt
+    - --tls-cert=/state/pki/store1/tls.crt
+    - --tls-key=/state/pki/store1/tls.key
     container_name: balsa-store1
     depends_on:
       certificates:
@@ -679,7 +817,7 @@ services:
     image: balsa/store:1
     labels:
       balsa.project: balsa
-      balsa.state: ${BALSA_STATE:-/var/lib/balsa}
+      balsa.state: ${BALSA_STATE:-state}
     logging:
       driver: json-file
       options:
@@ -694,19 +832,11 @@ services:
     security_opt:
     - label=disable
     volumes:
-    - ${BALSA_STATE:-/var/lib/balsa}/pki/store1:/pki:ro
-    - ${BALSA_STATE:-/var/lib/balsa}/data/store1:/data
+    - ${BALSA_STATE:-state}:/state
   store2:
-    build:
-      args:
-      - RUST=${BALSA_RUST:-rust:1-trixie}
-      - DEBIAN=${BALSA_DEBIAN:-debian:trixie-slim}
-      context: ".."
-      dockerfile: deploy/Dockerfile
-      target: store
     command:
     - --name=store2
-    - --data-dir=/data
+    - --data-dir=/state/data/store2
     - --listen-client=0.0.0.0:2379
     - --listen-peer=0.0.0.0:2380
     - --listen-metrics=0.0.0.0:2381
@@ -714,9 +844,9 @@ services:
     - --advertise-peer=https://store2:2380
     - --initial-cluster=store1=https://store1:2380,store2=https://store2:2380,store3=https://store3:2380
     - --observer=https://observer:10261
-    - --tls-ca=/pki/ca.crt
-    - --tls-cert=/pki/tls.crt
-    - --tls-key=/pki/tls.key
+    - --tls-ca=/state/pki/store2/ca.crt
+    - --tls-cert=/state/pki/store2/tls.crt
+    - --tls-key=/state/pki/store2/tls.key
     container_name: balsa-store2
     depends_on:
       certificates:
@@ -725,7 +855,7 @@ services:
     image: balsa/store:1
     labels:
       balsa.project: balsa
-      balsa.state: ${BALSA_STATE:-/var/lib/balsa}
+      balsa.state: ${BALSA_STATE:-state}
     logging:
       driver: json-file
       options:
@@ -740,19 +870,11 @@ services:
     security_opt:
     - label=disable
     volumes:
-    - ${BALSA_STATE:-/var/lib/balsa}/pki/store2:/pki:ro
-    - ${BALSA_STATE:-/var/lib/balsa}/data/store2:/data
+    - ${BALSA_STATE:-state}:/state
   store3:
-    build:
-      args:
-      - RUST=${BALSA_RUST:-rust:1-trixie}
-      - DEBIAN=${BALSA_DEBIAN:-debian:trixie-slim}
-      context: ".."
-      dockerfile: deploy/Dockerfile
-      target: store
     command:
     - --name=store3
-    - --data-dir=/data
+    - --data-dir=/state/data/store3
     - --listen-client=0.0.0.0:2379
     - --listen-peer=0.0.0.0:2380
     - --listen-metrics=0.0.0.0:2381
@@ -760,9 +882,9 @@ services:
     - --advertise-peer=https://store3:2380
     - --initial-cluster=store1=https://store1:2380,store2=https://store2:2380,store3=https://store3:2380
     - --observer=https://observer:10261
-    - --tls-ca=/pki/ca.crt
-    - --tls-cert=/pki/tls.crt
-    - --tls-key=/pki/tls.key
+    - --tls-ca=/state/pki/store3/ca.crt
+    - --tls-cert=/state/pki/store3/tls.crt
+    - --tls-key=/state/pki/store3/tls.key
     container_name: balsa-store3
     depends_on:
       certificates:
@@ -771,7 +893,7 @@ services:
     image: balsa/store:1
     labels:
       balsa.project: balsa
-      balsa.state: ${BALSA_STATE:-/var/lib/balsa}
+      balsa.state: ${BALSA_STATE:-state}
     logging:
       driver: json-file
       options:
@@ -786,5 +908,9 @@ services:
     security_opt:
     - label=disable
     volumes:
-    - ${BALSA_STATE:-/var/lib/balsa}/pki/store3:/pki:ro
-    - ${BALSA_STATE:-/var/lib/balsa}/data/store3:/data
+    - ${BALSA_STATE:-state}:/state
+volumes:
+  state:
+    labels:
+      balsa.project: balsa
+    name: balsa_state

@@ -5,11 +5,13 @@ use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, anyhow, ensure};
+use balsa_cluster::access::Access;
 pub use balsa_cluster::containers::summary::{POD_CLUSTER, is_running, is_sandbox, label};
+use balsa_cluster::endpoint::Endpoint;
 use balsa_cluster::owner::Container;
 pub use balsa_cluster::owner::{PROJECT, SERVICE};
 use balsa_process::https::{Answer, Api};
-use balsa_process::tls::{self, TlsIdentity};
+use balsa_process::tls;
 use balsa_proto::etcd::etcdserverpb::maintenance_client::MaintenanceClient;
 use balsa_proto::etcd::etcdserverpb::{MoveLeaderRequest, StatusRequest, StatusResponse};
 use bollard::Docker;
@@ -34,9 +36,9 @@ pub const TIMEOUT: Duration = Duration::from_secs(3);
 pub struct Site {
     pub name: String,
     pub state: PathBuf,
-    pub identity: TlsIdentity,
-    /// The Docker Engine's socket.
-    pub socket: PathBuf,
+    pub access: Access,
+    /// The Docker Engine.
+    pub endpoint: Endpoint,
     /// What the user types for this program: `balsa` or `cargo balsa`.
     pub program: String,
 }
@@ -62,8 +64,6 @@ pub struct Cluster {
     pub processes: Vec<Process>,
     pub stores: Vec<(String, Channel)>,
     pub apiservers: Vec<(String, Api)>,
-    /// The port of the first apiserver.
-    pub api_port: u16,
     pub observer: Option<Channel>,
 }
 
@@ -97,24 +97,18 @@ pub async fn leading_term(store: &Channel) -> Option<u64> {
 impl Cluster {
     /// Asks the engine for the cluster's size and ports.
     pub async fn discover(site: Site) -> Result<Self> {
-        let docker = Docker::connect_with_unix(&site.socket.to_string_lossy(), 60, bollard::API_DEFAULT_VERSION)?;
-        let docker = docker.negotiate_version().await.context("the Docker Engine does not answer")?;
-        let mut cluster =
-            Self { site, docker, processes: vec![], stores: vec![], apiservers: vec![], api_port: u16::MAX, observer: None };
+        let docker = site.endpoint.connect().await?.with_timeout(Duration::from_secs(60));
+        let mut cluster = Self { site, docker, processes: vec![], stores: vec![], apiservers: vec![], observer: None };
         let mut found = cluster.process_containers().await?;
         found.sort_by(|a, b| label(a, SERVICE).cmp(label(b, SERVICE)));
         let id_of = |service: &str| found.iter().find(|container| label(container, SERVICE) == service)?.id.clone();
         for name in found.iter().map(|container| label(container, SERVICE).to_owned()) {
             let Some((role, container)) = Role::of(&name).zip(id_of(&name)) else { continue };
-            let identity = &cluster.site.identity;
-            let channel =
-                |port| anyhow::Ok(tls::endpoint(&name, &format!("https://localhost:{port}"), Some(identity))?.connect_lazy());
+            let access = &cluster.site.access;
+            let channel = |port| anyhow::Ok(tls::endpoint(&name, &access.url(port), Some(&access.identity))?.connect_lazy());
             match (role, cluster.published_port(&container).await?) {
                 (Role::Store, Some(port)) => cluster.stores.push((name.clone(), channel(port)?)),
-                (Role::Apiserver, Some(port)) => {
-                    cluster.api_port = cluster.api_port.min(port);
-                    cluster.apiservers.push((name.clone(), Api::new(identity.clone(), port)));
-                }
+                (Role::Apiserver, Some(port)) => cluster.apiservers.push((name.clone(), access.api(port))),
                 (Role::Observer, Some(port)) => cluster.observer = Some(channel(port)?),
                 _ => {}
             }
@@ -139,7 +133,7 @@ impl Cluster {
             .find_map(|binding| binding.host_port?.parse().ok()))
     }
 
-    /// The folder of locks, active faults and reports.
+    /// The folder of the lock and the reports.
     pub fn folder(&self) -> PathBuf {
         self.site.state.join("chaos-runs")
     }

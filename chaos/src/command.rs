@@ -14,9 +14,9 @@ use crate::cluster::{Cluster, Site};
 use crate::experiment::Experiment;
 use crate::fault::{Fault, Kind, Span};
 use crate::nemesis::{self, Nemesis};
+use crate::order::Effect;
 use crate::report::{self, Report, progress};
 use crate::target::Target;
-use crate::ticket::Effect;
 use crate::workload::proxy::Lie;
 use crate::workload::{self, Clock};
 use crate::{run, schedule};
@@ -103,8 +103,8 @@ enum FaultVerb {
     Heal,
 }
 
-/// Writes the story of a pod (`namespace/name`) as a page; the port is that of the cluster's first apiserver.
-pub type StoryWriter<'a> = &'a dyn Fn(u16, &str, &Path) -> Result<()>;
+/// Writes the story of a pod (`namespace/name`) as a page.
+pub type StoryWriter<'a> = &'a dyn Fn(&Site, &str, &Path) -> Result<()>;
 
 /// Held for as long as experiments run.
 fn lock(cluster: &Cluster) -> Result<File> {
@@ -209,7 +209,7 @@ fn run_all(
             Ok(report) => Report { command: repeat_command(&cluster.site.program, options, seed), ..report },
             Err(error) => Report::not_run(experiment, &error),
         };
-        let page = report.save(&folder.join(&experiment.name), |pod, page| story(cluster.api_port, pod, page))?;
+        let page = report.save(&folder.join(&experiment.name), |pod, page| story(&cluster.site, pod, page))?;
         println!("\n{}report: {}\n", report::text::render(&report), page.display());
         reports.push(Report { record: Default::default(), ..report });
         if interrupt.is_cancelled() {
@@ -255,7 +255,7 @@ pub async fn fault(options: &FaultOptions, site: Site) -> Result<()> {
                 if fault.kind.is_instant() { "done" } else { "healed" }
             ));
         }
-        _ => match report::active_faults(cluster).as_slice() {
+        _ => match report::active_faults(cluster).await?.as_slice() {
             [] => println!("no fault is active; `{} fault --help` lists the kinds", cluster.site.program),
             active => println!("{}", active.join("\n")),
         },

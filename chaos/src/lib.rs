@@ -3,7 +3,7 @@
 //! A run (`run.rs`) starts a recording workload (`workload/`), injects the faults of an experiment (`experiment.rs`, `nemesis.rs`),
 //! waits for the cluster to settle (`settle.rs`), reads the observer's revisions (`archive.rs`), has `balsa_checks` judge the
 //! record, and writes the report (`report/`). Each fault is held by a process of its own (`inject/`), which heals it whatever
-//! happens to the tool (`ticket.rs`).
+//! happens to the tool (`order.rs`).
 
 #![deny(unsafe_code)]
 
@@ -15,12 +15,12 @@ mod fault;
 pub mod inject;
 mod leftovers;
 mod nemesis;
+mod order;
 mod report;
 mod run;
 mod schedule;
 mod settle;
 mod target;
-mod ticket;
 mod workload;
 
 pub use cluster::Site;

@@ -1,27 +1,31 @@
 //! The tool's side of a fault: resolves its targets, starts an injector, and follows its replies.
 
-use std::collections::HashMap;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::Stdio;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, bail, ensure};
 use balsa_checks::record::Micros;
+use balsa_cluster::engine::force_remove;
+use balsa_cluster::layout::MOUNT;
+use balsa_cluster::session::{Session, helper, like_an_agent};
 use bollard::errors::Error::DockerResponseServerError;
-use bollard::models::{ContainerCreateBody, ContainerSummaryStateEnum, DeviceMapping, HostConfig};
-use bollard::query_parameters::{CreateContainerOptionsBuilder, RemoveContainerOptions};
+use bollard::models::{ContainerSummary, ContainerSummaryStateEnum, HostConfig};
+use bollard::query_parameters::KillContainerOptionsBuilder;
 use serde::Serialize;
-use tokio::time::sleep;
+use tokio::time::timeout_at;
 
 use crate::cluster::{Cluster, POD_CLUSTER, PROJECT, Process, is_running, label, retry};
 use crate::fault::{Fault, Kind};
-use crate::inject::{TUN, Unsupported, engine};
+use crate::inject::{Unsupported, engine};
+use crate::order::{Action, Effect, Order, Reply};
 use crate::target::{Choice, Role, Target, names};
-use crate::ticket::{self, Action, Effect, Order, Reply, Ticket};
 use crate::workload::Clock;
 
 /// The label of injectors' containers.
 const INJECTOR: (&str, &str) = ("balsa.injector", "true");
+/// The label with an injector's order.
+const ORDER: &str = "balsa.order";
 /// How much longer than its fault an injector may take.
 const GRACE: Duration = Duration::from_secs(120);
 
@@ -48,88 +52,68 @@ pub struct Nemesis<'a> {
 /// A running injector. Dropping it ends the fault.
 pub struct Injector<'a> {
     cluster: &'a Cluster,
-    ticket: Ticket,
-    container: Option<String>,
+    session: Session,
     deadline: Instant,
+    has_reported: bool,
 }
 
 impl<'a> Injector<'a> {
     pub async fn start(cluster: &'a Cluster, order: &Order) -> Result<Self> {
-        let ticket = Ticket::issue(&cluster.folder(), order)?;
-        let mut injector = Self { cluster, ticket, container: None, deadline: Instant::now() + order.duration + GRACE };
-        if order.action == Action::Fault(Kind::EngineRestart) && engine::own_pid(&cluster.site.state).is_some() {
-            // An engine cannot be started from one of its containers.
-            let mut command = tokio::process::Command::new(std::env::current_exe()?);
-            command.arg("inject").arg(&injector.ticket.path).process_group(0);
-            command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null()).spawn()?;
-        } else {
-            injector.container = Some(injector.start_container().await.context("cannot start the injector's container")?);
-        }
-        Ok(injector)
+        let session = Self::start_container(cluster, order).await.context("cannot start the injector's container")?;
+        Ok(Self { cluster, session, deadline: Instant::now() + order.duration + GRACE, has_reported: false })
     }
 
-    async fn start_container(&self) -> Result<String> {
-        let Cluster { site, docker, .. } = self.cluster;
-        let ticket = Path::new("/chaos").join(self.ticket.path.file_name().unwrap_or_default());
-        let labels = [INJECTOR, (POD_CLUSTER, &site.name)].map(|(name, value)| (name.to_owned(), value.to_owned()));
-        // A node agent's image and capabilities are what the injector needs. By identifier: the name may belong to another version.
-        let node = self.cluster.with_role(Role::Node).next().context("the cluster has no node")?;
+    async fn start_container(cluster: &Cluster, order: &Order) -> Result<Session> {
+        let Cluster { site, docker, .. } = cluster;
+        // A node agent's image and rights are what the injector needs. By identifier: the name may belong to another version.
+        let node = cluster.with_role(Role::Node).next().context("the cluster has no node")?;
         let agent = docker.inspect_container(&node.container, None).await?;
-        let HostConfig { cap_add, security_opt, .. } = agent.host_config.unwrap_or_default();
-        let tun = DeviceMapping {
-            path_on_host: Some(TUN.to_owned()),
-            path_in_container: Some(TUN.to_owned()),
-            cgroup_permissions: Some("rw".to_owned()),
+        let mounted = agent.mounts.into_iter().flatten().find(|mount| mount.destination.as_deref() == Some(MOUNT));
+        let labelled = agent.config.and_then(|config| config.labels?.remove(balsa_cluster::owner::STATE));
+        let folder = mounted.and_then(|mount| mount.source).or(labelled).map_or_else(|| site.state.clone(), PathBuf::from);
+        let text = serde_json::to_string(&Order { folder, ..order.clone() })?;
+        let host = HostConfig {
+            // The TUN device.
+            device_cgroup_rules: Some(vec!["c 10:200 rwm".to_owned()]),
+            // For the targets' network settings in /proc/sys.
+            readonly_paths: Some(Vec::new()),
+            ..like_an_agent()
         };
-        let body = ContainerCreateBody {
-            image: agent.image,
-            entrypoint: Some(vec!["/balsa".to_owned(), "inject".to_owned(), ticket.display().to_string()]),
-            labels: Some(HashMap::from(labels)),
-            host_config: Some(HostConfig {
-                cap_add,
-                security_opt,
-                devices: Path::new(TUN).exists().then(|| vec![tun]),
-                // For the targets' network settings in /proc/sys.
-                readonly_paths: Some(Vec::new()),
-                auto_remove: Some(true),
-                pid_mode: Some("host".to_owned()),
-                network_mode: Some("none".to_owned()),
-                binds: Some(vec![format!("{}:/chaos", self.cluster.folder().display())]),
-                ..HostConfig::default()
-            }),
-            ..ContainerCreateBody::default()
-        };
-        let options = CreateContainerOptionsBuilder::default().name(&format!("{}-fault-{}", site.name, self.ticket.id())).build();
-        let id = docker.create_container(Some(options), body).await?.id;
-        docker.start_container(&id, None).await?;
-        Ok(id)
+        let labels = [INJECTOR, (POD_CLUSTER, &site.name), (ORDER, &text)];
+        let body = helper(&agent.image.unwrap_or_default(), &["inject", &text], &labels, host);
+        Ok(Session::start(docker, Some(format!("{}-fault-{}", site.name, order.id)), body).await?)
     }
 
     async fn has_exited(&self) -> bool {
-        let Some(id) = &self.container else { return false };
-        matches!(self.cluster.docker.inspect_container(id, None).await, Err(DockerResponseServerError { status_code: 404, .. }))
+        match self.cluster.docker.inspect_container(&self.session.id, None).await {
+            Ok(found) => found.state.and_then(|state| state.running) == Some(false),
+            Err(error) => matches!(error, DockerResponseServerError { status_code: 404, .. }),
+        }
     }
 
     async fn reply(&mut self) -> Result<Reply> {
         let program = &self.cluster.site.program;
-        for round in (1..=40).cycle() {
-            let is_lost = Instant::now() > self.deadline || (round == 40 && self.has_exited().await);
-            match self.ticket.next_reply()? {
-                Some(reply) => return Ok(reply),
-                None if is_lost => break,
-                None => sleep(Duration::from_millis(25)).await,
-            }
+        let remedy = format!("run `{program} fault heal`, or `{program} up` if the cluster is of an older version");
+        let read = timeout_at(self.deadline.into(), self.session.read()).await.unwrap_or(Ok(None));
+        if let Some(reply) = read.with_context(|| format!("the injector failed: {remedy}"))? {
+            self.has_reported |= matches!(reply, Reply::Effect(_));
+            return Ok(reply);
         }
-        bail!(
-            "the injector ended without a reply: run `{program} fault heal`, or `{program} up` if the cluster is of an older version"
-        )
+        // A restart of the engine ends the connection, but neither the injector nor its deadline.
+        let is_connected = self.cluster.docker.ping().await.is_ok();
+        ensure!(self.has_reported && !is_connected, "the injector ended without a reply: {remedy}");
+        let left = self.deadline.saturating_duration_since(Instant::now());
+        retry(left, async || {
+            self.has_exited().await.then_some(Reply::Healed).with_context(|| format!("the injector does not exit: {remedy}"))
+        })
+        .await
     }
 
     /// Waits for the measurement; the fault goes on.
     pub async fn measurement(&mut self) -> Result<String> {
         loop {
             match self.reply().await? {
-                Reply::Started => {}
+                Reply::Started | Reply::Folders(_) => {}
                 Reply::Effect(Effect::Measured(text)) => return Ok(text),
                 Reply::Effect(Effect::Skipped(reason)) => bail!(Unsupported(reason)),
                 Reply::Effect(Effect::Failed(reason)) => bail!(reason),
@@ -156,8 +140,9 @@ impl Nemesis<'_> {
                 return kills;
             }
             tokio::time::sleep_until(next.into()).await;
-            if !hunt.as_ref().is_ok_and(|hunt| ticket::is_held(&hunt.ticket.path)) {
-                return kills;
+            match &hunt {
+                Ok(hunt) if !hunt.has_exited().await => {}
+                _ => return kills,
             }
         }
     }
@@ -191,6 +176,7 @@ impl Nemesis<'_> {
             match injector.reply().await? {
                 Reply::Started => injection.from = self.clock.now(),
                 Reply::Effect(effect) => announce(injection, effect),
+                Reply::Folders(_) => {}
                 Reply::Healed => return Ok(()),
             }
         }
@@ -221,15 +207,32 @@ impl Nemesis<'_> {
             )));
         }
         let is_managed = Path::new("/run/systemd/system").exists() || engine::own_pid(&site.state).is_some();
-        let is_default = site.socket.canonicalize().ok() == Path::new("/var/run/docker.sock").canonicalize().ok();
-        let Some(old) = engine::pid().filter(|_| is_managed && is_default) else {
+        let Some(old) = engine::pid().filter(|_| is_managed && site.endpoint.is_default()) else {
             bail!(Unsupported(
                 "the engine is neither systemd's docker.service nor was it started by `up` for this cluster".to_owned()
             ));
         };
         let (began, order) =
             (Instant::now(), Order::new("engine-restart".to_owned(), Action::Fault(Kind::EngineRestart), Vec::new()));
-        Injector::start(self.cluster, &order).await?.measurement().await?;
+        if engine::own_pid(&site.state).is_some() {
+            // An engine cannot be started from one of its containers.
+            let mut command = tokio::process::Command::new(std::env::current_exe()?);
+            command.arg("inject").arg(serde_json::to_string(&Order { folder: site.state.clone(), ..order })?).process_group(0);
+            let output = command.stdin(Stdio::null()).stderr(Stdio::null()).output().await?.stdout;
+            for reply in serde_json::Deserializer::from_slice(&output).into_iter() {
+                if let Reply::Effect(Effect::Failed(cause)) = reply? {
+                    bail!(cause);
+                }
+            }
+        } else {
+            // Its last replies may be lost with the engine; the engine's new process is the proof.
+            let mut injector = Injector::start(self.cluster, &order).await?;
+            while let Ok(Some(reply)) = injector.session.read().await {
+                if let Reply::Effect(Effect::Failed(cause)) = reply {
+                    bail!(cause);
+                }
+            }
+        }
         retry(GRACE, async || {
             let new = engine::pid().filter(|new| *new != old).context("the engine did not restart")?;
             docker.ping().await.context("the new engine does not answer")?;
@@ -244,19 +247,44 @@ fn announce(injection: &mut Injection, effect: Effect) {
     injection.effect = effect;
 }
 
+/// The cgroups and folders that pods have on the engine's machine.
+pub async fn folders_of_pods(cluster: &Cluster) -> Result<Vec<PathBuf>> {
+    let mut injector = Injector::start(cluster, &Order::new("list".to_owned(), Action::List, Vec::new())).await?;
+    loop {
+        match injector.reply().await? {
+            Reply::Started => {}
+            Reply::Folders(folders) => return Ok(folders),
+            Reply::Effect(effect) => bail!("{effect}"),
+            Reply::Healed => bail!("the injector listed nothing"),
+        }
+    }
+}
+
+async fn injectors(cluster: &Cluster) -> Result<Vec<ContainerSummary>> {
+    cluster.containers(&[INJECTOR, (POD_CLUSTER, &cluster.site.name)]).await
+}
+
+/// The faults that are in effect, whoever has started them.
+pub async fn active(cluster: &Cluster) -> Result<Vec<Order>> {
+    let all = injectors(cluster).await?;
+    let orders = all.iter().filter(|found| is_running(found)).filter_map(|found| serde_json::from_str(label(found, ORDER)).ok());
+    Ok(orders.filter(|order: &Order| order.action != Action::List).collect())
+}
+
 /// Ends all faults, also those of an injector that was killed. Returns a sentence.
 pub async fn heal(cluster: &Cluster) -> Result<String> {
-    let active = ticket::active(&cluster.folder()).len();
-    for path in ticket::list(&cluster.folder()) {
-        std::fs::remove_file(path).ok();
-    }
+    let active = active(cluster).await?.len();
     retry(Duration::from_secs(15), async || {
-        for injector in cluster.containers(&[INJECTOR, (POD_CLUSTER, &cluster.site.name)]).await? {
-            ensure!(!is_running(&injector), "an injector does not exit: see `docker ps --filter label={}`", INJECTOR.0);
-            if let (Some(id), Some(ContainerSummaryStateEnum::CREATED)) = (&injector.id, injector.state) {
-                cluster.docker.remove_container(id, None::<RemoveContainerOptions>).await?;
+        let all = injectors(cluster).await?;
+        for (id, state) in all.iter().filter_map(|injector| injector.id.as_ref().zip(injector.state)) {
+            if state == ContainerSummaryStateEnum::CREATED {
+                force_remove(&cluster.docker, id).await?;
+            } else {
+                // It may have exited meanwhile.
+                cluster.docker.kill_container(id, Some(KillContainerOptionsBuilder::default().signal("TERM").build())).await.ok();
             }
         }
+        ensure!(!all.iter().any(is_running), "an injector does not exit: see `docker ps --filter label={}`", INJECTOR.0);
         Ok(())
     })
     .await?;

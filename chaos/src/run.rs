@@ -17,9 +17,9 @@ use crate::command::RunOptions;
 use crate::experiment::Experiment;
 use crate::fault::{Kind, MAX_DURATION, word};
 use crate::nemesis::{Injection, Injector, Nemesis};
+use crate::order::{Action, Effect, Order};
 use crate::report::{self, Report, progress};
 use crate::target::Role;
-use crate::ticket::{self, Action, Effect, Order};
 use crate::workload::proxy::Proxy;
 use crate::workload::rest::Rest;
 use crate::workload::{self, Clock, Workload, audit, pods};
@@ -46,9 +46,12 @@ pub async fn check_fit(cluster: &Cluster, experiment: &Experiment) -> Result<()>
 /// Refuses a cluster that is not healthy, after waiting for an election that may be in progress.
 pub async fn check_health(cluster: &Cluster) -> Result<()> {
     let program = &cluster.site.program;
-    if let Some(order) = ticket::active(&cluster.folder()).first() {
-        anyhow::bail!("a fault is active ({}): wait for its end, or run `{program} fault heal`", order.label);
-    }
+    // The injector of a fault that has just been healed may still be exiting.
+    retry(Duration::from_secs(2), async || match crate::nemesis::active(cluster).await?.first() {
+        Some(order) => anyhow::bail!("a fault is active ({}): wait for its end, or run `{program} fault heal`", order.label),
+        None => Ok(()),
+    })
+    .await?;
     let healthy = async || {
         let problems = settle::cluster_problems(cluster, Timestamp::now() - Duration::from_secs(4)).await?;
         ensure!(problems.is_empty(), "{}", problems.join("; "));

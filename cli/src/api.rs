@@ -3,16 +3,16 @@
 use std::time::Duration;
 
 use anyhow::{Result, anyhow, bail};
+use balsa_cluster::access::Access;
 use balsa_cluster::layout::Layout;
 use balsa_process::https::{Answer, Api};
-use balsa_process::tls::TlsIdentity;
 use serde_json::Value;
 
 pub struct Reader(Vec<Api>);
 
 impl Reader {
-    pub fn new(layout: &Layout, identity: &TlsIdentity) -> Self {
-        Self((0..layout.apiservers.into()).map(|index| Api::new(identity.clone(), layout.api_port_of(index))).collect())
+    pub fn new(layout: &Layout, access: &Access) -> Self {
+        Self((0..layout.apiservers.into()).map(|index| access.api(layout.api_port_of(index))).collect())
     }
 
     /// The first answer that is not a server error.

@@ -1,12 +1,12 @@
 //! The verbs of the command line, and its completion scripts.
 
-use balsa_cluster::{down, leftovers, pki};
+use balsa_cluster::{down, in_compose, leftovers, probe};
 use clap::{CommandFactory as _, Parser, Subcommand};
 
 use crate::services::SERVICES;
-use crate::{at, chaos, dev, diff, logs, status, story, up, why};
+use crate::{at, chaos, dev, diff, door, kubectl, logs, status, story, toolbox, up, why};
 
-/// A light Kubernetes on a Raft: start, inspect, fault-test and stop a cluster on this machine.
+/// A light Kubernetes on a Raft: start, inspect, fault-test and stop a cluster on a Docker Engine.
 #[derive(Parser)]
 #[command(version)]
 pub struct Arguments {
@@ -34,6 +34,12 @@ pub enum Verb {
     Diff(diff::Options),
     /// Collect logs, status and objects into one archive for a bug report, without keys and Secrets.
     Logs(logs::Options),
+    /// Run kubectl on the cluster, also where its ports are not on this machine.
+    Kubectl(kubectl::Options),
+    /// Print the cluster's kubeconfig.
+    Kubeconfig(kubectl::Kubeconfig),
+    /// Bring the cluster's ports to this machine's localhost until Ctrl-C, from an engine over ssh or TCP or outside this container.
+    Forward(door::Options),
     /// Inject faults for a minute under a recording workload, then check the cluster's promises: PASS, FAIL or UNKNOWN.
     #[command(mut_args = chaos::layout_flag)]
     Chaos(chaos::Chaos),
@@ -51,7 +57,25 @@ pub enum Verb {
     },
     /// Check a cluster's record, and make its certificates and kubeconfig. For `docker compose up`.
     #[command(hide = true)]
-    Certificates(pki::Options),
+    Certificates(in_compose::Certificates),
+    /// Wait until the nodes are Ready. For `docker compose up`.
+    #[command(hide = true)]
+    AwaitReady,
+    /// Stop the pods at `docker compose down`.
+    #[command(hide = true)]
+    StopPods(in_compose::StopPods),
+    /// Run a verb for `docker compose run balsa`.
+    #[command(hide = true)]
+    Toolbox(toolbox::Options),
+    /// Say what the engine's machine lacks. Started by `up`.
+    #[command(hide = true)]
+    Probe(probe::Options),
+    /// Read and change a cluster's volume. Started by `up`.
+    #[command(hide = true)]
+    State,
+    /// Connect a command to the cluster's network. Started by that command.
+    #[command(hide = true)]
+    Tunnel,
     /// Remove what a cluster leaves on the machine. Called by `down`, as root.
     #[command(hide = true)]
     CleanUp(leftovers::Options),

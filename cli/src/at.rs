@@ -1,14 +1,15 @@
 //! `at`: runs kubectl or any other API client against a past state of the cluster.
 
-use std::ffi::{OsStr, OsString};
-use std::path::Path;
+use std::ffi::OsString;
 
-use anyhow::{Context as _, Result};
+use anyhow::Result;
+use balsa_cluster::access::Access;
+use balsa_cluster::runtime;
 use balsa_cluster::select::Flags;
-use balsa_cluster::{pki, runtime};
 use clap::Args;
+use tokio::process::Command;
 
-use crate::past;
+use crate::{child, past};
 
 /// Flags of `at`.
 #[derive(Args, Debug, Clone)]
@@ -23,35 +24,19 @@ pub struct Options {
     command: Vec<OsString>,
 }
 
-/// Runs a command, and ends it when this process is asked to end. Returns its exit code.
-async fn run(program: &OsStr, arguments: &[OsString], kubeconfig: &Path) -> Result<i32> {
-    let stop = balsa_process::shutdown::on_signal()?;
-    let mut child = tokio::process::Command::new(program)
-        .args(arguments)
-        .env("KUBECONFIG", kubeconfig)
-        .spawn()
-        .with_context(|| format!("{}", program.display()))?;
-    tokio::select! {
-        status = child.wait() => return Ok(status?.code().unwrap_or(1)),
-        () = stop.cancelled() => {}
-    }
-    if let Some(id) = child.id().and_then(|id| i32::try_from(id).ok()) {
-        nix::sys::signal::kill(nix::unistd::Pid::from_raw(id), nix::sys::signal::Signal::SIGTERM).ok();
-    }
-    Ok(child.wait().await?.code().unwrap_or(1))
-}
-
 /// Runs a command in the past, or serves it. Ends this process with the command's own code.
 pub fn at(options: &Options) -> Result<()> {
     let layout = &options.cluster.find()?;
-    let (admin, identity) = pki::admin(layout)?;
+    let access = Access::open(layout)?;
     let runtime = runtime::new()?;
-    let past = past::open(layout, &identity, &runtime, &options.when)?;
+    let past = past::open(layout, &access, &runtime, &options.when)?;
     let folder = tempfile::Builder::new().prefix("balsa-past-").tempdir()?;
     let config = folder.path().join("kubeconfig");
-    balsa_cluster::kubeconfig::write_to(&config, &past.layout, &admin)?;
+    balsa_cluster::kubeconfig::write_to(&config, &past.layout, &access.files)?;
     let ended = match options.command.split_first() {
-        Some((program, arguments)) => runtime.block_on(run(program, arguments, &config)),
+        Some((program, arguments)) => {
+            runtime.block_on(child::run(Command::new(program).args(arguments).env("KUBECONFIG", &config)))
+        }
         None => {
             eprintln!("\n  export KUBECONFIG={}\n  kubectl get pods -A\n\nPress Ctrl-C to stop.", config.display());
             runtime.block_on(async {
@@ -62,6 +47,6 @@ pub fn at(options: &Options) -> Result<()> {
     };
     // `exit` runs no destructors, and the folder holds the administrator's key.
     drop(folder);
-    drop(past);
+    drop((past, access));
     std::process::exit(ended?);
 }

@@ -5,10 +5,10 @@ use std::process::ExitCode;
 use anyhow::Result;
 use balsa_chaos::Site;
 use balsa_chaos::command::{self, ChaosOptions, FaultOptions};
+use balsa_cluster::access::Access;
 use balsa_cluster::engine::Engine;
-use balsa_cluster::layout::Layout;
+use balsa_cluster::runtime;
 use balsa_cluster::select::Flags;
-use balsa_cluster::{pki, runtime};
 use clap::{Arg, Args};
 
 use crate::story;
@@ -40,19 +40,13 @@ pub fn layout_flag(flag: Arg) -> Arg {
 
 fn site(cluster: &Flags) -> Result<Site> {
     let layout = &cluster.find()?;
-    let (identity, socket) = (pki::admin(layout)?.1, Engine::connect()?.socket);
-    Ok(Site {
-        name: layout.cluster.clone(),
-        state: layout.state.clone(),
-        identity,
-        socket,
-        program: balsa_cluster::command().to_owned(),
-    })
+    let (access, endpoint, program) = (Access::open(layout)?, Engine::connect()?.endpoint, balsa_cluster::command().to_owned());
+    Ok(Site { name: layout.cluster.clone(), state: layout.state.clone(), access, endpoint, program })
 }
 
 /// An error is not a broken promise, so it does not exit with 1.
 pub fn chaos(Chaos { options, cluster }: &Chaos) -> ExitCode {
-    let write_story = |api_port, pod: &str, page: &_| story::write_page(&Layout { api_port, ..cluster.find()? }, pod, page);
+    let write_story = |site: &Site, pod: &str, page: &_| story::write_page(&cluster.find()?, &site.access, pod, page);
     let result = runtime::new().and_then(|runtime| command::chaos(options, &runtime, || site(cluster), &write_story));
     result.unwrap_or_else(|error| {
         eprintln!("{}: {error:#}", balsa_cluster::command());

@@ -10,6 +10,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, bail};
 use balsa_client::{Client, ClientConfig, ListParams};
+use balsa_cluster::access::is_free;
 use balsa_cluster::folder::Content;
 use balsa_cluster::layout::observer_port;
 use balsa_process::identity::{Actor, names};
@@ -20,7 +21,7 @@ use clap::{Args, Parser as _};
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
-use crate::ports::{free_ports, is_free};
+use crate::ports::free_ports;
 
 /// Also the port of the default cluster's second API server, so it is only used if it is free.
 const USUAL_PORT: u16 = 16443;

@@ -4,9 +4,10 @@ use std::collections::BTreeSet;
 
 use anyhow::{Result, ensure};
 use balsa_apiserver::storage::{ROOT, envelope, prefix_end, split_key};
+use balsa_cluster::access::Access;
 use balsa_cluster::layout::Layout;
+use balsa_cluster::runtime;
 use balsa_cluster::select::Flags;
-use balsa_cluster::{pki, runtime};
 use balsa_explain::diff::{Change, fields, is_selected, render};
 use balsa_proto::etcd::etcdserverpb::RangeRequest;
 use balsa_proto::etcd::mvccpb::KeyValue;
@@ -84,8 +85,8 @@ async fn changes(history: &History, options: &Options, from: i64, to: i64) -> Re
     Ok(changes)
 }
 
-async fn run(options: &Options, layout: &Layout) -> Result<()> {
-    let history = History::connect(layout, &pki::admin(layout)?.1).await?;
+async fn run(options: &Options, layout: &Layout, access: &Access) -> Result<()> {
+    let history = History::connect(layout, access).await?;
     let (from, to) = (history.moment(&options.from).await?, history.moment(&options.to).await?);
     ensure!(from.revision <= to.revision, "{} is later than {}", options.from, options.to);
     let mut out = format!("from {} to {}\n", shown(&from), shown(&to));
@@ -99,5 +100,5 @@ async fn run(options: &Options, layout: &Layout) -> Result<()> {
 
 pub fn diff(options: &Options) -> Result<()> {
     let layout = options.cluster.find()?;
-    runtime::new()?.block_on(run(options, &layout))
+    runtime::new()?.block_on(run(options, &layout, &Access::open(&layout)?))
 }

@@ -1,20 +1,18 @@
 //! The client of the observer's history.
 
-use std::time::Duration;
-
 use anyhow::{Context as _, Result, anyhow, bail};
 use balsa_apiserver::storage::envelope;
+use balsa_cluster::access::Access;
 use balsa_cluster::layout::Layout;
 use balsa_explain::story::{Recorded, Timeline};
 use balsa_explain::time;
-use balsa_process::tls::TlsIdentity;
 use balsa_proto::etcd::etcdserverpb::kv_client::KvClient;
 use balsa_proto::observer::find_request::Wanted;
 use balsa_proto::observer::observer_client::ObserverClient;
 use balsa_proto::observer::{FindRequest, FindResponse, HistoryRequest, HistoryResponse, Moment, Step, Version};
 use jiff::Zoned;
 use jiff::tz::TimeZone;
-use tonic::transport::{Channel, Endpoint};
+use tonic::transport::Channel;
 
 /// The largest answer that is accepted, in bytes.
 const MAX_ANSWER: usize = 256 << 20;
@@ -32,13 +30,8 @@ fn message(status: tonic::Status) -> anyhow::Error {
 pub struct History(Channel);
 
 impl History {
-    pub async fn connect(layout: &Layout, identity: &TlsIdentity) -> Result<Self> {
-        let channel = Endpoint::from_shared(format!("https://localhost:{}", layout.observer_port()))?
-            .tls_config(identity.tonic_client())?
-            .connect_timeout(Duration::from_secs(2))
-            .timeout(Duration::from_secs(10))
-            .connect()
-            .await;
+    pub async fn connect(layout: &Layout, access: &Access) -> Result<Self> {
+        let channel = access.channel(layout.observer_port()).await;
         channel.map(Self).with_context(|| format!("the observer is unreachable: is {} running?", layout.container("observer")))
     }
 

@@ -5,7 +5,7 @@ use balsa_cluster::containers::present;
 use balsa_cluster::engine::Engine;
 use balsa_cluster::folder::Content;
 use balsa_cluster::locate::Known;
-use balsa_cluster::select;
+use balsa_cluster::{select, volume};
 use balsa_explain::terminal::table;
 
 use crate::output::print;
@@ -16,12 +16,18 @@ pub fn list() -> Result<()> {
     let containers = engine.as_ref().map(present::containers).transpose()?.unwrap_or_default();
     let header = ["NAME", "STATUS", "STORES", "APISERVERS", "NODES", "API PORT", "FOLDER"].map(str::to_owned);
     let mut rows = vec![header];
-    rows.extend(select::known(&containers).into_iter().map(|cluster| row(engine.as_ref(), cluster)));
+    let mut known = select::known(&containers);
+    // Stopped clusters that another user or Compose has made.
+    for name in engine.as_ref().map(volume::clusters).transpose()?.unwrap_or_default() {
+        let folder = select::unused_folder(&name, &known).filter(|_| known.iter().all(|cluster| cluster.name != name));
+        known.extend(folder.map(|folder| Known { name, folder, has_containers: false }));
+    }
+    rows.extend(known.into_iter().map(|cluster| row(engine.as_ref(), cluster)));
     print(&table(&rows, 3))
 }
 
 fn row(engine: Option<&Engine>, Known { name, folder, has_containers }: Known) -> [String; 7] {
-    let facts = select::facts(engine, name.clone(), folder.clone());
+    let facts = select::facts(engine, name.clone(), folder.clone(), false);
     let status = match facts.as_ref().map(|facts| (facts, &facts.content)) {
         Err(_) => "unreadable",
         Ok((_, Content::Deleting(_))) => "deleting",

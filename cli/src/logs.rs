@@ -4,12 +4,13 @@ use std::io::Write as _;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, Result, ensure};
+use balsa_cluster::access::Access;
 use balsa_cluster::archive::{Builder, gzip};
 use balsa_cluster::containers::present;
 use balsa_cluster::engine::Engine;
 use balsa_cluster::layout::Layout;
+use balsa_cluster::runtime;
 use balsa_cluster::select::Flags;
-use balsa_cluster::{pki, runtime};
 use clap::Args;
 use serde_json::{Value, json};
 
@@ -91,10 +92,10 @@ fn from_engine(layout: &Layout, tail: u32) -> Result<Files> {
 }
 
 fn from_api(layout: &Layout) -> Result<Files> {
-    let (identity, runtime) = (pki::admin(layout)?.1, runtime::new()?);
-    let (mut screen, problems) = runtime.block_on(status::screen(layout, &identity));
+    let (access, runtime) = (Access::open(layout)?, runtime::new()?);
+    let (mut screen, problems) = runtime.block_on(status::screen(layout, &access, None));
     screen.extend(problems.iter().map(|problem| format!("problem: {problem}\n")));
-    let api = Reader::new(layout, &identity);
+    let api = Reader::new(layout, &access);
     let list = |(name, path): (&str, &str)| {
         let redacted = runtime.block_on(api.json(path)).map(|mut list| {
             redact(&mut list);

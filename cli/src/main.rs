@@ -9,25 +9,30 @@ mod arguments;
 mod at;
 mod chaos;
 mod checkout;
+mod child;
 mod dev;
 mod diff;
+mod door;
 #[cfg(test)]
 mod flags_page;
 mod history;
+mod kubectl;
 mod list;
 mod logs;
 mod output;
 mod past;
 mod ports;
+mod probe;
 mod services;
 mod status;
 mod story;
+mod toolbox;
 mod up;
 mod why;
 
 use std::process::ExitCode;
 
-use balsa_cluster::{command, down, leftovers, pki};
+use balsa_cluster::{command, down, in_compose, leftovers, state, tunnel};
 use clap::{CommandFactory as _, FromArgMatches as _};
 
 use arguments::{Arguments, Verb};
@@ -63,13 +68,22 @@ fn main() -> ExitCode {
         Verb::At(options) => at::at(&options),
         Verb::Diff(options) => diff::diff(&options),
         Verb::Logs(options) => logs::logs(&options),
+        Verb::Kubectl(options) => kubectl::kubectl(&options),
+        Verb::Kubeconfig(options) => kubectl::kubeconfig(&options),
+        Verb::Forward(options) => door::forward(&options),
         Verb::Completion { shell } => output::print(&arguments::completion(shell)),
         Verb::Chaos(options) => return chaos::chaos(&options),
         Verb::Fault(options) => chaos::fault(&options),
         Verb::Inject(options) => balsa_chaos::inject::inject(&options),
         Verb::Dev(options) => dev::dev(&options),
         Verb::Lab(options) => return balsa_labs::run(&options),
-        Verb::Certificates(options) => pki::certificates(&options),
+        Verb::Certificates(options) => in_compose::certificates(&options, || probe::problem(&Default::default())),
+        Verb::AwaitReady => in_compose::await_ready(),
+        Verb::StopPods(options) => in_compose::stop_pods(&options),
+        Verb::Toolbox(options) => toolbox::toolbox(&options),
+        Verb::Probe(options) => output::print(&format!("{}\n", serde_json::json!(probe::problem(&options)))),
+        Verb::State => state::serve(),
+        Verb::Tunnel => tunnel::serve(),
         Verb::CleanUp(options) => leftovers::clean_up(&options),
     };
     match result {

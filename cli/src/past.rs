@@ -4,11 +4,10 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, bail};
+use balsa_cluster::access::Access;
 use balsa_cluster::health;
 use balsa_cluster::layout::Layout;
-use balsa_process::https::Api;
 use balsa_process::telemetry;
-use balsa_process::tls::TlsIdentity;
 use balsa_proto::observer::Moment;
 use clap::Parser as _;
 use jiff::Timestamp;
@@ -19,14 +18,14 @@ use crate::history::{History, shown};
 use crate::ports::free_ports;
 
 /// The flags of an apiserver that shows a revision.
-fn apiserver(layout: &Layout, pki: &Path, moment: &Moment, [rest, grpc]: [u16; 2]) -> balsa_apiserver::Config {
+fn apiserver(observer: &str, pki: &Path, moment: &Moment, [rest, grpc]: [u16; 2]) -> balsa_apiserver::Config {
     let own = pki.join("apiserver1");
     let words = [
         "balsa-apiserver".to_owned(),
         "--name=past".to_owned(),
         format!("--at-revision={}", moment.revision),
         format!("--at-time={}", Timestamp::from_millisecond(moment.at_ms).unwrap_or_default()),
-        format!("--store-endpoints=https://localhost:{}", layout.observer_port()),
+        format!("--store-endpoints={observer}"),
         format!("--listen=127.0.0.1:{rest}"),
         format!("--listen-grpc=127.0.0.1:{grpc}"),
         format!("--service-account-key={}", pki.join("sa.key").display()),
@@ -41,20 +40,23 @@ fn apiserver(layout: &Layout, pki: &Path, moment: &Moment, [rest, grpc]: [u16; 2
 pub struct Past {
     /// Has that API server's port.
     pub layout: Layout,
+    /// The way to it.
+    pub access: Access,
     _stop: DropGuard,
 }
 
 /// Starts the API server and waits until it is ready. Logging is switched off.
-pub fn open(layout: &Layout, identity: &TlsIdentity, runtime: &Runtime, when: &str) -> Result<Past> {
+pub fn open(layout: &Layout, access: &Access, runtime: &Runtime, when: &str) -> Result<Past> {
     let pki = layout.state.join("pki");
     telemetry::init_with("off");
-    let moment = runtime.block_on(async { History::connect(layout, identity).await?.moment(when).await })?;
+    let moment = runtime.block_on(async { History::connect(layout, access).await?.moment(when).await })?;
     let ports = free_ports()?;
     let stop = CancellationToken::new();
-    let serving = runtime.spawn(balsa_apiserver::run(apiserver(layout, &pki, &moment, ports), stop.clone()));
+    let serving =
+        runtime.spawn(balsa_apiserver::run(apiserver(&access.url(layout.observer_port()), &pki, &moment, ports), stop.clone()));
     let own = Layout { cluster: format!("{}-past", layout.cluster), api_port: ports[0], apiservers: 1, ..layout.clone() };
-    let past = Past { layout: own, _stop: stop.drop_guard() };
-    let api = Api::new(identity.clone(), ports[0]);
+    let past = Past { layout: own, access: Access::direct(layout)?, _stop: stop.drop_guard() };
+    let api = past.access.api(ports[0]);
     let deadline = Instant::now() + Duration::from_secs(60);
     while runtime.block_on(health::apiserver(&api)).is_err() {
         if serving.is_finished() {

@@ -13,7 +13,3 @@ pub fn free_ports<const N: usize>() -> Result<[u16; N]> {
     }
     Ok(ports)
 }
-
-pub fn is_free(port: u16) -> bool {
-    TcpListener::bind(("127.0.0.1", port)).is_ok()
-}

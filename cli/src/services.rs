@@ -14,7 +14,7 @@ pub struct Service {
     pub command: fn() -> clap::Command,
 }
 
-pub const SERVICES: [Service; 7] = [
+pub const SERVICES: [Service; 8] = [
     Service { word: "store", main: balsa_store::main, command: balsa_store::Config::command },
     Service { word: "apiserver", main: balsa_apiserver::main, command: balsa_apiserver::Config::command },
     Service { word: "scheduler", main: balsa_scheduler::main, command: balsa_scheduler::Config::command },
@@ -22,10 +22,11 @@ pub const SERVICES: [Service; 7] = [
     Service { word: "nodeagent", main: balsa_nodeagent::main, command: balsa_nodeagent::Config::command },
     Service { word: "ingress", main: balsa_ingress::main, command: balsa_ingress::Config::command },
     Service { word: "observer", main: balsa_observer::main, command: balsa_observer::Config::command },
+    Service { word: "door", main: balsa_door::main, command: balsa_door::Config::command },
 ];
 
 /// For the end of `--help`.
-pub const HELP: &str = "Services, each with --help: store, apiserver, scheduler, controllers, nodeagent, ingress, observer";
+pub const HELP: &str = "Services, each with --help: store, apiserver, scheduler, controllers, nodeagent, ingress, observer, door";
 
 /// The service that a command line names, and its arguments.
 pub fn called(arguments: Vec<OsString>) -> Option<(&'static Service, Vec<OsString>)> {

@@ -3,21 +3,22 @@
 use std::fmt::Write as _;
 
 use anyhow::{Result, bail, ensure};
-use balsa_cluster::engine::Engine;
+use balsa_cluster::access::Access;
+use balsa_cluster::containers::present;
+use balsa_cluster::engine::{self, Engine};
 use balsa_cluster::health::{self, Reply};
 use balsa_cluster::layout::Layout;
+use balsa_cluster::runtime;
 use balsa_cluster::select::{self, Flags};
-use balsa_cluster::{pki, runtime};
 use balsa_explain::status::{self, Machine};
 use balsa_process::https::Api;
-use balsa_process::tls::TlsIdentity;
 use clap::Args;
 use jiff::Timestamp;
 use serde_json::Value;
 
 use crate::history::{History, shown};
 use crate::output::print;
-use crate::past;
+use crate::{door, past};
 
 /// Flags of `status`.
 #[derive(Args, Debug, Clone)]
@@ -32,21 +33,28 @@ pub struct Options {
 /// Prints the screen. Parts that do not answer are shown as such, and make it fail.
 pub fn status(options: &Options) -> Result<()> {
     let layout = &options.cluster.find()?;
-    let (admin, identity) = pki::admin(layout)?;
+    let access = &Access::open(layout)?;
     let runtime = runtime::new()?;
     if let Some(when) = &options.at {
-        let past = past::open(layout, &identity, &runtime, when)?;
+        let past = past::open(layout, access, &runtime, when)?;
         let mut out = String::new();
-        runtime.block_on(write_objects(&mut out, &Api::new(identity, past.layout.api_port)));
+        runtime.block_on(write_objects(&mut out, &past.access.api(past.layout.api_port)));
         return print(out.trim_start());
     }
-    let (text, mut problems) = runtime.block_on(screen(layout, &identity));
+    let seen = Engine::connect().and_then(|engine| Ok((present::containers(&engine)?, engine.info)));
+    let machine = seen.as_ref().ok().map(|(_, info)| Machine {
+        cpus: info.ncpu.unwrap_or(0).unsigned_abs() as usize,
+        memory: info.mem_total.unwrap_or(0).unsigned_abs(),
+        free: engine::free_memory(info),
+    });
+    let (text, mut problems) = runtime.block_on(screen(layout, access, machine.as_ref()));
     print(&text)?;
-    if std::fs::read(admin.cert).is_ok_and(|pem| balsa_process::pki::is_due_for_renewal(&pem, Timestamp::now())) {
+    print(&door::text(layout, seen.as_ref().map_or(&[], |(containers, _)| containers)))?;
+    if std::fs::read(&access.files.cert).is_ok_and(|pem| balsa_process::pki::is_due_for_renewal(&pem, Timestamp::now())) {
         println!("the certificates expire within a year: `{}` renews them", select::hint(layout, "up"));
     }
     let up = select::hint(layout, "up");
-    match Engine::connect().and_then(|engine| balsa_cluster::containers::present::processes(&engine, layout)) {
+    match seen.map(|(all, _)| Vec::from_iter(all.into_iter().filter(|container| container.cluster() == Some(&layout.cluster)))) {
         Err(_) if problems.is_empty() => {}
         Err(error) => bail!("the cluster is not sound: {error:#}, then `{up}`"),
         Ok(containers) if containers.is_empty() => bail!("the cluster's containers are not running: `{up}` starts them"),
@@ -63,7 +71,7 @@ pub fn status(options: &Options) -> Result<()> {
 }
 
 /// What is wrong with the stores.
-async fn store_problems(layout: &Layout, identity: &TlsIdentity, replies: &[Reply]) -> Vec<String> {
+async fn store_problems(layout: &Layout, access: &Access, replies: &[Reply]) -> Vec<String> {
     if let Some(split) = health::split(layout, replies) {
         return vec![split];
     }
@@ -74,7 +82,7 @@ async fn store_problems(layout: &Layout, identity: &TlsIdentity, replies: &[Repl
     };
     let voters = async {
         let leader = health::leader(replies)?;
-        let listed = async { health::members(&health::connect(layout, identity, leader).await?).await };
+        let listed = async { health::members(&health::connect(layout, access, leader).await?).await };
         let members =
             listed.await.map_err(|error| format!("store{leader} claims to lead, but does not list the members: {error:#}"))?;
         let is_whole = members.keys().copied().eq(1..=layout.stores) && members.values().all(|member| !member.is_learner);
@@ -89,15 +97,15 @@ async fn store_problems(layout: &Layout, identity: &TlsIdentity, replies: &[Repl
 }
 
 /// The screen, and what is not sound.
-pub async fn screen(layout: &Layout, identity: &TlsIdentity) -> (String, Vec<String>) {
-    let stores = health::stores(layout, identity, 1..=layout.stores).await;
-    let mut problems = store_problems(layout, identity, &stores).await;
+pub async fn screen(layout: &Layout, access: &Access, machine: Option<&Machine>) -> (String, Vec<String>) {
+    let stores = health::stores(layout, access, 1..=layout.stores).await;
+    let mut problems = store_problems(layout, access, &stores).await;
     let mut out = format!("cluster {}\n\n", layout.cluster);
     write_stores(&mut out, &stores);
     let mut answering = None;
     writeln!(out, "\n{:<14}READY", "APISERVER").ok();
     for (index, name) in layout.apiserver_names().into_iter().enumerate() {
-        let api = Api::new(identity.clone(), layout.api_port_of(index));
+        let api = access.api(layout.api_port_of(index));
         match health::apiserver(&api).await {
             Ok(()) => {
                 writeln!(out, "{name:<14}yes").ok();
@@ -115,13 +123,13 @@ pub async fn screen(layout: &Layout, identity: &TlsIdentity) -> (String, Vec<Str
     };
     match write_objects(&mut out, &api).await {
         Some((nodes, pods)) => {
-            out += &status::machine(&pods, &machine());
+            out.extend(machine.map(|machine| status::machine(&pods, machine)));
             problems.extend(health::unready_nodes(&nodes, layout.nodes).iter().map(|node| format!("{node} is not Ready")));
         }
         None => problems.push("the API does not list nodes and pods".to_owned()),
     }
     if !layout.no_observer {
-        let since = match async { History::connect(layout, identity).await?.start().await }.await {
+        let since = match async { History::connect(layout, access).await?.start().await }.await {
             Ok(start) => start.as_ref().map_or_else(|| "nothing yet".to_owned(), shown),
             Err(error) => format!("{error:#}"),
         };
@@ -177,15 +185,4 @@ fn write_stores(out: &mut String, stores: &[Reply]) {
             }
         };
     }
-}
-
-/// The host that this command runs on.
-fn machine() -> Machine {
-    let text = std::fs::read_to_string("/proc/meminfo").unwrap_or_default();
-    let row = |name: &str| {
-        let row = text.lines().find_map(|line| line.strip_prefix(name)?.strip_suffix("kB"));
-        row.and_then(|amount| amount.trim().parse::<u64>().ok()).unwrap_or(0) * 1024
-    };
-    let cpus = std::thread::available_parallelism().map_or(1, usize::from);
-    Machine { cpus, memory: row("MemTotal:"), free: row("MemAvailable:") }
 }

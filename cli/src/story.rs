@@ -6,9 +6,10 @@ use std::time::Duration;
 use anyhow::{Context as _, Result, bail, ensure};
 use balsa_api::cursor::text;
 use balsa_api::kind::Kind;
+use balsa_cluster::access::Access;
 use balsa_cluster::layout::Layout;
+use balsa_cluster::runtime;
 use balsa_cluster::select::Flags;
-use balsa_cluster::{pki, runtime};
 use balsa_explain::name;
 use balsa_explain::story::{Filter, Story, Timeline};
 use balsa_proto::observer::Moment;
@@ -100,9 +101,9 @@ fn save(story: &Story, page: &Path) -> Result<()> {
 }
 
 /// Writes the story of a pod (`namespace/name`) as a page.
-pub fn write_page(layout: &Layout, pod: &str, page: &Path) -> Result<()> {
+pub fn write_page(layout: &Layout, access: &Access, pod: &str, page: &Path) -> Result<()> {
     runtime::new()?.block_on(async {
-        let history = History::connect(layout, &pki::admin(layout)?.1).await?;
+        let history = History::connect(layout, access).await?;
         let subject = Subject { history, kind: name::pods()?, name: pod.to_owned(), moment: None };
         save(&subject.story(Filter::default()).await?.0, page)
     })
@@ -110,14 +111,14 @@ pub fn write_page(layout: &Layout, pod: &str, page: &Path) -> Result<()> {
 
 pub fn story(options: &Options) -> Result<()> {
     let layout = options.cluster.find()?;
-    runtime::new()?.block_on(run(options, &layout))
+    runtime::new()?.block_on(run(options, &layout, &Access::open(&layout)?))
 }
 
-async fn run(options: &Options, layout: &Layout) -> Result<()> {
+async fn run(options: &Options, layout: &Layout, access: &Access) -> Result<()> {
     let named = name::parse(&options.object)?;
     let namespace = named.namespace.unwrap_or(&options.namespace);
     let name = if named.kind.namespaced() { format!("{namespace}/{}", named.name) } else { named.name.to_owned() };
-    let history = History::connect(layout, &pki::admin(layout)?.1).await?;
+    let history = History::connect(layout, access).await?;
     let moment = match &options.at {
         Some(when) => Some(history.moment(when).await?),
         None => None,

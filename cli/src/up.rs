@@ -1,10 +1,12 @@
 //! `up`: brings a cluster up and suggests what to try next.
 
 use anyhow::Result;
-use balsa_cluster::{select, shell_word, up};
+use balsa_cluster::{access, select, shell_word, up};
 use balsa_host::{duration, run};
 use balsa_nodeagent::network::cni_config;
 use clap::Args;
+
+use crate::door;
 
 /// Flags of `up`.
 #[derive(Args, Debug, Clone)]
@@ -20,7 +22,10 @@ pub struct Options {
 
 pub fn up(options: &Options) -> Result<()> {
     let (layout, took) = up::up(&options.up, |folder| cni_config::first_in(folder).map(drop))?;
-    eprintln!("\nUp in {}. Try:\n", duration(took));
+    eprintln!("\n{}\nUp in {}. Try:\n", door::text(&layout, &[]), duration(took));
+    if !access::has_local_ports(&layout) {
+        eprintln!("  {} &    # its ports are on the engine's machine", select::hint(&layout, "forward"));
+    }
     eprintln!("  export KUBECONFIG={}", shell_word(&layout.kubeconfig().to_string_lossy()));
     eprintln!("  kubectl get nodes -o wide");
     eprintln!("  kubectl run hello --image=balsa/busybox:1 -- sh -c 'while true; do date; sleep 1; done'");

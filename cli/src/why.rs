@@ -1,27 +1,25 @@
 //! `why`: fetches an object with its pods, events, logs and scheduling verdicts, and prints what `balsa_explain::why` finds.
 
 use std::collections::BTreeSet;
-use std::time::Duration;
 
 use anyhow::{Result, anyhow, bail};
 use balsa_api::cursor::{list, text};
 use balsa_api::kind::Kind;
+use balsa_cluster::access::Access;
 use balsa_cluster::engine::Engine;
 use balsa_cluster::layout::Layout;
 use balsa_cluster::select::Flags;
-use balsa_cluster::{command, pki, runtime};
+use balsa_cluster::{command, runtime};
 use balsa_explain::json::is_terminating;
 use balsa_explain::name;
 use balsa_explain::why::pod::{Event, Evidence, failed_containers};
 use balsa_explain::why::{self, scheduling, workload};
-use balsa_process::tls::TlsIdentity;
 use balsa_proto::scheduler::scheduler_client::SchedulerClient;
 use balsa_proto::scheduler::{ExplainRequest, ExplainResponse};
 use clap::Args;
 use jiff::Timestamp;
 use serde_json::Value;
 use tonic::Code;
-use tonic::transport::Endpoint;
 
 use crate::api::Reader;
 use crate::output::print;
@@ -48,13 +46,13 @@ pub struct Options {
 
 pub fn why(options: &Options) -> Result<()> {
     let layout = &options.cluster.find()?;
-    let (_, identity) = pki::admin(layout)?;
+    let access = &Access::open(layout)?;
     let named = name::parse(&options.object)?;
     let runtime = runtime::new()?;
-    let past = options.at.as_deref().map(|when| past::open(layout, &identity, &runtime, when)).transpose()?;
-    let layout = past.as_ref().map_or(layout, |past| &past.layout);
+    let past = options.at.as_deref().map(|when| past::open(layout, access, &runtime, when)).transpose()?;
+    let (layout, access) = past.as_ref().map_or((layout, access), |past| (&past.layout, &past.access));
     let namespace = named.namespace.unwrap_or(&options.namespace);
-    let source = Source { api: Reader::new(layout, &identity), layout, identity, namespace, is_past: past.is_some() };
+    let source = Source { api: Reader::new(layout, access), layout, access, namespace, is_past: past.is_some() };
     let object = runtime.block_on(source.object(named.kind, named.name))?;
     let (mut answer, pod) = match named.kind.names().plural {
         "pods" => (String::new(), Some(object)),
@@ -84,7 +82,7 @@ fn local_images(pod: &Value) -> BTreeSet<String> {
 struct Source<'a> {
     api: Reader,
     layout: &'a Layout,
-    identity: TlsIdentity,
+    access: &'a Access,
     namespace: &'a str,
     /// Schedulers and logs know only the present.
     is_past: bool,
@@ -171,11 +169,7 @@ impl Source<'_> {
     async fn verdicts(&self, pod: &str) -> Result<ExplainResponse> {
         let mut last = anyhow!("no scheduler is reachable: is one running?");
         for index in 0..2 {
-            let endpoint = Endpoint::from_shared(format!("https://localhost:{}", self.layout.scheduler_port_of(index)))?
-                .tls_config(self.identity.tonic_client())?
-                .connect_timeout(Duration::from_secs(2))
-                .timeout(Duration::from_secs(5));
-            let Ok(channel) = endpoint.connect().await else { continue };
+            let Ok(channel) = self.access.channel(self.layout.scheduler_port_of(index)).await else { continue };
             let request = ExplainRequest { namespace: self.namespace.to_owned(), pod: pod.to_owned() };
             match SchedulerClient::new(channel).explain(request).await {
                 Ok(answer) => return Ok(answer.into_inner()),

@@ -2,13 +2,14 @@
 
 use std::collections::BTreeMap;
 
+use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use crate::layout::number_of;
 use crate::settings::Settings;
 
 /// A process as a container or a Compose file describes it.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Service {
     pub arguments: Vec<String>,
     /// Its port on the host.
@@ -51,11 +52,17 @@ pub fn settings(services: &Services) -> Settings {
     {
         node_memory = vec![first.to_owned()];
     }
+    let first_range = |service, flag| Some(value(services, service, flag)?.split(',').next()?.to_owned());
     Settings {
         nodes,
         apiservers: count(services, "apiserver"),
         api_port: services.get("apiserver1").and_then(|service| service.port),
         store_port: services.get("store1").and_then(|service| service.port),
+        http_port: value(services, "door", "--http-port").and_then(|port| port.parse().ok()),
+        https_port: value(services, "door", "--https-port").and_then(|port| port.parse().ok()),
+        port: value(services, "door", "--port").map(|list| list.split(',').map(str::to_owned).collect()),
+        pod_cidr: first_range("controllers1", "--cluster-cidr"),
+        service_cidr: first_range("apiserver1", "--service-cidr"),
         node_memory: Some(node_memory),
         no_load_balancer: Some(value(services, "controllers1", "--load-balancer") == Some("false")),
         no_ingress: Some(value(services, "controllers1", "--ingress") == Some("false")),

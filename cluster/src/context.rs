@@ -1,29 +1,34 @@
 //! What the steps of `up` share, and how they wait.
 
+use std::cell::OnceCell;
 use std::time::{Duration, Instant};
 
 use anyhow::{Result, anyhow};
 use balsa_host::duration;
-use balsa_process::tls::TlsIdentity;
 
+use crate::access::Access;
 use crate::engine::Engine;
 use crate::layout::Layout;
-use crate::{containers, pki, select};
+use crate::state::State;
+use crate::{containers, select};
 
 /// What the steps of a plan work with.
 pub struct Run<'a> {
     pub engine: &'a Engine,
     /// The cluster as it is to be.
     pub layout: &'a Layout,
+    pub state: &'a State<'a>,
+    pub access: OnceCell<Access>,
     pub runtime: tokio::runtime::Runtime,
     /// `--wait`
     pub limit: Duration,
 }
 
 impl Run<'_> {
-    /// The administrator's identity.
-    pub fn identity(&self) -> Result<TlsIdentity> {
-        Ok(pki::admin(self.layout)?.1)
+    /// The way to the cluster, once its containers have been started.
+    pub fn access(&self) -> Result<&Access> {
+        let known = self.access.get().cloned().map_or_else(|| Access::open(self.layout), Ok)?;
+        Ok(self.access.get_or_init(|| known))
     }
 
     /// Repeats `attempt` until it names nothing more to wait for, for up to `--wait` seconds.

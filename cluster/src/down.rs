@@ -7,10 +7,11 @@ use clap::Args;
 use crate::containers::{self, pods, present};
 use crate::engine::Engine;
 use crate::index::Index;
+use crate::layout::Layout;
 use crate::plan::{self, Step};
 use crate::select::{self, Flags};
 use crate::shell::command;
-use crate::{compose, kubeconfig, leftovers, lock};
+use crate::{compose, kubeconfig, leftovers, lock, volume, wipe};
 
 /// Flags of `down`.
 #[derive(Args, Debug, Clone)]
@@ -28,44 +29,51 @@ pub struct Options {
 /// Takes the cluster down.
 pub fn down(options: &Options) -> Result<()> {
     let settings = options.cluster.settings()?;
-    let engine = match Engine::connect() {
-        Ok(engine) => Some(engine),
+    let (engine, unreachable) = match Engine::connect() {
+        Ok(engine) => (Some(engine), None),
         // Containers and the files that belong to root can only be removed by way of the engine.
         Err(error) if !is_root() => return Err(error),
         Err(error) => {
             eprintln!("no containers are removed: {error:#}");
-            None
+            (None, Some(error))
         }
     };
     let containers = engine.as_ref().map(present::containers).transpose()?.unwrap_or_default();
     let (name, folder) = select::select(&settings, &containers, options.wipe)?;
     let _lock = lock::cluster(&name)?;
-    let facts = select::facts(engine.as_ref(), name, folder)?;
+    let facts = select::facts(engine.as_ref(), name, folder, settings.state.is_some())?;
+    if let Some(error) = unreachable.filter(|_| facts.in_volume && facts.content.is_cluster()) {
+        return Err(error);
+    }
     let steps = plan::down(&facts, options.wipe)?;
+    let layout = &facts.layout();
     if steps.is_empty() && !facts.content.is_cluster() {
+        // What `docker compose down --volumes` leaves.
+        if options.wipe && engine.as_ref().is_some_and(|engine| volume::is_copy_from(engine, &layout.state)) {
+            forget(layout);
+            wipe::wipe(&layout.state, &layout.cluster)?;
+            eprintln!("{}: the copy of its keys in {} is deleted", select::absent(&facts, &settings), layout.state.display());
+            return Ok(());
+        }
         eprintln!("{}: nothing was changed. `{} list` shows the clusters", select::absent(&facts, &settings), command());
         return Ok(());
     }
-    let layout = &facts.layout();
     let (stops, wipes) = (steps.contains(&Step::Stop), steps.contains(&Step::Wipe));
     if let Some(engine) = engine.as_ref().filter(|_| stops) {
         containers::stop(engine, layout, options.grace)?;
     }
     if let Some(engine) = engine.as_ref().filter(|_| steps.contains(&Step::RemoveLeftovers)) {
-        containers::remove(engine, facts.own().filter(|container| container.folder().as_ref() == Some(&layout.state)))?;
+        containers::remove(engine, facts.own().filter(|container| facts.is_here(container)))?;
     }
     if wipes {
-        if let Err(error) = kubeconfig::remove_from(&[kubeconfig::users_files(), vec![layout.kubeconfig()]].concat(), layout) {
-            eprintln!("the context {:?} stays in your kubeconfig: {error:#}", layout.cluster);
-        }
-        compose::forget(layout);
+        forget(layout);
     }
     leftovers::remove_leftovers(engine.as_ref(), layout, stops, wipes)?;
     let index = Index::of_user();
     if wipes {
         index.inspect(|index| index.remove(&layout.cluster, &layout.state));
-        let rest = if layout.state.exists() { "; the folder stays, with other files" } else { "" };
-        eprintln!("Balsa {:?} is down and its data is deleted from {}{rest}", layout.cluster, layout.state.display());
+        let rest = if layout.state.exists() && !layout.in_volume { "; the folder stays, with other files" } else { "" };
+        eprintln!("Balsa {:?} is down and its data is deleted from {}{rest}", layout.cluster, layout.place());
     } else if facts.content.is_cluster() {
         // Without containers, only the index leads to a cluster that has no record yet.
         index.inspect(|index| drop(index.add(&layout.cluster, &layout.state)));
@@ -74,4 +82,12 @@ pub fn down(options: &Options) -> Result<()> {
         eprintln!("Balsa {:?} is down; {} holds no data of it", layout.cluster, layout.state.display());
     }
     Ok(())
+}
+
+/// Removes what leads to the cluster from the user's kubeconfig and the checkout.
+fn forget(layout: &Layout) {
+    if let Err(error) = kubeconfig::remove_from(&[kubeconfig::users_files(), vec![layout.kubeconfig()]].concat(), layout) {
+        eprintln!("the context {:?} stays in your kubeconfig: {error:#}", layout.cluster);
+    }
+    compose::forget(layout);
 }

@@ -15,7 +15,8 @@ use serde_json::{Value, json};
 
 use crate::containers::pods;
 use crate::context::Run;
-use crate::{folder, plan};
+use crate::plan;
+use crate::state::Request;
 
 /// On a node from the start of its drain; the value is what `spec.unschedulable` was before.
 const DRAINING: &str = "balsa.dev/draining";
@@ -76,7 +77,7 @@ struct Client<'a> {
 
 impl<'a> Client<'a> {
     fn new(run: &'a Run<'a>) -> Result<Self> {
-        Ok(Self { run, api: Api::new(run.identity()?, run.layout.api_port) })
+        Ok(Self { run, api: run.access()?.api(run.layout.api_port) })
     }
 
     fn list<T: ListableResource + DeserializeOwned>(&self) -> Result<Vec<T>> {
@@ -100,7 +101,7 @@ impl<'a> Client<'a> {
     }
 
     fn check(&self, numbers: &RangeInclusive<u8>, leaving: &[String]) -> Result<()> {
-        plan::check_volumes(&folder::volumes(&self.run.layout.state)?, numbers)?;
+        plan::check_volumes(&self.run.state.call(Request::Volumes)?, numbers)?;
         obstacle(leaving, &self.list()?, &self.list()?, &self.list()?).map_or(Ok(()), |obstacle| bail!("{obstacle}"))
     }
 

@@ -1,5 +1,4 @@
-//! The Docker Engine: finding it, starting one where none runs, refusing those that cannot work, and the few calls that a
-//! cluster needs of it.
+//! The Docker Engine: connecting to it, starting one where none runs, and the few calls that a cluster needs of it.
 
 use std::collections::HashMap;
 use std::fs;
@@ -19,11 +18,7 @@ use bollard::query_parameters::RemoveContainerOptionsBuilder;
 use bytes::Bytes;
 use futures::{StreamExt as _, TryStreamExt as _};
 
-/// Where an engine listens, unless DOCKER_HOST says otherwise.
-const SOCKET: &str = "/var/run/docker.sock";
-
-/// How long one call may take, seconds: loading images and stopping containers are the longest.
-const CALL_SECONDS: u64 = 300;
+use crate::endpoint::{Address, Endpoint, SOCKET};
 
 const ENGINE: Need = Need {
     what: "a Docker Engine",
@@ -40,29 +35,14 @@ enum Trouble {
     Forbidden,
 }
 
-/// The engine of this machine.
+/// A connection to an engine.
 pub struct Engine {
     api: Docker,
     runtime: tokio::runtime::Runtime,
-    /// Its socket.
-    pub socket: PathBuf,
+    /// Where it is.
+    pub endpoint: Endpoint,
     /// As `docker info` shows it.
     pub info: SystemInfo,
-}
-
-/// The socket that DOCKER_HOST names, else the usual one. Pods are made by agents on this machine, so an engine elsewhere is of no
-/// use.
-fn socket_of(docker_host: Option<&str>) -> Result<PathBuf> {
-    match docker_host.filter(|host| !host.is_empty()) {
-        None => Ok(PathBuf::from(SOCKET)),
-        Some(host) => host.strip_prefix("unix://").map(PathBuf::from).ok_or_else(|| {
-            anyhow!("DOCKER_HOST is {host}: Balsa needs the Docker Engine of this machine. Unset DOCKER_HOST, or set it to unix://{SOCKET}")
-        }),
-    }
-}
-
-fn socket() -> Result<PathBuf> {
-    socket_of(std::env::var("DOCKER_HOST").ok().as_deref())
 }
 
 fn look(socket: &Path) -> std::result::Result<(), Trouble> {
@@ -86,55 +66,40 @@ pub fn docker(words: &[&str]) -> Command {
     command
 }
 
-/// Engines that cannot run nodes, each with the way out.
-fn unsuitable(info: &SystemInfo) -> Option<&'static str> {
-    let has = |name: &str| info.security_options.iter().flatten().any(|option| option.split(',').any(|part| part == name));
-    if info.operating_system.as_deref().is_some_and(|system| system.contains("Docker Desktop")) {
-        return Some(
-            "this engine is Docker Desktop's, whose containers do not see this machine's files. Install the Docker Engine itself: \
-             inside WSL 2 the package docker.io (and switch Desktop's WSL integration off), on macOS a Linux virtual machine",
-        );
-    }
-    if has("name=rootless") {
-        return Some(
-            "this engine runs rootless and cannot set up pod cgroups or networks. Start the system's engine (`sudo systemctl start docker`) \
-             and unset DOCKER_HOST, or use `docker context use default`",
-        );
-    }
-    if info.docker_root_dir.as_deref().is_some_and(|root| root.starts_with("/var/snap/")) {
-        return Some(
-            "this engine comes from snap, which denies it access to most of this machine's files. Replace it: \
-             `sudo snap remove docker && sudo apt-get install docker.io`",
-        );
-    }
-    None
+/// The free memory of the engine's machine in bytes, if this process runs on the same kernel.
+pub fn free_memory(info: &SystemInfo) -> Option<u64> {
+    let text = fs::read_to_string("/proc/meminfo").ok()?;
+    let row = |name: &str| {
+        Some(text.lines().find_map(|line| line.strip_prefix(name)?.strip_suffix("kB"))?.trim().parse::<u64>().ok()? * 1024)
+    };
+    row("MemAvailable:").filter(|_| row("MemTotal:") == info.mem_total.map(i64::unsigned_abs))
 }
 
 impl Engine {
-    /// The engine that runs.
+    /// The engine that the user has chosen.
     pub fn connect() -> Result<Self> {
-        let socket = socket()?;
-        if let Err(trouble) = look(&socket) {
-            return Err(explain(&trouble, &socket));
+        Self::at(Endpoint::of_user()?)
+    }
+
+    /// The engine at this place.
+    pub fn at(endpoint: Endpoint) -> Result<Self> {
+        if let Address::Unix(socket) = &endpoint.address {
+            look(socket).map_err(|trouble| explain(&trouble, &endpoint))?;
         }
         let runtime = crate::runtime::new()?;
-        let connected = runtime.block_on(async {
-            let api = Docker::connect_with_unix(&socket.to_string_lossy(), CALL_SECONDS, bollard::API_DEFAULT_VERSION)?;
-            let api = api.negotiate_version().await?;
-            let info = api.info().await?;
-            Ok::<_, EngineError>((api, info))
-        });
-        let (api, info) = connected.with_context(|| format!("the Docker Engine at {} is unreachable", socket.display()))?;
-        Ok(Self { api, runtime, socket, info })
+        let api = runtime.block_on(endpoint.connect())?;
+        let info = runtime.block_on(api.info()).map_err(|error| failed(&endpoint, "asking the engine", error))?;
+        Ok(Self { api, runtime, endpoint, info })
+    }
+
+    /// Runs work with the engine's API to its end.
+    pub fn block_on<T>(&self, work: impl AsyncFnOnce(&Docker) -> T) -> T {
+        self.runtime.block_on(work(&self.api))
     }
 
     /// Runs a call of the engine's API to its end.
     pub fn call<T>(&self, what: &str, call: impl AsyncFnOnce(&Docker) -> std::result::Result<T, EngineError>) -> Result<T> {
-        let answer = self.runtime.block_on(call(&self.api));
-        if answer.is_err() && look(&self.socket).is_err() {
-            bail!("{what}: the Docker Engine has stopped. Start it and repeat the command: completed steps are kept");
-        }
-        answer.with_context(|| what.to_owned())
+        self.block_on(call).map_err(|error| failed(&self.endpoint, what, error))
     }
 
     /// What the kernel does not let the engine limit: pods run without it.
@@ -244,42 +209,46 @@ pub fn ignore_missing(result: Result<(), EngineError>) -> Result<(), EngineError
     }
 }
 
-fn explain(trouble: &Trouble, socket: &Path) -> anyhow::Error {
-    match trouble {
-        Trouble::Forbidden => anyhow!(
-            "permission denied on the Docker socket ({}): `sudo usermod -aG docker $USER`, then log in again",
-            socket.display()
-        ),
-        Trouble::Absent => anyhow!("cannot connect to Docker at {}: `sudo systemctl start docker`", socket.display()),
+/// What the user is told when the engine's side of a connection ends before the answer.
+pub fn lost(endpoint: &Endpoint) -> String {
+    format!(
+        "the connection to the Docker Engine at {endpoint} was lost. Repeat the command once the engine answers: completed steps are kept"
+    )
+}
+
+fn failed(endpoint: &Endpoint, what: &str, error: EngineError) -> anyhow::Error {
+    match error {
+        EngineError::HyperLegacyError { .. } | EngineError::HyperResponseError { .. } | EngineError::IOError { .. } => {
+            anyhow!("{what}: {}", lost(endpoint))
+        }
+        other => anyhow::Error::new(other).context(what.to_owned()),
     }
 }
 
-/// Makes sure that an engine runs which can run nodes. Returns it and, where this call started it by hand, its process id.
+fn explain(trouble: &Trouble, endpoint: &Endpoint) -> anyhow::Error {
+    match trouble {
+        Trouble::Forbidden => {
+            anyhow!("permission denied on the Docker socket ({endpoint}): `sudo usermod -aG docker $USER`, then log in again")
+        }
+        Trouble::Absent if endpoint.is_default() => {
+            anyhow!("cannot connect to Docker at {endpoint}: `sudo systemctl start docker`")
+        }
+        Trouble::Absent => anyhow!("cannot connect to Docker at {endpoint}: start that engine, or choose another"),
+    }
+}
+
+/// Makes sure that an engine runs. Returns it and, where this call started it by hand, its process id.
+///
+/// Only the system's own engine is installed and started, and only by root.
 pub fn ensure(log_dir: &Path, say: &dyn Fn(&str)) -> Result<(Engine, Option<u32>)> {
-    let socket = socket()?;
-    let mut started = None;
-    match look(&socket) {
-        Ok(()) => {}
-        Err(trouble @ Trouble::Forbidden) => return Err(explain(&trouble, &socket)),
-        Err(trouble @ Trouble::Absent) => {
-            let desktop = std::env::var_os("HOME").map(|home| Path::new(&home).join(".docker/desktop/docker.sock"));
-            if desktop.is_some_and(|socket| look(&socket).is_ok()) && !run::exists("dockerd") {
-                bail!(
-                    "only Docker Desktop runs here, whose containers do not see this machine's files: install the Docker Engine itself"
-                );
-            }
-            ensure_needs(&[&ENGINE], say)?;
-            if !is_root() {
-                return Err(explain(&trouble, &socket));
-            }
-            started = start(&socket, log_dir, say)?;
+    let (endpoint, socket, mut started) = (Endpoint::of_user()?, Path::new(SOCKET), None);
+    if endpoint.is_default() && look(socket) == Err(Trouble::Absent) {
+        ensure_needs(&[&ENGINE], say)?;
+        if is_root() {
+            started = start(socket, log_dir, say)?;
         }
     }
-    let engine = Engine::connect()?;
-    match unsuitable(&engine.info) {
-        Some(problem) => bail!("{problem}"),
-        None => Ok((engine, started)),
-    }
+    Ok((Engine::at(endpoint)?, started))
 }
 
 /// Starts the engine: by systemd where that runs, else by hand; then its process id is returned.
@@ -327,38 +296,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_an_engine_of_this_machine_is_used() {
-        assert_eq!(socket_of(None).expect("a path"), Path::new(SOCKET));
-        assert_eq!(socket_of(Some("unix:///run/other.sock")).expect("a path"), Path::new("/run/other.sock"));
-        assert!(
-            socket_of(Some("tcp://build:2376")).expect_err("refused").to_string().contains("DOCKER_HOST is tcp://build:2376")
-        );
-    }
-
-    #[test]
-    fn engines_that_cannot_run_nodes_are_refused_with_a_way_out() {
-        let info = |system: &str, options: &[&str], root: &str| SystemInfo {
-            operating_system: Some(system.to_owned()),
-            security_options: Some(options.iter().map(|&option| option.to_owned()).collect()),
-            docker_root_dir: Some(root.to_owned()),
-            ..SystemInfo::default()
-        };
-        let problem = |info: &SystemInfo| unsuitable(info).unwrap_or_default();
-        assert_eq!(
-            problem(&info("Debian GNU/Linux 13", &["name=apparmor", "name=seccomp,profile=builtin"], "/var/lib/docker")),
-            ""
-        );
-        assert!(problem(&info("Docker Desktop", &[], "/var/lib/docker")).contains("Docker Desktop"));
-        assert!(
-            problem(&info("Ubuntu 24.04", &["name=seccomp,profile=builtin", "name=rootless"], "/home/u")).contains("rootless")
-        );
-        assert!(problem(&info("Ubuntu Core 22", &[], "/var/snap/docker/common/var-lib-docker")).contains("snap"));
-    }
-
-    #[test]
     fn a_socket_that_is_not_there_is_told_from_one_that_is_forbidden() {
         assert_eq!(look(Path::new("/nonexistent/docker.sock")), Err(Trouble::Absent));
-        let text = explain(&Trouble::Forbidden, Path::new(SOCKET)).to_string();
+        let text = explain(&Trouble::Forbidden, &Endpoint::unix(SOCKET.into())).to_string();
         assert!(text.contains("usermod -aG docker"), "{text}");
     }
 }

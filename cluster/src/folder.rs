@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, Result, ensure};
 use balsa_process::pki::{is_issued_by_balsa, replace_file};
+use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use crate::adopt::{self, Services};
@@ -23,11 +24,13 @@ pub const VOTERS: &str = "data/voters";
 pub const DUAL_STACK: &str = "data/dual-stack";
 /// Is there if `shared` was made by Balsa, so that all of it is the cluster's.
 pub const SHARED_MARK: &str = "shared/.balsa";
+/// Is there if the cluster's state is in a volume, and the folder has only a copy of its record and keys.
+pub const COPY_MARK: &str = ".in-volume";
 /// How every Compose file of ours begins.
 pub const COMPOSE_HEAD: &str = "# A Balsa cluster on one machine";
 
 /// What a folder holds.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Content {
     /// Nothing, or the folder does not exist.
     #[default]
@@ -42,13 +45,13 @@ pub enum Content {
 }
 
 /// A cluster as its folder has it.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Saved {
     /// The record or, without one, what the folder and the containers tell.
     pub settings: Settings,
     pub has_record: bool,
     /// Flags that a cluster without a record was started with, and that it needs once more because their values are not known.
-    pub needs: Vec<&'static str>,
+    pub needs: Vec<String>,
     /// The stores that have data, by number.
     pub stores: BTreeMap<u8, Store>,
     /// See [`VOTERS`].
@@ -58,11 +61,18 @@ pub struct Saved {
 }
 
 /// What a store's folder tells of its Raft group; etcd's tells nothing.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Store {
     pub cluster_id: u64,
     /// How many members founded the group, if this store is one of them.
     pub founders: u8,
+}
+
+impl Saved {
+    /// Whether this flag is among [`Self::needs`].
+    pub fn needs(&self, flag: &str) -> bool {
+        self.needs.iter().any(|needed| needed == flag)
+    }
 }
 
 impl Content {
@@ -83,7 +93,7 @@ impl Content {
 
 /// What may be in a folder before its record is written.
 fn is_preliminary(name: &str) -> bool {
-    ["lost+found", "dockerd.log", "dockerd.pid", "cluster.yaml.partial", ".deleting.partial"].contains(&name)
+    ["lost+found", "dockerd.log", "dockerd.pid", "cluster.yaml.partial", ".deleting.partial", COPY_MARK].contains(&name)
         || name.starts_with(".probe-")
 }
 
@@ -170,14 +180,14 @@ fn without_record(folder: &Path, running: Services) -> Result<Saved> {
     let needs = [("--etcd", runs_etcd), ("--cni-conf", adopt::has_custom_network(&services))];
     Ok(Saved {
         settings: adopt::settings(&services).or(reached).or(on_disk),
-        needs: needs.into_iter().filter_map(|(flag, needed)| needed.then_some(flag)).collect(),
+        needs: needs.into_iter().filter(|(_, needed)| *needed).map(|(flag, _)| flag.to_owned()).collect(),
         stores,
         ..Saved::default()
     })
 }
 
 /// The folder that is mounted into a store.
-pub fn store_folder(folder: &Path, number: u8) -> PathBuf {
+fn store_folder(folder: &Path, number: u8) -> PathBuf {
     folder.join(format!("data/store{number}"))
 }
 
@@ -231,14 +241,19 @@ pub fn write(path: &Path, text: &str) -> Result<()> {
     Ok(replace_file(path, text, 0o644)?)
 }
 
+/// Writes the record and nothing else.
+pub fn write_record_alone(layout: &Layout) -> Result<()> {
+    let settings = Settings { state: None, ..layout.settings() }.to_yaml()?;
+    write(
+        &layout.state.join(RECORD),
+        &format!("{HEAD} Change it with the flags of `up`; a copy serves as a file for --config.\n{settings}"),
+    )
+}
+
 /// Writes the record, and then makes the folders that are mounted into containers.
 pub fn write_record(layout: &Layout) -> Result<()> {
-    let settings = Settings { state: None, ..layout.settings() }.to_yaml()?;
+    write_record_alone(layout)?;
     let state = &layout.state;
-    write(
-        &state.join(RECORD),
-        &format!("{HEAD} Change it with the flags of `up`; a copy serves as a file for --config.\n{settings}"),
-    )?;
     if !state.join("shared").exists() {
         write(&state.join(SHARED_MARK), "")?;
     }

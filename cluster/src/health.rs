@@ -5,14 +5,14 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result};
 use balsa_process::https::Api;
-use balsa_process::tls::TlsIdentity;
 use balsa_proto::etcd::etcdserverpb::cluster_client::ClusterClient;
 use balsa_proto::etcd::etcdserverpb::maintenance_client::MaintenanceClient;
 use balsa_proto::etcd::etcdserverpb::{Member, MemberListRequest, StatusRequest, StatusResponse};
 use futures::future::join_all;
 use serde_json::Value;
-use tonic::transport::{Channel, Endpoint};
+use tonic::transport::Channel;
 
+use crate::access::Access;
 use crate::layout::{Layout, number_of};
 use crate::plan::split_message;
 
@@ -30,21 +30,14 @@ impl Reply {
 }
 
 /// A connection to the store with this number.
-pub async fn connect(layout: &Layout, identity: &TlsIdentity, number: u8) -> Result<Channel> {
-    Endpoint::from_shared(format!("https://localhost:{}", layout.store_port_of(usize::from(number - 1))))?
-        .tls_config(identity.tonic_client())?
-        .connect_timeout(Duration::from_secs(2))
-        .timeout(Duration::from_secs(10))
-        .connect()
-        .await
-        .context("unreachable")
+pub async fn connect(layout: &Layout, access: &Access, number: u8) -> Result<Channel> {
+    access.channel(layout.store_port_of(usize::from(number - 1))).await.context("unreachable")
 }
 
 /// Asks these stores, all at once.
-pub async fn stores(layout: &Layout, identity: &TlsIdentity, numbers: impl Iterator<Item = u8>) -> Vec<Reply> {
+pub async fn stores(layout: &Layout, access: &Access, numbers: impl Iterator<Item = u8>) -> Vec<Reply> {
     let ask = async |number| {
-        let status =
-            async { Ok(MaintenanceClient::new(connect(layout, identity, number).await?).status(StatusRequest {}).await?) };
+        let status = async { Ok(MaintenanceClient::new(connect(layout, access, number).await?).status(StatusRequest {}).await?) };
         let status: Result<_> =
             tokio::time::timeout(Duration::from_secs(3), status).await.context("no answer within 3 s").flatten();
         Reply { number, status: status.map(tonic::Response::into_inner) }
@@ -102,6 +95,27 @@ pub fn unready_nodes(list: &Value, count: u8) -> BTreeSet<String> {
     let is_ready =
         |name: &String| items.iter().any(|node| node["metadata"]["name"] == *name && balsa_api::pod::is_ready_json(node));
     (1..=count).map(|number| format!("node{number}")).filter(|name| !is_ready(name)).collect()
+}
+
+/// One thing that the cluster still lacks.
+pub async fn what_is_missing(layout: &Layout, nodes: u8, access: &Access) -> Option<String> {
+    for (index, name) in layout.apiserver_names().iter().enumerate() {
+        if let Err(cause) = apiserver(&access.api(layout.api_port_of(index))).await {
+            return Some(format!("{name} ({cause})"));
+        }
+    }
+    let api = access.api(layout.api_port);
+    // Admission refuses pods until the controllers have created it.
+    if api.get("/api/v1/namespaces/default/serviceaccounts/default").await.is_err() {
+        return Some("the ServiceAccount default".to_owned());
+    }
+    match api.get("/api/v1/nodes").await {
+        Err(error) => Some(format!("the node list ({error:#})")),
+        Ok(list) => {
+            let missing = unready_nodes(&list, nodes);
+            (!missing.is_empty()).then(|| format!("nodes that are not Ready: {}", Vec::from_iter(missing).join(", ")))
+        }
+    }
 }
 
 #[cfg(test)]

@@ -19,7 +19,7 @@ use crate::engine::Engine;
 use crate::tools::{self, Tools, is_static, libraries_of, own_program};
 
 /// The services of a cluster. Each is this program under the name `balsa-SERVICE`, and has an image.
-pub const SERVICES: [&str; 7] = ["store", "apiserver", "scheduler", "controllers", "nodeagent", "ingress", "observer"];
+pub const SERVICES: [&str; 8] = ["store", "apiserver", "scheduler", "controllers", "nodeagent", "ingress", "observer", "door"];
 
 /// The label that holds the fingerprint.
 const FINGERPRINT: &str = "balsa.fingerprint";
@@ -35,6 +35,11 @@ pub const SHARED_TAG: &str = "1";
 pub fn own_tag() -> String {
     let path = std::env::current_exe().unwrap_or_default();
     format!("{}-{}", env!("CARGO_PKG_VERSION"), &hex(&Sha256::digest(path.as_os_str().as_encoded_bytes()))[..8])
+}
+
+/// The image of short-lived containers that run this program's own verbs.
+pub fn helper_image() -> String {
+    format!("balsa/nodeagent:{}", own_tag())
 }
 
 /// Files as a layer of images.

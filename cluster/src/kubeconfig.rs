@@ -115,13 +115,18 @@ fn take_out(config: &mut Value, name: &str) {
 
 /// Writes a kubeconfig with a context per apiserver, the first one current.
 pub fn write_to(path: &Path, layout: &Layout, admin: &TlsFiles) -> Result<()> {
+    Ok(write_private(path, &text(layout, admin)?)?)
+}
+
+/// What [`write_to`] writes.
+pub fn text(layout: &Layout, admin: &TlsFiles) -> Result<String> {
     let mut config = empty();
     for index in 0..usize::from(layout.apiservers) {
         let name = if index == 0 { layout.cluster.clone() } else { format!("{}-{}", layout.cluster, index + 1) };
         put(&mut config, &name, contents(&name, layout.api_port_of(index), admin)?);
     }
     select(&mut config, &layout.cluster);
-    Ok(write_private(path, &to_yaml(&config).context("cannot write YAML")?)?)
+    to_yaml(&config).context("cannot write YAML")
 }
 
 /// Writes the cluster's own kubeconfig. If the user has added entries to it, they stay.

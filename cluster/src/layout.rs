@@ -3,11 +3,23 @@
 use std::path::{Path, PathBuf};
 
 use anyhow::{Result, anyhow, bail, ensure};
+use balsa_api::cidr::Cidr;
+use balsa_api::load_balancer::PortMapping;
 
 use crate::settings::{MAX_APISERVERS, MAX_NODES, Settings, parse_stores};
 
 /// Stands for the state folder in the containers' specifications, as in a Compose file.
 pub const STATE: &str = "${BALSA_STATE}";
+
+/// Compose's name of a cluster's volume.
+pub const VOLUME: &str = "state";
+/// Where containers have that volume.
+pub const MOUNT: &str = "/state";
+
+/// The first choices of a new cluster, which Compose has too.
+pub const HTTP_PORT: u16 = 8080;
+pub const HTTPS_PORT: u16 = 8443;
+pub const NODE_CIDR: &str = "172.16.213.0/24";
 
 /// The name of a cluster that was given none.
 pub const DEFAULT_NAME: &str = "balsa";
@@ -16,13 +28,23 @@ pub const DEFAULT_NAME: &str = "balsa";
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Layout {
     pub cluster: String,
-    /// Absolute.
+    /// Absolute. For a cluster in a volume it holds a copy of the record and the keys.
     pub state: PathBuf,
+    /// Where the state is; the only field that is no setting.
+    pub in_volume: bool,
     pub nodes: u8,
     pub stores: u8,
     pub apiservers: u8,
     pub api_port: u16,
     pub store_port: u16,
+    /// `None` until `up` has chosen it: the cluster of an earlier version has no door.
+    pub http_port: Option<u16>,
+    pub https_port: Option<u16>,
+    pub port: Vec<String>,
+    pub pod_cidr: String,
+    pub service_cidr: String,
+    /// `None` where the network has a subnet that `up` did not choose.
+    pub node_cidr: Option<String>,
     pub node_memory: Vec<String>,
     pub no_load_balancer: bool,
     pub no_ingress: bool,
@@ -63,6 +85,8 @@ impl Layout {
     /// Defaults take the place of what is left out or empty.
     pub fn new(settings: Settings) -> Self {
         let path = |path: Option<PathBuf>| path.filter(|path| path != Path::new(""));
+        let text = |text: Option<String>| text.filter(|text| !text.is_empty());
+        let list = |words: Option<Vec<String>>| words.into_iter().flatten().filter(|word| !word.is_empty()).collect();
         Self {
             cluster: settings.cluster.unwrap_or_else(|| DEFAULT_NAME.to_owned()),
             state: settings.state.unwrap_or_default(),
@@ -71,14 +95,21 @@ impl Layout {
             apiservers: settings.apiservers.unwrap_or(2),
             api_port: settings.api_port.unwrap_or(6443),
             store_port: settings.store_port.unwrap_or(2379),
-            node_memory: settings.node_memory.into_iter().flatten().filter(|word| !word.is_empty()).collect(),
+            in_volume: false,
+            http_port: settings.http_port,
+            https_port: settings.https_port,
+            port: list(settings.port),
+            pod_cidr: text(settings.pod_cidr).unwrap_or_else(|| "10.244.0.0/16".to_owned()),
+            service_cidr: text(settings.service_cidr).unwrap_or_else(|| "10.96.0.0/16".to_owned()),
+            node_cidr: text(settings.node_cidr),
+            node_memory: list(settings.node_memory),
             no_load_balancer: settings.no_load_balancer.unwrap_or_default(),
             no_ingress: settings.no_ingress.unwrap_or_default(),
             cni_conf: path(settings.cni_conf),
             dual_stack: settings.dual_stack.unwrap_or_default(),
             no_observer: settings.no_observer.unwrap_or_default(),
             keep_secrets: settings.keep_secrets.unwrap_or_default(),
-            otlp_endpoint: settings.otlp_endpoint.filter(|url| !url.is_empty()),
+            otlp_endpoint: text(settings.otlp_endpoint),
             etcd: path(settings.etcd),
         }
     }
@@ -93,6 +124,12 @@ impl Layout {
             apiservers: Some(self.apiservers),
             api_port: Some(self.api_port),
             store_port: Some(self.store_port),
+            http_port: self.http_port,
+            https_port: self.https_port,
+            port: Some(self.port.clone()),
+            pod_cidr: Some(self.pod_cidr.clone()),
+            service_cidr: Some(self.service_cidr.clone()),
+            node_cidr: self.node_cidr.clone(),
             node_memory: Some(self.node_memory.clone()),
             no_load_balancer: Some(self.no_load_balancer),
             no_ingress: Some(self.no_ingress),
@@ -121,14 +158,29 @@ impl Layout {
         self.state.join("kubeconfig")
     }
 
+    /// The name of its volume, if it is `in_volume`.
+    pub fn volume(&self) -> String {
+        format!("{}_{VOLUME}", self.cluster)
+    }
+
+    /// Where its state is, for messages.
+    pub fn place(&self) -> String {
+        if self.in_volume { format!("the volume {}", self.volume()) } else { self.state.display().to_string() }
+    }
+
     /// Addresses of pods; each node gets a /24 and a /64.
-    pub fn cluster_cidr(&self) -> &'static str {
-        if self.dual_stack { "10.244.0.0/16,fd00:10:244::/56" } else { "10.244.0.0/16" }
+    pub fn pod_ranges(&self) -> String {
+        format!("{}{}", self.pod_cidr, if self.dual_stack { ",fd00:10:244::/56" } else { "" })
     }
 
     /// Addresses of Services.
-    pub fn service_cidr(&self) -> &'static str {
-        if self.dual_stack { "10.96.0.0/16,fd00:10:96::/112" } else { "10.96.0.0/16" }
+    pub fn service_ranges(&self) -> String {
+        format!("{}{}", self.service_cidr, if self.dual_stack { ",fd00:10:96::/112" } else { "" })
+    }
+
+    /// `--port`, which [`Self::check`] has checked.
+    pub fn mappings(&self) -> Vec<PortMapping> {
+        self.port.iter().filter_map(|word| word.parse().ok()).collect()
     }
 
     /// `store1`, `store2`, …
@@ -191,9 +243,23 @@ impl Layout {
         (0..usize::from(self.stores)).map(|index| self.store_port_of(index)).collect()
     }
 
-    /// Every port that the cluster has on 127.0.0.1.
+    /// The ports of the door, each with the flag that sets it.
+    pub fn door_ports(&self) -> Vec<(&'static str, u16)> {
+        let own = [("--http-port", self.http_port), ("--https-port", self.https_port)]
+            .into_iter()
+            .filter_map(|(flag, port)| Some((flag, port?)));
+        own.chain(self.mappings().into_iter().map(|mapping| ("--port", mapping.host))).collect()
+    }
+
+    /// Every port that the cluster has on 127.0.0.1, with the flag that sets it.
+    pub fn flagged_ports(&self) -> Vec<(&'static str, u16)> {
+        let of = |flag, ports: Vec<u16>| ports.into_iter().map(move |port| (flag, port));
+        of("--store-port", self.store_ports()).chain(of("--api-port", self.api_ports())).chain(self.door_ports()).collect()
+    }
+
+    /// The same without the flags.
     pub fn ports(&self) -> Vec<u16> {
-        [self.api_ports(), self.store_ports()].concat()
+        self.flagged_ports().into_iter().map(|(_, port)| port).collect()
     }
 
     /// The names of all its processes, with the holders of the nodes' networks.
@@ -201,7 +267,8 @@ impl Layout {
         let pairs = ["scheduler1", "scheduler2", "controllers1", "controllers2"].map(str::to_owned).to_vec();
         let nodes = self.node_names().into_iter().flat_map(|node| [format!("{node}-net"), node]).collect();
         let observer = if self.no_observer { Vec::new() } else { vec!["observer".to_owned()] };
-        [self.store_names(), self.apiserver_names(), pairs, observer, nodes].concat()
+        let door = self.http_port.iter().map(|_| "door".to_owned()).collect();
+        [self.store_names(), self.apiserver_names(), pairs, observer, nodes, door].concat()
     }
 
     /// Refuses values that cannot work.
@@ -235,15 +302,38 @@ impl Layout {
             ensure!(url.chars().all(|c| c.is_ascii_graphic()), "--otlp-endpoint {url:?} is not a URL such as http://HOST:4317");
             ensure!(!self.no_observer, "--otlp-endpoint needs the observer: add --no-observer=false, or --otlp-endpoint=");
         }
-        let mut ports = self.ports();
-        ports.sort_unstable();
-        ensure!(ports.first() != Some(&0), "--store-port and --api-port cannot be 0: leave them out to get free ports");
-        ensure!(
-            ports.last() != Some(&u16::MAX),
-            "--store-port or --api-port is too high: the last replica's port would exceed 65535"
-        );
-        if let Some(pair) = ports.windows(2).find(|pair| pair[0] == pair[1]) {
-            bail!("--store-port and --api-port both lead to port {}: change one", pair[0]);
+        for word in &self.port {
+            word.parse::<PortMapping>().map_err(|problem| anyhow!("--port {word:?}: {problem}"))?;
+        }
+        let ports = self.flagged_ports();
+        for (index, (flag, port)) in ports.iter().enumerate() {
+            ensure!(*port > 0, "{flag} cannot be 0: leave it out to get a free port");
+            ensure!(*port < u16::MAX, "{flag} is too high: a port would exceed 65534");
+            if let Some((other, _)) = ports[..index].iter().find(|(_, earlier)| earlier == port) {
+                bail!("{other} and {flag} both lead to port {port}: change one");
+            }
+        }
+        self.check_ranges()
+    }
+
+    fn check_ranges(&self) -> Result<()> {
+        // Each node needs a /24 of the pods' range.
+        let longest_for_pods = 24 - u32::from(self.nodes).next_power_of_two().ilog2() as u8;
+        let all = [
+            ("--pod-cidr", Some(&self.pod_cidr), 8..=longest_for_pods.min(22)),
+            ("--service-cidr", Some(&self.service_cidr), 12..=24),
+            ("--node-cidr", self.node_cidr.as_ref(), 8..=24),
+        ];
+        let mut earlier: Vec<(&str, Cidr)> = Vec::new();
+        for (flag, text, prefixes) in all.into_iter().filter_map(|(flag, text, prefixes)| Some((flag, text?, prefixes))) {
+            let range: Cidr = text.parse().map_err(|problem| anyhow!("{flag}: {problem}"))?;
+            ensure!(range.to_string() == *text, "{flag} {text}: name the range by its first address, {range}");
+            let fits = range.address().is_ipv4() && prefixes.contains(&range.prefix());
+            ensure!(fits, "{flag} {text}: use an IPv4 range of /{} to /{}", prefixes.start(), prefixes.end());
+            if let Some((other, overlapping)) = earlier.iter().find(|(_, other)| other.overlaps(range)) {
+                bail!("{other} {overlapping} and {flag} {range} overlap: change one");
+            }
+            earlier.push((flag, range));
         }
         Ok(())
     }
@@ -307,6 +397,23 @@ mod tests {
         assert!(Line::try_parse_from(["x", "--stores", "2"]).is_err());
         assert!(Layout { stores: 2, ..Layout::default() }.check().is_err());
         assert!(layout(&["--store-port", "6443"]).check().is_err());
+    }
+
+    #[test]
+    fn bad_ranges_and_port_mappings_are_named() {
+        for (flags, cause) in [
+            ("--pod-cidr=10.96.0.0/12", "--pod-cidr 10.96.0.0/12 and --service-cidr 10.96.0.0/16 overlap"),
+            ("--pod-cidr=10.1.0.0/22 --nodes=5", "use an IPv4 range of /8 to /21"),
+            ("--service-cidr=fd00::/20", "use an IPv4 range"),
+            ("--node-cidr=172.16.0.5/24", "by its first address, 172.16.0.0/24"),
+            ("--node-cidr=lan", "is not an IP range"),
+            ("--port=81:80", "use HOST:SERVICE:PORT"),
+            ("--port=6443:web:80", "--api-port and --port both lead to port 6443"),
+            ("--http-port=0", "--http-port cannot be 0"),
+        ] {
+            let error = layout(&flags.split(' ').collect::<Vec<_>>()).check().unwrap_err().to_string();
+            assert!(error.contains(cause), "{flags}: {error}");
+        }
     }
 
     #[test]

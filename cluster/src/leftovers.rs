@@ -1,20 +1,22 @@
-//! What a cluster leaves on the machine besides containers: control groups, mounts and folders of root's. Removing them needs root;
-//! for other users a container does it.
+//! What a cluster leaves on the engine's machine besides containers: control groups, mounts, and its folder or volume. Removing them
+//! needs root on that machine, so a container does it unless this process is that.
 
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use anyhow::{Context as _, Result};
+use balsa_host::machine::machine_process;
 use balsa_host::needs::is_root;
 use balsa_host::run;
-use bollard::models::{ContainerCreateBody, HostConfig};
 use clap::Args;
+use nix::mount::{MntFlags, umount2};
 use nix::sched::{CloneFlags, setns};
 
-use crate::engine::Engine;
-use crate::images;
+use crate::engine::{Engine, force_remove};
 use crate::layout::Layout;
+use crate::session::{helper, like_an_agent};
+use crate::{images, state, volume};
 
 /// systemd's runtime units; it exists only where systemd runs.
 const UNITS: &str = "/run/systemd/system";
@@ -28,6 +30,9 @@ pub struct Options {
     /// Also delete the cluster's data in this state directory.
     #[arg(long)]
     wipe: Option<PathBuf>,
+    /// Also undo the mounts in this state directory, which is a volume's.
+    #[arg(long)]
+    unmount: Option<PathBuf>,
     /// Leave the control groups, which another cluster of this name uses.
     #[arg(long)]
     data_only: bool,
@@ -38,38 +43,39 @@ pub struct Options {
 
 /// Removes the control groups of a cluster that has been `stopped`, and with `wipe` its data.
 pub fn remove_leftovers(engine: Option<&Engine>, layout: &Layout, stopped: bool, wipe: bool) -> Result<()> {
-    let wipe = wipe.then(|| layout.state.clone());
-    let options = Options { cluster: layout.cluster.clone(), wipe, data_only: !stopped, in_container: false };
-    match engine {
-        Some(engine) if !is_root() => in_container(engine, &options),
-        _ => clean_up(&options),
+    let mut options =
+        Options { cluster: layout.cluster.clone(), wipe: None, unmount: None, data_only: !stopped, in_container: false };
+    let Some(engine) = engine.filter(|_| layout.in_volume) else {
+        options.wipe = wipe.then(|| layout.state.clone());
+        return engine.filter(|_| !is_root()).map_or_else(|| clean_up(&options), |engine| in_container(engine, &options));
+    };
+    let found = volume::find(engine, layout)?.filter(|found| wipe && volume::cluster_of(found) == Some(&layout.cluster));
+    options.unmount = found.map(|found| found.mountpoint.into());
+    in_container(engine, &options)?;
+    if options.unmount.is_some() {
+        // An `up` that was killed may have left it.
+        let name = state::container(layout);
+        engine.call("removing a container", async |api| match api.inspect_container(&name, None).await {
+            Ok(found) if found.path.as_deref() == Some("/balsa") => force_remove(api, &name).await,
+            _ => Ok(()),
+        })?;
+        crate::containers::retrying(|| volume::remove(engine, layout))?;
     }
+    if wipe { crate::wipe::wipe(&layout.state, &layout.cluster) } else { Ok(()) }
 }
 
 fn in_container(engine: &Engine, options: &Options) -> Result<()> {
     // The images may have been removed since `up`.
     images::make(engine, None, &|_| {})?;
-    let mut words = vec!["--cluster".to_owned(), options.cluster.clone(), "--in-container".to_owned()];
-    words.extend(options.wipe.iter().flat_map(|state| ["--wipe".to_owned(), state.display().to_string()]));
+    let mut words = vec!["clean-up".to_owned(), format!("--cluster={}", options.cluster), "--in-container".to_owned()];
+    words.extend(options.wipe.iter().map(|state| format!("--wipe={}", state.display())));
+    words.extend(options.unmount.iter().map(|state| format!("--unmount={}", state.display())));
     words.extend(options.data_only.then(|| "--data-only".to_owned()));
     // For an engine whose containers may not enter the host's file system.
     let folders = options.wipe.iter().map(PathBuf::as_path).filter(|state| state.exists()).chain([Path::new("/sys/fs/cgroup")]);
-    let binds = folders.map(|folder| format!("{0}:{0}", folder.display())).collect();
-    engine.run_to_end(ContainerCreateBody {
-        image: Some(format!("balsa/nodeagent:{}", images::own_tag())),
-        entrypoint: Some(["/balsa", "clean-up"].map(str::to_owned).to_vec()),
-        cmd: Some(words),
-        host_config: Some(HostConfig {
-            // A node agent's rights: an engine that runs nodes may still refuse privileged containers.
-            cap_add: Some(["SYS_ADMIN", "SYS_PTRACE"].map(str::to_owned).to_vec()),
-            security_opt: Some(["label=disable", "apparmor=unconfined"].map(str::to_owned).to_vec()),
-            binds: Some(binds),
-            pid_mode: Some("host".to_owned()),
-            network_mode: Some("none".to_owned()),
-            ..HostConfig::default()
-        }),
-        ..ContainerCreateBody::default()
-    })?;
+    let mut host = like_an_agent();
+    host.binds = Some(folders.map(|folder| format!("{0}:{0}", folder.display())).collect());
+    engine.run_to_end(helper(&images::helper_image(), &Vec::from_iter(words.iter().map(String::as_str)), &[], host))?;
     // The container cannot remove a folder that is mounted into it.
     options.wipe.iter().for_each(|state| drop(fs::remove_dir(state)));
     Ok(())
@@ -78,20 +84,19 @@ fn in_container(engine: &Engine, options: &Options) -> Result<()> {
 /// The verb `clean-up`.
 pub fn clean_up(options: &Options) -> Result<()> {
     if options.in_container {
-        match File::open("/proc/1/ns/mnt") {
+        match File::open(machine_process().join("ns/mnt")) {
             Ok(machine) => setns(machine, CloneFlags::CLONE_NEWNS).context("cannot enter the host's file system")?,
             // The mounted folders have to do.
             Err(error) if error.kind() == std::io::ErrorKind::PermissionDenied => {}
-            Err(error) => return Err(error).context("/proc/1/ns/mnt"),
+            Err(error) => return Err(error).context("cannot open the host's mount namespace"),
         }
     }
     if !options.data_only {
         remove_slices(&options.cluster);
         remove_cgroups(&options.cluster);
     }
-    let Some(state) = &options.wipe else { return Ok(()) };
-    unmount_below(&state.join("nodes"))?;
-    crate::wipe::wipe(state, &options.cluster)
+    options.wipe.iter().chain(&options.unmount).try_for_each(|state| unmount_below(&state.join("nodes")))?;
+    options.wipe.iter().try_for_each(|state| crate::wipe::wipe(state, &options.cluster))
 }
 
 /// Stops the pods' systemd slices and removes their unit files.
@@ -137,7 +142,7 @@ fn remove_empty_tree(folder: &Path) {
 fn unmount_below(folder: &Path) -> Result<()> {
     let table = fs::read_to_string("/proc/self/mountinfo").unwrap_or_default();
     for point in mounts_below(&table, folder) {
-        run::output(Command::new("umount").args(["-l", &point])).context("cannot wipe a mounted directory")?;
+        umount2(point.as_str(), MntFlags::MNT_DETACH).with_context(|| format!("cannot unmount {point}"))?;
     }
     Ok(())
 }

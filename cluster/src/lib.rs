@@ -3,15 +3,18 @@
 //! | job | modules |
 //! |---|---|
 //! | what a cluster is | [`settings`], [`layout`] |
-//! | where it is | [`folder`], [`index`], [`locate`], [`select`] |
-//! | what `up`, `down` and Compose may do to it (pure) | [`plan`], [`members`], [`owner`] |
-//! | doing it | [`up`], [`down`], [`containers`], [`engine`], [`leftovers`] |
+//! | where it is | [`folder`], [`volume`], [`index`], [`locate`], [`select`] |
+//! | what `up`, `down` and Compose may do to it (pure) | [`plan`], [`members`], [`owner`], [`subnet`] |
+//! | doing it | [`up`], [`down`], [`containers`], [`state`], [`leftovers`], [`in_compose`] |
+//! | the engine, wherever it is | [`endpoint`], [`engine`], [`probe`], [`session`] |
+//! | reaching its services | [`access`], [`tunnel`] |
 //! | what it needs | [`images`], [`tools`], [`pki`], [`kubeconfig`], [`compose`] |
 //!
 //! `sequence_tests` runs the plans on a model of the engine.
 
 #![forbid(unsafe_code)]
 
+pub mod access;
 pub mod adopt;
 pub mod archive;
 mod busybox;
@@ -20,11 +23,13 @@ pub mod containers;
 mod context;
 pub mod down;
 mod drain;
+pub mod endpoint;
 pub mod engine;
 pub mod files;
 pub mod folder;
 pub mod health;
 pub mod images;
+pub mod in_compose;
 pub mod index;
 pub mod kubeconfig;
 pub mod layout;
@@ -37,13 +42,19 @@ pub mod owner;
 pub mod pki;
 pub mod plan;
 mod preflight;
+pub mod probe;
 pub mod progress;
 pub mod runtime;
 pub mod select;
+pub mod session;
 pub mod settings;
 mod shell;
+pub mod state;
+pub mod subnet;
 pub mod tools;
+pub mod tunnel;
 pub mod up;
+pub mod volume;
 pub mod wipe;
 
 #[cfg(test)]

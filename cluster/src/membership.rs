@@ -1,9 +1,9 @@
 //! Carries out the changes of [`members::next`] through etcd's API, which both kinds of store have.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::path::PathBuf;
 
 use anyhow::{Context as _, Result, anyhow, bail};
-use balsa_process::tls::TlsIdentity;
 use balsa_proto::etcd::etcdserverpb::cluster_client::ClusterClient;
 use balsa_proto::etcd::etcdserverpb::maintenance_client::MaintenanceClient;
 use balsa_proto::etcd::etcdserverpb::{MemberAddRequest, MemberPromoteRequest, MemberRemoveRequest, MoveLeaderRequest};
@@ -11,10 +11,11 @@ use tonic::transport::Channel;
 
 use crate::containers::{self, present};
 use crate::context::Run;
+use crate::health;
 use crate::layout::number_of;
 use crate::members::{self, Change, Member, Observed};
 use crate::plan::Stores;
-use crate::{folder, health};
+use crate::state::Request;
 
 /// The Raft group, as its leader has it.
 struct Group {
@@ -24,16 +25,17 @@ struct Group {
 }
 
 /// The outer error ends `up`; the inner one is a reason to wait.
-fn observe(run: &Run<'_>, identity: &TlsIdentity) -> Result<Result<Group>> {
+fn observe(run: &Run<'_>) -> Result<Result<Group>> {
+    let (access, with_data) = (run.access()?, run.state.call(Request::StoresWithData(run.layout.settings()))?);
     let processes = present::processes(run.engine, run.layout)?;
     let with_container: BTreeSet<u8> = processes.iter().filter_map(|container| number_of(container.service(), "store")).collect();
-    let replies = run.runtime.block_on(health::stores(run.layout, identity, with_container.iter().copied()));
+    let replies = run.runtime.block_on(health::stores(run.layout, access, with_container.iter().copied()));
     if let Some(message) = health::split(run.layout, &replies) {
         bail!("{message}");
     }
     Ok(run.runtime.block_on(async {
         let number = health::leader(&replies).map_err(|problem| anyhow!(problem))?;
-        let leader = health::connect(run.layout, identity, number).await?;
+        let leader = health::connect(run.layout, access, number).await?;
         let listed = health::members(&leader).await?;
         let members = listed.iter().map(|(own, member)| Member {
             number: *own,
@@ -41,16 +43,15 @@ fn observe(run: &Run<'_>, identity: &TlsIdentity) -> Result<Result<Group>> {
             has_started: !member.name.is_empty(),
             is_leader: *own == number,
         });
-        let seen = Observed { members: members.collect(), with_data: folder::stores_with_data(run.layout)?, with_container };
+        let seen = Observed { members: members.collect(), with_data, with_container };
         Ok(Group { leader, ids: listed.iter().map(|(number, member)| (*number, member.id)).collect(), seen })
     }))
 }
 
 /// Waits until a new Raft group has a leader, and all its founders have started.
 pub fn await_founding(run: &Run<'_>, say: &dyn Fn(&str)) -> Result<String> {
-    let identity = run.identity()?;
     run.wait(say, || {
-        Ok(match observe(run, &identity)? {
+        Ok(match observe(run)? {
             Ok(group) => (1..=run.layout.stores)
                 .find(|number| !group.seen.with_data.contains(number))
                 .map(|number| format!("store{number}")),
@@ -62,9 +63,9 @@ pub fn await_founding(run: &Run<'_>, say: &dyn Fn(&str)) -> Result<String> {
 
 /// Changes the membership until it has `wanted` voters. Returns what was done, for the user.
 pub fn change(run: &Run<'_>, wanted: u8, say: &dyn Fn(&str)) -> Result<String> {
-    let (identity, mut notes) = (run.identity()?, Vec::new());
+    let mut notes = Vec::new();
     run.wait(say, || {
-        let group = match observe(run, &identity)? {
+        let group = match observe(run)? {
             Ok(group) => group,
             Err(cause) => return Ok(Some(format!("a quorum ({cause:#})"))),
         };
@@ -77,7 +78,7 @@ pub fn change(run: &Run<'_>, wanted: u8, say: &dyn Fn(&str)) -> Result<String> {
             }
             Change::Discard(number) => {
                 containers::set_service(run.engine, run.layout, None, &format!("store{number}"))?;
-                let aside = folder::set_aside(&folder::store_folder(&run.layout.state, number))?;
+                let aside: Option<PathBuf> = run.state.call(Request::SetAside(format!("store{number}")))?;
                 notes.extend(aside.map(|path| format!("store{number} left, its data is in {}", path.display())));
             }
             // The stores refuse a change that is not safe yet, such as the promotion of a learner that lags.

@@ -11,7 +11,7 @@ pub const PROJECT: &str = "com.docker.compose.project";
 pub const SERVICE: &str = "com.docker.compose.service";
 /// Our label with the cluster's name, on its processes and its network. Pods have `balsa.cluster`.
 pub const CLUSTER: &str = "balsa.project";
-/// Our label with the cluster's folder.
+/// Our label with the cluster's folder, or with Compose's name of its volume.
 pub const STATE: &str = "balsa.state";
 /// Our label for what a container was made from.
 pub const CONFIG: &str = "balsa.config";
@@ -26,6 +26,8 @@ pub struct Container {
     pub command: String,
     /// The folder that is mounted at `/pki`.
     pub pki: Option<PathBuf>,
+    /// What is mounted as the cluster's whole state, as the engine's machine names it.
+    pub state: Option<PathBuf>,
     /// Its ports on the host, while it runs.
     pub ports: Vec<u16>,
     pub runs: bool,
@@ -55,9 +57,15 @@ impl Container {
         (self.label(CLUSTER) == cluster || self.labels.contains_key(CONFIG) || is_our_program).then_some(cluster)
     }
 
-    /// The folder of its cluster, where the container tells.
+    /// Whether its cluster's state is in a volume.
+    pub fn is_in_volume(&self) -> bool {
+        self.label(STATE) == crate::layout::VOLUME
+    }
+
+    /// The folder of its cluster, where the container tells and the state is not in a volume.
     pub fn folder(&self) -> Option<PathBuf> {
-        self.labels.get(STATE).map(PathBuf::from).or_else(|| Some(self.pki.as_ref()?.parent()?.parent()?.to_owned()))
+        let labelled = self.labels.get(STATE).filter(|_| !self.is_in_volume());
+        labelled.map(PathBuf::from).or_else(|| Some(self.pki.as_ref()?.parent()?.parent()?.to_owned()))
     }
 }
 

@@ -1,58 +1,18 @@
 //! The identities of a cluster: one certificate per process, kept until it is due for renewal.
 //!
-//! `pki/ca.crt`, `pki/admin.crt`, `pki/admin.key` are for the user; `pki/PROCESS/` is what that process's container sees
-//! and nothing else. The authority's key is seen by the controllers alone, which sign for node agents that ask.
+//! `pki/ca.crt`, `pki/admin.crt`, `pki/admin.key` are for the user; `pki/PROCESS/` is what that process uses. In a cluster
+//! from `up --state` its container sees nothing else, and only the controllers, which sign certificates, have the authority's key.
 
 use std::fs;
-use std::os::unix::fs::{MetadataExt as _, chown};
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use anyhow::{Context as _, Result};
+use balsa_api::cidr::Cidr;
 use balsa_process::identity::{Actor, names};
 use balsa_process::pki::{Authority, signing_key_pem, write_private};
 use balsa_process::tls::{TlsFiles, TlsIdentity};
-use clap::Args;
 
 use crate::layout::Layout;
-use crate::plan::{self, Step};
-use crate::select::{self, Flags};
-use crate::{folder, kubeconfig};
-
-/// Flags of `certificates`.
-#[derive(Args, Debug, Clone)]
-pub struct Options {
-    #[command(flatten)]
-    cluster: Flags,
-    /// Path of a kubeconfig to write for the host; it gets the owner of its directory's parent.
-    #[arg(long)]
-    kubeconfig: PathBuf,
-}
-
-/// Makes what `docker compose up` cannot, or keeps it from starting a cluster that has another shape.
-pub fn certificates(options: &Options) -> Result<()> {
-    let settings = options.cluster.settings()?;
-    settings.state.as_ref().context("--state is missing")?;
-    let layout = &Layout::new(settings);
-    layout.check()?;
-    for step in plan::compose(&select::facts(None, layout.cluster.clone(), layout.state.clone())?, layout)? {
-        if let Step::Record(record) = step {
-            folder::write_record(&record)?;
-        }
-    }
-    let admin = make(layout)?;
-    let folder = options.kubeconfig.parent().context("the kubeconfig path has no parent")?;
-    let owner = folder.parent().and_then(|above| fs::metadata(above).ok());
-    let is_new = !folder.exists();
-    fs::create_dir_all(folder).with_context(|| format!("{}", folder.display()))?;
-    kubeconfig::write_to(&options.kubeconfig, layout, &admin)?;
-    if let Some(owner) = owner {
-        chown(&options.kubeconfig, Some(owner.uid()), Some(owner.gid()))?;
-        if is_new {
-            chown(folder, Some(owner.uid()), Some(owner.gid()))?;
-        }
-    }
-    Ok(())
-}
 
 fn actor(user: impl Into<String>, groups: &[&str]) -> Actor {
     Actor { user: user.into(), groups: groups.iter().map(|&group| group.to_owned()).collect() }
@@ -72,6 +32,7 @@ pub fn make(layout: &Layout) -> Result<TlsFiles> {
     for name in layout.store_names() {
         issue(&name, &actor(format!("balsa:store:{name}"), &[names::STORES]), &[])?;
     }
+    let address = layout.service_cidr.parse().ok().and_then(|range: Cidr| range.at(1)).context("--service-cidr")?.to_string();
     for name in layout.apiserver_names() {
         let hosts = [
             "apiserver",
@@ -79,7 +40,7 @@ pub fn make(layout: &Layout) -> Result<TlsFiles> {
             "kubernetes.default",
             "kubernetes.default.svc",
             "kubernetes.default.svc.cluster.local",
-            "10.96.0.1",
+            &address,
         ];
         issue(&name, &actor(names::APISERVER, &[names::MASTERS]), &hosts)?;
     }
@@ -93,6 +54,7 @@ pub fn make(layout: &Layout) -> Result<TlsFiles> {
         write_private(&folder.join(name).join("ca.key"), &key)?;
     }
     issue("observer", &actor("balsa:observer", &[]), &[])?;
+    issue("door", &actor("balsa:door", &[]), &[])?;
     for name in layout.node_names() {
         issue(&name, &actor(names::node(&name), &[names::NODES]), &[])?;
     }

@@ -4,20 +4,25 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, Result, bail, ensure};
 
 use crate::folder::{Content, Saved};
-use crate::layout::{Layout, number_of};
+use crate::layout::{HTTP_PORT, HTTPS_PORT, Layout, MOUNT, number_of};
 use crate::owner::{Container, Network};
 use crate::settings::{MAX_APISERVERS, MAX_STORES, Settings};
+use crate::subnet::{self, Subnets};
 
 /// What exists.
 #[derive(Debug, Clone, Default)]
 pub struct Facts {
     pub name: String,
     pub folder: PathBuf,
+    /// Whether the state is in a volume, or will be.
+    pub in_volume: bool,
+    /// Whether a volume that is not Balsa's has that name.
+    pub is_volume_foreign: bool,
     pub content: Content,
     /// All of the engine's containers.
     pub containers: Vec<Container>,
@@ -25,6 +30,7 @@ pub struct Facts {
     pub network: Option<Network>,
     /// The ports of other clusters, stopped ones too.
     pub reserved: BTreeSet<u16>,
+    pub subnets: Subnets,
 }
 
 /// How the stores are started.
@@ -88,7 +94,7 @@ impl Facts {
 
     /// The cluster with these settings.
     pub fn with(&self, settings: Settings) -> Layout {
-        Layout { cluster: self.name.clone(), state: self.folder.clone(), ..Layout::new(settings) }
+        Layout { cluster: self.name.clone(), state: self.folder.clone(), in_volume: self.in_volume, ..Layout::new(settings) }
     }
 
     /// What its folder has, if that holds a cluster.
@@ -101,14 +107,19 @@ impl Facts {
         self.containers.iter().filter(|container| container.cluster() == Some(&self.name))
     }
 
-    /// Whether any of them runs from this folder.
-    pub fn has_containers(&self) -> bool {
-        self.own().any(|container| container.folder().as_ref() == Some(&self.folder))
+    /// Whether a container runs from this folder or volume.
+    pub fn is_here(&self, container: &Container) -> bool {
+        if self.in_volume { container.is_in_volume() } else { container.folder().as_ref() == Some(&self.folder) }
     }
 
-    /// The folder of another cluster that has this name on the engine.
-    fn namesake(&self) -> Option<PathBuf> {
-        self.own().filter_map(Container::folder).find(|folder| *folder != self.folder)
+    /// Whether any of the cluster's does.
+    pub fn has_containers(&self) -> bool {
+        self.own().any(|container| self.is_here(container))
+    }
+
+    /// A container of another cluster that has this name on the engine.
+    fn namesake(&self) -> Option<&Container> {
+        self.own().find(|container| !self.is_here(container) && (container.is_in_volume() || container.folder().is_some()))
     }
 
     /// Refuses a folder that is another cluster's.
@@ -163,13 +174,17 @@ impl Saved {
 /// What the user is told about a split cluster.
 pub fn split_message(layout: &Layout, sides: &[Vec<u8>]) -> String {
     let groups: Vec<String> = sides.iter().map(|side| format!("({})", store_list(side.iter().copied()))).collect();
+    let data = if layout.in_volume { Path::new(MOUNT) } else { &layout.state }.join("data/STORE");
+    let program = match layout.in_volume {
+        true => format!("docker run --rm -v {}:{MOUNT} balsa/store:1", layout.volume()),
+        false => format!("{} store", crate::shell::command()),
+    };
     format!(
         "the cluster is split: its stores form the separate Raft groups {}, each with its own objects. Choose one with `{}`, \
-         which sets the other stores' data aside. After `down`, `{} store dump {}` lists the objects of a store",
+         which sets the other stores' data aside. After `down`, `{program} dump {}` lists the objects of a store",
         groups.join(" and "),
         layout.hint("up --keep-side STORE"),
-        crate::shell::command(),
-        crate::shell::shell_word(&layout.state.join("data/STORE").to_string_lossy()),
+        crate::shell::shell_word(&data.to_string_lossy()),
     )
 }
 
@@ -179,7 +194,7 @@ pub fn up(facts: &Facts, wanted: &Settings, keep_side: Option<u8>, is_free: &dyn
     let saved = facts.saved().cloned().unwrap_or_default();
     let current = facts.layout();
     ensure!(
-        facts.content != Content::Empty || !facts.has_containers(),
+        facts.content != Content::Empty || !facts.has_containers() || facts.in_volume,
         "{} is gone, but its cluster is still running: put the folder back, or run `{}` first",
         facts.folder.display(),
         current.exact_hint("down")
@@ -197,6 +212,7 @@ pub fn up(facts: &Facts, wanted: &Settings, keep_side: Option<u8>, is_free: &dyn
     choose_ports(facts, &settings, &mut layout, is_free)?;
     layout.check()?;
     check_changes(&saved, has_begun, &current, &layout)?;
+    layout.node_cidr = subnet::choose(&layout, wanted.node_cidr.is_some(), &facts.subnets)?;
 
     // Until they are drained, the nodes that go stay in the record.
     let started = facts.own().filter_map(|container| number_of(container.service(), "node")).max();
@@ -257,7 +273,7 @@ fn check_quorum(current: &Layout, with_data: &BTreeSet<u8>, voters: u8) -> Resul
         "the data of {} is missing from {}, so the stores have no quorum: put it back, restore a backup (`{} store restore`), \
          or delete the cluster with `{}`",
         store_list((1..=voters).filter(|number| !with_data.contains(number))),
-        current.state.join("data").display(),
+        current.place(),
         crate::shell::command(),
         current.hint("down --wipe")
     );
@@ -278,18 +294,24 @@ pub fn check_volumes(volumes: &BTreeMap<u8, PathBuf>, leaving: &RangeInclusive<u
 /// Refuses changes that the cluster's data would not survive.
 fn check_changes(saved: &Saved, has_begun: bool, current: &Layout, layout: &Layout) -> Result<()> {
     for (flag, given) in [("--etcd", &layout.etcd), ("--cni-conf", &layout.cni_conf)] {
-        let is_missing = saved.needs.contains(&flag) && given.is_none();
+        let is_missing = saved.needs(flag) && given.is_none();
         ensure!(!is_missing, "this cluster was started with {flag}: give that flag once more, and it is remembered");
     }
     if has_begun {
         let fixed = [
             ("--dual-stack", current.dual_stack, layout.dual_stack),
-            ("--etcd", current.etcd.is_some() || saved.needs.contains(&"--etcd"), layout.etcd.is_some()),
+            ("--etcd", current.etcd.is_some() || saved.needs("--etcd"), layout.etcd.is_some()),
         ];
-        if let Some((flag, was, _)) = fixed.into_iter().find(|(_, was, is)| was != is) {
+        let switched = fixed.into_iter().filter(|(_, was, is)| was != is);
+        let switched = switched.map(|(flag, was, _)| format!("{} {flag}", if was { "with" } else { "without" }));
+        let ranges = [
+            ("--pod-cidr", &current.pod_cidr, &layout.pod_cidr),
+            ("--service-cidr", &current.service_cidr, &layout.service_cidr),
+        ];
+        let moved = ranges.into_iter().filter(|(_, was, is)| was != is).map(|(flag, was, _)| format!("with {flag} {was}"));
+        if let Some(how) = switched.chain(moved).next() {
             bail!(
-                "this cluster was created {} {flag}, which cannot change: delete it first with `{}`, or start another with --cluster",
-                if was { "with" } else { "without" },
+                "this cluster was created {how}, which cannot change: delete it first with `{}`, or start another with --cluster",
                 current.hint("down --wipe")
             );
         }
@@ -299,14 +321,16 @@ fn check_changes(saved: &Saved, has_begun: bool, current: &Layout, layout: &Layo
 
 /// Refuses where the names or ports that the cluster needs are taken.
 fn check_engine(facts: &Facts, layout: &Layout, is_free: &dyn Fn(u16) -> bool) -> Result<()> {
-    if let Some(folder) = facts.namesake() {
-        let other = Layout { state: folder, ..layout.clone() };
-        bail!(
-            "another cluster called {:?} is running: stop it with `{}`, or use another --cluster",
-            facts.name,
-            other.exact_hint("down")
-        );
+    if let Some(other) = facts.namesake() {
+        let hint =
+            other.folder().map_or_else(|| layout.hint("down"), |state| Layout { state, ..layout.clone() }.exact_hint("down"));
+        bail!("another cluster called {:?} is running: stop it with `{hint}`, or use another --cluster", facts.name);
     }
+    ensure!(
+        !facts.is_volume_foreign,
+        "the volume {} is not Balsa's: use another --cluster, or a folder with --state",
+        layout.volume()
+    );
     let names: BTreeSet<String> = layout.services().iter().map(|service| layout.container(service)).collect();
     if let Some(other) = facts.containers.iter().find(|other| names.contains(&other.name) && other.cluster() != Some(&facts.name))
     {
@@ -321,12 +345,10 @@ fn check_engine(facts: &Facts, layout: &Layout, is_free: &dyn Fn(u16) -> bool) -
         facts.name
     );
     let own: BTreeSet<u16> = facts.own().flat_map(|container| container.ports.iter().copied()).collect();
-    for (flag, ports) in [("--api-port", layout.api_ports()), ("--store-port", layout.store_ports())] {
-        if let Some(port) = ports.into_iter().find(|port| !own.contains(port) && !is_free(*port)) {
-            let holder = facts.containers.iter().find(|other| other.ports.contains(&port));
-            let holder = holder.map_or_else(|| "another program".to_owned(), |other| format!("the container {}", other.name));
-            bail!("port {port} is already in use by {holder}: stop that, or choose another {flag}");
-        }
+    if let Some((flag, port)) = layout.flagged_ports().into_iter().find(|(_, port)| !own.contains(port) && !is_free(*port)) {
+        let holder = facts.containers.iter().find(|other| other.ports.contains(&port));
+        let holder = holder.map_or_else(|| "another program".to_owned(), |other| format!("the container {}", other.name));
+        bail!("port {port} is already in use by {holder}: stop that, or choose another {flag}");
     }
     Ok(())
 }
@@ -352,6 +374,15 @@ fn choose_ports(facts: &Facts, settings: &Settings, layout: &mut Layout, is_free
             offsets().map(|offset| largest.store_port + offset).find(|port| fits(with(layout, *port), with(&largest, *port)));
         layout.store_port = found.context("found no free ports for the stores: choose them with --store-port")?;
     }
+    let choose = |layout: &Layout, first: u16, flag: &str| {
+        let is_unused = |port: &u16| fits(vec![*port], vec![*port]) && !layout.ports().contains(port);
+        offsets()
+            .map(|offset| first + offset)
+            .find(is_unused)
+            .with_context(|| format!("found no free port: choose one with {flag}"))
+    };
+    layout.http_port = Some(layout.http_port.map_or_else(|| choose(layout, HTTP_PORT, "--http-port"), Ok)?);
+    layout.https_port = Some(layout.https_port.map_or_else(|| choose(layout, HTTPS_PORT, "--https-port"), Ok)?);
     Ok(())
 }
 
@@ -377,17 +408,20 @@ pub fn down(facts: &Facts, wipe: bool) -> Result<Vec<Step>> {
 pub fn compose(facts: &Facts, file: &Layout) -> Result<Vec<Step>> {
     facts.check_folder()?;
     let Some(saved) = facts.saved() else { return Ok(vec![Step::Record(file.clone())]) };
-    let current = facts.with(saved.settings.clone().or(Settings { etcd: None, ..file.settings() }));
+    // These change nothing in the cluster's data.
+    let Layout { http_port, https_port, node_cidr, .. } = file.clone();
+    let free = Settings { http_port, https_port, node_cidr, ..Settings::default() };
+    let current = facts.with(free.or(saved.settings.clone()).or(Settings { etcd: None, ..file.settings() }));
     let sides = saved.sides();
     ensure!(sides.len() < 2, "{}", split_message(&current, &sides));
     let (has, starts) = (current.settings().fields(), file.settings().fields());
     let differing =
         has.iter().filter(|(name, value)| starts.get(*name) != Some(value)).map(|(name, value)| format!("--{name}={value}"));
-    let differing: Vec<String> = differing.chain(saved.needs.iter().map(|flag| (*flag).to_owned())).collect();
+    let differing: Vec<String> = differing.chain(saved.needs.iter().cloned()).collect();
     ensure!(
         differing.is_empty(),
         "the cluster in {} was started with {}, unlike this Compose file: start it with `{}`, or set BALSA_STATE to another folder",
-        facts.folder.display(),
+        current.place(),
         differing.join(" "),
         current.hint("up")
     );

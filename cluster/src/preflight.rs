@@ -4,7 +4,7 @@ use std::fs;
 use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _};
 use std::path::Path;
 
-use anyhow::{Context as _, Result, bail};
+use anyhow::{Context as _, Result, anyhow, bail, ensure};
 use nix::sys::statvfs::statvfs;
 
 /// Free space that a new cluster needs, bytes.
@@ -21,15 +21,14 @@ pub fn check(folder: &Path) -> Result<()> {
         0o600 => {}
         _ => bail!("the file system of {shown} lacks file permissions, which keys need: choose another folder with --state"),
     }
-    let space = statvfs(folder).with_context(|| format!("{shown}"))?;
+    check_room(folder).map_err(|error| anyhow!("{error:#} at {shown}: free space, or choose another folder with --state"))
+}
+
+/// Refuses a file system that is too full.
+pub fn check_room(folder: &Path) -> Result<()> {
+    let space = statvfs(folder)?;
     let free = space.blocks_available().saturating_mul(space.fragment_size());
-    if free < ROOM {
-        bail!(
-            "only {} MB are free at {shown}, and a cluster needs {}: free space, or choose another folder with --state",
-            free >> 20,
-            ROOM >> 20
-        );
-    }
+    ensure!(free >= ROOM, "a cluster needs {} MB, and only {} are free", ROOM >> 20, free >> 20);
     Ok(())
 }
 

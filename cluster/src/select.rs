@@ -6,9 +6,8 @@ use anyhow::{Context as _, Result, bail};
 use clap::Args;
 
 use crate::adopt::Services;
-use crate::containers::present;
+use crate::containers::{body, present};
 use crate::engine::Engine;
-use crate::files;
 use crate::folder::{self, Content};
 use crate::index::Index;
 use crate::layout::{DEFAULT_NAME, Layout, check_name};
@@ -17,6 +16,7 @@ use crate::owner::Container;
 use crate::plan::Facts;
 use crate::settings::Settings;
 use crate::shell::command;
+use crate::{files, subnet, volume};
 
 /// The flags that all verbs about a cluster take. Only `up` changes a cluster; the others read its record.
 #[derive(Args, Clone, Debug)]
@@ -55,22 +55,43 @@ fn is_own_place(folder: &Path) -> bool {
         || Index::of_user().is_some_and(|index| index.contains(folder))
 }
 
+/// The folders that a cluster with this name gets by default, the first choice first.
+fn usual_folders(name: &str) -> Vec<PathBuf> {
+    checkout_folder().into_iter().chain(Index::of_user().map(|index| index.folder(name))).collect()
+}
+
+/// The folder for a cluster that has none yet. That of a checkout is for the default cluster, unless `up` names another.
+pub fn unused_folder(name: &str, known: &[Known]) -> Option<PathBuf> {
+    let own = Index::of_user().into_iter().flat_map(|index| [index.folder(name), index.folder(&format!("{name}.volume"))]);
+    let mut all = checkout_folder().filter(|_| name == DEFAULT_NAME).into_iter().chain(own);
+    all.find(|folder| known.iter().all(|cluster| cluster.folder != *folder))
+}
+
 /// The clusters of this user and this checkout, and all that have containers.
 pub fn known(containers: &[Container]) -> Vec<Known> {
     let started = containers.iter().filter_map(|container| {
         Some(Known { name: container.cluster()?.to_owned(), folder: container.folder()?, has_containers: true })
     });
     let mut all: Vec<Known> = started.collect();
+    let has_volume_containers =
+        |name: &str| containers.iter().any(|container| container.is_in_volume() && container.cluster() == Some(name));
     let filed = Index::of_user().map(|index| index.entries()).unwrap_or_default();
-    for (filed_as, folder) in filed.into_iter().chain(checkout_folder().map(|folder| (DEFAULT_NAME.to_owned(), folder))) {
+    for (filed_as, folder) in checkout_folder().map(|folder| (DEFAULT_NAME.to_owned(), folder)).into_iter().chain(filed) {
         let name = match content(&folder) {
             Ok(content) if !content.is_cluster() => continue,
             Ok(content) => content.name().map_or(filed_as, str::to_owned),
             // A damaged record is reported to the command that means this cluster.
             Err(_) => filed_as,
         };
-        if !all.iter().any(|other| other.folder == folder) {
-            all.push(Known { name, folder, has_containers: false });
+        // Several copies of one volume are one cluster.
+        let is_copy = volume::is_copy(&folder);
+        if !all.iter().any(|other| other.folder == folder || (is_copy && other.name == name && volume::is_copy(&other.folder))) {
+            all.push(Known { has_containers: is_copy && has_volume_containers(&name), name, folder });
+        }
+    }
+    for name in containers.iter().filter(|container| container.is_in_volume()).filter_map(Container::cluster) {
+        if !all.iter().any(|other| other.name == name && other.has_containers) {
+            all.extend(unused_folder(name, &all).map(|folder| Known { name: name.to_owned(), folder, has_containers: true }));
         }
     }
     all.sort();
@@ -88,20 +109,37 @@ pub fn select(settings: &Settings, containers: &[Container], deletes: bool) -> R
         return Ok((name.unwrap_or_else(|| DEFAULT_NAME.to_owned()), folder.clone()));
     }
     let name = settings.cluster.as_deref().unwrap_or(DEFAULT_NAME);
-    let usual: Vec<PathBuf> = checkout_folder().into_iter().chain(Index::of_user().map(|index| index.folder(name))).collect();
+    let usual = usual_folders(name);
     let unused = usual.iter().find(|folder| known.iter().all(|cluster| cluster.folder != **folder)).or_else(|| usual.last());
     let folder = locate(name, &known, &usual, deletes)?.or_else(|| unused.cloned());
     Ok((name.to_owned(), folder.context("no home directory: set --state")?))
 }
 
-/// What exists of the cluster with this name in this folder.
-pub fn facts(engine: Option<&Engine>, name: String, folder: PathBuf) -> Result<Facts> {
+/// What the user's copy tells of a cluster in a volume, once that copy is current.
+fn read_volume(engine: &Engine, facts: &mut Facts) -> Result<()> {
+    let layout = facts.layout();
+    let found = volume::find(engine, &layout)?;
+    facts.is_volume_foreign = found.as_ref().is_some_and(|found| volume::cluster_of(found) != Some(&facts.name));
+    facts.content = Content::Empty;
+    if found.is_some() && !facts.is_volume_foreign {
+        volume::refresh(engine, &layout, &Vec::from_iter(facts.own().filter(|container| container.is_in_volume())))?;
+        // The volume's own record decides; a copy that cannot be read is replaced by the next `up`.
+        facts.content =
+            content(&facts.folder).ok().filter(Content::is_cluster).unwrap_or_else(|| Content::Cluster(Box::default()));
+    }
+    Ok(())
+}
+
+/// What exists of the cluster with this name in this folder. Unless the user has `chosen` that folder, an empty one means a volume.
+pub fn facts(engine: Option<&Engine>, name: String, folder: PathBuf, chosen: bool) -> Result<Facts> {
     let containers = engine.map(present::containers).transpose()?.unwrap_or_default();
     let mut facts = Facts { name, folder, containers, ..Facts::default() };
     let is_here = facts.has_containers();
     let running =
         || engine.filter(|_| is_here).map_or_else(|| Ok(Services::new()), |engine| present::services(engine, facts.own()));
-    facts.content = match folder::inspect(&facts.folder, running)? {
+    let is_copy = volume::is_copy(&facts.folder);
+    let found = folder::inspect(&facts.folder, running).or_else(|error| if is_copy { Ok(Content::Empty) } else { Err(error) });
+    facts.content = match found? {
         Content::Foreign(_) if is_own_place(&facts.folder) && !facts.folder.join(folder::RECORD).exists() => Content::Empty,
         Content::Cluster(mut saved) if !saved.has_record => {
             let filed = known(&facts.containers).into_iter().find(|cluster| cluster.folder == facts.folder);
@@ -110,12 +148,24 @@ pub fn facts(engine: Option<&Engine>, name: String, folder: PathBuf) -> Result<F
         }
         other => other,
     };
+    facts.in_volume = is_copy || (!chosen && !is_here && facts.content == Content::Empty);
     if let Some(engine) = engine {
-        let has_containers = facts.own().next().is_some();
-        facts.network = present::network(engine, &facts.layout(), has_containers)?;
+        if facts.in_volume && facts.check_name().is_ok() {
+            read_volume(engine, &mut facts)?;
+        }
+        let (layout, has_containers) = (facts.layout(), facts.own().next().is_some());
+        facts.network = present::network(engine, &layout, has_containers)?;
+        let (own, others): (Vec<_>, _) =
+            present::subnets(engine)?.into_iter().partition(|(name, _)| *name == body::network(&layout));
+        (facts.subnets.own, facts.subnets.networks) = (own.first().map(|(_, range)| *range), others);
+        facts.subnets.avoided = subnet::routes(&std::fs::read_to_string("/proc/net/route").unwrap_or_default());
     }
     for other in known(&facts.containers).into_iter().filter(|other| other.name != facts.name) {
         if let Ok(Content::Cluster(saved)) = content(&other.folder) {
+            facts
+                .subnets
+                .avoided
+                .extend(saved.settings.node_cidr.as_ref().and_then(|range| range.parse::<balsa_api::cidr::Cidr>().ok()));
             facts.reserved.extend(Layout::new(saved.settings).ports());
         }
     }
@@ -149,13 +199,18 @@ impl Flags {
     /// The cluster that exists, as its record has it. Without a record, as under `dev`, the flags describe it.
     pub fn find(&self) -> Result<Layout> {
         let settings = self.settings()?;
-        let has_record = settings.state.as_ref().is_some_and(|state| state.join(folder::RECORD).exists());
+        let has_record =
+            settings.state.as_ref().is_some_and(|state| state.join(folder::RECORD).exists() && !volume::is_copy(state));
         let engine = if has_record { None } else { Engine::connect().ok() };
         let containers = engine.as_ref().map(present::containers).transpose()?.unwrap_or_default();
         let (name, folder) = select(&settings, &containers, false)?;
-        let facts = facts(engine.as_ref(), name, folder)?;
+        let facts = facts(engine.as_ref(), name, folder, settings.state.is_some())?;
         let settings = match &facts.content {
             Content::Empty | Content::Foreign(_) => {
+                // It may be in a volume of the engine that does not answer.
+                if engine.is_none() && facts.in_volume {
+                    Engine::connect()?;
+                }
                 let hint = facts.layout().hint("up");
                 bail!("{}: `{} list` shows the clusters, and `{hint}` creates it", absent(&facts, &settings), command())
             }

@@ -111,7 +111,7 @@ impl Machine {
         let others = self.folders.values().filter_map(|other| other.record.as_ref()).filter(|other| other.state != folder);
         let reserved = others.flat_map(Layout::ports).collect();
         let (content, containers) = (self.content(&folder), self.containers.clone());
-        Some(Facts { name: name.to_owned(), content, containers, network: None, reserved, folder })
+        Some(Facts { name: name.to_owned(), content, containers, reserved, folder, ..Facts::default() })
     }
 
     fn running_stores(&self, layout: &Layout) -> BTreeSet<u8> {
@@ -164,7 +164,11 @@ impl Machine {
         let name = layout.container(service);
         let store = number_of(service, "store");
         let ports = store.map(|number| vec![layout.store_port_of(usize::from(number) - 1)]);
-        let ports = ports.unwrap_or_else(|| if service == "apiserver1" { layout.api_ports() } else { Vec::new() });
+        let ports = ports.unwrap_or_else(|| match service {
+            "apiserver1" => layout.api_ports(),
+            "door" => layout.door_ports().into_iter().map(|(_, port)| port).collect(),
+            _ => Vec::new(),
+        });
         let labels = [(CLUSTER, layout.cluster.as_str()), (SERVICE, service), (STATE, layout.state.to_str().unwrap())];
         let labels = labels.map(|(name, value)| (name.to_owned(), value.to_owned())).into();
         self.containers.retain(|container| container.name != name);
@@ -332,7 +336,11 @@ impl Machine {
         let layout = facts.layout();
         match verb {
             0..=4 => drop(plan::down(&facts, verb == 0).map(|steps| self.run(&layout, &steps).is_ok())),
-            5 | 6 => self.compose(&Layout { state: state.unwrap_or_else(|| "/home/balsa".into()), ..Layout::default() }),
+            5 | 6 => self.compose(&Layout {
+                in_volume: false,
+                state: state.unwrap_or_else(|| "/home/balsa".into()),
+                ..crate::compose::default_layout()
+            }),
             7 | 8 => self.lose_a_store(&layout),
             _ => {
                 let flags = Settings {

@@ -28,8 +28,8 @@ pub struct Settings {
     /// Name of the cluster, of its kubectl context, and the prefix of its containers [default: balsa].
     #[arg(long, env = "BALSA_CLUSTER")]
     pub cluster: Option<String>,
-    /// Directory for the record, certificates, data and kubeconfig; empty for a new cluster [default: in a checkout .balsa at its
-    /// root, elsewhere ~/.local/share/balsa/CLUSTER].
+    /// Keep a new cluster's record, certificates and data in this empty directory, which the engine has to see [default: in the
+    /// volume CLUSTER_state, with the kubeconfig in .balsa of a checkout, elsewhere in ~/.local/share/balsa/CLUSTER].
     #[arg(long, env = "BALSA_STATE_DIR")]
     pub state: Option<PathBuf>,
     /// Number of nodes, up to 50 [default: 3].
@@ -47,6 +47,24 @@ pub struct Settings {
     /// Client port of the first store on 127.0.0.1; the others' are 20000, 30000, … higher [default: 2379, or a free one].
     #[arg(long)]
     pub store_port: Option<u16>,
+    /// Port of Ingresses for HTTP on 127.0.0.1 [default: 8080, or a free one].
+    #[arg(long)]
+    pub http_port: Option<u16>,
+    /// Port of Ingresses for HTTPS on 127.0.0.1 [default: 8443, or a free one].
+    #[arg(long)]
+    pub https_port: Option<u16>,
+    /// Lead a TCP port on 127.0.0.1 to a Service: `5432:db:5432`. The list that is given replaces the cluster's.
+    #[arg(long, value_name = "HOST:[NAMESPACE/]SERVICE:PORT", value_delimiter = ',')]
+    pub port: Option<Vec<String>>,
+    /// IPv4 range of pods. A cluster keeps it until its data is deleted [default: 10.244.0.0/16].
+    #[arg(long, value_name = "CIDR")]
+    pub pod_cidr: Option<String>,
+    /// IPv4 range of Services. A cluster keeps it until its data is deleted [default: 10.96.0.0/16].
+    #[arg(long, value_name = "CIDR")]
+    pub service_cidr: Option<String>,
+    /// IPv4 range of the Docker network, for nodes and load balancers [default: 172.16.213.0/24, or a free one].
+    #[arg(long, value_name = "CIDR")]
+    pub node_cidr: Option<String>,
     /// Memory limit for the pods of each node, or of one: `1Gi`, `node2=512Mi`. Lets you test memory pressure
     /// without exhausting the host [default: the host's memory].
     #[arg(long, value_name = "[NODE=]AMOUNT", value_delimiter = ',')]
@@ -100,6 +118,12 @@ impl Settings {
             apiservers: self.apiservers.or(other.apiservers),
             api_port: self.api_port.or(other.api_port),
             store_port: self.store_port.or(other.store_port),
+            http_port: self.http_port.or(other.http_port),
+            https_port: self.https_port.or(other.https_port),
+            port: self.port.or(other.port),
+            pod_cidr: self.pod_cidr.or(other.pod_cidr),
+            service_cidr: self.service_cidr.or(other.service_cidr),
+            node_cidr: self.node_cidr.or(other.node_cidr),
             node_memory: self.node_memory.or(other.node_memory),
             no_load_balancer: self.no_load_balancer.or(other.no_load_balancer),
             no_ingress: self.no_ingress.or(other.no_ingress),
@@ -157,7 +181,7 @@ impl Settings {
             let names = known.keys().map(String::as_str);
             ensure!(known.contains_key(&key), "unknown field {key:?}; the fields are {}", names.collect::<Vec<_>>().join(", "));
             let value = match (key.as_str(), value) {
-                ("node-memory", Value::String(list)) => list.split(',').collect(),
+                ("node-memory" | "port", Value::String(list)) => list.split(',').collect(),
                 ("cluster", Value::Number(_) | Value::Bool(_)) => bail!("cluster: put this name in quotes"),
                 // It would select the default cluster.
                 ("cluster" | "state", value) if value.is_null() || value == "" => bail!("{key} has no value"),

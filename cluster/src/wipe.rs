@@ -7,7 +7,7 @@ use std::path::Path;
 use anyhow::{Context as _, Result};
 
 use crate::files::names;
-use crate::folder::{COMPOSE_HEAD, DELETING, RECORD, SHARED_MARK, write};
+use crate::folder::{COMPOSE_HEAD, COPY_MARK, DELETING, RECORD, SHARED_MARK, write};
 use crate::layout::number_of;
 
 /// Whether a file is a Compose file or an `.env` that `up` wrote.
@@ -30,7 +30,7 @@ fn is_ours(subfolder: &str, name: &str) -> bool {
         "shared" => name.starts_with("pvc-"),
         "pki" => {
             is_process(&["store", "apiserver", "scheduler", "controllers", "node"])
-                || ["observer", "ca.crt", "ca.key", "admin.crt", "admin.key", "sa.key"].contains(&name)
+                || ["observer", "door", "ca.crt", "ca.key", "admin.crt", "admin.key", "sa.key"].contains(&name)
         }
         _ => false,
     }
@@ -70,6 +70,7 @@ pub fn wipe(state: &Path, name: &str) -> Result<()> {
         remove(&state.join(format!("{name}.partial")))?;
     }
     remove(&state.join(DELETING))?;
+    remove(&state.join(COPY_MARK))?;
     fs::remove_dir(state).ok();
     Ok(())
 }

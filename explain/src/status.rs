@@ -61,7 +61,8 @@ pub fn pods(pods: &Value) -> String {
 pub struct Machine {
     pub cpus: usize,
     pub memory: u64,
-    pub free: u64,
+    /// Known where the command runs on that machine.
+    pub free: Option<u64>,
 }
 
 /// Every node reports the whole machine as its capacity, so the sum of all requests is shown beside what there really is.
@@ -74,10 +75,10 @@ pub fn machine(pods: &Value, machine: &Machine) -> String {
     }
     let gib = |bytes: f64| bytes / f64::from(1 << 30);
     format!(
-        "machine: {} CPUs and {:.1} GiB for all nodes together, {:.1} GiB free; pods request {:.1} CPUs and {:.1} GiB\n",
+        "machine: {} CPUs and {:.1} GiB for all nodes together{}; pods request {:.1} CPUs and {:.1} GiB\n",
         machine.cpus,
         gib(machine.memory as f64),
-        gib(machine.free as f64),
+        machine.free.map(|free| format!(", {:.1} GiB free", gib(free as f64))).unwrap_or_default(),
         cpu.as_f64(),
         gib(memory.as_f64())
     )
@@ -93,7 +94,7 @@ mod tests {
             serde_json::json!({"status": {"phase": phase}, "spec": {"nodeName": "n", "containers": [
                 {"resources": {"requests": {"cpu": "250m", "memory": "1Gi"}}}, {"resources": {}}]}})
         };
-        let host = Machine { cpus: 2, memory: 8 << 30, free: 5 << 30 };
+        let host = Machine { cpus: 2, memory: 8 << 30, free: Some(5 << 30) };
         let out = machine(&serde_json::json!({"items": [pod("Running"), pod("Pending"), pod("Succeeded")]}), &host);
         let expected = "machine: 2 CPUs and 8.0 GiB for all nodes together, 5.0 GiB free; pods request 0.5 CPUs and 2.0 GiB";
         assert_eq!(out.trim(), expected);

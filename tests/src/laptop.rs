@@ -79,6 +79,23 @@ impl Laptop {
         self.home.join("project")
     }
 
+    /// Runs a shell command in the cluster's volume, and says whether it succeeded.
+    pub fn in_volume(&self, line: &str) -> bool {
+        let volume = format!("{}_state", self.name);
+        let run = [
+            "run",
+            "--rm",
+            "--pull=never",
+            "--network=none",
+            "-v",
+            &format!("{volume}:/state"),
+            "-w",
+            "/state",
+            "balsa/busybox:1",
+        ];
+        docker(&["volume", "inspect", &volume]).success && docker(&[&run[..], &["sh", "-c", line]].concat()).success
+    }
+
     /// The cluster's default folder.
     pub fn state(&self) -> PathBuf {
         base().join("balsa").join(&self.name)

@@ -7,7 +7,7 @@ use std::process::Command;
 
 /// Which of our own crates each crate may use. An arrow that is not here is a mistake or a decision for
 /// ARCHITECTURE.md. `features` has no code and is used by all.
-pub const ARROWS: [(&str, &[&str]); 28] = [
+pub const ARROWS: [(&str, &[&str]); 29] = [
     ("proto", &[]),
     ("units", &[]),
     ("api", &["cel", "units"]),
@@ -20,17 +20,18 @@ pub const ARROWS: [(&str, &[&str]); 28] = [
     ("scheduler", &["api", "client", "process", "proto"]),
     ("controllers", &["api", "client", "ingress", "process", "proto"]),
     ("nodeagent", &["api", "client", "nodeagent-dns", "nodeagent-docker", "nodeagent-network", "nodeagent-runtime", "process", "proto"]),
-    ("nodeagent/runtime", &[]),
+    ("nodeagent/runtime", &["host"]),
     ("nodeagent/network", &["api", "nodeagent-runtime"]),
     ("nodeagent/dns", &["api", "nodeagent-network"]),
     ("nodeagent/docker", &["nodeagent-network", "nodeagent-runtime", "process"]),
     ("ingress", &["process"]),
+    ("door", &["api", "client", "host", "ingress", "nodeagent-network", "process"]),
     ("observer", &["process", "proto", "store"]),
     ("checks", &["api", "proto"]),
     ("cluster", &["api", "host", "process", "proto"]),
-    ("chaos", &["api", "checks", "cluster", "process", "proto"]),
+    ("chaos", &["api", "checks", "cluster", "host", "process", "proto"]),
     ("explain", &["api", "proto"]),
-    ("cli", &["api", "apiserver", "chaos", "client", "cluster", "controllers", "explain", "host", "ingress", "labs", "nodeagent", "observer", "process", "proto", "scheduler", "store"]),
+    ("cli", &["api", "apiserver", "chaos", "client", "cluster", "controllers", "door", "explain", "host", "ingress", "labs", "nodeagent", "observer", "process", "proto", "scheduler", "store"]),
     ("xtask", &["api", "cluster", "host", "process", "proto", "skip", "start", "tests"]),
     ("xtask/skip", &[]),
     ("xtask/start", &["host"]),

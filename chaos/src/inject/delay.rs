@@ -12,6 +12,7 @@ use nix::libc;
 use nix::sys::socket::{
     AddressFamily, MsgFlags, SockFlag, SockProtocol, SockType, SockaddrIn, sendto, setsockopt, socket, sockopt,
 };
+use nix::sys::stat::{Mode, SFlag, makedev, mknod};
 
 use super::network::{Host, INTERFACE, Probe};
 use super::{Injector, Unsupported, output};
@@ -43,7 +44,10 @@ impl Drop for Line {
 
 #[allow(unsafe_code, reason = "a TUN device is made by an ioctl")]
 fn open_tun(name: &str) -> Result<File> {
-    let tun = File::options().read(true).write(true).open(super::TUN)?;
+    // The container may use the device, but the engine would refuse to mount it on a machine that lacks it.
+    let path = "/dev/tun";
+    mknod(path, SFlag::S_IFCHR, Mode::S_IRUSR | Mode::S_IWUSR, makedev(10, 200)).ok();
+    let tun = File::options().read(true).write(true).open(path)?;
     let flags = libc::__c_anonymous_ifr_ifru { ifru_flags: (libc::IFF_TUN | libc::IFF_NO_PI) as libc::c_short };
     let mut request = libc::ifreq { ifr_name: [0; libc::IFNAMSIZ], ifr_ifru: flags };
     for (place, byte) in request.ifr_name[..libc::IFNAMSIZ - 1].iter_mut().zip(name.bytes()) {
@@ -93,7 +97,7 @@ impl Line {
 }
 
 pub(super) fn delay(injector: &Injector) -> Result<(Vec<Line>, String)> {
-    let (order, device) = (&injector.order, format!("fault{}", injector.ticket.id()));
+    let (order, device) = (&injector.order, format!("fault{}", injector.order.id));
     let (peers, delay) = (Host::all(injector, &order.peers)?, Duration::from_millis(order.amount.unsigned_abs()));
     let lines = Host::all(injector, &order.targets)?.into_iter().map(|host| Line::open(host, device.clone(), &peers, delay));
     let lines = lines.collect::<Result<Vec<_>>>()?;

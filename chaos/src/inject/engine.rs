@@ -6,7 +6,8 @@ use std::process::{Command, Stdio};
 use std::time::Duration;
 
 use anyhow::{Context as _, Result};
-use nix::sched::{CloneFlags, setns};
+use balsa_host::machine::machine_process;
+use nix::sched::{CloneFlags, setns, unshare};
 use nix::sys::signal::{SigSet, Signal, kill};
 use nix::unistd::Pid;
 
@@ -30,12 +31,13 @@ pub fn own_pid(state: &Path) -> Option<Pid> {
 }
 
 /// Runs to its end whatever happens to the tool: half a restart would leave the engine down.
-pub(super) fn restart(ticket: &Path) -> Result<String> {
-    let state = ticket.ancestors().nth(2).context("the ticket is not in a cluster's folder")?;
+pub(super) fn restart(state: &Path) -> Result<String> {
     let Some(old) = own_pid(state) else {
-        // The ticket's path is out of reach in the machine's file system.
-        fs::remove_file(ticket)?;
-        setns(File::open("/proc/1/ns/mnt")?, CloneFlags::CLONE_NEWNS).context("cannot enter the machine's file system")?;
+        let machine = File::open(machine_process().join("ns/mnt"))?;
+        // A thread that shares its root with others may not change its mount namespace.
+        unshare(CloneFlags::CLONE_FS)
+            .and_then(|()| setns(machine, CloneFlags::CLONE_NEWNS))
+            .context("cannot enter the machine's file system")?;
         output("systemctl", &["restart", "--no-block", "docker"])?;
         return Ok("systemd restarts the engine".to_owned());
     };

@@ -5,28 +5,29 @@
 mod delay;
 pub(crate) mod engine;
 mod failpoint;
+mod folders;
 mod network;
 mod process;
 
-use std::path::PathBuf;
+use std::io::Write as _;
+use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
-use anyhow::{Result, ensure};
+use anyhow::{Context as _, Result, ensure};
 use balsa_process::failpoint::{CLOCK_SKEW, DISK_FULL, PLANTED_BUG, SLOW_DISK};
 use nix::sys::signal::{SigSet, Signal};
 use nix::sys::signalfd::{SfdFlags, SignalFd};
 
 use crate::fault::Kind;
-use crate::ticket::{self, Action, Effect, Order, Reply, Ticket};
+use crate::order::{Action, Effect, Order, Reply};
 
-pub(crate) const TUN: &str = "/dev/net/tun";
 const TICK: Duration = Duration::from_millis(50);
 
 /// Flags of `inject`.
 #[derive(clap::Args, Debug, Clone)]
 pub struct Options {
-    /// The file with the order.
-    ticket: PathBuf,
+    /// The order, as JSON.
+    order: String,
 }
 
 /// The cause of an error that skips a fault instead of failing it.
@@ -48,7 +49,9 @@ impl From<anyhow::Error> for Effect {
 }
 
 struct Injector {
-    ticket: Ticket,
+    /// Ends when the tool has closed our input.
+    input: JoinHandle<()>,
+    is_terminated: std::cell::Cell<bool>,
     order: Order,
     terminate: SignalFd,
     started: Instant,
@@ -58,9 +61,9 @@ impl Injector {
     /// Whether the fault is still wanted: its tool is alive, and neither `fault heal` nor `docker stop` has ended it.
     fn is_wanted(&self) -> bool {
         if self.terminate.read_signal().is_ok_and(|signal| signal.is_some()) {
-            std::fs::remove_file(&self.ticket.path).ok();
+            self.is_terminated.set(true);
         }
-        ticket::is_held(&self.ticket.path)
+        !self.is_terminated.get() && !self.input.is_finished()
     }
 
     /// Waits a moment; false when it is time to heal.
@@ -83,7 +86,7 @@ impl Injector {
     }
 
     fn prove(&self, measurement: String) -> Result<()> {
-        self.ticket.write(&Reply::Effect(Effect::Measured(measurement)))
+        reply(&Reply::Effect(Effect::Measured(measurement)))
     }
 
     /// Reports the measurement and keeps the fault until it is time to heal.
@@ -99,7 +102,7 @@ impl Injector {
             self.order.targets.iter().try_for_each(|target| process::await_pid(self, target).map(drop))?;
         }
         self.started = Instant::now();
-        self.ticket.write(&Reply::Started)?;
+        reply(&Reply::Started)?;
         match self.order.action {
             Action::Fault(Kind::Kill | Kind::KillAll | Kind::HuntLeader) => self.prove(process::kill(self)?),
             Action::Fault(Kind::Pause) => self.hold(process::pause(self)?),
@@ -114,9 +117,10 @@ impl Injector {
             Action::Fault(Kind::DiskFull) => failpoint::hold(self, &DISK_FULL),
             Action::Fault(Kind::SlowDisk) => failpoint::hold(self, &SLOW_DISK),
             Action::Fault(Kind::ClockSkew) => failpoint::hold(self, &CLOCK_SKEW),
-            Action::Fault(Kind::EngineRestart) => self.prove(engine::restart(&self.ticket.path)?),
+            Action::Fault(Kind::EngineRestart) => self.prove(engine::restart(&self.order.folder)?),
             Action::Plant => failpoint::hold(self, &PLANTED_BUG),
             Action::Wait => self.hold(((), String::new())),
+            Action::List => reply(&Reply::Folders(folders::of_pods(&self.order.folder)?)),
             Action::Heal => {
                 let resumed = self.order.targets.iter().filter(|target| process::resume(target)).count();
                 let tables = self.order.targets.iter().map(network::remove_tables).sum::<Result<usize>>()?;
@@ -131,12 +135,17 @@ pub fn inject(options: &Options) -> Result<()> {
     let signals = SigSet::from(Signal::SIGTERM);
     signals.thread_block()?;
     let terminate = SignalFd::with_flags(&signals, SfdFlags::SFD_NONBLOCK | SfdFlags::SFD_CLOEXEC)?;
-    let (ticket, order) = Ticket::accept(&options.ticket)?;
-    let mut injector = Injector { ticket, order, terminate, started: Instant::now() };
+    let input = std::thread::spawn(|| drop(std::io::copy(&mut std::io::stdin(), &mut std::io::sink())));
+    let order = serde_json::from_str(&options.order).context("the order is not of this version")?;
+    let mut injector = Injector { input, is_terminated: false.into(), order, terminate, started: Instant::now() };
     if let Err(error) = injector.run() {
-        injector.ticket.write(&Reply::Effect(error.into()))?;
+        reply(&Reply::Effect(error.into()))?;
     }
-    injector.ticket.write(&Reply::Healed)
+    reply(&Reply::Healed)
+}
+
+fn reply(reply: &Reply) -> Result<()> {
+    Ok(writeln!(std::io::stdout(), "{}", serde_json::to_string(reply)?)?)
 }
 
 /// Runs a program and returns its output.

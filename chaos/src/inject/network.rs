@@ -112,7 +112,7 @@ fn ruleset(table: &str, kind: Kind, percent: i64, peers: &[Host], seconds: u64) 
     let (incoming, outgoing) = match kind {
         Kind::NodeLost => (String::new(), Some(String::new())),
         Kind::Partition => (format!("ip saddr {{ {addresses} }}"), Some(format!("ip daddr {{ {addresses} }}"))),
-        Kind::Loss if percent < 100 => (format!("ip saddr {{ {addresses} }} numgen random mod 100 < {percent}"), None),
+        Kind::Loss if percent < 100 => (format!("ip saddr {{ {addresses} }} meta random < {}", (percent << 32) / 100), None),
         _ => (format!("ip saddr {{ {addresses} }}"), None),
     };
     let outgoing = outgoing.map(|selector| format!("oifname @armed {selector} drop;")).unwrap_or_default();
@@ -126,7 +126,7 @@ fn ruleset(table: &str, kind: Kind, percent: i64, peers: &[Host], seconds: u64) 
 }
 
 pub(super) fn drop_packets(injector: &Injector, kind: Kind) -> Result<(Vec<Filter>, String)> {
-    let (order, table) = (&injector.order, format!("{TABLE_PREFIX}{}", injector.ticket.id()));
+    let (order, table) = (&injector.order, format!("{TABLE_PREFIX}{}", injector.order.id));
     let peers = Host::all(injector, &order.peers)?;
     let peer = peers.first().context("the target has no peers")?;
     let rules = ruleset(&table, kind, order.amount, &peers, order.duration.as_secs() + 5);

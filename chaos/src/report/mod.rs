@@ -20,7 +20,7 @@ use serde::Serialize;
 use crate::cluster::Cluster;
 use crate::experiment::Experiment;
 use crate::nemesis::Injection;
-use crate::ticket::{self, Effect};
+use crate::order::{Effect, Order};
 use crate::workload::{Clock, MAX_OPERATIONS, Term};
 use recovery::Recovery;
 
@@ -172,8 +172,10 @@ pub fn write(path: &Path, content: &str) -> Result<()> {
 
 pub fn environment(cluster: &Cluster, engine: &SystemInfo, clock: Clock) -> Vec<(&'static str, String)> {
     let text = |value: &Option<String>| value.clone().unwrap_or_default();
-    let load = std::fs::read_to_string("/proc/loadavg").unwrap_or_default();
-    let (cpus, load) = (engine.ncpu.unwrap_or(0), load.split(' ').next().unwrap_or_default());
+    let is_here = balsa_cluster::engine::free_memory(engine).is_some();
+    let load = std::fs::read_to_string("/proc/loadavg").ok().filter(|_| is_here);
+    let load = load.and_then(|load| Some(format!(", load {} at the end", load.split(' ').next()?))).unwrap_or_default();
+    let cpus = engine.ncpu.unwrap_or(0);
     vec![
         ("Started", clock.wall.strftime("%Y-%m-%d %H:%M:%S UTC").to_string()),
         ("Cluster", format!("{}: {}", cluster.site.name, crate::target::names(&cluster.processes))),
@@ -186,7 +188,7 @@ pub fn environment(cluster: &Cluster, engine: &SystemInfo, clock: Clock) -> Vec<
                 text(&engine.operating_system)
             ),
         ),
-        ("Machine", format!("{cpus} CPUs, {} GiB, load {load} at the end", engine.mem_total.unwrap_or(0) >> 30)),
+        ("Machine", format!("{cpus} CPUs, {} GiB{load}", engine.mem_total.unwrap_or(0) >> 30)),
     ]
 }
 
@@ -214,19 +216,19 @@ pub fn progress(line: std::fmt::Arguments<'_>) {
 }
 
 /// A line for each active fault.
-pub fn active_faults(cluster: &Cluster) -> Vec<String> {
-    let line = |order: ticket::Order| {
+pub async fn active_faults(cluster: &Cluster) -> Result<Vec<String>> {
+    let line = |order: Order| {
         let left = (order.issued + order.duration).duration_since(jiff::Timestamp::now());
         format!("{}: {:.0} s left", order.label, left.as_secs_f64().ceil().max(0.0).abs())
     };
-    ticket::active(&cluster.folder()).into_iter().map(line).collect()
+    Ok(crate::nemesis::active(cluster).await?.into_iter().map(line).collect())
 }
 
 /// On a terminal, shows the time that the active faults have left, until it is dropped.
 pub async fn countdown(cluster: &Cluster) -> std::convert::Infallible {
     while std::io::stderr().is_terminal() {
-        eprint!("\r\x1b[K         {:.70}", active_faults(cluster).join("; "));
-        tokio::time::sleep(Duration::from_millis(250)).await;
+        eprint!("\r\x1b[K         {:.70}", active_faults(cluster).await.unwrap_or_default().join("; "));
+        tokio::time::sleep(Duration::from_secs(1)).await;
     }
     std::future::pending().await
 }

@@ -95,7 +95,7 @@ mod tests {
     use balsa_checks::record::SECOND;
 
     use super::*;
-    use crate::{fault::Kind, ticket::Effect};
+    use crate::{fault::Kind, order::Effect};
 
     #[test]
     fn an_outage_is_measured_between_acknowledged_writes() {

@@ -44,8 +44,8 @@ impl Rest {
         for process in cluster.with_role(Role::Apiserver) {
             let container = containers.iter().find(|found| found.id.as_ref() == Some(&process.container));
             let port = container.and_then(|found| found.ports.iter().flatten().find_map(|port| port.public_port));
-            let url = format!("https://localhost:{}", port.with_context(|| format!("{} publishes no port", process.name))?);
-            let channel = tls::endpoint(&process.name, &url, Some(&cluster.site.identity))?.connect_lazy();
+            let url = cluster.site.access.url(port.with_context(|| format!("{} publishes no port", process.name))?);
+            let channel = tls::endpoint(&process.name, &url, Some(&cluster.site.access.identity))?.connect_lazy();
             all.push(Self { name: process.name.clone(), channel });
         }
         Ok(all)

@@ -1,7 +1,6 @@
 //! A container of the cluster as a request to the Docker Engine. Pure.
 
 use std::collections::HashMap;
-use std::path::Path;
 
 use bollard::models::{
     ContainerCreateBody, EndpointSettings, HostConfig, HostConfigLogConfig, NetworkingConfig, PortBinding, RestartPolicy,
@@ -11,7 +10,7 @@ use sha2::{Digest as _, Sha256};
 
 use super::plan::Wanted;
 use super::spec::{Container, Network};
-use crate::layout::{Layout, STATE};
+use crate::layout::{Layout, STATE, VOLUME};
 use crate::owner::{self, CONFIG, PROJECT, SERVICE};
 
 /// Log files of a container: bytes of one, and how many.
@@ -34,19 +33,10 @@ fn some_if_any<T>(list: Vec<T>) -> Option<Vec<T>> {
 }
 
 /// The request that makes a container, with a label that changes when the request does, or its `inputs`: image and certificate.
-pub fn wanted(container: &Container, layout: &Layout, socket: &Path, inputs: &str) -> Wanted {
-    let state = layout.state.display().to_string();
-    let placed = |text: &String| text.replace(STATE, &state);
-    let mut body = body(container, layout, placed);
-    if let Some(command) = &mut body.cmd {
-        // The usual socket is a link on some machines: agents look it up below the machine's root.
-        let usual = "--docker-socket=/host/root/run/docker.sock";
-        let own = socket.strip_prefix("/var/run").map_or_else(|_| socket.to_owned(), |rest| Path::new("/run").join(rest));
-        command
-            .iter_mut()
-            .filter(|word| *word == usual)
-            .for_each(|word| *word = format!("--docker-socket=/host/root{}", own.display()));
-    }
+pub fn wanted(container: &Container, layout: &Layout, inputs: &str) -> Wanted {
+    let state = if layout.in_volume { VOLUME.to_owned() } else { layout.state.display().to_string() };
+    let source = if layout.in_volume { layout.volume() } else { state.clone() };
+    let mut body = body(container, layout, |text| text.replace(STATE, &source));
     // A store with data ignores how it was to find its cluster, so that is no reason to restart it. But one that would found a
     // cluster alone if it lost its data must not stay when it gets peers.
     let mut compared = body.clone();
@@ -77,17 +67,19 @@ fn body(container: &Container, layout: &Layout, placed: impl Fn(&String) -> Stri
         Network::Cluster(aliases) => (network(layout), Some(endpoint(aliases))),
         Network::None => ("none".to_owned(), None),
     };
-    let inside = container.port.map(|(_, inside)| format!("{inside}/tcp"));
-    let bindings = container.port.zip(inside.clone()).map(|((outside, _), inside)| {
+    let binding = |(outside, inside): &(u16, u16)| {
         let binding = PortBinding { host_ip: Some("127.0.0.1".to_owned()), host_port: Some(outside.to_string()) };
-        HashMap::from([(inside, Some(vec![binding]))])
-    });
+        (format!("{inside}/tcp"), Some(vec![binding]))
+    };
+    let bindings: Vec<_> = container.ports.iter().map(binding).collect();
+    let exposed_ports = some_if_any(bindings.iter().map(|(inside, _)| inside.clone()).collect());
     let sysctls: HashMap<String, String> =
         container.sysctls.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect();
     let host = HostConfig {
         network_mode: Some(network_mode),
         restart_policy: Some(RestartPolicy { name: Some(RestartPolicyNameEnum::ALWAYS), maximum_retry_count: None }),
-        port_bindings: bindings,
+        port_bindings: some_if_any(bindings).map(HashMap::from_iter),
+        extra_hosts: some_if_any(container.hosts.iter().map(|&line| line.to_owned()).collect()),
         binds: some_if_any(container.volumes.iter().map(&placed).collect()),
         cap_add: some_if_any(container.capabilities.iter().map(|&name| name.to_owned()).collect()),
         security_opt: some_if_any(container.security.iter().map(|&option| option.to_owned()).collect()),
@@ -103,7 +95,7 @@ fn body(container: &Container, layout: &Layout, placed: impl Fn(&String) -> Stri
         image: Some(container.image.clone()),
         hostname: Some(container.hostname.clone()),
         cmd: some_if_any(container.command.iter().map(&placed).collect()),
-        exposed_ports: inside.map(|port| vec![port]),
+        exposed_ports,
         networking_config: endpoints.map(|endpoints| NetworkingConfig { endpoints_config: Some(endpoints) }),
         host_config: Some(host),
         ..ContainerCreateBody::default()
@@ -116,32 +108,37 @@ mod tests {
     use crate::containers::spec::containers;
     use crate::layout::testing::layout;
 
-    fn made(socket: &str, image: &str) -> Vec<Wanted> {
-        let layout = layout(&["--state", "/s"]);
+    fn made(in_volume: bool, image: &str) -> Vec<Wanted> {
+        let layout =
+            Layout { in_volume, ..layout(&["--state", "/s", "--http-port=80", "--https-port=443", "--port=81:a:80,82:b:80"]) };
         let all = containers(&layout, &crate::plan::Stores::Bootstrap, "1");
-        all.iter().map(|one| wanted(one, &layout, Path::new(socket), image)).collect()
+        all.iter().map(|one| wanted(one, &layout, image)).collect()
     }
 
     #[test]
     fn requests_name_the_clusters_folder_and_ports() {
-        let all = made("/var/run/docker.sock", "i");
+        let all = made(false, "i");
         let store = all.iter().find(|wanted| wanted.name == "balsa-store2").expect("a second store");
         let host = store.body.host_config.as_ref().expect("a host configuration");
         assert_eq!(host.binds.as_ref().expect("volumes"), &["/s/pki/store2:/pki:ro", "/s/data/store2:/data"]);
         let port = &host.port_bindings.as_ref().expect("ports")["2379/tcp"];
         assert_eq!(port.as_ref().expect("one")[0].host_port.as_deref(), Some("22379"));
-        let node = all.iter().find(|wanted| wanted.name == "balsa-node1").expect("a node");
-        assert!(node.body.cmd.as_ref().expect("arguments").contains(&"--docker-socket=/host/root/run/docker.sock".to_owned()));
-        assert!(!serde_json::to_string(&node.body).expect("JSON").contains("BALSA_STATE"));
+        assert!(all.iter().all(|wanted| !serde_json::to_string(&wanted.body).expect("JSON").contains("BALSA_STATE")));
     }
 
     #[test]
-    fn another_image_or_socket_makes_another_container() {
-        let (first, other) = (made("/var/run/docker.sock", "i"), made("/var/run/docker.sock", "j"));
+    fn with_a_volume_no_request_names_a_path_of_this_machine() {
+        for Wanted { name, body, .. } in made(true, "i") {
+            let text = serde_json::to_string(&body).expect("JSON");
+            assert!(["/s/", "\"/s\"", "=/pki", "=/data", "BALSA_STATE"].iter().all(|path| !text.contains(path)), "{text}");
+            assert_eq!(text.contains("balsa_state:/state"), !name.ends_with("-net"), "{text}");
+        }
+    }
+
+    #[test]
+    fn only_another_image_makes_another_container() {
+        let (first, other) = (made(true, "i"), made(true, "j"));
         assert!(first.iter().zip(&other).all(|(first, other)| first.config != other.config));
-        assert_eq!(first, made("/var/run/docker.sock", "i"));
-        let elsewhere = made("/opt/docker.sock", "i");
-        let node = elsewhere.iter().find(|wanted| wanted.name == "balsa-node1").expect("a node");
-        assert!(node.body.cmd.as_ref().expect("arguments").contains(&"--docker-socket=/host/root/opt/docker.sock".to_owned()));
+        assert_eq!(first, made(true, "i"));
     }
 }

@@ -4,10 +4,12 @@
 //! the plugins, which run in the agent's container, by mounts at the usual paths.
 
 use std::fs;
+use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, Result, anyhow};
 
+use crate::archive::Builder;
 use crate::layout::{Layout, STATE};
 
 const CONF: &str = "/etc/cni/net.d";
@@ -56,19 +58,27 @@ pub fn install(layout: &Layout) -> Result<()> {
     Ok(())
 }
 
-/// Copies the files of `from`, each in one step because an agent may be reading, and removes earlier copies that it lacks.
-fn mirror(from: &Path, to: &Path) -> Result<()> {
-    let mut names: Vec<PathBuf> = Vec::new();
-    if from.is_dir() {
-        for entry in fs::read_dir(from)? {
-            let entry = entry?;
-            if entry.path().is_file() {
-                names.push(entry.file_name().into());
-            }
+/// What [`install`] reads of a directory, as a tar archive that puts it at `path`.
+pub fn archive(dir: &Path, path: &str) -> Result<Vec<u8>> {
+    let mut archive = Builder::default();
+    archive.folder(path, 0o755)?;
+    for (from, to) in [(dir.to_owned(), path.to_owned()), (dir.join("bin"), format!("{path}/bin"))] {
+        for name in files_in(&from)? {
+            let content = fs::read(from.join(&name)).with_context(|| from.join(&name).display().to_string())?;
+            archive.file(&format!("{to}/{}", name.display()), &content, fs::metadata(from.join(&name))?.mode() & 0o777)?;
         }
     }
-    // The first by name is the one in force: no other may be there before it.
-    names.sort();
+    archive.finish()
+}
+
+/// Sorted: the first by name is the one in force, and no other may be there before it.
+fn files_in(dir: &Path) -> Result<Vec<PathBuf>> {
+    Ok(crate::files::names(dir)?.into_iter().map(PathBuf::from).filter(|name| dir.join(name).is_file()).collect())
+}
+
+/// Copies the files of `from`, each in one step because an agent may be reading, and removes earlier copies that it lacks.
+fn mirror(from: &Path, to: &Path) -> Result<()> {
+    let names = files_in(from)?;
     for name in &names {
         fs::copy(from.join(name), to.join(".next"))?;
         fs::rename(to.join(".next"), to.join(name))?;

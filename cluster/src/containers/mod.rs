@@ -15,7 +15,7 @@ pub mod summary;
 
 use std::time::{Duration, Instant};
 
-use anyhow::{Context as _, Result};
+use anyhow::{Context as _, Result, anyhow};
 use bollard::errors::Error as EngineError;
 use bollard::models::{Ipam, IpamConfig, NetworkCreateRequest};
 use bollard::query_parameters::{CreateContainerOptionsBuilder, StopContainerOptionsBuilder};
@@ -28,6 +28,10 @@ use crate::owner::{CONFIG, Container, Network};
 use crate::plan::Stores;
 use plan::{Change, Present, Wanted};
 
+/// Compose's service that stops the pods when it gets its own stop signal. `up` and `down` give it none.
+pub const POD_STOPPER: &str = "pods";
+/// The option of a network with its MTU.
+const MTU: &str = "com.docker.network.driver.mtu";
 /// Seconds that a process gets to end by itself.
 const GRACE: i32 = 10;
 
@@ -42,7 +46,7 @@ pub fn set_service(engine: &Engine, layout: &Layout, stores: Option<&Stores>, se
 }
 
 /// The engine finishes the calls of a command that was killed. Where those are in the way, it is looked at again.
-fn retrying<T>(attempt: impl Fn() -> Result<T>) -> Result<T> {
+pub(crate) fn retrying<T>(attempt: impl Fn() -> Result<T>) -> Result<T> {
     let deadline = Instant::now() + Duration::from_secs(20);
     let is_conflict = |error: &anyhow::Error| {
         matches!(error.downcast_ref(), Some(EngineError::DockerResponseServerError { status_code: 403 | 404 | 409, .. }))
@@ -62,7 +66,7 @@ fn converge(engine: &Engine, layout: &Layout, stores: Option<&Stores>, includes:
         let image = engine.image_id(&container.image).with_context(|| format!("the image {} is missing", container.image))?;
         // A process reads its certificate when it starts.
         let certificate = std::fs::read_to_string(layout.state.join("pki").join(&container.service).join("tls.crt"));
-        Ok(body::wanted(container, layout, &engine.socket, &format!("{image}{}", certificate.unwrap_or_default())))
+        Ok(body::wanted(container, layout, &format!("{image}{}", certificate.unwrap_or_default())))
     };
     let wanted = containers.iter().map(describe).collect::<Result<Vec<Wanted>>>()?;
     retrying(|| {
@@ -71,6 +75,20 @@ fn converge(engine: &Engine, layout: &Layout, stores: Option<&Stores>, includes:
         make_network(engine, layout)?;
         apply(engine, &wanted, &present)
     })
+    .map_err(|error| explain_port(layout, error))
+}
+
+/// A port that is free here may be taken on the engine's machine. Engines name its address in their message.
+fn explain_port(layout: &Layout, error: anyhow::Error) -> anyhow::Error {
+    let Some(EngineError::DockerResponseServerError { message, .. }) = error.downcast_ref() else { return error };
+    let named =
+        message.split("127.0.0.1:").skip(1).find_map(|rest| rest.split(|c: char| !c.is_ascii_digit()).next()?.parse().ok());
+    match layout.flagged_ports().into_iter().find(|(_, port)| Some(*port) == named) {
+        Some((flag, port)) => {
+            anyhow!("the engine cannot publish port {port}: stop what uses it there, or choose another {flag} ({message})")
+        }
+        None => error,
+    }
 }
 
 fn apply(engine: &Engine, wanted: &[Wanted], present: &[Present]) -> Result<usize> {
@@ -157,7 +175,11 @@ fn remove_network(engine: &Engine, layout: &Layout) -> Result<()> {
 async fn remove_in_order(api: &bollard::Docker, containers: impl Iterator<Item = &Present>) -> Result<(), EngineError> {
     let mut results = Vec::new();
     for wave in plan::stop_waves(containers) {
-        results.extend(join_all(wave.iter().map(|container| stop_and_remove(api, &container.id))).await);
+        let remove = async |container: &&Present| match container.name.ends_with(&format!("-{POD_STOPPER}")) {
+            true => force_remove(api, &container.id).await,
+            false => stop_and_remove(api, &container.id).await,
+        };
+        results.extend(join_all(wave.iter().map(remove)).await);
     }
     results.into_iter().collect()
 }
@@ -180,13 +202,17 @@ fn make_network(engine: &Engine, layout: &Layout) -> Result<()> {
         if api.inspect_network(&name, None).await.is_ok() {
             return Ok(());
         }
-        let subnet = dual_stack::subnet(layout).map(|subnet| IpamConfig { subnet: Some(subnet), ..IpamConfig::default() });
+        let subnets = layout.node_cidr.clone().into_iter().chain(dual_stack::subnet(layout));
+        let subnets = subnets.map(|subnet| IpamConfig { subnet: Some(subnet), ..IpamConfig::default() }).collect();
+        // The engine's setting applies to its default network alone.
+        let mtu = api.inspect_network("bridge", None).await.ok().and_then(|default| default.options?.remove_entry(MTU));
         let request = NetworkCreateRequest {
             name: name.clone(),
             driver: Some("bridge".to_owned()),
             labels: Some(body::network_labels(layout)),
             enable_ipv6: layout.dual_stack.then_some(true),
-            ipam: subnet.map(|subnet| Ipam { config: Some(vec![subnet]), ..Ipam::default() }),
+            ipam: Some(Ipam { config: Some(subnets), ..Ipam::default() }),
+            options: Some(mtu.into_iter().collect()),
             ..NetworkCreateRequest::default()
         };
         api.create_network(request).await.map(drop)

@@ -27,14 +27,15 @@ async fn stop(api: &Docker, id: &str, limit: Duration) -> Result<(), EngineError
     api.stop_container(id, Some(options)).await
 }
 
-/// Stops and removes the containers and memory volumes of the cluster's pods, on one node or on all.
+/// Stops and removes the containers and memory volumes of the cluster's pods, on one node or on all. With all go the publishers of
+/// load balancers, and the containers of running commands.
 pub fn remove_all(engine: &Engine, layout: &Layout, node: Option<&str>, grace: u16) -> Result<()> {
     let mut filter = by_label(POD_CLUSTER, &layout.cluster);
     filter.values_mut().for_each(|labels| labels.extend(node.map(|node| format!("balsa.node={node}"))));
     engine.call("cannot remove pod containers", async |api| {
         let all = api.list_containers(Some(ListContainersOptionsBuilder::default().all(true).filters(&filter).build())).await?;
         let running = all.iter().filter(|found| is_running(found));
-        let signalled = running.filter(|found| grace > 0 && !is_sandbox(found));
+        let signalled = running.filter(|found| grace > 0 && !is_sandbox(found) && !label(found, "balsa.pod.uid").is_empty());
         let (sidecars, others): (Vec<_>, Vec<_>) = signalled.partition(|found| label(found, "balsa.sidecar") == "true");
         if !others.is_empty() {
             eprintln!("stopping {} pod containers: they get up to {grace} s (--grace)", others.len());

@@ -3,32 +3,35 @@
 use std::path::Path;
 
 use anyhow::Result;
+use balsa_api::cidr::Cidr;
 use bollard::errors::Error as EngineError;
 use bollard::models::ContainerSummary;
-use bollard::query_parameters::ListContainersOptionsBuilder;
+use bollard::query_parameters::{ListContainersOptionsBuilder, ListNetworksOptions};
 
 use super::body;
 use super::summary::is_running;
 use crate::adopt::{Service, Services};
 use crate::engine::Engine;
 use crate::files::resolve;
-use crate::layout::Layout;
+use crate::layout::{Layout, MOUNT, VOLUME};
 use crate::owner::{self, Container, Network, STATE};
 
 fn container(found: ContainerSummary) -> Option<Container> {
     let runs = is_running(&found);
     let mut labels: std::collections::BTreeMap<String, String> = found.labels.into_iter().flatten().collect();
     // Compose passes BALSA_STATE on as it was typed.
-    if let Some(folder) = labels.get_mut(STATE) {
+    if let Some(folder) = labels.get_mut(STATE).filter(|place| *place != VOLUME) {
         *folder = resolve(Path::new(folder)).display().to_string();
     }
-    let pki = found.mounts.into_iter().flatten().find(|mount| mount.destination.as_deref() == Some("/pki"));
+    let source =
+        |target| found.mounts.iter().flatten().find(|mount| mount.destination.as_deref() == Some(target))?.source.clone();
     Some(Container {
         id: found.id?,
         name: found.names?.first()?.trim_start_matches('/').to_owned(),
         labels,
         command: found.command.unwrap_or_default(),
-        pki: pki.and_then(|mount| mount.source).map(|source| resolve(Path::new(&source))),
+        pki: source("/pki").map(|source| resolve(Path::new(&source))),
+        state: source(MOUNT).map(Into::into),
         ports: found.ports.into_iter().flatten().filter_map(|port| port.public_port).collect(),
         runs,
     })
@@ -64,4 +67,21 @@ pub fn network(engine: &Engine, layout: &Layout, has_containers: bool) -> Result
         Err(EngineError::DockerResponseServerError { status_code: 404, .. }) => Ok(None),
         Err(error) => Err(error),
     })
+}
+
+/// The IPv4 subnets of all networks, each with its network's name.
+pub fn subnets(engine: &Engine) -> Result<Vec<(String, Cidr)>> {
+    let mut all = Vec::new();
+    for network in engine.call("listing networks", async |api| api.list_networks(None::<ListNetworksOptions>).await)? {
+        let ranges = network
+            .ipam
+            .and_then(|ipam| ipam.config)
+            .into_iter()
+            .flatten()
+            .filter_map(|config| config.subnet?.parse::<Cidr>().ok());
+        all.extend(
+            ranges.filter(|range| range.address().is_ipv4()).map(|range| (network.name.clone().unwrap_or_default(), range)),
+        );
+    }
+    Ok(all)
 }

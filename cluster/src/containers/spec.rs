@@ -1,14 +1,14 @@
 //! What the containers of a cluster are. Pure: `deploy/compose.yaml` and the Docker Engine's requests are both written from this.
 
-use crate::layout::{Layout, STATE};
+use balsa_host::machine::MOUNTED_ROOT;
+
+use crate::layout::{Layout, MOUNT, STATE};
 use crate::plan::Stores;
+use crate::session::{NO_LABELS, NODE_CAPABILITIES, UNCONFINED};
 
 /// The TLS flags of real etcd members.
 const ETCD_TLS: &str = "--client-cert-auth --trusted-ca-file=/pki/ca.crt --cert-file=/pki/tls.crt --key-file=/pki/tls.key \
     --peer-client-cert-auth --peer-trusted-ca-file=/pki/ca.crt --peer-cert-file=/pki/tls.crt --peer-key-file=/pki/tls.key";
-
-/// Capabilities of a node agent: networks of pods, mounts, setns into pods, signals to what an exec left behind.
-const NODE_CAPABILITIES: [&str; 4] = ["NET_ADMIN", "NET_RAW", "SYS_ADMIN", "SYS_PTRACE"];
 
 /// Local nodes share the user's disk, so their eviction thresholds are lower, and a full disk does not start image
 /// garbage collection. SIGPWR shuts a node down.
@@ -39,8 +39,10 @@ pub struct Container {
     pub command: Vec<String>,
     /// Its network.
     pub network: Network,
-    /// Port on 127.0.0.1 and in the container.
-    pub port: Option<(u16, u16)>,
+    /// Ports on 127.0.0.1 and in the container.
+    pub ports: Vec<(u16, u16)>,
+    /// `NAME:ADDRESS` for its /etc/hosts.
+    pub hosts: Vec<&'static str>,
     /// `SOURCE:TARGET` or `SOURCE:TARGET:ro`.
     pub volumes: Vec<String>,
     /// Linux capabilities besides the engine's own choice.
@@ -61,14 +63,36 @@ impl Container {
             hostname: service.to_owned(),
             command: arguments.split_whitespace().map(str::to_owned).collect(),
             network: Network::Cluster(Vec::new()),
-            port: None,
+            ports: Vec::new(),
+            hosts: Vec::new(),
             volumes: vec![format!("{STATE}/pki/{service}:/pki:ro")],
             capabilities: Vec::new(),
             sysctls: Vec::new(),
             host_processes: false,
-            // SELinux would keep the container from the files that are mounted into it.
-            security: vec!["label=disable"],
+            security: vec![NO_LABELS],
         }
+    }
+
+    /// Lets it find the engine's socket and files. A socket that is mounted by itself would stay the old one when the engine restarts.
+    fn with_machine(mut self, capabilities: &[&'static str]) -> Self {
+        (self.host_processes, self.capabilities) = (true, capabilities.to_vec());
+        self.security.push(UNCONFINED);
+        self.volumes.insert(0, format!("/:{MOUNTED_ROOT}"));
+        self
+    }
+
+    /// Mounts all of the state in place of its parts: engines before 26 mount no part of a volume.
+    fn with_whole_state(mut self) -> Self {
+        let service = &self.service;
+        let (parts, others): (Vec<String>, _) = self.volumes.into_iter().partition(|volume| volume.starts_with(STATE));
+        let mode = if parts.iter().all(|part| part.ends_with(":ro")) { ":ro" } else { "" };
+        self.volumes = others.into_iter().chain(parts.first().map(|_| format!("{STATE}:{MOUNT}{mode}"))).collect();
+        let moved = |word: &String| {
+            let word = word.replace("=/pki/", &format!("={MOUNT}/pki/{service}/")).replace(STATE, MOUNT);
+            word.replace("--data-dir=/data", &format!("--data-dir={MOUNT}/data/{service}"))
+        };
+        self.command = self.command.iter().map(moved).collect();
+        self
     }
 
     /// A process of the control plane.
@@ -113,11 +137,11 @@ fn control_plane(layout: &Layout, started: &Stores) -> Vec<Container> {
     let initial = joined(&members, |name| format!("{name}=https://{name}:2380")) + state;
     let store_endpoints = joined(&stores, |name| format!("https://{name}:2379"));
     let api_endpoints = joined(&apiservers, |name| format!("https://{name}:6444"));
-    let (cluster_cidr, service_cidr) = (layout.cluster_cidr(), layout.service_cidr());
+    let (cluster_cidr, service_cidr) = (layout.pod_ranges(), layout.service_ranges());
     let mut all = Vec::new();
     for (number, name) in numbers.iter().zip(&members) {
         let mut container = store(layout, name, &initial);
-        container.port = Some((layout.store_port_of(usize::from(number - 1)), 2379));
+        container.ports.push((layout.store_port_of(usize::from(number - 1)), 2379));
         container.volumes.push(format!("{STATE}/data/{name}:/data"));
         all.push(container);
     }
@@ -127,13 +151,13 @@ fn control_plane(layout: &Layout, started: &Stores) -> Vec<Container> {
              --service-account-key=/pki/sa.key --service-cidr={service_cidr}"
         );
         let mut container = Container::control(layout, name, "apiserver", &arguments);
-        container.port = Some((layout.api_port_of(index), 6443));
+        container.ports.push((layout.api_port_of(index), 6443));
         all.push(container);
     }
     for (index, name) in ["scheduler1", "scheduler2"].into_iter().enumerate() {
         let arguments = format!("--apiservers={api_endpoints} --listen=0.0.0.0:10259 --listen-grpc=0.0.0.0:10260");
         let mut container = Container::control(layout, name, "scheduler", &arguments);
-        container.port = Some((layout.scheduler_port_of(index), 10260));
+        container.ports.push((layout.scheduler_port_of(index), 10260));
         all.push(container);
     }
     let balancer = if layout.no_load_balancer { "--load-balancer=false" } else { "" };
@@ -153,7 +177,7 @@ fn control_plane(layout: &Layout, started: &Stores) -> Vec<Container> {
              {traces}{secrets}{TLS}"
         );
         let mut container = Container::new("observer", "observer", &arguments);
-        container.port = Some((layout.observer_port(), 10261));
+        container.ports.push((layout.observer_port(), 10261));
         container.volumes.push(format!("{STATE}/data/observer:/data"));
         all.push(container);
     }
@@ -173,38 +197,50 @@ fn node(layout: &Layout, name: &str) -> [Container; 2] {
         sysctls: vec![("net.ipv4.ip_forward", "1"), ("net.ipv4.conf.all.route_localnet", "1")],
         ..Container::new(&service, "pause", "")
     };
-    let cluster_cidr = layout.cluster_cidr();
-    let services = if layout.dual_stack { format!("--service-cidr={} ", layout.service_cidr()) } else { String::new() };
+    let (cluster_cidr, service_cidr) = (layout.pod_ranges(), layout.service_ranges());
     let cni = super::cni::arguments(layout, name);
     let memory = layout.memory_of(name).map(|amount| format!("--memory={amount} ")).unwrap_or_default();
+    let mount = if layout.in_volume { format!("--state-mount={MOUNT}") } else { String::new() };
+    let balancers = if layout.no_load_balancer { "" } else { "--announce-load-balancers" };
     let arguments = format!(
-        "--node-name={name} --apiservers={api_endpoints} --listen=0.0.0.0:10250 --state-dir={STATE}/nodes/{name} \
+        "--node-name={name} --apiservers={api_endpoints} --listen=0.0.0.0:10250 {mount} --state-dir={STATE}/nodes/{name} \
          --shared-dir={STATE}/shared --cluster={cluster} --holder={} --runtime=docker --cgroup-root=/host/cgroup \
-         {cni} --cluster-cidr={cluster_cidr} {services}{LAPTOP} {memory}{}{TLS} --docker-socket=/host/root/run/docker.sock",
+         {cni} --cluster-cidr={cluster_cidr} --service-cidr={service_cidr} {balancers} {LAPTOP} {memory}{}{TLS} --docker-socket=auto",
         layout.container(&service),
         observed(layout)
     );
-    let mut agent = Container::new(name, "nodeagent", &arguments);
+    let mut agent = Container::new(name, "nodeagent", &arguments).with_machine(&NODE_CAPABILITIES);
     agent.network = Network::None;
-    agent.host_processes = true;
-    agent.capabilities = NODE_CAPABILITIES.to_vec();
-    // AppArmor's profile for containers forbids mounts, kernel settings and signals to the engine's processes.
-    agent.security.push("apparmor=unconfined");
-    // hostPath volumes are looked at, and made, on the machine. The engine is reached through it too: a socket that is mounted by
-    // itself stays the old one when the engine is started again.
-    let mounts = ["/sys/fs/cgroup:/host/cgroup".to_owned(), "/:/host/root".to_owned()];
+    agent.hosts.push("host.balsa.internal:host-gateway");
+    // The engine mounts volumes into pods, so the node's folders have the path that they have on its machine.
     let own = [format!("{STATE}/nodes/{name}:{STATE}/nodes/{name}"), format!("{STATE}/shared:{STATE}/shared")];
-    agent.volumes.splice(0..0, mounts.into_iter().chain(own));
-    agent.volumes.extend(super::cni::volumes(layout, name));
+    agent
+        .volumes
+        .extend(["/sys/fs/cgroup:/host/cgroup".to_owned()].into_iter().chain(own).chain(super::cni::volumes(layout, name)));
     [holder, agent]
+}
+
+/// It listens on the ports that it publishes.
+fn door(layout: &Layout) -> Option<Container> {
+    let api_endpoints = joined(&layout.apiserver_names(), |name| format!("https://{name}:6444"));
+    let Layout { cluster, pod_cidr, .. } = layout;
+    let (http, https) = layout.http_port.zip(layout.https_port)?;
+    let more = if layout.port.is_empty() { String::new() } else { format!("--port={}", layout.port.join(",")) };
+    let arguments = format!(
+        "--apiservers={api_endpoints} --cluster={cluster} --cluster-cidr={pod_cidr} --http-port={http} --https-port={https} {more} {TLS}"
+    );
+    let ports = layout.door_ports().into_iter().map(|(_, port)| (port, port)).collect();
+    Some(Container { ports, ..Container::new("door", "door", &arguments).with_machine(&["NET_ADMIN", "SYS_PTRACE"]) })
 }
 
 /// All of a cluster, from the images with this tag. The holders of the nodes' networks use the shared one, so that another
 /// installation of the program does not replace them.
 pub fn containers(layout: &Layout, stores: &Stores, tag: &str) -> Vec<Container> {
     let nodes = layout.node_names();
-    let all = control_plane(layout, stores).into_iter().chain(nodes.iter().flat_map(|name| node(layout, name)));
+    let all =
+        control_plane(layout, stores).into_iter().chain(nodes.iter().flat_map(|name| node(layout, name))).chain(door(layout));
     all.map(|container| {
+        let container = if layout.in_volume { container.with_whole_state() } else { container };
         let tag = if container.image == "balsa/pause" { crate::images::SHARED_TAG } else { tag };
         Container { image: format!("{}:{tag}", container.image), ..container }
     })

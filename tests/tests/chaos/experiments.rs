@@ -81,10 +81,8 @@ fn check_clean(cluster: &Cluster, target: &str) -> Result<(), String> {
     let container = cluster.container(target);
     // A process that waits for its restart has neither a state nor a network.
     let read = |file| process(&container).ok().and_then(|pid| std::fs::read_to_string(format!("/proc/{pid}/{file}")).ok());
-    let tickets = std::fs::read_dir(cluster.state.join("chaos-runs")).expect("the folder").flatten();
     let signs = [
         (docker(&["ps", "--all", "--format", "{{.Names}}"]).out, cluster.container("fault-")),
-        (tickets.map(|entry| entry.file_name().to_string_lossy().into_owned()).collect(), ".fault".to_owned()),
         (read("status").unwrap_or_default(), "(stopped)".to_owned()),
         (read("net/dev").unwrap_or_default(), "fault".to_owned()),
         (docker(&["diff", &container]).out, "balsa-fault".to_owned()),

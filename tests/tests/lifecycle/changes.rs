@@ -1,6 +1,5 @@
 //! A changed flag is carried out safely, or refused.
 
-use std::fs;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use balsa_tests::laptop::{Laptop, SMALL};
@@ -35,11 +34,9 @@ fn stores_come_and_go_under_a_writing_client() {
     });
     // One store's folder is lost, and then the others go: all data has to be in its replacement.
     laptop.ok("down", &[]);
-    let lose = |store: &str| fs::rename(laptop.state().join("data").join(store), laptop.home.join(store)).unwrap();
-    lose("store1");
-    lose("store2");
+    assert!(laptop.in_volume("mv data/store1 data/store2 ."));
     laptop.refused("up", &[], "the data of store1, store2 is missing");
-    fs::rename(laptop.home.join("store2"), laptop.state().join("data/store2")).unwrap();
+    assert!(laptop.in_volume("mv store2 data"));
     laptop.ok("up", &["--stores", "1"]);
     laptop.has_stores(1);
     let listed = laptop.until(&["get", "configmaps", "-o", "name"], "");

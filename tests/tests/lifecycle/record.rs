@@ -64,13 +64,13 @@ fn wiping_one_name_leaves_another_clusters_data() {
     fs::create_dir(laptop.home.join("elsewhere")).unwrap();
     std::os::unix::fs::symlink("../elsewhere", checkout.join(".balsa")).unwrap();
     assert!(run(laptop.command("up", &SMALL).current_dir(&checkout)).success);
-    let member = checkout.join(".balsa/data/store1/MEMBER");
+    let is_whole = || laptop.in_volume("test -e data/store1/MEMBER") && checkout.join(".balsa/pki/ca.crt").exists();
     let wipe =
         |more: &[&str]| run(laptop.program(&["down", "--wipe", "--cluster", "never-existed"]).args(more).current_dir(&checkout));
     let said = wipe(&[]);
-    assert!(member.exists() && said.err.contains("there is no cluster \"never-existed\""), "{}", said.err);
+    assert!(is_whole() && said.err.contains("there is no cluster \"never-existed\""), "{}", said.err);
     let said = wipe(&["--state", ".balsa"]);
-    assert!(member.exists() && !said.success && said.err.contains("holds the cluster \"balsa-test-wipe\""), "{}", said.err);
+    assert!(is_whole() && !said.success && said.err.contains("holds the cluster \"balsa-test-wipe\""), "{}", said.err);
 
     // A second cluster finds ports of its own.
     let second = Laptop::new("balsa-test-second");

@@ -1,7 +1,7 @@
 //! Random sequences of `up`, `down`, `down --wipe` and Compose on a real engine, some of them killed, beside a user's own things.
 //!
 //! `cluster/src/sequence_tests.rs` runs many more on a model. `BALSA_TEST_SEEDS=FIRST..END` chooses the sequences. Compose has to
-//! be installed, as `docker compose` or as `docker-compose`.
+//! be installed.
 
 use std::fs;
 use std::process::{Command, Stdio};
@@ -44,7 +44,7 @@ impl Sequence {
         let name = &self.laptop.name;
         let mut text = fs::read_to_string(repository().join("deploy/compose.yaml")).unwrap();
         text = text.replace("balsa.project: balsa", &format!("balsa.project: {name:?}"));
-        for prefix in ["container_name: ", "--holder=", "--cluster="] {
+        for prefix in ["name: ", "--holder=", "--cluster="] {
             text = text.replace(&format!("{prefix}balsa"), &format!("{prefix}{name}"));
         }
         for (flag, usual, own, offsets) in [
@@ -58,13 +58,15 @@ impl Sequence {
         }
         let file = self.laptop.home.join("clone/deploy/compose.yaml");
         fs::create_dir_all(file.parent().unwrap()).and_then(|()| fs::write(&file, text)).unwrap();
-        let mut command = Command::new("docker-compose");
-        if docker(&["compose", "version"]).success {
-            command = Command::new("docker");
-            command.arg("compose");
-        }
-        command.arg("-f").arg(file).args(["-p", name]).args(words).env("BALSA_STATE", self.laptop.state());
+        let mut command = Command::new(std::env::var_os("BALSA_TEST_COMPOSE").expect("Compose is not installed"));
+        command.env("BALSA_HTTP_PORT", (self.port + 100).to_string()).env("BALSA_HTTPS_PORT", (self.port + 101).to_string());
+        command.env("BALSA_NODE_CIDR", self.subnet());
+        command.arg("-f").arg(file).args(["-p", name]).args(words);
         command
+    }
+
+    fn subnet(&self) -> String {
+        format!("172.16.{}.0/24", self.port - 1080)
     }
 
     fn flags(&mut self) -> Vec<String> {
@@ -116,7 +118,7 @@ impl Sequence {
                 let ended = self.run_or_kill(self.laptop.command("down", &["--wipe"]), "down --wipe");
                 assert!(ended.as_ref().is_none_or(|(success, _)| *success), "{ended:?}");
                 // A wipe that was killed before it began has lost nothing.
-                if !self.laptop.state().join("cluster.yaml").exists() || self.laptop.state().join(".deleting").exists() {
+                if !self.laptop.in_volume("test -e cluster.yaml") {
                     (self.objects, self.has_note) = (Vec::new(), false);
                 }
             }
@@ -183,7 +185,7 @@ fn sequence(seed: u64) {
     let mut sequence = Sequence { laptop, rng, port, objects: Vec::new(), has_note: false };
     // Half of them have the Compose file's shape.
     let shape = if seed.is_multiple_of(2) { "" } else { " --stores=1 --apiservers=1 --nodes=2" };
-    let flags = format!("--api-port={port} --store-port={}{shape}", port + 50);
+    let flags = format!("--api-port={port} --store-port={} --node-cidr={}{shape}", port + 50, sequence.subnet());
     sequence.up(&flags.split(' ').collect::<Vec<_>>());
     sequence.laptop.start_database();
     let before = sequence.laptop.belongings();

@@ -1,0 +1,53 @@
+//! `kubectl` and `kubeconfig`: the cluster for a client, wherever its engine is.
+
+use std::ffi::OsString;
+
+use anyhow::Result;
+use balsa_cluster::access::Access;
+use balsa_cluster::layout::Layout;
+use balsa_cluster::select::Flags;
+use balsa_cluster::{kubeconfig, pki, runtime};
+use clap::Args;
+use tokio::process::Command;
+
+use crate::{child, output};
+
+/// Flags of `kubectl`.
+#[derive(Args, Debug, Clone)]
+#[command(disable_help_flag = true)]
+pub struct Options {
+    /// Name of the cluster; before kubectl's arguments [default: balsa].
+    #[arg(long, env = "BALSA_CLUSTER")]
+    cluster: Option<String>,
+    /// The cluster's directory; before kubectl's arguments.
+    #[arg(long, env = "BALSA_STATE_DIR")]
+    state: Option<std::path::PathBuf>,
+    /// The arguments of kubectl.
+    #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
+    arguments: Vec<OsString>,
+}
+
+/// Ends this process with kubectl's exit code.
+pub fn kubectl(options: &Options) -> Result<()> {
+    let Options { cluster, state, arguments } = options.clone();
+    let layout = Flags::from(balsa_cluster::settings::Settings { cluster, state, ..Default::default() }).find()?;
+    let (access, folder) = (Access::open(&layout)?, tempfile::tempdir()?);
+    let path = folder.path().join("kubeconfig");
+    kubeconfig::write_to(&path, &Layout { api_port: access.port(layout.api_port), apiservers: 1, ..layout }, &access.files)?;
+    let ended = runtime::new()?.block_on(child::run(Command::new("kubectl").args(arguments).env("KUBECONFIG", path)));
+    // `exit` runs no destructors, and the folder holds the administrator's key.
+    drop(folder);
+    std::process::exit(ended?);
+}
+
+/// Flags of `kubeconfig`.
+#[derive(Args, Debug, Clone)]
+pub struct Kubeconfig {
+    #[command(flatten)]
+    cluster: Flags,
+}
+
+pub fn kubeconfig(options: &Kubeconfig) -> Result<()> {
+    let layout = &options.cluster.find()?;
+    output::print(&kubeconfig::text(layout, &pki::admin(layout)?.0)?)
+}

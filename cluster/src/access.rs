@@ -1,0 +1,81 @@
+//! How a command reaches a cluster's services: as its administrator, at the published ports or through a [`Tunnel`].
+
+use std::io::ErrorKind;
+use std::net::{TcpListener, TcpStream};
+use std::sync::Arc;
+use std::time::Duration;
+
+use anyhow::Result;
+use balsa_process::https::Api;
+use balsa_process::tls::{TlsFiles, TlsIdentity};
+use tonic::transport;
+
+use crate::containers::present;
+use crate::endpoint::{Address, Endpoint};
+use crate::engine::Engine;
+use crate::layout::Layout;
+use crate::pki;
+use crate::tunnel::Tunnel;
+
+/// Whether no program has this port on loopback.
+pub fn is_free(port: u16) -> bool {
+    !TcpListener::bind(("127.0.0.1", port)).is_err_and(|error| error.kind() == ErrorKind::AddrInUse)
+}
+
+/// Whether some program on this machine has the cluster's ports. An engine holds them while their containers still start.
+pub fn has_local_ports(layout: &Layout) -> bool {
+    layout.api_ports().into_iter().any(|port| TcpStream::connect(("127.0.0.1", port)).is_ok() || !is_free(port))
+}
+
+/// The way to a cluster.
+#[derive(Clone)]
+pub struct Access {
+    pub files: TlsFiles,
+    pub identity: TlsIdentity,
+    tunnel: Option<Arc<Tunnel>>,
+}
+
+impl Access {
+    /// Straight to ports on loopback.
+    pub fn direct(layout: &Layout) -> Result<Self> {
+        let (files, identity) = pki::admin(layout)?;
+        Ok(Self { files, identity, tunnel: None })
+    }
+
+    /// Through a tunnel if the cluster runs and its ports are elsewhere. Not for async callers.
+    pub fn open(layout: &Layout) -> Result<Self> {
+        let direct = Self::direct(layout)?;
+        let is_local = Endpoint::of_user().is_ok_and(|endpoint| matches!(endpoint.address, Address::Unix(_)));
+        let Some(engine) = (!is_local || !has_local_ports(layout)).then(Engine::connect).and_then(Result::ok) else {
+            return Ok(direct);
+        };
+        let (ports, running) = (layout.api_ports(), present::processes(&engine, layout)?);
+        let Some(port) = running.iter().flat_map(|container| &container.ports).find(|port| ports.contains(port)) else {
+            return Ok(direct);
+        };
+        let tunnel = Tunnel::new(engine.endpoint.clone(), &layout.cluster)?;
+        tunnel.open(*port)?;
+        Ok(Self { tunnel: Some(Arc::new(tunnel)), ..direct })
+    }
+
+    /// The port on loopback that leads to a published one.
+    pub fn port(&self, published: u16) -> u16 {
+        self.tunnel.as_ref().and_then(|tunnel| tunnel.listen(published, 0).ok()).unwrap_or(published)
+    }
+
+    /// The API server with this published port.
+    pub fn api(&self, published: u16) -> Api {
+        Api::new(self.identity.clone(), self.port(published))
+    }
+
+    /// The URL of a published port.
+    pub fn url(&self, published: u16) -> String {
+        format!("https://localhost:{}", self.port(published))
+    }
+
+    /// A connection to the gRPC service with this published port. A call may take 10 s.
+    pub async fn channel(&self, published: u16) -> Result<transport::Channel> {
+        let endpoint = transport::Endpoint::from_shared(self.url(published))?.tls_config(self.identity.tonic_client())?;
+        Ok(endpoint.connect_timeout(Duration::from_secs(2)).timeout(Duration::from_secs(10)).connect().await?)
+    }
+}
