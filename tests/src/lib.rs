@@ -10,10 +10,12 @@ use std::time::{Duration, Instant};
 use serde_json::Value;
 
 pub mod doc_references;
+pub mod http;
 pub mod laptop;
 pub mod module_cycles;
 pub mod rules_once;
 pub mod tidy;
+pub mod tour;
 
 /// The cluster under test.
 #[derive(Debug, Clone)]

@@ -1,4 +1,4 @@
-//! Where the real etcd and its client are found: what the tests compare with.
+//! Where the programs are found that tests compare with or work with: etcd, its client, Compose.
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt as _;
@@ -26,6 +26,19 @@ pub fn etcdctl() -> Result<PathBuf> {
 pub fn benchmark() -> Option<PathBuf> {
     let built = select::repository().ok()?.join("target/peers/benchmark");
     if built.exists() { Some(built) } else { run::find("benchmark") }
+}
+
+/// Compose as a program: on the search path, among Docker's plugins, or from conda-forge where micromamba is installed.
+pub fn compose() -> Option<PathBuf> {
+    let own = select::repository().ok()?.join("target/compose");
+    let plugins = ["/usr/libexec", "/usr/lib", "/usr/local/lib"].map(|folder| PathBuf::from(folder).join("docker/cli-plugins"));
+    let installed =
+        || plugins.iter().chain([&own.join("bin")]).map(|folder| folder.join("docker-compose")).find(|path| path.exists());
+    run::find("docker-compose").or_else(installed).or_else(|| {
+        let arguments =
+            ["create", "--yes", "--quiet", "--override-channels", "--channel=conda-forge", "docker-compose", "--prefix"];
+        run::output(Command::new("micromamba").args(arguments).arg(&own)).ok().and_then(|_| installed())
+    })
 }
 
 /// Objects as Kubernetes' own types encode them, from the Go module that the client-go test pins.

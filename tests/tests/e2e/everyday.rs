@@ -1,7 +1,5 @@
 //! What people do with their own manifests on a local cluster, and once did not work.
 
-use std::io::{Read as _, Write as _};
-use std::net::TcpStream;
 use std::time::Duration;
 
 use balsa_tests::{Cluster, docker, wait_for};
@@ -16,71 +14,10 @@ fn apply(cluster: &Cluster, ns: &str, manifest: &str) {
     assert!(said.success, "{}{}", said.out, said.err);
 }
 
-/// What this machine gets from an address in the cluster.
-fn fetch(address: &str, port: u16, host: &str, path: &str) -> Result<String, String> {
-    let address = format!("{address}:{port}").parse().map_err(|error| format!("{address}: {error}"))?;
-    let ask = || -> std::io::Result<String> {
-        let mut stream = TcpStream::connect_timeout(&address, Duration::from_secs(3))?;
-        stream.set_read_timeout(Some(Duration::from_secs(5)))?;
-        stream.write_all(format!("GET {path} HTTP/1.1\r\nHost: {host}\r\nConnection: close\r\n\r\n").as_bytes())?;
-        let mut answer = String::new();
-        stream.read_to_string(&mut answer)?;
-        Ok(answer)
-    };
-    ask().map_err(|error| error.to_string())
-}
-
 const WEB: &str = "{apiVersion: v1, kind: Pod, metadata: {name: NAME, labels: {app: NAME}}, spec: {terminationGracePeriodSeconds: 0, \
     containers: [{name: c, image: 'balsa/busybox:1', command: [sh, -c, 'mkdir /w && echo page of NAME > /w/index.html && httpd -f -p 8080 -h /w']}]}}";
 const BALANCED: &str = "{apiVersion: v1, kind: Service, metadata: {name: NAME}, spec: {type: LoadBalancer, selector: {app: NAME}, \
     ports: [{port: 81, targetPort: 8080}]}}";
-
-#[test]
-fn services_and_ingresses_are_reached_from_this_machine() {
-    let cluster = Cluster::under_test();
-    let namespace = cluster.namespace("outside");
-    let ns = namespace.name.as_str();
-    let mut addresses = Vec::new();
-    for name in ["one", "two"] {
-        apply(&cluster, ns, &WEB.replace("NAME", name));
-        apply(&cluster, ns, &BALANCED.replace("NAME", name));
-    }
-    for name in ["one", "two"] {
-        let address = wait_for(&format!("{name} has an address"), Duration::from_secs(30), || {
-            let service = cluster.get(&["service", name, "-n", ns])?;
-            let address = text(&service, "/status/loadBalancer/ingress/0/ip").to_owned();
-            if address.is_empty() { Err(service["status"].to_string()) } else { Ok(address) }
-        });
-        wait_for(&format!("{name} answers at {address}"), Duration::from_secs(60), || {
-            let page = fetch(&address, 81, "x", "/")?;
-            if page.contains(&format!("page of {name}")) { Ok(()) } else { Err(page) }
-        });
-        addresses.push(address);
-    }
-    assert_ne!(addresses[0], addresses[1], "both have port 81");
-    let ingress = "{apiVersion: networking.k8s.io/v1, kind: Ingress, metadata: {name: web}, spec: {rules: [\
-        {host: one.test, http: {paths: [{path: /, pathType: Prefix, backend: {service: {name: one, port: {number: 81}}}}]}}, \
-        {host: two.test, http: {paths: [{path: /, pathType: Prefix, backend: {service: {name: two, port: {number: 81}}}}]}}]}}";
-    apply(&cluster, ns, ingress);
-    let address = wait_for("the Ingress has an address", Duration::from_secs(90), || {
-        let ingress = cluster.get(&["ingress", "web", "-n", ns])?;
-        let address = text(&ingress, "/status/loadBalancer/ingress/0/ip").to_owned();
-        if address.is_empty() { Err(ingress["status"].to_string()) } else { Ok(address) }
-    });
-    for name in ["one", "two"] {
-        wait_for(&format!("{name}.test answers"), Duration::from_secs(60), || {
-            let page = fetch(&address, 80, &format!("{name}.test"), "/")?;
-            if page.contains(&format!("page of {name}")) { Ok(()) } else { Err(page) }
-        });
-    }
-    let page = fetch(&address, 80, "three.test", "/").expect("an answer");
-    assert!(page.starts_with("HTTP/1.1 404"), "{page}");
-    cluster.kubectl_ok(&["delete", "ingress", "web", "-n", ns]);
-    wait_for("the proxy goes with the last Ingress", Duration::from_secs(30), || {
-        let said = cluster.kubectl(&["get", "deployment", "balsa-ingress", "-n", "kube-system"]);
-        if said.err.contains("NotFound") { Ok(()) } else { Err(said.out) }
-    });
-}
 
 #[test]
 fn a_volume_marked_retain_keeps_its_data() {

@@ -9,6 +9,7 @@ mod everyday;
 mod go_client;
 mod helm;
 mod history;
+mod ingress;
 mod pods;
 mod policies;
 mod python;

@@ -38,6 +38,8 @@ enum Group {
     Released,
     /// up and down with changing flags, beside a user's own things.
     Lifecycle,
+    /// up, the verbs and Compose on an engine that shares nothing with the command.
+    Elsewhere,
     /// 30 random sequences of up, down and Compose, with kills. Not in a full run.
     Sequences,
     /// The packages on emulated machines; takes hours. Not in a full run.

@@ -36,7 +36,8 @@ const ENGINE: &str = "BALSA_TEST_ENGINE";
 const RELEASED: [&str; 2] = ["40bd97f", "561612f"];
 
 /// Modules of e2e that a full run does not repeat on etcd: they test kubectl's commands and the nodes.
-const NOT_ABOUT_THE_STORE: [&str; 6] = ["commands::", "policies::", "streams::", "tour::", "troubles::", "volumes::"];
+const NOT_ABOUT_THE_STORE: [&str; 7] =
+    ["commands::", "ingress::", "policies::", "streams::", "tour::", "troubles::", "volumes::"];
 
 /// What the command line asks for.
 pub struct Selection {
@@ -72,6 +73,7 @@ pub fn selected(selection: &Selection) -> Result<Vec<Suite>> {
         Suite { released: Some(RELEASED[1]), ..on("released", "released", Some(usual.clone())) },
         on("released", "released_history", None),
         on("lifecycle", "lifecycle", None),
+        on("elsewhere", "elsewhere", None),
         on("sequences", "sequences", None),
         on("e2e", "e2e", Some(usual)),
         on("etcd", "e2e", Some(test_layout(wants("etcd").then(peers::etcd).transpose()?)?)),
@@ -141,6 +143,8 @@ pub fn run(
                 Command::new(programs.get(suite.target).with_context(|| format!("cargo built no test {}", suite.target))?);
             tests.current_dir(select::repository()?.join("tests")).arg("--test-threads=2").args(&selection.only);
             tests.env("BALSA_TEST_PROGRAM", program::path()?).envs(engine.pid_file.iter().map(|file| (ENGINE, file)));
+            let compose = ["elsewhere", "sequences"].contains(&suite.group).then(peers::compose).flatten();
+            tests.envs(compose.map(|program| ("BALSA_TEST_COMPOSE", program)));
             summary.collect_skips(program::isolate(&mut tests));
             let Some(layout) = &suite.layout else { return Ok(run::inherit(&mut tests)?) };
             configure(&mut tests, layout, selection.is_full)?;

@@ -1,0 +1,71 @@
+//! A user who has nothing but Compose and a clone.
+//!
+//! The images are made beforehand from the program under test. If `BALSA_TEST_BASE_IMAGES` names an archive with the images
+//! `base/rust` and `base/debian` (`tests/machines/base-images`), Compose builds them from a CRLF checkout of HEAD, and the tour runs too.
+
+use std::fs;
+use std::os::unix::fs::MetadataExt as _;
+use std::process::Command;
+
+use balsa_tests::{repository, run, tour};
+
+use crate::application::Application;
+use crate::bed::{Bed, USER};
+
+const COMPOSE: &str = "docker-compose --project-directory $CLONE -f $CLONE/compose.yaml";
+
+fn clone_with_crlf(bed: &Bed) {
+    let script =
+        r#"rm -r "$1" && git clone -q . "$1" && cd "$1" && git grep -lIz '' | xargs -0 sed -i 's/$/\r/' && chown -R "$2" ."#;
+    let mut shell = Command::new("sh");
+    let said =
+        run(shell.args(["-c", script, ""]).arg(bed.clone_folder()).arg(format!("{USER}:{USER}")).current_dir(repository()));
+    assert!(said.success, "{}", said.err);
+}
+
+#[test]
+fn compose_alone_starts_uses_and_stops_a_cluster() {
+    if std::env::var_os("BALSA_TEST_COMPOSE").is_none() {
+        return balsa_skip::skip("Compose is not installed");
+    }
+    let Some(bed) = Bed::start("compose", &["--mtu=1400"]) else { return };
+    let base_images = std::env::var("BALSA_TEST_BASE_IMAGES").ok();
+    if let Some(archive) = &base_images {
+        clone_with_crlf(&bed);
+        bed.type_in(&format!(
+            "docker load -i {archive} && printf 'BALSA_RUST=base/rust\\r\\nBALSA_DEBIAN=base/debian\\r\\n' >$CLONE/.env"
+        ));
+    } else {
+        crate::remote::use_and_wipe_a_cluster(&bed);
+        bed.type_in("docker create --name cli balsa/nodeagent:1 && docker cp bin/kubectl cli:/bin && docker commit cli balsa/cli:1 && docker rm cli");
+    }
+    let _ports = bed.relay_ports();
+    let printed = bed.type_in(&format!("{COMPOSE} up --wait"));
+    assert!(!printed.contains("Pull"), "{printed}");
+    let nodes = bed.type_in("kubectl --kubeconfig $CLONE/.balsa/kubeconfig get nodes");
+    assert_eq!(nodes.matches(" Ready ").count(), 3, "{nodes}");
+
+    let balsa = &format!("{COMPOSE} --progress quiet run --rm -T balsa");
+    let application = Application { bed: &bed, balsa, kubectl: &format!("{balsa} kubectl") };
+    application.install();
+    let address = application.check();
+    if base_images.is_some() {
+        tour::follow(|line| bed.shell(&format!(r#"balsa() {{ {balsa} "$@"; }}; kubectl() {{ balsa kubectl "$@"; }}; {line}"#)));
+    }
+    bed.until(&format!("{balsa} why deployment/web"), "web");
+    bed.until(&format!("{balsa} at now -- kubectl get deployments"), "web");
+    bed.until(&format!("{balsa} lab list"), "1");
+    bed.refused(&format!("{balsa} down"), "run `docker compose down`");
+    let report = application.pass_chaos().replace("/clone", &bed.clone_folder().to_string_lossy());
+    assert_eq!(fs::metadata(&report).map(|file| file.uid()).ok(), Some(USER), "{report}");
+    bed.until("balsa status", "load balancer default/web");
+
+    bed.type_in(&format!("{COMPOSE} down"));
+    assert_eq!(bed.type_in("docker ps -a --format '{{.Names}}'; docker network ls -q -f type=custom"), "");
+    bed.type_in(&format!("{COMPOSE} up --wait"));
+    let application = Application { balsa: "balsa", kubectl: "balsa kubectl", ..application };
+    assert_eq!(application.check(), address);
+    bed.until("balsa kubectl exec deployment/web -- cat /data/stops", "stopped");
+    bed.type_in(&format!("{COMPOSE} down --volumes && balsa down --wipe"));
+    bed.check_clean();
+}
