@@ -8,6 +8,7 @@ mod cluster;
 mod controllers;
 mod day;
 mod figures;
+mod ingress;
 mod keys;
 mod load;
 mod members;
@@ -50,6 +51,8 @@ enum Benchmark {
     Day,
     /// The observer's cost and the accuracy of stories, on two clusters of its own.
     Observer,
+    /// Requests through the Ingress proxy, beside Traefik.
+    Ingress,
 }
 
 /// Flags of `bench`.
@@ -139,6 +142,9 @@ pub fn bench(options: &Options) -> Result<()> {
     if wants(Benchmark::Api) {
         let amounts = api::Amounts { pods: options.api_pods.max(1), watchers: options.watchers, rounds: options.rounds() };
         api::measure(&store(), options.apiserver.clone(), amounts)?;
+    }
+    if wants(Benchmark::Ingress) {
+        ingress::measure(options.profile, options.rounds())?;
     }
     clusters(options)?;
     if wants(Benchmark::Node) {
