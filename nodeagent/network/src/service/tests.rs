@@ -88,7 +88,7 @@ fn a_cluster_ip_is_spread_over_what_is_ready() {
     assert_eq!(shown(&plan), format!("10.96.0.7/tcp/80 -> cluster/ns/web/tcp/80\ncluster/ns/web/tcp/80: {SPREAD}"));
     assert_eq!(plan.hairpins.len(), 1, "only pods of this node can send to themselves from here");
     assert_eq!(shown(&one(json!({}), &["!10.244.2.6"])), "10.96.0.7/tcp/80 refuse");
-    assert!(shown(&one(json!({}), &["!10.244.2.6", "~10.244.2.7"])).contains("mod 1 map { 0 : 10.244.2.7 . 8080 }"));
+    assert!(shown(&one(json!({}), &["!10.244.2.6", "~10.244.2.7"])).contains("dnat to 10.244.2.7:8080"));
 }
 
 #[test]
@@ -100,11 +100,11 @@ fn what_has_no_address_or_is_answered_by_others_is_left_alone() {
         json!({"clusterIP": "10.96.0.10"}),
         json!({"type": "ExternalName"}),
     ] {
-        assert_eq!(one(spec.clone(), &["10.244.1.5"]), Plan::default(), "{spec}");
+        assert_eq!(one(spec.clone(), &["10.244.1.5"]), planned(&[], &[]), "{spec}");
     }
     let mut elsewhere = service("web", json!({"clusterIP": "10.96.0.7", "ports": [{"port": 80}]}), json!({}));
     elsewhere.metadata.labels = Some([("service.kubernetes.io/service-proxy-name".to_owned(), "x".to_owned())].into());
-    assert_eq!(planned(&[elsewhere], &[]), Plan::default());
+    assert_eq!(planned(&[elsewhere], &[]), planned(&[], &[]));
 }
 
 #[test]
@@ -147,7 +147,7 @@ fn the_policy_local_keeps_sources_and_stays_on_the_node() {
             "goto local/ns/web/tcp/80"
         ]
     );
-    assert!(plan.chains["local/ns/web/tcp/80"][0].ends_with("mod 1 map { 0 : 10.244.1.5 . 8080 }"));
+    assert!(plan.chains["local/ns/web/tcp/80"][0].ends_with("dnat to 10.244.1.5:8080"));
     // Only remote endpoints: external traffic is dropped, and pods still reach them.
     let remote = one(spec, &["10.244.2.5"]);
     assert_eq!(remote.refused_node_ports.values().collect::<Vec<_>>(), [&Verdict::Drop]);
@@ -257,7 +257,8 @@ proptest! {
         }
         let there: BTreeSet<&str> = plan.chains.keys().map(String::as_str).collect();
         prop_assert!(named.is_subset(&there), "{:?}", named.difference(&there).collect::<Vec<_>>());
-        let sets: BTreeSet<&str> = rules().flat_map(|rule| rule.split(' ')).filter_map(|word| word.strip_prefix('@')).collect();
+        let mut sets: BTreeSet<&str> = rules().flat_map(|rule| rule.split(' ')).filter_map(|word| word.strip_prefix('@')).collect();
+        sets.remove("local"); // Every table has it.
         prop_assert_eq!(sets, plan.affinity.keys().map(String::as_str).collect());
         // A cluster IP either leads somewhere or is refused, never both.
         for object in &objects {
