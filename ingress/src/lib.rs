@@ -10,12 +10,13 @@
 //! | which pod gets it (pure) | `endpoints.rs` |
 //! | its headers (pure) | `headers.rs` |
 //! | the certificate for a name | `tls.rs` |
-//! | connections from clients, to pods, to the API | `serve.rs`, `backend.rs`, `watch.rs` |
+//! | connections from clients, to pods, to the API | `serve.rs` with `escape.rs`, `backend.rs`, `watch.rs` |
 
 #![forbid(unsafe_code)]
 
 mod backend;
 pub mod endpoints;
+mod escape;
 mod headers;
 pub mod route;
 mod run;

@@ -22,6 +22,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::backend::{Backends, Failure, Unread};
 use crate::endpoints::Endpoints;
+use crate::escape::Escaped;
 use crate::headers::{self, Client};
 use crate::route::Routes;
 use crate::table::Route;
@@ -126,7 +127,7 @@ impl Proxy {
         });
         let mut server = auto::Builder::new(TokioExecutor::new());
         server.http2().max_header_list_size(MAX_HEADERS);
-        if let Err(error) = server.serve_connection_with_upgrades(TokioIo::new(stream), service).await {
+        if let Err(error) = server.serve_connection_with_upgrades(TokioIo::new(Escaped::new(stream)), service).await {
             tracing::debug!(client = %client.address, %error, "connection closed with an error");
         }
     }

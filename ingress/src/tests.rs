@@ -185,7 +185,7 @@ async fn a_table_of_version_0_1_is_loaded_from_its_file_and_upgrades_pass() {
         loop {
             if let Ok(mut stream) = TcpStream::connect(http).await {
                 stream
-                    .write_all(b"GET / HTTP/1.1\r\nHost: shop.io\r\nConnection: Upgrade\r\nUpgrade: echo\r\n\r\n")
+                    .write_all(b"GET /?q=\"raw\" HTTP/1.1\r\nHost: shop.io\r\nConnection: Upgrade\r\nUpgrade: echo\r\n\r\n")
                     .await
                     .unwrap();
                 let mut head = Vec::new();
