@@ -218,7 +218,10 @@ impl Server {
     async fn look_up(&self, name: &Name, asked: RecordType) -> Option<(ResponseCode, Vec<Record>)> {
         let message = wire::write_query(0, name, asked).ok()?;
         let query = wire::read_query(&message).ok()?;
-        let answer = self.forward(&query, &message, Transport::Udp).await?;
+        let mut answer = self.forward(&query, &message, Transport::Udp).await?;
+        if wire::is_truncated(&answer) {
+            answer = self.forward(&query, &message, Transport::Tcp).await?;
+        }
         let (code, answers) = wire::read_answers(&answer)?;
         let wanted = |record: &Record| [RecordType::CNAME, asked].contains(&record.record_type());
         Some((code, answers.into_iter().filter(wanted).collect()))

@@ -375,6 +375,23 @@ async fn a_server_answers_passes_on_and_follows() {
 }
 
 #[tokio::test]
+async fn an_alias_gets_all_of_an_answer_that_is_too_long_for_udp() {
+    let hosts = (0..40).map(|last| ("foo.example.com".to_owned(), Ipv4Addr::new(192, 0, 2, last).into())).collect();
+    let upstream = Server::new(Zone::empty(Settings { hosts, ..settings() }), Vec::new());
+    let (listener, socket) = loop {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        if let Ok(socket) = UdpSocket::bind(listener.local_addr().unwrap()).await {
+            break (listener, socket);
+        }
+    };
+    let (at, _) = start_server(vec![socket.local_addr().unwrap()]).await;
+    tokio::spawn(upstream.clone().serve_udp(socket));
+    tokio::spawn(upstream.serve_tcp(listener));
+    let answer = udp(at, &question("out.ns.svc.cluster.local", RecordType::A, Some(1232))).await;
+    assert_eq!(wire::read_answers(&answer).unwrap().1.len(), 1 + 40);
+}
+
+#[tokio::test]
 async fn without_a_resolver_that_answers_a_question_fails() {
     let (at, _) = start_server(Vec::new()).await;
     assert_eq!(

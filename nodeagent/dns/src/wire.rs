@@ -89,6 +89,11 @@ fn read_response(bytes: &[u8]) -> Option<(Header, Vec<op::Query>, BinDecoder<'_>
     Some((header, questions, decoder))
 }
 
+/// Whether an upstream response lacks records that did not fit.
+pub fn is_truncated(bytes: &[u8]) -> bool {
+    read_response(bytes).is_some_and(|(header, ..)| header.truncation)
+}
+
 /// The code of an upstream response and its answers that are addresses, names or text; `None` if malformed.
 pub fn read_answers(bytes: &[u8]) -> Option<(ResponseCode, Vec<Record>)> {
     use RecordType::{A, AAAA, CNAME, NS, PTR, TXT};
