@@ -9,6 +9,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
+use balsa_cluster::folder::FILES;
 use balsa_cluster::in_compose::owner_of_clone;
 use balsa_cluster::layout::{MOUNT, VOLUME};
 use balsa_cluster::runtime;
@@ -56,7 +57,7 @@ pub fn toolbox(Options { source, words }: &Options) -> Result<()> {
         Some(_) if is_folder => {}
         Some((user, group)) => _ = command.uid(user).gid(group),
         None => {
-            let files = Path::new(MOUNT).join("files");
+            let files = Path::new(MOUNT).join(FILES);
             fs::create_dir_all(&files)?;
             command.current_dir(&files).env("XDG_DATA_HOME", &files);
             if ["chaos", "lab", "logs"].contains(&verb) {

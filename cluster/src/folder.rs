@@ -26,6 +26,8 @@ pub const DUAL_STACK: &str = "data/dual-stack";
 pub const SHARED_MARK: &str = "shared/.balsa";
 /// Is there if the cluster's state is in a volume, and the folder has only a copy of its record and keys.
 pub const COPY_MARK: &str = ".in-volume";
+/// In a volume: what `docker compose run balsa` writes where the engine does not see the clone.
+pub const FILES: &str = "balsa-files";
 /// How every Compose file of ours begins.
 pub const COMPOSE_HEAD: &str = "# A Balsa cluster on one machine";
 
@@ -93,7 +95,7 @@ impl Content {
 
 /// What may be in a folder before its record is written.
 fn is_preliminary(name: &str) -> bool {
-    ["lost+found", "dockerd.log", "dockerd.pid", "cluster.yaml.partial", ".deleting.partial", COPY_MARK].contains(&name)
+    ["lost+found", "dockerd.log", "dockerd.pid", "cluster.yaml.partial", ".deleting.partial", COPY_MARK, FILES].contains(&name)
         || name.starts_with(".probe-")
 }
 
