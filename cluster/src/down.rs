@@ -52,6 +52,7 @@ pub fn down(options: &Options) -> Result<()> {
         if options.wipe && engine.as_ref().is_some_and(|engine| volume::is_copy_from(engine, &layout.state)) {
             forget(layout);
             wipe::wipe(&layout.state, &layout.cluster)?;
+            Index::of_user().inspect(|index| index.remove(&layout.cluster, &layout.state));
             eprintln!("{}: the copy of its keys in {} is deleted", select::absent(&facts, &settings), layout.state.display());
             return Ok(());
         }
