@@ -35,7 +35,8 @@ pub fn settle(config: &mut Config) -> Result<()> {
         }
     }
     if let Some(mounted) = config.state_mount.clone() {
-        let source = holder::mount_source(&config.docker_socket, &mounted).context("--state-mount")?;
+        let source = holder::mount_source(&config.docker_socket, &mounted)
+            .context("cannot ask the engine what is mounted at --state-mount")?;
         bind(&mounted, &source)?;
         let folders = [&mut config.shared_dir, &mut config.kubelet_dir, &mut config.log_dir].into_iter().flatten();
         folders.chain([&mut config.state_dir]).for_each(|folder| *folder = rebased(folder, &mounted, &source));
