@@ -40,6 +40,8 @@ enum Group {
     Lifecycle,
     /// up, the verbs and Compose on an engine that shares nothing with the command.
     Elsewhere,
+    /// The recipes for Tilt and ko, which have to be on PATH. Not in a full run.
+    Recipes,
     /// 30 random sequences of up, down and Compose, with kills. Not in a full run.
     Sequences,
     /// The packages on emulated machines; takes hours. Not in a full run.
@@ -66,7 +68,8 @@ pub struct Options {
 
 impl Options {
     fn wants(&self, group: Group) -> bool {
-        self.groups.contains(&group) || self.groups.is_empty() && !matches!(group, Group::Sequences | Group::Machine)
+        self.groups.contains(&group)
+            || self.groups.is_empty() && !matches!(group, Group::Recipes | Group::Sequences | Group::Machine)
     }
 }
 
