@@ -115,7 +115,7 @@ impl<'e> State<'e> {
                     bail!("the container {name} has held the cluster for ten minutes: remove it")
                 }
                 None if started.elapsed() > 2 * ABANDONED && !std::mem::replace(&mut announced, true) => {
-                    eprintln!("waiting for another `up`, whose container is {name}; if there is none, remove that container");
+                    eprintln!("waiting for another `up` (container {name}); if there is none, remove that container");
                 }
                 None => std::thread::sleep(Duration::from_millis(100)),
             }

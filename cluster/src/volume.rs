@@ -21,7 +21,7 @@ use crate::layout::{Layout, MOUNT, VOLUME};
 use crate::owner::{self, Container};
 use crate::{files, kubeconfig, pki};
 
-/// The volume with this cluster's volume name, whoever made it.
+/// The volume with this cluster's volume name, with or without our labels.
 pub fn find(engine: &Engine, layout: &Layout) -> Result<Option<Volume>> {
     engine.call("inspecting the cluster's volume", async |api| match api.inspect_volume(&layout.volume()).await {
         Err(EngineError::DockerResponseServerError { status_code: 404, .. }) => Ok(None),
@@ -29,7 +29,7 @@ pub fn find(engine: &Engine, layout: &Layout) -> Result<Option<Volume>> {
     })
 }
 
-/// The cluster whose volume this is.
+/// The cluster that owns this volume.
 pub fn cluster_of(volume: &Volume) -> Option<&str> {
     volume.labels.get(owner::CLUSTER).map(String::as_str)
 }
