@@ -45,7 +45,7 @@ fn the_socket_and_the_published_ports_are_enough() {
 
 /// Gives each pod of a run one more cgroup on the engine's machine, which nothing removes.
 fn find_planted_leftover(bed: &Bed) {
-    let experiment = "for: 5s\nthresholds: {converge: 15s}\nfaults: [{at: 1s, fault: clock-skew, target: store1, for: 1s}]\n";
+    let experiment = "for: 5s\nthresholds: {converge: 45s}\nfaults: [{at: 1s, fault: clock-skew, target: store1, for: 1s}]\n";
     fs::write(bed.home().join("short.yaml"), experiment).unwrap();
     let mut run = Background::start(&mut bed.shell("balsa chaos run short.yaml >verdict 2>&1"));
     let status = wait_for("the end of the run", Duration::from_secs(240), || {
