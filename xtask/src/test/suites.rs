@@ -35,9 +35,6 @@ const ENGINE: &str = "BALSA_TEST_ENGINE";
 /// The versions whose data later ones have to open.
 const RELEASED: [&str; 2] = ["40bd97f", "561612f"];
 
-/// The group that has engines and networks of its own, so that it can run beside another.
-const ELSEWHERE: &str = "elsewhere";
-
 /// Modules of e2e that a full run does not repeat on etcd: they test kubectl's commands and the nodes.
 const NOT_ABOUT_THE_STORE: [&str; 7] =
     ["commands::", "ingress::", "policies::", "streams::", "tour::", "troubles::", "volumes::"];
@@ -76,10 +73,10 @@ pub fn selected(selection: &Selection) -> Result<Vec<Suite>> {
         Suite { released: Some(RELEASED[1]), ..on("released", "released", Some(usual.clone())) },
         on("released", "released_history", None),
         on("lifecycle", "lifecycle", None),
+        on("elsewhere", "elsewhere", None),
         on("recipes", "recipes", Some(small)),
         on("sequences", "sequences", None),
         on("e2e", "e2e", Some(usual)),
-        on(ELSEWHERE, "elsewhere", None),
         on("etcd", "e2e", Some(test_layout(wants("etcd").then(peers::etcd).transpose()?)?)),
     ];
     Ok(all.into_iter().filter(|suite| wants(suite.group)).collect())
@@ -128,7 +125,7 @@ impl Drop for TestEngine {
     }
 }
 
-/// Runs the suites one after the other, but [`ELSEWHERE`] beside the next. `programs` are their executables by target name.
+/// Runs the suites one after the other. `programs` are their executables by target name.
 pub fn run(
     suites: &[Suite],
     programs: &BTreeMap<String, PathBuf>,
@@ -136,7 +133,7 @@ pub fn run(
     engine: &TestEngine,
     summary: &Summary,
 ) {
-    let run_one = |suite: &Suite, is_last: bool| {
+    for (number, suite) in (1..).zip(suites) {
         let name = match suite.released {
             Some(version) => format!("{} {version}", suite.group),
             None if suite.group == "released" => suite.target.replace('_', " "),
@@ -147,23 +144,14 @@ pub fn run(
                 Command::new(programs.get(suite.target).with_context(|| format!("cargo built no test {}", suite.target))?);
             tests.current_dir(select::repository()?.join("tests")).arg("--test-threads=2").args(&selection.only);
             tests.env("BALSA_TEST_PROGRAM", program::path()?).envs(engine.pid_file.iter().map(|file| (ENGINE, file)));
-            let compose = [ELSEWHERE, "sequences"].contains(&suite.group).then(peers::compose).flatten();
+            let compose = ["elsewhere", "sequences"].contains(&suite.group).then(peers::compose).flatten();
             tests.envs(compose.map(|program| ("BALSA_TEST_COMPOSE", program)));
             summary.collect_skips(program::isolate(&mut tests));
             let Some(layout) = &suite.layout else { return Ok(run::inherit(&mut tests)?) };
             configure(&mut tests, layout, selection.is_full)?;
-            on_cluster(suite, layout, tests, selection.keep && is_last)
+            on_cluster(suite, layout, tests, selection.keep && number == suites.len())
         });
-    };
-    std::thread::scope(|scope| {
-        for (number, suite) in (1..).zip(suites) {
-            if suite.group == ELSEWHERE {
-                scope.spawn(|| run_one(suite, false));
-            } else {
-                run_one(suite, number == suites.len());
-            }
-        }
-    });
+    }
 }
 
 /// Tells the tests where their cluster is.
