@@ -334,10 +334,7 @@ fn check_engine(facts: &Facts, layout: &Layout, is_free: &dyn Fn(u16) -> bool) -
     let names: BTreeSet<String> = layout.services().iter().map(|service| layout.container(service)).collect();
     if let Some(other) = facts.containers.iter().find(|other| names.contains(&other.name) && other.cluster() != Some(&facts.name))
     {
-        bail!(
-            "the container {} is not this cluster's, but has a name that it needs: rename it, or use another --cluster",
-            other.name
-        );
+        bail!(name_is_taken(&other.name));
     }
     ensure!(
         facts.network != Some(Network::Foreign),
@@ -432,4 +429,9 @@ pub fn compose(facts: &Facts, file: &Layout) -> Result<Vec<Step>> {
         current.hint("up")
     );
     Ok(vec![Step::Record(file.clone())])
+}
+
+/// The refusal for a container of the user's.
+pub(crate) fn name_is_taken(container: &str) -> String {
+    format!("the container {container} is not this cluster's, but has a name that it needs: rename it, or use another --cluster")
 }

@@ -8,7 +8,7 @@ use std::io::{BufRead as _, Write as _};
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-use anyhow::{Context as _, Result, anyhow, bail};
+use anyhow::{Context as _, Result, anyhow, ensure};
 use bollard::errors::Error as EngineError;
 use bollard::models::HostConfig;
 use bollard::query_parameters::UploadToContainerOptionsBuilder;
@@ -23,12 +23,13 @@ use crate::engine::{self, Engine, force_remove};
 use crate::layout::{Layout, MOUNT};
 use crate::session::{NO_LABELS, Session, helper};
 use crate::settings::Settings;
-use crate::{folder, images, pki, preflight, volume};
+use crate::{folder, images, pki, plan, preflight, volume};
 
 /// The longest wait for another command.
 const TIMEOUT: Duration = Duration::from_secs(600);
 /// After this long, a container of that name that does not run was left by a command that was killed.
 const ABANDONED: Duration = Duration::from_secs(3);
+const POLL: Duration = Duration::from_millis(100);
 /// Where the container gets a copy of `--cni-conf`.
 const CNI: &str = "/tmp/cni";
 
@@ -88,36 +89,43 @@ impl<'e> State<'e> {
         Self { engine, place, session: RefCell::default() }
     }
 
+    /// Returns when no container has the name. Removes one that a killed command has left.
+    fn await_name(&self, name: &str, started: Instant) -> Result<()> {
+        let mut announced = false;
+        while let Ok(holder) = self.engine.block_on(async |api| api.inspect_container(name, None).await) {
+            ensure!(holder.path.as_deref() == Some("/balsa"), plan::name_is_taken(name));
+            ensure!(started.elapsed() < TIMEOUT, "the container {name} has held the cluster for ten minutes: remove it");
+            if started.elapsed() > ABANDONED && holder.state.and_then(|state| state.running) == Some(false) {
+                let id = holder.id.unwrap_or_default();
+                self.engine.call("removing an abandoned container", async |api| force_remove(api, &id).await)?;
+            } else if started.elapsed() > 2 * ABANDONED && !std::mem::replace(&mut announced, true) {
+                eprintln!("waiting for another `up` (container {name}); if there is none, remove that container");
+            }
+            std::thread::sleep(POLL);
+        }
+        Ok(())
+    }
+
     fn start(&self) -> Result<Session> {
-        volume::create(self.engine, &self.place)?;
         let binds = Some(vec![format!("{}:{MOUNT}", self.place.volume())]);
         let host = HostConfig { binds, security_opt: Some(vec![NO_LABELS.to_owned()]), ..HostConfig::default() };
         let (name, body) = (container(&self.place), helper(&images::helper_image(), &["state"], &[], host));
-        let (started, mut announced) = (Instant::now(), false);
+        let started = Instant::now();
         loop {
+            self.await_name(&name, started)?;
+            volume::create(self.engine, &self.place)?;
             let session = self.engine.call("opening the cluster's volume", async |api| {
                 match Session::start(api, Some(name.clone()), body.clone()).await {
-                    Err(EngineError::DockerResponseServerError { status_code: 409, .. }) if started.elapsed() > ABANDONED => {
-                        let Ok(other) = api.inspect_container(&name, None).await else { return Ok(None) };
-                        let is_ours = other.path.as_deref() == Some("/balsa");
-                        if is_ours && other.state.and_then(|state| state.running) == Some(false) {
-                            force_remove(api, &name).await?;
-                        }
+                    // Another command was quicker.
+                    Err(EngineError::DockerResponseServerError { status_code: 409, .. }) if started.elapsed() < TIMEOUT => {
                         Ok(None)
                     }
-                    Err(EngineError::DockerResponseServerError { status_code: 409, .. }) => Ok(None),
                     other => other.map(Some),
                 }
             })?;
             match session {
                 Some(session) => return Ok(session),
-                None if started.elapsed() > TIMEOUT => {
-                    bail!("the container {name} has held the cluster for ten minutes: remove it")
-                }
-                None if started.elapsed() > 2 * ABANDONED && !std::mem::replace(&mut announced, true) => {
-                    eprintln!("waiting for another `up` (container {name}); if there is none, remove that container");
-                }
-                None => std::thread::sleep(Duration::from_millis(100)),
+                None => std::thread::sleep(POLL),
             }
         }
     }

@@ -36,8 +36,10 @@ fn a_project_with_the_clusters_name_and_the_kubeconfig_stay() {
     let config = fs::read_to_string(laptop.home.join("config")).unwrap();
     assert!(config.contains("current-context: work") && !config.contains("20261"), "{config}");
 
-    assert!(docker(&["create", "--pull=never", "--name", "20261-store1", "balsa/busybox:1"]).success);
-    let said = run(&mut laptop.command("up", &SMALL));
-    assert!(docker(&["rm", "20261-store1"]).success && said.err.contains("is not this cluster's"), "{}", said.err);
+    for name in ["20261-store1", "20261-state"] {
+        assert!(docker(&["create", "--pull=never", "--name", name, "balsa/busybox:1"]).success);
+        let said = run(&mut laptop.command("up", &SMALL));
+        assert!(docker(&["rm", name]).success && said.err.contains("is not this cluster's"), "{}", said.err);
+    }
     assert!(!laptop.state().exists());
 }
