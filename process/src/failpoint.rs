@@ -112,7 +112,7 @@ fn load_all() -> bool {
         let offset = crate::clock::now().duration_since(jiff::Timestamp::now());
         CLOCK_SKEW.prove(&format!("its clock is off by {:+.1} s", offset.as_secs_f64()));
     }
-    on > 0
+    crate::api_fault::find_injectors(Path::new(ROOT)) || on > 0
 }
 
 /// Follows the switches for as long as the runtime lives.

@@ -7,6 +7,7 @@
 
 pub mod allocator;
 pub mod accept;
+pub mod api_fault;
 pub mod backoff;
 pub mod clock;
 pub mod errors;

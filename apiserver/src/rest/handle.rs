@@ -17,7 +17,7 @@ use serde_json::Value;
 use super::answer::{self, Answer};
 use super::negotiate::{self, Accepted, header_text};
 use super::route::{self, ResourcePath, Route};
-use super::{Exchange, Peer, Rest, capture, resource, unread};
+use super::{Exchange, Peer, Rest, capture, injected, resource, unread};
 use crate::audit::Origin;
 use crate::audit::policy::Level;
 use crate::authn::Caller;
@@ -85,7 +85,8 @@ impl Rest {
             let call = call(&parts, &query, caller, now)?;
             let body = if captures { capture::request(&trail, &parts, body).await? } else { body };
             let exchange = exchange(&parts, route, query, accepted, call);
-            let answered = self.with_flow_control(&exchange, &asked, Request::from_parts(parts, body)).await;
+            let serve = || self.with_flow_control(&exchange, &asked, Request::from_parts(parts, body));
+            let answered = injected::around(&exchange.call.caller, &asked, serve).await;
             let mut response = answered.unwrap_or_else(|error| Answer::from(error).into_response(accepted));
             trail.annotate(&exchange.call.annotations.lock());
             for warning in answer::warnings(&exchange.call.warnings.lock()) {

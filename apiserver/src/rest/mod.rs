@@ -8,6 +8,7 @@ mod cork;
 pub mod discovery;
 mod handle;
 pub mod identify;
+mod injected;
 pub mod misc;
 pub mod negotiate;
 pub mod openapi;

@@ -379,7 +379,8 @@ impl Rest {
             return Err(no_stream());
         }
         let (watcher, first) = self.api.watch(&found, selection, &WatchQuery::parse(query)).await?;
-        Ok(watch::response(watcher, first, shown))
+        let faultable = super::injected::request(&exchange.call.caller, "watch", kind.names().plural, "");
+        Ok(watch::response(watcher, first, shown, faultable))
     }
 
     /// Hands a request over to the node that runs the pod.

@@ -9,6 +9,7 @@ use balsa_api::kind::KindRef;
 use balsa_api::meta::GroupVersionKind;
 use balsa_api::protobuf;
 use balsa_api::status::{ApiError, ApiResult};
+use balsa_process::api_fault::{self, Stage};
 use balsa_process::query::Query;
 use bytes::{BufMut as _, Bytes, BytesMut};
 use futures::stream;
@@ -134,6 +135,8 @@ struct Stream {
     shown: Shown,
     columns_sent: bool,
     over: bool,
+    /// Of a watch that injected faults may hold back or end.
+    faultable: Option<api_fault::Request>,
 }
 
 impl Stream {
@@ -185,8 +188,18 @@ impl Stream {
             if self.over {
                 return None;
             }
-            let notices =
-                if self.first.is_empty() { self.watcher.next().await } else { std::mem::take(&mut self.first) };
+            let next = async { if self.first.is_empty() { self.watcher.next().await } else { std::mem::take(&mut self.first) } };
+            let notices = match &self.faultable {
+                None => next.await,
+                Some(request) => {
+                    let notices = tokio::select! {
+                        biased;
+                        notices = next => request.error_at(Stage::Events).await.is_none().then_some(notices),
+                        _ = request.error_while_idle() => None,
+                    };
+                    notices.unwrap_or_else(|| vec![Notice::Failed(super::injected::watch_error())])
+                }
+            };
             let bytes = self.encode(notices);
             if !bytes.is_empty() {
                 return Some(bytes);
@@ -196,12 +209,12 @@ impl Stream {
 }
 
 /// The response of a running watch.
-pub fn response(watcher: Watcher, first: Vec<Notice>, shown: Shown) -> Response<Body> {
+pub fn response(watcher: Watcher, first: Vec<Notice>, shown: Shown, faultable: Option<api_fault::Request>) -> Response<Body> {
     let content_type = match shown.form {
         Form::Protobuf => "application/vnd.kubernetes.protobuf;stream=watch",
         Form::Json | Form::Yaml => "application/json",
     };
-    let state = Stream { watcher, first, shown, columns_sent: false, over: false };
+    let state = Stream { watcher, first, shown, columns_sent: false, over: false, faultable };
     let lines = stream::unfold(state, |mut state| async move {
         let bytes = state.next().await?;
         Some((Ok::<_, Infallible>(bytes), state))
