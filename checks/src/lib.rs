@@ -1,8 +1,9 @@
-//! Checkers of the cluster's promises (docs/CHAOS.md). Pure: a [`record::Record`] in, [`Finding`]s out.
+//! Checkers of the cluster's promises and of a user's [`application`] (docs/CHAOS.md). Pure: a [`record::Record`] in, [`Finding`]s out.
 
 #![forbid(unsafe_code)]
 
 mod api_writes;
+pub mod application;
 mod containers;
 pub mod history;
 mod leases;
@@ -22,6 +23,30 @@ use serde::Serialize;
 
 /// The longest counterexample.
 pub const MAX_OPERATIONS: usize = 12;
+
+/// The promises by number and name.
+pub const PROMISES: [(u8, &str); 7] =
+    [(1, "durability"), (2, "watches"), (3, "placement"), (4, "adoption"), (5, "cleanup"), (6, "exclusion"), (10, "convergence")];
+
+/// The name of the promise with this number.
+pub fn promise_name(number: u8) -> Option<&'static str> {
+    PROMISES.iter().find(|(known, _)| *known == number).map(|(_, name)| *name)
+}
+
+/// `1.5 s`
+pub fn seconds(time: Micros) -> String {
+    format!("{:.1} s", time as f64 / 1e6)
+}
+
+/// `1 pod`, `2 pods`, `3 processes`
+pub fn counted<N: fmt::Display>(count: N, noun: &str) -> String {
+    let ending = match count.to_string().as_str() {
+        "1" => "",
+        _ if noun.ends_with(['s', 'h']) => "es",
+        _ => "s",
+    };
+    format!("{count} {noun}{ending}")
+}
 
 /// Ordered so that the verdict of several findings is the greatest.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
@@ -67,6 +92,9 @@ pub struct Counterexample {
     pub operations: Vec<Operation>,
     /// Pods concerned, as `namespace/name`.
     pub pods: Vec<String>,
+    /// When the harm was done, if that was before the last operation showed it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub began: Option<Micros>,
 }
 
 /// Why a check did not pass.
@@ -82,7 +110,15 @@ impl Problem {
     pub fn violated(reason: impl Into<String>, operations: impl IntoIterator<Item = Operation>) -> Self {
         let mut operations: Vec<Operation> = operations.into_iter().collect();
         operations.drain(..operations.len().saturating_sub(MAX_OPERATIONS));
-        Self::Violated(Counterexample { reason: reason.into(), operations, pods: Vec::new() })
+        Self::Violated(Counterexample { reason: reason.into(), operations, pods: Vec::new(), began: None })
+    }
+
+    /// Sets [`Counterexample::began`].
+    pub fn since(mut self, began: Micros) -> Self {
+        if let Self::Violated(example) = &mut self {
+            example.began = Some(began);
+        }
+        self
     }
 
     fn about(mut self, pod: &str) -> Self {
@@ -121,7 +157,8 @@ impl Finding {
     }
 }
 
-type Checked = Result<(), Problem>;
+/// The result of one checker.
+pub type Checked = Result<(), Problem>;
 /// Counts the cases that it examines in its second argument.
 type Checker = fn(&Record, &mut usize) -> Checked;
 
@@ -189,9 +226,17 @@ pub fn judge(record: &Record, promises: &BTreeSet<u8>) -> Vec<Finding> {
 fn converged(record: &Record, cases: &mut usize) -> Checked {
     let end = &record.end;
     *cases = 1;
-    let Some(first) = end.unsettled.first() else { return Ok(()) };
-    let healed = Operation::at(end.healed, "chaos", "the last fault ends");
-    let open = end.unsettled.iter().take(MAX_OPERATIONS - 1).rev().map(|what| Operation::at(end.at, "cluster", what));
-    let reason = format!("{} s after the last fault: {first}", end.at.saturating_sub(end.healed) / record::SECOND);
-    Err(Problem::violated(reason, std::iter::once(healed).chain(open)))
+    let (deadline, after) = (end.healed + end.limit, |at: Micros| seconds(at.saturating_sub(end.healed)));
+    if let Some(first) = end.unsettled.first() {
+        let healed = Operation::at(end.healed, "chaos", "the last fault ends");
+        let open = end.unsettled.iter().take(MAX_OPERATIONS - 1).rev().map(|what| Operation::at(end.at, "cluster", what));
+        let reason = format!("{} after the last fault: {first}", after(end.at));
+        return Err(Problem::violated(reason, std::iter::once(healed).chain(open)));
+    }
+    if end.settled[1] > deadline {
+        let ([earliest, latest], limit) = (end.settled.map(after), seconds(end.limit));
+        let reason = format!("it settled between {earliest} and {latest} after the last fault, and the limit is {limit}");
+        return Err(Problem::Undecided(reason));
+    }
+    Ok(())
 }

@@ -145,7 +145,11 @@ pub struct Container {
 pub struct End {
     /// When the last fault ended.
     pub healed: Micros,
-    /// When the cluster had settled, or the time for it was over.
+    /// The time that the cluster has to settle.
+    pub limit: Micros,
+    /// It settled between these two moments, if it did.
+    pub settled: [Micros; 2],
+    /// When the final reads were done.
     pub at: Micros,
     /// What was not as specified then.
     pub unsettled: Vec<String>,

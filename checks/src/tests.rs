@@ -200,6 +200,14 @@ fn leases_last_for_their_time() {
 }
 
 #[test]
+fn convergence_does_not_pass_beyond_its_limit() {
+    let record =
+        |latest| Record { end: End { healed: 5, limit: 10, settled: [12, latest], ..End::default() }, ..Record::default() };
+    passes(converged, &record(15));
+    assert!(matches!(converged(&record(16), &mut 0), Err(Problem::Undecided(_))));
+}
+
+#[test]
 fn final_reads_are_checked() {
     let end = End {
         unsettled: vec!["node2 is not ready".into()],

@@ -1,124 +1,162 @@
-//! A history for other checkers: as Jepsen's EDN, one operation per line, and as JSON that a porcupine model can read.
+//! A history for other checkers: Jepsen's EDN, one entry per line, and JSON in the shape of porcupine's `Operation`.
 
-use std::fmt::Write as _;
+use std::collections::HashMap;
 
-use super::{Call, Compare, Event, Op, Outcome};
+use serde_json::{Value, json};
 
-/// A string as EDN and JSON both write it.
-fn quoted(text: &str) -> String {
-    let mut quoted = String::from('"');
-    for c in text.chars() {
-        match c {
-            '"' | '\\' => quoted.extend(['\\', c]),
-            c if c.is_control() => {
-                let _never = write!(quoted, "\\u{:04x}", u32::from(c));
-            }
-            c => quoted.push(c),
-        }
-    }
-    quoted.push('"');
-    quoted
+use super::{Answer, Call, Compare, Event, Op, Outcome};
+
+/// How an operation ended, in Jepsen's words.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, serde::Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Completion {
+    Ok,
+    /// It had no effect.
+    Fail,
+    /// It may have taken effect, or may still do so.
+    Info,
 }
 
-/// `{:process 1, :type :invoke, :f :txn, :value "...", :index 7}`, in the order in which things happened. An unknown
-/// outcome is `:info`, a refusal `:fail`.
-pub fn edn(events: &[Event]) -> String {
-    let mut lines = Vec::new();
-    for event in events {
-        let (f, value) = (name(&event.call), quoted(&json_call(&event.call)));
-        let line = |kind: &str, at: u64, value: &str| {
-            format!("{{:process {}, :type :{kind}, :f :{f}, :value {value}, :index {at}}}\n", event.client)
+/// An operation as both formats need it. Times are microseconds.
+pub struct Exported {
+    pub client: usize,
+    pub function: &'static str,
+    pub input: Value,
+    pub output: Value,
+    pub called: u64,
+    /// Ignored with [`Completion::Info`].
+    pub returned: u64,
+    pub completion: Completion,
+}
+
+fn to_edn(value: &Value) -> String {
+    let key = |name: &str| {
+        let is_word = !name.is_empty() && name.chars().all(|c| c.is_ascii_alphabetic());
+        if is_word { format!(":{name}") } else { Value::from(name).to_string() }
+    };
+    match value {
+        Value::Null => "nil".to_owned(),
+        Value::Array(items) => format!("[{}]", items.iter().map(to_edn).collect::<Vec<_>>().join(" ")),
+        Value::Object(fields) => {
+            let fields: Vec<String> = fields.iter().map(|(name, value)| format!("{} {}", key(name), to_edn(value))).collect();
+            format!("{{{}}}", fields.join(", "))
+        }
+        scalar => scalar.to_string(),
+    }
+}
+
+/// `{:index 7, :time 1200000, :process 1, :type :invoke, :f :txn, :value {…}}`, in the order of `:time`, which is in nanoseconds.
+/// As Jepsen requires, a client goes on as a new process after an `:info`.
+pub fn edn(operations: impl IntoIterator<Item = impl Into<Exported>>) -> String {
+    let mut operations: Vec<Exported> = operations.into_iter().map(Into::into).collect();
+    operations.sort_by_key(|operation| operation.called);
+    let clients = operations.iter().map(|operation| operation.client + 1).max().unwrap_or(0);
+    let (mut processes, mut entries) = (HashMap::new(), Vec::new());
+    for Exported { client, function, input, output, called, returned, completion } in &operations {
+        let process = processes.entry(client).or_insert(*client);
+        entries.push((*called, *process, "invoke", function, input));
+        entries.push(match completion {
+            Completion::Ok => (*returned, *process, "ok", function, output),
+            Completion::Fail => (*returned, *process, "fail", function, input),
+            Completion::Info => (*called, std::mem::replace(process, *process + clients), "info", function, input),
+        });
+    }
+    entries.sort_by_key(|(at, ..)| *at);
+    let line = |(index, (at, process, kind, function, value)): (usize, (u64, usize, &str, &&str, &Value))| {
+        let (time, value) = (at.saturating_mul(1000), to_edn(value));
+        format!("{{:index {index}, :time {time}, :process {process}, :type :{kind}, :f :{function}, :value {value}}}\n")
+    };
+    entries.into_iter().enumerate().map(line).collect()
+}
+
+/// An operation with an unknown outcome returns after all others, with the output `null`.
+pub fn porcupine(operations: impl IntoIterator<Item = impl Into<Exported>>) -> String {
+    let operations: Vec<Exported> = operations.into_iter().map(Into::into).collect();
+    let known = |operation: &Exported| (operation.completion != Completion::Info).then_some(operation.returned);
+    let end = operations.iter().map(|operation| known(operation).unwrap_or(operation.called)).max().unwrap_or(0) + 1;
+    let line = |operation: &Exported| {
+        let (Exported { client, called, input, output, .. }, returned) = (operation, known(operation).unwrap_or(end));
+        format!(r#"{{"ClientId":{client},"Call":{called},"Input":{input},"Return":{returned},"Output":{output}}}"#)
+    };
+    format!("[{}]\n", operations.iter().map(line).collect::<Vec<_>>().join(",\n"))
+}
+
+impl From<&Event> for Exported {
+    fn from(event: &Event) -> Self {
+        let (function, input) = call(&event.call);
+        let (completion, output) = match &event.outcome {
+            Outcome::Done { revision, succeeded, answers } => {
+                let answers: Value = answers.iter().map(answer).collect();
+                (Completion::Ok, json!({"revision": revision, "succeeded": succeeded, "answers": answers}))
+            }
+            Outcome::Refused => (Completion::Fail, json!({"refused": true})),
+            Outcome::Unknown => (Completion::Info, Value::Null),
         };
-        lines.push((event.called, line("invoke", event.called, &value)));
-        match &event.outcome {
-            Outcome::Done { .. } => {
-                lines.push((event.returned, line("ok", event.returned, &quoted(&json_outcome(&event.outcome)))));
-            }
-            Outcome::Refused => lines.push((event.returned, line("fail", event.returned, "nil"))),
-            Outcome::Unknown => lines.push((u64::MAX, line("info", event.called, "nil"))),
-        }
-    }
-    lines.sort_by_key(|(at, _)| *at);
-    lines.into_iter().map(|(_, line)| line).collect()
-}
-
-/// An array of porcupine's `Operation`: client, call time, input, return time (-1 for an unknown outcome), output.
-pub fn porcupine(events: &[Event]) -> String {
-    let operations: Vec<String> = events
-        .iter()
-        .map(|event| {
-            let returned = if event.returned == u64::MAX { "-1".to_owned() } else { event.returned.to_string() };
-            format!(
-                "{{\"ClientId\":{},\"Call\":{},\"Input\":{},\"Return\":{returned},\"Output\":{}}}",
-                event.client,
-                event.called,
-                json_call(&event.call),
-                json_outcome(&event.outcome)
-            )
-        })
-        .collect();
-    format!("[{}]\n", operations.join(",\n"))
-}
-
-fn name(call: &Call) -> &'static str {
-    match call {
-        Call::Txn { .. } => "txn",
-        Call::Grant(_) => "grant",
-        Call::Revoke(_) => "revoke",
-        Call::Expire(_) => "expire",
+        Self { client: event.client, function, input, output, called: event.called, returned: event.returned, completion }
     }
 }
 
-fn list<T>(items: &[T], each: impl Fn(&T) -> String) -> String {
-    format!("[{}]", items.iter().map(each).collect::<Vec<_>>().join(","))
-}
-
-fn json_op(op: &Op) -> String {
-    match op {
-        Op::Put { key, value, lease } => {
-            format!("{{\"put\":{},\"value\":{},\"lease\":{lease}}}", quoted(key), quoted(value))
-        }
-        Op::Delete { from, to } => format!("{{\"delete\":{},\"to\":{}}}", quoted(from), quoted(to)),
-        Op::Range { from, to } => format!("{{\"range\":{},\"to\":{}}}", quoted(from), quoted(to)),
-    }
-}
-
-fn json_call(call: &Call) -> String {
+fn call(call: &Call) -> (&'static str, Value) {
+    let comparison = |compare: &Compare| match compare {
+        Compare::Modified(key, revision) => json!({"key": key, "modified": revision}),
+        Compare::Value(key, value) => json!({"key": key, "value": value}),
+    };
+    let op = |op: &Op| match op {
+        Op::Put { key, value, lease } => json!({"put": key, "value": value, "lease": lease}),
+        Op::Delete { from, to } => json!({"delete": from, "to": to}),
+        Op::Range { from, to } => json!({"range": from, "to": to}),
+    };
     match call {
         Call::Txn { compare, then, otherwise } => {
-            let compare = list(compare, |compare| match compare {
-                Compare::Modified(key, revision) => format!("{{\"key\":{},\"modified\":{revision}}}", quoted(key)),
-                Compare::Value(key, value) => format!("{{\"key\":{},\"value\":{}}}", quoted(key), quoted(value)),
-            });
-            format!("{{\"compare\":{compare},\"then\":{},\"else\":{}}}", list(then, json_op), list(otherwise, json_op))
+            let [then, otherwise] = [then, otherwise].map(|ops| ops.iter().map(op).collect::<Value>());
+            ("txn", json!({"compare": compare.iter().map(comparison).collect::<Value>(), "then": then, "else": otherwise}))
         }
-        Call::Grant(lease) => format!("{{\"grant\":{lease}}}"),
-        Call::Revoke(lease) => format!("{{\"revoke\":{lease}}}"),
-        Call::Expire(lease) => format!("{{\"expire\":{lease}}}"),
+        Call::Grant(lease) => ("grant", json!({"grant": lease})),
+        Call::Revoke(lease) => ("revoke", json!({"revoke": lease})),
+        Call::Expire(lease) => ("expire", json!({"expire": lease})),
     }
 }
 
-fn json_outcome(outcome: &Outcome) -> String {
-    match outcome {
-        Outcome::Done { revision, succeeded, answers } => {
-            let answers = list(answers, |answer| match answer {
-                super::Answer::Put => "\"put\"".to_owned(),
-                super::Answer::Deleted(count) => format!("{{\"deleted\":{count}}}"),
-                super::Answer::Range(keys) => list(keys, |(key, seen)| {
-                    format!(
-                        "{{\"key\":{},\"value\":{},\"create\":{},\"modified\":{},\"version\":{},\"lease\":{}}}",
-                        quoted(key),
-                        quoted(&seen.value),
-                        seen.create,
-                        seen.modified,
-                        seen.version,
-                        seen.lease
-                    )
-                }),
-            });
-            format!("{{\"revision\":{revision},\"succeeded\":{succeeded},\"answers\":{answers}}}")
-        }
-        Outcome::Refused => "{\"refused\":true}".to_owned(),
-        Outcome::Unknown => "null".to_owned(),
+fn answer(answer: &Answer) -> Value {
+    match answer {
+        Answer::Put => json!("put"),
+        Answer::Deleted(count) => json!({"deleted": count}),
+        Answer::Range(keys) => keys
+            .iter()
+            .map(|(key, super::Seen { value, create, modified, version, lease })| {
+                json!({"key": key, "value": value, "create": create, "modified": modified, "version": version, "lease": lease})
+            })
+            .collect(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn history() -> [Event; 2] {
+        let put = Call::one(Op::Put { key: "k".into(), value: "a\"".into(), lease: 0 });
+        [
+            Event { client: 0, call: put, called: 1, returned: u64::MAX, outcome: Outcome::Unknown },
+            Event { client: 0, call: Call::Grant(7), called: 2, returned: 3, outcome: Outcome::Refused },
+        ]
+    }
+
+    #[test]
+    fn a_client_is_a_new_process_after_an_unknown_outcome() {
+        let put = r#":f :txn, :value {:compare [], :else [], :then [{:lease 0, :put "k", :value "a\""}]}}"#;
+        let expected = [
+            format!("{{:index 0, :time 1000, :process 0, :type :invoke, {put}"),
+            format!("{{:index 1, :time 1000, :process 0, :type :info, {put}"),
+            "{:index 2, :time 2000, :process 1, :type :invoke, :f :grant, :value {:grant 7}}".to_owned(),
+            "{:index 3, :time 3000, :process 1, :type :fail, :f :grant, :value {:grant 7}}".to_owned(),
+        ];
+        assert_eq!(edn(&history()).lines().collect::<Vec<_>>(), expected);
+    }
+
+    #[test]
+    fn an_unknown_outcome_returns_after_all_others() {
+        let operations: Value = serde_json::from_str(&porcupine(&history())).unwrap();
+        assert_eq!([&operations[0]["Return"], &operations[1]["Return"]], [4, 3]);
     }
 }
