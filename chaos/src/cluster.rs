@@ -1,6 +1,7 @@
 //! The running cluster: its processes as the engine lists them, and connections to them.
 
-use std::collections::HashMap;
+use std::collections::{BTreeSet, HashMap};
+use std::net::IpAddr;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
@@ -19,7 +20,9 @@ use bollard::models::ContainerSummary;
 use bollard::query_parameters::ListContainersOptionsBuilder;
 use futures::future::{join_all, select_ok};
 use http::Method;
+use k8s_openapi::api::core::v1::{Node, Service};
 use k8s_openapi::{List, ListableResource};
+use parking_lot::Mutex;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -44,17 +47,31 @@ pub struct Site {
 }
 
 /// A process of the cluster, or a container of a pod.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Process {
     pub name: String,
     pub container: String,
     /// The container that owns its network namespace.
     pub network: String,
+    /// Of a pod: the container that owns the network namespace of its node.
+    pub node: Option<String>,
+    /// Addresses that it stands for besides its own, such as a node's pod ranges.
+    #[serde(default)]
+    pub ranges: Vec<String>,
 }
 
 impl Process {
     pub fn role(&self) -> Option<Role> {
         Role::of(&self.name)
+    }
+
+    pub fn is_pod(&self) -> bool {
+        self.node.is_some()
+    }
+
+    /// Without a pod's namespace.
+    pub fn short_name(&self) -> &str {
+        self.name.rsplit('/').next().unwrap_or_default()
     }
 }
 
@@ -65,6 +82,8 @@ pub struct Cluster {
     pub stores: Vec<(String, Channel)>,
     pub apiservers: Vec<(String, Api)>,
     pub observer: Option<Channel>,
+    /// The engine's identifiers of the commands that checks have started in pods, until they are seen to exit.
+    pub execs: Mutex<BTreeSet<String>>,
 }
 
 /// The engine's filter for objects with all these labels.
@@ -98,7 +117,8 @@ impl Cluster {
     /// Asks the engine for the cluster's size and ports.
     pub async fn discover(site: Site) -> Result<Self> {
         let docker = site.endpoint.connect().await?.with_timeout(Duration::from_secs(60));
-        let mut cluster = Self { site, docker, processes: vec![], stores: vec![], apiservers: vec![], observer: None };
+        let mut cluster =
+            Self { site, docker, processes: vec![], stores: vec![], apiservers: vec![], observer: None, execs: Mutex::default() };
         let mut found = cluster.process_containers().await?;
         found.sort_by(|a, b| label(a, SERVICE).cmp(label(b, SERVICE)));
         let id_of = |service: &str| found.iter().find(|container| label(container, SERVICE) == service)?.id.clone();
@@ -113,14 +133,26 @@ impl Cluster {
                 _ => {}
             }
             let network = id_of(&format!("{name}-net")).unwrap_or_else(|| container.clone());
-            cluster.processes.push(Process { name, container, network });
+            cluster.processes.push(Process { name, container, network, ..Process::default() });
         }
         let Site { name, program, .. } = &cluster.site;
         ensure!(
             !cluster.stores.is_empty() && !cluster.apiservers.is_empty(),
             "cluster {name:?} is not running: `{program} up` starts it"
         );
+        // Faults can also be injected and healed while the API is down.
+        for Node { metadata, spec, .. } in timeout(TIMEOUT, cluster.list("")).await.into_iter().flatten().flatten() {
+            if let Some(node) = cluster.processes.iter_mut().find(|process| Some(&process.name) == metadata.name.as_ref()) {
+                node.ranges = spec.and_then(|spec| spec.pod_cidrs).unwrap_or_default();
+            }
+        }
         Ok(cluster)
+    }
+
+    /// The cluster IP of one of the cluster's own Services.
+    pub async fn service_address(&self, namespace: &str, name: &str) -> Result<IpAddr> {
+        let service: Service = self.get(&collection("v1", namespace, &format!("services/{name}"))).await?;
+        service.spec.and_then(|spec| spec.cluster_ip?.parse().ok()).with_context(|| format!("the Service {name} has no address"))
     }
 
     async fn published_port(&self, container: &str) -> Result<Option<u16>> {

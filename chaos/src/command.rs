@@ -10,16 +10,19 @@ use balsa_process::failpoint::PLANTED_BUGS;
 use clap::{Args, Subcommand};
 use tokio::runtime::Runtime;
 
+use crate::application::discover::{self, Subject};
 use crate::cluster::{Cluster, Site};
 use crate::experiment::Experiment;
-use crate::fault::{Fault, Kind, Span};
-use crate::nemesis::{self, Nemesis};
-use crate::order::Effect;
-use crate::report::{self, Report, progress};
+use crate::fault::{Fault, Kind};
+use crate::nemesis::Nemesis;
+use crate::pods::{Name, Pick, Pods};
+use crate::report::{self, Report, announce, progress};
 use crate::target::Target;
+use crate::values::{Span, shell_word};
+use crate::victims::Victims;
 use crate::workload::proxy::Lie;
 use crate::workload::{self, Clock};
-use crate::{run, schedule};
+use crate::{application, injectors, run, schedule};
 
 /// The exit code of UNKNOWN, and of a run that could not take place.
 pub const UNKNOWN: u8 = 2;
@@ -31,13 +34,19 @@ const MIN_FREE_BYTES: u64 = 256 << 20;
 pub struct ChaosOptions {
     #[command(subcommand)]
     verb: Option<ChaosVerb>,
+    /// Test your application: deployment/NAME, statefulset/NAME, daemonset/NAME or namespace/NAME [default: Balsa's control plane].
+    #[arg(value_name = "APPLICATION", conflicts_with_all = ["duration", "only", "target"])]
+    subject: Option<Subject>,
+    /// The namespace of the application, or of an experiment's checks and targets [default: the experiment's, else default].
+    #[arg(long, short, global = true)]
+    namespace: Option<Name>,
     /// How long faults are injected [default: 60s].
     #[arg(long = "for", value_name = "DURATION")]
     duration: Option<Span>,
-    /// Only these kinds of fault [default: all but engine-restart].
+    /// Only these kinds of fault [default: those for Balsa's processes, but engine-restart].
     #[arg(long, value_name = "FAULT", value_delimiter = ',')]
     only: Vec<Kind>,
-    /// Only these targets: store:leader, node2, pod:NAMESPACE/POD, ….
+    /// Only these targets: store:leader, node2, pod:NAMESPACE/POD, deployment/web, ….
     #[arg(long, value_delimiter = ',')]
     target: Vec<Target>,
     #[command(flatten)]
@@ -91,6 +100,15 @@ pub struct FaultOptions {
     verb: Option<FaultVerb>,
     #[command(flatten)]
     fault: Option<Fault>,
+    /// The namespace of pods that are targets.
+    #[arg(long, short, default_value = "default")]
+    namespace: Name,
+    /// How many of the target's pods, chosen at random: 1, 50% [default: all].
+    #[arg(long)]
+    pick: Option<Pick>,
+    /// The one container of each pod to kill, pause or stress [default: all; for stress the first].
+    #[arg(long, short)]
+    container: Option<Name>,
     #[command(flatten)]
     engine: EngineOptions,
 }
@@ -131,12 +149,8 @@ fn check_room(folder: &Path) -> Result<()> {
 
 /// The command as it was typed, with the seed.
 fn repeat_command(program: &str, options: &RunOptions, seed: u64) -> String {
-    let quoted = |word: std::ffi::OsString| {
-        let word = word.to_string_lossy().into_owned();
-        let is_plain = !word.is_empty() && word.chars().all(|c| c.is_ascii_alphanumeric() || "-_=:,./".contains(c));
-        if is_plain { word } else { format!("'{}'", word.replace('\'', r"'\''")) }
-    };
-    let words = std::env::args_os().skip(1).map(quoted).chain(options.seed.is_none().then(|| format!("--seed {seed}")));
+    let words = std::env::args_os().skip(1).map(|word| shell_word(&word.to_string_lossy()));
+    let words = words.chain(options.seed.is_none().then(|| format!("--seed {seed}")));
     format!("{program} {}", words.collect::<Vec<_>>().join(" "))
 }
 
@@ -148,7 +162,7 @@ pub fn chaos(
     story: StoryWriter<'_>,
 ) -> Result<ExitCode> {
     let seed = options.run.seed.unwrap_or_else(|| rand::random_range(1..1_000_000));
-    let experiments = match &options.verb {
+    let mut experiments = match &options.verb {
         Some(ChaosVerb::List) => {
             for Experiment { name, description, duration, .. } in Experiment::load("all")? {
                 println!(
@@ -164,13 +178,26 @@ pub fn chaos(
             ensure!(!draws_faults, "--for, --only and --target do not apply to `run`: an experiment has its own faults");
             experiments.iter().map(|name| Experiment::load(name)).collect::<Result<Vec<_>>>()?.concat()
         }
+        None if options.subject.is_some() => Vec::new(),
         None => {
             let duration = options.duration.unwrap_or(Span(std::time::Duration::from_secs(60)));
             let faults = schedule::draw(seed, duration.0, &options.only, &options.target)?;
-            vec![Experiment { name: "random".to_owned(), duration, faults, ..Experiment::default() }]
+            vec![Experiment { name: "random".to_owned(), duration, faults, is_in_turn: true, ..Experiment::default() }]
         }
     };
     let cluster = runtime.block_on(Cluster::discover(site()?))?;
+    for experiment in experiments.iter_mut().filter(|_| options.namespace.is_some()) {
+        experiment.namespace.clone_from(&options.namespace);
+    }
+    if let Some(subject) = &options.subject {
+        ensure!(experiments.is_empty(), "name either an application or `run`");
+        let experiment = runtime.block_on(discover::experiment(&cluster, subject, options.namespace.as_ref()))?;
+        println!(
+            "# Save this as a file, edit it, and run it with `{} chaos run FILE`.\n{}",
+            cluster.site.program, experiment.source
+        );
+        experiments.push(experiment);
+    }
     Ok(ExitCode::from(match run_all(runtime, &cluster, &experiments, &options.run, seed, story)? {
         Verdict::Pass => 0,
         Verdict::Fail => 1,
@@ -205,11 +232,15 @@ fn run_all(
             workload::remove(cluster).await?;
             run::run(cluster, experiment, options, seed).await
         }));
+        if let Err(error) = runtime.block_on(application::stop_commands(cluster)) {
+            progress(format_args!("commands of the checks may still run in their pods: {error:#}"));
+        }
         let mut report = match result.unwrap_or_else(|| Err(anyhow!("interrupted"))) {
             Ok(report) => Report { command: repeat_command(&cluster.site.program, options, seed), ..report },
             Err(error) => Report::not_run(experiment, &error),
         };
-        let page = report.save(&folder.join(&experiment.name), |pod, page| story(&cluster.site, pod, page))?;
+        let page =
+            report.save(&folder.join(&experiment.name), &experiment.source, |pod, page| story(&cluster.site, pod, page))?;
         println!("\n{}report: {}\n", report::text::render(&report), page.display());
         reports.push(Report { record: Default::default(), ..report });
         if interrupt.is_cancelled() {
@@ -228,32 +259,41 @@ fn run_all(
     Ok(reports.iter().map(|report| report.verdict).max().unwrap_or(Verdict::Unknown))
 }
 
+impl FaultOptions {
+    fn with_pod_flags(&self, fault: &Fault) -> Result<Fault> {
+        let (pick, container) = (self.pick, self.container.clone());
+        match fault.target.clone() {
+            Some(Target::Pods(pods)) => {
+                Ok(Fault { target: Some(Target::Pods(Pods { pick, container, ..pods })), ..fault.clone() })
+            }
+            _ if pick.is_none() && container.is_none() => Ok(fault.clone()),
+            _ => bail!("--pick and --container need pods as the target, such as deployment/web"),
+        }
+    }
+}
+
 /// The verb `fault`. Ctrl-C needs no handler: the injector heals when this process is gone.
 pub async fn fault(options: &FaultOptions, site: Site) -> Result<()> {
     let cluster = &Cluster::discover(site).await?;
     match (&options.verb, &options.fault) {
         (Some(FaultVerb::Heal), _) => {
-            println!("{}", nemesis::heal(cluster).await?);
+            println!("{}", injectors::heal(cluster).await?);
             if let Ok(_lock) = lock(cluster) {
                 workload::remove(cluster).await.context("cannot look for the workload of an earlier run")?;
             }
         }
         (None, Some(fault)) => {
-            fault.validate()?;
-            let nemesis =
-                Nemesis { cluster, clock: Clock::start(), namespace: "default", shared_engine: options.engine.shared_engine };
+            let (fault, namespace) = (&options.with_pod_flags(fault)?, &options.namespace.0);
+            fault.validate().map_err(|invalid| anyhow!(invalid.message))?;
+            Victims::check(cluster, namespace, fault).await.map_err(|invalid| anyhow!(invalid.message))?;
+            let (clock, shared_engine) = (Clock::start(), options.engine.shared_engine);
+            let nemesis = Nemesis { cluster, clock, namespace, shared_engine, disturbed: &Default::default() };
             let injections = tokio::select! {
                 injections = nemesis.inject(fault, rand::random::<u16>().into()) => injections,
                 never = report::countdown(cluster) => match never {},
             };
-            if injections.iter().any(|injection| !matches!(injection.effect, Effect::Measured(_))) {
-                bail!("{fault} did not take effect");
-            }
-            progress(format_args!(
-                "{:>7}  {}",
-                report::seconds(nemesis.clock.now()),
-                if fault.kind.is_instant() { "done" } else { "healed" }
-            ));
+            ensure!(report::faults_worked(&injections).problem.is_none(), "{fault} did not take effect");
+            announce(clock, format_args!("{}", if fault.kind.is_instant() { "done" } else { "healed" }));
         }
         _ => match report::active_faults(cluster).await?.as_slice() {
             [] => println!("no fault is active; `{} fault --help` lists the kinds", cluster.site.program),

@@ -3,15 +3,22 @@
 use std::collections::BTreeSet;
 use std::io::Read as _;
 use std::path::Path;
+use std::str::FromStr;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, bail, ensure};
-use serde::Deserialize;
+use balsa_checks::PROMISES;
+use serde::{Deserialize, Deserializer};
 
-use crate::fault::{Fault, Span};
+use crate::application::Check;
+use crate::fault::Fault;
+use crate::pods::Name;
+use crate::values::Span;
+use crate::yaml::{self, Invalid, require};
 
 const MAX_BYTES: usize = 64 << 10;
 const MAX_FAULTS: usize = 300;
+pub const MAX_CHECKS: usize = 20;
 const MAX_LOAD_KIB: u64 = 64 << 10;
 
 macro_rules! built_in {
@@ -48,6 +55,12 @@ pub struct Experiment {
     /// The name of its file.
     #[serde(skip)]
     pub name: String,
+    /// Its text, if it has one.
+    #[serde(skip)]
+    pub source: String,
+    /// Each fault waits until the one before it has healed.
+    #[serde(skip)]
+    pub is_in_turn: bool,
     #[serde(default)]
     pub description: String,
     /// How long the workload runs before the cluster is left to settle.
@@ -55,13 +68,58 @@ pub struct Experiment {
     pub duration: Span,
     #[serde(default)]
     pub steady_state: SteadyState,
+    /// Of the checks, and of targets that name none.
+    pub namespace: Option<Name>,
+    /// Default: the usual one, unless there are checks.
+    pub workload: Option<MaybeWorkload>,
     #[serde(default)]
-    pub workload: Workload,
+    pub checks: Vec<Check>,
     pub faults: Vec<Fault>,
     /// Default: all that the workload allows.
-    pub promises: Option<BTreeSet<u8>>,
+    pub promises: Option<Vec<Promise>>,
     #[serde(default)]
     pub thresholds: Thresholds,
+}
+
+/// A promise by its name or number.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Promise(u8);
+
+yaml::from_text!(Promise);
+
+impl FromStr for Promise {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        let found = PROMISES.iter().find(|(number, name)| *name == text || number.to_string() == text);
+        found
+            .map(|(number, _)| Self(*number))
+            .ok_or_else(|| format!("{text:?} is not one of {}", PROMISES.map(|(_, name)| name).join(", ")))
+    }
+}
+
+/// A workload, or the word `none`.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct MaybeWorkload(Option<Workload>);
+
+impl FromStr for MaybeWorkload {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        if text == "none" { Ok(Self(None)) } else { Err(format!("{text:?} is neither `none` nor a map")) }
+    }
+}
+
+impl From<Workload> for MaybeWorkload {
+    fn from(workload: Workload) -> Self {
+        Self(Some(workload))
+    }
+}
+
+impl<'de> Deserialize<'de> for MaybeWorkload {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        yaml::text_or_map::<_, Workload, _>(deserializer)
+    }
 }
 
 /// The least numbers of processes. All that the cluster has must be healthy before and after the faults.
@@ -136,7 +194,7 @@ impl Default for Workload {
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
 #[serde(default, deny_unknown_fields, rename_all = "camelCase")]
 pub struct Thresholds {
-    /// The time for promise 10.
+    /// The time for convergence.
     pub converge: Span,
     /// The longest time without any acknowledged write.
     pub write_outage: Option<Span>,
@@ -162,55 +220,83 @@ impl Experiment {
         Ok(vec![Self::parse(&path.file_stem().unwrap_or_default().to_string_lossy(), &bytes).with_context(|| name.to_owned())?])
     }
 
-    fn parse(name: &str, bytes: &[u8]) -> Result<Self> {
+    pub fn parse(name: &str, bytes: &[u8]) -> Result<Self> {
         ensure!(bytes.len() <= MAX_BYTES, "the file is larger than the limit of 64 KiB");
         let Some(text) = str::from_utf8(bytes).ok().filter(|text| !text.contains('\0')) else {
             bail!("the file is not UTF-8 text: save it with that encoding")
         };
-        let experiment = Self { name: name.to_owned(), ..serde_yaml_ng::from_str(text.trim_start_matches('\u{feff}'))? };
-        experiment.validate()?;
+        let source = text.trim_start_matches('\u{feff}').replace("\r\n", "\n");
+        let experiment = Self { name: name.to_owned(), source: source.clone(), ..serde_yaml_ng::from_str(&source)? };
+        experiment.validate().map_err(|invalid| invalid.located(&source))?;
         Ok(experiment)
     }
 
-    fn validate(&self) -> Result<()> {
-        ensure!(self.faults.len() <= MAX_FAULTS, "faults: more than the limit of {MAX_FAULTS}");
-        ensure!(self.duration.0.as_secs() >= 5, "for: must be at least 5s");
-        self.validate_workload()?;
-        for (index, fault) in self.faults.iter().enumerate() {
-            fault.validate().with_context(|| format!("faults[{index}]"))?;
-            let end = fault.at.0 + fault.duration();
-            ensure!(
-                end <= self.duration.0,
-                "faults[{index}]: it ends at {end:?}, after the experiment (for: {:?})",
-                self.duration.0
-            );
-        }
-        let (wanted, possible) = (self.promises(), balsa_checks::promises(self.workload.pods));
-        ensure!(!wanted.is_empty() && wanted.is_subset(&possible), "promises: this workload can check some of {possible:?}");
-        Ok(())
+    /// The workload that tests the control plane, if it has one.
+    pub fn workload(&self) -> Option<Workload> {
+        self.workload.clone().map_or_else(|| self.checks.is_empty().then(Workload::default), |given| given.0)
     }
 
-    fn validate_workload(&self) -> Result<()> {
-        let Workload { interval, absent_member, compact_every, load, .. } = &self.workload;
-        ensure!((1..=1000).contains(&interval.0.as_millis()), "workload.interval: must be from 1ms to 1s");
-        ensure!(compact_every.is_none_or(|period| period.0.as_secs() >= 1), "workload.compactEvery: must be at least 1s");
+    /// The namespace of the user's objects. `None`: targets without one are the workload's.
+    pub fn namespace(&self) -> Option<&str> {
+        self.namespace.as_ref().map(|name| name.0.as_str()).or_else(|| (!self.checks.is_empty()).then_some("default"))
+    }
+
+    fn validate(&self) -> Result<(), Invalid> {
+        require(self.faults.len() <= MAX_FAULTS, "faults", format_args!("more than the limit of {MAX_FAULTS}"))?;
+        require(self.checks.len() <= MAX_CHECKS, "checks", format_args!("more than the limit of {MAX_CHECKS}"))?;
+        require(self.duration.0.as_secs() >= 5, "for", "must be at least 5s")?;
+        for (index, check) in self.checks.iter().enumerate() {
+            let is_new = self.checks[..index].iter().all(|earlier| earlier.name() != check.name());
+            let checked = check.validate().and_then(|()| require(is_new, "name", "another check has this name"));
+            checked.map_err(|invalid| invalid.within(format_args!("checks[{index}]")))?;
+        }
+        for (index, fault) in self.faults.iter().enumerate() {
+            let field = format!("faults[{index}]");
+            fault.validate().map_err(|invalid| invalid.within(&field))?;
+            let (end, duration) = (fault.at.0 + fault.span(), self.duration.0);
+            require(end <= duration, &field, format_args!("it ends at {end:?}, after the experiment (for: {duration:?})"))?;
+        }
+        let Some(workload) = self.workload() else {
+            require(!self.checks.is_empty(), "workload", "without a workload, an experiment needs `checks`")?;
+            let needs_one = "it is about Balsa's control plane, and needs a `workload`";
+            require(self.promises.is_none(), "promises", needs_one)?;
+            return require(self.thresholds == Thresholds::default(), "thresholds", needs_one);
+        };
+        self.validate_workload(&workload).map_err(|invalid| invalid.within("workload"))?;
+        let (wanted, possible) = (self.promises(), balsa_checks::promises(workload.pods));
+        let names: Vec<&str> = possible.iter().copied().filter_map(balsa_checks::promise_name).collect();
+        require(
+            !wanted.is_empty() && wanted.is_subset(&possible),
+            "promises",
+            format_args!("this workload can check {}", names.join(", ")),
+        )
+    }
+
+    fn validate_workload(&self, Workload { interval, absent_member, compact_every, load, .. }: &Workload) -> Result<(), Invalid> {
+        require((1..=1000).contains(&interval.0.as_millis()), "interval", "must be from 1ms to 1s")?;
+        require(compact_every.is_none_or(|period| period.0.as_secs() >= 1), "compactEvery", "must be at least 1s")?;
         // A real etcd counts the new member at once; a single store would lose its quorum for good.
-        ensure!(!absent_member || self.steady_state.stores >= 3, "workload.absentMember: needs steadyState.stores of at least 3");
+        require(!absent_member || self.steady_state.stores >= 3, "absentMember", "needs steadyState.stores of at least 3")?;
         for (index, Load { at, duration, writes, kib, .. }) in load.iter().enumerate() {
-            ensure!((1..=1024).contains(kib), "workload.load[{index}].kib: must be from 1 to 1024");
-            ensure!(
-                (1..=duration.0.as_millis()).contains(&u128::from(*writes)),
-                "workload.load[{index}].writes: must be at least 1, and at most 1000 per second"
-            );
-            ensure!(at.0 + duration.0 <= self.duration.0, "workload.load[{index}]: it ends after the experiment");
+            require((1..=1024).contains(kib), &format!("load[{index}].kib"), "must be from 1 to 1024")?;
+            let is_possible = (1..=duration.0.as_millis()).contains(&u128::from(*writes));
+            require(is_possible, &format!("load[{index}].writes"), "must be at least 1, and at most 1000 per second")?;
+            require(at.0 + duration.0 <= self.duration.0, &format!("load[{index}]"), "it ends after the experiment")?;
         }
         let total: u64 = load.iter().map(|load| u64::from(load.writes) * u64::from(load.kib)).sum();
-        ensure!(total <= MAX_LOAD_KIB, "workload.load: more than the limit of {} MiB in total", MAX_LOAD_KIB >> 10);
-        Ok(())
+        require(total <= MAX_LOAD_KIB, "load", format_args!("more than the limit of {} MiB in total", MAX_LOAD_KIB >> 10))
     }
 
     pub fn promises(&self) -> BTreeSet<u8> {
-        self.promises.clone().unwrap_or_else(|| balsa_checks::promises(self.workload.pods))
+        match (&self.promises, self.workload()) {
+            (Some(promises), _) => promises.iter().map(|promise| promise.0).collect(),
+            (None, workload) => workload.map(|workload| balsa_checks::promises(workload.pods)).unwrap_or_default(),
+        }
+    }
+
+    /// An error with its field and line, if the experiment has a text.
+    pub fn refuse(&self, invalid: &Invalid) -> anyhow::Error {
+        if self.source.is_empty() { anyhow::anyhow!("{}", invalid.message) } else { invalid.located(&self.source) }
     }
 }
 
@@ -245,22 +331,56 @@ mod tests {
     }
 
     #[test]
+    fn the_examples_are_valid() {
+        let files = std::fs::read_dir("../docs/chaos").unwrap().flatten().map(|entry| entry.path());
+        let files = files.flat_map(|folder| folder.read_dir().into_iter().flatten().flatten()).map(|entry| entry.path());
+        let experiments = files.filter(|file| file.to_string_lossy().ends_with("experiment.yaml"));
+        assert!(experiments.flat_map(|file| Experiment::load(file.to_str().unwrap()).unwrap()).count() >= 4);
+    }
+
+    #[test]
     fn errors_name_the_field() {
         let cases = [
             ("faults: [{fault: kil}]", "faults[0].fault: unknown variant `kil`"),
             ("faults: [{fault: kill, traget: store1}]", "unknown field `traget`"),
-            ("faults: [{fault: disk-full, target: node1}]", "faults[0]: disk-full cannot target node1"),
+            ("faults: [{fault: disk-full, target: node1}]", "faults[0].target (line 2): disk-full cannot target node1"),
             ("faults: [{fault: pause, at: 15s}]", "it ends at 25s"),
             ("faults: [{fault: pause, for: 2h}]", "limit of 30m"),
             ("faults: [{fault: pause, percent: 5}]", "`percent` does not apply"),
             ("faults: [{fault: delay, by: -1s}]", "from 1ms to 5s"),
-            ("faults: []\npromises: [3]\nworkload: {pods: false}", "some of {1, 2, 6, 10}"),
-            ("faults: []\nworkload: {compactEvery: 0s}", "compactEvery: must be"),
+            (
+                "faults: []\npromises: [3]\nworkload: {pods: false}",
+                "promises (line 3): this workload can check durability, watches,",
+            ),
+            ("faults: []\nworkload: {compactEvery: 0s}", "compactEvery (line 3): must be"),
             ("faults: []\nworkload: {absentMember: true}", "needs steadyState.stores"),
             ("faults: []\nworkload: {load: [{for: 1s, store: store1, writes: 0, kib: 1}]}", "load[0].writes"),
             ("faults: []\nworkload: {load: [{for: 1s, store: store1, writes: 1, kib: 2000}]}", "load[0].kib"),
-            ("faults: []\nworkload: {load: [{for: 21s, store: store1, writes: 1, kib: 1}]}", "load[0]: it ends after"),
+            ("faults: []\nworkload: {load: [{for: 21s, store: store1, writes: 1, kib: 1}]}", "load[0] (line 3): it ends after"),
             ("faults: []\nworkload: {load: [{for: 1s, store: store1, writes: 65, kib: 1024}]}", "64 MiB"),
+            ("faults:\n- {fault: pause, for: 30}", "faults[0].for: \"30\""),
+            ("faults:\n- {fault: pause, for: 30}", "at line 3"),
+            ("faults: []\npromises: [1, safety]", "promises[1]: \"safety\" is not one of durability"),
+            (
+                "faults:\n- {fault: loss, percent: 20%}\n- fault: stress\n  target: {pods: a=b}\n  memory: 200",
+                "faults[1].memory (line 6)",
+            ),
+            ("faults: [{fault: delete}]", "delete needs a target like deployment/NAME"),
+            ("faults: [{fault: delete, target: {pods: a=b, pod: c}}]", "faults[0].target: name the pods in one way"),
+            ("faults: [{fault: delete, target: {pods: 'a in'}}]", "target.pods: \"a in\" is not a label selector"),
+            ("faults: [{fault: delete, target: {pods: a, pick: 0}}]", "target.pick"),
+            ("faults: [{fault: delay, target: {pod: a, container: b}}]", "leave `container` out"),
+            ("faults: [{fault: api-error, target: deployment/a}]", "use one like serviceaccount/NAME"),
+            ("faults: [{fault: pause, for: 1s, every: 2s}]", "`every` needs `times`"),
+            ("faults: [{fault: pause, for: 3s, every: 9s, times: 3}]", "it ends at 21s"),
+            ("faults: []\nworkload: none", "needs `checks`"),
+            ("faults: []\nchecks: [{name: a}]", "checks[0] (line 3): a check needs one of"),
+            ("faults: []\nchecks: [{ready: sts/a}]\nthresholds: {converge: 1s}", "needs a `workload`"),
+            ("faults: []\nchecks: [{ready: sts/a}, {ready: sts/a}]", "another check has this name"),
+            ("faults: []\nchecks: [{ready: sts/a, expect: {success: 9%}}]", "checks[0].expect.success (line 3)"),
+            ("faults: []\nchecks: [{tcp: {service: a}, expect: {success: 0.99}}]", "not a share like 99.5%"),
+            ("faults: []\nchecks: [{http: {service: a, path: a b}}]", "checks[0].http.path"),
+            ("faults: []\nchecks: [{history: {pod: a}}]", "needs a `model`"),
             ("f\0a\0", "not UTF-8"),
             (&"#".repeat(MAX_BYTES), "64 KiB"),
         ];

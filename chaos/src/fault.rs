@@ -1,31 +1,28 @@
 //! What a fault is: its kinds, options, defaults and limits. Pure.
 
 use std::fmt;
-use std::str::FromStr;
 use std::time::Duration;
 
-use anyhow::{Result, ensure};
 use clap::ValueEnum;
 use serde::{Deserialize, Serialize};
 
+use crate::pods::By;
 use crate::target::{Choice, Role, Target};
+use crate::values::{Amount, MAX_DURATION, Offset, Percent, Span, word};
+use crate::yaml::{Invalid, require};
 
-/// The longest fault and the longest experiment.
-pub const MAX_DURATION: Duration = Duration::from_secs(1800);
+/// The errors that `api-error` can give.
+const API_ERRORS: [u16; 4] = [409, 429, 500, 503];
 
-/// A value as it is typed.
-pub fn word(value: &impl ValueEnum) -> String {
-    value.to_possible_value().map(|value| value.get_name().to_owned()).unwrap_or_default()
-}
-
-#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, ValueEnum, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Kind {
-    /// SIGKILL; the engine starts the process again.
+    /// SIGKILL; the process or container is started again.
+    #[default]
     Kill,
     /// SIGKILL to all processes at once.
     KillAll,
-    /// SIGSTOP, then SIGCONT.
+    /// Stop a process, or freeze all processes of a pod.
     Pause,
     /// Drop all packets between the target and its peers.
     Partition,
@@ -47,6 +44,26 @@ pub enum Kind {
     EngineRestart,
     /// Kill the current leader again and again.
     HuntLeader,
+    /// Delete pods, as `kubectl delete` does.
+    Delete,
+    /// The DNS queries of pods fail.
+    DnsError,
+    /// Use CPU time and memory in a pod's container.
+    Stress,
+    /// Cordon a node and evict its pods; it is uncordoned at the end.
+    Drain,
+    /// Requests of a ServiceAccount get an error.
+    ApiError,
+    /// Requests of a ServiceAccount wait before they are served.
+    ApiDelay,
+    /// Writes of a ServiceAccount are applied, but answered with a timeout.
+    LostAnswer,
+    /// The watches of a ServiceAccount get their events only when the fault ends.
+    StaleWatch,
+    /// The watches of a ServiceAccount end with 410 Gone.
+    BrokenWatch,
+    /// Kill the pods of a ServiceAccount after one of their writes, before they get the answer.
+    KillAfterWrite,
 }
 
 impl Kind {
@@ -54,82 +71,58 @@ impl Kind {
         matches!(self, Self::Partition | Self::PartitionOneWay | Self::Delay | Self::Loss)
     }
 
+    /// Whether it acts on the requests of a ServiceAccount.
+    pub fn is_api(self) -> bool {
+        use Kind::{ApiDelay, ApiError, BrokenWatch, KillAfterWrite, LostAnswer, StaleWatch};
+        matches!(self, ApiError | ApiDelay | LostAnswer | StaleWatch | BrokenWatch | KillAfterWrite)
+    }
+
+    /// Whether it is meant for a user's application, and so needs a target that the user names.
+    pub fn needs_target(self) -> bool {
+        self.is_api() || matches!(self, Self::Delete | Self::DnsError | Self::Stress | Self::Drain)
+    }
+
     /// Whether it has no duration of its own.
     pub fn is_instant(self) -> bool {
-        matches!(self, Self::Kill | Self::KillAll | Self::EngineRestart)
+        matches!(self, Self::Kill | Self::KillAll | Self::EngineRestart | Self::HuntLeader | Self::Delete)
     }
 
     pub fn accepts(self, target: &Target) -> bool {
+        let pods = target.pods();
         match self {
-            Self::Kill | Self::Pause => true,
+            Self::Kill | Self::Pause | Self::Partition | Self::PartitionOneWay | Self::Delay | Self::Loss => true,
             Self::KillAll => matches!(target, Target::Chosen(_, Choice::All)),
             Self::HuntLeader => matches!(target, Target::Chosen(_, Choice::Leader)),
             Self::DiskFull | Self::SlowDisk => target.role() == Some(Role::Store),
-            Self::NodeLost => target.role() == Some(Role::Node),
+            Self::NodeLost | Self::Drain => target.role() == Some(Role::Node),
             Self::EngineRestart => false,
-            Self::ClockSkew if target.role() == Some(Role::Observer) => false,
-            _ => !matches!(target, Target::Pod(_)),
+            Self::ClockSkew => pods.is_none() && target.role() != Some(Role::Observer),
+            Self::Delete | Self::DnsError | Self::Stress => pods.is_some(),
+            _ => pods.is_some_and(|pods| matches!(pods.by, By::ServiceAccount(_))),
         }
     }
 
-    pub fn default_target(self) -> Target {
+    fn default_target(self) -> Target {
         match self {
             Self::KillAll | Self::EngineRestart => Target::Chosen(None, Choice::All),
             Self::HuntLeader => Target::Chosen(Some(Role::Store), Choice::Leader),
             Self::DiskFull | Self::SlowDisk => Target::Chosen(Some(Role::Store), Choice::Random),
-            Self::NodeLost => Target::Chosen(Some(Role::Node), Choice::Random),
+            Self::NodeLost | Self::Drain => Target::Chosen(Some(Role::Node), Choice::Random),
             _ => Target::Chosen(None, Choice::Random),
+        }
+    }
+
+    fn example_target(self) -> String {
+        match self {
+            _ if self.is_api() => "serviceaccount/NAME".to_owned(),
+            Self::Delete | Self::DnsError | Self::Stress => "deployment/NAME or pods:LABEL=VALUE".to_owned(),
+            _ => self.default_target().to_string(),
         }
     }
 }
 
-/// A duration as Kubernetes writes it, of at most [`MAX_DURATION`].
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Deserialize)]
-#[serde(try_from = "String")]
-pub struct Span(pub Duration);
-
-impl FromStr for Span {
-    type Err = String;
-
-    fn from_str(text: &str) -> Result<Self, String> {
-        let duration = balsa_api::duration::parse(text).map_err(|error| error.to_string())?;
-        if duration > MAX_DURATION { Err(format!("{text} is longer than the limit of 30m")) } else { Ok(Self(duration)) }
-    }
-}
-
-impl TryFrom<String> for Span {
-    type Error = String;
-
-    fn try_from(text: String) -> Result<Self, String> {
-        text.parse()
-    }
-}
-
-/// A duration with a sign, in milliseconds.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
-#[serde(try_from = "String")]
-pub struct Offset(pub i64);
-
-impl FromStr for Offset {
-    type Err = String;
-
-    fn from_str(text: &str) -> Result<Self, String> {
-        let (sign, amount) = text.strip_prefix('-').map_or((1, text), |amount| (-1, amount));
-        let amount = balsa_api::duration::parse(amount).map_err(|error| error.to_string())?;
-        Ok(Self(sign * i64::try_from(amount.as_millis()).unwrap_or(i64::MAX)))
-    }
-}
-
-impl TryFrom<String> for Offset {
-    type Error = String;
-
-    fn try_from(text: String) -> Result<Self, String> {
-        text.parse()
-    }
-}
-
 /// One fault, from the command line or an experiment.
-#[derive(Debug, Clone, PartialEq, Eq, Deserialize, clap::Args)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Deserialize, clap::Args)]
 #[serde(deny_unknown_fields)]
 pub struct Fault {
     /// When it starts in an experiment.
@@ -139,47 +132,80 @@ pub struct Fault {
     #[arg(value_name = "FAULT")]
     #[serde(rename = "fault")]
     pub kind: Kind,
-    /// store1, store:leader, scheduler:follower, node:all, node-of:NAMESPACE/POD, pod:NAMESPACE/POD, … [default: at random].
+    /// store1, store:leader, node:all, node-of:POD, pod:POD, pods:app=web, deployment/web, service/db, serviceaccount/operator, … [default: a process at random].
     pub target: Option<Target>,
-    /// How long it lasts [default: 10s].
+    /// How long it lasts; for kill and delete, how long --every repeats them [default: 10s].
     #[arg(long = "for", value_name = "DURATION")]
     #[serde(rename = "for")]
     pub duration: Option<Span>,
-    /// The peers in a network fault [default: of a store the other stores, else all processes].
+    /// The peers in a network fault [default: of a store the other stores, of pods every address, else all processes].
     #[arg(long, value_name = "TARGET")]
     pub from: Option<Target>,
-    /// The amount of delay and slow-disk [default: 200ms], or of clock-skew, which may be negative [default: 30s].
+    /// The amount of delay, api-delay and slow-disk [default: 200ms], or of clock-skew, which may be negative [default: 30s].
     #[arg(long, value_name = "DURATION", allow_hyphen_values = true)]
     pub by: Option<Offset>,
-    /// The share of packets that loss drops [default: 20].
+    /// The share of packets that loss drops [default: 20], or of requests for api-error, api-delay and lost-answer [default: 100].
     #[arg(long)]
-    pub percent: Option<u8>,
-    /// The interval of hunt-leader [default: 5s].
+    pub percent: Option<Percent>,
+    /// Repeat it at this interval, with targets chosen anew [default: once; for hunt-leader 5s].
     #[arg(long, value_name = "DURATION")]
     pub every: Option<Span>,
+    /// How often --every repeats it.
+    #[arg(long, value_name = "NUMBER")]
+    pub times: Option<u16>,
+    /// The CPUs that stress uses in each pod: 1, 500m.
+    #[arg(long, value_name = "AMOUNT")]
+    pub cpu: Option<Amount>,
+    /// The memory that stress takes in each pod: 200Mi.
+    #[arg(long, value_name = "AMOUNT")]
+    pub memory: Option<Amount>,
+    /// The status of api-error: 409 (for writes only), 429, 500 or 503 [default: 500].
+    #[arg(long)]
+    pub code: Option<u16>,
+    /// Limit a fault in the API to one resource: configmaps [default: all; for kill-after-write all but leases and events].
+    #[arg(long)]
+    pub resource: Option<String>,
+    /// After which write kill-after-write kills [default: 1].
+    #[arg(long, value_name = "NUMBER")]
+    pub writes: Option<u32>,
 }
 
 impl Fault {
-    pub fn new(kind: Kind) -> Self {
-        Self { at: Span::default(), kind, target: None, duration: None, from: None, by: None, percent: None, every: None }
-    }
-
     pub fn target(&self) -> Target {
         self.target.clone().unwrap_or_else(|| self.kind.default_target())
     }
 
-    pub fn duration(&self) -> Duration {
-        if self.kind.is_instant() { Duration::ZERO } else { self.duration.map_or(Duration::from_secs(10), |span| span.0) }
+    fn period(&self) -> Duration {
+        self.duration.map_or(Duration::from_secs(10), |span| span.0)
     }
 
-    pub fn every(&self) -> Duration {
-        self.every.map_or(Duration::from_secs(5), |span| span.0)
+    /// Of one injection.
+    pub fn duration(&self) -> Duration {
+        if self.kind.is_instant() { Duration::ZERO } else { self.period() }
+    }
+
+    pub fn every(&self) -> Option<Duration> {
+        self.every.map(|span| span.0).or_else(|| (self.kind == Kind::HuntLeader).then_some(Duration::from_secs(5)))
+    }
+
+    /// From the start of the first injection to the end of the last.
+    pub fn span(&self) -> Duration {
+        match (self.every(), self.times) {
+            (None, _) => self.duration(),
+            (Some(every), Some(times)) => every * u32::from(times.saturating_sub(1)) + self.duration(),
+            (Some(_), None) => self.period(),
+        }
+    }
+
+    /// Of packets or requests.
+    pub fn percent(&self) -> u8 {
+        self.percent.map_or(if self.kind == Kind::Loss { 20 } else { 100 }, |percent| percent.0)
     }
 
     /// Percent for loss, else milliseconds.
     pub fn amount(&self) -> i64 {
         match (self.kind, self.by) {
-            (Kind::Loss, _) => self.percent.unwrap_or(20).into(),
+            (Kind::Loss, _) => self.percent().into(),
             (_, Some(by)) => by.0,
             (Kind::ClockSkew, None) => 30_000,
             (_, None) => 200,
@@ -187,32 +213,74 @@ impl Fault {
     }
 
     /// Refuses options that do not apply to the kind or are out of range.
-    pub fn validate(&self) -> Result<()> {
+    pub fn validate(&self) -> Result<(), Invalid> {
+        self.validate_targets()?;
         let (kind, name) = (self.kind, word(&self.kind));
-        for target in self.target.iter().chain(&self.from) {
-            ensure!(kind != Kind::EngineRestart, "{name} takes no target");
-            ensure!(kind.accepts(target), "{name} cannot target {target}: use one like {}", kind.default_target());
-        }
         let options = [
             ("from", self.from.is_some(), kind.is_network()),
-            ("by", self.by.is_some(), matches!(kind, Kind::Delay | Kind::SlowDisk | Kind::ClockSkew)),
-            ("percent", self.percent.is_some(), kind == Kind::Loss),
-            ("every", self.every.is_some(), kind == Kind::HuntLeader),
+            ("by", self.by.is_some(), matches!(kind, Kind::Delay | Kind::SlowDisk | Kind::ClockSkew | Kind::ApiDelay)),
+            ("percent", self.percent.is_some(), matches!(kind, Kind::Loss | Kind::ApiError | Kind::ApiDelay | Kind::LostAnswer)),
+            ("every", self.every.is_some(), kind != Kind::EngineRestart),
+            ("cpu", self.cpu.is_some(), kind == Kind::Stress),
+            ("memory", self.memory.is_some(), kind == Kind::Stress),
+            ("code", self.code.is_some(), kind == Kind::ApiError),
+            ("resource", self.resource.is_some(), kind.is_api()),
+            ("writes", self.writes.is_some(), kind == Kind::KillAfterWrite),
         ];
         for (option, is_given, applies) in options {
-            ensure!(applies || !is_given, "`{option}` does not apply to {name}");
+            require(applies || !is_given, option, format_args!("`{option}` does not apply to {name}"))?;
         }
         let amount = self.amount();
         match kind {
-            Kind::Loss => ensure!((1..=100).contains(&amount), "`percent` must be from 1 to 100"),
-            Kind::ClockSkew => ensure!((1..=86_400_000).contains(&amount.abs()), "`by` must be from -24h to 24h, and not 0"),
-            _ => ensure!((1..=5000).contains(&amount), "`by` must be from 1ms to 5s"),
+            Kind::ClockSkew => {
+                require((1..=86_400_000).contains(&amount.abs()), "by", "`by` must be from -24h to 24h, and not 0")?
+            }
+            _ => require((1..=5000).contains(&amount), "by", "`by` must be from 1ms to 5s")?,
         }
-        ensure!(
-            self.every.iter().chain(&self.duration).all(|span| span.0.as_secs() >= 1),
-            "`for` and `every` must be at least 1s"
-        );
+        require(kind != Kind::Stress || self.cpu.or(self.memory).is_some(), "", "stress needs `cpu`, `memory` or both")?;
+        require(self.memory.is_none_or(|memory| memory.0 >= 1000 << 20), "memory", "`memory` must be at least 1Mi")?;
+        require(
+            self.code.is_none_or(|code| API_ERRORS.contains(&code)),
+            "code",
+            format_args!("`code` must be one of {API_ERRORS:?}"),
+        )?;
+        require(self.writes != Some(0), "writes", "`writes` must be at least 1")?;
+        self.validate_times()
+    }
+
+    fn validate_targets(&self) -> Result<(), Invalid> {
+        let (kind, name, example) = (self.kind, word(&self.kind), self.kind.example_target());
+        require(self.target.is_some() || !kind.needs_target(), "", format_args!("{name} needs a target like {example}"))?;
+        for (field, target) in [("target", &self.target), ("from", &self.from)] {
+            let Some(target) = target else { continue };
+            require(kind != Kind::EngineRestart, field, format_args!("{name} takes no target"))?;
+            require(kind.accepts(target), field, format_args!("{name} cannot target {target}: use one like {example}"))?;
+            let names_container = target.pods().is_some_and(|pods| pods.container.is_some());
+            let is_for_containers = matches!(kind, Kind::Kill | Kind::Pause | Kind::Stress | Kind::KillAfterWrite);
+            require(
+                is_for_containers || !names_container,
+                field,
+                format_args!("{name} acts on whole pods: leave `container` out"),
+            )?;
+            let picks = target.pods().is_some_and(|pods| pods.pick.is_some());
+            require(!kind.is_api() || !picks, field, format_args!("{name} acts on a whole ServiceAccount: leave `pick` out"))?;
+        }
         Ok(())
+    }
+
+    fn validate_times(&self) -> Result<(), Invalid> {
+        for (field, span) in [("for", self.duration), ("every", self.every)] {
+            require(span.is_none_or(|span| span.0.as_secs() >= 1), field, format_args!("`{field}` must be at least 1s"))?;
+        }
+        let Some(every) = self.every() else { return require(self.times.is_none(), "times", "`times` needs `every`") };
+        require(self.times != Some(0), "times", "`times` must be at least 1")?;
+        if self.kind.is_instant() {
+            require(self.times.is_none() || self.duration.is_none(), "times", "give either `times` or `for`")?;
+        } else {
+            require(self.times.is_some(), "every", "`every` needs `times` here, since `for` is the length of each fault")?;
+            require(every >= self.duration(), "every", "`every` must be at least as long as `for`")?;
+        }
+        require(self.span() <= MAX_DURATION, "times", "the repetitions take longer than the limit of 30m")
     }
 }
 

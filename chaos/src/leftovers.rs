@@ -7,7 +7,7 @@ use bollard::query_parameters::ListVolumesOptionsBuilder;
 use k8s_openapi::api::core::v1::Pod;
 
 use crate::cluster::{label, label_filter};
-use crate::nemesis;
+use crate::injectors;
 use crate::workload::Workload;
 
 pub async fn find(workload: &Workload<'_>, existing: &[Pod]) -> Result<Vec<String>> {
@@ -23,7 +23,7 @@ pub async fn find(workload: &Workload<'_>, existing: &[Pod]) -> Result<Vec<Strin
         volumes.volumes.into_iter().flatten().filter(|volume| volume.labels.get("balsa.pod.uid").is_some_and(|uid| is_gone(uid)));
     found.extend(volumes.map(|volume| format!("volume {}", volume.name)));
 
-    let folders = nemesis::folders_of_pods(cluster).await.context("cannot look for leftovers on the engine's machine")?;
+    let folders = injectors::folders_of_pods(cluster).await.context("cannot look for leftovers on the engine's machine")?;
     let record = workload.record.lock();
     let placed = record.watches.iter().flat_map(|watch| &watch.events).filter_map(|event| event.placement.as_ref());
     let gone: HashSet<&str> = placed.map(|(uid, _)| uid.as_str()).filter(|uid| is_gone(uid)).collect();

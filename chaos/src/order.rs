@@ -1,11 +1,14 @@
 //! What the tool and the injector of one fault tell each other.
 //!
-//! The injector gets an [`Order`] as its argument, and prints [`Reply`] lines. The tool keeps its input open. The injector heals at
-//! the deadline, at SIGTERM, or when its input is closed, which happens when the tool dies.
+//! The injector gets an [`Order`] as its argument, and prints [`Reply`] lines. The tool keeps its input open, and writes new
+//! [`Sides`] to it when pods are replaced. The injector heals at the deadline, at SIGTERM, or when its input is closed, which happens
+//! when the tool dies.
 
+use std::net::IpAddr;
 use std::path::PathBuf;
 use std::time::Duration;
 
+use balsa_checks::application::availability::Sample;
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
@@ -23,6 +26,72 @@ pub enum Action {
     Heal,
     /// List the pods' cgroups and folders on the engine's machine.
     List,
+    /// Send requests from the network of the first target.
+    Probe,
+    /// Be the process that `stress` starts in the first target.
+    Burn,
+    /// Kill commands that checks have started.
+    Stop,
+}
+
+/// The processes that a fault is about.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Sides {
+    pub targets: Vec<Process>,
+    /// The other side of a network fault; the API servers for a drain and for faults in the API.
+    pub peers: Vec<Process>,
+}
+
+/// What only some actions need.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+pub enum Details {
+    #[default]
+    None,
+    /// A network fault between pods and every address. The peers only send and receive its probes.
+    Everything,
+    /// The cluster's DNS server.
+    Dns(IpAddr),
+    Stress(Stress),
+    Api(ApiFault),
+    Requests(Requests),
+    /// Containers, each with a process in it.
+    Commands(Vec<(String, i64)>),
+}
+
+/// Per container.
+#[derive(Debug, Clone, Copy, Serialize, Deserialize)]
+pub struct Stress {
+    pub millicores: u64,
+    pub bytes: u64,
+}
+
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+pub struct ApiFault {
+    pub user: String,
+    pub resource: Option<String>,
+    pub code: u16,
+    pub percent: u8,
+    pub writes: u32,
+}
+
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct Requests {
+    pub dns: IpAddr,
+    /// The Service's full name.
+    pub name: String,
+    pub port: u16,
+    /// Without it, only a connection is opened.
+    pub http: Option<Http>,
+    pub every: Duration,
+    pub timeout: Duration,
+}
+
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct Http {
+    pub host: String,
+    pub path: String,
+    /// The lowest and highest that count as success.
+    pub status: [u16; 2],
 }
 
 /// What an injector is to do.
@@ -34,8 +103,10 @@ pub struct Order {
     pub folder: PathBuf,
     pub label: String,
     pub action: Action,
-    pub targets: Vec<Process>,
-    pub peers: Vec<Process>,
+    #[serde(flatten)]
+    pub sides: Sides,
+    #[serde(default)]
+    pub details: Details,
     pub amount: i64,
     pub issued: Timestamp,
     pub duration: Duration,
@@ -50,8 +121,8 @@ impl Order {
             folder,
             label,
             action,
-            targets,
-            peers: Vec::new(),
+            sides: Sides { targets, peers: Vec::new() },
+            details: Details::None,
             amount: 0,
             issued: Timestamp::now(),
             duration: Duration::ZERO,
@@ -79,10 +150,16 @@ impl std::fmt::Display for Effect {
     }
 }
 
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Serialize, Deserialize)]
 pub enum Reply {
     Started,
     Effect(Effect),
+    /// What was measured over the fault's whole time.
+    Summary(String),
+    /// The load average of the engine's machine.
+    Load(f64),
+    /// A request of [`Action::Probe`], timed from `Started`, with its HTTP status if it succeeded.
+    Sample(Sample, Option<u16>),
     /// The answer to [`Action::List`].
     Folders(Vec<PathBuf>),
     Healed,

@@ -3,27 +3,43 @@
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, ensure};
-use balsa_checks::record::Record;
+use balsa_checks::record::{End, Micros, Record};
 use balsa_process::failpoint::PLANTED_BUGS;
 use futures::future::join_all;
 use jiff::Timestamp;
+use k8s_openapi::api::core::v1::Pod;
 use parking_lot::Mutex;
 use rand::rngs::Xoshiro256PlusPlus;
 use rand::{RngExt as _, SeedableRng as _};
 use tokio::time::sleep_until;
 
+use crate::application::Application;
 use crate::cluster::{Cluster, retry};
 use crate::command::RunOptions;
-use crate::experiment::Experiment;
-use crate::fault::{Kind, MAX_DURATION, word};
-use crate::nemesis::{Injection, Injector, Nemesis};
-use crate::order::{Action, Effect, Order};
-use crate::report::{self, Report, progress};
-use crate::target::Role;
+use crate::experiment::{self, Experiment};
+use crate::fault::{Fault, Kind};
+use crate::injectors::{self, Injector};
+use crate::nemesis::{Disturbed, Injection, Nemesis};
+use crate::order::{Action, Order};
+use crate::report::{self, Evidence, Report, announce, progress};
+use crate::target::{Role, Target};
+use crate::values::{MAX_DURATION, micros, word};
+use crate::victims::Victims;
 use crate::workload::proxy::Proxy;
 use crate::workload::rest::Rest;
 use crate::workload::{self, Clock, Workload, audit, pods};
 use crate::{archive, settle};
+
+/// Refuses faults that have no target. Without a namespace, those of the workload's pods are left out.
+async fn check_targets(cluster: &Cluster, experiment: &Experiment, namespace: Option<&str>) -> Result<()> {
+    for (index, fault) in experiment.faults.iter().enumerate() {
+        if namespace.is_some() || !fault.target.iter().chain(&fault.from).any(Target::lacks_namespace) {
+            let checked = Victims::check(cluster, namespace.unwrap_or_default(), fault).await;
+            checked.map_err(|invalid| experiment.refuse(&invalid.within(format_args!("faults[{index}]"))))?;
+        }
+    }
+    Ok(())
+}
 
 /// Refuses an experiment that this cluster cannot run. Changes nothing.
 pub async fn check_fit(cluster: &Cluster, experiment: &Experiment) -> Result<()> {
@@ -32,29 +48,26 @@ pub async fn check_fit(cluster: &Cluster, experiment: &Experiment) -> Result<()>
         let (count, role) = (cluster.with_role(role).count(), word(&role));
         ensure!(count >= least, "it needs {least} {role}s, and the cluster has {count}");
     }
-    for store in steady.leader.iter().chain(experiment.workload.load.iter().map(|load| &load.store)) {
+    let load = experiment.workload().map(|workload| workload.load).unwrap_or_default();
+    for store in steady.leader.iter().chain(load.iter().map(|load| &load.store)) {
         cluster.store(store)?;
     }
-    for target in experiment.faults.iter().flat_map(|fault| fault.target.iter().chain(&fault.from)) {
-        if !target.is_of_workload() {
-            target.resolve(cluster, "", 0).await?;
-        }
-    }
-    Ok(())
+    check_targets(cluster, experiment, experiment.namespace()).await
 }
 
 /// Refuses a cluster that is not healthy, after waiting for an election that may be in progress.
 pub async fn check_health(cluster: &Cluster) -> Result<()> {
     let program = &cluster.site.program;
     // The injector of a fault that has just been healed may still be exiting.
-    retry(Duration::from_secs(2), async || match crate::nemesis::active(cluster).await?.first() {
+    retry(Duration::from_secs(2), async || match injectors::active(cluster).await?.first() {
         Some(order) => anyhow::bail!("a fault is active ({}): wait for its end, or run `{program} fault heal`", order.label),
         None => Ok(()),
     })
     .await?;
     let healthy = async || {
-        let problems = settle::cluster_problems(cluster, Timestamp::now() - Duration::from_secs(4)).await?;
-        ensure!(problems.is_empty(), "{}", problems.join("; "));
+        let health = settle::health(cluster, Timestamp::now() - Duration::from_secs(4)).await?;
+        ensure!(health.problems.is_empty(), "{}", health.problems.join("; "));
+        ensure!(!health.is_unconfirmed, "a leader renews its Lease late");
         Ok(())
     };
     retry(Duration::from_secs(30), healthy).await.with_context(|| format!("the cluster is not healthy (see `{program} status`)"))
@@ -73,51 +86,124 @@ async fn plant<'a>(cluster: &'a Cluster, bug: &str) -> Result<Injector<'a>> {
 /// Injects each fault at its time; returns when all are healed and the experiment's time is over.
 async fn inject_all(nemesis: &Nemesis<'_>, experiment: &Experiment, seed: u64) -> Vec<Injection> {
     let (start, mut rng) = (tokio::time::Instant::from(nemesis.clock.start), Xoshiro256PlusPlus::seed_from_u64(seed));
-    let faults = experiment.faults.iter().map(|fault| {
-        let draw = usize::from(rng.random::<u16>());
-        async move {
-            sleep_until(start + fault.at.0).await;
-            nemesis.inject(fault, draw).await
+    let inject = async |fault: &Fault, draw: u16| {
+        sleep_until(start + fault.at.0).await;
+        let waited = nemesis.clock.now().saturating_sub(micros(fault.at.0));
+        let injections = nemesis.inject(fault, draw.into()).await.into_iter();
+        injections.map(|injection| Injection { late: injection.late + waited, ..injection }).collect::<Vec<_>>()
+    };
+    let faults: Vec<_> = experiment.faults.iter().map(|fault| inject(fault, rng.random())).collect();
+    let all = async {
+        let mut injections = Vec::new();
+        if experiment.is_in_turn {
+            for fault in faults {
+                injections.extend(fault.await);
+            }
+        } else {
+            injections = join_all(faults).await.concat();
         }
-    });
-    let mut injections = join_all(faults).await.concat();
-    sleep_until(start + experiment.duration.0).await;
-    injections.sort_by_key(|injection| injection.from);
-    injections
+        sleep_until(start + experiment.duration.0).await;
+        injections.sort_by_key(|injection| injection.from);
+        injections
+    };
+    tokio::select! {
+        injections = all => injections,
+        never = report::countdown(nemesis.cluster) => match never {},
+    }
 }
 
-/// Creates the workload's objects and waits for its pods.
-async fn prepare(cluster: &Cluster, namespace: &str, experiment: &Experiment) -> Result<()> {
+/// Makes the store that the experiment names the leader.
+async fn move_leader(cluster: &Cluster, experiment: &Experiment) -> Result<()> {
     if let Some(leader) = &experiment.steady_state.leader {
         let moved = retry(Duration::from_secs(15), async || cluster.move_leader(leader).await).await;
         moved.with_context(|| format!("cannot make {leader} the leader"))?;
     }
-    workload::install(cluster, namespace, &experiment.workload).await?;
+    Ok(())
+}
+
+/// Creates the workload's objects and waits for its pods.
+async fn prepare(cluster: &Cluster, namespace: &str, experiment: &Experiment, settings: &experiment::Workload) -> Result<()> {
+    workload::install(cluster, namespace, settings).await?;
     let started = async || {
         let (_, problems) = settle::pod_problems(cluster, namespace).await?;
         ensure!(problems.is_empty(), "the workload did not start: {}", problems.join("; "));
         Ok(())
     };
     retry(experiment.thresholds.converge.0.max(Duration::from_secs(60)), started).await?;
-    for target in experiment.faults.iter().filter_map(|fault| fault.target.as_ref()).filter(|target| target.is_of_workload()) {
-        target.resolve(cluster, namespace, 0).await?;
-    }
-    Ok(())
+    check_targets(cluster, experiment, Some(experiment.namespace().unwrap_or(namespace))).await
+}
+
+/// The namespaces with pods, other than Balsa's own.
+async fn user_namespaces(cluster: &Cluster) -> Result<Vec<String>> {
+    let own = workload::namespaces(cluster).await?;
+    let pods = cluster.list::<Pod>("").await?.into_iter().map(|pod| pod.metadata);
+    let mut all: Vec<String> = pods.filter(|pod| pod.deletion_timestamp.is_none()).filter_map(|pod| pod.namespace).collect();
+    all.retain(|namespace| namespace != "kube-system" && !own.contains(namespace));
+    all.sort();
+    all.dedup();
+    Ok(all)
 }
 
 /// Runs an experiment. The workload's objects stay for the caller to remove.
 pub async fn run(cluster: &Cluster, experiment: &Experiment, options: &RunOptions, seed: u64) -> Result<Report> {
-    let began = Instant::now();
+    let (began, engine, disturbed) = (Instant::now(), cluster.docker.info().await?, Disturbed::default());
+    let namespaces = user_namespaces(cluster).await?;
+    move_leader(cluster, experiment).await?;
+    let (clock, evidence) = match experiment.workload() {
+        Some(settings) => with_workload(cluster, experiment, &settings, options, seed, &disturbed).await?,
+        None => {
+            ensure!(options.lie.is_none() && options.plant.is_none(), "--lie and --plant need an experiment with a workload");
+            let namespace = experiment.namespace().unwrap_or_default();
+            progress(format_args!(
+                "{}: {:?} of faults, seed {seed}, namespace {namespace}",
+                experiment.name, experiment.duration.0
+            ));
+            let application = Application::start(cluster, experiment, &disturbed).await?;
+            let (clock, shared_engine) = (Clock::start(), options.engine.shared_engine);
+            let nemesis = Nemesis { cluster, clock, namespace, shared_engine, disturbed: &disturbed };
+            let phases = async {
+                let injections = inject_all(&nemesis, experiment, seed).await;
+                announce(clock, format_args!("all faults are healed; waiting for the application to recover"));
+                application.recover(clock, healed(&injections)).await;
+                injections
+            };
+            let injections = tokio::select! {
+                injections = phases => injections,
+                never = application.observe(clock) => match never {},
+            };
+            let application = application.finish(clock, healed(&injections), &injections).await;
+            let record = Record { end: End { at: clock.now(), ..End::default() }, ..Record::default() };
+            (clock, Evidence { record, injections, application, terms: Vec::new() })
+        }
+    };
+    let report = Report::judge(experiment, evidence, &namespaces);
+    Ok(Report { seconds: began.elapsed().as_secs_f64(), ..report.with_environment(cluster, &engine, clock) })
+}
+
+/// The end of the last fault.
+fn healed(injections: &[Injection]) -> Micros {
+    injections.iter().map(|injection| injection.to).max().unwrap_or(0)
+}
+
+async fn with_workload(
+    cluster: &Cluster,
+    experiment: &Experiment,
+    settings: &experiment::Workload,
+    options: &RunOptions,
+    seed: u64,
+    disturbed: &Disturbed,
+) -> Result<(Clock, Evidence)> {
     let observer =
         cluster.observer.as_ref().context("the checkers need the observer: start the cluster without --no-observer")?;
-    let engine = cluster.docker.info().await?;
-    let (namespace, settings) = (&format!("chaos-{:05x}", rand::random_range(0..1 << 20)), &experiment.workload);
+    let has_live_restore = cluster.docker.info().await?.live_restore_enabled == Some(true);
+    let namespace = &format!("chaos-{:05x}", rand::random_range(0..1 << 20));
     progress(format_args!(
         "{}: {:?} of faults, seed {seed}, workload in namespace {namespace}",
         experiment.name, experiment.duration.0
     ));
     let start = workload::revision(&cluster.stores[0].1).await?;
-    prepare(cluster, namespace, experiment).await?;
+    prepare(cluster, namespace, experiment, settings).await?;
+    let application = Application::start(cluster, experiment, disturbed).await?;
     let restart_counts = if settings.audit { Some(audit::restart_counts(cluster).await?) } else { None };
     let writers = if settings.has_api_writes() { Rest::all(cluster).await? } else { Vec::new() };
     let planted = if let Some(bug) = &options.plant { Some(plant(cluster, bug).await?) } else { None };
@@ -126,7 +212,8 @@ pub async fn run(cluster: &Cluster, experiment: &Experiment, options: &RunOption
     let record = Mutex::new(Record { namespace: namespace.clone(), has_pods: settings.pods, ..Record::default() });
     let proxy = Proxy::new(clock, options.lie);
     let workload = Workload { cluster, settings, namespace, seed, clock, proxy, writers, record, terms: Mutex::default() };
-    let nemesis = Nemesis { cluster, clock, namespace, shared_engine: options.engine.shared_engine };
+    let (namespace, shared_engine) = (experiment.namespace().unwrap_or(namespace), options.engine.shared_engine);
+    let nemesis = Nemesis { cluster, clock, namespace, shared_engine, disturbed };
     let phases = async {
         if settings.pods {
             pods::first_changes(&workload).await?;
@@ -134,24 +221,26 @@ pub async fn run(cluster: &Cluster, experiment: &Experiment, options: &RunOption
         let injections = tokio::select! {
             injections = inject_all(&nemesis, experiment, seed) => injections,
             never = pods::churn(&workload), if settings.pods => match never {},
-            never = report::countdown(cluster) => match never {},
         };
         drop(planted);
-        progress(format_args!("{:>7}  all faults are healed; waiting for the cluster to settle", report::seconds(clock.now())));
-        anyhow::Ok((injections, settle::settle(&workload, clock.now(), experiment.thresholds.converge.0).await))
+        announce(clock, format_args!("all faults are healed; waiting for the cluster to settle"));
+        let settled = settle::settle(&workload, clock.now(), experiment.thresholds.converge.0);
+        let (end, ()) = tokio::join!(settled, application.recover(clock, healed(&injections)));
+        anyhow::Ok((injections, end))
     };
     let (injections, end) = tokio::select! {
         result = phases => result?,
         never = workload.run(start) => match never {},
+        never = application.observe(clock) => match never {},
     };
 
+    let application = application.finish(clock, healed(&injections), &injections).await;
     let (digests, restarts) = match &restart_counts {
         Some(before) => (Some(audit::digests(&workload).await), audit::restarts(cluster, before, &injections).await?),
         None => (None, None),
     };
     let changes = archive::read(&workload, observer, start).await;
-    let restarted =
-        |injection: &Injection| injection.kind == Kind::EngineRestart && matches!(injection.effect, Effect::Measured(_));
+    let restarted = |injection: &Injection| injection.kind == Kind::EngineRestart && injection.is_measured();
     let record = Record {
         end,
         digests,
@@ -164,11 +253,8 @@ pub async fn run(cluster: &Cluster, experiment: &Experiment, options: &RunOption
             .filter(|fault| fault.kind == Kind::ClockSkew)
             .map(|fault| fault.amount().abs())
             .sum(),
-        containers_stopped: engine.live_restore_enabled != Some(true) && injections.iter().any(restarted),
+        containers_stopped: !has_live_restore && injections.iter().any(restarted),
         ..workload.record.into_inner()
     };
-    let mut report = Report::judge(experiment, record, injections, workload.terms.into_inner());
-    report.environment = report::environment(cluster, &engine, clock);
-    report.seconds = began.elapsed().as_secs_f64();
-    Ok(report)
+    Ok((clock, Evidence { record, injections, application, terms: workload.terms.into_inner() }))
 }

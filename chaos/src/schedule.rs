@@ -8,10 +8,11 @@ use rand::rngs::Xoshiro256PlusPlus;
 use rand::seq::{IndexedRandom as _, SliceRandom as _};
 use rand::{RngExt as _, SeedableRng as _};
 
-use crate::fault::{Fault, Kind, Offset, Span, word};
+use crate::fault::{Fault, Kind};
 use crate::target::{Choice, Role, Target};
+use crate::values::{Offset, Span, word};
 
-/// One fault starts per slot and ends within it.
+/// One fault starts per slot. On a busy machine it waits until the one before it has healed.
 const SLOT: Duration = Duration::from_secs(7);
 
 /// The stores are listed three times: most promises depend on them.
@@ -32,11 +33,15 @@ pub fn draw(seed: u64, duration: Duration, only: &[Kind], targets: &[Target]) ->
     let mut rng = Xoshiro256PlusPlus::seed_from_u64(seed);
     let fits = |kind: &Kind| targets.is_empty() || targets.iter().any(|target| kind.accepts(target));
     for kind in only {
+        ensure!(!kind.needs_target() || !targets.is_empty(), "{} needs --target", word(kind));
+        ensure!(*kind != Kind::Stress, "stress needs its amounts: use `fault stress` or an experiment");
         ensure!(fits(kind) || *kind == Kind::EngineRestart, "{} cannot target any of --target", word(kind));
     }
     let mut kinds = only.to_vec();
     if only.is_empty() {
-        kinds.extend(Kind::value_variants().iter().filter(|kind| **kind != Kind::EngineRestart && fits(kind)));
+        kinds.extend(
+            Kind::value_variants().iter().filter(|kind| **kind != Kind::EngineRestart && !kind.needs_target() && fits(kind)),
+        );
     }
     kinds.shuffle(&mut rng);
     let is_unrestricted = only.is_empty() && targets.is_empty();
@@ -51,7 +56,8 @@ pub fn draw(seed: u64, duration: Duration, only: &[Kind], targets: &[Target]) ->
             duration: Some(Span(Duration::from_secs(rng.random_range(3..=5).min(duration.as_secs() - 1)))),
             by: (kind == Kind::ClockSkew).then(|| Offset(if rng.random() { 30_000 } else { -30_000 })),
             every: (kind == Kind::HuntLeader).then_some(Span(Duration::from_secs(2))),
-            ..Fault::new(kind)
+            kind,
+            ..Fault::default()
         }
     };
     let mut faults: Vec<Fault> = (0..slots).zip(kinds.iter().cycle()).map(fault).collect();
@@ -67,7 +73,8 @@ fn late_answers() -> Fault {
         target: Some(Target::Chosen(Some(Role::Apiserver), Choice::Random)),
         from: Some(Target::Chosen(Some(Role::Store), Choice::All)),
         duration: Some(Span(Duration::from_secs(5))),
-        ..Fault::new(Kind::PartitionOneWay)
+        kind: Kind::PartitionOneWay,
+        ..Fault::default()
     }
 }
 
@@ -83,7 +90,7 @@ mod tests {
             assert_eq!(faults, draw(seed, duration, &[], &[]).unwrap());
             for fault in faults {
                 fault.validate().unwrap();
-                assert!(fault.at.0 + fault.duration() <= duration && fault.kind != Kind::EngineRestart, "{fault:?}");
+                assert!(fault.at.0 + fault.span() <= duration && fault.kind != Kind::EngineRestart, "{fault:?}");
             }
         }
     }

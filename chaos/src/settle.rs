@@ -10,24 +10,60 @@ use http::Method;
 use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::api::apps::v1::{Deployment, StatefulSet};
 use k8s_openapi::api::batch::v1::Job;
+use k8s_openapi::api::coordination::v1::LeaseSpec;
 use k8s_openapi::api::core::v1::{Node, Pod};
 use k8s_openapi::api::policy::v1::PodDisruptionBudget;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 
 use crate::cluster::{Cluster, TIMEOUT, collection, is_running};
 use crate::target::{Role, leader_lease};
+use crate::values::micros;
 use crate::workload::pods::{CALLER, DB, UNREADY, WEB, app, is_complete};
 use crate::workload::{self, Workload};
 
 /// How many of the last calls of the Service must have reached a ready pod.
 const CALLS: usize = 6;
 
+/// A leader renews its Lease every 4 s; a renewal may take a while.
+const RENEWAL_DUE: SignedDuration = SignedDuration::from_secs(6);
+
+/// What a Lease says about its leader since a moment.
+#[derive(Debug, PartialEq, Eq)]
+enum Leader {
+    /// It has renewed since; it began to lead at this time.
+    Confirmed(Option<Timestamp>),
+    /// Its next renewal will tell.
+    NotDue,
+    Absent,
+}
+
+fn leader(lease: &LeaseSpec, since: Timestamp, now: Timestamp) -> Leader {
+    let recent = since..now + SignedDuration::from_secs(1);
+    match lease.renew_time.as_ref().map(|time| time.0) {
+        Some(renewed) if recent.contains(&renewed) => {
+            Leader::Confirmed(lease.acquire_time.as_ref().map(|time| time.0).filter(|acquired| recent.contains(acquired)))
+        }
+        Some(renewed) if (now - RENEWAL_DUE..since).contains(&renewed) => Leader::NotDue,
+        _ => Leader::Absent,
+    }
+}
+
+/// The state of the cluster's processes.
+#[derive(Default)]
+pub struct Health {
+    pub problems: Vec<String>,
+    /// A leader has not renewed its Lease yet, and did not have to.
+    pub is_unconfirmed: bool,
+    /// When the newest leader began, if that was after `since`.
+    elected: Option<Timestamp>,
+}
+
 fn name(metadata: &ObjectMeta) -> &str {
     metadata.name.as_deref().unwrap_or_default()
 }
 
-/// What is wrong with the cluster's processes. Leaders must have renewed their Leases after `since`.
-pub async fn cluster_problems(cluster: &Cluster, since: Timestamp) -> Result<Vec<String>> {
+/// Leaders are confirmed by renewing their Leases after `since`.
+pub async fn health(cluster: &Cluster, since: Timestamp) -> Result<Health> {
     let containers = cluster.process_containers().await?;
     let runs = |id: &String| containers.iter().any(|found| found.id.as_ref() == Some(id) && is_running(found));
     let stopped = cluster.processes.iter().filter(|process| !runs(&process.container));
@@ -39,21 +75,23 @@ pub async fn cluster_problems(cluster: &Cluster, since: Timestamp) -> Result<Vec
         let is_ready = api.send(Method::GET, "/readyz", None, TIMEOUT).await.is_ok_and(|answer| answer.code == 200);
         problems.extend((!is_ready).then(|| format!("{name} is not ready")));
     }
+    let mut health = Health::default();
     if !problems.is_empty() {
-        return Ok(problems);
+        return Ok(Health { problems, ..health });
     }
     for lease in [Role::Scheduler, Role::Controllers].into_iter().filter_map(Role::lease) {
-        let renewed = leader_lease(cluster, lease).await?.spec.and_then(|spec| spec.renew_time);
-        let is_renewed =
-            renewed.is_some_and(|renewed| (since..Timestamp::now() + SignedDuration::from_secs(1)).contains(&renewed.0));
-        problems.extend((!is_renewed).then(|| format!("{lease} has no leader")));
+        match leader(&leader_lease(cluster, lease).await?.spec.unwrap_or_default(), since, Timestamp::now()) {
+            Leader::Confirmed(elected) => health.elected = health.elected.max(elected),
+            Leader::NotDue => health.is_unconfirmed = true,
+            Leader::Absent => problems.push(format!("{lease} has no leader")),
+        }
     }
     let nodes = cluster.list::<Node>("").await?;
     for process in cluster.with_role(Role::Node) {
         let is_ready = nodes.iter().any(|node| name(&node.metadata) == process.name && balsa_api::pod::is_node_ready(node));
         problems.extend((!is_ready).then(|| format!("{} is not Ready", process.name)));
     }
-    Ok(problems)
+    Ok(Health { problems, ..health })
 }
 
 /// The workload's pods, and what has not reached its specification.
@@ -117,17 +155,23 @@ async fn log(workload: &Workload<'_>, pod: &str) -> Result<String> {
     Ok(answer.body)
 }
 
-/// One look at everything. `healthy` keeps the revision at which the processes were first found healthy.
-async fn look(workload: &Workload<'_>, since: Timestamp, healthy: &mut Option<i64>) -> Result<End> {
+/// One look at what has to converge. `healthy` keeps the revision at which the processes were first found healthy.
+async fn look(workload: &Workload<'_>, since: Timestamp, healthy: &mut Option<i64>) -> Result<(Health, Vec<Pod>)> {
     let Workload { cluster, namespace, .. } = workload;
-    let mut end = End { unsettled: cluster_problems(cluster, since).await?, ..End::default() };
-    if !end.unsettled.is_empty() {
-        return Ok(end);
+    let found = health(cluster, since).await?;
+    if !found.problems.is_empty() {
+        return Ok((found, Vec::new()));
     }
     let healthy = *healthy.get_or_insert(workload::revision(&cluster.stores[0].1).await?);
     let (pods, problems) = pod_problems(cluster, namespace).await?;
-    end.unsettled = [problems, lagging_watchers(&workload.record.lock(), &pods, healthy)].concat();
-    if !end.unsettled.is_empty() || !workload.settings.pods {
+    let problems = [problems, lagging_watchers(&workload.record.lock(), &pods, healthy)].concat();
+    Ok((Health { problems, ..found }, pods))
+}
+
+/// What the checks need of a cluster that has settled.
+async fn final_reads(workload: &Workload<'_>, pods: &[Pod]) -> Result<End> {
+    let (namespace, mut end) = (workload.namespace, End::default());
+    if !workload.settings.pods {
         return Ok(end);
     }
     let names =
@@ -139,21 +183,59 @@ async fn look(workload: &Workload<'_>, since: Timestamp, healthy: &mut Option<i6
     for pod in names(DB) {
         end.logs.insert(format!("{namespace}/{pod}"), log(workload, &pod).await?);
     }
-    end.leftovers = crate::leftovers::find(workload, &pods).await?;
+    end.leftovers = crate::leftovers::find(workload, pods).await?;
     Ok(end)
 }
 
-/// Waits until the cluster has settled, or until `limit` after the faults were healed, and returns the last look.
+/// Waits until the cluster has settled, and returns the final reads; or returns the first look that began more than `limit` after
+/// the faults were healed and found something wrong.
 pub async fn settle(workload: &Workload<'_>, healed: Micros, limit: Duration) -> End {
-    let (since, mut healthy) = (workload.clock.wall + Duration::from_micros(healed), None);
+    let (clock, limit) = (workload.clock, micros(limit));
+    let (since, mut healthy) = (clock.wall + Duration::from_micros(healed), None);
+    // The beginning of the last look that found a problem, and the end of the first one since then.
+    let (mut earliest, mut latest) = (healed, None);
     loop {
-        let end = look(workload, since, &mut healthy).await;
-        let end = end.unwrap_or_else(|error| End { unsettled: vec![format!("{error:#}")], ..End::default() });
-        let (at, is_served) =
-            (workload.clock.now(), end.service_answers.iter().all(|answer| end.ready_backends.contains(answer)));
-        if (end.unsettled.is_empty() && end.leftovers.is_empty() && is_served) || Duration::from_micros(at - healed) > limit {
-            return End { healed, at, ..end };
+        let began = clock.now();
+        let failed = |error: anyhow::Error| vec![format!("{error:#}")];
+        let (found, pods) = look(workload, since, &mut healthy)
+            .await
+            .unwrap_or_else(|error| (Health { problems: failed(error), ..Health::default() }, Vec::new()));
+        let end = if found.problems.is_empty() {
+            let elected = found.elected.map(|elected| clock.of_wall(elected.as_millisecond()));
+            latest = latest.or_else(|| Some(clock.now())).max(elected);
+            let reads = if found.is_unconfirmed { None } else { Some(final_reads(workload, &pods).await) };
+            reads.map(|reads| reads.unwrap_or_else(|error| End { unsettled: failed(error), ..End::default() }))
+        } else {
+            (earliest, latest) = (began, None);
+            Some(End { unsettled: found.problems, ..End::default() })
+        };
+        if let Some(end) = end {
+            let is_served = end.service_answers.iter().all(|answer| end.ready_backends.contains(answer));
+            if (end.unsettled.is_empty() && end.leftovers.is_empty() && is_served) || began > healed + limit {
+                return End { healed, limit, settled: [earliest, latest.unwrap_or(began)], at: clock.now(), ..end };
+            }
         }
         tokio::time::sleep(Duration::from_millis(300)).await;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use k8s_openapi::apimachinery::pkg::apis::meta::v1::MicroTime;
+
+    use super::*;
+
+    #[test]
+    fn a_leader_is_not_missed_before_its_renewal_is_due() {
+        let at = |second| Timestamp::from_second(second).unwrap();
+        let found = |renewed, now| {
+            let lease = LeaseSpec {
+                renew_time: Some(MicroTime(at(renewed))),
+                acquire_time: Some(MicroTime(at(0))),
+                ..LeaseSpec::default()
+            };
+            leader(&lease, at(100), at(now))
+        };
+        assert_eq!([found(99, 103), found(99, 106), found(103, 104)], [Leader::NotDue, Leader::Absent, Leader::Confirmed(None)]);
     }
 }

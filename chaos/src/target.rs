@@ -1,4 +1,4 @@
-//! Targets of faults: by name, by role, or at random.
+//! Targets of faults: the cluster's processes by name, by role or at random, and [`Pods`].
 
 use std::fmt;
 use std::str::FromStr;
@@ -8,10 +8,12 @@ use anyhow::{Context as _, Result, bail, ensure};
 use clap::ValueEnum;
 use k8s_openapi::api::coordination::v1::Lease;
 use k8s_openapi::api::core::v1::Pod;
-use serde::Deserialize;
+use serde::{Deserialize, Deserializer};
 
-use crate::cluster::{Cluster, Process, is_running, is_sandbox, label, retry};
-use crate::fault::word;
+use crate::cluster::{Cluster, Process, retry};
+use crate::inject::Unsupported;
+use crate::pods::{By, Fields, Name, Part, Pods};
+use crate::values::word;
 
 /// How long a fault waits for its target to be elected or scheduled.
 const WAIT: Duration = Duration::from_secs(20);
@@ -51,25 +53,23 @@ pub enum Choice {
     All,
 }
 
-#[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
-#[serde(try_from = "String")]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Target {
     Named(String),
     /// Without a role: among all processes but the observer.
     Chosen(Option<Role>, Choice),
     NodeOf(String),
-    Pod(String),
+    Pods(Pods),
 }
 
 impl FromStr for Target {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        let is_name = |part: &str| {
-            part.starts_with(|c: char| c.is_ascii_alphanumeric())
-                && part.chars().all(|c| c.is_ascii_alphanumeric() || "-.".contains(c))
-        };
-        let is_pod = |pod: &str| pod.splitn(2, '/').all(is_name);
+        if let Some(pods) = Pods::parse(text) {
+            return pods.map(Self::Pods);
+        }
+        let is_pod = |pod: &str| pod.splitn(2, '/').all(|part| part.parse::<Name>().is_ok());
         let chosen = |role: &str, choice: &str| {
             let (role, choice) = (<Role as ValueEnum>::from_str(role, false).ok()?, ValueEnum::from_str(choice, false).ok()?);
             let has_leader = role == Role::Store || role.lease().is_some();
@@ -77,7 +77,6 @@ impl FromStr for Target {
         };
         let target = match text.split_once(':') {
             Some(("node-of", pod)) if is_pod(pod) => Some(Self::NodeOf(pod.to_owned())),
-            Some(("pod", pod)) if is_pod(pod) => Some(Self::Pod(pod.to_owned())),
             Some((role, choice)) => chosen(role, choice),
             None if text == "random" => Some(Self::Chosen(None, Choice::Random)),
             None if text == "all" => Some(Self::Chosen(None, Choice::All)),
@@ -87,17 +86,24 @@ impl FromStr for Target {
             format!(
                 "{text:?} is not a target: use a process (store1, node2), ROLE:random or ROLE:all (store, apiserver, scheduler, \
                  controllers, node), ROLE:leader, :follower or :followers (store, scheduler, controllers), random, all, \
-                 node-of:NAMESPACE/POD or pod:NAMESPACE/POD"
+                 node-of:NAMESPACE/POD, pod:NAMESPACE/POD, pods:LABEL=VALUE, or deployment/, statefulset/, daemonset/, service/ or \
+                 serviceaccount/NAME"
             )
         })
     }
 }
 
-impl TryFrom<String> for Target {
-    type Error = String;
+impl TryFrom<Fields> for Target {
+    type Error = &'static str;
 
-    fn try_from(text: String) -> Result<Self, String> {
-        text.parse()
+    fn try_from(fields: Fields) -> Result<Self, &'static str> {
+        fields.try_into().map(Self::Pods)
+    }
+}
+
+impl<'de> Deserialize<'de> for Target {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        crate::yaml::text_or_map::<_, Fields, _>(deserializer)
     }
 }
 
@@ -108,7 +114,7 @@ impl fmt::Display for Target {
             Self::Chosen(Some(role), choice) => write!(f, "{}:{}", word(role), word(choice)),
             Self::Chosen(None, choice) => f.write_str(&word(choice)),
             Self::NodeOf(pod) => write!(f, "node-of:{pod}"),
-            Self::Pod(pod) => write!(f, "pod:{pod}"),
+            Self::Pods(pods) => pods.fmt(f),
         }
     }
 }
@@ -120,17 +126,26 @@ impl Target {
             Self::Named(name) => Role::of(name),
             Self::Chosen(role, _) => *role,
             Self::NodeOf(_) => Some(Role::Node),
-            Self::Pod(_) => None,
+            Self::Pods(_) => None,
         }
     }
 
-    /// Whether it names a pod without a namespace, which in an experiment is one of the workload's.
-    pub fn is_of_workload(&self) -> bool {
-        matches!(self, Self::NodeOf(pod) | Self::Pod(pod) if !pod.contains('/'))
+    pub fn pods(&self) -> Option<&Pods> {
+        if let Self::Pods(pods) = self { Some(pods) } else { None }
+    }
+
+    /// Whether it is about pods and does not name their namespace.
+    pub fn lacks_namespace(&self) -> bool {
+        matches!(self, Self::NodeOf(pod) if !pod.contains('/')) || self.pods().is_some_and(|pods| pods.namespace.is_none())
+    }
+
+    /// Whether its text already says which processes or pods it stands for.
+    pub fn is_exact(&self) -> bool {
+        matches!(self, Self::Named(_) | Self::Chosen(_, Choice::All) | Self::Pods(Pods { by: By::Name(_), .. }))
     }
 
     /// The processes that it stands for now; `draw` decides a random choice.
-    pub async fn resolve(&self, cluster: &Cluster, namespace: &str, draw: usize) -> Result<Vec<Process>> {
+    pub async fn resolve(&self, cluster: &Cluster, namespace: &str, part: Part, draw: usize) -> Result<Vec<Process>> {
         let mut found = match self {
             Self::Named(name) => vec![named(cluster, name)?],
             Self::Chosen(None, _) => {
@@ -152,12 +167,13 @@ impl Target {
                     pods.into_iter().find(|pod| pod.metadata.name.as_deref() == Some(name)).and_then(|pod| pod.spec?.node_name);
                 vec![named(cluster, &node.with_context(|| format!("pod {namespace}/{name} does not exist or has no node"))?)?]
             }
-            Self::Pod(pod) => {
-                let (namespace, name) = pod.split_once('/').unwrap_or((namespace, pod));
-                let mut containers = cluster.containers(&cluster.pod_labels(namespace)).await?;
-                containers.retain(|found| label(found, "balsa.pod.name") == name && is_running(found) && !is_sandbox(found));
-                let process = |id: String| Process { name: format!("{namespace}/{name}"), network: id.clone(), container: id };
-                containers.into_iter().filter_map(|found| found.id).map(process).collect()
+            Self::Pods(pods) => {
+                let names = pods.names(cluster, namespace).await?;
+                let mut found = pods.running(cluster, namespace, &names, part).await?;
+                // An earlier fault may have sent them into back-off.
+                ensure!(!found.is_empty(), Unsupported(pods.nothing_runs(namespace)));
+                pods.pick(&mut found, draw);
+                found
             }
         };
         ensure!(!found.is_empty(), "cluster {:?} has no running {self}", cluster.site.name);
@@ -168,9 +184,11 @@ impl Target {
     }
 }
 
-/// `store1, store2`
+/// `store1, store2`; a pod once, and without its namespace.
 pub fn names(processes: &[Process]) -> String {
-    processes.iter().map(|process| process.name.as_str()).collect::<Vec<_>>().join(", ")
+    let mut names: Vec<&str> = processes.iter().map(Process::short_name).collect();
+    names.dedup();
+    names.join(", ")
 }
 
 fn named(cluster: &Cluster, name: &str) -> Result<Process> {
@@ -198,10 +216,14 @@ mod tests {
 
     #[test]
     fn targets_round_trip_and_wrong_ones_are_refused() {
-        for text in ["store2", "store:leader", "controllers:follower", "node:all", "random", "node-of:shop/web-0", "pod:web"] {
+        let processes = ["store2", "store:leader", "controllers:follower", "node:all", "random", "node-of:shop/web-0"];
+        let pods = ["pod:web", "pod:shop/web", "pods:a.io/b=c,d", "statefulset/db", "service/db", "serviceaccount/operator"];
+        for text in processes.into_iter().chain(pods) {
             assert_eq!(text.parse::<Target>().unwrap().to_string(), text);
         }
-        for text in ["", "etcd1", "node:leader", "store:boss", "pod:", "pod:a/b/c", "pod:../x", "node-of:a?b"] {
+        for text in
+            ["", "etcd1", "node:leader", "store:boss", "pod:", "pod:a/b/c", "pod:../x", "node-of:a?b", "job/x", "service/a/b"]
+        {
             assert!(text.parse::<Target>().unwrap_err().contains("is not a target"), "{text}");
         }
     }

@@ -9,6 +9,7 @@ use std::time::{Duration, Instant};
 
 use serde_json::Value;
 
+pub mod chaos;
 pub mod doc_references;
 pub mod http;
 pub mod laptop;

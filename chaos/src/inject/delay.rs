@@ -1,44 +1,54 @@
-//! Network delay without netem, which some kernels lack: the routes to the peers lead into a TUN device, and the injector sends
-//! each packet on when its time has come. The device and its routes vanish with the injector.
+//! Network delay without netem, which some kernels lack: marked packets are routed into a TUN device, and the injector sends each
+//! on when its time has come. The device and its routes vanish with the injector.
 
-use std::fs::{self, File};
+use std::fs::File;
 use std::io::Read as _;
+use std::net::{SocketAddrV4, SocketAddrV6};
 use std::os::fd::{AsRawFd as _, OwnedFd};
-use std::sync::mpsc;
+use std::sync::{Arc, mpsc};
 use std::time::{Duration, Instant};
 
-use anyhow::{Context as _, Result, ensure};
+use anyhow::{Context as _, Result, bail};
+use nix::errno::Errno;
 use nix::libc;
 use nix::sys::socket::{
-    AddressFamily, MsgFlags, SockFlag, SockProtocol, SockType, SockaddrIn, sendto, setsockopt, socket, sockopt,
+    AddressFamily, MsgFlags, SockFlag, SockProtocol, SockType, SockaddrStorage, sendto, setsockopt, socket, sockopt,
 };
 use nix::sys::stat::{Mode, SFlag, makedev, mknod};
 
-use super::network::{Host, INTERFACE, Probe};
-use super::{Injector, Unsupported, output};
+use super::flows::Slot;
+use super::host::{Host, INTERFACE};
+use super::{Unsupported, output};
 
 /// Packets in flight; further ones are dropped, as by a full router.
 const QUEUE: usize = 20_000;
 
-/// The delay line of one host.
+/// A delay line in one namespace.
 pub struct Line {
-    host: Host,
-    device: String,
-    /// The setting before: strict reverse path filtering would drop the peers' packets.
-    rp_filter: String,
+    host: Arc<Host>,
+    pub slot: Slot,
 }
 
-fn rp_filter_path() -> String {
-    format!("/proc/sys/net/ipv4/conf/{INTERFACE}/rp_filter")
+fn ip(command: &str) -> Result<String> {
+    output("ip", &command.split(' ').collect::<Vec<_>>())
+}
+
+fn routing_table(slot: Slot) -> u32 {
+    200 + slot.0
+}
+
+fn routing_rule(slot: Slot) -> String {
+    format!("priority {} fwmark {1:#x}/{1:#x} table {2}", 100 + slot.0, slot.wanted(), routing_table(slot))
+}
+
+/// Without its device a rule has no effect.
+pub fn remove_rules(host: &Host, slot: Slot) {
+    host.enter(|| Ok(["-4", "-6"].map(|family| ip(&format!("{family} rule del {}", routing_rule(slot)))))).ok();
 }
 
 impl Drop for Line {
     fn drop(&mut self) {
-        let undo = || {
-            output("ip", &["link", "set", &self.device, "down"]).ok();
-            Ok(fs::write(rp_filter_path(), &self.rp_filter)?)
-        };
-        self.host.enter(undo).ok();
+        remove_rules(&self.host, self.slot);
     }
 }
 
@@ -54,12 +64,20 @@ fn open_tun(name: &str) -> Result<File> {
         *place = byte as libc::c_char;
     }
     // SAFETY: the descriptor is open, and TUNSETIFF accesses one `ifreq`, which outlives the call.
-    nix::errno::Errno::result(unsafe { libc::ioctl(tun.as_raw_fd(), libc::TUNSETIFF, &raw mut request) })?;
+    Errno::result(unsafe { libc::ioctl(tun.as_raw_fd(), libc::TUNSETIFF, &raw mut request) })?;
     Ok(tun)
 }
 
-/// Forwards IPv4 packets from the device until the process exits.
-fn forward(mut tun: File, out: OwnedFd, delay: Duration) {
+/// Where a packet goes, and the index of its family: 0 for IPv4, 1 for IPv6.
+fn destination(packet: &[u8]) -> Option<(usize, SockaddrStorage)> {
+    match packet.first()? >> 4 {
+        4 => Some((0, SocketAddrV4::new(<[u8; 4]>::try_from(packet.get(16..20)?).ok()?.into(), 0).into())),
+        _ => Some((1, SocketAddrV6::new(<[u8; 16]>::try_from(packet.get(24..40)?).ok()?.into(), 0, 0, 0).into())),
+    }
+}
+
+/// Forwards packets from the device until the process exits.
+fn forward(mut tun: File, sockets: Vec<OwnedFd>, delay: Duration) {
     let (queue, queued) = mpsc::sync_channel::<(Instant, Vec<u8>)>(QUEUE);
     std::thread::spawn(move || {
         let mut buffer = vec![0; 1 << 16];
@@ -69,41 +87,52 @@ fn forward(mut tun: File, out: OwnedFd, delay: Duration) {
     });
     std::thread::spawn(move || {
         for (due, packet) in queued {
-            let Some(&[a, b, c, d]) = packet.get(16..20).filter(|_| packet[0] >> 4 == 4) else { continue };
+            let Some((out, address)) = destination(&packet).and_then(|(family, to)| Some((sockets.get(family)?, to))) else {
+                continue;
+            };
             std::thread::sleep(due.saturating_duration_since(Instant::now()));
-            sendto(out.as_raw_fd(), &packet, &SockaddrIn::new(a, b, c, d, 0), MsgFlags::empty()).ok();
+            sendto(out.as_raw_fd(), &packet, &address, MsgFlags::empty()).ok();
         }
     });
 }
 
+/// A slot belongs to the injector that has the device of its name.
+fn claim_slot() -> Result<(Slot, String, File)> {
+    for slot in 0..Slot::COUNT {
+        let device = format!("fault{slot}");
+        match open_tun(&device) {
+            Err(error) if error.downcast_ref() == Some(&Errno::EBUSY) => {}
+            tun => return Ok((Slot(slot), device, tun.context(Unsupported("this kernel has no TUN devices".to_owned()))?)),
+        }
+    }
+    bail!("at most {} delays can be active at one process or node", Slot::COUNT)
+}
+
 impl Line {
-    fn open(host: Host, device: String, peers: &[Host], delay: Duration) -> Result<Self> {
-        let line = Self { rp_filter: host.enter(|| Ok(fs::read_to_string(rp_filter_path())?))?, host, device };
+    pub fn open(host: Arc<Host>, delay: Duration) -> Result<Self> {
+        let (slot, device, tun) = host.enter(claim_slot)?;
+        // Those of an injector that was killed.
+        remove_rules(&host, slot);
+        let line = Self { host, slot };
         line.host.enter(|| {
-            let tun = open_tun(&line.device).context(Unsupported("this kernel has no TUN devices".to_owned()))?;
-            // Bound to the real interface, the socket ignores the routes below.
-            let out = socket(AddressFamily::Inet, SockType::Raw, SockFlag::SOCK_CLOEXEC, SockProtocol::Raw)?;
-            setsockopt(&out, sockopt::BindToDevice, &INTERFACE.into())?;
-            forward(tun, out, delay);
-            fs::write(rp_filter_path(), "2")?;
-            output("ip", &["link", "set", &line.device, "up"])?;
-            let source = line.host.address.to_string();
-            let route =
-                |peer: &Host| output("ip", &["route", "add", &peer.address.to_string(), "dev", &line.device, "src", &source]);
-            peers.iter().try_for_each(|peer| route(peer).map(drop))
+            let link = ip(&format!("link show {INTERFACE}"))?;
+            let mtu = link.split(' ').skip_while(|word| *word != "mtu").nth(1).context("the interface has no MTU")?;
+            ip(&format!("link set {device} mtu {mtu} up"))?;
+            // What is masqueraded on its way into the device gets this address.
+            ip(&format!("address add {}/32 dev {device}", line.host.address))?;
+            let families = [("-4", AddressFamily::Inet), ("-6", AddressFamily::Inet6)];
+            let mut sockets = Vec::new();
+            for (option, family) in families.into_iter().take(line.host.addresses.len()) {
+                let out = socket(family, SockType::Raw, SockFlag::SOCK_CLOEXEC, SockProtocol::Raw)?;
+                setsockopt(&out, sockopt::Mark, &slot.leaving())?;
+                sockets.push(out);
+                ip(&format!("{option} route add default dev {device} table {}", routing_table(slot)))?;
+                let ruled = ip(&format!("{option} rule add {}", routing_rule(slot)));
+                ruled.context(Unsupported("this kernel does not route by packet marks".to_owned()))?;
+            }
+            forward(tun, sockets, delay);
+            Ok(())
         })?;
         Ok(line)
     }
-}
-
-pub(super) fn delay(injector: &Injector) -> Result<(Vec<Line>, String)> {
-    let (order, device) = (&injector.order, format!("fault{}", injector.order.id));
-    let (peers, delay) = (Host::all(injector, &order.peers)?, Duration::from_millis(order.amount.unsigned_abs()));
-    let lines = Host::all(injector, &order.targets)?.into_iter().map(|host| Line::open(host, device.clone(), &peers, delay));
-    let lines = lines.collect::<Result<Vec<_>>>()?;
-    let (line, peer) = lines.first().zip(peers.first()).context("the target has no peers")?;
-    let latency = Probe::new(&line.host, peer)?.latency(delay + Duration::from_secs(2))?;
-    let measurement = format!("{} ms delay to {}", latency.as_millis(), peer.name);
-    ensure!(latency >= delay, "only {measurement}");
-    Ok((lines, measurement))
 }

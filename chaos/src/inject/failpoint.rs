@@ -3,32 +3,29 @@
 use std::fs;
 use std::io::Write as _;
 use std::path::PathBuf;
-use std::time::Duration;
 
-use anyhow::{Result, bail, ensure};
+use anyhow::{Result, bail};
 use balsa_process::failpoint::Failpoint;
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 
-use super::{Injector, Unsupported, process};
+use super::{Held, Injector, PROOF_TIMEOUT, Proof, Unsupported, process};
 use crate::cluster::Process;
+use crate::order::Sides;
 
-/// How long a process gets to report the effect. An idle cluster writes every two seconds.
-const PROOF_TIMEOUT: Duration = Duration::from_secs(12);
-
-fn root_of(pid: Pid) -> PathBuf {
+pub fn root_of(pid: Pid) -> PathBuf {
     PathBuf::from(format!("/proc/{pid}/root"))
 }
 
 /// A failpoint that is on in one process, across its restarts.
-struct Switch<'a> {
-    failpoint: &'a Failpoint,
-    target: &'a Process,
+struct Switch {
+    failpoint: &'static Failpoint,
+    target: Process,
     pid: Pid,
     proof: Option<String>,
 }
 
-impl Switch<'_> {
+impl Switch {
     /// The root of the process; `None` while it waits for its restart.
     fn root(&mut self) -> Option<PathBuf> {
         if !process::is_alive(self.pid) {
@@ -51,7 +48,7 @@ impl Switch<'_> {
     }
 }
 
-impl Drop for Switch<'_> {
+impl Drop for Switch {
     fn drop(&mut self) {
         // A process that is down removes the expired files when it starts.
         if let Some(root) = self.root() {
@@ -60,30 +57,39 @@ impl Drop for Switch<'_> {
     }
 }
 
-pub(super) fn hold(injector: &Injector, failpoint: &Failpoint) -> Result<()> {
-    let mut switches = Vec::new();
-    for target in &injector.order.targets {
-        let pid = process::await_pid(injector, target)?;
-        if root_of(pid).join("etcd").exists() {
-            bail!(Unsupported(format!("{} is a real etcd, which has no failpoints", target.name)));
+/// The same failpoint in all targets.
+pub struct Switches {
+    switches: Vec<Switch>,
+    value: i64,
+}
+
+impl Switches {
+    pub(super) fn new(injector: &Injector, failpoint: &'static Failpoint) -> Result<Self> {
+        let mut switches = Vec::new();
+        for target in &injector.order.sides.targets {
+            let pid = process::await_pid(injector, target)?;
+            if root_of(pid).join("etcd").exists() {
+                bail!(Unsupported(format!("{} is a real etcd, which has no failpoints", target.name)));
+            }
+            // The proof of an earlier fault says nothing about this one.
+            failpoint.remove_files(&root_of(pid));
+            switches.push(Switch { failpoint, target: target.clone(), pid, proof: None });
         }
-        // The proof of an earlier fault says nothing about this one.
-        failpoint.remove_files(&root_of(pid));
-        switches.push(Switch { failpoint, target, pid, proof: None });
+        Ok(Self { switches, value: injector.order.amount })
     }
-    let mut is_proven = false;
-    while injector.tick() || (!is_proven && injector.is_wanted()) {
-        for switch in &mut switches {
-            switch.renew(injector.order.amount);
+}
+
+impl Held for Switches {
+    fn apply(&mut self, _: &Sides) -> Result<()> {
+        for switch in &mut self.switches {
+            switch.renew(self.value);
         }
-        if !is_proven && let Some(proof) = switches.iter().find_map(|switch| switch.proof.clone()) {
-            injector.prove(proof)?;
-            is_proven = true;
-        }
-        ensure!(
-            is_proven || injector.started.elapsed() < PROOF_TIMEOUT,
-            "the process reported no effect within {PROOF_TIMEOUT:?}"
-        );
+        Ok(())
     }
-    Ok(())
+
+    fn proof(&self) -> Result<Proof> {
+        let proof = self.switches.iter().find_map(|switch| switch.proof.clone());
+        Ok(proof
+            .map_or_else(|| Proof::Pending(format!("the process reported no effect within {PROOF_TIMEOUT:?}")), Proof::Measured))
+    }
 }

@@ -2,25 +2,40 @@
 //!
 //! Every change to the machine is a value that undoes it when dropped.
 
+mod api;
+mod cgroup;
 mod delay;
+mod dns;
+pub(crate) mod drain;
 pub(crate) mod engine;
 mod failpoint;
+mod filters;
+mod flows;
 mod folders;
+mod host;
 mod network;
+mod pause;
+mod probes;
 mod process;
+mod requests;
+mod stress;
 
 use std::io::Write as _;
+use std::sync::Arc;
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
-use anyhow::{Context as _, Result, ensure};
+use anyhow::{Context as _, Result, bail, ensure};
 use balsa_process::failpoint::{CLOCK_SKEW, DISK_FULL, PLANTED_BUG, SLOW_DISK};
 use nix::sys::signal::{SigSet, Signal};
 use nix::sys::signalfd::{SfdFlags, SignalFd};
+use parking_lot::Mutex;
 
 use crate::fault::Kind;
-use crate::order::{Action, Effect, Order, Reply};
+use crate::order::{Action, Details, Effect, Order, Reply, Sides};
 
+/// How long a fault gets to show its effect, even if it is to be shorter. An idle cluster writes every two seconds.
+const PROOF_TIMEOUT: Duration = Duration::from_secs(12);
 const TICK: Duration = Duration::from_millis(50);
 
 /// Flags of `inject`.
@@ -48,11 +63,46 @@ impl From<anyhow::Error> for Effect {
     }
 }
 
+/// A fault that lasts. Dropping it heals it.
+trait Held {
+    /// Puts the fault in place wherever it is not, as after a restart of its target, and measures. Called at every tick.
+    fn apply(&mut self, sides: &Sides) -> Result<()>;
+
+    /// What was measured since the start. An error if that contradicts the fault.
+    fn proof(&self) -> Result<Proof>;
+}
+
+enum Proof {
+    Measured(String),
+    /// Measured, and there is nothing more to do.
+    Done(String),
+    /// Not measured yet, and why. The fault is kept until it is, for at most [`PROOF_TIMEOUT`].
+    Pending(String),
+    /// The victim has done nothing that the fault could hit.
+    Idle(String),
+}
+
+/// Two faults as one.
+impl<A: Held, B: Held> Held for (A, B) {
+    fn apply(&mut self, sides: &Sides) -> Result<()> {
+        self.0.apply(sides).and_then(|()| self.1.apply(sides))
+    }
+
+    fn proof(&self) -> Result<Proof> {
+        Ok(match (self.0.proof()?, self.1.proof()?) {
+            (Proof::Measured(first), Proof::Measured(second)) => Proof::Measured(format!("{first}; {second}")),
+            (Proof::Measured(_), other) | (other, _) => other,
+        })
+    }
+}
+
 struct Injector {
     /// Ends when the tool has closed our input.
     input: JoinHandle<()>,
     is_terminated: std::cell::Cell<bool>,
     order: Order,
+    /// As the tool has last named them.
+    sides: Arc<Mutex<Sides>>,
     terminate: SignalFd,
     started: Instant,
 }
@@ -89,43 +139,81 @@ impl Injector {
         reply(&Reply::Effect(Effect::Measured(measurement)))
     }
 
-    /// Reports the measurement and keeps the fault until it is time to heal.
-    fn hold<T>(&self, (_undo, measurement): (T, String)) -> Result<()> {
-        self.prove(measurement)?;
-        while self.tick() {}
-        Ok(())
+    fn start(&mut self) -> Result<()> {
+        self.started = Instant::now();
+        reply(&Reply::Started)
+    }
+
+    /// Keeps a fault in place until it is time to heal. Reports the first measurement, and the one over the whole time.
+    fn hold(&mut self, mut fault: impl Held) -> Result<()> {
+        self.start()?;
+        let mut is_proven = false;
+        loop {
+            let sides = self.sides.lock().clone();
+            fault.apply(&sides)?;
+            let goes_on = self.tick();
+            match fault.proof()? {
+                Proof::Done(text) => return self.prove(text),
+                Proof::Measured(text) if !std::mem::replace(&mut is_proven, true) => self.prove(text)?,
+                Proof::Measured(text) if !goes_on => return reply(&Reply::Summary(text)),
+                Proof::Pending(_) if self.is_wanted() && self.started.elapsed() < PROOF_TIMEOUT => {}
+                Proof::Idle(_) | Proof::Measured(_) if goes_on => {}
+                Proof::Pending(reason) | Proof::Idle(reason) | Proof::Measured(reason) => bail!(reason),
+            }
+        }
     }
 
     fn run(&mut self) -> Result<()> {
-        if self.order.action != Action::Heal {
+        let order = self.order.clone();
+        if !matches!(order.action, Action::Heal | Action::Probe) {
             // A process may be waiting for its restart after an earlier fault.
-            self.order.targets.iter().try_for_each(|target| process::await_pid(self, target).map(drop))?;
+            let mut processes = order.sides.targets.iter().filter(|target| !target.is_pod());
+            processes.try_for_each(|target| process::await_pid(self, target).map(drop))?;
         }
-        self.started = Instant::now();
-        reply(&Reply::Started)?;
-        match self.order.action {
-            Action::Fault(Kind::Kill | Kind::KillAll | Kind::HuntLeader) => self.prove(process::kill(self)?),
-            Action::Fault(Kind::Pause) => self.hold(process::pause(self)?),
-            Action::Fault(kind @ (Kind::Partition | Kind::PartitionOneWay | Kind::Loss)) => {
-                self.hold(network::drop_packets(self, kind)?)
+        match (order.action, &order.details) {
+            (Action::Fault(Kind::Pause), _) => self.hold(pause::Pause::default()),
+            (Action::Fault(Kind::NodeLost), _) => {
+                self.hold((network::Network::new(&order, Kind::NodeLost), pause::Pause::default()))
             }
-            Action::Fault(Kind::NodeLost) => {
-                let (paused, cut) = (process::pause(self)?, network::drop_packets(self, Kind::NodeLost)?);
-                self.hold(((cut.0, paused.0), format!("{}; {}", paused.1, cut.1)))
+            (Action::Fault(kind), _) if kind.is_network() => self.hold(network::Network::new(&order, kind)),
+            (Action::Fault(Kind::DnsError), Details::Dns(server)) => self.hold(dns::DnsError::new(&order, *server)),
+            (Action::Fault(Kind::Stress), Details::Stress(amounts)) => self.hold(stress::Stressed::new(&order, *amounts)?),
+            (Action::Fault(Kind::Drain), _) => self.hold(drain::Drain::new(&order)?),
+            (Action::Fault(kind), Details::Api(fault)) => self.hold(api::Api::new(&order, kind, fault, self.sides.clone())),
+            (Action::Fault(Kind::DiskFull), _) => self.hold(failpoint::Switches::new(self, &DISK_FULL)?),
+            (Action::Fault(Kind::SlowDisk), _) => self.hold(failpoint::Switches::new(self, &SLOW_DISK)?),
+            (Action::Fault(Kind::ClockSkew), _) => self.hold(failpoint::Switches::new(self, &CLOCK_SKEW)?),
+            (Action::Plant, _) => self.hold(failpoint::Switches::new(self, &PLANTED_BUG)?),
+            _ => self.start().and_then(|()| self.act()),
+        }
+    }
+
+    /// The actions that leave nothing to heal.
+    fn act(&self) -> Result<()> {
+        let Order { action, details, sides, folder, .. } = &self.order;
+        match (action, details) {
+            (Action::Fault(Kind::Kill | Kind::KillAll | Kind::HuntLeader), _) => self.prove(process::kill(&sides.targets)?),
+            (Action::Fault(Kind::EngineRestart), _) => self.prove(engine::restart(folder)?),
+            (Action::Probe, Details::Requests(requests)) => requests::send(self, requests),
+            (Action::Burn, Details::Stress(amounts)) => stress::burn(self, *amounts),
+            (Action::Stop, Details::Commands(commands)) => {
+                commands.iter().for_each(|(container, pid)| process::kill_group(container, *pid));
+                self.prove(String::new())
             }
-            Action::Fault(Kind::Delay) => self.hold(delay::delay(self)?),
-            Action::Fault(Kind::DiskFull) => failpoint::hold(self, &DISK_FULL),
-            Action::Fault(Kind::SlowDisk) => failpoint::hold(self, &SLOW_DISK),
-            Action::Fault(Kind::ClockSkew) => failpoint::hold(self, &CLOCK_SKEW),
-            Action::Fault(Kind::EngineRestart) => self.prove(engine::restart(&self.order.folder)?),
-            Action::Plant => failpoint::hold(self, &PLANTED_BUG),
-            Action::Wait => self.hold(((), String::new())),
-            Action::List => reply(&Reply::Folders(folders::of_pods(&self.order.folder)?)),
-            Action::Heal => {
-                let resumed = self.order.targets.iter().filter(|target| process::resume(target)).count();
-                let tables = self.order.targets.iter().map(network::remove_tables).sum::<Result<usize>>()?;
+            (Action::Wait, _) => {
+                while self.tick() {}
+                Ok(())
+            }
+            (Action::List, _) => reply(&Reply::Folders(folders::of_pods(folder)?)),
+            (Action::Heal, _) => {
+                // The list of all pods is too long for an argument.
+                let targets =
+                    self.wait_for("the targets", || Some(self.sides.lock().targets.clone()).filter(|all| !all.is_empty()))?;
+                let resumed = targets.iter().filter(|target| pause::resume(target)).count();
+                let tables = targets.iter().map(filters::remove_all).sum::<Result<usize>>()?;
                 self.prove(format!("{resumed} stopped processes and {tables} packet filters were left"))
             }
+            _ => bail!("the order is not of this version"),
         }
     }
 }
@@ -135,13 +223,24 @@ pub fn inject(options: &Options) -> Result<()> {
     let signals = SigSet::from(Signal::SIGTERM);
     signals.thread_block()?;
     let terminate = SignalFd::with_flags(&signals, SfdFlags::SFD_NONBLOCK | SfdFlags::SFD_CLOEXEC)?;
-    let input = std::thread::spawn(|| drop(std::io::copy(&mut std::io::stdin(), &mut std::io::sink())));
-    let order = serde_json::from_str(&options.order).context("the order is not of this version")?;
-    let mut injector = Injector { input, is_terminated: false.into(), order, terminate, started: Instant::now() };
+    let order: Order = serde_json::from_str(&options.order).context("the order is not of this version")?;
+    let sides = Arc::new(Mutex::new(order.sides.clone()));
+    let updated = sides.clone();
+    let input = std::thread::spawn(move || {
+        let lines = std::io::stdin().lines().map_while(Result::ok);
+        lines.filter_map(|line| serde_json::from_str(&line).ok()).for_each(|sides| *updated.lock() = sides);
+    });
+    let mut injector = Injector { input, is_terminated: false.into(), order, sides, terminate, started: Instant::now() };
     if let Err(error) = injector.run() {
         reply(&Reply::Effect(error.into()))?;
     }
+    load_average().map_or(Ok(()), |load| reply(&Reply::Load(load)))?;
     reply(&Reply::Healed)
+}
+
+/// Of this machine, over the last minute.
+pub(crate) fn load_average() -> Option<f64> {
+    std::fs::read_to_string("/proc/loadavg").ok()?.split(' ').next()?.parse().ok()
 }
 
 fn reply(reply: &Reply) -> Result<()> {

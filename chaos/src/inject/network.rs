@@ -1,155 +1,100 @@
-//! Partitions and packet loss, by an nftables table in the target's network namespace, and the probes that measure network faults.
+//! Partitions, loss and delay: filters in the namespaces that the packets pass, and probes between the two sides.
 
-use std::fs::File;
-use std::net::{Ipv4Addr, UdpSocket};
 use std::time::{Duration, Instant};
 
-use anyhow::{Context as _, Result, anyhow, ensure};
-use nix::sched::{CloneFlags, setns};
+use anyhow::{Result, ensure};
 
-use super::{Injector, Unsupported, output, process};
-use crate::cluster::Process;
+use super::filters::Filters;
+use super::flows::{self, End};
+use super::probes::{Pair, Probes};
+use super::{Held, Proof};
 use crate::fault::Kind;
+use crate::order::{Details, Order, Sides};
 
-/// A container's interface on the cluster's network.
-pub const INTERFACE: &str = "eth0";
-const TABLE_PREFIX: &str = "balsa_fault_";
+/// The most pairs that are measured in one direction.
+const MAX_PAIRS: usize = 32;
+/// The probes in a burst; they fit into a socket's buffer.
+const BURST: usize = 100;
+/// The probes before loss counts as measured.
+const LOSS_PROBES: u64 = 500;
 
-/// The network namespace of a process.
-pub struct Host {
-    pub name: String,
-    pub address: Ipv4Addr,
-    namespace: File,
+pub struct Network {
+    kind: Kind,
+    amount: i64,
+    is_with_everything: bool,
+    filters: Filters,
+    probes: Probes,
+    /// Where probes cannot measure: the packets that the rules have matched, and when they were counted.
+    hits: (u64, Instant),
 }
 
-impl Host {
-    fn find(process: &Process) -> Option<Self> {
-        let namespace = File::open(format!("/proc/{}/ns/net", process::main_pid(&process.network)?)).ok()?;
-        let mut host = Self { name: process.name.clone(), address: Ipv4Addr::UNSPECIFIED, namespace };
-        let address = host.enter(|| {
-            let mut own = nix::ifaddrs::getifaddrs()?.filter(|interface| interface.interface_name == INTERFACE);
-            Ok(own.find_map(|interface| Some(interface.address?.as_sockaddr_in()?.ip())))
-        });
-        host.address = address.ok()??;
-        Some(host)
-    }
-
-    pub(super) fn all(injector: &Injector, processes: &[Process]) -> Result<Vec<Self>> {
-        processes
-            .iter()
-            .map(|process| injector.wait_for(&format!("the network of {}", process.name), || Self::find(process)))
-            .collect()
-    }
-
-    /// Runs on a thread inside the namespace; sockets and child processes made there stay in it.
-    pub fn enter<T: Send>(&self, work: impl FnOnce() -> Result<T> + Send) -> Result<T> {
-        let inside = || {
-            setns(&self.namespace, CloneFlags::CLONE_NEWNET)
-                .with_context(|| format!("cannot enter the network of {}", self.name))?;
-            work()
-        };
-        std::thread::scope(|scope| scope.spawn(inside).join()).map_err(|_| anyhow!("a thread of the injector panicked"))?
-    }
-
-    fn nft(&self, command: &str) -> Result<String> {
-        self.enter(|| output("nft", &[command]))
-    }
+/// Each sender and each receiver is in one of them, as far as [`MAX_PAIRS`] allows.
+fn pairs(kind: Kind, targets: &[End], peers: &[End]) -> Vec<Pair> {
+    let both = flows::directions(kind, targets, peers).into_iter().filter(|_| !targets.is_empty() && !peers.is_empty());
+    let pairs = both.flat_map(|(senders, receivers)| {
+        let count = senders.len().max(receivers.len()).min(MAX_PAIRS);
+        senders.iter().cloned().cycle().zip(receivers.iter().cloned().cycle()).take(count)
+    });
+    // What a pod sends to its own node is not routed, so the node cannot delay it.
+    pairs.filter(|(from, to)| kind != Kind::Delay || from.node.as_ref() != Some(&to.namespace)).collect()
 }
 
-/// UDP datagrams from one host of the cluster to another.
-pub struct Probe {
-    sender: UdpSocket,
-    receiver: UdpSocket,
-}
-
-impl Probe {
-    /// Datagrams in one burst; they fit into a socket's buffer.
-    const BURST: usize = 100;
-
-    pub fn new(from: &Host, to: &Host) -> Result<Self> {
-        let bind = |host: &Host| host.enter(|| Ok(UdpSocket::bind((host.address, 0))?));
-        let probe = Self { sender: bind(from)?, receiver: bind(to)? };
-        probe.sender.connect(probe.receiver.local_addr()?)?;
-        Ok(probe)
+impl Network {
+    pub fn new(order: &Order, kind: Kind) -> Self {
+        let mut filters = Filters::new(order, kind);
+        let pairs = pairs(kind, &filters.ends(&order.sides.targets), &filters.ends(&order.sides.peers));
+        let (probes, is_with_everything) =
+            (Probes::new(&mut filters.hosts, &pairs), matches!(order.details, Details::Everything));
+        Self { kind, amount: order.amount, is_with_everything, filters, probes, hits: (0, Instant::now()) }
     }
 
-    /// The percentage of datagrams that do not arrive.
-    fn loss(&self, bursts: usize) -> Result<f64> {
-        self.receiver.set_read_timeout(Some(Duration::from_millis(30)))?;
-        let mut arrived = 0;
-        for _ in 0..bursts {
-            let sent = (0..Self::BURST).filter(|_| self.sender.send(&[0]).is_ok()).count();
-            arrived += (0..sent).take_while(|_| self.receiver.recv(&mut [0]).is_ok()).count();
+    fn by_probes(&self) -> Result<Option<String>> {
+        let (sent, arrivals) = (self.probes.sent, self.probes.arrivals());
+        let lost = sent.saturating_sub(arrivals.count);
+        match self.kind {
+            Kind::Delay => {
+                let Some(quickest) = arrivals.quickest.map(|quickest| quickest.as_millis()) else { return Ok(None) };
+                ensure!(quickest >= self.amount.unsigned_abs().into(), "a probe took only {quickest} ms");
+                Ok(Some(format!("the quickest of {} probes took {quickest} ms", arrivals.count)))
+            }
+            Kind::Loss if self.amount < 100 => {
+                let (share, expected) = (self.amount as f64 / 100.0, sent as f64 * self.amount as f64 / 100.0);
+                let text = format!("{:.0}% of {sent} probes were lost", 100.0 * lost as f64 / sent.max(1) as f64);
+                // Six standard deviations. More may be lost to another fault.
+                ensure!(lost as f64 >= expected - 6.0 * (expected * (1.0 - share)).sqrt(), "only {text}");
+                Ok((sent >= LOSS_PROBES && lost > 0).then_some(text))
+            }
+            _ => {
+                ensure!(arrivals.count == 0, "{} of {sent} probes arrived", arrivals.count);
+                Ok((sent > 0).then(|| format!("none of {sent} probes arrived")))
+            }
         }
-        Ok(100.0 - 100.0 * arrived as f64 / (bursts * Self::BURST) as f64)
-    }
-
-    /// How long the first of a few datagrams takes.
-    pub fn latency(&self, limit: Duration) -> Result<Duration> {
-        self.receiver.set_read_timeout(Some(limit))?;
-        let sent = Instant::now();
-        (0..10).try_for_each(|_| self.sender.send(&[0]).map(drop))?;
-        self.receiver.recv(&mut [0]).context("no probe arrived")?;
-        Ok(sent.elapsed())
     }
 }
 
-/// A table that drops packets.
-pub struct Filter {
-    host: Host,
-    table: String,
-}
-
-impl Drop for Filter {
-    fn drop(&mut self) {
-        self.host.nft(&format!("delete table ip {}", self.table)).ok();
-    }
-}
-
-/// The rules match through a set element with a timeout, so the kernel ends the fault even if the injector is killed.
-fn ruleset(table: &str, kind: Kind, percent: i64, peers: &[Host], seconds: u64) -> String {
-    let addresses = peers.iter().map(|peer| peer.address.to_string()).collect::<Vec<_>>().join(", ");
-    let (incoming, outgoing) = match kind {
-        Kind::NodeLost => (String::new(), Some(String::new())),
-        Kind::Partition => (format!("ip saddr {{ {addresses} }}"), Some(format!("ip daddr {{ {addresses} }}"))),
-        Kind::Loss if percent < 100 => (format!("ip saddr {{ {addresses} }} meta random < {}", (percent << 32) / 100), None),
-        _ => (format!("ip saddr {{ {addresses} }}"), None),
-    };
-    let outgoing = outgoing.map(|selector| format!("oifname @armed {selector} drop;")).unwrap_or_default();
-    format!(
-        "table ip {table} {{
-            set armed {{ type ifname; flags timeout; elements = {{ \"{INTERFACE}\" timeout {seconds}s }}; }}
-            chain incoming {{ type filter hook prerouting priority -300; iifname @armed {incoming} drop; }}
-            chain outgoing {{ type filter hook postrouting priority 300; {outgoing} }}
-        }}"
-    )
-}
-
-pub(super) fn drop_packets(injector: &Injector, kind: Kind) -> Result<(Vec<Filter>, String)> {
-    let (order, table) = (&injector.order, format!("{TABLE_PREFIX}{}", injector.order.id));
-    let peers = Host::all(injector, &order.peers)?;
-    let peer = peers.first().context("the target has no peers")?;
-    let rules = ruleset(&table, kind, order.amount, &peers, order.duration.as_secs() + 5);
-    let (mut filters, mut measurement) = (Vec::new(), String::new());
-    for host in Host::all(injector, &order.targets)? {
-        let probes = [Probe::new(peer, &host)?, Probe::new(&host, peer)?];
-        host.nft(&rules).context(Unsupported("this kernel refuses the nftables rules".to_owned()))?;
-        filters.push(Filter { host, table: table.clone() });
-        let (incoming, outgoing) = (probes[0].loss(if kind == Kind::Loss { 10 } else { 1 })?, probes[1].loss(1)?);
-        measurement = format!("{incoming:.0}% of probes from {} lost, {outgoing:.0}% to it", peer.name);
-        let works = match kind {
-            Kind::Loss => incoming > 0.0,
-            Kind::PartitionOneWay => incoming == 100.0,
-            _ => incoming == 100.0 && outgoing == 100.0,
+impl Held for Network {
+    fn apply(&mut self, sides: &Sides) -> Result<()> {
+        let (targets, peers) = (self.filters.ends(&sides.targets), self.filters.ends(&sides.peers));
+        self.filters.apply(flows::place(self.kind, &targets, (!self.is_with_everything).then_some(&peers)))?;
+        let count = match self.kind {
+            Kind::Loss if self.probes.sent < LOSS_PROBES => BURST,
+            _ if self.probes.sent == 0 => 2 * MAX_PAIRS,
+            Kind::Loss => 5,
+            _ => 1,
         };
-        ensure!(works, "only {measurement}");
+        self.probes.send(&mut self.filters.hosts, pairs(self.kind, &targets, &peers), count);
+        if !self.probes.can_measure() && self.hits.1.elapsed() > Duration::from_secs(1) {
+            self.hits = (self.hits.0.max(self.filters.hits()), Instant::now());
+        }
+        Ok(())
     }
-    Ok((filters, measurement))
-}
 
-/// Removes the tables of all faults from a process's network; returns their number.
-pub fn remove_tables(process: &Process) -> Result<usize> {
-    let Some(host) = Host::find(process) else { return Ok(0) };
-    let tables = host.nft("list tables")?;
-    Ok(tables.lines().filter(|line| line.contains(TABLE_PREFIX) && host.nft(&format!("delete {line}")).is_ok()).count())
+    fn proof(&self) -> Result<Proof> {
+        Ok(match (self.by_probes()?, self.probes.can_measure(), self.hits.0) {
+            (Some(text), ..) => Proof::Measured(self.filters.with_changes(text)),
+            (None, true, _) => Proof::Pending("no probe arrived".to_owned()),
+            (None, false, 0) => Proof::Idle("no packet went that way, and probes do not pass even without the fault".to_owned()),
+            (None, false, hits) => Proof::Measured(format!("it hit {hits} packets; probes do not pass even without the fault")),
+        })
+    }
 }

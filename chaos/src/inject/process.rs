@@ -1,43 +1,58 @@
-//! Signals to the main processes of containers. `docker kill` would count as a manual stop and prevent the restart.
+//! The main processes of containers, and SIGKILL to them. `docker kill` would count as a manual stop and prevent the restart.
 
+use std::collections::HashMap;
 use std::fs;
+use std::time::{Duration, Instant};
 
-use anyhow::Result;
+use anyhow::{Result, ensure};
 use nix::sys::signal::{self, Signal};
 use nix::unistd::Pid;
 
-use super::Injector;
+use super::{Injector, TICK, Unsupported};
 use crate::cluster::Process;
 
 /// The fields of `/proc/PID/stat` that are needed.
-struct Stat {
+pub struct Stat {
     command: String,
     state: char,
     started: u64,
+    /// CPU time in hundredths of a second.
+    pub ticks: u64,
 }
 
 /// `None` for a process that has exited.
-fn stat(pid: Pid) -> Option<Stat> {
+pub fn stat(pid: Pid) -> Option<Stat> {
     let line = fs::read_to_string(format!("/proc/{pid}/stat")).ok()?;
     let (command, rest) = line.split_once('(')?.1.rsplit_once(") ")?;
-    let stat = Stat { command: command.to_owned(), state: rest.chars().next()?, started: rest.split(' ').nth(19)?.parse().ok()? };
-    (stat.state != 'Z').then_some(stat)
+    let number = |index| rest.split(' ').nth(index)?.parse::<u64>().ok();
+    let (state, ticks) = (rest.chars().next()?, number(11)? + number(12)?);
+    (state != 'Z').then_some(Stat { command: command.to_owned(), state, started: number(19)?, ticks })
 }
 
 pub fn is_alive(pid: Pid) -> bool {
     stat(pid).is_some()
 }
 
-fn is_stopped(pid: Pid) -> bool {
+pub fn is_stopped(pid: Pid) -> bool {
     stat(pid).is_some_and(|stat| stat.state == 'T')
+}
+
+fn is_in(container: &str, pid: Pid) -> bool {
+    !container.is_empty() && fs::read_to_string(format!("/proc/{pid}/cgroup")).is_ok_and(|groups| groups.contains(container))
+}
+
+/// Kills a command that the engine has started in a container, and its children: it leads their process group.
+pub fn kill_group(container: &str, pid: i64) {
+    if let Some(pid) = i32::try_from(pid).ok().map(Pid::from_raw).filter(|pid| is_in(container, *pid)) {
+        signal::killpg(pid, Signal::SIGKILL).or_else(|_| signal::kill(pid, Signal::SIGKILL)).ok();
+    }
 }
 
 /// The oldest process in a container's cgroup. Found without the engine, and again after a restart.
 pub fn main_pid(container: &str) -> Option<Pid> {
     let pids =
         fs::read_dir("/proc").ok()?.flatten().filter_map(|entry| entry.file_name().to_str()?.parse().ok().map(Pid::from_raw));
-    let members =
-        pids.filter(|pid| fs::read_to_string(format!("/proc/{pid}/cgroup")).is_ok_and(|groups| groups.contains(container)));
+    let members = pids.filter(|pid| is_in(container, *pid));
     let started =
         members.filter_map(|pid| stat(pid).filter(|stat| !stat.command.starts_with("runc")).map(|stat| (stat.started, pid)));
     Some(started.min()?.1)
@@ -47,41 +62,39 @@ pub(super) fn await_pid(injector: &Injector, process: &Process) -> Result<Pid> {
     injector.wait_for(&format!("{} to run", process.name), || main_pid(&process.container))
 }
 
-fn target_pids(injector: &Injector) -> Result<Vec<Pid>> {
-    injector.order.targets.iter().map(|target| await_pid(injector, target)).collect()
-}
+/// [`main_pid`] without a search for as long as the process lives.
+#[derive(Default)]
+pub struct Pids(HashMap<String, Result<Pid, Instant>>);
 
-fn describe(pids: &[Pid]) -> String {
-    if let [pid] = pids { format!("process {pid}") } else { format!("{} processes", pids.len()) }
-}
+impl Pids {
+    /// The pause between two searches for a container that does not run.
+    const RETRY: Duration = Duration::from_millis(150);
 
-pub(super) fn kill(injector: &Injector) -> Result<String> {
-    let pids = target_pids(injector)?;
-    pids.iter().try_for_each(|pid| signal::kill(*pid, Signal::SIGKILL))?;
-    injector.wait_for("the processes to exit", || (!pids.iter().copied().any(is_alive)).then_some(()))?;
-    Ok(format!("{} exited", describe(&pids)))
-}
-
-/// Stopped processes.
-pub struct Paused(Vec<Pid>);
-
-impl Drop for Paused {
-    fn drop(&mut self) {
-        for pid in &self.0 {
-            signal::kill(*pid, Signal::SIGCONT).ok();
+    pub fn of(&mut self, container: &str) -> Option<Pid> {
+        match self.0.get(container) {
+            Some(Ok(pid)) if is_alive(*pid) => return Some(*pid),
+            Some(Err(searched)) if searched.elapsed() < Self::RETRY => return None,
+            _ => {}
         }
+        let found = main_pid(container);
+        self.0.insert(container.to_owned(), found.ok_or_else(Instant::now));
+        found
     }
 }
 
-pub(super) fn pause(injector: &Injector) -> Result<(Paused, String)> {
-    let paused = Paused(target_pids(injector)?);
-    paused.0.iter().try_for_each(|pid| signal::kill(*pid, Signal::SIGSTOP))?;
-    injector.wait_for("the processes to stop", || paused.0.iter().copied().all(is_stopped).then_some(()))?;
-    let measurement = format!("{} stopped", describe(&paused.0));
-    Ok((paused, measurement))
+/// `process 7`, `3 processes`
+pub fn describe(pids: &[Pid]) -> String {
+    if let [pid] = pids { format!("process {pid}") } else { format!("{} processes", pids.len()) }
 }
 
-/// Continues a process; returns whether it was stopped.
-pub fn resume(process: &Process) -> bool {
-    main_pid(&process.container).is_some_and(|pid| is_stopped(pid) && signal::kill(pid, Signal::SIGCONT).is_ok())
+pub fn kill(targets: &[Process]) -> Result<String> {
+    let mut pids: Vec<Pid> = targets.iter().filter_map(|target| main_pid(&target.container)).collect();
+    pids.retain(|pid| signal::kill(*pid, Signal::SIGKILL).is_ok());
+    ensure!(!pids.is_empty(), Unsupported("it had exited already".to_owned()));
+    let deadline = Instant::now() + Duration::from_secs(30);
+    while pids.iter().copied().any(is_alive) {
+        ensure!(Instant::now() < deadline, "timed out waiting for the processes to exit");
+        std::thread::sleep(TICK);
+    }
+    Ok(format!("{} exited", describe(&pids)))
 }

@@ -4,17 +4,24 @@ use std::collections::HashMap;
 
 use balsa_api::pod::{is_ready, is_terminal};
 use balsa_checks::Counterexample;
+use balsa_checks::application::{Completion, History};
 use balsa_checks::history::Outcome;
 use balsa_checks::record::{Micros, Object, Record};
 
 use super::{Report, escaped, recovery};
+use crate::application::{Observed, Trace};
+use crate::nemesis::Injection;
+use crate::target::Target;
+use crate::values::word;
 use crate::workload::pods::UNREADY;
 
 const LEFT: f64 = 170.0;
 const WIDTH: f64 = 900.0;
 const BUCKETS: usize = 150;
+const MAX_CLIENTS: usize = 6;
 /// The width of a character, roughly.
 const CHARACTER: f64 = 7.2;
+const BOLD: f64 = 8.0;
 
 struct Chart {
     from: Micros,
@@ -53,7 +60,8 @@ impl Chart {
     fn bars<'a>(&mut self, title: &str, bars: impl Iterator<Item = (&'a str, [Micros; 2], String)>) {
         let mut line_ends: Vec<f64> = Vec::new();
         for (class, span, label) in bars {
-            let ([left, right], width) = (span.map(|at| self.x(at)), label.chars().count() as f64 * CHARACTER);
+            let ([left, right], width) =
+                (span.map(|at| self.x(at)), label.chars().count() as f64 * if class == "bad" { BOLD } else { CHARACTER });
             let start = left.min(LEFT + WIDTH - width).max(LEFT);
             let line = line_ends.iter().position(|end| *end <= start).unwrap_or(line_ends.len());
             line_ends.resize(line_ends.len().max(line + 1), 0.0);
@@ -70,7 +78,12 @@ impl Chart {
     fn faults(&mut self, report: &Report) {
         let (from, to) = (self.from, self.to);
         let visible = report.injections().filter(|fault| fault.to >= from && fault.from <= to);
-        self.bars("faults", visible.map(|fault| ("fault", [fault.from, fault.to], fault.label.clone())));
+        // The names of a workload's pods would fill the row; the table of faults has them.
+        let label = |fault: &Injection| match &fault.target {
+            Some(pods @ Target::Pods(_)) if !pods.is_exact() => format!("{} {pods}", word(&fault.kind)),
+            _ => fault.label.clone(),
+        };
+        self.bars("faults", visible.map(|fault| ("fault", [fault.from, fault.to], label(fault))));
     }
 
     /// A row with a column per bucket; `scale` maps a value to its relative height.
@@ -82,6 +95,80 @@ impl Chart {
         }
         self.text("dim", 0.0, self.y + 35.0, &format!("up to {top:.0}{unit}"));
         self.end_row(title, 46.0);
+    }
+
+    /// A row with a column per bucket, in which the parts are stacked, each as its share of the highest column.
+    fn stacks(&mut self, title: &str, legend: &str, parts: &[(&str, [f64; BUCKETS])]) {
+        let total = |bucket: usize| parts.iter().map(|(_, values)| values[bucket]).sum::<f64>();
+        let (top, width) = ((0..BUCKETS).map(total).fold(0.0, f64::max), WIDTH / BUCKETS as f64);
+        self.text("title", 0.0, self.y + 17.0, title);
+        for bucket in 0..BUCKETS {
+            let (left, mut bottom) = (LEFT + width * bucket as f64, self.y + 62.0);
+            for (class, values) in parts.iter().filter(|(_, values)| values[bucket] > 0.0) {
+                let height = (38.0 * values[bucket] / top).max(2.0);
+                bottom -= height;
+                self.rect(class, [left, left + width - 1.0], bottom, height);
+            }
+        }
+        for (line, words) in (0..).zip(legend.split('\n')) {
+            self.text("dim", 0.0, self.y + 34.0 + 13.0 * f64::from(line), words);
+        }
+        self.end_row("", 64.0);
+    }
+
+    /// The shares of each kind of event in each bucket.
+    fn shares<const N: usize>(&self, events: impl Iterator<Item = (Micros, usize)>) -> [[f64; BUCKETS]; N] {
+        let mut counts = [[0.0; BUCKETS]; N];
+        events.for_each(|(at, kind)| counts[kind][self.bucket(at)] += 1.0);
+        let totals: [f64; BUCKETS] = std::array::from_fn(|bucket| counts.iter().map(|row| row[bucket]).sum());
+        counts.map(|row| std::array::from_fn(|bucket| row[bucket] / totals[bucket].max(1.0)))
+    }
+
+    /// A row for each of the first clients.
+    fn history(&mut self, title: &str, history: &History, harmful: &[usize]) {
+        let mut names: Vec<&String> = history.clients.iter().collect();
+        names.sort();
+        names.dedup();
+        for name in names.into_iter().take(MAX_CLIENTS) {
+            let own = history.accesses.iter().enumerate().filter(|(_, access)| history.clients[access.client] == *name);
+            let kinds = own.filter(|(_, access)| access.called >= history.origin).map(|(index, access)| {
+                let kind =
+                    if harmful.binary_search(&index).is_ok() { 2 } else { usize::from(access.completion != Completion::Ok) };
+                (history.in_run(access.called), kind)
+            });
+            let [ok, failed, lost] = self.shares(kinds);
+            let legend = if harmful.is_empty() {
+                "blue: succeeded\ngrey: failed or unknown"
+            } else {
+                "blue: succeeded\ngrey: failed or unknown\nred: acknowledged, but lost"
+            };
+            self.stacks(&format!("{title}: {name}"), legend, &[("bad", lost), ("ok", ok), ("none", failed)]);
+        }
+    }
+
+    fn application(&mut self, Observed { check, trace, .. }: &Observed) {
+        match trace {
+            Trace::None => {}
+            Trace::Samples(samples) => {
+                let [ok, failed] = self.shares(samples.iter().map(|sample| (sample.at, usize::from(sample.error.is_some()))));
+                self.stacks(check, "blue: succeeded\nred: failed", &[("bad", failed), ("ok", ok)]);
+                let mut slowest = [0.0f64; BUCKETS];
+                for sample in samples.iter().filter(|sample| sample.error.is_none()) {
+                    let slowest = &mut slowest[self.bucket(sample.at)];
+                    *slowest = slowest.max(sample.took as f64 / 1000.0);
+                }
+                self.columns("its latency", " ms", "ok", &slowest, std::convert::identity);
+            }
+            Trace::Ready(looks) => {
+                let [mut ready, mut missing] = [[0.0; BUCKETS]; 2];
+                for (at, [found, wanted]) in looks {
+                    ready[self.bucket(*at)..].fill(*found as f64);
+                    missing[self.bucket(*at)..].fill(wanted.saturating_sub(*found) as f64);
+                }
+                self.stacks(check, "blue: pods ready\nbrown: not ready", &[("ok", ready), ("fault", missing)]);
+            }
+            Trace::History(history) => self.history(check, history, &history.lost()),
+        }
     }
 
     fn bucket(&self, at: Micros) -> usize {
@@ -143,13 +230,20 @@ fn pod_counts(chart: &Chart, record: &Record) -> [[f64; BUCKETS]; 2] {
     counts
 }
 
-/// The whole run: violations, faults, leaders, operations, latency and pods.
+/// The whole run: violations, faults, the application's checks; then leaders, operations, latency and pods of the workload.
 pub fn timeline(report: &Report) -> String {
     let record = &report.record;
     let mut chart = Chart::new(0, record.end.at);
-    let violations = report.counterexamples().filter_map(|(finding, example)| Some((finding, example.operations.last()?)));
-    chart.bars("violations", violations.map(|(finding, last)| ("bad", [last.from, last.to], format!("✗ {}", finding.check))));
+    let violations = report.counterexamples().filter_map(|(finding, example)| {
+        let last = example.operations.last()?;
+        Some(("bad", example.began.map_or([last.from, last.to], |began| [began; 2]), format!("✗ {}", finding.check)))
+    });
+    chart.bars("violations", violations);
     chart.faults(report);
+    report.application.iter().for_each(|observed| chart.application(observed));
+    if !report.has_workload() {
+        return chart.finish(report, "The run in time");
+    }
     let terms = report.terms.iter().map(|term| ("ok", [term.from, term.to], format!("{} ({})", term.leader, term.term)));
     chart.bars("store leader (term)", terms);
 

@@ -2,9 +2,11 @@
 
 use askama::Template;
 use balsa_checks::record::Micros;
-use balsa_checks::{Counterexample, Verdict};
+use balsa_checks::{Counterexample, Finding, Verdict, promise_name};
 
 use super::{Report, chart, precise, seconds, without_controls};
+use crate::application::Trace;
+use crate::nemesis::Injection;
 
 #[derive(Template)]
 #[template(path = "report.html")]
@@ -23,6 +25,25 @@ impl Page<'_> {
         format!("{sign} {verdict}")
     }
 
+    fn promise(&self, finding: &Finding) -> &'static str {
+        finding.promise.and_then(promise_name).unwrap_or_default()
+    }
+
+    /// A line for each of the application's checks with requests that failed from this fault's start to the next one's.
+    fn failures(&self, injection: &Injection) -> Vec<String> {
+        let lines = self.report.findings.iter().filter_map(|finding| {
+            let (_, found) = self.report.failures(finding).into_iter().find(|(fault, _)| std::ptr::eq(*fault, injection))?;
+            Some(format!(
+                "{}: {} of {} failed, outage {}",
+                finding.check,
+                found.failed,
+                found.requests,
+                seconds(found.longest_outage)
+            ))
+        });
+        lines.collect()
+    }
+
     fn seconds(&self, time: &Micros) -> String {
         seconds(*time)
     }
@@ -32,8 +53,10 @@ impl Page<'_> {
     }
 
     /// SVG, in which the chart has escaped all text.
-    fn lanes(&self, example: &Counterexample) -> String {
-        chart::lanes(self.report, example)
+    fn lanes(&self, finding: &Finding, example: &Counterexample) -> String {
+        // The timeline shows more of requests and commands.
+        let is_history = self.report.observed(finding).is_none_or(|observed| matches!(observed.trace, Trace::History(_)));
+        if is_history { chart::lanes(self.report, example) } else { String::new() }
     }
 
     /// SVG, in which the chart has escaped all text.

@@ -1,6 +1,7 @@
 //! The result of an experiment, its files, and progress on the terminal.
 
 mod chart;
+mod headline;
 mod html;
 pub mod junit;
 mod recovery;
@@ -13,10 +14,12 @@ use std::time::{Duration, Instant};
 use anyhow::{Context as _, Result};
 use balsa_checks::history::export;
 use balsa_checks::record::{Micros, Record};
+pub use balsa_checks::seconds;
 use balsa_checks::{Counterexample, Finding, Problem, Verdict};
 use bollard::models::SystemInfo;
 use serde::Serialize;
 
+use crate::application::{Observed, Trace};
 use crate::cluster::Cluster;
 use crate::experiment::Experiment;
 use crate::nemesis::Injection;
@@ -24,18 +27,34 @@ use crate::order::{Effect, Order};
 use crate::workload::{Clock, MAX_OPERATIONS, Term};
 use recovery::Recovery;
 
+/// Everything that a run has recorded.
+pub struct Evidence {
+    /// Without a workload, only the time of the end.
+    pub record: Record,
+    pub injections: Vec<Injection>,
+    pub terms: Vec<Term>,
+    pub application: Vec<(Observed, Finding)>,
+}
+
 #[derive(Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Report {
     pub name: String,
     pub description: String,
     pub verdict: Verdict,
+    /// What the verdict is about.
+    pub subject: String,
+    pub not_checked: Vec<String>,
+    /// How busy the machine was.
+    pub load: String,
     /// The command that repeats the run.
     pub command: String,
     /// From the start of the workload to the verdict.
     pub seconds: f64,
     pub judged_in_seconds: f64,
+    /// Those of the application come first.
     pub findings: Vec<Finding>,
+    pub application: Vec<Observed>,
     pub faults: Vec<Recovery>,
     pub terms: Vec<Term>,
     pub environment: Vec<(&'static str, String)>,
@@ -49,11 +68,12 @@ fn condition(check: &str, cases: usize, undecided: Option<String>) -> Finding {
     Finding { promise: None, check: check.to_owned(), cases, problem: undecided.map(Problem::Undecided) }
 }
 
-/// A run proves nothing about a fault that failed, and nothing at all if every fault was skipped.
-fn faults_worked(injections: &[Injection]) -> Finding {
-    let measured = injections.iter().filter(|injection| matches!(injection.effect, Effect::Measured(_))).count();
+/// A run proves nothing about a fault that failed, and nothing at all without a fault that took effect.
+pub fn faults_worked(injections: &[Injection]) -> Finding {
+    let measured = injections.iter().filter(|injection| injection.is_measured()).count();
     let spoiler = injections.iter().find(|injection| measured == 0 || matches!(injection.effect, Effect::Failed(_)));
-    condition("the faults took effect", measured, spoiler.map(|injection| format!("{} {}", injection.label, injection.effect)))
+    let reason = spoiler.map(|injection| format!("{} {}", injection.label, injection.effect));
+    condition("the faults took effect", measured, reason.or_else(|| injections.is_empty().then(|| "there was none".to_owned())))
 }
 
 impl Report {
@@ -62,6 +82,10 @@ impl Report {
             name: experiment.name.clone(),
             description: experiment.description.clone(),
             verdict: findings.iter().map(Finding::verdict).max().unwrap_or(Verdict::Unknown),
+            subject: headline::subject(experiment),
+            not_checked: Vec::new(),
+            load: String::new(),
+            application: Vec::new(),
             command: String::new(),
             seconds: 0.0,
             judged_in_seconds: 0.0,
@@ -78,9 +102,11 @@ impl Report {
         Self::new(experiment, vec![condition("the experiment ran to its end", 0, Some(format!("{error:#}")))])
     }
 
-    pub fn judge(experiment: &Experiment, record: Record, injections: Vec<Injection>, terms: Vec<Term>) -> Self {
-        let began = Instant::now();
-        let mut findings = balsa_checks::judge(&record, &experiment.promises());
+    /// `namespaces` are those with a user's pods.
+    pub fn judge(experiment: &Experiment, evidence: Evidence, namespaces: &[String]) -> Self {
+        let (Evidence { record, injections, terms, application }, began) = (evidence, Instant::now());
+        let (application, mut findings): (Vec<Observed>, Vec<Finding>) = application.into_iter().unzip();
+        findings.extend(balsa_checks::judge(&record, &experiment.promises()));
         let writes = recovery::Writes::of(&record);
         if record.history.len() < MAX_OPERATIONS {
             findings.extend(experiment.thresholds.write_outage.map(|limit| writes.check_outage(limit.0)));
@@ -88,9 +114,17 @@ impl Report {
             let reason = format!("the clients stopped at the limit of {MAX_OPERATIONS} operations: raise workload.interval");
             findings.push(condition("the history covers the whole run", 0, Some(reason)));
         }
-        findings.extend((!injections.is_empty()).then(|| faults_worked(&injections)));
-        let faults = writes.recoveries(&injections);
-        Self { judged_in_seconds: began.elapsed().as_secs_f64(), faults, terms, record, ..Self::new(experiment, findings) }
+        // A store's own load and compactions can be the whole experiment.
+        let has_other_stress = experiment.workload().is_some_and(|own| own.compact_every.is_some() || !own.load.is_empty());
+        findings.extend((!injections.is_empty() || !has_other_stress).then(|| faults_worked(&injections)));
+        let (faults, not_checked) = (writes.recoveries(&injections), headline::not_checked(experiment, &application, namespaces));
+        let judged_in_seconds = began.elapsed().as_secs_f64();
+        Self { judged_in_seconds, faults, terms, record, application, not_checked, ..Self::new(experiment, findings) }
+    }
+
+    /// Whether Balsa's own workload ran.
+    fn has_workload(&self) -> bool {
+        !self.record.clients.is_empty()
     }
 
     /// The first finding that gave the verdict, unless it is PASS.
@@ -108,29 +142,7 @@ impl Report {
 
     /// The faults that took effect.
     fn injections(&self) -> impl DoubleEndedIterator<Item = &Injection> {
-        self.faults.iter().map(|fault| &fault.injection).filter(|injection| matches!(injection.effect, Effect::Measured(_)))
-    }
-
-    /// The sentence after the verdict.
-    fn headline(&self) -> String {
-        match self.decisive() {
-            None => format!(
-                "all {} checks held over {} operations; settled {} after the faults",
-                self.findings.len(),
-                self.record.history.len(),
-                seconds(self.record.end.at - self.record.end.healed)
-            ),
-            Some((finding, Problem::Undecided(reason))) => format!("cannot confirm that {}: {reason}", finding.check),
-            Some((finding, Problem::Violated(example))) => {
-                let at = example.operations.last().map_or(0, |operation| operation.to);
-                let during =
-                    self.injections().rfind(|fault| (fault.from..=fault.to).contains(&at)).map(|fault| ("during", fault));
-                let fault = during.or_else(|| Some(("after", self.injections().rfind(|fault| fault.to < at)?)));
-                let fault = fault.map(|(when, fault)| format!(", {when} {}", fault.label)).unwrap_or_default();
-                let what = finding.promise.map_or_else(|| "a threshold".to_owned(), |promise| format!("promise {promise}"));
-                format!("{what} ({}) was broken at {}{fault}", finding.check, seconds(at))
-            }
-        }
+        self.faults.iter().map(|fault| &fault.injection).filter(|injection| injection.is_measured())
     }
 
     /// The pods of the counterexamples, and those that did not settle.
@@ -141,7 +153,7 @@ impl Report {
     }
 
     /// Writes all files; returns the page's path.
-    pub fn save(&mut self, folder: &Path, story: impl Fn(&str, &Path) -> Result<()>) -> Result<PathBuf> {
+    pub fn save(&mut self, folder: &Path, source: &str, story: impl Fn(&str, &Path) -> Result<()>) -> Result<PathBuf> {
         std::fs::create_dir_all(folder).with_context(|| format!("cannot create {}", folder.display()))?;
         for pod in self.pods_concerned() {
             let file = format!("story-{}.html", pod.replace('/', "_"));
@@ -150,46 +162,49 @@ impl Report {
                 Err(error) => progress(format_args!("cannot write the story of {pod}: {error:#}")),
             }
         }
-        let history = &self.record.history;
-        let data = [
-            ("history.edn", export::edn(history)),
-            ("history.json", export::porcupine(history)),
-            ("result.json", serde_json::to_string_pretty(self)?),
-        ];
+        let mut data = Vec::new();
+        for (number, observed) in (1..).zip(&self.application) {
+            if let Trace::History(history) = &observed.trace {
+                data.push((format!("check{number}-history.edn"), export::edn(history.for_jepsen())));
+                data.push((format!("check{number}-history.json"), export::porcupine(history.for_porcupine())));
+            }
+        }
+        if self.has_workload() || self.application.is_empty() {
+            data.push(("history.edn".to_owned(), export::edn(&self.record.history)));
+            data.push(("history.json".to_owned(), export::porcupine(&self.record.history)));
+        }
+        data.extend((!source.is_empty()).then(|| ("experiment.yaml".to_owned(), source.to_owned())));
+        data.push(("result.json".to_owned(), serde_json::to_string_pretty(self)?));
         for (file, content) in data {
-            write(&folder.join(file), &content)?;
-            self.files.push(file.to_owned());
+            write(&folder.join(&file), &content)?;
+            self.files.push(file);
         }
         let page = folder.join("report.html");
         write(&page, &html::render(self)?)?;
         Ok(page)
     }
+
+    pub fn with_environment(self, cluster: &Cluster, engine: &SystemInfo, clock: Clock) -> Self {
+        let text = |value: &Option<String>| value.clone().unwrap_or_default();
+        let now = balsa_cluster::engine::free_memory(engine).and_then(|_| crate::inject::load_average());
+        let (cpus, injections) = (engine.ncpu.unwrap_or(0), || self.faults.iter().map(|fault| &fault.injection));
+        let load = injections().filter_map(|injection| injection.load).chain(now).reduce(f64::max);
+        let load = load.map_or_else(|| "unknown".to_owned(), |load| format!("up to {load:.1}"));
+        let late = seconds(injections().map(|injection| injection.late).max().unwrap_or(0));
+        let load = format!("the machine's load was {load} on {cpus} CPUs, and faults began up to {late} late");
+        let (docker, system) = (text(&engine.server_version), text(&engine.operating_system));
+        let environment = vec![
+            ("Started", clock.wall.strftime("%Y-%m-%d %H:%M:%S UTC").to_string()),
+            ("Cluster", format!("{}: {}", cluster.site.name, crate::target::names(&cluster.processes))),
+            ("Versions", format!("Balsa {}, Docker {docker}, {system}", env!("CARGO_PKG_VERSION"))),
+            ("Machine", format!("{cpus} CPUs, {} GiB; {load}", engine.mem_total.unwrap_or(0) >> 30)),
+        ];
+        Self { load, environment, ..self }
+    }
 }
 
 pub fn write(path: &Path, content: &str) -> Result<()> {
     std::fs::write(path, content).with_context(|| format!("cannot write {}", path.display()))
-}
-
-pub fn environment(cluster: &Cluster, engine: &SystemInfo, clock: Clock) -> Vec<(&'static str, String)> {
-    let text = |value: &Option<String>| value.clone().unwrap_or_default();
-    let is_here = balsa_cluster::engine::free_memory(engine).is_some();
-    let load = std::fs::read_to_string("/proc/loadavg").ok().filter(|_| is_here);
-    let load = load.and_then(|load| Some(format!(", load {} at the end", load.split(' ').next()?))).unwrap_or_default();
-    let cpus = engine.ncpu.unwrap_or(0);
-    vec![
-        ("Started", clock.wall.strftime("%Y-%m-%d %H:%M:%S UTC").to_string()),
-        ("Cluster", format!("{}: {}", cluster.site.name, crate::target::names(&cluster.processes))),
-        (
-            "Versions",
-            format!(
-                "Balsa {}, Docker {}, {}",
-                env!("CARGO_PKG_VERSION"),
-                text(&engine.server_version),
-                text(&engine.operating_system)
-            ),
-        ),
-        ("Machine", format!("{cpus} CPUs, {} GiB{load}", engine.mem_total.unwrap_or(0) >> 30)),
-    ]
 }
 
 /// Text for HTML and XML, in content and in attributes with double quotes.
@@ -201,10 +216,6 @@ fn without_controls(text: &str) -> String {
     text.replace(|c: char| c.is_control() && !"\n\t".contains(c), "\u{fffd}")
 }
 
-pub fn seconds(time: Micros) -> String {
-    format!("{:.1} s", time as f64 / 1e6)
-}
-
 /// Seconds with milliseconds.
 fn precise(time: Micros) -> String {
     format!("{:.3} s", time as f64 / 1e6)
@@ -212,7 +223,12 @@ fn precise(time: Micros) -> String {
 
 /// Prints a line in place of the countdown.
 pub fn progress(line: std::fmt::Arguments<'_>) {
-    eprintln!("{}{line}", if std::io::stderr().is_terminal() { "\r\x1b[K" } else { "" });
+    eprintln!("{}{}", if std::io::stderr().is_terminal() { "\r\x1b[K" } else { "" }, without_controls(&line.to_string()));
+}
+
+/// [`progress`] with the run's present time.
+pub fn announce(clock: Clock, line: std::fmt::Arguments<'_>) {
+    progress(format_args!("{:>7}  {line}", seconds(clock.now())));
 }
 
 /// A line for each active fault.
@@ -221,7 +237,7 @@ pub async fn active_faults(cluster: &Cluster) -> Result<Vec<String>> {
         let left = (order.issued + order.duration).duration_since(jiff::Timestamp::now());
         format!("{}: {:.0} s left", order.label, left.as_secs_f64().ceil().max(0.0).abs())
     };
-    Ok(crate::nemesis::active(cluster).await?.into_iter().map(line).collect())
+    Ok(crate::injectors::active(cluster).await?.into_iter().map(line).collect())
 }
 
 /// On a terminal, shows the time that the active faults have left, until it is dropped.
@@ -238,7 +254,7 @@ mod tests {
     use balsa_checks::Operation;
 
     use super::*;
-    use crate::fault::Kind;
+    use crate::fault::Fault;
 
     #[test]
     fn text_stays_text_in_the_page_and_in_junit() {
@@ -247,6 +263,7 @@ mod tests {
         let problem = Some(Problem::violated(text, [Operation::at(0, text, text)]));
         let report =
             Report { command: text.into(), ..Report::new(&experiment, vec![Finding { problem, ..condition(text, 1, None) }]) };
+        assert!(!text::render(&report).contains('\u{1}'));
         for page in [html::render(&report).expect("a page"), junit::render(&[report])] {
             assert!(
                 ["&lt;script&gt;&quot;&amp;", "&#60;script&#62;&#34;&#38;"].iter().any(|text| page.contains(text))
@@ -261,16 +278,13 @@ mod tests {
     fn a_fault_without_effect_makes_the_verdict_unknown() {
         let verdict = |effects: &[fn(String) -> Effect]| {
             let injection = |effect: &fn(String) -> Effect| Injection {
-                kind: Kind::Kill,
-                label: String::new(),
-                from: 0,
-                to: 0,
                 effect: effect(String::new()),
+                ..Injection::new(&Fault::default(), 0)
             };
             faults_worked(&effects.iter().map(injection).collect::<Vec<_>>()).verdict()
         };
         assert_eq!(verdict(&[Effect::Measured, Effect::Skipped]), Verdict::Pass);
         assert_eq!(verdict(&[Effect::Measured, Effect::Failed]), Verdict::Unknown);
-        assert_eq!(verdict(&[Effect::Skipped]), Verdict::Unknown);
+        assert_eq!([verdict(&[Effect::Skipped]), verdict(&[])], [Verdict::Unknown; 2]);
     }
 }

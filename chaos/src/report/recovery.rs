@@ -95,7 +95,7 @@ mod tests {
     use balsa_checks::record::SECOND;
 
     use super::*;
-    use crate::{fault::Kind, order::Effect};
+    use crate::fault::Fault;
 
     #[test]
     fn an_outage_is_measured_between_acknowledged_writes() {
@@ -106,13 +106,7 @@ mod tests {
         };
         let record = Record { history: (1..=8).map(write).collect(), clients: vec![String::new()], ..Record::default() };
         let writes = Writes::of(&record);
-        let fault = Injection {
-            kind: Kind::Pause,
-            label: String::new(),
-            from: 3 * SECOND,
-            to: 4 * SECOND,
-            effect: Effect::Measured(String::new()),
-        };
+        let fault = Injection { to: 4 * SECOND, ..Injection::new(&Fault::default(), 3 * SECOND) };
         let found = &writes.recoveries(&[fault])[0];
         assert_eq!((found.errors, found.outage, found.recovered_after), (3, 4 * SECOND, Some(2 * SECOND)));
         assert_eq!([3, 4].map(|limit| writes.check_outage(Duration::from_secs(limit)).verdict()), [Verdict::Fail, Verdict::Pass]);

@@ -1,12 +1,16 @@
 //! The report on the terminal. Pure.
 
-use balsa_checks::{Counterexample, Verdict};
+use balsa_checks::{Counterexample, Verdict, promise_name};
 
-use super::{Report, precise};
+use super::{Report, precise, seconds, without_controls};
 
 pub fn counterexample(example: &Counterexample) -> String {
+    format!("  {}\n{}", example.reason, operations(example))
+}
+
+fn operations(example: &Counterexample) -> String {
     let width = example.operations.iter().map(|operation| operation.lane.len()).max().unwrap_or(0);
-    let mut out = format!("  {}\n", example.reason);
+    let mut out = String::new();
     for (number, operation) in (1..).zip(&example.operations) {
         let mark = if number == example.operations.len() { "✗" } else { " " };
         out += &format!("  {mark} {:>9}  {:<width$}  {}\n", precise(operation.from), operation.lane, operation.text);
@@ -15,21 +19,41 @@ pub fn counterexample(example: &Counterexample) -> String {
 }
 
 pub fn render(report: &Report) -> String {
-    let mut out = format!("{}: {}\n\n", report.verdict, report.headline());
+    let headline = report.headline();
+    let mut out = format!("{}: {headline}\n", report.verdict);
+    out.extend(report.load_note().map(|load| format!("note: {load}\n")));
+    out.extend((!report.not_checked.is_empty()).then(|| format!("not checked: {}\n", report.not_checked.join("; "))));
+    out += "\n";
     if report.command.is_empty() {
-        return out;
+        return without_controls(&out);
     }
-    for (_, example) in report.counterexamples() {
-        out += &(counterexample(example) + "\n");
+    for (finding, example) in report.counterexamples() {
+        if !headline.ends_with(&example.reason) {
+            out += &format!("  {}: {}\n", finding.check, example.reason);
+        }
+        let failures = report.failures(finding);
+        for (fault, found) in &failures {
+            let (from, outage) = (seconds(fault.from), seconds(found.longest_outage));
+            out += &format!("  {from:>9}  {}: {} of {} failed, outage {outage}\n", fault.label, found.failed, found.requests);
+        }
+        out += &(if failures.is_empty() { operations(example) } else { String::new() } + "\n");
     }
-    out += "  VERDICT  PROMISE   CASES  CHECK\n";
+    let width = if report.has_workload() { 13 } else { 0 };
+    out += &format!("  VERDICT  {:width$.width$} CASES  CHECK\n", "PROMISE");
     for finding in &report.findings {
-        let promise = finding.promise.map(|promise| promise.to_string()).unwrap_or_default();
-        let undecided = finding.problem.as_ref().filter(|_| finding.verdict() == Verdict::Unknown);
-        let reason = undecided.map(|problem| format!(": {}", problem.reason())).unwrap_or_default();
-        out += &format!("  {:<7}  {promise:>7}  {:>6}  {}{reason}\n", finding.verdict(), finding.cases, finding.check);
+        let promise = finding.promise.and_then(promise_name).unwrap_or_default();
+        let undecided =
+            finding.problem.as_ref().filter(|_| finding.verdict() == Verdict::Unknown).map(|problem| problem.reason());
+        let detail = undecided
+            .or_else(|| Some(&report.observed(finding)?.measured))
+            .map(|detail| format!(": {detail}"))
+            .unwrap_or_default();
+        out += &format!("  {:<7}  {promise:width$}{:>6}  {}{detail}\n", finding.verdict(), finding.cases, finding.check);
     }
-    out + &format!("\ntook:   {:.0} s\nrepeat: {}\n", report.seconds, report.command)
+    for advice in report.application.iter().flat_map(|observed| &observed.advice) {
+        out += &format!("\n{}: {}\n  {}\n", advice.workload, advice.finding, advice.remedy);
+    }
+    without_controls(&out) + &format!("\ntook:   {:.0} s\nrepeat: {}\n", report.seconds, report.command)
 }
 
 /// A line for each experiment, and the totals.

@@ -112,13 +112,20 @@ pub async fn install(cluster: &Cluster, namespace: &str, settings: &experiment::
     Ok(())
 }
 
+/// The namespaces of all workloads.
+pub async fn namespaces(cluster: &Cluster) -> Result<Vec<String>> {
+    let all = cluster.list::<Namespace>("").await?.into_iter().map(|namespace| namespace.metadata);
+    Ok(all
+        .filter(|metadata| metadata.labels.as_ref().is_some_and(|labels| labels.contains_key(LABEL)))
+        .flat_map(|own| own.name)
+        .collect())
+}
+
 /// Deletes the namespaces, keys and absent member of all workloads, without waiting for their pods.
 pub async fn remove(cluster: &Cluster) -> Result<()> {
     retry(Duration::from_secs(10), async || {
-        for Namespace { metadata, .. } in cluster.list("").await? {
-            if let Some(name) = metadata.name.filter(|_| metadata.labels.is_some_and(|labels| labels.contains_key(LABEL))) {
-                cluster.send(Method::DELETE, &format!("/api/v1/namespaces/{name}"), None).await?;
-            }
+        for name in namespaces(cluster).await? {
+            cluster.send(Method::DELETE, &format!("/api/v1/namespaces/{name}"), None).await?;
         }
         let (_, channel) = &cluster.stores[rand::random_range(0..cluster.stores.len())];
         member::remove(channel).await?;

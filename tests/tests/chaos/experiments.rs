@@ -4,24 +4,13 @@ use std::io::{BufRead as _, BufReader};
 use std::process::{Child, Stdio};
 use std::time::Duration;
 
+use balsa_tests::chaos::Run;
 use balsa_tests::{Cluster, docker, wait_for};
-use serde_json::Value;
 
 use super::{alone, process};
 
-/// Runs an experiment from a file; returns the exit code and the result.
-fn run(cluster: &Cluster, experiment: &str, flags: &[&str]) -> (i32, Value) {
-    let folder = tempfile::tempdir().expect("a folder");
-    let (path, file) = (folder.path().to_string_lossy(), folder.path().join("own.yaml"));
-    std::fs::write(&file, experiment).expect("the experiment");
-    let said = cluster.balsa("chaos", &[&["run", &file.to_string_lossy(), "--report", &path], flags].concat());
-    eprintln!("{}{}", said.err, said.out);
-    let result = std::fs::read(folder.path().join("own/result.json")).expect("a result");
-    (said.code, serde_json::from_slice(&result).expect("JSON"))
-}
-
 /// Starts the tool and returns when its first fault is in effect.
-fn start(cluster: &Cluster, verb: &str, words: &[&str]) -> Child {
+pub fn start(cluster: &Cluster, verb: &str, words: &[&str]) -> Child {
     let mut tool = cluster.balsa_command(verb, words).stderr(Stdio::piped()).spawn().expect("the tool");
     let lines = BufReader::new(tool.stderr.as_mut().expect("piped")).lines().map_while(Result::ok);
     assert!(lines.inspect(|line| eprintln!("{line}")).any(|line| line.contains("measured:")), "{words:?} had no effect");
@@ -36,12 +25,25 @@ fn await_steady_state(cluster: &Cluster) {
     });
 }
 
-#[test]
-fn five_ready_experiments_pass() {
+fn pass(experiments: &[&str]) {
     let _alone = alone();
-    let words = ["run", "leader-isolated", "bad-network", "disk-full", "agents-killed", "everything-killed"];
-    let said = Cluster::under_test().balsa("chaos", &words);
-    assert!(said.success && said.out.contains("5 of 5 experiments passed"), "{}{}", said.err, said.out);
+    let said = Cluster::under_test().balsa("chaos", &[&["run"], experiments].concat());
+    assert!(
+        said.success && said.out.contains(&format!("{0} of {0} experiments passed", experiments.len())),
+        "{}{}",
+        said.err,
+        said.out
+    );
+}
+
+#[test]
+fn two_ready_experiments_pass() {
+    pass(&["leader-isolated", "everything-killed"]);
+}
+
+#[test]
+fn three_more_ready_experiments_pass() {
+    pass(&["bad-network", "disk-full", "agents-killed"]);
 }
 
 #[test]
@@ -49,7 +51,7 @@ fn every_process_is_killed_in_turn() {
     let _alone = alone();
     let targets = "store1 store2 store3 apiserver1 apiserver2 scheduler:leader controllers:leader node1 node2 node3".split(' ');
     let kills = targets.enumerate().map(|(turn, target)| format!("- {{at: {}s, fault: kill, target: {target}}}\n", turn * 3));
-    assert_eq!(run(&Cluster::under_test(), &format!("for: 30s\nfaults:\n{}", kills.collect::<String>()), &[]).0, 0);
+    Run::of_text(&Cluster::under_test(), &format!("for: 30s\nfaults:\n{}", kills.collect::<String>()), &[]).expect(0, &[]);
 }
 
 #[test]
@@ -67,13 +69,32 @@ fn each_lie_is_found_with_a_short_counterexample() {
     ];
     for (lie, reason) in lies {
         let experiment = format!("for: 5s\nworkload: {{pods: {}}}\nfaults: []", lie.starts_with("pod"));
-        let (code, result) = run(&Cluster::under_test(), &experiment, &["--lie", lie]);
+        let Run { said, result, .. } = Run::of_text(&Cluster::under_test(), &experiment, &["--lie", lie]);
         let mut findings = result["findings"].as_array().expect("findings").iter();
         let example =
             findings.find_map(|finding| finding["problem"].get("violated")).unwrap_or_else(|| panic!("{lie}: {result}"));
-        assert!(code == 1 && example["reason"].as_str().expect("a reason").contains(reason), "{lie}: {example}");
+        assert!(said.code == 1 && example["reason"].as_str().expect("a reason").contains(reason), "{lie}: {example}");
         assert!((2..=12).contains(&example["operations"].as_array().expect("operations").len()), "{lie}: {example}");
     }
+}
+
+#[test]
+fn a_partition_outlasts_a_restart_and_two_delays_add_up() {
+    let _alone = alone();
+    let experiment = "
+        for: 7s
+        workload: {pods: false}
+        promises: [durability, 10]
+        faults:
+          - {at: 0s, fault: delay, target: store2, from: store3, by: 100ms, for: 7s}
+          - {at: 3s, fault: delay, target: store2, from: store3, by: 50ms, for: 2s}
+          - {at: 0s, fault: partition, target: store1, for: 7s}
+          - {at: 2s, fault: kill, target: store1}";
+    let run = Run::of_text(&Cluster::under_test(), experiment, &[]);
+    run.expect(0, &["of Balsa's control plane held", "partition store1 ended: none of", "the rules followed restarts"]);
+    let proofs = run.result["faults"].as_array().expect("faults").iter().filter_map(|fault| fault["effect"]["measured"].as_str());
+    let delays = proofs.filter_map(|proof| proof.split("took ").nth(1)?.split(' ').next()?.parse::<u32>().ok());
+    assert!(delays.max() >= Some(150), "{}", run.result["faults"]);
 }
 
 /// What a fault has left at a process, other than packet filters.

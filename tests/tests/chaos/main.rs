@@ -6,6 +6,7 @@ mod engine;
 mod experiments;
 mod many;
 mod past;
+mod pods;
 
 use std::collections::BTreeMap;
 use std::process::Command;

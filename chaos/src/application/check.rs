@@ -1,0 +1,210 @@
+//! A check of the user's application as an experiment writes it: its fields, defaults and limits. Pure.
+
+use std::str::FromStr;
+use std::time::Duration;
+
+use balsa_checks::application::Model;
+use balsa_checks::application::availability::Limits;
+use serde::Deserialize;
+
+use crate::pods::{Fields, Labels, Name, Owner, Pods};
+use crate::target::Target;
+use crate::values::{Share, Span, micros};
+use crate::yaml::{Invalid, from_text, require};
+
+/// The most requests of one check that may be unanswered at a time.
+const MAX_IN_FLIGHT: u32 = 200;
+const MAX_CLIENTS: u8 = 10;
+
+#[derive(Debug, Clone, Default, PartialEq, Eq, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub struct Check {
+    name: Option<String>,
+    pub http: Option<Requests>,
+    pub tcp: Option<Requests>,
+    pub ready: Option<Owner>,
+    pub exec: Option<Program>,
+    pub history: Option<Program>,
+    /// Of `exec`.
+    pub when: Option<When>,
+    pub expect: Expect,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum When {
+    During,
+    End,
+}
+
+#[derive(Debug, Clone, Default, PartialEq, Eq, Deserialize)]
+#[serde(default, deny_unknown_fields, rename_all = "camelCase")]
+pub struct Expect {
+    success: Option<Share>,
+    longest_outage: Option<Span>,
+    latency: Option<Span>,
+    pub within: Option<Span>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Requests {
+    pub service: Name,
+    /// Default: the Service's first.
+    pub port: Option<u16>,
+    pub path: Option<String>,
+    pub host: Option<Name>,
+    pub status: Option<Statuses>,
+    /// The pod that sends them. Default: a node that no fault is about.
+    pub from: Option<Target>,
+    every: Option<Span>,
+    timeout: Option<Span>,
+}
+
+/// A command in one of the user's pods; for a history without one, that pod's log.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub struct Program {
+    pod: Option<Name>,
+    pods: Option<Labels>,
+    owner: Option<Owner>,
+    container: Option<Name>,
+    pub command: Vec<String>,
+    pub every: Option<Span>,
+    pub timeout: Option<Span>,
+    pub model: Option<Model>,
+    /// How many copies of the command run in each pod.
+    pub clients: Option<u8>,
+}
+
+/// `200` or `200-399`
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Statuses(pub [u16; 2]);
+
+from_text!(Statuses);
+
+impl FromStr for Statuses {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        let (lowest, highest) = text.split_once('-').unwrap_or((text, text));
+        match [lowest, highest].map(str::parse) {
+            [Ok(lowest @ 100..600), Ok(highest @ 100..600)] if lowest <= highest => Ok(Self([lowest, highest])),
+            _ => Err(format!("{text:?} is not a status like 200 or a range like 200-399")),
+        }
+    }
+}
+
+impl Expect {
+    /// Without any limit, everything must succeed.
+    pub fn limits(&self) -> Limits {
+        let [outage, latency] = [self.longest_outage, self.latency].map(|span| span.map(|span| micros(span.0)));
+        let limits = Limits { success: self.success.map(|share| share.0), outage, latency };
+        if limits == Limits::default() { Limits { success: Some(1_000_000), ..limits } } else { limits }
+    }
+}
+
+impl Requests {
+    pub fn every(&self) -> Duration {
+        self.every.map_or(Duration::from_millis(100), |span| span.0)
+    }
+
+    pub fn timeout(&self) -> Duration {
+        self.timeout.map_or(Duration::from_secs(1), |span| span.0)
+    }
+
+    fn validate(&self, is_http: bool) -> Result<(), Invalid> {
+        for (field, is_given) in [("path", self.path.is_some()), ("host", self.host.is_some()), ("status", self.status.is_some())]
+        {
+            require(is_http || !is_given, field, "it applies only to `http`")?;
+        }
+        let is_path = |path: &String| path.starts_with('/') && path.parse::<http::uri::PathAndQuery>().is_ok();
+        require(self.path.as_ref().is_none_or(is_path), "path", "must be like /index.html?a=b, with %20 for a space")?;
+        require(self.from.as_ref().is_none_or(|from| from.pods().is_some()), "from", "must be pods, like deployment/client")?;
+        require((10..=5000).contains(&self.every().as_millis()), "every", "must be from 10ms to 5s")?;
+        let longest = (self.every() * MAX_IN_FLIGHT).min(Duration::from_secs(10));
+        require(
+            !self.timeout().is_zero() && self.timeout() <= longest,
+            "timeout",
+            format_args!("must be from 1ms to {longest:?}"),
+        )
+    }
+}
+
+impl Program {
+    pub fn pods(&self) -> Result<Pods, Invalid> {
+        let Self { pod, pods, owner, container, .. } = self.clone();
+        Fields { pod, pods, owner, container, ..Fields::default() }.try_into().map_err(|message| Invalid::new("", message))
+    }
+
+    fn validate(&self, is_history: bool) -> Result<(), Invalid> {
+        self.pods()?;
+        for (field, span) in [("every", self.every), ("timeout", self.timeout)] {
+            require(span.is_none_or(|span| span.0.as_millis() >= 10), field, "must be at least 10ms")?;
+            require(span.is_none() || !self.command.is_empty(), field, "it needs a `command`")?;
+        }
+        if is_history {
+            require(self.model.is_some(), "", "it needs a `model`: register or set")?;
+            require(self.clients.is_none() || !self.command.is_empty(), "clients", "it needs a `command`")?;
+            return require(
+                (1..=MAX_CLIENTS).contains(&self.clients.unwrap_or(1)),
+                "clients",
+                format_args!("must be from 1 to {MAX_CLIENTS}"),
+            );
+        }
+        require(self.model.is_none(), "model", "it applies only to `history`")?;
+        require(self.clients.is_none(), "clients", "it applies only to `history`")?;
+        require(!self.command.is_empty(), "", "it needs a `command`")
+    }
+}
+
+impl Check {
+    /// Its own, else one that says what it does.
+    pub fn name(&self) -> String {
+        let pods = |program: &Program| program.pods().map(|pods| pods.to_string()).unwrap_or_default();
+        let names = [
+            self.name.clone(),
+            self.http.as_ref().map(|http| format!("{}{} answers", http.service, http.path.as_deref().unwrap_or_default())),
+            self.tcp.as_ref().map(|tcp| format!("{} accepts connections", tcp.service)),
+            self.ready.as_ref().map(|owner| format!("{owner} is ready again")),
+            self.exec.as_ref().map(|exec| format!("{:.60} succeeds", exec.command.join(" "))),
+            self.history.as_ref().map(|history| format!("the history of {} is correct", pods(history))),
+        ];
+        names.into_iter().flatten().next().unwrap_or_default()
+    }
+
+    pub fn validate(&self) -> Result<(), Invalid> {
+        let results = [
+            ("http", self.http.as_ref().map(|http| http.validate(true))),
+            ("tcp", self.tcp.as_ref().map(|tcp| tcp.validate(false))),
+            ("ready", self.ready.as_ref().map(|_| Ok(()))),
+            ("exec", self.exec.as_ref().map(|exec| exec.validate(false))),
+            ("history", self.history.as_ref().map(|history| history.validate(true))),
+        ];
+        let mut given = results.into_iter().filter_map(|(field, result)| Some((field, result?)));
+        let (Some((kind, result)), None) = (given.next(), given.next()) else {
+            return Err(Invalid::new("", "a check needs one of `http`, `tcp`, `ready`, `exec` and `history`"));
+        };
+        result.map_err(|invalid| invalid.within(kind))?;
+        let (is_during, Expect { success, longest_outage, latency, within }) = (self.when == Some(When::During), &self.expect);
+        let is_repeated = matches!(kind, "http" | "tcp") || is_during;
+        let options = [
+            ("when", self.when.is_some(), kind == "exec"),
+            ("exec.every", self.exec.as_ref().is_some_and(|exec| exec.every.is_some()), is_during),
+            ("expect.success", success.is_some(), is_repeated),
+            ("expect.longestOutage", longest_outage.is_some(), is_repeated),
+            ("expect.latency", latency.is_some(), is_repeated),
+            ("expect.within", within.is_some(), kind == "ready" || kind == "exec" && !is_during),
+        ];
+        let when = if kind == "exec" && is_during {
+            " with `when: during`"
+        } else if kind == "exec" {
+            " at the end"
+        } else {
+            ""
+        };
+        options.into_iter().try_for_each(|(field, is_given, applies)| {
+            require(applies || !is_given, field, format_args!("it does not apply to `{kind}`{when}"))
+        })
+    }
+}

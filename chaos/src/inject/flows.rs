@@ -1,0 +1,211 @@
+//! Which packets a network fault hits, in which network namespaces, and the nftables rules for that. Pure.
+//!
+//! The rules for pods are on their nodes, after the translation of Service addresses: there both addresses of a packet are those of
+//! pods, whether or not it goes through a Service.
+
+use std::collections::BTreeMap;
+
+use crate::fault::Kind;
+
+/// A process or a pod that runs. Namespaces are named by their containers.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct End {
+    pub name: String,
+    pub addresses: Vec<String>,
+    /// A node's pod ranges, or the cluster IP of the API.
+    pub ranges: Vec<String>,
+    pub namespace: String,
+    /// Of a pod: its node's namespace.
+    pub node: Option<String>,
+    pub is_node: bool,
+}
+
+impl End {
+    fn router(&self) -> &String {
+        self.node.as_ref().unwrap_or(&self.namespace)
+    }
+}
+
+/// Addresses and ranges; `None` is every address.
+type Addresses = Option<Vec<String>>;
+
+/// Packets from some addresses to others.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Flow {
+    pub from: Addresses,
+    pub to: Addresses,
+}
+
+/// The flows to match in each namespace.
+pub type Placement = BTreeMap<String, Vec<Flow>>;
+
+fn addresses<'a>(ends: impl IntoIterator<Item = &'a End>) -> Addresses {
+    Some(ends.into_iter().flat_map(|end| end.addresses.iter().chain(&end.ranges)).cloned().collect())
+}
+
+/// Senders and receivers; `None` is every address. Each side is all pods, or all processes.
+pub fn directions<T: Copy>(kind: Kind, targets: T, peers: T) -> Vec<(T, T)> {
+    match kind {
+        Kind::Delay => vec![(targets, peers)],
+        Kind::Loss | Kind::PartitionOneWay => vec![(peers, targets)],
+        _ => vec![(peers, targets), (targets, peers)],
+    }
+}
+
+/// A packet is dropped at both ends, so that a partition holds while one of them restarts. Loss and delay hit it once.
+pub fn place(kind: Kind, targets: &[End], peers: Option<&[End]>) -> Placement {
+    let mut placement = Placement::new();
+    let mut add = |namespace: &String, from: Addresses, to: Addresses| {
+        let (flows, flow) = (placement.entry(namespace.clone()).or_default(), Flow { from, to });
+        if !flows.contains(&flow) {
+            flows.push(flow);
+        }
+    };
+    if matches!(kind, Kind::NodeLost | Kind::DnsError) {
+        targets.iter().for_each(|target| add(&target.namespace, None, None));
+        return placement;
+    }
+    for (senders, receivers) in directions(kind, Some(targets), peers) {
+        let (from, to) = (senders.and_then(addresses), receivers.and_then(addresses));
+        let (senders, receivers) = (senders.unwrap_or_default(), receivers.unwrap_or_default());
+        let has_pods = |ends: &[End]| ends.iter().any(|end| end.node.is_some());
+        if !matches!(kind, Kind::Delay | Kind::Loss) {
+            senders.iter().chain(receivers).for_each(|end| add(end.router(), from.clone(), to.clone()));
+        } else if has_pods(receivers) || kind == Kind::Loss && !has_pods(senders) {
+            receivers.iter().for_each(|end| add(end.router(), from.clone(), addresses([end])));
+        } else if kind == Kind::Loss || has_pods(senders) && to.is_some() && receivers.iter().all(|end| end.is_node) {
+            senders.iter().for_each(|end| add(end.router(), addresses([end]), to.clone()));
+        } else {
+            // A masqueraded connection breaks when its interface changes, so a node delays only what its pods send to other pods.
+            let pod_ranges: Vec<String> = receivers.iter().filter(|end| end.is_node).flat_map(|end| end.ranges.clone()).collect();
+            for end in senders {
+                add(&end.namespace, Some(end.addresses.clone()), to.clone());
+                if end.is_node {
+                    add(&end.namespace, Some(end.ranges.clone()), Some(pod_ranges.clone()));
+                }
+            }
+        }
+    }
+    placement
+}
+
+impl Flow {
+    /// An nftables match for each address family that both sides have.
+    fn matches(&self) -> impl Iterator<Item = String> {
+        ["ip", "ip6"].into_iter().filter_map(|family| {
+            let side = |field: &str, addresses: &Addresses| {
+                let Some(addresses) = addresses else { return Some(String::new()) };
+                let own = addresses.iter().filter(|address| address.contains(':') == (family == "ip6"));
+                let own: Vec<&str> = own.map(String::as_str).collect();
+                (!own.is_empty()).then(|| format!("{family} {field} {{ {} }} ", own.join(", ")))
+            };
+            Some(side("saddr", &self.from)? + &side("daddr", &self.to)?)
+        })
+    }
+}
+
+/// The packet marks of one of the delay lines in a namespace. A packet passes those that want it in the order of their slots.
+#[derive(Debug, Clone, Copy, Default)]
+pub struct Slot(pub u32);
+
+impl Slot {
+    pub const COUNT: u32 = 4;
+
+    /// The packet is to enter this line.
+    pub fn wanted(self) -> u32 {
+        1 << (24 + self.0)
+    }
+
+    /// The packet has left this line or a later one.
+    fn passed(self) -> u32 {
+        1 << (28 + self.0)
+    }
+
+    /// The mark of the packets that leave this line.
+    pub fn leaving(self) -> u32 {
+        (0..=self.0).map(|slot| Self(slot).passed()).sum()
+    }
+}
+
+/// The body of a table. Its rules match through set elements with a timeout, so the kernel ends the fault even if the injector is
+/// killed.
+pub fn table(kind: Kind, percent: i64, slot: Slot, flows: &[Flow], seconds: u64) -> String {
+    let chain = |name: &str, hook: &str, rules: &str| format!("chain {name} {{ type {hook};\n{rules}}}\n");
+    let armed = |rule: &str| format!("meta nfproto @armed {rule};\n");
+    let rules = |condition: &str, verdict: &str| {
+        flows
+            .iter()
+            .flat_map(Flow::matches)
+            .map(|flow| armed(&format!("{flow}{condition} counter {verdict}")))
+            .collect::<String>()
+    };
+    // After the translation of Service addresses, which has priority -100.
+    let both = |output: &str, first: &str, rules: &str| {
+        chain("incoming", "filter hook prerouting priority -90", &format!("iifname lo accept; {first}{rules}"))
+            + &chain("outgoing", &format!("{output} hook output priority -90"), &format!("oifname lo accept; {first}{rules}"))
+    };
+    let chains = match kind {
+        Kind::NodeLost => {
+            chain("incoming", "filter hook prerouting priority -300", &armed("iifname eth0 counter drop"))
+                + &chain("outgoing", "filter hook postrouting priority 300", &armed("oifname eth0 counter drop"))
+        }
+        Kind::DnsError => {
+            chain("outgoing", "filter hook output priority 0", &armed("meta l4proto { tcp, udp } th dport 53 counter reject"))
+        }
+        Kind::Delay => {
+            let (passed, wanted) = (slot.passed(), slot.wanted());
+            let first = format!("meta l4proto 58 accept; meta mark and {passed:#x} != 0 accept;\n");
+            both("route", &first, &rules("", &format!("meta mark set meta mark or {wanted:#x} accept")))
+                // Its addresses are translated already.
+                + &chain("delayed", "filter hook output priority -300", &format!("meta mark and {passed:#x} != 0 notrack;\n"))
+        }
+        Kind::Loss if percent < 100 => {
+            let first = format!("meta mark and {:#x} != 0 accept;\n", Slot(0).passed());
+            both("filter", &first, &rules(&format!("meta random < {}", (percent << 32) / 100), "drop"))
+        }
+        _ => both("filter", "", &rules("", "drop")),
+    };
+    format!(
+        "set armed {{ type nf_proto; flags timeout; elements = {{ ipv4 timeout {seconds}s, ipv6 timeout {seconds}s }}; }}\n{chains}"
+    )
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// `store`, the node `n1`, or `a@n1`, a pod on it. A name is also its address.
+    fn ends(names: &str) -> Vec<End> {
+        let end = |text: &str| {
+            let (name, node) = text.split_once('@').map_or((text, None), |(name, node)| (name, Some(node.to_owned())));
+            let (name, is_node) = (name.to_owned(), name.starts_with('n'));
+            let ranges = is_node.then(|| format!("{name}-pods")).into_iter().collect();
+            End { addresses: vec![name.clone()], ranges, namespace: name.clone(), name, node, is_node }
+        };
+        names.split(' ').map(end).collect()
+    }
+
+    #[test]
+    fn loss_and_delay_hit_a_packet_in_one_place_and_a_partition_at_both_ends() {
+        let cases = [
+            (Kind::PartitionOneWay, "a@n1", "b@n2", "n1: b>a; n2: b>a"),
+            (Kind::Partition, "a@n1", "", "n1: *>a a>*"),
+            (Kind::PartitionOneWay, "n1", "n2", "n1: n2,n2-pods>n1,n1-pods; n2: n2,n2-pods>n1,n1-pods"),
+            (Kind::Loss, "a@n1 b@n2", "c@n1", "n1: c>a; n2: c>b"),
+            (Kind::Loss, "store", "a@n1", "n1: a>store"),
+            (Kind::Loss, "store", "api", "store: api>store"),
+            (Kind::Delay, "a@n1", "b@n2", "n2: a>b"),
+            (Kind::Delay, "a@n1", "", "a: a>*"),
+            (Kind::Delay, "a@n1", "api", "a: a>api"),
+            (Kind::Delay, "n1", "api n2", "n1: n1>api,n2,n2-pods n1-pods>n2-pods"),
+        ];
+        for (kind, targets, peers, expected) in cases {
+            let side = |side: &Addresses| side.as_ref().map_or_else(|| "*".to_owned(), |addresses| addresses.join(","));
+            let flows =
+                |flows: &[Flow]| flows.iter().map(|flow| format!(" {}>{}", side(&flow.from), side(&flow.to))).collect::<String>();
+            let placement = place(kind, &ends(targets), (!peers.is_empty()).then(|| ends(peers)).as_deref());
+            let found: Vec<String> = placement.iter().map(|(namespace, own)| format!("{namespace}:{}", flows(own))).collect();
+            assert_eq!(found.join("; "), expected, "{kind:?} {targets} from {peers}");
+        }
+    }
+}

@@ -1,0 +1,113 @@
+//! UDP datagrams between the two sides of a network fault, which measure it for as long as it lasts.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::UdpSocket;
+use std::sync::{Arc, Weak};
+use std::time::{Duration, Instant};
+
+use nix::unistd::Pid;
+use parking_lot::Mutex;
+
+use super::flows::End;
+use super::host::Hosts;
+use crate::values::micros;
+
+/// How long a probe may take before the fault.
+const BASELINE: Duration = Duration::from_millis(500);
+/// The number of a probe that is sent during the fault. Those before it have the number of their pair.
+const DURING: u64 = u64::MAX;
+
+/// A sender and a receiver.
+pub type Pair = (End, End);
+
+#[derive(Debug, Clone, Default)]
+pub struct Arrivals {
+    /// The pairs with a probe that arrived before the fault.
+    before: BTreeSet<u64>,
+    pub count: u64,
+    pub quickest: Option<Duration>,
+}
+
+pub struct Probes {
+    start: Instant,
+    sockets: BTreeMap<Pid, Arc<UdpSocket>>,
+    arrivals: Arc<Mutex<Arrivals>>,
+    /// The names of the pairs that probes pass without the fault.
+    open: BTreeSet<(String, String)>,
+    pub sent: u64,
+}
+
+/// Counts what arrives, until the socket is dropped. A probe is its number and the time at which it was sent.
+fn receive(socket: &Weak<UdpSocket>, start: Instant, arrivals: &Mutex<Arrivals>) {
+    let mut probe = [0; 16];
+    while let Some(socket) = socket.upgrade() {
+        if socket.recv(&mut probe).ok() == Some(probe.len()) {
+            let (probe, mut arrivals) = (u128::from_le_bytes(probe), arrivals.lock());
+            let (number, took) = ((probe >> 64) as u64, start.elapsed().saturating_sub(Duration::from_micros(probe as u64)));
+            if number == DURING {
+                arrivals.count += 1;
+                arrivals.quickest = Some(arrivals.quickest.map_or(took, |quickest| quickest.min(took)));
+            } else {
+                arrivals.before.insert(number);
+            }
+        }
+    }
+}
+
+impl Probes {
+    /// Finds the pairs that can be measured: a NetworkPolicy or another fault may already keep them apart.
+    pub fn new(hosts: &mut Hosts, pairs: &[Pair]) -> Self {
+        let (sockets, arrivals, open) = Default::default();
+        let mut probes = Self { start: Instant::now(), sockets, arrivals, open, sent: 0 };
+        // Twice, since another fault may lose one.
+        for (number, pair) in [(); 2].into_iter().flat_map(|()| (0..).zip(pairs)) {
+            probes.send_one(hosts, pair, number);
+        }
+        let sent = Instant::now();
+        while probes.arrivals().before.len() < pairs.len() && sent.elapsed() < BASELINE {
+            std::thread::sleep(Duration::from_millis(5));
+        }
+        let arrived = probes.arrivals().before.into_iter().filter_map(|number| pairs.get(usize::try_from(number).ok()?));
+        probes.open = arrived.map(|(from, to)| (from.name.clone(), to.name.clone())).collect();
+        probes
+    }
+
+    pub fn can_measure(&self) -> bool {
+        !self.open.is_empty()
+    }
+
+    pub fn arrivals(&self) -> Arrivals {
+        self.arrivals.lock().clone()
+    }
+
+    fn socket(&mut self, hosts: &mut Hosts, end: &End) -> Option<Arc<UdpSocket>> {
+        let host = hosts.of(&end.namespace)?;
+        if !self.sockets.contains_key(&host.pid) {
+            let socket = Arc::new(host.enter(|| Ok(UdpSocket::bind((host.address, 0))?)).ok()?);
+            socket.set_read_timeout(Some(Duration::from_secs(1))).ok()?;
+            // A full buffer, as while a neighbour is unreachable, must not stop the injector.
+            socket.set_write_timeout(Some(Duration::from_millis(1))).ok()?;
+            let (weak, start, arrivals) = (Arc::downgrade(&socket), self.start, self.arrivals.clone());
+            std::thread::spawn(move || receive(&weak, start, &arrivals));
+            self.sockets.retain(|pid, _| super::process::is_alive(*pid));
+            self.sockets.insert(host.pid, socket);
+        }
+        self.sockets.get(&host.pid).cloned()
+    }
+
+    fn send_one(&mut self, hosts: &mut Hosts, (from, to): &Pair, number: u64) -> Option<()> {
+        let (sender, receiver) = (self.socket(hosts, from)?, self.socket(hosts, to)?.local_addr().ok()?);
+        let probe = u128::from(number) << 64 | u128::from(micros(self.start.elapsed()));
+        // A packet that is dropped where it is sent gives an error.
+        sender.send_to(&probe.to_le_bytes(), receiver).ok();
+        Some(())
+    }
+
+    /// Sends probes over the pairs in turn.
+    pub fn send(&mut self, hosts: &mut Hosts, mut pairs: Vec<Pair>, count: usize) {
+        pairs.retain(|(from, to)| self.open.contains(&(from.name.clone(), to.name.clone())));
+        for pair in pairs.iter().cycle().skip(self.sent as usize % pairs.len().max(1)).take(count) {
+            self.sent += u64::from(self.send_one(hosts, pair, DURING).is_some());
+        }
+    }
+}

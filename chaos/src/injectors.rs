@@ -1,0 +1,185 @@
+//! The injectors' containers: starts one and reads its replies; lists them; ends them all.
+
+use std::path::PathBuf;
+use std::time::{Duration, Instant};
+
+use anyhow::{Context as _, Result, bail, ensure};
+use balsa_cluster::engine::force_remove;
+use balsa_cluster::layout::MOUNT;
+use balsa_cluster::session::{Session, helper, like_an_agent};
+use bollard::errors::Error::DockerResponseServerError;
+use bollard::models::{ContainerSummary, ContainerSummaryStateEnum, HostConfig, HostConfigCgroupnsModeEnum};
+use bollard::query_parameters::KillContainerOptionsBuilder;
+use http::Method;
+use k8s_openapi::api::core::v1::Node;
+use tokio::io::AsyncWriteExt as _;
+use tokio::time::timeout_at;
+
+use crate::cluster::{Cluster, POD_CLUSTER, Process, collection, is_running, is_sandbox, label, retry};
+use crate::inject::{Unsupported, drain};
+use crate::order::{Action, Effect, Order, Reply, Sides};
+use crate::target::Role;
+
+/// The label of injectors' containers.
+const INJECTOR: (&str, &str) = ("balsa.injector", "true");
+/// The label with an injector's order.
+const ORDER: &str = "balsa.order";
+/// How much longer than its fault an injector may take.
+pub const GRACE: Duration = Duration::from_secs(120);
+
+/// A running injector. Dropping it ends the fault.
+pub struct Injector<'a> {
+    cluster: &'a Cluster,
+    pub session: Session,
+    sides: Sides,
+    deadline: Instant,
+    has_reported: bool,
+}
+
+impl<'a> Injector<'a> {
+    pub async fn start(cluster: &'a Cluster, order: &Order) -> Result<Self> {
+        let session = Self::start_container(cluster, order).await.context("cannot start the injector's container")?;
+        let deadline = Instant::now() + order.duration + GRACE;
+        Ok(Self { cluster, session, sides: order.sides.clone(), deadline, has_reported: false })
+    }
+
+    async fn start_container(cluster: &Cluster, order: &Order) -> Result<Session> {
+        let Cluster { site, docker, .. } = cluster;
+        // A node agent's image and rights are what the injector needs. By identifier: the name may belong to another version.
+        let node = cluster.with_role(Role::Node).next().context("the cluster has no node")?;
+        let agent = docker.inspect_container(&node.container, None).await?;
+        let mounted = agent.mounts.into_iter().flatten().find(|mount| mount.destination.as_deref() == Some(MOUNT));
+        let labelled = agent.config.and_then(|config| config.labels?.remove(balsa_cluster::owner::STATE));
+        let folder = mounted.and_then(|mount| mount.source).or(labelled).map_or_else(|| site.state.clone(), PathBuf::from);
+        let text = serde_json::to_string(&Order { folder, ..order.clone() })?;
+        let host = HostConfig {
+            // The TUN device.
+            device_cgroup_rules: Some(vec!["c 10:200 rwm".to_owned()]),
+            // For the paths of the targets' cgroups.
+            cgroupns_mode: Some(HostConfigCgroupnsModeEnum::HOST),
+            ..like_an_agent()
+        };
+        let labels = [INJECTOR, (POD_CLUSTER, &site.name), (ORDER, &text)];
+        let body = helper(&agent.image.unwrap_or_default(), &["inject", &text], &labels, host);
+        Ok(Session::start(docker, Some(format!("{}-fault-{}", site.name, order.id)), body).await?)
+    }
+
+    /// Tells it the processes that its fault is about now.
+    pub async fn update(&mut self, sides: &Sides) {
+        if self.sides != *sides {
+            self.sides = sides.clone();
+            // If it has exited, its replies say why.
+            self.session.input.write_all(format!("{}\n", serde_json::json!(sides)).as_bytes()).await.ok();
+            self.session.input.flush().await.ok();
+        }
+    }
+
+    pub async fn has_exited(&self) -> bool {
+        match self.cluster.docker.inspect_container(&self.session.id, None).await {
+            Ok(found) => found.state.and_then(|state| state.running) == Some(false),
+            Err(error) => matches!(error, DockerResponseServerError { status_code: 404, .. }),
+        }
+    }
+
+    /// Cancel safe.
+    pub async fn reply(&mut self) -> Result<Reply> {
+        let program = &self.cluster.site.program;
+        let remedy = format!("run `{program} fault heal`, or `{program} up` if the cluster is of an older version");
+        let read = timeout_at(self.deadline.into(), self.session.read()).await.unwrap_or(Ok(None));
+        if let Some(reply) = read.with_context(|| format!("the injector failed: {remedy}"))? {
+            self.has_reported |= matches!(reply, Reply::Effect(_));
+            return Ok(reply);
+        }
+        // A restart of the engine ends the connection, but neither the injector nor its deadline.
+        let is_connected = self.cluster.docker.ping().await.is_ok();
+        ensure!(self.has_reported && !is_connected, "the injector ended without a reply: {remedy}");
+        let left = self.deadline.saturating_duration_since(Instant::now());
+        retry(left, async || {
+            self.has_exited().await.then_some(Reply::Healed).with_context(|| format!("the injector does not exit: {remedy}"))
+        })
+        .await
+    }
+
+    /// Waits for the measurement; the fault goes on.
+    pub async fn measurement(&mut self) -> Result<String> {
+        loop {
+            match self.reply().await? {
+                Reply::Effect(Effect::Measured(text)) => return Ok(text),
+                Reply::Effect(Effect::Skipped(reason)) => bail!(Unsupported(reason)),
+                Reply::Effect(Effect::Failed(reason)) => bail!(reason),
+                Reply::Healed => bail!("it was healed before it took effect"),
+                _ => {}
+            }
+        }
+    }
+}
+
+/// The cgroups and folders that pods have on the engine's machine.
+pub async fn folders_of_pods(cluster: &Cluster) -> Result<Vec<PathBuf>> {
+    let mut injector = Injector::start(cluster, &Order::new("list".to_owned(), Action::List, Vec::new())).await?;
+    loop {
+        match injector.reply().await? {
+            Reply::Folders(folders) => return Ok(folders),
+            Reply::Effect(effect) => bail!("{effect}"),
+            Reply::Healed => bail!("the injector listed nothing"),
+            _ => {}
+        }
+    }
+}
+
+/// The containers of the injectors with a fault, with their orders.
+async fn injectors(cluster: &Cluster) -> Result<Vec<(ContainerSummary, Order)>> {
+    let all = cluster.containers(&[INJECTOR, (POD_CLUSTER, &cluster.site.name)]).await?;
+    let all = all.into_iter().filter_map(|found| serde_json::from_str(label(&found, ORDER)).ok().map(|order| (found, order)));
+    Ok(all
+        .filter(|(found, order): &(_, Order)| {
+            !is_running(found) || !matches!(order.action, Action::List | Action::Probe | Action::Stop)
+        })
+        .collect())
+}
+
+/// The faults that are in effect, also those of other commands.
+pub async fn active(cluster: &Cluster) -> Result<Vec<Order>> {
+    Ok(injectors(cluster).await?.into_iter().filter(|(found, _)| is_running(found)).map(|(_, order)| order).collect())
+}
+
+/// Ends all faults, also those of an injector that was killed. Returns a sentence.
+pub async fn heal(cluster: &Cluster) -> Result<String> {
+    let active = active(cluster).await?.len();
+    retry(Duration::from_secs(15), async || {
+        let all = injectors(cluster).await?;
+        for (id, state) in all.iter().filter_map(|(injector, _)| injector.id.as_ref().zip(injector.state)) {
+            if state == ContainerSummaryStateEnum::CREATED {
+                force_remove(&cluster.docker, id).await?;
+            } else {
+                // It may have exited meanwhile.
+                cluster.docker.kill_container(id, Some(KillContainerOptionsBuilder::default().signal("TERM").build())).await.ok();
+            }
+        }
+        ensure!(
+            !all.iter().any(|(injector, _)| is_running(injector)),
+            "an injector does not exit: see `docker ps --filter label={}`",
+            INJECTOR.0
+        );
+        Ok(())
+    })
+    .await?;
+    // Not those that the user has paused: the engine does not list them as running.
+    let pods = cluster.containers(&[(POD_CLUSTER, &cluster.site.name)]).await?;
+    let pods = pods.iter().filter(|found| is_running(found) && !label(found, "balsa.pod.name").is_empty()).map(|found| {
+        let id = found.id.clone().unwrap_or_default();
+        let (container, network) = if is_sandbox(found) { (String::new(), id) } else { (id, String::new()) };
+        Process { container, network, node: Some(String::new()), ..Process::default() }
+    });
+    let mut injector = Injector::start(cluster, &Order::new("heal".to_owned(), Action::Heal, Vec::new())).await?;
+    injector.update(&Sides { targets: cluster.processes.iter().cloned().chain(pods).collect(), peers: Vec::new() }).await;
+    let left = injector.measurement().await?;
+    let mut uncordoned = String::new();
+    for node in cluster.list::<Node>("").await.unwrap_or_default() {
+        if let Some((name, patch)) = node.metadata.name.as_ref().zip(drain::uncordon(&node)) {
+            cluster.send(Method::PATCH, &collection("v1", "", &format!("nodes/{name}")), Some(&patch)).await?;
+            uncordoned += &format!("; {name} is uncordoned");
+        }
+    }
+    Ok(format!("{active} active faults ended; {left}{uncordoned}"))
+}

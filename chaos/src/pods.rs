@@ -1,0 +1,365 @@
+//! A user's pods as a target: by name, label, owner, Service or ServiceAccount; all of them, or some.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
+use std::str::FromStr;
+
+use anyhow::{Context as _, Result, bail, ensure};
+use balsa_api::pod::{is_terminal, selector_matches};
+use balsa_api::selector::LabelSelector;
+use http::Method;
+use k8s_openapi::api::core::v1::{Pod, Service};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1 as meta;
+use rand::SeedableRng as _;
+use rand::rngs::Xoshiro256PlusPlus;
+use rand::seq::IteratorRandom as _;
+use serde::Deserialize;
+use serde::de::DeserializeOwned;
+use serde_json::Value;
+
+use crate::cluster::{Cluster, Process, collection, is_running, is_sandbox, label};
+use crate::values::Percent;
+use crate::yaml::from_text;
+
+from_text!(Name, Labels, Owner, Pick);
+
+/// The name of an object or a container. It can stand in a URL's path as it is.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Name(pub String);
+
+impl FromStr for Name {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        let is_name = text.starts_with(|c: char| c.is_ascii_alphanumeric())
+            && text.chars().all(|c| c.is_ascii_alphanumeric() || "-.".contains(c));
+        if is_name { Ok(Self(text.to_owned())) } else { Err(format!("{text:?} is not a name")) }
+    }
+}
+
+impl fmt::Display for Name {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.0)
+    }
+}
+
+/// A label selector as `kubectl -l` takes it.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Labels(String);
+
+impl FromStr for Labels {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        match LabelSelector::parse(text) {
+            Ok(selector) if !selector.is_empty() => Ok(Self(text.to_owned())),
+            Ok(_) => Err("the label selector is empty: use one like app=web".to_owned()),
+            Err(error) => Err(format!("{text:?} is not a label selector: {}", error.message)),
+        }
+    }
+}
+
+impl Labels {
+    pub fn matches(&self, labels: Option<&BTreeMap<String, String>>) -> bool {
+        LabelSelector::parse(&self.0).is_ok_and(|selector| selector.matches_labels(|key| Some(labels?.get(key)?.as_str())))
+    }
+}
+
+/// A workload: `deployment/web`.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Owner {
+    pub kind: &'static str,
+    pub name: Name,
+}
+
+impl FromStr for Owner {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        const KINDS: [(&str, &str); 4] =
+            [("deployment", "deploy"), ("statefulset", "sts"), ("daemonset", "ds"), ("replicaset", "rs")];
+        let found = text.split_once('/').and_then(|(kind, name)| {
+            let typed = kind.trim_end_matches(".apps").to_ascii_lowercase();
+            let (kind, _) =
+                KINDS.iter().find(|(kind, short)| [kind, short, format!("{kind}s").as_str()].contains(&typed.as_str()))?;
+            Some(Self { kind, name: name.parse().ok()? })
+        });
+        found.ok_or_else(|| format!("{text:?} is not deployment/NAME, statefulset/NAME, daemonset/NAME or replicaset/NAME"))
+    }
+}
+
+impl fmt::Display for Owner {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}/{}", self.kind, self.name)
+    }
+}
+
+/// An object of a namespace; if there is none, the error says so.
+pub async fn object<T: DeserializeOwned>(
+    cluster: &Cluster,
+    version: &str,
+    namespace: &str,
+    kind: &str,
+    name: &Name,
+) -> Result<T> {
+    let answer = cluster.send(Method::GET, &collection(version, namespace, &format!("{kind}s/{name}")), None).await?;
+    ensure!(answer.code != 404, "namespace {namespace} has no {kind}/{name}");
+    ensure!(answer.code == 200, "cannot read {kind}/{name}: {}", answer.body);
+    Ok(serde_json::from_str(&answer.body)?)
+}
+
+impl Owner {
+    pub async fn get(&self, cluster: &Cluster, namespace: &str) -> Result<Value> {
+        object(cluster, "apps/v1", namespace, self.kind, &self.name).await
+    }
+}
+
+/// Whether a Service sends to pods with these labels.
+pub fn service_selects(service: &Service, labels: Option<&BTreeMap<String, String>>) -> bool {
+    let wanted = service.spec.as_ref().and_then(|spec| spec.selector.clone()).filter(|wanted| !wanted.is_empty());
+    selector_matches(
+        wanted.map(|wanted| meta::LabelSelector { match_labels: Some(wanted), ..Default::default() }).as_ref(),
+        labels,
+    )
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Pick {
+    Number(usize),
+    /// Rounded up.
+    Share(Percent),
+    All,
+}
+
+impl FromStr for Pick {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        match (text, text.parse()) {
+            ("all", _) => Ok(Self::All),
+            (_, Ok(number @ 1..)) => Ok(Self::Number(number)),
+            _ if text.ends_with('%') => text.parse().map(Self::Share),
+            _ => Err(format!("{text:?} is not a number of pods, a share like 50%, or all")),
+        }
+    }
+}
+
+impl Pick {
+    pub fn count(self, of: usize) -> usize {
+        match self {
+            Self::Number(number) => number.min(of),
+            Self::Share(percent) => (of * usize::from(percent.0)).div_ceil(100),
+            Self::All => of,
+        }
+    }
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum By {
+    Name(Name),
+    Labels(Labels),
+    Owner(Owner),
+    Service(Name),
+    ServiceAccount(Name),
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Pods {
+    pub by: By,
+    pub namespace: Option<Name>,
+    /// Default: all.
+    pub pick: Option<Pick>,
+    /// Default: all.
+    pub container: Option<Name>,
+}
+
+/// [`Pods`] as a map in an experiment.
+#[derive(Debug, Default, Deserialize)]
+#[serde(default, deny_unknown_fields, rename_all = "camelCase")]
+pub struct Fields {
+    pub pod: Option<Name>,
+    pub pods: Option<Labels>,
+    pub owner: Option<Owner>,
+    pub service: Option<Name>,
+    pub service_account: Option<Name>,
+    pub namespace: Option<Name>,
+    pub pick: Option<Pick>,
+    pub container: Option<Name>,
+}
+
+impl TryFrom<Fields> for Pods {
+    type Error = &'static str;
+
+    fn try_from(fields: Fields) -> Result<Self, &'static str> {
+        let Fields { pod, pods, owner, service, service_account: account, namespace, pick, container } = fields;
+        let all = [
+            pod.map(By::Name),
+            pods.map(By::Labels),
+            owner.map(By::Owner),
+            service.map(By::Service),
+            account.map(By::ServiceAccount),
+        ];
+        let mut given = all.into_iter().flatten();
+        match (given.next(), given.next()) {
+            (Some(by), None) => Ok(Self { by, namespace, pick, container }),
+            _ => Err("name the pods in one way, such as `pod: db-0`, `pods: app=web` or `owner: deployment/web`"),
+        }
+    }
+}
+
+impl fmt::Display for Pods {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match (&self.by, &self.namespace) {
+            (By::Name(name), Some(namespace)) => write!(f, "pod:{namespace}/{name}"),
+            (By::Name(name), None) => write!(f, "pod:{name}"),
+            (By::Labels(labels), _) => write!(f, "pods:{}", labels.0),
+            (By::Owner(owner), _) => write!(f, "{owner}"),
+            (By::Service(name), _) => write!(f, "service/{name}"),
+            (By::ServiceAccount(name), _) => write!(f, "serviceaccount/{name}"),
+        }?;
+        self.container.iter().try_for_each(|container| write!(f, ", container {container}"))
+    }
+}
+
+/// What of a pod a fault needs.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Part {
+    Containers,
+    Sandbox,
+    /// The sandbox, which must not share its node's network.
+    Network,
+}
+
+impl Pods {
+    pub fn all(by: By) -> Self {
+        Self { by, namespace: None, pick: None, container: None }
+    }
+
+    /// `pod:NAMESPACE/POD`, `pods:app=web`, `deployment/web`, … `None` if the text is none of these.
+    pub fn parse(text: &str) -> Option<Result<Self, String>> {
+        if let Some(labels) = text.strip_prefix("pods:") {
+            return Some(labels.parse().map(|labels| Self::all(By::Labels(labels))));
+        }
+        let (kind, name) = text.split_once([':', '/'])?;
+        let by = match (kind, name.split_once('/')) {
+            ("pod", Some((namespace, name))) => {
+                return Some(Ok(Self { namespace: Some(namespace.parse().ok()?), ..Self::all(By::Name(name.parse().ok()?)) }));
+            }
+            ("pod", None) => By::Name(name.parse().ok()?),
+            ("service" | "svc", None) => By::Service(name.parse().ok()?),
+            ("serviceaccount" | "sa", None) => By::ServiceAccount(name.parse().ok()?),
+            _ => By::Owner(text.parse().ok()?),
+        };
+        Some(Ok(Self::all(by)))
+    }
+
+    /// Its own, else `default`.
+    pub fn namespace<'a>(&'a self, default: &'a str) -> &'a str {
+        self.namespace.as_ref().map_or(default, |name| &name.0)
+    }
+
+    /// The pods that it selects, without those that are terminating or have finished.
+    pub async fn select(&self, cluster: &Cluster, default: &str) -> Result<Vec<Pod>> {
+        let namespace = self.namespace(default);
+        let mut pods = cluster.list::<Pod>(namespace).await?;
+        pods.retain(|pod| pod.metadata.deletion_timestamp.is_none() && !is_terminal(pod));
+        match &self.by {
+            By::Name(name) => pods.retain(|pod| pod.metadata.name.as_ref() == Some(&name.0)),
+            By::Labels(labels) => pods.retain(|pod| labels.matches(pod.metadata.labels.as_ref())),
+            By::Owner(owner) => {
+                let selector = serde_json::from_value(owner.get(cluster, namespace).await?["spec"]["selector"].take())?;
+                pods.retain(|pod| selector_matches(Some(&selector), pod.metadata.labels.as_ref()));
+            }
+            By::Service(name) => {
+                let service = object(cluster, "v1", namespace, "service", name).await?;
+                pods.retain(|pod| service_selects(&service, pod.metadata.labels.as_ref()));
+            }
+            By::ServiceAccount(name) => {
+                pods.retain(|pod| pod.spec.as_ref().and_then(|spec| spec.service_account_name.as_ref()) == Some(&name.0));
+            }
+        }
+        Ok(pods)
+    }
+
+    /// The name of the first container of the first of them.
+    pub async fn first_container(&self, cluster: &Cluster, default: &str) -> Result<Option<String>> {
+        Ok(self.select(cluster, default).await?.into_iter().find_map(|pod| Some(pod.spec?.containers.into_iter().next()?.name)))
+    }
+
+    /// Their names. A pod that is named needs no API server.
+    pub async fn names(&self, cluster: &Cluster, default: &str) -> Result<BTreeSet<String>> {
+        match &self.by {
+            By::Name(name) => Ok([name.0.clone()].into()),
+            _ => Ok(self.select(cluster, default).await?.into_iter().filter_map(|pod| pod.metadata.name).collect()),
+        }
+    }
+
+    /// What runs now of the pods with these names, sorted by pod.
+    pub async fn running(&self, cluster: &Cluster, default: &str, names: &BTreeSet<String>, part: Part) -> Result<Vec<Process>> {
+        let namespace = self.namespace(default);
+        let mut containers = cluster.containers(&cluster.pod_labels(namespace)).await?;
+        containers.retain(|found| is_running(found) && names.contains(label(found, "balsa.pod.name")));
+        containers.sort_by_key(|found| ["balsa.pod.name", "balsa.container"].map(|key| label(found, key).to_owned()));
+        let is_wanted = |name: &str| self.container.as_ref().is_none_or(|wanted| wanted.0 == name);
+        let mut processes = Vec::new();
+        for found in &containers {
+            if is_sandbox(found) == (part == Part::Containers)
+                || !(is_sandbox(found) || is_wanted(label(found, "balsa.container")))
+            {
+                continue;
+            }
+            let (name, node) = (format!("{namespace}/{}", label(found, "balsa.pod.name")), label(found, "balsa.node"));
+            if part == Part::Network && label(found, "balsa.host-network") == "true" {
+                bail!("pod {name} uses the network of {node}: target that node");
+            }
+            let node =
+                cluster.processes.iter().find(|process| process.name == node).context("its node is not of this cluster")?;
+            let container = found.id.clone().unwrap_or_default();
+            processes.push(Process {
+                name,
+                network: container.clone(),
+                container,
+                node: Some(node.network.clone()),
+                ranges: vec![],
+            });
+        }
+        Ok(processes)
+    }
+
+    /// All that it selects and that runs; an error if that is nothing.
+    pub async fn find(&self, cluster: &Cluster, default: &str, part: Part) -> Result<Vec<Process>> {
+        let found = self.running(cluster, default, &self.names(cluster, default).await?, part).await?;
+        ensure!(!found.is_empty(), "{}", self.nothing_runs(default));
+        Ok(found)
+    }
+
+    pub fn nothing_runs(&self, default: &str) -> String {
+        format!("namespace {} has no running {self}", self.namespace(default))
+    }
+
+    /// Keeps the processes of as many pods as `pick` says. The same draw picks the same pods.
+    pub fn pick(&self, processes: &mut Vec<Process>, draw: usize) {
+        let pods: BTreeSet<String> = processes.iter().map(|process| process.name.clone()).collect();
+        let count = self.pick.unwrap_or(Pick::All).count(pods.len());
+        let picked = pods.into_iter().sample(&mut Xoshiro256PlusPlus::seed_from_u64(draw as u64), count);
+        processes.retain(|process| picked.contains(&process.name));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_pick_takes_whole_pods_and_differs_between_draws() {
+        let process = |number: usize| Process { name: format!("ns/web-{}", number / 2), ..Process::default() };
+        let picked = |pick: &str, draw| {
+            let pods = Pods { pick: pick.parse().ok(), ..Pods::parse("deploy/web").unwrap().unwrap() };
+            let mut processes = (0..6).map(process).collect();
+            pods.pick(&mut processes, draw);
+            processes
+        };
+        assert_eq!(["1", "50%", "9", "all"].map(|pick| picked(pick, 0).len()), [2, 4, 6, 6]);
+        assert_eq!((0..30).map(|draw| picked("1", draw).remove(0).name).collect::<BTreeSet<_>>().len(), 3);
+    }
+}

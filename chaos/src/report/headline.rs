@@ -1,0 +1,125 @@
+//! The sentences of a verdict: what it is about, what it rests on, and what was not checked. Pure.
+
+use balsa_checks::application::availability::{Sample, Summary, summary};
+use balsa_checks::record::Micros;
+use balsa_checks::{Counterexample, Finding, Problem, Verdict, promise_name, seconds};
+
+use super::Report;
+use crate::application::advice::during;
+use crate::application::{Observed, Trace};
+use crate::experiment::Experiment;
+use crate::nemesis::Injection;
+
+const CONTROL_PLANE: &str = "Balsa's control plane";
+/// How many faults or namespaces a sentence names.
+const NAMED: usize = 3;
+
+pub fn subject(experiment: &Experiment) -> String {
+    let application = format!("the application in namespace {}", experiment.namespace().unwrap_or_default());
+    match (experiment.checks.is_empty(), experiment.workload().is_some()) {
+        (true, _) => CONTROL_PLANE.to_owned(),
+        (false, false) => application,
+        (false, true) => format!("{application} and {CONTROL_PLANE}"),
+    }
+}
+
+fn listed(names: &[&str]) -> String {
+    let more = names.len().saturating_sub(NAMED);
+    names[..names.len() - more].join(", ") + &if more > 0 { format!(" and {more} more") } else { String::new() }
+}
+
+/// `namespaces` are those with a user's pods.
+pub fn not_checked(experiment: &Experiment, application: &[Observed], namespaces: &[String]) -> Vec<String> {
+    let checks = &experiment.checks;
+    if checks.is_empty() {
+        let names: Vec<&str> = namespaces.iter().map(String::as_str).collect();
+        let own = names
+            .first()
+            .map(|first| format!("your pods in namespace {}; `chaos namespace/{first}` checks them", listed(&names)));
+        return own.into_iter().collect();
+    }
+    let has_clients = application.iter().any(|observed| matches!(observed.trace, Trace::Samples(_)));
+    let gaps = [
+        (!has_clients, "whether its Services answer (no http or tcp check)"),
+        (checks.iter().all(|check| check.history.is_none() && check.exec.is_none()), "its data (no history or exec check)"),
+        (experiment.workload().is_none(), CONTROL_PLANE),
+    ];
+    let gaps = gaps.into_iter().filter(|(is_gap, _)| *is_gap).map(|(_, what)| what.to_owned());
+    application.iter().filter_map(|observed| observed.caveat.clone()).chain(gaps).collect()
+}
+
+impl Report {
+    /// The sentence after the verdict.
+    pub(super) fn headline(&self) -> String {
+        let (count, subject) = (self.findings.len(), &self.subject);
+        let Some((finding, problem)) = self.decisive() else {
+            if !self.has_workload() {
+                return format!("all {count} checks of {subject} held");
+            }
+            let (operations, end) = (self.record.history.len(), &self.record.end);
+            let settled = seconds(end.settled[1] - end.healed);
+            return format!(
+                "all {count} checks of {subject} held over {operations} operations; settled {settled} after the faults"
+            );
+        };
+        let check = &finding.check;
+        match (problem, self.observed(finding).is_some(), finding.promise) {
+            (Problem::Undecided(reason), true, _) => format!("cannot confirm \"{check}\": {reason}"),
+            (Problem::Undecided(reason), false, _) => format!("cannot confirm that {check}: {reason}"),
+            (Problem::Violated(example), true, _) if example.began.is_none() && self.samples(finding).is_some() => {
+                format!("\"{check}\" failed: {}", example.reason)
+            }
+            (Problem::Violated(example), true, _) => format!("\"{check}\" failed {}: {}", self.when(example), example.reason),
+            (Problem::Violated(example), false, promise) => {
+                let what =
+                    promise.and_then(promise_name).map_or_else(|| "a threshold".to_owned(), |name| format!("the promise {name}"));
+                format!("{CONTROL_PLANE} broke {what} ({check}) {}", self.when(example))
+            }
+        }
+    }
+
+    /// What the application's check with this finding has measured.
+    pub(super) fn observed(&self, finding: &Finding) -> Option<&Observed> {
+        self.findings.iter().zip(&self.application).find(|(own, _)| std::ptr::eq(*own, finding)).map(|(_, observed)| observed)
+    }
+
+    fn samples(&self, finding: &Finding) -> Option<&[Sample]> {
+        if let Trace::Samples(samples) = &self.observed(finding)?.trace { Some(samples) } else { None }
+    }
+
+    /// The faults with the failed requests of a check from their start to the next one's, if there are any.
+    pub(super) fn failures(&self, finding: &Finding) -> Vec<(&Injection, Summary)> {
+        let (samples, all) = (self.samples(finding).unwrap_or_default(), self.injections().cloned().collect::<Vec<_>>());
+        self.injections()
+            .map(|fault| (fault, summary(during(samples, fault, &all))))
+            .filter(|(_, found)| found.failed > 0)
+            .collect()
+    }
+
+    /// The machine's load, if the verdict rests on a time limit.
+    pub(super) fn load_note(&self) -> Option<&str> {
+        let is_timed = |finding: &Finding| match self.observed(finding) {
+            Some(observed) => !matches!(observed.trace, Trace::History(_)),
+            None => matches!(finding.promise.and_then(promise_name), None | Some("convergence" | "cleanup" | "exclusion")),
+        };
+        let missed = self.findings.iter().any(|finding| finding.verdict() != Verdict::Pass && is_timed(finding));
+        Some(self.load.as_str()).filter(|load| missed && !load.is_empty())
+    }
+
+    /// `at 5.9 s, during partition store1`
+    fn when(&self, example: &Counterexample) -> String {
+        let at: Micros = example.began.or_else(|| Some(example.operations.last()?.to)).unwrap_or(0);
+        if at == 0 {
+            return "before the run".to_owned();
+        }
+        let active = self.injections().filter(|fault| (fault.from..=fault.to).contains(&at));
+        let active: Vec<&str> = active.map(|fault| fault.label.as_str()).collect();
+        let is_at_end = example.began.is_none() && self.injections().all(|fault| fault.to < at) && self.injections().count() > 1;
+        let fault = match self.injections().filter(|fault| fault.to < at).max_by_key(|fault| fault.to) {
+            _ if !active.is_empty() => format!(", during {}", listed(&active)),
+            _ if is_at_end => format!(", after all {} faults", self.injections().count()),
+            last => last.map(|fault| format!(", after {}", fault.label)).unwrap_or_default(),
+        };
+        format!("at {}{fault}", seconds(at))
+    }
+}

@@ -1,0 +1,98 @@
+//! Durations, shares and amounts as flags and experiment files write them. Pure.
+
+use std::str::FromStr;
+use std::time::Duration;
+
+use balsa_api::quantity::Quantity;
+use balsa_checks::record::Micros;
+use clap::ValueEnum;
+use serde::Serialize;
+
+use crate::yaml::from_text;
+
+/// The longest fault and the longest experiment.
+pub const MAX_DURATION: Duration = Duration::from_secs(1800);
+
+from_text!(Span, Offset, Percent, Share, Amount);
+
+/// A value as it is typed.
+pub fn word(value: &impl ValueEnum) -> String {
+    value.to_possible_value().map(|value| value.get_name().to_owned()).unwrap_or_default()
+}
+
+pub fn micros(duration: Duration) -> Micros {
+    duration.as_micros() as Micros
+}
+
+/// A word for a POSIX shell.
+pub fn shell_word(word: &str) -> String {
+    let is_plain = !word.is_empty() && word.chars().all(|c| c.is_ascii_alphanumeric() || "-_=:,./".contains(c));
+    if is_plain { word.to_owned() } else { format!("'{}'", word.replace('\'', r"'\''")) }
+}
+
+/// A duration as Kubernetes writes it, of at most [`MAX_DURATION`].
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct Span(pub Duration);
+
+impl FromStr for Span {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        let duration = balsa_api::duration::parse(text).map_err(|error| error.to_string())?;
+        if duration > MAX_DURATION { Err(format!("{text} is longer than the limit of 30m")) } else { Ok(Self(duration)) }
+    }
+}
+
+/// A duration with a sign, in milliseconds.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Offset(pub i64);
+
+impl FromStr for Offset {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        let (sign, amount) = text.strip_prefix('-').map_or((1, text), |amount| (-1, amount));
+        let amount = balsa_api::duration::parse(amount).map_err(|error| error.to_string())?;
+        Ok(Self(sign * i64::try_from(amount.as_millis()).unwrap_or(i64::MAX)))
+    }
+}
+
+/// `20` or `20%`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
+pub struct Percent(pub u8);
+
+impl FromStr for Percent {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        let number = text.trim_end_matches('%').parse().ok().filter(|number| (1..=100).contains(number));
+        number.map(Self).ok_or_else(|| format!("{text:?} is not a whole percentage from 1 to 100"))
+    }
+}
+
+/// `99.9%`, in millionths. It needs its sign, since `0.99` could mean either.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Share(pub u32);
+
+impl FromStr for Share {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        let percent = text.strip_suffix('%').and_then(|number| number.trim().parse::<f64>().ok());
+        let percent = percent.filter(|percent| (0.0..=100.0).contains(percent));
+        percent.map(|percent| Self((percent * 1e4).round() as u32)).ok_or_else(|| format!("{text:?} is not a share like 99.5%"))
+    }
+}
+
+/// A positive quantity as Kubernetes writes it, in thousandths.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Amount(pub u64);
+
+impl FromStr for Amount {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        let millis = text.parse::<Quantity>().ok().and_then(|quantity| u64::try_from(quantity.millis()).ok());
+        millis.filter(|millis| *millis > 0).map(Self).ok_or_else(|| format!("{text:?} is not an amount like 1, 500m or 200Mi"))
+    }
+}
