@@ -10,7 +10,10 @@ fn main() {
     let folder = env::var_os("OUT_DIR").map(PathBuf::from).unwrap_or_default();
     let compiler = env::var_os("RUSTC").unwrap_or_else(|| "rustc".into());
     let target = env::var("TARGET").unwrap_or_default();
+    // Cargo sets it if the target has a linker of its own, as in a build for another processor.
+    let linker = env::var("RUSTC_LINKER").ok().map(|linker| format!("-Clinker={linker}"));
     let status = Command::new(compiler)
+        .args(linker)
         .args(["--edition", "2024", "-O", "--target", &target, "-C", "panic=abort", "-C", "relocation-model=static"])
         .args(["-C", "link-arg=-nostartfiles", "-C", "link-arg=-nostdlib", "-C", "link-arg=-static"])
         .args(["-C", "link-arg=-Wl,--build-id=none,-z,noseparate-code,-s", source, "-o"])

@@ -1,4 +1,5 @@
-//! `test lint`: clippy and rustfmt on all Rust files but those in `xtask/lint-exempt.txt`, which are older than these checks.
+//! `test lint`: clippy and rustfmt on all Rust files but those in `xtask/lint-exempt.txt`, which are older than these checks;
+//! ruff and mypy on the examples in Python.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -6,6 +7,7 @@ use std::process::{Command, Stdio};
 
 use anyhow::{Context as _, Result, bail};
 use balsa_cluster::select;
+use balsa_host::run;
 use serde_json::Value;
 
 use crate::build;
@@ -16,6 +18,7 @@ const EXEMPT: &str = "xtask/lint-exempt.txt";
 /// Fails where a new file has a finding, which it prints.
 pub fn lint() -> Result<()> {
     let root = select::repository()?;
+    python(&root)?;
     let new = new_files(&root)?;
     let mut findings = unformatted(&root, &new)?;
     findings.extend(warnings(&new)?);
@@ -24,6 +27,28 @@ pub fn lint() -> Result<()> {
         return Ok(());
     }
     bail!("{} findings in new files:\n{}", findings.len(), findings.join("\n"))
+}
+
+fn python(root: &Path) -> Result<()> {
+    let tools = root.join("target/python-lint");
+    let tool = |name: &str| {
+        let mut command = Command::new(tools.join("bin").join(name));
+        command.current_dir(root.join("docs/chaos"));
+        command
+    };
+    if !tools.join("bin/mypy").exists() {
+        if run::output(Command::new("python3").args(["-m", "venv"]).arg(&tools)).is_err() {
+            eprintln!("  … the examples in docs/chaos are not checked: that needs Python with venv");
+            return Ok(());
+        }
+        run::output(tool("pip").args(["install", "--quiet", "ruff==0.16.9", "mypy==2.3.0"]))?;
+    }
+    run::inherit(tool("ruff").args(["check", "--no-cache", "--quiet"]))?;
+    run::inherit(tool("ruff").args(["format", "--no-cache", "--quiet", "--diff", "--line-length=130"]))?;
+    for folder in ["etcd", "operator", "redis"] {
+        run::output(tool("mypy").args(["--strict", folder, "--cache-dir"]).arg(tools.join("cache")).stdout(std::io::stderr()))?;
+    }
+    Ok(())
 }
 
 /// The Rust files that are not exempt, relative to the root.

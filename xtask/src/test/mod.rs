@@ -1,5 +1,6 @@
 //! `test`: the tests, all or by group. README's test command and CI are this.
 
+mod arm64;
 mod builds;
 mod lint;
 mod suites;
@@ -20,13 +21,13 @@ use summary::Summary;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 enum Group {
-    /// clippy and rustfmt.
+    /// clippy and rustfmt; ruff and mypy for the examples.
     Lint,
     /// Tests that need no cluster.
     Unit,
     /// kubectl, other clients and Balsa's own commands on a cluster.
     E2e,
-    /// Fault injection.
+    /// Fault injection; in a full run, without the four longest tests.
     Chaos,
     /// Eviction on a node with little memory.
     Pressure,
@@ -40,12 +41,16 @@ enum Group {
     Lifecycle,
     /// up, the verbs and Compose on an engine that shares nothing with the command.
     Elsewhere,
+    /// `balsa chaos` on the examples of docs/chaos; redis-server and etcd have to be on PATH. Not in a full run.
+    Applications,
     /// The recipes for Tilt and ko, which have to be on PATH. Not in a full run.
     Recipes,
     /// 30 random sequences of up, down and Compose, with kills. Not in a full run.
     Sequences,
     /// The packages on emulated machines; takes hours. Not in a full run.
     Machine,
+    /// A build for arm64, and `balsa dev` under emulation. Not in a full run.
+    Arm64,
 }
 
 /// Flags of `test`.
@@ -69,7 +74,8 @@ pub struct Options {
 impl Options {
     fn wants(&self, group: Group) -> bool {
         self.groups.contains(&group)
-            || self.groups.is_empty() && !matches!(group, Group::Recipes | Group::Sequences | Group::Machine)
+            || self.groups.is_empty()
+                && !matches!(group, Group::Applications | Group::Recipes | Group::Sequences | Group::Machine | Group::Arm64)
     }
 }
 
@@ -99,6 +105,9 @@ pub fn test(options: &Options) -> Result<()> {
     drop(engine);
     if options.wants(Group::Machine) {
         summary.part("machine", || Ok(run::inherit(Command::new("bash").arg(select::repository()?.join("tests/machines/run")))?));
+    }
+    if options.wants(Group::Arm64) {
+        summary.part("arm64", arm64::test);
     }
     summary.finish(options.no_skips)
 }

@@ -16,7 +16,7 @@ use super::summary::Summary;
 use crate::{peers, program};
 
 /// To talk to a cluster; any kubectl on PATH is preferred to the distribution's.
-const KUBECTL: Need = Need {
+pub const KUBECTL: Need = Need {
     what: "kubectl",
     packages: Packages { apt: &["kubectl", "kubernetes-client"], dnf: &["kubernetes-client"], zypper: &["kubernetes-client"] },
     present: || run::exists("kubectl"),
@@ -38,6 +38,9 @@ const RELEASED: [&str; 2] = ["40bd97f", "561612f"];
 /// Modules of e2e that a full run does not repeat on etcd: they test kubectl's commands and the nodes.
 const NOT_ABOUT_THE_STORE: [&str; 7] =
     ["commands::", "ingress::", "policies::", "streams::", "tour::", "troubles::", "volumes::"];
+
+/// Tests of chaos that a full run leaves to `test chaos`, for its time limit.
+const LONG: [&str; 4] = ["three_more_ready", "every_process_is_killed", "the_pods_of_a_dead_node", "past::"];
 
 /// What the command line asks for.
 pub struct Selection {
@@ -74,6 +77,7 @@ pub fn selected(selection: &Selection) -> Result<Vec<Suite>> {
         on("released", "released_history", None),
         on("lifecycle", "lifecycle", None),
         on("elsewhere", "elsewhere", None),
+        on("applications", "applications", Some(usual.clone())),
         on("recipes", "recipes", Some(small)),
         on("sequences", "sequences", None),
         on("e2e", "e2e", Some(usual)),
@@ -148,6 +152,10 @@ pub fn run(
             tests.envs(compose.map(|program| ("BALSA_TEST_COMPOSE", program)));
             summary.collect_skips(program::isolate(&mut tests));
             let Some(layout) = &suite.layout else { return Ok(run::inherit(&mut tests)?) };
+            if selection.is_full && suite.group == "chaos" {
+                tests.args(LONG.iter().flat_map(|name| ["--skip", name]));
+                tests.envs([("BALSA_CHAOS_PODS", "16"), ("BALSA_CHAOS_SECONDS", "30")]);
+            }
             configure(&mut tests, layout, selection.is_full)?;
             on_cluster(suite, layout, tests, selection.keep && number == suites.len())
         });

@@ -39,7 +39,7 @@ pub fn prepare_build(repository: &Path) -> Result<()> {
     if std::env::var_os("ROCKSDB_LIB_DIR").is_some() {
         return Ok(());
     }
-    let Some(library) = rocksdb::library(repository) else { return Ok(()) };
+    let Some(library) = rocksdb::library(repository, std::env::consts::ARCH) else { return Ok(()) };
     let settings = format!(
         "# Written by `cargo balsa`: RocksDB as it was compiled for this machine.\n[env]\nROCKSDB_LIB_DIR = {:?}\nROCKSDB_STATIC = \"1\"\n",
         library.display().to_string()

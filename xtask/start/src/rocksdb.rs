@@ -43,21 +43,27 @@ const FLAGS: [&str; 20] = [
     "-c",
 ];
 
-/// The folder with `librocksdb.a`, compiled now where it is not there; `None` where cargo has to build it itself.
-pub fn library(repository: &Path) -> Option<PathBuf> {
-    let folder = kept(repository)?;
-    ensure(repository, &folder).then_some(folder)
+/// The folder with `librocksdb.a` for a processor such as `x86_64`, compiled now where it is not there; `None` where cargo has to
+/// build it itself.
+pub fn library(repository: &Path, processor: &str) -> Option<PathBuf> {
+    let folder = kept(repository, processor)?;
+    let compiler = match processor {
+        std::env::consts::ARCH if run::exists("c++") => "c++".to_owned(),
+        std::env::consts::ARCH => "g++".to_owned(),
+        other => format!("{other}-linux-gnu-g++"),
+    };
+    ensure(repository, &folder, &compiler).then_some(folder)
 }
 
 /// Where it is kept, by the version that the lock file names.
-fn kept(repository: &Path) -> Option<PathBuf> {
+fn kept(repository: &Path, processor: &str) -> Option<PathBuf> {
     let lock = fs::read_to_string(repository.join("Cargo.lock")).ok()?.replace('\r', "");
     let version = lock.split("name = \"librocksdb-sys\"\nversion = \"").nth(1)?.split('"').next()?.to_owned();
     let home = std::env::var_os("HOME")?;
-    Some(PathBuf::from(home).join(".cache/balsa").join(format!("rocksdb-{version}-{}", std::env::consts::ARCH)))
+    Some(PathBuf::from(home).join(".cache/balsa").join(format!("rocksdb-{version}-{processor}")))
 }
 
-fn ensure(repository: &Path, folder: &Path) -> bool {
+fn ensure(repository: &Path, folder: &Path, compiler: &str) -> bool {
     if folder.join("librocksdb.a").exists() {
         return true;
     }
@@ -68,7 +74,7 @@ fn ensure(repository: &Path, folder: &Path) -> bool {
     let started = Instant::now();
     // Of this process alone: another one may do the same.
     let work = folder.join(format!("partial-{}", std::process::id()));
-    let made = make(repository, folder, &work);
+    let made = make(repository, folder, &work, compiler);
     fs::remove_dir_all(&work).ok();
     match &made {
         Ok(()) => eprintln!("  ✓ RocksDB compiled in {}", duration(started.elapsed())),
@@ -81,14 +87,14 @@ fn io(path: &Path) -> impl FnOnce(std::io::Error) -> Error + '_ {
     move |error| Error(format!("{}: {error}", path.display()))
 }
 
-fn make(repository: &Path, folder: &Path, work: &Path) -> Result<()> {
+fn make(repository: &Path, folder: &Path, work: &Path, compiler: &str) -> Result<()> {
     fs::create_dir_all(work).map_err(io(work))?;
     let [rocksdb, lz4] = sources(repository)?;
     let units = units(&rocksdb, work)?;
     let includes = [rocksdb.join("rocksdb/include"), rocksdb.join("rocksdb"), rocksdb.clone(), lz4.join("liblz4/lib")];
     let done = AtomicUsize::new(0);
     let compile = |unit: &PathBuf| {
-        let mut compiler = Command::new(if run::exists("c++") { "c++" } else { "g++" });
+        let mut compiler = Command::new(compiler);
         compiler.args(FLAGS).args(includes.iter().map(|folder| format!("-I{}", folder.display())));
         run::output(compiler.arg(unit).arg("-o").arg(unit.with_extension("o")))?;
         eprintln!("    {} of {} parts", done.fetch_add(1, Ordering::Relaxed) + 1, units.len());
@@ -111,13 +117,14 @@ fn sources(repository: &Path) -> Result<[PathBuf; 2]> {
     Ok([folder("librocksdb-sys")?, folder("lz4-sys")?])
 }
 
-/// The folder of a crate from the registry, in cargo's metadata.
+/// The folder of a crate in cargo's metadata. From the registry it has the version in its name, from `cargo vendor` it has not.
 fn folder_of(metadata: &str, name: &str) -> Option<PathBuf> {
     let manifests = metadata.split("\"manifest_path\":\"").skip(1).filter_map(|rest| rest.split('"').next());
     let folders = manifests.filter_map(|manifest| Path::new(manifest).parent());
     let is_it = |folder: &&Path| {
-        let version = folder.file_name().and_then(|last| last.to_str()?.strip_prefix(name)?.strip_prefix('-'));
-        version.is_some_and(|version| version.starts_with(|first: char| first.is_ascii_digit()))
+        let version = folder.file_name().and_then(|last| last.to_str()?.strip_prefix(name));
+        let is_version = |rest: &str| rest.strip_prefix('-').is_some_and(|rest| rest.starts_with(|c: char| c.is_ascii_digit()));
+        version.is_some_and(|version| version.is_empty() || is_version(version))
     };
     folders.filter(is_it).map(Path::to_owned).next()
 }
@@ -175,9 +182,9 @@ mod tests {
 
     #[test]
     fn the_lock_file_names_the_version() {
-        let folder = kept(Path::new("../..")).expect("a home, and a locked librocksdb-sys");
+        let folder = kept(Path::new("../.."), "aarch64").expect("a home, and a locked librocksdb-sys");
         let name = folder.file_name().expect("a name").to_string_lossy().into_owned();
-        assert!(name.starts_with("rocksdb-0.") && name.ends_with(std::env::consts::ARCH), "{name}");
+        assert!(name.starts_with("rocksdb-0.") && name.ends_with("-aarch64"), "{name}");
     }
 
     #[test]
@@ -186,5 +193,6 @@ mod tests {
         assert_eq!(folder_of(metadata, "lz4-sys"), Some("/r/lz4-sys-1.11.1+lz4-1.10.0".into()));
         assert_eq!(folder_of(metadata, "lz4"), Some("/r/lz4-1.2.3".into()));
         assert_eq!(folder_of(metadata, "zstd"), None);
+        assert_eq!(folder_of(r#""manifest_path":"/vendor/lz4-sys/Cargo.toml""#, "lz4-sys"), Some("/vendor/lz4-sys".into()));
     }
 }
