@@ -3,6 +3,7 @@
 use std::fs;
 use std::io::Write as _;
 use std::path::PathBuf;
+use std::time::{Duration, Instant};
 
 use anyhow::{Result, bail};
 use balsa_process::failpoint::Failpoint;
@@ -13,6 +14,8 @@ use super::{Held, Injector, PROOF_TIMEOUT, Proof, Unsupported, process};
 use crate::cluster::Process;
 use crate::order::Sides;
 
+const REPORT_INTERVAL: Duration = Duration::from_secs(1);
+
 pub fn root_of(pid: Pid) -> PathBuf {
     PathBuf::from(format!("/proc/{pid}/root"))
 }
@@ -22,7 +25,9 @@ struct Switch {
     failpoint: &'static Failpoint,
     target: Process,
     pid: Pid,
-    proof: Option<String>,
+    /// The last report of its effect, and when it was read.
+    proof: Option<(String, Instant)>,
+    reports: usize,
 }
 
 impl Switch {
@@ -41,8 +46,13 @@ impl Switch {
         let mut file =
             fs::File::options().write(true).create(true).truncate(false).open(self.failpoint.switch_file(&root)).ok()?;
         file.write_all(format!("{value:020}").as_bytes()).ok()?;
-        if self.proof.is_none() {
-            self.proof = fs::read_to_string(self.failpoint.proof_file(&root)).ok().filter(|proof| !proof.is_empty());
+        let file = self.failpoint.proof_file(&root);
+        if self.proof.as_ref().is_none_or(|(_, read)| read.elapsed() >= REPORT_INTERVAL)
+            && let Some(proof) = fs::read_to_string(&file).ok().filter(|proof| !proof.is_empty())
+        {
+            // Without the file, the process reports again.
+            fs::remove_file(file).ok();
+            (self.proof, self.reports) = (Some((proof, Instant::now())), self.reports + 1);
         }
         kill(self.pid, Signal::SIGURG).ok()
     }
@@ -73,7 +83,7 @@ impl Switches {
             }
             // The proof of an earlier fault says nothing about this one.
             failpoint.remove_files(&root_of(pid));
-            switches.push(Switch { failpoint, target: target.clone(), pid, proof: None });
+            switches.push(Switch { failpoint, target: target.clone(), pid, proof: None, reports: 0 });
         }
         Ok(Self { switches, value: injector.order.amount })
     }
@@ -88,7 +98,11 @@ impl Held for Switches {
     }
 
     fn proof(&self) -> Result<Proof> {
-        let proof = self.switches.iter().find_map(|switch| switch.proof.clone());
+        let proof = self.switches.iter().find_map(|switch| match (&switch.proof, switch.reports) {
+            (None, _) => None,
+            (Some((proof, _)), 1) => Some(proof.clone()),
+            (Some((proof, _)), reports) => Some(format!("{proof} (the last of {reports} reports)")),
+        });
         Ok(proof
             .map_or_else(|| Proof::Pending(format!("the process reported no effect within {PROOF_TIMEOUT:?}")), Proof::Measured))
     }

@@ -207,8 +207,8 @@ impl Notes {
         if let Err(rejected) = check::linearizable(&events) {
             let dir = std::env::temp_dir().join(format!("balsa-history-{}", std::process::id()));
             std::fs::create_dir_all(&dir).unwrap();
-            std::fs::write(dir.join("history.edn"), export::edn(&events)).unwrap();
-            std::fs::write(dir.join("history.json"), export::porcupine(&events)).unwrap();
+            std::fs::write(dir.join("history.edn"), export::edn(events.iter())).unwrap();
+            std::fs::write(dir.join("history.json"), export::porcupine(events.iter())).unwrap();
             panic!("not linearizable (see {}): {rejected:#?}", dir.display());
         }
         let first = &heard[0];
