@@ -38,7 +38,7 @@ pub struct ChaosOptions {
     #[arg(value_name = "APPLICATION", conflicts_with_all = ["duration", "only", "target"])]
     subject: Option<Subject>,
     /// The namespace of the application, or of an experiment's checks and targets [default: the experiment's, else default].
-    #[arg(long, short, global = true)]
+    #[arg(long, short, global = true, value_name = "NAME")]
     namespace: Option<Name>,
     /// How long faults are injected [default: 60s].
     #[arg(long = "for", value_name = "DURATION")]

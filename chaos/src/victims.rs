@@ -1,6 +1,7 @@
 //! The processes and pods of one injection, and the order for its injector.
 
 use std::collections::BTreeSet;
+use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
 use balsa_checks::counted;
@@ -32,7 +33,8 @@ impl Side {
     async fn refresh(&mut self, cluster: &Cluster, namespace: &str, part: Part) {
         let Some((pods, names)) = &mut self.pods else { return };
         if matches!(pods.pick, None | Some(Pick::All)) {
-            names.extend(pods.names(cluster, namespace).await.unwrap_or_default());
+            let selected = tokio::time::timeout(Duration::from_secs(1), pods.names(cluster, namespace)).await;
+            names.extend(selected.into_iter().flatten().flatten());
         }
         if let Ok(running) = pods.running(cluster, namespace, names, part).await {
             self.processes = running;
@@ -146,7 +148,10 @@ impl<'a> Victims<'a> {
         let Sides { targets, peers } = self.sides();
         let chosen =
             if fault.target().is_exact() || fault.kind.is_api() { String::new() } else { format!(" ({})", names(&targets)) };
-        format!("{fault}{chosen}{}", fault.from.as_ref().map(|_| format!(" from {}", names(&peers))).unwrap_or_default())
+        let from = fault.from.as_ref().map(|_| format!(" from {}", names(&peers))).unwrap_or_default();
+        let mut nodes = targets.iter().chain(&peers).filter(|process| process.role() == Some(Role::Node));
+        let spares_pods = fault.kind.is_network() && nodes.any(|node| node.ranges.is_empty());
+        format!("{fault}{chosen}{from}{}", if spares_pods { ", without the nodes' pods since the API is down" } else { "" })
     }
 
     pub async fn order(&mut self, fault: &Fault, label: String) -> Result<Order> {

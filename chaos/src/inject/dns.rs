@@ -49,7 +49,7 @@ impl Held for DnsError {
             return Ok(());
         }
         for pod in pods {
-            let Some(host) = self.filters.hosts.of(&pod.namespace) else { continue };
+            let Some(host) = self.filters.hosts.last(&pod.namespace) else { continue };
             let query =
                 async || Ok(tokio::time::timeout(INTERVAL, look_up(server, "kubernetes.default.svc.cluster.local")).await?);
             ensure!(!matches!(host.block_on(query), Ok(Ok(_))), "a query of {} was answered", pod.name);

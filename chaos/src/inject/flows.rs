@@ -154,7 +154,7 @@ pub fn table(kind: Kind, percent: i64, slot: Slot, flows: &[Flow], seconds: u64)
         }
         Kind::Delay => {
             let (passed, wanted) = (slot.passed(), slot.wanted());
-            let first = format!("meta l4proto 58 accept; meta mark and {passed:#x} != 0 accept;\n");
+            let first = format!("icmpv6 type != {{ echo-request, echo-reply }} accept; meta mark and {passed:#x} != 0 accept;\n");
             both("route", &first, &rules("", &format!("meta mark set meta mark or {wanted:#x} accept")))
                 // Its addresses are translated already.
                 + &chain("delayed", "filter hook output priority -300", &format!("meta mark and {passed:#x} != 0 notrack;\n"))

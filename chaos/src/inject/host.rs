@@ -70,6 +70,11 @@ pub struct Hosts {
 }
 
 impl Hosts {
+    /// What [`Self::of`] has found last.
+    pub fn last(&self, container: &str) -> Option<Arc<Host>> {
+        self.known.get(container).cloned()
+    }
+
     pub fn of(&mut self, container: &str) -> Option<Arc<Host>> {
         let pid = self.pids.of(container);
         let known = self.known.remove(container).filter(|host| Some(host.pid) == pid);

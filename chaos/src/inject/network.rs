@@ -3,6 +3,7 @@
 use std::time::{Duration, Instant};
 
 use anyhow::{Result, ensure};
+use balsa_checks::counted;
 
 use super::filters::Filters;
 use super::flows::{self, End};
@@ -43,8 +44,7 @@ impl Network {
     pub fn new(order: &Order, kind: Kind) -> Self {
         let mut filters = Filters::new(order, kind);
         let pairs = pairs(kind, &filters.ends(&order.sides.targets), &filters.ends(&order.sides.peers));
-        let (probes, is_with_everything) =
-            (Probes::new(&mut filters.hosts, &pairs), matches!(order.details, Details::Everything));
+        let (probes, is_with_everything) = (Probes::new(&filters.hosts, &pairs), matches!(order.details, Details::Everything));
         Self { kind, amount: order.amount, is_with_everything, filters, probes, hits: (0, Instant::now()) }
     }
 
@@ -82,7 +82,7 @@ impl Held for Network {
             Kind::Loss => 5,
             _ => 1,
         };
-        self.probes.send(&mut self.filters.hosts, pairs(self.kind, &targets, &peers), count);
+        self.probes.send(&self.filters.hosts, pairs(self.kind, &targets, &peers), count);
         if !self.probes.can_measure() && self.hits.1.elapsed() > Duration::from_secs(1) {
             self.hits = (self.hits.0.max(self.filters.hits()), Instant::now());
         }
@@ -94,7 +94,9 @@ impl Held for Network {
             (Some(text), ..) => Proof::Measured(self.filters.with_changes(text)),
             (None, true, _) => Proof::Pending("no probe arrived".to_owned()),
             (None, false, 0) => Proof::Idle("no packet went that way, and probes do not pass even without the fault".to_owned()),
-            (None, false, hits) => Proof::Measured(format!("it hit {hits} packets; probes do not pass even without the fault")),
+            (None, false, hits) => {
+                Proof::Measured(format!("it hit {}; probes do not pass even without the fault", counted(hits, "packet")))
+            }
         })
     }
 }

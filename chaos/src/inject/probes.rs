@@ -56,7 +56,7 @@ fn receive(socket: &Weak<UdpSocket>, start: Instant, arrivals: &Mutex<Arrivals>)
 
 impl Probes {
     /// Finds the pairs that can be measured: a NetworkPolicy or another fault may already keep them apart.
-    pub fn new(hosts: &mut Hosts, pairs: &[Pair]) -> Self {
+    pub fn new(hosts: &Hosts, pairs: &[Pair]) -> Self {
         let (sockets, arrivals, open) = Default::default();
         let mut probes = Self { start: Instant::now(), sockets, arrivals, open, sent: 0 };
         // Twice, since another fault may lose one.
@@ -80,8 +80,9 @@ impl Probes {
         self.arrivals.lock().clone()
     }
 
-    fn socket(&mut self, hosts: &mut Hosts, end: &End) -> Option<Arc<UdpSocket>> {
-        let host = hosts.of(&end.namespace)?;
+    fn socket(&mut self, hosts: &Hosts, end: &End) -> Option<Arc<UdpSocket>> {
+        // A host that has restarted since the rules were placed has none yet.
+        let host = hosts.last(&end.namespace).filter(|host| end.addresses.contains(&host.address.to_string()))?;
         if !self.sockets.contains_key(&host.pid) {
             let socket = Arc::new(host.enter(|| Ok(UdpSocket::bind((host.address, 0))?)).ok()?);
             socket.set_read_timeout(Some(Duration::from_secs(1))).ok()?;
@@ -95,7 +96,7 @@ impl Probes {
         self.sockets.get(&host.pid).cloned()
     }
 
-    fn send_one(&mut self, hosts: &mut Hosts, (from, to): &Pair, number: u64) -> Option<()> {
+    fn send_one(&mut self, hosts: &Hosts, (from, to): &Pair, number: u64) -> Option<()> {
         let (sender, receiver) = (self.socket(hosts, from)?, self.socket(hosts, to)?.local_addr().ok()?);
         let probe = u128::from(number) << 64 | u128::from(micros(self.start.elapsed()));
         // A packet that is dropped where it is sent gives an error.
@@ -104,7 +105,7 @@ impl Probes {
     }
 
     /// Sends probes over the pairs in turn.
-    pub fn send(&mut self, hosts: &mut Hosts, mut pairs: Vec<Pair>, count: usize) {
+    pub fn send(&mut self, hosts: &Hosts, mut pairs: Vec<Pair>, count: usize) {
         pairs.retain(|(from, to)| self.open.contains(&(from.name.clone(), to.name.clone())));
         for pair in pairs.iter().cycle().skip(self.sent as usize % pairs.len().max(1)).take(count) {
             self.sent += u64::from(self.send_one(hosts, pair, DURING).is_some());

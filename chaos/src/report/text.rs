@@ -53,7 +53,7 @@ pub fn render(report: &Report) -> String {
     for advice in report.application.iter().flat_map(|observed| &observed.advice) {
         out += &format!("\n{}: {}\n  {}\n", advice.workload, advice.finding, advice.remedy);
     }
-    without_controls(&out) + &format!("\ntook:   {:.0} s\nrepeat: {}\n", report.seconds, report.command)
+    without_controls(&format!("{out}\ntook:   {:.0} s\nrepeat: {}\n", report.seconds, report.command))
 }
 
 /// A line for each experiment, and the totals.
