@@ -15,7 +15,9 @@ pub fn main() -> io::Result<()> {
     if !is_static || env::var("CARGO_CFG_TARGET_OS").as_deref() != Ok("linux") {
         return Ok(());
     }
-    let asked = Command::new("c++").arg("-print-file-name=libstdc++.a").output()?;
+    // A build for another processor has a linker of its own.
+    let compiler = env::var("RUSTC_LINKER").unwrap_or_else(|_| "c++".to_owned());
+    let asked = Command::new(compiler).arg("-print-file-name=libstdc++.a").output()?;
     let library = PathBuf::from(String::from_utf8_lossy(&asked.stdout).trim());
     if !library.is_absolute() {
         println!("cargo::warning=there is no static libstdc++; the binaries may not run");
