@@ -39,11 +39,13 @@ pub fn test() -> Result<()> {
     cargo.env("ROCKSDB_LIB_DIR", rocksdb).env("ROCKSDB_STATIC", "1").env("CARGO_INCREMENTAL", "0");
     run::inherit(cargo.env("CARGO_TARGET_AARCH64_UNKNOWN_LINUX_GNU_LINKER", "aarch64-linux-gnu-gcc"))?;
 
+    let program = folder.join(TARGET).join("debug/balsa");
+    run::inherit(Command::new(EMULATOR).arg(&program).arg("--version"))?;
     let state = tempfile::tempdir()?;
     // The second start reads what RocksDB has written.
     for first in [true, false] {
         let mut dev = Command::new(EMULATOR);
-        dev.arg(folder.join(TARGET).join("debug/balsa")).args(["dev", "--nodes", "2", "--port", "0", "--state"]);
+        dev.arg(&program).args(["dev", "--nodes", "2", "--port", "0", "--state"]);
         let mut dev = dev.arg(state.path()).spawn()?;
         let result = check(&state.path().join("kubeconfig"), first);
         dev.kill().and_then(|()| dev.wait())?;
