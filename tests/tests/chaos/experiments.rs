@@ -82,13 +82,13 @@ fn each_lie_is_found_with_a_short_counterexample() {
 fn a_partition_outlasts_a_restart_and_two_delays_add_up() {
     let _alone = alone();
     let experiment = "
-        for: 7s
+        for: 12s
         workload: {pods: false}
         promises: [durability, 10]
         faults:
-          - {at: 0s, fault: delay, target: store2, from: store3, by: 100ms, for: 7s}
+          - {at: 0s, fault: delay, target: store2, from: store3, by: 100ms, for: 12s}
           - {at: 3s, fault: delay, target: store2, from: store3, by: 50ms, for: 2s}
-          - {at: 0s, fault: partition, target: store1, for: 7s}
+          - {at: 0s, fault: partition, target: store1, for: 12s}
           - {at: 2s, fault: kill, target: store1}";
     let run = Run::of_text(&Cluster::under_test(), experiment, &[]);
     run.expect(0, &["of Balsa's control plane held", "partition store1 ended: none of", "the rules followed restarts"]);
