@@ -111,14 +111,17 @@ fn check_clean(cluster: &Cluster, target: &str) -> Result<(), String> {
     signs.into_iter().find(|(text, sign)| text.contains(sign)).map_or(Ok(()), |(text, _)| Err(text))
 }
 
-/// BALSA_CHAOS_ROUNDS repeats it.
+/// How often the tests kill the tool with each fault.
+pub fn rounds() -> usize {
+    std::env::var("BALSA_CHAOS_ROUNDS").map_or(1, |rounds| rounds.parse().expect("a number"))
+}
+
 #[test]
 fn faults_end_when_the_tool_is_killed() {
     let _alone = alone();
     let cluster = Cluster::under_test();
-    let rounds = std::env::var("BALSA_CHAOS_ROUNDS").map_or(1, |rounds| rounds.parse().expect("a number"));
     let kinds = "pause partition partition-one-way delay loss slow-disk disk-full clock-skew node-lost hunt-leader".split(' ');
-    for kind in std::iter::repeat_n(kinds, rounds).flatten() {
+    for kind in std::iter::repeat_n(kinds, rounds()).flatten() {
         let name = if matches!(kind, "node-lost" | "clock-skew") { "node2" } else { "store2" };
         let mut tool =
             start(&cluster, "fault", &[kind, if kind == "hunt-leader" { "store:leader" } else { name }, "--for", "5m"]);

@@ -8,13 +8,14 @@ use balsa_tests::chaos::Run;
 use balsa_tests::{Background, Cluster, Namespace, Said, docker, wait_for};
 
 use super::alone;
-use super::experiments::start;
+use super::experiments::{rounds, start};
 
 /// The server is not its container's first process. Its pod is on node2, and the client's on node1.
 const SHOP: &str = r#"
 apiVersion: v1
 kind: List
 items:
+  - {apiVersion: v1, kind: ServiceAccount, metadata: {name: operator}}
   - apiVersion: apps/v1
     kind: Deployment
     metadata: {name: server}
@@ -24,6 +25,7 @@ items:
         metadata: {labels: {app: server}}
         spec:
           nodeName: node2
+          serviceAccountName: operator
           terminationGracePeriodSeconds: 0
           containers:
             - {name: web, image: "balsa/busybox:1", command: [sh, -c, "httpd -f -p 8080 -h /www; echo ended"]}
@@ -36,7 +38,6 @@ items:
       nodeName: node1
       terminationGracePeriodSeconds: 0
       containers: [{name: a, image: "balsa/busybox:1", command: [sleep, "3600"]}]
-  - {apiVersion: v1, kind: ServiceAccount, metadata: {name: operator}}
   - apiVersion: rbac.authorization.k8s.io/v1
     kind: RoleBinding
     metadata: {name: operator}
@@ -75,12 +76,16 @@ impl Shop {
         self.cluster.kubectl(&["exec", "-n", &self.namespace.name, "client", "--", "sh", "-c", script])
     }
 
+    fn server(&self, field: &str) -> String {
+        self.kubectl(&format!("get pods -l app=server -o jsonpath={{.items[*].{field}}}")).out
+    }
+
     fn is_down(&self) -> bool {
         !self.in_client("timeout 1 wget -qO- server").success
     }
 
     fn loses_some(&self) -> bool {
-        let address = self.kubectl("get pods -l app=server -o jsonpath={.items[0].status.podIP}").out;
+        let address = self.server("status.podIP");
         let pings = self.in_client(&format!("ping -q -c 20 -i 0.01 -W 1 -w 1 {address}")).out;
         pings.contains("packets received") && !pings.contains(" 0 packets received") && !pings.contains(" 0% packet loss")
     }
@@ -117,7 +122,6 @@ impl Shop {
     }
 }
 
-/// BALSA_CHAOS_ROUNDS repeats it.
 #[test]
 fn a_client_sees_each_fault_until_the_tool_is_killed() {
     let _alone = alone();
@@ -147,8 +151,7 @@ fn a_client_sees_each_fault_until_the_tool_is_killed() {
         ("stale-watch serviceaccount/operator", &|| !shop.watch().out.contains("ADDED")),
         ("broken-watch serviceaccount/operator", &|| shop.watch().out.contains(r#""code":410"#)),
     ];
-    let rounds = std::env::var("BALSA_CHAOS_ROUNDS").map_or(1, |rounds| rounds.parse().expect("a number"));
-    for (fault, is_seen) in faults.iter().cycle().take(rounds * faults.len()) {
+    for (fault, is_seen) in faults.iter().cycle().take(rounds() * faults.len()) {
         let mut command = shop.cluster.balsa_command("fault", &shop.fault(fault));
         let mut tool = Background::start(command.args(["--for", "1m"]).stderr(Stdio::piped()));
         until(fault, true, is_seen);
@@ -166,10 +169,38 @@ fn a_client_sees_each_fault_until_the_tool_is_killed() {
 }
 
 #[test]
+fn a_kill_waits_for_its_write_and_neither_it_nor_a_series_outlives_the_tool() {
+    let _alone = alone();
+    let shop = Shop::new("chaos-write");
+    let armed = |writes: &str| {
+        let mut command = shop.cluster.balsa_command("fault", &shop.fault("kill-after-write serviceaccount/operator --for 1m"));
+        let tool = Background::start(command.args(["--writes", writes]));
+        until("the fault to begin", true, || {
+            docker(&["diff", &shop.cluster.container("apiserver1")]).out.contains("balsa-fault")
+        });
+        tool
+    };
+    for _ in 0..rounds() {
+        drop(armed("1"));
+        shop.check_clean();
+        assert!(shop.write().success);
+        let old = shop.server("metadata.name");
+        drop(Background(start(&shop.cluster, "fault", &shop.fault("delete deployment/server --every 30s --for 1m"))));
+        shop.check_clean();
+        until("a new pod", true, || !shop.server("metadata.name").contains(&old) && !shop.is_down());
+    }
+    let (_tool, before) = (armed("2"), shop.kubectl("get configmaps -o name").out.lines().count());
+    assert_eq!([shop.write().success, shop.write().success], [true, false]);
+    assert_eq!(shop.kubectl("get configmaps -o name").out.lines().count(), before + 2);
+    until("the restart", true, || shop.server("status.containerStatuses[*].restartCount") == "1 1");
+    shop.check_clean();
+}
+
+#[test]
 fn faults_follow_new_pods_and_heal_undoes_those_of_killed_injectors() {
     let _alone = alone();
     let shop = Shop::new("chaos-follow");
-    let server = |field: &str| shop.kubectl(&format!("get pods -l app=server -o jsonpath={{.items[*].{field}}}")).out;
+    let server = |field: &str| shop.server(field);
     assert!(shop.cluster.balsa("fault", &shop.fault("kill deployment/server -c side")).success);
     until("one container's restart", true, || server("status.containerStatuses[*].restartCount") == "1 0");
 
