@@ -18,6 +18,7 @@ use serde::de::DeserializeOwned;
 use serde_json::Value;
 
 use crate::cluster::{Cluster, Process, collection, is_running, is_sandbox, label};
+use crate::inject::Unsupported;
 use crate::values::Percent;
 use crate::yaml::from_text;
 
@@ -112,6 +113,10 @@ impl Owner {
     pub async fn get(&self, cluster: &Cluster, namespace: &str) -> Result<Value> {
         object(cluster, "apps/v1", namespace, self.kind, &self.name).await
     }
+}
+
+pub fn is_headless(service: &Service) -> bool {
+    service.spec.as_ref().is_some_and(|spec| spec.cluster_ip.as_deref() == Some("None"))
 }
 
 /// Whether a Service sends to pods with these labels.
@@ -281,9 +286,13 @@ impl Pods {
         Ok(pods)
     }
 
-    /// The name of the first container of the first of them.
-    pub async fn first_container(&self, cluster: &Cluster, default: &str) -> Result<Option<String>> {
-        Ok(self.select(cluster, default).await?.into_iter().find_map(|pod| Some(pod.spec?.containers.into_iter().next()?.name)))
+    /// The same with one container: without `container`, the first of the first pod.
+    pub async fn with_one_container(self, cluster: &Cluster, default: &str) -> Result<Self> {
+        if self.container.is_some() {
+            return Ok(self);
+        }
+        let first = self.select(cluster, default).await?.into_iter().find_map(|pod| pod.spec?.containers.into_iter().next());
+        Ok(Self { container: first.map(|container| Name(container.name)), ..self })
     }
 
     /// Their names. A pod that is named needs no API server.
@@ -329,12 +338,9 @@ impl Pods {
     /// All that it selects and that runs; an error if that is nothing.
     pub async fn find(&self, cluster: &Cluster, default: &str, part: Part) -> Result<Vec<Process>> {
         let found = self.running(cluster, default, &self.names(cluster, default).await?, part).await?;
-        ensure!(!found.is_empty(), "{}", self.nothing_runs(default));
+        // A fault is then skipped, not failed: an earlier one may have sent the pods into back-off.
+        ensure!(!found.is_empty(), Unsupported(format!("namespace {} has no running {self}", self.namespace(default))));
         Ok(found)
-    }
-
-    pub fn nothing_runs(&self, default: &str) -> String {
-        format!("namespace {} has no running {self}", self.namespace(default))
     }
 
     /// Keeps the processes of as many pods as `pick` says. The same draw picks the same pods.

@@ -5,6 +5,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context as _, Result, ensure};
 use balsa_checks::record::{End, Micros, Record};
 use balsa_process::failpoint::PLANTED_BUGS;
+use bollard::models::SystemInfo;
 use futures::future::join_all;
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::Pod;
@@ -150,7 +151,7 @@ pub async fn run(cluster: &Cluster, experiment: &Experiment, options: &RunOption
     let namespaces = user_namespaces(cluster).await?;
     move_leader(cluster, experiment).await?;
     let (clock, evidence) = match experiment.workload() {
-        Some(settings) => with_workload(cluster, experiment, &settings, options, seed, &disturbed).await?,
+        Some(settings) => with_workload(cluster, &engine, experiment, &settings, options, seed, &disturbed).await?,
         None => {
             ensure!(options.lie.is_none() && options.plant.is_none(), "--lie and --plant need an experiment with a workload");
             let namespace = experiment.namespace().unwrap_or_default();
@@ -187,6 +188,7 @@ fn healed(injections: &[Injection]) -> Micros {
 
 async fn with_workload(
     cluster: &Cluster,
+    engine: &SystemInfo,
     experiment: &Experiment,
     settings: &experiment::Workload,
     options: &RunOptions,
@@ -195,7 +197,6 @@ async fn with_workload(
 ) -> Result<(Clock, Evidence)> {
     let observer =
         cluster.observer.as_ref().context("the checkers need the observer: start the cluster without --no-observer")?;
-    let has_live_restore = cluster.docker.info().await?.live_restore_enabled == Some(true);
     let namespace = &format!("chaos-{:05x}", rand::random_range(0..1 << 20));
     progress(format_args!(
         "{}: {:?} of faults, seed {seed}, workload in namespace {namespace}",
@@ -253,7 +254,7 @@ async fn with_workload(
             .filter(|fault| fault.kind == Kind::ClockSkew)
             .map(|fault| fault.amount().abs())
             .sum(),
-        containers_stopped: !has_live_restore && injections.iter().any(restarted),
+        containers_stopped: engine.live_restore_enabled != Some(true) && injections.iter().any(restarted),
         ..workload.record.into_inner()
     };
     Ok((clock, Evidence { record, injections, application, terms: workload.terms.into_inner() }))

@@ -11,7 +11,6 @@ use k8s_openapi::api::core::v1::Pod;
 use serde::{Deserialize, Deserializer};
 
 use crate::cluster::{Cluster, Process, retry};
-use crate::inject::Unsupported;
 use crate::pods::{By, Fields, Name, Part, Pods};
 use crate::values::word;
 
@@ -168,10 +167,7 @@ impl Target {
                 vec![named(cluster, &node.with_context(|| format!("pod {namespace}/{name} does not exist or has no node"))?)?]
             }
             Self::Pods(pods) => {
-                let names = pods.names(cluster, namespace).await?;
-                let mut found = pods.running(cluster, namespace, &names, part).await?;
-                // An earlier fault may have sent them into back-off.
-                ensure!(!found.is_empty(), Unsupported(pods.nothing_runs(namespace)));
+                let mut found = pods.find(cluster, namespace, part).await?;
                 pods.pick(&mut found, draw);
                 found
             }

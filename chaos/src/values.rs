@@ -6,7 +6,6 @@ use std::time::Duration;
 use balsa_api::quantity::Quantity;
 use balsa_checks::record::Micros;
 use clap::ValueEnum;
-use serde::Serialize;
 
 use crate::yaml::from_text;
 
@@ -58,7 +57,7 @@ impl FromStr for Offset {
 }
 
 /// `20` or `20%`.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Percent(pub u8);
 
 impl FromStr for Percent {

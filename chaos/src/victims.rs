@@ -11,7 +11,7 @@ use k8s_openapi::api::core::v1::ServiceAccount;
 use crate::cluster::{Cluster, Process};
 use crate::fault::{Fault, Kind};
 use crate::order::{Action, ApiFault, Details, Order, Sides, Stress};
-use crate::pods::{By, Name, Part, Pick, Pods, object};
+use crate::pods::{By, Part, Pick, Pods, object};
 use crate::target::{Choice, Role, Target, names};
 use crate::yaml::{Invalid, require};
 
@@ -70,23 +70,17 @@ fn usual_peers(cluster: &Cluster, kind: Kind, targets: &[Process]) -> Option<Tar
     Some(Target::Chosen(role, Choice::All))
 }
 
-/// A stress is in one container of each pod: without `container`, in the first.
-async fn with_container(cluster: &Cluster, namespace: &str, fault: &Fault) -> Result<Target> {
-    Ok(match fault.target() {
-        Target::Pods(pods) if fault.kind == Kind::Stress && pods.container.is_none() => {
-            Target::Pods(Pods { container: pods.first_container(cluster, namespace).await?.map(Name), ..pods })
-        }
-        target => target,
-    })
-}
-
 fn stress(fault: &Fault) -> Stress {
     Stress { millicores: fault.cpu.map_or(0, |cpu| cpu.0), bytes: fault.memory.map_or(0, |memory| memory.0 / 1000) }
 }
 
 impl<'a> Victims<'a> {
     pub async fn choose(cluster: &'a Cluster, namespace: &'a str, fault: &Fault, draw: usize) -> Result<Self> {
-        let (target, part) = (with_container(cluster, namespace, fault).await?, part(fault.kind));
+        let target = match fault.target() {
+            Target::Pods(pods) if fault.kind == Kind::Stress => Target::Pods(pods.with_one_container(cluster, namespace).await?),
+            target => target,
+        };
+        let part = part(fault.kind);
         let targets = match target.resolve(cluster, namespace, part, draw).await {
             // An operator may be restarting, or run outside the cluster.
             Err(_) if fault.kind.is_api() => Vec::new(),

@@ -36,7 +36,7 @@ pub struct Route {
     pub namespace: String,
     pub service: String,
     pub target_port: IntOrString,
-    /// Of an HTTP check, if a probe would accept its answers.
+    /// Of an HTTP check. Advice gets it only if a probe would accept its answers.
     pub path: Option<String>,
 }
 
@@ -82,9 +82,13 @@ fn is_about(injection: &Injection, workload: &Workload, route: &Route) -> bool {
 }
 
 /// The requests from a fault's start to that of the next one. Those in flight at its start belong to it.
-pub fn during<'a>(samples: &'a [Sample], injection: &Injection, all: &[Injection]) -> &'a [Sample] {
+pub fn during<'a, 'b>(
+    samples: &'a [Sample],
+    injection: &Injection,
+    all: impl IntoIterator<Item = &'b Injection>,
+) -> &'a [Sample] {
     let onset = |fault: &Injection| fault.from.saturating_sub(SECOND / 10);
-    let next = all.iter().filter(|other| other.from > injection.to).map(onset).min().unwrap_or(Micros::MAX);
+    let next = all.into_iter().filter(|other| other.from > injection.to).map(onset).min().unwrap_or(Micros::MAX);
     let [from, to] =
         [onset(injection), next.min(injection.to + AFTERMATH)].map(|at| samples.partition_point(|sample| sample.at < at));
     &samples[from..to.max(from)]

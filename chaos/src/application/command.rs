@@ -12,7 +12,7 @@ use tokio::time::{sleep, timeout};
 
 use super::check::{Program, When};
 use super::exec::{self, Exec};
-use super::{Check, Context, Monitor, Observed, STEADY, await_recovery};
+use super::{Check, Context, Monitor, Observed, STEADY};
 use crate::cluster::retry;
 use crate::nemesis::Injection;
 use crate::pods::Pods;
@@ -103,10 +103,6 @@ impl Monitor for Command<'_> {
             }
             tokio::time::sleep_until(next.into()).await;
         }
-    }
-
-    async fn recover(&self, clock: Clock, healed: Micros) {
-        await_recovery(clock, healed, 0, || true).await;
     }
 
     async fn finish(&self, clock: Clock, healed: Micros, _: &[Injection]) -> (Observed, Checked) {

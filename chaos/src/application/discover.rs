@@ -10,7 +10,7 @@ use super::advice::{number, serving, target_port};
 use super::workloads::{self, Workload};
 use crate::cluster::Cluster;
 use crate::experiment::{Experiment, MAX_CHECKS};
-use crate::pods::{Name, Owner, service_selects};
+use crate::pods::{Name, Owner, is_headless, service_selects};
 
 /// Ports on which a server without other signs is taken to speak HTTP.
 const HTTP_PORTS: [i32; 7] = [80, 3000, 5000, 8000, 8080, 8081, 8888];
@@ -63,9 +63,7 @@ fn text(namespace: &str, workloads: &[Workload], services: &[Service]) -> Result
         let owner = &workload.owner;
         let mut own: Vec<&Service> = services.iter().filter(|service| service_selects(service, workload.labels())).collect();
         // Beside another Service, a headless one is there for the pods' own names.
-        let is_headless =
-            |service: &&Service| service.spec.as_ref().is_some_and(|spec| spec.cluster_ip.as_deref() == Some("None"));
-        if !own.iter().all(is_headless) {
+        if !own.iter().copied().all(is_headless) {
             own.retain(|service| !is_headless(service));
         }
         for service in own {

@@ -21,7 +21,7 @@ use super::check::Program;
 use crate::cluster::{Cluster, Process, retry};
 use crate::injectors::Injector;
 use crate::order::{Action, Details, Order};
-use crate::pods::{Name, Part, Pods};
+use crate::pods::{Part, Pods};
 
 /// The longest line of a client, such as the read of a set.
 pub const MAX_LINE: usize = 4 << 20;
@@ -33,8 +33,7 @@ type Output = Pin<Box<dyn Stream<Item = io::Result<Bytes>>>>;
 /// The container of each pod that a program is for: without `container`, the first.
 pub(super) async fn pods(context: Context<'_>, program: &Program) -> Result<Pods> {
     let pods = program.pods().map_err(|invalid| anyhow::anyhow!(invalid.message))?;
-    let first = pods.first_container(context.cluster, context.namespace).await?;
-    Ok(Pods { container: pods.container.clone().or_else(|| first.map(Name)), ..pods })
+    pods.with_one_container(context.cluster, context.namespace).await
 }
 
 pub(super) async fn containers(context: Context<'_>, pods: &Pods) -> Result<Vec<Process>> {

@@ -13,7 +13,7 @@ use jiff::Timestamp;
 use super::check::Program;
 use super::client::{FINAL_READ, judge};
 use super::exec::{self, MAX_LINE};
-use super::{Context, Monitor, Observed, STEADY, await_recovery};
+use super::{Context, Monitor, Observed, STEADY};
 use crate::cluster::{Process, retry};
 use crate::nemesis::Injection;
 use crate::workload::Clock;
@@ -89,10 +89,6 @@ impl Logged<'_> {
 
 #[async_trait(?Send)]
 impl Monitor for Logged<'_> {
-    async fn recover(&self, clock: Clock, healed: Micros) {
-        await_recovery(clock, healed, 0, || true).await;
-    }
-
     async fn finish(&self, clock: Clock, healed: Micros, _: &[Injection]) -> (Observed, Checked) {
         match self.whole(clock, healed).await {
             Ok(history) => judge(history, self.model, healed),

@@ -89,7 +89,9 @@ trait Monitor {
     async fn observe(&self, _clock: Clock) {}
 
     /// Returns when the application has recovered, or has had its time; [`Self::observe`] goes on meanwhile.
-    async fn recover(&self, _clock: Clock, _healed: Micros) {}
+    async fn recover(&self, clock: Clock, healed: Micros) {
+        await_recovery(clock, healed, 0, || true).await;
+    }
 
     async fn finish(&self, clock: Clock, healed: Micros, injections: &[Injection]) -> (Observed, Checked);
 }

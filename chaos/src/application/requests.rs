@@ -21,7 +21,7 @@ use crate::cluster::Process;
 use crate::injectors::Injector;
 use crate::nemesis::Injection;
 use crate::order::{Action, Details, Http, Order, Reply, Sides};
-use crate::pods::{Part, Pods, object, service_selects};
+use crate::pods::{Part, Pods, is_headless, object, service_selects};
 use crate::target::Role;
 use crate::values::{MAX_DURATION, micros};
 use crate::workload::Clock;
@@ -33,7 +33,6 @@ pub struct Requests<'a> {
     context: Context<'a>,
     wanted: &'a check::Requests,
     limits: Limits,
-    is_http: bool,
     route: Route,
     workloads: Vec<Workload>,
     injector: Mutex<Injector<'a>>,
@@ -56,11 +55,10 @@ pub(super) async fn start<'a>(context: Context<'a>, check: &Check, wanted: &'a c
     let Context { cluster, namespace, .. } = context;
     let service: Service = object(cluster, "v1", namespace, "service", &wanted.service).await?;
     let ports = || service.spec.iter().flat_map(|spec| spec.ports.iter().flatten());
-    let is_headless = service.spec.as_ref().is_some_and(|spec| spec.cluster_ip.as_deref() == Some("None"));
     let found = ports().find(|port| wanted.port.is_none_or(|wanted| port.port == i32::from(wanted)));
     let port = match (found, wanted.port) {
         (Some(found), _) => u16::try_from(found.port)?,
-        (None, Some(port)) if is_headless => port,
+        (None, Some(port)) if is_headless(&service) => port,
         _ => bail!("service/{} has only the ports {:?}", wanted.service, ports().map(|port| port.port).collect::<Vec<_>>()),
     };
     let http = check.http.as_ref().map(|_| Http {
@@ -74,7 +72,7 @@ pub(super) async fn start<'a>(context: Context<'a>, check: &Check, wanted: &'a c
         target_port: found.map_or_else(|| IntOrString::Int(port.into()), advice::target_port),
         path: http.as_ref().map(|http| http.path.clone()),
     };
-    let (dns, is_http) = (cluster.service_address("kube-system", "kube-dns").await?, http.is_some());
+    let dns = cluster.service_address("kube-system", "kube-dns").await?;
     let name = format!("{}.{namespace}.svc.cluster.local", wanted.service);
     let details =
         Details::Requests(crate::order::Requests { dns, name, port, http, every: wanted.every(), timeout: wanted.timeout() });
@@ -89,7 +87,6 @@ pub(super) async fn start<'a>(context: Context<'a>, check: &Check, wanted: &'a c
         context,
         wanted,
         limits,
-        is_http,
         route,
         workloads,
         injector: Mutex::new(injector),
@@ -193,7 +190,8 @@ impl Monitor for Requests<'_> {
             Route { path: self.route.path.clone().filter(|_| self.highest_status.get() < Some(400)), ..self.route.clone() };
         let advice = self.workloads.iter().flat_map(|workload| advice::of(workload, &route, &samples, injections));
         let (advice, service) = (advice.collect(), &self.wanted.service);
-        let caveat = (!self.is_http).then(|| format!("the answers of service/{service}, to which a tcp check only connects"));
+        let caveat =
+            self.route.path.is_none().then(|| format!("the answers of service/{service}, to which a tcp check only connects"));
         let (observed, checked) = Observed::of_samples(samples, self.limits, &format!("client of {service}"));
         let ended = self.error.take().map_or(Ok(()), |error| Err(Problem::Undecided(error)));
         (Observed { advice, caveat, ..observed }, ended.and(checked))

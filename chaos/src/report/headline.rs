@@ -87,13 +87,11 @@ impl Report {
         if let Trace::Samples(samples) = &self.observed(finding)?.trace { Some(samples) } else { None }
     }
 
-    /// The faults with the failed requests of a check from their start to the next one's, if there are any.
-    pub(super) fn failures(&self, finding: &Finding) -> Vec<(&Injection, Summary)> {
-        let (samples, all) = (self.samples(finding).unwrap_or_default(), self.injections().cloned().collect::<Vec<_>>());
-        self.injections()
-            .map(|fault| (fault, summary(during(samples, fault, &all))))
-            .filter(|(_, found)| found.failed > 0)
-            .collect()
+    /// `3 of 40 failed, outage 0.2 s`: a check's requests from a fault's start to the next one's, if any failed.
+    pub(super) fn failures(&self, finding: &Finding, fault: &Injection) -> Option<String> {
+        let found = summary(during(self.samples(finding).filter(|_| fault.is_measured())?, fault, self.injections()));
+        let Summary { failed, requests, longest_outage, .. } = found;
+        (failed > 0).then(|| format!("{failed} of {requests} failed, outage {}", seconds(longest_outage)))
     }
 
     /// The machine's load, if the verdict rests on a time limit.

@@ -31,17 +31,8 @@ impl Page<'_> {
 
     /// A line for each of the application's checks with requests that failed from this fault's start to the next one's.
     fn failures(&self, injection: &Injection) -> Vec<String> {
-        let lines = self.report.findings.iter().filter_map(|finding| {
-            let (_, found) = self.report.failures(finding).into_iter().find(|(fault, _)| std::ptr::eq(*fault, injection))?;
-            Some(format!(
-                "{}: {} of {} failed, outage {}",
-                finding.check,
-                found.failed,
-                found.requests,
-                seconds(found.longest_outage)
-            ))
-        });
-        lines.collect()
+        let line = |finding: &Finding| Some(format!("{}: {}", finding.check, self.report.failures(finding, injection)?));
+        self.report.findings.iter().filter_map(line).collect()
     }
 
     fn seconds(&self, time: &Micros) -> String {

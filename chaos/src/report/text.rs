@@ -3,6 +3,7 @@
 use balsa_checks::{Counterexample, Verdict, promise_name};
 
 use super::{Report, precise, seconds, without_controls};
+use crate::nemesis::Injection;
 
 pub fn counterexample(example: &Counterexample) -> String {
     format!("  {}\n{}", example.reason, operations(example))
@@ -19,8 +20,7 @@ fn operations(example: &Counterexample) -> String {
 }
 
 pub fn render(report: &Report) -> String {
-    let headline = report.headline();
-    let mut out = format!("{}: {headline}\n", report.verdict);
+    let mut out = format!("{}: {}\n", report.verdict, report.headline());
     out.extend(report.load_note().map(|load| format!("note: {load}\n")));
     out.extend((!report.not_checked.is_empty()).then(|| format!("not checked: {}\n", report.not_checked.join("; "))));
     out += "\n";
@@ -28,15 +28,16 @@ pub fn render(report: &Report) -> String {
         return without_controls(&out);
     }
     for (finding, example) in report.counterexamples() {
-        if !headline.ends_with(&example.reason) {
+        let is_decisive = report.decisive().is_some_and(|(decisive, _)| std::ptr::eq(decisive, finding));
+        // The headline has the reason of an application's check.
+        if !is_decisive || report.observed(finding).is_none() {
             out += &format!("  {}: {}\n", finding.check, example.reason);
         }
-        let failures = report.failures(finding);
-        for (fault, found) in &failures {
-            let (from, outage) = (seconds(fault.from), seconds(found.longest_outage));
-            out += &format!("  {from:>9}  {}: {} of {} failed, outage {outage}\n", fault.label, found.failed, found.requests);
-        }
-        out += &(if failures.is_empty() { operations(example) } else { String::new() } + "\n");
+        let line = |fault: &Injection| {
+            Some(format!("  {:>9}  {}: {}\n", seconds(fault.from), fault.label, report.failures(finding, fault)?))
+        };
+        let failures: String = report.injections().filter_map(line).collect();
+        out += &(if failures.is_empty() { operations(example) } else { failures } + "\n");
     }
     let width = if report.has_workload() { 13 } else { 0 };
     out += &format!("  VERDICT  {:width$.width$} CASES  CHECK\n", "PROMISE");

@@ -26,6 +26,7 @@ use serde_json::{Value, json};
 
 use crate::cluster::{Cluster, collection, retry};
 use crate::experiment;
+use crate::values::micros;
 use proxy::Proxy;
 pub use store::revision;
 
@@ -55,7 +56,7 @@ impl Clock {
     }
 
     pub fn now(&self) -> Micros {
-        self.start.elapsed().as_micros() as Micros
+        micros(self.start.elapsed())
     }
 
     /// Converts Unix time in milliseconds; what came before the run is at 0.

@@ -80,7 +80,7 @@ fn register<'a>(accesses: &[&'a Access]) -> Result<(), Anomaly<'a>> {
     let mut ends: Vec<(Option<Micros>, String)> = ends.collect();
     ends.sort();
     let mut ends = ends.into_iter().peekable();
-    // Of the values with an operation that has ended, the two whose last operations began latest.
+    // Of the values with an operation that has ended, the two with the latest call.
     let mut latest: Vec<(Micros, String)> = Vec::new();
     for &access in accesses {
         let value = access.value.to_string();

@@ -72,7 +72,7 @@ pub(super) fn check(history: &History, healed: Micros, cases: &mut usize) -> Che
     if let Some(phantom) = phantoms.first() {
         let (values, add) = (listed(&phantoms), tried.get(&phantom.to_string()).map(|add| history.operation(add)));
         let reason = format!(
-            "the set has {} that no client added, or whose write had failed: {values}",
+            "the set has {} that no client added, or from a failed write: {values}",
             counted(phantoms.len(), "element")
         );
         return Err(Problem::violated(reason, add.into_iter().chain([last(format!("with {values}"))])));

@@ -78,7 +78,7 @@ fn lost_phantom_and_stale_values_are_named() {
             &["add 1 ok", "add 2 ok", "add 3 ok", "add 4 ok", "add 6 ok", "read [1] ok"],
             "4 of 5 acknowledged writes were lost: 2 to 4, 6",
         ),
-        (Model::Set, &["add 1 ok", "add 2 fail", "read [1,2] ok"], "whose write had failed: 2"),
+        (Model::Set, &["add 1 ok", "add 2 fail", "read [1,2] ok"], "or from a failed write: 2"),
         (Model::Set, &["add 1 ok", "read [1,7] ok"], "no client added"),
         (Model::Set, &["read [] ok", "add 1 ok", "read [] info"], "no read succeeded after the last fault"),
         (Model::Set, &["read 1 ok"], "must be a list"),

@@ -7,8 +7,7 @@ use serde_json::{Value, json};
 use super::{Answer, Call, Compare, Event, Op, Outcome};
 
 /// How an operation ended, in Jepsen's words.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, serde::Deserialize)]
-#[serde(rename_all = "lowercase")]
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Completion {
     Ok,
     /// It had no effect.
