@@ -38,7 +38,7 @@ pub fn not_checked(experiment: &Experiment, application: &[Observed], namespaces
             .map(|first| format!("your pods in namespace {}; `chaos namespace/{first}` checks them", listed(&names)));
         return own.into_iter().collect();
     }
-    let has_clients = application.iter().any(|observed| matches!(observed.trace, Trace::Samples(_)));
+    let has_clients = checks.iter().any(|check| check.http.is_some() || check.tcp.is_some());
     let gaps = [
         (!has_clients, "whether its Services answer (no http or tcp check)"),
         (checks.iter().all(|check| check.history.is_none() && check.exec.is_none()), "its data (no history or exec check)"),
@@ -119,5 +119,25 @@ impl Report {
             last => last.map(|fault| format!(", after {}", fault.label)).unwrap_or_default(),
         };
         format!("at {}{fault}", seconds(at))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_http_and_tcp_checks_cover_the_services() {
+        let gaps = |check: &str| {
+            let text = format!("for: 30s\nchecks: [{check}]\nfaults: [{{at: 5s, fault: kill, target: deployment/web}}]\n");
+            let mut observed = Observed::default();
+            observed.trace = Trace::Samples(Vec::new());
+            not_checked(&Experiment::parse("shop", text.as_bytes()).unwrap(), &[observed], &[])
+        };
+        let exec = gaps("{exec: {pod: web, command: [ls]}, when: during}");
+        assert_eq!(exec, ["whether its Services answer (no http or tcp check)", CONTROL_PLANE]);
+        for check in ["{http: {service: web}}", "{tcp: {service: web}}"] {
+            assert_eq!(gaps(check), ["its data (no history or exec check)", CONTROL_PLANE]);
+        }
     }
 }
