@@ -171,8 +171,9 @@ pub async fn heal(cluster: &Cluster) -> Result<String> {
         let (container, network) = if is_sandbox(found) { (String::new(), id) } else { (id, String::new()) };
         Process { container, network, node: Some(String::new()), ..Process::default() }
     });
-    let mut injector = Injector::start(cluster, &Order::new("heal".to_owned(), Action::Heal, Vec::new())).await?;
-    injector.update(&Sides { targets: cluster.processes.iter().cloned().chain(pods).collect(), peers: Vec::new() }).await;
+    // The injector of an older cluster reads only the order. The list of all pods is too long for an argument.
+    let mut injector = Injector::start(cluster, &Order::new("heal".to_owned(), Action::Heal, cluster.processes.clone())).await?;
+    injector.update(&Sides { targets: pods.collect(), peers: Vec::new() }).await;
     let left = injector.measurement().await?;
     let mut uncordoned = String::new();
     for node in cluster.list::<Node>("").await.unwrap_or_default() {

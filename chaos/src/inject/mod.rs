@@ -206,9 +206,9 @@ impl Injector {
             }
             (Action::List, _) => reply(&Reply::Folders(folders::of_pods(folder)?)),
             (Action::Heal, _) => {
-                // The list of all pods is too long for an argument.
-                let targets =
-                    self.wait_for("the targets", || Some(self.sides.lock().targets.clone()).filter(|all| !all.is_empty()))?;
+                // The order names the cluster's processes; the pods follow as an update.
+                let pods = self.wait_for("the pods", || Some(self.sides.lock().clone()).filter(|update| update != sides))?;
+                let targets = [sides.targets.clone(), pods.targets].concat();
                 let resumed = targets.iter().filter(|target| pause::resume(target)).count();
                 let tables = targets.iter().map(filters::remove_all).sum::<Result<usize>>()?;
                 self.prove(format!("{resumed} stopped processes and {tables} packet filters were left"))
