@@ -1,11 +1,11 @@
 //! `test lint`: clippy and rustfmt on all Rust files but those in `xtask/lint-exempt.txt`, which are older than these checks;
-//! ruff and mypy on the examples in Python.
+//! ruff and mypy on the examples in Python; gofmt and go vet on `tests/porcupine`.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
-use anyhow::{Context as _, Result, bail};
+use anyhow::{Context as _, Result, bail, ensure};
 use balsa_cluster::select;
 use balsa_host::run;
 use serde_json::Value;
@@ -19,6 +19,7 @@ const EXEMPT: &str = "xtask/lint-exempt.txt";
 pub fn lint() -> Result<()> {
     let root = select::repository()?;
     python(&root)?;
+    go(&root.join("tests/porcupine"))?;
     let new = new_files(&root)?;
     let mut findings = unformatted(&root, &new)?;
     findings.extend(warnings(&new)?);
@@ -49,6 +50,16 @@ fn python(root: &Path) -> Result<()> {
         run::output(tool("mypy").args(["--strict", folder, "--cache-dir"]).arg(tools.join("cache")).stdout(std::io::stderr()))?;
     }
     Ok(())
+}
+
+fn go(module: &Path) -> Result<()> {
+    if !run::exists("go") {
+        eprintln!("  … tests/porcupine is not checked: that needs Go");
+        return Ok(());
+    }
+    let diff = run::output(Command::new("gofmt").args(["-d", "."]).current_dir(module))?;
+    ensure!(diff.is_empty(), "tests/porcupine is not formatted:\n{diff}");
+    Ok(run::inherit(Command::new("go").args(["vet", "./..."]).current_dir(module))?)
 }
 
 /// The Rust files that are not exempt, relative to the root.
