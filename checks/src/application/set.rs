@@ -71,10 +71,8 @@ pub(super) fn check(history: &History, healed: Micros, cases: &mut usize) -> Che
     let phantoms: Vec<&Value> = read.value.as_array().into_iter().flatten().filter(is_phantom).collect();
     if let Some(phantom) = phantoms.first() {
         let (values, add) = (listed(&phantoms), tried.get(&phantom.to_string()).map(|add| history.operation(add)));
-        let reason = format!(
-            "the set has {} that no client added, or from a failed write: {values}",
-            counted(phantoms.len(), "element")
-        );
+        let reason =
+            format!("the set has {} that no client added, or from a failed write: {values}", counted(phantoms.len(), "element"));
         return Err(Problem::violated(reason, add.into_iter().chain([last(format!("with {values}"))])));
     }
     if due == 0 { Err(undecided("no write was acknowledged")) } else { Ok(()) }
