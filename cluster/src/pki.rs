@@ -33,6 +33,7 @@ pub fn make(layout: &Layout) -> Result<TlsFiles> {
         issue(&name, &actor(format!("balsa:store:{name}"), &[names::STORES]), &[])?;
     }
     let address = layout.service_cidr.parse().ok().and_then(|range: Cidr| range.at(1)).context("--service-cidr")?.to_string();
+    let own_addresses = container_addresses(layout);
     for name in layout.apiserver_names() {
         let hosts = [
             "apiserver",
@@ -42,6 +43,7 @@ pub fn make(layout: &Layout) -> Result<TlsFiles> {
             "kubernetes.default.svc.cluster.local",
             &address,
         ];
+        let hosts: Vec<&str> = hosts.into_iter().chain(own_addresses.iter().map(String::as_str)).collect();
         issue(&name, &actor(names::APISERVER, &[names::MASTERS]), &hosts)?;
     }
     for name in ["scheduler1", "scheduler2"] {
@@ -62,6 +64,13 @@ pub fn make(layout: &Layout) -> Result<TlsFiles> {
     }
     make_token_key(&folder, layout)?;
     issue_admin(&authority, &folder)
+}
+
+/// The addresses that the engine may give to an API server, and so to the endpoints of the Service `kubernetes`, which Prometheus
+/// verifies. A container gets another at any start; in a subnet larger than a /24 Docker still takes the lowest that is free.
+fn container_addresses(layout: &Layout) -> Vec<String> {
+    let Some(subnet) = layout.node_cidr.as_ref().and_then(|text| text.parse::<Cidr>().ok()) else { return Vec::new() };
+    (1..=254).filter_map(|offset| subnet.at(offset)).map(|address| address.to_string()).collect()
 }
 
 /// The identity that the verbs use.
@@ -90,4 +99,32 @@ fn make_token_key(folder: &Path, layout: &Layout) -> Result<()> {
         write_private(&folder.join(name).join("sa.key"), &pem)?;
     }
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use balsa_process::pki::is_valid_for;
+
+    use super::*;
+
+    #[test]
+    fn an_api_servers_certificate_follows_the_subnet() {
+        let folder = tempfile::tempdir().expect("temp dir");
+        let certificate = |subnet: Option<&str>, process: &str| {
+            let layout = Layout { state: folder.path().into(), node_cidr: subnet.map(str::to_owned), ..Layout::default() };
+            make(&layout).expect("certificates");
+            fs::read(folder.path().join("pki").join(process).join("tls.crt")).expect("a certificate")
+        };
+        let of_an_older_release = certificate(None, "apiserver1");
+        let node = certificate(None, "node1");
+        for (subnet, addresses) in [("172.16.9.0/24", ["172.16.9.2", "172.16.9.254"]), ("10.7.0.0/16", ["10.7.0.2", "10.7.0.70"])]
+        {
+            let hosts = [addresses[0], addresses[1], "10.96.0.1", "kubernetes.default.svc", "127.0.0.1"].map(str::to_owned);
+            assert!(!is_valid_for(&of_an_older_release, &hosts));
+            let renewed = certificate(Some(subnet), "apiserver1");
+            assert!(is_valid_for(&renewed, &hosts), "{subnet}");
+            assert_eq!(certificate(Some(subnet), "apiserver1"), renewed, "a new certificate replaces the container");
+            assert_eq!(certificate(Some(subnet), "node1"), node);
+        }
+    }
 }

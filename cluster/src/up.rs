@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anyhow::Result;
+use balsa_api::cidr::Cidr;
 use clap::Args;
 
 use crate::access::{self, Access};
@@ -97,7 +98,7 @@ pub fn up(options: &Options, check_cni: CheckCni) -> Result<(Layout, Duration)> 
             && let Some(claims) = claims.take()
         {
             // The record is written, and the first containers are due.
-            prepare(&state, first, stores, &progress)?;
+            prepare(&state, first, stores, facts.subnets.own, &progress)?;
             drop(claims);
         }
         carry_out(&run, step, &progress)?;
@@ -162,11 +163,12 @@ fn is_available(engine: &Engine, facts: &Facts, port: u16) -> bool {
         })
 }
 
-/// Makes the files that the containers need.
-fn prepare(state: &State<'_>, layout: &Layout, stores: &Stores, progress: &Progress) -> Result<()> {
+/// Makes the files that the containers need. `subnet` is that of a network that exists, which the record may lack.
+fn prepare(state: &State<'_>, layout: &Layout, stores: &Stores, subnet: Option<Cidr>, progress: &Progress) -> Result<()> {
     // Stores that are about to leave run too.
     let leaving = if let Stores::Existing(numbers) = stores { numbers.last().copied() } else { None };
-    let all = Layout { stores: layout.stores.max(leaving.unwrap_or(0)), ..layout.clone() };
+    let node_cidr = subnet.map(|subnet| subnet.to_string()).or_else(|| layout.node_cidr.clone());
+    let all = Layout { stores: layout.stores.max(leaving.unwrap_or(0)), node_cidr, ..layout.clone() };
     progress.run("certificates", |_| {
         state.call::<()>(Request::MakeCertificates(all.settings()))?;
         Ok((state.update_copy()?, layout.state.join("pki").display().to_string()))

@@ -1,8 +1,8 @@
 //! The cluster's certificates: one CA, one leaf per process.
 //!
 //! Leaves name their holder by user and groups (for the server) and by host names (for clients); identities are names,
-//! and addresses appear only for loopback. A certificate that is due for renewal is replaced whenever it is asked for; the CA
-//! keeps its key, so that what it has signed stays valid.
+//! and addresses appear only for clients that dial them. A certificate that is due for renewal or lacks a host is replaced whenever
+//! it is asked for; the CA keeps its key, so that what it has signed stays valid.
 
 use std::fs;
 use std::io::Write as _;
@@ -14,8 +14,10 @@ use rcgen::{
     BasicConstraints, CertificateParams, DnType, ExtendedKeyUsagePurpose, IsCa, Issuer, KeyPair, KeyUsagePurpose,
     PublicKeyData as _, date_time_ymd,
 };
-use rustls::pki_types::CertificateDer;
+use rustls::client::verify_server_name;
 use rustls::pki_types::pem::PemObject as _;
+use rustls::pki_types::{CertificateDer, ServerName};
+use rustls::server::ParsedCertificate;
 use thiserror::Error;
 use x509_parser::oid_registry::OID_X509_EXT_AUTHORITY_KEY_IDENTIFIER;
 use x509_parser::prelude::{FromDer as _, X509Certificate};
@@ -124,6 +126,13 @@ pub fn is_due_for_renewal(pem: &[u8], now: Timestamp) -> bool {
     not_after(pem).is_some_and(|end| end.duration_since(now) < RENEWAL)
 }
 
+/// Whether a certificate (PEM) names each of these hosts or addresses.
+pub fn is_valid_for(pem: &[u8], hosts: &[String]) -> bool {
+    let Ok(found) = CertificateDer::from_pem_slice(pem) else { return false };
+    let Ok(parsed) = ParsedCertificate::try_from(&found) else { return false };
+    hosts.iter().all(|host| ServerName::try_from(host.as_str()).is_ok_and(|name| verify_server_name(&parsed, &name).is_ok()))
+}
+
 impl Authority {
     /// The authority kept in `dir` as `ca.crt` and `ca.key`; made there if it is absent.
     pub fn open_or_create(dir: &Path) -> Result<Self, PkiError> {
@@ -186,7 +195,7 @@ impl Authority {
     pub fn issue_files(&self, dir: &Path, name: &str, actor: &Actor, hosts: &[String]) -> Result<TlsFiles, PkiError> {
         let files =
             TlsFiles { ca: dir.join("ca.crt"), cert: dir.join(format!("{name}.crt")), key: dir.join(format!("{name}.key")) };
-        if !self.is_current(&files) {
+        if !self.is_current(&files, hosts) {
             let mut all = hosts.to_vec();
             all.extend(["localhost", "127.0.0.1", "::1"].map(str::to_owned));
             let (certificate, key) = self.issue(actor, &all)?;
@@ -199,8 +208,8 @@ impl Authority {
         Ok(files)
     }
 
-    /// Whether a leaf is of this authority and of its key file, passes strict verification, and is not due for renewal.
-    fn is_current(&self, files: &TlsFiles) -> bool {
+    /// Whether a leaf is of this authority and of its key file, passes strict verification for `hosts`, and is not due for renewal.
+    fn is_current(&self, files: &TlsFiles, hosts: &[String]) -> bool {
         let (Ok(pem), Ok(key)) = (fs::read(&files.cert), fs::read_to_string(&files.key)) else { return false };
         let Ok(key) = KeyPair::from_pem(&key) else { return false };
         let fits = |leaf: &X509Certificate<'_>| {
@@ -209,7 +218,7 @@ impl Authority {
                 && leaf.public_key().subject_public_key.data.as_ref() == key.der_bytes()
                 && leaf.extensions().iter().any(|extension| extension.oid == OID_X509_EXT_AUTHORITY_KEY_IDENTIFIER)
         };
-        inspect(&pem, fits) == Some(true) && !is_due_for_renewal(&pem, self.now)
+        inspect(&pem, fits) == Some(true) && is_valid_for(&pem, hosts) && !is_due_for_renewal(&pem, self.now)
     }
 }
 
@@ -268,7 +277,7 @@ mod tests {
             fs::write(&files.key, key).unwrap();
             authority.issue_files(dir.path(), "u", &actor, &[]).unwrap();
             assert_eq!(fs::read_to_string(&files.cert).unwrap() == certificate, kept, "{case}");
-            assert!(authority.is_current(&files), "{case}");
+            assert!(authority.is_current(&files, &[]), "{case}");
         }
     }
 
