@@ -17,6 +17,7 @@ use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
 
 use crate::dial::{Dial, Stream, Trust, trusting};
+use crate::metrics::timing::Wait;
 use crate::value;
 
 /// The largest answer that is read, in bytes.
@@ -73,6 +74,7 @@ impl Client {
     /// Posts a review and reads the answer; the error says what went wrong on the way.
     pub async fn post(&self, dial: Option<&dyn Dial>, review: &Value, timeout: Duration) -> Result<Value, String> {
         let url = self.url(timeout);
+        let _wait = Wait::begin();
         let exchange = self.exchange(dial, &url, review);
         let answered = tokio::time::timeout(timeout, exchange).await;
         answered.unwrap_or_else(|_| Err(posting(&url, "context deadline exceeded")))

@@ -17,6 +17,7 @@ pub mod hop_by_hop;
 pub mod https;
 pub mod identity;
 pub mod memory;
+pub mod metrics;
 pub mod pki;
 pub mod query;
 pub mod recent_log;

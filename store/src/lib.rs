@@ -30,7 +30,6 @@ pub mod metrics;
 pub mod mvcc;
 mod ping_ack;
 mod planted;
-pub mod process;
 pub mod raft;
 mod reclaim;
 pub mod replica;

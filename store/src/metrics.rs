@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use balsa_proto::etcd::etcdserverpb::{AlarmMember, AlarmType};
+use balsa_process::metrics::Figures;
 use prometheus_client::encoding::EncodeLabelSet;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
@@ -12,7 +13,6 @@ use prometheus_client::registry::Registry;
 
 use crate::grpc::VERSION;
 use crate::grpc::calls::{Calls, Shown};
-use crate::process::Figures;
 
 /// A version.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, EncodeLabelSet)]

@@ -27,6 +27,7 @@ use tokio::sync::oneshot;
 
 use crate::authn::Caller;
 use crate::authz::rbac::Attributes;
+use crate::metrics::timing::Wait;
 use crate::watch_cache::Caches;
 use config::{Configuration, Limits};
 use machine::{Arrival, Machine, Ticket, Why};
@@ -143,6 +144,7 @@ impl FlowControl {
                 }
             }
         };
+        let _wait = Wait::begin();
         // Dropped while it waits, the request leaves its queue.
         match tokio::time::timeout(LONGEST_WAIT, receiver).await {
             Ok(Ok(())) => {

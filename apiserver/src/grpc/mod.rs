@@ -5,7 +5,7 @@
 mod convert;
 mod elsewhere;
 
-use std::pin::Pin;
+use std::pin::{Pin, pin};
 use std::sync::Arc;
 
 use balsa_api::kind::Part;
@@ -28,6 +28,8 @@ use crate::audit::{Auditor, Origin, Trail};
 use crate::authn::Caller;
 use crate::authz::rbac::Attributes;
 use crate::flow::Seat;
+use crate::metrics::labels::Labels;
+use crate::metrics::timing::timed;
 use crate::pipeline::body::Body;
 use crate::pipeline::decode;
 use crate::pipeline::list::ListQuery;
@@ -69,18 +71,21 @@ fn caller<T>(request: &Request<T>, plaintext: bool) -> Result<Caller, Status> {
     Ok(Caller::certified(identity::caller(certificates.as_deref().map(Vec::as_slice))?))
 }
 
-/// Who sends a request, and its part in the audit log, which begins when it is known what is asked.
+/// Who sends a request, and its part in the audit log and the metrics, which begins when it is known what is asked.
 #[derive(Clone)]
 struct From {
     caller: Caller,
     address: Option<std::net::SocketAddr>,
     trail: Arc<parking_lot::Mutex<Trail>>,
+    labels: Arc<parking_lot::Mutex<Option<Labels>>>,
+    /// It is a server-side apply.
+    applies: bool,
 }
 
 impl From {
     fn new<T>(request: &Request<T>, plaintext: bool) -> Result<Self, Status> {
         let caller = caller(request, plaintext)?;
-        Ok(Self { caller, address: request.remote_addr(), trail: Arc::default() })
+        Ok(Self { caller, address: request.remote_addr(), trail: Arc::default(), labels: Arc::default(), applies: false })
     }
 
     /// As the REST request of the same meaning would have it.
@@ -168,11 +173,21 @@ impl Service {
             ..Attributes::default()
         };
         let attributes = attributes.selecting(fields);
+        *from.labels.lock() = Some(self.rest.labels(&attributes, from.applies));
         *from.trail.lock() = self.audit.begin(from.origin(&attributes), &from.caller, None, &attributes);
         from.trail.lock().decision(|| self.api.authorizer.decide(&from.caller, &attributes));
         let seat = self.api.flow.admit(&from.caller, &attributes, limit).await.map_err(|refused| refused.error)?;
         self.api.authorize(&from.caller, &attributes).await?;
         Ok(seat)
+    }
+
+    /// Runs a request and counts it, unless its resource is not ours: REST counts what it passes on.
+    async fn counted<T>(&self, from: &From, request: Pin<&mut impl Future<Output = Result<T, ApiError>>>) -> Result<T, ApiError> {
+        let (outcome, took) = timed(request).await;
+        if let Some(labels) = from.labels.lock().take() {
+            self.rest.count(labels, outcome.as_ref().map_or_else(|error| error.code, |_| 200), took);
+        }
+        outcome
     }
 
     fn elsewhere(&self, from: &From) -> Elsewhere<'_> {
@@ -384,19 +399,22 @@ impl Asked {
 impl ApiService for Service {
     async fn get(&self, request: Request<GetRequest>) -> Result<Response<Object>, Status> {
         let from = From::new(&request, self.plaintext)?;
-        from.finish(self.get_one(from.clone(), request.into_inner()).await, |object| Some(&object.body)).map(Response::new)
+        let outcome = self.counted(&from, pin!(self.get_one(from.clone(), request.into_inner()))).await;
+        from.finish(outcome, |object| Some(&object.body)).map(Response::new)
     }
 
     async fn list(&self, request: Request<ListRequest>) -> Result<Response<ListResponse>, Status> {
         let from = From::new(&request, self.plaintext)?;
-        from.finish(self.list_some(from.clone(), request.into_inner()).await, |_| None).map(Response::new)
+        let outcome = self.counted(&from, pin!(self.list_some(from.clone(), request.into_inner()))).await;
+        from.finish(outcome, |_| None).map(Response::new)
     }
 
     type WatchStream = Pin<Box<dyn Stream<Item = Result<WatchEvent, Status>> + Send>>;
 
     async fn watch(&self, request: Request<WatchRequest>) -> Result<Response<Self::WatchStream>, Status> {
         let from = From::new(&request, self.plaintext)?;
-        match self.start_watch(from.clone(), request.into_inner()).await {
+        let outcome = self.counted(&from, pin!(self.start_watch(from.clone(), request.into_inner()))).await;
+        match outcome {
             Ok(stream) => Ok(Response::new(Box::pin(stream))),
             Err(error) => from.finish(Err(error), |_| None),
         }
@@ -404,26 +422,32 @@ impl ApiService for Service {
 
     async fn create(&self, request: Request<CreateRequest>) -> Result<Response<Object>, Status> {
         let from = From::new(&request, self.plaintext)?;
-        from.finish(self.create_one(from.clone(), request.into_inner()).await, |object| Some(&object.body)).map(Response::new)
+        let outcome = self.counted(&from, pin!(self.create_one(from.clone(), request.into_inner()))).await;
+        from.finish(outcome, |object| Some(&object.body)).map(Response::new)
     }
 
     async fn update(&self, request: Request<UpdateRequest>) -> Result<Response<Object>, Status> {
         let from = From::new(&request, self.plaintext)?;
-        from.finish(self.update_one(from.clone(), request.into_inner()).await, |object| Some(&object.body)).map(Response::new)
+        let outcome = self.counted(&from, pin!(self.update_one(from.clone(), request.into_inner()))).await;
+        from.finish(outcome, |object| Some(&object.body)).map(Response::new)
     }
 
     async fn patch(&self, request: Request<PatchRequest>) -> Result<Response<Object>, Status> {
-        let from = From::new(&request, self.plaintext)?;
-        from.finish(self.patch_one(from.clone(), request.into_inner()).await, |object| Some(&object.body)).map(Response::new)
+        let applies = request.get_ref().r#type() == pb::patch_request::Type::Apply;
+        let from = From { applies, ..From::new(&request, self.plaintext)? };
+        let outcome = self.counted(&from, pin!(self.patch_one(from.clone(), request.into_inner()))).await;
+        from.finish(outcome, |object| Some(&object.body)).map(Response::new)
     }
 
     async fn delete(&self, request: Request<DeleteRequest>) -> Result<Response<DeleteResponse>, Status> {
         let from = From::new(&request, self.plaintext)?;
-        from.finish(self.delete_one(from.clone(), request.into_inner()).await, |answer| answer.object.as_ref().map(|object| &object.body)).map(Response::new)
+        let outcome = self.counted(&from, pin!(self.delete_one(from.clone(), request.into_inner()))).await;
+        from.finish(outcome, |answer| answer.object.as_ref().map(|object| &object.body)).map(Response::new)
     }
 
     async fn bind(&self, request: Request<BindRequest>) -> Result<Response<BindResponse>, Status> {
         let from = From::new(&request, self.plaintext)?;
-        from.finish(self.bind_one(from.clone(), request.into_inner()).await, |_| None).map(Response::new)
+        let outcome = self.counted(&from, pin!(self.bind_one(from.clone(), request.into_inner()))).await;
+        from.finish(outcome, |_| None).map(Response::new)
     }
 }

@@ -1,7 +1,8 @@
-//! One REST request: authenticate → parse path and query → impersonate → audit → flow control → authorize → handler.
+//! One REST request: parse path and query → authenticate → impersonate → audit → flow control → authorize → handler.
 
 #![expect(clippy::result_large_err, reason = "ApiError is the error type of the whole API")]
 
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -22,6 +23,7 @@ use crate::audit::Origin;
 use crate::audit::policy::Level;
 use crate::authn::Caller;
 use crate::authz::rbac::Attributes;
+use crate::metrics::timing::timed;
 use crate::request::{Call, FieldValidation, outcome_unknown, store_error};
 use crate::resource_metrics;
 
@@ -34,41 +36,65 @@ const MAX_ADDRESSES: usize = 16;
 /// The timeout of requests other than watches and streams.
 const DEADLINE: Duration = Duration::from_secs(60);
 
+/// What a request's method, path and query say.
+struct Parsed {
+    route: Route,
+    query: Query,
+    asked: Attributes,
+}
+
+impl Parsed {
+    fn of(request: &Parts) -> Self {
+        let route = route::route(request.uri.path());
+        let query = Query::parse(request.uri.query().unwrap_or_default());
+        Self { asked: attributes(request, &route, &query), route, query }
+    }
+}
+
 impl Rest {
     /// Answers one request.
     pub async fn handle(self: Arc<Self>, peer: Peer, request: Request<Body>) -> Response<Body> {
-        let start = std::time::Instant::now();
         let (parts, body) = request.into_parts();
         let (body, unread) = unread::Unread::of(body);
         let origin = origin(&parts);
         let (audit_id, method, path) = (origin.id.clone(), parts.method.clone(), parts.uri.path().to_owned());
         let now = balsa_process::clock::now();
-        let (mut response, user) = match self.authenticate(peer, &parts, now).await {
-            Ok(caller) => {
-                let user = caller.user.clone();
-                (self.clone().serve(caller, now, origin, Request::from_parts(parts, body)).await, user)
+        let parsed = Parsed::of(&parts);
+        let labels = self.labels(&parsed.asked, is_apply(&parts));
+        let answering = pin!(async {
+            match self.authenticate(peer, &parts, now).await {
+                Ok(caller) => {
+                    let user = caller.user.clone();
+                    (self.serve(caller, now, origin, parsed, Request::from_parts(parts, body)).await, user)
+                }
+                Err(error) => {
+                    drop(body);
+                    (Answer::from(error).into_response(Accepted::of(&parts.headers)), String::new())
+                }
             }
-            Err(error) => {
-                drop(body);
-                (Answer::from(error).into_response(Accepted::of(&parts.headers)), String::new())
-            }
-        };
+        });
+        let ((mut response, user), took) = timed(answering).await;
         unread.read().await;
         if let Ok(value) = HeaderValue::from_str(&audit_id) {
             response.headers_mut().insert(HeaderName::from_static("audit-id"), value);
         }
         let code = response.status().as_u16();
-        self.metrics.request(method.as_str(), code, start.elapsed());
+        self.count(labels, code, took);
         tracing::debug!(%method, path, code, user, audit_id, "request");
         response
     }
 
     /// Serves an authenticated request and audits it.
-    async fn serve(self: Arc<Self>, caller: Caller, now: Timestamp, origin: Origin, request: Request<Body>) -> Response<Body> {
+    async fn serve(
+        &self,
+        caller: Caller,
+        now: Timestamp,
+        origin: Origin,
+        parsed: Parsed,
+        request: Request<Body>,
+    ) -> Response<Body> {
         let (mut parts, body) = request.into_parts();
-        let route = route::route(parts.uri.path());
-        let query = Query::parse(parts.uri.query().unwrap_or_default());
-        let asked = attributes(&parts, &route, &query);
+        let Parsed { route, query, asked } = parsed;
         let is_long = is_long(&asked);
         let impersonated = self.impersonated(&caller, &parts.headers).await;
         let acting = impersonated.as_ref().ok().and_then(Option::as_ref);
@@ -252,10 +278,14 @@ fn origin(request: &Parts) -> Origin {
     }
 }
 
+fn is_apply(request: &Parts) -> bool {
+    header_text(&request.headers, header::CONTENT_TYPE).starts_with("application/apply-patch")
+}
+
 /// The caller and the write options.
 fn call(request: &Parts, query: &Query, caller: Caller, now: Timestamp) -> ApiResult<Call> {
     let agent = header_text(&request.headers, header::USER_AGENT);
-    let is_apply = header_text(&request.headers, header::CONTENT_TYPE).starts_with("application/apply-patch");
+    let is_apply = is_apply(request);
     let manager = match query.get("fieldManager") {
         named if is_apply || !named.is_empty() => named.to_owned(),
         _ => agent.split('/').next().unwrap_or_default().chars().take(128).collect(),

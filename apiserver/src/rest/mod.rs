@@ -9,6 +9,7 @@ pub mod discovery;
 mod handle;
 pub mod identify;
 mod injected;
+mod measure;
 pub mod misc;
 pub mod negotiate;
 pub mod openapi;

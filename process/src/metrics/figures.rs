@@ -1,5 +1,5 @@
-//! Memory, CPU time and files of this process, under the names of Prometheus' own client libraries: etcdctl's
-//! `check datascale` asks for them.
+//! Memory, CPU time and files of this process, under the names of Prometheus' own client libraries. Dashboards read them,
+//! and so does etcdctl's `check datascale`.
 
 use std::fmt;
 
@@ -59,7 +59,6 @@ impl Collector for Figures {
 }
 
 #[cfg(test)]
-#[cfg(not(balsa_sim))]
 mod tests {
     use super::*;
 
@@ -69,7 +68,10 @@ mod tests {
         assert_eq!(bytes("Name:\tx\n", "VmRSS"), None);
         let stat = "7 (a) b) S 1 7 7 0 -1 4194304 100 0 0 0 150 50 0 0 20 0 1 0 100 1000 10";
         assert_eq!(cpu(stat), Some(2.0));
-        assert_eq!(open_files("Limit  Soft\nMax open files            1024                 4096                 files\n"), Some(1024));
+        assert_eq!(
+            open_files("Limit  Soft\nMax open files            1024                 4096                 files\n"),
+            Some(1024)
+        );
         let mut registry = prometheus_client::registry::Registry::default();
         registry.register_collector(Box::new(Figures));
         let mut text = String::new();
