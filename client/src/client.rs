@@ -87,9 +87,9 @@ impl Client {
         self
     }
 
-    /// Shows in `registry` how many requests this client and its clones have sent, under client-go's name.
+    /// Shows in `registry` the requests of this client and its clones, under client-go's names.
     pub fn register(&self, registry: &mut Registry) {
-        registry.register("rest_client_requests", "Requests sent to the API server", self.endpoints.sent());
+        self.endpoints.metrics().register(registry);
     }
 
     /// Reads one object, linearizably. `ns` is empty for cluster-scoped kinds.
@@ -196,7 +196,7 @@ impl Client {
         let mut sendings = 0;
         let answer = self
             .endpoints
-            .call(self.deadline, Repeat::Always, |mut client, time| {
+            .call("POST", self.deadline, Repeat::Always, |mut client, time| {
                 sendings += 1;
                 let request = timed(request.clone(), time);
                 async move { client.bind(request).await }
@@ -245,7 +245,7 @@ impl Client {
         };
         let object = self
             .endpoints
-            .call(self.deadline, Repeat::Always, |mut client, time| {
+            .call("GET", self.deadline, Repeat::Always, |mut client, time| {
                 let request = timed(request.clone(), time);
                 async move { client.get(request).await }
             })
@@ -271,7 +271,7 @@ impl Client {
         };
         let answer = self
             .endpoints
-            .call(self.deadline, Repeat::Always, |mut client, time| {
+            .call("GET", self.deadline, Repeat::Always, |mut client, time| {
                 let request = timed(request.clone(), time);
                 async move { client.list(request).await }
             })
@@ -313,7 +313,7 @@ impl Client {
         let begun = Begun::now();
         let answer = self
             .endpoints
-            .call(self.deadline, Repeat::IfNotSent, |mut client, time| {
+            .call("POST", self.deadline, Repeat::IfNotSent, |mut client, time| {
                 let request = timed(request.clone(), time);
                 async move { client.create(request).await }
             })
@@ -346,7 +346,7 @@ impl Client {
         let begun = Begun::now();
         let answer = self
             .endpoints
-            .call(self.deadline, repeat_if(guarded), |mut client, time| {
+            .call("PUT", self.deadline, repeat_if(guarded), |mut client, time| {
                 let request = timed(request.clone(), time);
                 async move { client.update(request).await }
             })
@@ -382,7 +382,7 @@ impl Client {
         let begun = Begun::now();
         let answer = self
             .endpoints
-            .call(self.deadline, repeat_if(patch.is_repeatable()), |mut client, time| {
+            .call("PATCH", self.deadline, repeat_if(patch.is_repeatable()), |mut client, time| {
                 let request = timed(request.clone(), time);
                 async move { client.patch(request).await }
             })
@@ -414,7 +414,7 @@ impl Client {
         let begun = Begun::now();
         let answer = self
             .endpoints
-            .call(self.deadline, repeat_if(guarded), |mut client, time| {
+            .call("DELETE", self.deadline, repeat_if(guarded), |mut client, time| {
                 let request = timed(request.clone(), time);
                 async move { client.delete(request).await }
             })

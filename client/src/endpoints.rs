@@ -16,12 +16,12 @@ use balsa_process::tls::TlsIdentity;
 use balsa_proto::api::api_client::ApiClient;
 use futures::FutureExt as _;
 use futures::stream::{FuturesUnordered, StreamExt as _};
-use prometheus_client::metrics::counter::Counter;
 use tokio::time::Instant;
 use tonic::transport::{Channel, Endpoint};
 use tonic::{Request, Response, Status};
 
 use crate::error::{self, Error, Result};
+use crate::metrics::Metrics;
 
 /// No object is larger than 3 MiB, but a list is as large as it is.
 const MAX_ANSWER: usize = 1 << 30;
@@ -50,8 +50,7 @@ struct Inner {
     names: Vec<String>,
     clients: Vec<ApiClient<Channel>>,
     current: AtomicUsize,
-    /// Requests that were sent, repeated ones and watches included.
-    sent: Counter,
+    metrics: Metrics,
 }
 
 impl Endpoints {
@@ -59,7 +58,7 @@ impl Endpoints {
     pub(crate) fn new(addresses: &[String], identity: Option<&TlsIdentity>) -> anyhow::Result<Self> {
         anyhow::ensure!(!addresses.is_empty(), "no apiserver is named: at least one URL is needed");
         let clients = addresses.iter().map(|address| client(address, identity)).collect::<anyhow::Result<_>>()?;
-        let inner = Inner { names: addresses.to_vec(), clients, current: AtomicUsize::new(0), sent: Counter::default() };
+        let inner = Inner { names: addresses.to_vec(), clients, current: AtomicUsize::new(0), metrics: Metrics::default() };
         Ok(Self { inner: Arc::new(inner), overdue_after: None })
     }
 
@@ -69,9 +68,9 @@ impl Endpoints {
         (current..current + count).map(|index| index % count).find(|index| !busy.contains(index))
     }
 
-    /// How many requests were sent so far; clones share the number.
-    pub(crate) fn sent(&self) -> Counter {
-        self.inner.sent.clone()
+    /// Clones share them.
+    pub(crate) fn metrics(&self) -> &Metrics {
+        &self.inner.metrics
     }
 
     /// Gives up `index` for the next one, unless somebody already did.
@@ -83,17 +82,23 @@ impl Endpoints {
         }
     }
 
-    /// Runs `call` until it has an answer, `deadline` has passed or it may not be repeated.
-    pub(crate) async fn call<T, F, Fut>(&self, deadline: Duration, repeat: Repeat, call: F) -> Result<T>
+    /// Runs `call` until it has an answer, `deadline` has passed or it may not be repeated. `method` is for the metrics.
+    pub(crate) async fn call<T, F, Fut>(&self, method: &'static str, deadline: Duration, repeat: Repeat, call: F) -> Result<T>
     where
         F: FnMut(ApiClient<Channel>, Duration) -> Fut,
         Fut: Future<Output = std::result::Result<Response<T>, Status>>,
     {
-        Ok(self.call_with_index(deadline, repeat, call).await?.1)
+        Ok(self.call_with_index(method, deadline, repeat, call).await?.1)
     }
 
     /// [`Self::call`], with the endpoint that answered.
-    pub(crate) async fn call_with_index<T, F, Fut>(&self, deadline: Duration, repeat: Repeat, mut call: F) -> Result<(usize, T)>
+    pub(crate) async fn call_with_index<T, F, Fut>(
+        &self,
+        method: &'static str,
+        deadline: Duration,
+        repeat: Repeat,
+        mut call: F,
+    ) -> Result<(usize, T)>
     where
         F: FnMut(ApiClient<Channel>, Duration) -> Fut,
         Fut: Future<Output = std::result::Result<Response<T>, Status>>,
@@ -114,17 +119,18 @@ impl Endpoints {
             if now >= next {
                 next = now + overdue_after;
                 if let Some(index) = self.free(&busy) {
-                    self.inner.sent.inc();
+                    let attempt = self.inner.metrics.attempt(method, &self.inner.names[index]);
                     busy.push(index);
-                    attempts.push(call(self.inner.clients[index].clone(), end - now).map(move |answer| (index, answer)));
+                    attempts.push(call(self.inner.clients[index].clone(), end - now).map(move |answer| (index, attempt, answer)));
                 }
             }
-            let (index, answer) = tokio::select! {
+            let (index, attempt, answer) = tokio::select! {
                 biased;
                 Some(answered) = attempts.next() => answered,
                 () = tokio::time::sleep_until(next.min(end)) => continue,
             };
             let answer = answer.map_err(|status| judge(&status, repeat));
+            attempt.end(answer.as_ref().err().map(|(failure, _)| failure));
             match &answer {
                 Err((failure, _)) if failed_over(failure) => self.rotate(index, failure),
                 _ => busy.iter().take_while(|earlier| **earlier != index).for_each(|slow| self.rotate(*slow, &"it is slower")),

@@ -20,6 +20,7 @@ pub mod events;
 pub mod informer;
 pub mod leader;
 mod lean;
+mod metrics;
 mod object;
 #[cfg(feature = "test-util")]
 mod steps;

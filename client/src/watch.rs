@@ -35,7 +35,7 @@ pub(crate) async fn open<K: Decode>(
     };
     let endpoints = client.endpoints.clone();
     let (used, events) = endpoints
-        .call_with_index(client.deadline, Repeat::Always, |mut api, _| {
+        .call_with_index("GET", client.deadline, Repeat::Always, |mut api, _| {
             let request = Request::new(request.clone());
             async move { api.watch(request).await }
         })
