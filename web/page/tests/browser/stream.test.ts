@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { after, test } from "node:test";
 import { withPage } from "../support/browser";
-import { injectFault, tile } from "../support/page";
+import { healNow, injectFault, tile } from "../support/page";
 import { createDemo, deleteDemo, firstMessage, until } from "../support/server";
 
 after(deleteDemo);
@@ -10,19 +10,25 @@ after(deleteDemo);
 test("the observer is killed under an open page, which then shows a pod created meanwhile", () =>
   withPage(async (page) => {
     // A reload would make this handle fail.
-    const watch = await page.evaluateHandle(() => {
-      const seen = { down: false };
-      new MutationObserver(() => {
-        seen.down ||= document.querySelector("[data-process=observer]:not([data-state=up]), [data-age=old]") !== null;
-      }).observe(document.body, { subtree: true, attributes: true });
-      return seen;
-    });
+    const handle = await page.evaluateHandle(() => ({ open: true }));
+    const began = Date.now();
     await injectFault(page, "observer", "kill");
-    await until("the observer to be shown as down", () => watch.evaluate((seen) => seen.down));
+    // Docker can restart the observer before the page has shown it as down, so the fault's mark tells.
+    await until("the mark of the fault", async () =>
+      (await firstMessage("marks")).marks.find((mark) => mark.kind === "fault" && mark.from >= began),
+    );
     await tile(page, await createDemo()).waitFor();
     await page.locator("[data-age=live]").waitFor();
     await page.locator("[data-process=observer][data-state=up]").waitFor();
-    assert.ok(await watch.evaluate((seen) => seen.down));
+    assert.ok(await handle.evaluate(({ open }) => open));
+  }));
+
+test("a paused observer is shown as down until it is healed", () =>
+  withPage(async (page) => {
+    await injectFault(page, "observer", "pause");
+    await page.locator("[data-process=observer]:not([data-state=up]), [data-age=old]").first().waitFor();
+    await healNow(page);
+    await page.locator("[data-process=observer][data-state=up]").waitFor();
   }));
 
 test("a dropped connection is told, resumes after its revision, and misses nothing", () =>
