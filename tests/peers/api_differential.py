@@ -4,7 +4,8 @@
 Both are started on loopback, each on its own store, with the same tokens. The requests come from `api_requests.py`, the
 objects that they are about from `api_objects.json`. Status codes, headers and bodies are compared after everything that
 must differ (uids, versions, times, allocated addresses) has been replaced. What is known to differ, with the reason, is in
-`api_known.txt`: `REQUEST PLACE  # reason`, both as shell patterns. Of another status code only the place `code` itself is a pattern.
+`api_known.txt`: `REQUEST PLACE  # reason`, both as shell patterns. No wildcard matches the places `code`, another
+status code, and `field`, a refusal that names none of the fields that Kubernetes names.
 
 Usage: api_differential.py [--store PROGRAM] --apiserver PROGRAM --peers FOLDER [--only PATTERN …] [--testdata FOLDER]
 FOLDER holds etcd, kube-apiserver and kube-controller-manager.
@@ -316,12 +317,21 @@ def compare(theirs, ours):
     for key in sorted({key for side in heard for key, _ in side}):
         yield from differences(f"header:{key}", *[[value for name, value in side if name == key] for side in heard])
     found = list(differences("", settled(theirs.body), settled(ours.body)))
+    named = [fields(side) for side in (theirs, ours)]
+    if named[0] and not named[0] & named[1]:
+        yield "field", sorted(named[0]), sorted(named[1])
     causes = any(place.startswith("details.causes") for place, _, _ in found)
     for place, one, other in found:
         # The message repeats the causes, in the same order.
         if place == "message" and (causes or sorted(str(one).split(", ")) == sorted(str(other).split(", "))):
             continue
         yield place, one, other
+
+
+def fields(answer):
+    """The fields that a refusal names."""
+    details = answer.body.get("details") if answer.code == 422 and isinstance(answer.body, dict) else None
+    return {cause.get("field", "") for cause in (details or {}).get("causes", [])}
 
 
 def told(answer):
@@ -348,8 +358,8 @@ class Known:
 
     def __contains__(self, found):
         for pattern, (request, place) in self.entries:
-            # Whether a request succeeds is such a difference that it has to be named.
-            named = found[1] != "code" or pattern.endswith("code")
+            # Whether a request succeeds, and which field is wrong, are such differences that they have to be named.
+            named = found[1] not in ("code", "field") or pattern.endswith(found[1])
             if named and request.match(found[0]) and place.match(found[1]):
                 self.met.add(pattern)
                 return True

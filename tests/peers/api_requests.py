@@ -27,7 +27,7 @@ CLUSTER_WIDE = set("""Namespace Node PersistentVolume APIService CertificateSign
 WITH_STATUS = set("""Namespace Node PersistentVolumeClaim PersistentVolume Pod ReplicationController ResourceQuota Service APIService
     DaemonSet Deployment ReplicaSet StatefulSet HorizontalPodAutoscaler CronJob Job CertificateSigningRequest Ingress ServiceCIDR
     PodDisruptionBudget VolumeAttachment ValidatingAdmissionPolicy CustomResourceDefinition ResourceClaim FlowSchema
-    PriorityLevelConfiguration""".split())
+    PriorityLevelConfiguration CSINode DeviceTaintRule PodCertificateRequest StorageVersionMigration""".split())
 
 
 def plural(kind):

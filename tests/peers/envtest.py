@@ -17,7 +17,7 @@ import tempfile
 import time
 from pathlib import Path
 
-MODULE = "sigs.k8s.io/controller-runtime@v0.24.1"
+MODULE = "sigs.k8s.io/controller-runtime@v0.25.3"
 PACKAGES = [
     "pkg/client",
     "pkg/cache",

@@ -1,9 +1,7 @@
-//go:build ignore
+// The table of facts about Kubernetes' built-in types (api/data/types.txt) that checking, protobuf, patches and managed
+// fields are driven by: JSON name, protobuf number, type, omitempty, merge keys, the values of enumerations, and the
+// feature gate of a field that is disabled by default. No prose is taken over.
 
-// Derives api/data/types.txt, the table of facts about Kubernetes' built-in types that checking, protobuf, patches and
-// managed fields are driven by: JSON name, protobuf number, type, omitempty, merge keys, the values of enumerations. No prose is taken over.
-//
-// Usage: go run typetable.go K8S_IO_API_DIR APIMACHINERY_DIR APIEXTENSIONS_APISERVER_DIR KUBE_AGGREGATOR_DIR > ../data/types.txt
 package main
 
 import (
@@ -11,9 +9,10 @@ import (
 	"go/ast"
 	"go/parser"
 	"go/token"
-	"os"
+	"io"
 	"path/filepath"
 	"reflect"
+	"slices"
 	"sort"
 	"strconv"
 	"strings"
@@ -29,6 +28,12 @@ type pkg struct {
 }
 
 var packages = map[string]*pkg{}
+
+// The folder of k8s.io/api.
+var apiDir string
+
+// The struct types that fields refer to, in the order of their first use.
+var used []string
 
 func load(dir, key string) {
 	p := &pkg{key: key, types: map[string]*ast.TypeSpec{}, docs: map[string]string{}, files: map[string]*ast.File{}, values: map[string][]string{}}
@@ -141,6 +146,9 @@ func named(p *pkg, name string) string {
 	display := short(p.key) + "." + name
 	switch t := ts.Type.(type) {
 	case *ast.StructType:
+		if !slices.Contains(used, full) {
+			used = append(used, full)
+		}
 		return "@" + full
 	case *ast.Ident:
 		inner := resolve(p, file, t)
@@ -185,11 +193,10 @@ func resolve(p *pkg, file *ast.File, expr ast.Expr) string {
 		if s, ok := special[path+"."+t.Sel.Name]; ok {
 			return s
 		}
-		q := packages[path]
-		if q == nil {
-			panic("no package " + path + " for " + t.Sel.Name)
+		if packages[path] == nil {
+			load(filepath.Join(apiDir, path), path)
 		}
-		return named(q, t.Sel.Name)
+		return named(packages[path], t.Sel.Name)
 	case *ast.InterfaceType:
 		return "raw"
 	}
@@ -224,14 +231,14 @@ func marked(doc, name string) bool {
 	return false
 }
 
-func emit(p *pkg) {
-	for _, name := range p.order {
+func emit(out io.Writer, p *pkg, names []string, gates map[string]gate) {
+	for _, name := range names {
 		if values := p.values[name]; marked(p.docs[name], "enum") && len(values) > 0 {
 			sort.Strings(values)
-			fmt.Printf("E %s.%s=%s\n", short(p.key), name, strings.Join(values, "|"))
+			fmt.Fprintf(out, "E %s.%s=%s\n", short(p.key), name, strings.Join(values, "|"))
 		}
 	}
-	for _, name := range p.order {
+	for _, name := range names {
 		ts := p.types[name]
 		st, ok := ts.Type.(*ast.StructType)
 		if !ok || special[p.key+"."+name] != "" || !ts.Name.IsExported() {
@@ -241,7 +248,7 @@ func emit(p *pkg) {
 		if m := marker(p.docs[name], "structType"); len(m) > 0 {
 			line += " " + m[0]
 		}
-		fmt.Println(line)
+		fmt.Fprintln(out, line)
 		for _, field := range st.Fields.List {
 			if field.Tag == nil {
 				continue
@@ -296,25 +303,50 @@ func emit(p *pkg) {
 			if m := marker(doc, "structType"); len(m) > 0 {
 				flags = append(flags, "s:"+m[0])
 			}
-			fmt.Printf("%s|%s|%s|%s\n", parts[0], number, resolve(p, p.files[name], field.Type), strings.Join(flags, ";"))
+			if name := disabledGate(doc, gates); name != "" {
+				flags = append(flags, "g:"+name)
+			}
+			fmt.Fprintf(out, "%s|%s|%s|%s\n", parts[0], number, resolve(p, p.files[name], field.Type), strings.Join(flags, ";"))
 		}
 	}
 }
 
-func main() {
-	api, machinery, extensions, aggregator := os.Args[1], os.Args[2], os.Args[3], os.Args[4]
-	groups := []string{
-		"core/v1", "apps/v1", "authentication/v1", "authorization/v1", "autoscaling/v1", "autoscaling/v2", "batch/v1",
-		"certificates/v1", "coordination/v1", "discovery/v1", "events/v1", "networking/v1", "node/v1", "policy/v1",
-		"rbac/v1", "scheduling/v1", "storage/v1", "admissionregistration/v1", "flowcontrol/v1", "resource/v1",
+// The first feature gate of a field that is off by default; empty if there is none.
+func disabledGate(doc string, gates map[string]gate) string {
+	for _, name := range strings.Split(strings.Join(marker(doc, "featureGate"), ","), ",") {
+		if gate, known := gates[name]; known && !gate.Default {
+			return name
+		}
 	}
-	load(filepath.Join(machinery, "pkg/apis/meta/v1"), "meta/v1")
+	return ""
+}
+
+// The packages of k8s.io/api that Balsa serves.
+var groups = []string{
+	"core/v1", "apps/v1", "authentication/v1", "authorization/v1", "autoscaling/v1", "autoscaling/v2", "batch/v1",
+	"certificates/v1", "coordination/v1", "discovery/v1", "events/v1", "networking/v1", "node/v1", "policy/v1",
+	"rbac/v1", "scheduling/v1", "storage/v1", "admissionregistration/v1", "flowcontrol/v1", "resource/v1",
+	"storagemigration/v1",
+}
+
+func typeTable(gates map[string]gate) string {
+	apiDir = moduleDir("k8s.io/api")
+	load(filepath.Join(moduleDir("k8s.io/apimachinery"), "pkg/apis/meta/v1"), "meta/v1")
 	for _, group := range groups {
-		load(filepath.Join(api, group), group)
+		load(filepath.Join(apiDir, group), group)
 	}
-	load(filepath.Join(extensions, "pkg/apis/apiextensions/v1"), "apiextensions/v1")
-	load(filepath.Join(aggregator, "pkg/apis/apiregistration/v1"), "apiregistration/v1")
-	for _, key := range append(append([]string{"meta/v1"}, groups...), "apiextensions/v1", "apiregistration/v1") {
-		emit(packages[key])
+	load(filepath.Join(moduleDir("k8s.io/apiextensions-apiserver"), "pkg/apis/apiextensions/v1"), "apiextensions/v1")
+	load(filepath.Join(moduleDir("k8s.io/kube-aggregator"), "pkg/apis/apiregistration/v1"), "apiregistration/v1")
+	served := slices.Concat([]string{"meta/v1"}, groups, []string{"apiextensions/v1", "apiregistration/v1"})
+	var out strings.Builder
+	for _, key := range served {
+		emit(&out, packages[key], packages[key].order, gates)
 	}
+	// Of other packages, only the types that those use. Emitting one may add more.
+	for i := 0; i < len(used); i++ {
+		if key, name, _ := strings.Cut(used[i], "."); !slices.Contains(served, key) {
+			emit(&out, packages[key], []string{name}, gates)
+		}
+	}
+	return out.String()
 }
