@@ -14,6 +14,7 @@ COPY . .
 RUN grep -rlIZ "$(printf '\r')$" . | xargs -0r sed -i 's/\r$//'
 RUN cargo balsa --version && cp "$(find "${CARGO_TARGET_DIR:-target}" -path '*/debug/balsa' -type f | head -n 1)" /balsa \
  && strip /balsa && mkdir /layer && cp /balsa /layer/balsa && mkdir -m 1777 /layer/tmp \
+ && { [ ! -e /etc/ssl/certs/ca-certificates.crt ] || cp --parents /etc/ssl/certs/ca-certificates.crt /layer; } \
  && for service in store apiserver scheduler controllers nodeagent ingress observer door page; do ln -s /balsa "/layer/balsa-$service"; done \
  && cp "$(find "${CARGO_TARGET_DIR:-target}" -path '*/out/pause' -type f | head -n 1)" /pause
 

@@ -125,7 +125,10 @@ fn archive(images: &[&Image<'_>]) -> Result<Vec<Bytes>> {
     Ok(parts)
 }
 
-/// This program under all its names, with the libraries that it needs where it is not static.
+/// Where Debian, Fedora and SUSE keep their root certificates. The API server needs them for a webhook without a `caBundle`.
+const ROOTS: [&str; 3] = ["/etc/ssl/certs/ca-certificates.crt", "/etc/pki/tls/certs/ca-bundle.crt", "/etc/ssl/ca-bundle.pem"];
+
+/// This program under all its names, with the libraries that it needs where it is not static, and this machine's root certificates.
 fn program() -> Result<Layer> {
     let mut layer = Builder::default();
     layer.file("/balsa", &own_program()?, 0o755)?;
@@ -136,6 +139,9 @@ fn program() -> Result<Layer> {
     for library in libraries_of(&own) {
         let content = std::fs::read(&library).with_context(|| format!("{}", library.display()))?;
         layer.file(&library.to_string_lossy(), &content, 0o755)?;
+    }
+    if let Some(roots) = ROOTS.iter().find_map(|path| std::fs::read(path).ok()) {
+        layer.file(ROOTS[0], &roots, 0o644)?;
     }
     layer.folder("tmp", 0o1777)?;
     Layer::of(layer)
