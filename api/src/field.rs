@@ -74,6 +74,11 @@ impl FieldError {
         Self::new(FieldErrorKind::Invalid, field, &format!("Invalid value: {}", printed(&value.into())), detail)
     }
 
+    /// A value breaks a rule, and is not repeated in the message.
+    pub fn invalid_unshown(field: impl Into<String>, detail: &str) -> Self {
+        Self::new(FieldErrorKind::Invalid, field, "Invalid value", detail)
+    }
+
     /// A value is not one of those known.
     pub fn not_supported(field: impl Into<String>, value: impl Into<Value>, supported: &[&str]) -> Self {
         let supported: Vec<String> = supported.iter().map(|value| format!("{value:?}")).collect();

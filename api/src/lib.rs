@@ -33,5 +33,6 @@ pub mod selector;
 pub mod status;
 pub mod table;
 pub mod validate;
+pub mod version;
 
 pub use balsa_units::{cidr, quantity};

@@ -112,7 +112,7 @@ pub async fn pod_problems(cluster: &Cluster, namespace: &str) -> Result<(Vec<Pod
     let ready =
         |owner: &ObjectMeta| i32::try_from(pods.iter().filter(|pod| app(pod) == name(owner) && is_ready(pod)).count()).ok();
     for Deployment { metadata, spec, status } in cluster.list(namespace).await? {
-        let (wanted, status) = (spec.and_then(|spec| spec.replicas), status.unwrap_or_default());
+        let (wanted, status) = (spec.replicas, status.unwrap_or_default());
         if status.observed_generation != metadata.generation
             || [ready(&metadata), status.replicas, status.updated_replicas] != [wanted; 3]
         {
@@ -120,10 +120,7 @@ pub async fn pod_problems(cluster: &Cluster, namespace: &str) -> Result<(Vec<Pod
         }
     }
     for StatefulSet { metadata, spec, .. } in cluster.list(namespace).await? {
-        problems.extend(
-            (ready(&metadata) != spec.and_then(|spec| spec.replicas))
-                .then(|| format!("StatefulSet {} lacks a pod", name(&metadata))),
-        );
+        problems.extend((ready(&metadata) != spec.replicas).then(|| format!("StatefulSet {} lacks a pod", name(&metadata))));
     }
     for job in cluster.list::<Job>(namespace).await?.iter().filter(|job| !is_complete(job)) {
         problems.push(format!("Job {} has not completed with exactly its completions", name(&job.metadata)));

@@ -328,11 +328,11 @@ fn names(findings: &mut Vec<FieldError>, at: &At<'_>) {
     check(findings, &at.get("singular"), false);
     check(findings, &at.get("kind"), true);
     check(findings, &at.get("listKind"), true);
-    at.get("shortNames").items().for_each(|name| check(findings, &name, false));
+    at.get("shortNames").items().for_each(|name| problems(findings, &name, &dns1035_problems(name.str()), ""));
     if !at.get("kind").is_empty() && at.get("kind").str() == at.get("listKind").str() {
         findings.push(at.get("listKind").invalid("kind and listKind may not be the same"));
     }
-    at.get("categories").items().for_each(|name| check(findings, &name, false));
+    at.get("categories").items().for_each(|name| problems(findings, &name, &dns1035_problems(name.str()), ""));
 }
 
 /// A path of plain members, beginning with a dot.

@@ -3,6 +3,9 @@
 //!
 //! Who asked, and when a condition changed, is filled in by the API server before these rules are asked.
 
+pub mod pod_request;
+pub mod trust_bundle;
+
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use k8s_openapi::jiff::Timestamp;

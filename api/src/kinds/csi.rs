@@ -26,6 +26,13 @@ const TEN_MINUTES: i64 = 600;
 pub static CSI_NODE: Definition = Definition {
     names: names!("storage.k8s.io", "v1", "CSINode", "csinodes", "csinode", [], []),
     namespaced: false,
+    subresources: &[super::definition::status_of("storage.k8s.io", "v1", "CSINode")],
+    status: true,
+    prepare_update: |new, old, part| {
+        if part == crate::kind::Part::Status {
+            super::definition::keep_metadata(new, old);
+        }
+    },
     delete_returns_object: true,
     unconditional_update: false,
     validate: |object| node_drivers(&At::root(object).at("spec.drivers")),
@@ -62,6 +69,7 @@ pub static CSI_DRIVER: Definition = Definition {
         }
         set_default(spec, "requiresRepublish", false);
         set_default(spec, "seLinuxMount", false);
+        set_default(spec, "preventPodSchedulingIfMissing", false);
     },
     prepare_update: |new, old, _| {
         // Unlike most kinds, a driver begins without a generation.
@@ -164,7 +172,6 @@ pub static VOLUME_ATTACHMENT: Definition = Definition {
 /// CSIStorageCapacity: how much room a class has in a part of the cluster.
 pub static CSI_STORAGE_CAPACITY: Definition = Definition {
     names: names!("storage.k8s.io", "v1", "CSIStorageCapacity", "csistoragecapacities", "csistoragecapacity", [], []),
-    delete_returns_object: true,
     unconditional_update: false,
     validate_create_only: |object| {
         let at = At::root(object);

@@ -9,7 +9,7 @@ use serde_json::{Map, Value};
 use crate::cursor::{find, take_over, text};
 use crate::field::FieldError;
 use crate::kind::{Column, Kind, Names, Part, Subresource, TypeMismatch};
-use crate::schema::{check, schema};
+use crate::schema::{check, gates, schema};
 use crate::validate::meta::{self, NameRule};
 
 /// What can be done with most kinds.
@@ -219,6 +219,12 @@ impl Definition {
 }
 
 impl Definition {
+    fn drop_disabled(&self, new: &mut Value, old: &Value) {
+        if let Some(message) = schema().of_kind(self.names.group, self.names.version, self.names.kind) {
+            gates::drop_disabled(new, old, message);
+        }
+    }
+
     /// A status that says nothing yet: numbers that Go always writes are 0.
     fn blank_status(&self) -> Value {
         let mut blank = Value::Object(Map::new());
@@ -290,6 +296,7 @@ impl Kind for Definition {
             }
         }
         (self.prepare_create)(object);
+        self.drop_disabled(object, &Value::Null);
     }
 
     fn prepare_update(&self, new: &mut Value, old: &Value, part: Part<'_>) {
@@ -314,6 +321,7 @@ impl Kind for Definition {
             Part::Other(_) => {}
         }
         (self.prepare_update)(new, old, part);
+        self.drop_disabled(new, old);
         if self.generation && !matches!(part, Part::Status) && !same_main(new, old) {
             let generation = find(old, "metadata.generation").as_i64().unwrap_or(0) + 1;
             new["metadata"]["generation"] = generation.into();

@@ -2,7 +2,7 @@
 
 use super::definition::{Definition, NAME, PLAIN, column, names};
 use super::show;
-use crate::cursor::{At, drop_new, find, text};
+use crate::cursor::{At, text};
 use crate::field::FieldError;
 use serde_json::Value;
 
@@ -12,21 +12,11 @@ pub static LEASE: Definition = Definition {
     unconditional_update: false,
     create_on_update: true,
     any_finalizer: true,
-    prepare_create: |object| drop_coordinated(object, &Value::Null),
-    prepare_update: |new, old, _| drop_coordinated(new, old),
     validate,
     columns: &[NAME, column("Holder"), column("Age")],
     cells: |object, now| vec![show::name(object), text(object, "spec.holderIdentity").into(), show::age(object, now)],
     ..PLAIN
 };
-
-/// Two fields belong to a feature that Kubernetes 1.36 has switched off: they are kept only where they were before.
-fn drop_coordinated(lease: &mut Value, old: &Value) {
-    let Some(spec) = lease.get_mut("spec") else { return };
-    for field in ["strategy", "preferredHolder"] {
-        drop_new(spec, find(old, "spec"), field);
-    }
-}
 
 fn validate(object: &Value) -> Vec<FieldError> {
     let spec = At::root(object).get("spec");

@@ -29,6 +29,7 @@ mod signer;
 mod simple;
 pub mod storage;
 mod storage_class;
+mod storage_migration;
 #[cfg(test)]
 mod tests;
 pub mod volume_source;
@@ -90,12 +91,16 @@ const OWN: &[&Definition] = &[
     &custom_resource_definition::CUSTOM_RESOURCE_DEFINITION,
     &api_service::API_SERVICE,
     &certificates::CERTIFICATE_SIGNING_REQUEST,
+    &certificates::trust_bundle::CLUSTER_TRUST_BUNDLE,
+    &certificates::pod_request::POD_CERTIFICATE_REQUEST,
     &flowcontrol::FLOW_SCHEMA,
     &flowcontrol::PRIORITY_LEVEL,
     &dra::DEVICE_CLASS,
     &dra::RESOURCE_CLAIM,
     &dra::RESOURCE_CLAIM_TEMPLATE,
     &dra::RESOURCE_SLICE,
+    &dra::DEVICE_TAINT_RULE,
+    &storage_migration::STORAGE_VERSION_MIGRATION,
 ];
 
 static ALL: OnceLock<Vec<&'static dyn Kind>> = OnceLock::new();

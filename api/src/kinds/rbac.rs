@@ -154,7 +154,7 @@ fn role_fixed(new: &Value, old: &Value, _part: Part<'_>) -> Vec<FieldError> {
     if new.get("roleRef") == old.get("roleRef") {
         return Vec::new();
     }
-    vec![FieldError::invalid("roleRef", find(new, "roleRef").clone(), "cannot change roleRef")]
+    vec![FieldError::invalid("roleRef", find(new, "roleRef").clone(), crate::validate::IMMUTABLE)]
 }
 
 fn cells(object: &Value, now: k8s_openapi::jiff::Timestamp) -> Vec<Value> {

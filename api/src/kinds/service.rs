@@ -136,6 +136,8 @@ pub static ENDPOINT_SLICE: Definition = Definition {
             set_default(port, "protocol", "TCP");
         }
     },
+    // Only the removed version v1beta1 could write it.
+    prepare_create: |object| items_mut(object, "endpoints").iter_mut().for_each(|one| crate::cursor::drop_new(one, &Value::Null, "deprecatedTopology")),
     validate_create_only: |object| addresses::slice(object, None),
     prepare_update: |new, old, _| {
         // Here labels count as what the object says.

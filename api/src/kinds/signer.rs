@@ -1,8 +1,10 @@
-//! The name of a signer of certificates, as several kinds carry it: `example.com/path`.
+//! The name of a signer of certificates, as several kinds carry it (`example.com/path`), and what a pod may ask of one.
+
+use std::ops::RangeInclusive;
 
 use crate::cursor::At;
 use crate::field::FieldError;
-use crate::validate::text::{label_problems, subdomain_problems};
+use crate::validate::text::{label_problems, qualified_name_problems, subdomain_problems};
 
 /// The domain's and a namespace's length, and the dot between them.
 const MAX_PATH: usize = 253 + 63 + 1;
@@ -29,6 +31,25 @@ pub fn problems(at: &At<'_>) -> Vec<FieldError> {
         findings.push(FieldError::too_long(at.path.clone(), MAX_PATH));
     }
     findings
+}
+
+/// How long a pod's certificate may be valid: from an hour to 91 days, or to one day with Kubernetes' own signers.
+pub fn pod_certificate_seconds(signer: &str) -> RangeInclusive<i64> {
+    let domain = signer.split('/').next().unwrap_or_default();
+    let days = if domain == "kubernetes.io" || domain.ends_with(".kubernetes.io") { 1 } else { 91 };
+    3600..=days * 24 * 3600
+}
+
+/// What a pod passes to its signer: each key has a domain.
+pub fn user_annotations(findings: &mut Vec<FieldError>, at: &At<'_>) {
+    for (key, _) in at.entries() {
+        let key = key.to_lowercase();
+        let mut problems = qualified_name_problems(&key);
+        if problems.is_empty() && !key.contains('/') {
+            problems.push("must be a domain-prefixed key (such as \"acme.io/foo\")".to_owned());
+        }
+        findings.extend(problems.iter().map(|problem| FieldError::invalid(at.path.clone(), key.as_str(), problem)));
+    }
 }
 
 /// The problems of the first label that has any: those of the others would read the same.

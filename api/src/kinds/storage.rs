@@ -187,6 +187,10 @@ fn volume_warnings(object: &At<'_>) -> Vec<String> {
 /// claims and snapshots count, unless there was a source already.
 fn claim_sources(spec: &mut Value, old: &Value) {
     let given = |spec: &Value, name: &str| spec.get(name).is_some_and(Value::is_object);
+    // References to other namespaces are disabled: the whole reference goes, not its namespace alone.
+    if !text(spec, "dataSourceRef.namespace").is_empty() && !given(old, "dataSourceRef") {
+        crate::cursor::drop_new(spec, &Value::Null, "dataSourceRef");
+    }
     let in_use = given(old, "dataSource") || given(old, "dataSourceRef");
     if !in_use && !given(spec, "dataSourceRef") {
         let kind = (text(spec, "dataSource.apiGroup"), text(spec, "dataSource.kind"));

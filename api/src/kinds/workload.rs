@@ -163,6 +163,7 @@ pub static STATEFUL_SET: Definition = Definition {
         // With a type and nothing more, nothing is filled in.
         if text(strategy, "type") == "RollingUpdate" && strategy.get("rollingUpdate").is_some_and(Value::is_object) {
             set_default(make_object(strategy, "rollingUpdate"), "partition", 0);
+            set_default(make_object(strategy, "rollingUpdate"), "maxUnavailable", 1);
         }
         let retention = make_object(spec, "persistentVolumeClaimRetentionPolicy");
         set_default_text(retention, "whenDeleted", "Retain");
@@ -461,6 +462,10 @@ fn replication_controller(object: &Value) -> Vec<FieldError> {
     }
     not_negative(&mut findings, &spec.get("replicas"));
     let template = spec.get("template");
+    if !template.is_set() {
+        findings.push(template.required(""));
+        return findings;
+    }
     let own = template.at("metadata.labels");
     if !selector.entries().all(|(key, value)| own.value.get(key) == Some(value.value)) {
         findings.push(own.invalid("`selector` does not match template `labels`"));
@@ -531,26 +536,15 @@ fn completed(spec: &Value) -> Value {
     spec
 }
 
-const STATEFUL_SET_UPDATE: &str = "updates to statefulset spec for fields other than 'replicas', 'ordinals', 'template', \
-                                   'updateStrategy', 'revisionHistoryLimit', 'persistentVolumeClaimRetentionPolicy' and \
-                                   'minReadySeconds' are forbidden";
-
 fn stateful_set_update(new: &Value, old: &Value, part: Part<'_>) -> Vec<FieldError> {
     if part != Part::Main {
         return workload_status::stateful_set(new, old, part);
     }
-    let free = [
-        "replicas", "ordinals", "template", "updateStrategy", "revisionHistoryLimit",
-        "persistentVolumeClaimRetentionPolicy", "minReadySeconds",
-    ];
-    let fixed = |object: &Value| {
-        let mut spec = find(object, "spec").clone();
-        if let Value::Object(map) = &mut spec {
-            map.retain(|key, _| !free.contains(&key.as_str()));
-        }
-        spec
-    };
-    if fixed(new) == fixed(old) { Vec::new() } else { vec![FieldError::forbidden("spec", STATEFUL_SET_UPDATE)] }
+    let mut findings = Vec::new();
+    for field in ["selector", "volumeClaimTemplates", "serviceName", "podManagementPolicy"] {
+        unchanged(&mut findings, &At::root(new).get("spec").get(field), &At::root(old).get("spec").get(field));
+    }
+    findings
 }
 
 fn selector_fixed(new: &Value, old: &Value, part: Part<'_>) -> Vec<FieldError> {

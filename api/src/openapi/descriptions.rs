@@ -37,10 +37,11 @@ fn collect() -> Map<String, Value> {
         storage::v1::{StorageClass, CSINode, CSIDriver, VolumeAttachment, CSIStorageCapacity, VolumeAttributesClass}
         policy::v1::{Eviction, PodDisruptionBudget}
         rbac::v1::{Role, ClusterRole, RoleBinding, ClusterRoleBinding}
-        certificates::v1::{CertificateSigningRequest}
+        certificates::v1::{CertificateSigningRequest, ClusterTrustBundle, PodCertificateRequest}
+        storagemigration::v1::{StorageVersionMigration}
         flowcontrol::v1::{FlowSchema, PriorityLevelConfiguration}
         networking::v1::{NetworkPolicy, Ingress, IngressClass, IPAddress, ServiceCIDR}
-        resource::v1::{DeviceClass, ResourceClaim, ResourceClaimTemplate, ResourceSlice}
+        resource::v1::{DeviceClass, DeviceTaintRule, ResourceClaim, ResourceClaimTemplate, ResourceSlice}
         node::v1::{RuntimeClass}
         autoscaling::v1::{HorizontalPodAutoscaler, Scale}
         autoscaling::v2::{HorizontalPodAutoscaler}

@@ -386,7 +386,7 @@ pub fn v3(group: &str, version: &str) -> Option<Value> {
     let schemas: Map<String, Value> = builder.out.into_iter().collect();
     Some(json!({
         "openapi": "3.0.0",
-        "info": { "title": "Kubernetes", "version": "v1.36.0" },
+        "info": { "title": "Kubernetes", "version": crate::version::GIT_VERSION },
         "paths": all_paths,
         "components": { "schemas": schemas },
     }))
@@ -403,7 +403,7 @@ pub fn v2() -> Value {
     let definitions: Map<String, Value> = builder.out.into_iter().collect();
     json!({
         "swagger": "2.0",
-        "info": { "title": "Kubernetes", "version": "v1.36.0" },
+        "info": { "title": "Kubernetes", "version": crate::version::GIT_VERSION },
         "paths": all_paths,
         "definitions": definitions,
     })

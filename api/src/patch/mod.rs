@@ -32,7 +32,7 @@ pub fn json(object: &Value, patch: &Value) -> Result<Value, ApiError> {
         }
     }
     let patch: json_patch::Patch =
-        serde_json::from_value(patch.clone()).map_err(|error| ApiError::bad_request(format!("error decoding patch: {error}")))?;
+        serde_json::from_value(patch.clone()).map_err(|error| ApiError::new(422, "Invalid", format!("error decoding patch: {error}")))?;
     let mut out = object.clone();
     let (mut copied, mut work) = (0usize, 0usize);
     for operation in &patch.0 {
@@ -56,12 +56,20 @@ pub fn json(object: &Value, patch: &Value) -> Result<Value, ApiError> {
         if operation.path().tokens().count() > MAX_DEPTH {
             return Err(ApiError::bad_request("the JSON patch reaches deeper than is allowed"));
         }
-        json_patch::patch(&mut out, std::slice::from_ref(operation)).map_err(|_| {
+        let lenient = replace_as_add(operation, &out);
+        json_patch::patch(&mut out, std::slice::from_ref(lenient.as_ref().unwrap_or(operation))).map_err(|_| {
             // Kubernetes says no more than this either.
             ApiError::new(422, "Invalid", "the server rejected our request due to an error in our request")
         })?;
     }
     Ok(out)
+}
+
+/// Unlike RFC 6902, Kubernetes lets `replace` set a member that an object does not have.
+fn replace_as_add(operation: &json_patch::PatchOperation, object: &Value) -> Option<json_patch::PatchOperation> {
+    let json_patch::PatchOperation::Replace(replace) = operation else { return None };
+    let is_member = replace.path.parent()?.resolve(object).is_ok_and(Value::is_object);
+    is_member.then(|| json_patch::PatchOperation::Add(json_patch::AddOperation { path: replace.path.clone(), value: replace.value.clone() }))
 }
 
 /// About how many values an operation moves or compares: an item in front of a long list moves all others, a test looks
@@ -136,11 +144,12 @@ mod tests {
         let object = json!({"a": 1, "l": [1, 2]});
         let patched = json(&object, &serde_json::json!([{"op": "replace", "path": "/a", "value": 2}, {"op": "add", "path": "/l/-", "value": 3}]));
         assert_eq!(patched.expect("patch"), json!({"a": 2, "l": [1, 2, 3]}));
+        assert_eq!(json(&object, &json!([{"op": "replace", "path": "/b", "value": 2}])).expect("patch")["b"], 2);
         for (patch, code) in [
             (json!([{"op": "test", "path": "/a", "value": 2}]), 422),
             (json!([{"op": "remove", "path": "/b"}]), 422),
-            (json!([{"op": "nope", "path": "/b"}]), 400),
-            (json!({"a": 1}), 400),
+            (json!([{"op": "nope", "path": "/b"}]), 422),
+            (json!([{"op": "replace", "path": "/l/2", "value": 3}]), 422),
         ] {
             assert_eq!(super::json(&object, &patch).expect_err("refused").code, code, "{patch}");
         }

@@ -1,9 +1,10 @@
 //! The facts about Kubernetes' built-in types that everything type-driven reads: checking, protobuf, patches, managed
-//! fields. The table is `data/types.txt`, derived from the Go types by `tools/typetable.go`.
+//! fields. The table is `data/types.txt`, derived from the Go types by `tests/peers/follow`.
 //!
 //! What is *not* here: rules about values (those are in `kinds`).
 
 pub mod check;
+pub mod gates;
 
 use std::collections::BTreeMap;
 use std::sync::OnceLock;
@@ -110,6 +111,8 @@ pub struct Field {
     pub atomic: bool,
     /// Server-side apply takes the struct field by field, although its type is taken as one value elsewhere.
     pub granular: bool,
+    /// Its feature gate, if Kubernetes disables that by default.
+    pub gate: Option<&'static str>,
 }
 
 /// A struct type.
@@ -328,6 +331,7 @@ fn parse_field(line: &'static str, by_name: &BTreeMap<&'static str, usize>) -> O
         list_type: None,
         atomic: false,
         granular: false,
+        gate: None,
     };
     let has = |wanted: &str| flags.split(';').any(|flag| flag == wanted);
     field.required = has("r") || !has("o") && !has("n") && !has("i");
@@ -340,6 +344,7 @@ fn parse_field(line: &'static str, by_name: &BTreeMap<&'static str, usize>) -> O
                 field.merge = strategies.split(',').any(|strategy| strategy == "merge");
                 field.retain_keys = strategies.split(',').any(|strategy| strategy == "retainKeys");
             }
+            ("g", gate) => field.gate = Some(gate),
             ("k", key) => field.merge_key = Some(key),
             ("l", "atomic") => field.list_type = Some(ListType::Atomic),
             ("l", "set") => field.list_type = Some(ListType::Set),

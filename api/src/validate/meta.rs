@@ -104,17 +104,8 @@ pub fn annotations(findings: &mut Vec<FieldError>, at: &At<'_>) {
 fn owners(findings: &mut Vec<FieldError>, at: &At<'_>) {
     let mut controller: Option<String> = None;
     for owner in at.items() {
-        for (field, detail) in [
-            ("apiVersion", "version must not be empty"),
-            ("kind", "must not be empty"),
-            ("name", "must not be empty"),
-            ("uid", "must not be empty"),
-        ] {
-            // The path has no index: that is how Kubernetes names it.
-            if owner.get(field).is_empty() {
-                findings.push(FieldError::invalid(at.sub(field), owner.get(field).str(), detail));
-            }
-        }
+        let fields = ["apiVersion", "kind", "name", "uid"].map(|field| owner.get(field));
+        findings.extend(fields.iter().filter(|field| field.is_empty()).map(|field| field.required("must not be empty")));
         if owner.get("kind").str() == "Event" && matches!(owner.get("apiVersion").str(), "v1" | "events.k8s.io/v1") {
             let (group, version) = crate::meta::split_api_version(owner.get("apiVersion").str());
             let detail = format!("{group}/{version}, Kind=Event is disallowed from being an owner");

@@ -110,8 +110,14 @@ pub fn conditions(findings: &mut Vec<FieldError>, at: &At<'_>) {
             findings.push(kind.duplicate());
         }
         seen.push(kind.str());
-        each(findings, &kind, &text::qualified_name_problems(kind.str()));
-        one_of(findings, &condition.get("status"), &["False", "True", "Unknown"]);
+        if kind.is_empty() {
+            findings.push(kind.required("is required"));
+        } else {
+            each(findings, &kind, &text::qualified_name_problems(kind.str()));
+        }
+        if needed(findings, &condition.get("status")) {
+            one_of(findings, &condition.get("status"), &["False", "True", "Unknown"]);
+        }
         not_negative(findings, &condition.get("observedGeneration"));
         needed(findings, &condition.get("lastTransitionTime"));
         if needed(findings, &reason) && !is_reason(reason.str()) {

@@ -1,7 +1,8 @@
 //! Who may approve and who may sign requests for certificates, and which requests nobody may make: Kubernetes'
-//! CertificateApproval, CertificateSigning and CertificateSubjectRestriction.
+//! CertificateApproval, CertificateSigning, CertificateSubjectRestriction and ClusterTrustBundleAttest.
 
 use balsa_api::cursor::{find, text};
+use balsa_api::field::FieldError;
 use balsa_api::kinds::certificates;
 use balsa_api::status::{ApiError, ApiResult};
 use serde_json::Value;
@@ -15,9 +16,36 @@ const CLIENT: &str = "kubernetes.io/kube-apiserver-client";
 /// Refuses what the caller may not do with a request for a certificate.
 pub fn admit(cx: &Context<'_>, review: &Review<'_>, object: &Value) -> ApiResult<()> {
     let names = review.target.kind.names();
-    if (names.group, names.plural) != ("certificates.k8s.io", "certificatesigningrequests") {
+    match (names.group, names.plural) {
+        ("certificates.k8s.io", "certificatesigningrequests") => signing_request(cx, review, object),
+        ("certificates.k8s.io", "clustertrustbundles") => trust_bundle(cx, review, object),
+        ("certificates.k8s.io", "podcertificaterequests") => pod_request(cx, review, object),
+        _ => Ok(()),
+    }
+}
+
+/// A signer's bundle is written by those that may attest for it, and by the garbage collector.
+fn trust_bundle(cx: &Context<'_>, review: &Review<'_>, object: &Value) -> ApiResult<()> {
+    let signer = text(object, "spec.signerName");
+    let same = |old: &Value| ["spec", "metadata.labels", "metadata.annotations"].iter().all(|path| find(old, path) == find(object, path));
+    if signer.is_empty() || review.old.is_some_and(same) || may(cx, review, "attest", signer) {
         return Ok(());
     }
+    let why = format!("user not permitted to attest for signerName {signer:?}");
+    Err(ApiError::forbidden(&review.target.kind.gvr(), review.target.name, &why))
+}
+
+fn pod_request(cx: &Context<'_>, review: &Review<'_>, object: &Value) -> ApiResult<()> {
+    let Some(old) = review.old.filter(|old| old["status"] != object["status"]) else { return Ok(()) };
+    let signer = text(old, "spec.signerName");
+    let finding = certificates::pod_request::start_problem(object, old, review.call.now).or_else(|| {
+        let why = format!("User {:?} is not permitted to \"sign\" for signer {signer:?}", review.call.caller.user);
+        (!may(cx, review, "sign", signer)).then(|| FieldError::forbidden("spec.signerName", &why))
+    });
+    finding.map_or(Ok(()), |finding| Err(ApiError::invalid(&review.target.kind.gvk(), review.target.name, &[finding])))
+}
+
+fn signing_request(cx: &Context<'_>, review: &Review<'_>, object: &Value) -> ApiResult<()> {
     let refuse = |why: &str| Err(ApiError::forbidden(&review.target.kind.gvr(), review.target.name, why));
     let Some(old) = review.old else {
         return match (review.operation, restricted(object)) {

@@ -47,6 +47,7 @@ fn fill(pod: &mut Value, limits: &[Value]) {
                 let name = value::text(container, "/name").to_owned();
                 let what = if list == "containers" { "container" } else { "init container" };
                 for (part, from, word) in [("requests", "defaultRequest", "request"), ("limits", "default", "limit")] {
+                    let mut set = Vec::new();
                     for (resource, amount) in limit.get(from).and_then(Value::as_object).into_iter().flatten() {
                         let resources = value::member(container, "resources");
                         let slot = resources.entry(part).or_insert_with(|| json!({}));
@@ -54,8 +55,11 @@ fn fill(pod: &mut Value, limits: &[Value]) {
                             && !slot.contains_key(resource)
                         {
                             slot.insert(resource.clone(), amount.clone());
-                            notes.push(format!("{resource} {word} for {what} {name}"));
+                            set.push(resource.as_str());
                         }
+                    }
+                    if !set.is_empty() {
+                        notes.push(format!("{} {word} for {what} {name}", set.join(", ")));
                     }
                 }
             }

@@ -11,6 +11,7 @@ pub mod hooks;
 pub mod limit_ranger;
 pub mod namespace_lifecycle;
 pub mod node_restriction;
+mod pod_certificates;
 pub mod pod_node_selector;
 pub mod pod_resize;
 pub mod pod_security;
@@ -70,6 +71,9 @@ async fn plug_ins(cx: &Context<'_>, review: &Review<'_>, object: &mut Value) -> 
         if cx.has(PlugIn::Priority) {
             priority::admit(cx, review, object)?;
         }
+    }
+    if let Some(old) = review.old.filter(|_| review.is("pods") && cx.has(PlugIn::Priority)) {
+        priority::keep(object, old);
     }
     if review.is("pods") && cx.has(PlugIn::DefaultTolerationSeconds) {
         tolerations::add_defaults(object);

@@ -35,6 +35,9 @@ pub async fn admit(cx: &Context<'_>, review: &Review<'_>, object: &Value) -> Api
         let own = cx.reader.lookup(target).await?.map(|found| found.value);
         return decided(review.target, mirror_pod(node, object, own.as_ref()));
     }
+    if review.operation == Operation::Create && review.target.kind.names().kind == "PodCertificateRequest" {
+        return super::pod_certificates::admit(cx, review, node, object).await;
+    }
     decided(review.target, decide(node, review, object))
 }
 

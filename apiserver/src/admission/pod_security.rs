@@ -23,13 +23,14 @@ const BASELINE_CAPABILITIES: [&str; 14] = [
     "AUDIT_WRITE", "CHOWN", "DAC_OVERRIDE", "FOWNER", "FSETID", "KILL", "MKNOD", "NET_BIND_SERVICE", "SETFCAP", "SETGID",
     "SETPCAP", "SETUID", "SYS_CHROOT", "",
 ];
-const SAFE_SYSCTLS: [&str; 11] = [
+const SAFE_SYSCTLS: [&str; 14] = [
     "kernel.shm_rmid_forced", "net.ipv4.ip_local_port_range", "net.ipv4.tcp_syncookies", "net.ipv4.ping_group_range",
     "net.ipv4.ip_unprivileged_port_start", "net.ipv4.ip_local_reserved_ports", "net.ipv4.tcp_keepalive_time",
     "net.ipv4.tcp_fin_timeout", "net.ipv4.tcp_keepalive_intvl", "net.ipv4.tcp_keepalive_probes", "net.ipv4.tcp_rmem",
+    "net.ipv4.tcp_wmem", "net.ipv4.tcp_slow_start_after_idle", "net.ipv4.tcp_notsent_lowat",
 ];
-const RESTRICTED_VOLUMES: [&str; 8] = [
-    "configMap", "csi", "downwardAPI", "emptyDir", "ephemeral", "persistentVolumeClaim", "projected", "secret",
+const RESTRICTED_VOLUMES: [&str; 9] = [
+    "configMap", "csi", "downwardAPI", "emptyDir", "ephemeral", "image", "persistentVolumeClaim", "projected", "secret",
 ];
 
 impl Level {
@@ -77,14 +78,14 @@ pub async fn admit(cx: &Context<'_>, review: &Review<'_>, object: &Value) -> Api
     let spec = object.pointer(if is_pod { "/spec" } else { template }).unwrap_or(&empty);
     let enforced = level("enforce");
     if is_pod {
-        let violations = violations(spec, enforced);
+        let violations = violations(spec, enforced, &version("enforce"));
         if !violations.is_empty() {
             let detail = format!("violates PodSecurity \"{}:{}\": {}", enforced.name(), version("enforce"), violations.join(", "));
             return Err(ApiError::forbidden(&review.target.kind.gvr(), review.target.name, &detail));
         }
     }
     let warned = level("warn");
-    let violations = violations(spec, warned);
+    let violations = violations(spec, warned, &version("warn"));
     if !violations.is_empty() && !(is_pod && warned <= enforced) {
         review.call.warn(format!(
             "would violate PodSecurity \"{}:{}\": {}", warned.name(), version("warn"), violations.join(", ")
@@ -117,14 +118,18 @@ fn flag(value: &Value, pointer: &str) -> Option<bool> {
     value.pointer(pointer).and_then(Value::as_bool)
 }
 
-/// Everything that a pod spec does and the level forbids.
-pub fn violations(spec: &Value, level: Level) -> Vec<String> {
+/// Everything that a pod spec does and the level forbids. `version` is `latest` or like `v1.30`.
+pub fn violations(spec: &Value, level: Level, version: &str) -> Vec<String> {
     if level == Level::Privileged {
         return Vec::new();
     }
     let all = containers(spec);
     let mut found = Vec::new();
+    profiles(spec, &all, &mut found);
     baseline(spec, &all, level, &mut found);
+    if version.strip_prefix("v1.").and_then(|minor| minor.parse::<u32>().ok()).is_none_or(|minor| minor >= 34) {
+        probe_hosts(&all, &mut found);
+    }
     if level == Level::Restricted {
         restricted(spec, &all, &mut found);
     }
@@ -172,7 +177,8 @@ fn baseline(spec: &Value, all: &[Container<'_>], level: Level, found: &mut Vec<S
         .filter(|volume| volume.get("hostPath").is_some_and(|source| !source.is_null()))
         .map(|volume| value::text(volume, "/name"))
         .collect();
-    if !volumes.is_empty() {
+    // The restricted level names them with the other volume types.
+    if !volumes.is_empty() && level == Level::Baseline {
         let quoted: Vec<String> = volumes.iter().map(|name| format!("\"{name}\"")).collect();
         let plural = if volumes.len() == 1 { "" } else { "s" };
         found.push(format!("hostPath volumes (volume{plural} {})", quoted.join(", ")));
@@ -200,6 +206,39 @@ fn baseline(spec: &Value, all: &[Container<'_>], level: Level, found: &mut Vec<S
             let who = if pod { "pod".to_owned() } else { named(&unconfined) };
             found.push(format!("seccompProfile ({who} must not set securityContext.seccompProfile.type to \"Unconfined\")"));
         }
+    }
+}
+
+/// AppArmor, SELinux and Windows' host processes, which the pod and each container can set.
+fn profiles(spec: &Value, all: &[Container<'_>], found: &mut Vec<String>) {
+    let mut check = |what: &str, rule: &str, bad: fn(&Value) -> bool| {
+        let containers = which(all, |container| bad(&container["securityContext"]));
+        let pod = bad(&spec["securityContext"]).then(|| "pod".to_owned());
+        let setters: Vec<String> = pod.into_iter().chain((!containers.is_empty()).then(|| named(&containers))).collect();
+        if !setters.is_empty() {
+            found.push(format!("{what} ({} {rule})", setters.join(" and ")));
+        }
+    };
+    check("forbidden AppArmor profile", "must not set AppArmor profile type to \"Unconfined\"", |own| own["appArmorProfile"]["type"] == "Unconfined");
+    check("seLinuxOptions", "set forbidden securityContext.seLinuxOptions: no user or role, and only container types", |own| {
+        let [user, role, kind] = ["user", "role", "type"].map(|field| own["seLinuxOptions"][field].as_str().unwrap_or_default());
+        !user.is_empty() || !role.is_empty() || !["", "container_t", "container_init_t", "container_kvm_t", "container_engine_t"].contains(&kind)
+    });
+    check("hostProcess", "must not set securityContext.windowsOptions.hostProcess=true", |own| own["windowsOptions"]["hostProcess"] == true);
+}
+
+/// A probe or hook with a host makes the node connect to it.
+fn probe_hosts(all: &[Container<'_>], found: &mut Vec<String>) {
+    fn hosts(container: &Value) -> impl Iterator<Item = &str> {
+        let handlers = ["livenessProbe", "readinessProbe", "startupProbe", "lifecycle/postStart", "lifecycle/preStop"].into_iter();
+        let hosts = handlers.flat_map(|handler| ["httpGet", "tcpSocket"].map(|action| value::text(container, &format!("/{handler}/{action}/host"))));
+        hosts.filter(|host| !host.is_empty())
+    }
+    let bad = which(all, |container| hosts(container).next().is_some());
+    let used: std::collections::BTreeSet<String> = all.iter().flat_map(|one| hosts(one.spec)).map(|host| format!("{host:?}")).collect();
+    if !bad.is_empty() {
+        let (verb, plural) = (if bad.len() == 1 { "uses" } else { "use" }, if used.len() == 1 { "" } else { "s" });
+        found.push(format!("probe or lifecycle host ({} {verb} probe or lifecycle host{plural} {})", named(&bad), Vec::from_iter(used).join(", ")));
     }
 }
 
@@ -316,9 +355,9 @@ mod tests {
     #[test]
     fn a_plain_pod_is_baseline_but_not_restricted() {
         let spec = json!({"containers": [{"name": "c"}]});
-        assert!(violations(&spec, Level::Baseline).is_empty());
+        assert!(violations(&spec, Level::Baseline, "latest").is_empty());
         assert_eq!(
-            violations(&spec, Level::Restricted).join(", "),
+            violations(&spec, Level::Restricted, "latest").join(", "),
             "allowPrivilegeEscalation != false (container \"c\" must set securityContext.allowPrivilegeEscalation=false), \
              unrestricted capabilities (container \"c\" must set securityContext.capabilities.drop=[\"ALL\"]), \
              runAsNonRoot != true (pod or container \"c\" must set securityContext.runAsNonRoot=true), \
@@ -327,10 +366,20 @@ mod tests {
     }
 
     #[test]
+    fn baseline_forbids_profiles_and_probe_hosts() {
+        let count = |container: Value, version: &str| violations(&json!({"containers": [container]}), Level::Baseline, version).len();
+        let context = json!({"appArmorProfile": {"type": "Unconfined"}, "seLinuxOptions": {"type": "spc_t"}, "windowsOptions": {"hostProcess": true}});
+        assert_eq!(count(json!({"securityContext": context}), "latest"), 3);
+        assert_eq!(count(json!({"securityContext": {"seLinuxOptions": {"type": "container_t", "level": "s0"}}}), "latest"), 0);
+        let hook = json!({"lifecycle": {"preStop": {"httpGet": {"host": "example.com"}}}});
+        assert_eq!([count(hook.clone(), "latest"), count(hook, "v1.33")], [1, 0]);
+    }
+
+    #[test]
     fn a_hardened_pod_is_restricted() {
         let spec = json!({"securityContext": {"runAsNonRoot": true, "seccompProfile": {"type": "RuntimeDefault"}},
             "containers": [{"name": "c", "securityContext": {"allowPrivilegeEscalation": false, "capabilities": {"drop": ["ALL"]}}}]});
-        assert!(violations(&spec, Level::Restricted).is_empty());
+        assert!(violations(&spec, Level::Restricted, "latest").is_empty());
     }
 
     #[test]
@@ -338,7 +387,7 @@ mod tests {
         let spec = json!({"hostNetwork": true, "volumes": [{"name": "v", "hostPath": {"path": "/"}}],
             "containers": [{"name": "c", "securityContext": {"privileged": true}, "ports": [{"hostPort": 80}]}]});
         assert_eq!(
-            violations(&spec, Level::Baseline),
+            violations(&spec, Level::Baseline, "latest"),
             [
                 "host namespaces (hostNetwork=true)",
                 "privileged (container \"c\" must not set securityContext.privileged=true)",

@@ -26,6 +26,15 @@ pub fn admit(cx: &Context<'_>, review: &Review<'_>, pod: &mut Value) -> ApiResul
     })
 }
 
+/// An update that leaves out what was filled in keeps it.
+pub fn keep(pod: &mut Value, old: &Value) {
+    for field in ["priority", "preemptionPolicy"] {
+        if let Some(before) = old["spec"].get(field) {
+            balsa_api::cursor::set_default(&mut pod["spec"], field, before.clone());
+        }
+    }
+}
+
 fn class_of(pod: &Value, classes: &[Value]) -> Result<Class, String> {
     let read = |class: &Value| Class {
         name: value::name(class).to_owned(),

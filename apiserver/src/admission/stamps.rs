@@ -33,6 +33,9 @@ pub fn stamp(review: &Review<'_>, object: &mut Value) {
             phase_time(object, review.old.unwrap_or(&Value::Null), &now);
         }
         ("resource.k8s.io", "resourceslices", Operation::Create | Operation::Update) => taint_times(object, &now),
+        ("resource.k8s.io", "devicetaintrules", Operation::Create | Operation::Update) => {
+            rule_time(object, review.old.unwrap_or(&Value::Null), &now);
+        }
         _ => {}
     }
 }
@@ -82,6 +85,14 @@ fn phase_time(object: &mut Value, old: &Value, now: &str) {
         _ => return,
     };
     value::member(object, "status").insert("lastPhaseTransitionTime".to_owned(), time);
+}
+
+/// Another effect makes it a new taint, unless the writer gives it another time too.
+fn rule_time(rule: &mut Value, old: &Value, now: &str) {
+    let (taint, before) = (&mut rule["spec"]["taint"], find(old, "spec.taint"));
+    if taint["timeAdded"].is_null() || (taint["effect"] != before["effect"] && taint["timeAdded"] == before["timeAdded"]) {
+        taint["timeAdded"] = json!(now);
+    }
 }
 
 fn taint_times(slice: &mut Value, now: &str) {

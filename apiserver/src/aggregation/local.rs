@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 pub const MANAGED: &str = "kube-aggregator.kubernetes.io/automanaged";
 
 /// (group priority, version priority); the higher, the earlier in discovery.
-const PRIORITIES: [(&str, &str, i64, i64); 20] = [
+const PRIORITIES: [(&str, &str, i64, i64); 21] = [
     ("", "v1", 18_000, 1),
     ("apps", "v1", 17_800, 15),
     ("events.k8s.io", "v1", 17_750, 15),
@@ -33,6 +33,7 @@ const PRIORITIES: [(&str, &str, i64, i64); 20] = [
     ("node.k8s.io", "v1", 16_300, 15),
     ("discovery.k8s.io", "v1", 16_200, 15),
     ("resource.k8s.io", "v1", 16_200, 21),
+    ("storagemigration.k8s.io", "v1", 15_800, 15),
 ];
 const FLOW_CONTROL: (&str, &str, i64, i64) = ("flowcontrol.apiserver.k8s.io", "v1", 16_100, 21);
 /// Of custom resources: behind everything that is built in.

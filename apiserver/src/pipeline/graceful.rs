@@ -110,17 +110,18 @@ pub fn decide(kind: &dyn Kind, object: &Value, options: &DeleteOptions, now: Tim
     if value::is_deleting(object) {
         return decide_again(object, new, grace, waits, options, now);
     }
+    // A pod always goes through its graceful deletion, even one of no seconds.
+    if !waits && !is_pod(kind) {
+        return Outcome::Remove(new);
+    }
     mark(&mut new, value::seconds_after(now, grace), grace);
     if is_namespace(kind) {
         value::member(&mut new, "status").insert("phase".to_owned(), json!("Terminating"));
     }
-    if grace == 0 && !waits {
-        return Outcome::Remove(new);
-    }
     if kind.has_generation() || is_pod(kind) {
         value::bump_generation(&mut new);
     }
-    Outcome::Mark(new)
+    if grace == 0 && !waits { Outcome::Remove(new) } else { Outcome::Mark(new) }
 }
 
 fn mark(object: &mut Value, at: Timestamp, grace: i64) {

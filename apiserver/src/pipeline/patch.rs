@@ -112,9 +112,6 @@ impl Api {
 
     fn check_patched(&self, call: &Call, target: Target<'_>, new: Value) -> ApiResult<Value> {
         body::check(call, target.kind, Body::from(new)).map_err(|mut error| {
-            if call.field_validation == FieldValidation::Strict && error.message.contains("strict decoding error") {
-                return error;
-            }
             // A patch that makes an object of the wrong shape is unprocessable, not unreadable.
             error.code = 422;
             "Invalid".clone_into(&mut error.reason);

@@ -45,8 +45,10 @@ struct Parsed {
 
 impl Parsed {
     fn of(request: &Parts) -> Self {
-        let route = route::route(request.uri.path());
-        let query = Query::parse(request.uri.query().unwrap_or_default());
+        let (path, query) = (request.uri.path(), request.uri.query().unwrap_or_default());
+        let watch = super::options::old_watch(path, query).filter(|_| request.method == http::Method::GET);
+        let (path, query) = watch.as_ref().map_or((path, query), |(path, query)| (path, query));
+        let (route, query) = (route::route(path), Query::parse(query));
         Self { asked: attributes(request, &route, &query), route, query }
     }
 }
@@ -108,6 +110,10 @@ impl Rest {
         let outcome = async {
             let caller = impersonated?.unwrap_or(caller);
             trail.decision(|| self.api.authorizer.decide(&caller, &asked));
+            // The parameters of a proxied request are its target's.
+            if asked.path.is_empty() && asked.subresource != "proxy" {
+                super::options::check(&asked.verb, is_apply(&parts), &query)?;
+            }
             let call = call(&parts, &query, caller, now)?;
             let body = if captures { capture::request(&trail, &parts, body).await? } else { body };
             let exchange = exchange(&parts, route, query, accepted, call);
@@ -322,7 +328,7 @@ fn exchange(request: &Parts, route: Route, query: Query, accepted: Accepted, cal
 fn dry_run(query: &Query) -> ApiResult<bool> {
     match query.all("dryRun").as_slice() {
         [] | [""] => Ok(false),
-        ["All"] => Ok(true),
+        words if words.iter().all(|word| *word == "All") => Ok(true),
         others => {
             let finding = balsa_api::field::FieldError::not_supported(
                 "dryRun",

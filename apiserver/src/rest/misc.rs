@@ -12,17 +12,16 @@ use super::route::Route;
 use super::{Exchange, Rest, discovery, negotiate};
 use crate::resource_metrics::{self, document};
 
-/// The Kubernetes version that is spoken.
-pub const GIT_VERSION: &str = "v1.36.3";
-
 const ROOT_PATHS: [&str; 14] = [
     "/.well-known/openid-configuration", "/api", "/api/v1", "/apis", "/healthz", "/healthz/ping", "/livez", "/metrics",
     "/openapi/v2", "/openapi/v3", "/openid/v1/jwks", "/readyz", "/readyz/store", "/version",
 ];
 
 fn version() -> Value {
-    json!({"major": "1", "minor": "36", "emulationMajor": "1", "emulationMinor": "36", "minCompatibilityMajor": "1",
-        "minCompatibilityMinor": "35", "gitVersion": GIT_VERSION, "gitCommit": "balsa", "gitTreeState": "clean",
+    use balsa_api::version::{GIT_VERSION, MINOR};
+    let (minor, previous) = (MINOR.to_string(), (MINOR - 1).to_string());
+    json!({"major": "1", "minor": minor, "emulationMajor": "1", "emulationMinor": minor, "minCompatibilityMajor": "1",
+        "minCompatibilityMinor": previous, "gitVersion": GIT_VERSION, "gitCommit": "balsa", "gitTreeState": "clean",
         "buildDate": "2026-01-01T00:00:00Z", "goVersion": "none", "compiler": "rustc", "platform": "linux/amd64"})
 }
 

@@ -13,6 +13,7 @@ mod measure;
 pub mod misc;
 pub mod negotiate;
 pub mod openapi;
+mod options;
 pub mod resource;
 pub mod route;
 pub mod serve;

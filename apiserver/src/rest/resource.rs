@@ -91,15 +91,15 @@ fn warn_deprecated(call: &Call, kind: &dyn Kind) {
     }
 }
 
+const JOB_ORPHANS: &str = "child pods are preserved by default when jobs are deleted; set propagationPolicy=Background to remove them \
+                           or set propagationPolicy=Orphan to suppress this warning";
+
 fn target<'a>(kind: &'a dyn Kind, path: &'a ResourcePath) -> Target<'a> {
     Target { kind, namespace: if kind.namespaced() { &path.namespace } else { "" }, name: &path.name }
 }
 
 fn list_query(kind: &dyn Kind, path: &ResourcePath, query: &Query) -> ApiResult<ListQuery> {
-    let limit = match query.get("limit") {
-        "" => 0,
-        number => number.parse().map_err(|_| ApiError::bad_request(format!("limit: {number:?} is not a number")))?,
-    };
+    let limit = super::options::number(query, "limit")?;
     if query.has("sendInitialEvents") {
         let finding = balsa_api::field::FieldError::forbidden("sendInitialEvents", "sendInitialEvents is forbidden for list");
         let options = balsa_api::meta::GroupVersionKind::new("meta.k8s.io", "v1", "ListOptions");
@@ -222,12 +222,17 @@ impl Rest {
             }
             "delete" => {
                 let options = self.delete_options(exchange, body).await?;
+                if (kind.names().group, kind.names().plural) == ("batch", "jobs") && options.propagation.is_none() {
+                    call.warn(JOB_ORPHANS.to_owned());
+                }
                 let deleted = api.delete(call, target, &options).await?;
                 if !deleted.gone || kind.delete_returns_object() {
                     return one(deleted.found, StatusCode::OK);
                 }
-                let details = json!({"name": target.name, "group": kind.names().group, "kind": kind.names().plural,
-                    "uid": value::uid(&deleted.found.value)});
+                let mut details = json!({"name": target.name, "kind": kind.names().plural, "uid": value::uid(&deleted.found.value)});
+                if !kind.names().group.is_empty() {
+                    details["group"] = kind.names().group.into();
+                }
                 Ok(Answer::value(StatusCode::OK, success(details)))
             }
             _ => {

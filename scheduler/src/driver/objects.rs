@@ -94,12 +94,10 @@ impl Driver {
         };
         match event {
             Event::ReplicaSet(change) => {
-                let spec = change.new.as_ref().and_then(|object| object.spec.as_ref());
-                owner("ReplicaSet", key(&change), spec.map(|spec| &spec.selector));
+                owner("ReplicaSet", key(&change), change.new.as_ref().map(|set| &set.spec.selector));
             }
             Event::StatefulSet(change) => {
-                let spec = change.new.as_ref().and_then(|object| object.spec.as_ref());
-                owner("StatefulSet", key(&change), spec.map(|spec| &spec.selector));
+                owner("StatefulSet", key(&change), change.new.as_ref().map(|set| &set.spec.selector));
             }
             Event::ReplicationController(change) => {
                 let spec = change.new.as_ref().and_then(|object| object.spec.as_ref());

@@ -60,7 +60,7 @@ impl TypeProvider for Patches {
     }
 }
 
-fn base() -> Environment {
+pub(crate) fn base() -> Environment {
     let text = || Type::String;
     let map = || Type::map(Type::String);
     let request = "kubernetes.AdmissionRequest";

@@ -20,6 +20,7 @@ pub static HORIZONTAL_POD_AUTOSCALER: Definition = Definition {
     ),
     subresources: &[status_of("autoscaling", "v2", "HorizontalPodAutoscaler")],
     status: true,
+    generation: true,
     default: defaults,
     validate_create_only: |object| rules::validate(object, None),
     validate_update: changed,
@@ -36,6 +37,7 @@ pub static HORIZONTAL_POD_AUTOSCALER_V1: Definition = Definition {
     ),
     subresources: &[status_of("autoscaling", "v1", "HorizontalPodAutoscaler")],
     status: true,
+    generation: true,
     default: |object| set_default(make_object(object, "spec"), "minReplicas", 1),
     validate_create_only: |object| rules::validate(&convert::to_v2(object), None),
     validate_update: |new, old, part| changed(&convert::to_v2(new), &convert::to_v2(old), part),
@@ -61,6 +63,9 @@ fn changed(new: &Value, old: &Value, part: Part<'_>) -> Vec<crate::field::FieldE
     let mut findings = Vec::new();
     for field in ["currentReplicas", "desiredReplicas"] {
         not_negative(&mut findings, &At::root(new).get("status").get(field));
+    }
+    for condition in At::root(new).at("status.conditions").items() {
+        not_negative(&mut findings, &condition.get("observedGeneration"));
     }
     findings
 }

@@ -33,9 +33,7 @@ pub fn validate(object: &Value, old: Option<&Value>) -> Findings {
     let spec = At::root(object).get("spec");
     let mut findings = Vec::new();
     let (least, most) = (spec.get("minReplicas"), spec.get("maxReplicas"));
-    if least.int().is_some_and(|least| least < 1) {
-        findings.push(least.invalid("must be greater than or equal to 1"));
-    }
+    crate::validate::not_negative(&mut findings, &least);
     let number = most.int().unwrap_or(0);
     match number {
         0 => findings.push(most.required("must be set and greater than 0")),
@@ -48,6 +46,10 @@ pub fn validate(object: &Value, old: Option<&Value>) -> Findings {
     let target = spec.get("scaleTargetRef");
     reference(&mut findings, &target, target_version(target.value, old.map(|old| find(old, "spec.scaleTargetRef"))));
     spec.get("metrics").items().for_each(|one| metric(&mut findings, &one));
+    let works_without_pods = spec.get("metrics").items().any(|one| matches!(one.get("type").str(), "Object" | "External"));
+    if least.int() == Some(0) && !works_without_pods {
+        findings.push(spec.get("metrics").forbidden("must specify at least one Object or External metric to support scaling to zero replicas"));
+    }
     for direction in ["scaleUp", "scaleDown"] {
         let rules = spec.get("behavior").get(direction);
         if rules.is_set() {

@@ -34,6 +34,11 @@ pub static JOB: Definition = Definition {
         }
     },
     validate: spec::job,
+    validate_create_only: |object| {
+        let mut findings = Vec::new();
+        spec::generated_selector(&mut findings, &At::root(object));
+        findings
+    },
     validate_update: |new, old, part| match part {
         Part::Main => update::spec(new, old),
         Part::Status => update::status(new, old),
@@ -129,7 +134,7 @@ fn job_defaults(spec: &mut Value) {
     set_default(spec, "suspend", false);
     set_default(spec, "manualSelector", false);
     let failure_policy = spec.get("podFailurePolicy").is_some_and(Value::is_object);
-    set_default_text(spec, "podReplacementPolicy", if failure_policy { "Failed" } else { "TerminatingOrFailed" });
+    set_default(spec, "podReplacementPolicy", if failure_policy { "Failed" } else { "TerminatingOrFailed" });
     for rule in spec.get_mut("podFailurePolicy").map(|policy| crate::cursor::items_mut(policy, "rules")).unwrap_or_default() {
         for condition in crate::cursor::items_mut(rule, "onPodConditions") {
             set_default_text(condition, "status", "True");

@@ -42,7 +42,6 @@ pub fn job(object: &Value) -> Vec<FieldError> {
     let root = At::root(object);
     let spec = root.get("spec");
     let mut findings = Vec::new();
-    generated_selector(&mut findings, &root);
     job_spec(&mut findings, &spec);
     let selector = spec.get("selector");
     if selector.is_set() {
@@ -69,7 +68,7 @@ pub(super) fn is_indexed(spec: &At<'_>) -> bool {
 }
 
 /// The labels that make a Job's pods its own, where it did not choose a selector itself.
-fn generated_selector(findings: &mut Vec<FieldError>, root: &At<'_>) {
+pub(super) fn generated_selector(findings: &mut Vec<FieldError>, root: &At<'_>) {
     let spec = root.get("spec");
     let selector = spec.get("selector");
     if spec.get("manualSelector").is_true() || !selector.is_set() {

@@ -43,8 +43,9 @@ fn a_plain_job_finds_its_own_pods() {
     assert_eq!((labels["job-name"].as_str(), labels["batch.kubernetes.io/controller-uid"].as_str()), (Some("j"), Some("u")));
     assert_eq!(plain["spec"]["selector"], json!({"matchLabels": {"batch.kubernetes.io/controller-uid": "u"}}));
     let theirs = wrong(json!({"selector": {"matchLabels": {"app": "x"}}}));
-    assert!(theirs[0].starts_with("spec.selector: Invalid value: ") && theirs[0].ends_with("`selector` not auto-generated"), "{theirs:?}");
-    assert!(theirs[1].ends_with("`selector` does not match template `labels`"), "{theirs:?}");
+    assert!(theirs[0].ends_with("`selector` does not match template `labels`"), "{theirs:?}");
+    let created = (JOB.validate_create_only)(&job(json!({"selector": {"matchLabels": {"app": "x"}}})));
+    assert!(created[0].field == "spec.selector" && created[0].message.ends_with("`selector` not auto-generated"), "{created:?}");
     let own = json!({"manualSelector": true, "selector": {"matchLabels": {"app": "x"}},
         "template": {"metadata": {"labels": {"app": "x"}}, "spec": {"restartPolicy": "Never", "containers": [{"name": "c", "image": "i"}]}}});
     assert_eq!(wrong(own), Vec::<String>::new());

@@ -109,8 +109,20 @@ pub fn selectors(findings: &mut Findings, at: &At<'_>) {
             findings.push(cel.required(""));
         } else if cel.get("expression").str().len() > MAX_EXPRESSION {
             findings.push(FieldError::too_long(cel.sub("expression"), MAX_EXPRESSION));
+        } else if let Err(problem) = compile_selector(cel.get("expression").str()) {
+            findings.push(cel.get("expression").invalid(&problem));
         }
     }
+}
+
+/// `device` may be anything, so its fields are not checked.
+fn compile_selector(expression: &str) -> Result<(), String> {
+    use crate::kinds::admission::expressions::{Purpose, base, compile};
+    // The macro `cel.bind`, which selectors may use, is not implemented.
+    if expression.contains("cel.bind") {
+        return Ok(());
+    }
+    compile(expression, &base().variable("device", balsa_cel::Type::Dyn), Purpose::Variable).map(drop)
 }
 
 fn constraint(findings: &mut Findings, at: &At<'_>, names: &Names<'_>) {
@@ -118,9 +130,11 @@ fn constraint(findings: &mut Findings, at: &At<'_>, names: &Names<'_>) {
     let (matches, distinct) = (at.get("matchAttribute"), at.get("distinctAttribute"));
     if matches.is_set() {
         fully_qualified(findings, &matches);
-    } else if distinct.is_set() {
+    }
+    if distinct.is_set() {
         fully_qualified(findings, &distinct);
-    } else {
+    }
+    if !matches.is_set() && !distinct.is_set() {
         let detail = "exactly one of \"matchAttribute\" or \"distinctAttribute\" is required, but multiple fields are set";
         findings.push(at.required(detail));
     }

@@ -1,20 +1,23 @@
-//! Devices and who gets them (`resource.k8s.io`): DeviceClass, ResourceClaim, ResourceClaimTemplate, ResourceSlice.
+//! Devices and who gets them (`resource.k8s.io`): DeviceClass, DeviceTaintRule, ResourceClaim, ResourceClaimTemplate, ResourceSlice.
 //!
-//! Rules and words as in Kubernetes' `pkg/apis/resource/validation`. Limits: the expressions of selectors are checked
-//! for their length only, not compiled.
+//! Rules and words as in Kubernetes' `pkg/apis/resource/validation`. The expressions of selectors are compiled without
+//! the type of `device`.
 
 mod claim;
 mod slice;
+mod taint_rule;
 mod words;
 
 use serde_json::Value;
 
 use super::definition::{Definition, NAME, PLAIN, column, keep_metadata, names, status_of};
 use super::show;
-use crate::cursor::{At, find, items_mut, list, make_object, object_mut, set_default, set_default_number, set_default_text, text};
+use crate::cursor::{At, find, items_mut, list, object_mut, set_default_number, set_default_text, text};
 use crate::field::FieldError;
 use crate::kind::Part;
 use crate::validate::{at_most, meta, unchanged};
+
+pub use taint_rule::DEVICE_TAINT_RULE;
 
 const GROUP: &str = "resource.k8s.io";
 
@@ -86,6 +89,9 @@ pub static RESOURCE_CLAIM_TEMPLATE: Definition = Definition {
     validate_create_only: |object| {
         let spec = At::root(object).get("spec");
         let mut findings = Vec::new();
+        let given = spec.get("metadata").entries().filter(|(_, at)| at.is_set()).map(|(field, _)| field);
+        let others = given.filter(|field| !matches!(*field, "labels" | "annotations"));
+        findings.extend(others.map(|field| spec.get("metadata").get(field).forbidden("cannot be set")));
         crate::validate::labels(&mut findings, &spec.at("metadata.labels"));
         meta::annotations(&mut findings, &spec.at("metadata.annotations"));
         findings.extend(claim::spec(&spec.get("spec")));
@@ -107,14 +113,6 @@ pub static RESOURCE_SLICE: Definition = Definition {
     namespaced: false,
     generation: true,
     delete_returns_object: true,
-    default: |object| {
-        for device in items_mut(make_object(object, "spec"), "devices") {
-            let mappings = object_mut(device, "nodeAllocatableResourceMappings").and_then(Value::as_object_mut);
-            for mapping in mappings.into_iter().flat_map(|mappings| mappings.values_mut()) {
-                set_default(mapping, "allocationMultiplier", "1");
-            }
-        }
-    },
     validate: slice::validate,
     validate_update: |new, old, _| {
         let (new, old) = (At::root(new).get("spec"), At::root(old).get("spec"));
@@ -149,6 +147,7 @@ pub static RESOURCE_SLICE: Definition = Definition {
 fn claim_defaults(spec: &mut Value) {
     let one = |request: &mut Value| {
         set_default_text(request, "allocationMode", "ExactCount");
+        items_mut(request, "tolerations").iter_mut().for_each(|toleration| set_default_text(toleration, "operator", "Equal"));
         if text(request, "allocationMode") == "ExactCount" {
             set_default_number(request, "count", 1);
         }

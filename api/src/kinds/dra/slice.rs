@@ -151,7 +151,6 @@ fn device(findings: &mut Findings, device: &At<'_>, per_device: bool) {
     }
     device_placement(findings, device, per_device);
     binding_conditions(findings, device);
-    mappings(findings, device);
 }
 
 fn counters(findings: &mut Findings, at: &At<'_>) {
@@ -194,29 +193,6 @@ fn device_placement(findings: &mut Findings, device: &At<'_>, per_device: bool) 
     let rule = "exactly one of `nodeName`, `nodeSelector`, or `allNodes` is required when `perDeviceNodeSelection` is set to true \
                 in the ResourceSlice spec";
     one_place(findings, device, &given, rule, rule);
-}
-
-/// What a device takes of the node's own resources.
-fn mappings(findings: &mut Findings, device: &At<'_>) {
-    for (name, mapping) in device.get("nodeAllocatableResourceMappings").entries() {
-        if name.contains('/') && !name.contains("kubernetes.io/") {
-            findings.push(FieldError::invalid(mapping.path.clone(), name, "must be a node allocatable resource name"));
-        }
-        let (factor, key) = (mapping.get("allocationMultiplier"), mapping.get("capacityKey"));
-        if !factor.is_set() && !key.is_set() {
-            let detail = "at least one of allocationMultiplier or capacityKey must be set";
-            findings.push(FieldError::invalid(mapping.path.clone(), "", detail));
-        }
-        let amount = Quantity::lenient(factor.str());
-        if factor.is_set() && (amount.is_negative() || amount.is_zero()) {
-            findings.push(factor.invalid("must be positive"));
-        }
-        if key.is_set() && key.is_empty() {
-            findings.push(key.invalid("capacityKey must not be an empty string"));
-        } else if key.is_set() && device.get("capacity").value.get(key.str()).is_none() {
-            findings.push(FieldError::not_found(key.path, key.value.clone()));
-        }
-    }
 }
 
 fn attribute(findings: &mut Findings, at: &At<'_>) {

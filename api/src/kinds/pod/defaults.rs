@@ -12,9 +12,6 @@ pub fn pod(object: &mut Value) {
             requests_from_limits(container);
         }
     }
-    if spec.get("resources").is_some_and(Value::is_object) {
-        requests_from_limits(spec);
-    }
     set_default(spec, "enableServiceLinks", true);
     let host_network = spec.get("hostNetwork") == Some(&Value::Bool(true));
     if host_network {

@@ -7,6 +7,7 @@ pub mod defaults;
 pub mod env;
 mod os;
 pub mod placement;
+mod pod_level;
 mod projected;
 pub mod resources;
 pub mod security;
@@ -74,6 +75,7 @@ pub static POD: Definition = Definition {
 };
 
 fn prepare_create(pod: &mut Value) {
+    pod_level::default(pod);
     pod["status"] = json!({ "phase": "Pending", "qosClass": crate::pod::qos_class_json(pod).as_str() });
     if !list(pod, "spec.schedulingGates").is_empty() {
         pod["status"]["conditions"] = json!([{

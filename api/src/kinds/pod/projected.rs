@@ -6,14 +6,12 @@ use super::volume::{downward, keys, non_reserved};
 use crate::cursor::At;
 use crate::field::FieldError;
 use crate::kinds::signer;
-use crate::validate::text::{qualified_name_problems, subdomain_problems};
+use crate::validate::text::subdomain_problems;
 use crate::validate::{label_selector, needed, one_of};
 
 type Findings = Vec<FieldError>;
 
 const KEY_TYPES: [&str; 6] = ["RSA3072", "RSA4096", "ECDSAP256", "ECDSAP384", "ECDSAP521", "ED25519"];
-/// A certificate lives at least an hour; at most 91 days, and one of Kubernetes' own signers a day.
-const CERTIFICATE_SECONDS: (i64, i64, i64) = (3600, 91 * 24 * 3600, 24 * 3600);
 
 /// The paths that are taken, and whose volume it is.
 struct Paths<'a> {
@@ -135,15 +133,10 @@ fn signer_name(findings: &mut Findings, at: &At<'_>) {
 
 fn certificate(findings: &mut Findings, at: &At<'_>) {
     signer_name(findings, &at.get("signerName"));
-    for (key, entry) in at.get("userAnnotations").entries() {
-        let problems = qualified_name_problems(&key.to_lowercase());
-        findings.extend(problems.iter().map(|problem| FieldError::invalid(entry.path.clone(), key, problem)));
-    }
+    signer::user_annotations(findings, &at.get("userAnnotations"));
     one_of(findings, &at.get("keyType"), &KEY_TYPES);
     let seconds = at.get("maxExpirationSeconds");
-    let (least, most, most_own) = CERTIFICATE_SECONDS;
-    let own = at.get("signerName").str().split('/').next().is_some_and(|domain| domain.ends_with("kubernetes.io"));
-    let most = if own { most_own } else { most };
+    let (least, most) = signer::pod_certificate_seconds(at.get("signerName").str()).into_inner();
     if seconds.int().is_some_and(|given| given < least) {
         findings.push(seconds.invalid(&format!("if provided, maxExpirationSeconds must be >= {least}")));
     }

@@ -2,7 +2,6 @@
 
 use std::collections::BTreeSet;
 
-use k8s_openapi::api::core::v1::PodSpec;
 use serde_json::Value;
 
 use crate::cursor::At;
@@ -20,7 +19,7 @@ pub enum Of {
     Pod,
 }
 
-fn is_huge(name: &str) -> bool {
+pub(super) fn is_huge(name: &str) -> bool {
     name.starts_with("hugepages-")
 }
 
@@ -181,12 +180,8 @@ fn claim_names(findings: &mut Vec<FieldError>, at: &At<'_>, known: &BTreeSet<&st
 
 /// Whether what a pod says of itself as a whole covers what its containers say.
 pub fn consistent(findings: &mut Vec<FieldError>, spec: &At<'_>) {
-    let (own, mut bare) = (spec.get("resources"), spec.value.clone());
-    if let Value::Object(bare) = &mut bare {
-        bare.remove("resources");
-        bare.remove("overhead");
-    }
-    let Ok(bare) = serde_json::from_value::<PodSpec>(bare) else { return };
+    let own = spec.get("resources");
+    let Some(bare) = super::pod_level::containers_alone(spec.value) else { return };
     for (side, sums) in [("requests", effective_requests(&bare)), ("limits", effective_limits(&bare))] {
         for (name, sum) in sums.iter().filter(|(name, _)| side == "requests" || is_huge(name)) {
             let given = own.get(side).value.get(name).and_then(Value::as_str).unwrap_or_default();

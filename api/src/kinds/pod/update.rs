@@ -18,6 +18,8 @@ const UPDATABLE: &str = "`spec.containers[*].image`,`spec.initContainers[*].imag
 /// Takes over from the stored pod what this way of writing may not touch.
 pub fn prepare(new: &mut Value, old: &Value, part: Part<'_>) {
     match part {
+        // Old clients do not know the field.
+        Part::Main if find(new, "spec.resources").is_null() => copy(&mut new["spec"], find(old, "spec"), "resources"),
         Part::Main => {}
         Part::Status => {
             // Old node agents send these two as they like.
@@ -82,7 +84,10 @@ fn resize(pod: &mut Value, new: &Value) {
             copy(container, wanted, "resizePolicy");
         }
     }
-    copy(&mut pod["spec"], find(new, "spec"), "resources");
+    if !find(new, "spec.resources").is_null() {
+        copy(&mut pod["spec"], find(new, "spec"), "resources");
+    }
+    super::pod_level::default(pod);
 }
 
 /// What is wrong with a change.

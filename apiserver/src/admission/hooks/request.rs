@@ -61,8 +61,12 @@ pub struct Asked<'a> {
 }
 
 /// Kinds about admission itself: no webhook or policy is asked about them, or nobody could repair a bad one.
+/// Nor about reviews of tokens and access, on which every other server's authentication depends.
 pub fn is_exempt(kind: &dyn Kind) -> bool {
     let names = kind.names();
+    if matches!(names.group, "authentication.k8s.io" | "authorization.k8s.io") {
+        return true;
+    }
     names.group == "admissionregistration.k8s.io"
         && matches!(
             names.kind,

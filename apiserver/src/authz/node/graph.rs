@@ -32,8 +32,8 @@ pub struct Graph {
     volumes: BTreeMap<String, VolumeRecord>,
     /// secret → the volumes that name it.
     volume_secrets: BTreeMap<Place, BTreeSet<String>>,
-    /// VolumeAttachments, ResourceSlices and the like: (resource, name) → node.
-    owned: BTreeMap<(&'static str, String), String>,
+    /// VolumeAttachments, ResourceSlices and the like: (resource, place) → node.
+    owned: BTreeMap<(&'static str, Place), String>,
 }
 
 fn place(object: &Value) -> Place {
@@ -103,7 +103,7 @@ impl Graph {
 
     /// An object that belongs to the node that its spec names.
     pub fn put_owned(&mut self, resource: &'static str, object: &Value) {
-        let key = (resource, value::name(object).to_owned());
+        let key = (resource, place(object));
         match value::text(object, "/spec/nodeName") {
             "" => drop(self.owned.remove(&key)),
             node => drop(self.owned.insert(key, node.to_owned())),
@@ -111,8 +111,8 @@ impl Graph {
     }
 
     /// Such an object that is gone.
-    pub fn remove_owned(&mut self, resource: &'static str, name: &str) {
-        self.owned.remove(&(resource, name.to_owned()));
+    pub fn remove_owned(&mut self, resource: &'static str, namespace: &str, name: &str) {
+        self.owned.remove(&(resource, (namespace.to_owned(), name.to_owned())));
     }
 
     /// Forgets all objects of one resource.
@@ -157,8 +157,8 @@ impl Graph {
     }
 
     /// Whether such an object belongs to the node.
-    pub fn owns(&self, node: &str, resource: &'static str, name: &str) -> bool {
-        self.owned.get(&(resource, name.to_owned())).is_some_and(|own| own == node)
+    pub fn owns(&self, node: &str, resource: &'static str, namespace: &str, name: &str) -> bool {
+        self.owned.get(&(resource, (namespace.to_owned(), name.to_owned()))).is_some_and(|own| own == node)
     }
 }
 
@@ -201,6 +201,6 @@ mod tests {
         graph.remove_volume("pv");
         assert!(!graph.reaches_volume("n1", "pv") && !graph.reaches("n1", What::Secret, "csi", "key"));
         graph.put_owned("volumeattachments", &json!({"metadata": {"name": "va"}, "spec": {"nodeName": "n1"}}));
-        assert!(graph.owns("n1", "volumeattachments", "va") && !graph.owns("n2", "volumeattachments", "va"));
+        assert!(graph.owns("n1", "volumeattachments", "", "va") && !graph.owns("n2", "volumeattachments", "", "va"));
     }
 }

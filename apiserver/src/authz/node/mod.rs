@@ -17,11 +17,12 @@ use graph::Graph;
 use references::What;
 
 /// The resources that the graph is made of: (group, plural).
-const FOLLOWED: [(&str, &str); 4] = [
+const FOLLOWED: [(&str, &str); 5] = [
     ("", "pods"),
     ("", "persistentvolumes"),
     ("storage.k8s.io", "volumeattachments"),
     ("resource.k8s.io", "resourceslices"),
+    ("certificates.k8s.io", "podcertificaterequests"),
 ];
 
 /// Events taken over at once.
@@ -72,7 +73,7 @@ fn remove(graph: &mut Graph, resource: &'static str, namespace: &str, name: &str
     match resource {
         "pods" => graph.remove_pod(namespace, name),
         "persistentvolumes" => graph.remove_volume(name),
-        _ => graph.remove_owned(resource, name),
+        _ => graph.remove_owned(resource, namespace, name),
     }
 }
 
@@ -142,7 +143,7 @@ fn decide(graph: &Graph, rules: &[Rule], node: &str, asked: &Attributes) -> Resu
         ("storage.k8s.io", "volumeattachments") => {
             get_only(asked)?;
             named(asked)?;
-            related(graph.owns(node, "volumeattachments", &asked.name))
+            related(graph.owns(node, "volumeattachments", "", &asked.name))
         }
         ("", "serviceaccounts") => {
             if asked.verb == "get" && asked.subresource.is_empty() {
@@ -154,6 +155,15 @@ fn decide(graph: &Graph, rules: &[Rule], node: &str, asked: &Attributes) -> Resu
         ("coordination.k8s.io", "leases") => lease(node, asked),
         ("storage.k8s.io", "csinodes") => own_csi_node(node, asked),
         ("resource.k8s.io", "resourceslices") => resource_slice(graph, node, asked),
+        ("certificates.k8s.io", "podcertificaterequests") => match asked.verb.as_str() {
+            _ if !asked.subresource.is_empty() => refuse("nodes may not access the status subresource of PodCertificateRequests"),
+            // What it asks for is looked at by NodeRestriction.
+            "create" => Ok(()),
+            "get" => related(graph.owns(node, "podcertificaterequests", &asked.namespace, &asked.name)),
+            "list" | "watch" if selects(asked, "spec.nodeName", node) => Ok(()),
+            "list" | "watch" => refuse("can only list/watch podcertificaterequests with nodeName field selector"),
+            verb => Err(format!("nodes may not {verb} podcertificaterequests")),
+        },
         ("", "nodes") => own_node(node, asked),
         ("", "pods") => own_pods(graph, node, asked),
         _ => by_rules(),
@@ -244,7 +254,7 @@ fn resource_slice(graph: &Graph, node: &str, asked: &Attributes) -> Result<(), S
     }
     match asked.verb.as_str() {
         "create" => Ok(()),
-        "get" | "update" | "patch" | "delete" if graph.owns(node, "resourceslices", &asked.name) => Ok(()),
+        "get" | "update" | "patch" | "delete" if graph.owns(node, "resourceslices", "", &asked.name) => Ok(()),
         "get" | "update" | "patch" | "delete" => {
             Err(format!("no relationship found between node '{node}' and this object"))
         }

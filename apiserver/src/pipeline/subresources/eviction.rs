@@ -259,6 +259,9 @@ pub fn delete_options(options: &Value) -> ApiResult<DeleteOptions> {
     if !findings.is_empty() {
         return Err(ApiError::invalid(&GroupVersionKind::new("meta.k8s.io", "v1", "DeleteOptions"), "", &findings));
     }
+    if options.get("ignoreStoreReadErrorWithClusterBreakingPotential") == Some(&Value::Bool(true)) {
+        return Err(ApiError::new(409, "Conflict", "unsafe deletion is not supported: delete an unreadable object's key in the store"));
+    }
     let propagation = options.get("propagationPolicy").and_then(Value::as_str).and_then(Propagation::parse);
     let orphan = match options.get("orphanDependents").and_then(Value::as_bool) {
         Some(true) => Some(Propagation::Orphan),

@@ -169,8 +169,7 @@ fn counts_follow_pods_and_labels() {
 fn with_replica_set(snapshot: &mut Snapshot) {
     let set: ReplicaSet = serde_json::from_value(json!({"metadata": {"name": "web", "namespace": "default"},
         "spec": {"selector": {"matchLabels": {"app": "web"}}}})).expect("a replica set");
-    let selector = set.spec.map(|spec| spec.selector);
-    snapshot.owners.set_controller("ReplicaSet", ("default".into(), "web".into()), selector.as_ref());
+    snapshot.owners.set_controller("ReplicaSet", ("default".into(), "web".into()), Some(&set.spec.selector));
 }
 
 #[test]
