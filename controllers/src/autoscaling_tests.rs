@@ -53,7 +53,7 @@ async fn a_busy_deployment_gets_more_pods() {
         "metrics": [{"type": "Resource", "resource": {"name": "cpu", "target": {"type": "Utilization", "averageUtilization": 50}}}]}})));
     // Somebody else writes the scale in between, once.
     api.fail("UPDATE deployments/scale", 1, ApiError::modified(&GroupVersionResource::new("apps", "v1", "deployments"), "web"));
-    let replicas = |api: &FakeApi| api.get::<Deployment>("default", "web")?.spec?.replicas;
+    let replicas = |api: &FakeApi| api.get::<Deployment>("default", "web")?.spec.replicas;
     api.until("three pods for the load", |api| {
         use_cpu(api, 200);
         replicas(api).filter(|replicas| *replicas == 3)

@@ -43,6 +43,7 @@ mod run;
 pub mod runtime;
 pub mod service_account;
 pub mod statefulset;
+pub mod storage_migration;
 #[cfg(test)]
 pub mod testing;
 pub mod volume_expand;

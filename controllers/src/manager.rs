@@ -46,15 +46,16 @@ use crate::resource_quota::ResourceQuotas;
 use crate::runtime::Context;
 use crate::service_account::NamespaceDefaults;
 use crate::statefulset::StatefulSets;
+use crate::storage_migration::Migrations;
 use crate::volume_expand::VolumeExpand;
-use crate::volume_protection::VolumeProtection;
+use crate::volume_protection::{UnusedClaims, VolumeProtection};
 
 type Task = Pin<Box<dyn Future<Output = ()> + Send>>;
 type Start = Box<dyn Fn(Context, CancellationToken) -> Task + Send + Sync>;
 
 fn controllers(config: &Config, root_ca: &str) -> Vec<(&'static str, Start)> {
     let (nodes, cidr, root_ca) = (config.nodes, config.cluster_cidr, root_ca.to_owned());
-    let finished = config.terminated_pod_gc_threshold;
+    let (finished, roots) = (config.terminated_pod_gc_threshold, root_ca.clone());
     let (autoscaling, signing) = (config.autoscaling, config.certificates.clone());
     let mut all: Vec<(&'static str, Start)> = vec![
         ("replicaset", Box::new(|context, stop| Box::pin(Controller::<ReplicaSets>::run(context, stop)))),
@@ -97,6 +98,12 @@ fn controllers(config: &Config, root_ca: &str) -> Vec<(&'static str, Start)> {
             Box::new(move |context, stop| Box::pin(certificates::Requests::run(context, signing.clone(), stop))),
         ),
         ("certificate-cleaner", Box::new(|context, stop| Box::pin(certificates::Cleaner::run(context, stop)))),
+        (
+            "trust-bundle-publisher",
+            Box::new(move |context, stop| Box::pin(certificates::trust_bundle::Publisher::run(context, roots.clone(), stop))),
+        ),
+        ("storage-version-migrator", Box::new(|context, stop| Box::pin(Migrations::run(context, stop)))),
+        ("unused-claims", Box::new(|context, stop| Box::pin(UnusedClaims::run(context, stop)))),
         ("persistentvolume-binder", Box::new(|context, stop| Box::pin(PersistentVolumes::run(context, stop)))),
         ("volume-protection", Box::new(|context, stop| Box::pin(VolumeProtection::run(context, stop)))),
         ("ephemeral-volume", Box::new(|context, stop| Box::pin(EphemeralVolumes::run(context, stop)))),

@@ -108,6 +108,7 @@ fn set(status: &mut HorizontalPodAutoscalerStatus, kind: &str, holds: bool, reas
         reason: Some(reason.to_owned()),
         message: Some(message.to_owned()),
         last_transition_time: since,
+        observed_generation: status.observed_generation,
     };
     match conditions.iter_mut().find(|present| present.type_ == kind) {
         Some(present) => *present = condition,
@@ -286,7 +287,7 @@ impl Draft<'_> {
             last_scale_time: before.last_scale_time,
             conditions: before.conditions,
             current_metrics: (!metrics.is_empty()).then_some(metrics),
-            observed_generation: None,
+            observed_generation: before.observed_generation,
         };
     }
 
@@ -366,7 +367,7 @@ pub fn plan(
     settings: &Settings,
     now: Timestamp,
 ) -> Decision {
-    let status = hpa.status.clone().unwrap_or_default();
+    let status = HorizontalPodAutoscalerStatus { observed_generation: hpa.metadata.generation, ..hpa.status.clone().unwrap_or_default() };
     let decision = Decision { status, notes: Vec::new(), rescale: None, problem: None };
     let mut draft = Draft { hpa, now, decision };
     let observed = match observed {

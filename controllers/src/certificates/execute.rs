@@ -5,9 +5,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use balsa_api::meta::GroupVersionResource;
-use balsa_client::{DeleteOptions, Error};
+use balsa_client::{DeleteOptions, Error, ListParams};
 use k8s_openapi::ByteString;
-use k8s_openapi::api::certificates::v1::{CertificateSigningRequest, CertificateSigningRequestCondition};
+use k8s_openapi::api::certificates::v1::{CertificateSigningRequest, CertificateSigningRequestCondition, PodCertificateRequest};
 use serde_json::{Value, json};
 use tokio_util::sync::CancellationToken;
 
@@ -19,7 +19,9 @@ use crate::runtime::context::cause;
 use crate::runtime::{Context, Reconciler, Workers};
 
 /// How often old requests are looked for.
-const CLEANING: Duration = Duration::from_secs(3600);
+const CLEANING: Duration = Duration::from_secs(300);
+/// A pod's request is removed at this age, answered or not.
+const POD_REQUEST_LIFE: Duration = Duration::from_secs(15 * 60);
 
 /// Approves and signs.
 pub struct Requests {
@@ -172,6 +174,12 @@ impl Reconciler for Cleaner {
             match self.context.client.delete::<CertificateSigningRequest>("", name, options, &why).await {
                 Err(error) if !error.is_not_found() && !error.is_conflict() => return Err(error),
                 _ => {}
+            }
+        }
+        for PodCertificateRequest { metadata, .. } in self.context.client.list("", &ListParams::default()).await?.items {
+            if metadata.creation_timestamp.as_ref().is_some_and(|created| time::since(created.0, now) > POD_REQUEST_LIFE) {
+                let (key, why) = (crate::common::Key::of(&metadata), cause(Self::NAME, "it is over 15 minutes old", &metadata));
+                self.context.client.delete::<PodCertificateRequest>(&key.namespace, &key.name, DeleteOptions::default(), &why).await?;
             }
         }
         Ok(None)

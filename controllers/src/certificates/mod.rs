@@ -9,6 +9,7 @@
 pub mod execute;
 pub mod plan;
 pub mod signing;
+pub mod trust_bundle;
 
 pub use execute::{Cleaner, Requests};
 

@@ -23,7 +23,7 @@ pub fn data(template: &PodTemplateSpec) -> Value {
 
 /// The template that a revision stands for; `None` where its data is not what we write.
 pub fn template(revision: &ControllerRevision) -> Option<PodTemplateSpec> {
-    let mut template = revision.data.as_ref()?.0.pointer("/spec/template")?.clone();
+    let mut template = revision.data.0.pointer("/spec/template")?.clone();
     template.as_object_mut()?.remove("$patch");
     serde_json::from_value(template).ok()
 }
@@ -47,8 +47,8 @@ pub fn new(owner: &Owner, labels: Option<&Labels>, annotations: Option<&Labels>,
             owner_references: Some(vec![owner.controller_reference()]),
             ..ObjectMeta::default()
         },
-        data: Some(RawExtension(data)),
-        revision: number,
+        data: RawExtension(data),
+        revision: Some(number),
     }
 }
 
@@ -79,8 +79,8 @@ impl std::fmt::Display for Write {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         match self {
             Self::Adopt { name, .. } => write!(f, "adopt revision {name}"),
-            Self::Create(revision) => write!(f, "create revision {} {}", name(revision), revision.revision),
-            Self::Renumber(revision) => write!(f, "renumber revision {} {}", name(revision), revision.revision),
+            Self::Create(revision) => write!(f, "create revision {} {}", name(revision), revision.revision.unwrap_or(0)),
+            Self::Renumber(revision) => write!(f, "renumber revision {} {}", name(revision), revision.revision.unwrap_or(0)),
             Self::Delete { name, .. } => write!(f, "delete revision {name}"),
         }
     }
@@ -115,17 +115,17 @@ pub fn claim(
 /// The revision of the present template: the newest, an old one that becomes the newest, or `fresh` (whose number is
 /// set here).
 pub fn newest(own: &[Arc<ControllerRevision>], mut fresh: ControllerRevision) -> (Arc<ControllerRevision>, Option<Write>) {
-    let number = own.last().map_or(1, |last| last.revision.saturating_add(1));
+    let number = own.last().map_or(1, |last| last.revision.unwrap_or(0).saturating_add(1));
     let equal = own.iter().rev().find(|revision| revision.data == fresh.data);
     match (equal, own.last()) {
         (Some(equal), Some(last)) if equal.data == last.data => (last.clone(), None),
         (Some(equal), _) => {
             let mut again = ControllerRevision::clone(equal);
-            again.revision = number;
+            again.revision = Some(number);
             (Arc::new(again.clone()), Some(Write::Renumber(Box::new(again))))
         }
         (None, _) => {
-            fresh.revision = number;
+            fresh.revision = Some(number);
             (Arc::new(fresh.clone()), Some(Write::Create(Box::new(fresh))))
         }
     }
@@ -152,8 +152,8 @@ mod tests {
             serde_json::from_value(json!({"spec": {"containers": [{"name": "main", "image": image}]}})).unwrap();
         Arc::new(ControllerRevision {
             metadata: ObjectMeta { name: Some(name.to_owned()), ..ObjectMeta::default() },
-            data: Some(RawExtension(data(&template))),
-            revision: number,
+            data: RawExtension(data(&template)),
+            revision: Some(number),
         })
     }
 
@@ -164,10 +164,10 @@ mod tests {
         let cases = [("v2", "b", 4, ""), ("v1", "a", 5, "renumber revision a 5"), ("v3", "fresh", 5, "create revision fresh 5")];
         for (image, expected, number, write) in cases {
             let (newest, done) = newest(&own, fresh(image));
-            assert_eq!((name(&newest), newest.revision), (expected, number));
+            assert_eq!((name(&newest), newest.revision), (expected, Some(number)));
             assert_eq!(done.map(|write| write.to_string()).unwrap_or_default(), write);
         }
-        assert_eq!(newest(&[], fresh("v1")).0.revision, 1);
+        assert_eq!(newest(&[], fresh("v1")).0.revision, Some(1));
         let image = template(&own[1]).unwrap().spec.unwrap().containers.remove(0).image;
         assert_eq!(image.as_deref(), Some("v2"));
     }

@@ -34,8 +34,8 @@ pub struct DaemonSets {
 
 fn matching(sets: &[Arc<DaemonSet>], labels: Option<&selector::Labels>) -> Vec<Key> {
     let wants = |set: &&Arc<DaemonSet>| {
-        let wanted = set.spec.as_ref().map(|spec| &spec.selector);
-        wanted.is_some_and(|wanted| !selector::is_empty(wanted) && selector::matches(wanted, labels))
+        let wanted = &set.spec.selector;
+        !selector::is_empty(wanted) && selector::matches(wanted, labels)
     };
     sets.iter().filter(wants).map(|set| Key::of(&set.metadata)).collect()
 }
@@ -108,7 +108,7 @@ impl DaemonSets {
     async fn observe(&self, set: &DaemonSet, now: Timestamp) -> Result<Observed, Error> {
         let uid = set.metadata.uid.as_deref().unwrap_or_default();
         let namespace = set.metadata.namespace.as_deref().unwrap_or_default();
-        let wanted = set.spec.as_ref().map(|spec| spec.selector.clone()).unwrap_or_default();
+        let wanted = set.spec.selector.clone();
         self.control.look_at_doubtful(namespace, uid, now).await?;
         let (created, deletes_in_flight) = self.control.flights.of(uid, now);
         let cache = self.context.pods.cache();

@@ -311,7 +311,10 @@ fn revision(set: &DaemonSet, spec: &DaemonSetSpec, observed: &Observed, own: &[A
 pub fn plan(set: &DaemonSet, observed: &Observed, now: Timestamp) -> Decision {
     let mut decision = Decision { plan: Plan::default(), retries: observed.retries.clone() };
     let plan = &mut decision.plan;
-    let Some(spec) = set.spec.as_ref().filter(|_| set.metadata.deletion_timestamp.is_none()) else { return decision };
+    if set.metadata.deletion_timestamp.is_some() {
+        return decision;
+    }
+    let spec = &set.spec;
     if selector::is_empty(&spec.selector) {
         let text = "This daemon set is selecting all pods. A non-empty selector is required.";
         plan.actions.push(Action::Note(Note::warning("SelectingAll", text)));

@@ -82,7 +82,7 @@ impl Told for Story {
             "pod" => {
                 let name = args.next().ok_or("a pod needs a name")?.to_owned();
                 self.observed.pods.retain(|pod| pods::name(pod) != name);
-                let template = set(&json!({}), args.text("image").unwrap_or("v1")).spec.unwrap().template;
+                let template = set(&json!({}), args.text("image").unwrap_or("v1")).spec.template;
                 let mut built = pod(&name).label("app", "log").label(HASH, &hash::of(&template, None)).owned_by("uid-log");
                 built = built.on("n1").created(args.get("created")?.unwrap_or(0));
                 built = built.told(args)?;
@@ -285,7 +285,7 @@ impl Model {
                 }
             }
             Op::Image(second) => {
-                let container = &mut self.set.spec.as_mut().unwrap().template.spec.as_mut().unwrap().containers[0];
+                let container = &mut self.set.spec.template.spec.as_mut().unwrap().containers[0];
                 container.image = Some(if second { "v2" } else { "v1" }.to_owned());
             }
             Op::Node(number, there, tainted) => {

@@ -155,7 +155,7 @@ impl Deployments {
             Err(error) if error.is_namespace_terminating() => return Ok(()),
             Err(error) if error.is_already_exists() => {
                 let live: ReplicaSet = client.get(namespace, name).await?;
-                let template = |set: &ReplicaSet| set.spec.as_ref().and_then(|spec| spec.template.clone()).unwrap_or_default();
+                let template = |set: &ReplicaSet| set.spec.template.clone().unwrap_or_default();
                 let ours = owners::is_controlled_by(&live.metadata, &uid);
                 if ours && revision::same_template(&template(&live), &template(set)) {
                     // Ours from before; the cache will show it.
@@ -185,8 +185,8 @@ impl Deployments {
 
 fn matching(deployments: &[Arc<Deployment>], set: &ReplicaSet) -> Vec<Key> {
     let matches = |deployment: &&Arc<Deployment>| {
-        let wanted = deployment.spec.as_ref().map(|spec| &spec.selector);
-        wanted.is_some_and(|wanted| !selector::is_empty(wanted) && selector::matches(wanted, set.metadata.labels.as_ref()))
+        let wanted = &deployment.spec.selector;
+        !selector::is_empty(wanted) && selector::matches(wanted, set.metadata.labels.as_ref())
     };
     deployments.iter().filter(matches).map(|deployment| Key::of(&deployment.metadata)).collect()
 }

@@ -6,19 +6,19 @@ use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 
 /// `spec.replicas`, 1 where it is absent.
 pub fn replicas(deployment: &Deployment) -> i32 {
-    deployment.spec.as_ref().and_then(|spec| spec.replicas).unwrap_or(1).max(0)
+    deployment.spec.replicas.unwrap_or(1).max(0)
 }
 
 /// Whether the strategy is RollingUpdate (the default).
 pub fn is_rolling(deployment: &Deployment) -> bool {
-    let strategy = deployment.spec.as_ref().and_then(|spec| spec.strategy.as_ref());
+    let strategy = deployment.spec.strategy.as_ref();
     strategy.and_then(|strategy| strategy.type_.as_deref()).unwrap_or("RollingUpdate") == "RollingUpdate"
 }
 
 /// (maxSurge, maxUnavailable) in pods. Surge rounds up, unavailable rounds down; both zero would never move, so then
 /// one may be unavailable. 25 % of 10 is a surge of 3 and 2 unavailable.
 fn resolved(deployment: &Deployment) -> (i32, i32) {
-    let rolling = deployment.spec.as_ref().and_then(|spec| spec.strategy.as_ref()?.rolling_update.as_ref());
+    let rolling = deployment.spec.strategy.as_ref().and_then(|strategy| strategy.rolling_update.as_ref());
     let quarter = IntOrString::String("25%".to_owned());
     let total = replicas(deployment);
     let surge = rolling.and_then(|rolling| rolling.max_surge.as_ref()).unwrap_or(&quarter);

@@ -29,7 +29,7 @@ pub async fn observe(
         }
     }
     let (created, _) = flights.of(uid, now);
-    let wanted = deployment.spec.as_ref().map(|spec| spec.selector.clone()).unwrap_or_default();
+    let wanted = deployment.spec.selector.clone();
     let mut sets: Vec<Arc<ReplicaSet>> = context.replica_sets.cache().by_namespace(namespace);
     sets.retain(|set| match owners::controller_of(&set.metadata) {
         Some(reference) => reference.uid == uid,

@@ -103,7 +103,7 @@ type DeploymentPlan = Plan<Action, DeploymentStatus>;
 
 /// The sets that are ours, as copies to work on; adoption and release go into the plan.
 fn claim(deployment: &Deployment, observed: &Observed, plan: &mut DeploymentPlan) -> Vec<ReplicaSet> {
-    let Some(spec) = &deployment.spec else { return Vec::new() };
+    let spec = &deployment.spec;
     let owner = revision::owner(deployment);
     let deleting = deployment.metadata.deletion_timestamp.is_some();
     let mut own = Vec::new();
@@ -128,7 +128,7 @@ fn claim(deployment: &Deployment, observed: &Observed, plan: &mut DeploymentPlan
 /// The decision.
 pub fn plan(deployment: &Deployment, observed: &Observed, now: Timestamp) -> DeploymentPlan {
     let mut plan = Plan::default();
-    let Some(spec) = &deployment.spec else { return plan };
+    let spec = &deployment.spec;
     if selector::is_empty(&spec.selector) {
         let text = "This deployment is selecting all pods. A non-empty selector is required.";
         plan.actions.push(Action::Note(Note::warning("SelectingAll", text)));
@@ -200,8 +200,8 @@ impl Round<'_> {
         let Some(new) = self.new else { return };
         let revision = self.revision(sets).max(revision::of(&sets[new].metadata));
         revision::annotate(self.deployment, &mut sets[new], revision, true);
-        let wanted = self.deployment.spec.as_ref().and_then(|spec| spec.min_ready_seconds);
-        let spec = sets[new].spec.get_or_insert_default();
+        let wanted = self.deployment.spec.min_ready_seconds;
+        let spec = &mut sets[new].spec;
         if spec.min_ready_seconds.unwrap_or(0) != wanted.unwrap_or(0) {
             spec.min_ready_seconds = wanted;
         }
@@ -218,7 +218,7 @@ impl Round<'_> {
         let revision = self.revision(sets);
         let mut set = revision::new_set(self.deployment, revision);
         let size = rolling::new_size(self.deployment, sets, 0);
-        set.spec.get_or_insert_default().replicas = Some(size);
+        set.spec.replicas = Some(size);
         plan.reasons.push(format!("new pod template, revision {revision}"));
         self.created = Some(set);
         if revision::of(&self.deployment.metadata) != revision {
@@ -320,7 +320,7 @@ fn note_progress(round: &Round<'_>, status: &mut DeploymentStatus, before: &[Rep
 
 /// Deletes old, empty, fully observed ReplicaSets beyond `revisionHistoryLimit`, lowest revision first.
 fn clean_history(deployment: &Deployment, sets: &[ReplicaSet], new: Option<usize>, plan: &mut DeploymentPlan) {
-    let Some(limit) = deployment.spec.as_ref().and_then(|spec| spec.revision_history_limit) else { return };
+    let Some(limit) = deployment.spec.revision_history_limit else { return };
     let Ok(limit) = usize::try_from(limit) else { return };
     let mut old: Vec<&ReplicaSet> = (0..sets.len())
         .filter(|index| Some(*index) != new && sets[*index].metadata.deletion_timestamp.is_none())

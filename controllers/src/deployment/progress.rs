@@ -22,8 +22,8 @@ pub const DEADLINE_EXCEEDED: &str = "ProgressDeadlineExceeded";
 /// A condition of now.
 pub fn condition(kind: &str, status: &str, reason: &str, message: String, now: Timestamp) -> DeploymentCondition {
     DeploymentCondition {
-        type_: kind.to_owned(),
-        status: status.to_owned(),
+        type_: Some(kind.to_owned()),
+        status: Some(status.to_owned()),
         reason: Some(reason.to_owned()),
         message: Some(message),
         last_update_time: time::api(now),
@@ -33,7 +33,7 @@ pub fn condition(kind: &str, status: &str, reason: &str, message: String, now: T
 
 /// One of the conditions.
 pub fn find<'a>(status: &'a DeploymentStatus, kind: &str) -> Option<&'a DeploymentCondition> {
-    status.conditions.iter().flatten().find(|condition| condition.type_ == kind)
+    status.conditions.iter().flatten().find(|condition| condition.type_.as_deref() == Some(kind))
 }
 
 /// Sets a condition; the same status and reason leave it as it is, the same status keeps the transition time.
@@ -54,13 +54,13 @@ pub fn set(status: &mut DeploymentStatus, mut new: DeploymentCondition) {
 /// Takes a condition away.
 pub fn remove(status: &mut DeploymentStatus, kind: &str) {
     if let Some(conditions) = &mut status.conditions {
-        conditions.retain(|condition| condition.type_ != kind);
+        conditions.retain(|condition| condition.type_.as_deref() != Some(kind));
     }
 }
 
 /// The deadline; `None` where there is none (absent, or the largest number).
 pub fn deadline(deployment: &Deployment) -> Option<Duration> {
-    let seconds = deployment.spec.as_ref()?.progress_deadline_seconds?;
+    let seconds = deployment.spec.progress_deadline_seconds?;
     (seconds != i32::MAX).then(|| Duration::from_secs(u64::try_from(seconds).unwrap_or(0)))
 }
 
@@ -171,7 +171,7 @@ fn judge_progress(
         // A move counts anew even where the reason stays: the deadline runs from the last one.
         let text = format!("{subject} is progressing.");
         let mut moved = condition(PROGRESSING, "True", "ReplicaSetUpdated", text, now);
-        if let Some(present) = present.filter(|present| present.status == "True") {
+        if let Some(present) = present.filter(|present| present.status.as_deref() == Some("True")) {
             moved.last_transition_time = present.last_transition_time;
         }
         remove(status, PROGRESSING);
@@ -185,9 +185,9 @@ fn judge_progress(
 fn replica_failure(sets: &[ReplicaSet], new: Option<usize>, now: Timestamp) -> Option<DeploymentCondition> {
     let failure = |set: &ReplicaSet| {
         let conditions = set.status.as_ref()?.conditions.as_ref()?;
-        let found = conditions.iter().find(|condition| condition.type_ == REPLICA_FAILURE)?;
+        let found = conditions.iter().find(|condition| condition.type_.as_deref() == Some(REPLICA_FAILURE))?;
         Some(DeploymentCondition {
-            type_: REPLICA_FAILURE.to_owned(),
+            type_: Some(REPLICA_FAILURE.to_owned()),
             status: found.status.clone(),
             reason: found.reason.clone(),
             message: found.message.clone(),

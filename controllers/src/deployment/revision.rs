@@ -75,9 +75,9 @@ pub fn by_age(a: &ReplicaSet, b: &ReplicaSet) -> std::cmp::Ordering {
 
 /// Index of the ReplicaSet of the present template: the oldest one, where a bug or a hash change left several.
 pub fn find_new(deployment: &Deployment, sets: &[ReplicaSet]) -> Option<usize> {
-    let wanted = &deployment.spec.as_ref()?.template;
+    let wanted = &deployment.spec.template;
     let fits = |set: &ReplicaSet| {
-        let template = set.spec.as_ref().and_then(|spec| spec.template.as_ref());
+        let template = set.spec.template.as_ref();
         template.is_some_and(|template| same_template(template, wanted))
     };
     (0..sets.len()).filter(|index| fits(&sets[*index])).min_by(|a, b| by_age(&sets[*a], &sets[*b]))
@@ -126,7 +126,7 @@ pub fn annotate(deployment: &Deployment, set: &mut ReplicaSet, revision: i64, ex
 
 /// A ReplicaSet for the present template, of size 0.
 pub fn new_set(deployment: &Deployment, revision: i64) -> ReplicaSet {
-    let spec = deployment.spec.clone().unwrap_or_default();
+    let spec = deployment.spec.clone();
     let collisions = deployment.status.as_ref().and_then(|status| status.collision_count);
     let hash = hash::of(&spec.template, collisions);
     let mut template = spec.template;
@@ -144,12 +144,12 @@ pub fn new_set(deployment: &Deployment, revision: i64) -> ReplicaSet {
             owner_references: Some(vec![owner.controller_reference()]),
             ..ObjectMeta::default()
         },
-        spec: Some(ReplicaSetSpec {
+        spec: ReplicaSetSpec {
             replicas: Some(0),
             min_ready_seconds: spec.min_ready_seconds,
             selector,
             template: Some(template),
-        }),
+        },
         status: None,
     };
     annotate(deployment, &mut set, revision, false);

@@ -6,7 +6,7 @@ use super::{fence, revision};
 
 /// `spec.replicas` of a ReplicaSet.
 pub fn size(set: &ReplicaSet) -> i32 {
-    set.spec.as_ref().and_then(|spec| spec.replicas).unwrap_or(1)
+    set.spec.replicas.unwrap_or(1)
 }
 
 /// Available pods of a ReplicaSet.
@@ -16,7 +16,7 @@ pub fn available(set: &ReplicaSet) -> i32 {
 
 /// Sets the size, and with it what the Deployment wanted at this moment.
 pub fn resize(deployment: &Deployment, set: &mut ReplicaSet, to: i32) {
-    set.spec.get_or_insert_default().replicas = Some(to.max(0));
+    set.spec.replicas = Some(to.max(0));
     revision::note_size(deployment, set.metadata.annotations.get_or_insert_default());
 }
 

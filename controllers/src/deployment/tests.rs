@@ -58,21 +58,21 @@ impl Model {
                 generation: Some(1),
                 ..ObjectMeta::default()
             },
-            spec: Some(DeploymentSpec {
+            spec: DeploymentSpec {
                 replicas: Some(replicas),
                 selector: LabelSelector { match_labels: Some(labels()), match_expressions: None },
                 template: template("v1"),
                 progress_deadline_seconds: Some(600),
                 revision_history_limit: Some(10),
                 ..DeploymentSpec::default()
-            }),
+            },
             status: None,
         };
         Self { deployment, sets: Vec::new(), created: 0, failure: None, now: 0, log: String::new() }
     }
 
     fn spec(&mut self, change: impl FnOnce(&mut DeploymentSpec)) {
-        let spec = self.deployment.spec.as_mut().unwrap();
+        let spec = &mut self.deployment.spec;
         let before = spec.clone();
         change(spec);
         if *spec != before {
@@ -100,7 +100,7 @@ impl Model {
 
     /// Images name ReplicaSets in stories: hashes say nothing to a reader.
     fn image(set: &ReplicaSet) -> String {
-        let spec = set.spec.as_ref().and_then(|spec| spec.template.as_ref()?.spec.as_ref());
+        let spec = set.spec.template.as_ref().and_then(|template| template.spec.as_ref());
         spec.and_then(|spec| spec.containers.first()?.image.clone()).unwrap_or_default()
     }
 
@@ -186,7 +186,7 @@ impl Story {
             for set in &model.sets {
                 message = message.replace(set.metadata.name.as_deref().unwrap(), &format!("web-{}", Model::image(set)));
             }
-            let _ = writeln!(text, "{}={} {}: {message}", condition.type_, condition.status, condition.reason.as_deref().unwrap_or_default());
+            let _ = writeln!(text, "{}={} {}: {message}", condition.type_.as_deref().unwrap(), condition.status.as_deref().unwrap(), condition.reason.as_deref().unwrap_or_default());
         }
         text
     }
@@ -344,7 +344,7 @@ proptest! {
     ) {
         let mut model = Model::new(replicas);
         model.strategy(IntOrString::Int(surge), IntOrString::Int(unavailable));
-        let rolling = model.deployment.spec.as_ref().unwrap().strategy.clone();
+        let rolling = model.deployment.spec.strategy.clone();
         for op in ops {
             match op {
                 Op::Image(image) => model.spec(|spec| spec.template = template(&format!("v{image}"))),
@@ -363,7 +363,7 @@ proptest! {
                 Op::Plan => {
                     let wanted = fence::replicas(&model.deployment);
                     let resizing = scale::is_resize(&model.deployment, &model.sets)
-                        || model.deployment.spec.as_ref().unwrap().paused == Some(true);
+                        || model.deployment.spec.paused == Some(true);
                     let (total, held) = (model.total(), model.held());
                     let old_pods = model.sets.iter().any(|set| set.status.as_ref().is_some_and(|status| status.replicas > 0));
                     let sets = model.sets.len();

@@ -59,7 +59,7 @@ impl Disruption {
         // A controller that is scaled changes what is expected.
         let own = context.clone();
         workers.feed(&context.replica_sets, move |change| {
-            let wanted = |set: &Option<Arc<k8s_openapi::api::apps::v1::ReplicaSet>>| set.as_ref().and_then(|set| set.spec.as_ref()?.replicas);
+            let wanted = |set: &Option<Arc<k8s_openapi::api::apps::v1::ReplicaSet>>| set.as_ref().and_then(|set| set.spec.replicas);
             if !change.merged && wanted(&change.old) == wanted(&change.new) {
                 return Vec::new();
             }

@@ -53,8 +53,8 @@ async fn scale(context: &Context, namespace: &str, owner: &OwnerReference) -> Re
                 let deployment = context.deployments.cache().get(namespace, &above.name)?;
                 (deployment.metadata.uid.as_ref() == Some(&above.uid)).then_some(deployment)
             });
-            let own = set.spec.as_ref().and_then(|spec| spec.replicas).unwrap_or(1);
-            Some(deployment.map_or(own, |deployment| deployment.spec.as_ref().and_then(|spec| spec.replicas).unwrap_or(1)))
+            let own = set.spec.replicas.unwrap_or(1);
+            Some(deployment.map_or(own, |deployment| deployment.spec.replicas.unwrap_or(1)))
         }
         ("ReplicationController", "v1") => {
             let found = context.replication_controllers.cache().get(namespace, &owner.name);
@@ -62,7 +62,7 @@ async fn scale(context: &Context, namespace: &str, owner: &OwnerReference) -> Re
             found.map(|controller| controller.spec.as_ref().and_then(|spec| spec.replicas).unwrap_or(1))
         }
         ("StatefulSet", "apps") => match context.client.get::<StatefulSet>(namespace, &owner.name).await {
-            Ok(set) if same(set.metadata.uid.as_ref()) => Some(set.spec.and_then(|spec| spec.replicas).unwrap_or(1)),
+            Ok(set) if same(set.metadata.uid.as_ref()) => Some(set.spec.replicas.unwrap_or(1)),
             Ok(_) => None,
             Err(error) if error.is_not_found() => None,
             Err(error) => return Err(error),

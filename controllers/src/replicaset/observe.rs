@@ -30,7 +30,7 @@ fn owner<K: Object>(object: &K) -> Owner {
 
 /// What a ReplicaSet asks for.
 pub fn replica_set(set: &ReplicaSet) -> Desired {
-    let spec = set.spec.clone().unwrap_or_default();
+    let spec = set.spec.clone();
     Desired {
         owner: owner(set),
         generation: set.metadata.generation,
@@ -48,8 +48,8 @@ pub fn replication_controller(controller: &ReplicationController) -> Desired {
     let spec = controller.spec.clone().unwrap_or_default();
     let status = controller.status.clone().unwrap_or_default();
     let condition = |condition: ReplicationControllerCondition| ReplicaSetCondition {
-        type_: condition.type_,
-        status: condition.status,
+        type_: Some(condition.type_),
+        status: Some(condition.status),
         reason: condition.reason,
         message: condition.message,
         last_transition_time: condition.last_transition_time,
@@ -79,8 +79,8 @@ pub fn replication_controller(controller: &ReplicationController) -> Desired {
 /// The status of a ReplicationController from that of a ReplicaSet.
 pub fn controller_status(status: ReplicaSetStatus) -> ReplicationControllerStatus {
     let condition = |condition: ReplicaSetCondition| ReplicationControllerCondition {
-        type_: condition.type_,
-        status: condition.status,
+        type_: condition.type_.unwrap_or_default(),
+        status: condition.status.unwrap_or_default(),
         reason: condition.reason,
         message: condition.message,
         last_transition_time: condition.last_transition_time,

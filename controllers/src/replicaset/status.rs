@@ -29,18 +29,18 @@ fn conditions(
     now: Timestamp,
 ) -> Option<Vec<ReplicaSetCondition>> {
     let mut conditions = present.cloned().unwrap_or_default();
-    let standing = conditions.iter().any(|condition| condition.type_ == "ReplicaFailure");
+    let standing = conditions.iter().any(|condition| condition.type_.as_deref() == Some("ReplicaFailure"));
     match failure {
         // The first failure stays until writes succeed again: its time says since when.
         Some(failure) if !standing => conditions.push(ReplicaSetCondition {
-            type_: "ReplicaFailure".to_owned(),
-            status: "True".to_owned(),
+            type_: Some("ReplicaFailure".to_owned()),
+            status: Some("True".to_owned()),
             reason: Some(failure.reason.to_owned()),
             message: Some(failure.message.clone()),
             last_transition_time: time::api(now),
         }),
         Some(_) => {}
-        None => conditions.retain(|condition| condition.type_ != "ReplicaFailure"),
+        None => conditions.retain(|condition| condition.type_.as_deref() != Some("ReplicaFailure")),
     }
     (!conditions.is_empty()).then_some(conditions)
 }

@@ -96,7 +96,7 @@ impl Told for Story {
                     writeln!(text, " terminating={}", status.terminating_replicas.unwrap_or(0))?;
                     for condition in status.conditions.iter().flatten() {
                         let (reason, message) = (condition.reason.as_deref(), condition.message.as_deref());
-                        writeln!(text, "{}={} {}: {}", condition.type_, condition.status, reason.unwrap_or_default(), message.unwrap_or_default())?;
+                        writeln!(text, "{}={} {}: {}", condition.type_.as_deref().unwrap(), condition.status.as_deref().unwrap(), reason.unwrap_or_default(), message.unwrap_or_default())?;
                     }
                     self.desired.status = status;
                 }

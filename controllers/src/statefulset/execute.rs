@@ -31,8 +31,8 @@ pub struct StatefulSets {
 /// Sets of a namespace that may want an object of nobody's with these labels.
 fn matching(sets: &[Arc<StatefulSet>], labels: Option<&selector::Labels>) -> Vec<Key> {
     let wants = |set: &&Arc<StatefulSet>| {
-        let wanted = set.spec.as_ref().map(|spec| &spec.selector);
-        wanted.is_some_and(|wanted| !selector::is_empty(wanted) && selector::matches(wanted, labels))
+        let wanted = &set.spec.selector;
+        !selector::is_empty(wanted) && selector::matches(wanted, labels)
     };
     sets.iter().filter(wants).map(|set| Key::of(&set.metadata)).collect()
 }
@@ -184,7 +184,7 @@ impl StatefulSets {
 
     /// In order until one fails; what concerns the pods of a parallel set goes out together.
     async fn act_all(&self, key: &Key, set: &StatefulSet, actions: Vec<Action>, why: &Cause) -> Result<Outcome, Error> {
-        let parallel = set.spec.as_ref().is_some_and(plan::is_parallel);
+        let parallel = plan::is_parallel(&set.spec);
         let mut actions = actions.into_iter().peekable();
         while let Some(first) = actions.next() {
             let mut batch = vec![first];

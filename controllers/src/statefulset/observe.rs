@@ -19,7 +19,7 @@ pub async fn observe(control: &PodControl, set: &StatefulSet, now: Timestamp) ->
     let uid = set.metadata.uid.as_deref().unwrap_or_default();
     let name = set.metadata.name.as_deref().unwrap_or_default();
     let namespace = set.metadata.namespace.as_deref().unwrap_or_default();
-    let spec = set.spec.clone().unwrap_or_default();
+    let spec = set.spec.clone();
     control.look_at_doubtful(namespace, uid, now).await?;
     let (created, deletes_in_flight) = control.flights.of(uid, now);
     let cache = control.context.pods.cache();

@@ -359,7 +359,7 @@ fn roll(scene: &Scene<'_>, update: &str, replicas: &BTreeMap<i32, Arc<Pod>>, pla
 /// The decision.
 pub fn plan(set: &StatefulSet, observed: &Observed, now: Timestamp) -> Plan<Action, StatefulSetStatus> {
     let mut plan = Plan::default();
-    let Some(spec) = &set.spec else { return plan };
+    let spec = &set.spec;
     let start = spec.ordinals.as_ref().and_then(|ordinals| ordinals.start).unwrap_or(0);
     let end = start.saturating_add(spec.replicas.unwrap_or(1).max(0));
     let scene = Scene { set, spec, owner: owner(&set.metadata), observed, now, start, end };

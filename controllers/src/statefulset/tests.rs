@@ -254,7 +254,7 @@ impl Model {
         let quiet = plan.is_quiet();
         let up = |model: &Self| model.pods.values().filter(|pod| Self::is_up(pod)).count();
         let (before, size) = (up(self), self.pods.len());
-        let ordered = self.set.spec.as_ref().unwrap().pod_management_policy.as_deref() != Some("Parallel");
+        let ordered = self.set.spec.pod_management_policy.as_deref() != Some("Parallel");
         for action in plan.actions.into_iter().take(budget) {
             if let (Action::Create(new), true) = (&action, ordered) {
                 let own = ordinal("web", pods::name(new)).unwrap();
@@ -288,7 +288,7 @@ impl Model {
     }
 
     fn rebuild(&mut self, change: impl FnOnce(&mut k8s_openapi::api::apps::v1::StatefulSetSpec)) {
-        change(self.set.spec.as_mut().unwrap());
+        change(&mut self.set.spec);
         *self.set.metadata.generation.get_or_insert(0) += 1;
     }
 
@@ -367,7 +367,7 @@ fn in_order_and_quiet_in_the_end(policy: &str, ops: Vec<Op>) {
             break;
         }
     }
-    let wanted = model.set.spec.as_ref().unwrap().replicas.unwrap();
+    let wanted = model.set.spec.replicas.unwrap();
     let names: Vec<String> = (0..wanted).map(|at| format!("web-{at}")).collect();
     assert_eq!(model.pods.keys().cloned().collect::<Vec<_>>(), names);
     let status = model.set.status.clone().unwrap();

@@ -131,7 +131,7 @@ impl Set for ReplicaSet {
     }
 
     fn scale(&mut self, replicas: i32) {
-        self.spec.get_or_insert_default().replicas = Some(replicas);
+        self.spec.replicas = Some(replicas);
     }
 }
 
@@ -219,7 +219,7 @@ impl Story for Deployments {
     fn step(&self, api: &FakeApi, choice: u32) {
         let name = some_pod(api, choice >> 8).map(|pod| pods::name(&pod).to_owned()).unwrap_or_default();
         let change = |change: &dyn Fn(&mut k8s_openapi::api::apps::v1::DeploymentSpec)| {
-            api.change::<Deployment>("default", "web", |found| change(found.spec.get_or_insert_default()));
+            api.change::<Deployment>("default", "web", |found| change(&mut found.spec));
         };
         match choice % 6 {
             0 | 1 => {
@@ -241,7 +241,7 @@ impl Story for Deployments {
     }
 
     fn end(&self, api: &FakeApi) {
-        api.change::<Deployment>("default", "web", |found| found.spec.get_or_insert_default().paused = None);
+        api.change::<Deployment>("default", "web", |found| found.spec.paused = None);
     }
 
     fn forbidden(&self, before: &State, change: &Written, _: usize) -> Option<String> {
@@ -289,11 +289,11 @@ impl Story for StatefulSets {
             0 => {
                 let image = self.0.image((choice >> 4) % 3);
                 let template = template("db", &image);
-                api.change::<StatefulSet>("default", "db", |set| set.spec.get_or_insert_default().template = typed(template));
+                api.change::<StatefulSet>("default", "db", |set| set.spec.template = typed(template));
             }
             1 => {
                 let replicas = self.0.count(i64::from(choice >> 4) % 4);
-                api.change::<StatefulSet>("default", "db", |set| set.spec.get_or_insert_default().replicas = Some(replicas));
+                api.change::<StatefulSet>("default", "db", |set| set.spec.replicas = Some(replicas));
             }
             2 => api.remove::<Pod>("default", &name),
             _ => end_pod(api, &name, "Failed"),
@@ -360,7 +360,7 @@ impl Story for DaemonSets {
             0 => {
                 let image = self.0.image((choice >> 4) % 3);
                 api.change::<DaemonSet>("default", "log", |set| {
-                    if let Some(pod) = set.spec.get_or_insert_default().template.spec.as_mut() {
+                    if let Some(pod) = set.spec.template.spec.as_mut() {
                         pod.containers[0].image = Some(image);
                     }
                 });

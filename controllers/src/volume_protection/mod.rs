@@ -6,5 +6,7 @@
 
 pub mod execute;
 pub mod plan;
+mod unused;
 
 pub use execute::VolumeProtection;
+pub use unused::UnusedClaims;
