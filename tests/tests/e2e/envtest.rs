@@ -1,4 +1,5 @@
-//! `balsa envtest`: its programs, started with the flags that controller-runtime passes. `tests/peers/envtest.py` runs real suites.
+//! `balsa envtest`: its programs, started with the flags that controller-runtime passes. Two of its own suites run here,
+//! and all of them in `tests/peers/envtest.py`.
 
 use std::fs;
 use std::net::TcpListener;
@@ -8,9 +9,11 @@ use std::time::Duration;
 
 use balsa_process::identity::Actor;
 use balsa_process::pki::{Authority, signing_key_pem};
-use balsa_tests::{Background, Cluster, program, run, wait_for};
+use balsa_tests::{Background, Cluster, program, repository, run, wait_for};
 use serde_json::json;
 use tempfile::TempDir;
+
+use crate::go_client::{cannot_fetch, go};
 
 const LIMIT: Duration = Duration::from_secs(90);
 const POD: &str = "{apiVersion: v1, kind: Pod, metadata: {name: p}, spec: {containers: [{name: c, image: none}]}}";
@@ -107,6 +110,20 @@ fn fake_nodes_run_pods_on_request() {
     let environment = Environment::start(&["--nodes", "2"]);
     environment.kubectl("create deployment web --image=none --replicas=3");
     environment.wait("get deployment web -o jsonpath={.status.readyReplicas}", "3");
+}
+
+#[test]
+fn suites_of_controller_runtime_pass() {
+    let Some(go) = go() else { return balsa_skip::skip("Go is not installed") };
+    let folder = tempfile::tempdir().expect("a folder");
+    let suites = ["webhook", "controller/controllerutil"].map(|package| format!("sigs.k8s.io/controller-runtime/pkg/{package}"));
+    let mut command = Command::new(go);
+    command.args(["test", "-vet=off", "-count=1"]).args(&suites).current_dir(repository().join("tests/kubernetes-client-go"));
+    let said = run(command.env("KUBEBUILDER_ASSETS", assets(folder.path(), &[])));
+    if !cannot_fetch(&said) {
+        let passed = said.out.lines().filter(|line| line.starts_with("ok") && !line.contains("no tests")).count();
+        assert!(said.success && passed == suites.len(), "{}{}", said.out, said.err);
+    }
 }
 
 #[test]
