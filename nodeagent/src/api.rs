@@ -77,6 +77,10 @@ pub trait PodApi: Send + Sync + 'static {
     fn services(&self, namespace: &str) -> Vec<Service>;
     /// A token for the pod's service account.
     async fn token(&self, pod: &Pod, audience: Option<&str>, seconds: i64) -> ApiResult<Token>;
+    /// The client itself, for trust bundles and pod certificates; `None` where the API server is faked.
+    fn client(&self) -> Option<&Client> {
+        None
+    }
     /// Tells an event about the pod or, with a field path, about a container of it.
     fn event(&self, pod: &Pod, field_path: &str, warning: bool, reason: &str, message: &str);
 }
@@ -146,6 +150,10 @@ impl PodApi for RealApi {
         Ok(found.handler)
     }
 
+    fn client(&self) -> Option<&Client> {
+        Some(&self.client)
+    }
+
     fn services(&self, namespace: &str) -> Vec<Service> {
         self.services.by_namespace(namespace).iter().map(|service| Service::clone(service)).collect()
     }
@@ -167,6 +175,7 @@ impl PodApi for RealApi {
                     uid: pod.metadata.uid.clone(),
                 }),
                 expiration_seconds: Some(seconds),
+                attestations: None,
             }),
             ..TokenRequest::default()
         };

@@ -36,6 +36,7 @@ pub mod config;
 pub mod container;
 pub mod hollow;
 mod run;
+mod timed_runtime;
 mod upkeep;
 
 pub use balsa_nodeagent_dns as dns;

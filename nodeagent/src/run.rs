@@ -9,10 +9,12 @@ use balsa_client::events::EventRecorder;
 use balsa_client::informer::{Informer, Scope};
 use balsa_client::{Client, ClientConfig};
 use balsa_process::health;
+use balsa_process::metrics::Figures;
 use balsa_process::tasks::Tasks;
 use balsa_process::tls::TlsFiles;
 use k8s_openapi::api::core::v1::{Node, Pod, Service};
 use parking_lot::Mutex;
+use prometheus_client::registry::Registry as Metrics;
 use sha2::{Digest as _, Sha256};
 use tokio::sync::{Notify, watch};
 use tokio_util::sync::CancellationToken;
@@ -45,6 +47,7 @@ use crate::runtime::fake::{FakeConfig, FakeRuntime};
 use crate::server::{self, ServerConfig};
 use crate::settings::Settings;
 use crate::static_pods::api::MirrorApi;
+use crate::timed_runtime::TimedRuntime;
 use crate::upkeep::{self, Upkeep};
 use crate::volume::Layout;
 use crate::volume::csi;
@@ -71,6 +74,10 @@ impl server::Pods for Shared {
     fn exits(&self) -> crate::pod::exits::ExitCounts {
         self.exits.counts()
     }
+
+    fn claims(&self) -> crate::volume::ledger::Claims {
+        self.storage.ledger.claims()
+    }
 }
 
 /// Runs the agent until `asked`. Containers keep running afterwards unless draining or node shutdown is enabled.
@@ -83,7 +90,9 @@ pub async fn run(config: Config, asked: CancellationToken) -> anyhow::Result<()>
     let settings = config.settings()?;
     std::fs::create_dir_all(&config.state_dir)
         .with_context(|| format!("cannot create the state directory {}", config.state_dir.display()))?;
-    let (runtime, network) = engine(&config, &settings);
+    let mut metrics = Metrics::default();
+    let (runtime, network) = engine(&config, &settings, &mut metrics);
+    let runtime: Arc<dyn Runtime> = Arc::new(TimedRuntime::new(runtime, &mut metrics));
     balsa_process::steps::start(&config.steps, &config.node_name, identity.as_ref(), stop.clone())?;
     let client = Client::new(ClientConfig {
         apiservers: config.apiservers.clone(),
@@ -148,6 +157,7 @@ pub async fn run(config: Config, asked: CancellationToken) -> anyhow::Result<()>
         state_dir: (!hollow).then(|| config.state_dir.clone()),
         settings: configz(&config, &settings),
         client: Some(agent.client.clone()),
+        registry: Arc::new(with_own_metrics(metrics, &agent)),
     };
     tasks.spawn("kubelet-server", server::serve(listener, served, stop.clone()));
     spawn_node_tasks(&agent, &mut tasks, &stop);
@@ -189,6 +199,15 @@ pub async fn run(config: Config, asked: CancellationToken) -> anyhow::Result<()>
         drain(runtime.as_ref()).await;
     }
     result
+}
+
+/// Adds the metrics of the pods, the client and the process to those of the engine.
+fn with_own_metrics(mut metrics: Metrics, agent: &NodeAgent) -> Metrics {
+    agent.shared.timings.register(&mut metrics);
+    agent.shared.storage.ledger.register(&mut metrics);
+    agent.client.register(&mut metrics);
+    metrics.register_collector(Box::new(Figures));
+    metrics
 }
 
 /// The tasks that maintain the Node object, its Lease and the routes to other nodes.
@@ -257,7 +276,7 @@ fn configz(config: &Config, settings: &Settings) -> serde_json::Value {
     })
 }
 
-fn engine(config: &Config, settings: &Settings) -> (Arc<dyn Runtime>, Option<Arc<Network>>) {
+fn engine(config: &Config, settings: &Settings, metrics: &mut Metrics) -> (Arc<dyn Runtime>, Option<Arc<Network>>) {
     if config.runtime == Engine::Fake {
         let fake = FakeRuntime::new(FakeConfig { has_every_image: true, ..FakeConfig::default() });
         return (Arc::new(fake), None);
@@ -290,6 +309,7 @@ fn engine(config: &Config, settings: &Settings) -> (Arc<dyn Runtime>, Option<Arc
     docker.own_engine = config.node.own_engine;
     docker.pulled = Some(config.state_dir.join("fetched-images"));
     docker.logs = LogLimits { max_bytes: settings.log_bytes, max_files: settings.log_files };
+    docker.cgroup_durations.register(metrics, "kubelet_cgroup_manager_duration_seconds", "Duration of changes of control groups");
     (Arc::new(Docker::new(docker, network.clone())), Some(network))
 }
 

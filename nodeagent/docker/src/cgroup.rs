@@ -17,8 +17,9 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use balsa_nodeagent_runtime::{NodeGroup, PodResources, Stalls, Tier, Usage};
+use balsa_nodeagent_runtime::{DiskIo, NodeGroup, PodResources, Stalls, Tier, Usage};
 
+use super::disk_io;
 use super::slices::Slices;
 
 /// How the engine and this kernel arrange control groups.
@@ -226,6 +227,15 @@ impl Layout {
     /// What a container uses.
     pub fn usage(&self, parent: &str, id: &str) -> io::Result<Usage> {
         self.usage_of(|controller| self.container_dir(controller, parent, id))
+    }
+
+    /// What a container has read and written; nothing where the kernel does not count it.
+    pub fn io(&self, parent: &str, id: &str) -> Vec<DiskIo> {
+        let read = |file: &str| fs::read_to_string(self.container_dir("blkio", parent, id).join(file)).unwrap_or_default();
+        if self.unified {
+            return disk_io::of_version_2(&read("io.stat"));
+        }
+        disk_io::of_version_1(&read("blkio.throttle.io_serviced"), &read("blkio.throttle.io_service_bytes"))
     }
 
     /// What everything in a group uses together.

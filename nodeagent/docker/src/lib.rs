@@ -40,6 +40,7 @@
 pub mod body;
 pub mod cgroup;
 mod container;
+mod disk_io;
 #[cfg(test)]
 mod engine_tests;
 pub mod error;
@@ -74,7 +75,7 @@ use async_trait::async_trait;
 use balsa_nodeagent_network::Network;
 use balsa_nodeagent_runtime::sockets;
 use balsa_nodeagent_runtime::{
-    ContainerSpec, ContainerStatus, ExecResult, ImageInfo, LogOptions, NodeGroup, Occupied, Output, OwnImages, PodRef,
+    ContainerSpec, ContainerStatus, DiskIo, ExecResult, ImageInfo, LogOptions, NodeGroup, Occupied, Output, OwnImages, PodRef,
     PodResources, PodUsage, RegistryAuth, Runtime, RuntimeError, RuntimeEvent, RuntimeResult, SandboxSpec, SandboxStatus,
     Session, Space, Usage,
 };
@@ -125,6 +126,8 @@ pub struct DockerConfig {
     pub pulled: Option<PathBuf>,
     /// How much of their logs containers keep.
     pub logs: body::LogLimits,
+    /// How long changes of control groups take.
+    pub cgroup_durations: balsa_process::metrics::Durations,
 }
 
 impl DockerConfig {
@@ -142,6 +145,7 @@ impl DockerConfig {
             own_engine: false,
             pulled: None,
             logs: body::LogLimits::default(),
+            cgroup_durations: Default::default(),
         }
     }
 }
@@ -430,6 +434,7 @@ impl Runtime for Docker {
     async fn update_sandbox(&self, _: &str, pod: &PodRef, resources: &PodResources) -> RuntimeResult<()> {
         let cgroups = &self.engine().await?.cgroups;
         let parent = cgroups.locate(&self.inner.config.cluster, &self.inner.config.node, &pod.uid);
+        let _timer = self.inner.config.cgroup_durations.start("update");
         cgroups
             .make(&parent, resources, self.inner.config.pod_pids_limit)
             .map_err(|error| RuntimeError::Other(format!("the pod's control group {parent}: {error}")))
@@ -515,6 +520,7 @@ impl Runtime for Docker {
     async fn shape_node(&self, group: &NodeGroup) -> RuntimeResult<()> {
         let cgroups = &self.engine().await?.cgroups;
         let (cluster, node) = (&self.inner.config.cluster, &self.inner.config.node);
+        let _timer = self.inner.config.cgroup_durations.start("update");
         cgroups
             .shape(cluster, node, group)
             .map_err(|error| RuntimeError::Other(format!("{}: {error}", cgroups.node(cluster, node))))
@@ -532,6 +538,10 @@ impl Runtime for Docker {
         self.disk_of_container(id).await
     }
 
+    async fn container_io(&self, id: &str) -> RuntimeResult<Vec<DiskIo>> {
+        self.io_of_container(id).await
+    }
+
     async fn image_space(&self, path: &std::path::Path) -> RuntimeResult<(Space, bool)> {
         self.space_for_images(path).await
     }
@@ -545,12 +555,7 @@ impl Runtime for Docker {
     }
 
     async fn usage(&self, id: &str) -> RuntimeResult<Usage> {
-        let (parent, id, _) = self.place(id).await?;
-        let engine = self.engine().await?;
-        engine.cgroups.usage(&parent, &id).map_err(|error| match error.kind() {
-            std::io::ErrorKind::NotFound => RuntimeError::NotFound(format!("container {id} has no control group")),
-            _ => RuntimeError::Other(format!("control group of container {id}: {error}")),
-        })
+        self.use_of_container(id).await
     }
 
     async fn listening(&self, sandbox_id: &str) -> RuntimeResult<Option<Vec<sockets::Socket>>> {

@@ -1,10 +1,10 @@
-//! Node-level usage, Docker's disk and removable images.
+//! What the node and its containers use, Docker's disk and removable images.
 
 use std::path::Path;
 
 use balsa_nodeagent_runtime::disk;
 use balsa_nodeagent_runtime::host::on_host;
-use balsa_nodeagent_runtime::{Occupied, OwnImages, RuntimeError, RuntimeResult, Space, Usage};
+use balsa_nodeagent_runtime::{DiskIo, Occupied, OwnImages, RuntimeError, RuntimeResult, Space, Usage};
 use bollard::query_parameters::{InspectContainerOptionsBuilder, ListContainersOptionsBuilder, RemoveImageOptionsBuilder};
 
 use super::error::Op;
@@ -25,6 +25,20 @@ impl Docker {
         let cgroups = &self.engine().await?.cgroups;
         let parent = cgroups.node(&self.inner.config.cluster, &self.inner.config.node);
         cgroups.group_usage(&parent).map_err(|error| RuntimeError::Other(format!("control group {parent}: {error}")))
+    }
+
+    pub(super) async fn use_of_container(&self, id: &str) -> RuntimeResult<Usage> {
+        let (parent, id, _) = self.place(id).await?;
+        let engine = self.engine().await?;
+        engine.cgroups.usage(&parent, &id).map_err(|error| match error.kind() {
+            std::io::ErrorKind::NotFound => RuntimeError::NotFound(format!("container {id} has no control group")),
+            _ => RuntimeError::Other(format!("control group of container {id}: {error}")),
+        })
+    }
+
+    pub(super) async fn io_of_container(&self, id: &str) -> RuntimeResult<Vec<DiskIo>> {
+        let (parent, id, _) = self.place(id).await?;
+        Ok(self.engine().await?.cgroups.io(&parent, &id))
     }
 
     pub(super) async fn pressure_of_node(&self) -> RuntimeResult<f64> {

@@ -18,7 +18,10 @@ impl Docker {
         let engine = self.engine().await?;
         let (cluster, node) = (&self.inner.config.cluster, &self.inner.config.node);
         let parent = engine.cgroups.parent(cluster, node, spec.tier, &spec.pod.uid);
-        if let Err(error) = engine.cgroups.make(&parent, &spec.resources, self.inner.config.pod_pids_limit) {
+        let timer = self.inner.config.cgroup_durations.start("create");
+        let made = engine.cgroups.make(&parent, &spec.resources, self.inner.config.pod_pids_limit);
+        drop(timer);
+        if let Err(error) = made {
             // The engine makes the group itself; what is lost are the pod's limits as a whole.
             tracing::warn!(pod = %spec.pod.name, %parent, %error, "cannot set pod cgroup limits");
         }
@@ -174,6 +177,7 @@ impl Docker {
         self.inner.oom_kills.lock().remove(uid);
         if let Some(parent) = cgroup_parent {
             self.end_strays(&parent).await?;
+            let _timer = self.inner.config.cgroup_durations.start("destroy");
             engine.cgroups.remove(&parent).await;
         }
         Ok(())

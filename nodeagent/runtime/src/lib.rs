@@ -28,7 +28,7 @@ use jiff::Timestamp;
 use thiserror::Error;
 use tokio::sync::mpsc;
 
-pub use node::{NodeGroup, Occupied, OwnImages, Space, Tier};
+pub use node::{DiskIo, NodeGroup, Occupied, OwnImages, Space, Tier};
 pub use stall::{Stall, Stalls, Waited};
 
 /// The pod of a sandbox or container. Stored as labels, so that a restarted agent finds its objects.
@@ -557,6 +557,10 @@ pub trait Runtime: Send + Sync + 'static {
     }
     /// What a container has written: into its own root file system, and to its log.
     async fn container_disk(&self, _id: &str) -> RuntimeResult<(Occupied, Occupied)> {
+        Err(unmeasured())
+    }
+    /// What a container has read and written, by device.
+    async fn container_io(&self, _id: &str) -> RuntimeResult<Vec<DiskIo>> {
         Err(unmeasured())
     }
     /// The file system with the engine's images and containers, and whether it is the one that `path` is on.

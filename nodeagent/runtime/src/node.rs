@@ -51,6 +51,21 @@ pub struct Occupied {
     pub inodes: u64,
 }
 
+/// Reads and writes on one block device since a container started.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct DiskIo {
+    /// `/dev/sda`, or `MAJOR:MINOR` where the kernel gives no name.
+    pub device: String,
+    /// Completed reads.
+    pub reads: u64,
+    /// Completed writes.
+    pub writes: u64,
+    /// Bytes read.
+    pub read_bytes: u64,
+    /// Bytes written.
+    pub written_bytes: u64,
+}
+
 /// Images of the engine, as far as this node may remove them.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct OwnImages {

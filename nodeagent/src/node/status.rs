@@ -18,7 +18,7 @@ use crate::eviction::signal::Pressure;
 use crate::runtime::ImageInfo;
 
 /// As in `kubectl get nodes`: the API version that the agent follows, and its own.
-pub const VERSION: &str = concat!("v1.36.0-balsa.", env!("CARGO_PKG_VERSION"));
+pub const VERSION: &str = balsa_api::version::KUBELET;
 
 /// What of the younger parts of a pod this agent carries out, in order: schedulers keep pods away that need another one.
 const DECLARED: [&str; 3] = [
@@ -115,6 +115,7 @@ pub fn status(seen: &Seen, old: Option<&NodeStatus>, now: Timestamp) -> NodeStat
             machine_id: seen.machine.machine_id.clone(),
             operating_system: "linux".to_owned(),
             os_image: seen.machine.os_image.clone(),
+            running_in_user_namespace: None,
             swap: None,
             system_uuid: seen.machine.machine_id.clone(),
         }),

@@ -50,6 +50,7 @@ impl Executor {
     /// Does it, and reports how it ended.
     pub async fn run(self, action: Action) -> Outcome {
         let (begun, pod) = (Begun::now(), self.pod.clone());
+        let _timer = self.shared.timings.action(&action);
         let outcome = self.carry_out(action.clone()).await;
         report::ended(begun, &pod, &action, &outcome);
         outcome

@@ -9,7 +9,7 @@ use super::view::{self, Unit};
 use crate::probe::http;
 
 /// Who calls, as servers see it.
-const USER_AGENT: &str = "kube-lifecycle/1.36";
+const USER_AGENT: &str = balsa_api::version::HOOK_AGENT;
 
 impl Executor {
     /// Runs it, for this long at most. An `Err` is what the container's status says of it.

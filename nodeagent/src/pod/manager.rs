@@ -256,7 +256,7 @@ impl Manager {
 
     /// Lists what the engine has and tells each worker whose pod looks different; whether the engine answered.
     pub(super) async fn list(&mut self) -> bool {
-        let began = Instant::now();
+        let (began, _timer) = (Instant::now(), self.shared.timings.listing());
         let runtime = &self.shared.runtime;
         let listed = tokio::join!(runtime.list_sandboxes(), runtime.list_containers());
         let (sandboxes, containers) = match listed {

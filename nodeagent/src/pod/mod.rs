@@ -38,6 +38,7 @@ pub mod user;
 pub mod actuate;
 pub mod execute;
 pub mod exits;
+pub mod timings;
 mod hook;
 pub mod manager;
 pub mod orders;

@@ -17,6 +17,7 @@ use super::life::Stage;
 use super::observed::{Admission, Kill, NodeFacts};
 use super::orders::Orders;
 use super::resize::Verdict;
+use super::timings::Timings;
 use super::view;
 use crate::api::PodApi;
 use crate::env::fields::Surroundings;
@@ -87,6 +88,8 @@ pub struct Shared {
     pub probes: Counts,
     /// How often containers exited.
     pub exits: Exits,
+    /// How long starts, actions and listings took.
+    pub timings: Timings,
     /// Rung for a listing soon.
     pub relist: Notify,
     /// From the node to the pods' workers.
@@ -112,6 +115,7 @@ impl Shared {
             images_changed: AtomicBool::new(false),
             probes: Counts::default(),
             exits: Exits::default(),
+            timings: Timings::default(),
             unpacking: tokio::sync::Mutex::default(),
             runtime,
             api,

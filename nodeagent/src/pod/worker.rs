@@ -25,6 +25,7 @@ use super::shared::Shared;
 use super::observed::{Admission, Kill, Memory, Observed, Op, Outcome};
 use super::plan::{Action, Plan, PodEvent, ProbeKey, plan};
 use super::resize::{Allocation, Checkpoint};
+use super::timings::Start;
 use super::{patch, report, view};
 use crate::api::ApiFailure;
 use crate::clock;
@@ -79,6 +80,7 @@ pub struct Worker {
     seen: Observed,
     volumes: Arc<PodVolumes>,
     stage: Option<Stage>,
+    start: Start,
     tasks: JoinSet<()>,
     running: BTreeMap<Op, Running>,
     next_token: u64,
@@ -121,6 +123,7 @@ impl Worker {
             memory,
         };
         Self {
+            start: Start::of(&pod),
             shared,
             pod,
             seen,
@@ -169,6 +172,7 @@ impl Worker {
             return None;
         }
         self.shared.note(&self.pod, &self.allocated(), plan.stage);
+        self.shared.timings.note_start(&mut self.start, &plan.status);
         self.tell_events(&plan);
         self.keep_probes(&plan);
         let unwritten = self.write_status(&plan, now);

@@ -13,7 +13,7 @@ use crate::env::expand;
 use crate::runtime::{Runtime, RuntimeError};
 
 /// Who calls, as servers see it.
-pub const USER_AGENT: &str = "kube-probe/1.36";
+pub const USER_AGENT: &str = balsa_api::version::PROBE_AGENT;
 
 /// Asks once.
 pub async fn check(runtime: &Arc<dyn Runtime>, id: &str, container: &Container, probe: &Probe, pod_ip: &str) -> Answer {

@@ -18,9 +18,9 @@ use crate::runtime::{Occupied, Runtime};
 use crate::volume::Layout;
 
 /// What was seen so lately is good enough.
-const FRESH: Duration = Duration::from_secs(60);
+pub(super) const FRESH: Duration = Duration::from_secs(60);
 /// How long the first who asks waits for an answer.
-const PATIENCE: Duration = Duration::from_millis(300);
+pub(super) const PATIENCE: Duration = Duration::from_millis(300);
 /// So many are measured at one time.
 const PARALLEL: usize = 2;
 

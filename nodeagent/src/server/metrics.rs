@@ -1,16 +1,18 @@
 //! Metrics in Prometheus' text format, under the names that the kubelet has: its own, cadvisor's, the resource metrics
 //! that metrics servers read, the probes'. Pure.
 
+use std::collections::BTreeMap;
 use std::fmt::Write as _;
 
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::Pod;
 
+use super::claims::Fill;
 use super::stats::{Look, PodSample, Sample};
 use crate::node::facts::Machine;
 use crate::pod::exits::ExitCounts;
 use crate::probe::counts::Counted;
-use crate::runtime::{ContainerState, ContainerStatus, Stall, Stalls, Traffic};
+use crate::runtime::{ContainerState, ContainerStatus, DiskIo, Stall, Stalls, Traffic, Usage};
 
 /// A document in the making.
 #[derive(Default)]
@@ -51,24 +53,40 @@ fn since_epoch(at: Timestamp) -> String {
 /// A metric of one container: name, type, help, value.
 type OfContainer = (&'static str, &'static str, &'static str, fn(&Sample) -> String);
 
-const CONTAINER: [OfContainer; 13] = [
-    ("container_cpu_cfs_periods_total", "counter", "Number of elapsed enforcement period intervals.", |s| s.usage.throttled[0].to_string()),
-    ("container_cpu_cfs_throttled_periods_total", "counter", "Number of throttled period intervals.", |s| s.usage.throttled[1].to_string()),
-    ("container_cpu_cfs_throttled_seconds_total", "counter", "Total time duration the container has been throttled.", |s| {
-        seconds(s.usage.throttled[2])
-    }),
-    ("container_memory_cache", "gauge", "Number of bytes of page cache memory.", |s| s.usage.cache.to_string()),
-    ("container_cpu_usage_seconds_total", "counter", "Cumulative cpu time consumed in seconds.", |s| seconds(s.usage.cpu_nanos)),
+const TIMES: [OfContainer; 2] = [
     ("container_last_seen", "gauge", "Last time a container was seen by the exporter", |s| since_epoch(s.at)),
-    ("container_memory_rss", "gauge", "Size of RSS in bytes.", |s| s.usage.rss.to_string()),
-    ("container_memory_swap", "gauge", "Container swap usage in bytes.", |s| s.usage.swap_bytes.to_string()),
-    ("container_memory_usage_bytes", "gauge", "Current memory usage in bytes, including all memory regardless of when it was accessed", |s| {
-        s.usage.memory_total.max(s.usage.memory_bytes).to_string()
-    }),
-    ("container_memory_working_set_bytes", "gauge", "Current working set in bytes.", |s| s.usage.memory_bytes.to_string()),
-    ("container_processes", "gauge", "Number of processes running inside the container.", |s| s.usage.pids.to_string()),
     ("container_start_time_seconds", "gauge", "Start time of the container since unix epoch in seconds.", |s| since_epoch(s.started_at)),
-    ("container_memory_failures_total", "counter", "Cumulative count of memory allocation failures.", |s| s.usage.page_faults.to_string()),
+];
+
+/// The same of a control group: a container's, or the node's.
+type OfGroup = (&'static str, &'static str, &'static str, fn(&Usage) -> String);
+
+const GROUP: [OfGroup; 11] = [
+    ("container_cpu_cfs_periods_total", "counter", "Number of elapsed enforcement period intervals.", |u| u.throttled[0].to_string()),
+    ("container_cpu_cfs_throttled_periods_total", "counter", "Number of throttled period intervals.", |u| u.throttled[1].to_string()),
+    ("container_cpu_cfs_throttled_seconds_total", "counter", "Total time duration the container has been throttled.", |u| {
+        seconds(u.throttled[2])
+    }),
+    ("container_memory_cache", "gauge", "Number of bytes of page cache memory.", |u| u.cache.to_string()),
+    ("container_cpu_usage_seconds_total", "counter", "Cumulative cpu time consumed in seconds.", |u| seconds(u.cpu_nanos)),
+    ("container_memory_rss", "gauge", "Size of RSS in bytes.", |u| u.rss.to_string()),
+    ("container_memory_swap", "gauge", "Container swap usage in bytes.", |u| u.swap_bytes.to_string()),
+    ("container_memory_usage_bytes", "gauge", "Current memory usage in bytes, including all memory regardless of when it was accessed", |u| {
+        u.memory_total.max(u.memory_bytes).to_string()
+    }),
+    ("container_memory_working_set_bytes", "gauge", "Current working set in bytes.", |u| u.memory_bytes.to_string()),
+    ("container_processes", "gauge", "Number of processes running inside the container.", |u| u.pids.to_string()),
+    ("container_memory_failures_total", "counter", "Cumulative count of memory allocation failures.", |u| u.page_faults.to_string()),
+];
+
+/// A counter of one block device: name, help, value.
+type OfDevice = (&'static str, &'static str, fn(&DiskIo) -> u64);
+
+const DISK: [OfDevice; 4] = [
+    ("container_fs_reads_total", "Completed reads.", |io| io.reads),
+    ("container_fs_reads_bytes_total", "Bytes read.", |io| io.read_bytes),
+    ("container_fs_writes_total", "Completed writes.", |io| io.writes),
+    ("container_fs_writes_bytes_total", "Bytes written.", |io| io.written_bytes),
 ];
 
 /// Pressure of one container: name, resource, and whether all of its processes had to wait.
@@ -94,33 +112,21 @@ const NETWORK: [(&str, &str, fn(&Traffic) -> u64); 8] = [
     ("container_network_transmit_packets_dropped_total", "Cumulative count of packets dropped while transmitting", |t| t.sent[3]),
 ];
 
+/// What only `/metrics/cadvisor` measures.
+#[derive(Debug, Default)]
+pub struct Beside {
+    /// The control group of all pods, whose counters do not fall when a pod ends.
+    pub node: Option<Usage>,
+    /// By the engine's identifier of a container.
+    pub io: BTreeMap<String, Vec<DiskIo>>,
+}
+
 /// `/metrics/cadvisor`
-pub fn cadvisor(look: &Look, machine: &Machine) -> String {
+pub fn cadvisor(look: &Look, beside: &Beside, machine: &Machine) -> String {
     let mut text = Text::default();
     text.family("cadvisor_version_info", "gauge", "A metric with a constant '1' value labeled by kernel version, OS version");
     text.line("cadvisor_version_info", &[("kernelVersion", &machine.kernel), ("osVersion", &machine.os_image)], "1", None);
-    for (name, kind, help, value) in CONTAINER {
-        text.family(name, kind, help);
-        for pod in &look.pods {
-            for sample in &pod.containers {
-                let labels = of_container(pod, sample);
-                let mut labels: Vec<(&str, &str)> = labels.iter().map(|(key, value)| (*key, value.as_str())).collect();
-                // Who has no limit of CPU has no periods either.
-                if name.starts_with("container_cpu_cfs_") && sample.usage.throttled[0] == 0 {
-                    continue;
-                }
-                match name {
-                    "container_cpu_usage_seconds_total" => labels.insert(1, ("cpu", "total")),
-                    "container_memory_failures_total" => {
-                        labels.push(("failure_type", "pgfault"));
-                        labels.push(("scope", "container"));
-                    }
-                    _ => {}
-                }
-                text.line(name, &labels, &value(sample), Some(sample.at));
-            }
-        }
-    }
+    groups(&mut text, look, beside);
     for (name, of, all) in PRESSURE {
         let samples = look.pods.iter().flat_map(|pod| pod.containers.iter().map(move |sample| (pod, sample)));
         let mut found = samples.filter_map(|(pod, sample)| Some((pod, sample, of(&sample.usage.stalls)?))).peekable();
@@ -162,6 +168,48 @@ pub fn cadvisor(look: &Look, machine: &Machine) -> String {
         text.line(name, &labels, &value.to_string(), None);
     }
     text.0
+}
+
+/// What the control groups of the node and its containers have counted.
+fn groups(text: &mut Text, look: &Look, beside: &Beside) {
+    let samples = look.pods.iter().flat_map(|pod| pod.containers.iter().map(move |sample| (of_container(pod, sample), sample)));
+    let samples: Vec<_> = samples.collect();
+    let samples: Vec<(Vec<(&str, &str)>, &Sample)> =
+        samples.iter().map(|(labels, sample)| (labels.iter().map(|(key, value)| (*key, value.as_str())).collect(), *sample)).collect();
+    let root = vec![("container", ""), ("id", "/"), ("image", ""), ("name", ""), ("namespace", ""), ("pod", "")];
+    for (name, kind, help, value) in GROUP {
+        text.family(name, kind, help);
+        let node = beside.node.iter().map(|usage| (&root, usage, look.at));
+        for (labels, usage, at) in node.chain(samples.iter().map(|(labels, sample)| (labels, &sample.usage, sample.at))) {
+            // Who has no limit of CPU has no periods either.
+            if name.starts_with("container_cpu_cfs_") && usage.throttled[0] == 0 {
+                continue;
+            }
+            let mut labels = labels.clone();
+            match name {
+                "container_cpu_usage_seconds_total" => labels.insert(1, ("cpu", "total")),
+                "container_memory_failures_total" => labels.extend([("failure_type", "pgfault"), ("scope", "container")]),
+                _ => {}
+            }
+            text.line(name, &labels, &value(usage), Some(at));
+        }
+    }
+    for (name, kind, help, value) in TIMES {
+        text.family(name, kind, help);
+        for (labels, sample) in &samples {
+            text.line(name, labels, &value(sample), Some(sample.at));
+        }
+    }
+    for (name, help, value) in DISK {
+        text.family(name, "counter", help);
+        for (labels, sample) in &samples {
+            for io in beside.io.get(&sample.container.id).into_iter().flatten() {
+                let mut labels = labels.clone();
+                labels.insert(1, ("device", &io.device));
+                text.line(name, &labels, &value(io).to_string(), Some(sample.at));
+            }
+        }
+    }
 }
 
 fn of_container(pod: &PodSample, sample: &Sample) -> Vec<(&'static str, String)> {
@@ -257,19 +305,8 @@ pub fn probes(counts: &[Counted]) -> String {
     text.0
 }
 
-/// What the agent's own process uses.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub struct Process {
-    /// Bytes in memory.
-    pub resident: u64,
-    /// Hundredths of a second of CPU.
-    pub cpu_ticks: u64,
-    /// Open files.
-    pub files: u64,
-}
-
 /// `/metrics`
-pub fn own(node: &str, pods: &[std::sync::Arc<Pod>], containers: &[ContainerStatus], process: Process) -> String {
+pub fn own(node: &str, pods: &[std::sync::Arc<Pod>], containers: &[ContainerStatus]) -> String {
     let mut text = Text::default();
     text.family("kubelet_node_name", "gauge", "[ALPHA] The node's name. The count is always 1.");
     text.line("kubelet_node_name", &[("node", node)], "1", None);
@@ -289,13 +326,7 @@ pub fn own(node: &str, pods: &[std::sync::Arc<Pod>], containers: &[ContainerStat
     text.family("kubelet_desired_pods", "gauge", "[ALPHA] The number of pods the kubelet is being instructed to run.");
     text.line("kubelet_desired_pods", &[("static", "")], &pods.len().to_string(), None);
     text.family("kubernetes_build_info", "gauge", "[ALPHA] A metric with a constant '1' value labeled by git version.");
-    text.line("kubernetes_build_info", &[("git_version", "v1.36.3"), ("platform", "linux")], "1", None);
-    text.family("process_cpu_seconds_total", "counter", "Total user and system CPU time spent in seconds.");
-    text.line("process_cpu_seconds_total", &[], &format!("{}.{:02}", process.cpu_ticks / 100, process.cpu_ticks % 100), None);
-    text.family("process_open_fds", "gauge", "Number of open file descriptors.");
-    text.line("process_open_fds", &[], &process.files.to_string(), None);
-    text.family("process_resident_memory_bytes", "gauge", "Resident memory size in bytes.");
-    text.line("process_resident_memory_bytes", &[], &process.resident.to_string(), None);
+    text.line("kubernetes_build_info", &[("git_version", balsa_api::version::GIT_VERSION), ("platform", "linux")], "1", None);
     text.0
 }
 
@@ -310,10 +341,34 @@ pub fn exits(counts: &ExitCounts) -> String {
     text.0
 }
 
+/// A gauge of one claim: name, help, value.
+type OfClaim = (&'static str, &'static str, fn(&Fill) -> u64);
+
+const CLAIM: [OfClaim; 6] = [
+    ("kubelet_volume_stats_available_bytes", "[ALPHA] Bytes that may still be written.", |fill| fill.space.available),
+    ("kubelet_volume_stats_capacity_bytes", "[ALPHA] Size of the volume's file system.", |fill| fill.space.capacity),
+    ("kubelet_volume_stats_used_bytes", "[ALPHA] Bytes that the volume's files occupy.", |fill| fill.used.bytes),
+    ("kubelet_volume_stats_inodes", "[ALPHA] Inodes of the volume's file system.", |fill| fill.space.inodes),
+    ("kubelet_volume_stats_inodes_free", "[ALPHA] Inodes that are free.", |fill| fill.space.inodes_free),
+    ("kubelet_volume_stats_inodes_used", "[ALPHA] Inodes that the volume's files occupy.", |fill| fill.used.inodes),
+];
+
+/// The volumes of claims by namespace and name, for `/metrics`.
+pub fn volumes(fills: &[((String, String), Fill)]) -> String {
+    let mut text = Text::default();
+    for (name, help, value) in CLAIM {
+        text.family(name, "gauge", help);
+        for ((namespace, claim), fill) in fills {
+            text.line(name, &[("namespace", namespace), ("persistentvolumeclaim", claim)], &value(fill).to_string(), None);
+        }
+    }
+    text.0
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::runtime::{Usage, Waited};
+    use crate::runtime::Waited;
 
     #[test]
     fn numbers_and_labels_as_prometheus_reads_them() {
@@ -324,6 +379,18 @@ mod tests {
     }
 
     #[test]
+    fn the_node_and_the_disks_have_series() {
+        let (container, at) = (super::super::testing::container("c", 0, "running"), Timestamp::UNIX_EPOCH);
+        let io = [(container.id.clone(), vec![DiskIo { device: "/dev/sda".to_owned(), written_bytes: 7, ..DiskIo::default() }])];
+        let beside = Beside { node: Some(Usage { memory_bytes: 9, ..Usage::default() }), io: io.into() };
+        let (pod, sample) = (container.pod.clone(), Sample { container, started_at: at, at, usage: Usage::default(), rate: None });
+        let text = cadvisor(&Look { at, pods: vec![PodSample { pod, containers: vec![sample], whole: None }] }, &beside, &Machine::default());
+        let value = |start: &str| text.lines().find(|line| line.starts_with(start))?.split_whitespace().nth(1);
+        assert_eq!(value("container_memory_working_set_bytes{container=\"\",id=\"/\","), Some("9"), "{text}");
+        assert_eq!(value("container_fs_writes_bytes_total{container=\"c\",device=\"/dev/sda\","), Some("7"), "{text}");
+    }
+
+    #[test]
     fn who_was_held_back_shows() {
         let container = super::super::testing::container("c", 0, "running");
         let sample = |throttled: [u64; 3], cpu: Option<Stall>| {
@@ -331,7 +398,7 @@ mod tests {
             let at = Timestamp::UNIX_EPOCH;
             let containers = vec![Sample { container: container.clone(), started_at: at, at, usage, rate: None }];
             let pods = vec![PodSample { pod: container.pod.clone(), containers, whole: None }];
-            cadvisor(&Look { at, pods }, &Machine::default())
+            cadvisor(&Look { at, pods }, &Beside::default(), &Machine::default())
         };
         let stall = Stall { some: Waited { total: 2_500_000, ..Waited::default() }, full: Waited::default() };
         let text = sample([9, 3, 1_000_000_000], Some(stall));

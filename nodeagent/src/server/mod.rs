@@ -4,6 +4,7 @@
 //! By gRPC only the apiserver's identity may call; what can be read is open to others too, if the apiserver allows it (`open`). Which container is meant is decided in `find`; the bytes come from the
 //! [`Runtime`] and go out through bounded queues. It changes nothing about pods.
 
+mod claims;
 mod disks;
 mod find;
 mod forward;
@@ -35,6 +36,7 @@ use balsa_proto::node::{
     StreamInput, StreamOutput,
 };
 use k8s_openapi::api::core::v1::Pod;
+use prometheus_client::registry::Registry;
 use serde_json::Value;
 use tokio::net::TcpListener;
 use tokio_stream::Stream;
@@ -66,6 +68,8 @@ pub trait Pods: Send + Sync + 'static {
     fn probes(&self) -> Vec<Counted>;
     /// How often containers exited.
     fn exits(&self) -> crate::pod::exits::ExitCounts;
+    /// The claims that they have mounted.
+    fn claims(&self) -> crate::volume::ledger::Claims;
 }
 
 /// What the service needs.
@@ -87,6 +91,8 @@ pub struct ServerConfig {
     pub settings: Value,
     /// Asked who a caller is and what it may read. Without one only the apiserver may read.
     pub client: Option<Client>,
+    /// What the agent counts as it works, for `/metrics`.
+    pub registry: Arc<Registry>,
 }
 
 /// Serves until `stop`. Fails where the listener is not usable.

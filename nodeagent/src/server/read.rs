@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use balsa_process::metrics::TEXT_FORMAT as METRICS;
 use balsa_process::query::Query;
 use balsa_proto::node::ReadResponse;
 use jiff::Timestamp;
@@ -15,7 +16,8 @@ use serde_json::{Value, json};
 
 use super::ServerConfig;
 use super::log_query::{self, Source};
-use super::metrics::{self, Process};
+use super::claims::Fills;
+use super::metrics::{self, Beside};
 use super::disks::Disks;
 use super::stats::{self, About, Look, Room, Stats};
 use crate::env::resources;
@@ -26,8 +28,6 @@ use crate::volume::host::on_host;
 
 /// The largest answer, in bytes.
 const LARGEST: usize = 3 << 20;
-/// Prometheus' text format.
-const METRICS: &str = "text/plain; version=0.0.4; charset=utf-8";
 /// The machine's log files.
 const LOGS: &str = "/var/log";
 
@@ -36,6 +36,7 @@ pub struct Reader {
     config: ServerConfig,
     stats: Stats,
     disks: Arc<Disks>,
+    fills: Fills,
     started: Timestamp,
 }
 
@@ -64,7 +65,7 @@ impl Reader {
     pub fn new(config: ServerConfig) -> Self {
         let layout = config.state_dir.as_deref().map(Layout::new);
         let disks = Arc::new(Disks::new(config.runtime.clone(), layout));
-        Self { stats: Stats::new(config.runtime.clone()), disks, config, started: Timestamp::now() }
+        Self { stats: Stats::new(config.runtime.clone()), disks, fills: Fills::default(), config, started: Timestamp::now() }
     }
 
     /// The answer for a path without its first slash, and its query if any. Only the engine's failure is an error.
@@ -81,7 +82,7 @@ impl Reader {
                 of_json(&stats::summary(&self.about(&look).await, &look))
             }
             "metrics" => self.own_metrics().await?,
-            "metrics/cadvisor" => answer(200, METRICS, metrics::cadvisor(&self.stats.look().await?, &self.config.machine)),
+            "metrics/cadvisor" => self.cadvisor().await?,
             "metrics/resource" => answer(200, METRICS, metrics::resource(&self.stats.look().await?)),
             "metrics/probes" => answer(200, METRICS, metrics::probes(&self.config.pods.probes())),
             "sockets" => of_json(&self.sockets(query).await?),
@@ -166,8 +167,20 @@ impl Reader {
 
     async fn own_metrics(&self) -> RuntimeResult<ReadResponse> {
         let containers = self.config.runtime.list_containers().await?;
-        let text = metrics::own(&self.config.node_name, &self.config.pods.all(), &containers, process());
-        Ok(answer(200, METRICS, text + &metrics::exits(&self.config.pods.exits())))
+        let text = metrics::own(&self.config.node_name, &self.config.pods.all(), &containers);
+        let volumes = metrics::volumes(&self.fills.of(self.config.pods.claims()).await);
+        let counted = balsa_process::metrics::text(&self.config.registry);
+        Ok(answer(200, METRICS, [text, metrics::exits(&self.config.pods.exits()), volumes, counted].concat()))
+    }
+
+    async fn cadvisor(&self) -> RuntimeResult<ReadResponse> {
+        let (look, runtime) = (self.stats.look().await?, &self.config.runtime);
+        let mut beside = Beside { node: runtime.node_usage().await.ok(), io: BTreeMap::new() };
+        for sample in look.pods.iter().flat_map(|pod| &pod.containers) {
+            let id = &sample.container.id;
+            beside.io.insert(id.clone(), runtime.container_io(id).await.unwrap_or_default());
+        }
+        Ok(answer(200, METRICS, metrics::cadvisor(&look, &beside, &self.config.machine)))
     }
 }
 
@@ -187,24 +200,6 @@ fn processes() -> Option<(u64, u64)> {
     let load = std::fs::read_to_string("/proc/loadavg").ok()?;
     let there = load.split_whitespace().nth(3)?.split_once('/')?.1.parse().ok()?;
     Some((most, there))
-}
-
-/// What this process uses; zeros where the system does not say.
-fn process() -> Process {
-    let stat = std::fs::read_to_string("/proc/self/stat").unwrap_or_default();
-    // After the name, which may hold anything: state is the first, user and system time the 12th and 13th.
-    let fields: Vec<u64> = stat
-        .rsplit_once(')')
-        .map(|(_, rest)| rest.split_whitespace().map(|word| word.parse().unwrap_or(0)).collect())
-        .unwrap_or_default();
-    let field = |at: usize| fields.get(at).copied().unwrap_or(0);
-    let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
-    let resident = status.lines().find_map(|line| line.strip_prefix("VmRSS:")?.trim().strip_suffix("kB")?.trim().parse::<u64>().ok());
-    Process {
-        resident: resident.unwrap_or(0).saturating_mul(1024),
-        cpu_ticks: field(11).saturating_add(field(12)),
-        files: std::fs::read_dir("/proc/self/fd").map_or(0, |entries| entries.count() as u64),
-    }
 }
 
 /// A file, or what is in a folder, of the machine's logs.
@@ -267,9 +262,7 @@ mod tests {
     }
 
     #[test]
-    fn this_process_uses_something() {
-        let process = process();
-        assert!(process.resident > 0 && process.files > 0, "{process:?}");
+    fn the_machine_has_processes() {
         assert!(processes().is_some_and(|(most, there)| most >= there && there > 0));
     }
 }

@@ -43,6 +43,10 @@ impl Pods for OnePod {
         exits.counts()
     }
 
+    fn claims(&self) -> crate::volume::ledger::Claims {
+        Default::default()
+    }
+
     fn probes(&self) -> Vec<Counted> {
         let counts = Counts::default();
         counts.note(&pod(serde_json::json!([])), "c", Kind::Liveness, "failed");
@@ -62,6 +66,7 @@ async fn start(identity: Option<TlsIdentity>) -> (u16, DropGuard) {
     let runtime = Arc::new(Engine { containers });
     let config = ServerConfig {
         client: None,
+        registry: Arc::default(),
         node_name: "n1".into(),
         runtime,
         pods: Arc::new(OnePod),

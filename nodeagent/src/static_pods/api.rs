@@ -70,6 +70,10 @@ impl PodApi for MirrorApi {
         self.inner.runtime_handler(class).await
     }
 
+    fn client(&self) -> Option<&balsa_client::Client> {
+        self.inner.client()
+    }
+
     fn services(&self, namespace: &str) -> Vec<Service> {
         self.inner.services(namespace)
     }

@@ -51,12 +51,13 @@ fn is_alone(volume: &PersistentVolume) -> bool {
 }
 
 impl PodVolumes {
-    /// Mounts the volume of a claim, which for an `ephemeral` volume has to be the pod's own.
-    pub(super) async fn claim(&self, pod: &Pod, name: &str, read_only: bool, ephemeral: bool) -> Result<Place, String> {
+    /// Mounts the volume of a claim, which for an `ephemeral` volume has to be the pod's own. `known_as` is its name in the pod.
+    pub(super) async fn claim(&self, pod: &Pod, known_as: &str, name: &str, read_only: bool, ephemeral: bool) -> Result<Place, String> {
         let claim = self.api.claim(view::namespace(pod), name).await.map_err(|error| error.to_string())?;
         let volume = usable(pod, &claim, ephemeral)?;
         let volume = self.api.volume(&volume).await.map_err(|error| error.to_string())?;
         belongs(&volume, &claim)?;
+        volume.spec.iter().for_each(|spec| self.storage.ledger.note_claim(pod, known_as, name, spec));
         let named = volume.metadata.name.clone().unwrap_or_default();
         if is_alone(&volume) {
             self.storage.take_alone(&named, view::uid(pod))?;

@@ -117,7 +117,7 @@ mod tests {
         let data = [("a".to_owned(), b"1".to_vec()), ("b".to_owned(), b"2".to_vec())].into();
         let all = keys(&data, None, Some(0o400), false, "config").unwrap();
         assert_eq!(all.iter().map(|(path, file)| format!("{path}:{:o}", file.mode)).collect::<Vec<_>>(), ["a:400", "b:400"]);
-        let item = |key: &str, path: &str| KeyToPath { key: key.to_owned(), path: path.to_owned(), mode: None };
+        let item = |key: &str, path: &str| KeyToPath { key: key.to_owned(), path: path.to_owned(), ..KeyToPath::default() };
         let some = keys(&data, Some(&[item("b", "dir/x")]), None, false, "config").unwrap();
         assert_eq!(some["dir/x"].mode, 0o644);
         let missing = keys(&data, Some(&[item("z", "z")]), None, false, "config");

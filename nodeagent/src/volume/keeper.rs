@@ -187,7 +187,7 @@ impl Keeper {
                     owner_references: owner.map(|owner| vec![owner]),
                     ..ObjectMeta::default()
                 };
-                self.objects.create(CSINode { metadata, spec: CSINodeSpec { drivers: drivers.clone() } }).await?
+                self.objects.create(CSINode { metadata, spec: CSINodeSpec { drivers: drivers.clone() }, status: None }).await?
             }
             found => found?,
         };

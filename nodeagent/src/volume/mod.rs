@@ -20,12 +20,15 @@ pub mod csi;
 pub mod directories;
 pub mod host;
 pub mod keeper;
+pub mod ledger;
 pub mod mount;
 mod nested;
 pub mod ownership;
+mod pod_certificate;
 pub mod propagation;
 pub mod storage;
 pub mod subpath;
+mod trust_bundle;
 
 use std::path::{Path, PathBuf};
 

@@ -15,8 +15,9 @@ use parking_lot::Mutex;
 use super::content::{self, Files};
 use super::csi::mount::Source;
 use super::host::{host_path, machine_root, on_host};
+use super::pod_certificate::Credential;
 use super::storage::Storage;
-use super::{Layout, atomic, nested, propagation, subpath};
+use super::{Layout, atomic, nested, propagation, subpath, trust_bundle};
 use crate::api::{ApiFailure, PodApi, Token};
 use crate::clock;
 use crate::env::fields::Surroundings;
@@ -52,6 +53,8 @@ pub struct PodVolumes {
     pub(super) hollow: bool,
     places: Mutex<BTreeMap<String, Place>>,
     tokens: Mutex<BTreeMap<String, (Token, Timestamp)>>,
+    /// By volume and position among its sources.
+    credentials: tokio::sync::Mutex<BTreeMap<(String, usize), Credential>>,
     /// Held while files or mount points are written into a projected volume.
     writing: Arc<Mutex<()>>,
 }
@@ -68,14 +71,20 @@ pub struct MountFailure {
 impl PodVolumes {
     /// None mounted yet.
     pub fn new(layout: Layout, storage: Arc<Storage>, api: Arc<dyn PodApi>, hollow: bool) -> Self {
-        Self { layout, storage, api, hollow, places: Mutex::default(), tokens: Mutex::default(), writing: Arc::default() }
+        let credentials = tokio::sync::Mutex::default();
+        Self { layout, storage, api, hollow, places: Mutex::default(), tokens: Mutex::default(), credentials, writing: Arc::default() }
     }
 
     /// Mounts everything, or says what could not be. May be repeated: content is brought up to date.
     pub async fn mount_all(&self, pod: &Pod, around: &Surroundings) -> Result<(), Vec<MountFailure>> {
         let mut failures = Vec::new();
         for volume in view::spec(pod).volumes.iter().flatten() {
-            match self.mount(pod, volume, around).await {
+            let began = std::time::Instant::now();
+            let mounted = self.mount(pod, volume, around).await;
+            if !self.hollow {
+                self.storage.ledger.note_mount(pod, volume, mounted.as_ref().ok(), began.elapsed());
+            }
+            match mounted {
                 Ok(place) => {
                     self.places.lock().insert(volume.name.clone(), place);
                 }
@@ -132,10 +141,10 @@ impl PodVolumes {
             return Ok(self.places.lock().get(&volume.name).cloned().unwrap_or(Place::Image));
         }
         if let Some(claim) = &volume.persistent_volume_claim {
-            return self.claim(pod, &claim.claim_name, claim.read_only.unwrap_or(false), false).await;
+            return self.claim(pod, &volume.name, &claim.claim_name, claim.read_only.unwrap_or(false), false).await;
         }
         if volume.ephemeral.is_some() {
-            return self.claim(pod, &format!("{}-{}", view::name(pod), volume.name), false, true).await;
+            return self.claim(pod, &volume.name, &format!("{}-{}", view::name(pod), volume.name), false, true).await;
         }
         if let Some(csi) = &volume.csi {
             return self.driver(pod, Source::of_pod(pod, &volume.name, csi, group)).await;
@@ -246,8 +255,8 @@ impl PodVolumes {
     ) -> Result<Files, String> {
         let mode = projected.default_mode;
         let mut files = Files::new();
-        for source in projected.sources.iter().flatten() {
-            files.extend(self.projection(pod, volume, source, mode, around).await?);
+        for (index, source) in projected.sources.iter().flatten().enumerate() {
+            files.extend(self.projection(pod, (volume, index), source, mode, around).await?);
         }
         Ok(files)
     }
@@ -255,7 +264,7 @@ impl PodVolumes {
     async fn projection(
         &self,
         pod: &Pod,
-        volume: &str,
+        (volume, index): (&str, usize),
         source: &VolumeProjection,
         mode: Option<i32>,
         around: &Surroundings,
@@ -269,14 +278,27 @@ impl PodVolumes {
         if let Some(downward) = &source.downward_api {
             return content::downward(pod, around, downward.items.as_deref().unwrap_or_default(), mode);
         }
+        let private_file = |path: &str, text: &str| {
+            let file = content::token(text, security::common_user(pod), fs_group(pod).map(i64::from), mode);
+            Ok((content::safe(path)?, file))
+        };
         if let Some(token) = &source.service_account_token {
             let seconds = token.expiration_seconds.unwrap_or(3600);
             let key = format!("{volume}/{}", token.path);
             let text = self.token(pod, key, token.audience.as_deref(), seconds).await?;
-            let file = content::token(&text, security::common_user(pod), fs_group(pod).map(i64::from), mode);
-            return Ok([(content::safe(&token.path)?, file)].into());
+            return Ok([private_file(&token.path, &text)?].into());
         }
-        Err("this node cannot project cluster trust bundles or pod certificates".to_owned())
+        if let (Some(bundle), Some(client)) = (&source.cluster_trust_bundle, self.api.client()) {
+            return Ok([private_file(&bundle.path, &trust_bundle::read(client, bundle).await?)?].into());
+        }
+        if let (Some(certificate), Some(client)) = (&source.pod_certificate, self.api.client()) {
+            let mut credentials = self.credentials.lock().await;
+            let credential = credentials.entry((volume.to_owned(), index)).or_default();
+            let files = credential.files(&*self.api, client, pod, certificate).await?;
+            return files.iter().map(|(path, text)| private_file(path, text)).collect();
+        }
+        // A source may be empty, as when all its fields are newer than the API server.
+        Ok(Files::new())
     }
 
     /// A token that has at least a fifth of its life (and of a day) before it.

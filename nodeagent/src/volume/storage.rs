@@ -10,6 +10,7 @@ use parking_lot::Mutex;
 use super::csi::mount::Csi;
 use super::directories::Directories;
 use super::keeper::Keeper;
+use super::ledger::Ledger;
 use super::propagation;
 use crate::log_files;
 
@@ -23,6 +24,8 @@ pub struct Storage {
     pub keeper: Option<Arc<Keeper>>,
     /// Volumes of CSI drivers; `None` for a node without them.
     pub csi: Option<Arc<Csi>>,
+    /// What is mounted, for the metrics.
+    pub ledger: Ledger,
     /// Paths of which the node has a copy of its own, and where that is.
     own_paths: Vec<(PathBuf, PathBuf)>,
     /// Volumes of mode ReadWriteOncePod: the UID of the pod that has each.
@@ -32,7 +35,8 @@ pub struct Storage {
 impl Storage {
     /// Nothing is mounted yet.
     pub fn new(node: &str, directories: Directories, keeper: Option<Arc<Keeper>>) -> Self {
-        Self { node: node.to_owned(), directories, keeper, csi: None, own_paths: Vec::new(), alone: Mutex::default() }
+        let (ledger, alone) = (Ledger::default(), Mutex::default());
+        Self { node: node.to_owned(), directories, keeper, csi: None, ledger, own_paths: Vec::new(), alone }
     }
 
     /// With volumes of CSI drivers.
@@ -101,6 +105,7 @@ impl Storage {
 
     /// A pod has nothing mounted any more.
     fn release(&self, pod: &str) {
+        self.ledger.forget(pod);
         self.alone.lock().retain(|_, owner| owner != pod);
         if let Some(keeper) = &self.keeper {
             keeper.used(pod, None);

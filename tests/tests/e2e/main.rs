@@ -1,6 +1,7 @@
 //! The real thing: a cluster of containers, the real kubectl, clients in Go, Python and Rust, Helm, etcdctl.
 
 mod bad_input;
+mod certificates;
 mod commands;
 mod deployment;
 mod dev;
@@ -11,6 +12,8 @@ mod go_client;
 mod helm;
 mod history;
 mod ingress;
+mod metrics;
+mod migration;
 mod pods;
 mod policies;
 mod python;
