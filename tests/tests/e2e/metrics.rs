@@ -105,9 +105,12 @@ fn a_pod_scrapes_the_metrics_of_the_usual_dashboards() {
     cluster.apply(&MANIFEST.replace("OWNER", &owner));
     cluster.wait_phase("metrics", "scraper", "Running");
 
-    let endpoints = field(&["endpointslice", "kubernetes", "-n", "default"], ".endpoints[*].addresses[0]");
-    assert!(!endpoints.trim().is_empty());
-    for address in endpoints.split_whitespace() {
+    let endpoints = wait_for("both API servers as endpoints", Duration::from_secs(60), || {
+        let slice = cluster.get(&["endpointslice", "kubernetes", "-n", "default"])?;
+        slice["endpoints"].as_array().filter(|all| all.len() >= 2).cloned().ok_or_else(|| slice.to_string())
+    });
+    for endpoint in &endpoints {
+        let address = endpoint["addresses"][0].as_str().expect("an address");
         let scrapes = ["apiserver_request_total{", r#"subresource="/metrics""#, r#"verb="GET""#];
         scrape(&cluster, &format!("https://{address}:6443/metrics"), &OF_API_SERVER, &scrapes);
     }
