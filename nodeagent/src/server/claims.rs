@@ -31,9 +31,11 @@ struct Known {
     fill: Option<Fill>,
 }
 
+type Slot = Arc<Mutex<Known>>;
+
 /// Measures, and remembers by namespace and name of the claim.
 #[derive(Default)]
-pub struct Fills(Mutex<BTreeMap<(String, String), Arc<Mutex<Known>>>>);
+pub struct Fills(Mutex<BTreeMap<(String, String), Slot>>);
 
 impl Fills {
     /// What is known of these claims; others are forgotten.
