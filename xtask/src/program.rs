@@ -1,14 +1,13 @@
 //! The `balsa` program that tests and benchmarks start their clusters with. A cluster runs from the program that made it.
 
-use std::io::Write as _;
+use std::io::{BufRead as _, BufReader, Write as _};
 use std::path::{Path, PathBuf};
-use std::process::Command;
+use std::process::{Command, Stdio};
 
-use anyhow::{Context as _, Result};
+use anyhow::{Context as _, Result, ensure};
 use balsa_cluster::layout::Layout;
 use balsa_cluster::select::Flags;
 use balsa_cluster::settings::Settings;
-use balsa_host::run;
 use clap::Args as _;
 
 /// `cargo balsa` has built it beside this one.
@@ -34,7 +33,18 @@ pub fn logs(layout: &Layout, archive: &Path) -> Result<()> {
 fn with_settings(words: &[&str], settings: &Settings) -> Result<()> {
     let mut file = tempfile::NamedTempFile::new().context("cannot create a temporary file")?;
     file.write_all(settings.to_yaml()?.as_bytes())?;
-    Ok(run::inherit(isolate(&mut Command::new(path()?)).args(words).arg("--config").arg(file.path()))?)
+    run(isolate(&mut Command::new(path()?)).args(words).arg("--config").arg(file.path()))
+        .with_context(|| format!("`balsa {}` failed", words.join(" ")))
+}
+
+/// Hands the output on. The error repeats its last lines, because a CI log may be cut in the middle.
+fn run(command: &mut Command) -> Result<()> {
+    let mut child = command.stderr(Stdio::piped()).spawn()?;
+    let output = BufReader::new(child.stderr.take().context("it has no standard error")?);
+    let lines: Vec<String> = output.lines().map_while(Result::ok).inspect(|line| eprintln!("{line}")).collect();
+    let status = child.wait()?;
+    ensure!(status.success(), "{status}\n{}", lines[lines.len().saturating_sub(6)..].join("\n"));
+    Ok(())
 }
 
 /// Removes the variables of the cluster flags. They override a config file, and would point `down --wipe` at the user's cluster.
@@ -48,6 +58,12 @@ pub fn isolate(command: &mut Command) -> &mut Command {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_failure_repeats_its_cause() {
+        let error = run(Command::new("sh").args(["-c", "echo 'port 1 is in use' >&2; exit 1"])).expect_err("it exits with 1");
+        assert_eq!(error.to_string(), "exit status: 1\nport 1 is in use");
+    }
 
     #[test]
     fn the_users_environment_does_not_select_the_cluster() {
