@@ -171,16 +171,18 @@ impl Api {
         rules::stamp_changed(new, old);
         kind.default(new);
         let subresource = part_name(part);
+        let review = Review { call, target, operation: Operation::Update, subresource, old: Some(old) };
         // As in Kubernetes, owners follow what was sent, not what the server then restores or adds.
         if part == Part::Main {
             self.track_managers(call, kind, new, Some(old), subresource)?;
-        }
-        kind.prepare_update(new, old, part);
-        if part != Part::Main {
+            admission::mutate(&self.admission(), &self.hooks, &review, new).await?;
+            // After admission: the generation counts what a webhook has changed, and not what it has put back.
+            kind.prepare_update(new, old, part);
+        } else {
+            kind.prepare_update(new, old, part);
             self.track_managers(call, kind, new, Some(old), subresource)?;
+            admission::mutate(&self.admission(), &self.hooks, &review, new).await?;
         }
-        let review = Review { call, target, operation: Operation::Update, subresource, old: Some(old) };
-        admission::mutate(&self.admission(), &self.hooks, &review, new).await?;
         self.authorizer.check_grants(&review, new)?;
         let claims = match part {
             Part::Main => self.allocator().allocate(call, target, new, Some(old)).await?,

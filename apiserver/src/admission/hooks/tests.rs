@@ -50,6 +50,7 @@ async fn answer(path: &str, request: &Value) -> Value {
         "/stage1" => patch(json!([{"op": "add", "path": "/data/stage1", "value": "yes"}])),
         "/stage2" => patch(json!([{"op": "add", "path": "/data/stage2", "value": "yes"}])),
         "/init" => patch(json!([{"op": "add", "path": "/spec/initContainers", "value": [{"name": "i", "image": "i:1"}]}])),
+        "/paused" => patch(json!([{"op": "add", "path": "/spec/paused", "value": true}])),
         "/bad-patch" => patch(json!([{"op": "replace", "path": "/no/such", "value": 1}])),
         _ => json!({"allowed": true}),
     }
@@ -191,6 +192,20 @@ async fn mutations_are_defaulted_checked_and_put_to_earlier_webhooks_again() {
     configure(&server, "mutatingwebhookconfigurations", "n", json!([backend.hook("/bad-patch", &["CREATE"], "", "secrets")])).await;
     let (code, error) = server.post("/api/v1/namespaces/default/secrets", map_secret()).await;
     assert_eq!((code, error["reason"].as_str()), (500, Some("InternalError")), "{error}");
+}
+
+#[tokio::test]
+async fn the_generation_counts_the_spec_as_webhooks_leave_it() {
+    let (server, backend) = (Server::start().await, Backend::start().await);
+    let template = json!({"metadata": {"labels": {"a": "b"}}, "spec": {"containers": [{"name": "c", "image": "i:1"}]}});
+    let sent = json!({"metadata": {"name": "d"}, "spec": {"selector": {"matchLabels": {"a": "b"}}, "template": template}});
+    server.create(DEPLOYMENTS, sent.clone()).await;
+    configure(&server, "mutatingwebhookconfigurations", "m", json!([backend.hook("/paused", &["UPDATE"], "apps", "deployments")])).await;
+    // The first time the webhook changes the spec; the second time it restores it.
+    for _ in 0..2 {
+        let (_, stored) = server.put(&format!("{DEPLOYMENTS}/d"), &sent).await;
+        assert_eq!((&stored["spec"]["paused"], &stored["metadata"]["generation"]), (&json!(true), &json!(2)), "{stored}");
+    }
 }
 
 #[tokio::test]
