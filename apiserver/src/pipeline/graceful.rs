@@ -118,7 +118,10 @@ pub fn decide(kind: &dyn Kind, object: &Value, options: &DeleteOptions, now: Tim
     if is_namespace(kind) {
         value::member(&mut new, "status").insert("phase".to_owned(), json!("Terminating"));
     }
-    if kind.has_generation() || is_pod(kind) {
+    if is_namespace(kind) || is_definition(kind) {
+        // Kubernetes marks these two with code of their own, which sets the time alone.
+        value::metadata(&mut new).remove("deletionGracePeriodSeconds");
+    } else if kind.has_generation() || is_pod(kind) {
         value::bump_generation(&mut new);
     }
     if grace == 0 && !waits { Outcome::Remove(new) } else { Outcome::Mark(new) }

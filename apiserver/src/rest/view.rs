@@ -122,7 +122,7 @@ impl Shown {
 
     /// The object of a bookmark.
     pub fn bookmark(&self, revision: u64, initial_events_end: bool, first: bool) -> Bytes {
-        let mut metadata = json!({"resourceVersion": revision.to_string(), "creationTimestamp": null});
+        let mut metadata = json!({"resourceVersion": revision.to_string()});
         if initial_events_end {
             metadata["annotations"] = json!({"k8s.io/initial-events-end": "true"});
         }
