@@ -5,10 +5,11 @@ use std::time::Duration;
 
 use openraft::async_runtime::watch::WatchReceiver;
 use openraft::error::{ChangeMembershipError, ClientWriteError, LinearizableReadError, RaftError};
+use openraft::raft::TransferLeaderRequest;
 use openraft::type_config::alias::WatchReceiverOf;
-use openraft::{ChangeMembers, LinearizerOption, RaftMetrics, ReadPolicy};
+use openraft::{ChangeMembers, LinearizerOption, RaftMetrics, RaftState, ReadPolicy};
 
-use super::{LogId, Members, Membership, Peer, Raft, TypeConfig};
+use super::{LogId, Members, Membership, Peer, Raft, TypeConfig, Vote};
 use crate::command::{Encoded, Outcome};
 use crate::error::Refusal;
 
@@ -163,25 +164,41 @@ pub fn leader_lease(raft: &Raft) -> Duration {
 
 /// When this replica last accepted a message of an elected leader.
 pub async fn lease_renewed(raft: &Raft) -> Option<crate::rt::Instant> {
-    raft.with_raft_state(|state| state.vote_last_modified().filter(|_| state.vote_ref().committed)).await.ok()?
+    of_state(raft, |state| state.vote_last_modified().filter(|_| state.vote_ref().committed)).await?
 }
 
-/// How a leader makes sure that it still leads.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Confirm {
-    /// It hears from a majority after the question.
-    Round,
-    /// It heard from a majority so lately that nobody else can have been elected.
-    Lease,
+/// `None` once consensus has stopped. openraft's `with_raft_state` would log an error for each caller that gives up.
+async fn of_state<T: Send + 'static>(raft: &Raft, read: impl FnOnce(&RaftState<TypeConfig>) -> T + Send + 'static) -> Option<T> {
+    let (sender, receiver) = tokio::sync::oneshot::channel();
+    raft.external_request(move |state| drop(sender.send(read(state)))).await.ok()?;
+    receiver.await.ok()
 }
 
-/// The index up to which a state must be applied before a linearizable read; from the leader alone.
-pub async fn read_index(raft: &Raft, confirm: Confirm) -> Result<u64, Refusal> {
-    let policy = match confirm {
-        Confirm::Round => ReadPolicy::ReadIndex,
-        Confirm::Lease => ReadPolicy::LeaseRead,
-    };
-    match raft.get_read_log_id(LinearizerOption::from(policy)).await {
+/// Whether this replica leads in `term`. Asks consensus itself: followers hear of a new leader before its metrics do.
+pub async fn leads_in(raft: &Raft, term: u64) -> bool {
+    of_state(raft, move |state| state.server_state.is_leader() && state.vote_ref().leader_id.term == term).await.unwrap_or(false)
+}
+
+/// Term and index of the newest entry in the log, which order logs as an election does. `None` once consensus has stopped.
+pub async fn last_log(raft: &Raft) -> Option<(u64, u64)> {
+    let last = of_state(raft, |state| state.log_ids.last().copied()).await?;
+    Some(last.map_or((0, 0), |id| (id.leader_id.term, id.index())))
+}
+
+/// Makes `successor` campaign at once, if it still follows `leader` in `term`. Voters then disregard that leader's lease.
+pub fn succession(leader: u64, term: u64, successor: u64) -> TransferLeaderRequest<TypeConfig> {
+    TransferLeaderRequest::new(Vote::new_committed(term, leader), successor, None)
+}
+
+/// Carries out a [`succession`] that names this replica. Does nothing once consensus has stopped.
+pub async fn campaign(raft: &Raft, succession: TransferLeaderRequest<TypeConfig>) {
+    let _outdated = raft.handle_transfer_leader(succession).await;
+}
+
+/// The index up to which a state must be applied before a linearizable read; from the leader alone. It hears from a majority
+/// after the question: its lease proves nothing, as followers that find it gone do not wait for the lease to end.
+pub async fn read_index(raft: &Raft) -> Result<u64, Refusal> {
+    match raft.get_read_log_id(LinearizerOption::from(ReadPolicy::ReadIndex)).await {
         Ok((read, _)) => Ok(read.index()),
         Err(RaftError::APIError(LinearizableReadError::ForwardToLeader(_))) => Err(Refusal::NotLeader),
         Err(RaftError::APIError(LinearizableReadError::QuorumNotEnough(_))) => Err(Refusal::LeaderChanged),

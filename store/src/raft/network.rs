@@ -27,7 +27,7 @@ use tonic::Status;
 
 use super::exchange::{Appended, Exchange};
 use super::transport::Transport;
-pub use super::transport::{describe, never_sent};
+pub use super::transport::{describe, never_sent, was_refused};
 use super::{Members, Peer, TypeConfig, Vote, codec};
 use crate::disk::checkpoint::SnapshotDir;
 
@@ -66,6 +66,8 @@ pub enum Rare {
     PreVote,
     /// To take over.
     TransferLeader,
+    /// Whether the leader is gone.
+    Suspect,
 }
 
 /// The way to all peers; cheap to clone.
@@ -96,6 +98,14 @@ impl Network {
             None if silent.remove(&target) => tracing::info!(peer, "peer reachable again"),
             _ => {}
         }
+    }
+
+    /// Makes a rare call that openraft has not asked for. Takes no longer than `limit`.
+    pub async fn ask<A: DeserializeOwned>(&self, to: &To, call: Rare, message: &impl Serialize, limit: Duration) -> Result<A, Status> {
+        let data = codec::to_json(message).map_err(|fault| Status::internal(fault.0))?;
+        let answer = tokio::time::timeout(limit, self.transport.rare(to, call, data, limit)).await;
+        let answer = answer.map_err(|_| Status::deadline_exceeded("the peer did not answer"))??;
+        codec::from_json(&answer).map_err(|fault| Status::internal(fault.0))
     }
 
     /// Passes a client's request on to `target`; the status is the target's, or `Unavailable` from the transport.

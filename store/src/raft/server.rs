@@ -69,7 +69,7 @@ impl PeerService {
 
     async fn rare(&self, request: Request<Payload>, call: Rare) -> Result<Response<Payload>, Status> {
         let replica = self.admit(&request)?.await?;
-        let data = rare(replica.raft(), call, &request.into_inner().data).await?.into();
+        let data = rare(&replica, call, &request.into_inner().data).await?.into();
         Ok(Response::new(Payload { data }))
     }
 
@@ -109,7 +109,7 @@ fn encoded(value: &impl serde::Serialize) -> Result<Vec<u8>, Status> {
 
 /// Serves a stream of appends: an answer to each, in order; ends at the first that makes no sense.
 pub fn appends(
-    raft: &Raft,
+    replica: &Replica,
     requests: impl Stream<Item = AppendRequest> + Send + 'static,
 ) -> BoxStream<'static, Result<AppendResponse, Status>> {
     let requests = tokio_stream::StreamExt::map_while(requests, |request| match codec::from_wire_append(request) {
@@ -119,16 +119,19 @@ pub fn appends(
             None
         }
     });
-    let answers = raft.stream_append(requests).map(|result| match result {
-        Ok(result) => Ok(codec::wire_append_result(&result)),
-        Err(fatal) => Err(stopped(fatal)),
+    let open = replica.append_stream_opened();
+    let answers = replica.raft().stream_append(requests).map(move |result| {
+        let _until_dropped = &open;
+        result.map(|result| codec::wire_append_result(&result)).map_err(stopped)
     });
     answers.boxed()
 }
 
 /// Serves a rare call.
-pub async fn rare(raft: &Raft, call: Rare, data: &[u8]) -> Result<Vec<u8>, Status> {
+pub async fn rare(replica: &Replica, call: Rare, data: &[u8]) -> Result<Vec<u8>, Status> {
+    let raft = replica.raft();
     match call {
+        Rare::Suspect => encoded(&replica.opinion(codec::from_json(data).map_err(invalid)?).await),
         Rare::Vote => encoded(&raft.vote(codec::from_json(data).map_err(invalid)?).await.map_err(stopped)?),
         Rare::PreVote => encoded(&raft.pre_vote(codec::from_json(data).map_err(invalid)?).await.map_err(stopped)?),
         Rare::TransferLeader => {
@@ -162,7 +165,7 @@ impl RaftService for PeerService {
         let stop = replica.stop().clone();
         let received = request.into_inner().take_until(stop.cancelled_owned());
         let requests = tokio_stream::StreamExt::map_while(received, Result::ok);
-        Ok(Response::new(appends(replica.raft(), requests)))
+        Ok(Response::new(appends(&replica, requests)))
     }
 
     async fn vote(&self, request: Request<Payload>) -> Result<Response<Payload>, Status> {
@@ -175,6 +178,10 @@ impl RaftService for PeerService {
 
     async fn transfer_leader(&self, request: Request<Payload>) -> Result<Response<Payload>, Status> {
         self.rare(request, Rare::TransferLeader).await
+    }
+
+    async fn suspect(&self, request: Request<Payload>) -> Result<Response<Payload>, Status> {
+        self.rare(request, Rare::Suspect).await
     }
 
     async fn snapshot(&self, request: Request<Streaming<SnapshotChunk>>) -> Result<Response<Payload>, Status> {

@@ -142,6 +142,7 @@ impl Transport {
             Rare::Vote => client.vote(request).await?,
             Rare::PreVote => client.pre_vote(request).await?,
             Rare::TransferLeader => client.transfer_leader(request).await?,
+            Rare::Suspect => client.suspect(request).await?,
         };
         Ok(answer.into_inner().data)
     }
@@ -206,6 +207,12 @@ pub fn never_sent(status: &Status) -> bool {
     }
     let mut causes = balsa_process::errors::causes(status).map(ToString::to_string);
     causes.any(|cause| cause.contains("tcp connect error") || cause.contains("dns error"))
+}
+
+/// Whether the peer's host said that nothing listens on the port.
+pub fn was_refused(status: &Status) -> bool {
+    let mut causes = balsa_process::errors::causes(status).filter_map(|cause| cause.downcast_ref::<std::io::Error>());
+    causes.any(|cause| cause.kind() == std::io::ErrorKind::ConnectionRefused)
 }
 
 fn read_pieces(dir: &SnapshotDir, header: Vec<u8>, sender: &mpsc::Sender<SnapshotChunk>) -> std::io::Result<()> {

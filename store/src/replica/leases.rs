@@ -18,7 +18,6 @@ use crate::error::Refusal;
 use crate::lease::table::Table;
 use crate::ledger::admit::Asker;
 use crate::mvcc::View as _;
-use crate::raft::handle::Confirm;
 
 impl Replica {
     /// Renews a lease at the leader. A lease that is gone has the time 0.
@@ -74,7 +73,7 @@ impl Replica {
     pub(super) async fn keep_alive_here(&self, request: LeaseKeepAliveRequest) -> Result<LeaseKeepAliveResponse, Status> {
         // A leader that was deposed without noticing must not promise time that its successor does not know of.
         if !crate::planted::planted!(RenewUnconfirmed) {
-            self.confirm_here(Confirm::Lease).await?;
+            self.confirm_here().await?;
         }
         let id = request.id;
         let renew = |leases: &mut Table| leases.renew(id, self.applied.now()).unwrap_or(0);
@@ -96,7 +95,7 @@ impl Replica {
     }
 
     pub(super) async fn time_to_live_here(&self, request: LeaseTimeToLiveRequest) -> Result<LeaseTimeToLiveResponse, Status> {
-        self.confirm_here(Confirm::Round).await?;
+        self.confirm_here().await?;
         let found = self.applied.leases.lock().time_to_live(request.id, self.applied.now());
         let Some((granted_ttl, ttl)) = found else {
             return Ok(LeaseTimeToLiveResponse { id: request.id, ttl: -1, ..Default::default() });

@@ -3,6 +3,7 @@
 //! A write is answered after a majority has it synced and this cluster's leader applied it.
 
 pub mod applied;
+mod failover;
 mod leases;
 mod members;
 mod membership;
@@ -45,7 +46,7 @@ use crate::error::{Fault, Refusal};
 use crate::ledger::Who;
 use crate::metrics::Metrics;
 use crate::raft::network::Network;
-use crate::raft::handle::{self, Confirm};
+use crate::raft::handle;
 use crate::raft::{Members, Raft};
 use crate::rt::{self, watch};
 use crate::watch::hub::Hub;
@@ -93,6 +94,7 @@ pub struct Replica {
     reconfiguring: tokio::sync::Mutex<()>,
     /// Notified when the leader or the membership has changed.
     reconfigured: tokio::sync::Notify,
+    suspicion: failover::Suspicion,
     removed: AtomicBool,
     metrics: Metrics,
     stop: CancellationToken,
@@ -131,15 +133,16 @@ impl Replica {
         let leadership = watch::Sender::new(Leadership::default());
         let voters = members.keys().copied().collect();
         let members = RwLock::new(Arc::new(Membership { peers: members, voters }));
-        let (reconfiguring, checkpointing, reconfigured) = Default::default();
+        let (reconfiguring, checkpointing, reconfigured, suspicion) = Default::default();
         let replica = Arc::new(Self {
             config, id, cluster_id, members, raft, network, applied, leadership, reads, writes, client_url, reconfiguring,
-            checkpointing, reconfigured,
+            checkpointing, reconfigured, suspicion,
             removed: AtomicBool::new(false), metrics, stop,
         });
         rt::spawn(replica.clone().confirm_reads(waiting));
         rt::spawn(replica.clone().follow_raft());
         rt::spawn(replica.clone().run_timers());
+        rt::spawn(replica.clone().watch_leader());
         rt::spawn(replica.clone().publish());
         rt::spawn(replica.clone().finish_changes());
         rt::spawn(replica.clone().watch_quota());
@@ -287,7 +290,7 @@ impl Replica {
                 }
             }
             Ok(Kind::ReadIndex) => {
-                let read = self.read_index_here(Confirm::Round);
+                let read = self.read_index_here();
                 let index = tokio::time::timeout_at(deadline, read).await.map_err(|_| Refusal::Timeout)??;
                 Ok(balsa_proto::raft::LogId { term: self.leadership.borrow().term, index }.encode_to_vec().into())
             }

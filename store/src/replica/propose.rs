@@ -95,9 +95,10 @@ impl Replica {
         };
         let left = deadline.saturating_duration_since(Instant::now());
         let call = self.network.forward(leader, peer, kind, body, left);
-        match tokio::time::timeout_at(deadline, call).await {
-            Ok(answer) => answer,
-            Err(_) => Err(Refusal::Timeout.into()),
+        tokio::select! {
+            biased;
+            answer = tokio::time::timeout_at(deadline, call) => answer.unwrap_or_else(|_| Err(Refusal::Timeout.into())),
+            () = self.replaced(leader) => Err(Refusal::LeaderChanged.into()),
         }
     }
 }

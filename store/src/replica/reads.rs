@@ -12,7 +12,7 @@ use tonic::{Code, Status};
 
 use super::{Leadership, Replica, is_not_leader};
 use crate::error::Refusal;
-use crate::raft::handle::{self, Confirm};
+use crate::raft::handle;
 
 impl Replica {
     /// Waits until this replica has applied everything that was acknowledged before the call.
@@ -90,9 +90,9 @@ impl Replica {
     }
 
     /// At the leader: confirms that it leads, and waits until it has applied all that is committed.
-    pub(super) async fn confirm_here(&self, confirm: Confirm) -> Result<(), Status> {
+    pub(super) async fn confirm_here(&self) -> Result<(), Status> {
         let asked_under = *self.leadership.borrow();
-        let index = self.read_index_here(confirm).await?;
+        let index = self.read_index_here().await?;
         Ok(self.await_read_index(index, asked_under).await?)
     }
 
@@ -100,7 +100,7 @@ impl Replica {
         loop {
             let leader = self.await_leader(deadline).await?;
             let answer = if leader == self.id {
-                match tokio::time::timeout_at(deadline, self.read_index_here(Confirm::Round)).await {
+                match tokio::time::timeout_at(deadline, self.read_index_here()).await {
                     Ok(answer) => answer,
                     Err(_) => return Err(Refusal::Timeout.into()),
                 }
@@ -124,7 +124,7 @@ impl Replica {
         }
     }
 
-    pub(super) async fn read_index_here(&self, confirm: Confirm) -> Result<u64, Status> {
-        Ok(handle::read_index(&self.raft, confirm).await?)
+    pub(super) async fn read_index_here(&self) -> Result<u64, Status> {
+        Ok(handle::read_index(&self.raft).await?)
     }
 }

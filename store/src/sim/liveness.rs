@@ -40,6 +40,23 @@ impl Quiet {
         let outcome = Client::at(client, member, self.notes.clone()).ask(Call::one(put), 0).await;
         matches!(outcome, Some(Outcome::Done { .. }))
     }
+
+    /// Whether another member is elected within `limit`.
+    async fn is_replaced_within(&self, limit: Duration) -> bool {
+        let elected = async {
+            while cluster::leader().is_none_or(|leader| leader == self.leader) {
+                sleep(Duration::from_millis(10)).await;
+            }
+        };
+        timeout(limit, elected).await.is_ok()
+    }
+
+    /// Ends loss and long delays, and waits until the streams that they broke are open again.
+    async fn calm(&self) -> Option<()> {
+        world::with(|world| (world.loss, world.delay) = (0, 1));
+        sleep(millis(3_000, 4_000)).await;
+        (cluster::leader() == Some(self.leader)).then_some(())
+    }
 }
 
 /// Runs a call as a task of a member.
@@ -139,13 +156,53 @@ fn three_of_five_elect_a_leader_while_the_old_one_still_reaches_one_of_them() {
             // Only the member between the two sides gets this entry, so only that member can be elected.
             quiet.write(0, quiet.leader).await;
         }
-        let elected = async {
-            while cluster::leader().is_none_or(|leader| leader == quiet.leader) {
-                sleep(Duration::from_millis(100)).await;
-            }
-        };
-        if timeout(LIMIT, elected).await.is_err() {
+        if !quiet.is_replaced_within(LIMIT).await {
             world::halt("a connected majority elects no leader".to_owned());
+        }
+        Some(())
+    });
+}
+
+#[test]
+fn a_crashed_leader_is_replaced_before_an_election_timeout() {
+    for members in [3, 5] {
+        check(members, async |quiet| {
+            quiet.calm().await?;
+            cluster::crash(quiet.leader);
+            if !quiet.is_replaced_within(Duration::from_millis(400)).await {
+                world::halt("the followers wait for their timers".to_owned());
+            }
+            Some(())
+        });
+    }
+}
+
+#[test]
+fn a_leader_that_is_cut_off_is_replaced_before_its_lease_ends() {
+    check(3, async |quiet| {
+        quiet.calm().await?;
+        cut(&[quiet.leader], &quiet.followers);
+        if !quiet.is_replaced_within(Duration::from_millis(1_500)).await {
+            world::halt("the followers wait for the lease".to_owned());
+        }
+        Some(())
+    });
+}
+
+#[test]
+fn one_link_that_refuses_or_is_cut_starts_no_election() {
+    check(3, async |quiet| {
+        quiet.calm().await?;
+        let leadership = world::running(quiet.leader)?.replica.leadership();
+        let (before, follower) = (*leadership.borrow(), quiet.followers[0]);
+        if world::chance(500) {
+            world::refuse(follower, quiet.leader)
+        } else {
+            cut(&[follower], &[quiet.leader])
+        }
+        sleep(LIMIT).await;
+        if *leadership.borrow() != before {
+            world::halt(format!("an election follows {before:?}"));
         }
         Some(())
     });

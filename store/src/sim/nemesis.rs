@@ -35,7 +35,7 @@ pub fn cut(one: &[usize], other: &[usize]) {
 
 /// One fault, from its beginning to its end.
 async fn fault(notes: &Shared) {
-    match world::below(16) {
+    match world::below(18) {
         0 | 1 => {
             let number = victim();
             cluster::crash(number);
@@ -100,6 +100,13 @@ async fn fault(notes: &Shared) {
         }
         11..14 => between_two().await,
         14 => torn_leader().await,
+        15 | 16 => {
+            // It runs and serves its clients, but looks dead to most of its peers.
+            let number = victim();
+            cluster::present().into_iter().filter(|_| world::chance(800)).for_each(|other| world::refuse(other, number));
+            sleep(millis(200, 3_000)).await;
+            world::mend();
+        }
         _ => {
             // Somebody crashes, its peers go on, somebody else crashes before the first has caught up.
             let (first, second) = (victim(), cluster::somebody());

@@ -68,18 +68,7 @@ impl Transport {
     }
 
     pub async fn rare(&self, to: &To, call: Rare, data: Vec<u8>, limit: Duration) -> Result<Bytes, Status> {
-        let handler: wire::Handler<Result<Vec<u8>, Status>> = Arc::new(move |replica: Arc<Replica>| {
-            let data = data.clone();
-            Box::pin(async move {
-                let answer = server::rare(replica.raft(), call, &data).await?;
-                let granted = call == Rare::Vote
-                    && codec::from_json::<VoteResponse<TypeConfig>>(&answer).is_ok_and(|answer| answer.vote_granted);
-                if granted && let Some(node) = node::current() {
-                    world::granted(node.number);
-                }
-                Ok(answer)
-            })
-        });
+        let handler: wire::Handler<_> = Arc::new(move |replica| serve_rare(replica, call, data.clone()));
         let answer = wire::call_maybe_twice(self.me, place(to), limit, handler, 20).await;
         answer.map_err(lost)?.map(Bytes::from)
     }
@@ -120,6 +109,18 @@ impl Transport {
     }
 }
 
+/// Boxed, because a replica that serves a rare call may make one.
+fn serve_rare(replica: Arc<Replica>, call: Rare, data: Vec<u8>) -> BoxFuture<'static, Result<Vec<u8>, Status>> {
+    Box::pin(async move {
+        let answer = server::rare(&replica, call, &data).await?;
+        let granted = call == Rare::Vote && codec::from_json::<VoteResponse<TypeConfig>>(&answer).is_ok_and(|answer| answer.vote_granted);
+        if granted && let Some(node) = node::current() {
+            world::granted(node.number);
+        }
+        Ok(answer)
+    })
+}
+
 /// Replicas ask for the members through the operator here.
 pub async fn describe(_url: &str, _identity: Option<&TlsIdentity>) -> Result<Description, Status> {
     Err(Status::unimplemented("not in a simulation"))
@@ -127,6 +128,10 @@ pub async fn describe(_url: &str, _identity: Option<&TlsIdentity>) -> Result<Des
 
 pub fn never_sent(status: &Status) -> bool {
     status.message() == NEVER_SENT
+}
+
+pub fn was_refused(status: &Status) -> bool {
+    status.message() == lost(wire::Broken::Refused).message()
 }
 
 type Ends = (mpsc::Sender<Bytes>, mpsc::Receiver<Bytes>);
@@ -146,7 +151,7 @@ async fn connect(me: usize, target: usize) -> Result<Ends, Status> {
 async fn serve(replica: Arc<Replica>, arriving: mpsc::Receiver<Bytes>, answers: mpsc::Sender<Bytes>) {
     let requests = ReceiverStream::new(arriving);
     let requests = tokio_stream::StreamExt::map_while(requests, |data| messages::AppendRequest::decode(data).ok());
-    let mut results = server::appends(replica.raft(), requests);
+    let mut results = server::appends(&replica, requests);
     while let Some(Ok(result)) = results.next().await {
         if answers.send(result.encode_to_vec().into()).await.is_err() {
             return;

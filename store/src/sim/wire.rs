@@ -65,7 +65,7 @@ pub async fn call_maybe_twice<T: Send + 'static>(
         if !travel(from, to).await {
             return;
         }
-        let result = match world::running(to) {
+        let result = match world::running(to).filter(|_| !world::is_refused(from, to)) {
             None => Err(Broken::Refused),
             Some(running) => {
                 let served = running.node.spawn(async move { handler(running.replica).await });
@@ -97,7 +97,8 @@ pub fn pipe<T: Send + 'static>(from: usize, to: usize) -> (mpsc::Sender<T>, mpsc
             // What follows closely waits no extra time.
             free_at = free_at.max(Instant::now() + world::message_delay());
             sleep_until(free_at).await;
-            if world::is_cut(from, to) || world::chance(1) || leaving.send(message).await.is_err() {
+            let is_reset = world::is_refused(to, from) && world::chance(300);
+            if world::is_cut(from, to) || is_reset || world::chance(1) || leaving.send(message).await.is_err() {
                 return;
             }
         }

@@ -77,6 +77,8 @@ pub struct World {
     pub snapshots: u64,
     /// Links that let nothing through, one direction each.
     cut: BTreeSet<(usize, usize)>,
+    /// Links that refuse calls although the callee runs, and reset its streams now and then.
+    refused: BTreeSet<(usize, usize)>,
     /// Lost messages, thousandths; longest usual delay, milliseconds.
     pub loss: u64,
     pub delay: u64,
@@ -107,6 +109,7 @@ pub fn begin(seed: u64, mutation: Option<Mutation>) {
         places: Vec::new(),
         snapshots: 16,
         cut: BTreeSet::new(),
+        refused: BTreeSet::new(),
         loss: 0,
         delay: 3,
         hanging_syncs: 3,
@@ -201,7 +204,18 @@ pub fn set_cut(from: usize, to: usize, cut: bool) {
 
 /// Mends all links.
 pub fn mend() {
-    with(|world| world.cut.clear());
+    with(|world| (world.cut.clear(), world.refused.clear()));
+}
+
+/// Makes a replica look dead to one caller, until the links are mended.
+pub fn refuse(from: usize, to: usize) {
+    note(format_args!("{from}->{to} is refused"));
+    with(|world| world.refused.insert((from, to)));
+}
+
+/// See [`refuse`].
+pub fn is_refused(from: usize, to: usize) -> bool {
+    with(|world| world.refused.contains(&(from, to))).unwrap_or(false)
 }
 
 /// Whether nothing gets from one to the other.
