@@ -1,8 +1,5 @@
 //! A gRPC channel that connects once. tonic's own reconnects unnoticed, and the process behind an address may then be another.
 
-use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
-
 use balsa_process::tls::{self, TlsIdentity};
 use futures::TryFutureExt as _;
 use http::Uri;
@@ -10,6 +7,7 @@ use hyper::rt::{Read, Write};
 use hyper_util::client::legacy::connect::HttpConnector;
 use hyper_util::rt::TokioIo;
 use tokio::net::UnixStream;
+use tokio_util::sync::CancellationToken;
 use tonic::transport::{Channel, Endpoint};
 use tower::{BoxError, ServiceExt as _};
 
@@ -25,7 +23,7 @@ pub struct Address {
 pub struct Connection {
     /// Once its connection is lost, every call fails without being sent.
     pub channel: Channel,
-    closed: Arc<AtomicBool>,
+    closed: CancellationToken,
 }
 
 impl Address {
@@ -57,11 +55,13 @@ impl Address {
         S: Read + Write + Send + Unpin + 'static,
         F: Future<Output = Result<S, BoxError>> + Send + 'static,
     {
-        let (mut connect, closed) = (Some(connect), Arc::new(AtomicBool::new(false)));
+        let (mut connect, closed) = (Some(connect), CancellationToken::new());
         let is_closed = closed.clone();
         let connector = tower::service_fn(move |uri| {
             let connecting = connect.take().map(|connect| connect(uri));
-            is_closed.fetch_or(connecting.is_none(), Ordering::Relaxed);
+            if connecting.is_none() {
+                is_closed.cancel();
+            }
             async move { connecting.ok_or("the connection is closed")?.await }
         });
         Connection { channel: self.endpoint.connect_with_connector_lazy(connector), closed }
@@ -71,11 +71,16 @@ impl Address {
 impl Connection {
     /// Whether a new one is needed.
     pub fn is_closed(&self) -> bool {
-        self.closed.load(Ordering::Relaxed)
+        self.closed.is_cancelled()
     }
 
     /// Marks it as not to be used again.
     pub fn close(&self) {
-        self.closed.store(true, Ordering::Relaxed);
+        self.closed.cancel();
+    }
+
+    /// Returns once it is closed.
+    pub async fn closed(&self) {
+        self.closed.cancelled().await;
     }
 }

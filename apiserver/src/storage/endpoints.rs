@@ -1,11 +1,12 @@
 //! The store's endpoints: which one a call goes to, and when it goes to the next.
 //!
 //! A call goes to the endpoint that answered last; when that one does not answer, the next is tried after a short back-off, until
-//! the call's deadline. No call is sent on a connection before [`super::pin`] has verified it.
+//! the call's deadline. One that hangs is left as soon as the next serves in a later term.
+//! No call is sent on a connection before [`super::pin`] has verified it.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
-use std::time::Instant;
+use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
+use std::time::{Duration, Instant};
 
 use balsa_process::backoff::Backoff;
 use balsa_process::tls::TlsIdentity;
@@ -17,7 +18,7 @@ use tonic::transport::Channel;
 use tonic::{Code, Status};
 
 use super::connection::{Address, Connection};
-use super::etcd::{MAX_MESSAGE_BYTES, Timeouts, is_retryable, is_wrong_member, translate};
+use super::etcd::{MAX_MESSAGE_BYTES, Timeouts, is_retryable, is_wrong_member, revision_request, translate};
 use super::identity::Position;
 use super::newest::Newest;
 use super::pin::Pin;
@@ -25,6 +26,10 @@ use super::{StoreError, StoreResult};
 
 /// How often a call is repeated that an overloaded store rejects.
 const OVERLOAD_RETRIES: u32 = 3;
+/// When an attempt has taken this long, the next endpoint is asked whether there was an election.
+const SLOW: Duration = Duration::from_millis(500);
+/// How much later than that endpoint the slow one may answer; also the pause between two such questions.
+const LAG: Duration = Duration::from_millis(100);
 
 /// See the module. Clones share everything.
 #[derive(Clone)]
@@ -42,6 +47,9 @@ struct Shared {
 struct Slot {
     verified: RwLock<Option<Connection>>,
     connecting: Newest<Result<Connection, String>>,
+    /// The newest Raft term in its answers.
+    term: AtomicU64,
+    checking: Newest<()>,
 }
 
 impl Slot {
@@ -121,17 +129,18 @@ impl Endpoints {
     pub async fn call<T, F: Future<Output = Result<T, Status>>>(&self, what: impl Fn(Member) -> F) -> Called<T> {
         let (start, timeouts) = (Instant::now(), self.timeouts());
         let mut backoff = Backoff::connection();
-        let (mut unanswered, mut overloads) = (false, 0);
+        let (mut unanswered, mut overloads, mut has_stayed) = (false, 0, false);
         let result = loop {
             let failure = match self.connect().await {
                 Err(failure) => failure,
                 Ok(member) => {
                     let index = member.index;
-                    let status = match tokio::time::timeout(timeouts.attempt, what(member)).await {
-                        Ok(Ok(answer)) => break Ok(answer),
-                        Ok(Err(status)) => status,
-                        Err(_) => Status::deadline_exceeded("request timed out"),
-                    };
+                    let status =
+                        match tokio::time::timeout(timeouts.attempt, member.unless_left_behind(what(member.clone()))).await {
+                            Ok(Ok(answer)) => break Ok(answer),
+                            Ok(Err(status)) => status,
+                            Err(_) => Status::deadline_exceeded("request timed out"),
+                        };
                     match classify(&status) {
                         Failure::NotServed => {}
                         Failure::Unanswered => unanswered = true,
@@ -143,7 +152,10 @@ impl Endpoints {
                             break Err(translate(&status));
                         }
                     }
-                    self.leave(index);
+                    // A member that reports an election is up, and the next one may be the old leader.
+                    if !status.message().contains("leader changed") || std::mem::replace(&mut has_stayed, true) {
+                        self.leave(index);
+                    }
                     status.message().to_owned()
                 }
             };
@@ -224,6 +236,60 @@ impl Member {
         self.endpoints.leave(self.index);
     }
 
+    /// Returns once the connection is not to be used any more.
+    pub async fn closed(&self) {
+        self.connection.closed().await;
+    }
+
+    /// Ends an attempt early if this member is paused or cut off, and the others have elected a leader without it.
+    async fn unless_left_behind<T>(&self, attempt: impl Future<Output = Result<T, Status>>) -> Result<T, Status> {
+        let left_behind = async {
+            tokio::time::sleep(SLOW).await;
+            while !self.connection.is_closed() {
+                // Boxed, so that the futures of the many calls that never get here stay small.
+                Box::pin(self.slot().checking.ask(|| self.close_if_left_behind())).await;
+            }
+        };
+        tokio::select! {
+            biased;
+            answer = attempt => answer,
+            () = left_behind => Err(Status::unavailable(format!("{} does not answer after an election", self.url()))),
+        }
+    }
+
+    async fn close_if_left_behind(&self) {
+        let next_has_later_term = async {
+            let (next, known) = (self.next().await?, self.slot().term.load(Ordering::Relaxed));
+            let term = next.range(revision_request()).await.ok()?.header?.raft_term;
+            tokio::time::sleep(LAG).await;
+            (known != 0 && term > known).then_some(())
+        };
+        let is_left_behind = tokio::select! {
+            biased;
+            _ = self.clone().range(revision_request()) => false,
+            later = next_has_later_term => later.is_some(),
+        };
+        if is_left_behind { self.connection.close() } else { tokio::time::sleep(LAG).await }
+    }
+
+    /// The endpoint after this one, without making it the current one.
+    async fn next(&self) -> Option<Self> {
+        let slots = &self.endpoints.0.slots;
+        let index = Some((self.index + 1) % slots.len()).filter(|index| *index != self.index)?;
+        let connection = match slots[index].open() {
+            Some(connection) => connection,
+            None => {
+                let connection = self.endpoints.pin().connect(index).await.ok()?;
+                slots[index].verified.write().insert(connection).clone()
+            }
+        };
+        Some(Self { index, connection, ..self.clone() })
+    }
+
+    fn slot(&self) -> &Slot {
+        &self.endpoints.0.slots[self.index]
+    }
+
     /// Checks and notes an answer with the newest write in it. Behind a proxy the store can change while the connection stays.
     pub fn accept(
         &self,
@@ -231,6 +297,7 @@ impl Member {
         is_linearizable: bool,
         newest: Option<&KeyValue>,
     ) -> Result<(), Status> {
+        self.slot().term.fetch_max(header.map_or(0, |header| header.raft_term), Ordering::Relaxed);
         self.endpoints.pin().accept(self.known, header, is_linearizable, newest).map_err(|mismatch| {
             self.connection.close();
             Status::unavailable(format!("{} {mismatch}", self.url()))

@@ -294,7 +294,7 @@ async fn pump(
     mut asked: mpsc::Receiver<()>,
     sender: mpsc::Sender<Told>,
 ) {
-    let mut lost_quorum = Box::pin(member.lost_quorum());
+    let (mut lost_quorum, mut closed) = (Box::pin(member.lost_quorum()), Box::pin(member.closed()));
     loop {
         let response = tokio::select! {
             message = stream.message() => match message {
@@ -309,6 +309,7 @@ async fn pump(
                 tracing::warn!(endpoint = member.url(), "the watched store member has no quorum: watching the next one");
                 return member.leave();
             }
+            () = &mut closed => return member.leave(),
             Some(()) = asked.recv() => {
                 let progress = watch_request::RequestUnion::ProgressRequest(pb::WatchProgressRequest {});
                 if requests.send(pb::WatchRequest { request_union: Some(progress) }).await.is_err() {

@@ -1,7 +1,7 @@
 //! The etcd client and the cache's feed against members that refuse, hang or report progress too early.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicI64, Ordering};
+use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
 use std::time::Duration;
 
 use async_trait::async_trait;
@@ -32,6 +32,8 @@ struct Member {
     quorum: tokio::sync::Mutex<()>,
     watches: Mutex<Vec<Opened>>,
     leases: AtomicI64,
+    /// Elections after the first.
+    elections: AtomicU64,
 }
 
 struct Opened {
@@ -49,7 +51,8 @@ fn header(revision: i64) -> Option<ResponseHeader> {
 impl Kv for Member {
     async fn range(&self, _: Request<RangeRequest>) -> Answer<RangeResponse> {
         let _quorum = self.quorum.lock().await;
-        Ok(Response::new(RangeResponse { header: header(5), ..Default::default() }))
+        let header = header(5).map(|header| ResponseHeader { raft_term: 1 + self.elections.load(Ordering::SeqCst), ..header });
+        Ok(Response::new(RangeResponse { header, ..Default::default() }))
     }
 
     async fn txn(&self, _: Request<TxnRequest>) -> Answer<TxnResponse> {
@@ -123,6 +126,10 @@ impl Member {
 }
 
 fn cluster<const N: usize>() -> ([Arc<Member>; N], EtcdStore) {
+    cluster_with(Timeouts::default())
+}
+
+fn cluster_with<const N: usize>(timeouts: Timeouts) -> ([Arc<Member>; N], EtcdStore) {
     let members: [Arc<Member>; N] = std::array::from_fn(|_| Arc::default());
     let urls = members.clone().map(|member| {
         let incoming = TcpIncoming::bind(([127, 0, 0, 1], 0).into()).expect("a port").with_nodelay(Some(true));
@@ -134,7 +141,7 @@ fn cluster<const N: usize>() -> ([Arc<Member>; N], EtcdStore) {
         tokio::spawn(server.serve_with_incoming(incoming));
         url
     });
-    (members, EtcdStore::new(&urls, None, Timeouts::default()).expect("a client"))
+    (members, EtcdStore::new(&urls, None, timeouts).expect("a client"))
 }
 
 fn watched_cluster<const N: usize>() -> [Arc<Member>; N] {
@@ -158,6 +165,31 @@ async fn the_watch_leaves_a_member_that_is_cut_off_and_does_not_say_so() {
     let _silent = first.next_watch().await;
     let _lost = first.quorum.lock().await;
     assert_eq!(second.next_watch().await.start, 6);
+}
+
+#[tokio::test]
+async fn calls_and_watches_leave_a_member_that_hangs_once_the_others_have_elected() {
+    let never = Duration::from_secs(3_600);
+    let ([first, second], store) = cluster_with(Timeouts { attempt: never, call: never });
+    store.revision().await.expect("read at the first member");
+    let mut watch = store.watch("/", 6).await.expect("a watch");
+    let _paused = first.quorum.lock().await;
+    let mut read = Box::pin(store.revision());
+    assert!(tokio::time::timeout(Duration::from_secs(1), &mut read).await.is_err(), "a member that is only slow is kept");
+    second.elections.store(1, Ordering::SeqCst);
+    let followed = tokio::time::timeout(Duration::from_secs(20), async { (read.await.ok(), watch.told.recv().await.is_none()) });
+    assert_eq!(followed.await, Ok((Some(5), true)));
+}
+
+#[tokio::test]
+async fn a_member_that_reports_an_election_gets_one_more_attempt() {
+    for (elections, is_kept) in [(1, true), (2, false)] {
+        let ([first, second], store) = cluster();
+        *first.refusals.lock() = vec![Status::unavailable("etcdserver: leader changed"); elections];
+        second.refusals.lock().push(Status::unavailable("etcdserver: request timed out"));
+        store.put("/k", "v".into(), 0, None).await.expect("written");
+        assert_eq!(second.refusals.lock().len() == 1, is_kept);
+    }
 }
 
 #[tokio::test]
