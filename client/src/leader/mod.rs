@@ -3,13 +3,17 @@
 //! Thin: reads and writes the Lease, keeps the time. [`rules`] decides.
 
 mod health;
+mod identity;
 pub mod rules;
 #[cfg(all(test, feature = "test-util"))]
 mod tests;
 
+use std::fs::File;
 use std::future::Future;
+use std::sync::Arc;
 use std::time::Duration;
 
+use futures::StreamExt as _;
 use jiff::Timestamp;
 use balsa_process::clock::next_tick;
 use k8s_openapi::api::coordination::v1::Lease;
@@ -21,7 +25,8 @@ pub use self::health::LeaderHealth;
 use self::rules::{Action, Election, Record};
 use crate::client::Client;
 use crate::error::{Error, Result};
-use crate::object::Cause;
+use crate::object::{Cause, WatchEvent, WatchParams};
+use crate::watch::WatchStream;
 
 /// Who competes for what, and how fast a dead leader is replaced.
 #[derive(Debug, Clone)]
@@ -30,8 +35,10 @@ pub struct LeaderConfig {
     pub namespace: String,
     /// Of the Lease.
     pub name: String,
-    /// Ours; differs between the copies *and between two lives of one copy*.
+    /// Ours; no other running process has it.
     pub identity: String,
+    /// The locked file that keeps `identity` for the next run of this container.
+    pub identity_file: Option<Arc<File>>,
     /// A leader that has not renewed for this long is replaced.
     pub lease: Duration,
     /// A leader that cannot renew for this long stops. Less than `lease`.
@@ -49,13 +56,16 @@ impl LeaderConfig {
         move || health.check(&name, lease)
     }
 
-    /// The usual times (15 s, 10 s, 2 s) on a Lease in `kube-system`. To `process` a random part is added, so that a
-    /// restarted process does not take itself for the leader that it was.
+    /// The usual times (15 s, 10 s, 2 s) on a Lease in `kube-system`. To `process` a random part is added, which a restarted
+    /// container keeps.
     pub fn new(name: &str, process: &str) -> Self {
+        let path = std::env::temp_dir().join("balsa-leader-identity");
+        let (identity, file) = identity::container().and_then(|place| identity::kept(&path, process, &place).ok()).unzip();
         Self {
             namespace: "kube-system".to_owned(),
             name: name.to_owned(),
-            identity: format!("{process}_{}", uuid::Uuid::new_v4()),
+            identity: identity.unwrap_or_else(|| identity::fresh(process)),
+            identity_file: file.map(Arc::new),
             lease: Duration::from_secs(15),
             renew: Duration::from_secs(10),
             retry: Duration::from_secs(2),
@@ -76,7 +86,7 @@ where
 {
     // Half the renew deadline for a request, as in client-go. An apiserver that hangs costs only a tenth.
     let client = client.with_deadline(config.renew / 2).with_failover_after(config.renew / 10);
-    let mut candidate = Candidate { client, election: Election::new(config.identity.clone(), config.lease), config, written: None };
+    let mut candidate = Candidate { client, election: Election::new(config.identity.clone(), config.lease), config, newest: None };
     while !stop.is_cancelled() {
         let Some(acquired) = candidate.acquire(&stop).await else { return };
         tracing::info!(lease = candidate.config.name, identity = candidate.config.identity, "leading");
@@ -113,18 +123,20 @@ struct Candidate {
     client: Client,
     config: LeaderConfig,
     election: Election,
-    /// The Lease as the last attempt wrote it.
-    written: Option<Lease>,
+    /// The Lease as the last attempt wrote it, or as the watch has just reported it.
+    newest: Option<Lease>,
 }
 
 impl Candidate {
     /// Returns since when we lead, `None` on `stop`.
     async fn acquire(&mut self, stop: &CancellationToken) -> Option<Instant> {
-        let mut reported = String::new();
+        let (mut reported, mut changes) = (String::new(), None);
         loop {
+            let mut expires = None;
             match self.attempt().await {
                 Ok(Some(sent)) => return Some(sent),
                 Ok(None) => {
+                    expires = self.election.expires().map(Instant::from_std);
                     let holder = self.election.holder().to_owned();
                     if holder != reported {
                         tracing::info!(lease = self.config.name, %holder, "another replica is the leader");
@@ -133,12 +145,39 @@ impl Candidate {
                 }
                 Err(error) => tracing::info!(lease = self.config.name, %error, "cannot compete for the lease yet"),
             }
-            // No jitter: of two copies that write at once, one wins the conflict.
-            tokio::select! {
-                () = stop.cancelled() => return None,
-                () = tokio::time::sleep_until(next_tick(self.config.retry)) => {}
+            changes = stop.run_until_cancelled(self.wait(changes, expires)).await?;
+        }
+    }
+
+    /// Waits until the Lease changes or expires; without a working watch, for the next retry. Returns the watch if it works.
+    async fn wait(&mut self, changes: Option<WatchStream<Lease>>, expires: Option<Instant>) -> Option<WatchStream<Lease>> {
+        if let Some(expires) = expires {
+            match tokio::time::timeout_at(expires, self.next_change(changes)).await {
+                Ok(Some(changes)) => return Some(changes),
+                Ok(None) => {}
+                Err(_) => return None,
             }
         }
+        // No jitter: of two copies that write at once, one wins the conflict.
+        let retry = next_tick(self.config.retry);
+        tokio::time::sleep_until(expires.map_or(retry, |expires| expires.min(retry))).await;
+        None
+    }
+
+    async fn next_change(&mut self, changes: Option<WatchStream<Lease>>) -> Option<WatchStream<Lease>> {
+        let params = WatchParams { field_selector: format!("metadata.name={}", self.config.name), ..WatchParams::default() };
+        let mut changes = match changes {
+            Some(changes) => changes,
+            None => self.client.watch(&self.config.namespace, params).await.ok()?,
+        };
+        self.newest = loop {
+            match changes.next().await?.ok()? {
+                WatchEvent::Added(lease) | WatchEvent::Modified(lease) => break Some(lease),
+                WatchEvent::Deleted(_) => break None,
+                WatchEvent::Bookmark { .. } => {}
+            }
+        };
+        Some(changes)
     }
 
     /// Renews; returns when that has failed for too long, somebody else leads, or `stop`.
@@ -175,9 +214,9 @@ impl Candidate {
     /// One try to get or keep the Lease. If we lead, returns when the write was sent: the others may count from then on,
     /// however late the answer comes.
     ///
-    /// A stale Lease can only make the write conflict, so the leader starts from its last write and the others from a cache.
+    /// A stale Lease can only make the write conflict, so the leader starts from its last write and the others from their watch or a cache.
     async fn attempt(&mut self) -> Result<Option<Instant>> {
-        let lease = match self.written.take() {
+        let lease = match self.newest.take() {
             Some(lease) => Some(lease),
             None => match self.client.get_cached::<Lease>(&self.config.namespace, &self.config.name).await {
                 Ok(lease) => Some(lease),
@@ -194,7 +233,7 @@ impl Candidate {
                 let written = self.write(lease, &record, &cause).await;
                 match written {
                     Ok(lease) => {
-                        self.written = Some(lease);
+                        self.newest = Some(lease);
                         self.election.wrote(record, Instant::now().into_std());
                         Ok(Some(sent))
                     }
@@ -231,7 +270,7 @@ impl Candidate {
 
     /// Gives the Lease away, so that nobody has to wait for it to expire. Best effort.
     async fn release(&mut self) {
-        self.written = None;
+        self.newest = None;
         let release = async {
             let lease = self.client.get::<Lease>(&self.config.namespace, &self.config.name).await?;
             let Some(record) = self.election.release(record_of(&lease), balsa_process::clock::now()) else { return Ok(()) };

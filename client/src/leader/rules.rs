@@ -50,6 +50,12 @@ impl Election {
         self.observed.as_ref().map_or("", |(record, _)| &record.holder)
     }
 
+    /// When the Lease that we saw last may be taken, unless it changes.
+    pub fn expires(&self) -> Option<Instant> {
+        let (record, since) = self.observed.as_ref()?;
+        Some(*since + Duration::from_secs(u64::try_from(record.lease_seconds).unwrap_or(0)))
+    }
+
     /// `found` is the Lease as read just now, `None` where there is none; `wall` goes into the record, `clock`
     /// measures.
     pub fn decide(&mut self, found: Option<Record>, wall: Timestamp, clock: Instant) -> Action {
@@ -62,18 +68,13 @@ impl Election {
             transitions: 0,
         };
         let Some(found) = found else { return Action::Write(fresh) };
-        let since = match &self.observed {
-            Some((known, since)) if *known == found => *since,
-            _ => {
-                self.observed = Some((found.clone(), clock));
-                clock
-            }
-        };
+        if self.observed.as_ref().is_none_or(|(known, _)| *known != found) {
+            self.observed = Some((found.clone(), clock));
+        }
         if found.holder == self.identity {
             return Action::Write(Record { acquired: found.acquired, transitions: found.transitions, ..fresh });
         }
-        let promised = Duration::from_secs(u64::try_from(found.lease_seconds).unwrap_or(0));
-        if !found.holder.is_empty() && clock.saturating_duration_since(since) < promised {
+        if !found.holder.is_empty() && self.expires().is_some_and(|expires| clock < expires) {
             return Action::Wait;
         }
         Action::Write(Record { transitions: found.transitions.saturating_add(1), ..fresh })

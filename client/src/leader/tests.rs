@@ -54,6 +54,28 @@ async fn the_second_leads_when_the_first_stops() {
     b.await.expect("b ends");
 }
 
+#[tokio::test]
+async fn a_standby_does_not_poll_for_a_lease_that_expires_or_is_released() {
+    for (seconds, is_released) in [(1, false), (3_600, true)] {
+        let fake = FakeApi::start().await;
+        let (client, cause) = (fake.client("a"), Cause::new("test"));
+        let mut lease = Lease { metadata: ObjectMeta { name: Some("test".to_owned()), ..ObjectMeta::default() }, spec: None };
+        put_record(&mut lease, &Record { holder: "a".to_owned(), lease_seconds: seconds, ..Record::default() });
+        let mut lease = client.create("kube-system", &lease, &cause).await.expect("the lease");
+        let config = LeaderConfig { retry: Duration::from_secs(1_000_000), ..config("b") };
+        let election = Election::new("b".to_owned(), config.lease);
+        let mut standby = Candidate { client: fake.client("b"), config, election, newest: None };
+        let stop = CancellationToken::new();
+        let mut acquired = Box::pin(standby.acquire(&stop));
+        if is_released {
+            assert!(tokio::time::timeout(Duration::from_millis(300), &mut acquired).await.is_err(), "a holds it");
+            put_record(&mut lease, &Record::default());
+            client.update(&lease, &cause).await.expect("released");
+        }
+        assert!(tokio::time::timeout(Duration::from_secs(20), acquired).await.is_ok());
+    }
+}
+
 /// The URL of a relay to the double that passes requests on at once, and answers after `delay`.
 async fn relay(fake: &FakeApi, delay: Duration) -> String {
     let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
@@ -131,6 +153,6 @@ async fn a_term_counts_from_when_its_write_was_sent() {
     let (fake, delay) = (FakeApi::start().await, Duration::from_millis(500));
     let (client, config) = (client_with_delays(&fake, [delay; 2]).await, LeaderConfig::new("test", "a"));
     let election = Election::new(config.identity.clone(), config.lease);
-    let since = Candidate { client, config, election, written: None }.acquire(&CancellationToken::new()).await;
+    let since = Candidate { client, config, election, newest: None }.acquire(&CancellationToken::new()).await;
     assert!(since.expect("it leads").elapsed() >= delay);
 }
