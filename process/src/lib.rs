@@ -10,6 +10,7 @@ pub mod accept;
 pub mod api_fault;
 pub mod backoff;
 pub mod clock;
+pub mod cork;
 pub mod errors;
 pub mod failpoint;
 pub mod health;

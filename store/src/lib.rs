@@ -15,6 +15,7 @@
 pub mod command;
 pub mod compaction;
 pub mod config;
+mod connections;
 pub mod corruption;
 pub mod disk;
 pub mod error;

@@ -10,7 +10,6 @@ use std::time::Duration;
 
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::time::{Sleep, sleep};
-use tonic::transport::server::Connected;
 
 /// How long an acknowledgement waits for other frames.
 const DELAY: Duration = Duration::from_millis(5);
@@ -36,14 +35,6 @@ impl<T> DelayedPingAck<T> {
         }
         self.delay = None;
         Poll::Ready(())
-    }
-}
-
-impl<T: Connected> Connected for DelayedPingAck<T> {
-    type ConnectInfo = T::ConnectInfo;
-
-    fn connect_info(&self) -> Self::ConnectInfo {
-        self.stream.connect_info()
     }
 }
 

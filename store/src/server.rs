@@ -13,7 +13,6 @@ use balsa_proto::etcd::etcdserverpb::{
 use balsa_proto::etcd::v3electionpb::election_server::ElectionServer;
 use balsa_proto::etcd::v3lockpb::lock_server::LockServer;
 use balsa_proto::raft::raft_server::RaftServer;
-use futures::TryStreamExt as _;
 use prometheus_client::registry::Registry;
 use tokio::net::TcpListener;
 use tokio::sync::watch;
@@ -23,26 +22,21 @@ use tonic::service::Routes;
 use tonic::transport::Server;
 use tonic::transport::server::TcpIncoming;
 
+use crate::connections::{self, KEEP_ALIVE, MAX_STREAMS, WINDOW};
 use crate::grpc::Service;
 use crate::http;
-use crate::ping_ack::DelayedPingAck;
 use crate::raft::network::MAX_MESSAGE;
 use crate::raft::server::{PeerService, Phase};
 use crate::replica::Replica;
 use crate::gateway;
 
-/// Most calls at one time on one connection.
-const MAX_STREAMS: u32 = 100_000;
-
 fn builder(identity: Option<&TlsIdentity>) -> anyhow::Result<Server> {
     let builder = Server::builder()
-        .http2_keepalive_interval(Some(Duration::from_secs(10)))
-        .http2_keepalive_timeout(Some(Duration::from_secs(10)))
-        .initial_stream_window_size(8 << 20)
-        .initial_connection_window_size(16 << 20)
+        .http2_keepalive_interval(Some(KEEP_ALIVE))
+        .http2_keepalive_timeout(Some(KEEP_ALIVE))
+        .initial_stream_window_size(WINDOW)
+        .initial_connection_window_size(2 * WINDOW)
         .max_concurrent_streams(MAX_STREAMS)
-        // All that was open may be given up while this process sleeps; h2 would end the connection at 20, and with it every
-        // other call on it.
         .http2_max_pending_accept_reset_streams(Some(MAX_STREAMS as usize));
     Ok(match identity {
         Some(identity) => builder.tls_config(identity.tonic_server())?,
@@ -66,11 +60,12 @@ pub(crate) async fn serve_clients(
     let reflection = described().build_v1().context("cannot load the gRPC service descriptors")?;
     let older_reflection = described().build_v1alpha().context("cannot load the gRPC service descriptors")?;
     let stop = replica.stop().clone();
+    let kv = KvServer::new(service.clone()).max_decoding_message_size(largest);
     let mut routes = Routes::new(health_service);
     routes = routes
         .add_service(reflection)
         .add_service(older_reflection)
-        .add_service(KvServer::new(service.clone()).max_decoding_message_size(largest))
+        .add_service(kv.clone())
         .add_service(WatchServer::new(service.clone()).max_decoding_message_size(largest))
         .add_service(LeaseServer::new(service.clone()).max_decoding_message_size(largest))
         .add_service(LockServer::new(service.clone()).max_decoding_message_size(largest))
@@ -80,21 +75,17 @@ pub(crate) async fn serve_clients(
         .add_service(MaintenanceServer::new(service.clone()));
     let services = routes.into_axum_router();
     let gateway = gateway::routes(services.clone(), largest)?;
-    let routes = Routes::from(http::routes(service, registry).merge(gateway).merge(services));
-    let mut builder = builder(None)?.accept_http1(true);
-    let router = builder.add_routes(routes);
-    let until = graceful(stop.clone());
+    let routes = connections::Routes { kv, others: http::routes(service, registry).merge(gateway).merge(services).with_state(()) };
     let serving = async {
         match identity {
-            None => router.serve_with_incoming_shutdown(incoming(listener).map_ok(DelayedPingAck::new), until).await,
+            None => connections::serve(incoming(listener), routes, &stop).await,
             Some(identity) => {
                 let config = identity.rustls_server(ClientCertificate::Required, &[b"h2", b"http/1.1"]);
                 let acceptor = TlsAcceptor::from(config.map_err(|error| anyhow::anyhow!("{error}"))?);
-                let connections = accept::accepted(listener, acceptor, stop.clone()).map_ok(DelayedPingAck::new);
-                router.serve_with_incoming_shutdown(connections, until).await
+                connections::serve(accept::accepted(listener, acceptor, stop.clone()), routes, &stop).await;
             }
         }
-        .context("the client port failed")
+        Ok(())
     };
     tokio::select! {
         served = serving => served,

@@ -4,7 +4,6 @@ pub mod answer;
 mod capture;
 pub mod connect;
 pub mod content;
-mod cork;
 pub mod discovery;
 mod handle;
 pub mod identify;

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use axum::body::Body;
+use balsa_process::cork::corked;
 use balsa_process::identity::{Actor, IdentityError};
 use balsa_process::tls::{ClientCertificate, TlsError, TlsIdentity};
 use hyper::service::service_fn;
@@ -17,7 +18,6 @@ use tokio::net::TcpListener;
 use tokio_rustls::TlsAcceptor;
 use tokio_util::sync::CancellationToken;
 
-use super::cork::corked;
 use super::{Peer, Rest};
 use crate::authn::Caller;
 use crate::authn::front_proxy::FrontProxy;

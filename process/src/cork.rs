@@ -108,11 +108,7 @@ impl<T: AsyncWrite + Unpin> AsyncWrite for Corked<T> {
         self.0.lock().write(cx, bytes)
     }
 
-    fn poll_write_vectored(
-        self: Pin<&mut Self>,
-        cx: &mut Context<'_>,
-        slices: &[io::IoSlice<'_>],
-    ) -> Poll<io::Result<usize>> {
+    fn poll_write_vectored(self: Pin<&mut Self>, cx: &mut Context<'_>, slices: &[io::IoSlice<'_>]) -> Poll<io::Result<usize>> {
         let mut inner = self.0.lock();
         let mut written = 0;
         for slice in slices.iter().filter(|slice| !slice.is_empty()) {
@@ -205,7 +201,10 @@ mod tests {
                 let (left, right) = now.split_at(now.len() / 3);
                 let mut at = 0;
                 while at < now.len() {
-                    let slices = [io::IoSlice::new(&left[at.min(left.len())..]), io::IoSlice::new(&right[at.saturating_sub(left.len())..])];
+                    let slices = [
+                        io::IoSlice::new(&left[at.min(left.len())..]),
+                        io::IoSlice::new(&right[at.saturating_sub(left.len())..]),
+                    ];
                     at += stream.write_vectored(&slices).await.unwrap();
                 }
                 stream.flush().await.unwrap();
