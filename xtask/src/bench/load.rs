@@ -22,7 +22,8 @@ pub struct Outcome {
     pub latencies_ms: Vec<f64>,
 }
 
-async fn connect(endpoint: &str) -> Result<Channel> {
+/// With a limit of ten seconds per call.
+pub async fn connect(endpoint: &str) -> Result<Channel> {
     Endpoint::from_shared(endpoint.to_owned())?
         .connect_timeout(Duration::from_secs(1))
         .timeout(Duration::from_secs(10))

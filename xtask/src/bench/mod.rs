@@ -7,6 +7,7 @@ mod api;
 mod cluster;
 mod controllers;
 mod day;
+mod failover;
 mod figures;
 mod ingress;
 mod keys;
@@ -35,6 +36,8 @@ use figures::{machine, print_line};
 enum Benchmark {
     /// Puts, reads, transactions and watches, beside etcd.
     Store,
+    /// From a killed or paused leader to the next write, beside etcd.
+    Failover,
     /// The API server, beside kube-apiserver.
     Api,
     /// Pods per second and their latency by workload, beside kube-scheduler.
@@ -72,7 +75,7 @@ pub struct Options {
     /// Build profile of the measured programs.
     #[arg(long, value_enum, default_value_t = Profile::Release)]
     profile: Profile,
-    /// The store to measure, in place of one that is built for it; for `store`, `keys` and `api`.
+    /// The store to measure, in place of one that is built for it; for `store`, `failover`, `keys` and `api`.
     #[arg(long, value_name = "PROGRAM")]
     program: Option<PathBuf>,
     /// The apiserver to measure, in place of one that is built for it; for `api`.
@@ -81,7 +84,7 @@ pub struct Options {
     /// Puts per measurement.
     #[arg(long, default_value_t = 20_000)]
     puts: u64,
-    /// Rounds per measurement, alternating with the peer (3 by default); rounds of use for `day` (10).
+    /// Rounds per measurement, alternating with the peer (3 by default, 30 for `failover`); rounds of use for `day` (10).
     #[arg(long)]
     rounds: Option<u32>,
     /// How long `day` goes on measuring after its last round.
@@ -90,7 +93,7 @@ pub struct Options {
     /// `day` kills and restarts one service in every Nth round; 0 for never.
     #[arg(long, value_name = "N", default_value_t = 3)]
     kill_every: u32,
-    /// Only the workloads of `store` or `scheduler` with this name prefix; default: all.
+    /// Only the workloads of `store` or `scheduler` with this name prefix, or `create-pod` of `api`; default: all.
     #[arg(long, value_name = "NAME")]
     only: Vec<String>,
     /// Keys for `keys`.
@@ -117,7 +120,7 @@ pub struct Options {
     /// Replicas per Deployment.
     #[arg(long, default_value_t = 10)]
     replicas: usize,
-    /// Members of the store for `scheduler` and `controllers`, the same number for both sides.
+    /// Members of the store for `api`, `scheduler` and `controllers`, the same number for both sides.
     #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u16).range(1..=5))]
     members: u16,
     /// A folder with our programs, in place of building them; for `scheduler` and `controllers`.
@@ -142,11 +145,20 @@ pub fn bench(options: &Options) -> Result<()> {
     if wants(Benchmark::Store) {
         store::measure(&store(), options.puts, options.rounds(), &options.only)?;
     }
+    if wants(Benchmark::Failover) {
+        failover::measure(&store(), options.rounds.unwrap_or(30))?;
+    }
     if wants(Benchmark::Keys) {
         keys::measure(&store(), options.keys)?;
     }
     if wants(Benchmark::Api) {
-        let amounts = api::Amounts { pods: options.api_pods.max(1), watchers: options.watchers, rounds: options.rounds() };
+        let amounts = api::Amounts {
+            pods: options.api_pods.max(1),
+            watchers: options.watchers,
+            rounds: options.rounds(),
+            members: options.members,
+            only_creates: options.only == ["create-pod"],
+        };
         api::measure(&store(), options.apiserver.clone(), amounts)?;
     }
     if wants(Benchmark::Ingress) {

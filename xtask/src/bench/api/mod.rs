@@ -1,4 +1,4 @@
-//! The API server on three replicas of its store, beside a real kube-apiserver on three members of etcd: same machine,
+//! The API server on its store, beside a real kube-apiserver on as many members of etcd: same machine,
 //! same client, same requests, every write synced on a majority, taking turns.
 //!
 //! Nothing else runs: no scheduler, no controllers, no nodes. The client speaks HTTP/2 over TLS and JSON, with the
@@ -28,8 +28,8 @@ pub fn measure(store: &Store, apiserver: Option<PathBuf>, amounts: Amounts) -> R
         for programs in &programs {
             std::fs::remove_dir_all(&folder).ok();
             let runtime = runtime::new()?;
-            let system = runtime.block_on(System::start(programs, &folder, 3))?;
-            let about = json!({"bench": "api", "system": programs.name, "round": round});
+            let system = runtime.block_on(System::start(programs, &folder, amounts.members))?;
+            let about = json!({"bench": "api", "system": programs.name, "round": round, "members": amounts.members});
             let print = |figures: Value| print_line(&joined(&about, figures));
             print(json!({"workload": "start", "ready_ms": system.ready_ms, "rss_mib": system.resident_mib()}));
             runtime.block_on(work::all(&system, amounts, &print))?;

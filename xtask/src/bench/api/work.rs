@@ -22,6 +22,10 @@ pub struct Amounts {
     pub watchers: usize,
     /// How often everything is measured.
     pub rounds: u32,
+    /// Of the store.
+    pub members: u16,
+    /// End after the first workload.
+    pub only_creates: bool,
 }
 
 const CLIENTS: u64 = 50;
@@ -43,6 +47,9 @@ pub async fn all(system: &System, amounts: Amounts, print: Print<'_>) -> Result<
     client.done("POST", &format!("{NAMESPACE}/serviceaccounts"), Some(account)).await?;
     let create = |number: u64| ("POST", format!("{NAMESPACE}/pods"), Some(pod(number)));
     measured(system, "create-pod", CLIENTS, amounts.pods, create, print).await?;
+    if amounts.only_creates {
+        return Ok(());
+    }
     let get = move |number: u64| ("GET", format!("{NAMESPACE}/pods/pod-{:06}", number * 7919 % amounts.pods), None);
     measured(system, "get-pod", CLIENTS, amounts.pods, get, print).await?;
     let update = move |number: u64| {
