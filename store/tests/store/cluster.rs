@@ -104,7 +104,7 @@ async fn a_lease_expires_by_itself_but_not_early_when_the_leader_goes() {
     let halted_at = tokio::time::Instant::now();
     cluster.halt(leader).await;
     eventually("the lease expires", async || client.get("leased").await.ok().filter(Option::is_none)).await;
-    // The whole time again, from the election on, which takes 0.8 s at least, and 1.6 s of grace.
-    let whole = Duration::from_secs(u64::try_from(lease.ttl).unwrap() + 2);
+    // The whole time again, from the election on, which may follow at once, and 1.6 s of grace.
+    let whole = Duration::from_secs(u64::try_from(lease.ttl).unwrap()) + Duration::from_millis(1_600);
     assert!(halted_at.elapsed() >= whole, "the new leader gave it its whole time");
 }
