@@ -168,8 +168,8 @@ impl Nemesis<'_> {
                 recorded.report(self.cluster, order.duration).await;
             }
         }
-        if let Some(recorded) = recorded.filter(|_| !injection.kind.is_instant()) {
-            recorded.report(self.cluster, recorded.elapsed()).await;
+        if let Some(recorded) = recorded {
+            recorded.end(self.cluster).await;
         }
         Ok(())
     }

@@ -4,7 +4,7 @@
 
 use std::collections::BTreeSet;
 use std::path::Path;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use balsa_checks::Verdict;
 use balsa_proto::observer::observer_client::ObserverClient;
@@ -21,11 +21,14 @@ use crate::values::word;
 
 /// The observer may be down, or be the fault's target.
 const TIMEOUT: Duration = Duration::from_millis(500);
+/// How long an observer that the fault has hit may take to come back.
+const RESTART: Duration = Duration::from_secs(15);
 /// Below the limit of a gRPC message.
 const MAX_REPORT_BYTES: usize = 3 << 20;
 
-async fn send(cluster: &Cluster, steps: Vec<Step>, timeout: Duration) {
-    let Some(observer) = cluster.observer.clone() else { return };
+/// Whether the observer has acknowledged the steps.
+async fn send(cluster: &Cluster, steps: Vec<Step>, timeout: Duration) -> bool {
+    let Some(observer) = cluster.observer.clone() else { return false };
     let report = |step: Step| ReportRequest {
         process: "chaos".to_owned(),
         started_us: step.began_us,
@@ -39,7 +42,7 @@ async fn send(cluster: &Cluster, steps: Vec<Step>, timeout: Duration) {
         while answers.message().await?.is_some() {}
         Ok::<(), tonic::Status>(())
     };
-    tokio::time::timeout(timeout, send).await.ok();
+    matches!(tokio::time::timeout(timeout, send).await, Ok(Ok(())))
 }
 
 fn step(stage: Stage, began: Timestamp, took: Duration) -> Step {
@@ -77,22 +80,32 @@ impl Recorded {
         self.targets.len() > known
     }
 
-    pub fn elapsed(&self) -> Duration {
-        Timestamp::now().duration_since(self.began).unsigned_abs()
+    /// Reports how long the fault has lasted. An observer that it has hit is waited for.
+    pub async fn end(self, cluster: &Cluster) {
+        let (took, ended) = (Timestamp::now().duration_since(self.began).unsigned_abs(), Instant::now());
+        if cluster.observer.is_some() && self.targets.iter().any(|name| Role::of(name) == Some(Role::Observer)) {
+            while !send(cluster, self.steps(took), TIMEOUT).await && ended.elapsed() < RESTART {
+                tokio::time::sleep(Duration::from_millis(100)).await;
+            }
+        } else if !self.kind.is_instant() {
+            self.report(cluster, took).await;
+        }
     }
 
     /// Reports the fault with this duration, unless it has hit nothing.
     pub async fn report(&self, cluster: &Cluster, duration: Duration) {
-        if self.targets.is_empty() {
-            return;
+        if !self.targets.is_empty() {
+            send(cluster, self.steps(duration), TIMEOUT).await;
         }
+    }
+
+    fn steps(&self, duration: Duration) -> Vec<Step> {
         let took = if self.kind.is_instant() { Duration::ZERO } else { duration };
         let fault =
             Step { reason: word(&self.kind), message: self.label.clone(), failed: true, ..step(Stage::Fault, self.began, took) };
         let (targets, cut_from) = (self.targets.iter().cloned().collect(), self.cut_from.clone());
         let of_objects = self.objects.iter().map(|object| Step { object: object.clone(), ..fault.clone() });
-        let steps = of_objects.chain([Step { object: FAULTS.to_owned(), targets, cut_from, ..fault.clone() }]).collect();
-        send(cluster, steps, TIMEOUT).await;
+        of_objects.chain([Step { object: FAULTS.to_owned(), targets, cut_from, ..fault.clone() }]).collect()
     }
 }
 
