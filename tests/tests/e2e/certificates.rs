@@ -31,7 +31,7 @@ fn start_pod(cluster: &Cluster, name: &str) -> Value {
 fn answer(cluster: &Cluster, mut request: Value, outcome: &str, status: Value) {
     request["status"] = status;
     request["status"]["conditions"] = json!([{"type": outcome, "status": "True", "reason": "Test", "message": "by the test", "lastTransitionTime": "2026-01-01T00:00:00Z"}]);
-    let said = cluster.kubectl_with_input(&["replace", "--subresource=status", "-f", "-"], &request.to_string());
+    let said = cluster.kubectl_with_input(&["replace", "--subresource=status"], &request.to_string());
     assert!(said.success, "{}", said.err);
 }
 

@@ -26,7 +26,7 @@ fn a_migration_stores_objects_again_and_frees_the_old_version() {
     let revision = || cluster.get(&["notes.migration.example.com", "old"]).unwrap()["metadata"]["resourceVersion"].clone();
     let before = revision();
     cluster.apply(&definition(&["v1", "v2"]));
-    assert!(cluster.kubectl_with_input(&["apply", "-f", "-"], &definition(&["v2"])).err.contains("storedVersions"));
+    assert!(cluster.kubectl_with_input(&["apply"], &definition(&["v2"])).err.contains("storedVersions"));
 
     cluster.apply(
         "{apiVersion: storagemigration.k8s.io/v1, kind: StorageVersionMigration, metadata: {name: notes},

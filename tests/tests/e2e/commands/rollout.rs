@@ -94,7 +94,8 @@ fn scaled_and_autoscaled() {
 #[test]
 fn pods_are_run() {
     let shell = Shell::new("ac-run");
-    assert_eq!(shell.ok("run box --image=balsa/busybox:1 --labels=a=b --env=X=1 --port=80 --expose -- sleep 1000"), "service/box created\npod/box created\n");
+    // Their order depends on kubectl's version.
+    has(&shell.ok("run box --image=balsa/busybox:1 --labels=a=b --env=X=1 --port=80 --expose -- sleep 1000"), &["service/box created\n", "pod/box created\n"]);
     assert_eq!(shell.ok("get pod box -o jsonpath={.metadata.labels.a}{.spec.containers[0].env[0].value}{.spec.containers[0].args}"), r#"b1["sleep","1000"]"#);
     let attached = shell.run("run once --image=balsa/busybox:1 --restart=Never --rm -i --pod-running-timeout=2m -- sh -c 'sleep 1; echo from run'");
     has(&attached.out, &["from run", "pod \"once\" deleted"]);
