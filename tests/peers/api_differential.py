@@ -5,7 +5,7 @@ Both are started on loopback, each on its own store, with the same tokens. The r
 objects that they are about from `api_objects.json`. Status codes, headers and bodies are compared after everything that
 must differ (uids, versions, times, allocated addresses) has been replaced. What is known to differ, with the reason, is in
 `api_known.txt`: `REQUEST PLACE  # reason`, both as shell patterns. No wildcard matches the places `code`, another
-status code, and `field`, a refusal that names none of the fields that Kubernetes names.
+status code, and `field`, a refusal that names none of the fields that Kubernetes names. `body` is the whole answer.
 
 Usage: api_differential.py [--store PROGRAM] --apiserver PROGRAM --peers FOLDER [--only PATTERN …] [--testdata FOLDER]
 FOLDER holds etcd, kube-apiserver and kube-controller-manager.
@@ -360,7 +360,7 @@ class Known:
         for pattern, (request, place) in self.entries:
             # Whether a request succeeds, and which field is wrong, are such differences that they have to be named.
             named = found[1] not in ("code", "field") or pattern.endswith(found[1])
-            if named and request.match(found[0]) and place.match(found[1]):
+            if named and request.match(found[0]) and place.match(found[1] or "body"):
                 self.met.add(pattern)
                 return True
         return False

@@ -471,7 +471,8 @@ def left_behind(stage, named):
             elif resource in ("services", "pods"):
                 one = {"metadata": one["metadata"]}
             else:
-                one = {key: part for key, part in one.items() if key != "spec"}
+                # Only Balsa's list items name their type.
+                one = {key: part for key, part in one.items() if key not in ("spec", "apiVersion", "kind")}
             if resource in ("replicasets", "endpointslices"):
                 # In how many steps they came to be what they are is nobody's business.
                 one["metadata"].pop("generation", None)
