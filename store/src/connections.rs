@@ -1,5 +1,5 @@
 //! Serves the connections of the client port with hyper. tonic's own server would spend a task, several boxed layers and two
-//! writes on each call, which is most of the cost of a get.
+//! writes on each call.
 
 use std::convert::Infallible;
 use std::io;
