@@ -3,6 +3,7 @@
 //! It decides revisions, versions, tombstones and which lease owns a key. It reads its own changes, so that a later
 //! command of the same batch sees an earlier one. The disk takes [`Changes`] in one atomic step.
 
+use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::ops::ControlFlow;
 use std::sync::Arc;
@@ -35,6 +36,8 @@ pub struct Writer<'v, V> {
     position: Position,
     /// Versions made here, by key, oldest first.
     versions: BTreeMap<Bytes, Vec<Version>>,
+    /// The newest versions in `base` that this command has read. A transaction usually compares a key and then writes it.
+    compared: RefCell<BTreeMap<Bytes, Option<Version>>>,
     changes: Changes,
     ledger: Arc<Ledger>,
     ledger_changed: bool,
@@ -50,7 +53,8 @@ impl<'v, V: View> Writer<'v, V> {
 
     /// Nothing changed yet.
     pub fn with_ledger(base: &'v V, position: Position, ledger: Arc<Ledger>) -> Self {
-        Self { base, position, versions: BTreeMap::new(), changes: Changes::default(), ledger, ledger_changed: false, sub: 0 }
+        let (versions, compared, changes) = Default::default();
+        Self { base, position, versions, compared, changes, ledger, ledger_changed: false, sub: 0 }
     }
 
     /// The ledger as it is now.
@@ -81,6 +85,7 @@ impl<'v, V: View> Writer<'v, V> {
     pub fn finish_command(&mut self) {
         self.position = self.position();
         self.sub = 0;
+        self.compared.get_mut().clear();
     }
 
     /// Everything that was changed, and where the key space stands now.
@@ -174,13 +179,20 @@ impl<'v, V: View> Writer<'v, V> {
 impl<V: View> View for Writer<'_, V> {
     fn newest(&self, key: &[u8], at: i64) -> Result<Option<Version>, Fault> {
         let own = self.versions.get(key).and_then(|versions| versions.iter().rev().find(|version| version.main <= at));
-        match own {
-            Some(version) => Ok(Some(version.clone())),
-            None => self.base.newest(key, at),
+        match (own, self.compared.borrow().get(key)) {
+            (Some(version), _) => Ok(Some(version.clone())),
+            (None, Some(version)) if at == i64::MAX => Ok(version.clone()),
+            (None, _) => self.base.newest(key, at),
         }
     }
 
     fn scan(&self, range: &KeyRange, at: i64, keys_only: bool, visit: Visit<'_>) -> Result<(), Fault> {
+        if range.end == super::End::Single && at == i64::MAX && !self.versions.contains_key(&range.start) {
+            let version = self.newest(&range.start, at)?;
+            let _done = version.as_ref().map(|version| show(&range.start, version, visit));
+            self.compared.borrow_mut().insert(range.start.clone(), version);
+            return Ok(());
+        }
         let own = self.versions.range::<[u8], _>((std::ops::Bound::Included(range.start.as_ref()), std::ops::Bound::Unbounded));
         let mut own = own
             .take_while(|(key, _)| range.contains(key))
