@@ -464,7 +464,7 @@ impl Observed {
             Some((Why::Startup, grace(unit.container.startup_probe.as_ref())))
         } else if memory.probes.liveness == Some(false) {
             Some((Why::Liveness, grace(unit.container.liveness_probe.as_ref())))
-        } else if newest.spec_hash != hash && !newest.spec_hash.is_empty() && unit.role != Role::Init {
+        } else if super::image_change::is_outdated(&newest.spec_hash, &hash) && unit.role != Role::Init {
             memory.resized = Some(newest.id.clone());
             Some((Why::Changed, own))
         } else if resize_restarts {

@@ -536,11 +536,11 @@ impl Worker {
             return false;
         }
         let Some(patch) = patch::status(&self.pod, &plan.status) else { return self.writing };
-        if plan.defers_status {
+        let early = self.write_after.is_some_and(|after| after > Instant::now());
+        if plan.defers_status && !early {
             self.write_after = None;
             return true;
         }
-        let early = self.write_after.is_some_and(|after| after > Instant::now());
         if self.writing || early {
             return true;
         }
