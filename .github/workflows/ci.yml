@@ -57,7 +57,7 @@ jobs:
           path: |
             ~/.cache/balsa
             ~/.cargo/registry
-          key: test-${{ runner.arch }}-${{ hashFiles('Cargo.toml', 'Cargo.lock', 'tests/*/Cargo.lock', 'deploy/busybox.sh') }}
+          key: test-${{ runner.arch }}-${{ hashFiles('Cargo.toml', 'Cargo.lock', 'tests/*/Cargo.lock', 'deploy/busybox.sh', 'xtask/start/src/rocksdb.rs') }}
 
       - name: Start a Docker Engine that the tests may kill
         # A chaos test kills the engine named in .balsa/dockerd.pid. Under systemd `balsa up` would only start the service

@@ -6,6 +6,7 @@
 //! fails, cargo builds the library as the crate wants it.
 
 use std::fs;
+use std::iter::repeat;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -19,9 +20,62 @@ use crate::cargo;
 /// Files to a translation unit: more save little, and cost memory and an even load of the cores.
 const TOGETHER: usize = 30;
 
-/// As the crate's own build has it for Linux, optimised as RocksDB's Makefile does.
+/// Raised when the library's content changes, so that a machine compiles it again.
+const REVISION: u32 = 2;
+
+/// Left out: only functions of the C API that the store does not call refer to these, and the linker drops those. Calling one
+/// fails to link.
+const UNUSED: &[&str] = &[
+    "db/experimental.cc",
+    "db/repair.cc",
+    "table/sst_file_dumper.cc",
+    "test_util/transaction_",
+    "tools/",
+    "utilities/agg_merge/",
+    "utilities/backup/",
+    "utilities/blob_db/",
+    "utilities/cache_dump_",
+    "utilities/cassandra/",
+    "utilities/fault_injection_",
+    "utilities/option_change_migration/",
+    "utilities/persistent_cache/",
+    "utilities/secondary_index/",
+    "utilities/simulator_cache/",
+    "utilities/sorted_run_builder/",
+    "utilities/transactions/lock/",
+    "utilities/transactions/optimistic_",
+    "utilities/transactions/pessimistic_",
+    "utilities/transactions/transaction_",
+    "utilities/transactions/write_",
+];
+
+/// Optimised less: wrappers, and what no read, write or compaction of the store spends time in.
+const COLD: &[&str] = &[
+    "cache/clock_cache.cc",
+    "db/blob/",
+    "db/c.cc",
+    "db/compaction/compaction_picker",
+    "db/compaction/compaction_service",
+    "db/db_impl/db_impl_f",
+    "db/db_impl/db_impl_open",
+    "db/db_impl/db_impl_secondary",
+    "db/external_",
+    "db/import_",
+    "db/internal_stats.cc",
+    "db/version_builder.cc",
+    "db/version_edit",
+    "env/",
+    "logging/",
+    "options/",
+    "table/cuckoo/",
+    "table/plain/",
+    "table/sst_file_",
+    "trace_replay/",
+    "utilities/",
+];
+
+/// As the crate's own build has it for Linux, without the performance counters of each thread.
 const FLAGS: [&str; 20] = [
-    "-O2",
     "-fPIC",
     "-ffunction-sections",
     "-fdata-sections",
@@ -30,6 +84,7 @@ const FLAGS: [&str; 20] = [
     "-include",
     "cstdint",
     "-DNDEBUG=1",
+    "-DNPERF_CONTEXT",
     "-DLZ4=1",
     "-DHAVE_ALIGNED_NEW",
     "-DHAVE_UINT128_EXTENSION",
@@ -60,7 +115,7 @@ fn kept(repository: &Path, processor: &str) -> Option<PathBuf> {
     let lock = fs::read_to_string(repository.join("Cargo.lock")).ok()?.replace('\r', "");
     let version = lock.split("name = \"librocksdb-sys\"\nversion = \"").nth(1)?.split('"').next()?.to_owned();
     let home = std::env::var_os("HOME")?;
-    Some(PathBuf::from(home).join(".cache/balsa").join(format!("rocksdb-{version}-{processor}")))
+    Some(PathBuf::from(home).join(".cache/balsa").join(format!("rocksdb-{version}-{REVISION}-{processor}")))
 }
 
 fn ensure(repository: &Path, folder: &Path, compiler: &str) -> bool {
@@ -93,16 +148,16 @@ fn make(repository: &Path, folder: &Path, work: &Path, compiler: &str) -> Result
     let units = units(&rocksdb, work)?;
     let includes = [rocksdb.join("rocksdb/include"), rocksdb.join("rocksdb"), rocksdb.clone(), lz4.join("liblz4/lib")];
     let done = AtomicUsize::new(0);
-    let compile = |unit: &PathBuf| {
+    let compile = |(unit, level): &(PathBuf, &str)| {
         let mut compiler = Command::new(compiler);
-        compiler.args(FLAGS).args(includes.iter().map(|folder| format!("-I{}", folder.display())));
+        compiler.arg(level).args(FLAGS).args(includes.iter().map(|folder| format!("-I{}", folder.display())));
         run::output(compiler.arg(unit).arg("-o").arg(unit.with_extension("o")))?;
         eprintln!("    {} of {} parts", done.fetch_add(1, Ordering::Relaxed) + 1, units.len());
         Ok(())
     };
     on_all_cores(&units, compile)?;
     let archive = work.join("librocksdb.a");
-    run::output(Command::new("ar").arg("crs").arg(&archive).args(units.iter().map(|unit| unit.with_extension("o"))))?;
+    run::output(Command::new("ar").arg("crs").arg(&archive).args(units.iter().map(|(unit, _)| unit.with_extension("o"))))?;
     fs::rename(&archive, folder.join("librocksdb.a")).map_err(io(folder))
 }
 
@@ -129,19 +184,22 @@ fn folder_of(metadata: &str, name: &str) -> Option<PathBuf> {
     folders.filter(is_it).map(Path::to_owned).next()
 }
 
-/// Writes the files that include the library's sources; the crate brings one of them ready made.
-fn units(rocksdb: &Path, work: &Path) -> Result<Vec<PathBuf>> {
+/// Writes the files that include the library's sources, each with its optimisation level; the crate brings one of them ready made.
+fn units(rocksdb: &Path, work: &Path) -> Result<Vec<(PathBuf, &'static str)>> {
     let list_path = rocksdb.join("rocksdb_lib_sources.txt");
     let list = fs::read_to_string(&list_path).map_err(io(&list_path))?;
     let mut files: Vec<&str> = list.split_whitespace().filter(|file| *file != "util/build_version.cc").collect();
     files.push("build_version.cc");
-    let unit = |(number, files): (usize, &[&str])| {
+    let is_among = |file: &str, prefixes: &[&str]| prefixes.iter().any(|prefix| file.starts_with(prefix));
+    files.retain(|file| !is_among(file, UNUSED));
+    let (cold, hot): (Vec<&str>, Vec<&str>) = files.iter().partition(|file| is_among(file, COLD));
+    let unit = |(number, (files, level)): (usize, (&[&str], _))| {
         let path = work.join(format!("unit{number}.cc"));
         let text: String = files.iter().map(|file| format!("#include \"{file}\"\n")).collect();
         fs::write(&path, text).map_err(io(&path))?;
-        Ok(path)
+        Ok((path, level))
     };
-    files.chunks(TOGETHER).enumerate().map(unit).collect()
+    hot.chunks(TOGETHER).zip(repeat("-O2")).chain(cold.chunks(TOGETHER).zip(repeat("-O1"))).enumerate().map(unit).collect()
 }
 
 /// The first error ends it, after what is being worked on.
