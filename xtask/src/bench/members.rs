@@ -1,6 +1,7 @@
 //! Members of a store on loopback, ours or etcd's, as processes of their own in a folder of their own.
 
 use std::fs;
+use std::os::unix::process::CommandExt as _;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 
@@ -69,6 +70,13 @@ pub fn environment() -> [(&'static str, String); 2] {
     [("RUST_LOG", "warn".to_owned()), (PROFILE, std::env::var(PROFILE).unwrap_or_else(|_| "server".to_owned()))]
 }
 
+/// As root, each member runs with a group id of its own, by which a firewall rule finds its sockets.
+pub fn group(index: usize) -> Option<u32> {
+    // Root in a user namespace lacks such ids.
+    let has_all_ids = fs::read_to_string("/proc/self/gid_map").is_ok_and(|map| map.contains(&u32::MAX.to_string()));
+    (has_all_ids && rustix::process::geteuid().is_root()).then(|| (1 << 30) + 8 * std::process::id() + index as u32)
+}
+
 /// Running members; they end with this value.
 pub struct Members {
     children: Vec<Child>,
@@ -103,6 +111,9 @@ impl Members {
             let log = fs::File::create(folder.join(format!("{name}.log")))?;
             let mut command = Command::new(program);
             command.envs(environment());
+            if let Some(group) = group(index.into()) {
+                command.gid(group);
+            }
             let (client, peer) = (client(index), peer(index));
             let arguments = match system {
                 System::Balsa => format!(

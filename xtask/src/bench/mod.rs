@@ -36,8 +36,10 @@ use figures::{machine, print_line};
 enum Benchmark {
     /// Puts, reads, transactions and watches, beside etcd.
     Store,
-    /// From a killed or paused leader to the next write, beside etcd.
+    /// From a killed, paused or cut-off leader to the next write, directly and by kubectl, beside etcd.
     Failover,
+    /// From a killed scheduler to the next bound pod. Needs a running cluster, and root.
+    SchedulerFailover,
     /// The API server, beside kube-apiserver.
     Api,
     /// Pods per second and their latency by workload, beside kube-scheduler.
@@ -78,7 +80,7 @@ pub struct Options {
     /// The store to measure, in place of one that is built for it; for `store`, `failover`, `keys` and `api`.
     #[arg(long, value_name = "PROGRAM")]
     program: Option<PathBuf>,
-    /// The apiserver to measure, in place of one that is built for it; for `api`.
+    /// The apiserver to measure, in place of one that is built for it; for `api` and `failover`.
     #[arg(long, value_name = "PROGRAM")]
     apiserver: Option<PathBuf>,
     /// Puts per measurement.
@@ -93,7 +95,7 @@ pub struct Options {
     /// `day` kills and restarts one service in every Nth round; 0 for never.
     #[arg(long, value_name = "N", default_value_t = 3)]
     kill_every: u32,
-    /// Only the workloads of `store` or `scheduler` with this name prefix, or `create-pod` of `api`; default: all.
+    /// Only the workloads of `store`, `failover` or `scheduler` with this name prefix, or `create-pod` of `api`; default: all.
     #[arg(long, value_name = "NAME")]
     only: Vec<String>,
     /// Keys for `keys`.
@@ -146,7 +148,10 @@ pub fn bench(options: &Options) -> Result<()> {
         store::measure(&store(), options.puts, options.rounds(), &options.only)?;
     }
     if wants(Benchmark::Failover) {
-        failover::measure(&store(), options.rounds.unwrap_or(30))?;
+        failover::measure(&store(), options.apiserver.clone(), options.rounds.unwrap_or(30), &options.only)?;
+    }
+    if wants(Benchmark::SchedulerFailover) {
+        failover::scheduler::measure(&options.cluster.find()?, options.rounds())?;
     }
     if wants(Benchmark::Keys) {
         keys::measure(&store(), options.keys)?;

@@ -13,6 +13,8 @@ use serde_json::{Value, json};
 use super::figures::{percentile, print_line};
 
 const IMAGE: &str = "balsa/busybox:1";
+/// Where the pods are created.
+pub const PODS: &str = "/api/v1/namespaces/default/pods";
 
 /// Measures and prints. The pods are deleted again.
 pub fn measure(layout: &Layout, count: u32) -> Result<()> {
@@ -47,17 +49,22 @@ fn docker_run(layout: &Layout) -> Result<f64> {
     Ok(elapsed)
 }
 
-async fn one_pod(api: &Api, number: u32) -> Result<f64> {
-    let name = format!("bench-{number}");
-    let path = format!("/api/v1/namespaces/default/pods/{name}");
-    let pod = json!({
-        "apiVersion": "v1", "kind": "Pod", "metadata": {"name": name},
+/// A pod that does nothing, and terminates at once.
+pub fn sleeping_pod(metadata: &Value) -> Value {
+    json!({
+        "apiVersion": "v1", "kind": "Pod", "metadata": metadata,
         "spec": {"terminationGracePeriodSeconds": 0,
                  "containers": [{"name": "c", "image": IMAGE, "command": ["sleep", "1000"]}]},
-    });
+    })
+}
+
+async fn one_pod(api: &Api, number: u32) -> Result<f64> {
+    let name = format!("bench-{number}");
+    let path = format!("{PODS}/{name}");
+    let pod = sleeping_pod(&json!({"name": name}));
     let limit = Duration::from_secs(30);
     let started = Instant::now();
-    let created = api.send(http::Method::POST, "/api/v1/namespaces/default/pods", Some(&pod), limit).await?;
+    let created = api.send(http::Method::POST, PODS, Some(&pod), limit).await?;
     if created.code != 201 {
         bail!("creating {name}: {} {}", created.code, created.body);
     }

@@ -23,14 +23,14 @@ pub struct Workload {
     words: &'static str,
     /// Operations of one run, in parts of 100 of `--puts`.
     share: u64,
-    /// Which of the summaries that `benchmark` prints counts: the first or the last.
-    last: bool,
+    /// The events that all watchers of a watch workload receive. Its last summary counts, not its first.
+    events: Option<u64>,
 }
 
 const CONNECTIONS: u32 = 100;
 
 const fn workload(name: &'static str, clients: u32, words: &'static str, share: u64) -> Workload {
-    Workload { name, clients, words, share, last: false }
+    Workload { name, clients, words, share, events: None }
 }
 
 /// In the order in which they run: the first ones leave the keys that the later ones read.
@@ -44,7 +44,7 @@ pub const ALL: [Workload; 10] = [
     workload("txn-put", 100, "txn-put --key-size 8 --val-size 256 --key-space-size 10000 --total TOTAL", 50),
     workload("txn-mixed-1:1", 100, "txn-mixed --key-size 8 --val-size 256 --key-space-size 10000 --limit 10 --total TOTAL", 50),
     Workload {
-        last: true,
+        events: Some(1_000 * 1_000),
         ..workload(
             "watch-1000-watchers",
             10,
@@ -53,7 +53,7 @@ pub const ALL: [Workload; 10] = [
         )
     },
     Workload {
-        last: true,
+        events: Some(100 * 1_000),
         ..workload("watch-latency", 10, "watch-latency --streams 10 --watchers-per-stream 10 --put-rate 200 --put-total 1000", 5)
     },
 ];
@@ -102,9 +102,9 @@ impl Workload {
         let servers = members.cpu_micros().saturating_sub(servers_before);
         let client = children_cpu_micros().saturating_sub(client_before);
         let all = summaries(&printed);
-        let summary = if self.last { all.last() } else { all.first() };
+        let summary = if self.events.is_some() { all.last() } else { all.first() };
         let summary = summary.with_context(|| format!("benchmark {} printed no summary:\n{printed}", self.words))?;
-        let operations = if self.last { 1_000.0 * 1_000.0 } else { total as f64 };
+        let operations = self.events.unwrap_or(total) as f64;
         Ok(json!({
             "workload": self.name, "clients": self.clients, "per_s": summary.per_second.round(),
             "p50_ms": summary.p50_ms, "p99_ms": summary.p99_ms,

@@ -11,6 +11,7 @@ use balsa_host::run;
 use balsa_process::identity::{Actor, names};
 use balsa_process::pki::{Authority, signing_key_pem, write_private};
 use balsa_process::tls::{TlsFiles, TlsIdentity};
+use serde_json::json;
 
 use super::client::Client;
 use crate::bench::figures::cpu_micros;
@@ -69,7 +70,7 @@ fn free_ports() -> Result<u16> {
 
 /// A running system; it ends with this value.
 pub struct System {
-    stores: Members,
+    pub stores: Members,
     apiserver: Child,
     admin: TlsIdentity,
     authority: Authority,
@@ -187,6 +188,19 @@ impl System {
         let actor = Actor { user: user.to_owned(), groups: groups.iter().map(|&group| group.to_owned()).collect() };
         let hosts = ["localhost".to_owned()];
         Ok(self.authority.issue_files(&self.folder.join("pki"), name, &actor, &hosts)?)
+    }
+
+    /// Writes a kubeconfig for such an identity.
+    pub fn kubeconfig(&self, name: &str, files: &TlsFiles) -> Result<PathBuf> {
+        let (path, server) = (self.folder.join(format!("{name}.kubeconfig")), format!("https://localhost:{}", self.port));
+        let kubeconfig = json!({
+            "apiVersion": "v1", "kind": "Config", "current-context": "c",
+            "clusters": [{"name": "c", "cluster": {"server": server, "certificate-authority": files.ca}}],
+            "users": [{"name": "c", "user": {"client-certificate": files.cert, "client-key": files.key}}],
+            "contexts": [{"name": "c", "context": {"cluster": "c", "user": "c"}}],
+        });
+        fs::write(&path, kubeconfig.to_string()).with_context(|| format!("{}", path.display()))?;
+        Ok(path)
     }
 
     /// CPU time of the API server and of all its stores so far, microseconds.

@@ -57,7 +57,8 @@ fn kubernetes_with(programs: Programs) -> Result<Option<Side>> {
     Ok(Some(Side { programs, scheduler, controllers, agent: None }))
 }
 
-fn peer(name: &str) -> Result<Option<PathBuf>> {
+/// A program of Kubernetes, in `target/peers` or on the search path.
+pub fn peer(name: &str) -> Result<Option<PathBuf>> {
     let built = select::repository()?.join("target/peers").join(name);
     Ok(if built.exists() { Some(built) } else { run::find(name) })
 }

@@ -7,7 +7,6 @@ use std::process::{Child, Command, Stdio};
 use anyhow::{Context as _, Result, bail};
 use balsa_process::identity::names;
 use balsa_process::tls::TlsFiles;
-use serde_json::json;
 
 use crate::bench::api::system::{Programs, System};
 
@@ -137,16 +136,8 @@ fn balsa(files: &TlsFiles, system: &System, name: &str) -> String {
 
 /// Flags of a Kubernetes component that serves its metrics to anybody on loopback, and never waits for a lease.
 fn kubernetes(files: &TlsFiles, system: &System, name: &str, port: u16) -> Result<String> {
-    let path = system.folder().join(format!("{name}.kubeconfig"));
-    let server = format!("https://localhost:{}", system.port);
+    let path = system.kubeconfig(name, files)?;
     let (ca, cert, key) = (files.ca.display(), files.cert.display(), files.key.display());
-    let kubeconfig = json!({
-        "apiVersion": "v1", "kind": "Config", "current-context": "c",
-        "clusters": [{"name": "c", "cluster": {"server": server, "certificate-authority": files.ca}}],
-        "users": [{"name": "c", "user": {"client-certificate": files.cert, "client-key": files.key}}],
-        "contexts": [{"name": "c", "context": {"cluster": "c", "user": "c"}}],
-    });
-    fs::write(&path, kubeconfig.to_string()).with_context(|| format!("{}", path.display()))?;
     Ok(format!(
         "--kubeconfig={} --leader-elect=false --bind-address=127.0.0.1 --secure-port={port} --client-ca-file={ca} \
          --tls-cert-file={cert} --tls-private-key-file={key} --authorization-always-allow-paths=/healthz,/readyz,/livez,/metrics",
