@@ -6,6 +6,7 @@ use balsa_api::meta::GroupVersionResource;
 use balsa_process::steps::{Begun, Verb};
 use balsa_process::tls::TlsIdentity;
 use balsa_proto::api as wire;
+use futures::future::BoxFuture;
 use k8s_openapi::api::core::v1::Pod;
 use prometheus_client::registry::Registry;
 use serde::Serialize;
@@ -183,11 +184,20 @@ impl Client {
 
     /// Gives the pod (only the one with `uid`, where not empty) to `node`. `Ok` means that it is bound to `node`,
     /// also where an earlier sending of the same call did it.
-    pub async fn bind(&self, ns: &str, pod: &str, uid: &str, node: &str, cause: &Cause) -> Result<()> {
-        let begun = Begun::now();
-        let result = self.bind_once(ns, (pod, uid), node, cause).await;
-        steps::written(begun, (&resource_of::<Pod>(), ns, pod), Verb::Bind, cause, result.as_ref().map(|()| 0));
-        result
+    pub fn bind<'a>(
+        &'a self,
+        ns: &'a str,
+        pod: &'a str,
+        uid: &'a str,
+        node: &'a str,
+        cause: &'a Cause,
+    ) -> BoxFuture<'a, Result<()>> {
+        Box::pin(async move {
+            let begun = Begun::now();
+            let result = self.bind_once(ns, (pod, uid), node, cause).await;
+            steps::written(begun, (&resource_of::<Pod>(), ns, pod), Verb::Bind, cause, result.as_ref().map(|()| 0));
+            result
+        })
     }
 
     async fn bind_once(&self, ns: &str, (pod, uid): (&str, &str), node: &str, cause: &Cause) -> Result<()> {
@@ -221,7 +231,7 @@ impl Client {
 
     /// Opens a watch. The stream ends after its first error; a later watch goes on after the last revision seen.
     pub async fn watch<K: Object>(&self, ns: &str, params: WatchParams) -> Result<WatchStream<K>> {
-        watch::open(self, &resource_of::<K>(), ns, &params).await
+        watch::open(self, &resource_of::<K>(), ns, &params, decode_object).await
     }
 
     pub(crate) async fn get_as<K: Decode>(
@@ -248,13 +258,7 @@ impl Client {
             subresource: subresource.to_owned(),
             resource_version: resource_version.to_owned(),
         };
-        let object = self
-            .endpoints
-            .call("GET", self.deadline, Repeat::Always, |mut client, time| {
-                let request = timed(request.clone(), time);
-                async move { client.get(request).await }
-            })
-            .await?;
+        let object = self.endpoints.get(&request, self.deadline, Repeat::Always).await?;
         decode_object(&object)
     }
 
@@ -274,13 +278,7 @@ impl Client {
             resource_version: params.resource_version.clone(),
             resource_version_match: String::new(),
         };
-        let answer = self
-            .endpoints
-            .call("GET", self.deadline, Repeat::Always, |mut client, time| {
-                let request = timed(request.clone(), time);
-                async move { client.list(request).await }
-            })
-            .await?;
+        let answer = self.endpoints.list(&request, self.deadline, Repeat::Always).await?;
         let items = answer.items.iter().map(decode_object).collect::<Result<_>>()?;
         Ok(ListOf { items, revision: answer.revision, continue_token: answer.continue_token })
     }
@@ -316,13 +314,7 @@ impl Client {
             cause: cause.to_wire(),
         };
         let begun = Begun::now();
-        let answer = self
-            .endpoints
-            .call("POST", self.deadline, Repeat::IfNotSent, |mut client, time| {
-                let request = timed(request.clone(), time);
-                async move { client.create(request).await }
-            })
-            .await;
+        let answer = self.endpoints.create(&request, self.deadline, Repeat::IfNotSent).await;
         // The apiserver may have made the name.
         let name = answer.as_ref().map_or(name, |object| object.name.as_str());
         steps::written(begun, (resource, ns, name), Verb::Create, cause, answer.as_ref().map(|object| object.revision));
@@ -349,13 +341,7 @@ impl Client {
             cause: cause.to_wire(),
         };
         let begun = Begun::now();
-        let answer = self
-            .endpoints
-            .call("PUT", self.deadline, repeat_if(guarded), |mut client, time| {
-                let request = timed(request.clone(), time);
-                async move { client.update(request).await }
-            })
-            .await;
+        let answer = self.endpoints.update(&request, self.deadline, repeat_if(guarded)).await;
         let place = (resource, request.namespace.as_str(), request.name.as_str());
         steps::written(begun, place, Verb::Update, cause, answer.as_ref().map(|object| object.revision));
         decode_object(&answer?)
@@ -385,13 +371,7 @@ impl Client {
             cause: cause.to_wire(),
         };
         let begun = Begun::now();
-        let answer = self
-            .endpoints
-            .call("PATCH", self.deadline, repeat_if(patch.is_repeatable()), |mut client, time| {
-                let request = timed(request.clone(), time);
-                async move { client.patch(request).await }
-            })
-            .await;
+        let answer = self.endpoints.patch(&request, self.deadline, repeat_if(patch.is_repeatable())).await;
         steps::written(begun, (resource, ns, name), Verb::Update, cause, answer.as_ref().map(|object| object.revision));
         decode_object(&answer?)
     }
@@ -417,13 +397,7 @@ impl Client {
             cause: cause.to_wire(),
         };
         let begun = Begun::now();
-        let answer = self
-            .endpoints
-            .call("DELETE", self.deadline, repeat_if(guarded), |mut client, time| {
-                let request = timed(request.clone(), time);
-                async move { client.delete(request).await }
-            })
-            .await;
+        let answer = self.endpoints.delete(&request, self.deadline, repeat_if(guarded)).await;
         let revision = |answer: &wire::DeleteResponse| answer.object.as_ref().map_or(0, |object| object.revision);
         steps::written(begun, (resource, ns, name), Verb::Delete, cause, answer.as_ref().map(revision));
         let answer = answer?;

@@ -13,8 +13,10 @@ use std::time::Duration;
 use anyhow::Context as _;
 use balsa_process::backoff::Backoff;
 use balsa_process::tls::TlsIdentity;
+use balsa_proto::api as wire;
 use balsa_proto::api::api_client::ApiClient;
 use futures::FutureExt as _;
+use futures::future::BoxFuture;
 use futures::stream::{FuturesUnordered, StreamExt as _};
 use tokio::time::Instant;
 use tonic::transport::{Channel, Endpoint};
@@ -167,6 +169,34 @@ impl Endpoints {
             }
         }
     }
+}
+
+/// A method per unary call. Boxed, so that the retries are compiled here once, and not by each caller for each kind.
+macro_rules! unary_calls {
+    ($($name:ident, $method:literal: $request:ident -> $response:ident;)*) => {
+        impl Endpoints {$(
+            pub(crate) fn $name<'a>(
+                &'a self,
+                request: &'a wire::$request,
+                deadline: Duration,
+                repeat: Repeat,
+            ) -> BoxFuture<'a, Result<wire::$response>> {
+                Box::pin(self.call($method, deadline, repeat, |mut client, time| {
+                    let request = timed(request.clone(), time);
+                    async move { client.$name(request).await }
+                }))
+            }
+        )*}
+    };
+}
+
+unary_calls! {
+    get, "GET": GetRequest -> Object;
+    list, "GET": ListRequest -> ListResponse;
+    create, "POST": CreateRequest -> Object;
+    update, "PUT": UpdateRequest -> Object;
+    patch, "PATCH": PatchRequest -> Object;
+    delete, "DELETE": DeleteRequest -> DeleteResponse;
 }
 
 /// What a failed attempt means, and whether there may be another.

@@ -83,7 +83,8 @@ impl<K: Object> Decode for K {
             let wrong = |error: serde_json::Error| Error::Decode(format!("{}: {error}", K::KIND));
             let Ok(mut value) = serde_json::from_slice::<Value>(body) else { return Err(wrong(error)) };
             complete(&mut value, (K::GROUP, K::VERSION, K::KIND));
-            serde_json::from_value(value).map_err(wrong)
+            // As text again: reading a `Value` would compile a second deserializer for every kind.
+            serde_json::from_slice(&encode(&value)?).map_err(wrong)
         })
     }
 

@@ -5,7 +5,7 @@ use serde_json::Value;
 
 use crate::client::Client;
 use crate::error::Result;
-use crate::object::{Cause, DeleteOptions, Deleted, DynamicObject, ListOf, ListParams, Patch, WatchParams, encode};
+use crate::object::{Cause, DeleteOptions, Deleted, DynamicObject, ListOf, ListParams, Patch, WatchParams, decode_object, encode};
 use crate::watch::{self, WatchStream};
 
 impl Client {
@@ -73,6 +73,6 @@ impl Client {
         ns: &str,
         params: WatchParams,
     ) -> Result<WatchStream<DynamicObject>> {
-        watch::open(self, resource, ns, &params).await
+        watch::open(self, resource, ns, &params, decode_object).await
     }
 }

@@ -11,17 +11,21 @@ use wire::watch_event::Type;
 use crate::client::Client;
 use crate::endpoints::Repeat;
 use crate::error::{self, Error, Result};
-use crate::object::{Decode, WatchEvent, WatchParams, decode_object, wire_resource};
+use crate::object::{WatchEvent, WatchParams, wire_resource};
 
 /// The events of a watch, in order. It ends after its first error, or when the apiserver ends it.
 pub type WatchStream<K> = BoxStream<'static, Result<WatchEvent<K>>>;
 
+/// Reads the object of an event.
+pub(crate) type Decoder<K> = fn(&wire::Object) -> Result<K>;
+
 /// Opens a watch; the deadline is for the opening only.
-pub(crate) async fn open<K: Decode>(
+pub(crate) async fn open<K: Send + 'static>(
     client: &Client,
     resource: &GroupVersionResource,
     ns: &str,
     params: &WatchParams,
+    decode: Decoder<K>,
 ) -> Result<WatchStream<K>> {
     let request = wire::WatchRequest {
         resource: wire_resource(resource),
@@ -43,7 +47,7 @@ pub(crate) async fn open<K: Decode>(
     let mut failed = false;
     Ok(events
         .map(move |event| match event {
-            Ok(event) => read(&event),
+            Ok(event) => read(&event, decode),
             Err(status) => {
                 let failure = error::from_status(&status);
                 if matches!(failure, Error::Unavailable(_)) {
@@ -60,12 +64,12 @@ pub(crate) async fn open<K: Decode>(
         .boxed())
 }
 
-fn read<K: Decode>(event: &wire::WatchEvent) -> Result<WatchEvent<K>> {
+fn read<K>(event: &wire::WatchEvent, decode: Decoder<K>) -> Result<WatchEvent<K>> {
     let object = || event.object.as_ref().ok_or_else(|| Error::Decode("a watch event without an object".to_owned()));
     match event.r#type() {
-        Type::Added => Ok(WatchEvent::Added(decode_object(object()?)?)),
-        Type::Modified => Ok(WatchEvent::Modified(decode_object(object()?)?)),
-        Type::Deleted => Ok(WatchEvent::Deleted(decode_object(object()?)?)),
+        Type::Added => Ok(WatchEvent::Added(decode(object()?)?)),
+        Type::Modified => Ok(WatchEvent::Modified(decode(object()?)?)),
+        Type::Deleted => Ok(WatchEvent::Deleted(decode(object()?)?)),
         Type::Bookmark => {
             Ok(WatchEvent::Bookmark { revision: object()?.revision, initial_events_end: event.initial_events_end })
         }

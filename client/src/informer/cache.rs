@@ -1,11 +1,13 @@
 //! The copy itself: objects by key, by namespace and by one optional index.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::marker::PhantomData;
 use std::ops::Bound;
 use std::sync::Arc;
 
 use parking_lot::RwLock;
 
+use crate::informer::erased::{Erased, typed};
 use crate::object::{Decode, Identity};
 
 /// `NAMESPACE/NAME`; `/NAME` for cluster-scoped objects.
@@ -51,16 +53,16 @@ impl<K> Change<K> {
     }
 }
 
-pub(super) type IndexFn<K> = Arc<dyn Fn(&K) -> Vec<String> + Send + Sync>;
+pub(super) type IndexFn = Box<dyn Fn(&Erased) -> Vec<String> + Send + Sync>;
 
-pub(super) struct Store<K> {
-    objects: BTreeMap<Key, Arc<K>>,
-    index: Option<IndexFn<K>>,
+pub(super) struct Store {
+    objects: BTreeMap<Key, Erased>,
+    index: Option<IndexFn>,
     indexed: BTreeMap<String, BTreeSet<Key>>,
 }
 
-impl<K: Decode> Store<K> {
-    pub(super) fn new(index: Option<IndexFn<K>>) -> Self {
+impl Store {
+    pub(super) fn new(index: Option<IndexFn>) -> Self {
         Self { objects: BTreeMap::new(), index, indexed: BTreeMap::new() }
     }
 
@@ -68,7 +70,7 @@ impl<K: Decode> Store<K> {
         self.objects.keys().cloned().collect()
     }
 
-    pub(super) fn get(&self, key: &str) -> Option<&Arc<K>> {
+    pub(super) fn get(&self, key: &str) -> Option<&Erased> {
         self.objects.get(key)
     }
 
@@ -77,12 +79,12 @@ impl<K: Decode> Store<K> {
     }
 
     /// `None` where nothing changed: the same object at the same revision.
-    pub(super) fn set(&mut self, object: Arc<K>) -> Option<(Key, Option<Arc<K>>)> {
-        let identity = object.identity();
+    pub(super) fn set(&mut self, object: Erased) -> Option<(Key, Option<Erased>)> {
+        let identity = object.id();
         let key = key_of(identity);
         if let Some(old) = self.objects.get(&key)
             && identity.revision != 0
-            && old.identity() == identity
+            && old.id() == identity
         {
             return None;
         }
@@ -98,13 +100,13 @@ impl<K: Decode> Store<K> {
         Some((key, old))
     }
 
-    pub(super) fn remove(&mut self, key: &Key) -> Option<Arc<K>> {
+    pub(super) fn remove(&mut self, key: &Key) -> Option<Erased> {
         let old = self.objects.remove(key)?;
         self.unindex(key, &old);
         Some(old)
     }
 
-    fn unindex(&mut self, key: &Key, old: &K) {
+    fn unindex(&mut self, key: &Key, old: &Erased) {
         let Some(index) = &self.index else { return };
         for value in index(old) {
             if let Some(keys) = self.indexed.get_mut(&value) {
@@ -119,47 +121,48 @@ impl<K: Decode> Store<K> {
 
 /// A view of the copy: always the present state. Cheap to clone.
 pub struct Cache<K> {
-    store: Arc<RwLock<Store<K>>>,
+    store: Arc<RwLock<Store>>,
+    kind: PhantomData<K>,
 }
 
 impl<K> Clone for Cache<K> {
     fn clone(&self) -> Self {
-        Self { store: self.store.clone() }
+        Self { store: self.store.clone(), kind: PhantomData }
     }
 }
 
 impl<K: Decode> Cache<K> {
-    pub(super) fn new(store: Arc<RwLock<Store<K>>>) -> Self {
-        Self { store }
+    pub(super) fn new(store: Arc<RwLock<Store>>) -> Self {
+        Self { store, kind: PhantomData }
     }
 
     /// One object; `ns` is empty for cluster-scoped kinds.
     pub fn get(&self, ns: &str, name: &str) -> Option<Arc<K>> {
-        self.store.read().get(&key(ns, name)).cloned()
+        self.get_key(&key(ns, name))
     }
 
     /// One object by its key.
     pub fn get_key(&self, key: &str) -> Option<Arc<K>> {
-        self.store.read().get(key).cloned()
+        self.store.read().get(key).cloned().map(typed)
     }
 
     /// All objects, in the order of their keys.
     pub fn list(&self) -> Vec<Arc<K>> {
-        self.store.read().objects.values().cloned().collect()
+        self.store.read().objects.values().cloned().map(typed).collect()
     }
 
     /// The objects of one namespace, in the order of their names.
     pub fn by_namespace(&self, ns: &str) -> Vec<Arc<K>> {
         let (from, to) = (format!("{ns}/"), format!("{ns}0")); // '0' follows '/'
         let range = (Bound::Included(from.as_str()), Bound::Excluded(to.as_str()));
-        self.store.read().objects.range::<str, _>(range).map(|(_, object)| object.clone()).collect()
+        self.store.read().objects.range::<str, _>(range).map(|(_, object)| typed(object.clone())).collect()
     }
 
     /// The objects that the informer's index function put under `value`, in the order of their keys.
     pub fn by_index(&self, value: &str) -> Vec<Arc<K>> {
         let store = self.store.read();
         let Some(keys) = store.indexed.get(value) else { return Vec::new() };
-        keys.iter().filter_map(|key| store.objects.get(key)).cloned().collect()
+        keys.iter().filter_map(|key| store.objects.get(key)).cloned().map(typed).collect()
     }
 
     /// How many there are.

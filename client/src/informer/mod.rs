@@ -4,11 +4,13 @@
 //! there; who still has to hear of what in `subscription.rs`.
 
 mod cache;
+mod erased;
 pub mod state;
 mod subscription;
 #[cfg(test)]
 mod tests;
 
+use std::marker::PhantomData;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -24,9 +26,11 @@ pub use self::subscription::Subscription;
 use crate::client::Client;
 use crate::error::{Error, Result};
 use crate::informer::cache::{IndexFn, Store};
+use crate::informer::erased::Erased;
 use crate::informer::state::{Start, State, Step};
 use crate::informer::subscription::Fan;
 use crate::object::{Decode, Object, WatchParams, resource_of};
+use crate::watch::Decoder;
 
 /// Which objects are kept.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -56,19 +60,20 @@ const SILENCE: Duration = Duration::from_secs(300);
 
 /// Keeps a copy of a list up to date until its `stop` is cancelled or its last clone is gone.
 pub struct Informer<K: Decode> {
-    shared: Arc<Shared<K>>,
+    shared: Arc<Shared>,
     _stop_with_last_clone: Arc<DropGuard>,
+    kind: PhantomData<K>,
 }
 
 impl<K: Decode> Clone for Informer<K> {
     fn clone(&self) -> Self {
-        Self { shared: self.shared.clone(), _stop_with_last_clone: self._stop_with_last_clone.clone() }
+        Self { shared: self.shared.clone(), _stop_with_last_clone: self._stop_with_last_clone.clone(), kind: PhantomData }
     }
 }
 
-struct Shared<K: Decode> {
-    store: Arc<RwLock<Store<K>>>,
-    fan: Mutex<Fan<K>>,
+struct Shared {
+    store: Arc<RwLock<Store>>,
+    fan: Mutex<Fan>,
     synced: watch::Sender<bool>,
 }
 
@@ -86,7 +91,8 @@ impl<K: Object> Informer<K> {
         index: impl Fn(&K) -> Vec<String> + Send + Sync + 'static,
         stop: CancellationToken,
     ) -> Self {
-        Self::start_with(client, resource_of::<K>(), scope, Some(Arc::new(index)), stop)
+        let index = move |object: &Erased| index(&erased::typed::<K>(object.clone()));
+        Self::start_with(client, resource_of::<K>(), scope, Some(Box::new(index)), stop)
     }
 }
 
@@ -107,7 +113,7 @@ impl<K: Decode> Informer<K> {
         client: Client,
         resource: GroupVersionResource,
         scope: Scope,
-        index: Option<IndexFn<K>>,
+        index: Option<IndexFn>,
         stop: CancellationToken,
     ) -> Self {
         let shared = Arc::new(Shared {
@@ -116,16 +122,8 @@ impl<K: Decode> Informer<K> {
             synced: watch::Sender::new(false),
         });
         let stop = stop.child_token();
-        let follow = Follow { client, resource, scope, shared: shared.clone() };
-        let stopped = stop.clone();
-        tokio::spawn(async move {
-            tokio::select! {
-                () = stopped.cancelled() => {}
-                () = follow.run() => {}
-            }
-            follow.shared.fan.lock().close();
-        });
-        Self { shared, _stop_with_last_clone: Arc::new(stop.drop_guard()) }
+        Follow { decode: erased::decode::<K>, client, resource, scope, shared: shared.clone() }.spawn(stop.clone());
+        Self { shared, _stop_with_last_clone: Arc::new(stop.drop_guard()), kind: PhantomData }
     }
 
     /// The copy. It may be read at any time; before [`Informer::synced`] it is incomplete.
@@ -155,14 +153,25 @@ impl<K: Decode> Informer<K> {
     }
 }
 
-struct Follow<K: Decode> {
+struct Follow {
+    decode: Decoder<Erased>,
     client: Client,
     resource: GroupVersionResource,
     scope: Scope,
-    shared: Arc<Shared<K>>,
+    shared: Arc<Shared>,
 }
 
-impl<K: Decode> Follow<K> {
+impl Follow {
+    fn spawn(self, stop: CancellationToken) {
+        tokio::spawn(async move {
+            tokio::select! {
+                () = stop.cancelled() => {}
+                () = self.run() => {}
+            }
+            self.shared.fan.lock().close();
+        });
+    }
+
     async fn run(&self) {
         let mut state = State::default();
         let mut backoff = Backoff::connection();
@@ -195,7 +204,7 @@ impl<K: Decode> Follow<K> {
             Start::Initial => params.send_initial_events = true,
             Start::After(revision) => params.resource_version = revision.to_string(),
         }
-        let mut events = crate::watch::open::<K>(&self.client, &self.resource, &self.scope.namespace, &params).await?;
+        let mut events = crate::watch::open(&self.client, &self.resource, &self.scope.namespace, &params, self.decode).await?;
         loop {
             let event = match tokio::time::timeout(SILENCE, events.next()).await {
                 Ok(Some(event)) => event?,
@@ -207,13 +216,12 @@ impl<K: Decode> Follow<K> {
         }
     }
 
-    fn apply(&self, step: Step<K>) {
+    fn apply(&self, step: Step) {
         let mut fan = self.shared.fan.lock();
         let mut store = self.shared.store.write();
         match step {
             Step::Nothing => {}
             Step::Set(object) => {
-                let object = Arc::new(object);
                 if let Some((key, old)) = store.set(object) {
                     fan.changed(key, old);
                 }

@@ -6,7 +6,8 @@
 use std::collections::BTreeSet;
 
 use crate::informer::cache::{Key, key_of};
-use crate::object::{Decode, WatchEvent};
+use crate::informer::erased::Erased;
+use crate::object::WatchEvent;
 
 /// Where the next watch has to start.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -19,11 +20,11 @@ pub enum Start {
 
 /// What is to be done to the copy.
 #[derive(Debug)]
-pub enum Step<K> {
+pub enum Step {
     /// Nothing.
     Nothing,
     /// This is the object now.
-    Set(K),
+    Set(Erased),
     /// It is gone.
     Remove(Key),
     /// The copy is complete; what is not among these keys is gone.
@@ -60,22 +61,22 @@ impl State {
     }
 
     /// Takes in an event.
-    pub fn event<K: Decode>(&mut self, event: WatchEvent<K>) -> Step<K> {
+    pub fn event(&mut self, event: WatchEvent<Erased>) -> Step {
         self.events += 1;
         match event {
             WatchEvent::Added(object) | WatchEvent::Modified(object) => {
                 match &mut self.revision {
-                    Some(revision) => *revision = (*revision).max(object.identity().revision),
+                    Some(revision) => *revision = (*revision).max(object.id().revision),
                     None => {
-                        self.seen.insert(key_of(object.identity()));
+                        self.seen.insert(key_of(object.id()));
                     }
                 }
                 Step::Set(object)
             }
             WatchEvent::Deleted(object) => {
-                let key = key_of(object.identity());
+                let key = key_of(object.id());
                 match &mut self.revision {
-                    Some(revision) => *revision = (*revision).max(object.identity().revision),
+                    Some(revision) => *revision = (*revision).max(object.id().revision),
                     None => {
                         self.seen.remove(&key);
                     }

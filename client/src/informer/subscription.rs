@@ -6,6 +6,7 @@
 
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, VecDeque};
+use std::marker::PhantomData;
 use std::pin::Pin;
 use std::sync::{Arc, Weak};
 use std::task::{Context, Poll, Waker};
@@ -13,27 +14,28 @@ use std::task::{Context, Poll, Waker};
 use parking_lot::{Mutex, RwLock};
 
 use crate::informer::cache::{Change, Key, Store};
+use crate::informer::erased::{Erased, typed};
 use crate::object::Decode;
 
 /// What one subscriber has not heard of one object.
-struct Untold<K> {
+struct Untold {
     /// What it was told last.
-    old: Option<Arc<K>>,
+    old: Option<Erased>,
     /// What the cache showed in the meantime, the last of it.
-    between: Option<Arc<K>>,
+    between: Option<Erased>,
     merged: bool,
 }
 
-struct Pending<K> {
+struct Pending {
     /// Keys in the order in which they first changed since they were last delivered.
     order: VecDeque<Key>,
-    untold: BTreeMap<Key, Untold<K>>,
+    untold: BTreeMap<Key, Untold>,
     waker: Option<Waker>,
     closed: bool,
 }
 
-impl<K> Pending<K> {
-    fn mark(&mut self, key: Key, old: Option<Arc<K>>) {
+impl Pending {
+    fn mark(&mut self, key: Key, old: Option<Erased>) {
         match self.untold.entry(key.clone()) {
             Entry::Vacant(entry) => {
                 entry.insert(Untold { old, between: None, merged: false });
@@ -52,19 +54,14 @@ impl<K> Pending<K> {
 }
 
 /// All subscribers of one informer.
-pub(super) struct Fan<K> {
-    subscribers: Vec<Weak<Mutex<Pending<K>>>>,
+#[derive(Default)]
+pub(super) struct Fan {
+    subscribers: Vec<Weak<Mutex<Pending>>>,
     closed: bool,
 }
 
-impl<K> Default for Fan<K> {
-    fn default() -> Self {
-        Self { subscribers: Vec::new(), closed: false }
-    }
-}
-
-impl<K: Decode> Fan<K> {
-    pub(super) fn subscribe(&mut self, present: Vec<Key>, store: Arc<RwLock<Store<K>>>) -> Subscription<K> {
+impl Fan {
+    pub(super) fn subscribe<K>(&mut self, present: Vec<Key>, store: Arc<RwLock<Store>>) -> Subscription<K> {
         let mut pending =
             Pending { order: VecDeque::new(), untold: BTreeMap::new(), waker: None, closed: self.closed };
         for key in present {
@@ -72,10 +69,10 @@ impl<K: Decode> Fan<K> {
         }
         let pending = Arc::new(Mutex::new(pending));
         self.subscribers.push(Arc::downgrade(&pending));
-        Subscription { pending, store }
+        Subscription { pending, store, kind: PhantomData }
     }
 
-    pub(super) fn changed(&mut self, key: Key, old: Option<Arc<K>>) {
+    pub(super) fn changed(&mut self, key: Key, old: Option<Erased>) {
         self.subscribers.retain(|subscriber| {
             let Some(pending) = subscriber.upgrade() else { return false };
             pending.lock().mark(key.clone(), old.clone());
@@ -100,8 +97,9 @@ impl<K: Decode> Fan<K> {
 /// Several changes of one object between two deliveries are one [`Change`], from what the subscriber knew to what is
 /// so now. An object that came and went unheard of is said to be gone, since the cache has shown it. Also a [`futures::Stream`].
 pub struct Subscription<K> {
-    pending: Arc<Mutex<Pending<K>>>,
-    store: Arc<RwLock<Store<K>>>,
+    pending: Arc<Mutex<Pending>>,
+    store: Arc<RwLock<Store>>,
+    kind: PhantomData<fn() -> K>,
 }
 
 impl<K: Decode> Subscription<K> {
@@ -122,9 +120,9 @@ impl<K: Decode> Subscription<K> {
             let new = store.get(&key).cloned();
             match (&old, &new) {
                 (None, None) if between.is_none() => {}
-                (None, None) => return Some(Change { old: between, new, merged }),
+                (None, None) => return Some(Change { old: between.map(typed), new: None, merged }),
                 (Some(old), Some(new)) if Arc::ptr_eq(old, new) => {}
-                _ => return Some(Change { old, new, merged }),
+                _ => return Some(Change { old: old.map(typed), new: new.map(typed), merged }),
             }
         }
     }

@@ -25,7 +25,7 @@ pub fn data(template: &PodTemplateSpec) -> Value {
 pub fn template(revision: &ControllerRevision) -> Option<PodTemplateSpec> {
     let mut template = revision.data.0.pointer("/spec/template")?.clone();
     template.as_object_mut()?.remove("$patch");
-    serde_json::from_value(template).ok()
+    serde::Deserialize::deserialize(&template).ok()
 }
 
 /// Its name.

@@ -11,6 +11,7 @@ use std::time::{Duration, Instant};
 use balsa_client::Decode;
 use balsa_client::informer::{Change, Informer};
 use balsa_client::workqueue::WorkQueue;
+use futures::FutureExt as _;
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
@@ -48,7 +49,7 @@ impl<T: Ord + Clone + Display + Send + Sync + 'static> Workers<T> {
     /// Queues the keys that `keys` finds in each change of an informer.
     pub fn feed<K: Decode>(&mut self, informer: &Informer<K>, keys: impl Fn(&Change<K>) -> Vec<T> + Send + 'static) {
         let (mut changes, queue) = (informer.subscribe(), self.queue.clone());
-        self.tasks.spawn(async move {
+        spawn(&mut self.tasks, async move {
             while let Some(change) = changes.recv().await {
                 for key in keys(&change) {
                     queue.add(key);
@@ -60,7 +61,7 @@ impl<T: Ord + Clone + Display + Send + Sync + 'static> Workers<T> {
     /// Queues a key at once and then at each interval.
     pub fn tick(&mut self, key: T, every: Duration) {
         let queue = self.queue.clone();
-        self.tasks.spawn(async move {
+        spawn(&mut self.tasks, async move {
             let mut interval = tokio::time::interval(every);
             interval.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
             loop {
@@ -75,7 +76,7 @@ impl<T: Ord + Clone + Display + Send + Sync + 'static> Workers<T> {
         let mut working = JoinSet::new();
         for _ in 0..workers {
             let (queue, reconciler, metrics, stop) = (self.queue.clone(), reconciler.clone(), metrics.clone(), stop.clone());
-            working.spawn(async move {
+            spawn(&mut working, async move {
                 loop {
                     let key = tokio::select! {
                         biased;
@@ -102,6 +103,11 @@ impl<T: Ord + Clone + Display + Send + Sync + 'static> Workers<T> {
             }
         }
     }
+}
+
+/// Boxed, so that tokio's task is compiled once and not for every closure.
+fn spawn(tasks: &mut JoinSet<()>, task: impl Future<Output = ()> + Send + 'static) {
+    tasks.spawn(task.boxed());
 }
 
 async fn reconcile_one<R: Reconciler>(reconciler: &R, queue: &WorkQueue<R::Key>, key: &R::Key, metrics: &Metrics) {

@@ -102,7 +102,7 @@ pub fn read(bytes: &[u8], path: &str, node: &str, seen: &str) -> Result<Pod, Str
         return Err(format!("static pods may not reference {resource}"));
     }
     POD.prepare_create(&mut pod);
-    serde_json::from_value(pod).map_err(|error| format!("invalid pod: {error}"))
+    serde::Deserialize::deserialize(&pod).map_err(|error| format!("invalid pod: {error}"))
 }
 
 /// Problems of the node do not drive it out: there is nowhere else.
