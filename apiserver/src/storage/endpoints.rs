@@ -28,8 +28,10 @@ use super::{StoreError, StoreResult};
 const OVERLOAD_RETRIES: u32 = 3;
 /// When an attempt has taken this long, the next endpoint is asked whether there was an election.
 const SLOW: Duration = Duration::from_millis(500);
-/// How much later than that endpoint the slow one may answer; also the pause between two such questions.
-const LAG: Duration = Duration::from_millis(100);
+/// How much later than that endpoint the slow one may answer.
+const LAG: Duration = Duration::from_millis(25);
+/// The pause between two such questions.
+const RECHECK: Duration = Duration::from_millis(100);
 
 /// See the module. Clones share everything.
 #[derive(Clone)]
@@ -131,6 +133,7 @@ impl Endpoints {
         let mut backoff = Backoff::connection();
         let (mut unanswered, mut overloads, mut has_stayed) = (false, 0, false);
         let result = loop {
+            let mut has_closed = false;
             let failure = match self.connect().await {
                 Err(failure) => failure,
                 Ok(member) => {
@@ -156,6 +159,7 @@ impl Endpoints {
                     if !status.message().contains("leader changed") || std::mem::replace(&mut has_stayed, true) {
                         self.leave(index);
                     }
+                    has_closed = member.connection.is_closed();
                     status.message().to_owned()
                 }
             };
@@ -164,7 +168,10 @@ impl Endpoints {
                 break Err(StoreError::Unavailable(self.pin().refusal().unwrap_or(failure)));
             }
             tracing::debug!(failure, "retrying the store request");
-            tokio::time::sleep(delay).await;
+            // One lost connection is no reason to spare the next member.
+            if !has_closed || backoff.failures() > 1 {
+                tokio::time::sleep(delay).await;
+            }
         };
         Called { result, unanswered }
     }
@@ -269,7 +276,7 @@ impl Member {
             _ = self.clone().range(revision_request()) => false,
             later = next_has_later_term => later.is_some(),
         };
-        if is_left_behind { self.connection.close() } else { tokio::time::sleep(LAG).await }
+        if is_left_behind { self.connection.close() } else { tokio::time::sleep(RECHECK).await }
     }
 
     /// The endpoint after this one, without making it the current one.
