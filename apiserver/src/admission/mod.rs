@@ -27,6 +27,7 @@ pub mod tolerations;
 pub mod topology;
 
 use balsa_api::status::ApiResult;
+use futures::future::BoxFuture;
 use serde_json::{Value, json};
 
 use crate::request::{Operation, Review};
@@ -37,16 +38,23 @@ use switches::PlugIn;
 
 /// Fills in what the cluster decides: its own plug-ins, then what its users configured. What the latter change is put to
 /// all of them once more.
-pub async fn mutate(cx: &Context<'_>, hooks: &Hooks, review: &Review<'_>, object: &mut Value) -> ApiResult<()> {
-    let mut rounds = hooks::rounds::Rounds::default();
-    loop {
-        plug_ins(cx, review, object).await?;
-        hooks::mutate(cx, hooks, review, object, &mut rounds).await?;
-        if rounds.second || !rounds.wanted {
-            return Ok(());
+pub fn mutate<'a>(
+    cx: &'a Context<'_>,
+    hooks: &'a Hooks,
+    review: &'a Review<'_>,
+    object: &'a mut Value,
+) -> BoxFuture<'a, ApiResult<()>> {
+    Box::pin(async move {
+        let mut rounds = hooks::rounds::Rounds::default();
+        loop {
+            plug_ins(cx, review, object).await?;
+            hooks::mutate(cx, hooks, review, object, &mut rounds).await?;
+            if rounds.second || !rounds.wanted {
+                return Ok(());
+            }
+            rounds.second = true;
         }
-        rounds.second = true;
-    }
+    })
 }
 
 async fn plug_ins(cx: &Context<'_>, review: &Review<'_>, object: &mut Value) -> ApiResult<()> {
@@ -93,41 +101,48 @@ async fn plug_ins(cx: &Context<'_>, review: &Review<'_>, object: &mut Value) -> 
 }
 
 /// Refuses what the cluster does not allow.
-pub async fn validate(cx: &Context<'_>, hooks: &Hooks, review: &Review<'_>, object: &Value) -> ApiResult<()> {
-    if cx.has(PlugIn::NamespaceLifecycle) {
-        namespace_lifecycle::protect(review)?;
-    }
-    node_restriction::admit(cx, review, object).await?;
-    if review.operation != Operation::Delete {
-        let resizes = pod_resize::is_resize(review);
-        let claims = review.is("persistentvolumeclaims") && !review.old.is_some_and(value::is_deleting);
-        if (review.creates("pods") || resizes || claims) && cx.has(PlugIn::LimitRanger) {
-            limit_ranger::check(cx, review, object)?;
+pub fn validate<'a>(
+    cx: &'a Context<'_>,
+    hooks: &'a Hooks,
+    review: &'a Review<'_>,
+    object: &'a Value,
+) -> BoxFuture<'a, ApiResult<()>> {
+    Box::pin(async move {
+        if cx.has(PlugIn::NamespaceLifecycle) {
+            namespace_lifecycle::protect(review)?;
         }
-        if resizes {
-            pod_resize::admit(cx, review, object).await?;
+        node_restriction::admit(cx, review, object).await?;
+        if review.operation != Operation::Delete {
+            let resizes = pod_resize::is_resize(review);
+            let claims = review.is("persistentvolumeclaims") && !review.old.is_some_and(value::is_deleting);
+            if (review.creates("pods") || resizes || claims) && cx.has(PlugIn::LimitRanger) {
+                limit_ranger::check(cx, review, object)?;
+            }
+            if resizes {
+                pod_resize::admit(cx, review, object).await?;
+            }
+            if cx.has(PlugIn::PodSecurity) {
+                security_labels::admit(review, object)?;
+                pod_security::admit(cx, review, object).await?;
+            }
+            certificates::admit(cx, review, object)?;
+            claim_status::admit(cx, review, object)?;
+            device_admin::admit(cx, review, object).await?;
+            classes::check_growth(cx, review, object)?;
+            if review.creates("pods") && cx.has(PlugIn::RuntimeClass) {
+                runtime_class::check(cx, review, object).await?;
+            }
         }
-        if cx.has(PlugIn::PodSecurity) {
-            security_labels::admit(review, object)?;
-            pod_security::admit(cx, review, object).await?;
+        if review.operation != Operation::Delete {
+            hooks::validate(cx, hooks, review, object).await?;
         }
-        certificates::admit(cx, review, object)?;
-        claim_status::admit(cx, review, object)?;
-        device_admin::admit(cx, review, object).await?;
-        classes::check_growth(cx, review, object)?;
-        if review.creates("pods") && cx.has(PlugIn::RuntimeClass) {
-            runtime_class::check(cx, review, object).await?;
+        let is_charged =
+            review.operation == Operation::Create || pod_resize::is_resize(review) || resource_quota::moved(review, object).is_some();
+        if is_charged && cx.has(PlugIn::ResourceQuota) {
+            resource_quota::admit(cx, review, object).await?;
         }
-    }
-    if review.operation != Operation::Delete {
-        hooks::validate(cx, hooks, review, object).await?;
-    }
-    let is_charged =
-        review.operation == Operation::Create || pod_resize::is_resize(review) || resource_quota::moved(review, object).is_some();
-    if is_charged && cx.has(PlugIn::ResourceQuota) {
-        resource_quota::admit(cx, review, object).await?;
-    }
-    Ok(())
+        Ok(())
+    })
 }
 
 /// A node that nobody has looked at yet gets no pods. Pure.

@@ -124,7 +124,7 @@ async fn keep_trust(rest: &Rest) -> ApiResult<()> {
     let target = Target { kind, namespace: trust::NAMESPACE, name: trust::NAME };
     let call = Call::internal("aggregation");
     let done = match rest.api.lookup(target).await? {
-        None => rest.api.create(&call, kind, trust::NAMESPACE, wanted.into()).await,
+        None => rest.api.create(&call, kind, trust::NAMESPACE, wanted.into()).await.map(|created| created.found()),
         Some(found) if found.value["data"] != wanted["data"] => {
             let change = |object: &Value| {
                 let mut object = object.clone();

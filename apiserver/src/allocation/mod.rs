@@ -22,6 +22,7 @@ use std::net::IpAddr;
 use balsa_api::cidr::Family;
 use balsa_api::field::FieldError;
 use balsa_api::status::{ApiError, ApiResult};
+use futures::future::BoxFuture;
 use serde_json::{Value, json};
 
 use crate::reader::decode;
@@ -112,32 +113,34 @@ impl Allocator<'_> {
         }
     }
 
-    async fn claim_all(
-        &self,
-        call: &Call,
-        target: Target<'_>,
-        new: &mut Value,
-        wanted: &plan::Plan,
-        claims: &mut Claims,
-    ) -> ApiResult<()> {
-        for (index, family, wish) in &wanted.addresses {
-            let address = self.claim_address(call, target, *family, wish, claims).await?;
-            plan::set_address(new, *index, &address);
-        }
-        if wanted.ports.is_empty() {
-            return Ok(());
-        }
-        let mut used: BTreeSet<u16> = self.held_ports().await?.into_iter().filter_map(|held| match held.claim {
-            Claim::Port(port) => Some(port),
-            Claim::Address(_) => None,
-        }).collect();
-        // What is asked for comes first, lest it is given away to a port that takes any.
-        let (asked, any): (Vec<_>, Vec<_>) = wanted.ports.iter().partition(|(_, wish)| *wish != Wish::Any);
-        for (place, wish) in asked.into_iter().chain(any) {
-            let port = self.claim_port(call, target, place, wish, &mut used, claims).await?;
-            plan::set_port(new, place, port);
-        }
-        Ok(())
+    fn claim_all<'a>(
+        &'a self,
+        call: &'a Call,
+        target: Target<'a>,
+        new: &'a mut Value,
+        wanted: &'a plan::Plan,
+        claims: &'a mut Claims,
+    ) -> BoxFuture<'a, ApiResult<()>> {
+        Box::pin(async move {
+            for (index, family, wish) in &wanted.addresses {
+                let address = self.claim_address(call, target, *family, wish, claims).await?;
+                plan::set_address(new, *index, &address);
+            }
+            if wanted.ports.is_empty() {
+                return Ok(());
+            }
+            let mut used: BTreeSet<u16> = self.held_ports().await?.into_iter().filter_map(|held| match held.claim {
+                Claim::Port(port) => Some(port),
+                Claim::Address(_) => None,
+            }).collect();
+            // What is asked for comes first, lest it is given away to a port that takes any.
+            let (asked, any): (Vec<_>, Vec<_>) = wanted.ports.iter().partition(|(_, wish)| *wish != Wish::Any);
+            for (place, wish) in asked.into_iter().chain(any) {
+                let port = self.claim_port(call, target, place, wish, &mut used, claims).await?;
+                plan::set_port(new, place, port);
+            }
+            Ok(())
+        })
     }
 
     /// The networks that addresses may come from now.

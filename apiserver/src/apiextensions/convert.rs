@@ -7,6 +7,7 @@ use async_trait::async_trait;
 use balsa_api::apiextensions::CustomKind;
 use balsa_api::apiextensions::kind::Webhook;
 use balsa_api::status::{ApiError, ApiResult};
+use futures::future::BoxFuture;
 use serde_json::{Value, json};
 
 use crate::dial::Dial;
@@ -48,29 +49,36 @@ impl Converter {
     }
 
     /// Brings objects into the version `to` (an `apiVersion`). Their order and number stay.
-    pub async fn convert(&self, kind: &CustomKind, mut objects: Vec<Value>, to: &str) -> ApiResult<Vec<Value>> {
-        let differs = |object: &Value| value::text(object, "/apiVersion") != to;
-        if !objects.iter().any(differs) {
-            return Ok(objects);
-        }
-        let Some(webhook) = &kind.shared.webhook else {
-            objects.iter_mut().filter_map(Value::as_object_mut).for_each(|object| {
-                object.insert("apiVersion".to_owned(), to.into());
-            });
-            return Ok(objects);
-        };
-        let places: Vec<usize> = (0..objects.len()).filter(|index| differs(&objects[*index])).collect();
-        let sent: Vec<Value> = places.iter().map(|index| objects[*index].clone()).collect();
-        let failed = |problem: String| {
-            let first = sent.first().map(|object| value::text(object, "/apiVersion")).unwrap_or_default();
-            let kind = sent.first().map(|object| value::text(object, "/kind")).unwrap_or_default();
-            ApiError::internal(format!("conversion webhook for {first}, Kind={kind} failed: {problem}"))
-        };
-        let converted = self.call(webhook, &sent, to).await.map_err(&failed)?;
-        for ((index, before), after) in places.iter().zip(&sent).zip(converted) {
-            objects[*index] = accept(before, after, to).map_err(&failed)?;
-        }
-        Ok(objects)
+    pub fn convert<'a>(
+        &'a self,
+        kind: &'a CustomKind,
+        mut objects: Vec<Value>,
+        to: &'a str,
+    ) -> BoxFuture<'a, ApiResult<Vec<Value>>> {
+        Box::pin(async move {
+            let differs = |object: &Value| value::text(object, "/apiVersion") != to;
+            if !objects.iter().any(differs) {
+                return Ok(objects);
+            }
+            let Some(webhook) = &kind.shared.webhook else {
+                objects.iter_mut().filter_map(Value::as_object_mut).for_each(|object| {
+                    object.insert("apiVersion".to_owned(), to.into());
+                });
+                return Ok(objects);
+            };
+            let places: Vec<usize> = (0..objects.len()).filter(|index| differs(&objects[*index])).collect();
+            let sent: Vec<Value> = places.iter().map(|index| objects[*index].clone()).collect();
+            let failed = |problem: String| {
+                let first = sent.first().map(|object| value::text(object, "/apiVersion")).unwrap_or_default();
+                let kind = sent.first().map(|object| value::text(object, "/kind")).unwrap_or_default();
+                ApiError::internal(format!("conversion webhook for {first}, Kind={kind} failed: {problem}"))
+            };
+            let converted = self.call(webhook, &sent, to).await.map_err(&failed)?;
+            for ((index, before), after) in places.iter().zip(&sent).zip(converted) {
+                objects[*index] = accept(before, after, to).map_err(&failed)?;
+            }
+            Ok(objects)
+        })
     }
 
     async fn call(&self, webhook: &Webhook, objects: &[Value], to: &str) -> Result<Vec<Value>, String> {

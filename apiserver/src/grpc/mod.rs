@@ -203,7 +203,10 @@ impl Service {
         let target = Target { kind: &*asked.kind, namespace: &asked.namespace, name: &request.name };
         let answered = match request.subresource.as_str() {
             "" if review::is_review(&*asked.kind) => self.api.review(&call, &*asked.kind, &asked.namespace, body.value).await?,
-            "" => return Ok(envelope(&*asked.kind, self.api.create(&call, &*asked.kind, &asked.namespace, body).await?)),
+            "" => match self.api.create(&call, &*asked.kind, &asked.namespace, body).await? {
+                Seen::Cached(object) => return Ok(shared(&*asked.kind, &object)),
+                Seen::Read(found) => return Ok(envelope(&*asked.kind, found)),
+            },
             "token" => self.api.request_token(&call, target, &body.value).await?,
             "binding" => return Ok(envelope(&*asked.kind, self.api.bind(&call, target, &body.value).await?)),
             "eviction" => {

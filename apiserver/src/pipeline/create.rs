@@ -7,16 +7,20 @@ use balsa_api::kind::Kind;
 use balsa_api::names;
 use balsa_api::status::{ApiError, ApiResult};
 use balsa_process::steps::Verb;
+use futures::future::BoxFuture;
 use k8s_openapi::jiff::Timestamp;
 use serde_json::Value;
 
 use super::body::{self, Body};
+use super::read::Seen;
 use super::{Api, rules, steps};
 use crate::admission;
 use crate::allocation::Fate;
 use crate::request::{Call, Found, Operation, Review, Target, store_error};
-use crate::storage::{Written, envelope};
+use crate::storage::envelope::{self, Unversioned};
+use crate::storage::{Written, faces};
 use crate::value;
+use crate::watch_cache::object::Object;
 
 /// How often another generated name is tried.
 const ATTEMPTS: usize = 8;
@@ -40,9 +44,28 @@ pub(super) fn refuse_terminating(kind: &dyn Kind) -> ApiResult<()> {
     }
 }
 
+/// A new object while the store writes it.
+enum Pending {
+    AsStored(Unversioned),
+    /// The store gets another version of it.
+    Converted(Value),
+}
+
+impl Pending {
+    fn written(self, target: Target<'_>, revision: u64) -> Seen {
+        match self {
+            Self::AsStored(text) => Seen::Cached(Object::answer(target.namespace, target.name, revision, text.at(revision)).into()),
+            Self::Converted(mut value) => {
+                envelope::set_revision(&mut value, revision);
+                Seen::Read(Found { value, revision })
+            }
+        }
+    }
+}
+
 impl Api {
     /// Creates what `body` says in `namespace`.
-    pub async fn create(&self, call: &Call, kind: &dyn Kind, namespace: &str, body: Body) -> ApiResult<Found> {
+    pub async fn create(&self, call: &Call, kind: &dyn Kind, namespace: &str, body: Body) -> ApiResult<Seen> {
         refuse_terminating(kind)?;
         let object = body::check(call, kind, body)?;
         self.create_checked(call, kind, namespace, object).await
@@ -55,7 +78,7 @@ impl Api {
         kind: &dyn Kind,
         namespace: &str,
         mut object: Value,
-    ) -> ApiResult<Found> {
+    ) -> ApiResult<Seen> {
         body::place_in(kind, &mut object, namespace)?;
         let prefix = value::text(&object, "/metadata/generateName").to_owned();
         if !value::name(&object).is_empty() || prefix.is_empty() {
@@ -73,13 +96,21 @@ impl Api {
         }
     }
 
-    async fn create_once(&self, call: &Call, kind: &dyn Kind, namespace: &str, object: Value) -> ApiResult<Found> {
-        let name = value::name(&object).to_owned();
-        let outcome = self.admit_and_insert(call, kind, namespace, object).await;
-        if let Err(error) = &outcome {
-            steps::refused(call, Target { kind, namespace, name: &name }, Verb::Create, error);
-        }
-        outcome
+    fn create_once<'a>(
+        &'a self,
+        call: &'a Call,
+        kind: &'a dyn Kind,
+        namespace: &'a str,
+        object: Value,
+    ) -> BoxFuture<'a, ApiResult<Seen>> {
+        Box::pin(async move {
+            let name = value::name(&object).to_owned();
+            let outcome = self.admit_and_insert(call, kind, namespace, object).await;
+            if let Err(error) = &outcome {
+                steps::refused(call, Target { kind, namespace, name: &name }, Verb::Create, error);
+            }
+            outcome
+        })
     }
 
     async fn admit_and_insert(
@@ -88,7 +119,7 @@ impl Api {
         kind: &dyn Kind,
         namespace: &str,
         mut object: Value,
-    ) -> ApiResult<Found> {
+    ) -> ApiResult<Seen> {
         let admission_began = balsa_process::clock::now();
         // Refused as late as in Kubernetes: what admission says comes first. There the store refuses it, which a dry run does not reach.
         let is_old = !call.dry_run && !value::text(&object, "/metadata/resourceVersion").is_empty();
@@ -131,7 +162,7 @@ impl Api {
     }
 
     /// The store transaction of a creation.
-    async fn insert(&self, call: &Call, target: Target<'_>, mut object: Value, admission: Range<Timestamp>) -> ApiResult<Found> {
+    async fn insert(&self, call: &Call, target: Target<'_>, object: Value, admission: Range<Timestamp>) -> ApiResult<Seen> {
         let exists = |taken: Option<Value>| {
             let mut error = ApiError::already_exists(&target.kind.gvr(), target.name);
             if taken.is_some_and(|taken| value::is_deleting(&taken)) {
@@ -141,19 +172,26 @@ impl Api {
         };
         if call.dry_run {
             let taken = self.fetch(target).await?.map(|found| found.value);
-            return if taken.is_some() { Err(exists(taken)) } else { Ok(Found { value: object, revision: 0 }) };
+            return if taken.is_some() { Err(exists(taken)) } else { Ok(Seen::Read(Found { value: object, revision: 0 })) };
         }
-        let bytes = self.close(target.kind, &object).await?;
+        let (kind, uid) = (target.kind, value::uid(&object).to_owned());
+        let (bytes, pending) = if kind.custom().is_some() || faces::is_converted(kind) {
+            (self.close(kind, &object).await?, Pending::Converted(object))
+        } else {
+            let (names, text) = (kind.names(), Unversioned::of(&object));
+            // Before the wait, so that the next request reuses this memory while the processor still caches it.
+            drop(object);
+            (envelope::wrap(names.group, names.version, names.kind, target.namespace, target.name, &text), Pending::AsStored(text))
+        };
         let written = self.store.put(&target.key(), bytes, 0, ttl(target.kind)).await;
         match written.map_err(store_error)? {
             Written::Done(revision) => {
                 tracing::debug!(
                     key = target.key(), revision, user = call.caller.user, cause = call.cause, "created"
                 );
-                steps::created(call, target, value::uid(&object), revision, admission);
-                envelope::set_revision(&mut object, revision);
+                steps::created(call, target, &uid, revision, admission);
                 self.hear_definition(target.kind, revision).await;
-                Ok(Found { value: object, revision })
+                Ok(pending.written(target, revision))
             }
             Written::Conflict(entry) => Err(exists(entry.and_then(|entry| envelope::decode(entry.value, entry.revision).ok()))),
         }

@@ -3,6 +3,7 @@
 use balsa_api::kind::Kind;
 use balsa_api::status::{ApiError, ApiResult};
 use balsa_process::steps::Verb;
+use futures::future::BoxFuture;
 use serde_json::Value;
 
 use super::graceful::{self, Outcome};
@@ -26,39 +27,46 @@ pub struct Deleted {
 
 impl Api {
     /// Deletes one object.
-    pub async fn delete(&self, call: &Call, target: Target<'_>, options: &DeleteOptions) -> ApiResult<Deleted> {
-        let mut current = self.fetch(target).await?;
-        for _ in 0..ATTEMPTS {
-            let Some(old) = current else { return Err(target.not_found()) };
-            options.preconditions.check_deletion(target, &old.value)?;
-            let review = Review { call, target, operation: Operation::Delete, subresource: "", old: Some(&old.value) };
-            admission::validate(&self.admission(), &self.hooks, &review, &old.value).await?;
-            admission::hooks::delete(&self.admission(), &self.hooks, &review, &old.value, options).await?;
-            let (mut new, gone) = match graceful::decide(target.kind, &old.value, options, call.now) {
-                Outcome::Keep => return Ok(Deleted { found: old, gone: false }),
-                Outcome::Remove(new) => (new, true),
-                Outcome::Mark(new) => (new, false),
-            };
-            if call.dry_run || options.dry_run {
-                return Ok(Deleted { found: Found { value: new, revision: old.revision }, gone });
-            }
-            match self.carry_out(target, &old, &new, gone).await? {
-                Written::Done(revision) => {
-                    if gone {
-                        self.allocator().release_all(target, &old.value).await;
-                    }
-                    let (user, cause) = (&call.caller.user, &call.cause);
-                    tracing::debug!(key = target.key(), revision, gone, user, cause, "deleted");
-                    let verb = if gone { Verb::Delete } else { Verb::MarkDeleted };
-                    steps::written(call, target, verb, crate::value::uid(&new), revision);
-                    envelope::set_revision(&mut new, revision);
-                    return Ok(Deleted { found: Found { value: new, revision }, gone });
+    pub fn delete<'a>(
+        &'a self,
+        call: &'a Call,
+        target: Target<'a>,
+        options: &'a DeleteOptions,
+    ) -> BoxFuture<'a, ApiResult<Deleted>> {
+        Box::pin(async move {
+            let mut current = self.fetch(target).await?;
+            for _ in 0..ATTEMPTS {
+                let Some(old) = current else { return Err(target.not_found()) };
+                options.preconditions.check_deletion(target, &old.value)?;
+                let review = Review { call, target, operation: Operation::Delete, subresource: "", old: Some(&old.value) };
+                admission::validate(&self.admission(), &self.hooks, &review, &old.value).await?;
+                admission::hooks::delete(&self.admission(), &self.hooks, &review, &old.value, options).await?;
+                let (mut new, gone) = match graceful::decide(target.kind, &old.value, options, call.now) {
+                    Outcome::Keep => return Ok(Deleted { found: old, gone: false }),
+                    Outcome::Remove(new) => (new, true),
+                    Outcome::Mark(new) => (new, false),
+                };
+                if call.dry_run || options.dry_run {
+                    return Ok(Deleted { found: Found { value: new, revision: old.revision }, gone });
                 }
-                Written::Conflict(Some(entry)) => current = Some(self.open(target.kind, &entry).await?),
-                Written::Conflict(None) => current = None,
+                match self.carry_out(target, &old, &new, gone).await? {
+                    Written::Done(revision) => {
+                        if gone {
+                            self.allocator().release_all(target, &old.value).await;
+                        }
+                        let (user, cause) = (&call.caller.user, &call.cause);
+                        tracing::debug!(key = target.key(), revision, gone, user, cause, "deleted");
+                        let verb = if gone { Verb::Delete } else { Verb::MarkDeleted };
+                        steps::written(call, target, verb, crate::value::uid(&new), revision);
+                        envelope::set_revision(&mut new, revision);
+                        return Ok(Deleted { found: Found { value: new, revision }, gone });
+                    }
+                    Written::Conflict(Some(entry)) => current = Some(self.open(target.kind, &entry).await?),
+                    Written::Conflict(None) => current = None,
+                }
             }
-        }
-        Err(ApiError::modified(&target.kind.gvr(), target.name))
+            Err(ApiError::modified(&target.kind.gvr(), target.name))
+        })
     }
 
     async fn carry_out(&self, target: Target<'_>, old: &Found, new: &Value, gone: bool) -> ApiResult<Written> {

@@ -3,6 +3,7 @@
 use balsa_api::kind::Part;
 use balsa_api::status::{ApiError, ApiResult};
 use balsa_process::steps::Verb;
+use futures::future::BoxFuture;
 use serde_json::Value;
 
 use super::body::{self, Body};
@@ -64,19 +65,21 @@ impl Api {
             match self.create_checked(call, target.kind, target.namespace, object).await {
                 // Another request has created it since.
                 Err(error) if error.is_already_exists() => {}
-                outcome => return Ok((outcome?, true)),
+                outcome => return Ok((outcome?.found(), true)),
             }
         }
         Err(ApiError::modified(&target.kind.gvr(), target.name))
     }
 
     /// Changes an object by a function of its present state. 404 where there is none.
-    pub async fn modify(&self, call: &Call, write: Write<'_>, change: Change<'_>) -> ApiResult<Found> {
-        let outcome = self.modify_latest(call, write, change).await;
-        if let Err(error) = &outcome {
-            steps::refused(call, write.target, Verb::Update, error);
-        }
-        outcome
+    pub fn modify<'a>(&'a self, call: &'a Call, write: Write<'a>, change: Change<'a>) -> BoxFuture<'a, ApiResult<Found>> {
+        Box::pin(async move {
+            let outcome = self.modify_latest(call, write, change).await;
+            if let Err(error) = &outcome {
+                steps::refused(call, write.target, Verb::Update, error);
+            }
+            outcome
+        })
     }
 
     async fn modify_latest(&self, call: &Call, write: Write<'_>, change: Change<'_>) -> ApiResult<Found> {

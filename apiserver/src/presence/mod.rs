@@ -90,13 +90,13 @@ async fn put(api: &Api, call: &Call, group: &str, plural: &str, wanted: &Value, 
                 }
                 Ok(object)
             };
-            api.modify(call, Write { target, part: Part::Main, by_rules: true }, &change).await
+            api.modify(call, Write { target, part: Part::Main, by_rules: true }, &change).await.map(drop)
         }
-        None => api.create(call, kind, namespace, wanted.clone().into()).await,
+        None => api.create(call, kind, namespace, wanted.clone().into()).await.map(drop),
     };
     match done {
         Err(error) if error.is_already_exists() || error.is_not_found() => Ok(()),
-        other => other.map(drop),
+        other => other,
     }
 }
 

@@ -189,7 +189,7 @@ impl Rest {
             "get" => {
                 let shown = self.shown(exchange, &found, true)?;
                 let seen = api.see(target, Version::parse(exchange.query.get("resourceVersion"))?).await?;
-                Ok(shown.seen(seen))
+                Ok(shown.seen(StatusCode::OK, seen))
             }
             "list" => {
                 let shown = self.shown(exchange, &found, true)?;
@@ -198,7 +198,7 @@ impl Rest {
             }
             "create" => {
                 let is_stored = kind.verbs().contains(&"get");
-                self.shown(exchange, &found, is_stored)?;
+                let shown = self.shown(exchange, &found, is_stored)?;
                 let bytes = decode::read(body).await?;
                 let decoded = decode::body(&exchange.content_type, &bytes)?;
                 if !is_stored {
@@ -207,7 +207,7 @@ impl Rest {
                 if kind.namespaced() && path.namespace.is_empty() {
                     return Err(ApiError::method_not_allowed(&kind.gvr()));
                 }
-                one(api.create(call, kind, target.namespace, decoded).await?, StatusCode::CREATED)
+                Ok(shown.seen(StatusCode::CREATED, api.create(call, kind, target.namespace, decoded).await?))
             }
             "update" => {
                 let bytes = decode::read(body).await?;
@@ -411,7 +411,7 @@ impl Rest {
         }
         let node_name = value::text(&pod, "/spec/nodeName").to_owned();
         let node_address = if node_name.is_empty() { String::new() } else { self.node_address(&node_name).await? };
-        let pod = serde_json::from_value(pod).map_err(|error| ApiError::internal(format!("the stored pod is malformed: {error}")))?;
+        let pod = serde::Deserialize::deserialize(&pod).map_err(|error| ApiError::internal(format!("the stored pod is malformed: {error}")))?;
         let target = StreamTarget { kind: stream, pod, node_name, node_address, query: exchange.query.clone() };
         Ok(self.streaming.handle(request, target).await)
     }

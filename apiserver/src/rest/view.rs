@@ -77,10 +77,10 @@ impl Shown {
     }
 
     /// One object as it was read: what is encoded already goes out as it is.
-    pub fn seen(&self, seen: Seen) -> Answer {
+    pub fn seen(&self, status: StatusCode, seen: Seen) -> Answer {
         match seen {
-            Seen::Cached(object) if self.view == View::Plain => self.encoded(self.whole(&object)),
-            seen => self.one(StatusCode::OK, seen.found().value),
+            Seen::Cached(object) if self.view == View::Plain => Answer { status, ..self.encoded(self.whole(&object)) },
+            seen => self.one(status, seen.found().value),
         }
     }
 

@@ -6,11 +6,12 @@ use std::collections::BTreeMap;
 use balsa_proto::api;
 use bytes::Bytes;
 use prost::Message as _;
-use serde::{Serialize, Serializer};
 use serde_json::Value;
 use serde_json::value::{RawValue, to_raw_value};
 
 use super::StoreError;
+
+const VERSION: &str = "resourceVersion";
 
 /// Makes the values of two writes differ, as [`super::Store::put`] requires. To a reader of `Object` it is an unknown field.
 #[derive(prost::Message)]
@@ -21,7 +22,11 @@ struct WriteId {
 
 /// Encodes an object for one write to the store.
 pub fn encode(group: &str, version: &str, kind: &str, namespace: &str, name: &str, object: &Value) -> Bytes {
-    let body = serde_json::to_vec(&Unversioned(object)).unwrap_or_default();
+    wrap(group, version, kind, namespace, name, &Unversioned::of(object))
+}
+
+/// As [`encode`], for an object that is text already.
+pub fn wrap(group: &str, version: &str, kind: &str, namespace: &str, name: &str, body: &Unversioned) -> Bytes {
     let envelope = api::Object {
         group: group.to_owned(),
         version: version.to_owned(),
@@ -29,7 +34,7 @@ pub fn encode(group: &str, version: &str, kind: &str, namespace: &str, name: &st
         namespace: namespace.to_owned(),
         name: name.to_owned(),
         revision: 0,
-        body: body.into(),
+        body: body.text.clone(),
     };
     let id = WriteId { random: rand::random() }.encode_to_vec();
     let mut value = Vec::with_capacity(envelope.encoded_len() + id.len());
@@ -39,32 +44,61 @@ pub fn encode(group: &str, version: &str, kind: &str, namespace: &str, name: &st
     value.into()
 }
 
-/// An object without its resourceVersion, which the store gives it.
-struct Unversioned<'a>(&'a Value);
-
-impl Serialize for Unversioned<'_> {
-    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        match self.0 {
-            Value::Object(members) => serializer.collect_map(members.iter().map(|(key, value)| (key, Member { key, value }))),
-            other => other.serialize(serializer),
-        }
-    }
+/// The JSON of an object without its resourceVersion, which the store gives it.
+pub struct Unversioned {
+    text: Bytes,
+    /// The end of the metadata's members that sort before the resourceVersion.
+    gap: Option<usize>,
 }
 
-struct Member<'a> {
-    key: &'a str,
-    value: &'a Value,
-}
-
-impl Serialize for Member<'_> {
-    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        match self.value {
-            Value::Object(metadata) if self.key == "metadata" => {
-                serializer.collect_map(metadata.iter().filter(|(key, _)| *key != "resourceVersion"))
+impl Unversioned {
+    /// Serializes `object`.
+    pub fn of(object: &Value) -> Self {
+        let Value::Object(members) = object else { return Self { text: object.to_string().into(), gap: None } };
+        let (mut text, mut gap) = (Vec::with_capacity(8 << 10), None);
+        text.push(b'{');
+        for (key, value) in members {
+            let Some(metadata) = value.as_object().filter(|_| key == "metadata") else {
+                write_member(&mut text, key, value);
+                continue;
+            };
+            write_key(&mut text, key);
+            text.push(b'{');
+            gap = Some(text.len());
+            for (key, value) in metadata.iter().filter(|(key, _)| *key != VERSION) {
+                write_member(&mut text, key, value);
+                if key.as_str() < VERSION {
+                    gap = Some(text.len());
+                }
             }
-            other => other.serialize(serializer),
+            text.push(b'}');
         }
+        text.push(b'}');
+        Self { text: text.into(), gap }
     }
+
+    /// The text of the object after [`set_revision`].
+    pub fn at(&self, revision: u64) -> Bytes {
+        let Some((before, after)) = self.gap.map(|gap| self.text.split_at(gap)) else { return self.text.clone() };
+        let mut text = Vec::with_capacity(self.text.len() + 64);
+        text.extend(before);
+        write_member(&mut text, VERSION, &revision.to_string().into());
+        text.extend(after.starts_with(b"\"").then_some(b','));
+        text.extend(after);
+        text.into()
+    }
+}
+
+fn write_key(text: &mut Vec<u8>, key: &str) {
+    text.extend((!text.ends_with(b"{")).then_some(b','));
+    // Writing JSON into a vector cannot fail.
+    serde_json::to_writer(&mut *text, key).ok();
+    text.push(b':');
+}
+
+fn write_member(text: &mut Vec<u8>, key: &str, value: &Value) {
+    write_key(text, key);
+    serde_json::to_writer(text, value).ok();
 }
 
 /// Decodes what the store holds and adds its revision as resourceVersion.
@@ -96,7 +130,7 @@ pub fn outline(value: Bytes, revision: u64) -> Result<(Bytes, Value), StoreError
             }
             let mut inner: Members<'_> = serde_json::from_str(text.get())?;
             if name == "metadata" {
-                inner.insert("resourceVersion".to_owned(), &version);
+                inner.insert(VERSION.to_owned(), &version);
                 metadata = Some(to_raw_value(&inner)?);
             }
             let kept = inner.into_iter().filter(|(_, text)| !text.get().starts_with('['));
@@ -113,7 +147,7 @@ pub fn outline(value: Bytes, revision: u64) -> Result<(Bytes, Value), StoreError
 /// Writes metadata.resourceVersion.
 pub fn set_revision(object: &mut Value, revision: u64) {
     if let Some(metadata) = object.get_mut("metadata").and_then(Value::as_object_mut) {
-        metadata.insert("resourceVersion".to_owned(), Value::String(revision.to_string()));
+        metadata.insert(VERSION.to_owned(), Value::String(revision.to_string()));
     }
 }
 
@@ -132,6 +166,18 @@ mod tests {
         assert_eq!(serde_json::from_slice::<Value>(&body).unwrap(), expected);
         assert_ne!(encode("g", "v1", "K", "", "a", &object), stored, "two writes of one object");
         assert_eq!(decode(stored, 7).unwrap(), object);
+    }
+
+    #[test]
+    fn the_revision_goes_into_the_text_as_into_the_value() {
+        let keys = ["a\"{", "name", VERSION, "selfLink", "uid"];
+        let subsets = (0..32).map(|bits| (0..5).filter(|at| bits >> at & 1 == 1).map(|at| (keys[at], "{")).collect::<Value>());
+        let objects = subsets.map(|metadata| json!({"data": {"metadata": {}}, "metadata": metadata, "spec": {}}));
+        for mut object in objects.chain([json!({}), json!([1]), json!({"metadata": 1}), json!({"metadata": {"labels": {}}})]) {
+            let text = Unversioned::of(&object).at(7);
+            set_revision(&mut object, 7);
+            assert_eq!(text, object.to_string());
+        }
     }
 
     #[test]

@@ -65,6 +65,11 @@ impl Object {
         }
     }
 
+    /// For an answer only: selectors find neither labels nor fields in it.
+    pub fn answer(namespace: &str, name: &str, revision: u64, json: Bytes) -> Self {
+        Self { namespace: namespace.to_owned(), name: name.to_owned(), ..Self::new(None, json, &Value::Null, revision) }
+    }
+
     /// From what the store holds.
     pub fn from_entry(kind: &dyn Kind, entry: &Entry) -> Result<Self, StoreError> {
         if faces::is_converted(kind) {

@@ -18,6 +18,7 @@ pub mod webhook;
 use std::sync::{Arc, OnceLock, Weak};
 
 use balsa_api::status::ApiResult;
+use futures::future::BoxFuture;
 use parking_lot::Mutex;
 use serde_json::Value;
 
@@ -114,16 +115,18 @@ pub async fn mutate(
     Ok(())
 }
 
-async fn mutate_asked(
-    cx: &Context<'_>,
-    ready: &Ready,
-    review: &Review<'_>,
-    asked: &mut Asked<'_>,
-    rounds: &mut Rounds,
-) -> ApiResult<()> {
-    let around = look_around(cx, review, asked).await?;
-    policy::mutating::mutate(cx, &ready.mutating_policies, review, asked, &around, rounds).await?;
-    webhook::mutate(cx, &ready.mutating, review, asked, &around, rounds).await
+fn mutate_asked<'a>(
+    cx: &'a Context<'_>,
+    ready: &'a Ready,
+    review: &'a Review<'_>,
+    asked: &'a mut Asked<'_>,
+    rounds: &'a mut Rounds,
+) -> BoxFuture<'a, ApiResult<()>> {
+    Box::pin(async move {
+        let around = look_around(cx, review, asked).await?;
+        policy::mutating::mutate(cx, &ready.mutating_policies, review, asked, &around, rounds).await?;
+        webhook::mutate(cx, &ready.mutating, review, asked, &around, rounds).await
+    })
 }
 
 /// Validating policies and webhooks.
@@ -135,10 +138,17 @@ pub async fn validate(cx: &Context<'_>, hooks: &Hooks, review: &Review<'_>, obje
     validate_asked(cx, &ready, review, &Asked::write(review, object)).await
 }
 
-async fn validate_asked(cx: &Context<'_>, ready: &Ready, review: &Review<'_>, asked: &Asked<'_>) -> ApiResult<()> {
-    let around = look_around(cx, review, asked).await?;
-    policy::validating::validate(cx, &ready.validating_policies, asked, &around).await?;
-    webhook::validate(cx, &ready.validating, asked, &around).await
+fn validate_asked<'a>(
+    cx: &'a Context<'_>,
+    ready: &'a Ready,
+    review: &'a Review<'_>,
+    asked: &'a Asked<'_>,
+) -> BoxFuture<'a, ApiResult<()>> {
+    Box::pin(async move {
+        let around = look_around(cx, review, asked).await?;
+        policy::validating::validate(cx, &ready.validating_policies, asked, &around).await?;
+        webhook::validate(cx, &ready.validating, asked, &around).await
+    })
 }
 
 /// A deletion: everybody may refuse it, nobody can change anything.
