@@ -74,7 +74,7 @@ pub fn environment() -> [(&'static str, String); 2] {
 pub fn group(index: usize) -> Option<u32> {
     // Root in a user namespace lacks such ids.
     let has_all_ids = fs::read_to_string("/proc/self/gid_map").is_ok_and(|map| map.contains(&u32::MAX.to_string()));
-    (has_all_ids && rustix::process::geteuid().is_root()).then(|| (1 << 30) + 8 * std::process::id() + index as u32)
+    (has_all_ids && balsa_host::needs::is_root()).then(|| (1 << 30) + 8 * std::process::id() + index as u32)
 }
 
 /// Running members; they end with this value.

@@ -139,6 +139,11 @@ impl Options {
     }
 }
 
+/// Whether `--only` selects a workload.
+fn is_wanted(only: &[String], name: &str) -> bool {
+    only.is_empty() || only.iter().any(|prefix| name.starts_with(prefix))
+}
+
 /// Measures.
 pub fn bench(options: &Options) -> Result<()> {
     let wants = |benchmark| options.what.contains(&benchmark);

@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 
 use super::figures::{joined, percentile, print_line};
 use super::members::{self, Members, System};
-use super::{load, workloads};
+use super::{is_wanted, load, workloads};
 use crate::peers;
 
 /// Keys that the range workload reads.
@@ -52,8 +52,7 @@ fn with_benchmark(program: &Path, members: &Members, puts: u64, only: &[String],
     // What the reads read; it warms both systems up as well.
     let key = |number: u64| if number == RANGE_KEYS { "foo".to_owned() } else { format!("r/{number:05}") };
     runtime.block_on(load::puts(&leader, 100, RANGE_KEYS + 1, key))?;
-    let wanted = |name: &str| only.is_empty() || only.iter().any(|word| name.starts_with(word.as_str()));
-    for workload in workloads::ALL.iter().filter(|workload| wanted(workload.name)) {
+    for workload in workloads::ALL.iter().filter(|workload| is_wanted(only, workload.name)) {
         print(workload.measure(program, members, puts)?);
     }
     Ok(())

@@ -31,11 +31,11 @@ const FAULTS: [(&str, Option<Signal>); 3] = [("killed", Some(Signal::KILL)), ("p
 
 /// Measures each fault `rounds` times, each time on a new cluster, and prints. `only` has prefixes of names such as `kubectl-paused`.
 pub fn measure(store: &members::Store, apiserver: Option<PathBuf>, rounds: u32, only: &[String]) -> Result<()> {
-    let (stores, apiservers) = (members::systems(store)?, system::programs(store, apiserver)?);
     let (runtime, folder) = (runtime::new()?, select::repository()?.join("target/bench"));
     for (leader, signal) in FAULTS {
-        let wants = |client| only.is_empty() || only.iter().any(|prefix| format!("{client}-{leader}").starts_with(prefix));
+        let wants = |client| super::is_wanted(only, &format!("{client}-{leader}"));
         if signal.is_none()
+            && (wants("put") || wants("kubectl"))
             && let Err(error) = cut_off(0)
         {
             eprintln!("{leader} is not measured: {error:#}");
@@ -46,7 +46,7 @@ pub fn measure(store: &members::Store, apiserver: Option<PathBuf>, rounds: u32, 
             |client| Row { about: json!({"bench": "failover", "client": client, "leader": leader}), folder: &folder, rounds };
         if wants("put") {
             row("put").measure(
-                &stores,
+                &members::systems(store)?,
                 |side| side.0.name(),
                 |(system, program), round| {
                     runtime.block_on(by_put(&Members::start(*system, program, &folder, 3, 21_700)?, fault(round)))
@@ -59,7 +59,7 @@ pub fn measure(store: &members::Store, apiserver: Option<PathBuf>, rounds: u32, 
                 continue;
             };
             row("kubectl").measure(
-                &apiservers,
+                &system::programs(store, apiserver.clone())?,
                 |side| side.name,
                 |programs, round| {
                     let system = runtime.block_on(System::start(programs, &folder, 3))?;

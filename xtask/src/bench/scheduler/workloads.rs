@@ -124,7 +124,7 @@ impl Workload {
 
     /// Whether one of `only` names it; without any, all are meant.
     pub fn is_wanted(&self, only: &[String]) -> bool {
-        only.is_empty() || only.iter().any(|word| self.name.starts_with(word.as_str()))
+        crate::bench::is_wanted(only, self.name)
     }
 }
 
