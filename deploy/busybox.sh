@@ -36,6 +36,9 @@ CONFIG_NC_110_COMPAT=y
 END
 # Answers what is left open with the default.
 yes '' 2>/dev/null | make oldconfig >/dev/null
+# Every file starts with autoconf.h, and nearly every one with libbb.h: precompile both. Without that the build is only slower.
+echo '#include "libbb.h"' >libbb/headers.c
+if { make applets && make libbb/headers.o CFLAGS_headers.o='-x c-header'; } >log 2>&1; then mv libbb/headers.o include/autoconf.h.gch; fi
 make -j "$(nproc)" busybox >log 2>&1 || { tail -n 20 log >&2; exit 1; }
 cp LICENSE "$out/LICENSE"
 cp busybox "$out/busybox.new" && mv "$out/busybox.new" "$out/busybox"

@@ -14,10 +14,18 @@ use std::process::Command;
 use balsa_host::needs;
 use balsa_host::run::{Error, Result};
 
+/// The variable that names the folder of a compiled RocksDB.
+pub const LIBRARY: &str = "ROCKSDB_LIB_DIR";
+const LOCAL: &str = ".cargo/local.toml";
+
 /// cargo, at the repository's root.
 pub fn cargo(repository: &Path) -> Command {
     let mut cargo = Command::new(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
     cargo.current_dir(repository);
+    // For rustc's allocator, which is faster on huge pages.
+    if cfg!(target_os = "linux") && std::env::var_os("MALLOC_CONF").is_none() {
+        cargo.env("MALLOC_CONF", "thp:always,metadata_thp:always");
+    }
     // Of the `cargo run` that started us; it would leak our own package's settings into the build.
     for (name, _) in std::env::vars_os() {
         let name = name.to_string_lossy();
@@ -36,17 +44,40 @@ pub fn prepare_build(repository: &Path) -> Result<()> {
         eprintln!("  ✓ {note}");
     }
     // A library that the environment names comes before this one.
-    if std::env::var_os("ROCKSDB_LIB_DIR").is_some() {
+    if std::env::var_os(LIBRARY).is_some() {
         return Ok(());
     }
     let Some(library) = rocksdb::library(repository, std::env::consts::ARCH) else { return Ok(()) };
-    let settings = format!(
-        "# Written by `cargo balsa`: RocksDB as it was compiled for this machine.\n[env]\nROCKSDB_LIB_DIR = {:?}\nROCKSDB_STATIC = \"1\"\n",
-        library.display().to_string()
-    );
-    let path = repository.join(".cargo/local.toml");
+    let (path, settings) = (repository.join(LOCAL), local_settings(&library));
     if fs::read_to_string(&path).unwrap_or_default() != settings {
         fs::write(&path, settings).map_err(|error| Error(format!("{}: {error}", path.display())))?;
     }
     Ok(())
+}
+
+fn local_settings(library: &Path) -> String {
+    format!(
+        "# Written by `cargo balsa`: RocksDB as it was compiled for this machine.\n[env]\n{LIBRARY} = {:?}\nROCKSDB_STATIC = \"1\"\n",
+        library.display().to_string()
+    )
+}
+
+/// Whether an earlier [`prepare_build`] chose `library`, and not the user.
+pub fn has_chosen(repository: &Path, library: &Path) -> bool {
+    fs::read_to_string(repository.join(LOCAL)).is_ok_and(|settings| settings == local_settings(library))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_library_of_an_earlier_build_is_not_taken_for_the_users() {
+        let repository = std::env::temp_dir().join(format!("balsa-start-{}", std::process::id()));
+        fs::create_dir_all(repository.join(".cargo")).expect("a folder");
+        fs::write(repository.join(LOCAL), local_settings(Path::new("/old"))).expect("a file");
+        let chosen = ["/old", "/usr/lib"].map(|library| has_chosen(&repository, Path::new(library)));
+        fs::remove_dir_all(&repository).expect("removed");
+        assert_eq!(chosen, [true, false]);
+    }
 }

@@ -9,7 +9,7 @@ use std::process::{Command, ExitCode};
 
 use balsa_host::run::{self, Error, Result};
 use balsa_host::{developer_verb, repository};
-use balsa_start::{cargo, prepare_build};
+use balsa_start::{LIBRARY, cargo, has_chosen, prepare_build};
 
 /// The value of `--NAME VALUE` or `--NAME=VALUE`.
 fn option<'a>(words: &'a [String], name: &str) -> Option<&'a str> {
@@ -33,9 +33,13 @@ fn one_crate(words: &[String]) -> Option<(String, Vec<&String>)> {
     Some((package, others.map(|(_, word)| word).collect()))
 }
 
+fn own_path() -> Result<std::path::PathBuf> {
+    std::env::current_exe().map_err(|error| Error(format!("this program's own path: {error}")))
+}
+
 /// Where cargo puts programs of a profile: this one lies beside them, but for the profile's folder.
 fn program(profile: &str, name: &str) -> Result<std::path::PathBuf> {
-    let own = std::env::current_exe().map_err(|error| Error(format!("this program's own path: {error}")))?;
+    let own = own_path()?;
     let folder = own.parent().and_then(Path::parent).unwrap_or_else(|| Path::new("/"));
     Ok(folder.join(if profile == "dev" { "debug" } else { profile }).join(name))
 }
@@ -43,6 +47,11 @@ fn program(profile: &str, name: &str) -> Result<std::path::PathBuf> {
 fn start(arguments: Vec<OsString>) -> Result<()> {
     let words: Vec<String> = arguments.iter().map(|word| word.to_string_lossy().into_owned()).collect();
     let root = repository().ok_or_else(|| Error("the current folder is not inside a checkout of Balsa".to_owned()))?;
+    // `cargo run` passes on the library of the last build, which may since be outdated or deleted.
+    if std::env::var_os(LIBRARY).is_some_and(|library| has_chosen(&root, library.as_ref())) {
+        let error = Command::new(own_path()?).args(arguments).env_remove(LIBRARY).exec();
+        return Err(Error(format!("cannot start again: {error}")));
+    }
     prepare_build(&root)?;
     if let Some((package, rest)) = one_crate(&words) {
         return run::inherit(cargo(&root).args(["test", "--package", &package]).args(rest));

@@ -1,7 +1,7 @@
 //! RocksDB's library, compiled once per machine and kept for every clone, target folder and profile: it is C++ with
 //! fixed flags, and by far the longest build.
 //!
-//! Most of a file's time goes into the headers that it includes, so thirty files are compiled as one, which takes a third
+//! Most of a file's time goes into the headers that it includes, so fifty files are compiled as one, which takes a third
 //! of the time of the crate's own build. RocksDB keeps its sources fit for that (`unity.cc` in its Makefile). Where this
 //! fails, cargo builds the library as the crate wants it.
 
@@ -18,10 +18,10 @@ use balsa_host::run::{self, Error, Result};
 use crate::cargo;
 
 /// Files to a translation unit: more save little, and cost memory and an even load of the cores.
-const TOGETHER: usize = 30;
+const TOGETHER: usize = 50;
 
 /// Raised when the library's content changes, so that a machine compiles it again.
-const REVISION: u32 = 2;
+const REVISION: u32 = 3;
 
 /// Left out: only functions of the C API that the store does not call refer to these, and the linker drops those. Calling one
 /// fails to link.
@@ -49,34 +49,32 @@ const UNUSED: &[&str] = &[
     "utilities/transactions/write_",
 ];
 
-/// Optimised less: wrappers, and what no read, write or compaction of the store spends time in.
-const COLD: &[&str] = &[
-    "cache/clock_cache.cc",
-    "db/blob/",
-    "db/c.cc",
-    "db/compaction/compaction_picker",
-    "db/compaction/compaction_service",
-    "db/db_impl/db_impl_f",
-    "db/db_impl/db_impl_open",
-    "db/db_impl/db_impl_secondary",
-    "db/external_",
-    "db/import_",
-    "db/internal_stats.cc",
-    "db/version_builder.cc",
-    "db/version_edit",
-    "env/",
-    "logging/",
-    "options/",
-    "table/cuckoo/",
-    "table/plain/",
-    "table/sst_file_",
-    "trace_replay/",
-    "utilities/",
+/// What runs for every key or byte. The rest gets `-O1`, which compiles in two thirds of the time.
+const HOT: &[&str] = &[
+    "cache/lru_cache.cc",
+    "db/compaction/compaction_iterator.cc",
+    "db/db_iter.cc",
+    "db/dbformat.cc",
+    "db/log_writer.cc",
+    "db/memtable.cc",
+    "db/write_batch.cc",
+    "memory/arena.cc",
+    "memtable/skiplistrep.cc",
+    "table/block_based/block.cc",
+    "table/block_based/block_based_table_iterator.cc",
+    "table/block_based/block_builder.cc",
+    "table/get_context.cc",
+    "table/merging_iterator.cc",
+    "util/coding.cc",
+    "util/comparator.cc",
+    "util/crc32c",
+    "util/hash.cc",
+    "util/xxhash.cc",
 ];
 
 /// As the crate's own build has it for Linux, without the performance counters of each thread.
 const FLAGS: [&str; 20] = [
-    "-fPIC",
+    "-fPIE",
     "-ffunction-sections",
     "-fdata-sections",
     "-std=c++20",
@@ -192,7 +190,7 @@ fn units(rocksdb: &Path, work: &Path) -> Result<Vec<(PathBuf, &'static str)>> {
     files.push("build_version.cc");
     let is_among = |file: &str, prefixes: &[&str]| prefixes.iter().any(|prefix| file.starts_with(prefix));
     files.retain(|file| !is_among(file, UNUSED));
-    let (cold, hot): (Vec<&str>, Vec<&str>) = files.iter().partition(|file| is_among(file, COLD));
+    let (hot, cold): (Vec<&str>, Vec<&str>) = files.iter().partition(|file| is_among(file, HOT));
     let unit = |(number, (files, level)): (usize, (&[&str], _))| {
         let path = work.join(format!("unit{number}.cc"));
         let text: String = files.iter().map(|file| format!("#include \"{file}\"\n")).collect();
