@@ -102,17 +102,19 @@ async fn measured(
     workload: &str,
     clients: u64,
     total: u64,
-    request: impl Fn(u64) -> (&'static str, String, Option<String>) + Copy + Send + 'static,
+    request: impl Fn(u64) -> (&'static str, String, Option<String>),
     print: Print<'_>,
 ) -> Result<()> {
     let shared = connections(system).await?;
+    // Made beforehand: the client shares the cores with the servers.
+    let requests: Arc<[_]> = (0..total).map(request).collect();
     let next = Arc::new(AtomicU64::new(0));
     let bytes = Arc::new(AtomicU64::new(0));
     let before = system.cpu_micros();
     let started = Instant::now();
     let mut tasks = JoinSet::new();
     for (_, client) in (0..clients).zip(shared.iter().cycle()) {
-        let (mut client, next, bytes) = (client.clone(), next.clone(), bytes.clone());
+        let (mut client, requests, next, bytes) = (client.clone(), requests.clone(), next.clone(), bytes.clone());
         tasks.spawn(async move {
             let mut took = Vec::new();
             loop {
@@ -120,7 +122,7 @@ async fn measured(
                 if number >= total {
                     return Ok::<_, anyhow::Error>(took);
                 }
-                let (method, path, body) = request(number);
+                let (method, path, body) = requests[number as usize].clone();
                 let sent = Instant::now();
                 let answer = client.done(method, &path, body).await?;
                 took.push(sent.elapsed().as_secs_f64() * 1e3);
