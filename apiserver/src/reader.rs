@@ -90,6 +90,14 @@ impl Reader {
         self.fetch(target).await
     }
 
+    /// As [`Self::lookup`], by [`Object::shared_value`].
+    pub async fn lookup_shared(&self, target: Target<'_>) -> ApiResult<Option<Arc<Value>>> {
+        match self.cache(target.kind)?.get(target.namespace, target.name) {
+            Some(object) => Ok(Some(self.shown(target.kind, object).await?.shared_value())),
+            None => Ok(self.fetch(target).await?.map(|found| Arc::new(found.value))),
+        }
+    }
+
     /// Waits until the caches have reached `revision`.
     pub async fn wait_until_fresh(&self, revision: u64) -> ApiResult<()> {
         if self.caches.wait_for(revision, FRESHNESS).await {

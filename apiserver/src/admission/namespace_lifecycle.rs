@@ -1,5 +1,7 @@
 //! Objects live only in namespaces that exist and are not on their way out; some namespaces never go.
 
+use std::sync::Arc;
+
 use balsa_api::kind::Kind;
 use balsa_api::meta::GroupVersionResource;
 use balsa_api::status::{ApiError, ApiResult};
@@ -31,7 +33,7 @@ pub async fn admit(cx: &Context<'_>, review: &Review<'_>) -> ApiResult<()> {
 /// 404 for a missing namespace, 403 for one that is terminating.
 pub async fn check_living(cx: &Context<'_>, kind: &dyn Kind, namespace: &str, name: &str) -> ApiResult<()> {
     let Some(namespace_kind) = balsa_api::kinds::find("", "v1", "namespaces") else { return Ok(()) };
-    if !is_terminating(&find(cx, namespace).await?) {
+    if !is_terminating(&*find(cx, namespace).await?) {
         return Ok(());
     }
     let target = Target { kind: namespace_kind, namespace: "", name: namespace };
@@ -41,10 +43,10 @@ pub async fn check_living(cx: &Context<'_>, kind: &dyn Kind, namespace: &str, na
 }
 
 /// The namespace, as the cache has it; 404 where there is none.
-pub async fn find(cx: &Context<'_>, namespace: &str) -> ApiResult<Value> {
+pub async fn find(cx: &Context<'_>, namespace: &str) -> ApiResult<Arc<Value>> {
     let kind = balsa_api::kinds::find("", "v1", "namespaces").ok_or_else(ApiError::no_such_path)?;
-    let found = cx.reader.lookup(Target { kind, namespace: "", name: namespace }).await?;
-    Ok(found.ok_or_else(|| ApiError::not_found(&namespaces(), namespace))?.value)
+    let found = cx.reader.lookup_shared(Target { kind, namespace: "", name: namespace }).await?;
+    found.ok_or_else(|| ApiError::not_found(&namespaces(), namespace))
 }
 
 fn is_terminating(namespace: &Value) -> bool {

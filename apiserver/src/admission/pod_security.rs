@@ -69,11 +69,11 @@ pub async fn admit(cx: &Context<'_>, review: &Review<'_>, object: &Value) -> Api
         return Ok(());
     }
     let Some(kind) = balsa_api::kinds::find("", "v1", "namespaces") else { return Ok(()) };
-    let Some(namespace) = cx.reader.lookup(Target { kind, namespace: "", name: review.target.namespace }).await? else {
+    let Some(namespace) = cx.reader.lookup_shared(Target { kind, namespace: "", name: review.target.namespace }).await? else {
         return Ok(());
     };
-    let level = |mode: &str| Level::parse(value::label(&namespace.value, &format!("{PREFIX}{mode}")).unwrap_or_default());
-    let version = |mode: &str| value::label(&namespace.value, &format!("{PREFIX}{mode}-version")).unwrap_or("latest").to_owned();
+    let level = |mode: &str| Level::parse(value::label(&namespace, &format!("{PREFIX}{mode}")).unwrap_or_default());
+    let version = |mode: &str| value::label(&namespace, &format!("{PREFIX}{mode}-version")).unwrap_or("latest").to_owned();
     let empty = Value::Null;
     let spec = object.pointer(if is_pod { "/spec" } else { template }).unwrap_or(&empty);
     let enforced = level("enforce");

@@ -1,5 +1,7 @@
 //! A pod's priority comes from its PriorityClass, never from the pod.
 
+use std::borrow::Borrow;
+
 use balsa_api::status::{ApiError, ApiResult};
 use serde_json::{Value, json};
 
@@ -17,8 +19,8 @@ struct Class {
 
 /// Looks the class up and fills in what it says.
 pub fn admit(cx: &Context<'_>, review: &Review<'_>, pod: &mut Value) -> ApiResult<()> {
-    let classes: Vec<Value> = match balsa_api::kinds::find("scheduling.k8s.io", "v1", "priorityclasses") {
-        Some(kind) => cx.reader.cache(kind)?.list("").iter().map(|object| object.value()).collect(),
+    let classes = match balsa_api::kinds::find("scheduling.k8s.io", "v1", "priorityclasses") {
+        Some(kind) => cx.reader.cache(kind)?.list("").iter().map(|object| object.shared_value()).collect(),
         None => Vec::new(),
     };
     resolve(pod, &classes).map_err(|detail| {
@@ -35,7 +37,8 @@ pub fn keep(pod: &mut Value, old: &Value) {
     }
 }
 
-fn class_of(pod: &Value, classes: &[Value]) -> Result<Class, String> {
+fn class_of(pod: &Value, classes: &[impl Borrow<Value>]) -> Result<Class, String> {
+    let mut classes = classes.iter().map(Borrow::<Value>::borrow);
     let read = |class: &Value| Class {
         name: value::name(class).to_owned(),
         value: class.get("value").and_then(Value::as_i64).unwrap_or_default(),
@@ -51,21 +54,21 @@ fn class_of(pod: &Value, classes: &[Value]) -> Result<Class, String> {
             "system-node-critical" => Some(2_000_001_000),
             _ => None,
         };
-        if let Some(class) = classes.iter().find(|class| value::name(class) == wanted) {
+        if let Some(class) = classes.find(|class| value::name(class) == wanted) {
             return Ok(read(class));
         }
         return built_in
             .map(|value| Class { name: wanted.to_owned(), value, policy: "PreemptLowerPriority".to_owned() })
             .ok_or_else(|| format!("no PriorityClass with name {wanted} was found"));
     }
-    let default = classes.iter().filter(|class| class.get("globalDefault") == Some(&json!(true)));
+    let default = classes.filter(|class| class.get("globalDefault") == Some(&json!(true)));
     let lowest = default.min_by_key(|class| class.get("value").and_then(Value::as_i64));
     let none = Class { name: String::new(), value: 0, policy: "PreemptLowerPriority".to_owned() };
     Ok(lowest.map_or(none, read))
 }
 
 /// Sets priority and preemption policy. Pure.
-fn resolve(pod: &mut Value, classes: &[Value]) -> Result<(), String> {
+fn resolve(pod: &mut Value, classes: &[impl Borrow<Value>]) -> Result<(), String> {
     let class = class_of(pod, classes)?;
     let spec = value::member(pod, "spec");
     let given = spec.get("priority").and_then(Value::as_i64);

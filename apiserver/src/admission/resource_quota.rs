@@ -83,7 +83,7 @@ pub fn moved<'r>(review: &'r Review<'_>, object: &Value) -> Option<&'r Value> {
 fn is_new(cx: &Context<'_>, namespace: &str, now: Timestamp) -> ApiResult<bool> {
     let Some(kind) = balsa_api::kinds::find("", "v1", "namespaces") else { return Ok(false) };
     let Some(found) = cx.reader.cache(kind)?.get("", namespace) else { return Ok(true) };
-    let created = value::text(&found.value(), "/metadata/creationTimestamp").parse::<Timestamp>();
+    let created = value::text(&found.shared_value(), "/metadata/creationTimestamp").parse::<Timestamp>();
     Ok(created.is_ok_and(|created| now.duration_since(created) < NEW))
 }
 

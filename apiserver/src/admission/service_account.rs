@@ -1,5 +1,6 @@
 //! Every pod runs as a ServiceAccount that exists, and finds its token where programs look for it.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use balsa_api::names;
@@ -7,7 +8,7 @@ use balsa_api::status::{ApiError, ApiResult};
 use serde_json::{Value, json};
 
 use super::context::Context;
-use crate::request::{Found, Review, Target};
+use crate::request::{Review, Target};
 use crate::value;
 
 /// The account that every namespace gets.
@@ -37,21 +38,21 @@ pub async fn admit(cx: &Context<'_>, review: &Review<'_>, pod: &mut Value) -> Ap
             format!("error looking up service account {namespace}/{name}: serviceaccount \"{name}\" not found");
         return Err(ApiError::forbidden(&review.target.kind.gvr(), review.target.name, &detail));
     };
-    equip(pod, &account.value, &names::generate_name("kube-api-access-"));
+    equip(pod, &account, &names::generate_name("kube-api-access-"));
     Ok(())
 }
 
 /// The account. The one called `default` is made a moment after its namespace: it is waited for, as in Kubernetes.
-async fn find(cx: &Context<'_>, target: Target<'_>) -> ApiResult<Option<Found>> {
+async fn find(cx: &Context<'_>, target: Target<'_>) -> ApiResult<Option<Arc<Value>>> {
     let attempts = if target.name == DEFAULT { ATTEMPTS } else { 1 };
     for _ in 1..attempts {
-        let found = cx.reader.lookup(target).await?;
+        let found = cx.reader.lookup_shared(target).await?;
         if found.is_some() {
             return Ok(found);
         }
         tokio::time::sleep(PAUSE).await;
     }
-    cx.reader.lookup(target).await
+    cx.reader.lookup_shared(target).await
 }
 
 /// Gives the pod the account's token volume and pull secrets. Pure.

@@ -30,6 +30,7 @@ pub struct Object {
     /// Of a custom resource as it is stored: how versions show it, by their serials.
     shown: Mutex<Vec<(u64, Arc<Object>)>>,
     protobuf: OnceLock<Option<Encoded>>,
+    decoded: OnceLock<Arc<Value>>,
 }
 
 /// Versions of one object that are kept beside it.
@@ -62,6 +63,7 @@ impl Object {
             fields: kind.map(fields).unwrap_or_default(),
             shown: Mutex::default(),
             protobuf: OnceLock::new(),
+            decoded: OnceLock::new(),
         }
     }
 
@@ -110,6 +112,11 @@ impl Object {
         self.protobuf.get_or_init(|| protobuf::encode(&self.value())).as_ref()
     }
 
+    /// The object decoded once and kept, at several times the size of its text: for the few that many writes look at.
+    pub fn shared_value(&self) -> Arc<Value> {
+        self.decoded.get_or_init(|| Arc::new(self.value())).clone()
+    }
+
     /// The object decoded.
     pub fn value(&self) -> Value {
         serde_json::from_slice(&self.json).unwrap_or_default()
@@ -128,6 +135,7 @@ impl Object {
             fields: self.fields.clone(),
             shown: Mutex::default(),
             protobuf: OnceLock::new(),
+            decoded: OnceLock::new(),
         }
     }
 
@@ -156,6 +164,7 @@ impl Object {
             fields: Vec::new(),
             shown: Mutex::default(),
             protobuf: OnceLock::new(),
+            decoded: OnceLock::new(),
         }
     }
 }
