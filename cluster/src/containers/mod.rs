@@ -13,6 +13,7 @@ pub mod present;
 pub mod spec;
 pub mod summary;
 
+use std::cell::Cell;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, anyhow};
@@ -145,7 +146,9 @@ fn is_left_behind(error: &EngineError) -> bool {
 
 /// Stops and removes every container of the cluster, and its network. Pods get up to `grace` seconds.
 pub fn stop(engine: &Engine, layout: &Layout, grace: u16) -> Result<()> {
-    retrying(|| {
+    let is_removing_network = Cell::new(false);
+    let stopped = retrying(|| {
+        is_removing_network.set(false);
         let present = as_present(present::processes(engine, layout)?);
         let network = present::network(engine, layout, !present.is_empty())?;
         // Without agents nothing restarts the pods, which keep their network and the API while they terminate.
@@ -153,8 +156,18 @@ pub fn stop(engine: &Engine, layout: &Layout, grace: u16) -> Result<()> {
         engine.call("cannot stop the containers", async |api| remove_in_order(api, clients.into_iter()).await)?;
         pods::remove_all(engine, layout, None, grace)?;
         engine.call("cannot stop the containers", async |api| remove_in_order(api, services.into_iter().chain(stores)).await)?;
+        is_removing_network.set(true);
         if network == Some(Network::Ours) { remove_network(engine, layout) } else { Ok(()) }
-    })
+    });
+    // Docker can miscount a network's endpoints, and counts them again only when it starts.
+    if let Err(error) = &stopped
+        && is_removing_network.get()
+        && let Some(EngineError::DockerResponseServerError { status_code: 403, message }) = error.downcast_ref()
+    {
+        eprintln!("the network {} stays; restart Docker to be able to remove it: {message}", body::network(layout));
+        return Ok(());
+    }
+    stopped
 }
 
 /// Stops and removes these containers of a cluster.
