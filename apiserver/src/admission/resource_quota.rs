@@ -9,11 +9,27 @@ use k8s_openapi::jiff::{SignedDuration, Timestamp};
 use serde_json::{Value, json};
 
 use super::context::Context;
+use super::switches::PlugIn;
 use crate::request::{Charge, Operation, Review, Target, Write, store_error};
 use crate::value;
 
 /// Namespaces younger than this are new.
 const NEW: SignedDuration = SignedDuration::from_secs(3);
+
+/// In a new namespace without quotas, waits for those that the cache may lack. A create does so before admission, while its
+/// object is still small.
+pub async fn wait_for_first_quotas(cx: &Context<'_>, review: &Review<'_>) -> ApiResult<()> {
+    let Some(kind) = balsa_api::kinds::find("", "v1", "resourcequotas") else { return Ok(()) };
+    let (target, is_enabled) = (review.target, cx.has(PlugIn::ResourceQuota));
+    let has_none = is_enabled && target.kind.namespaced() && cx.reader.cache(kind)?.list(target.namespace).is_empty();
+    if has_none && is_new(cx, target.namespace, review.call.now)? { catch_up(cx).await } else { Ok(()) }
+}
+
+/// Another apiserver may have heard of a quota, or of its first count, and its client of that.
+async fn catch_up(cx: &Context<'_>) -> ApiResult<()> {
+    let now = cx.reader.store.revision().await.map_err(store_error)?;
+    cx.reader.wait_until_fresh(now).await
+}
 
 /// Charges every quota of the namespace that covers the object.
 pub async fn admit(cx: &Context<'_>, review: &Review<'_>, object: &Value) -> ApiResult<()> {
@@ -23,13 +39,14 @@ pub async fn admit(cx: &Context<'_>, review: &Review<'_>, object: &Value) -> Api
         return Ok(());
     }
     let Some(kind) = balsa_api::kinds::find("", "v1", "resourcequotas") else { return Ok(()) };
+    if review.operation != Operation::Create {
+        wait_for_first_quotas(cx, review).await?;
+    }
     let cache = cx.reader.cache(kind)?;
     let mut quotas = cache.list(target.namespace);
     let is_uncounted = quotas.iter().any(|quota| quota.value().pointer("/status/hard").is_none());
-    if is_uncounted || quotas.is_empty() && is_new(cx, target.namespace, review.call.now)? {
-        // Another apiserver may have heard of the quota, or of its first count, and its client of that.
-        let now = cx.reader.store.revision().await.map_err(store_error)?;
-        cx.reader.wait_until_fresh(now).await?;
+    if is_uncounted {
+        catch_up(cx).await?;
         quotas = cache.list(target.namespace);
     }
     if quotas.is_empty() {

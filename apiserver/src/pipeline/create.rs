@@ -128,6 +128,7 @@ impl Api {
         let name = value::name(&object).to_owned();
         let target = Target { kind, namespace, name: &name };
         let review = Review { call, target, operation: Operation::Create, subresource: "", old: None };
+        admission::resource_quota::wait_for_first_quotas(&self.admission(), &review).await?;
         // What admission and the server add is nobody's.
         self.track_managers(call, kind, &mut object, None, "")?;
         admission::mutate(&self.admission(), &self.hooks, &review, &mut object).await?;
