@@ -24,6 +24,7 @@ impl<K: Decode> AnyObject for K {
 /// All of one informer have the same type.
 pub type Erased = Arc<dyn AnyObject>;
 
+#[allow(clippy::result_large_err, reason = "the error of every call of the client")]
 pub(super) fn decode<K: Decode>(object: &wire::Object) -> Result<Erased> {
     Ok(Arc::new(decode_object::<K>(object)?))
 }
