@@ -68,8 +68,7 @@ impl Reader {
             return Err(ApiError::no_such_path());
         }
         // Another apiserver may have established it just now, and the client seen that there.
-        let now = self.store.revision().await.map_err(store_error)?;
-        self.wait_until_fresh(now).await?;
+        self.catch_up().await?;
         self.kinds.find(group, version, plural).ok_or_else(ApiError::no_such_path)
     }
 
@@ -96,6 +95,12 @@ impl Reader {
             Some(object) => Ok(Some(self.shown(target.kind, object).await?.shared_value())),
             None => Ok(self.fetch(target).await?.map(|found| Arc::new(found.value))),
         }
+    }
+
+    /// Waits until the caches have all that the store has now.
+    pub async fn catch_up(&self) -> ApiResult<()> {
+        let now = self.store.revision().await.map_err(store_error)?;
+        self.wait_until_fresh(now).await
     }
 
     /// Waits until the caches have reached `revision`.

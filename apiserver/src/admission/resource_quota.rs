@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 
 use super::context::Context;
 use super::switches::PlugIn;
-use crate::request::{Charge, Operation, Review, Target, Write, store_error};
+use crate::request::{Charge, Operation, Review, Target, Write};
 use crate::value;
 
 /// Namespaces younger than this are new.
@@ -22,13 +22,7 @@ pub async fn wait_for_first_quotas(cx: &Context<'_>, review: &Review<'_>) -> Api
     let Some(kind) = balsa_api::kinds::find("", "v1", "resourcequotas") else { return Ok(()) };
     let (target, is_enabled) = (review.target, cx.has(PlugIn::ResourceQuota));
     let has_none = is_enabled && target.kind.namespaced() && cx.reader.cache(kind)?.list(target.namespace).is_empty();
-    if has_none && is_new(cx, target.namespace, review.call.now)? { catch_up(cx).await } else { Ok(()) }
-}
-
-/// Another apiserver may have heard of a quota, or of its first count, and its client of that.
-async fn catch_up(cx: &Context<'_>) -> ApiResult<()> {
-    let now = cx.reader.store.revision().await.map_err(store_error)?;
-    cx.reader.wait_until_fresh(now).await
+    if has_none && is_new(cx, target.namespace, review.call.now)? { cx.reader.catch_up().await } else { Ok(()) }
 }
 
 /// Charges every quota of the namespace that covers the object.
@@ -46,7 +40,8 @@ pub async fn admit(cx: &Context<'_>, review: &Review<'_>, object: &Value) -> Api
     let mut quotas = cache.list(target.namespace);
     let is_uncounted = quotas.iter().any(|quota| quota.value().pointer("/status/hard").is_none());
     if is_uncounted {
-        catch_up(cx).await?;
+        // Another apiserver may have heard of its first count, and its client of that.
+        cx.reader.catch_up().await?;
         quotas = cache.list(target.namespace);
     }
     if quotas.is_empty() {
