@@ -28,7 +28,7 @@ use crate::raft::network::Network;
 use crate::raft::server::Phase;
 use crate::raft::settings::raft_config;
 use crate::raft::state_machine::{self, StateMachine};
-use crate::raft::{Members, Raft};
+use crate::raft::{Members, Raft, founding};
 use crate::replica::applied::flag;
 use crate::replica::{Applied, Parts, Replica};
 use crate::server::{serve_clients, serve_peers};
@@ -112,7 +112,10 @@ async fn assemble(config: Config, stop: CancellationToken) -> anyhow::Result<Han
     let (state, disk) = open_disk(config.data_dir.clone(), config.sizes(), metrics.clone()).await?;
     let applied = Arc::new(Applied::new(state.clone(), metrics.clone(), config.lease_checkpoint_interval.saturating_mul(1_000)));
     let machine = StateMachine::open(state.clone(), applied.clone())?;
-    let log = LogStore::open(disk.clone(), state.clone())?;
+    let mut log = LogStore::open(disk.clone(), state.clone())?;
+    if begins {
+        founding::write_first_entry(&mut log, &state, &members).await?;
+    }
     let network = Network::new(id, cluster_id, identity.clone());
     if config.initial_corrupt_check {
         let known = state_machine::members_of(&state)?.unwrap_or_else(|| members.clone());
@@ -200,30 +203,13 @@ async fn open_disk(root: PathBuf, sizes: Sizes, metrics: Metrics) -> anyhow::Res
     opened.await?
 }
 
-/// Initializes a new cluster. Any member may do it, with the same result. To avoid competing elections, the first member by name
-/// starts at once and the others after a delay.
+/// Saves an election timeout where no other member competes: for a single founder, and for the first by name of a new cluster.
 pub(crate) async fn bootstrap(replica: Arc<Replica>, members: Members) -> anyhow::Result<()> {
     let first = members.values().map(|peer| peer.name.as_str()).min() == Some(replica.config().name.as_str());
-    let mut delay = if first { Duration::ZERO } else { Duration::from_secs(3) };
-    loop {
-        tokio::select! {
-            biased;
-            () = replica.stop().cancelled() => return Ok(()),
-            () = tokio::time::sleep(delay) => {}
-        }
-        if replica.raft().is_initialized().await? {
-            if members.len() == 1 {
-                // A single member need not wait for the election timeout.
-                replica.raft().trigger().elect(false).await?;
-            }
-            return Ok(());
-        }
-        match replica.raft().initialize(members.clone()).await {
-            Ok(()) => return Ok(()),
-            Err(error) => tracing::info!(%error, "cannot initialize the cluster; another member may have done so"),
-        }
-        delay = Duration::from_secs(1);
+    if members.len() == 1 || first && handle::is_before_first_term(replica.raft()).await {
+        handle::elect(replica.raft()).await;
     }
+    Ok(())
 }
 
 /// Removes compacted revisions from disk in the background.

@@ -1,4 +1,4 @@
-//! The log as others than consensus see it: how a restored cluster's begins, and what an entry says.
+//! The log outside of consensus: how that of a new or restored cluster begins, and what an entry says.
 
 use std::collections::BTreeMap;
 
@@ -7,11 +7,26 @@ use bytes::Bytes;
 use openraft::EntryPayload;
 use openraft::Membership as Agreed;
 use openraft::entry::RaftEntry as _;
+use openraft::storage::{RaftLogStorage as _, RaftLogStorageExt as _};
 use prost::Message as _;
 
-use super::{Members, Membership, codec, log_id};
+use super::log_store::LogStore;
+use super::state_machine::applied_of;
+use super::{Entry, Members, Membership, codec, log_id};
 use crate::command::Command;
+use crate::disk::state::State;
 use crate::error::Fault;
+
+/// Writes the initial membership into a founder's empty log: the entry that openraft's `initialize` writes.
+///
+/// That call is refused after a vote, and a member without a membership never campaigns. So each founder needs the entry before
+/// it votes, in case the first leader fails without replicating it.
+pub async fn write_first_entry(log: &mut LogStore, state: &State, members: &Members) -> anyhow::Result<()> {
+    if log.get_log_state().await?.last_log_id.is_none() && applied_of(state)?.is_none() {
+        log.blocking_append([Entry::new(log_id(0, 0), EntryPayload::Membership(members.clone().into()))]).await?;
+    }
+    Ok(())
+}
 
 /// What makes a state the beginning of a cluster of these members.
 #[derive(Debug, Clone)]

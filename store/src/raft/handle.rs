@@ -157,6 +157,16 @@ pub async fn heartbeat(raft: &Raft) {
     let _stopped = raft.trigger().heartbeat().await;
 }
 
+/// Starts an election without a pre-vote. Does nothing once consensus has stopped.
+pub async fn elect(raft: &Raft) {
+    let _stopped = raft.trigger().elect(false).await;
+}
+
+/// Whether this replica has never voted or heard of a leader.
+pub async fn is_before_first_term(raft: &Raft) -> bool {
+    of_state(raft, |state| state.vote_ref().leader_id.term == 0).await.unwrap_or(false)
+}
+
 /// How long a leader's message keeps a follower from voting and campaigning.
 pub fn leader_lease(raft: &Raft) -> Duration {
     Duration::from_millis(raft.config().election_timeout_max)

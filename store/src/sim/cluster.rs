@@ -134,7 +134,10 @@ async fn assemble(number: usize, identity: Identity, config: Config) -> anyhow::
     let applied = Arc::new(Applied::new(state.clone(), metrics.clone(), config.lease_checkpoint_interval.saturating_mul(1_000)));
     let recorder = Arc::new(Recorder { inner: applied.clone(), state: state.clone(), number });
     let machine = StateMachine::open(state.clone(), recorder)?;
-    let log = LogStore::open(disk.clone(), state)?;
+    let mut log = LogStore::open(disk.clone(), state.clone())?;
+    if begins {
+        crate::raft::founding::write_first_entry(&mut log, &state, &members).await?;
+    }
     let network = Network::new(id, cluster_id, None);
     let raft_config = Arc::new(crate::raft::settings::raft_config(&config, cluster_id)?);
     let raft = Raft::new(id, raft_config, network.clone(), log, machine).await?;

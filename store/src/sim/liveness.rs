@@ -69,10 +69,16 @@ where
 
 /// Runs a scenario with many seeds. It returns `None` where a seed does not lead to the state that it needs.
 fn check(members: usize, scenario: impl AsyncFn(Quiet) -> Option<()>) {
+    check_after(|| (), members, scenario);
+}
+
+/// [`check`], with a fault from before the members start.
+fn check_after(fault: fn(), members: usize, scenario: impl AsyncFn(Quiet) -> Option<()>) {
     let (from, count) = (number("BALSA_SIM_FROM").unwrap_or(1), number("BALSA_SIM_SEEDS").unwrap_or(20));
     let (mut reached, mut failures) = (0, Vec::new());
     for seed in from..from + count {
         let report = run_scenario(seed, None, async {
+            fault();
             let notes = Shared::default();
             let Some(quiet) = Quiet::start(members, notes.clone()).await else { return Vec::new() };
             let watchers = watch(&notes);
@@ -158,6 +164,19 @@ fn three_of_five_elect_a_leader_while_the_old_one_still_reaches_one_of_them() {
         }
         if !quiet.is_replaced_within(LIMIT).await {
             world::halt("a connected majority elects no leader".to_owned());
+        }
+        Some(())
+    });
+}
+
+#[test]
+fn the_first_leader_is_replaced_although_it_replicated_nothing() {
+    let block_replication = || world::with(|world| world.replication_blocked = true).unwrap_or_default();
+    check_after(block_replication, 3, async |quiet| {
+        cluster::crash(quiet.leader);
+        world::with(|world| world.replication_blocked = false);
+        if !quiet.is_replaced_within(LIMIT).await {
+            world::halt("the members that voted for it elect no other".to_owned());
         }
         Some(())
     });
