@@ -121,7 +121,9 @@ pub fn appends(
     });
     let open = replica.append_stream_opened();
     let answers = replica.raft().stream_append(requests).map(move |result| {
-        let _until_dropped = &open;
+        if matches!(result, Ok(Ok(_))) {
+            open.accepted();
+        }
         result.map(|result| codec::wire_append_result(&result)).map_err(stopped)
     });
     answers.boxed()

@@ -17,6 +17,7 @@ use serde::{Deserialize, Serialize};
 use tokio::sync::Notify;
 use tonic::Code;
 
+use super::silence::Heard;
 use super::{Leadership, Replica};
 use crate::raft::handle;
 use crate::raft::network::{Rare, To, was_refused};
@@ -100,18 +101,28 @@ pub(super) struct Suspicion {
 }
 
 /// Reports the end of an append stream when it is dropped.
-pub struct OpenStream(Arc<Notify>);
+pub struct OpenStream {
+    ended: Arc<Notify>,
+    heard: Arc<Heard>,
+}
+
+impl OpenStream {
+    /// Reports that an append or a heartbeat was accepted.
+    pub fn accepted(&self) {
+        self.heard.record();
+    }
+}
 
 impl Drop for OpenStream {
     fn drop(&mut self) {
-        self.0.notify_one();
+        self.ended.notify_one();
     }
 }
 
 impl Replica {
     /// To be kept as long as the stream is served.
     pub fn append_stream_opened(&self) -> OpenStream {
-        OpenStream(self.suspicion.stream_ended.clone())
+        OpenStream { ended: self.suspicion.stream_ended.clone(), heard: self.heard.clone() }
     }
 
     /// Runs until the replica stops.
@@ -186,7 +197,7 @@ impl Replica {
             has_ended = tokio::select! {
                 biased;
                 () = self.suspicion.stream_ended.notified() => true,
-                () = rt::sleep_until(Instant::now() + timeouts.wait(silence)) => false,
+                () = self.heard.sleep(timeouts.wait(silence), timeouts.election) => false,
             };
         }
     }

@@ -12,6 +12,7 @@ mod quota;
 mod reads;
 pub mod reconfigure;
 mod removal;
+mod silence;
 mod timers;
 pub mod tokens;
 
@@ -95,6 +96,7 @@ pub struct Replica {
     /// Notified when the leader or the membership has changed.
     reconfigured: tokio::sync::Notify,
     suspicion: failover::Suspicion,
+    heard: Arc<silence::Heard>,
     removed: AtomicBool,
     metrics: Metrics,
     stop: CancellationToken,
@@ -133,10 +135,10 @@ impl Replica {
         let leadership = watch::Sender::new(Leadership::default());
         let voters = members.keys().copied().collect();
         let members = RwLock::new(Arc::new(Membership { peers: members, voters }));
-        let (reconfiguring, checkpointing, reconfigured, suspicion) = Default::default();
+        let (reconfiguring, checkpointing, reconfigured, suspicion, heard) = Default::default();
         let replica = Arc::new(Self {
             config, id, cluster_id, members, raft, network, applied, leadership, reads, writes, client_url, reconfiguring,
-            checkpointing, reconfigured, suspicion,
+            checkpointing, reconfigured, suspicion, heard,
             removed: AtomicBool::new(false), metrics, stop,
         });
         rt::spawn(replica.clone().confirm_reads(waiting));

@@ -54,25 +54,26 @@ impl Replica {
         // When the leader was last heard, as of the previous check under the same leader.
         let mut heard: Option<Instant> = None;
         loop {
-            let wait = if self.leads() {
+            let (wait, has_lease) = if self.leads() {
                 handle::set_ticking(&self.raft, false);
                 let (is_due, wait) = timers.lead(handle::look(&self.raft, |seen| seen.longest_silence(self.id)));
                 if is_due {
                     handle::heartbeat(&self.raft).await;
                 }
-                wait
+                (wait, false)
             } else {
                 let before = std::mem::replace(&mut heard, handle::lease_renewed(&self.raft).await);
                 let renewed = heard.filter(|heard| before.is_some_and(|before| before < *heard));
                 let (ticks, wait) = timers.follow(renewed.map(|at| at.elapsed()));
                 handle::set_ticking(&self.raft, ticks);
-                wait
+                (wait, !ticks)
             };
             tokio::select! {
                 biased;
                 () = self.stop.cancelled() => return,
                 _ = leadership.changed() => heard = None,
-                () = rt::sleep_until(Instant::now() + wait) => {}
+                () = self.heard.sleep(wait, timers.lease), if has_lease => {}
+                () = rt::sleep_until(Instant::now() + wait), if !has_lease => {}
             }
         }
     }
