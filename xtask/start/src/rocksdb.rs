@@ -1,12 +1,12 @@
 //! RocksDB's library, compiled once per machine and kept for every clone, target folder and profile: it is C++ with
 //! fixed flags, and by far the longest build.
 //!
-//! Most of a file's time goes into the headers that it includes, so fifty files are compiled as one, which takes a third
+//! Most of a file's time goes into the headers that it includes, so many files are compiled as one, which takes a third
 //! of the time of the crate's own build. RocksDB keeps its sources fit for that (`unity.cc` in its Makefile). Where this
 //! fails, cargo builds the library as the crate wants it.
 
 use std::fs;
-use std::iter::repeat;
+use std::iter::{once, repeat};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -17,8 +17,8 @@ use balsa_host::run::{self, Error, Result};
 
 use crate::cargo;
 
-/// Files to a translation unit: more save little, and cost memory and an even load of the cores.
-const TOGETHER: usize = 50;
+/// Bytes of source to a translation unit: more save little, and cost memory and an even load of the cores.
+const UNIT_BYTES: u64 = 1_800_000;
 
 /// Raised when the library's content changes, so that a machine compiles it again.
 const REVISION: u32 = 3;
@@ -191,13 +191,30 @@ fn units(rocksdb: &Path, work: &Path) -> Result<Vec<(PathBuf, &'static str)>> {
     let is_among = |file: &str, prefixes: &[&str]| prefixes.iter().any(|prefix| file.starts_with(prefix));
     files.retain(|file| !is_among(file, UNUSED));
     let (hot, cold): (Vec<&str>, Vec<&str>) = files.iter().partition(|file| is_among(file, HOT));
-    let unit = |(number, (files, level)): (usize, (&[&str], _))| {
+    let unit = |(number, (files, level)): (usize, (Vec<&str>, _))| {
         let path = work.join(format!("unit{number}.cc"));
         let text: String = files.iter().map(|file| format!("#include \"{file}\"\n")).collect();
         fs::write(&path, text).map_err(io(&path))?;
         Ok((path, level))
     };
-    hot.chunks(TOGETHER).zip(repeat("-O2")).chain(cold.chunks(TOGETHER).zip(repeat("-O1"))).enumerate().map(unit).collect()
+    let size = |file: &&str| fs::metadata(rocksdb.join("rocksdb").join(file)).map_or(0, |file| file.len());
+    once((hot, "-O2")).chain(group(cold, size).into_iter().zip(repeat("-O1"))).enumerate().map(unit).collect()
+}
+
+/// Neighbours share their headers, so the order is kept.
+fn group<T>(files: Vec<T>, size: impl Fn(&T) -> u64) -> Vec<Vec<T>> {
+    let (mut groups, mut bytes) = (Vec::<Vec<T>>::new(), 0);
+    for file in files {
+        bytes += size(&file);
+        match groups.last_mut() {
+            Some(group) if bytes <= UNIT_BYTES => group.push(file),
+            _ => {
+                bytes = size(&file);
+                groups.push(vec![file]);
+            }
+        }
+    }
+    groups
 }
 
 /// The first error ends it, after what is being worked on.
@@ -234,6 +251,12 @@ mod tests {
         assert_eq!(sum.load(Ordering::Relaxed), 10);
         let error = on_all_cores(&[1, 2, 3], |item| if *item == 2 { Err(Error("two".to_owned())) } else { Ok(()) });
         assert_eq!(error.expect_err("one fails").to_string(), "two");
+    }
+
+    #[test]
+    fn files_are_grouped_by_size() {
+        let tenths = |tenths: &u64| tenths * UNIT_BYTES / 10;
+        assert_eq!(group(vec![12, 4, 6, 1], tenths), [vec![12], vec![4, 6], vec![1]]);
     }
 
     #[test]
