@@ -36,7 +36,7 @@ pub fn test() -> Result<()> {
     let folder = root.join("target/arm64");
     let mut cargo = balsa_start::cargo(&root);
     cargo.args(["build", "--package", "balsa", "--target", TARGET, "--target-dir"]).arg(&folder);
-    cargo.env("ROCKSDB_LIB_DIR", rocksdb).env("ROCKSDB_STATIC", "1").env("CARGO_INCREMENTAL", "0");
+    cargo.env(balsa_start::LIBRARY, rocksdb).env("ROCKSDB_STATIC", "1").env("CARGO_INCREMENTAL", "0");
     run::inherit(cargo.env("CARGO_TARGET_AARCH64_UNKNOWN_LINUX_GNU_LINKER", "aarch64-linux-gnu-gcc"))?;
 
     let program = folder.join(TARGET).join("debug/balsa");

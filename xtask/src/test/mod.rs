@@ -27,7 +27,7 @@ enum Group {
     Unit,
     /// kubectl, other clients and Balsa's own commands on a cluster.
     E2e,
-    /// Fault injection; in a full run, without the four longest tests.
+    /// Fault injection; in a full run, without five long tests.
     Chaos,
     /// The web page, in a headless Chromium; in a full run, without the tests that take ten minutes.
     Page,
@@ -41,7 +41,7 @@ enum Group {
     Released,
     /// up and down with changing flags, beside a user's own things.
     Lifecycle,
-    /// up, the verbs and Compose on an engine that shares nothing with the command; a cluster of three such engines.
+    /// up, the verbs and Compose on an engine that shares nothing with the command; a cluster of three such engines, but not in a full run.
     Elsewhere,
     /// `balsa chaos` on the examples of docs/chaos; redis-server and etcd have to be on PATH. Not in a full run.
     Applications,

@@ -39,8 +39,15 @@ const RELEASED: [&str; 2] = ["40bd97f", "561612f"];
 const NOT_ABOUT_THE_STORE: [&str; 7] =
     ["commands::", "ingress::", "policies::", "streams::", "tour::", "troubles::", "volumes::"];
 
-/// Tests of chaos that a full run leaves to `test chaos`, for its time limit.
-const LONG: [&str; 4] = ["three_more_ready", "every_process_is_killed", "the_pods_of_a_dead_node", "past::"];
+/// Tests that a full run leaves to `test GROUP`, for its time limit.
+fn long_tests(group: &str) -> &'static [&'static str] {
+    match group {
+        "chaos" => &["three_more_ready", "every_process_is_killed", "the_pods_of_a_dead_node", "past::", "a_kill_waits_for"],
+        "elsewhere" => &["machines::"],
+        "page" => &["long_in_a_browser"],
+        _ => &[],
+    }
+}
 
 /// Tests of elsewhere that run only when `--only` begins with this.
 const LONG_ON_MACHINES: &str = "machines::long";
@@ -158,14 +165,15 @@ pub fn run(
             summary.collect_skips(program::isolate(&mut tests));
             if suite.group == "page" || std::env::var_os("BALSA_TEST_BROWSER").is_some() {
                 front_end::with_browser("test")?;
-                tests.args(["--skip", "long_in_a_browser"].iter().filter(|_| selection.is_full));
+            }
+            if selection.is_full {
+                tests.args(long_tests(suite.group).iter().flat_map(|name| ["--skip", name]));
             }
             if !selection.only.as_ref().is_some_and(|only| only.starts_with(LONG_ON_MACHINES)) {
                 tests.args(["--skip", LONG_ON_MACHINES]);
             }
             let Some(layout) = &suite.layout else { return run_tests(&mut tests) };
             if selection.is_full && suite.group == "chaos" {
-                tests.args(LONG.iter().flat_map(|name| ["--skip", name]));
                 tests.envs([("BALSA_CHAOS_PODS", "16"), ("BALSA_CHAOS_SECONDS", "30")]);
             }
             configure(&mut tests, layout, selection.is_full)?;
