@@ -39,6 +39,9 @@ pub struct Opinion {
     is_gone: bool,
     /// Term and index of the member's newest entry, if `is_gone`.
     last_log: (u64, u64),
+    /// An election has begun since: a second successor would split the vote.
+    #[serde(default)]
+    is_in_later_term: bool,
 }
 
 /// What a probe of the leader found.
@@ -87,7 +90,8 @@ impl Timeouts {
 fn successor(voters: usize, opinions: &[(u64, Opinion)]) -> Option<u64> {
     let agreeing = || opinions.iter().filter(|(_, opinion)| opinion.is_gone);
     let (best, _) = agreeing().max_by_key(|(id, opinion)| (opinion.last_log, Reverse(*id)))?;
-    (agreeing().count() > voters / 2).then_some(*best)
+    let has_begun = opinions.iter().any(|(_, opinion)| opinion.is_in_later_term);
+    (agreeing().count() > voters / 2 && !has_begun).then_some(*best)
 }
 
 /// What a follower knows against its leader.
@@ -156,12 +160,13 @@ impl Replica {
     /// This member's own view, after a probe of its own.
     pub async fn opinion(&self, suspect: Suspect) -> Opinion {
         if suspect.leader == self.id {
-            return Opinion { is_gone: !handle::leads_in(&self.raft, suspect.term).await, last_log: (0, 0) };
+            return Opinion { is_gone: !handle::leads_in(&self.raft, suspect.term).await, ..Opinion::default() };
         }
         if self.followed() != Some(suspect) || !self.voters().contains(&self.id) || !self.finds_gone(suspect).await {
-            return Opinion::default();
+            return Opinion { is_in_later_term: self.leadership.borrow().term > suspect.term, ..Opinion::default() };
         }
-        handle::last_log(&self.raft).await.map_or_else(Opinion::default, |last_log| Opinion { is_gone: true, last_log })
+        let gone = |last_log| Opinion { is_gone: true, last_log, is_in_later_term: false };
+        handle::last_log(&self.raft).await.map_or_else(Opinion::default, gone)
     }
 
     fn followed(&self) -> Option<Suspect> {
@@ -266,10 +271,12 @@ mod tests {
 
     #[test]
     fn the_longest_log_of_a_quorum_campaigns() {
-        let gone = |id, term, index| (id, Opinion { is_gone: true, last_log: (term, index) });
+        let gone = |id, term, index| (id, Opinion { is_gone: true, last_log: (term, index), is_in_later_term: false });
         assert_eq!(successor(3, &[gone(1, 1, 9), (2, Opinion::default())]), None);
         assert_eq!(successor(4, &[gone(1, 1, 9), gone(2, 1, 9)]), None);
         assert_eq!(successor(3, &[gone(1, 1, 9), gone(2, 2, 5)]), Some(2));
         assert_eq!(successor(5, &[gone(3, 1, 9), gone(2, 1, 9), gone(1, 1, 8)]), Some(2), "all name the same");
+        let candidate = (1, Opinion { is_in_later_term: true, ..Opinion::default() });
+        assert_eq!(successor(5, &[candidate, gone(2, 1, 9), gone(3, 1, 9), gone(4, 1, 9)]), None);
     }
 }
