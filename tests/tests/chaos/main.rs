@@ -7,6 +7,7 @@ mod experiments;
 mod many;
 mod past;
 mod pods;
+mod volumes;
 
 use std::collections::BTreeMap;
 use std::process::Command;

@@ -1,8 +1,8 @@
-//! Claims and volumes: provisioned for the first consumer, shared by nodes, kept over a node's death.
+//! Claims and volumes: provisioned for the first consumer, shared by nodes, deleted with their pod.
 
 use std::time::Duration;
 
-use balsa_tests::{Cluster, docker, wait_for};
+use balsa_tests::{Cluster, wait_for};
 use serde_json::Value;
 
 /// A pod that runs `command` and has the claim at /data.
@@ -118,59 +118,6 @@ fn an_ephemeral_volume_goes_with_its_pod() {
     cluster.kubectl_ok(&["delete", "pod", "p", "-n", ns]);
     gone(&cluster, &["pvc", "p-s", "-n", ns]);
     gone(&cluster, &["pv", text(&bound, "/spec/volumeName")]);
-}
-
-/// The last node's agent is stopped and the node marked out of service; whatever happens, it comes back.
-struct Dead<'a>(&'a Cluster, String);
-
-impl Drop for Dead<'_> {
-    fn drop(&mut self) {
-        docker(&["start", &self.0.container(&self.1)]);
-        self.0.kubectl(&["taint", "node", &self.1, "node.kubernetes.io/out-of-service-"]);
-        self.0.kubectl(&["uncordon", &self.1]);
-    }
-}
-
-#[test]
-fn a_stateful_set_keeps_its_volumes_over_a_nodes_death() {
-    let cluster = Cluster::under_test();
-    let namespace = cluster.namespace("keeps");
-    let ns = namespace.name.as_str();
-    let set = "{apiVersion: apps/v1, kind: StatefulSet, metadata: {name: db}, spec: {replicas: 1, serviceName: db, \
-        selector: {matchLabels: {app: db}}, template: {metadata: {labels: {app: db}}, spec: {terminationGracePeriodSeconds: 0, \
-        affinity: {nodeAffinity: {preferredDuringSchedulingIgnoredDuringExecution: [{weight: 100, preference: {matchExpressions: \
-        [{key: kubernetes.io/hostname, operator: In, values: [node3]}]}}]}}, containers: [{name: c, image: 'balsa/busybox:1', \
-        command: [sh, -c, 'hostname >> /data/starts; sleep 100000'], volumeMounts: [{name: data, mountPath: /data}]}]}}, \
-        volumeClaimTemplates: [{metadata: {name: data}, spec: {storageClassName: shared, accessModes: [ReadWriteOnce], \
-        resources: {requests: {storage: 10Mi}}}}]}}";
-    apply(&cluster, ns, set);
-    let before = cluster.wait_phase(ns, "db-0", "Running");
-    let claim = phase_of_claim(&cluster, ns, "data-db-0", "Bound");
-    let node = text(&before, "/spec/nodeName").to_owned();
-    let dead = Dead(&cluster, node.clone());
-    // Nothing of other tests is to land there meanwhile.
-    cluster.kubectl_ok(&["cordon", &node]);
-    docker(&["stop", "-t", "0", &cluster.container(&node)]);
-    wait_for("the node is lost", Duration::from_secs(120), || {
-        let table = cluster.kubectl_ok(&["get", "node", &node]);
-        if table.contains("NotReady") { Ok(()) } else { Err(table) }
-    });
-    cluster.kubectl_ok(&["taint", "node", &node, "node.kubernetes.io/out-of-service=nodeshutdown:NoExecute"]);
-    let after = wait_for("it runs elsewhere", Duration::from_secs(120), || {
-        let pod = cluster.get(&["pod", "db-0", "-n", ns])?;
-        let moved = text(&pod, "/metadata/uid") != text(&before, "/metadata/uid") && text(&pod, "/spec/nodeName") != node;
-        if moved && text(&pod, "/status/phase") == "Running" { Ok(pod) } else { Err(pod.to_string()) }
-    });
-    assert_ne!(text(&after, "/spec/nodeName"), node);
-    let starts = cluster.kubectl_ok(&["exec", "db-0", "-n", ns, "--", "cat", "/data/starts"]);
-    assert_eq!(starts.lines().filter(|line| *line == "db-0").count(), 2, "both wrote to one volume: {starts}");
-    let same = phase_of_claim(&cluster, ns, "data-db-0", "Bound");
-    assert_eq!(text(&same, "/spec/volumeName"), text(&claim, "/spec/volumeName"));
-    drop(dead);
-    wait_for("the node is back", Duration::from_secs(60), || {
-        let table = cluster.kubectl_ok(&["get", "node", &node]);
-        if table.contains("NotReady") { Err(table) } else { Ok(()) }
-    });
 }
 
 #[test]

@@ -1,0 +1,56 @@
+//! Volumes outlive their node.
+
+use std::time::Duration;
+
+use balsa_tests::{Cluster, docker, wait_for};
+
+/// A node's agent is stopped and the node marked out of service; whatever happens, it comes back.
+struct Dead<'a>(&'a Cluster, String);
+
+impl Drop for Dead<'_> {
+    fn drop(&mut self) {
+        docker(&["start", &self.0.container(&self.1)]);
+        self.0.kubectl(&["taint", "node", &self.1, "node.kubernetes.io/out-of-service-"]);
+    }
+}
+
+#[test]
+fn a_stateful_set_keeps_its_volumes_over_a_nodes_death() {
+    let _alone = crate::alone();
+    let cluster = Cluster::under_test();
+    let namespace = cluster.namespace("keeps");
+    let ns = namespace.name.as_str();
+    let set = "{apiVersion: apps/v1, kind: StatefulSet, metadata: {name: db}, spec: {replicas: 1, serviceName: db, \
+        selector: {matchLabels: {app: db}}, template: {metadata: {labels: {app: db}}, spec: {terminationGracePeriodSeconds: 0, \
+        containers: [{name: c, image: 'balsa/busybox:1', \
+        command: [sh, -c, 'hostname >> /data/starts; sleep 100000'], volumeMounts: [{name: data, mountPath: /data}]}]}}, \
+        volumeClaimTemplates: [{metadata: {name: data}, spec: {storageClassName: shared, accessModes: [ReadWriteOnce], \
+        resources: {requests: {storage: 10Mi}}}}]}}";
+    cluster.kubectl_with_input(&["apply", "-n", ns], set);
+    let before = cluster.wait_phase(ns, "db-0", "Running");
+    let volume =
+        || cluster.kubectl_ok(&["get", "pvc", "data-db-0", "-n", ns, "-o", "jsonpath={.status.phase} {.spec.volumeName}"]);
+    let bound = volume();
+    assert!(bound.starts_with("Bound pvc-"), "{bound}");
+    let node = before["spec"]["nodeName"].as_str().expect("a node").to_owned();
+    let dead = Dead(&cluster, node.clone());
+    docker(&["stop", "-t", "0", &cluster.container(&node)]);
+    wait_for("the node is lost", Duration::from_secs(120), || {
+        let table = cluster.kubectl_ok(&["get", "node", &node]);
+        if table.contains("NotReady") { Ok(()) } else { Err(table) }
+    });
+    cluster.kubectl_ok(&["taint", "node", &node, "node.kubernetes.io/out-of-service=nodeshutdown:NoExecute"]);
+    wait_for("it runs elsewhere", Duration::from_secs(120), || {
+        let pod = cluster.get(&["pod", "db-0", "-n", ns])?;
+        let moved = pod["metadata"]["uid"] != before["metadata"]["uid"] && pod["spec"]["nodeName"] != node;
+        if moved && pod["status"]["phase"] == "Running" { Ok(()) } else { Err(pod.to_string()) }
+    });
+    let starts = cluster.kubectl_ok(&["exec", "db-0", "-n", ns, "--", "cat", "/data/starts"]);
+    assert_eq!(starts.lines().filter(|line| *line == "db-0").count(), 2, "both wrote to one volume: {starts}");
+    assert_eq!(volume(), bound);
+    drop(dead);
+    wait_for("the node is back", Duration::from_secs(60), || {
+        let table = cluster.kubectl_ok(&["get", "node", &node]);
+        if table.contains("NotReady") { Err(table) } else { Ok(()) }
+    });
+}
