@@ -6,11 +6,17 @@
 #![allow(unsafe_code, reason = "`GlobalAlloc` is an unsafe trait")]
 
 use std::alloc::{GlobalAlloc, Layout, System};
+use std::ffi::c_void;
 
 use mimalloc::MiMalloc;
 
 /// The largest block that mimalloc puts into its 64 KiB pages.
 const MAX_SMALL: usize = 10 << 10;
+
+// SAFETY: this is the signature in mimalloc.h.
+unsafe extern "C" {
+    safe fn mi_malloc(size: usize) -> *mut c_void;
+}
 
 /// Chooses the allocator by a block's size.
 #[derive(Debug, Clone, Copy)]
@@ -24,6 +30,10 @@ fn is_small(size: usize) -> bool {
 unsafe impl GlobalAlloc for Allocator {
     #[inline]
     unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
+        // Every block of mimalloc is aligned to a word. `MiMalloc` always takes the slower entry point for any alignment.
+        if is_small(layout.size()) && layout.align() <= align_of::<usize>() {
+            return mi_malloc(layout.size()).cast();
+        }
         // SAFETY: the caller's contract is passed on unchanged.
         unsafe { if is_small(layout.size()) { MiMalloc.alloc(layout) } else { System.alloc(layout) } }
     }
@@ -64,6 +74,20 @@ unsafe impl GlobalAlloc for Allocator {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn small_blocks_are_aligned() {
+        for (size, align) in (1..200).flat_map(|size| [8, 16, 32].map(|align| (size, align))) {
+            let layout = Layout::from_size_align(size, align).expect("a layout");
+            // SAFETY: the size is not zero, and each block is freed with its layout.
+            unsafe {
+                for block in [(); 4].map(|()| Allocator.alloc(layout)) {
+                    assert!(!block.is_null() && block.addr().is_multiple_of(align), "{layout:?}");
+                    Allocator.dealloc(block, layout);
+                }
+            }
+        }
+    }
 
     #[test]
     fn blocks_keep_content_and_alignment_when_they_change_allocators() {
