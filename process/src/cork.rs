@@ -24,8 +24,17 @@ const LARGE: usize = 16 << 10;
 struct Inner<T> {
     stream: T,
     held: BytesMut,
-    /// Whether the connection is being polled: a flush comes afterwards.
-    is_polled: bool,
+    flush: Flush,
+}
+
+/// When a flush takes effect.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Flush {
+    Now,
+    /// [`Uncorking`] is polling the connection.
+    AfterPoll,
+    /// See [`Corked::until_read`].
+    OnRead,
 }
 
 impl<T: AsyncWrite + Unpin> Inner<T> {
@@ -47,6 +56,9 @@ impl<T: AsyncWrite + Unpin> Inner<T> {
         if bytes.len() >= LARGE {
             return Pin::new(&mut self.stream).poll_write(cx, bytes);
         }
+        if self.flush == Flush::OnRead && self.held.is_empty() {
+            cx.waker().wake_by_ref();
+        }
         self.held.extend_from_slice(bytes);
         Poll::Ready(Ok(bytes.len()))
     }
@@ -60,6 +72,14 @@ impl<T: AsyncWrite + Unpin> Inner<T> {
 /// The stream as the connection sees it.
 pub struct Corked<T>(Arc<Mutex<Inner<T>>>);
 
+impl<T> Corked<T> {
+    /// For a client, whose connection task belongs to tonic and cannot be wrapped in [`corked`]. A write schedules that task again,
+    /// behind the others that are ready. It reads whenever it is polled, and the read sends what is held.
+    pub fn until_read(stream: T) -> Self {
+        Self(Arc::new(Mutex::new(Inner { stream, held: BytesMut::new(), flush: Flush::OnRead })))
+    }
+}
+
 /// A connection over a corked stream; what it wrote goes out after each poll.
 pub struct Uncorking<T, C> {
     inner: Arc<Mutex<Inner<T>>>,
@@ -70,7 +90,7 @@ pub struct Uncorking<T, C> {
 
 /// A connection that `serve` makes of the stream.
 pub fn corked<T: AsyncWrite + Unpin, C: Future>(stream: T, serve: impl FnOnce(Corked<T>) -> C) -> Uncorking<T, C> {
-    let inner = Arc::new(Mutex::new(Inner { stream, held: BytesMut::new(), is_polled: false }));
+    let inner = Arc::new(Mutex::new(Inner { stream, held: BytesMut::new(), flush: Flush::Now }));
     Uncorking { connection: Box::pin(serve(Corked(inner.clone()))), inner, has_yielded: false }
 }
 
@@ -79,10 +99,10 @@ impl<T: AsyncWrite + Unpin, C: Future> Future for Uncorking<T, C> {
 
     fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
         let this = &mut *self;
-        this.inner.lock().is_polled = true;
+        this.inner.lock().flush = Flush::AfterPoll;
         let polled = this.connection.as_mut().poll(cx);
         let mut inner = this.inner.lock();
-        inner.is_polled = false;
+        inner.flush = Flush::Now;
         // One event wakes many watches of a connection. The runtime runs whom a task wakes right after it: without a turn
         // for the others the first frame would go out alone, and so would all that follow.
         let is_early = polled.is_pending() && !inner.held.is_empty() && inner.held.len() < HELD && !this.has_yielded;
@@ -97,9 +117,14 @@ impl<T: AsyncWrite + Unpin, C: Future> Future for Uncorking<T, C> {
     }
 }
 
-impl<T: AsyncRead + Unpin> AsyncRead for Corked<T> {
+impl<T: AsyncRead + AsyncWrite + Unpin> AsyncRead for Corked<T> {
     fn poll_read(self: Pin<&mut Self>, cx: &mut Context<'_>, buffer: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.0.lock().stream).poll_read(cx, buffer)
+        let mut inner = self.0.lock();
+        if inner.flush == Flush::OnRead {
+            // A broken stream fails the read too, after the responses that have arrived.
+            let _ = inner.flush(cx);
+        }
+        Pin::new(&mut inner.stream).poll_read(cx, buffer)
     }
 }
 
@@ -132,7 +157,7 @@ impl<T: AsyncWrite + Unpin> AsyncWrite for Corked<T> {
 
     fn poll_flush(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         let mut inner = self.0.lock();
-        if inner.is_polled { Poll::Ready(Ok(())) } else { inner.flush(cx) }
+        if inner.flush == Flush::Now { inner.flush(cx) } else { Poll::Ready(Ok(())) }
     }
 
     fn poll_shutdown(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
@@ -187,6 +212,36 @@ mod tests {
         far.read_exact(&mut all).await.unwrap();
         assert_eq!(writes.load(Ordering::Relaxed), 1);
         writing.abort();
+    }
+
+    #[test]
+    fn a_client_is_woken_once_and_its_next_read_sends_all_frames() {
+        struct Wakes(AtomicUsize);
+        impl std::task::Wake for Wakes {
+            fn wake(self: Arc<Self>) {
+                self.0.fetch_add(1, Ordering::Relaxed);
+            }
+        }
+        let (wakes, writes) = (Arc::new(Wakes(AtomicUsize::new(0))), Arc::new(AtomicUsize::new(0)));
+        let counts = || (wakes.0.load(Ordering::Relaxed), writes.load(Ordering::Relaxed));
+        let waker = wakes.clone().into();
+        let cx = &mut Context::from_waker(&waker);
+        let (near, mut far) = tokio::io::duplex(1000);
+        let (reader, writer) = tokio::io::split(near);
+        let mut stream = Box::pin(Corked::until_read(tokio::io::join(reader, Counted(writer, writes.clone()))));
+        for _ in 0..5 {
+            assert!(stream.as_mut().poll_write(cx, &[b'x'; 300]).is_ready() && stream.as_mut().poll_flush(cx).is_ready());
+        }
+        assert_eq!(counts(), (1, 0));
+        // The peer has room for 1000 bytes. The task is not woken again before it has read them.
+        for (round, size) in [(1, 1000), (2, 500)] {
+            let mut bytes = [0; 2000];
+            let mut buffer = ReadBuf::new(&mut bytes);
+            assert!(stream.as_mut().poll_read(cx, &mut buffer).is_pending());
+            assert_eq!(counts(), (round, round));
+            assert!(Pin::new(&mut far).poll_read(cx, &mut buffer).is_ready());
+            assert_eq!(buffer.filled().len(), size);
+        }
     }
 
     #[tokio::test]

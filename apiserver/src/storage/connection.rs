@@ -1,11 +1,12 @@
 //! A gRPC channel that connects once. tonic's own reconnects unnoticed, and the process behind an address may then be another.
 
+use balsa_process::cork::Corked;
 use balsa_process::tls::{self, TlsIdentity};
 use futures::TryFutureExt as _;
 use http::Uri;
-use hyper::rt::{Read, Write};
 use hyper_util::client::legacy::connect::HttpConnector;
 use hyper_util::rt::TokioIo;
+use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::UnixStream;
 use tokio_util::sync::CancellationToken;
 use tonic::transport::{Channel, Endpoint};
@@ -40,19 +41,19 @@ impl Address {
     pub fn connection(&self) -> Connection {
         if let Some(path) = self.url.strip_prefix("unix:") {
             let path = path.strip_prefix("//").unwrap_or(path).to_owned();
-            return self.connect_once(move |_| UnixStream::connect(path).map_ok(TokioIo::new).err_into());
+            return self.connect_once(move |_| UnixStream::connect(path).err_into());
         }
         let mut tcp = HttpConnector::new();
         tcp.enforce_http(false);
         tcp.set_nodelay(true);
         // Shared among the addresses of a name, so that one that does not answer leaves time for the next.
         tcp.set_connect_timeout(self.endpoint.get_connect_timeout());
-        self.connect_once(move |uri| tcp.oneshot(uri).err_into())
+        self.connect_once(move |uri| tcp.oneshot(uri).map_ok(TokioIo::into_inner).err_into())
     }
 
     fn connect_once<S, F>(&self, connect: impl FnOnce(Uri) -> F + Send + 'static) -> Connection
     where
-        S: Read + Write + Send + Unpin + 'static,
+        S: AsyncRead + AsyncWrite + Send + Unpin + 'static,
         F: Future<Output = Result<S, BoxError>> + Send + 'static,
     {
         let (mut connect, closed) = (Some(connect), CancellationToken::new());
@@ -62,7 +63,7 @@ impl Address {
             if connecting.is_none() {
                 is_closed.cancel();
             }
-            async move { connecting.ok_or("the connection is closed")?.await }
+            async move { connecting.ok_or("the connection is closed")?.await.map(Corked::until_read).map(TokioIo::new) }
         });
         Connection { channel: self.endpoint.connect_with_connector_lazy(connector), closed }
     }
