@@ -22,6 +22,15 @@ fn joined(parts: &[&str]) -> String {
     path
 }
 
+/// Maps up to this size are scanned by [`member`].
+const MAX_SCANNED: usize = 32;
+
+/// [`Value::get`], but faster on small maps: a test for equality rejects most keys by their length, a search compares their bytes.
+pub fn member<'a>(object: &'a Value, name: &str) -> Option<&'a Value> {
+    let map = object.as_object()?;
+    if map.len() > MAX_SCANNED { map.get(name) } else { map.iter().find(|(key, _)| *key == name).map(|(_, value)| value) }
+}
+
 impl<'a> At<'a> {
     /// The object itself.
     pub fn root(value: &'a Value) -> Self {
@@ -35,12 +44,12 @@ impl<'a> At<'a> {
 
     /// A member.
     pub fn get(&self, name: &str) -> Self {
-        Self { path: self.sub(name), value: self.value.get(name).unwrap_or(&NULL) }
+        Self { path: self.sub(name), value: member(self.value, name).unwrap_or(&NULL) }
     }
 
     /// Whether a member is set. Unlike [`Self::get`], this builds no path.
     pub fn has(&self, name: &str) -> bool {
-        self.value.get(name).is_some_and(|value| !value.is_null())
+        member(self.value, name).is_some_and(|value| !value.is_null())
     }
 
     /// A member of a member; the path is written with dots.
@@ -150,7 +159,7 @@ pub fn text<'a>(object: &'a Value, path: &str) -> &'a str {
 
 /// The value at a path such as `status.phase`; null where there is none.
 pub fn find<'a>(object: &'a Value, path: &str) -> &'a Value {
-    path.split('.').try_fold(object, |value, name| value.get(name)).unwrap_or(&NULL)
+    path.split('.').try_fold(object, member).unwrap_or(&NULL)
 }
 
 /// The items at a path; none where there is no list.

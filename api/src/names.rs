@@ -30,5 +30,6 @@ pub fn generate_name(prefix: &str) -> String {
 
 /// A new UID.
 pub fn new_uid() -> String {
-    uuid::Uuid::new_v4().to_string()
+    // `Uuid::new_v4` makes a system call each time.
+    uuid::Builder::from_random_bytes(rand::random()).into_uuid().to_string()
 }

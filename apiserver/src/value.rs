@@ -9,7 +9,7 @@ pub fn at<'a>(object: &'a Value, pointer: &str) -> Option<&'a Value> {
     let Some(steps) = pointer.strip_prefix('/').filter(|steps| !steps.contains('~')) else { return object.pointer(pointer) };
     steps.split('/').try_fold(object, |value, step| match value {
         Value::Array(items) => items.get(step.parse::<usize>().ok()?),
-        other => other.get(step),
+        other => balsa_api::cursor::member(other, step),
     })
 }
 

@@ -231,7 +231,7 @@ impl Quantity {
         }
         let (format, base, exponent) = suffix(rest).ok_or(ParseError::Suffix)?;
         let (whole, fraction) = number.split_once('.').unwrap_or((number, ""));
-        let digits = format!("{whole}{fraction}");
+        let digits = [whole, fraction].concat();
         let nanos = to_nanos(&digits, fraction.len(), base, exponent);
         let nanos = if format == Format::BinarySi { bounded(nanos) } else { nanos };
         let nanos = if text.starts_with('-') { -nanos } else { nanos };

@@ -12,6 +12,7 @@ pub use lines::duplicate_lines;
 pub use yaml_writer::to_yaml;
 
 use std::fmt::Write as _;
+use std::ops::Range;
 
 use serde_json::Value;
 
@@ -29,7 +30,21 @@ pub struct Decoded {
     /// Paths of keys that stand twice, such as `spec.replicas`, in document order.
     pub duplicates: Vec<String>,
     /// Every map key's path in document order. Used to name unknown fields in the order in which they were written.
-    order: Vec<String>,
+    order: Paths,
+}
+
+/// A list of paths in one buffer.
+#[derive(Debug, Clone, Default, PartialEq)]
+struct Paths {
+    text: String,
+    ranges: Vec<Range<usize>>,
+}
+
+impl Paths {
+    fn push(&mut self, path: &str) {
+        self.ranges.push(self.text.len()..self.text.len() + path.len());
+        self.text.push_str(path);
+    }
 }
 
 /// What to do with unknown and duplicate fields.
@@ -86,7 +101,7 @@ impl Decoded {
             return paths;
         }
         let places: std::collections::BTreeMap<&str, usize> =
-            self.order.iter().enumerate().rev().map(|(place, path)| (path.as_str(), place)).collect();
+            self.order.ranges.iter().enumerate().rev().map(|(place, range)| (&self.order.text[range.clone()], place)).collect();
         paths.sort_by_cached_key(|path| places.get(path.as_str()).copied().unwrap_or(usize::MAX));
         paths.truncate(MAX_COMPLAINTS);
         paths
@@ -137,7 +152,7 @@ struct Trace {
     place: String,
     /// The length of `place` before each step that is open.
     outer: Vec<usize>,
-    order: Vec<String>,
+    order: Paths,
     duplicates: Vec<String>,
 }
 
@@ -160,12 +175,12 @@ impl Trace {
             self.place.push('.');
         }
         self.place.push_str(key);
-        let wanted = if seen { self.duplicates.len() < MAX_COMPLAINTS } else { self.order.len() < MAX_ORDER };
+        let wanted = if seen { self.duplicates.len() < MAX_COMPLAINTS } else { self.order.ranges.len() < MAX_ORDER };
         if !wanted || self.place.len() > MAX_PLACE {
             return;
         }
         if !seen {
-            self.order.push(self.place.clone());
+            self.order.push(&self.place);
         } else if !self.duplicates.contains(&self.place) {
             self.duplicates.push(self.place.clone());
         }
@@ -213,7 +228,7 @@ mod tests {
         let many: Vec<String> = (0..50_000).map(|index| format!("\"{index}\":1")).collect();
         let text = format!("{{\"{}\":{{{}}}}}", "k".repeat(1 << 20), many.join(","));
         let decoded = json(text.as_bytes()).expect("json");
-        assert!(decoded.order.iter().map(String::len).sum::<usize>() < 1 << 20);
+        assert!(decoded.order.text.len() < 1 << 20);
         let many = many.join(",");
         let decoded = json(format!("{{{many},{many}}}").as_bytes()).expect("json");
         assert_eq!(decoded.duplicates.len(), MAX_COMPLAINTS);

@@ -113,17 +113,19 @@ pub fn all() -> &'static [&'static dyn Kind] {
         all.extend(admission::ALL.iter().map(|kind| *kind as &dyn Kind));
         all.extend(simple::ALL.iter().map(|kind| *kind as &dyn Kind));
         all.extend(reviews::ALL.iter().map(|kind| *kind as &dyn Kind));
-        all.sort_by_key(|kind| (kind.names().group, kind.names().plural, kind.names().version));
+        all.sort_by_key(|kind| sort_key(*kind));
         all
     })
 }
 
 /// A kind by group, version and plural, as URLs name it.
 pub fn find(group: &str, version: &str, plural: &str) -> Option<&'static dyn Kind> {
-    all().iter().copied().find(|kind| {
-        let names = kind.names();
-        names.group == group && names.version == version && names.plural == plural
-    })
+    all().binary_search_by(|kind| sort_key(*kind).cmp(&(group, plural, version))).ok().map(|index| all()[index])
+}
+
+fn sort_key(kind: &dyn Kind) -> (&str, &str, &str) {
+    let names = kind.names();
+    (names.group, names.plural, names.version)
 }
 
 /// A kind by group, version and kind, as objects name it.

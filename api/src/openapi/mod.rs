@@ -184,7 +184,8 @@ impl Builder {
         if let Some(text) = told.and_then(|told| told.get("description")) {
             out["description"] = text.clone();
         }
-        let required: Vec<&str> = message.json.iter().filter(|(_, field)| field.required).map(|(json, _)| *json).collect();
+        let mut required: Vec<&str> = message.json.iter().filter(|(_, field)| field.required).map(|(json, _)| *json).collect();
+        required.sort_unstable();
         if !required.is_empty() {
             out["required"] = json!(required);
         }

@@ -249,7 +249,12 @@ pub fn item_key(item: &Value, keys: Keys<'_>) -> Option<String> {
             }
         }
     }
-    (!map.is_empty()).then(|| format!("k:{}", Value::Object(map)))
+    if map.is_empty() {
+        return None;
+    }
+    let mut element = serde_json::to_string(&map).ok()?;
+    element.insert_str(0, "k:");
+    Some(element)
 }
 
 /// The key that an item has to have and has not.
@@ -296,7 +301,7 @@ pub fn of_value(value: &Value, shape: Shape<'_>) -> Set {
             for (name, value) in map {
                 let mut set = of_value(value, member(shape, name));
                 let says_nothing = value.is_null() || value.as_object().is_some_and(Map::is_empty);
-                set.member |= says_nothing || !is_named(shape, name);
+                set.member = set.member || says_nothing || !is_named(shape, name);
                 if !set.is_empty() {
                     children.insert(["f:", name].concat(), set);
                 }
@@ -345,7 +350,7 @@ pub fn changed(new: &Value, old: &Value, shape: Shape<'_>) -> Set {
             let children = new.iter().filter_map(|(name, below)| {
                 let shape = member(shape, name);
                 let set = old.get(name).map_or_else(|| of_new(below, shape), |old| changed(below, old, shape));
-                (!set.is_empty()).then(|| (format!("f:{name}"), set))
+                (!set.is_empty()).then(|| (["f:", name].concat(), set))
             });
             Set { member: false, children: children.collect() }
         }

@@ -9,6 +9,8 @@ pub mod gates;
 use std::collections::BTreeMap;
 use std::sync::OnceLock;
 
+use rustc_hash::FxHashMap;
+
 static TABLE: &str = include_str!("../../data/types.txt");
 
 /// The type of a field.
@@ -123,7 +125,7 @@ pub struct Message {
     /// Its fields as they stand in protobuf, by number.
     pub fields: Vec<Field>,
     /// The same as they stand in JSON (inlined messages opened up).
-    pub json: BTreeMap<&'static str, Field>,
+    pub json: FxHashMap<&'static str, Field>,
     /// Server-side apply takes it as one value.
     pub atomic: bool,
     /// The fields that Go writes even if they were never set, with their values.
@@ -180,7 +182,7 @@ impl Schema {
 
     /// The message of a kind. Kinds of `meta/v1` (such as `DeleteOptions`) are found in every group.
     pub fn of_kind(&self, group: &str, version: &str, kind: &str) -> Option<&Message> {
-        let own = format!("{}/{version}.{kind}", folder(group));
+        let own = [folder(group), "/", version, ".", kind].concat();
         self.named(&own).or_else(|| {
             let meta = matches!(
                 kind,
@@ -255,8 +257,8 @@ impl Schema {
     }
 }
 
-fn open(messages: &[Message], index: usize) -> BTreeMap<&'static str, Field> {
-    let mut out = BTreeMap::new();
+fn open(messages: &[Message], index: usize) -> FxHashMap<&'static str, Field> {
+    let mut out = FxHashMap::default();
     for field in &messages[index].fields {
         match (&field.r#type, field.inline) {
             (Type::Message(inner), true) => {

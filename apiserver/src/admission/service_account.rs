@@ -57,12 +57,12 @@ async fn find(cx: &Context<'_>, target: Target<'_>) -> ApiResult<Option<Arc<Valu
 
 /// Gives the pod the account's token volume and pull secrets. Pure.
 fn equip(pod: &mut Value, account: &Value, volume: &str) {
-    let own = pod.pointer("/spec/automountServiceAccountToken").and_then(Value::as_bool);
+    let own = value::at(pod, "/spec/automountServiceAccountToken").and_then(Value::as_bool);
     let of_account = account.get("automountServiceAccountToken").and_then(Value::as_bool);
     if own.or(of_account).unwrap_or(true) {
         mount_token(pod, volume);
     }
-    let has_secrets = pod.pointer("/spec/imagePullSecrets").and_then(Value::as_array).is_some_and(|list| !list.is_empty());
+    let has_secrets = value::at(pod, "/spec/imagePullSecrets").and_then(Value::as_array).is_some_and(|list| !list.is_empty());
     if let Some(secrets) = account.get("imagePullSecrets").filter(|_| !has_secrets) {
         value::member(pod, "spec").insert("imagePullSecrets".to_owned(), secrets.clone());
     }
@@ -70,13 +70,13 @@ fn equip(pod: &mut Value, account: &Value, volume: &str) {
 
 fn mount_token(pod: &mut Value, volume: &str) {
     // A pod that brings its own projection keeps it: made from a copy of another pod, say.
-    let volumes = pod.pointer("/spec/volumes").and_then(Value::as_array);
+    let volumes = value::at(pod, "/spec/volumes").and_then(Value::as_array);
     let existing = volumes.into_iter().flatten().map(|volume| value::text(volume, "/name"));
     let existing = existing.filter(|name| name.starts_with("kube-api-access-")).map(str::to_owned).next();
     let name = existing.clone().unwrap_or_else(|| volume.to_owned());
     let mut used = false;
     for list in ["initContainers", "containers"] {
-        let containers = pod.pointer_mut(&format!("/spec/{list}")).and_then(Value::as_array_mut);
+        let containers = pod.get_mut("spec").and_then(|spec| spec.get_mut(list)?.as_array_mut());
         for container in containers.into_iter().flatten() {
             let Some(container) = container.as_object_mut() else { continue };
             let Some(mounts) = value::list(container, "volumeMounts") else { continue };
@@ -98,7 +98,7 @@ fn mount_token(pod: &mut Value, volume: &str) {
 
 fn drop_empty_mounts(pod: &mut Value) {
     for list in ["initContainers", "containers"] {
-        let containers = pod.pointer_mut(&format!("/spec/{list}")).and_then(Value::as_array_mut);
+        let containers = pod.get_mut("spec").and_then(|spec| spec.get_mut(list)?.as_array_mut());
         for container in containers.into_iter().flatten().filter_map(Value::as_object_mut) {
             if container.get("volumeMounts").and_then(Value::as_array).is_some_and(Vec::is_empty) {
                 container.remove("volumeMounts");

@@ -135,7 +135,7 @@ impl Signer {
 
     /// A token for `subject` that is good from `now` for `life` seconds.
     pub fn sign(&self, subject: &Subject, audiences: &[String], now: i64, life: i64) -> Result<String, String> {
-        self.sign_claims(&claims(subject, &self.issuer, audiences, now, life, &uuid::Uuid::new_v4().to_string()))
+        self.sign_claims(&claims(subject, &self.issuer, audiences, now, life, &balsa_api::names::new_uid()))
     }
 
     /// A token of these claims.

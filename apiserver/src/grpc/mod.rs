@@ -104,7 +104,7 @@ impl From {
             }
         }
         Origin {
-            id: uuid::Uuid::new_v4().to_string(),
+            id: balsa_api::names::new_uid(),
             uri,
             addresses: self.address.map(|address| address.ip().to_string()).into_iter().collect(),
             agent: "balsa.api.v1".to_owned(),

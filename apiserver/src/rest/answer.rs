@@ -113,9 +113,9 @@ pub fn warnings(texts: &[String]) -> Vec<HeaderValue> {
     let mut left = MAX_WARNINGS;
     let mut values = Vec::new();
     for text in texts {
-        let shown: String = text.chars().take(longest.min(left)).collect();
+        let shown = text.char_indices().nth(longest.min(left)).map_or(text.as_str(), |(end, _)| &text[..end]);
         left -= shown.chars().count();
-        values.extend(warning(&shown));
+        values.extend(warning(shown));
         if left == 0 {
             break;
         }
@@ -124,7 +124,7 @@ pub fn warnings(texts: &[String]) -> Vec<HeaderValue> {
 }
 
 fn warning(text: &str) -> Option<HeaderValue> {
-    let clean: String = text.chars().map(|letter| if letter.is_control() { ' ' } else { letter }).collect();
+    let clean = text.replace(char::is_control, " ");
     let escaped = clean.replace('\\', "\\\\").replace('"', "\\\"");
     HeaderValue::from_bytes(format!("299 - \"{escaped}\"").as_bytes()).ok()
 }

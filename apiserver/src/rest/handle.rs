@@ -263,7 +263,7 @@ fn is_of_the_past(path: &ResourcePath, asked: &Attributes) -> bool {
 /// From where and under which id a request comes.
 fn origin(request: &Parts) -> Origin {
     let id = match header_text(&request.headers, HeaderName::from_static("audit-id")) {
-        "" => uuid::Uuid::new_v4().to_string(),
+        "" => balsa_api::names::new_uid(),
         given => given.chars().take(MAX_AUDIT_ID).collect(),
     };
     let forwarded = header_text(&request.headers, HeaderName::from_static("x-forwarded-for"));

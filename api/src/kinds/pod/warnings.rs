@@ -71,9 +71,10 @@ pub fn template(pod: &At<'_>) -> Warnings {
     let spec = pod.get("spec");
     let mut out = Vec::new();
     placement(&mut out, &spec);
+    let annotations = pod.at("metadata.annotations");
     for (key, message) in OLD_ANNOTATIONS {
-        if pod.at("metadata.annotations").has(key) {
-            out.push(format!("{}: {message}", pod.at("metadata.annotations").key(key)));
+        if annotations.has(key) {
+            out.push(format!("{}: {message}", annotations.key(key)));
         }
     }
     for volume in spec.get("volumes").items() {
@@ -82,17 +83,18 @@ pub fn template(pod: &At<'_>) -> Warnings {
                 out.push(format!("{}: {message}", volume.sub(shown)));
             }
         }
-        out.extend(claim_spec(&volume.at("ephemeral.volumeClaimTemplate.spec")));
+        if volume.has("ephemeral") {
+            out.extend(claim_spec(&volume.at("ephemeral.volumeClaimTemplate.spec")));
+        }
     }
     spec.get("volumes").items().for_each(|volume| overlapping_paths(&mut out, &volume));
     lists(&mut out, &spec);
     fractions(&mut out, &spec.get("overhead"), &["memory", "ephemeral-storage"]);
     let containers = ["initContainers", "containers", "ephemeralContainers"].map(|name| spec.get(name));
     for container in containers.iter().flat_map(At::items) {
+        let sides = ["resources.limits", "resources.requests"].map(|side| container.at(side));
         for name in ["memory", "ephemeral-storage"] {
-            for side in ["limits", "requests"] {
-                fractions(&mut out, &container.at("resources").get(side), &[name]);
-            }
+            sides.iter().for_each(|amounts| fractions(&mut out, amounts, &[name]));
         }
         variables(&mut out, &container);
     }
@@ -171,7 +173,7 @@ fn placement(out: &mut Warnings, spec: &At<'_>) {
 }
 
 fn selectors(out: &mut Warnings, affinity: &At<'_>) {
-    for name in ["podAffinity", "podAntiAffinity"] {
+    for name in ["podAffinity", "podAntiAffinity"].into_iter().filter(|name| affinity.has(name)) {
         let at = affinity.get(name);
         let required = at.get("requiredDuringSchedulingIgnoredDuringExecution").items();
         let preferred = at.get("preferredDuringSchedulingIgnoredDuringExecution").items();
@@ -200,11 +202,15 @@ fn lists(out: &mut Warnings, spec: &At<'_>) {
 fn variables(out: &mut Warnings, container: &At<'_>) {
     let mut seen = BTreeSet::new();
     for variable in container.get("env").items() {
-        let (name, value) = (variable.get("name").str(), variable.get("value").str());
+        let name = variable.get("name").str();
+        if seen.insert(name) {
+            continue;
+        }
+        let value = variable.get("value").str();
         // What builds on the value before it means to stand twice.
         let before = format!("$({name})");
         let builds_on = !variable.has("valueFrom") && value != before && value.contains(&before);
-        if !seen.insert(name) && !builds_on {
+        if !builds_on {
             out.push(format!("{}: hides previous definition of {name:?}, which may be dropped when using apply", variable.path));
         }
     }
@@ -262,6 +268,9 @@ fn overlapping_paths(out: &mut Warnings, volume: &At<'_>) {
         source.get("items").items().map(|item| (item.get("path").str().to_owned(), of.to_owned())).collect()
     };
     for (source, what) in [("configMap", "ConfigMap"), ("secret", "Secret"), ("downwardAPI", "DownwardAPI")] {
+        if !volume.has(source) {
+            continue;
+        }
         let at = volume.get(source);
         let named = match source {
             "downwardAPI" => what.to_owned(),
@@ -272,7 +281,7 @@ fn overlapping_paths(out: &mut Warnings, volume: &At<'_>) {
     }
     let mut all = Vec::new();
     for source in volume.at("projected.sources").items() {
-        for (field, what) in [("configMap", "ConfigMap"), ("secret", "Secret")] {
+        for (field, what) in [("configMap", "ConfigMap"), ("secret", "Secret")].into_iter().filter(|(field, _)| source.has(field)) {
             let at = source.get(field);
             all.extend(files(&at, &format!("{what} {:?}", at.get("name").str())));
         }
@@ -293,7 +302,7 @@ fn overlaps(out: &mut Warnings, volume: &str, what: &str, files: Vec<(String, St
     let mut known: Vec<(String, String)> = Vec::new();
     for (path, of) in files {
         let file = (path.trim_end_matches('/').to_owned(), of);
-        let inside = |outer: &str, inner: &str| format!("{inner}/").starts_with(&format!("{outer}/"));
+        let inside = |outer: &str, inner: &str| inner.strip_prefix(outer).is_some_and(|rest| rest.is_empty() || rest.starts_with('/'));
         for other in known.iter().filter(|other| !file.0.is_empty() && !other.0.is_empty()) {
             if inside(&file.0, &other.0) || inside(&other.0, &file.0) {
                 out.push(format!("volume {volume:?} ({what}): overlapping paths: {} with {}", shown(&file), shown(other)));
