@@ -95,13 +95,17 @@ impl ApiServer {
 
     pub async fn start(endpoints: &[String], store_timeouts: Timeouts) -> Self {
         let server = Self::spawn(endpoints, store_timeouts);
-        server.until_readyz_has("ok").await;
+        server.until_ready().await;
         server
     }
 
-    /// Waits until a line of `/readyz` is `ok`, or a failed check of the store has these words.
+    pub async fn until_ready(&self) {
+        until("/readyz is ok", async || self.client.readyz().await.lines().any(|line| line == "ok")).await;
+    }
+
+    /// Waits until the store's check fails with these words.
     pub async fn until_readyz_has(&self, words: &str) {
-        let matches = |line: &str| line == words || line.starts_with("[-]store failed") && line.contains(words);
+        let matches = |line: &str| line.starts_with("[-]store failed") && line.contains(words);
         until(&format!("/readyz has {words:?}"), async || self.client.readyz().await.lines().any(matches)).await;
     }
 }

@@ -87,7 +87,7 @@ async fn an_endpoint_of_another_cluster_gets_no_write() {
         server.until_readyz_has("belongs to store cluster").await;
         assert_eq!(server.client.rest_with(&list(), "&resourceVersion=0").await.code, 503);
         relays[0].switch(Some(&own));
-        server.until_readyz_has("ok").await;
+        server.until_ready().await;
         server.client.must(&create(&format!("stored-{round}"))).await;
     }
     assert_eq!(revision(&foreign).await, untouched);
@@ -103,7 +103,7 @@ async fn endpoints_that_disagree_at_the_start_are_not_used() {
     server.until_readyz_has("belong to different store clusters").await;
     assert_eq!([revision(&members[0]).await, revision(&members[1]).await], before);
     relay.switch(None);
-    server.until_readyz_has("ok").await;
+    server.until_ready().await;
 }
 
 /// An API server under which the store was restored from a backup with the ConfigMap `kept`.
