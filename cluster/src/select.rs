@@ -157,7 +157,9 @@ pub fn facts(engine: Option<&Engine>, name: String, folder: PathBuf, chosen: boo
         facts.network = present::network(engine, &layout, has_containers)?;
         let (own, others): (Vec<_>, _) =
             present::subnets(engine)?.into_iter().partition(|(name, _)| *name == body::network(&layout));
-        (facts.subnets.own, facts.subnets.networks) = (own.first().map(|(_, range)| *range), others);
+        facts.subnets.own = own.iter().map(|(_, range)| *range).find(|range| range.address().is_ipv4());
+        facts.subnets.own_has_ipv6 = own.iter().any(|(_, range)| range.address().is_ipv6());
+        facts.subnets.networks = others;
         facts.subnets.avoided = subnet::routes(&std::fs::read_to_string("/proc/net/route").unwrap_or_default());
     }
     for other in known(&facts.containers).into_iter().filter(|other| other.name != facts.name) {

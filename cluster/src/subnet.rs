@@ -6,6 +6,7 @@ use anyhow::{Result, bail};
 use balsa_api::cidr::Cidr;
 use sha2::{Digest as _, Sha256};
 
+use crate::containers::body;
 use crate::layout::{DEFAULT_NAME, Layout, NODE_CIDR};
 
 /// The ranges that are in use.
@@ -13,6 +14,8 @@ use crate::layout::{DEFAULT_NAME, Layout, NODE_CIDR};
 pub struct Subnets {
     /// That of the cluster's network, if it exists.
     pub own: Option<Cidr>,
+    /// Whether that network has an IPv6 subnet too.
+    pub own_has_ipv6: bool,
     /// Those of the engine's other networks, by name.
     pub networks: Vec<(String, Cidr)>,
     /// Those to stay clear of: this machine's routes, and the subnets of stopped clusters.
@@ -23,6 +26,10 @@ pub struct Subnets {
 pub fn choose(layout: &Layout, is_given: bool, subnets: &Subnets) -> Result<Option<String>> {
     let wanted: Option<Cidr> = layout.node_cidr.as_ref().and_then(|text| text.parse().ok());
     match (wanted, subnets.own) {
+        (_, Some(_)) if layout.dual_stack && !subnets.own_has_ipv6 => bail!(
+            "the Docker network {0} has no IPv6, which --dual-stack needs: run `docker network rm {0}`, or use another --cluster",
+            body::network(layout)
+        ),
         (Some(wanted), Some(own)) if is_given && wanted != own => {
             bail!("the cluster's network has the subnet {own}: run `{}` before you change --node-cidr", layout.hint("down"))
         }
@@ -84,5 +91,17 @@ mod tests {
         assert!(chosen(&["--node-cidr=10.9.0.0/24"], &docker).unwrap_err().contains("before you change --node-cidr"));
         let taken = Subnets { networks: vec![("shop".into(), "10.9.0.0/16".parse().unwrap())], ..Subnets::default() };
         assert!(chosen(&["--node-cidr=10.9.0.0/24"], &taken).unwrap_err().contains("the Docker network shop has 10.9.0.0/16"));
+    }
+
+    #[test]
+    fn dual_stack_needs_ipv6_on_an_existing_network() {
+        let chosen = |own: &str, own_has_ipv6| {
+            let networks = vec![("shop".into(), "::/64".parse().unwrap())];
+            let subnets = Subnets { own: own.parse().ok(), own_has_ipv6, networks, ..Subnets::default() };
+            choose(&layout(&["--dual-stack"]), false, &subnets).map_err(|error| error.to_string())
+        };
+        assert!(chosen(NODE_CIDR, false).unwrap_err().contains("balsa_cluster has no IPv6"));
+        assert_eq!(chosen(NODE_CIDR, true), Ok(Some(NODE_CIDR.into())));
+        assert_eq!(chosen("", false), Ok(Some(NODE_CIDR.into())));
     }
 }

@@ -69,7 +69,7 @@ pub fn network(engine: &Engine, layout: &Layout, has_containers: bool) -> Result
     })
 }
 
-/// The IPv4 subnets of all networks, each with its network's name.
+/// The subnets of all networks, each with its network's name.
 pub fn subnets(engine: &Engine) -> Result<Vec<(String, Cidr)>> {
     let mut all = Vec::new();
     for network in engine.call("listing networks", async |api| api.list_networks(None::<ListNetworksOptions>).await)? {
@@ -79,9 +79,7 @@ pub fn subnets(engine: &Engine) -> Result<Vec<(String, Cidr)>> {
             .into_iter()
             .flatten()
             .filter_map(|config| config.subnet?.parse::<Cidr>().ok());
-        all.extend(
-            ranges.filter(|range| range.address().is_ipv4()).map(|range| (network.name.clone().unwrap_or_default(), range)),
-        );
+        all.extend(ranges.map(|range| (network.name.clone().unwrap_or_default(), range)));
     }
     Ok(all)
 }

@@ -1,8 +1,9 @@
-//! `up --cni-conf`: pods on the user's own network configuration and plugin.
+//! `up` with the user's own CNI configuration and plugin, or on an existing Docker network.
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt as _;
 
+use balsa_tests::docker;
 use balsa_tests::laptop::{Laptop, SMALL};
 use serde_json::json;
 
@@ -29,4 +30,16 @@ fn pods_get_the_network_that_the_folder_describes() {
     assert!(created.success, "{}", created.err);
     let log = laptop.until(&["logs", "p"], "10.96.0.1 kubernetes.default");
     assert!(log.starts_with("1234\n"), "{log}");
+}
+
+#[test]
+fn dual_stack_is_refused_on_a_network_without_ipv6() {
+    let (laptop, network) = (Laptop::new("balsa-test-ipv4"), "balsa-test-ipv4_cluster");
+    let flags = [&SMALL[..], &["--dual-stack"]].concat();
+    docker(&["network", "create", network]);
+    laptop.refused("up", &flags, &format!("docker network rm {network}"));
+    assert!(docker(&["network", "rm", network]).success);
+    laptop.ok("up", &flags);
+    // Now the network exists, with IPv6.
+    laptop.ok("up", &[]);
 }
