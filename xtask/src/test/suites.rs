@@ -1,7 +1,7 @@
 //! The suites of `tests/`, and the clusters and the engine that they run on.
 
 use std::collections::BTreeMap;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::process::Command;
 
 use anyhow::{Context as _, Result};
@@ -77,11 +77,21 @@ pub fn selected(selection: &Selection) -> Result<Vec<Suite>> {
     let wants = |group: &str| selection.groups.iter().any(|wanted| wanted == group);
     let usual = test_layout(None)?;
     let small = Layout { nodes: 1, stores: 1, apiservers: 1, ..usual.clone() };
+    // A separate cluster: Docker sometimes fails to remove the usual one's network, which has no IPv6.
+    let dual = Layout {
+        cluster: format!("{}-dual", usual.cluster),
+        state: usual.state.with_file_name("test-dual"),
+        api_port: usual.api_port + 10,
+        store_port: usual.store_port + 10,
+        nodes: 2,
+        dual_stack: true,
+        ..small.clone()
+    };
     let on = |group, target, layout| Suite { group, target, layout, released: None };
     let all = [
         on("chaos", "chaos", Some(usual.clone())),
         on("pressure", "pressure", Some(Layout { nodes: 2, node_memory: vec!["node2=512Mi".to_owned()], ..small.clone() })),
-        on("dual-stack", "dual_stack", Some(Layout { nodes: 2, dual_stack: true, ..small.clone() })),
+        on("dual-stack", "dual_stack", Some(dual)),
         Suite { released: Some(RELEASED[0]), ..on("released", "released", Some(small.clone())) },
         Suite { released: Some(RELEASED[1]), ..on("released", "released", Some(usual.clone())) },
         on("released", "released_history", None),
@@ -159,7 +169,8 @@ pub fn run(
             let mut tests =
                 Command::new(programs.get(suite.target).with_context(|| format!("cargo built no test {}", suite.target))?);
             tests.current_dir(select::repository()?.join("tests")).arg("--test-threads=2").args(&selection.only);
-            tests.env("BALSA_TEST_PROGRAM", program::path()?).envs(engine.pid_file.iter().map(|file| (ENGINE, file)));
+            tests.env("BALSA_TEST_PROGRAM", program::path()?);
+            tests.env_remove(ENGINE).envs(engine.pid_file.iter().map(|file| (ENGINE, file)));
             let compose = ["elsewhere", "sequences"].contains(&suite.group).then(peers::compose).flatten();
             tests.envs(compose.map(|program| ("BALSA_TEST_COMPOSE", program)));
             summary.collect_skips(program::isolate(&mut tests));
@@ -225,8 +236,7 @@ fn on_cluster(suite: &Suite, layout: &Layout, mut tests: Command, keep: bool) ->
     }
     let result = program::up(&settings).and_then(|()| run_tests(&mut tests));
     if result.is_err() {
-        save_logs(layout, &layout.state.join("logs"), suite.group)
-            .unwrap_or_else(|error| eprintln!("no logs are saved: {error:#}"));
+        save_logs(layout, suite.group).unwrap_or_else(|error| eprintln!("no logs are saved: {error:#}"));
     }
     if keep {
         eprintln!("kept: KUBECONFIG={}", layout.kubeconfig().display());
@@ -236,7 +246,8 @@ fn on_cluster(suite: &Suite, layout: &Layout, mut tests: Command, keep: bool) ->
     result.and(discarded)
 }
 
-fn save_logs(layout: &Layout, folder: &Path, group: &str) -> Result<()> {
+fn save_logs(layout: &Layout, group: &str) -> Result<()> {
+    let folder = test_layout(None)?.state.join("logs");
     let archive = folder.join(format!("{group}.tar.gz"));
     std::fs::create_dir_all(folder)?;
     // That of an earlier run.
