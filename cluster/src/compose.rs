@@ -10,7 +10,7 @@ use anyhow::{Context as _, Result};
 use balsa_host::machine::MOUNTED_ROOT;
 use serde_json::{Map, Value, json};
 
-use crate::containers::body::{self, LOG_LIMITS};
+use crate::containers::body::LOG_LIMITS;
 use crate::containers::spec::{Container, Network, containers};
 use crate::containers::{POD_STOPPER, dual_stack};
 use crate::images::{SHARED_TAG, own_tag};
@@ -181,7 +181,7 @@ fn process(container: &Container, layout: &Layout) -> (String, Value) {
 /// cluster that exists.
 fn render(layout: &Layout, builds: bool) -> Result<String> {
     let labels = json!({owner::CLUSTER: layout.cluster});
-    let mut network = json!({"name": body::network(layout), "labels": labels});
+    let mut network = json!({"name": layout.network(), "labels": labels});
     let subnets = Vec::from_iter(
         layout.node_cidr.clone().into_iter().chain(dual_stack::subnet(layout)).map(|subnet| json!({"subnet": subnet})),
     );

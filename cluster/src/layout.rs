@@ -303,6 +303,11 @@ impl Layout {
         format!("{}-{process}", self.cluster)
     }
 
+    /// The name of the cluster's Docker network, as Compose would choose it.
+    pub fn network(&self) -> String {
+        format!("{}_cluster", self.cluster)
+    }
+
     /// The ports that follow from `api_port`.
     pub fn api_ports(&self) -> Vec<u16> {
         let apiservers = (0..usize::from(self.apiservers)).map(|index| self.api_port_of(index));

@@ -6,7 +6,7 @@ use anyhow::{Context as _, Result, bail};
 use clap::Args;
 
 use crate::adopt::Services;
-use crate::containers::{body, present};
+use crate::containers::present;
 use crate::engine::Engine;
 use crate::folder::{self, Content};
 use crate::index::Index;
@@ -155,8 +155,7 @@ pub fn facts(engine: Option<&Engine>, name: String, folder: PathBuf, chosen: boo
         }
         let (layout, has_containers) = (facts.layout(), facts.own().next().is_some());
         facts.network = present::network(engine, &layout, has_containers)?;
-        let (own, others): (Vec<_>, _) =
-            present::subnets(engine)?.into_iter().partition(|(name, _)| *name == body::network(&layout));
+        let (own, others): (Vec<_>, _) = present::subnets(engine)?.into_iter().partition(|(name, _)| *name == layout.network());
         facts.subnets.own = own.iter().map(|(_, range)| *range).find(|range| range.address().is_ipv4());
         facts.subnets.own_has_ipv6 = own.iter().any(|(_, range)| range.address().is_ipv6());
         facts.subnets.networks = others;

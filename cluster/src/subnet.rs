@@ -6,7 +6,6 @@ use anyhow::{Result, bail};
 use balsa_api::cidr::Cidr;
 use sha2::{Digest as _, Sha256};
 
-use crate::containers::body;
 use crate::layout::{DEFAULT_NAME, Layout, NODE_CIDR};
 
 /// The ranges that are in use.
@@ -28,7 +27,7 @@ pub fn choose(layout: &Layout, is_given: bool, subnets: &Subnets) -> Result<Opti
     match (wanted, subnets.own) {
         (_, Some(_)) if layout.dual_stack && !subnets.own_has_ipv6 => bail!(
             "the Docker network {0} has no IPv6, which --dual-stack needs: run `docker network rm {0}`, or use another --cluster",
-            body::network(layout)
+            layout.network()
         ),
         (Some(wanted), Some(own)) if is_given && wanted != own => {
             bail!("the cluster's network has the subnet {own}: run `{}` before you change --node-cidr", layout.hint("down"))

@@ -16,12 +16,7 @@ use crate::owner::{self, CONFIG, PROJECT, SERVICE};
 /// Log files of a container: bytes of one, and how many.
 pub const LOG_LIMITS: [(&str, &str); 2] = [("max-file", "3"), ("max-size", "10m")];
 
-/// The cluster's network, as compose names it.
-pub fn network(layout: &Layout) -> String {
-    format!("{}_cluster", layout.cluster)
-}
-
-/// Labels by which compose knows it, and ours.
+/// Labels by which compose knows the network, and ours.
 pub fn network_labels(layout: &Layout) -> HashMap<String, String> {
     let labels =
         [(PROJECT, layout.cluster.as_str()), ("com.docker.compose.network", "cluster"), (owner::CLUSTER, &layout.cluster)];
@@ -61,10 +56,10 @@ pub fn wanted(container: &Container, layout: &Layout, inputs: &str) -> Wanted {
 fn body(container: &Container, layout: &Layout, placed: impl Fn(&String) -> String) -> ContainerCreateBody {
     let endpoint = |aliases: &[String]| {
         let aliases = std::iter::once(&container.service).chain(aliases).cloned().collect();
-        HashMap::from([(network(layout), EndpointSettings { aliases: Some(aliases), ..EndpointSettings::default() })])
+        HashMap::from([(layout.network(), EndpointSettings { aliases: Some(aliases), ..EndpointSettings::default() })])
     };
     let (network_mode, endpoints) = match &container.network {
-        Network::Cluster(aliases) => (network(layout), Some(endpoint(aliases))),
+        Network::Cluster(aliases) => (layout.network(), Some(endpoint(aliases))),
         Network::None => ("none".to_owned(), None),
         Network::Host => ("host".to_owned(), None),
     };

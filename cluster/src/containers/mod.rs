@@ -164,7 +164,7 @@ pub fn stop(engine: &Engine, layout: &Layout, grace: u16) -> Result<()> {
         && is_removing_network.get()
         && let Some(EngineError::DockerResponseServerError { status_code: 403, message }) = error.downcast_ref()
     {
-        eprintln!("the network {} stays; restart Docker to be able to remove it: {message}", body::network(layout));
+        eprintln!("the network {} stays; restart Docker to be able to remove it: {message}", layout.network());
         return Ok(());
     }
     stopped
@@ -178,7 +178,7 @@ pub fn remove<'c>(engine: &Engine, containers: impl Iterator<Item = &'c Containe
 
 /// A network stays while containers of the user's are connected to it.
 fn remove_network(engine: &Engine, layout: &Layout) -> Result<()> {
-    let name = body::network(layout);
+    let name = layout.network();
     engine.call("cannot remove the network", async |api| {
         let connected = api.inspect_network(&name, None).await?.containers.into_iter().flatten();
         let own = layout.services().iter().map(|service| layout.container(service)).collect::<Vec<_>>();
@@ -216,7 +216,7 @@ fn as_present(containers: Vec<Container>) -> Vec<Present> {
 }
 
 fn make_network(engine: &Engine, layout: &Layout) -> Result<()> {
-    let name = body::network(layout);
+    let name = layout.network();
     engine.call("cannot create the network", async |api| {
         if api.inspect_network(&name, None).await.is_ok() {
             return Ok(());

@@ -8,7 +8,6 @@ use bollard::errors::Error as EngineError;
 use bollard::models::ContainerSummary;
 use bollard::query_parameters::{ListContainersOptionsBuilder, ListNetworksOptions};
 
-use super::body;
 use super::summary::is_running;
 use crate::adopt::{Service, Services};
 use crate::engine::Engine;
@@ -62,7 +61,7 @@ pub fn services<'c>(engine: &Engine, containers: impl Iterator<Item = &'c Contai
 
 /// The owner of the network that has this cluster's network name; `None` if there is none.
 pub fn network(engine: &Engine, layout: &Layout, has_containers: bool) -> Result<Option<Network>> {
-    engine.call("inspecting the network", async |api| match api.inspect_network(&body::network(layout), None).await {
+    engine.call("inspecting the network", async |api| match api.inspect_network(&layout.network(), None).await {
         Ok(found) => Ok(Some(owner::network(&found.labels.into_iter().flatten().collect(), has_containers))),
         Err(EngineError::DockerResponseServerError { status_code: 404, .. }) => Ok(None),
         Err(error) => Err(error),

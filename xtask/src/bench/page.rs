@@ -2,7 +2,6 @@
 //! measures; this gives it a cluster with hollow nodes.
 
 use anyhow::Result;
-use balsa_cluster::containers::body::network;
 use balsa_cluster::layout::Layout;
 use balsa_cluster::select::{self, Flags};
 use balsa_cluster::settings::Settings;
@@ -17,7 +16,7 @@ fn with_hollow_nodes(layout: &Layout, pods: u32) -> Result<()> {
     let image = run::output(&mut engine::docker(&["inspect", "--format={{.Image}}", &layout.container("node1")]))?;
     let (name, pki) = (layout.container("hollow"), format!("{}:/pki:ro", layout.state.join("pki").display()));
     let mut hollow =
-        engine::docker(&["run", "--rm", "--detach", "--name", &name, "--network", &network(layout), "-v", &pki, image.trim()]);
+        engine::docker(&["run", "--rm", "--detach", "--name", &name, "--network", &layout.network(), "-v", &pki, image.trim()]);
     let flags = format!(
         "--node-name=hollow --hollow={} --runtime=fake --listen=127.0.0.1:0 --apiservers=https://apiserver1:6444 --state-dir=/tmp/hollow \
          --tls-ca=/pki/ca.crt --tls-cert=/pki/admin.crt --tls-key=/pki/admin.key",
