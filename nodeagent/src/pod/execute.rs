@@ -493,12 +493,7 @@ impl Executor {
     }
 
     async fn teardown(&self) -> Outcome {
-        let uid = view::uid(&self.pod);
-        if let Err(error) = crate::runtime::teardown::remove_all(self.shared.runtime.as_ref(), uid).await {
-            return Outcome::Failed(error.to_string());
-        }
-        self.forget_images().await;
-        match self.volumes.remove(uid).await {
+        match super::teardown::run(&self.shared, &self.volumes, view::uid(&self.pod)).await {
             Ok(()) => Outcome::Done,
             Err(problem) => Outcome::Failed(problem),
         }

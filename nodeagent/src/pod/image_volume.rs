@@ -10,6 +10,7 @@ use std::path::{Path, PathBuf};
 
 use super::execute::Executor;
 use super::observed::StartFailure;
+use super::shared::Shared;
 use super::view::{self, Unit};
 use crate::clock;
 use crate::runtime::ImageInfo;
@@ -72,18 +73,18 @@ impl Executor {
         tokio::fs::rename(&new, &files).await.map_err(say)?;
         Ok(files)
     }
+}
 
-    /// The pod is gone: files that nobody else uses go too.
-    pub(super) async fn forget_images(&self) {
-        if self.shared.hollow {
-            return;
-        }
-        let (state, uid) = (self.shared.layout.state().to_owned(), view::uid(&self.pod).to_owned());
-        let _turn = self.shared.unpacking.lock().await;
-        let forgotten = tokio::task::spawn_blocking(move || forget(&state, &uid)).await;
-        if let Err(error) = forgotten.map_err(std::io::Error::other).and_then(|result| result) {
-            tracing::warn!(pod = %view::full_name(&self.pod), %error, "cannot remove image volume files");
-        }
+/// The pod is gone: files that nobody else uses go too.
+pub(super) async fn release(shared: &Shared, uid: &str) {
+    if shared.hollow {
+        return;
+    }
+    let (state, user) = (shared.layout.state().to_owned(), uid.to_owned());
+    let _turn = shared.unpacking.lock().await;
+    let forgotten = tokio::task::spawn_blocking(move || forget(&state, &user)).await;
+    if let Err(error) = forgotten.map_err(std::io::Error::other).and_then(|result| result) {
+        tracing::warn!(uid, %error, "cannot remove image volume files");
     }
 }
 

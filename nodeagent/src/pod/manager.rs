@@ -16,11 +16,12 @@ use super::life::Stage;
 use super::shared::Shared;
 use super::source::PodSource;
 use super::worker::{Desired, Inbox, Worker};
-use super::{orphans, view};
+use super::{orphans, teardown, view};
 use crate::clock;
 use crate::log_files;
 use crate::runtime::{ContainerStatus, RuntimeEvent, SandboxStatus};
 use crate::static_pods::statics::{self, Statics};
+use crate::volume::mount::PodVolumes;
 
 /// Between two listings that were asked for.
 const RELIST_LEAST: Duration = Duration::from_millis(100);
@@ -306,19 +307,16 @@ impl Manager {
         let sandboxes: Vec<_> = self.last.values().flat_map(|snapshot| snapshot.sandboxes.clone()).collect();
         let containers: Vec<_> = self.last.values().flat_map(|snapshot| snapshot.containers.clone()).collect();
         let mut lost = orphans::plan(&known, &sandboxes, &containers);
-        lost.extend(self.shared.storage.mounted_pods().into_iter().filter(|uid| !known.contains(uid)));
+        let on_disk = if self.shared.hollow { Vec::new() } else { self.shared.layout.pod_uids() };
+        lost.extend(self.shared.storage.mounted_pods().into_iter().chain(on_disk).filter(|uid| !known.contains(uid)));
         for uid in lost {
-            tracing::info!(uid, "removing containers of an orphaned pod");
+            tracing::info!(uid, "removing an orphaned pod");
             self.cleaning.insert(uid.clone());
             let shared = self.shared.clone();
             self.cleaners.spawn(async move {
-                if let Err(error) = crate::runtime::teardown::remove_all(shared.runtime.as_ref(), &uid).await {
-                    tracing::warn!(uid, %error, "cannot remove orphaned pod, retrying");
-                } else if let Err(problem) = shared.storage.take_back(&uid).await {
-                    tracing::warn!(uid, problem, "cannot clean up volumes of an orphaned pod, retrying");
-                } else if !shared.hollow {
-                    // What is missing is as good as removed.
-                    let _ = tokio::fs::remove_dir_all(shared.layout.pod(&uid)).await;
+                let volumes = PodVolumes::new(shared.layout.clone(), shared.storage.clone(), shared.api.clone(), shared.hollow);
+                if let Err(problem) = teardown::run(&shared, &volumes, &uid).await {
+                    tracing::warn!(uid, problem, "cannot remove orphaned pod, retrying");
                 }
                 uid
             });

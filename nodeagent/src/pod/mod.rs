@@ -50,6 +50,7 @@ mod pull;
 mod report;
 pub mod shared;
 pub mod source;
+mod teardown;
 pub mod worker;
 
 #[cfg(test)]

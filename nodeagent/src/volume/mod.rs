@@ -32,6 +32,8 @@ mod trust_bundle;
 
 use std::path::{Path, PathBuf};
 
+use uuid::Uuid;
+
 /// Where the files of pods are.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Layout {
@@ -64,6 +66,13 @@ impl Layout {
         self.state.join("pods")
     }
 
+    /// The pods that have a directory. Files, links and names that are no UUID may be somebody else's, and are left out.
+    pub fn pod_uids(&self) -> Vec<String> {
+        let entries = std::fs::read_dir(self.pods()).into_iter().flatten().flatten();
+        let directories = entries.filter(|entry| entry.file_type().is_ok_and(|kind| kind.is_dir()));
+        directories.filter_map(|entry| entry.file_name().into_string().ok()).filter(|name| Uuid::try_parse(name).is_ok()).collect()
+    }
+
     /// One volume.
     pub fn volume(&self, uid: &str, name: &str) -> PathBuf {
         self.pod(uid).join("volumes").join(name)
@@ -86,5 +95,26 @@ impl Layout {
     /// The termination message of one instance.
     pub fn termination_log(&self, uid: &str, container: &str, attempt: u32) -> PathBuf {
         self.pod(uid).join("containers").join(container).join(attempt.to_string())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_directories_named_by_a_uid_belong_to_pods() {
+        let state = tempfile::tempdir().unwrap();
+        let layout = Layout::new(state.path());
+        assert!(layout.pod_uids().is_empty());
+        let (from_api, from_file) = ("17a06af3-9568-438e-9675-dd71928b90c0", "27a06af39568438e9675dd71928b90c0");
+        for name in [from_api, from_file, "lost+found", "manifests"] {
+            std::fs::create_dir_all(layout.pod(name)).unwrap();
+        }
+        std::fs::write(layout.pod(&"3".repeat(32)), "").unwrap();
+        std::os::unix::fs::symlink("manifests", layout.pod(&"4".repeat(32))).unwrap();
+        let mut found = layout.pod_uids();
+        found.sort();
+        assert_eq!(found, [from_api, from_file]);
     }
 }

@@ -54,3 +54,33 @@ fn a_stateful_set_keeps_its_volumes_over_a_nodes_death() {
         if table.contains("NotReady") { Err(table) } else { Ok(()) }
     });
 }
+
+#[test]
+fn a_pod_without_containers_that_is_deleted_while_its_agent_is_down_leaves_no_files() {
+    let _alone = crate::alone();
+    let cluster = Cluster::under_test();
+    let namespace = cluster.namespace("orphan");
+    let ns = namespace.name.as_str();
+    let [deleted, kept] = ["deleted", "kept"].map(|name| {
+        // The missing ConfigMap holds the pod between its first volume and its sandbox.
+        let spec = "{nodeName: node1, containers: [{name: c, image: 'balsa/busybox:1', \
+            volumeMounts: [{name: data, mountPath: /data}, {name: config, mountPath: /config}]}], \
+            volumes: [{name: data, emptyDir: {}}, {name: config, configMap: {name: missing}}]}";
+        let pod = format!("{{apiVersion: v1, kind: Pod, metadata: {{name: {name}}}, spec: {spec}}}");
+        cluster.kubectl_with_input(&["apply", "-n", ns], &pod);
+        let uid = cluster.kubectl_ok(&["get", "pod", name, "-n", ns, "-o", "jsonpath={.metadata.uid}"]);
+        let directory = cluster.state.join("nodes/node1/pods").join(uid.trim());
+        wait_for("the emptyDir", Duration::from_secs(60), || {
+            std::fs::write(directory.join("volumes/data/file"), name).map_err(|error| error.to_string())
+        });
+        directory
+    });
+    let dead = Dead(&cluster, "node1".to_owned());
+    assert!(docker(&["stop", "-t", "0", &cluster.container("node1")]).success);
+    cluster.kubectl_ok(&["delete", "pod", "deleted", "-n", ns, "--force", "--grace-period=0"]);
+    drop(dead);
+    wait_for("the deleted pod's directory to be removed", Duration::from_secs(60), || {
+        if deleted.exists() { Err(deleted.display().to_string()) } else { Ok(()) }
+    });
+    assert!(kept.join("volumes/data/file").exists());
+}
