@@ -75,7 +75,7 @@ impl Executor {
     }
 }
 
-/// The pod is gone: files that nobody else uses go too.
+/// Releases the image volumes of a removed pod, and deletes the files that no other pod uses.
 pub(super) async fn release(shared: &Shared, uid: &str) {
     if shared.hollow {
         return;

@@ -66,11 +66,14 @@ impl Layout {
         self.state.join("pods")
     }
 
-    /// The pods that have a directory. Files, links and names that are no UUID may be somebody else's, and are left out.
+    /// The pods that have a directory. Skips files, links and names that are not UUIDs, which may belong to another program.
     pub fn pod_uids(&self) -> Vec<String> {
         let entries = std::fs::read_dir(self.pods()).into_iter().flatten().flatten();
         let directories = entries.filter(|entry| entry.file_type().is_ok_and(|kind| kind.is_dir()));
-        directories.filter_map(|entry| entry.file_name().into_string().ok()).filter(|name| Uuid::try_parse(name).is_ok()).collect()
+        directories
+            .filter_map(|entry| entry.file_name().into_string().ok())
+            .filter(|name| Uuid::try_parse(name).is_ok())
+            .collect()
     }
 
     /// One volume.
