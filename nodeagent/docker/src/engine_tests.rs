@@ -6,6 +6,7 @@
 
 use std::collections::BTreeMap;
 use std::future::Future;
+use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::Arc;
@@ -80,7 +81,7 @@ impl Node {
     {
         let namespace = std::fs::File::open(format!("/proc/{}/ns/net", self.holder_pid())).expect("a namespace");
         std::thread::scope(|scope| {
-            let thread = scope.spawn(|| {
+            let thread = std::thread::Builder::new().name(test_name()).spawn_scoped(scope, || {
                 setns(&namespace, CloneFlags::CLONE_NEWNET).expect("enters");
                 let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime");
                 runtime.block_on(async {
@@ -89,7 +90,7 @@ impl Node {
                     tokio::time::timeout(Duration::from_secs(180), work(docker)).await.expect("in time")
                 })
             });
-            match thread.join() {
+            match thread.expect("a thread").join() {
                 Ok(value) => value,
                 Err(panic) => std::panic::resume_unwind(panic),
             }
@@ -135,8 +136,15 @@ fn docker(args: &[&str]) -> Option<String> {
     output.status.success().then(|| String::from_utf8_lossy(&output.stdout).trim().to_owned())
 }
 
+fn test_name() -> String {
+    std::thread::current().name().expect("a test's thread has its name").to_owned()
+}
+
+/// The UID is unique to the calling test: container names contain it, and parallel tests share one engine.
 fn pod(name: &str) -> PodRef {
-    PodRef { namespace: "default".into(), name: name.into(), uid: format!("{name}-{}", std::process::id()) }
+    let mut hasher = DefaultHasher::new();
+    (std::process::id(), test_name()).hash(&mut hasher);
+    PodRef { namespace: "default".into(), name: name.into(), uid: format!("{name}-{:x}", hasher.finish()) }
 }
 
 fn sandbox(name: &str) -> SandboxSpec {
