@@ -6,6 +6,7 @@ use std::time::Duration;
 use balsa_nodeagent_runtime::{ContainerSpec, ContainerStatus, RuntimeError, RuntimeResult};
 use bollard::models::{ContainerInspectResponse, ContainerSummary};
 use bollard::query_parameters::{CreateContainerOptionsBuilder, StopContainerOptionsBuilder};
+use jiff::Timestamp;
 
 use super::error::Op;
 use super::sandbox::is_name_conflict;
@@ -13,6 +14,8 @@ use super::{Docker, SHORT, START, body, names, state};
 
 /// How much longer than its grace a stop may take: the kill and the engine's own work.
 const STOP_MARGIN: Duration = Duration::from_secs(30);
+/// Poll interval while the cause of a kill is unknown.
+const KILL_CAUSE_POLL: Duration = Duration::from_millis(10);
 
 impl Docker {
     pub(super) async fn make_container(&self, sandbox: &str, spec: &ContainerSpec) -> RuntimeResult<String> {
@@ -72,8 +75,17 @@ impl Docker {
 
     async fn status_of(&self, found: &ContainerInspectResponse) -> RuntimeResult<ContainerStatus> {
         let digest = self.digest_of(found.image.as_deref().unwrap_or_default()).await;
-        let oom = self.inner.verdicts.lock().get(found.id.as_deref().unwrap_or_default()).copied();
-        state::container(found, digest, oom)
+        let id = found.id.as_deref().unwrap_or_default();
+        // The metrics and the history record an exit once, so its reason must be right the first time.
+        loop {
+            let oom = self.inner.verdicts.lock().get(id).copied();
+            let cause = self.inner.kill_causes.lock().get(id).copied();
+            let status = state::container(found, digest.clone(), oom)?;
+            if let Some(state) = state::with_kill_cause(status.state, cause, Timestamp::now()) {
+                return Ok(ContainerStatus { state, ..status });
+            }
+            tokio::time::sleep(KILL_CAUSE_POLL).await;
+        }
     }
 
     /// The digest reference of an image; asked once per image.
@@ -105,6 +117,7 @@ impl Docker {
         if pod_uid.is_none() {
             self.inner.containers.forget_all_but(&there);
             self.inner.verdicts.lock().retain(|id, _| there.contains(id));
+            self.inner.kill_causes.lock().retain(|id, _| there.contains(id));
         }
         Ok(statuses)
     }

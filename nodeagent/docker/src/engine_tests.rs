@@ -388,6 +388,28 @@ fn ends_of_all_kinds() {
     });
 }
 
+/// Docker sends this order only now and then, so the test supplies the late event.
+#[test]
+fn an_oom_event_after_the_exit_counts() {
+    let Some(node) = Node::start("late") else { return };
+    node.run(|docker| async move {
+        let sandbox = docker.create_sandbox(&sandbox("late")).await.expect("made");
+        for (code, expected) in [(137, true), (1, false)] {
+            let id = made(&docker, &sandbox, &app("late", &format!("exit-{code}"), &format!("exit {code}"))).await;
+            assert_eq!(ended(&docker, &id).await, (code, false, String::new()));
+            docker.list_containers().await.expect("the status is cached");
+
+            let event =
+                serde_json::json!({"Action": "oom", "Actor": {"ID": id, "Attributes": {names::POD_UID: pod("late").uid}}});
+            docker.judge(&serde_json::from_value(event).expect("an event")).await;
+
+            let listed = docker.list_containers().await.expect("listed");
+            let state = &listed.iter().find(|status| status.id == id).expect("the container").state;
+            assert!(matches!(state, ContainerState::Exited { oom_killed, .. } if *oom_killed == expected), "{state:?}");
+        }
+    });
+}
+
 #[test]
 fn streams_pass_both_ways() {
     let Some(node) = Node::start("streams") else { return };

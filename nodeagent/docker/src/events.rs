@@ -28,7 +28,7 @@ const VERDICT_LOOK_EVERY: Duration = Duration::from_millis(5);
 
 /// A Docker event.
 #[derive(Debug, serde::Deserialize)]
-struct EngineEvent {
+pub(super) struct EngineEvent {
     #[serde(rename = "Action", default)]
     action: String,
     #[serde(rename = "Actor", default)]
@@ -92,7 +92,10 @@ impl Docker {
     }
 
     /// The counter disappears with the container, so it is read before the event is published.
-    async fn judge(&self, event: &EngineEvent) {
+    pub(super) async fn judge(&self, event: &EngineEvent) {
+        if event.action == "kill" {
+            self.inner.kill_causes.lock().insert(event.actor.id.clone(), state::KillCause::Signal);
+        }
         let killed = event.action == "die" && event.actor.attributes.get("exitCode").is_some_and(|code| code == "137");
         if event.action != "oom" && !killed {
             return;
@@ -105,8 +108,12 @@ impl Docker {
         }
         let mut victim = false;
         for _ in 0..VERDICT_LOOKS {
-            // Once the cgroup is gone, fall back to Docker's OOMKilled flag.
-            let Some(kills) = engine.cgroups.oom_kills(&parent, &event.actor.id) else { return };
+            let Some(kills) = engine.cgroups.oom_kills(&parent, &event.actor.id) else {
+                // The cgroup is gone. Docker's OOMKilled flag is not enough: it may stay false if `oom` follows `die`.
+                self.inner.kill_causes.lock().insert(event.actor.id.clone(), state::KillCause::Oom);
+                self.inner.containers.clear();
+                return;
+            };
             victim = kills > 0;
             if victim {
                 break;

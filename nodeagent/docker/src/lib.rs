@@ -177,6 +177,7 @@ struct Inner {
     kept_volumes: Mutex<BTreeSet<String>>,
     sweep: Mutex<sweep::Sweep>,
     verdicts: Mutex<BTreeMap<String, state::OomVerdict>>,
+    kill_causes: Mutex<BTreeMap<String, state::KillCause>>,
     /// OOM kills observed per pod cgroup.
     oom_kills: Mutex<BTreeMap<String, u64>>,
     containers: Seen<ContainerStatus>,
@@ -258,6 +259,7 @@ impl Docker {
             kept_volumes: Mutex::default(),
             sweep: Mutex::default(),
             verdicts: Mutex::default(),
+            kill_causes: Mutex::default(),
             oom_kills: Mutex::default(),
             containers: Seen::default(),
             pauses: Seen::default(),

@@ -24,6 +24,29 @@ pub struct OomVerdict {
     pub at: Timestamp,
 }
 
+/// The cause of a container's exit with 137, according to Docker's events.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum KillCause {
+    /// A stop or kill through Docker.
+    Signal,
+    /// An OOM event that arrived when the container's cgroup was already gone.
+    Oom,
+}
+
+/// How long after an exit with 137 the OOM event is waited for.
+const OOM_EVENT_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// Applies `cause` to an exit with 137. `None` while the cause is unknown and an OOM event may still arrive.
+pub fn with_kill_cause(mut state: ContainerState, cause: Option<KillCause>, now: Timestamp) -> Option<ContainerState> {
+    if let ContainerState::Exited { exit_code: 137, oom_killed: oom_killed @ false, finished_at, .. } = &mut state {
+        if cause.is_none() && now.duration_since(*finished_at).unsigned_abs() < OOM_EVENT_TIMEOUT {
+            return None;
+        }
+        *oom_killed = cause == Some(KillCause::Oom);
+    }
+    Some(state)
+}
+
 /// Parses a Docker timestamp; `None` if it is zero or invalid.
 pub fn time(text: Option<&str>) -> Option<Timestamp> {
     let parsed: Timestamp = text?.parse().ok()?;
@@ -292,6 +315,24 @@ mod tests {
             panic!("a failed start has exited");
         };
         assert_eq!(error, "not found");
+    }
+
+    #[test]
+    fn only_a_recent_kill_of_unknown_cause_waits_for_an_oom_event() {
+        let exit = |code, oom_killed| container_state(&exited(code, oom_killed), Timestamp::UNIX_EPOCH, None);
+        let now = time(exited(137, false).finished_at.as_deref()).expect("an exit time");
+        assert_eq!(with_kill_cause(exit(137, false), None, now), None);
+        assert_eq!(with_kill_cause(exit(137, false), Some(KillCause::Oom), now), Some(exit(137, true)));
+        for (state, cause, now) in [
+            (exit(137, false), Some(KillCause::Signal), now),
+            (exit(137, false), None, now + OOM_EVENT_TIMEOUT),
+            (exit(137, false), None, now - OOM_EVENT_TIMEOUT),
+            (exit(137, true), None, now),
+            (exit(1, false), None, now),
+            (exit(1, false), Some(KillCause::Oom), now),
+        ] {
+            assert_eq!(with_kill_cause(state.clone(), cause, now), Some(state));
+        }
     }
 
     #[test]
