@@ -364,7 +364,7 @@ fn ends_of_all_kinds() {
 
         // tail holds what it reads, so this grows until the kernel stops it.
         let mut greedy = app("ends", "greedy", "tail /dev/zero");
-        greedy.memory_limit = Some(8 << 20);
+        greedy.memory_limit = Some(32 << 20);
         let id = made(&docker, &sandbox, &greedy).await;
         let (exit_code, oom_killed, _) = ended(&docker, &id).await;
         assert_eq!((exit_code, oom_killed), (137, true));
