@@ -57,7 +57,7 @@ impl Docker {
         let streams = self.start_exec(&exec, tty).await?;
         let path = format!("{}/exec/{exec}/resize", self.engine().await?.prefix);
         let terminal = Terminal { docker: self.clone(), path };
-        Ok(session(streams, tty, stdin && !tty, Some(terminal).filter(|_| tty), Some((self.clone(), exec))))
+        Ok(session(streams, tty, stdin && !tty, tty.then_some(terminal), Some((self.clone(), exec))))
     }
 
     pub(super) async fn attach_to(&self, id: &str, stdin: bool, tty: bool) -> RuntimeResult<Session> {
@@ -65,7 +65,7 @@ impl Docker {
         let path = format!("{prefix}/containers/{id}/attach?stream=1&stdin={}&stdout=1&stderr=1", u8::from(stdin));
         let streams = self.inner.wire.hijack(&path, &Value::Null).await?;
         let terminal = Terminal { docker: self.clone(), path: format!("{prefix}/containers/{id}/resize") };
-        Ok(session(streams, tty, stdin && !tty, Some(terminal).filter(|_| tty), None))
+        Ok(session(streams, tty, stdin && !tty, tty.then_some(terminal), None))
     }
 
     async fn make_exec(&self, id: &str, command: &[String], stdin: bool, tty: bool) -> RuntimeResult<String> {

@@ -25,7 +25,11 @@ fn fault(cx: &Context, node: &Object) -> Option<Finding> {
 }
 
 fn not_ready(cx: &Context, node: &Object) -> Option<Finding> {
-    let (ready, it) = (Some(node.condition("Ready")).filter(|_| !is_ready_json(node))?, cx.it(node));
+    if is_ready_json(node) {
+        return None;
+    }
+    let ready = node.condition("Ready");
+    let it = cx.it(node);
     let finding = if ready["status"] == "False" {
         problem!("{it} reports that it is not ready: {}", message(ready.text("message")))
     } else {
