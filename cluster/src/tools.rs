@@ -29,12 +29,13 @@ const NEEDS: [Need; 2] = [
             apt: &["containernetworking-plugins"],
             dnf: &["containernetworking-plugins"],
             zypper: &["cni-plugins"],
+            pacman: &["cni-plugins"],
         },
         present: || cni_folder().is_some(),
     },
     Need {
         what: "nft",
-        packages: Packages { apt: &["nftables"], dnf: &["nftables"], zypper: &["nftables"] },
+        packages: Packages { apt: &["nftables"], dnf: &["nftables"], zypper: &["nftables"], pacman: &["nftables"] },
         present: || run::exists("nft"),
     },
 ];
@@ -42,7 +43,7 @@ const NEEDS: [Need; 2] = [
 /// Where busybox cannot be built from its source.
 const BUSYBOX: Need = Need {
     what: "a static busybox",
-    packages: Packages { apt: &["busybox-static"], dnf: &["busybox"], zypper: &["busybox-static"] },
+    packages: Packages { apt: &["busybox-static"], dnf: &["busybox"], zypper: &["busybox-static"], pacman: &["busybox"] },
     present: || static_busybox().is_some(),
 };
 

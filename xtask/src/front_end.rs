@@ -11,13 +11,13 @@ use balsa_host::run;
 
 const NPM: Need = Need {
     what: "Node.js with npm",
-    packages: Packages { apt: &["npm"], dnf: &["nodejs-npm"], zypper: &["npm-default"] },
+    packages: Packages { apt: &["npm"], dnf: &["nodejs-npm"], zypper: &["npm-default"], pacman: &["npm"] },
     present: || run::exists("npm"),
 };
 
 const CHROMIUM: Need = Need {
     what: "Chromium, or another browser's path in CHROMIUM",
-    packages: Packages { apt: &["chromium"], dnf: &["chromium"], zypper: &["chromium"] },
+    packages: Packages { apt: &["chromium"], dnf: &["chromium"], zypper: &["chromium"], pacman: &["chromium"] },
     present: || run::exists("chromium") || std::env::var_os("CHROMIUM").is_some(),
 };
 

@@ -25,6 +25,8 @@ pub struct Packages {
     pub dnf: &'static [&'static str],
     /// openSUSE.
     pub zypper: &'static [&'static str],
+    /// Arch and its relatives.
+    pub pacman: &'static [&'static str],
 }
 
 /// A package manager.
@@ -33,11 +35,12 @@ enum Manager {
     Apt,
     Dnf,
     Zypper,
+    Pacman,
 }
 
 impl Manager {
     fn of_this_machine() -> Option<Self> {
-        [("apt-get", Self::Apt), ("dnf", Self::Dnf), ("zypper", Self::Zypper)]
+        [("apt-get", Self::Apt), ("dnf", Self::Dnf), ("zypper", Self::Zypper), ("pacman", Self::Pacman)]
             .into_iter()
             .find_map(|(program, manager)| run::exists(program).then_some(manager))
     }
@@ -47,6 +50,7 @@ impl Manager {
             Self::Apt => packages.apt,
             Self::Dnf => packages.dnf,
             Self::Zypper => packages.zypper,
+            Self::Pacman => packages.pacman,
         }
     }
 
@@ -55,6 +59,7 @@ impl Manager {
             Self::Apt => &["apt-get", "install", "-y", "-q", "--no-install-recommends"],
             Self::Dnf => &["dnf", "install", "-y", "-q"],
             Self::Zypper => &["zypper", "--non-interactive", "install"],
+            Self::Pacman => &["pacman", "-S", "--needed", "--noconfirm"],
         }
     }
 
@@ -90,29 +95,47 @@ pub fn is_root() -> bool {
 
 /// The command that installs what is missing, with the names that this distribution uses.
 fn command(manager: Option<Manager>, missing: &[&Need]) -> String {
-    let Some(manager) = manager else { return "install them with this machine's package manager".to_owned() };
+    const BY_HAND: &str = "install them with this machine's package manager";
+    let Some(manager) = manager else { return BY_HAND.to_owned() };
     let name = |need: &&Need| {
         let alternatives = manager.alternatives(&need.packages);
         alternatives.iter().find(|packages| manager.knows(packages)).or_else(|| alternatives.first()).copied()
     };
-    let packages: Vec<&str> = missing.iter().filter_map(name).collect();
-    let shown: Vec<&str> = manager.install_words().iter().filter(|word| !["-q", "-y"].contains(word)).copied().collect();
-    format!("sudo {} {}", shown.join(" "), packages.join(" "))
+    let Some(names) = missing.iter().map(name).collect::<Option<Vec<&str>>>() else { return BY_HAND.to_owned() };
+    let mut words: Vec<&str> =
+        manager.install_words().iter().filter(|word| !["-q", "-y", "--noconfirm"].contains(word)).copied().collect();
+    for package in names.iter().flat_map(|packages| packages.split(' ')) {
+        if !words.contains(&package) {
+            words.push(package);
+        }
+    }
+    format!("sudo {}", words.join(" "))
+}
+
+fn missing<'n>(needs: &[&'n Need]) -> Vec<&'n Need> {
+    needs.iter().filter(|need| !(need.present)()).copied().collect()
+}
+
+fn names(needs: &[&Need]) -> String {
+    needs.iter().map(|need| need.what).collect::<Vec<_>>().join(", ")
+}
+
+/// Fails if something is missing, with the command that installs it. Installs nothing.
+pub fn check(needs: &[&Need]) -> Result<()> {
+    let missing = missing(needs);
+    if missing.is_empty() {
+        return Ok(());
+    }
+    Err(Error(format!("this machine lacks {}: {}", names(&missing), command(Manager::of_this_machine(), &missing))))
 }
 
 /// Makes sure that all of it is there. Returns what was installed, if anything was.
 pub fn ensure(needs: &[&Need], say: &dyn Fn(&str)) -> Result<Option<String>> {
-    let missing: Vec<&Need> = needs.iter().filter(|need| !(need.present)()).copied().collect();
-    if missing.is_empty() {
-        return Ok(None);
-    }
-    let manager = Manager::of_this_machine();
-    let names: Vec<&str> = missing.iter().map(|need| need.what).collect();
-    let way_out = || command(manager, &missing);
-    let Some(manager) = manager.filter(|_| is_root()) else {
-        return Err(Error(format!("this machine lacks {}: {}", names.join(", "), way_out())));
+    let missing = missing(needs);
+    let Some(manager) = Manager::of_this_machine().filter(|_| !missing.is_empty() && is_root()) else {
+        return check(&missing).map(|()| None);
     };
-    say(&format!("installing {}", names.join(", ")));
+    say(&format!("installing {}", names(&missing)));
     if manager == Manager::Apt {
         // Lists that cannot be renewed may still be good enough.
         run::output(Command::new("apt-get").args(["update", "-q"])).ok();
@@ -154,11 +177,12 @@ mod tests {
     fn what_is_missing_is_named_with_a_command() {
         const NEED: Need = Need {
             what: "a thing",
-            packages: Packages { apt: &["thing-a", "thing-b"], dnf: &["thing-f"], zypper: &["thing-s"] },
+            packages: Packages { apt: &["thing-a", "thing-b"], dnf: &["thing-f"], zypper: &["thing-s"], pacman: &["thing-p"] },
             present: || false,
         };
         assert_eq!(command(Some(Manager::Dnf), &[&NEED]), "sudo dnf install thing-f");
         assert_eq!(command(Some(Manager::Zypper), &[&NEED]), "sudo zypper --non-interactive install thing-s");
+        assert_eq!(command(Some(Manager::Pacman), &[&NEED, &NEED]), "sudo pacman -S --needed thing-p");
         assert!(command(None, &[&NEED]).contains("package manager"));
     }
 }

@@ -17,12 +17,12 @@ const EMULATOR: &str = "qemu-aarch64-static";
 const TOOLS: [&Need; 3] = [
     &Need {
         what: "a C++ compiler for arm64",
-        packages: Packages { apt: &["g++-aarch64-linux-gnu"], dnf: &[], zypper: &[] },
+        packages: Packages { apt: &["g++-aarch64-linux-gnu"], dnf: &[], zypper: &[], pacman: &[] },
         present: || run::exists("aarch64-linux-gnu-g++"),
     },
     &Need {
         what: EMULATOR,
-        packages: Packages { apt: &["qemu-user-static"], dnf: &[], zypper: &[] },
+        packages: Packages { apt: &["qemu-user-static"], dnf: &[], zypper: &[], pacman: &[] },
         present: || run::exists(EMULATOR),
     },
     &KUBECTL,
@@ -32,7 +32,7 @@ pub fn test() -> Result<()> {
     ensure(&TOOLS, &|text| eprintln!("  … {text}"))?;
     run::inherit(Command::new("rustup").args(["target", "add", TARGET]))?;
     let root = select::repository()?;
-    let rocksdb = balsa_start::rocksdb::library(&root, "aarch64").context("RocksDB does not compile for arm64")?;
+    let rocksdb = balsa_start::rocksdb::library(&root, "aarch64")?.context("RocksDB does not compile for arm64")?;
     let folder = root.join("target/arm64");
     let mut cargo = balsa_start::cargo(&root);
     cargo.args(["build", "--package", "balsa", "--target", TARGET, "--target-dir"]).arg(&folder);

@@ -18,14 +18,24 @@ use crate::{front_end, peers, program};
 /// To talk to a cluster; any kubectl on PATH is preferred to the distribution's.
 pub const KUBECTL: Need = Need {
     what: "kubectl",
-    packages: Packages { apt: &["kubectl", "kubernetes-client"], dnf: &["kubernetes-client"], zypper: &["kubernetes-client"] },
+    packages: Packages {
+        apt: &["kubectl", "kubernetes-client"],
+        dnf: &["kubernetes-client"],
+        zypper: &["kubernetes-client"],
+        pacman: &["kubectl"],
+    },
     present: || run::exists("kubectl"),
 };
 
 /// The docker program, which some tests run.
 const CLIENT: Need = Need {
     what: "the docker program",
-    packages: Packages { apt: &["docker-cli", "docker.io"], dnf: &["docker-cli", "moby-engine"], zypper: &["docker"] },
+    packages: Packages {
+        apt: &["docker-cli", "docker.io"],
+        dnf: &["docker-cli", "moby-engine"],
+        zypper: &["docker"],
+        pacman: &["docker"],
+    },
     present: || run::exists("docker"),
 };
 

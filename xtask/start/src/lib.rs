@@ -4,6 +4,7 @@
 
 #![forbid(unsafe_code)]
 
+pub mod memory;
 mod prerequisites;
 pub mod rocksdb;
 
@@ -12,18 +13,40 @@ use std::path::Path;
 use std::process::Command;
 
 use balsa_host::needs;
-use balsa_host::run::{Error, Result};
+use balsa_host::run::{self, Error, Result};
+
+use memory::{Budget, Cost, Watch};
 
 /// The variable that names the folder of a compiled RocksDB.
 pub const LIBRARY: &str = "ROCKSDB_LIB_DIR";
 const LOCAL: &str = ".cargo/local.toml";
 
-/// cargo, at the repository's root.
+/// cargo, at the repository's root, with as many jobs as fit into the memory that is available now.
 pub fn cargo(repository: &Path) -> Command {
+    cargo_within(repository, Budget::now(), memory::RUST)
+}
+
+/// Runs `cargo build`. If it runs out of memory, the error says so.
+pub fn build(repository: &Path, profile: &str, packages: &[&str]) -> Result<()> {
+    let budget = Budget::now();
+    let cost = if profile == "dev" { memory::RUST } else { memory::OPTIMISED_RUST };
+    let mut cargo = cargo_within(repository, budget, cost);
+    cargo.args(["build", "--profile", profile]).args(packages.iter().flat_map(|package| ["--package", package]));
+    let watch = Watch::start();
+    match run::inherit(&mut cargo) {
+        Err(_) if watch.saw_kill() => Err(memory::exhausted("the build", budget, budget.jobs_for(cost))),
+        built => built,
+    }
+}
+
+fn cargo_within(repository: &Path, budget: Budget, cost: Cost) -> Command {
     let mut cargo = Command::new(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
     cargo.current_dir(repository);
-    // For rustc's allocator, which is faster on huge pages.
-    if cfg!(target_os = "linux") && std::env::var_os("MALLOC_CONF").is_none() {
+    let jobs = budget.jobs_for(cost);
+    if jobs < budget.jobs {
+        cargo.env(memory::JOBS, jobs.to_string());
+    } else if std::env::var_os("MALLOC_CONF").is_none() {
+        // For rustc's allocator, which is faster on huge pages, and takes more memory.
         cargo.env("MALLOC_CONF", "thp:always,metadata_thp:always");
     }
     // Of the `cargo run` that started us; it would leak our own package's settings into the build.
@@ -47,7 +70,7 @@ pub fn prepare_build(repository: &Path) -> Result<()> {
     if std::env::var_os(LIBRARY).is_some() {
         return Ok(());
     }
-    let Some(library) = rocksdb::library(repository, std::env::consts::ARCH) else { return Ok(()) };
+    let Some(library) = rocksdb::library(repository, std::env::consts::ARCH)? else { return Ok(()) };
     let (path, settings) = (repository.join(LOCAL), local_settings(&library));
     if fs::read_to_string(&path).unwrap_or_default() != settings {
         fs::write(&path, settings).map_err(|error| Error(format!("{}: {error}", path.display())))?;

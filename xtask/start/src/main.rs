@@ -9,7 +9,8 @@ use std::process::{Command, ExitCode};
 
 use balsa_host::run::{self, Error, Result};
 use balsa_host::{developer_verb, repository};
-use balsa_start::{LIBRARY, cargo, has_chosen, prepare_build};
+use balsa_start::memory::{self, Budget};
+use balsa_start::{LIBRARY, build, cargo, has_chosen, prepare_build};
 
 /// The value of `--NAME VALUE` or `--NAME=VALUE`.
 fn option<'a>(words: &'a [String], name: &str) -> Option<&'a str> {
@@ -52,16 +53,20 @@ fn start(arguments: Vec<OsString>) -> Result<()> {
         let error = Command::new(own_path()?).args(arguments).env_remove(LIBRARY).exec();
         return Err(Error(format!("cannot start again: {error}")));
     }
-    prepare_build(&root)?;
-    if let Some((package, rest)) = one_crate(&words) {
-        return run::inherit(cargo(&root).args(["test", "--package", &package]).args(rest));
-    }
     let profile = match (words.first().map(String::as_str), option(&words, "--profile")) {
         (Some("package"), None) => "dist",
         (_, named) => named.unwrap_or("dev"),
     };
+    // Later builds need less, and a cluster may have taken the memory by then.
+    if !program(profile, "balsa")?.exists() && std::env::var(memory::JOBS).as_deref() != Ok("1") {
+        memory::check_first_build(Budget::now())?;
+    }
+    prepare_build(&root)?;
+    if let Some((package, rest)) = one_crate(&words) {
+        return run::inherit(cargo(&root).args(["test", "--package", &package]).args(rest));
+    }
     let name = if developer_verb(&arguments).is_some() { "balsa-xtask" } else { "balsa" };
-    run::inherit(cargo(&root).args(["build", "--package", "balsa", "--package", name, "--profile", profile]))?;
+    build(&root, profile, &["balsa", name])?;
     let mut balsa = Command::new(program(profile, name)?);
     // Only returns where it could not be started.
     let error = balsa.args(arguments).env("BALSA_COMMAND", "cargo balsa").exec();

@@ -10,7 +10,7 @@ use balsa_host::run;
 pub const BUILD: [Need; 3] = [
     Need {
         what: "a C++ compiler (RocksDB)",
-        packages: Packages { apt: &["g++"], dnf: &["gcc-c++"], zypper: &["gcc-c++"] },
+        packages: Packages { apt: &["g++"], dnf: &["gcc-c++"], zypper: &["gcc-c++"], pacman: &["gcc"] },
         present: || run::exists("c++") || run::exists("g++"),
     },
     Need {
@@ -19,12 +19,13 @@ pub const BUILD: [Need; 3] = [
             apt: &["g++ libc6-dev"],
             dnf: &["glibc-static libstdc++-static"],
             zypper: &["glibc-devel-static libstdc++-devel"],
+            pacman: &["gcc glibc"],
         },
         present: || ["libc.a", "libstdc++.a"].iter().all(|library| compiler_has(library)),
     },
     Need {
         what: "libclang (RocksDB's bindings)",
-        packages: Packages { apt: &["libclang-dev"], dnf: &["clang-devel"], zypper: &["clang-devel"] },
+        packages: Packages { apt: &["libclang-dev"], dnf: &["clang-devel"], zypper: &["clang-devel"], pacman: &["clang"] },
         present: libclang_present,
     },
 ];

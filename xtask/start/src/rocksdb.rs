@@ -3,9 +3,9 @@
 //!
 //! Most of a file's time goes into the headers that it includes, so many files are compiled as one, which takes a third
 //! of the time of the crate's own build. RocksDB keeps its sources fit for that (`unity.cc` in its Makefile). Where this
-//! fails, cargo builds the library as the crate wants it.
+//! fails, cargo builds the library as the crate wants it; but not for lack of memory, which would end that build too.
 
-use std::fs;
+use std::fs::{self, File};
 use std::iter::{once, repeat};
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -16,9 +16,18 @@ use balsa_host::duration;
 use balsa_host::run::{self, Error, Result};
 
 use crate::cargo;
+use crate::memory::{self, Budget, Cost, Watch};
 
 /// Bytes of source to a translation unit: more save little, and cost memory and an even load of the cores.
 const UNIT_BYTES: u64 = 1_800_000;
+/// g++ 12 takes up to 1,925 MiB for such a unit.
+const UNIT_COST: Cost = Cost { first: 2100, further: 2000 };
+
+/// The same for the parts that a unit is split into where memory is short.
+const PART_BYTES: u64 = 650_000;
+const PART_COST: Cost = Cost { first: 1300, further: 1200 };
+
+const ARCHIVE: &str = "librocksdb.a";
 
 /// Raised when the library's content changes, so that a machine compiles it again.
 const REVISION: u32 = 3;
@@ -97,15 +106,15 @@ const FLAGS: [&str; 20] = [
 ];
 
 /// The folder with `librocksdb.a` for a processor such as `x86_64`, compiled now where it is not there; `None` where cargo has to
-/// build it itself.
-pub fn library(repository: &Path, processor: &str) -> Option<PathBuf> {
-    let folder = kept(repository, processor)?;
+/// build it itself. It fails only for lack of memory.
+pub fn library(repository: &Path, processor: &str) -> Result<Option<PathBuf>> {
+    let Some(folder) = kept(repository, processor) else { return Ok(None) };
     let compiler = match processor {
         std::env::consts::ARCH if run::exists("c++") => "c++".to_owned(),
         std::env::consts::ARCH => "g++".to_owned(),
         other => format!("{other}-linux-gnu-g++"),
     };
-    ensure(repository, &folder, &compiler).then_some(folder)
+    Ok(ensure(repository, &folder, &compiler)?.then_some(folder))
 }
 
 /// Where it is kept, by the version that the lock file names.
@@ -116,47 +125,118 @@ fn kept(repository: &Path, processor: &str) -> Option<PathBuf> {
     Some(PathBuf::from(home).join(".cache/balsa").join(format!("rocksdb-{version}-{REVISION}-{processor}")))
 }
 
-fn ensure(repository: &Path, folder: &Path, compiler: &str) -> bool {
-    if folder.join("librocksdb.a").exists() {
-        return true;
+/// Why the library was not made.
+enum Failure {
+    Memory(Error),
+    Other(Error),
+}
+
+impl From<Error> for Failure {
+    fn from(error: Error) -> Self {
+        Self::Other(error)
     }
-    if !cfg!(target_os = "linux") {
-        return false;
+}
+
+fn ensure(repository: &Path, folder: &Path, compiler: &str) -> Result<bool> {
+    if folder.join(ARCHIVE).exists() {
+        return Ok(true);
     }
     eprintln!("  … compiling RocksDB, once per machine");
     let started = Instant::now();
-    // Of this process alone: another one may do the same.
-    let work = folder.join(format!("partial-{}", std::process::id()));
-    let made = make(repository, folder, &work, compiler);
-    fs::remove_dir_all(&work).ok();
-    match &made {
+    match make(repository, folder, compiler) {
         Ok(()) => eprintln!("  ✓ RocksDB compiled in {}", duration(started.elapsed())),
-        Err(error) => eprintln!("  … cargo compiles RocksDB instead: {error}"),
+        Err(Failure::Memory(error)) => return Err(error),
+        Err(Failure::Other(error)) => eprintln!("  … cargo compiles RocksDB instead: {error}"),
     }
-    made.is_ok()
+    Ok(folder.join(ARCHIVE).exists())
 }
 
 fn io(path: &Path) -> impl FnOnce(std::io::Error) -> Error + '_ {
     move |error| Error(format!("{}: {error}", path.display()))
 }
 
-fn make(repository: &Path, folder: &Path, work: &Path, compiler: &str) -> Result<()> {
-    fs::create_dir_all(work).map_err(io(work))?;
+fn make(repository: &Path, folder: &Path, compiler: &str) -> std::result::Result<(), Failure> {
+    fs::create_dir_all(folder).map_err(io(folder))?;
+    // Another process may do the same.
+    let _lock = File::create(folder.join("lock")).and_then(|file| file.lock().map(|()| file)).map_err(io(folder))?;
+    if folder.join(ARCHIVE).exists() {
+        return Ok(());
+    }
+    // It outlasts a build that is interrupted.
+    let work = folder.join("objects");
+    fs::create_dir_all(&work).map_err(io(&work))?;
     let [rocksdb, lz4] = sources(repository)?;
-    let units = units(&rocksdb, work)?;
     let includes = [rocksdb.join("rocksdb/include"), rocksdb.join("rocksdb"), rocksdb.clone(), lz4.join("liblz4/lib")];
-    let done = AtomicUsize::new(0);
-    let compile = |(unit, level): &(PathBuf, &str)| {
+    let object = |unit: &Unit| work.join(format!("{}.o", unit.name));
+    let budget = Budget::now();
+    let (units, jobs) = plan(units(&rocksdb)?, budget, |unit| object(unit).exists());
+    if jobs < budget.jobs.min(units.len()) {
+        eprintln!("    {jobs} at a time, to fit into the available memory");
+    }
+    let missing: Vec<&Unit> = units.iter().filter(|unit| !object(unit).exists()).collect();
+    let done = AtomicUsize::new(units.len() - missing.len());
+    let compile = |unit: &&Unit| {
+        let source = object(unit).with_extension("cc");
+        let text: String = unit.files.iter().map(|(file, _)| format!("#include \"{file}\"\n")).collect();
+        fs::write(&source, text).map_err(io(&source))?;
+        // A compiler that is killed leaves half a file.
+        let partial = source.with_extension("partial");
         let mut compiler = Command::new(compiler);
-        compiler.arg(level).args(FLAGS).args(includes.iter().map(|folder| format!("-I{}", folder.display())));
-        run::output(compiler.arg(unit).arg("-o").arg(unit.with_extension("o")))?;
+        compiler.arg(unit.level).args(FLAGS).args(includes.iter().map(|folder| format!("-I{}", folder.display())));
+        run::output(compiler.env("LC_ALL", "C").arg(&source).arg("-o").arg(&partial))?;
+        fs::rename(&partial, object(unit)).map_err(io(&partial))?;
         eprintln!("    {} of {} parts", done.fetch_add(1, Ordering::Relaxed) + 1, units.len());
         Ok(())
     };
-    on_all_cores(&units, compile)?;
-    let archive = work.join("librocksdb.a");
-    run::output(Command::new("ar").arg("crs").arg(&archive).args(units.iter().map(|(unit, _)| unit.with_extension("o"))))?;
-    fs::rename(&archive, folder.join("librocksdb.a")).map_err(io(folder))
+    let watch = Watch::start();
+    match in_parallel(&missing, jobs, compile) {
+        Err(error) if watch.saw_kill() || is_about_memory(&error.0) => {
+            return Err(Failure::Memory(memory::exhausted("the C++ compiler", budget, jobs)));
+        }
+        compiled => compiled?,
+    }
+    let archive = work.join(ARCHIVE);
+    // `ar` would add to that of an interrupted build.
+    fs::remove_file(&archive).ok();
+    run::output(Command::new("ar").arg("crs").arg(&archive).args(units.iter().map(object)))?;
+    fs::rename(&archive, folder.join(ARCHIVE)).map_err(io(folder))?;
+    fs::remove_dir_all(&work).ok();
+    Ok(())
+}
+
+/// What gcc and clang print under `ulimit -v`, or when a daemon such as earlyoom ends them: the kernel counts neither.
+fn is_about_memory(printed: &str) -> bool {
+    ["out of memory", "memory exhausted", "Killed signal", "Terminated signal", "command: Killed"]
+        .iter()
+        .any(|words| printed.contains(words))
+}
+
+/// What one run of the compiler reads.
+#[derive(Debug)]
+struct Unit {
+    name: String,
+    /// The flag for optimisation.
+    level: &'static str,
+    /// Paths and sizes.
+    files: Vec<(String, u64)>,
+}
+
+impl Unit {
+    fn parts(&self) -> Vec<Self> {
+        let part = |(number, files)| Self { name: format!("{}-{number}", self.name), level: self.level, files };
+        group(self.files.clone(), PART_BYTES).into_iter().enumerate().map(part).collect()
+    }
+}
+
+/// The units that make up the library, and how many are compiled at once. Those of an earlier attempt stay as they are.
+fn plan(units: Vec<Unit>, budget: Budget, is_done: impl Fn(&Unit) -> bool) -> (Vec<Unit>, usize) {
+    let jobs = budget.jobs_for(UNIT_COST);
+    let is_short = jobs < budget.jobs.min(units.len()) || budget.memory.is_some_and(|memory| memory < UNIT_COST.first);
+    let split = |unit: Unit| {
+        let parts = unit.parts();
+        if !is_done(&unit) && (is_short || parts.iter().any(&is_done)) { parts } else { vec![unit] }
+    };
+    (units.into_iter().flat_map(split).collect(), if is_short { budget.jobs_for(PART_COST) } else { jobs })
 }
 
 /// Folders of the crates that carry the sources of RocksDB and of LZ4; cargo fetches them where they are not there.
@@ -182,43 +262,34 @@ fn folder_of(metadata: &str, name: &str) -> Option<PathBuf> {
     folders.filter(is_it).map(Path::to_owned).next()
 }
 
-/// Writes the files that include the library's sources, each with its optimisation level; the crate brings one of them ready made.
-fn units(rocksdb: &Path, work: &Path) -> Result<Vec<(PathBuf, &'static str)>> {
+/// The library's sources in units; the crate brings `build_version.cc` ready made.
+fn units(rocksdb: &Path) -> Result<Vec<Unit>> {
     let list_path = rocksdb.join("rocksdb_lib_sources.txt");
     let list = fs::read_to_string(&list_path).map_err(io(&list_path))?;
     let mut files: Vec<&str> = list.split_whitespace().filter(|file| *file != "util/build_version.cc").collect();
     files.push("build_version.cc");
     let is_among = |file: &str, prefixes: &[&str]| prefixes.iter().any(|prefix| file.starts_with(prefix));
     files.retain(|file| !is_among(file, UNUSED));
-    let (hot, cold): (Vec<&str>, Vec<&str>) = files.iter().partition(|file| is_among(file, HOT));
-    let unit = |(number, (files, level)): (usize, (Vec<&str>, _))| {
-        let path = work.join(format!("unit{number}.cc"));
-        let text: String = files.iter().map(|file| format!("#include \"{file}\"\n")).collect();
-        fs::write(&path, text).map_err(io(&path))?;
-        Ok((path, level))
-    };
-    let size = |file: &&str| fs::metadata(rocksdb.join("rocksdb").join(file)).map_or(0, |file| file.len());
-    once((hot, "-O2")).chain(group(cold, size).into_iter().zip(repeat("-O1"))).enumerate().map(unit).collect()
+    let sized = |file: &&str| ((*file).to_owned(), fs::metadata(rocksdb.join("rocksdb").join(file)).map_or(0, |file| file.len()));
+    let (hot, cold): (Vec<_>, Vec<_>) = files.iter().map(sized).partition(|(file, _)| is_among(file, HOT));
+    let unit = |(number, (files, level))| Unit { name: format!("unit{number}"), level, files };
+    Ok(once((hot, "-O2")).chain(group(cold, UNIT_BYTES).into_iter().zip(repeat("-O1"))).enumerate().map(unit).collect())
 }
 
-/// Neighbours share their headers, so the order is kept.
-fn group<T>(files: Vec<T>, size: impl Fn(&T) -> u64) -> Vec<Vec<T>> {
-    let (mut groups, mut bytes) = (Vec::<Vec<T>>::new(), 0);
-    for file in files {
-        bytes += size(&file);
+/// Groups of up to `limit` bytes. Neighbours share their headers, so the order is kept.
+fn group<T>(files: Vec<(T, u64)>, limit: u64) -> Vec<Vec<(T, u64)>> {
+    let mut groups: Vec<Vec<(T, u64)>> = Vec::new();
+    for (file, size) in files {
         match groups.last_mut() {
-            Some(group) if bytes <= UNIT_BYTES => group.push(file),
-            _ => {
-                bytes = size(&file);
-                groups.push(vec![file]);
-            }
+            Some(group) if group.iter().map(|(_, size)| size).sum::<u64>() + size <= limit => group.push((file, size)),
+            _ => groups.push(vec![(file, size)]),
         }
     }
     groups
 }
 
 /// The first error ends it, after what is being worked on.
-fn on_all_cores<T: Sync>(items: &[T], work: impl Fn(&T) -> Result<()> + Sync) -> Result<()> {
+fn in_parallel<T: Sync>(items: &[T], jobs: usize, work: impl Fn(&T) -> Result<()> + Sync) -> Result<()> {
     let next = AtomicUsize::new(0);
     let worker = || {
         while let Some(item) = items.get(next.fetch_add(1, Ordering::Relaxed)) {
@@ -226,9 +297,8 @@ fn on_all_cores<T: Sync>(items: &[T], work: impl Fn(&T) -> Result<()> + Sync) ->
         }
         Ok(())
     };
-    let cores = std::thread::available_parallelism().map_or(1, usize::from);
     std::thread::scope(|scope| {
-        let workers: Vec<_> = (0..cores).map(|_| scope.spawn(worker)).collect();
+        let workers: Vec<_> = (0..jobs).map(|_| scope.spawn(worker)).collect();
         let join = |worker: std::thread::ScopedJoinHandle<'_, Result<()>>| {
             worker.join().unwrap_or_else(|_| Err(Error("a compiling thread panicked".to_owned())))
         };
@@ -247,16 +317,45 @@ mod tests {
             sum.fetch_add(*item, Ordering::Relaxed);
             Ok(())
         };
-        on_all_cores(&[1, 2, 3, 4], add).expect("all well");
+        in_parallel(&[1, 2, 3, 4], 2, add).expect("all well");
         assert_eq!(sum.load(Ordering::Relaxed), 10);
-        let error = on_all_cores(&[1, 2, 3], |item| if *item == 2 { Err(Error("two".to_owned())) } else { Ok(()) });
+        let error = in_parallel(&[1, 2, 3], 2, |item| if *item == 2 { Err(Error("two".to_owned())) } else { Ok(()) });
         assert_eq!(error.expect_err("one fails").to_string(), "two");
     }
 
     #[test]
     fn files_are_grouped_by_size() {
-        let tenths = |tenths: &u64| tenths * UNIT_BYTES / 10;
-        assert_eq!(group(vec![12, 4, 6, 1], tenths), [vec![12], vec![4, 6], vec![1]]);
+        let groups = group(vec![('a', 12), ('b', 4), ('c', 6), ('d', 1)], 10);
+        assert_eq!(groups, [vec![('a', 12)], vec![('b', 4), ('c', 6)], vec![('d', 1)]]);
+    }
+
+    /// The names and the jobs for three units of two parts each.
+    fn planned(jobs: usize, memory: u64, done: &[&str]) -> (String, usize) {
+        let unit = |name: &str| Unit { name: name.to_owned(), level: "-O1", files: vec![(String::new(), PART_BYTES); 2] };
+        let budget = Budget { jobs, memory: Some(memory) };
+        let (units, jobs) = plan(["a", "b", "c"].map(unit).into(), budget, |unit| done.contains(&unit.name.as_str()));
+        (units.iter().map(|unit| unit.name.as_str()).collect::<Vec<_>>().join(" "), jobs)
+    }
+
+    #[test]
+    fn units_are_smaller_and_jobs_fewer_where_memory_is_short() {
+        let parts = "a-0 a-1 b-0 b-1 c-0 c-1".to_owned();
+        assert_eq!(planned(2, 24_000, &[]), ("a b c".to_owned(), 2));
+        assert_eq!(planned(8, 3000, &[]), (parts.clone(), 2));
+        assert_eq!(planned(1, 1900, &[]), (parts, 1));
+    }
+
+    #[test]
+    fn finished_units_are_kept_when_the_memory_changes() {
+        assert_eq!(planned(8, 3000, &["a"]).0, "a b-0 b-1 c-0 c-1");
+        assert_eq!(planned(8, 24_000, &["b-0"]).0, "a b-0 b-1 c");
+    }
+
+    #[test]
+    fn a_killed_compiler_is_told_from_an_error_in_the_source() {
+        assert!(is_about_memory("c++: fatal error: Killed signal terminated program cc1plus"));
+        assert!(is_about_memory("virtual memory exhausted: Cannot allocate memory"));
+        assert!(!is_about_memory("memory/arena.cc:1: error: 'x' was not declared"));
     }
 
     #[test]
