@@ -11,6 +11,7 @@ use clap::{Args, Subcommand};
 use tokio::runtime::Runtime;
 
 use crate::application::discover::{self, Subject};
+use crate::application::harm::CONSENT;
 use crate::cluster::{Cluster, Site};
 use crate::experiment::Experiment;
 use crate::fault::{Fault, Kind};
@@ -38,6 +39,12 @@ pub struct ChaosOptions {
     /// Test your application: deployment/NAME, statefulset/NAME, daemonset/NAME or namespace/NAME [default: Balsa's control plane].
     #[arg(value_name = "APPLICATION", conflicts_with_all = ["duration", "only", "target"])]
     subject: Option<Subject>,
+    /// Print the application's experiment, and change nothing.
+    #[arg(long)]
+    dry_run: bool,
+    /// Also delete a pod that shares a writable volume with its replacement. This can destroy the volume's data.
+    #[arg(long)]
+    allow_two_writers: bool,
     /// The namespace of the application, or of an experiment's checks and targets [default: the experiment's, else default].
     #[arg(long, short, global = true, value_name = "NAME")]
     namespace: Option<Name>,
@@ -171,6 +178,8 @@ pub fn chaos(
     explainer: &Explainer<'_>,
 ) -> Result<ExitCode> {
     let seed = options.run.seed.unwrap_or_else(|| rand::random_range(1..1_000_000));
+    let needs_subject = options.dry_run || options.allow_two_writers;
+    ensure!(options.subject.is_some() || !needs_subject, "--dry-run and {CONSENT} need an application, such as deployment/web");
     let mut experiments = match &options.verb {
         Some(ChaosVerb::List) => {
             for Experiment { name, description, duration, .. } in Experiment::load("all")? {
@@ -201,11 +210,15 @@ pub fn chaos(
     }
     if let Some(subject) = &options.subject {
         ensure!(experiments.is_empty(), "name either an application or `run`");
-        let experiment = runtime.block_on(discover::experiment(&cluster, subject, options.namespace.as_ref()))?;
+        let namespace = options.namespace.as_ref();
+        let experiment = runtime.block_on(discover::experiment(&cluster, subject, namespace, options.allow_two_writers))?;
         println!(
             "# Save this as a file, edit it, and run it with `{} chaos run FILE`.\n{}",
             cluster.site.program, experiment.source
         );
+        if options.dry_run {
+            return Ok(ExitCode::SUCCESS);
+        }
         experiments.push(experiment);
     }
     Ok(ExitCode::from(match run_all(runtime, &cluster, &experiments, &options.run, seed, explainer)? {

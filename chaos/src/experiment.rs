@@ -11,6 +11,7 @@ use balsa_checks::PROMISES;
 use serde::{Deserialize, Deserializer};
 
 use crate::application::Check;
+use crate::application::harm::{Advice, NotTried};
 use crate::fault::Fault;
 use crate::pods::Name;
 use crate::values::Span;
@@ -61,6 +62,12 @@ pub struct Experiment {
     /// Each fault waits until the one before it has healed.
     #[serde(skip)]
     pub is_in_turn: bool,
+    /// Of a generated experiment: what the workloads' specifications show about their data.
+    #[serde(skip)]
+    pub risks: Vec<Advice>,
+    /// Of a generated experiment: the faults that were left out.
+    #[serde(skip)]
+    pub not_tried: Vec<NotTried>,
     #[serde(default)]
     pub description: String,
     /// How long the workload runs before the cluster is left to settle.

@@ -5,9 +5,11 @@ use std::fmt;
 use std::str::FromStr;
 
 use anyhow::{Context as _, Result, bail, ensure};
+use balsa_api::owners::is_controlled_by;
 use balsa_api::pod::{is_terminal, selector_matches};
 use balsa_api::selector::LabelSelector;
 use http::Method;
+use k8s_openapi::api::apps::v1::ReplicaSet;
 use k8s_openapi::api::core::v1::{Pod, Service};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1 as meta;
 use rand::SeedableRng as _;
@@ -112,6 +114,17 @@ pub async fn object<T: DeserializeOwned>(
 impl Owner {
     pub async fn get(&self, cluster: &Cluster, namespace: &str) -> Result<Value> {
         object(cluster, "apps/v1", namespace, self.kind, &self.name).await
+    }
+
+    /// The UIDs of the controllers of its pods: a Deployment's ReplicaSets, else its own.
+    async fn controllers(&self, cluster: &Cluster, namespace: &str) -> Result<Vec<String>> {
+        let object = self.get(cluster, namespace).await?;
+        let uid = object["metadata"]["uid"].as_str().unwrap_or_default();
+        if self.kind != "deployment" {
+            return Ok(vec![uid.to_owned()]);
+        }
+        let sets = cluster.list::<ReplicaSet>(namespace).await?.into_iter().map(|set| set.metadata);
+        Ok(sets.filter(|set| is_controlled_by(set, uid)).filter_map(|set| set.uid).collect())
     }
 }
 
@@ -272,8 +285,9 @@ impl Pods {
             By::Name(name) => pods.retain(|pod| pod.metadata.name.as_ref() == Some(&name.0)),
             By::Labels(labels) => pods.retain(|pod| labels.matches(pod.metadata.labels.as_ref())),
             By::Owner(owner) => {
-                let selector = serde_json::from_value(owner.get(cluster, namespace).await?["spec"]["selector"].take())?;
-                pods.retain(|pod| selector_matches(Some(&selector), pod.metadata.labels.as_ref()));
+                // Not by its selector, which may also match another workload's pods, or a pod that nothing would replace.
+                let controllers = owner.controllers(cluster, namespace).await?;
+                pods.retain(|pod| controllers.iter().any(|uid| is_controlled_by(&pod.metadata, uid)));
             }
             By::Service(name) => {
                 let service = object(cluster, "v1", namespace, "service", name).await?;

@@ -94,18 +94,21 @@ pub async fn health(cluster: &Cluster, since: Timestamp) -> Result<Health> {
     Ok(Health { problems, ..health })
 }
 
+/// What is wrong with one of the workload's pods.
+fn pod_problem(pod: &Pod) -> Option<String> {
+    let name = name(&pod.metadata);
+    let phase = pod.status.as_ref().and_then(|status| status.phase.as_deref()).unwrap_or_default();
+    if pod.metadata.deletion_timestamp.is_some() {
+        return Some(format!("pod {name} is terminating"));
+    }
+    let is_settled = is_ready(pod) || is_terminal(pod) || (name == UNREADY && phase == "Running");
+    (!is_settled).then(|| format!("pod {name} is {phase} and not ready"))
+}
+
 /// The workload's pods, and what has not reached its specification.
 pub async fn pod_problems(cluster: &Cluster, namespace: &str) -> Result<(Vec<Pod>, Vec<String>)> {
-    let (pods, mut problems) = (cluster.list::<Pod>(namespace).await?, Vec::new());
-    for pod in &pods {
-        let (name, phase) =
-            (name(&pod.metadata), pod.status.as_ref().and_then(|status| status.phase.as_deref()).unwrap_or_default());
-        if pod.metadata.deletion_timestamp.is_some() {
-            problems.push(format!("pod {name} is terminating"));
-        } else if !(is_ready(pod) || is_terminal(pod) || (name == UNREADY && phase == "Running")) {
-            problems.push(format!("pod {name} is {phase} and not ready"));
-        }
-    }
+    let pods = cluster.list::<Pod>(namespace).await?;
+    let mut problems: Vec<String> = pods.iter().filter_map(pod_problem).collect();
     if !problems.is_empty() {
         return Ok((pods, problems));
     }
@@ -204,7 +207,9 @@ pub async fn settle(workload: &Workload<'_>, healed: Micros, limit: Duration) ->
             reads.map(|reads| reads.unwrap_or_else(|error| End { unsettled: failed(error), ..End::default() }))
         } else {
             (earliest, latest) = (began, None);
-            Some(End { unsettled: found.problems, ..End::default() })
+            let unsettled = pods.iter().filter(|pod| pod_problem(pod).is_some());
+            let unsettled_pods = unsettled.map(|pod| name(&pod.metadata).to_owned()).collect();
+            Some(End { unsettled: found.problems, unsettled_pods, ..End::default() })
         };
         if let Some(end) = end {
             let is_served = end.service_answers.iter().all(|answer| end.ready_backends.contains(answer));

@@ -153,6 +153,8 @@ pub struct End {
     pub at: Micros,
     /// What was not as specified then.
     pub unsettled: Vec<String>,
+    /// The names of the workload's pods among that.
+    pub unsettled_pods: Vec<String>,
     /// Containers, volumes, directories and cgroups of deleted pods.
     pub leftovers: Vec<String>,
     /// Logs of pods that count from 1, by `namespace/name`.

@@ -1,14 +1,15 @@
 //! What in a workload's specification explains the requests that failed, and the command that changes it. Pure.
 
+use balsa_api::owners::controller_of;
 use balsa_checks::application::availability::{Sample, summary};
 use balsa_checks::counted;
 use balsa_checks::record::{Micros, SECOND};
 use balsa_checks::seconds;
 use k8s_openapi::api::core::v1::{Container, ServicePort};
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
-use serde::Serialize;
 use serde_json::{Value, json};
 
+use super::harm::{Advice, GIVE_GRACE, Rollout};
 use super::workloads::Workload;
 use crate::fault::Kind;
 use crate::nemesis::Injection;
@@ -22,13 +23,8 @@ const AFTERMATH: Micros = 15 * SECOND;
 const ENDPOINT_LAG: Micros = 2 * SECOND;
 /// A readiness probe that needs longer to notice a hung pod is slow, in seconds.
 const SLOW_PROBE: i32 = 5;
-
-#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
-pub struct Advice {
-    pub workload: String,
-    pub finding: String,
-    pub remedy: String,
-}
+/// How many replicas are advised in place of one.
+const REPLICAS: i32 = 3;
 
 /// What a check asks for.
 #[derive(Clone)]
@@ -94,6 +90,45 @@ pub fn during<'a, 'b>(
     &samples[from..to.max(from)]
 }
 
+/// The advice for a single replica with these outages.
+fn more_replicas(workload: &Workload, namespace: &str, outages: &str) -> Advice {
+    let finding = format!("one replica: an outage of up to {outages}");
+    let replication = "more pods help only if the program replicates its data, and each has a volume of its own";
+    if let Some(data) = workload.kept_data() {
+        return workload.advice(format!("{finding}; it keeps data in {data}"), replication);
+    }
+    if workload.owner.kind == "statefulset" {
+        return workload.advice(finding, replication);
+    }
+    if workload.storage.is_exclusive {
+        return workload.advice(finding, "a second pod cannot start while its claim has the access mode ReadWriteOncePod");
+    }
+    let finding = format!("{finding}. If its pods can run side by side:");
+    let Some(autoscaler) = &workload.autoscaler else {
+        return workload.advice(finding, workload.kubectl(namespace, "scale", &format!("--replicas={REPLICAS}")));
+    };
+    // The autoscaler would undo a change of the workload, and its own controller, such as KEDA, a change of the autoscaler.
+    let name = autoscaler.metadata.name.as_deref().unwrap_or_default();
+    if let Some(owner) = controller_of(&autoscaler.metadata) {
+        let owner = format!("{}/{}", owner.kind, owner.name);
+        return workload.advice(finding, format!("raise the minimum to {REPLICAS} in {owner}, which controls hpa/{name}"));
+    }
+    let patch = json!({"spec": {"minReplicas": REPLICAS, "maxReplicas": autoscaler.spec.max_replicas.max(REPLICAS)}});
+    let autoscaler = shell_word(&format!("hpa/{name}"));
+    workload.advice(finding, format!("kubectl -n {namespace} patch {autoscaler} -p {}", shell_word(&patch.to_string())))
+}
+
+/// The advice to set a field of a container. That starts a rollout, which must not put two writers on the workload's data.
+fn change(workload: &Workload, namespace: &str, container: &str, finding: String, field: &str, value: Value) -> Advice {
+    let (mut spec, finding) = match workload.safe_rollout() {
+        Rollout::AsItIs => (json!({}), finding),
+        Rollout::With(strategy) => (strategy, format!("{finding}. The patch also makes a new pod wait for the old one:")),
+        Rollout::Never => return workload.advice(finding, format!("{GIVE_GRACE} and {field} to {value}")),
+    };
+    spec["template"] = json!({"spec": {"containers": [{"name": container, field: value}]}});
+    workload.advice(finding, workload.patch(namespace, &spec))
+}
+
 pub fn of(workload: &Workload, route: &Route, samples: &[Sample], injections: &[Injection]) -> Vec<Advice> {
     let Some(container) = serving(workload, &route.target_port) else { return Vec::new() };
     let own = || injections.iter().filter(|injection| injection.is_measured() && is_about(injection, workload, route));
@@ -106,13 +141,8 @@ pub fn of(workload: &Workload, route: &Route, samples: &[Sample], injections: &[
                 .map(|sample| sample.at.saturating_sub(hit.from))
         })
     };
-    let kubectl = |verb: &str, rest: &str| format!("kubectl -n {} {verb} {} {rest}", route.namespace, workload.owner);
-    let patch = |field: &str, value: Value| {
-        let patch = json!({"spec": {"template": {"spec": {"containers": [{"name": container.name, field: value}]}}}});
-        kubectl("patch", &format!("-p {}", shell_word(&patch.to_string())))
-    };
+    let patch = |finding, field, value| change(workload, &route.namespace, &container.name, finding, field, value);
     let mut advice = Vec::new();
-    let mut add = |finding: String, remedy: String| advice.push(Advice { workload: workload.owner.to_string(), finding, remedy });
 
     let outages = [Kind::Delete, Kind::Kill, Kind::Pause].into_iter().filter_map(|kind| {
         let outages = own().filter(|hit| hit.kind == kind).map(|hit| summary(during(samples, hit, injections)).longest_outage);
@@ -120,7 +150,7 @@ pub fn of(workload: &Workload, route: &Route, samples: &[Sample], injections: &[
     });
     let outages: Vec<String> = outages.collect();
     if workload.replicas == Some(1) && !outages.is_empty() {
-        add(format!("one replica: an outage of up to {}", outages.join(", ")), kubectl("scale", "--replicas=3"));
+        advice.push(more_replicas(workload, &route.namespace, &outages.join(", ")));
     }
 
     let (replaced, hung) = (failures(&[Kind::Delete, Kind::Kill]).count(), failures(&[Kind::Pause]).count());
@@ -137,15 +167,14 @@ pub fn of(workload: &Workload, route: &Route, samples: &[Sample], injections: &[
             let parts: Vec<String> =
                 parts.map(|(count, when)| format!("{} failed while {when}", counted(count, "request"))).collect();
             let finding = format!("no readiness probe: {}", parts.join(", and "));
-            add(finding, patch("readinessProbe", probe));
+            advice.push(patch(finding, "readinessProbe", probe));
         }
         Some(probe) if hung > 0 => {
             let time = probe.period_seconds.unwrap_or(10).saturating_mul(probe.failure_threshold.unwrap_or(3));
             if time > SLOW_PROBE {
-                add(
-                    format!("the readiness probe needs {time} s to notice a hung pod: {} failed", counted(hung, "request")),
-                    patch("readinessProbe", quick),
-                );
+                let finding =
+                    format!("the readiness probe needs {time} s to notice a hung pod: {} failed", counted(hung, "request"));
+                advice.push(patch(finding, "readinessProbe", quick));
             }
         }
         _ => {}
@@ -155,36 +184,92 @@ pub fn of(workload: &Workload, route: &Route, samples: &[Sample], injections: &[
     if early > 0 && container.lifecycle.as_ref().is_none_or(|hooks| hooks.pre_stop.is_none()) {
         let finding =
             format!("no preStop hook: {} failed within {} of a deletion", counted(early, "request"), seconds(ENDPOINT_LAG));
-        add(finding, patch("lifecycle", json!({"preStop": {"sleep": {"seconds": 3}}})));
+        advice.push(patch(finding, "lifecycle", json!({"preStop": {"sleep": {"seconds": 3}}})));
     }
     advice
 }
 
 #[cfg(test)]
 mod tests {
+    use super::super::workloads::samples::{autoscaler, claim, pod, with_volume};
     use super::*;
     use crate::fault::Fault;
     use crate::order::Effect;
 
     /// A deletion at 1 s and a pause from 5 to 8 s; each mark is the request of one second.
-    fn findings(replicas: u64, container: Value, target: &str, marks: &str) -> Vec<String> {
-        let template = serde_json::from_value(json!({"spec": {"containers": [container]}})).unwrap();
-        let workload = Workload { owner: "deployment/web".parse().unwrap(), replicas: Some(replicas), template };
+    fn advice(workload: &Workload, target: &str, marks: &str) -> Vec<Advice> {
         let route = Route { namespace: "a".into(), service: "web".into(), target_port: IntOrString::Int(80), path: None };
         let sample = |(at, mark): (u64, char)| Sample { at: at * SECOND, took: 1, error: (mark == 'x').then(String::new) };
         let injections = [(Kind::Delete, 1, 1), (Kind::Pause, 5, 8)].map(|(kind, from, to)| {
             let fault = Fault { kind, target: target.parse().ok(), ..Fault::default() };
             Injection { to: to * SECOND, effect: Effect::Measured(String::new()), ..Injection::new(&fault, from * SECOND) }
         });
-        let advice = of(&workload, &route, &(0..).zip(marks.chars()).map(sample).collect::<Vec<_>>(), &injections);
-        advice.into_iter().map(|advice| advice.finding).collect()
+        of(workload, &route, &(0..).zip(marks.chars()).map(sample).collect::<Vec<_>>(), &injections)
+    }
+
+    fn findings(replicas: u64, container: Value, target: &str, marks: &str) -> Vec<String> {
+        let spec = json!({"replicas": replicas, "template": {"spec": {"containers": [container]}}});
+        let workload = Workload::new("deployment", &json!({"metadata": {"name": "web"}, "spec": spec}), &[], &[]).unwrap();
+        advice(&workload, target, marks).into_iter().map(|advice| advice.finding).collect()
+    }
+
+    /// Those for one replica, the readiness probe and the preStop hook.
+    fn remedies(workload: &Workload) -> [String; 3] {
+        let all = advice(workload, &workload.owner.to_string(), ".xx..xxx..");
+        all.into_iter().map(|advice| advice.remedy).collect::<Vec<_>>().try_into().unwrap()
+    }
+
+    #[test]
+    fn no_remedy_adds_pods_to_a_workload_that_keeps_data() {
+        let cases = [
+            ("deployment", claim("ReadWriteOnce")),
+            ("deployment", claim("ReadWriteMany")),
+            ("deployment", claim("ReadWriteOncePod")),
+            ("deployment", json!({"persistentVolumeClaim": {"claimName": "ReadWriteOncePod", "readOnly": true}})),
+            ("deployment", json!({"hostPath": {"path": "/srv"}})),
+            ("statefulset", json!({"emptyDir": {}})),
+        ];
+        for (kind, volume) in cases {
+            let mut workload = with_volume(kind, volume, json!({}));
+            for autoscaler in [None, Some(autoscaler(kind, "db", 2))] {
+                workload.autoscaler = autoscaler;
+                let [replicas, ..] = remedies(&workload);
+                assert!(!replicas.contains("kubectl"), "{replicas}");
+            }
+        }
+    }
+
+    #[test]
+    fn more_replicas_are_set_where_they_last() {
+        let mut workload = with_volume("deployment", json!({"configMap": {"name": "c"}}), json!({}));
+        assert_eq!(remedies(&workload)[0], "kubectl -n a scale deployment/db --replicas=3");
+        for (max, patched) in [(2, 3), (10, 10)] {
+            workload.autoscaler = Some(autoscaler("Deployment", "db", max));
+            let patch = json!({"spec": {"minReplicas": 3, "maxReplicas": patched}});
+            assert_eq!(remedies(&workload)[0], format!("kubectl -n a patch hpa/auto -p '{patch}'"));
+        }
+        let owner =
+            json!([{"apiVersion": "keda.sh/v1alpha1", "kind": "ScaledObject", "name": "s", "uid": "u", "controller": true}]);
+        workload.autoscaler.as_mut().unwrap().metadata.owner_references = serde_json::from_value(owner).unwrap();
+        assert_eq!(remedies(&workload)[0], "raise the minimum to 3 in ScaledObject/s, which controls hpa/auto");
+    }
+
+    #[test]
+    fn no_remedy_starts_a_rollout_with_two_writers() {
+        let patches = |volume, patch| remedies(&with_volume("deployment", volume, patch))[1..].to_vec();
+        for mode in ["ReadWriteOnce", "ReadWriteOncePod"] {
+            assert!(patches(claim(mode), json!({})).iter().all(|patch| patch.contains(r#""type":"Recreate""#)));
+        }
+        assert!(patches(json!({"emptyDir": {}}), json!({})).iter().all(|patch| !patch.contains("strategy")));
+        let no_grace = pod(json!({"terminationGracePeriodSeconds": 0}));
+        assert!(patches(claim("ReadWriteOnce"), no_grace).iter().all(|patch| !patch.contains("kubectl")));
     }
 
     #[test]
     fn advice_needs_both_a_gap_in_the_specification_and_failures_that_fit_it() {
         let (bare, probed) = (json!({"name": "a"}), json!({"name": "a", "readinessProbe": {}}));
         let all = [
-            "one replica: an outage of up to 2.0 s per delete, 3.0 s per pause",
+            "one replica: an outage of up to 2.0 s per delete, 3.0 s per pause. If its pods can run side by side:",
             "no readiness probe: 2 requests failed while pods were replaced or restarted, and 3 requests failed while a pod hung",
             "no preStop hook: 2 requests failed within 2.0 s of a deletion",
         ];

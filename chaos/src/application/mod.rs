@@ -6,9 +6,11 @@ mod client;
 mod command;
 pub mod discover;
 mod exec;
+pub mod harm;
 mod log;
 mod ready;
 mod requests;
+mod storage;
 mod workloads;
 
 use std::convert::Infallible;
@@ -28,9 +30,9 @@ use crate::experiment::Experiment;
 use crate::nemesis::{Disturbed, Injection};
 use crate::workload::Clock;
 use crate::yaml::Invalid;
-use advice::Advice;
 pub use check::Check;
 pub use exec::stop_commands;
+use harm::Advice;
 
 /// How long a check gets to hold before the first fault.
 const STEADY: Duration = Duration::from_secs(15);

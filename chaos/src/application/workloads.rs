@@ -3,9 +3,11 @@
 use std::collections::BTreeMap;
 
 use anyhow::Result;
-use k8s_openapi::api::core::v1::{Container, PodTemplateSpec};
+use k8s_openapi::api::autoscaling::v2::HorizontalPodAutoscaler;
+use k8s_openapi::api::core::v1::{Container, PersistentVolumeClaim, PodTemplateSpec};
 use serde_json::Value;
 
+use super::storage::Storage;
 use crate::cluster::{Cluster, collection};
 use crate::pods::{Name, Owner};
 
@@ -15,9 +17,39 @@ pub struct Workload {
     /// `None` for a DaemonSet.
     pub replicas: Option<u64>,
     pub template: PodTemplateSpec,
+    /// Whether a rollout starts a new pod before the old one has ended.
+    pub overlaps_in_rollout: bool,
+    pub storage: Storage,
+    pub autoscaler: Option<HorizontalPodAutoscaler>,
 }
 
 impl Workload {
+    /// `claims` and `autoscalers` are those of its namespace. Pure.
+    pub fn new(
+        kind: &'static str,
+        object: &Value,
+        claims: &[PersistentVolumeClaim],
+        autoscalers: &[HorizontalPodAutoscaler],
+    ) -> Result<Self> {
+        let name = object["metadata"]["name"].as_str().unwrap_or_default();
+        let spec = &object["spec"];
+        let template: PodTemplateSpec = serde_json::from_value(spec["template"].clone())?;
+        let claim_templates: Option<Vec<PersistentVolumeClaim>> = serde_json::from_value(spec["volumeClaimTemplates"].clone())?;
+        let storage = template.spec.as_ref().map(|pod| Storage::of(pod, &claim_templates.unwrap_or_default(), claims));
+        let autoscaler = autoscalers.iter().find(|autoscaler| {
+            let target = &autoscaler.spec.scale_target_ref;
+            target.kind.eq_ignore_ascii_case(kind) && target.name == name
+        });
+        Ok(Self {
+            owner: Owner { kind, name: Name(name.to_owned()) },
+            replicas: spec["replicas"].as_u64(),
+            template,
+            overlaps_in_rollout: overlaps_in_rollout(kind, spec),
+            storage: storage.unwrap_or_default(),
+            autoscaler: autoscaler.cloned(),
+        })
+    }
+
     pub fn labels(&self) -> Option<&BTreeMap<String, String>> {
         self.template.metadata.as_ref()?.labels.as_ref()
     }
@@ -25,17 +57,99 @@ impl Workload {
     pub fn containers(&self) -> &[Container] {
         self.template.spec.as_ref().map_or(&[], |spec| &spec.containers)
     }
+
+    /// `kubectl -n NAMESPACE VERB KIND/NAME REST`
+    pub fn kubectl(&self, namespace: &str, verb: &str, rest: &str) -> String {
+        format!("kubectl -n {namespace} {verb} {} {rest}", self.owner)
+    }
+}
+
+fn overlaps_in_rollout(kind: &str, spec: &Value) -> bool {
+    match kind {
+        // Also with `maxSurge: 0`, which does not count pods that are terminating.
+        "deployment" => spec["strategy"]["type"] != "Recreate",
+        "daemonset" => {
+            let strategy = &spec["updateStrategy"];
+            let surge = &strategy["rollingUpdate"]["maxSurge"];
+            let is_zero = surge.is_null() || *surge == 0 || *surge == "0%";
+            strategy["type"] != "OnDelete" && !is_zero
+        }
+        _ => false,
+    }
 }
 
 pub async fn list(cluster: &Cluster, namespace: &str) -> Result<Vec<Workload>> {
+    let claims = cluster.list(namespace).await?;
+    let autoscalers = cluster.list(namespace).await?;
     let mut all = Vec::new();
     for kind in ["deployment", "statefulset", "daemonset"] {
         let list: Value = cluster.get(&collection("apps/v1", namespace, &format!("{kind}s"))).await?;
         for item in list["items"].as_array().into_iter().flatten() {
-            let (name, spec) = (Name(item["metadata"]["name"].as_str().unwrap_or_default().to_owned()), &item["spec"]);
-            let template = serde_json::from_value(spec["template"].clone())?;
-            all.push(Workload { owner: Owner { kind, name }, replicas: spec["replicas"].as_u64(), template });
+            all.push(Workload::new(kind, item, &claims, &autoscalers)?);
         }
     }
     Ok(all)
+}
+
+/// Workloads for tests.
+#[cfg(test)]
+pub mod samples {
+    use serde_json::{from_value, json};
+
+    use super::*;
+
+    /// `KIND/db` with one replica, which mounts this volume. `patch` is merged into its `spec`.
+    ///
+    /// The namespace has a claim for each access mode, with the mode as its name.
+    pub fn with_volume(kind: &'static str, mut volume: Value, patch: Value) -> Workload {
+        volume["name"] = json!("data");
+        let container = json!({"name": "a", "volumeMounts": [{"name": "data", "mountPath": "/data"}]});
+        let mut spec = json!({"template": {"spec": {"containers": [container], "volumes": [volume]}}});
+        if kind != "daemonset" {
+            spec["replicas"] = json!(1);
+        }
+        merge(&mut spec, patch);
+        let claim = |mode| from_value(json!({"metadata": {"name": mode}, "spec": {"accessModes": [mode]}})).unwrap();
+        let claims = ["ReadWriteOnce", "ReadWriteOncePod", "ReadWriteMany", "ReadOnlyMany"].map(claim);
+        Workload::new(kind, &json!({"metadata": {"name": "db"}, "spec": spec}), &claims, &[]).unwrap()
+    }
+
+    pub fn claim(name: &str) -> Value {
+        json!({"persistentVolumeClaim": {"claimName": name}})
+    }
+
+    /// A patch for the pod's `spec`.
+    pub fn pod(spec: Value) -> Value {
+        json!({"template": {"spec": spec}})
+    }
+
+    pub fn autoscaler(kind: &str, name: &str, max: i32) -> HorizontalPodAutoscaler {
+        let spec = json!({"scaleTargetRef": {"kind": kind, "name": name}, "maxReplicas": max});
+        from_value(json!({"metadata": {"name": "auto"}, "spec": spec})).unwrap()
+    }
+
+    fn merge(target: &mut Value, patch: Value) {
+        match patch {
+            Value::Object(fields) => fields.into_iter().for_each(|(key, value)| merge(&mut target[key], value)),
+            value => *target = value,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::samples::autoscaler;
+    use super::*;
+
+    #[test]
+    fn an_autoscaler_belongs_to_the_workload_of_its_kind_and_name() {
+        let object = json!({"metadata": {"name": "web"}, "spec": {"template": {}}});
+        let has =
+            |kind, name| Workload::new("deployment", &object, &[], &[autoscaler(kind, name, 2)]).unwrap().autoscaler.is_some();
+        assert!(has("Deployment", "web"));
+        assert!(!has("StatefulSet", "web"));
+        assert!(!has("Deployment", "db"));
+    }
 }

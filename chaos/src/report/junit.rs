@@ -1,4 +1,5 @@
-//! JUnit XML: a suite per experiment, a case per check. UNKNOWN is an error, so that no CI shows it as green. Pure.
+//! JUnit XML: a suite per experiment, a case per check. UNKNOWN is an error, so that no CI shows it as green.
+//! A fault that was not tried is a skipped case. Pure.
 
 use balsa_checks::{Problem, Verdict};
 
@@ -8,10 +9,13 @@ pub fn render(reports: &[Report]) -> String {
     let mut out = String::from("<?xml version=\"1.0\" encoding=\"UTF-8\"?>\n<testsuites>\n");
     for report in reports {
         let count = |verdict| report.findings.iter().filter(|finding| finding.verdict() == verdict).count();
-        let (name, tests, failures, errors) =
-            (escaped(&report.name), report.findings.len(), count(Verdict::Fail), count(Verdict::Unknown));
+        let name = escaped(&report.name);
+        let failures = count(Verdict::Fail);
+        let errors = count(Verdict::Unknown);
+        let skipped = report.not_tried.len();
+        let tests = report.findings.len() + skipped;
         out += &format!(
-            "<testsuite name=\"{name}\" tests=\"{tests}\" failures=\"{failures}\" errors=\"{errors}\" time=\"{:.1}\">\n",
+            "<testsuite name=\"{name}\" tests=\"{tests}\" failures=\"{failures}\" errors=\"{errors}\" skipped=\"{skipped}\" time=\"{:.1}\">\n",
             report.seconds
         );
         for finding in &report.findings {
@@ -24,6 +28,10 @@ pub fn render(reports: &[Report]) -> String {
                 }
             };
             out += &format!("<testcase classname=\"{name}\" name=\"{}\">{result}</testcase>\n", escaped(&finding.check));
+        }
+        for fault in &report.not_tried {
+            let result = format!("<skipped message=\"not tried: {}\"/>", escaped(&fault.reason));
+            out += &format!("<testcase classname=\"{name}\" name=\"{}\">{result}</testcase>\n", escaped(&fault.label()));
         }
         out += "</testsuite>\n";
     }

@@ -19,6 +19,7 @@ use balsa_checks::{Counterexample, Finding, Problem, Verdict};
 use bollard::models::SystemInfo;
 use serde::Serialize;
 
+use crate::application::harm::{Advice, NotTried};
 use crate::application::{Observed, Trace};
 use crate::cluster::Cluster;
 use crate::experiment::Experiment;
@@ -45,6 +46,10 @@ pub struct Report {
     /// What the verdict is about.
     pub subject: String,
     pub not_checked: Vec<String>,
+    /// Faults that were left out. They do not count for the verdict.
+    pub not_tried: Vec<NotTried>,
+    /// Findings about data that follow from a workload's specification alone. They do not count for the verdict.
+    pub risks: Vec<Advice>,
     /// How busy the machine was.
     pub load: String,
     /// The command that repeats the run.
@@ -89,6 +94,8 @@ impl Report {
             verdict: findings.iter().map(Finding::verdict).max().unwrap_or(Verdict::Unknown),
             subject: headline::subject(experiment),
             not_checked: Vec::new(),
+            not_tried: experiment.not_tried.clone(),
+            risks: experiment.risks.clone(),
             load: String::new(),
             application: Vec::new(),
             command: String::new(),
@@ -155,8 +162,7 @@ impl Report {
 
     /// The pods of the counterexamples, and those that did not settle.
     fn pods_concerned(&self) -> std::collections::BTreeSet<String> {
-        let unsettled = self.record.end.unsettled.iter().filter_map(|what| what.strip_prefix("pod ")?.split(' ').next());
-        let unsettled = unsettled.map(|name| format!("{}/{name}", self.record.namespace));
+        let unsettled = self.record.end.unsettled_pods.iter().map(|name| format!("{}/{name}", self.record.namespace));
         self.counterexamples().flat_map(|(_, example)| example.pods.clone()).chain(unsettled).collect()
     }
 
@@ -260,9 +266,10 @@ pub async fn countdown(cluster: &Cluster) -> std::convert::Infallible {
 #[cfg(test)]
 mod tests {
     use balsa_checks::Operation;
+    use balsa_checks::record::End;
 
     use super::*;
-    use crate::fault::Fault;
+    use crate::fault::{Fault, Kind};
 
     #[test]
     fn text_stays_text_in_the_page_and_in_junit() {
@@ -280,6 +287,40 @@ mod tests {
                     && !page.contains("NaN")
             );
         }
+    }
+
+    #[test]
+    fn a_fault_that_was_not_tried_is_in_every_format_and_not_in_the_verdict() {
+        let not_tried = NotTried { fault: Kind::Delete, workload: "deployment/db".into(), reason: "two <writers>".into() };
+        let risk = Advice { workload: "deployment/db".into(), finding: "a shared claim".into(), remedy: "a StatefulSet".into() };
+        let experiment = Experiment { not_tried: vec![not_tried], risks: vec![risk], ..Experiment::default() };
+        let report = Report { command: "chaos".into(), ..Report::new(&experiment, vec![condition("it answers", 1, None)]) };
+        assert_eq!(report.verdict, Verdict::Pass);
+        let text = text::render(&report);
+        assert!(
+            text.contains("not tried: delete deployment/db: two <writers>\n") && text.contains("db: a shared claim"),
+            "{text}"
+        );
+        let page = html::render(&report).unwrap();
+        assert!(
+            page.contains("Not tried:</b> delete deployment/db")
+                && page.contains("a shared claim")
+                && !page.contains("<writers>")
+        );
+        let json = serde_json::to_value(&report).unwrap();
+        assert_eq!(json["notTried"][0]["fault"], "delete");
+        assert_eq!(json["risks"][0]["finding"], "a shared claim");
+        let junit = junit::render(&[report]);
+        assert!(junit.contains(r#"tests="2" failures="0" errors="0" skipped="1""#), "{junit}");
+        assert!(junit.contains(r#"name="delete deployment/db"><skipped message="not tried: two &lt;writers&gt;"/>"#), "{junit}");
+    }
+
+    #[test]
+    fn pods_that_did_not_settle_get_a_story() {
+        let end = End { unsettled: vec!["any words".into()], unsettled_pods: vec!["db-0".into()], ..End::default() };
+        let record = Record { namespace: "a".into(), end, ..Record::default() };
+        let report = Report { record, ..Report::new(&Experiment::default(), Vec::new()) };
+        assert_eq!(Vec::from_iter(report.pods_concerned()), ["a/db-0"]);
     }
 
     #[test]

@@ -23,6 +23,7 @@ pub fn render(report: &Report) -> String {
     let mut out = format!("{}: {}\n", report.verdict, report.headline());
     out.extend(report.load_note().map(|load| format!("note: {load}\n")));
     out.extend((!report.not_checked.is_empty()).then(|| format!("not checked: {}\n", report.not_checked.join("; "))));
+    out.extend(report.not_tried.iter().map(|fault| format!("not tried: {}: {}\n", fault.label(), fault.reason)));
     out += "\n";
     if report.command.is_empty() {
         return without_controls(&out);
@@ -54,7 +55,7 @@ pub fn render(report: &Report) -> String {
     if !report.problems.is_empty() {
         out += &format!("\nproblems after the run:\n  {}\n", report.problems.join("\n  "));
     }
-    for advice in report.application.iter().flat_map(|observed| &observed.advice) {
+    for advice in report.risks.iter().chain(report.application.iter().flat_map(|observed| &observed.advice)) {
         out += &format!("\n{}: {}\n  {}\n", advice.workload, advice.finding, advice.remedy);
     }
     without_controls(&format!("{out}\ntook:   {:.0} s\nrepeat: {}\n", report.seconds, report.command))

@@ -1,6 +1,7 @@
 //! `balsa chaos` on real applications: the examples of docs/chaos, the labs' finale, a file with every kind of fault, and clients that misbehave.
 
 mod clients;
+mod data;
 mod finale;
 mod image;
 
