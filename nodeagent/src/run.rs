@@ -34,6 +34,7 @@ use crate::network::service::announce;
 use crate::network::{Network, NetworkConfig};
 use crate::node::agent::NodeAgent;
 use crate::node::facts::Machine;
+use crate::node::fake_addresses;
 use crate::node::features::{Policy, machine_has_apparmor};
 use crate::node::traffic::Traffic;
 use crate::pod::manager::Manager;
@@ -97,7 +98,12 @@ pub async fn run(config: Config, asked: CancellationToken) -> anyhow::Result<()>
         [std::net::IpAddr::V4(address)] => Some(Uplink::find(address).await?),
         _ => anyhow::bail!("--machine needs one IPv4 address as --node-ip"),
     };
-    let (runtime, network) = engine(&config, &settings, uplink, &mut metrics);
+    let hollow = config.runtime == Engine::Fake;
+    let fake = hollow.then(|| FakeRuntime::new(FakeConfig { has_every_image: true, ..FakeConfig::default() }));
+    let (runtime, network) = match &fake {
+        Some(fake) => (Arc::new(fake.clone()) as Arc<dyn Runtime>, None),
+        None => docker(&config, &settings, uplink, &mut metrics),
+    };
     let runtime: Arc<dyn Runtime> = Arc::new(TimedRuntime::new(runtime, &mut metrics));
     balsa_process::steps::start(&config.steps, &config.node_name, identity.as_ref(), stop.clone())?;
     let client = Client::new(ClientConfig {
@@ -127,7 +133,6 @@ pub async fn run(config: Config, asked: CancellationToken) -> anyhow::Result<()>
         dns: servers.clone(),
     });
     let facts = first_facts(&config, &settings, &machine, network.is_some());
-    let hollow = config.runtime == Engine::Fake;
     let directories = Directories::new(&config.state_dir, config.shared_dir.as_deref());
     let objects = Arc::new(RealCsiNodes { client: client.clone(), node: config.node_name.clone() });
     let keeper = (!hollow).then(|| Arc::new(Keeper::new(objects, directories.clone(), &config.node_name)));
@@ -185,7 +190,7 @@ pub async fn run(config: Config, asked: CancellationToken) -> anyhow::Result<()>
     let upkeep = Upkeep { agent: agent.clone(), runtime: runtime.clone(), machine, settings };
     let statics = upkeep.spawn(&config, &pods, &mut tasks, &stop);
     let manager = Manager::new(shared).with_statics(statics).with_logs(links);
-    tasks.spawn("pod-manager", manager.run(PodSource::own(pods), stop.clone()));
+    tasks.spawn("pod-manager", manage_pods(manager, PodSource::own(pods), fake, agent.clone(), stop.clone()));
     if let Some(traffic) = traffic {
         tasks.spawn_finite("service-proxy", traffic.run(stop.clone()));
     }
@@ -208,6 +213,21 @@ pub async fn run(config: Config, asked: CancellationToken) -> anyhow::Result<()>
         drain(runtime.as_ref()).await;
     }
     result
+}
+
+/// Runs the node's pods until `stop`. The fake runtime first needs the node's range of addresses.
+async fn manage_pods(
+    manager: Manager,
+    pods: PodSource,
+    fake: Option<FakeRuntime>,
+    agent: Arc<NodeAgent>,
+    stop: CancellationToken,
+) {
+    if let Some(fake) = fake {
+        let Some(pool) = stop.run_until_cancelled(fake_addresses::pool(&agent.nodes, &agent.name)).await else { return };
+        fake.set_pool(pool);
+    }
+    manager.run(pods, stop).await;
 }
 
 /// Adds the metrics of the pods, the client and the process to those of the engine.
@@ -285,16 +305,12 @@ fn configz(config: &Config, settings: &Settings) -> serde_json::Value {
     })
 }
 
-fn engine(
+fn docker(
     config: &Config,
     settings: &Settings,
     uplink: Option<Uplink>,
     metrics: &mut Metrics,
 ) -> (Arc<dyn Runtime>, Option<Arc<Network>>) {
-    if config.runtime == Engine::Fake {
-        let fake = FakeRuntime::new(FakeConfig { has_every_image: true, ..FakeConfig::default() });
-        return (Arc::new(fake), None);
-    }
     let holder = Some(config.holder.clone()).filter(|holder| !holder.is_empty());
     let mut network = NetworkConfig::new(config.state_dir.join("network"));
     network.cni_bin.clone_from(&config.cni_bin);

@@ -12,7 +12,7 @@ use prometheus_client::registry::Registry;
 use tokio::net::TcpStream;
 use tokio::sync::mpsc::Receiver;
 
-use crate::runtime::sockets::Socket;
+use crate::runtime::sockets::{Route, Socket};
 use crate::runtime::{
     ContainerSpec, ContainerStatus, DiskIo, ExecResult, ImageInfo, LogOptions, NodeGroup, Occupied, Output, OwnImages, PodRef,
     PodResources, PodUsage, RegistryAuth, Runtime, RuntimeEvent, RuntimeResult, SandboxSpec, SandboxStatus, Session, Space,
@@ -91,6 +91,7 @@ forward! {
     events() -> Receiver<RuntimeEvent> = None;
     unpack_image(image: &str, into: &Path) -> () = None;
     logs(id: &str, options: &LogOptions) -> Receiver<RuntimeResult<Output>> = None;
+    route(id: &str, port: u16) -> Route = None;
     usage(id: &str) -> Usage = None;
     shape_node(group: &NodeGroup) -> () = None;
     node_usage() -> Usage = None;

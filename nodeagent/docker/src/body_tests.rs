@@ -61,6 +61,7 @@ fn container_spec() -> ContainerSpec {
         stop_signal: None,
         stop_grace_seconds: 30,
         is_sidecar: false,
+        is_task: false,
         process_target: None,
     }
 }

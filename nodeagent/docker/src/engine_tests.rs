@@ -105,6 +105,12 @@ impl Node {
         Docker::new(config, Arc::new(Network::new(network)))
     }
 
+    /// Where this engine has its cgroups.
+    fn groups(&self) -> super::cgroup::Layout {
+        let driver = docker(&["info", "-f", "{{.CgroupDriver}}"]).unwrap_or_default();
+        super::cgroup::Layout::detect(Path::new("/sys/fs/cgroup"), &driver)
+    }
+
     fn label(&self) -> String {
         format!("label={}={}", names::NODE, self.name)
     }
@@ -189,6 +195,7 @@ fn app(pod_name: &str, name: &str, script: &str) -> ContainerSpec {
         stop_signal: None,
         stop_grace_seconds: 30,
         is_sidecar: false,
+        is_task: false,
         process_target: None,
     }
 }
@@ -308,6 +315,9 @@ fn a_pods_whole_life() {
         docker.stop_container(&id, Duration::ZERO).await.expect("what is gone has stopped");
         assert!(matches!(docker.inspect_container(&id).await, Err(RuntimeError::NotFound(_))));
 
+        let groups = node.groups();
+        let group = groups.dir("memory", &groups.locate(CLUSTER, &node.name, &pod("life").uid));
+        assert!(group.exists(), "{group:?}");
         docker.stop_sandbox(&sandbox.id).await.expect("stopped");
         docker.stop_sandbox(&sandbox.id).await.expect("stopped twice");
         let listed = docker.list_sandboxes().await.expect("listed");
@@ -315,7 +325,6 @@ fn a_pods_whole_life() {
         docker.remove_sandbox(&sandbox.id).await.expect("removed");
         docker.remove_sandbox(&sandbox.id).await.expect("removed twice");
         assert!(docker.list_sandboxes().await.expect("listed").is_empty());
-        let group = PathBuf::from(format!("/sys/fs/cgroup/memory/balsa/{CLUSTER}/{}/{}", node.name, pod("life").uid));
         assert!(!group.exists(), "{group:?}");
         assert_eq!(super::engine_tests::docker(&["volume", "ls", "-q", "--filter", &node.label()]), Some(String::new()));
         assert!(docker.network().addresses(&sandbox.id).is_none());

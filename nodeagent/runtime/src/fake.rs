@@ -7,11 +7,11 @@
 //! Tests steer it: [`FakeRuntime::fail_next`], [`FakeRuntime::crash`], [`FakeRuntime::kill_sandbox`],
 //! [`FakeRuntime::cut_events`]; and see what was asked in [`FakeRuntime::calls`].
 
+mod pool;
 pub mod script;
 mod streams;
 
 use std::collections::BTreeMap;
-use std::net::{IpAddr, Ipv4Addr};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -25,7 +25,10 @@ use super::{
     ContainerSpec, ContainerState, ContainerStatus, ExecResult, ImageInfo, LogOptions, Output, PodRef, PodResources,
     RegistryAuth, Runtime, RuntimeError, RuntimeEvent, RuntimeResult, SandboxSpec, SandboxStatus, Session, Usage,
 };
-use script::Script;
+use crate::sockets::Route;
+use pool::Allocator;
+pub use pool::Pool;
+use script::{Role, Script};
 
 /// Events that may wait for a reader.
 const QUEUE: usize = 4096;
@@ -37,10 +40,10 @@ const MAX_CALLS: usize = 10_000;
 /// How the fake behaves.
 #[derive(Debug, Clone)]
 pub struct FakeConfig {
-    /// First address for pods; the next ones follow.
-    pub first_ip: Ipv4Addr,
-    /// Size of the address pool; allocation wraps around.
-    pub addresses: u32,
+    /// The addresses of pods.
+    pub pool: Pool,
+    /// Whether probes and hooks send real requests: for tests that bring a server.
+    pub has_network: bool,
     /// Initial clock value; `None`: the real time.
     pub epoch: Option<Timestamp>,
     /// Time to create a sandbox.
@@ -59,8 +62,8 @@ pub struct FakeConfig {
 impl Default for FakeConfig {
     fn default() -> Self {
         Self {
-            first_ip: Ipv4Addr::new(10, 244, 0, 2),
-            addresses: 0xffff,
+            pool: Pool::default(),
+            has_network: false,
             epoch: None,
             sandbox_takes: Duration::from_millis(5),
             start_takes: Duration::from_millis(5),
@@ -83,7 +86,7 @@ pub struct FakeRuntime {
 #[derive(Debug, Default)]
 struct World {
     made: u64,
-    addresses: u32,
+    addresses: Allocator,
     sandboxes: BTreeMap<String, Sandbox>,
     containers: BTreeMap<String, Container>,
     images: BTreeMap<String, ImageInfo>,
@@ -111,7 +114,13 @@ impl FakeRuntime {
     /// An engine with nothing in it. Must be called inside a tokio runtime when its clock is paused.
     pub fn new(config: FakeConfig) -> Self {
         let epoch = config.epoch.unwrap_or_else(Timestamp::now);
-        Self { config, epoch, started: Instant::now(), world: Arc::default() }
+        let world = World { addresses: Allocator::new(config.pool), ..World::default() };
+        Self { config, epoch, started: Instant::now(), world: Arc::new(Mutex::new(world)) }
+    }
+
+    /// Replaces [`FakeConfig::pool`]. Call it before the first sandbox is made.
+    pub fn set_pool(&self, pool: Pool) {
+        self.world.lock().addresses = Allocator::new(pool);
     }
 
     /// Queues a failure for the next call of a trait method, such as `start_container`.
@@ -245,12 +254,6 @@ impl World {
         // A closed or slow listener is dropped and relists.
         self.listeners.retain(|listener| listener.try_send(event.clone()).is_ok());
     }
-
-    fn next_ip(&mut self, config: &FakeConfig) -> IpAddr {
-        let ip = u32::from(config.first_ip).wrapping_add(self.addresses);
-        self.addresses = (self.addresses + 1) % config.addresses.max(1);
-        IpAddr::V4(Ipv4Addr::from(ip))
-    }
 }
 
 fn no_such(id: &str) -> RuntimeError {
@@ -284,7 +287,8 @@ impl Runtime for FakeRuntime {
             return Ok(sandbox.status.clone());
         }
         let id = world.next_id();
-        let ips = if spec.host_network { vec![] } else { vec![world.next_ip(&self.config)] };
+        let exhausted = || RuntimeError::Network("no IP addresses available in the node's range".to_owned());
+        let ips = if spec.host_network { vec![] } else { vec![world.addresses.take().ok_or_else(exhausted)?.into()] };
         let status = SandboxStatus {
             id: id.clone(),
             pod: spec.pod.clone(),
@@ -306,8 +310,9 @@ impl Runtime for FakeRuntime {
             && sandbox.status.running
         {
             (sandbox.status.running, sandbox.status.ready) = (false, false);
-            sandbox.status.ips.clear();
+            let ips = std::mem::take(&mut sandbox.status.ips);
             let uid = sandbox.spec.pod.uid.clone();
+            world.addresses.release(&ips);
             world.tell(&uid, id, "die");
         }
         Ok(())
@@ -318,6 +323,7 @@ impl Runtime for FakeRuntime {
         let mut world = self.world.lock();
         world.containers.retain(|_, container| container.sandbox != id);
         if let Some(sandbox) = world.sandboxes.remove(id) {
+            world.addresses.release(&sandbox.status.ips);
             world.tell(&sandbox.spec.pod.uid, id, "destroy");
         }
         Ok(())
@@ -376,10 +382,12 @@ impl Runtime for FakeRuntime {
         self.begin("stop_container", || self.label(id))?;
         let ignores = self.world.lock().containers.get(id).is_some_and(|container| container.script.ignores_term);
         if ignores || grace.is_zero() {
-            let until = Instant::now() + grace;
-            while Instant::now() < until && self.is_running(id) {
-                tokio::time::sleep(Duration::from_millis(50).min(until - Instant::now())).await;
-            }
+            let ended = async {
+                while self.is_running(id) {
+                    tokio::time::sleep(Duration::from_millis(50)).await;
+                }
+            };
+            tokio::time::timeout(grace, ended).await.ok();
             self.finish(id, 137, false);
         } else {
             self.finish(id, 143, false);
@@ -479,7 +487,7 @@ impl Runtime for FakeRuntime {
         self.begin("exec", || self.label(id))?;
         self.must_run(id)?;
         let words: Vec<&str> = command.iter().map(String::as_str).collect();
-        let outcome = script::of_command(&words);
+        let outcome = script::of_command(&words, Role::Task);
         match outcome.takes {
             Some(takes) if takes <= timeout => tokio::time::sleep(takes).await,
             _ => {
@@ -517,6 +525,14 @@ impl Runtime for FakeRuntime {
             return Err(no_such(sandbox_id));
         }
         streams::echo().await.map_err(|error| RuntimeError::Other(error.to_string()))
+    }
+
+    async fn route(&self, id: &str, port: u16) -> RuntimeResult<Route> {
+        if self.config.has_network {
+            return Ok(Route::Network);
+        }
+        let is_open = self.world.lock().containers.get(id).is_some_and(|found| !found.script.closed_ports.contains(&port));
+        Ok(if is_open && self.is_running(id) { Route::SimulatedOpen } else { Route::SimulatedClosed })
     }
 
     async fn usage(&self, id: &str) -> RuntimeResult<Usage> {

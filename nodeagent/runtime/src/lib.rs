@@ -215,6 +215,8 @@ pub struct ContainerSpec {
     pub stop_grace_seconds: i64,
     /// A restartable init container, which is stopped after the others.
     pub is_sidecar: bool,
+    /// An init container, or a container of a Job: it is expected to end.
+    pub is_task: bool,
     /// ID of the container to share a PID namespace with.
     pub process_target: Option<String>,
 }
@@ -530,6 +532,10 @@ pub trait Runtime: Send + Sync + 'static {
     async fn logs(&self, id: &str, options: &LogOptions) -> RuntimeResult<mpsc::Receiver<RuntimeResult<Output>>>;
     /// A TCP connection to a port inside the sandbox's network namespace (127.0.0.1 there).
     async fn connect(&self, sandbox_id: &str, port: u16) -> RuntimeResult<tokio::net::TcpStream>;
+    /// How a probe or a hook of a container reaches a port.
+    async fn route(&self, _id: &str, _port: u16) -> RuntimeResult<sockets::Route> {
+        Ok(sockets::Route::Network)
+    }
     /// Resource use of a container.
     async fn usage(&self, id: &str) -> RuntimeResult<Usage>;
 

@@ -1,4 +1,4 @@
-//! The sockets that a process's network namespace listens on, from `/proc/PID/net`.
+//! The sockets that a process's network namespace listens on, from `/proc/PID/net`, and how probes reach them.
 
 use std::fs::File;
 use std::io::{self, BufRead as _, BufReader};
@@ -9,6 +9,17 @@ use serde::Serialize;
 /// The states of a listening TCP socket and of an unconnected UDP socket.
 const LISTEN: &str = "0A";
 const UNCONNECTED: &str = "07";
+
+/// How a probe or a hook reaches a port.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Route {
+    /// Over the network: the caller sends its request.
+    Network,
+    /// The container is simulated, and the request counts as successful. Nothing may be sent: the pod's address is invented.
+    SimulatedOpen,
+    /// The same, but the connection counts as refused.
+    SimulatedClosed,
+}
 
 /// A listening socket.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize)]

@@ -42,7 +42,7 @@ use crate::pod::shared::{Facts, Shared};
 use crate::pod::observed::NodeFacts;
 use crate::pod::restart::Limits;
 use crate::pod::source::PodSource;
-use crate::runtime::fake::{FakeConfig, FakeRuntime};
+use crate::runtime::fake::{FakeConfig, FakeRuntime, Pool};
 use crate::run::{first_facts, labels};
 use crate::settings::Settings;
 use crate::volume::Layout;
@@ -156,8 +156,7 @@ impl<'a> Common<'a> {
         let connection = number as usize / PER_CONNECTION;
         let (client, events) = (self.clients[connection].clone(), self.events[connection].on_host(name.clone()));
         let runtime = FakeRuntime::new(FakeConfig {
-            first_ip: first_pod_ip,
-            addresses: pod_ips,
+            pool: Pool { first: first_pod_ip, size: pod_ips },
             has_every_image: true,
             ..FakeConfig::default()
         });

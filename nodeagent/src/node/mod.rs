@@ -5,6 +5,7 @@ pub mod admission;
 pub mod agent;
 pub mod allocatable;
 pub mod facts;
+pub mod fake_addresses;
 pub mod features;
 pub mod preemption;
 mod proxy_health;

@@ -360,6 +360,7 @@ impl Executor {
             stop_signal: container.lifecycle.as_ref().and_then(|lifecycle| lifecycle.stop_signal.clone()),
             stop_grace_seconds: view::spec_grace_seconds(&self.pod),
             is_sidecar: unit.role == Role::Sidecar,
+            is_task: view::is_task(&self.pod, unit.role),
             process_target: self.process_target(unit).await?,
             env,
         })

@@ -6,7 +6,8 @@ use k8s_openapi::api::core::v1::{ExecAction, HTTPGetAction, LifecycleHandler};
 
 use super::execute::Executor;
 use super::view::{self, Unit};
-use crate::probe::http;
+use crate::probe::{check, http};
+use crate::runtime::sockets::Route;
 
 /// Who calls, as servers see it.
 const USER_AGENT: &str = balsa_api::version::HOOK_AGENT;
@@ -20,7 +21,7 @@ impl Executor {
         }
         if let Some(get) = &hook.http_get {
             let path = get.path.as_deref().unwrap_or_default();
-            let asked = self.request_hook(unit, get, within).await;
+            let asked = self.request_hook(unit, get, id, within).await;
             return asked.map_err(|error| format!("HTTP lifecycle hook ({path}) {whose} - error: {error}"));
         }
         if let Some(sleep) = &hook.sleep {
@@ -45,23 +46,29 @@ impl Executor {
     }
 
     /// That there is an answer is enough, whatever it says. A server without TLS is asked without it.
-    async fn request_hook(&self, unit: &Unit<'_>, get: &HTTPGetAction, within: Duration) -> Result<(), String> {
+    async fn request_hook(&self, unit: &Unit<'_>, get: &HTTPGetAction, id: &str, within: Duration) -> Result<(), String> {
         let ip = self.sandbox.as_ref().and_then(|(_, ips)| ips.first().cloned()).unwrap_or_default();
         let request = http::request(&unit.container, get, &ip)?;
-        let until = tokio::time::Instant::now() + within;
+        match self.shared.runtime.route(id, request.port).await.map_err(|error| error.to_string())? {
+            Route::Network => {}
+            Route::SimulatedOpen => return Ok(()),
+            Route::SimulatedClosed => return Err(check::refused(&request.host, request.port)),
+        }
+        // `within` can be a grace period of any length: added to an instant, it could overflow.
+        let began = tokio::time::Instant::now();
         match http::follow(&request, USER_AGENT, within).await {
             Ok(_) => Ok(()),
-            Err(error) if error.ends_with(http::PLAIN) => {
+            Err(error) if error.lacks_tls => {
                 let headers = request.headers.iter().filter(|(name, _)| !name.eq_ignore_ascii_case("authorization"));
                 let plain = http::Request { tls: false, headers: headers.cloned().collect(), ..request.clone() };
-                let left = until.saturating_duration_since(tokio::time::Instant::now());
-                http::follow(&plain, USER_AGENT, left).await.map_err(|_| error)?;
+                let left = within.saturating_sub(began.elapsed());
+                http::follow(&plain, USER_AGENT, left).await.map_err(|_| error.message)?;
                 let host = request.authority();
                 let text = format!("request to HTTPS lifecycle hook {host} got HTTP response, retry with HTTP succeeded");
                 self.event(None, true, "LifecycleHTTPFallback", &text);
                 Ok(())
             }
-            Err(error) => Err(error),
+            Err(error) => Err(error.message),
         }
     }
 }

@@ -160,6 +160,12 @@ pub fn restart_policy(pod: &Pod) -> RestartPolicy {
     RestartPolicy::parse(pod.spec.as_ref().and_then(|spec| spec.restart_policy.as_deref()))
 }
 
+/// Whether a container with this role is expected to end.
+pub fn is_task(pod: &Pod, role: Role) -> bool {
+    let is_of_job = balsa_api::pod::controller_of(&pod.metadata).is_some_and(|owner| owner.kind == "Job");
+    role == Role::Init || (role == Role::App && is_of_job)
+}
+
 /// The grace period that the pod's own spec asks for, seconds.
 pub fn spec_grace_seconds(pod: &Pod) -> i64 {
     pod.spec.as_ref().and_then(|spec| spec.termination_grace_period_seconds).unwrap_or(30)

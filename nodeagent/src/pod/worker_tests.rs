@@ -111,6 +111,9 @@ fn merge_conditions(status: &mut Value, patch: &[Value]) {
     status["conditions"] = all.into();
 }
 
+#[path = "fake_node_tests.rs"]
+mod fake_node;
+
 /// A node with one pod.
 struct Bench {
     api: Arc<FakeApi>,
@@ -550,7 +553,9 @@ async fn a_hook_is_content_with_any_answer() {
         }
     });
     let hook = json!({ "postStart": { "httpGet": { "host": "127.0.0.1", "port": port, "scheme": "HTTPS" } } });
-    let bench = Bench::new(json!({ "containers": [{ "name": "c", "image": "fake/run:1", "lifecycle": hook }] })).await;
+    let config = FakeConfig { epoch: Some(clock::now()), has_every_image: true, has_network: true, ..FakeConfig::default() };
+    let pod = pod(json!({ "containers": [{ "name": "c", "image": "fake/run:1", "lifecycle": hook }] }));
+    let bench = Bench::over(FakeRuntime::new(config), Arc::default(), pod).await;
     bench.until("Running", phase("Running")).await;
     let text = format!("W  LifecycleHTTPFallback: request to HTTPS lifecycle hook 127.0.0.1:{port} got HTTP response, retry with HTTP succeeded");
     assert!(bench.api.events.lock().contains(&text), "{:?}", bench.api.events.lock());

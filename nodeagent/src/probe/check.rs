@@ -4,12 +4,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use k8s_openapi::api::core::v1::{Container, ExecAction, Probe};
+use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use tonic_health::pb::HealthCheckRequest;
 use tonic_health::pb::health_check_response::ServingStatus;
 use tonic_health::pb::health_client::HealthClient;
 
 use super::{Answer, http};
 use crate::env::expand;
+use crate::runtime::sockets::Route;
 use crate::runtime::{Runtime, RuntimeError};
 
 /// Who calls, as servers see it.
@@ -22,22 +24,41 @@ pub async fn check(runtime: &Arc<dyn Runtime>, id: &str, container: &Container, 
         exec(runtime, id, &command(container, action), timeout).await
     } else if let Some(action) = &probe.http_get {
         match http::request(container, action, pod_ip) {
-            Ok(request) => http_get(&request, timeout).await,
+            Ok(request) => routed(runtime, id, &request.host, request.port, http_get(&request, timeout)).await,
             Err(problem) => Answer::Unknown(problem),
         }
     } else if let Some(action) = &probe.tcp_socket {
         match http::port(container, &action.port) {
             Ok(port) => {
                 let host = action.host.as_deref().filter(|host| !host.is_empty()).unwrap_or(pod_ip);
-                tcp(host, port, timeout).await
+                routed(runtime, id, host, port, tcp(host, port, timeout)).await
             }
             Err(problem) => Answer::Unknown(problem),
         }
     } else if let Some(action) = &probe.grpc {
-        grpc(pod_ip, action.port, action.service.as_deref().unwrap_or_default(), timeout).await
+        let service = action.service.as_deref().unwrap_or_default();
+        match http::port(container, &IntOrString::Int(action.port)) {
+            Ok(port) => routed(runtime, id, pod_ip, port, grpc(pod_ip, port, service, timeout)).await,
+            Err(problem) => Answer::Unknown(problem),
+        }
     } else {
         Answer::Unknown("missing probe handler".to_owned())
     }
+}
+
+/// Runs `request`, unless the runtime simulates its answer.
+async fn routed(runtime: &Arc<dyn Runtime>, id: &str, host: &str, port: u16, request: impl Future<Output = Answer>) -> Answer {
+    match runtime.route(id, port).await {
+        Ok(Route::Network) => request.await,
+        Ok(Route::SimulatedOpen) => Answer::Success,
+        Ok(Route::SimulatedClosed) => Answer::Failure(refused(host, port)),
+        Err(error) => Answer::Unknown(error.to_string()),
+    }
+}
+
+/// The message for a simulated port that is closed.
+pub fn refused(host: &str, port: u16) -> String {
+    format!("dial tcp {host}:{port}: connect: connection refused")
 }
 
 /// The words of a command; `$(NAME)` stands for variables that the container's spec gives a value itself.
@@ -62,7 +83,7 @@ async fn exec(runtime: &Arc<dyn Runtime>, id: &str, command: &[String], timeout:
 
 async fn http_get(request: &http::Request, timeout: Duration) -> Answer {
     match http::follow(request, USER_AGENT, timeout).await {
-        Err(error) => Answer::Failure(error),
+        Err(error) => Answer::Failure(error.message),
         Ok(response) => match response.status {
             200..300 => Answer::Success,
             300..400 => Answer::Warning(format!("Probe terminated redirects, Response body: {}", response.body)),
@@ -79,7 +100,7 @@ async fn tcp(host: &str, port: u16, timeout: Duration) -> Answer {
     }
 }
 
-async fn grpc(host: &str, port: i32, service: &str, timeout: Duration) -> Answer {
+async fn grpc(host: &str, port: u16, service: &str, timeout: Duration) -> Answer {
     let seconds = timeout.as_secs();
     let unreached = || {
         let text = format!("timeout: failed to connect service \"{host}:{port}\" within {seconds}s: context deadline exceeded");
@@ -98,6 +119,7 @@ async fn grpc(host: &str, port: i32, service: &str, timeout: Duration) -> Answer
             }
         }
     };
+    // `timeoutSeconds` has 32 bits, so this cannot overflow.
     let until = tokio::time::Instant::now() + timeout;
     let channel = match tokio::time::timeout_at(until, connect).await {
         Ok(Ok(channel)) => channel,
@@ -136,5 +158,16 @@ mod tests {
         let words = ["nc", "-z", "$(PORT)", "$(FROM)", "$(NONE)", "$$(PORT)"].map(str::to_owned).to_vec();
         let action = ExecAction { command: Some(words) };
         assert_eq!(command(&container, &action), ["nc", "-z", "80", "", "$(NONE)", "$(PORT)"]);
+    }
+
+    #[tokio::test]
+    async fn the_fake_runtime_answers_every_kind_of_request() {
+        use crate::runtime::fake::{FakeConfig, FakeRuntime};
+        let runtime: Arc<dyn Runtime> = Arc::new(FakeRuntime::new(FakeConfig::default()));
+        for kind in ["httpGet", "tcpSocket", "grpc"] {
+            let probe = serde_json::from_value(serde_json::json!({kind: {"port": 1}})).unwrap();
+            let answer = check(&runtime, "gone", &Container::default(), &probe, "127.0.0.1").await;
+            assert_eq!(answer, Answer::Failure(refused("127.0.0.1", 1)), "{kind}");
+        }
     }
 }

@@ -18,7 +18,7 @@ const BODY_LIMIT: usize = 10 << 10;
 /// Requests that one question may lead to.
 const MOST_REQUESTS: usize = 10;
 /// What is said of a server that speaks no TLS where TLS was asked for.
-pub const PLAIN: &str = "http: server gave HTTP response to HTTPS client";
+const PLAIN: &str = "http: server gave HTTP response to HTTPS client";
 
 /// A request, ready to be made.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -44,6 +44,21 @@ pub struct Response {
     pub location: Option<String>,
     /// Beginning of the body.
     pub body: String,
+}
+
+/// Why there is no answer.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Failure {
+    /// In words as Go has them.
+    pub message: String,
+    /// TLS was asked for, and the server speaks plain HTTP.
+    pub lacks_tls: bool,
+}
+
+impl From<String> for Failure {
+    fn from(message: String) -> Self {
+        Self { message, lacks_tls: false }
+    }
 }
 
 /// The number of a port that is given by number or by name.
@@ -125,11 +140,11 @@ impl Request {
 }
 
 /// Makes the request and those that it leads to on the same host. A redirect to another host is the answer itself.
-pub async fn follow(request: &Request, default_agent: &str, timeout: Duration) -> Result<Response, String> {
-    let until = tokio::time::Instant::now() + timeout;
+pub async fn follow(request: &Request, default_agent: &str, timeout: Duration) -> Result<Response, Failure> {
+    let began = tokio::time::Instant::now();
     let mut next = request.clone();
     for _ in 0..MOST_REQUESTS {
-        let left = until.saturating_duration_since(tokio::time::Instant::now());
+        let left = timeout.saturating_sub(began.elapsed());
         let response = get(&next, default_agent, left).await?;
         let leads = matches!(response.status, 301 | 302 | 303 | 307 | 308);
         let target = response.location.as_deref().filter(|_| leads).and_then(|location| next.towards(location));
@@ -138,11 +153,11 @@ pub async fn follow(request: &Request, default_agent: &str, timeout: Duration) -
             None => return Ok(response),
         }
     }
-    Err(format!("Get \"{}\": stopped after {MOST_REQUESTS} redirects", next.url()))
+    Err(format!("Get \"{}\": stopped after {MOST_REQUESTS} redirects", next.url()).into())
 }
 
-/// Makes one request. An `Err` is the connection's failure, in words as Go has them.
-pub async fn get(request: &Request, default_agent: &str, timeout: Duration) -> Result<Response, String> {
+/// Makes one request.
+pub async fn get(request: &Request, default_agent: &str, timeout: Duration) -> Result<Response, Failure> {
     let whole = async {
         let stream = TcpStream::connect((request.host.as_str(), request.port))
             .await
@@ -151,28 +166,29 @@ pub async fn get(request: &Request, default_agent: &str, timeout: Duration) -> R
             let connector = tokio_rustls::TlsConnector::from(balsa_process::tls::trusting_client().map_err(|error| error.to_string())?);
             let name = ServerName::try_from(request.host.clone()).map_err(|error| error.to_string())?;
             let stream = connector.connect(name, stream).await.map_err(|error| no_tls(&error))?;
-            exchange(TokioIo::new(stream), request, default_agent).await
+            exchange(TokioIo::new(stream), request, default_agent).await.map_err(Failure::from)
         } else {
-            exchange(TokioIo::new(stream), request, default_agent).await
+            exchange(TokioIo::new(stream), request, default_agent).await.map_err(Failure::from)
         }
     };
     match tokio::time::timeout(timeout, whole).await {
         Ok(Ok(response)) => Ok(response),
-        Ok(Err(error)) => Err(format!("Get \"{}\": {error}", request.url())),
+        Ok(Err(error)) => Err(Failure { message: format!("Get \"{}\": {}", request.url(), error.message), ..error }),
         Err(_) => Err(format!(
             "Get \"{}\": context deadline exceeded (Client.Timeout exceeded while awaiting headers)",
             request.url()
-        )),
+        )
+        .into()),
     }
 }
 
 /// Why there is no TLS with a server.
-fn no_tls(error: &std::io::Error) -> String {
+fn no_tls(error: &std::io::Error) -> Failure {
     use rustls::{Error, InvalidMessage};
     let inner = error.get_ref().and_then(|inner| inner.downcast_ref::<Error>());
     match inner {
-        Some(Error::InvalidMessage(InvalidMessage::InvalidContentType)) => PLAIN.to_owned(),
-        _ => error.to_string(),
+        Some(Error::InvalidMessage(InvalidMessage::InvalidContentType)) => Failure { message: PLAIN.to_owned(), lacks_tls: true },
+        _ => error.to_string().into(),
     }
 }
 
@@ -311,7 +327,7 @@ mod tests {
         assert_eq!(follow(&ask("/"), "test", limit).await.unwrap().status, 204);
         let away = follow(&ask("/away"), "test", limit).await.unwrap();
         assert_eq!((away.status, away.body.as_str()), (302, "Found"));
-        let error = follow(&ask("/again"), "test", limit).await.unwrap_err();
+        let error = follow(&ask("/again"), "test", limit).await.unwrap_err().message;
         assert!(error.ends_with("/again\": stopped after 10 redirects"), "{error}");
     }
 
@@ -320,6 +336,12 @@ mod tests {
         let request = server(|_, _| "HTTP/1.1 400 Bad Request\r\nContent-Length: 0\r\n\r\n".to_owned()).await;
         let request = Request { tls: true, ..request };
         let error = get(&request, "test", Duration::from_secs(60)).await.unwrap_err();
-        assert_eq!(error, format!("Get \"{}\": {PLAIN}", request.url()));
+        assert_eq!(error, Failure { message: format!("Get \"{}\": {PLAIN}", request.url()), lacks_tls: true });
+    }
+
+    #[tokio::test]
+    async fn no_timeout_is_too_long() {
+        let request = server(|_, _| "HTTP/1.1 204 No Content\r\n\r\n".to_owned()).await;
+        assert_eq!(follow(&request, "test", Duration::MAX).await.unwrap().status, 204);
     }
 }

@@ -105,11 +105,44 @@ fn dependents_and_namespaces_are_deleted_on_request() {
     environment.wait("get secrets -o name", "");
 }
 
+const ORDINARY: &str = "
+apiVersion: apps/v1
+kind: DaemonSet
+metadata: {name: shop}
+spec:
+  selector: {matchLabels: {app: shop}}
+  template:
+    metadata: {labels: {app: shop}}
+    spec:
+      initContainers: [{name: migrate, image: shop, command: [./migrate]}]
+      containers:
+        - {name: web, image: shop, readinessProbe: {httpGet: {port: 80}}, lifecycle: {postStart: {exec: {command: [./warm]}}}}
+        - {name: api, image: shop, readinessProbe: {grpc: {port: 9000}}, startupProbe: {tcpSocket: {port: 9000}}}
+        - {name: db, image: postgres, readinessProbe: {exec: {command: [pg_isready]}}}
+---
+apiVersion: batch/v1
+kind: Job
+metadata: {name: report}
+spec: {template: {spec: {restartPolicy: Never, containers: [{name: report, image: shop}]}}}
+";
+
 #[test]
 fn fake_nodes_run_pods_on_request() {
     let environment = Environment::start(&["--nodes", "2"]);
     environment.kubectl("create deployment web --image=none --replicas=3");
     environment.wait("get deployment web -o jsonpath={.status.readyReplicas}", "3");
+
+    let applied = environment.cluster.kubectl_with_input(&["apply"], ORDINARY);
+    assert!(applied.success, "{}", applied.err);
+    environment.wait("get daemonset shop -o jsonpath={.status.numberReady}", "2");
+    environment.wait("get job report -o jsonpath={.status.succeeded}", "1");
+    for node in ["node1", "node2"] {
+        let range = environment.kubectl(&format!("get node {node} -o jsonpath={{.spec.podCIDR}}"));
+        let network = range.trim().strip_suffix("0/24").expect("a /24");
+        let address =
+            environment.kubectl(&format!("get pods -l app=shop --field-selector=spec.nodeName={node} -o jsonpath={{..podIP}}"));
+        assert!(address.starts_with(network), "{address} on {node} with {range}");
+    }
 }
 
 #[test]

@@ -2,10 +2,11 @@
 //!
 //! By environment, then image, then command:
 //!
-//! - `FAKE_RUN_MS`, `FAKE_EXIT_CODE`, `FAKE_OOM=1`, `FAKE_START_ERROR=words`, `FAKE_IGNORE_TERM=1`, `FAKE_LOG=line`
+//! - `FAKE_RUN_MS`, `FAKE_EXIT_CODE`, `FAKE_OOM=1`, `FAKE_START_ERROR=words`, `FAKE_IGNORE_TERM=1`, `FAKE_LOG=line`,
+//!   `FAKE_CLOSED_PORTS=80,443`
 //! - `fake/exit:N` ends with N after a moment, `fake/oom:…` is killed for memory, `fake/nostart:…` does not start
-//! - `sleep N`, `echo words`, `true`, `false`, `exit N`, alone or joined by `;`, `&&` or new lines after `sh -c`;
-//!   anything else runs until it is stopped
+//! - `sleep N`, `echo words`, `true`, `false`, `exit N`, alone or joined by `;`, `&&` or new lines after `sh -c`
+//! - `tail -f` and a `while true` without a way out run until they are stopped; anything else follows its [`Role`]
 
 use std::time::Duration;
 
@@ -13,6 +14,15 @@ use crate::ContainerSpec;
 
 /// How long a container runs that ends "after a moment".
 const MOMENT: Duration = Duration::from_millis(100);
+
+/// What an unknown program is taken for.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Role {
+    /// It runs until it is stopped.
+    Server,
+    /// It ends with 0 at once: an init container, a Job, a probe or a hook.
+    Task,
+}
 
 /// A container's scripted behaviour.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -29,6 +39,8 @@ pub struct Script {
     pub ignores_term: bool,
     /// What it prints when it starts.
     pub output: Vec<String>,
+    /// The ports at which its probes and hooks are refused.
+    pub closed_ports: Vec<u16>,
 }
 
 /// What a command that is run in a container does.
@@ -45,7 +57,7 @@ pub struct Outcome {
 /// A container's life by its spec.
 pub fn of_container(spec: &ContainerSpec) -> Script {
     let words: Vec<&str> = spec.command.iter().chain(&spec.args).map(String::as_str).collect();
-    let outcome = of_command(&words);
+    let outcome = of_command(&words, if spec.is_task { Role::Task } else { Role::Server });
     let mut script = Script {
         runs: outcome.takes,
         exit_code: outcome.exit_code,
@@ -53,7 +65,12 @@ pub fn of_container(spec: &ContainerSpec) -> Script {
         start_error: None,
         ignores_term: false,
         output: outcome.output,
+        closed_ports: Vec::new(),
     };
+    if spec.is_task {
+        // Its postStart hook needs a container that still runs.
+        script.runs = script.runs.map(|runs| runs.max(MOMENT));
+    }
     apply_image(&mut script, &spec.image);
     for (name, value) in &spec.env {
         apply_variable(&mut script, name, value);
@@ -82,60 +99,90 @@ fn apply_variable(script: &mut Script, name: &str, value: &str) {
         "FAKE_OOM" => (script.runs, script.exit_code, script.oom_killed) = (Some(MOMENT), 137, true),
         "FAKE_START_ERROR" => script.start_error = Some(value.to_owned()),
         "FAKE_IGNORE_TERM" => script.ignores_term = true,
+        "FAKE_CLOSED_PORTS" => script.closed_ports = value.split(',').filter_map(|port| port.trim().parse().ok()).collect(),
         "FAKE_LOG" => script.output.push(value.to_owned()),
         _ => {}
     }
 }
 
 /// What a command line does.
-pub fn of_command(words: &[&str]) -> Outcome {
+pub fn of_command(words: &[&str], role: Role) -> Outcome {
     let text = match words {
         [shell, flag, text, ..] if shell.ends_with("sh") && flag.starts_with('-') && flag.ends_with('c') => (*text).to_owned(),
         _ => words.join(" "),
     };
     let mut outcome = Outcome { takes: Some(Duration::ZERO), ..Outcome::default() };
-    for step in text.replace("&&", ";").split([';', '\n']).map(str::trim).filter(|step| !step.is_empty()) {
-        if !take_step(&mut outcome, step) {
-            return outcome;
+    let script = text.replace("&&", ";");
+    let steps = script.split([';', '\n']).map(str::trim).filter(|step| !step.is_empty());
+    let mut next = Next::Unknown;
+    for step in steps {
+        next = take_step(&mut outcome, step);
+        if next != Next::Step {
+            break;
         }
     }
-    if text.trim().is_empty() {
-        outcome.takes = None;
+    match next {
+        Next::Step | Next::Exit => {}
+        // The later steps are not played: an `exit 1` among them may be in a branch that is not taken.
+        Next::Unknown if role == Role::Task && !is_endless(&text) => outcome.exit_code = 0,
+        Next::Unknown | Next::Hang => outcome.takes = None,
     }
     // Minimum run time, so that a poll sees Running.
     outcome.takes = outcome.takes.map(|takes| takes.max(Duration::from_millis(1)));
     outcome
 }
 
-/// Plays one step; false when nothing comes after it.
-fn take_step(outcome: &mut Outcome, step: &str) -> bool {
+/// The usual ways to keep a container running.
+fn is_endless(text: &str) -> bool {
+    let words: Vec<&str> = text.split(|c: char| c.is_whitespace() || c == ';').filter(|word| !word.is_empty()).collect();
+    let waits =
+        words.windows(2).any(|pair| matches!(pair, ["while", "true" | ":"] | ["tail", "-f" | "-F"] | ["sleep", "infinity"]));
+    // With `&`, the endless part may be in the background.
+    waits && !words.iter().any(|word| ["break", "exit", "&", "timeout"].contains(word))
+}
+
+/// What follows a step.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Next {
+    Step,
+    Exit,
+    /// The step never ends.
+    Hang,
+    /// The step is not one of the scripted commands.
+    Unknown,
+}
+
+/// The argument of `sleep`, in seconds; `infinity` is a number too.
+fn seconds(word: &str) -> Option<f64> {
+    let units = [('s', 1.0), ('m', 60.0), ('h', 3600.0), ('d', 86400.0)];
+    let with_unit = units.into_iter().find_map(|(unit, factor)| Some((word.strip_suffix(unit)?, factor)));
+    let (number, factor) = with_unit.unwrap_or((word, 1.0));
+    number.parse::<f64>().ok().map(|number| number * factor)
+}
+
+fn take_step(outcome: &mut Outcome, step: &str) -> Next {
     let mut words = step.split_whitespace();
     let program = words.next().unwrap_or_default();
     let rest: Vec<&str> = words.collect();
     match program.rsplit('/').next().unwrap_or(program) {
-        "sleep" => match rest.first().and_then(|seconds| seconds.trim_end_matches('s').parse::<f64>().ok()) {
+        "sleep" => match rest.first().and_then(|word| seconds(word)) {
             Some(seconds) if (0.0..1e9).contains(&seconds) => {
                 let takes = outcome.takes.unwrap_or_default();
                 outcome.takes = Some(takes + Duration::from_secs_f64(seconds));
             }
-            _ => {
-                outcome.takes = None;
-                return false;
-            }
+            Some(_) => return Next::Hang,
+            None => return Next::Unknown,
         },
         "exit" => {
             outcome.exit_code = rest.first().and_then(|code| code.parse().ok()).unwrap_or(0);
-            return false;
+            return Next::Exit;
         }
         "echo" => outcome.output.push(rest.join(" ").trim_matches(['\'', '"']).to_owned()),
         "true" => outcome.exit_code = 0,
         "false" => outcome.exit_code = 1,
-        _ => {
-            outcome.takes = None;
-            return false;
-        }
+        _ => return Next::Unknown,
     }
-    true
+    Next::Step
 }
 
 #[cfg(test)]
@@ -152,9 +199,31 @@ mod tests {
             (&["nginx"], None, 0, ""),
             (&[], None, 0, ""),
         ] {
-            let outcome = of_command(words);
+            let outcome = of_command(words, Role::Server);
             assert_eq!(outcome.takes, seconds.map(Duration::from_secs_f64), "{words:?}");
             assert_eq!((outcome.exit_code, outcome.output.join("|").as_str()), (code, output), "{words:?}");
         }
+    }
+
+    #[test]
+    fn a_task_ends_with_0_unless_its_script_says_otherwise() {
+        for (script, code) in [
+            ("", Some(0)),
+            ("./migrate", Some(0)),
+            ("sleep $DELAY", Some(0)),
+            ("until nslookup db; do sleep 2; done", Some(0)),
+            ("if ! pg_isready; then\n exit 1\nfi", Some(0)),
+            ("while true; do nc -z db 5432 && break; done", Some(0)),
+            ("echo a; exit 3", Some(3)),
+            ("false", Some(1)),
+            ("sleep infinity", None),
+            ("./prepare; sleep infinity", None),
+            ("tail -f /dev/null", None),
+            ("while true; do sleep 1; done", None),
+        ] {
+            let outcome = of_command(&["sh", "-c", script], Role::Task);
+            assert_eq!(outcome.takes.map(|_| outcome.exit_code), code, "{script}");
+        }
+        assert_eq!(of_command(&["sleep", "2m"], Role::Task).takes, Some(Duration::from_secs(120)));
     }
 }

@@ -6,7 +6,8 @@ use bytes::Bytes;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::sync::{mpsc, oneshot};
 
-use super::{FakeRuntime, script};
+use super::FakeRuntime;
+use super::script::{self, Role};
 use crate::{Input, LogOptions, Output, RuntimeResult, Session};
 
 /// Number of buffered chunks before the sender blocks.
@@ -48,7 +49,8 @@ pub(super) fn logs(fake: FakeRuntime, id: String, options: LogOptions) -> mpsc::
 /// `cat` echoes its input; other commands follow the script.
 pub(super) fn exec(command: &[String], stdin: bool) -> Session {
     let words: Vec<&str> = command.iter().map(String::as_str).collect();
-    let outcome = script::of_command(&words);
+    // With an input, an unknown command is taken for a shell, which ends with its input.
+    let outcome = script::of_command(&words, if stdin { Role::Server } else { Role::Task });
     let echoes = stdin && words.last().is_some_and(|word| word.ends_with("cat"));
     let (input, mut inputs) = mpsc::channel(QUEUE);
     let (sender, output) = mpsc::channel(QUEUE);

@@ -51,6 +51,7 @@ fn app(pod_name: &str, image: &str, command: &[&str]) -> ContainerSpec {
         stop_signal: None,
         stop_grace_seconds: 30,
         is_sidecar: false,
+        is_task: false,
         process_target: None,
     }
 }
@@ -153,6 +154,16 @@ async fn thousands_of_pods_have_addresses_of_their_own() {
     let listed = fake.list_sandboxes().await.expect("listed");
     let ips: std::collections::BTreeSet<_> = listed.iter().flat_map(|sandbox| sandbox.ips.clone()).collect();
     assert_eq!(ips.len(), 3000);
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_longest_grace_period_is_waited_for() {
+    let fake = fake();
+    let spec = ContainerSpec { env: vec![("FAKE_IGNORE_TERM".into(), "1".into())], ..app("p", "app:1", &["sleep", "5"]) };
+    let id = started(&fake, &spec).await;
+    fake.stop_container(&id, Duration::MAX).await.expect("stopped");
+    let state = fake.inspect_container(&id).await.expect("a container").state;
+    assert!(matches!(state, ContainerState::Exited { exit_code: 0, .. }), "{state:?}");
 }
 
 #[tokio::test]
