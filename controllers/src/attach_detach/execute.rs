@@ -211,9 +211,8 @@ impl Reconciler for AttachDetach {
         self.resolve().await?;
         let seen = observe::observe(&self.context, &self.own, node, &mut self.unneeded.lock(), self.context.now());
         let plan = plan::plan(&seen);
-        // Looked at again: a volume that another node still has, since nothing here changes when it is let go; and what the
-        // node was told, since whoever undoes that while our view is behind leaves the node as we knew it.
-        let mut waits = plan.reasons.iter().any(|reason| reason.ends_with("another node"));
+        // What the node was told is looked at again: if that is undone while our view is behind, the node stays as we knew it.
+        let mut waits = false;
         let meta = self.context.nodes.cache().get("", node).map(|node| node.metadata.clone()).unwrap_or_default();
         let why = cause(Self::NAME, &plan.cause(), &meta);
         let client = &self.context.client;
@@ -233,7 +232,7 @@ impl Reconciler for AttachDetach {
                 Action::Note { pod, note } => self.note(&pod, &note),
             }
         }
-        let soon = waits.then_some(Duration::from_secs(5));
+        let soon = waits.then_some(plan::RECHECK);
         Ok(soon.into_iter().chain(plan.requeue_after).min())
     }
 }

@@ -14,6 +14,9 @@ use crate::common::{Note, Plan, pods};
 /// How long a node that is not ready may keep a volume that no pod needs.
 pub const PATIENCE: Duration = Duration::from_secs(360);
 
+/// How soon a node is looked at again while it waits for something that causes no change of its own objects.
+pub const RECHECK: Duration = Duration::from_secs(5);
+
 /// A volume that a pod of the node needs.
 #[derive(Debug, Clone)]
 pub struct Wanted {
@@ -195,6 +198,8 @@ fn attach(seen: &Observed, wanted: &Wanted, plan: &mut Plan<Action>) {
             plan.actions.push(Action::Note { pod: of_pod(pod), note: Note::warning("FailedAttachVolume", multi_attach(wanted, pod)) });
         }
         plan.reasons.push(format!("{} is attached to another node", volume_name(wanted)));
+        // Nothing about this node changes when the other one lets the volume go.
+        plan.requeue_within(RECHECK);
         return;
     }
     let Some(csi) = wanted.volume.spec.as_ref().and_then(|spec| spec.csi.as_ref()) else { return };
@@ -301,9 +306,11 @@ mod tests {
         seen.wanted.insert("v".to_owned(), first);
         let text = "Volume is already used by pod(s) q and 1 pod(s) in different namespaces";
         assert_eq!(shown(&seen), [format!("pod p: event Warning FailedAttachVolume: Multi-Attach error for volume \"v\" {text}")]);
+        assert_eq!(plan(&seen).requeue_after, Some(RECHECK));
         let mut shared = wanted(&["ReadWriteOnce", "ReadOnlyMany"]);
         shared.elsewhere = vec![("m".to_owned(), Vec::new())];
         seen.wanted.insert("v".to_owned(), shared);
+        assert_eq!(plan(&seen).requeue_after, None);
         assert_eq!(shown(&seen), ["attach v to n by d"]);
     }
 }

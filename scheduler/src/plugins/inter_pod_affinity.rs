@@ -3,6 +3,7 @@
 //! Two nodes are beside each other where the term's topology label has the same value on both. Where the pods are that a
 //! term names is kept (`model/crowd.rs`, `model/demands.rs`), so that a cycle does not grow with the number of pods.
 
+use super::reasons;
 use crate::framework::{
     ClusterChange, EnqueueExtensions, Filter, MAX_SCORE, NormalizeScore, Plugin, PreFilter, PreFiltered, PreScore, Reach,
     Refusal, Score, Verdict,
@@ -74,13 +75,13 @@ impl Filter for Demand {
             domain != NOWHERE && (self.first_of_group || company.of(domain) > 0)
         };
         if !self.near.iter().all(beside) {
-            return Err(Refusal::unresolvable("node(s) didn't match pod affinity rules"));
+            return Err(Refusal::unresolvable(reasons::POD_AFFINITY));
         }
         if self.apart.iter().any(|others| others.beside(node.slot) > 0) {
             return Err(Refusal::resolvable("node(s) didn't match pod anti-affinity rules"));
         }
         if self.refused.iter().any(|others| others.beside(node.slot) > 0) {
-            return Err(Refusal::resolvable("node(s) didn't satisfy existing pods anti-affinity rules"));
+            return Err(Refusal::resolvable(reasons::EXISTING_ANTI_AFFINITY));
         }
         Ok(())
     }

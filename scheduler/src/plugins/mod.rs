@@ -15,6 +15,7 @@ mod node_unschedulable;
 mod node_volume_limits;
 pub(crate) mod pod_topology_spread;
 mod priority_sort;
+pub(crate) mod reasons;
 mod registry;
 mod scheduling_gates;
 mod taint_toleration;

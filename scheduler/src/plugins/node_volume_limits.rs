@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use super::reasons;
 use crate::framework::{ClusterChange, EnqueueExtensions, Filter, Plugin, PreFilter, PreFiltered, Refusal, Verdict};
 use crate::model::storage::{class_of_claim, volume_of_claim};
 use crate::model::{NodeInfo, PodInfo, Snapshot};
@@ -73,7 +74,7 @@ impl Filter for Attaching<'_> {
             };
             let new = of(&mut self.wanted.difference(&attached));
             if new > 0 && of(&mut attached.iter()).saturating_add(new) > limit {
-                return Err(Refusal::resolvable("node(s) exceed max volume count"));
+                return Err(Refusal::resolvable(reasons::VOLUME_COUNT));
             }
         }
         Ok(())

@@ -13,6 +13,7 @@ use std::time::Duration;
 use k8s_openapi::api::core::v1::{ObjectReference, PersistentVolume, PersistentVolumeClaim};
 
 use self::find::{Found, find};
+use super::reasons::UNBOUND_CLAIM;
 use super::volume_restrictions::names_claim;
 use crate::framework::{
     ClusterChange, EnqueueExtensions, Filter, Plugin, PostBind, PreBind, PreFilter, PreFiltered, Progress, Reason,
@@ -54,6 +55,11 @@ fn made_for(claim: &PersistentVolumeClaim, pod: &PodInfo) -> bool {
     balsa_api::pod::is_controlled_by(&claim.metadata, &pod.uid)
 }
 
+/// Whether the volume of a claim does not exist any more.
+pub(crate) fn is_lost(claim: &PersistentVolumeClaim) -> bool {
+    claim.status.as_ref().and_then(|status| status.phase.as_deref()) == Some("Lost")
+}
+
 fn claims(pod: &PodInfo, snapshot: &Snapshot) -> Result<Claims, String> {
     let storage = &snapshot.storage;
     let mut claims = Claims::default();
@@ -66,7 +72,7 @@ fn claims(pod: &PodInfo, snapshot: &Snapshot) -> Result<Claims, String> {
                 false => format!("persistentvolumeclaim \"{name}\" not found"),
             });
         };
-        if claim.status.as_ref().and_then(|status| status.phase.as_deref()) == Some("Lost") {
+        if is_lost(claim) {
             let volume = volume_of_claim(claim);
             return Err(format!("persistentvolumeclaim \"{name}\" bound to non-existent persistentvolume \"{volume}\""));
         }
@@ -91,7 +97,7 @@ fn claims(pod: &PodInfo, snapshot: &Snapshot) -> Result<Claims, String> {
         }
     }
     if immediate {
-        return Err("pod has unbound immediate PersistentVolumeClaims".to_owned());
+        return Err(UNBOUND_CLAIM.to_owned());
     }
     claims.delayed.sort_by_key(|claim| find::size(claim));
     Ok(claims)

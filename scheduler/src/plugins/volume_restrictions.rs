@@ -2,6 +2,7 @@
 
 use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Volume};
 
+use super::reasons;
 use crate::framework::{ClusterChange, EnqueueExtensions, Filter, Plugin, PreFilter, PreFiltered, Refusal, Verdict};
 use crate::model::{NodeInfo, PodInfo, Snapshot};
 
@@ -84,12 +85,10 @@ impl PreFilter for VolumeRestrictions {
 impl Filter for Sharing<'_> {
     fn filter(&self, node: &NodeInfo) -> Verdict {
         if !self.pod.disks.is_empty() && node.pods.values().any(|other| shares_disk(self.pod, other)) {
-            return Err(Refusal::resolvable("node(s) had no available disk"));
+            return Err(Refusal::resolvable(reasons::DISK_IN_USE));
         }
         if self.taken > 0 && !self.names.is_empty() {
-            return Err(Refusal::resolvable(
-                "node(s) unavailable due to PersistentVolumeClaim with ReadWriteOncePod access mode already in-use by another pod",
-            ));
+            return Err(Refusal::resolvable(reasons::CLAIM_IN_USE));
         }
         Ok(())
     }

@@ -1,9 +1,11 @@
 //! What affinity between pods means on a node, and what would help.
 
 use super::remedy::Case;
-use super::{Said, said, words};
+use super::{Said, gives, said, words};
+use crate::framework::Refusal;
 use crate::model::{Counts, Named, NodeInfo, PodInfo, Selector};
 use crate::plugins::inter_pod_affinity::{takes_by_all, takes_pod};
+use crate::plugins::reasons;
 
 /// The namespaces whose pods are meant: whoever looks for the wrong ones looks there first.
 fn namespaces(named: &Named) -> String {
@@ -14,12 +16,11 @@ fn namespaces(named: &Named) -> String {
     }
 }
 
-pub(super) fn affinity(case: &Case<'_>, node: &NodeInfo, reason: &str) -> Vec<Said> {
-    let said = match reason {
-        reason if reason.contains("didn't match pod affinity rules") => return lonely(case, node),
-        reason if reason.contains("existing pods") => unwelcome(case, node),
-        _ => unwanted(case, node),
-    };
+pub(super) fn affinity(case: &Case<'_>, node: &NodeInfo, refusal: &Refusal) -> Vec<Said> {
+    if gives(refusal, reasons::POD_AFFINITY) {
+        return lonely(case, node);
+    }
+    let said = if gives(refusal, reasons::EXISTING_ANTI_AFFINITY) { unwelcome(case, node) } else { unwanted(case, node) };
     said.into_iter().collect()
 }
 

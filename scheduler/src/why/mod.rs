@@ -17,7 +17,7 @@ use std::sync::Arc;
 
 use self::remedy::Case;
 use crate::cycle::{self, Diagnosis};
-use crate::framework::Profile;
+use crate::framework::{Profile, Refusal};
 use crate::model::{NodeInfo, PodInfo, Snapshot};
 
 /// One thing that stands in the way.
@@ -54,6 +54,11 @@ fn said(detail: impl Into<String>, fix: impl Into<String>, effort: u32) -> Said 
 /// What is the matter where nothing would help.
 fn hopeless(detail: impl Into<String>) -> Said {
     said(detail, "", 9)
+}
+
+/// Whether a refusal gives one of [`crate::plugins::reasons`].
+fn gives(refusal: &Refusal, reason: &str) -> bool {
+    refusal.reasons.iter().any(|given| given == reason)
 }
 
 impl Said {

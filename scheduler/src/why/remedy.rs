@@ -44,7 +44,7 @@ pub(super) fn of_all(case: &Case<'_>, plugin: &'static str, refusal: &Refusal) -
             "remove spec.resourceClaims, or use a scheduler that allocates devices",
             4,
         ),
-        _ => volumes::of_all(case, &reason),
+        _ => volumes::of_all(case, refusal),
     };
     said.by(plugin, &reason)
 }
@@ -74,10 +74,10 @@ pub(super) fn on_node(case: &Case<'_>, node: &NodeInfo, plugin: &'static str, re
             case.pod.node.as_deref().unwrap_or_default()
         ))],
         "NodePorts" => ports(case.pod, node),
-        "InterPodAffinity" => company::affinity(case, node, &reason),
+        "InterPodAffinity" => company::affinity(case, node, refusal),
         "PodTopologySpread" => spreading::findings(case, node),
         "NodeVolumeLimits" | "VolumeRestrictions" | "VolumeBinding" | "VolumeZone" => {
-            vec![volumes::on_node(case, node, &reason)]
+            vec![volumes::on_node(case, node, refusal)]
         }
         _ => Vec::new(),
     };

@@ -271,6 +271,16 @@ fn claims_that_are_missing_or_wait() {
 }
 
 #[test]
+fn a_claim_that_lost_its_volume() {
+    let mounts = json!({"spec": {"volumes": [{"name": "v", "persistentVolumeClaim": {"claimName": "data"}}]}});
+    let mut cluster = snapshot(&[node("node-1", json!({}))], &[]);
+    let claim = json!({"metadata": {"name": "data", "namespace": "default"}, "spec": {"volumeName": "pv-1"}, "status": {"phase": "Lost"}});
+    cluster.storage.set_claim(Arc::new(serde_json::from_value(claim).expect("a claim")));
+    let (told, _) = why(&pod("p", mounts), &mut cluster);
+    assert_eq!(told, ["*: PersistentVolume pv-1 of claim data does not exist any more"]);
+}
+
+#[test]
 fn data_that_is_on_another_node() {
     let mounts = json!({"spec": {"volumes": [{"name": "v", "persistentVolumeClaim": {"claimName": "data"}}]}});
     let busy = pod("busy", requests(json!({"cpu": "4"})));

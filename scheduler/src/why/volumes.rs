@@ -1,18 +1,21 @@
 //! Why a pod's volumes keep it from a node, or from all, and what would help.
 
 use super::remedy::Case;
-use super::{Said, hopeless, said};
+use super::{Said, gives, hopeless, said};
+use crate::framework::Refusal;
 use crate::model::storage::{class_of_claim, is_bound, volume_of_claim};
 use crate::model::{ClaimUse, NodeInfo};
+use crate::plugins::reasons;
+use crate::plugins::volume_binding::is_lost;
 
 /// Which claim keeps the pod from every node.
-pub(super) fn of_all(case: &Case<'_>, reason: &str) -> Said {
-    let missing = case.pod.claims.iter().find_map(|used| claim(case, used, reason));
+pub(super) fn of_all(case: &Case<'_>, refusal: &Refusal) -> Said {
+    let missing = case.pod.claims.iter().find_map(|used| claim(case, used, refusal));
     // Kubernetes' phrase has to do.
     missing.unwrap_or_else(|| hopeless(""))
 }
 
-fn claim(case: &Case<'_>, used: &ClaimUse, reason: &str) -> Option<Said> {
+fn claim(case: &Case<'_>, used: &ClaimUse, refusal: &Refusal) -> Option<Said> {
     let (storage, namespace, name) = (&case.snapshot.storage, &case.pod.namespace, &used.name);
     let Some(claim) = storage.claim(namespace, name) else {
         return Some(match used.ephemeral {
@@ -35,10 +38,10 @@ fn claim(case: &Case<'_>, used: &ClaimUse, reason: &str) -> Option<Said> {
             2,
         ));
     }
-    if is_bound(claim) && reason.contains("bound to non-existent") {
+    if is_lost(claim) {
         return Some(lost(name, volume_of_claim(claim)));
     }
-    if is_bound(claim) || !reason.contains("unbound immediate") {
+    if is_bound(claim) || !gives(refusal, reasons::UNBOUND_CLAIM) {
         return None;
     }
     let detail = format!("PersistentVolumeClaim {name} has no volume yet");
@@ -64,20 +67,20 @@ fn claim(case: &Case<'_>, used: &ClaimUse, reason: &str) -> Option<Said> {
 }
 
 /// What keeps the pod from one node.
-pub(super) fn on_node(case: &Case<'_>, node: &NodeInfo, reason: &str) -> Said {
+pub(super) fn on_node(case: &Case<'_>, node: &NodeInfo, refusal: &Refusal) -> Said {
     let name = &node.name;
-    if reason.contains("exceed max volume count") {
+    if gives(refusal, reasons::VOLUME_COUNT) {
         let detail = "the node can attach no more volumes of this kind";
         return said(detail, format!("delete a pod with such a volume on {name}"), 2);
     }
-    if reason.contains("ReadWriteOncePod") {
+    if gives(refusal, reasons::CLAIM_IN_USE) {
         return shared(case);
     }
-    if reason.contains("had no available disk") {
+    if gives(refusal, reasons::DISK_IN_USE) {
         let detail = "a pod on the node uses the same disk, which only one can have";
         return said(detail, format!("delete the pod on {name} that uses the same disk"), 2);
     }
-    if reason.contains("available persistent volumes") {
+    if gives(refusal, reasons::NO_VOLUME) {
         let claim = waiting(case);
         return said(
             format!("no available PersistentVolume on the node fits claim {claim}, and none can be provisioned there"),
@@ -85,7 +88,7 @@ pub(super) fn on_node(case: &Case<'_>, node: &NodeInfo, reason: &str) -> Said {
             5,
         );
     }
-    if reason.contains("free storage") {
+    if gives(refusal, reasons::NO_SPACE) {
         let claim = waiting(case);
         return said(
             format!("there is too little storage near the node for claim {claim}"),

@@ -205,8 +205,8 @@ pub fn never_sent(status: &Status) -> bool {
     if crate::planted::planted!(RetryUnknown) && std::error::Error::source(status).is_some() {
         return true;
     }
-    let mut causes = balsa_process::errors::causes(status).map(ToString::to_string);
-    causes.any(|cause| cause.contains("tcp connect error") || cause.contains("dns error"))
+    // It covers the name's lookup, TCP and the TLS handshake. A request is written only after all three.
+    balsa_process::errors::causes(status).any(|cause| cause.is::<tonic::ConnectError>())
 }
 
 /// Whether the peer's host said that nothing listens on the port.
@@ -238,4 +238,44 @@ fn read_pieces(dir: &SnapshotDir, header: Vec<u8>, sender: &mpsc::Sender<Snapsho
         }
     }
     Ok(())
+}
+
+#[cfg(test)]
+#[cfg(not(balsa_sim))]
+mod tests {
+    use tokio::io::AsyncReadExt as _;
+    use tokio::net::{TcpListener, TcpSocket};
+
+    use super::*;
+
+    async fn failure(address: std::net::SocketAddr) -> Status {
+        let to = To { id: 2, url: format!("http://{address}") };
+        let body = Bytes::from_static(b"a write");
+        Transport::new(1, 1, None).forward(&to, Default::default(), body, Duration::from_secs(60)).await.unwrap_err()
+    }
+
+    #[tokio::test]
+    async fn a_refused_connection_has_sent_nothing() {
+        // Bound, so that no other test gets the port, but not listening.
+        let socket = TcpSocket::new_v4().unwrap();
+        socket.bind(([127, 0, 0, 1], 0).into()).unwrap();
+        let status = failure(socket.local_addr().unwrap()).await;
+        assert!(never_sent(&status), "{status:?}");
+    }
+
+    #[tokio::test]
+    async fn a_connection_that_breaks_may_have_carried_the_request() {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let address = listener.local_addr().unwrap();
+        tokio::spawn(async move { listener.accept().await.unwrap().0.read_u8().await });
+        let status = failure(address).await;
+        assert!(!never_sent(&status), "{status:?}");
+    }
+
+    #[test]
+    fn the_words_of_an_error_decide_nothing() {
+        let mut status = Status::unavailable("");
+        status.set_source(Arc::new(std::io::Error::other("tcp connect error")));
+        assert!(!never_sent(&status));
+    }
 }

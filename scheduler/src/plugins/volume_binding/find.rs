@@ -9,10 +9,9 @@ use k8s_openapi::api::storage::v1::StorageClass;
 use super::Claims;
 use crate::model::storage::{SELECTED_NODE, Storage, Volume, amount, annotation, class_of_claim, volume_of_claim};
 use crate::model::{NodeInfo, Selector};
+use crate::plugins::reasons::{NO_SPACE, NO_VOLUME};
 
 const CONFLICT: &str = "node(s) didn't match PersistentVolume's node affinity";
-const NOTHING: &str = "node(s) didn't find available persistent volumes to bind";
-const NO_SPACE: &str = "node(s) did not have enough free storage";
 const GONE: &str = "node(s) unavailable due to one or more pvc(s) bound to non-existent pv(s)";
 
 /// What the claims that waited for a pod would get.
@@ -55,7 +54,7 @@ pub(super) fn find<'s>(
     for claim in &claims.delayed {
         let selected = annotation(&claim.metadata, SELECTED_NODE);
         if selected.is_some_and(|selected| *selected != *node.name) {
-            reasons.push(NOTHING);
+            reasons.push(NO_VOLUME);
             break;
         }
         let there = if selected.is_none() { matching(claim, node, storage, &chosen) } else { None };
@@ -134,9 +133,9 @@ fn matching<'s>(
 
 /// Whether a volume for the claim can be made for a node.
 fn provision(claim: &PersistentVolumeClaim, node: &NodeInfo, storage: &Storage) -> Result<(), &'static str> {
-    let class = storage.class(class_of_claim(claim)).ok_or(NOTHING)?;
+    let class = storage.class(class_of_claim(claim)).ok_or(NO_VOLUME)?;
     if class.provisioner.is_empty() || class.provisioner == "kubernetes.io/no-provisioner" || !allows(class, node) {
-        return Err(NOTHING);
+        return Err(NO_VOLUME);
     }
     let tracked = storage.driver(&class.provisioner).and_then(|driver| driver.spec.storage_capacity).unwrap_or(false);
     let requested = size(claim);
