@@ -85,7 +85,8 @@ async fn cluster(options: &Options, state: &Path, started: Instant, stop: Cancel
     spawn_store_and_apiserver(&mut services, &ports)?;
     services.controllers(None)?;
     services.nodes(options.nodes, &options.runtime)?;
-    let admin = services.identity("admin", "kubernetes-admin", &[names::MASTERS])?;
+    // Last, so that the services start while its RSA key is made. `story`, `at` and `diff` look for it there too.
+    let admin = balsa_cluster::pki::issue_admin(&services.authority, &state.join("pki"))?;
     let kubeconfig = write_kubeconfig(state, &admin, ports.rest)?;
     let announced = announce(admin, ports, options.clone(), kubeconfig, started, stop.clone());
     services.spawn("wait for the nodes", async move {
@@ -98,14 +99,13 @@ async fn cluster(options: &Options, state: &Path, started: Instant, stop: Cancel
 
 /// The cluster does not depend on the observer and goes on without it. All services report their steps as the process `dev`.
 fn spawn_observer(services: &Services, ports: &Ports) -> Result<()> {
-    let (Services { authority, state, stop, .. }, port) = (services, observer_port(ports.rest));
+    let (Services { state, stop, .. }, port) = (services, observer_port(ports.rest));
     let files = services.identity("observer", names::OBSERVER, &[])?;
     let words =
         format!("--store-endpoints https://localhost:{} --listen 127.0.0.1:0 --listen-grpc 127.0.0.1:{port}", ports.store);
     let observing = balsa_observer::run(config(&words, &[("--data-dir", &state.join("observer"))], &files), stop.clone());
     tokio::spawn(async { observing.await.map_err(|error| eprintln!("the observer exited, so nothing is recorded: {error:#}")) });
-    // Where `story`, `at` and `diff` look for it.
-    let admin = balsa_cluster::pki::issue_admin(authority, &state.join("pki"))?.load()?;
+    let admin = services.identity("admin", "kubernetes-admin", &[names::MASTERS])?.load()?;
     steps::start(&steps::Flags { observer: Some(format!("https://localhost:{port}")) }, "dev", Some(&admin), stop.clone())
 }
 

@@ -10,7 +10,7 @@ use std::path::Path;
 use anyhow::{Context as _, Result, ensure};
 use balsa_api::cidr::Cidr;
 use balsa_process::identity::{Actor, names};
-use balsa_process::pki::{Authority, signing_key_pem, write_private};
+use balsa_process::pki::{Authority, KeyKind, signing_key_pem, write_private};
 use balsa_process::tls::{TlsFiles, TlsIdentity};
 
 use crate::layout::Layout;
@@ -91,9 +91,9 @@ fn container_addresses(layout: &Layout) -> Vec<String> {
     (1..=254).filter_map(|offset| subnet.at(offset)).map(|address| address.to_string()).collect()
 }
 
-/// The identity that the verbs use.
+/// The identity that the verbs use, and that goes into kubeconfigs.
 pub fn issue_admin(authority: &Authority, folder: &Path) -> Result<TlsFiles> {
-    Ok(authority.issue_files(folder, "admin", &actor("kubernetes-admin", &[names::MASTERS]), &[])?)
+    Ok(authority.issue_files_with(KeyKind::Rsa, folder, "admin", &actor("kubernetes-admin", &[names::MASTERS]), &[])?)
 }
 
 /// The administrator's identity, which `make` has created.
@@ -124,6 +124,23 @@ mod tests {
     use balsa_process::pki::is_valid_for;
 
     use super::*;
+
+    #[test]
+    fn an_earlier_releases_administrator_gets_an_rsa_key_once() {
+        let folder = tempfile::tempdir().expect("temp dir");
+        let layout = Layout { state: folder.path().into(), ..Layout::default() };
+        let keys = folder.path().join("pki");
+        let administrator = actor("kubernetes-admin", &[names::MASTERS]);
+        Authority::open_or_create(&keys).expect("a CA").issue_files(&keys, "admin", &administrator, &[]).expect("an EC key");
+        let authority = read(&keys.join("ca.crt")).expect("a certificate");
+
+        let files = make(&layout).expect("certificates");
+        let key = read(&files.key).expect("a key");
+        assert_eq!(pem::parse(&key).expect("PEM").tag(), "RSA PRIVATE KEY");
+        assert_eq!(Actor::from_certificate(files.load().expect("an identity").certificate()).expect("a name"), administrator);
+        assert_eq!(read(&files.ca).expect("a certificate"), authority);
+        assert_eq!(read(&make(&layout).expect("certificates").key).expect("a key"), key);
+    }
 
     #[test]
     fn an_api_servers_certificate_follows_the_subnet() {

@@ -14,6 +14,9 @@ use rcgen::{
     BasicConstraints, CertificateParams, DnType, ExtendedKeyUsagePurpose, IsCa, Issuer, KeyPair, KeyUsagePurpose,
     PublicKeyData as _, date_time_ymd,
 };
+use rsa::RsaPrivateKey;
+use rsa::pkcs1::{DecodeRsaPrivateKey as _, EncodeRsaPrivateKey as _, LineEnding};
+use rsa::pkcs8::EncodePrivateKey as _;
 use rustls::client::verify_server_name;
 use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, ServerName};
@@ -57,6 +60,42 @@ pub enum PkiError {
         /// The system's words.
         source: std::io::Error,
     },
+}
+
+/// The algorithm of a leaf's key, and the form of its file.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum KeyKind {
+    /// P-256 in PKCS #8: quick to make and to use.
+    Ecdsa,
+    /// 2048 bits in PKCS #1, as kubeadm writes them: for kubeconfigs. Java's fabric8 takes any key in PKCS #8 for RSA.
+    Rsa,
+}
+
+impl KeyKind {
+    /// A new key, PEM.
+    fn generate(self) -> Result<String, rcgen::Error> {
+        match self {
+            Self::Ecdsa => Ok(KeyPair::generate()?.serialize_pem()),
+            Self::Rsa => {
+                let key = RsaPrivateKey::new(&mut rsa::rand_core::OsRng, 2048).ok();
+                let pem = key.and_then(|key| key.to_pkcs1_pem(LineEnding::LF).ok());
+                pem.map(|pem| pem.to_string()).ok_or(rcgen::Error::KeyGenerationUnavailable)
+            }
+        }
+    }
+
+    /// Fails for a key in another form.
+    fn read(self, pem: &str) -> Result<KeyPair, rcgen::Error> {
+        match self {
+            Self::Ecdsa => KeyPair::from_pem(pem),
+            Self::Rsa => {
+                // rcgen reads only PKCS #8.
+                let converted = RsaPrivateKey::from_pkcs1_pem(pem).ok().and_then(|key| key.to_pkcs8_der().ok());
+                let converted = converted.ok_or(rcgen::Error::CouldNotParseKeyPair)?;
+                KeyPair::from_pkcs8_der_and_sign_algo(&converted.as_bytes().into(), &rcgen::PKCS_RSA_SHA256)
+            }
+        }
+    }
 }
 
 /// A certificate authority that can issue leaves.
@@ -186,8 +225,13 @@ impl Authority {
     /// Issues a leaf for `actor`, good as client and, under each of `hosts` (names or addresses), as server.
     /// Returns certificate and key, PEM. An actor with more than one group is refused.
     pub fn issue(&self, actor: &Actor, hosts: &[String]) -> Result<(String, String), PkiError> {
+        self.issue_with(KeyKind::Ecdsa, actor, hosts)
+    }
+
+    fn issue_with(&self, kind: KeyKind, actor: &Actor, hosts: &[String]) -> Result<(String, String), PkiError> {
         let error = || certificate_error(&actor.user);
-        let key = KeyPair::generate().map_err(error())?;
+        let key_pem = kind.generate().map_err(error())?;
+        let key = kind.read(&key_pem).map_err(error())?;
         let mut params = CertificateParams::new(hosts.to_vec()).map_err(error())?;
         params.distinguished_name.push(DnType::CommonName, actor.user.clone());
         // The library's names hold one value per type: a second organization would silently replace the first.
@@ -204,18 +248,30 @@ impl Authority {
         params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
         params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ClientAuth, ExtendedKeyUsagePurpose::ServerAuth];
         let certificate = params.signed_by(&key, &self.issuer).map_err(error())?;
-        Ok((certificate.pem(), key.serialize_pem()))
+        Ok((certificate.pem(), key_pem))
     }
 
     /// Issues a leaf into `dir/NAME.crt` and `dir/NAME.key` unless a current one is there, and says where they are.
     /// `localhost` and the loopback addresses are always among its hosts.
     pub fn issue_files(&self, dir: &Path, name: &str, actor: &Actor, hosts: &[String]) -> Result<TlsFiles, PkiError> {
+        self.issue_files_with(KeyKind::Ecdsa, dir, name, actor, hosts)
+    }
+
+    /// [`Self::issue_files`] with this kind of key. A leaf with another kind is replaced.
+    pub fn issue_files_with(
+        &self,
+        kind: KeyKind,
+        dir: &Path,
+        name: &str,
+        actor: &Actor,
+        hosts: &[String],
+    ) -> Result<TlsFiles, PkiError> {
         let files =
             TlsFiles { ca: dir.join("ca.crt"), cert: dir.join(format!("{name}.crt")), key: dir.join(format!("{name}.key")) };
-        if !self.is_current(&files, hosts) {
+        if !self.is_current(kind, &files, hosts) {
             let mut all = hosts.to_vec();
             all.extend(["localhost", "127.0.0.1", "::1"].map(str::to_owned));
-            let (certificate, key) = self.issue(actor, &all)?;
+            let (certificate, key) = self.issue_with(kind, actor, &all)?;
             write_private(&files.key, &key)?;
             replace_file(&files.cert, &certificate, 0o644)?;
         }
@@ -226,9 +282,9 @@ impl Authority {
     }
 
     /// Whether a leaf is of this authority and of its key file, passes strict verification for `hosts`, and is not due for renewal.
-    fn is_current(&self, files: &TlsFiles, hosts: &[String]) -> bool {
+    fn is_current(&self, kind: KeyKind, files: &TlsFiles, hosts: &[String]) -> bool {
         let (Ok(pem), Ok(key)) = (fs::read(&files.cert), fs::read_to_string(&files.key)) else { return false };
-        let Ok(key) = KeyPair::from_pem(&key) else { return false };
+        let Ok(key) = kind.read(&key) else { return false };
         let fits = |leaf: &X509Certificate<'_>| {
             let signed = inspect(self.certificate_pem.as_bytes(), |ca| leaf.verify_signature(Some(ca.public_key())).is_ok());
             signed == Some(true)
@@ -294,7 +350,7 @@ mod tests {
             fs::write(&files.key, key).unwrap();
             authority.issue_files(dir.path(), "u", &actor, &[]).unwrap();
             assert_eq!(fs::read_to_string(&files.cert).unwrap() == certificate, kept, "{case}");
-            assert!(authority.is_current(&files, &[]), "{case}");
+            assert!(authority.is_current(KeyKind::Ecdsa, &files, &[]), "{case}");
         }
     }
 
