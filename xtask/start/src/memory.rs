@@ -17,8 +17,8 @@ pub struct Cost {
     pub further: u64,
 }
 
-/// rustc takes 1,450 MiB for k8s-openapi, and at most 1,000 for another crate. cargo itself takes about 100.
-pub const RUST: Cost = Cost { first: 1600, further: 1000 };
+/// rustc takes 1,450 MiB for k8s-openapi, and about 1,100 for another crate. cargo and the code of both take about 300.
+pub const RUST: Cost = Cost { first: 1750, further: 1100 };
 
 /// A guess for the profiles `release` and `dist`.
 pub const OPTIMISED_RUST: Cost = Cost { first: 2 * RUST.first, further: 2 * RUST.further };
@@ -190,7 +190,7 @@ mod tests {
     fn a_build_that_cannot_fit_names_what_it_needs() {
         let check = |memory| check_first_build(Budget { jobs: 8, memory });
         let error = check(Some(1000)).expect_err("too little").to_string();
-        assert!(error.contains("needs 1600 MiB") && error.contains("1000 MiB are available"), "{error}");
+        assert!(error.contains("needs 1750 MiB") && error.contains("1000 MiB are available"), "{error}");
         assert!(check(Some(1900)).is_ok() && check(None).is_ok());
     }
 }
