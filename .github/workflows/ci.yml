@@ -21,35 +21,13 @@ defaults:
 jobs:
   test:
     runs-on: ubuntu-24.04
-    timeout-minutes: 120 # A cold run takes about 45 minutes on two cores.
+    timeout-minutes: 120
     steps:
       - uses: actions/checkout@v6
         with:
           persist-credentials: false
 
-      - name: Free disk space
-        # A hosted runner promises only 14 GB, and nodes evict pods when the disk is full.
-        run: |
-          sudo rm -rf /usr/local/lib/android /usr/share/dotnet /usr/local/.ghcup /usr/share/swift /opt/hostedtoolcache/CodeQL
-          df -h .
-
-      - name: Install packages
-        # The second line is for tests. One that lacks a requirement is skipped, which fails the run.
-        run: |
-          sudo apt-get update
-          sudo apt-get install -y --no-install-recommends g++ libclang-dev containernetworking-plugins nftables \
-            fuse3 iproute2 openssl python3-pip python3-venv
-
-      - name: Install the oldest supported Rust
-        run: |
-          rust=$(python3 -c 'import tomllib; print(tomllib.load(open("Cargo.toml", "rb"))["workspace"]["package"]["rust-version"])')
-          rustup toolchain install "$rust" --profile minimal --component clippy,rustfmt --no-self-update
-          rustup default "$rust"
-
-      - uses: actions/setup-go@v6
-        with:
-          go-version-file: tests/kubernetes-client-go/go.mod
-          cache-dependency-path: tests/*/go.sum
+      - uses: ./.github/actions/prepare
 
       - name: Cache RocksDB, busybox and compiled dependencies
         uses: actions/cache@v5
@@ -57,17 +35,7 @@ jobs:
           path: |
             ~/.cache/balsa
             ~/.cargo/registry
-          key: test-${{ runner.arch }}-${{ hashFiles('Cargo.toml', 'Cargo.lock', 'tests/*/Cargo.lock', 'deploy/busybox.sh', 'xtask/start/src/rocksdb.rs') }}
-
-      - name: Start a Docker Engine that the tests may kill
-        # A chaos test kills the engine named in .balsa/dockerd.pid. Under systemd `balsa up` would only start the service
-        # again and write no such file, so the engine is started here as `up` starts it without systemd.
-        run: |
-          sudo systemctl stop docker.socket docker.service containerd.service
-          sudo rm -f /run/containerd/containerd.sock
-          mkdir -p .balsa
-          sudo setsid --fork sh -c 'echo $$ >.balsa/dockerd.pid; exec dockerd --live-restore </dev/null >.balsa/dockerd.log 2>&1'
-          timeout 60 sh -c 'until sudo docker info >/dev/null 2>&1; do sleep 1; done'
+          key: test-${{ runner.arch }}-${{ hashFiles('rust-toolchain.toml', 'Cargo.toml', 'Cargo.lock', 'tests/*/Cargo.lock', 'deploy/busybox.sh', 'xtask/start/src/rocksdb.rs') }}
 
       - name: Test
         # As root, for the tests that need network namespaces, nftables and mounts. `.ci/run` builds in the folder made here.
@@ -90,9 +58,7 @@ jobs:
         uses: actions/upload-artifact@v7
         with:
           name: test-logs-${{ github.run_attempt }}
-          path: |
-            .balsa/test/logs
-            .balsa/dockerd.log
+          path: .balsa/test/logs
           include-hidden-files: true
           retention-days: 14
 
@@ -106,11 +72,8 @@ jobs:
         with:
           persist-credentials: false
 
-      - name: Install the oldest supported Rust
-        run: |
-          rust=$(python3 -c 'import tomllib; print(tomllib.load(open("Cargo.toml", "rb"))["workspace"]["package"]["rust-version"])')
-          rustup toolchain install "$rust" --profile minimal --no-self-update
-          rustup default "$rust"
+      - name: Install the Rust of rust-toolchain.toml
+        run: rustup toolchain install --no-self-update
 
       - name: Cache cargo-deny
         id: cache

@@ -19,7 +19,7 @@ jobs:
     timeout-minutes: 5
     outputs:
       version: ${{ steps.read.outputs.version }}
-      rust: ${{ steps.read.outputs.rust }}
+      repository: ${{ steps.read.outputs.repository }}
     steps:
       - uses: actions/checkout@v6
         with:
@@ -28,18 +28,23 @@ jobs:
       - name: Compare the tag with Cargo.toml
         id: read
         run: |
-          field() { python3 -c 'import sys, tomllib; print(tomllib.load(open("Cargo.toml", "rb"))["workspace"]["package"][sys.argv[1]])' "$1"; }
-          version=$(field version)
-          rust=$(field rust-version)
+          version=$(python3 -c 'import tomllib; print(tomllib.load(open("Cargo.toml", "rb"))["workspace"]["package"]["version"])')
           if [ "$GITHUB_REF_NAME" != "v$version" ]; then
             echo "::error::Cargo.toml has the version $version, so the tag must be v$version"
             exit 1
           fi
-          printf 'version=%s\nrust=%s\n' "$version" "$rust" >>"$GITHUB_OUTPUT"
+          # Where the images go.
+          host=${GITHUB_SERVER_URL#https://}
+          if [ "$host" = github.com ]; then registry=ghcr.io; else registry=containers.$host; fi
+          printf 'version=%s\nrepository=%s\n' "$version" "$registry/${GITHUB_REPOSITORY,,}" >>"$GITHUB_OUTPUT"
 
   ci:
     needs: version
     uses: ./.github/workflows/ci.yml
+
+  all:
+    needs: version
+    uses: ./.github/workflows/all.yml
 
   # Without a cache: what is published is built from source.
   package:
@@ -57,15 +62,14 @@ jobs:
           persist-credentials: false
 
       - name: Install packages and Rust
-        env:
-          RUST: ${{ needs.version.outputs.rust }}
         run: |
           sudo apt-get update
           sudo apt-get install -y --no-install-recommends g++ libclang-dev containernetworking-plugins nftables make bzip2
-          rustup toolchain install "$RUST" --profile minimal --no-self-update
-          rustup default "$RUST"
+          rustup toolchain install --no-self-update
 
-      - run: cargo balsa package
+      - run: cargo balsa package --images "$REPOSITORY"
+        env:
+          REPOSITORY: ${{ needs.version.outputs.repository }}
 
       - name: Check that busybox was compiled
         # If its source cannot be fetched, `package` takes the distribution's, which lacks `wget -T` and `nc -u`.
@@ -184,11 +188,10 @@ jobs:
 
       - name: Build the wheel
         working-directory: labs
-        env:
-          RUST: ${{ needs.version.outputs.rust }}
         run: |
-          rustup toolchain install "$RUST" --profile minimal --no-self-update
-          rustup default "$RUST"
+          rustup toolchain install --no-self-update
+          # The grader compiles Rust solutions outside the checkout.
+          rustup default "$(rustup show active-toolchain | cut -d ' ' -f 1)"
           python -m pip install 'maturin>=1.9,<2'
           maturin build --locked --profile dist --out ../wheels
 
@@ -214,7 +217,7 @@ jobs:
 
   # The two jobs that may write neither check out nor run Balsa.
   images:
-    needs: [version, ci, smoke, wheel]
+    needs: [version, ci, all, smoke, wheel]
     runs-on: ubuntu-24.04
     timeout-minutes: 30
     permissions:
@@ -229,15 +232,14 @@ jobs:
       - name: Push the images
         env:
           TOKEN: ${{ github.token }}
+          REPOSITORY: ${{ needs.version.outputs.repository }}
         run: |
-          host=${GITHUB_SERVER_URL#https://}
-          if [ "$host" = github.com ]; then registry=ghcr.io; else registry=containers.$host; fi
-          docker login "$registry" --username "$GITHUB_ACTOR" --password-stdin <<<"$TOKEN"
+          docker login "${REPOSITORY%%/*}" --username "$GITHUB_ACTOR" --password-stdin <<<"$TOKEN"
 
           diff images-amd64/names images-arm64/names
           mapfile -t images <images-amd64/names
           # balsa/store:1 becomes REGISTRY/OWNER/REPOSITORY/store:VERSION.
-          published() { echo "$registry/${GITHUB_REPOSITORY,,}/$(basename "$1" :1):$VERSION"; }
+          published() { echo "$REPOSITORY/$(basename "$1" :1):$VERSION"; }
 
           for arch in amd64 arm64; do
             docker load --input "images-$arch/images.tar"
@@ -271,8 +273,8 @@ jobs:
       - name: Merge the sums
         run: |
           mkdir assets
-          cp package-*/*.tar.gz package-*/*.deb wheels/*.whl assets
-          sort -k 2 package-*/SHA256SUMS >assets/SHA256SUMS
+          cp package-*/*.tar.gz package-*/*.deb package-amd64/compose.yaml wheels/*.whl assets
+          sort -u -k 2 package-*/SHA256SUMS >assets/SHA256SUMS
           cd assets
           sha256sum -- *.whl >>SHA256SUMS
           sha256sum --check SHA256SUMS

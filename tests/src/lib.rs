@@ -9,7 +9,9 @@ use std::time::{Duration, Instant};
 
 use serde_json::Value;
 
+pub mod catalog;
 pub mod chaos;
+pub mod coverage;
 pub mod doc_references;
 pub mod http;
 pub mod laptop;
@@ -111,8 +113,20 @@ pub fn kubectl_minor() -> u32 {
     minor.parse().unwrap_or_else(|_| panic!("kubectl does not say its version: {}{}", said.out, said.err))
 }
 
+/// By how much `BALSA_TEST_PATIENCE` multiplies the time limits of tests on a cluster, for an emulated machine.
+pub fn patience() -> u32 {
+    std::env::var("BALSA_TEST_PATIENCE").map_or(1, |factor| factor.parse().expect("BALSA_TEST_PATIENCE is a number"))
+}
+
+/// A word for kubectl, with [`patience`] if it is a time limit.
+fn patient(word: &str) -> String {
+    let seconds = word.strip_prefix("--timeout=").and_then(|rest| rest.strip_suffix('s')?.parse::<u32>().ok());
+    seconds.map_or_else(|| word.to_owned(), |seconds| format!("--timeout={}s", seconds * patience()))
+}
+
 /// Asks `condition` again until it gives something; panics with its last word after `limit`.
 pub fn wait_for<T>(what: &str, limit: Duration, mut condition: impl FnMut() -> Result<T, String>) -> T {
+    let limit = limit * patience();
     let deadline = Instant::now() + limit;
     loop {
         match condition() {
@@ -175,7 +189,7 @@ impl Cluster {
     /// kubectl, with nothing but this cluster's kubeconfig.
     pub fn kubectl_command(&self, words: &[&str]) -> Command {
         let mut command = Command::new(kubectl_program());
-        command.env("KUBECONFIG", self.state.join("kubeconfig")).args(words).stdin(Stdio::null());
+        command.env("KUBECONFIG", self.state.join("kubeconfig")).args(words.iter().map(|word| patient(word))).stdin(Stdio::null());
         command
     }
 
@@ -240,6 +254,16 @@ impl Cluster {
             self.get(&["serviceaccount", "default", "-n", name])
         });
         Namespace { cluster: self.clone(), name: name.to_owned() }
+    }
+
+    /// Runs a shell line as root in a container, for what the tests' user may not see or do. It has the processes of the engine's
+    /// machine, its cgroups in /cgroup, and the cluster's state as its current folder.
+    pub fn as_root(&self, line: &str) -> Said {
+        let state = format!("--volume={}:/state", self.state.display());
+        // AppArmor's default profile allows no signal to a process with another one.
+        let rights = ["--pid=host", "--network=none", "--security-opt=apparmor=unconfined"];
+        let folders = ["--volume=/sys/fs/cgroup:/cgroup:ro", &state, "--workdir=/state"];
+        docker(&[&["run", "--rm"], &rights[..], &folders, &["balsa/busybox:1", "sh", "-c", line]].concat())
     }
 
     /// Names of containers that the node agents of this cluster have made, by label; dead ones too.

@@ -47,14 +47,19 @@ pub const LONG: [&str; 0] = [];
 
 /// Every `.rs` file of the workspace, relative to its root.
 pub fn sources(root: &Path) -> Vec<PathBuf> {
+    files(root).into_iter().filter(|path| path.extension().is_some_and(|end| end == "rs")).collect()
+}
+
+/// Every file outside hidden folders and build output, relative to the root.
+pub fn files(root: &Path) -> Vec<PathBuf> {
     let mut found = Vec::new();
     let mut folders = vec![root.to_owned()];
     while let Some(folder) = folders.pop() {
         for entry in fs::read_dir(&folder).into_iter().flatten().flatten() {
             let (path, name) = (entry.path(), entry.file_name().to_string_lossy().into_owned());
-            if path.is_dir() && !name.starts_with("target") && !name.starts_with('.') {
+            if path.is_dir() && !name.starts_with("target") && !name.starts_with('.') && name != "node_modules" {
                 folders.push(path);
-            } else if name.ends_with(".rs") {
+            } else if path.is_file() {
                 found.push(path.strip_prefix(root).unwrap_or(&path).to_owned());
             }
         }

@@ -18,6 +18,9 @@ fn modules_of_the_top_floor_point_one_way() {
 
 #[test]
 fn dependencies_are_compiled_once_for_all_crates() {
+    if std::env::var_os("CARGO").is_none() && !balsa_host::run::exists("cargo") {
+        return balsa_skip::skip("cargo is not installed");
+    }
     none(tidy::uneven_features(&repository()));
 }
 
@@ -34,6 +37,11 @@ fn files_are_read_in_one_sitting() {
 #[test]
 fn shared_rules_are_defined_once() {
     none(balsa_tests::rules_once::findings(&repository()));
+}
+
+#[test]
+fn no_test_is_outside_the_command_that_runs_everything() {
+    none(balsa_tests::coverage::findings(&repository()));
 }
 
 #[test]

@@ -51,18 +51,23 @@ pub fn binaries(services: &[&str], profile: Profile) -> Result<Vec<PathBuf>> {
     services.iter().map(link).collect()
 }
 
-/// Runs a cargo command and returns the executables that it built, by target name.
-pub fn executables(cargo: &mut Command) -> Result<BTreeMap<String, PathBuf>> {
+/// Runs a cargo command that compiles, and returns its JSON messages.
+pub fn messages(cargo: &mut Command) -> Result<String> {
     cargo.args(["--message-format", "json-render-diagnostics"]);
     let printed = cargo.stderr(std::process::Stdio::inherit()).output().context("cannot run cargo")?;
     if !printed.status.success() {
         anyhow::bail!("cargo build failed");
     }
+    Ok(String::from_utf8_lossy(&printed.stdout).into_owned())
+}
+
+/// Runs a cargo command and returns the executables that it built, by target name.
+pub fn executables(cargo: &mut Command) -> Result<BTreeMap<String, PathBuf>> {
     let executable = |line: &str| {
         let message: serde_json::Value = serde_json::from_str(line).ok()?;
         Some((message["target"]["name"].as_str()?.to_owned(), message["executable"].as_str()?.into()))
     };
-    Ok(String::from_utf8_lossy(&printed.stdout).lines().filter_map(executable).collect())
+    Ok(messages(cargo)?.lines().filter_map(executable).collect())
 }
 
 /// cargo, at the repository's root.

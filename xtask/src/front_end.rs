@@ -21,12 +21,24 @@ const CHROMIUM: Need = Need {
     present: || run::exists("chromium") || std::env::var_os("CHROMIUM").is_some(),
 };
 
+/// Lint and the suites run at the same time.
+static INSTALLING: Mutex<()> = Mutex::new(());
+
+fn install(need: &Need) -> Result<()> {
+    let _alone = INSTALLING.lock().unwrap_or_else(PoisonError::into_inner);
+    ensure(&[need], &|text| eprintln!("  … {text}"))?;
+    Ok(())
+}
+
+/// Fails if npm is missing and this user cannot install it.
+pub fn ensure_npm() -> Result<()> {
+    install(&NPM)
+}
+
 /// `npm run SCRIPT`, with the packages of the lock file installed.
 pub fn npm(script: &str) -> Result<Command> {
-    // Lint and the suites run at the same time.
-    static INSTALLING: Mutex<()> = Mutex::new(());
+    ensure_npm()?;
     let _alone = INSTALLING.lock().unwrap_or_else(PoisonError::into_inner);
-    ensure(&[&NPM], &|text| eprintln!("  … {text}"))?;
     let folder = select::repository()?.join("web/page");
     let (lock, installed) = (fs::read(folder.join("package-lock.json"))?, folder.join("node_modules/.installed"));
     if !fs::read(&installed).is_ok_and(|installed| installed == lock) {
@@ -40,6 +52,6 @@ pub fn npm(script: &str) -> Result<Command> {
 
 /// The same for a script that needs a browser.
 pub fn with_browser(script: &str) -> Result<Command> {
-    ensure(&[&CHROMIUM], &|text| eprintln!("  … {text}"))?;
+    install(&CHROMIUM)?;
     npm(script)
 }

@@ -17,23 +17,33 @@ pub fn path() -> Result<PathBuf> {
 
 /// Brings a cluster up without touching the user's kubeconfig.
 pub fn up(settings: &Settings) -> Result<()> {
-    with_settings(&["up", "--no-merge", "--wait=300"], settings)
+    with_settings(&["up", "--no-merge", &format!("--wait={}", 300 * balsa_tests::patience())], settings)
 }
 
 /// Deletes a cluster without waiting for its pods.
 pub fn discard(layout: &Layout) -> Result<()> {
-    with_settings(&["down", "--wipe", "--grace=0"], &layout.settings())
+    with_settings(&["down", "--wipe", "--grace=0"], &selecting(layout))
 }
 
 /// Saves what `balsa logs` collects.
 pub fn logs(layout: &Layout, archive: &Path) -> Result<()> {
-    with_settings(&["logs", "--output", &archive.to_string_lossy()], &layout.settings())
+    with_settings(&["logs", "--output", &archive.to_string_lossy()], &selecting(layout))
+}
+
+/// A folder that is named would be taken for the place of the state.
+fn selecting(layout: &Layout) -> Settings {
+    Settings { state: (!layout.in_volume).then(|| layout.state.clone()), ..layout.settings() }
 }
 
 fn with_settings(words: &[&str], settings: &Settings) -> Result<()> {
     let mut file = tempfile::NamedTempFile::new().context("cannot create a temporary file")?;
     file.write_all(settings.to_yaml()?.as_bytes())?;
-    run(isolate(&mut Command::new(path()?)).args(words).arg("--config").arg(file.path()))
+    let mut balsa = Command::new(path()?);
+    if settings.cluster.is_some() && settings.state.is_none() {
+        // In a checkout it would take the folder of the default cluster.
+        balsa.current_dir("/");
+    }
+    run(isolate(&mut balsa).args(words).arg("--config").arg(file.path()))
         .with_context(|| format!("`balsa {}` failed", words.join(" ")))
 }
 

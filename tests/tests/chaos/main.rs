@@ -4,6 +4,7 @@ mod chance;
 mod controllers;
 mod engine;
 mod experiments;
+mod leader;
 mod many;
 mod past;
 mod pods;
@@ -59,7 +60,13 @@ fn kill(cluster: &Cluster, name: &str) {
     // An engine that has just come back may still list a process that exited while it was away.
     let pid = wait_for(&format!("{name} to run"), limit, || {
         let pid = process(&container)?;
-        let said = run(Command::new("kill").args(["-9", &pid]));
+        // A container takes half a second to start, which is late for some tests. But on another machine the id is another process.
+        let id = docker(&["inspect", "--format", "{{.Id}}", &container]).out;
+        let is_here = std::fs::read_to_string(format!("/proc/{pid}/cgroup")).is_ok_and(|groups| groups.contains(id.trim()));
+        if !id.is_empty() && is_here && run(Command::new("kill").args(["-9", &pid])).success {
+            return Ok(pid);
+        }
+        let said = cluster.as_root(&format!("kill -9 {pid}"));
         if said.success { Ok(pid) } else { Err(said.err) }
     });
     wait_for(&format!("{name} to come back"), limit, || match process(&container)? {

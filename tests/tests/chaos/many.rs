@@ -116,9 +116,39 @@ fn last_with(text: &str, words: &[&str]) -> String {
     found[found.len().saturating_sub(20)..].join("\n")
 }
 
-fn names_in(folder: &std::path::Path) -> Vec<String> {
-    let entries = std::fs::read_dir(folder).into_iter().flatten().flatten();
-    entries.map(|entry| entry.file_name().to_string_lossy().into_owned()).collect()
+/// The last parts of the paths that a command prints. Only root may read some of them.
+fn names(cluster: &Cluster, line: &str) -> Vec<String> {
+    cluster.as_root(line).out.lines().filter_map(|path| path.rsplit('/').next()).map(str::to_owned).collect()
+}
+
+/// The UIDs of the pods that have a directory on a node.
+fn directories(cluster: &Cluster, node: &str) -> Vec<String> {
+    names(cluster, &format!("ls nodes/{node}/pods"))
+}
+
+fn addresses_taken(cluster: &Cluster, node: &str) -> Vec<String> {
+    names(cluster, &format!("ls nodes/{node}/network/cni/*")).into_iter().filter(|name| name.parse::<std::net::Ipv4Addr>().is_ok()).collect()
+}
+
+/// The UIDs of the pods that have a cgroup on a node, with either version and either driver.
+fn groups(cluster: &Cluster, node: &str) -> Vec<String> {
+    let (folders, slices) = (format!("*/balsa/{}/{node}/*", cluster.name), format!("*/balsa-{}-{node}.slice/*", cluster.name.replace('-', "_")));
+    let found = names(cluster, &format!("find /cgroup -type d -path '{folders}' -o -type d -path '{slices}'"));
+    let uid = |name: String| match name.strip_suffix(".slice") {
+        Some(slice) => slice.rsplit('-').next().unwrap_or_default().replace('_', "-"),
+        None => name,
+    };
+    found.into_iter().map(uid).filter(|name| name.len() == 36 && name.matches('-').count() == 4).collect()
+}
+
+/// A running pod is in the places where leftovers are looked for: else they would be the wrong places.
+fn check_places(cluster: &Cluster, ns: &str) {
+    let pods = cluster.get(&["pods", "-n", ns, "-l", "app=steady"]).expect("the pods");
+    let pod = &pods["items"][0];
+    let [uid, node, address] = ["/metadata/uid", "/spec/nodeName", "/status/podIP"].map(|path| pod.pointer(path).and_then(Value::as_str).expect(path));
+    for (found, wanted) in [(directories(cluster, node), uid), (groups(cluster, node), uid), (addresses_taken(cluster, node), address)] {
+        assert!(found.iter().any(|name| name == wanted), "{wanted} is not among {found:?}");
+    }
 }
 
 /// What is there for pods with neither of these UIDs nor these addresses: directories, volumes, mounts, addresses, groups.
@@ -126,20 +156,10 @@ fn left_over(cluster: &Cluster, uids: &BTreeSet<String>, addresses: &BTreeSet<St
     let mut found = Vec::new();
     let known = |name: &str| uids.iter().any(|uid| name.contains(uid.as_str()));
     for node in NODES {
-        let state = cluster.state.join("nodes").join(node);
-        found.extend(names_in(&state.join("pods")).into_iter().filter(|uid| !known(uid)).map(|uid| format!("{node}: directory of {uid}")));
-        for network in names_in(&state.join("cni")) {
-            let taken = names_in(&state.join("cni").join(network));
-            let taken = taken.into_iter().filter(|name| name.contains('.') && name.parse::<std::net::Ipv4Addr>().is_ok());
-            found.extend(taken.filter(|address| !addresses.contains(address)).map(|address| format!("{node}: address {address}")));
-        }
-        for root in ["/sys/fs/cgroup/memory/balsa", "/sys/fs/cgroup/balsa"] {
-            for tier in ["", "burstable", "besteffort"] {
-                let groups = names_in(&std::path::Path::new(root).join(&cluster.name).join(node).join(tier));
-                let groups = groups.into_iter().filter(|name| name.len() == 36 && name.matches('-').count() == 4);
-                found.extend(groups.filter(|uid| !known(uid)).map(|uid| format!("{node}: control group of {uid}")));
-            }
-        }
+        found.extend(directories(cluster, node).into_iter().filter(|uid| !known(uid)).map(|uid| format!("{node}: directory of {uid}")));
+        let taken = addresses_taken(cluster, node).into_iter();
+        found.extend(taken.filter(|address| !addresses.contains(address)).map(|address| format!("{node}: address {address}")));
+        found.extend(groups(cluster, node).into_iter().filter(|uid| !known(uid)).map(|uid| format!("{node}: control group of {uid}")));
     }
     let volumes = volumes();
     let older = |name: &str| volumes_before.lines().any(|older| older == name);
@@ -208,6 +228,7 @@ fn agents_and_the_engine_die_for_minutes_and_nothing_is_lost_or_left() {
         let running = running_pods(&cluster, ns, "")?;
         if running.len() as u64 == pods { running_pods(&cluster, ns, "app=steady") } else { Err(format!("{} run", running.len())) }
     });
+    check_places(&cluster, ns);
     let (agents, engines, changes) = havoc(&cluster, ns, changing, engine.as_ref(), &mut chance);
     eprintln!("killed: agents {agents} times, the engine {engines} times; {changes} times another number of replicas");
     if engine.is_none() {

@@ -69,9 +69,10 @@ fn a_pod_without_containers_that_is_deleted_while_its_agent_is_down_leaves_no_fi
         let pod = format!("{{apiVersion: v1, kind: Pod, metadata: {{name: {name}}}, spec: {spec}}}");
         cluster.kubectl_with_input(&["apply", "-n", ns], &pod);
         let uid = cluster.kubectl_ok(&["get", "pod", name, "-n", ns, "-o", "jsonpath={.metadata.uid}"]);
-        let directory = cluster.state.join("nodes/node1/pods").join(uid.trim());
+        let directory = format!("nodes/node1/pods/{}", uid.trim());
         wait_for("the emptyDir", Duration::from_secs(60), || {
-            std::fs::write(directory.join("volumes/data/file"), name).map_err(|error| error.to_string())
+            let said = cluster.as_root(&format!("touch {directory}/volumes/data/file"));
+            if said.success { Ok(()) } else { Err(said.err) }
         });
         directory
     });
@@ -80,7 +81,7 @@ fn a_pod_without_containers_that_is_deleted_while_its_agent_is_down_leaves_no_fi
     cluster.kubectl_ok(&["delete", "pod", "deleted", "-n", ns, "--force", "--grace-period=0"]);
     drop(dead);
     wait_for("the deleted pod's directory to be removed", Duration::from_secs(60), || {
-        if deleted.exists() { Err(deleted.display().to_string()) } else { Ok(()) }
+        if cluster.as_root(&format!("test ! -e {deleted}")).success { Ok(()) } else { Err(deleted.clone()) }
     });
-    assert!(kept.join("volumes/data/file").exists());
+    assert!(cluster.as_root(&format!("test -e {kept}/volumes/data/file")).success);
 }

@@ -37,12 +37,9 @@ fn a_volume_marked_retain_keeps_its_data() {
     let pod = cluster.wait_phase(ns, "p", "Succeeded");
     let claim = cluster.get(&["pvc", "c", "-n", ns]).expect("the claim");
     let volume = text(&claim, "/spec/volumeName").to_owned();
-    let file = cluster.state.join("nodes").join(text(&pod, "/spec/nodeName"));
-    let find = || {
-        let found = walk(&file, &volume);
-        found.map(|folder| std::fs::read_to_string(folder.join("file")).unwrap_or_default())
-    };
-    assert_eq!(find().as_deref(), Some("kept\n"), "{}", file.display());
+    let file = format!("nodes/{}/local-volumes/{volume}/file", text(&pod, "/spec/nodeName"));
+    let read = || cluster.as_root(&format!("cat {file}")).out;
+    assert_eq!(read(), "kept\n", "{file}");
     cluster.kubectl_ok(&["patch", "pv", &volume, "-p", r#"{"spec":{"persistentVolumeReclaimPolicy":"Retain"}}"#]);
     cluster.kubectl_ok(&["delete", "pod", "p", "-n", ns]);
     cluster.kubectl_ok(&["delete", "pvc", "c", "-n", ns]);
@@ -52,16 +49,7 @@ fn a_volume_marked_retain_keeps_its_data() {
     cluster.kubectl_ok(&["delete", "pv", &volume, "--timeout=60s"]);
     // Its node would remove it within a second, and looks again every few.
     std::thread::sleep(Duration::from_secs(3));
-    assert_eq!(find().as_deref(), Some("kept\n"), "the data went with the object");
-}
-
-/// The folder of this name somewhere below.
-fn walk(folder: &std::path::Path, name: &str) -> Option<std::path::PathBuf> {
-    let folders =
-        std::fs::read_dir(folder).ok()?.flatten().map(|entry| entry.path()).filter(|path| path.is_dir() && !path.is_symlink());
-    let folders: Vec<_> = folders.collect();
-    let here = folders.iter().find(|path| path.file_name().is_some_and(|own| own == name)).cloned();
-    here.or_else(|| folders.iter().find_map(|path| walk(path, name)))
+    assert_eq!(read(), "kept\n", "the data went with the object");
 }
 
 #[test]

@@ -124,7 +124,12 @@ fn limits_are_cgroups() {
     let format = "{{.HostConfig.Memory}} {{.HostConfig.CpuQuota}}/{{.HostConfig.CpuPeriod}} {{.HostConfig.CgroupParent}}";
     let said = docker(&["inspect", "--format", format, &id]);
     let uid = pod["metadata"]["uid"].as_str().expect("a UID");
-    assert!(said.out.starts_with("67108864 25000/100000 /") && said.out.contains(uid), "{}", said.out);
+    let parent = match docker(&["info", "--format", "{{.CgroupDriver}}"]).out.trim() {
+        // A dash separates the levels of a slice.
+        "systemd" => format!("-{}.slice", uid.replace('-', "_")),
+        _ => format!("/{uid}"),
+    };
+    assert!(said.out.starts_with("67108864 25000/100000 ") && said.out.trim().ends_with(&parent), "{}", said.out);
 }
 
 #[test]

@@ -1,6 +1,6 @@
 //! Data that a released version wrote, opened by this one: every object is there with its UID and specification, and the pods run.
 //!
-//! `cargo balsa test released` unpacks `tests/released/VERSION/state.tar.gz` into the cluster's folder before it starts it.
+//! `cargo balsa test released` unpacks `tests/released/VERSION/state.tar.gz` into the cluster's folder or volume before it starts it.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -24,6 +24,10 @@ fn every_object_is_there() {
     for line in saved("objects.tsv").lines() {
         let [resource, namespace, name, uid] = line.split('\t').collect::<Vec<_>>()[..] else { panic!("{line:?}") };
         let object = (namespace.to_owned(), name.to_owned(), uid.to_owned());
+        // The samples have no keys, and this one is named after the CA.
+        if name.starts_with("kubernetes.io:kube-apiserver-serving:") {
+            continue;
+        }
         by_resource.entry(resource.to_owned()).or_default().push(object);
     }
     assert!(by_resource.values().map(Vec::len).sum::<usize>() > 100);
@@ -59,6 +63,10 @@ fn specifications_are_unchanged() {
 #[test]
 fn pods_run_again() {
     let cluster = Cluster::under_test();
+    if version() == "a0d7239" {
+        await_note(&cluster, "deployment/reader");
+        return cluster.wait_story("default", "gone", &["pod default/gone no longer exists"]);
+    }
     wait_for("the StatefulSet's pod", Duration::from_secs(120), || {
         let phase = cluster.kubectl_ok(&[
             "get",
@@ -73,9 +81,13 @@ fn pods_run_again() {
     });
     // The first sample has no volumes.
     if version() != "40bd97f" {
-        wait_for("the volume's data", Duration::from_secs(120), || {
-            let said = cluster.kubectl(&["exec", "reader", "--", "cat", "/v/note"]);
-            if said.out.trim() == format!("written by {}", version()) { Ok(()) } else { Err(said.out + &said.err) }
-        });
+        await_note(&cluster, "reader");
     }
+}
+
+fn await_note(cluster: &Cluster, reader: &str) {
+    wait_for("the volume's data", Duration::from_secs(120), || {
+        let said = cluster.kubectl(&["exec", reader, "--", "cat", "/v/note"]);
+        if said.out.trim() == format!("written by {}", version()) { Ok(()) } else { Err(said.out + &said.err) }
+    });
 }

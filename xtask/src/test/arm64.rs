@@ -9,7 +9,7 @@ use balsa_cluster::select;
 use balsa_host::needs::{Need, Packages, ensure};
 use balsa_host::run;
 
-use super::suites::KUBECTL;
+use super::engine::KUBECTL;
 
 const TARGET: &str = "aarch64-unknown-linux-gnu";
 const EMULATOR: &str = "qemu-aarch64-static";

@@ -1,13 +1,14 @@
-//! What `test` compiles. Suites on a cluster mostly wait, so a full run compiles everything else meanwhile, at low priority.
+//! What `test` compiles.
 
-use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::process::Command;
 
 use anyhow::Result;
 use balsa_cluster::select;
 use balsa_host::run;
+use balsa_tests::catalog::{self, QUICK, Selection, Suite};
 
+use super::harness::Program;
 use crate::build;
 
 /// The user's `GOFLAGS`, without optimisation: the Go clients run only for seconds.
@@ -16,26 +17,36 @@ pub fn go_flags() -> String {
     format!("'-gcflags=all=-N -l -dwarf=false' -ldflags=-w {}", configured.trim())
 }
 
-/// Compiles suites of `tests/` and returns their executables by name. Running these directly does not wait for cargo's lock.
-pub fn suites<'a>(names: impl Iterator<Item = &'a str>) -> Result<BTreeMap<String, PathBuf>> {
-    build::executables(
-        build::cargo().args(["test", "--no-run", "--package", "balsa-tests"]).args(names.flat_map(|name| ["--test", name])),
-    )
+/// Compiles what runs first: the unit tests of `quick`, and the suites. Returns cargo's messages.
+pub fn tests(selection: &Selection, suites: &[&Suite]) -> Result<String> {
+    let mut messages = String::new();
+    if selection.has(QUICK) {
+        let excluded = catalog::packages_outside_quick().flat_map(|package| ["--exclude", package]);
+        messages += &compile_tests(&["--workspace", "--tests"].into_iter().chain(excluded).collect::<Vec<_>>())?;
+    }
+    // A call of its own: beside `--tests`, cargo ignores `--test`.
+    let targets: Vec<&str> = suites.iter().flat_map(|suite| suite.targets).flat_map(|(target, _)| ["--test", target]).collect();
+    if !targets.is_empty() {
+        messages += &compile_tests(&[&["--package", "balsa-tests"], &targets[..]].concat())?;
+    }
+    Ok(messages)
 }
 
-/// Runs all tests that need no cluster; the suites that do are switched off in tests/Cargo.toml unless they are named.
-pub fn unit_tests() -> Command {
+/// Compiles all tests that need no cluster; the suites are switched off in tests/Cargo.toml unless they are named.
+pub fn unit_tests() -> Result<Vec<Program>> {
+    Ok(Program::all_in(&compile_tests(&["--workspace", "--tests"])?))
+}
+
+fn compile_tests(words: &[&str]) -> Result<String> {
     let mut cargo = build::cargo();
-    cargo.args(["test", "--workspace", "--tests", "--no-fail-fast"]);
-    if let (None, Ok(root)) = (std::env::var_os("RUSTC_WRAPPER"), select::repository()) {
-        cargo.env("RUSTC_WRAPPER", root.join("tests/rustc-wrapper"));
+    if std::env::var_os("RUSTC_WRAPPER").is_none() {
+        cargo.env("RUSTC_WRAPPER", select::repository()?.join("tests/rustc-wrapper"));
     }
-    cargo.env("PROPTEST_RNG_SEED", std::env::var_os("PROPTEST_RNG_SEED").unwrap_or_else(|| "1".into()));
-    cargo
+    build::messages(cargo.args(["test", "--no-run"]).args(words))
 }
 
 /// Fills the build caches of the third-party clients. Failures are left to their tests, which build them too.
-pub fn clients() -> Result<()> {
+pub fn clients(with_rust: bool) -> Result<()> {
     let root = select::repository()?;
     for (folder, package) in
         [("etcd-client-go", "."), ("kubernetes-client-go", "."), ("kubernetes-client-go", "helm.sh/helm/v4/cmd/helm")]
@@ -43,6 +54,9 @@ pub fn clients() -> Result<()> {
         let mut go = Command::new("go");
         go.args(["build", "-o", "/dev/null", package]).env("GOFLAGS", go_flags()).current_dir(root.join("tests").join(folder));
         run::output(&mut go).ok();
+    }
+    if !with_rust {
+        return Ok(());
     }
     let target = std::env::var_os("CARGO_TARGET_DIR").map_or_else(|| root.join("target"), PathBuf::from);
     let mut cargo = Command::new(build::cargo().get_program());

@@ -10,6 +10,7 @@ use balsa_cluster::select;
 use balsa_host::run;
 use serde_json::Value;
 
+use super::summary::Summary;
 use crate::{build, front_end};
 
 /// One path per line; `#` starts a comment.
@@ -28,11 +29,14 @@ const PYTHON: [&str; 8] = [
 ];
 
 /// Fails where a new file has a finding, which it prints.
-pub fn lint() -> Result<()> {
+pub fn lint(summary: &Summary) -> Result<()> {
     let root = select::repository()?;
-    python(&root)?;
-    go(&root)?;
-    run::inherit(&mut front_end::npm("check")?)?;
+    python(&root, summary)?;
+    go(&root, summary)?;
+    match front_end::ensure_npm() {
+        Ok(()) => run::inherit(&mut front_end::npm("check")?)?,
+        Err(error) => summary.skip("lint of the page", &error),
+    }
     let new = new_files(&root)?;
     let mut findings = unformatted(&root, &new)?;
     findings.extend(warnings(&new)?);
@@ -43,7 +47,7 @@ pub fn lint() -> Result<()> {
     bail!("{} findings in new files:\n{}", findings.len(), findings.join("\n"))
 }
 
-fn python(root: &Path) -> Result<()> {
+fn python(root: &Path, summary: &Summary) -> Result<()> {
     let tools = root.join("target/python-lint");
     let tool = |name: &str| {
         let mut command = Command::new(tools.join("bin").join(name));
@@ -52,7 +56,7 @@ fn python(root: &Path) -> Result<()> {
     };
     if !tools.join("bin/mypy").exists() {
         if run::output(Command::new("python3").args(["-m", "venv"]).arg(&tools)).is_err() {
-            eprintln!("  … the Python files are not checked: that needs Python with venv");
+            summary.skip("lint of the Python files", &"it needs Python with venv");
             return Ok(());
         }
         run::output(tool("pip").args(["install", "--quiet", "ruff==0.16.9", "mypy==2.3.0"]))?;
@@ -65,9 +69,9 @@ fn python(root: &Path) -> Result<()> {
     Ok(())
 }
 
-fn go(root: &Path) -> Result<()> {
+fn go(root: &Path, summary: &Summary) -> Result<()> {
     if !run::exists("go") {
-        eprintln!("  … the Go files are not checked: that needs Go");
+        summary.skip("lint of the Go files", &"Go is not installed");
         return Ok(());
     }
     let folders = ["tests/porcupine", "labs/kit/raft", "labs/solutions/raft"];

@@ -1,69 +1,35 @@
-//! `test`: the tests, all or by group. README's test command and CI are this.
+//! `test`: runs the groups of `balsa_tests::catalog`. README's test command, CI and the scheduled run are this.
 
 mod arm64;
 mod builds;
+mod clusters;
+mod engine;
+mod harness;
 mod lint;
 mod suites;
 mod summary;
+mod units;
 
-use std::collections::BTreeMap;
-use std::process::Command;
+use std::path::PathBuf;
 
-use anyhow::Result;
-use balsa_cluster::select;
-use balsa_host::run;
-use clap::builder::BoolishValueParser;
-use clap::{Args, ValueEnum};
+use anyhow::{Context as _, Result, bail, ensure};
+use balsa_tests::catalog::{self, ALL, EXTENDED, GROUPS, QUICK, Selection, Suite};
+use clap::Args;
+use clap::builder::{BoolishValueParser, PossibleValue, PossibleValuesParser};
 
-use crate::peers;
-use suites::{Selection, TestEngine};
+use crate::{build, peers};
+use engine::TestEngine;
+use harness::Program;
 use summary::{Summary, run_tests};
-
-#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
-enum Group {
-    /// clippy and rustfmt; ruff, mypy and go vet for the examples and the labs' project; the front end's types, style, bundle and unit tests.
-    Lint,
-    /// Tests that need no cluster.
-    Unit,
-    /// kubectl, other clients and Balsa's own commands on a cluster.
-    E2e,
-    /// Fault injection; in a full run, without five long tests.
-    Chaos,
-    /// The web page, in a headless Chromium; in a full run, without the tests that take ten minutes.
-    Page,
-    /// Eviction on a node with little memory.
-    Pressure,
-    /// IPv6 beside IPv4.
-    DualStack,
-    /// e2e on real etcd members; in a full run, without the tests of kubectl's commands and of nodes.
-    Etcd,
-    /// Data written by released versions.
-    Released,
-    /// up and down with changing flags, beside a user's own things.
-    Lifecycle,
-    /// up, the verbs and Compose on an engine that shares nothing with the command; a cluster of three such engines, but not in a full run.
-    Elsewhere,
-    /// `balsa chaos` on the examples of docs/chaos; redis-server and etcd have to be on PATH. Not in a full run.
-    Applications,
-    /// `why` and `story` on broken and on healthy applications. Not in a full run.
-    Situations,
-    /// The recipes for Tilt and ko, which have to be on PATH. Not in a full run.
-    Recipes,
-    /// 30 random sequences of up, down and Compose, with kills. Not in a full run.
-    Sequences,
-    /// The packages on emulated machines; takes hours. Not in a full run.
-    Machine,
-    /// A build for arm64, and `balsa dev` under emulation. Not in a full run.
-    Arm64,
-}
+use units::Kind;
 
 /// Flags of `test`.
 #[derive(Args, Debug, Clone)]
 #[command(after_help = "Tests of one crate, without building anything else: cargo balsa test -p nodeagent [NAME]")]
 pub struct Options {
-    /// Test groups [default: a full run].
-    #[arg(value_enum, value_name = "GROUP")]
-    groups: Vec<Group>,
+    /// Test groups [default: quick; with --only, extended too].
+    #[arg(value_name = "GROUP", value_parser = PossibleValuesParser::new(GROUPS.iter().map(|(name, help)| PossibleValue::new(name).help(help))))]
+    groups: Vec<String>,
     /// Keep the last test cluster running.
     #[arg(long)]
     keep: bool,
@@ -73,62 +39,97 @@ pub struct Options {
     /// Fail if a test is skipped because this machine lacks something, such as Go or root.
     #[arg(long, env = "BALSA_TEST_NO_SKIPS", value_parser = BoolishValueParser::new())]
     no_skips: bool,
-}
-
-impl Options {
-    fn wants(&self, group: Group) -> bool {
-        use Group::{Applications, Arm64, Machine, Recipes, Sequences, Situations};
-        let is_on_request = matches!(group, Applications | Situations | Recipes | Sequences | Machine | Arm64);
-        self.groups.contains(&group) || self.groups.is_empty() && !is_on_request
-    }
+    /// With `all`: run only this group of it, to spread the run over several machines.
+    #[arg(long, value_name = "GROUP", hide_possible_values = true, value_parser = PossibleValuesParser::new(catalog::parts_of_all()))]
+    part: Option<String>,
+    /// Compile the tests of `quick`, write cargo's list of the programs to this file, and run nothing.
+    #[arg(long, value_name = "FILE", conflicts_with_all = ["groups", "built"])]
+    build_only: Option<PathBuf>,
+    /// Compile nothing, and run the programs that --build-only has listed in this file.
+    #[arg(long, value_name = "FILE")]
+    built: Option<PathBuf>,
 }
 
 /// A part that fails does not stop the others.
 pub fn test(options: &Options) -> Result<()> {
+    let is_all = options.groups.iter().any(|group| group == ALL);
+    ensure!(is_all || options.part.is_none(), "--part is for `all`");
+    let groups = if options.part.is_some() { options.part.as_slice() } else { &options.groups };
+    let selection = Selection::new(groups, options.only.clone());
+    let suites = selection.suites();
+    if let Some(file) = &options.build_only {
+        return std::fs::write(file, builds::tests(&selection, &suites)?).with_context(|| format!("{}", file.display()));
+    }
     let summary = Summary::start()?;
-    let name = |group: &Group| group.to_possible_value().map(|value| value.get_name().to_owned());
-    let groups: Vec<String> = Group::value_variants().iter().filter(|group| options.wants(**group)).filter_map(name).collect();
-    let selection = Selection { groups, is_full: options.groups.is_empty(), only: options.only.clone(), keep: options.keep };
-    let suites = suites::selected(&selection)?;
     // It outlives the unit tests, some of which use it.
-    let engine = (!suites.is_empty()).then(|| TestEngine::ensure(options.keep)).transpose()?;
-    let programs = if suites.is_empty() { BTreeMap::new() } else { builds::suites(suites.iter().map(|suite| suite.target))? };
-    std::thread::scope(|scope| {
-        scope.spawn(|| compile_and_lint(options, &summary));
-        engine.iter().for_each(|engine| suites::run(&suites, &programs, &selection, engine, &summary));
+    let engine = (!suites.is_empty()).then(|| TestEngine::ensure(!selection.is_only_quick(), options.keep)).transpose()?;
+    let programs = Program::all_in(&match &options.built {
+        Some(file) => std::fs::read_to_string(file).with_context(|| format!("{}", file.display()))?,
+        None => builds::tests(&selection, &suites)?,
     });
-    if options.wants(Group::Unit) {
-        summary.part("unit", || {
-            let mut unit = builds::unit_tests();
-            // Without these, the tests that need them are skipped.
-            unit.envs(builds::pinned_etcd().map(|etcd| ("BALSA_TEST_ETCD", etcd)));
-            unit.envs(peers::api_test_data().map(|folder| ("BALSA_TESTDATA", folder)));
-            run_tests(summary.collect_skips(unit.args(&options.only)))
-        });
+    if selection.has(QUICK) {
+        let wants = |package: &str, name: &str| catalog::is_quick_unit_test(package, name) && selection.allows(name);
+        summary.part("unit tests of quick", || units::run(&programs, &Kind::Usual, wants, &[], &summary));
     }
+    std::thread::scope(|scope| {
+        scope.spawn(|| compile_and_lint(&selection, &suites, &summary));
+        if let Some(engine) = &engine {
+            suites::Run { selection: &selection, programs: &programs, engine, summary: &summary }.all(&suites, options.keep);
+        }
+    });
+    after_the_suites(&selection, &summary);
     drop(engine);
-    if options.wants(Group::Machine) {
-        summary.part("machine", || Ok(run::inherit(Command::new("bash").arg(select::repository()?.join("tests/machines/run")))?));
+    if let Some(only) = &selection.only {
+        // cargo chooses the doctests.
+        if !summary.has_tests() && !selection.has("doc") {
+            summary.part("--only", || bail!("no test of these groups has `{only}` in its name"));
+        }
     }
-    if options.wants(Group::Arm64) {
-        summary.part("arm64", arm64::test);
-    }
-    summary.finish(options.no_skips)
+    summary.finish(options.no_skips || is_all)
 }
 
-/// The work that needs only the CPU.
-fn compile_and_lint(options: &Options, summary: &Summary) {
+fn has_late_unit_tests(selection: &Selection) -> bool {
+    selection.has("unit") || selection.has(EXTENDED)
+}
+
+/// The work that needs only the CPU. Suites on a cluster mostly wait, so it runs beside them, at low priority.
+fn compile_and_lint(selection: &Selection, suites: &[&Suite], summary: &Summary) {
     builds::yield_to_others();
-    if options.wants(Group::Chaos) && options.wants(Group::E2e) && options.only.is_none() {
-        summary.part("compiling third-party clients", builds::clients);
+    let has = |group: &str| suites.iter().any(|suite| suite.group == group);
+    if has("chaos") && has("e2e") && selection.only.is_none() {
+        summary.part("compiling third-party clients", || builds::clients(selection.has("e2e")));
     }
-    if options.wants(Group::Lint) {
-        summary.part("lint", lint::lint);
+    if selection.has("lint") {
+        summary.part("lint", || lint::lint(summary));
     }
-    if options.wants(Group::Unit) {
+    if has_late_unit_tests(selection) {
         summary.part("compiling the unit tests", || {
             builds::pinned_etcd();
-            Ok(run::inherit(builds::unit_tests().arg("--no-run"))?)
+            builds::unit_tests().map(drop)
         });
+    }
+}
+
+fn after_the_suites(selection: &Selection, summary: &Summary) {
+    if has_late_unit_tests(selection) {
+        summary.part("unit", || {
+            // Without these, the tests that need them are skipped.
+            let peers = [("BALSA_TEST_ETCD", builds::pinned_etcd()), ("BALSA_TESTDATA", peers::api_test_data())];
+            let wants = |package: &str, name: &str| selection.has_late_unit_test(package, name);
+            units::run(&builds::unit_tests()?, &Kind::Usual, wants, &peers, summary)
+        });
+    }
+    if selection.has("doc") {
+        summary.part("doc", || {
+            run_tests(build::cargo().args(["test", "--workspace", "--doc", "--no-fail-fast"]).args(&selection.only))
+        });
+    }
+    if selection.has("ignored") {
+        summary.part("ignored", || {
+            units::run(&builds::unit_tests()?, &Kind::Ignored, |_, name| selection.allows(name), &[], summary)
+        });
+    }
+    if selection.has("arm64") {
+        summary.part("arm64", arm64::test);
     }
 }

@@ -1,8 +1,10 @@
 //! The end of a test run: how each part ended and why, and which tests were skipped.
 
 use std::collections::BTreeSet;
+use std::fmt::Display;
 use std::io::{BufRead as _, BufReader};
 use std::process::{Command, Stdio};
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Mutex, PoisonError, mpsc};
 use std::time::{Duration, Instant};
 
@@ -39,7 +41,8 @@ pub fn run_tests(command: &mut Command) -> Result<()> {
     Ok(())
 }
 
-fn panics(lines: impl Iterator<Item = String>) -> String {
+/// The start of each panic in the output of tests.
+pub fn panics(lines: impl Iterator<Item = String>) -> String {
     let (mut kept, mut left) = (Vec::new(), 0);
     for line in lines {
         if line.starts_with("thread '") && line.contains(" panicked at ") {
@@ -60,6 +63,10 @@ pub struct Summary {
     parts: Mutex<Vec<Part>>,
     /// `balsa_skip::skip` appends to it.
     skips: NamedTempFile,
+    /// The skips of the run itself.
+    own_skips: Mutex<Vec<String>>,
+    /// How many tests and scripts were selected.
+    tests: AtomicUsize,
 }
 
 impl Summary {
@@ -67,6 +74,8 @@ impl Summary {
         Ok(Self {
             started: Instant::now(),
             parts: Mutex::default(),
+            own_skips: Mutex::default(),
+            tests: AtomicUsize::new(0),
             skips: NamedTempFile::new().context("cannot create a temporary file")?,
         })
     }
@@ -92,9 +101,31 @@ impl Summary {
         command.env(balsa_skip::LIST, self.skips.path())
     }
 
-    pub fn finish(self, no_skips: bool) -> Result<()> {
+    /// Notes a test or a check that this machine cannot run.
+    pub fn skip(&self, what: &str, reason: &dyn Display) {
+        let line = format!("{what}: {}", reason.to_string().lines().next().unwrap_or_default());
+        eprintln!("SKIPPED {line}");
+        self.own_skips.lock().unwrap_or_else(PoisonError::into_inner).push(line);
+    }
+
+    /// The skips that tests have reported so far.
+    pub fn skips(&self) -> Result<Vec<String>> {
         let list = std::fs::read_to_string(self.skips.path()).context("cannot read the list of skipped tests")?;
-        let (parts, skips) = (self.parts.into_inner().unwrap_or_else(PoisonError::into_inner), list.lines().collect());
+        Ok(list.lines().map(str::to_owned).collect())
+    }
+
+    pub fn count(&self, tests: usize) {
+        self.tests.fetch_add(tests, Ordering::Relaxed);
+    }
+
+    pub fn has_tests(&self) -> bool {
+        self.tests.load(Ordering::Relaxed) > 0
+    }
+
+    pub fn finish(self, no_skips: bool) -> Result<()> {
+        let list = [self.skips()?, self.own_skips.into_inner().unwrap_or_else(PoisonError::into_inner)].concat();
+        let skips = list.iter().map(String::as_str).collect();
+        let parts = self.parts.into_inner().unwrap_or_else(PoisonError::into_inner);
         eprint!("{}", render(&parts, &skips));
         verdict(&parts, &skips, no_skips)?;
         eprintln!("\nAll done in {}", duration(self.started.elapsed()));
@@ -116,7 +147,7 @@ fn render(parts: &[Part], skips: &BTreeSet<&str>) -> String {
 fn verdict(parts: &[Part], skips: &BTreeSet<&str>, no_skips: bool) -> Result<()> {
     let failed: Vec<&str> = parts.iter().filter(|part| part.error.is_some()).map(|part| part.name.as_str()).collect();
     ensure!(failed.is_empty(), "failed: {}", failed.join(", "));
-    ensure!(!no_skips || skips.is_empty(), "tests were skipped, and --no-skips or BALSA_TEST_NO_SKIPS is set");
+    ensure!(!no_skips || skips.is_empty(), "tests were skipped, which `all`, --no-skips and BALSA_TEST_NO_SKIPS forbid");
     Ok(())
 }
 

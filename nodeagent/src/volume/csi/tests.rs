@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
+use balsa_process::lock::Mutex;
 use balsa_proto::csi::node_server::{Node, NodeServer};
 use balsa_proto::csi::node_service_capability::{Rpc, Type, rpc};
 use balsa_proto::csi::*;
@@ -15,7 +16,6 @@ use balsa_proto::registration::{InfoRequest, PluginInfo, RegistrationStatus, Reg
 use k8s_openapi::api::core::v1::{ConfigMap, PersistentVolume, PersistentVolumeClaim, Pod, Secret, Service};
 use k8s_openapi::api::storage::v1::{CSIDriver, VolumeAttachment};
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
-use parking_lot::Mutex;
 use serde_json::{Value, json};
 use tokio::net::UnixListener;
 use tokio_stream::wrappers::UnixListenerStream;
@@ -432,9 +432,11 @@ async fn an_inline_volume_with_a_file_system_gets_the_group() {
 /// The host-path driver of kubernetes-csi, which `cargo balsa test` does not build. As root:
 /// `BALSA_TEST_CSI_HOSTPATH=…/hostpathplugin cargo balsa test -p nodeagent host_path_driver -- --ignored`.
 #[tokio::test]
-#[ignore = "by hand: needs the binary of kubernetes-csi's host-path driver"]
+#[ignore = "needs the binary of kubernetes-csi's host-path driver"]
 async fn the_real_host_path_driver() {
-    let binary = std::env::var_os("BALSA_TEST_CSI_HOSTPATH").expect("BALSA_TEST_CSI_HOSTPATH names the driver's binary");
+    let Some(binary) = std::env::var_os("BALSA_TEST_CSI_HOSTPATH") else {
+        return balsa_skip::skip("BALSA_TEST_CSI_HOSTPATH does not name the driver's binary");
+    };
     let base = tempfile::tempdir().unwrap();
     let socket = base.path().join("csi.sock");
     let arguments = [

@@ -1,0 +1,117 @@
+# Runs `cargo balsa test all`, one group per runner. Checked with actionlint; it has not run on a forge.
+name: All tests
+
+on:
+  schedule:
+    - cron: "17 2 * * *"
+  workflow_dispatch:
+  workflow_call:
+
+permissions:
+  contents: read
+
+defaults:
+  run:
+    shell: bash
+
+jobs:
+  test:
+    strategy:
+      fail-fast: false
+      matrix:
+        # The tidy test compares this list with tests/src/catalog.rs.
+        part:
+          - quick
+          - lint
+          - unit
+          - ignored
+          - doc
+          - e2e
+          - chaos
+          - page
+          - pressure
+          - dual-stack
+          - etcd
+          - released
+          - lifecycle
+          - elsewhere
+          - applications
+          - situations
+          - recipes
+          - sequences
+          - conformance
+          - peers
+          - planted
+          - mutants
+          - ports
+          - compose-build
+          - install
+          - small-memory
+          - machine
+          - machines-long
+          - plain-user
+          - arm64
+    runs-on: ubuntu-24.04
+    timeout-minutes: 360
+    env:
+      PART: ${{ matrix.part }}
+    steps:
+      - uses: actions/checkout@v6
+        with:
+          persist-credentials: false
+
+      - uses: ./.github/actions/prepare
+
+      - name: Install what this group needs
+        run: |
+          install() { sudo apt-get install -y --no-install-recommends "$@"; }
+          case $PART in
+            applications) install redis-server etcd-server ;;
+            compose-build | machine | machines-long | plain-user) install debootstrap debian-archive-keyring ;;
+            ports) install wine wine64 gcc-mingw-w64-x86-64-win32 ;;
+            ignored)
+              git clone --depth 1 --branch v1.17.0 https://github.com/kubernetes-csi/csi-driver-host-path "$RUNNER_TEMP/csi"
+              go -C "$RUNNER_TEMP/csi" build -o hostpathplugin ./cmd/hostpathplugin
+              echo "BALSA_TEST_CSI_HOSTPATH=$RUNNER_TEMP/csi/hostpathplugin" >>"$GITHUB_ENV"
+              ;;
+          esac
+
+      - name: Install micromamba, Tilt and ko
+        if: matrix.part == 'recipes' || matrix.part == 'ports'
+        run: |
+          "$CONDA/bin/conda" create --yes --quiet --override-channels --channel conda-forge --prefix "$RUNNER_TEMP/conda" micromamba tilt ko
+          echo "$RUNNER_TEMP/conda/bin" >>"$GITHUB_PATH"
+
+      - name: Start a Docker Engine that the tests may kill
+        # A chaos test kills the engine named in BALSA_TEST_ENGINE. Under systemd `balsa up` would only start the service
+        # again and write no such file, so the engine is started here as `up` starts it without systemd.
+        run: |
+          sudo systemctl stop docker.socket docker.service containerd.service
+          sudo rm -f /run/containerd/containerd.sock
+          mkdir -p .balsa
+          sudo setsid --fork sh -c 'echo $$ >.balsa/dockerd.pid; exec dockerd --live-restore </dev/null >.balsa/dockerd.log 2>&1'
+          timeout 60 sh -c 'until sudo docker info >/dev/null 2>&1; do sleep 1; done'
+
+      - name: Test
+        # As root, for the tests that need network namespaces, nftables and mounts.
+        run: |
+          as_root() { sudo --preserve-env=HOME,BALSA_TEST_CSI_HOSTPATH env PATH="$PATH" BALSA_TEST_ENGINE="$PWD/.balsa/dockerd.pid" "$@"; }
+          # The tests of the Docker runtime use the images that a cluster leaves.
+          if [ "$PART" = unit ]; then as_root sh -c 'cargo balsa up && cargo balsa down'; fi
+          as_root cargo balsa test all --part "$PART"
+
+      - name: Make the logs readable
+        if: failure()
+        run: if [ -d .balsa ]; then sudo chown -R "$(id -u):$(id -g)" .balsa; fi
+
+      - name: Upload the logs
+        if: failure()
+        uses: actions/upload-artifact@v7
+        with:
+          name: all-logs-${{ matrix.part }}-${{ github.run_attempt }}
+          path: |
+            .balsa/test/logs
+            .balsa/dockerd.log
+            target/conformance
+          include-hidden-files: true
+          retention-days: 14

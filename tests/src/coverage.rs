@@ -1,0 +1,140 @@
+//! Finds tests that `cargo balsa test all`, or the workflow that calls it, would not run.
+//!
+//! A unit test, a doctest and an `#[ignore]`d test need no entry: the groups `unit`, `doc` and `ignored` take them from cargo, and
+//! suites run their ignored tests too. What cargo does not run by itself has to be in [`crate::catalog`].
+
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use crate::catalog::{self, Cluster, GROUPS, SUITES, Suite};
+use crate::tidy::files;
+
+const WORKFLOW: &str = ".github/workflows/all.yml";
+
+/// Scripts that no line of the catalog names, each with the file that uses it.
+const HELPERS: &[(&str, &str)] = &[
+    ("deploy/busybox.sh", "cluster/src/busybox.rs"),
+    ("deploy/compile.sh", "deploy/Dockerfile"),
+    ("deploy/unpack.sh", "deploy/Dockerfile"),
+    ("tests/machines/checks", "tests/machines/run"),
+    ("tests/machines/elsewhere", "tests/tests/elsewhere/bed.rs"),
+    ("tests/peers/api_differential.py", "tests/peers/run"),
+    ("tests/peers/api_requests.py", "tests/peers/api_differential.py"),
+    ("tests/peers/build", "tests/peers/run"),
+    ("tests/peers/conformance", "tests/peers/run"),
+    ("tests/peers/controllers_beside_kubernetes.py", "tests/peers/run"),
+    ("tests/peers/envtest.py", "tests/peers/run"),
+    ("tests/peers/follow", "CONTRIBUTING.md"),
+    ("tests/peers/images", "tests/peers/run"),
+    ("tests/peers/ip_families_differential.py", "tests/peers/run"),
+    ("tests/peers/kubernetes_on_store.py", "tests/peers/run"),
+    ("tests/rustc-wrapper", "xtask/src/test/builds.rs"),
+];
+
+/// One line for each test that is left out.
+pub fn findings(root: &Path) -> Vec<String> {
+    let mut findings = Vec::new();
+    for path in files(root) {
+        let name = path.to_string_lossy();
+        if name.ends_with("Cargo.toml") {
+            findings.extend(unlisted_targets(&read(root, &path), SUITES));
+        } else if name.ends_with(".test.ts") && !is_run_by_npm(root, &path) {
+            findings.push(format!("no script of web/page/package.json runs {name}"));
+        } else if name.ends_with("/state.tar.gz") && !is_opened(&name) {
+            findings.push(format!("no suite of tests/src/catalog.rs starts on {name}"));
+        } else if is_script(root, &path) && !is_used(root, &path) {
+            findings.push(format!("no test runs {name}: add it to tests/src/catalog.rs, or to HELPERS in tests/src/coverage.rs"));
+        }
+    }
+    let unknown = SUITES.iter().filter(|suite| GROUPS.iter().all(|(name, _)| *name != suite.group));
+    findings.extend(unknown.map(|suite| format!("{} is missing in GROUPS", suite.group)));
+    let workflow = read(root, Path::new(WORKFLOW));
+    let unscheduled = catalog::parts_of_all().filter(|part| !workflow.lines().any(|line| line.trim() == format!("- {part}")));
+    findings.extend(unscheduled.map(|part| format!("{part} is missing in the matrix of {WORKFLOW}")));
+    findings
+}
+
+fn read(root: &Path, path: &Path) -> String {
+    fs::read_to_string(root.join(path)).unwrap_or_default()
+}
+
+/// Test targets that a manifest switches off, and of which the suites do not run every test.
+fn unlisted_targets(manifest: &str, suites: &[Suite]) -> Vec<String> {
+    let tables = manifest.split("\n[").filter(|table| table.starts_with("[test]]") && table.contains("test = false"));
+    let names = tables.filter_map(|table| table.split("name = \"").nth(1)?.split('"').next());
+    let is_whole = |target: &str| {
+        let has =
+            |suite: &Suite, start: &str| suite.targets.iter().any(|(own, starts)| *own == target && starts.contains(&start));
+        let is_elsewhere = |start: &&str| suites.iter().any(|other| has(other, start));
+        suites.iter().any(|suite| has(suite, "") && suite.except.iter().all(is_elsewhere))
+    };
+    names.filter(|name| !is_whole(name)).map(|name| format!("tests/src/catalog.rs does not run all tests of {name}")).collect()
+}
+
+fn is_run_by_npm(root: &Path, test: &Path) -> bool {
+    let folder = test.parent().and_then(|folder| folder.strip_prefix("web/page").ok()).unwrap_or(test);
+    read(root, Path::new("web/page/package.json")).contains(&format!(" {}/*.test.ts", folder.display()))
+}
+
+fn is_opened(sample: &str) -> bool {
+    SUITES.iter().any(|suite| matches!(suite.cluster, Cluster::Released(version) if sample.contains(version)))
+}
+
+/// A file with `#!`, or a shell or Python file among tests. The labs' designs are inputs, which a test finds by their folder.
+fn is_script(root: &Path, path: &Path) -> bool {
+    let is_among_tests = path.iter().any(|part| part == "tests") && !path.starts_with("labs/tests/designs");
+    is_among_tests && path.extension().is_some_and(|end| end == "py" || end == "sh") || read(root, path).starts_with("#!/")
+}
+
+fn is_used(root: &Path, script: &Path) -> bool {
+    let mut words = SUITES.iter().flat_map(|suite| suite.scripts).flat_map(|line| line.split_whitespace());
+    let helper = HELPERS.iter().find(|(path, _)| script == Path::new(path));
+    // Python imports a file without its extension.
+    let name = if helper.is_some() { script.file_stem() } else { script.file_name() }.unwrap_or_default().to_string_lossy();
+    // A suite's own scripts lie beside its sources.
+    let beside = script.parent().filter(|folder| folder.starts_with("tests/tests")).map(|folder| root.join(folder));
+    let sources = beside.into_iter().flat_map(fs::read_dir).flatten().flatten().map(|entry| entry.path());
+    let sources = sources.filter(|path| path.extension().is_some_and(|end| end == "rs"));
+    let mut users = helper.map(|(_, user)| PathBuf::from(user)).into_iter().chain(sources);
+    words.any(|word| script == Path::new(word)) || users.any(|user| read(root, &user).contains(&*name))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_new_suite_script_or_sample_is_found() -> std::io::Result<()> {
+        let root = tempfile::tempdir()?;
+        let tables = ["e2e", "new"].map(|name| format!("\n[[test]]\nname = \"{name}\"\ntest = false\n"));
+        for (path, text) in [
+            ("tests/Cargo.toml", tables.concat().as_str()),
+            ("chaos/check", "#!/bin/sh\n"),
+            ("chaos/planted.sh", "#!/bin/sh\n"),
+            ("tests/released/1234567/state.tar.gz", ""),
+            ("tests/tests/new/main.rs", "run(\"used.py\")"),
+            ("tests/tests/new/unused.py", ""),
+            ("tests/tests/new/used.py", ""),
+            ("web/page/tests/new/a.test.ts", ""),
+        ] {
+            let path = root.path().join(path);
+            fs::create_dir_all(path.with_file_name(""))?;
+            fs::write(path, text)?;
+        }
+        let (unscheduled, found): (Vec<_>, Vec<_>) = findings(root.path()).into_iter().partition(|line| line.contains(WORKFLOW));
+        let expected = ["chaos/check", "tests of new", "1234567", "unused.py", "a.test.ts"];
+        assert!(
+            found.len() == expected.len() && found.iter().zip(expected).all(|(line, part)| line.contains(part)),
+            "{found:#?}"
+        );
+        assert_eq!(unscheduled.len(), catalog::parts_of_all().count());
+        Ok(())
+    }
+
+    #[test]
+    fn tests_that_a_suite_leaves_out_need_another_one() {
+        let manifest = "\n[[test]]\nname = \"elsewhere\"\ntest = false\n";
+        let without: Vec<Suite> = SUITES.iter().filter(|suite| suite.group != "machines-long").copied().collect();
+        assert_eq!([SUITES, &without].map(|suites| unlisted_targets(manifest, suites).len()), [0, 1]);
+    }
+}

@@ -1,0 +1,48 @@
+//! The leading store is killed under a writing client.
+
+use std::sync::Mutex;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+use balsa_tests::{Cluster, wait_for};
+
+use super::{alone, create_pods, kill, leading_store, running_pods};
+
+/// Stops the client, also when the test fails.
+struct Stop<'a>(&'a AtomicBool);
+
+impl Drop for Stop<'_> {
+    fn drop(&mut self) {
+        self.0.store(true, Ordering::Relaxed);
+    }
+}
+
+#[test]
+fn a_killed_leader_of_the_store_loses_no_acknowledged_pod() {
+    let _alone = alone();
+    let cluster = Cluster::under_test();
+    let namespace = cluster.namespace("chaos-leader");
+    let stop = AtomicBool::new(false);
+    let acknowledged = Mutex::new(Vec::new());
+    let count = || acknowledged.lock().expect("no poison").len();
+    let await_two_more = |what: &str| {
+        let before = count();
+        wait_for(what, Duration::from_secs(90), || if count() >= before + 2 { Ok(()) } else { Err(format!("{} pods", count())) });
+    };
+    std::thread::scope(|scope| {
+        let _stop = Stop(&stop);
+        scope.spawn(|| create_pods(&cluster, &namespace.name, &stop, &acknowledged));
+        await_two_more("writes before the kill");
+        kill(&cluster, &leading_store(&cluster));
+        await_two_more("writes after the kill");
+    });
+    let acknowledged = acknowledged.into_inner().expect("no poison");
+    wait_for("every acknowledged pod to run", Duration::from_secs(90), || {
+        let running = running_pods(&cluster, &namespace.name, "")?;
+        acknowledged.iter().find(|name| !running.contains_key(*name)).map_or(Ok(()), |name| Err(format!("{name} is missing")))
+    });
+    wait_for("a sound cluster", Duration::from_secs(90), || {
+        let said = cluster.balsa("status", &[]);
+        if said.success { Ok(()) } else { Err(said.out + &said.err) }
+    });
+}

@@ -1,0 +1,105 @@
+//! Test programs: what cargo has built, the tests in them, and the command that runs some. They run without cargo and its lock.
+
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use anyhow::{Context as _, Result};
+use balsa_cluster::select;
+use balsa_host::run;
+use serde_json::Value;
+
+/// An executable of Rust's test harness.
+#[derive(Debug, PartialEq, Eq)]
+pub struct Program {
+    pub package: String,
+    pub target: String,
+    /// The package's.
+    folder: PathBuf,
+    path: PathBuf,
+}
+
+impl Program {
+    /// The test programs among cargo's JSON messages.
+    pub fn all_in(messages: &str) -> Vec<Self> {
+        messages.lines().filter_map(|line| Self::of_message(&serde_json::from_str(line).ok()?)).collect()
+    }
+
+    fn of_message(message: &Value) -> Option<Self> {
+        if message["profile"]["test"] != true {
+            return None;
+        }
+        let folder = Path::new(message["manifest_path"].as_str()?).parent()?;
+        // `path+file:///FOLDER#NAME@VERSION`, without the name if it is the folder's.
+        let package = match message["package_id"].as_str()?.rsplit_once('#')?.1.split_once('@') {
+            Some((name, _)) => name,
+            None => folder.file_name()?.to_str()?,
+        };
+        Some(Self {
+            package: package.to_owned(),
+            target: message["target"]["name"].as_str()?.to_owned(),
+            folder: folder.to_owned(),
+            path: message["executable"].as_str()?.into(),
+        })
+    }
+
+    /// Whether it is a suite of the catalog, and no unit test.
+    pub fn is_suite(&self) -> bool {
+        let mut targets = balsa_tests::catalog::SUITES.iter().flat_map(|suite| suite.targets);
+        self.package == "balsa-tests" && targets.any(|(target, _)| *target == self.target)
+    }
+
+    /// In the folder and with the variables that `cargo test` gives it.
+    pub fn command(&self) -> Result<Command> {
+        let mut command = Command::new(&self.path);
+        command.current_dir(&self.folder).env("CARGO_MANIFEST_DIR", &self.folder);
+        // insta would ask cargo.
+        command.env("INSTA_WORKSPACE_ROOT", select::repository()?);
+        command.env("PROPTEST_RNG_SEED", std::env::var_os("PROPTEST_RNG_SEED").unwrap_or_else(|| "1".into()));
+        Ok(command)
+    }
+
+    /// The names of all its tests.
+    pub fn tests(&self) -> Result<Vec<String>> {
+        self.list(&[])
+    }
+
+    /// Of those that are marked `#[ignore]`.
+    pub fn ignored_tests(&self) -> Result<Vec<String>> {
+        self.list(&["--ignored"])
+    }
+
+    fn list(&self, flags: &[&str]) -> Result<Vec<String>> {
+        let listed = run::output(self.command()?.args(["--list", "--format=terse"]).args(flags));
+        let listed = listed.with_context(|| format!("cannot list the tests of {}", self.target))?;
+        Ok(listed.lines().filter_map(|line| line.strip_suffix(": test")).map(str::to_owned).collect())
+    }
+
+    /// Makes such a command run exactly these tests, ignored or not. `None` for no tests, which the harness would take for all.
+    pub fn select(mut command: Command, tests: &[String]) -> Option<Command> {
+        if tests.is_empty() {
+            return None;
+        }
+        command.args(["--include-ignored", "--exact"]).args(tests);
+        Some(command)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn only_test_programs_are_taken_from_cargos_messages() {
+        let message = |id: &str, is_test: bool| {
+            json!({"package_id": id, "manifest_path": "/r/store/Cargo.toml", "target": {"name": "t"},
+                "profile": {"test": is_test}, "executable": "/t/t-1"})
+        };
+        let named = "path+file:///r/store#balsa-store@0.1.0";
+        let text =
+            format!("{}\n{}\n{}\n", message(named, true), message(named, false), message("path+file:///r/store#0.1.0", true));
+        let packages: Vec<String> = Program::all_in(&text).into_iter().map(|program| program.package).collect();
+        assert_eq!(packages, ["balsa-store", "store"]);
+    }
+}
