@@ -51,7 +51,10 @@ pub fn check_host(headers: &HeaderMap) -> Result<&str, Refusal> {
 
 /// For every call.
 pub fn check_call(headers: &HeaderMap, token: &Token) -> Result<(), Refusal> {
-    if only(headers, ORIGIN).and_then(|origin| origin.strip_prefix("http://")) != Some(check_host(headers)?) {
+    // A forwarder that ends TLS, as in Codespaces, rewrites the origin's host and keeps its scheme.
+    let origin =
+        only(headers, ORIGIN).and_then(|origin| origin.strip_prefix("http://").or_else(|| origin.strip_prefix("https://")));
+    if origin != Some(check_host(headers)?) {
         return Err((StatusCode::FORBIDDEN, "the Origin header is not that of this page"));
     }
     match only(headers, AUTHORIZATION).and_then(|value| value.strip_prefix("Bearer ")) {

@@ -49,7 +49,7 @@ async fn send(server: &Router, method: &str, path: &str, changed: &[(&str, &str)
 #[tokio::test]
 async fn every_call_needs_the_token_its_own_origin_and_a_local_host() {
     let server = server();
-    let refused: [(&[(&str, &str)], u16); 15] = [
+    let refused: [(&[(&str, &str)], u16); 17] = [
         (&[("authorization", "")], 401),
         (&[("authorization", "Bearer ")], 401),
         (&[("authorization", "Bearer 0123456789abcdef0123456789abcde")], 401),
@@ -60,6 +60,8 @@ async fn every_call_needs_the_token_its_own_origin_and_a_local_host() {
         // The user's own application, behind an Ingress.
         (&[("origin", "http://localhost:8080")], 403),
         (&[("origin", "http://localhost:10270"), ("origin", "http://example.org")], 403),
+        (&[("origin", "https://localhost:8443")], 403),
+        (&[("origin", "https://example.org")], 403),
         (&[("host", "")], 403),
         (&[("host", "example.org:10270"), ("origin", "http://example.org:10270")], 403),
         (&[("host", "localhost.example.org"), ("origin", "http://localhost.example.org")], 403),
@@ -79,8 +81,9 @@ async fn every_call_needs_the_token_its_own_origin_and_a_local_host() {
         let in_query = send(&server, "POST", &format!("{path}?token={TOKEN}"), &[("authorization", "")], "{}").await;
         assert_eq!(in_query.0.status, StatusCode::UNAUTHORIZED);
     }
-    for host in ["localhost:10270", "127.0.0.1:9000", "[::1]:9000", "localhost"] {
-        let origin = format!("http://{host}");
+    let hosts = ["localhost:10270", "127.0.0.1:9000", "[::1]:9000", "localhost"];
+    for (host, scheme) in hosts.into_iter().flat_map(|host| [(host, "http"), (host, "https")]) {
+        let origin = format!("{scheme}://{host}");
         let (_, text) = send(&server, "POST", "/api/demo/delete", &[("host", host), ("origin", &origin)], "{}").await;
         assert!(text.contains("the cluster has no API server"), "{host}: {text}");
     }
