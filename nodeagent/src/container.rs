@@ -13,6 +13,8 @@ use crate::runtime::host::{MOUNTED_ROOT, machine_root, on_host};
 
 /// The names under which pods find the user's computer. The agent's container gets the first from the engine.
 pub const HOST_NAMES: [&str; 2] = ["host.balsa.internal", "host.docker.internal"];
+/// Where a machine has its cgroups.
+const CGROUPS: &str = "/sys/fs/cgroup";
 
 /// What the agent has learned of its surroundings.
 #[derive(Debug, Clone, Default)]
@@ -29,9 +31,9 @@ pub fn settle(config: &mut Config) -> Result<()> {
     }
     if config.docker_socket == Path::new("auto") {
         config.docker_socket = holder::own_engine()?;
-        if machine_root() != Path::new(MOUNTED_ROOT) {
-            // Then the mounted cgroups may be another machine's too.
-            config.cgroup_root = on_host(Path::new("/sys/fs/cgroup"));
+        // Cgroups that are mounted elsewhere count only beside the machine's own `/`: else they may be another machine's.
+        if config.cgroup_root == Path::new(CGROUPS) || machine_root() != Path::new(MOUNTED_ROOT) {
+            config.cgroup_root = on_host(Path::new(CGROUPS));
         }
     }
     if let Some(mounted) = config.state_mount.clone() {

@@ -24,7 +24,7 @@ use crate::env::resources;
 use crate::pod::view;
 use crate::runtime::{ContainerState, RuntimeResult, Stalls};
 use crate::volume::Layout;
-use crate::volume::host::on_host;
+use crate::runtime::host::{machine_root, within};
 
 /// The largest answer, in bytes.
 const LARGEST: usize = 3 << 20;
@@ -208,16 +208,17 @@ async fn logs(below: &str) -> ReadResponse {
         return missing();
     }
     let below = below.to_owned();
-    let read = tokio::task::spawn_blocking(move || read_log(&on_host(Path::new(LOGS)), &below)).await;
+    let read = tokio::task::spawn_blocking(move || read_log(machine_root(), &below)).await;
     read.ok().flatten().unwrap_or_else(missing)
 }
 
-fn read_log(root: &Path, below: &str) -> Option<ReadResponse> {
+fn read_log(machine: &Path, below: &str) -> Option<ReadResponse> {
     use std::io::{Read as _, Seek as _, SeekFrom};
-    let root = root.canonicalize().ok()?;
-    let path: PathBuf = root.join(below).canonicalize().ok()?;
-    // A link must not lead out.
-    if !path.starts_with(&root) {
+    // Not `canonicalize`: it would take /proc/PID/root for a link to this container's own root.
+    let path: PathBuf = within(machine, &Path::new(LOGS).join(below));
+    let root = within(machine, Path::new(LOGS));
+    // A link must not lead out. One that is left is the rest of a loop or of a very long chain.
+    if !path.starts_with(&root) || path.ancestors().take_while(|part| *part != root).any(Path::is_symlink) {
         return None;
     }
     if path.is_dir() {
@@ -250,15 +251,16 @@ mod tests {
     #[test]
     fn logs_are_listed_and_read_and_nothing_beside_them() {
         let root = tempfile::tempdir().unwrap();
-        let logs = root.path().join("log");
+        let logs = root.path().join("var/log");
         std::fs::create_dir_all(logs.join("app")).unwrap();
         std::fs::write(logs.join("app/a.log"), "one\ntwo\n").unwrap();
         std::fs::write(root.path().join("secret"), "hidden").unwrap();
-        std::os::unix::fs::symlink("../secret", logs.join("link")).unwrap();
-        let list = read_log(&logs, "").unwrap();
+        std::os::unix::fs::symlink("../../secret", logs.join("link")).unwrap();
+        let machine = root.path();
+        let list = read_log(machine, "").unwrap();
         assert!(String::from_utf8_lossy(&list.body).contains("<a href=\"app/\">app/</a>"));
-        assert_eq!(read_log(&logs, "app/a.log").unwrap().body.as_ref(), b"one\ntwo\n");
-        assert!(read_log(&logs, "link").is_none() && read_log(&logs, "nope").is_none());
+        assert_eq!(read_log(machine, "app/a.log").unwrap().body.as_ref(), b"one\ntwo\n");
+        assert!(read_log(machine, "link").is_none() && read_log(machine, "nope").is_none());
     }
 
     #[test]
