@@ -1,5 +1,5 @@
 # `docker compose up` in a clone: the cluster of deploy/compose.yaml. Compose before 2.20 knows no `include`; there
-# `docker compose -p balsa -f deploy/compose.yaml up` does the same.
+# `docker compose -p balsa -f deploy/compose.yaml up` starts it too.
 name: balsa
 include:
-  - deploy/compose.yaml
+  - path: [deploy/compose.yaml, deploy/compose.additions.yaml]

@@ -1,8 +1,4 @@
-# A Balsa cluster on one machine. It is generated; docs/COMPOSE.md says how to use the one in a clone.
-#
-# BALSA_STATE names a folder for certificates and data, in place of the volume. BALSA_HTTP_PORT and BALSA_HTTPS_PORT move the ports of
-# Ingresses, BALSA_PAGE_PORT that of the page, BALSA_NODE_CIDR the network. BALSA_RUST and BALSA_DEBIAN are the images that the build
-# starts from.
+# A Balsa cluster on one machine. It is generated; docs/COMPOSE.md says how to use that of a clone or a release, and what the variables mean.
 networks:
   cluster:
     ipam:
@@ -15,7 +11,7 @@ services:
   apiserver1:
     build:
       args:
-      - RUST=${BALSA_RUST:-rust:1-trixie}
+      - RUST=${BALSA_RUST:-rust:1.95-trixie}
       - DEBIAN=${BALSA_DEBIAN:-debian:trixie-slim}
       context: ".."
       dockerfile: deploy/Dockerfile
@@ -27,6 +23,7 @@ services:
     - --listen-grpc=0.0.0.0:6444
     - --service-account-key=/state/pki/apiserver1/sa.key
     - --service-cidr=10.96.0.0/16
+    - --anonymous-auth=true
     - --observer=https://observer:10261
     - --tls-ca=/state/pki/apiserver1/ca.crt
     - --tls-cert=/state/pki/apiserver1/tls.crt
@@ -54,7 +51,7 @@ services:
     networks:
     - cluster
     ports:
-    - "127.0.0.1:6443:6443"
+    - 127.0.0.1:${BALSA_API_PORT:-6443}:6443
     pull_policy: never
     restart: always
     security_opt:
@@ -69,6 +66,7 @@ services:
     - --listen-grpc=0.0.0.0:6444
     - --service-account-key=/state/pki/apiserver2/sa.key
     - --service-cidr=10.96.0.0/16
+    - --anonymous-auth=true
     - --observer=https://observer:10261
     - --tls-ca=/state/pki/apiserver2/ca.crt
     - --tls-cert=/state/pki/apiserver2/tls.crt
@@ -96,7 +94,7 @@ services:
     networks:
     - cluster
     ports:
-    - "127.0.0.1:16443:6443"
+    - 127.0.0.1:${BALSA_API2_PORT:-16443}:6443
     pull_policy: never
     restart: always
     security_opt:
@@ -106,7 +104,7 @@ services:
   balsa:
     build:
       args:
-      - RUST=${BALSA_RUST:-rust:1-trixie}
+      - RUST=${BALSA_RUST:-rust:1.95-trixie}
       - DEBIAN=${BALSA_DEBIAN:-debian:trixie-slim}
       context: ".."
       dockerfile: deploy/Dockerfile
@@ -133,14 +131,14 @@ services:
     - label=disable
     - apparmor=unconfined
     volumes:
-    - /:/host/root
+    - ${BALSA_HOST_ROOT:-/dev/null}:/host/root
     - ${BALSA_STATE:-state}:/state
     - ..:/clone
     working_dir: /clone
   busybox:
     build:
       args:
-      - RUST=${BALSA_RUST:-rust:1-trixie}
+      - RUST=${BALSA_RUST:-rust:1.95-trixie}
       - DEBIAN=${BALSA_DEBIAN:-debian:trixie-slim}
       context: ".."
       dockerfile: deploy/Dockerfile
@@ -160,7 +158,7 @@ services:
   certificates:
     build:
       args:
-      - RUST=${BALSA_RUST:-rust:1-trixie}
+      - RUST=${BALSA_RUST:-rust:1.95-trixie}
       - DEBIAN=${BALSA_DEBIAN:-debian:trixie-slim}
       context: ".."
       dockerfile: deploy/Dockerfile
@@ -172,8 +170,8 @@ services:
     - SYS_PTRACE
     command:
     - --cluster=balsa
-    - --api-port=6443
-    - --store-port=2379
+    - --api-port=${BALSA_API_PORT:-6443}
+    - --store-port=${BALSA_STORE_PORT:-2379}
     - --http-port=${BALSA_HTTP_PORT:-8080}
     - --https-port=${BALSA_HTTPS_PORT:-8443}
     - --page-port=${BALSA_PAGE_PORT:-10270}
@@ -185,6 +183,8 @@ services:
     entrypoint:
     - /balsa
     - certificates
+    environment:
+      BALSA_PUBLISHED: apiserver2=${BALSA_API2_PORT:-16443},store2=${BALSA_STORE2_PORT:-22379},store3=${BALSA_STORE3_PORT:-32379},scheduler1=${BALSA_SCHEDULER_PORT:-10260},scheduler2=${BALSA_SCHEDULER2_PORT:-20260},observer=${BALSA_OBSERVER_PORT:-10261}
     image: balsa/nodeagent:1
     labels:
       balsa.project: balsa
@@ -196,13 +196,13 @@ services:
     - label=disable
     - apparmor=unconfined
     volumes:
-    - /:/host/root
+    - ${BALSA_HOST_ROOT:-/dev/null}:/host/root
     - ${BALSA_STATE:-state}:/state
     - ..:/clone
   controllers1:
     build:
       args:
-      - RUST=${BALSA_RUST:-rust:1-trixie}
+      - RUST=${BALSA_RUST:-rust:1.95-trixie}
       - DEBIAN=${BALSA_DEBIAN:-debian:trixie-slim}
       context: ".."
       dockerfile: deploy/Dockerfile
@@ -277,7 +277,7 @@ services:
   door:
     build:
       args:
-      - RUST=${BALSA_RUST:-rust:1-trixie}
+      - RUST=${BALSA_RUST:-rust:1.95-trixie}
       - DEBIAN=${BALSA_DEBIAN:-debian:trixie-slim}
       context: ".."
       dockerfile: deploy/Dockerfile
@@ -308,6 +308,7 @@ services:
     image: balsa/door:1
     labels:
       balsa.project: balsa
+      balsa.root: ${BALSA_HOST_ROOT:-/dev/null}
       balsa.state: ${BALSA_STATE:-state}
     logging:
       driver: json-file
@@ -318,20 +319,20 @@ services:
     - cluster
     pid: host
     ports:
-    - "127.0.0.1:${BALSA_HTTP_PORT:-8080}:${BALSA_HTTP_PORT:-8080}"
-    - "127.0.0.1:${BALSA_HTTPS_PORT:-8443}:${BALSA_HTTPS_PORT:-8443}"
+    - 127.0.0.1:${BALSA_HTTP_PORT:-8080}:${BALSA_HTTP_PORT:-8080}
+    - 127.0.0.1:${BALSA_HTTPS_PORT:-8443}:${BALSA_HTTPS_PORT:-8443}
     pull_policy: never
     restart: always
     security_opt:
     - label=disable
     - apparmor=unconfined
     volumes:
-    - /:/host/root
     - ${BALSA_STATE:-state}:/state:ro
+    - ${BALSA_HOST_ROOT:-/dev/null}:/host/root
   ingress:
     build:
       args:
-      - RUST=${BALSA_RUST:-rust:1-trixie}
+      - RUST=${BALSA_RUST:-rust:1.95-trixie}
       - DEBIAN=${BALSA_DEBIAN:-debian:trixie-slim}
       context: ".."
       dockerfile: deploy/Dockerfile
@@ -364,7 +365,6 @@ services:
     - --cluster=balsa
     - --holder=balsa-node1-net
     - --runtime=docker
-    - --cgroup-root=/host/cgroup
     - --cni-bin=/opt/cni/bin
     - --cluster-cidr=10.244.0.0/16
     - --service-cidr=10.96.0.0/16
@@ -390,6 +390,7 @@ services:
     image: balsa/nodeagent:1
     labels:
       balsa.project: balsa
+      balsa.root: ${BALSA_HOST_ROOT:-/dev/null}
       balsa.state: ${BALSA_STATE:-state}
     logging:
       driver: json-file
@@ -404,13 +405,12 @@ services:
     - label=disable
     - apparmor=unconfined
     volumes:
-    - /:/host/root
-    - /sys/fs/cgroup:/host/cgroup
     - ${BALSA_STATE:-state}:/state
+    - ${BALSA_HOST_ROOT:-/dev/null}:/host/root
   node1-net:
     build:
       args:
-      - RUST=${BALSA_RUST:-rust:1-trixie}
+      - RUST=${BALSA_RUST:-rust:1.95-trixie}
       - DEBIAN=${BALSA_DEBIAN:-debian:trixie-slim}
       context: ".."
       dockerfile: deploy/Dockerfile
@@ -456,7 +456,6 @@ services:
     - --cluster=balsa
     - --holder=balsa-node2-net
     - --runtime=docker
-    - --cgroup-root=/host/cgroup
     - --cni-bin=/opt/cni/bin
     - --cluster-cidr=10.244.0.0/16
     - --service-cidr=10.96.0.0/16
@@ -482,6 +481,7 @@ services:
     image: balsa/nodeagent:1
     labels:
       balsa.project: balsa
+      balsa.root: ${BALSA_HOST_ROOT:-/dev/null}
       balsa.state: ${BALSA_STATE:-state}
     logging:
       driver: json-file
@@ -496,9 +496,8 @@ services:
     - label=disable
     - apparmor=unconfined
     volumes:
-    - /:/host/root
-    - /sys/fs/cgroup:/host/cgroup
     - ${BALSA_STATE:-state}:/state
+    - ${BALSA_HOST_ROOT:-/dev/null}:/host/root
   node2-net:
     container_name: balsa-node2-net
     depends_on:
@@ -541,7 +540,6 @@ services:
     - --cluster=balsa
     - --holder=balsa-node3-net
     - --runtime=docker
-    - --cgroup-root=/host/cgroup
     - --cni-bin=/opt/cni/bin
     - --cluster-cidr=10.244.0.0/16
     - --service-cidr=10.96.0.0/16
@@ -567,6 +565,7 @@ services:
     image: balsa/nodeagent:1
     labels:
       balsa.project: balsa
+      balsa.root: ${BALSA_HOST_ROOT:-/dev/null}
       balsa.state: ${BALSA_STATE:-state}
     logging:
       driver: json-file
@@ -581,9 +580,8 @@ services:
     - label=disable
     - apparmor=unconfined
     volumes:
-    - /:/host/root
-    - /sys/fs/cgroup:/host/cgroup
     - ${BALSA_STATE:-state}:/state
+    - ${BALSA_HOST_ROOT:-/dev/null}:/host/root
   node3-net:
     container_name: balsa-node3-net
     depends_on:
@@ -613,7 +611,7 @@ services:
   observer:
     build:
       args:
-      - RUST=${BALSA_RUST:-rust:1-trixie}
+      - RUST=${BALSA_RUST:-rust:1.95-trixie}
       - DEBIAN=${BALSA_DEBIAN:-debian:trixie-slim}
       context: ".."
       dockerfile: deploy/Dockerfile
@@ -643,7 +641,7 @@ services:
     networks:
     - cluster
     ports:
-    - "127.0.0.1:10261:10261"
+    - 127.0.0.1:${BALSA_OBSERVER_PORT:-10261}:10261
     pull_policy: never
     restart: always
     security_opt:
@@ -653,7 +651,7 @@ services:
   page:
     build:
       args:
-      - RUST=${BALSA_RUST:-rust:1-trixie}
+      - RUST=${BALSA_RUST:-rust:1.95-trixie}
       - DEBIAN=${BALSA_DEBIAN:-debian:trixie-slim}
       context: ".."
       dockerfile: deploy/Dockerfile
@@ -666,8 +664,8 @@ services:
     - --cluster=balsa
     - --stores=3
     - --apiservers=2
-    - --api-port=6443
-    - --store-port=2379
+    - --api-port=${BALSA_API_PORT:-6443}
+    - --store-port=${BALSA_STORE_PORT:-2379}
     - --tls-ca=/state/pki/page/ca.crt
     - --tls-cert=/state/pki/page/tls.crt
     - --tls-key=/state/pki/page/tls.key
@@ -675,10 +673,13 @@ services:
     depends_on:
       certificates:
         condition: service_completed_successfully
+    environment:
+      BALSA_PUBLISHED: apiserver2=${BALSA_API2_PORT:-16443},store2=${BALSA_STORE2_PORT:-22379},store3=${BALSA_STORE3_PORT:-32379},scheduler1=${BALSA_SCHEDULER_PORT:-10260},scheduler2=${BALSA_SCHEDULER2_PORT:-20260},observer=${BALSA_OBSERVER_PORT:-10261}
     hostname: page
     image: balsa/page:1
     labels:
       balsa.project: balsa
+      balsa.root: ${BALSA_HOST_ROOT:-/dev/null}
       balsa.state: ${BALSA_STATE:-state}
     logging:
       driver: json-file
@@ -689,15 +690,15 @@ services:
     - cluster
     pid: host
     ports:
-    - "127.0.0.1:${BALSA_PAGE_PORT:-10270}:${BALSA_PAGE_PORT:-10270}"
+    - 127.0.0.1:${BALSA_PAGE_PORT:-10270}:${BALSA_PAGE_PORT:-10270}
     pull_policy: never
     restart: always
     security_opt:
     - label=disable
     - apparmor=unconfined
     volumes:
-    - /:/host/root
     - ${BALSA_STATE:-state}:/state:ro
+    - ${BALSA_HOST_ROOT:-/dev/null}:/host/root
   pods:
     cap_add:
     - NET_ADMIN
@@ -735,7 +736,7 @@ services:
     - apparmor=unconfined
     stop_grace_period: 60s
     volumes:
-    - /:/host/root
+    - ${BALSA_HOST_ROOT:-/dev/null}:/host/root
     - ${BALSA_STATE:-state}:/state:ro
   ready:
     container_name: balsa-ready
@@ -766,7 +767,7 @@ services:
   scheduler1:
     build:
       args:
-      - RUST=${BALSA_RUST:-rust:1-trixie}
+      - RUST=${BALSA_RUST:-rust:1.95-trixie}
       - DEBIAN=${BALSA_DEBIAN:-debian:trixie-slim}
       context: ".."
       dockerfile: deploy/Dockerfile
@@ -797,7 +798,7 @@ services:
     networks:
     - cluster
     ports:
-    - "127.0.0.1:10260:10260"
+    - 127.0.0.1:${BALSA_SCHEDULER_PORT:-10260}:10260
     pull_policy: never
     restart: always
     security_opt:
@@ -831,7 +832,7 @@ services:
     networks:
     - cluster
     ports:
-    - "127.0.0.1:20260:10260"
+    - 127.0.0.1:${BALSA_SCHEDULER2_PORT:-20260}:10260
     pull_policy: never
     restart: always
     security_opt:
@@ -841,7 +842,7 @@ services:
   store1:
     build:
       args:
-      - RUST=${BALSA_RUST:-rust:1-trixie}
+      - RUST=${BALSA_RUST:-rust:1.95-trixie}
       - DEBIAN=${BALSA_DEBIAN:-debian:trixie-slim}
       context: ".."
       dockerfile: deploy/Dockerfile
@@ -876,7 +877,7 @@ services:
     networks:
     - cluster
     ports:
-    - "127.0.0.1:2379:2379"
+    - 127.0.0.1:${BALSA_STORE_PORT:-2379}:2379
     pull_policy: never
     restart: always
     security_opt:
@@ -914,7 +915,7 @@ services:
     networks:
     - cluster
     ports:
-    - "127.0.0.1:22379:2379"
+    - 127.0.0.1:${BALSA_STORE2_PORT:-22379}:2379
     pull_policy: never
     restart: always
     security_opt:
@@ -952,7 +953,7 @@ services:
     networks:
     - cluster
     ports:
-    - "127.0.0.1:32379:2379"
+    - 127.0.0.1:${BALSA_STORE3_PORT:-32379}:2379
     pull_policy: never
     restart: always
     security_opt:

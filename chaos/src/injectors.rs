@@ -50,7 +50,8 @@ impl<'a> Injector<'a> {
         let node = node.or_else(|| Some(site.machines.as_ref()?.container(balsa_cluster::machine::AGENT)));
         let agent = docker.inspect_container(&node.context("the cluster has no node")?, None).await?;
         let mounted = agent.mounts.into_iter().flatten().find(|mount| mount.destination.as_deref() == Some(MOUNT));
-        let labelled = agent.config.and_then(|config| config.labels?.remove(balsa_cluster::owner::STATE));
+        let mut of_agent = agent.config.and_then(|config| config.labels).unwrap_or_default();
+        let labelled = of_agent.remove(balsa_cluster::owner::STATE);
         let folder = mounted.and_then(|mount| mount.source).or(labelled).map_or_else(|| site.state.clone(), PathBuf::from);
         let text = serde_json::to_string(&Order { folder, ..order.clone() })?;
         let host = HostConfig {
@@ -58,7 +59,7 @@ impl<'a> Injector<'a> {
             device_cgroup_rules: Some(vec!["c 10:200 rwm".to_owned()]),
             // For the paths of the targets' cgroups.
             cgroupns_mode: Some(HostConfigCgroupnsModeEnum::HOST),
-            ..like_an_agent()
+            ..like_an_agent(of_agent.get(balsa_cluster::owner::ROOT).is_some_and(|source| source == "/"))
         };
         let labels = [INJECTOR, (POD_CLUSTER, &site.name), (ORDER, &text)];
         let body = helper(&agent.image.unwrap_or_default(), &["inject", &text], &labels, host);

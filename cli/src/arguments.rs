@@ -74,9 +74,15 @@ pub enum Verb {
     /// Wait until the nodes are Ready. For `docker compose up`.
     #[command(hide = true)]
     AwaitReady,
-    /// Stop the pods at `docker compose down`.
+    /// Stop the pods when Compose stops their cluster.
     #[command(hide = true)]
-    StopPods(in_compose::StopPods),
+    StopPods(balsa_cluster::pod_stopper::Options),
+    /// Write the files of the images into a folder. For the Dockerfile.
+    #[command(hide = true)]
+    ImageFiles {
+        /// The folder.
+        folder: std::path::PathBuf,
+    },
     /// Run a verb for `docker compose run balsa`.
     #[command(hide = true)]
     Toolbox(toolbox::Options),

@@ -87,7 +87,9 @@ fn from_engine(layout: &Layout, tail: u32) -> Result<Files> {
         "cgroupVersion": info.cgroup_version, "securityOptions": info.security_options, "warnings": info.warnings,
         "containers": Vec::from_iter(containers.iter().map(|one| json!({"name": one.name, "running": one.runs, "command": one.command}))),
     });
-    let logs = containers.iter().map(|container| (format!("logs/{}.log", container.name), engine.logs(&container.id, tail)));
+    // The standby keeps no log.
+    let logging = containers.iter().filter(|container| container.service() != balsa_cluster::containers::STANDBY);
+    let logs = logging.map(|container| (format!("logs/{}.log", container.name), engine.logs(&container.id, tail)));
     Ok([("engine.json".to_owned(), Ok(format!("{summary:#}\n")))].into_iter().chain(logs).collect())
 }
 

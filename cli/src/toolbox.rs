@@ -53,6 +53,10 @@ pub fn toolbox(Options { source, words }: &Options) -> Result<()> {
         // Only root can read its keys.
         command.env("BALSA_STATE_DIR", MOUNT);
     }
+    if balsa_host::repository().is_none() {
+        // Beside a release's Compose file, reports would otherwise stay in this container.
+        command.env("XDG_DATA_HOME", Path::new(balsa_cluster::compose::CLONE).join(".balsa/data"));
+    }
     match owner_of_clone() {
         Some(_) if is_folder => {}
         Some((user, group)) => _ = command.uid(user).gid(group),
@@ -62,7 +66,7 @@ pub fn toolbox(Options { source, words }: &Options) -> Result<()> {
             command.current_dir(&files).env("XDG_DATA_HOME", &files);
             if ["chaos", "lab", "logs"].contains(&verb) {
                 eprintln!(
-                    "The engine does not see the clone: `docker compose cp door:{} .` fetches what this writes.",
+                    "The engine does not see the clone: `docker compose cp store1:{} .` fetches what this writes.",
                     files.display()
                 );
             }

@@ -1,32 +1,28 @@
 //! `deploy/compose.yaml`: the default cluster as an ordinary compose file, which brings itself up in a clean clone.
 //!
-//! A test keeps it what [`render`] gives for the defaults; every cluster also gets a file in its state folder.
+//! A test keeps it what [`of_clone`] gives. A release carries the same for its published images, and every cluster gets a file in its
+//! state folder.
 
 use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use anyhow::{Context as _, Result};
-use balsa_host::machine::MOUNTED_ROOT;
+use anyhow::{Context as _, Result, ensure};
 use serde_json::{Map, Value, json};
 
 use crate::containers::body::LOG_LIMITS;
 use crate::containers::spec::{Container, Network, containers};
 use crate::containers::{POD_STOPPER, dual_stack};
-use crate::images::{SHARED_TAG, own_tag};
+use crate::images::{self, SHARED_TAG, own_tag};
 use crate::layout::{DEFAULT_NAME, HTTP_PORT, HTTPS_PORT, Layout, MOUNT, NODE_CIDR, PAGE_PORT, STATE, VOLUME};
 use crate::plan::Stores;
-use crate::session::{NO_LABELS, NODE_CAPABILITIES, UNCONFINED};
+use crate::session::{NO_LABELS, NODE_CAPABILITIES, UNCONFINED, root_mount};
 use crate::wipe::is_generated;
-use crate::{folder, owner, select};
+use crate::{folder, owner, published, select};
 
 /// Follows [`folder::COMPOSE_HEAD`].
 const HEAD: &str = "\
-. It is generated; docs/COMPOSE.md says how to use the one in a clone.
-#
-# BALSA_STATE names a folder for certificates and data, in place of the volume. BALSA_HTTP_PORT and BALSA_HTTPS_PORT move the ports of
-# Ingresses, BALSA_PAGE_PORT that of the page, BALSA_NODE_CIDR the network. BALSA_RUST and BALSA_DEBIAN are the images that the build
-# starts from.
+. It is generated; docs/COMPOSE.md says how to use that of a clone or a release, and what the variables mean.
 ";
 
 /// Where containers have the clone.
@@ -35,6 +31,12 @@ pub const CLONE: &str = "/clone";
 const CERTIFICATES: &str = "certificates";
 /// Exits when the nodes are Ready.
 const READY: &str = "ready";
+/// Runs the user's verbs.
+const TOOLBOX: &str = "balsa";
+/// The services whose output an attached `up` shows. One of them keeps running: else `up` would return.
+const ATTACHED: [&str; 4] = [CERTIFICATES, READY, POD_STOPPER, TOOLBOX];
+/// The source of the [`root_mount`]. A variable cannot remove a mount, so by default it is of an empty file.
+const HOST_ROOT: &str = "${BALSA_HOST_ROOT:-/dev/null}";
 
 /// The cluster of the clone's file.
 pub fn default_layout() -> Layout {
@@ -55,10 +57,16 @@ fn service(layout: &Layout, name: &str, image: &str, own: Value) -> (String, Val
     (name.to_owned(), service)
 }
 
-/// The services that only a clone's file has.
+/// The variable for a service's published port: `${BALSA_API_PORT:-6443}`, `${BALSA_STORE2_PORT:-22379}`.
+fn port_variable(service: &str, port: u16) -> String {
+    let name = service.trim_end_matches('1').replace("apiserver", "api").to_uppercase();
+    format!("${{BALSA_{name}_PORT:-{port}}}")
+}
+
+/// The services that a cluster's own file lacks.
 fn helpers(layout: &Layout) -> [(String, Value); 6] {
     let Layout { cluster, api_port, store_port, .. } = layout;
-    let (state, clone, root) = (format!("{STATE}:{MOUNT}"), format!("..:{CLONE}"), format!("/:{MOUNTED_ROOT}"));
+    let (state, clone, root) = (format!("{STATE}:{MOUNT}"), format!("..:{CLONE}"), root_mount(HOST_ROOT));
     // As a node agent, to find the engine and to probe its machine.
     let on_machine = |words: &[&str], volumes: &[&str], more: Value| {
         let volumes = [&[root.as_str()], volumes].concat();
@@ -91,7 +99,7 @@ fn helpers(layout: &Layout) -> [(String, Value); 6] {
         (READY, "apiserver", ready),
         ("busybox", "busybox", exits("true")),
         ("ingress", "ingress", exits("--version")),
-        ("balsa", "cli", toolbox),
+        (TOOLBOX, "cli", toolbox),
     ];
     all.map(|(name, image, own)| service(layout, name, &format!("balsa/{image}:{SHARED_TAG}"), own))
 }
@@ -103,7 +111,7 @@ fn helpers(layout: &Layout) -> [(String, Value); 6] {
 fn dependencies(layout: &Layout, name: &str) -> Value {
     let nodes = layout.node_names();
     let (exited, started): (&[&str], Vec<String>) = match name {
-        CERTIFICATES | "balsa" => return Value::Null,
+        CERTIFICATES | TOOLBOX => return Value::Null,
         "door" => (&[READY, "busybox", "ingress"], Vec::new()),
         READY => (&[], nodes.into_iter().chain(["apiserver1".to_owned()]).collect()),
         POD_STOPPER => (&[], nodes.iter().map(|node| format!("{node}-net")).chain(layout.apiserver_names()).collect()),
@@ -118,19 +126,23 @@ fn dependencies(layout: &Layout, name: &str) -> Value {
     Value::Object(exited.chain(started.into_iter().map(|name| (name, json!({"condition": "service_started"})))).collect())
 }
 
+/// `store` of `balsa/store:1`.
+fn image_name(image: &Value) -> Option<String> {
+    Some(image.as_str()?.strip_prefix("balsa/")?.split(':').next()?.to_owned())
+}
+
 /// Orders the services of the clone's file, and lets one service build each image: a stage of the Dockerfile.
 fn complete(layout: &Layout, services: &mut Map<String, Value>) {
     let mut built = BTreeSet::new();
     for (name, service) in services {
-        let stage =
-            service["image"].as_str().and_then(|image| image.strip_prefix("balsa/")?.split(':').next()).map(str::to_owned);
+        let stage = image_name(&service["image"]);
         if built.insert(stage.clone()) {
-            let arguments = ["RUST=${BALSA_RUST:-rust:1-trixie}", "DEBIAN=${BALSA_DEBIAN:-debian:trixie-slim}"];
+            let arguments = ["RUST=${BALSA_RUST:-rust:1.95-trixie}", "DEBIAN=${BALSA_DEBIAN:-debian:trixie-slim}"];
             service["build"] = json!({"context": "..", "dockerfile": "deploy/Dockerfile", "target": stage, "args": arguments});
         }
         match dependencies(layout, name) {
             // Each `run` gets a name of its own, and is no process of the cluster.
-            Value::Null if name == "balsa" => service
+            Value::Null if name == TOOLBOX => service
                 .as_object_mut()
                 .into_iter()
                 .for_each(|own| own.retain(|key, _| !["container_name", "labels"].contains(&key.as_str()))),
@@ -153,6 +165,7 @@ fn process(container: &Container, layout: &Layout) -> (String, Value) {
         capabilities,
         sysctls,
         host_processes,
+        root,
         security,
     } = container;
     let map =
@@ -174,12 +187,15 @@ fn process(container: &Container, layout: &Layout) -> (String, Value) {
         "ports": Vec::from_iter(ports.iter().map(|(outside, inside)| format!("127.0.0.1:{outside}:{inside}"))),
         "volumes": volumes, "extra_hosts": hosts,
     });
-    service(layout, name, image, own)
+    let (name, mut service) = service(layout, name, image, own);
+    if let Some(source) = root {
+        service["labels"][owner::ROOT] = json!(source);
+    }
+    (name, service)
 }
 
-/// The compose file of a cluster. One that `builds` lies in a clone and needs nothing that `up` makes; any other is of a
-/// cluster that exists.
-fn render(layout: &Layout, builds: bool) -> Result<String> {
+/// A file with these processes, their network and their volume.
+fn file(layout: &Layout, processes: Vec<Container>, root: Option<&'static str>) -> Value {
     let labels = json!({owner::CLUSTER: layout.cluster});
     let mut network = json!({"name": layout.network(), "labels": labels});
     let subnets = Vec::from_iter(
@@ -191,27 +207,93 @@ fn render(layout: &Layout, builds: bool) -> Result<String> {
     if layout.dual_stack {
         network["enable_ipv6"] = true.into();
     }
-    let all = match builds {
-        true => containers(layout, &Stores::Bootstrap, SHARED_TAG),
-        false => containers(layout, &Stores::Existing((1..=layout.stores).collect()), &own_tag()),
-    };
-    let mut services: Map<String, Value> = all.iter().map(|container| process(container, layout)).collect();
-    let mut variables = vec![(STATE.to_owned(), format!("${{BALSA_STATE:-{VOLUME}}}"))];
-    if builds {
-        services.extend(helpers(layout));
-        complete(layout, &mut services);
-        let ports = [("HTTP_PORT", HTTP_PORT), ("HTTPS_PORT", HTTPS_PORT), ("PAGE_PORT", PAGE_PORT)];
-        let defaults =
-            ports.into_iter().map(|(name, port)| (name, port.to_string())).chain([("NODE_CIDR", NODE_CIDR.to_owned())]);
-        variables.extend(defaults.map(|(name, value)| (value.clone(), format!("${{BALSA_{name}:-{value}}}"))));
-    }
+    let services = Map::from_iter(processes.into_iter().map(|container| process(&container.with_root(root), layout)));
     let mut file = json!({"networks": {"cluster": network}, "services": services});
     if layout.in_volume {
         file["volumes"] = json!({VOLUME: {"name": layout.volume(), "labels": labels}});
     }
+    file
+}
+
+/// Replaces a text in all strings.
+fn replace(value: &mut Value, old: &str, new: &str) {
+    match value {
+        Value::String(text) => *text = text.replace(old, new),
+        Value::Array(items) => items.iter_mut().for_each(|item| replace(item, old, new)),
+        Value::Object(fields) => fields.values_mut().for_each(|field| replace(field, old, new)),
+        _ => {}
+    }
+}
+
+fn to_text(mut file: Value) -> Result<String> {
+    replace(&mut file, STATE, &format!("${{BALSA_STATE:-{VOLUME}}}"));
     let text = balsa_api::decode::to_yaml(&file).context("compose.yaml")?;
-    let text = variables.iter().fold(text, |text, (value, variable)| text.replace(value, variable));
     Ok(format!("{}{HEAD}{text}", folder::COMPOSE_HEAD))
+}
+
+/// The file of a cluster that exists.
+fn of_cluster(layout: &Layout, mounts_root: bool) -> Result<String> {
+    let processes = containers(layout, &Stores::Existing((1..=layout.stores).collect()), &own_tag());
+    to_text(file(layout, processes, mounts_root.then_some("/")))
+}
+
+/// The file of a clone, which needs nothing that `up` makes.
+fn of_clone() -> Value {
+    let layout = &default_layout();
+    let mut file = file(layout, containers(layout, &Stores::Bootstrap, SHARED_TAG), Some(HOST_ROOT));
+    if let Some(services) = file["services"].as_object_mut() {
+        services.extend(helpers(layout));
+        complete(layout, services);
+    }
+    // The door and the page listen on the ports that they publish, so these move wherever they appear.
+    for (service, port) in [("http", HTTP_PORT), ("https", HTTPS_PORT), ("page", PAGE_PORT)] {
+        replace(&mut file, &port.to_string(), &port_variable(service, port));
+    }
+    let first = [("apiserver1".to_owned(), layout.api_port), ("store1".to_owned(), layout.store_port)];
+    for (service, port) in first.into_iter().chain(layout.derived_ports()) {
+        replace(&mut file, &format!("127.0.0.1:{port}:"), &format!("127.0.0.1:{}:", port_variable(&service, port)));
+    }
+    // The record and the page's server name each service by its published port.
+    for (flag, service, port) in [("--api-port", "apiserver1", layout.api_port), ("--store-port", "store1", layout.store_port)] {
+        replace(&mut file, &format!("{flag}={port}"), &format!("{flag}={}", port_variable(service, port)));
+    }
+    let others = layout.derived_ports().into_iter().map(|(service, port)| format!("{service}={}", port_variable(&service, port)));
+    let others = Vec::from_iter(others).join(",");
+    for service in [CERTIFICATES, "page"] {
+        file["services"][service]["environment"] = json!({published::VARIABLE: others});
+    }
+    replace(&mut file, NODE_CIDR, &format!("${{BALSA_NODE_CIDR:-{NODE_CIDR}}}"));
+    file
+}
+
+/// Keeps the processes' logs out of an attached `up`. It needs Compose 2.20.
+fn detach_processes(services: &mut Map<String, Value>) {
+    for (_, service) in services.iter_mut().filter(|(name, _)| !ATTACHED.contains(&name.as_str())) {
+        service["attach"] = false.into();
+    }
+}
+
+/// The file of a release whose images are in `repository`. It builds nothing, and its folder takes the place of the clone.
+pub fn of_release(repository: &str) -> Result<String> {
+    let fits = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || "./:_-".contains(c);
+    ensure!(
+        repository.chars().all(fits) && repository.split('/').all(|part| part.starts_with(|c: char| c.is_ascii_alphanumeric())),
+        "{repository:?} is not a repository such as ghcr.io/owner/balsa, in lower case"
+    );
+    let mut file = of_clone();
+    file["name"] = DEFAULT_NAME.into();
+    replace(&mut file, &format!("..:{CLONE}"), &format!(".:{CLONE}"));
+    // A release publishes the images that `up` makes, and none with kubectl and Python.
+    replace(&mut file, "balsa/cli:", "balsa/toolbox:");
+    file["services"][CERTIFICATES]["environment"]["BALSA_IMAGES"] = repository.into();
+    let services = file["services"].as_object_mut().context("the file has no services")?;
+    detach_processes(services);
+    for service in services.values_mut().filter_map(Value::as_object_mut) {
+        let name = image_name(&service["image"]).context("a service has no image")?;
+        service["image"] = images::released(repository, &name).into();
+        service.retain(|key, _| !["build", "pull_policy"].contains(&key.as_str()));
+    }
+    to_text(file)
 }
 
 /// The `.env` that leads Compose to this cluster.
@@ -228,8 +310,8 @@ pub fn write_generated(path: &Path, text: &str) -> Result<()> {
 }
 
 /// Writes the cluster's compose file and its `.env` into its folder.
-pub fn place(layout: &Layout) -> Result<()> {
-    write_generated(&layout.state.join("compose.yaml"), &render(layout, false)?)?;
+pub fn place(layout: &Layout, mounts_root: bool) -> Result<()> {
+    write_generated(&layout.state.join("compose.yaml"), &of_cluster(layout, mounts_root)?)?;
     write_generated(&layout.state.join(".env"), &environment(layout))
 }
 
@@ -254,20 +336,74 @@ mod tests {
     use super::*;
     use crate::layout::testing::layout;
 
-    #[test]
-    fn the_committed_file_is_what_the_defaults_give() {
-        let path = std::path::Path::new("../deploy/compose.yaml");
-        let rendered = render(&default_layout(), true).expect("rendered");
+    fn check_committed(path: &str, rendered: &str) {
         if std::env::var_os("UPDATE_GOLDENFILES").is_some() {
-            fs::write(path, &rendered).expect("written");
+            fs::write(path, rendered).expect("written");
         }
         let committed = fs::read_to_string(path).expect("the committed file");
-        assert!(committed == rendered, "run again with UPDATE_GOLDENFILES=1 and read the diff");
+        assert!(committed == rendered, "{path}: run again with UPDATE_GOLDENFILES=1 and read the diff");
+    }
+
+    /// What the clone's file adds for Compose 2.20 and later.
+    fn additions(file: &Value) -> String {
+        let names = file["services"].as_object().expect("services").keys();
+        let mut services = Map::from_iter(names.map(|name| (name.clone(), json!({}))));
+        detach_processes(&mut services);
+        services.retain(|_, service| *service != json!({}));
+        // `up --build` leaves out the toolbox, which is in a profile, so a service without containers builds its image too. That service
+        // names an image that `balsa up` also makes: else Compose would compile for a cluster that it takes over.
+        let mut build = file["services"][TOOLBOX]["build"].clone();
+        build["tags"] = json!([file["services"][TOOLBOX]["image"]]);
+        let builder = json!({
+            "image": format!("balsa/toolbox:{SHARED_TAG}"), "pull_policy": "never", "build": build, "network_mode": "none",
+            "deploy": {"replicas": 0},
+        });
+        services.insert("toolbox".to_owned(), builder);
+        let head = "# Generated additions to compose.yaml that need Compose 2.20: an attached `up` leaves out the processes' logs, and\n\
+                    # `up --build` also builds the image of `docker compose run balsa`.";
+        format!("{head}\n{}", balsa_api::decode::to_yaml(&json!({"services": services})).expect("YAML"))
+    }
+
+    #[test]
+    fn the_committed_files_are_what_the_defaults_give() {
+        check_committed("../deploy/compose.additions.yaml", &additions(&of_clone()));
+        check_committed("../deploy/compose.yaml", &to_text(of_clone()).expect("rendered"));
+    }
+
+    #[test]
+    fn each_published_port_has_its_own_variable_which_the_record_gets_too() {
+        let file = of_clone();
+        let ports = file["services"].as_object().expect("services").values().filter_map(|service| service["ports"].as_array());
+        let variable = |port: &Value| Some(port.as_str()?.strip_prefix("127.0.0.1:${")?.split(':').next()?.to_owned());
+        let variables =
+            BTreeSet::from_iter(ports.flatten().map(|port| variable(port).unwrap_or_else(|| panic!("{port} is fixed"))));
+        assert_eq!(variables.len(), default_layout().ports().len());
+        let certificates = file["services"][CERTIFICATES].to_string();
+        let manual = fs::read_to_string("../docs/COMPOSE.md").expect("the page");
+        for variable in variables {
+            assert!(certificates.contains(&format!("{variable}:-")) && manual.contains(&format!("`{variable}`")), "{variable}");
+        }
+    }
+
+    #[test]
+    fn a_releases_file_builds_nothing_and_names_only_published_images() {
+        let file: Value = serde_yaml_ng::from_str(&of_release("example.org:8443/me/balsa").expect("rendered")).expect("YAML");
+        let published = images::SERVICES.iter().chain(&["pause", "busybox", "toolbox"]);
+        let published = BTreeSet::from_iter(published.map(|name| images::released("example.org:8443/me/balsa", name)));
+        let services = file["services"].as_object().expect("services");
+        assert_eq!(
+            BTreeSet::from_iter(services.values().filter_map(|service| service["image"].as_str().map(str::to_owned))),
+            published
+        );
+        assert!(services.values().all(|service| service["build"].is_null() && service["pull_policy"].is_null()));
+        for bad in ["", "Me/Balsa", "me/", "me/$x", "me//balsa"] {
+            assert!(of_release(bad).is_err(), "{bad}");
+        }
     }
 
     #[test]
     fn each_image_is_built_once_and_each_exit_is_awaited() {
-        let file: Value = serde_yaml_ng::from_str(&render(&default_layout(), true).expect("rendered")).expect("YAML");
+        let file = of_clone();
         let services = file["services"].as_object().expect("services");
         for (name, service) in services {
             let builders = services.values().filter(|other| other["image"] == service["image"] && other["build"].is_object());
@@ -280,7 +416,7 @@ mod tests {
 
     #[test]
     fn a_node_may_have_less_memory_than_the_machine() {
-        let text = render(&layout(&["--node-memory", "node2=512Mi"]), false).expect("rendered");
+        let text = of_cluster(&layout(&["--node-memory", "node2=512Mi"]), false).expect("rendered");
         assert_eq!(text.matches("- --memory=512Mi\n").count(), 1);
         let after = text.split("--node-name=node2").nth(1).expect("a second node");
         assert!(after.contains("--memory=512Mi"), "{after}");
@@ -288,14 +424,14 @@ mod tests {
 
     #[test]
     fn a_real_etcd_takes_the_place_of_every_store() {
-        let text = render(&layout(&["--etcd", "/usr/bin/etcd"]), false).expect("rendered");
+        let text = of_cluster(&layout(&["--etcd", "/usr/bin/etcd"]), false).expect("rendered");
         assert_eq!(text.matches("image: balsa/etcd:").count(), 3);
         assert!(!text.contains("balsa/store"), "{text}");
     }
 
     #[test]
     fn names_stay_text_and_no_image_is_pulled() {
-        let text = render(&layout(&["--cluster", "2026", "--otlp-endpoint", "http://$h:1"]), false).expect("rendered");
+        let text = of_cluster(&layout(&["--cluster", "2026", "--otlp-endpoint", "http://$h:1"]), false).expect("rendered");
         let file = balsa_api::decode::yaml(text.as_bytes()).expect("YAML").value;
         let mut services = file["services"].as_object().expect("services").values();
         assert!(services.all(|service| service["pull_policy"] == "never" && service["labels"][owner::CLUSTER] == "2026"));
@@ -306,7 +442,7 @@ mod tests {
     fn a_users_compose_file_stays() {
         let folder = tempfile::tempdir().expect("temp dir");
         fs::write(folder.path().join("compose.yaml"), "mine").expect("written");
-        place(&layout(&["--state", folder.path().to_str().expect("text")])).expect("placed");
+        place(&layout(&["--state", folder.path().to_str().expect("text")]), false).expect("placed");
         assert_eq!(fs::read_to_string(folder.path().join("compose.yaml")).expect("read"), "mine");
         assert!(is_generated(&folder.path().join(".env")));
     }

@@ -9,7 +9,7 @@ use crate::engine::Engine;
 use crate::index::Index;
 use crate::layout::Layout;
 use crate::machine::AGENT;
-use crate::plan::{self, Step};
+use crate::plan::{self, Facts, Step};
 use crate::select::{self, Flags};
 use crate::shell::command;
 use crate::{compose, host_network, kubeconfig, leftovers, lock, volume, wipe};
@@ -48,17 +48,8 @@ pub fn down(options: &Options) -> Result<()> {
     }
     let steps = plan::down(&facts, options.wipe)?;
     let layout = &facts.layout();
-    if steps.is_empty() && !facts.content.is_cluster() {
-        // What `docker compose down --volumes` leaves.
-        if options.wipe && engine.as_ref().is_some_and(|engine| volume::is_copy_from(engine, &layout.state)) {
-            forget(layout);
-            wipe::wipe(&layout.state, &layout.cluster)?;
-            Index::of_user().inspect(|index| index.remove(&layout.cluster, &layout.state));
-            eprintln!("{}: the copy of its keys in {} is deleted", select::absent(&facts, &settings), layout.state.display());
-            return Ok(());
-        }
-        eprintln!("{}: nothing was changed. `{} list` shows the clusters", select::absent(&facts, &settings), command());
-        return Ok(());
+    if !facts.has_containers() && !facts.content.is_cluster() {
+        return remove_remains(engine.as_ref(), &facts, &select::absent(&facts, &settings), options, steps.contains(&Step::Stop));
     }
     let (stops, wipes) = (steps.contains(&Step::Stop), steps.contains(&Step::Wipe));
     if let Some(engine) = engine.as_ref().filter(|_| stops) {
@@ -92,6 +83,28 @@ pub fn down(options: &Options) -> Result<()> {
     } else {
         eprintln!("Balsa {:?} is down; {} holds no data of it", layout.cluster, layout.state.display());
     }
+    Ok(())
+}
+
+/// Removes what `docker compose down --volumes` can leave of a cluster: pods, and the user's copy of its keys.
+fn remove_remains(engine: Option<&Engine>, facts: &Facts, absent: &str, options: &Options, has_pods: bool) -> Result<()> {
+    let layout = &facts.layout();
+    let mut done = Vec::new();
+    if let Some(engine) = engine.filter(|_| has_pods) {
+        containers::stop(engine, layout, options.grace)?;
+        leftovers::remove_leftovers(Some(engine), layout, true, false)?;
+        done.push("the pods that it left are removed".to_owned());
+    }
+    if options.wipe && engine.is_some_and(|engine| volume::is_copy_from(engine, &layout.state)) {
+        forget(layout);
+        wipe::wipe(&layout.state, &layout.cluster)?;
+        Index::of_user().inspect(|index| index.remove(&layout.cluster, &layout.state));
+        done.push(format!("the copy of its keys in {} is deleted", layout.state.display()));
+    }
+    if done.is_empty() {
+        done.push(format!("nothing was changed. `{} list` shows the clusters", command()));
+    }
+    eprintln!("{absent}: {}", done.join(", and "));
     Ok(())
 }
 

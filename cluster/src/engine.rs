@@ -2,10 +2,11 @@
 
 use std::collections::HashMap;
 use std::fs;
-use std::io::ErrorKind;
+use std::io::{ErrorKind, IsTerminal as _};
 use std::os::unix::net::UnixStream;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
+use std::sync::OnceLock;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, anyhow, bail};
@@ -22,7 +23,7 @@ use crate::endpoint::{Address, Endpoint, SOCKET};
 
 const ENGINE: Need = Need {
     what: "a Docker Engine",
-    packages: Packages { apt: &["docker.io"], dnf: &["moby-engine", "docker-ce"], zypper: &["docker"] },
+    packages: Packages { apt: &["docker.io"], dnf: &["moby-engine", "docker-ce"], zypper: &["docker"], pacman: &["docker"] },
     present: || run::exists("dockerd"),
 };
 
@@ -43,6 +44,8 @@ pub struct Engine {
     pub endpoint: Endpoint,
     /// As `docker info` shows it.
     pub info: SystemInfo,
+    /// Whether its containers have to mount `/`, once the probe has found out.
+    pub(crate) needs_root_mount: OnceLock<bool>,
 }
 
 fn look(socket: &Path) -> std::result::Result<(), Trouble> {
@@ -89,7 +92,7 @@ impl Engine {
         let runtime = crate::runtime::new()?;
         let api = runtime.block_on(endpoint.connect())?;
         let info = runtime.block_on(api.info()).map_err(|error| failed(&endpoint, "asking the engine", error))?;
-        Ok(Self { api, runtime, endpoint, info })
+        Ok(Self { api, runtime, endpoint, info, needs_root_mount: OnceLock::new() })
     }
 
     /// Runs work with the engine's API to its end.
@@ -243,12 +246,36 @@ fn explain(trouble: &Trouble, endpoint: &Endpoint) -> anyhow::Error {
 pub fn ensure(log_dir: &Path, say: &dyn Fn(&str)) -> Result<(Engine, Option<u32>)> {
     let (endpoint, socket, mut started) = (Endpoint::of_user()?, Path::new(SOCKET), None);
     if endpoint.is_default() && look(socket) == Err(Trouble::Absent) {
+        if is_root() {
+            get_consent((ENGINE.present)())?;
+        }
         ensure_needs(&[&ENGINE], say)?;
         if is_root() {
             started = start(socket, log_dir, say)?;
         }
     }
     Ok((Engine::at(endpoint)?, started))
+}
+
+/// At a terminal, asks whether the engine may be installed and started. Without one, says that it will be.
+fn get_consent(is_installed: bool) -> Result<()> {
+    let (situation, action) = if is_installed {
+        ("Docker is not running", "start it")
+    } else {
+        ("Docker is not installed", "install the distribution's package and start it")
+    };
+    if !std::io::stdin().is_terminal() || !std::io::stderr().is_terminal() {
+        eprintln!("{situation}: going to {action}, as there is no terminal to ask at");
+        return Ok(());
+    }
+    // The question replaces the line of progress.
+    eprint!("\r\x1b[2K{situation}. May Balsa {action}? [y/N] ");
+    let mut answer = String::new();
+    std::io::stdin().read_line(&mut answer).context("cannot read the answer")?;
+    if !["y", "yes"].contains(&answer.trim().to_lowercase().as_str()) {
+        bail!("{situation}, and nothing was changed: {action} yourself, or choose another engine with DOCKER_HOST");
+    }
+    Ok(())
 }
 
 /// Starts the engine: by systemd where that runs, else by hand; then its process id is returned.

@@ -12,7 +12,7 @@ use crate::engine::Engine;
 use crate::layout::Layout;
 use crate::machine::Machine;
 use crate::session::{helper, like_an_agent};
-use crate::{images, subnet};
+use crate::{images, probe, subnet};
 
 /// Flags of `host-network`.
 #[derive(Args, Debug, Clone)]
@@ -31,7 +31,7 @@ pub struct Options {
 
 fn run(engine: &Engine, layout: &Layout, flags: &[String]) -> Result<String> {
     let words = ["host-network", &layout.pod_cidr, &layout.service_cidr].into_iter().chain(flags.iter().map(String::as_str));
-    let host = HostConfig { network_mode: Some("host".to_owned()), ..like_an_agent() };
+    let host = HostConfig { network_mode: Some("host".to_owned()), ..like_an_agent(probe::needs_root_mount(engine, &[])?) };
     engine.run_to_end(helper(&images::helper_image(), &Vec::from_iter(words), &[], host))
 }
 

@@ -179,6 +179,50 @@ fn etcd(program: &Path) -> Result<Layer> {
     Layer::of(layer)
 }
 
+/// The layers of all images but etcd's.
+struct Layers {
+    program: Layer,
+    on_node: Layer,
+    userland: Layer,
+    pause: Layer,
+}
+
+impl Layers {
+    fn of(tools: &Tools) -> Result<Self> {
+        let mut pause = Builder::default();
+        pause.file("/pause", PAUSE, 0o755)?;
+        let mut on_node = Builder::default();
+        tools.all(&mut on_node)?;
+        Ok(Self { program: program()?, on_node: Layer::of(on_node)?, userland: userland(tools)?, pause: Layer::of(pause)? })
+    }
+}
+
+/// The verb `image-files`: each layer as a folder, from which `deploy/Dockerfile` makes the images of a package.
+pub fn write_files(folder: &Path) -> Result<()> {
+    let Layers { program, on_node, userland, pause } = Layers::of(&tools::tools(&|_| {})?)?;
+    for (name, layer) in [("program", program), ("parts/node", on_node), ("parts/userland", userland), ("parts", pause)] {
+        let target = folder.join(name);
+        let mut archive = tar::Archive::new(&layer.tar[..]);
+        // For the sticky bit of /tmp.
+        archive.set_preserve_permissions(true);
+        archive.unpack(&target).with_context(|| target.display().to_string())?;
+    }
+    Ok(())
+}
+
+/// The name under which a release publishes an image in `repository`.
+pub fn released(repository: &str, name: &str) -> String {
+    format!("{repository}/{name}:{}", env!("CARGO_PKG_VERSION"))
+}
+
+/// Gives the released images that pods use the names by which agents, controllers and examples know them.
+pub fn share_released(engine: &Engine, repository: &str) -> Result<()> {
+    for name in ["pause", "ingress", "busybox"] {
+        share(engine, &released(repository, name), &format!("balsa/{name}"), &[])?;
+    }
+    Ok(())
+}
+
 /// What making the images has done.
 #[derive(Debug, Default)]
 pub struct Made {
@@ -192,11 +236,7 @@ pub struct Made {
 pub fn make(engine: &Engine, real_etcd: Option<&Path>, say: &dyn Fn(&str)) -> Result<Made> {
     say("reading this program");
     let tools = tools::tools(say)?;
-    let mut pause = Builder::default();
-    pause.file("/pause", PAUSE, 0o755)?;
-    let mut on_node = Builder::default();
-    tools.all(&mut on_node)?;
-    let (program, on_node, userland, pause) = (program()?, Layer::of(on_node)?, userland(&tools)?, Layer::of(pause)?);
+    let Layers { program, on_node, userland, pause } = Layers::of(&tools)?;
     let etcd = real_etcd.map(etcd).transpose()?;
     let mut images = Vec::new();
     let tag = own_tag();
@@ -209,6 +249,8 @@ pub fn make(engine: &Engine, real_etcd: Option<&Path>, say: &dyn Fn(&str)) -> Re
         }
         images.push(image(service, run, layers));
     }
+    // For the verbs in a release's Compose file. A clone's file builds it with kubectl and Python.
+    images.push(image("toolbox", json!({"Entrypoint": ["/balsa"], "Env": [PATH]}), vec![&program]));
     images.push(image("pause", json!({"Entrypoint": ["/pause"]}), vec![&pause]));
     images.push(image("busybox", json!({"Cmd": ["sh"], "Env": [PATH]}), vec![&userland]));
     images.extend(etcd.as_ref().map(|layer| image("etcd", json!({"Entrypoint": ["/etcd"]}), vec![layer])));
@@ -224,13 +266,14 @@ pub fn make(engine: &Engine, real_etcd: Option<&Path>, say: &dyn Fn(&str)) -> Re
         note = format!("{} built, {} MB", changed.len(), parts.iter().map(Bytes::len).sum::<usize>() / 1_000_000);
         engine.load(parts)?;
     }
-    images.iter().try_for_each(|image| share(engine, &image.name, &replaced))?;
+    for Image { name, .. } in &images {
+        share(engine, name, name.split(':').next().unwrap_or(name), &replaced)?;
+    }
     Ok(Made { note, replaced })
 }
 
-/// Moves the shared tag to one of our images. An image of another version that would be left without a name gets `kept-ID`.
-fn share(engine: &Engine, image: &str, replaced: &[String]) -> Result<()> {
-    let repository = image.split(':').next().unwrap_or(image);
+/// Moves the shared tag of `repository` to one of our images. An image of another version that would be left without a name gets `kept-ID`.
+fn share(engine: &Engine, image: &str, repository: &str, replaced: &[String]) -> Result<()> {
     let holder = engine.image_id(&format!("{repository}:{SHARED_TAG}"));
     if holder == engine.image_id(image) {
         return Ok(());

@@ -3,30 +3,30 @@
 use std::fs;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
-use std::process::Command;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, bail, ensure};
 use balsa_host::machine::{engine_socket, on_host};
-use balsa_host::run;
 use clap::Args;
 
 use crate::access::Access;
 use crate::compose::{self, CLONE};
-use crate::containers::{pods, present};
 use crate::endpoint::Endpoint;
 use crate::engine::Engine;
-use crate::layout::{Layout, MOUNT, VOLUME, number_of};
+use crate::layout::{Layout, MOUNT, VOLUME};
 use crate::plan::{self, Step};
+use crate::published::Published;
 use crate::select::{self, Flags};
 use crate::settings::Settings;
 use crate::shell::COMPOSE;
-use crate::{files, folder, health, kubeconfig, page, pki, runtime};
+use crate::{files, folder, health, images, kubeconfig, page, pki, runtime};
 
 /// Where Compose kept a cluster before there were volumes.
 const FORMER_STATE: &str = "/var/lib/balsa";
 /// How long the nodes may take to become Ready.
 const READY_TIMEOUT: Duration = Duration::from_secs(300);
+/// The least time between two lines of progress.
+const PROGRESS: Duration = Duration::from_secs(2);
 
 /// Flags of `certificates`.
 #[derive(Args, Debug, Clone)]
@@ -39,6 +39,11 @@ pub struct Certificates {
     /// Path of a kubeconfig to write for the host; it gets the owner of its directory's parent.
     #[arg(long)]
     kubeconfig: PathBuf,
+    #[command(flatten)]
+    published: Published,
+    /// The repository that a release's images were pulled from. Those that pods use get their usual names.
+    #[arg(long, env = "BALSA_IMAGES")]
+    images: Option<String>,
 }
 
 /// The owner of the clone, if the engine sees it. An engine on another machine mounts an empty folder.
@@ -51,7 +56,8 @@ pub fn owner_of_clone() -> Option<(u32, u32)> {
 pub fn certificates(options: &Certificates, problem: impl FnOnce() -> Option<String>) -> Result<()> {
     let settings = options.cluster.settings()?;
     settings.state.as_ref().context("--state is missing")?;
-    let layout = &Layout { in_volume: options.source.as_deref() == Some(VOLUME), ..Layout::new(settings) };
+    let usual = Layout { in_volume: options.source.as_deref() == Some(VOLUME), ..Layout::new(settings) };
+    let layout = &options.published.applied_to(usual);
     layout.check()?;
     if let Some(problem) = options.source.as_ref().and_then(|_| problem()) {
         bail!("{problem}");
@@ -66,6 +72,10 @@ pub fn certificates(options: &Certificates, problem: impl FnOnce() -> Option<Str
         }
     }
     let admin = pki::make(layout)?;
+    if let Some(repository) = &options.images {
+        let socket = engine_socket(false, Duration::ZERO).map_err(anyhow::Error::msg)?;
+        images::share_released(&Engine::at(Endpoint::unix(socket))?, repository)?;
+    }
     if options.source.is_some() && owner_of_clone().is_none() {
         println!("The engine does not see the clone: `docker compose run --rm -T balsa kubeconfig` prints the kubeconfig.");
         return Ok(());
@@ -83,7 +93,7 @@ fn keep_former_folder(layout: &Layout) -> Result<()> {
         return Ok(());
     }
     let path = Path::new(CLONE).join("deploy/.env");
-    if owner_of_clone().is_none() || path.exists() {
+    if owner_of_clone().is_none() || path.exists() || !Path::new(CLONE).join("deploy/compose.yaml").exists() {
         bail!("{FORMER_STATE} holds a cluster: set BALSA_STATE={FORMER_STATE} to go on with it, or move that folder away");
     }
     compose::write_generated(
@@ -99,41 +109,17 @@ pub fn await_ready() -> Result<()> {
     let recorded = Layout::new(Settings::read(&Path::new(MOUNT).join(folder::RECORD))?);
     let layout = Layout { state: MOUNT.into(), apiservers: 1, api_port: 6443, ..recorded };
     let (access, runtime, started) = (Access::direct(&layout)?, runtime::new()?, Instant::now());
+    let mut reported = (String::new(), started);
     while let Some(missing) = runtime.block_on(health::what_is_missing(&layout, layout.nodes, &access)) {
         ensure!(started.elapsed() < READY_TIMEOUT, "not ready after five minutes: {missing}. See `docker compose logs`");
+        if missing != reported.0 && reported.1.elapsed() >= PROGRESS {
+            println!("Waiting for {missing}");
+            reported = (missing, Instant::now());
+        }
         std::thread::sleep(Duration::from_millis(200));
     }
     let port = layout.http_port.unwrap_or_default();
     println!("{} nodes are Ready. Ingresses are at http://localhost:{port}. Try: {COMPOSE} status", layout.nodes);
     println!("Watch the cluster at {}", page::link_for(&layout, COMPOSE)?);
     Ok(())
-}
-
-/// Flags of `stop-pods`.
-#[derive(Args, Debug, Clone)]
-pub struct StopPods {
-    /// Name of the cluster.
-    #[arg(long)]
-    cluster: String,
-}
-
-/// Waits for the stop signal. If the agents' containers are gone by then, as at `docker compose down`, it stops the pods.
-pub fn stop_pods(StopPods { cluster }: &StopPods) -> Result<()> {
-    let runtime = runtime::new()?;
-    runtime.block_on(runtime.block_on(async { balsa_process::shutdown::on_signal() })?.cancelled());
-    // An engine that shuts down does not answer, and stops the pods itself.
-    let Ok(socket) = engine_socket(false, Duration::ZERO) else { return Ok(()) };
-    let (engine, layout) = (Engine::at(Endpoint::unix(socket))?, Layout { cluster: cluster.clone(), ..Layout::default() });
-    let processes = present::processes(&engine, &layout)?;
-    if processes.iter().any(|container| number_of(container.service(), "node").is_some()) {
-        return Ok(());
-    }
-    pods::remove_all(&engine, &layout, None, pods::GRACE)?;
-    // It enters the machine's file system, which a process with threads cannot.
-    let mut clean_up = Command::new(std::env::current_exe()?);
-    clean_up.args(["clean-up", "--in-container", "--cluster", cluster]);
-    clean_up.args(
-        processes.iter().find_map(|container| container.state.as_ref()).map(|state| format!("--unmount={}", state.display())),
-    );
-    Ok(run::inherit(&mut clean_up)?)
 }

@@ -1,5 +1,6 @@
 //! A cluster with every setting decided: its name, its size, its ports, and where its files are.
 
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Result, anyhow, bail, ensure};
@@ -39,6 +40,7 @@ pub struct Layout {
     pub apiservers: u8,
     pub api_port: u16,
     pub store_port: u16,
+    pub moved_ports: BTreeMap<String, u16>,
     /// `None` until `up` has chosen it: the cluster of an earlier version has no door.
     pub http_port: Option<u16>,
     pub https_port: Option<u16>,
@@ -101,6 +103,7 @@ impl Layout {
             apiservers: settings.apiservers.unwrap_or(2),
             api_port: settings.api_port.unwrap_or(6443),
             store_port: settings.store_port.unwrap_or(2379),
+            moved_ports: settings.moved_ports.unwrap_or_default(),
             in_volume: false,
             http_port: settings.http_port,
             https_port: settings.https_port,
@@ -141,6 +144,7 @@ impl Layout {
             apiservers: Some(self.apiservers),
             api_port: Some(self.api_port),
             store_port: Some(self.store_port),
+            moved_ports: Some(self.moved_ports.clone()).filter(|moved| !moved.is_empty()),
             http_port: self.http_port,
             https_port: self.https_port,
             page_port: self.page_port,
@@ -271,26 +275,44 @@ impl Layout {
         own.or_else(|| self.node_memory.iter().rev().find(|word| !word.contains('=')).map(String::as_str))
     }
 
+    /// The port of a service, unless it was moved.
+    fn moved_or(&self, service: &str, usual: u16) -> u16 {
+        self.moved_ports.get(service).copied().unwrap_or(usual)
+    }
+
+    /// The published port of each service that follows from `api_port` and `store_port`, unless it was moved.
+    pub fn derived_ports(&self) -> Vec<(String, u16)> {
+        let stores = (1..usize::from(self.stores)).map(|index| (format!("store{}", index + 1), self.store_port_of(index)));
+        let schedulers = [0, 1].map(|index| (format!("scheduler{}", index + 1), self.scheduler_port_of(index)));
+        let observer = ("observer".to_owned(), self.observer_port());
+        self.apiserver_ports().into_iter().skip(1).chain(stores).chain(schedulers).chain([observer]).collect()
+    }
+
     /// Client port on 127.0.0.1 of the store with this index, from 0: 2379, 22379, 32379, 42379, 52379.
     pub fn store_port_of(&self, index: usize) -> u16 {
-        let offset = if index == 0 { 0 } else { (index as u16 + 1) * 10_000 };
-        self.store_port.saturating_add(offset)
+        if index == 0 {
+            return self.store_port;
+        }
+        self.moved_or(&format!("store{}", index + 1), self.store_port.saturating_add((index as u16 + 1) * 10_000))
     }
 
     /// Port on 127.0.0.1 of the apiserver with this index, from 0: 6443, 16443, …
     pub fn api_port_of(&self, index: usize) -> u16 {
-        self.api_port.saturating_add(index as u16 * 10_000)
+        if index == 0 {
+            return self.api_port;
+        }
+        self.moved_or(&format!("apiserver{}", index + 1), self.api_port.saturating_add(index as u16 * 10_000))
     }
 
     /// Port on 127.0.0.1 where the scheduler with this index, from 0, explains itself: 3817 above an apiserver's, which
     /// is 10260 and 20260 by default.
     pub fn scheduler_port_of(&self, index: usize) -> u16 {
-        self.api_port_of(index).saturating_add(3817)
+        self.moved_or(&format!("scheduler{}", index + 1), self.api_port.saturating_add(index as u16 * 10_000 + 3817))
     }
 
     /// Port on 127.0.0.1 where the observer shows the past: next to the first scheduler's, 10261 by default.
     pub fn observer_port(&self) -> u16 {
-        observer_port(self.api_port)
+        self.moved_or("observer", observer_port(self.api_port))
     }
 
     /// Port on 127.0.0.1 of the web page, if the cluster has one.

@@ -16,7 +16,7 @@ use nix::sched::{CloneFlags, setns};
 use crate::engine::{Engine, force_remove};
 use crate::layout::Layout;
 use crate::session::{helper, like_an_agent};
-use crate::{images, state, volume};
+use crate::{images, probe, state, volume};
 
 /// systemd's runtime units; it exists only where systemd runs.
 const UNITS: &str = "/run/systemd/system";
@@ -72,8 +72,9 @@ fn in_container(engine: &Engine, options: &Options) -> Result<()> {
     words.extend(options.unmount.iter().map(|state| format!("--unmount={}", state.display())));
     words.extend(options.data_only.then(|| "--data-only".to_owned()));
     // For an engine whose containers may not enter the host's file system.
-    let folders = options.wipe.iter().map(PathBuf::as_path).filter(|state| state.exists()).chain([Path::new("/sys/fs/cgroup")]);
-    let mut host = like_an_agent();
+    let cgroups = probe::needs_root_mount(engine, &[])?.then_some(Path::new("/sys/fs/cgroup"));
+    let folders = options.wipe.iter().map(PathBuf::as_path).filter(|state| state.exists()).chain(cgroups);
+    let mut host = like_an_agent(false);
     host.binds = Some(folders.map(|folder| format!("{0}:{0}", folder.display())).collect());
     engine.run_to_end(helper(&images::helper_image(), &Vec::from_iter(words.iter().map(String::as_str)), &[], host))?;
     // The container cannot remove a folder that is mounted into it.

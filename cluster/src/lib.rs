@@ -2,10 +2,10 @@
 //!
 //! | job | modules |
 //! |---|---|
-//! | what a cluster is | [`settings`], [`layout`] |
+//! | what a cluster is | [`settings`], [`layout`], [`published`] |
 //! | where it is | [`folder`], [`volume`], [`index`], [`locate`], [`select`] |
 //! | what `up`, `down` and Compose may do to it (pure) | [`plan`], [`members`], [`owner`], [`subnet`] |
-//! | doing it | [`up`], [`down`], [`containers`], [`state`], [`leftovers`], [`in_compose`] |
+//! | doing it | [`up`], [`down`], [`containers`], [`state`], [`leftovers`], [`in_compose`], [`pod_stopper`] |
 //! | the engine, wherever it is | [`endpoint`], [`engine`], [`probe`], [`session`] |
 //! | reaching its services | [`access`], [`tunnel`] |
 //! | several machines | [`machine`], [`roster`], [`machines`], [`host_network`] |
@@ -46,9 +46,11 @@ pub mod owner;
 pub mod page;
 pub mod pki;
 pub mod plan;
+pub mod pod_stopper;
 mod preflight;
 pub mod probe;
 pub mod progress;
+pub mod published;
 pub mod roster;
 pub mod runtime;
 pub mod select;

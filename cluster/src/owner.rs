@@ -9,12 +9,16 @@ use std::path::PathBuf;
 pub const PROJECT: &str = "com.docker.compose.project";
 /// Compose's label with the service's name.
 pub const SERVICE: &str = "com.docker.compose.service";
-/// Our label with the cluster's name, on its processes and its network. Pods have `balsa.cluster`.
+/// Our label with the cluster's name, on its processes and its network.
 pub const CLUSTER: &str = "balsa.project";
+/// The same on its pods' containers.
+pub const POD_CLUSTER: &str = "balsa.cluster";
 /// Our label with the cluster's folder, or with Compose's name of its volume.
 pub const STATE: &str = "balsa.state";
 /// Our label for what a container was made from.
 pub const CONFIG: &str = "balsa.config";
+/// Our label with the value `/` on containers that mount it. The source of a mount does not tell: Docker Desktop rewrites that.
+pub const ROOT: &str = "balsa.root";
 
 /// A container as the engine lists it.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -31,6 +35,10 @@ pub struct Container {
     /// Its ports on the host, while it runs.
     pub ports: Vec<u16>,
     pub runs: bool,
+    /// Whether it has run, and the engine will not start it again by itself.
+    pub has_exited: bool,
+    /// Whether it mounts a path of the engine's machine.
+    pub has_binds: bool,
 }
 
 impl Container {
@@ -55,6 +63,12 @@ impl Container {
             || (program == "/pause" && self.service().ends_with("-net"))
             || self.name == "balsa-busybox";
         (self.label(CLUSTER) == cluster || self.labels.contains_key(CONFIG) || is_our_program).then_some(cluster)
+    }
+
+    /// Whether it is a node agent of some cluster.
+    pub fn is_agent(&self) -> bool {
+        let service = self.service();
+        self.cluster().is_some() && (service == crate::machine::AGENT || crate::layout::number_of(service, "node").is_some())
     }
 
     /// Whether its cluster's state is in a volume.

@@ -10,7 +10,7 @@ use anyhow::{Context as _, Result, bail, ensure};
 
 use crate::folder::{Content, Saved};
 use crate::layout::{HTTP_PORT, HTTPS_PORT, Layout, MOUNT, PAGE_PORT, number_of};
-use crate::owner::{Container, Network};
+use crate::owner::{Container, Network, POD_CLUSTER};
 use crate::settings::{MAX_APISERVERS, MAX_STORES, Settings};
 use crate::subnet::{self, Subnets};
 
@@ -208,6 +208,11 @@ pub fn up(facts: &Facts, wanted: &Settings, keep_side: Option<u8>, is_free: &dyn
         let is_of_removed_node =
             |word: &str| word.split_once('=').and_then(|(node, _)| number_of(node, "node")) > Some(layout.nodes);
         layout.node_memory = layout.node_memory.iter().filter(|word| !is_of_removed_node(word)).cloned().collect();
+    }
+    if wanted.moved_ports.is_none() {
+        // A flag moves all the ports that follow from it.
+        let flag_of = |service: &str| if number_of(service, "store").is_some() { wanted.store_port } else { wanted.api_port };
+        layout.moved_ports.retain(|service, _| flag_of(service).is_none());
     }
     choose_ports(facts, &settings, &mut layout, is_free)?;
     layout.check()?;
@@ -410,7 +415,9 @@ pub fn down(facts: &Facts, wipe: bool) -> Result<Vec<Step>> {
         );
     }
     let is_alone = facts.namesake().is_none();
-    let stops = is_alone && (has_containers || facts.content.is_cluster());
+    // Pods can outlive their cluster's containers and data.
+    let has_pods = facts.containers.iter().any(|container| container.label(POD_CLUSTER) == facts.name);
+    let stops = is_alone && (has_containers || has_pods || facts.content.is_cluster());
     let wipes = wipe && (facts.content.is_cluster() || (has_containers && facts.content == Content::Empty));
     let steps = [(stops, Step::Stop), (has_containers && !is_alone, Step::RemoveLeftovers), (wipes, Step::Wipe)];
     Ok(steps.into_iter().filter_map(|(due, step)| due.then_some(step)).collect())
@@ -421,9 +428,10 @@ pub fn compose(facts: &Facts, file: &Layout) -> Result<Vec<Step>> {
     facts.check_folder()?;
     let Some(saved) = facts.saved() else { return Ok(vec![Step::Record(file.clone())]) };
     // These change nothing in the cluster's data.
-    let Layout { http_port, https_port, page_port, node_cidr, .. } = file.clone();
+    let Layout { api_port, store_port, moved_ports, http_port, https_port, page_port, node_cidr, .. } = file.clone();
     let free = Settings { http_port, https_port, page_port, node_cidr, ..Settings::default() };
-    let current = facts.with(free.or(saved.settings.clone()).or(Settings { etcd: None, ..file.settings() }));
+    let recorded = facts.with(free.or(saved.settings.clone()).or(Settings { etcd: None, ..file.settings() }));
+    let current = Layout { api_port, store_port, moved_ports, ..recorded };
     let sides = saved.sides();
     ensure!(sides.len() < 2, "{}", split_message(&current, &sides));
     let (has, starts) = (current.settings().fields(), file.settings().fields());

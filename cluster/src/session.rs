@@ -40,12 +40,20 @@ pub fn helper(image: &str, words: &[&str], labels: &[(&str, &str)], host: HostCo
     }
 }
 
+/// The mount of the machine's root directory, with `/` or a variable of Compose as its source.
+///
+/// It is the last resort, for engines that forbid the way through `/proc/PID/root`: under WSL, the proxies of Docker Desktop and Rancher
+/// Desktop can unmount parts of the user's distribution for it.
+pub fn root_mount(source: &str) -> String {
+    format!("{source}:{MOUNTED_ROOT}")
+}
+
 /// A node agent's rights and view of the machine. An engine that runs nodes may still refuse privileged containers.
-pub fn like_an_agent() -> HostConfig {
+pub fn like_an_agent(mounts_root: bool) -> HostConfig {
     HostConfig {
         cap_add: Some(NODE_CAPABILITIES.map(str::to_owned).to_vec()),
         security_opt: Some([NO_LABELS, UNCONFINED].map(str::to_owned).to_vec()),
-        binds: Some(vec![format!("/:{MOUNTED_ROOT}")]),
+        binds: mounts_root.then(|| vec![root_mount("/")]),
         pid_mode: Some("host".to_owned()),
         ..HostConfig::default()
     }

@@ -2,6 +2,7 @@
 //!
 //! All three have the same names, and any value may be left out. The record is such a file with every value.
 
+use std::collections::BTreeMap;
 use std::fs::File;
 use std::io::Read as _;
 use std::path::{Path, PathBuf};
@@ -109,6 +110,9 @@ pub struct Settings {
     /// With --advertise: use this etcd cluster in place of Balsa's store; comma-separated.
     #[arg(long, value_name = "https://HOST:PORT", value_delimiter = ',')]
     pub store_endpoints: Option<Vec<String>>,
+    /// By service, the ports that do not follow from `api_port` and `store_port`. Compose cannot add, so it has a variable for each.
+    #[arg(skip)]
+    pub moved_ports: Option<BTreeMap<String, u16>>,
     #[arg(skip)]
     pub membership: Option<crate::machine::Membership>,
 }
@@ -155,6 +159,7 @@ impl Settings {
             advertise: self.advertise.or(other.advertise),
             node_name: self.node_name.or(other.node_name),
             store_endpoints: self.store_endpoints.or(other.store_endpoints),
+            moved_ports: self.moved_ports.or(other.moved_ports),
             membership: self.membership.or(other.membership),
         }
     }

@@ -126,7 +126,7 @@ pub fn up(options: &Options, check_cni: CheckCni) -> Result<(Layout, Duration)> 
     if layout.in_volume {
         volume::note_current(&engine, &layout, &Vec::from_iter(&present::processes(&engine, &layout)?))?;
     }
-    compose::place(&layout)?;
+    compose::place(&layout, probe::needs_root_mount(&engine, &[])?)?;
     progress.run("kubeconfig", |_| Ok(((), kubeconfig::write_all(&layout, options.no_merge)?)))?;
     drop(run);
     drop(state);

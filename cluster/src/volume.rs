@@ -8,17 +8,21 @@ use std::io::Read as _;
 use std::path::{Component, Path};
 
 use anyhow::{Context as _, Result, ensure};
-use balsa_process::pki::write_private;
+use balsa_process::pki::{is_in_last_third, write_private};
 use bollard::errors::Error as EngineError;
-use bollard::models::{Volume, VolumeCreateRequest};
+use bollard::models::{HostConfig, Volume, VolumeCreateRequest};
 use bollard::query_parameters::{DownloadFromContainerOptionsBuilder, ListVolumesOptionsBuilder, RemoveVolumeOptions};
 use futures::TryStreamExt as _;
+use k8s_openapi::jiff::Timestamp;
 use sha2::{Digest as _, Sha256};
 
-use crate::engine::{Engine, ignore_missing};
+use crate::containers::summary::POD_CLUSTER;
+use crate::engine::{Engine, force_remove, ignore_missing};
 use crate::folder::{self, COPY_MARK, RECORD};
 use crate::layout::{Layout, MOUNT, VOLUME};
+use crate::machine::AGENT;
 use crate::owner::{self, Container};
+use crate::session::{NO_LABELS, Session, helper};
 use crate::{files, kubeconfig, pki};
 
 /// The volume with this cluster's volume name, with or without our labels.
@@ -81,16 +85,39 @@ pub fn note_current(engine: &Engine, layout: &Layout, containers: &[&Container])
 
 /// Brings the copy up to date from the cluster's containers, if it has any.
 pub fn refresh(engine: &Engine, layout: &Layout, containers: &[&Container]) -> Result<()> {
-    let is_current =
+    let is_marked =
         fs::read_to_string(layout.state.join(COPY_MARK)).is_ok_and(|text| text == mark(engine, containers.iter().copied()));
-    match containers.iter().filter(|container| container.state.is_some()).max_by_key(|container| container.runs) {
-        // Compose creates the containers before the volume has a record.
-        Some(source) if !is_current && copy(engine, layout, &source.id)? => note_current(engine, layout, containers),
-        _ => Ok(()),
+    // An agent renews its own certificate, while its container stays.
+    let agent = fs::read(layout.state.join("pki").join(AGENT).join("tls.crt"));
+    if is_marked && !agent.is_ok_and(|pem| is_in_last_third(&pem, Timestamp::now())) {
+        return Ok(());
     }
+    let with_volume = containers.iter().filter(|container| container.state.is_some());
+    let is_whole = match with_volume.max_by_key(|container| (!container.has_binds, container.runs)) {
+        Some(source) if source.has_binds => copy_with_helper(engine, layout, source)?,
+        Some(source) => copy(engine, layout, &source.id)?,
+        None => false,
+    };
+    // Compose creates the containers before the volume has a record.
+    if is_whole { note_current(engine, layout, containers) } else { Ok(()) }
+}
+
+/// [`copy`] from a short-lived container of the same image that mounts the volume alone.
+fn copy_with_helper(engine: &Engine, layout: &Layout, source: &Container) -> Result<bool> {
+    let binds = Some(vec![format!("{}:{MOUNT}", layout.volume())]);
+    let host = HostConfig { binds, security_opt: Some(vec![NO_LABELS.to_owned()]), ..HostConfig::default() };
+    let session = engine.call("opening the cluster's volume", async |api| {
+        let image = api.inspect_container(&source.id, None).await?.image.unwrap_or_default();
+        Session::start(api, None, helper(&image, &["state"], &[(POD_CLUSTER, &layout.cluster)], host)).await
+    })?;
+    let copied = copy(engine, layout, &session.id);
+    engine.call("removing a container", async |api| force_remove(api, &session.id).await)?;
+    copied
 }
 
 /// Copies the record and the keys from a container that has the volume. Returns whether it had both.
+///
+/// The container must not mount `/`: on Docker 20.10 each download from it doubles the machine's mounts.
 pub fn copy(engine: &Engine, layout: &Layout, container: &str) -> Result<bool> {
     let local = &layout.state;
     files::create_folder(local).with_context(|| format!("cannot create {}", local.display()))?;
@@ -106,9 +133,12 @@ pub fn copy(engine: &Engine, layout: &Layout, container: &str) -> Result<bool> {
         let Some(parts) = parts else { return Ok(false) };
         unpack(&parts.concat(), local).with_context(|| format!("cannot copy {name} to {}", local.display()))?;
     }
-    let Ok((admin, _)) = pki::admin(layout) else { return Ok(false) };
-    let recorded = Layout::new(crate::settings::Settings::read(&local.join(RECORD))?);
-    kubeconfig::write_own(&Layout { state: local.clone(), ..recorded }, &admin).map(|()| true)
+    let recorded = Layout { state: local.clone(), ..Layout::new(crate::settings::Settings::read(&local.join(RECORD))?) };
+    if recorded.is_worker() {
+        return Ok(pki::own(&recorded).is_ok());
+    }
+    let Ok((admin, _)) = pki::admin(&recorded) else { return Ok(false) };
+    kubeconfig::write_own(&recorded, &admin).map(|()| true)
 }
 
 /// Writes the files of an archive that differ, for this user alone.

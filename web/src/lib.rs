@@ -69,6 +69,8 @@ pub struct Config {
     /// Published port of the first store.
     #[arg(long)]
     store_port: u16,
+    #[command(flatten)]
+    published: balsa_cluster::published::Published,
     /// In a cluster of machines: the address of this one. The page exits when the control plane changes, to be restarted.
     #[arg(long, value_name = "ADDRESS")]
     machine: Option<std::net::Ipv4Addr>,
@@ -77,10 +79,11 @@ pub struct Config {
 }
 
 async fn run(config: Config, stop: CancellationToken) -> Result<()> {
-    let Config { listen, token_file, cluster, stores, apiservers, api_port, store_port, machine, tls } = config;
+    let Config { listen, token_file, cluster, stores, apiservers, api_port, store_port, published, machine, tls } = config;
     let tls = tls.context("--tls-ca, --tls-cert and --tls-key are missing")?;
     let (identity, own) = (tls.load()?, Layout::new(Settings { advertise: machine, ..Settings::default() }));
-    let layout = refreshed(Layout { cluster, stores, apiservers, api_port, store_port, ..own }, &identity).await;
+    let layout =
+        refreshed(published.applied_to(Layout { cluster, stores, apiservers, api_port, store_port, ..own }), &identity).await;
     layout.check()?;
     let token = std::fs::read_to_string(&token_file).map_err(Into::into).and_then(|text| Token::new(&text));
     let token = token.with_context(|| format!("--token-file {}", token_file.display()))?;

@@ -49,7 +49,8 @@ pub fn wanted(container: &Container, layout: &Layout, inputs: &str) -> Wanted {
         (owner::CLUSTER, &layout.cluster),
         (owner::STATE, &state),
     ];
-    body.labels = Some(labels.map(|(name, value)| (name.to_owned(), value.to_owned())).into());
+    let labels = labels.into_iter().chain(container.root.map(|source| (owner::ROOT, source)));
+    body.labels = Some(labels.map(|(name, value)| (name.to_owned(), value.to_owned())).collect());
     Wanted { name: layout.container(&container.service), config, body }
 }
 
@@ -128,6 +129,22 @@ mod tests {
             let text = serde_json::to_string(&body).expect("JSON");
             assert!(["/s/", "\"/s\"", "=/pki", "=/data", "BALSA_STATE"].iter().all(|path| !text.contains(path)), "{text}");
             assert_eq!(text.contains("balsa_state:/state"), !name.ends_with("-net"), "{text}");
+        }
+    }
+
+    #[test]
+    fn the_machines_paths_are_mounted_only_on_request() {
+        for flags in [&["--http-port=80", "--https-port=443", "--page-port=81"][..], &["--advertise=10.0.0.1"]] {
+            let layout = Layout { in_volume: true, ..layout(flags) };
+            for container in containers(&layout, &crate::plan::Stores::Bootstrap, "1") {
+                let paths = |root| {
+                    let host =
+                        wanted(&container.clone().with_root(root), &layout, "i").body.host_config.expect("a configuration");
+                    Vec::from_iter(host.binds.into_iter().flatten().filter(|bind| bind.starts_with('/')))
+                };
+                assert_eq!(paths(None), [""; 0], "{}", container.service);
+                assert_eq!(paths(Some("/")), Vec::from_iter(container.host_processes.then_some("/:/host/root")));
+            }
         }
     }
 

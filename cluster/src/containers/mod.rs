@@ -23,15 +23,17 @@ use bollard::query_parameters::{CreateContainerOptionsBuilder, StopContainerOpti
 use futures::future::{join_all, try_join_all};
 
 use crate::engine::{Engine, force_remove, ignore_missing};
-use crate::images;
 use crate::layout::Layout;
 use crate::machine::STORE_CLIENT;
 use crate::owner::{CONFIG, Container, Network};
 use crate::plan::Stores;
+use crate::{images, probe};
 use plan::{Change, Present, Wanted};
 
 /// Compose's service that stops the pods when it gets its own stop signal. `up` and `down` give it none.
 pub const POD_STOPPER: &str = "pods";
+/// The container that stops the pods if that service is killed.
+pub const STANDBY: &str = "pods-standby";
 /// The option of a network with its MTU.
 const MTU: &str = "com.docker.network.driver.mtu";
 /// Seconds that a process gets to end by itself.
@@ -64,6 +66,9 @@ pub(crate) fn retrying<T>(attempt: impl Fn() -> Result<T>) -> Result<T> {
 fn converge(engine: &Engine, layout: &Layout, stores: Option<&Stores>, includes: impl Fn(&str) -> bool) -> Result<usize> {
     let mut containers = stores.map(|stores| spec::containers(layout, stores, &images::own_tag())).unwrap_or_default();
     containers.retain(|container| includes(&layout.container(&container.service)));
+    let mounts_root = containers.iter().any(|container| container.host_processes)
+        && probe::needs_root_mount(engine, &present::processes(engine, layout)?)?;
+    let containers = Vec::from_iter(containers.into_iter().map(|container| container.with_root(mounts_root.then_some("/"))));
     let describe = |container: &spec::Container| {
         let image = engine.image_id(&container.image).with_context(|| format!("the image {} is missing", container.image))?;
         // A process reads its certificate when it starts.
@@ -193,12 +198,17 @@ fn remove_network(engine: &Engine, layout: &Layout) -> Result<()> {
 /// Goes on after an error, and returns the first.
 async fn remove_in_order(api: &bollard::Docker, containers: impl Iterator<Item = &Present>) -> Result<(), EngineError> {
     let mut results = Vec::new();
-    for wave in plan::stop_waves(containers) {
-        let remove = async |container: &&Present| match container.name.ends_with(&format!("-{POD_STOPPER}")) {
-            true => force_remove(api, &container.id).await,
-            false => stop_and_remove(api, &container.id).await,
-        };
-        results.extend(join_all(wave.iter().map(remove)).await);
+    let mut containers = Vec::from_iter(containers);
+    // These two would remove the pods once the agents are gone, and the first would replace the second.
+    for service in [POD_STOPPER, STANDBY] {
+        let suffix = format!("-{service}");
+        let found = containers.iter().position(|container| container.name.ends_with(&suffix));
+        if let Some(container) = found.map(|index| containers.remove(index)) {
+            results.push(force_remove(api, &container.id).await);
+        }
+    }
+    for wave in plan::stop_waves(containers.into_iter()) {
+        results.extend(join_all(wave.iter().map(|container| stop_and_remove(api, &container.id))).await);
     }
     results.into_iter().collect()
 }

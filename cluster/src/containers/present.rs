@@ -5,7 +5,7 @@ use std::path::Path;
 use anyhow::Result;
 use balsa_api::cidr::Cidr;
 use bollard::errors::Error as EngineError;
-use bollard::models::ContainerSummary;
+use bollard::models::{ContainerSummary, ContainerSummaryStateEnum as State};
 use bollard::query_parameters::{ListContainersOptionsBuilder, ListNetworksOptions};
 
 use super::summary::is_running;
@@ -17,6 +17,9 @@ use crate::owner::{self, Container, Network, STATE};
 
 fn container(found: ContainerSummary) -> Option<Container> {
     let runs = is_running(&found);
+    let has_exited = matches!(found.state, Some(State::EXITED | State::DEAD | State::REMOVING));
+    // Only volumes have a name.
+    let has_binds = found.mounts.iter().flatten().any(|mount| mount.name.as_deref().is_none_or(str::is_empty));
     let mut labels: std::collections::BTreeMap<String, String> = found.labels.into_iter().flatten().collect();
     // Compose passes BALSA_STATE on as it was typed.
     if let Some(folder) = labels.get_mut(STATE).filter(|place| *place != VOLUME) {
@@ -33,6 +36,8 @@ fn container(found: ContainerSummary) -> Option<Container> {
         state: source(MOUNT).map(Into::into),
         ports: found.ports.into_iter().flatten().filter_map(|port| port.public_port).collect(),
         runs,
+        has_exited,
+        has_binds,
     })
 }
 

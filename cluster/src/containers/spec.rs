@@ -3,11 +3,10 @@
 mod machine;
 
 use balsa_api::machines::OBSERVER_PORT;
-use balsa_host::machine::MOUNTED_ROOT;
 
 use crate::layout::{Layout, MOUNT, STATE};
 use crate::plan::Stores;
-use crate::session::{NO_LABELS, NODE_CAPABILITIES, UNCONFINED};
+use crate::session::{NO_LABELS, NODE_CAPABILITIES, UNCONFINED, root_mount};
 
 /// The TLS flags of real etcd members.
 const ETCD_TLS: &str = "--client-cert-auth --trusted-ca-file=/pki/ca.crt --cert-file=/pki/tls.crt --key-file=/pki/tls.key \
@@ -56,6 +55,8 @@ pub struct Container {
     pub sysctls: Vec<(&'static str, &'static str)>,
     /// Sees the machine's processes.
     pub host_processes: bool,
+    /// The source of its [`root_mount`], if it has one.
+    pub root: Option<&'static str>,
     /// Options of security modules.
     pub security: Vec<&'static str>,
 }
@@ -74,6 +75,7 @@ impl Container {
             capabilities: Vec::new(),
             sysctls: Vec::new(),
             host_processes: false,
+            root: None,
             security: vec![NO_LABELS],
         }
     }
@@ -82,7 +84,14 @@ impl Container {
     fn with_machine(mut self, capabilities: &[&'static str]) -> Self {
         (self.host_processes, self.capabilities) = (true, capabilities.to_vec());
         self.security.push(UNCONFINED);
-        self.volumes.insert(0, format!("/:{MOUNTED_ROOT}"));
+        self
+    }
+
+    /// Adds the [`root_mount`] if it is one that reaches the engine's machine.
+    #[must_use]
+    pub fn with_root(mut self, source: Option<&'static str>) -> Self {
+        self.root = source.filter(|_| self.host_processes);
+        self.volumes.extend(self.root.map(root_mount));
         self
     }
 
@@ -164,9 +173,10 @@ fn control_plane(layout: &Layout, started: &Stores) -> Vec<Container> {
         all.push(container);
     }
     for (index, name) in apiservers.iter().enumerate() {
+        // As on kind, /readyz and /version need no credentials. API servers that other machines can reach do not get this flag.
         let arguments = format!(
             "--store-endpoints={store_endpoints} --listen=0.0.0.0:6443 --listen-grpc=0.0.0.0:6444 \
-             --service-account-key=/pki/sa.key --service-cidr={service_cidr}"
+             --service-account-key=/pki/sa.key --service-cidr={service_cidr} --anonymous-auth=true"
         );
         let mut container = Container::control(layout, name, "apiserver", &arguments);
         container.ports.push((layout.api_port_of(index), 6443));
@@ -215,7 +225,7 @@ fn node(layout: &Layout, name: &str) -> [Container; 2] {
     let balancers = if layout.no_load_balancer { "" } else { "--announce-load-balancers" };
     let arguments = format!(
         "--node-name={name} --apiservers={api_endpoints} --listen=0.0.0.0:10250 {mount} --state-dir={STATE}/nodes/{name} \
-         --shared-dir={STATE}/shared --cluster={cluster} --holder={} --runtime=docker --cgroup-root=/host/cgroup \
+         --shared-dir={STATE}/shared --cluster={cluster} --holder={} --runtime=docker \
          {cni} --cluster-cidr={cluster_cidr} --service-cidr={service_cidr} {balancers} {LAPTOP} {memory}{}{TLS} --docker-socket=auto",
         layout.container(&service),
         observed(layout)
@@ -225,9 +235,7 @@ fn node(layout: &Layout, name: &str) -> [Container; 2] {
     agent.hosts.push("host.balsa.internal:host-gateway");
     // The engine mounts volumes into pods, so the node's folders have the path that they have on its machine.
     let own = [format!("{STATE}/nodes/{name}:{STATE}/nodes/{name}"), format!("{STATE}/shared:{STATE}/shared")];
-    agent
-        .volumes
-        .extend(["/sys/fs/cgroup:/host/cgroup".to_owned()].into_iter().chain(own).chain(super::cni::volumes(layout, name)));
+    agent.volumes.extend(own.into_iter().chain(super::cni::volumes(layout, name)));
     [holder, agent]
 }
 
@@ -247,7 +255,8 @@ fn page(layout: &Layout, address: &str, flags: &str) -> Option<Container> {
     let (port, Layout { cluster, stores, apiservers, api_port, store_port, .. }) = (layout.served_page_port()?, layout);
     let arguments = format!(
         "--listen={address}:{port} {flags} --token-file=/pki/token --cluster={cluster} --stores={stores} --apiservers={apiservers} \
-         --api-port={api_port} --store-port={store_port} {TLS}"
+         --api-port={api_port} --store-port={store_port} {}{TLS}",
+        crate::published::flags(layout)
     );
     Some(Container { ports: vec![(port, port)], ..Container::new("page", "page", &arguments).with_machine(&["SYS_PTRACE"]) })
 }

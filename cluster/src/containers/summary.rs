@@ -2,8 +2,7 @@
 
 use bollard::models::{ContainerSummary, ContainerSummaryStateEnum};
 
-/// The label with the cluster's name on its pods' containers.
-pub const POD_CLUSTER: &str = "balsa.cluster";
+pub use crate::owner::POD_CLUSTER;
 
 /// A container's label; empty if it has none.
 pub fn label<'a>(container: &'a ContainerSummary, name: &str) -> &'a str {

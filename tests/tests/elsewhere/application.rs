@@ -72,6 +72,23 @@ impl Application<'_> {
         )
     }
 
+    /// Health and version need no credentials, the rest does, and the kubeconfig's key is in the form that all clients read.
+    pub fn check_access(&self, api_port: u16) {
+        let Self { bed, balsa, .. } = self;
+        for (path, code) in [
+            ("readyz", "200"),
+            ("livez", "200"),
+            ("healthz", "200"),
+            ("version", "200"),
+            ("api/v1/pods", "403"),
+            ("metrics", "403"),
+        ] {
+            bed.until(&format!("curl -sk -m 5 -o /dev/null -w '%{{http_code}}' https://127.0.0.1:{api_port}/{path}"), code);
+        }
+        let key = bed.type_in(&format!("{balsa} kubeconfig | awk '/client-key-data/ {{print $2}}' | base64 -d | sed -n 1p"));
+        assert_eq!(key, "-----BEGIN RSA PRIVATE KEY-----\n");
+    }
+
     /// A run with a fault of a process, of a node's network and of a device. Returns the path of its report.
     pub fn pass_chaos(&self) -> String {
         let faults = "[{at: 1s, fault: kill, target: store:leader}, {at: 1s, fault: loss, target: node2, for: 2s}, \

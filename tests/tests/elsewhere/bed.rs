@@ -54,10 +54,14 @@ impl Bed {
         isolate().map(|()| Self::another(name, flags))
     }
 
+    /// Where the bed with this name has its files.
+    pub fn folder_of(name: &str) -> PathBuf {
+        std::env::temp_dir().join(format!("elsewhere-{name}-{}", std::process::id()))
+    }
+
     /// For a thread that has called [`isolate`].
     pub fn another(name: &str, flags: &[&str]) -> Self {
-        let folder = std::env::temp_dir().join(format!("elsewhere-{name}-{}", std::process::id()));
-        let mut bed = Self { folder, engine: None, has_user_on_machine: false };
+        let mut bed = Self { folder: Self::folder_of(name), engine: None, has_user_on_machine: false };
         let [programs, cache] = ["bin", ".cache/balsa"].map(|path| bed.home().join(path));
         [&programs, &cache, &bed.clone_folder()].into_iter().try_for_each(fs::create_dir_all).unwrap();
         let compose = std::env::var_os("BALSA_TEST_COMPOSE").map(|path| ("docker-compose", path.into()));

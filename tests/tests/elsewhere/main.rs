@@ -3,9 +3,11 @@
 mod application;
 mod bed;
 mod compose;
+mod consent;
 mod machines;
 mod page;
 mod remote;
+mod root_mount;
 
 use std::fs;
 use std::time::Duration;
@@ -22,11 +24,14 @@ fn the_socket_and_the_published_ports_are_enough() {
     let printed = bed.type_in("balsa up --port 9000:web:80");
     assert!(printed.contains("ingresses: http://localhost:8080 and https://localhost:8443"), "{printed}");
     let application = Application { bed: &bed, balsa: "balsa", kubectl: "kubectl" };
+    application.check_access(6443);
     application.install();
     bed.type_in("cp -r $CLONE/deploy .");
     tour::follow(|line| bed.shell(line));
     let address = application.check();
     http::until("127.0.0.1:9000", "any", application::PAGE);
+
+    root_mount::check_absent(&bed, "kubectl");
 
     // Another port replaces the door alone.
     let pods = || bed.type_in("docker ps -q -f label=balsa.pod.namespace=default");

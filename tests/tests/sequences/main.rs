@@ -47,19 +47,22 @@ impl Sequence {
         for prefix in ["name: ", "--holder=", "--cluster="] {
             text = text.replace(&format!("{prefix}balsa"), &format!("{prefix}{name}"));
         }
-        for (flag, usual, own, offsets) in [
-            ("--api-port", 6443, self.port, &[0, 10_000, 3817, 13_817, 3818][..]),
-            ("--store-port", 2379, self.port + 50, &[0, 20_000, 30_000]),
-        ] {
-            text = text.replace(&format!("{flag}={usual}"), &format!("{flag}={own}"));
-            for offset in offsets {
-                text = text.replace(&format!("127.0.0.1:{}:", usual + offset), &format!("127.0.0.1:{}:", own + offset));
-            }
-        }
         let file = self.laptop.home.join("clone/deploy/compose.yaml");
         fs::create_dir_all(file.parent().unwrap()).and_then(|()| fs::write(&file, text)).unwrap();
         let mut command = Command::new(std::env::var_os("BALSA_TEST_COMPOSE").expect("Compose is not installed"));
         command.env("BALSA_HTTP_PORT", (self.port + 100).to_string()).env("BALSA_HTTPS_PORT", (self.port + 101).to_string());
+        for (name, offset) in [
+            ("API", 0),
+            ("API2", 10_000),
+            ("SCHEDULER", 3817),
+            ("SCHEDULER2", 13_817),
+            ("OBSERVER", 3818),
+            ("STORE", 50),
+            ("STORE2", 20_050),
+            ("STORE3", 30_050),
+        ] {
+            command.env(format!("BALSA_{name}_PORT"), (self.port + offset).to_string());
+        }
         command.env("BALSA_NODE_CIDR", self.subnet());
         command.arg("-f").arg(file).args(["-p", name]).args(words);
         command

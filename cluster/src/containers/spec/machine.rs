@@ -63,15 +63,13 @@ fn agent(layout: &Layout, machine: &Machine) -> Container {
     let memory = layout.memory_of("node1").map(|amount| format!("--memory={amount}")).unwrap_or_default();
     let arguments = format!(
         "--machine --node-name={node} --node-ip={address} --node-labels={}={address} --apiservers={} --listen=0.0.0.0:{AGENT_PORT} \
-         --state-mount={MOUNT} --state-dir={STATE}/nodes/node1 --cluster={cluster} --cgroup-root=/host/cgroup --docker-socket=auto \
+         --state-mount={MOUNT} --state-dir={STATE}/nodes/node1 --cluster={cluster} --docker-socket=auto \
          --cluster-cidr={pod_cidr} --service-cidr={service_cidr} {LAPTOP} {memory} {}{TLS}",
         balsa_api::machines::LABEL,
         Vec::from_iter(apiservers).join(","),
         super::observed(layout)
     );
-    let mut agent = with_data(Container::new(AGENT, "nodeagent", &arguments).with_machine(&NODE_CAPABILITIES));
-    agent.volumes.push("/sys/fs/cgroup:/host/cgroup".to_owned());
-    agent
+    with_data(Container::new(AGENT, "nodeagent", &arguments).with_machine(&NODE_CAPABILITIES))
 }
 
 pub fn containers(layout: &Layout, machine: &Machine, stores: &Stores) -> Vec<Container> {

@@ -146,6 +146,10 @@ fn explains(a: &Bed, b: &Bed, c: &Bed, pod_on_c: &str) {
     let status = b.until("balsa status", "store2");
     assert!(status.contains("apiserver1") && status.contains("\nc "), "{status}");
     c.refused("balsa status", "run this on a control-plane machine");
+    // A worker's copy counts as current, so the volume is not read again.
+    let since = jiff::Timestamp::now();
+    c.refused("balsa status", "run this on a control-plane machine");
+    assert_eq!(c.type_in(&format!("docker events --since {since} --until {} -f event=archive-path", jiff::Timestamp::now())), "");
     b.until(&format!("balsa story pod/{pod_on_c}"), "sandbox");
     b.until("balsa at now -- kubectl get pods", pod_on_c);
     let call = "-H \"Authorization: Bearer $(cat .local/share/balsa/balsa/pki/page/token)\" -H 'Origin: http://localhost:10270' --json {}";
