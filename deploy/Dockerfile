@@ -2,42 +2,55 @@
 # packages do not need this file, they make the same images from the program itself.
 #
 # RUST needs cargo and Debian's packages; DEBIAN gives CNI plugins and nft, and kubectl and Python for the service `balsa`.
-ARG RUST=rust:1-trixie
+#
+# A package of these sources in target/package takes the place of all compiling. A stage cannot be left out on a condition, so its steps
+# look for /parts/pause, which only a package gives.
+ARG RUST=rust:1.95-trixie
 ARG DEBIAN=debian:trixie-slim
 
-FROM ${RUST} AS source
-RUN command -v c++ >/dev/null && ls /usr/lib/llvm-*/lib/libclang.so* >/dev/null 2>&1 \
- || (apt-get update && apt-get install -y --no-install-recommends g++ libclang-dev)
+FROM ${DEBIAN} AS context
 WORKDIR /source
 COPY . .
 # Git for Windows may have checked text files out with CRLF, and some are compiled into the program.
-RUN grep -rlIZ "$(printf '\r')$" . | xargs -0r sed -i 's/\r$//'
+RUN grep -rlIZ "$(printf '\r')$" . | xargs -0r sed -i 's/\r$//' && sh deploy/unpack.sh /unpacked && rm -rf target
+
+FROM ${RUST} AS rust-and-parts
+COPY --from=context /unpacked/parts /parts
+
+FROM rust-and-parts AS source
+RUN [ -e /parts/pause ] || { command -v c++ >/dev/null && ls /usr/lib/llvm-*/lib/libclang.so* >/dev/null 2>&1; } \
+ || (apt-get update && apt-get install -y --no-install-recommends g++ libclang-dev)
+COPY --from=context /source /source
+WORKDIR /source
 
 # BuildKit keeps what was compiled. The classic builder, which Compose uses without Buildx, has neither cache mounts nor TARGETOS.
 # It runs all stages, hence ONBUILD.
 FROM source AS compile-linux
 ONBUILD RUN --mount=type=cache,id=balsa-build,target=/cache,sharing=locked \
  --mount=type=cache,id=balsa-rocksdb,target=/root/.cache/balsa \
- --mount=type=cache,id=balsa-crates,target=/usr/local/cargo/registry sh deploy/compile.sh
+ --mount=type=cache,id=balsa-crates,target=/usr/local/cargo/registry [ -e /parts/pause ] || sh deploy/compile.sh
 FROM source AS compile-classic
-ONBUILD RUN sh deploy/compile.sh && rm -r /cache
+ONBUILD RUN [ -e /parts/pause ] || { sh deploy/compile.sh && rm -r /cache; }
 
 FROM compile-${TARGETOS:-classic} AS build
-RUN mkdir /layer && cp /balsa /layer/balsa && mkdir -m 1777 /layer/tmp \
+RUN mkdir /layer && mkdir -m 1777 /layer/tmp \
+ && if [ -e /parts/pause ]; then cp /parts/pause /pause; else cp /balsa /layer/balsa; fi \
  && { [ ! -e /etc/ssl/certs/ca-certificates.crt ] || cp --parents /etc/ssl/certs/ca-certificates.crt /layer; } \
  && for service in store apiserver scheduler controllers nodeagent ingress observer door page; do ln -s /balsa "/layer/balsa-$service"; done
 
-FROM ${RUST} AS busybox-source
+FROM rust-and-parts AS busybox-source
 COPY deploy/busybox.sh /
-RUN sed -i 's/\r$//' /busybox.sh && mkdir /made && (sh /busybox.sh /made \
+RUN sed -i 's/\r$//' /busybox.sh && mkdir /made && (cp /parts/userland/bin/busybox /made/ 2>/dev/null || sh /busybox.sh /made \
  || { command -v busybox >/dev/null || (apt-get update && apt-get install -y --no-install-recommends busybox-static); cp "$(command -v busybox)" /made/; })
 
 FROM ${DEBIAN} AS tools
-RUN [ -e /usr/lib/cni/ptp ] && [ -e /usr/sbin/nft ] \
+COPY --from=context /unpacked/parts /parts
+RUN [ -e /parts/pause ] || { [ -e /usr/lib/cni/ptp ] && [ -e /usr/sbin/nft ]; } \
  || (apt-get update && apt-get install -y --no-install-recommends containernetworking-plugins nftables)
 COPY --from=busybox-source /made/busybox /usr/local/bin/busybox
 # Programs with the libraries that they need, and busybox under all its names.
-RUN mkdir -p /layer/opt/cni/bin /layer/usr/sbin /layer/bin /userland/bin /userland/etc /userland/www \
+RUN if [ -e /parts/pause ]; then cp -a /parts/node /layer && cp -a /parts/userland /userland; exit; fi; \
+ mkdir -p /layer/opt/cni/bin /layer/usr/sbin /layer/bin /userland/bin /userland/etc /userland/www \
  && mkdir -m 1777 /userland/tmp && mkdir -m 700 /userland/root \
  && cp /usr/lib/cni/* /layer/opt/cni/bin/ && cp /usr/sbin/nft /layer/usr/sbin/ \
  && for library in $(ldd /usr/sbin/nft /usr/lib/cni/ptp 2>/dev/null | grep -o '/[^ ]*\.so[^ ]*' | sort -u); do cp --parents -L "$library" /layer; done \
@@ -49,6 +62,7 @@ RUN mkdir -p /layer/opt/cni/bin /layer/usr/sbin /layer/bin /userland/bin /userla
 
 FROM scratch AS program
 COPY --from=build /layer/ /
+COPY --from=context /unpacked/program/ /
 ENV PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin MIMALLOC_ALLOW_THP=0
 
 FROM program AS store
@@ -76,7 +90,7 @@ FROM ${DEBIAN} AS cli
 RUN command -v kubectl >/dev/null && command -v python3 >/dev/null \
  || (apt-get update && { apt-get install -y --no-install-recommends python3 kubectl \
  || apt-get install -y --no-install-recommends python3 kubernetes-client; } && rm -rf /var/lib/apt/lists)
-COPY --from=build /layer/balsa /balsa
+COPY --from=program /balsa /balsa
 ENTRYPOINT ["/balsa"]
 
 FROM scratch AS pause

@@ -1,4 +1,4 @@
-//! `package`: the tarball and the Debian package.
+//! `package`: the tarball, the Debian package, and the Compose file of a release.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -9,13 +9,15 @@ use anyhow::{Context as _, Result};
 use balsa_cluster::archive::{Builder, gzip, hex};
 use balsa_cluster::images::{SERVICES, architecture};
 use balsa_cluster::tools::{Tools, embed};
-use balsa_cluster::{command, select};
+use balsa_cluster::{command, compose, select};
 use balsa_host::run;
 use clap::Args;
 use sha2::{Digest as _, Sha256};
 
 use crate::build::Profile;
 use crate::{notices, program};
+
+mod sources;
 
 /// Version of this program.
 const VERSION: &str = env!("CARGO_PKG_VERSION");
@@ -29,23 +31,34 @@ pub struct Options {
     /// Build profile of the packaged program.
     #[arg(long, value_enum, default_value_t = Profile::Dist)]
     profile: Profile,
+    /// Also write a compose.yaml for this version's images in a repository such as ghcr.io/OWNER/balsa.
+    #[arg(long, value_name = "REPOSITORY")]
+    images: Option<String>,
 }
 
 /// Packs the program with all that it needs.
 pub fn package(options: &Options) -> Result<()> {
+    let compose_file = options.images.as_deref().map(compose::of_release).transpose().context("--images")?;
     let root = select::repository()?;
     let folder = root.join("target/package");
     fs::create_dir_all(&folder).with_context(|| format!("{}", folder.display()))?;
     let tools = Tools::of_machine(&|text| eprintln!("  … {text}"))?;
     let built = program::path()?;
+    let sources = sources::of_program(&root, &built, options.profile)?;
+    if sources.is_none() {
+        eprintln!("the sources changed during the build, so `docker compose up` will not take this package");
+    }
     let program = embed(fs::read(&built).with_context(|| format!("{}", built.display()))?, &tools)?;
     let documents = documents(&root, &tools)?;
     let name = format!("balsa-{VERSION}-linux-{}", architecture());
     let debian = format!("{PACKAGE}_{VERSION}_{}.deb", architecture());
-    let files = [
-        (format!("{name}.tar.gz"), gzip(&tarball(&name, &program, &documents)?)?),
+    let mut in_tarball = documents.clone();
+    in_tarball.extend(sources.map(|list| (sources::FILE.to_owned(), list.into_bytes())));
+    let mut files = vec![
+        (format!("{name}.tar.gz"), gzip(&tarball(&name, &program, &in_tarball)?)?),
         (debian, deb(&program, &documents, completions(&built)?)?),
     ];
+    files.extend(compose_file.map(|text| ("compose.yaml".to_owned(), text.into_bytes())));
     let mut sums = String::new();
     for (name, content) in &files {
         write(&folder, name, content)?;
