@@ -33,8 +33,9 @@ pub fn ensure() -> Option<()> {
         balsa_skip::skip(format!("{missing} is not installed"));
         return None;
     }
-    Some(*BUILT.get_or_init(|| {
+    BUILT.get_or_init(|| {
         let said = run(Command::new("sh").args(["-c", SCRIPT, ""]).args(PROGRAMS).current_dir(repository()));
         assert!(said.success, "{}", said.err);
-    }))
+    });
+    Some(())
 }

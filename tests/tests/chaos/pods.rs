@@ -52,7 +52,7 @@ struct Shop {
 
 /// Waits until `holds` gives this answer.
 fn until(what: &str, expected: bool, mut holds: impl FnMut() -> bool) {
-    wait_for(what, Duration::from_secs(40), || (holds() == expected).then_some(()).ok_or(format!("not {expected}")));
+    wait_for(what, Duration::from_secs(40), || if holds() == expected { Ok(()) } else { Err(format!("not {expected}")) });
 }
 
 impl Shop {

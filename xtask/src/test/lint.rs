@@ -39,7 +39,12 @@ pub fn lint(summary: &Summary) -> Result<()> {
     }
     let new = new_files(&root)?;
     let mut findings = unformatted(&root, &new)?;
-    findings.extend(warnings(&new)?);
+    findings.extend(warnings(&["--all-targets"], &new)?);
+    // That leaves out the suites, and beside it cargo ignores `--test`.
+    findings.extend(warnings(&["--test", "*"], &new)?);
+    // A library is looked at by itself and with its tests.
+    findings.sort();
+    findings.dedup();
     if findings.is_empty() {
         eprintln!("  ✓ {} new files pass clippy and rustfmt", new.len());
         return Ok(());
@@ -104,20 +109,15 @@ fn unformatted(root: &Path, new: &[PathBuf]) -> Result<Vec<String>> {
     Ok(own.map(|path| format!("{}: not formatted (rustfmt --edition 2024 {})", path.display(), path.display())).collect())
 }
 
-fn warnings(new: &[PathBuf]) -> Result<Vec<String>> {
+fn warnings(targets: &[&str], new: &[PathBuf]) -> Result<Vec<String>> {
     let mut cargo = build::cargo();
-    // `--all-targets` leaves out the suites that need a cluster.
-    cargo.args(["clippy", "--workspace", "--all-targets", "--test", "*", "--message-format", "json"]);
+    cargo.args(["clippy", "--workspace", "--message-format", "json"]).args(targets);
     let output = cargo.stderr(Stdio::inherit()).output().context("cannot run cargo clippy")?;
     if !output.status.success() {
         bail!("cargo clippy failed ({})", output.status);
     }
     let text = String::from_utf8_lossy(&output.stdout);
-    let mut found: Vec<String> = text.lines().filter_map(|line| finding(&serde_json::from_str(line).ok()?, new)).collect();
-    // A library is looked at by itself and with its tests.
-    found.sort();
-    found.dedup();
-    Ok(found)
+    Ok(text.lines().filter_map(|line| finding(&serde_json::from_str(line).ok()?, new)).collect())
 }
 
 /// A compiler's message about one of these files, as text.
@@ -125,6 +125,10 @@ fn finding(message: &Value, new: &[PathBuf]) -> Option<String> {
     let spans = message.pointer("/message/spans")?.as_array()?;
     let primary = spans.iter().find(|span| span["is_primary"] == true)?;
     let file = Path::new(primary["file_name"].as_str()?);
+    // `allow-unwrap-in-tests` does not cover the helpers of a suite.
+    if file.starts_with("tests/tests") && message["message"]["code"]["code"] == "clippy::unwrap_used" {
+        return None;
+    }
     new.iter()
         .any(|new| new == file)
         .then(|| message.pointer("/message/rendered").and_then(Value::as_str).unwrap_or_default().to_owned())
