@@ -45,7 +45,7 @@ pub struct Options {
     /// Compile the tests of `quick`, write cargo's list of the programs to this file, and run nothing.
     #[arg(long, value_name = "FILE", conflicts_with_all = ["groups", "built"])]
     build_only: Option<PathBuf>,
-    /// Compile nothing, and run the programs that --build-only has listed in this file.
+    /// Run the programs that --build-only has listed in this file, instead of compiling them.
     #[arg(long, value_name = "FILE")]
     built: Option<PathBuf>,
 }
