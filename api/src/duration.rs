@@ -51,9 +51,9 @@ pub fn since(then: Timestamp, now: Timestamp) -> String {
     human(now.as_second() - then.as_second())
 }
 
-/// An RFC 3339 time; `None` for anything else.
+/// An RFC 3339 time, or the nearest that there is; `None` for anything else.
 pub fn timestamp(text: &str) -> Option<Timestamp> {
-    text.parse().ok()
+    text.parse().ok().map(crate::time::Time::saturating_timestamp)
 }
 
 /// How long ago a time in an object was; `<unknown>` where there is none.

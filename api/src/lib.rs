@@ -36,4 +36,4 @@ pub mod table;
 pub mod validate;
 pub mod version;
 
-pub use balsa_units::{cidr, quantity};
+pub use balsa_units::{cidr, quantity, time};

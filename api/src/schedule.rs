@@ -4,6 +4,7 @@
 //! Where both days are restricted either suffices, else both must fit. A time that does not exist on a day (clocks go
 //! forward) is left out that day; one that comes twice is used twice.
 
+use std::num::{IntErrorKind, ParseIntError};
 use std::time::Duration;
 
 use k8s_openapi::jiff::civil::Date;
@@ -52,16 +53,25 @@ const BOUNDS: [(u8, u8, &[&str]); 5] = [
     (0, 6, &["sun", "mon", "tue", "wed", "thu", "fri", "sat"]),
 ];
 
-fn number(text: &str, (low, _, names): (u8, u8, &[&str])) -> Result<u8, String> {
+fn number(text: &str, (low, _, names): (u8, u8, &[&str])) -> Result<i64, String> {
     if let Some(position) = names.iter().position(|name| name.eq_ignore_ascii_case(text)) {
-        return Ok(low + u8::try_from(position).unwrap_or(0));
+        return Ok(i64::from(low) + i64::try_from(position).unwrap_or(0));
     }
-    text.parse().map_err(|_| format!("failed to parse int from {text}: strconv.Atoi: parsing {text:?}: invalid syntax"))
+    let number: i64 = text.parse().map_err(|error: ParseIntError| {
+        let is_too_large = matches!(error.kind(), IntErrorKind::PosOverflow | IntErrorKind::NegOverflow);
+        let problem = if is_too_large { "value out of range" } else { "invalid syntax" };
+        format!("failed to parse int from {text}: strconv.Atoi: parsing {text:?}: {problem}")
+    })?;
+    if number < 0 {
+        return Err(format!("negative number ({number}) not allowed: {text}"));
+    }
+    Ok(number)
 }
 
 /// `*`, `5`, `1-5`, `*/15`, `5/15`, `mon-fri`.
 fn range(text: &str, bounds: (u8, u8, &[&str])) -> Result<Field, String> {
-    let (low, high, _) = bounds;
+    let low = i64::from(bounds.0);
+    let high = i64::from(bounds.1);
     let (span, step) = match text.split_once('/') {
         Some((_, step)) if step.contains('/') => return Err(format!("too many slashes: {text}")),
         Some((span, step)) => (span, Some(step)),
@@ -106,7 +116,7 @@ fn range(text: &str, bounds: (u8, u8, &[&str])) -> Result<Field, String> {
     if step == 0 {
         return Err(format!("step of range should be a positive number: {text}"));
     }
-    let bits = (first..=last).step_by(usize::from(step)).fold(0, |bits, value| bits | 1 << value);
+    let bits = (first..=last).step_by(usize::try_from(step).unwrap_or(usize::MAX)).fold(0, |bits, value| bits | 1 << value);
     Ok(Field { bits, star })
 }
 
@@ -265,5 +275,13 @@ mod tests {
             let error = Schedule::parse(text).unwrap_err();
             assert!(error.contains(part), "{text}: {error}");
         }
+    }
+
+    #[test]
+    fn a_step_may_be_longer_than_its_range() {
+        assert_eq!(Schedule::parse("*/300 * * * *"), Schedule::parse("0 * * * *"));
+        assert_eq!(Schedule::parse("5/9223372036854775807 * * * *"), Schedule::parse("5 * * * *"));
+        assert_eq!(Schedule::parse("300 * * * *").unwrap_err(), "end of range (300) above maximum (59): 300");
+        assert!(Schedule::parse("*/-1 * * * *").unwrap_err().starts_with("negative number"));
     }
 }

@@ -57,6 +57,9 @@ pub enum EvalError {
     /// The budget is spent. No operator absorbs this.
     #[error("operation cancelled: actual cost limit exceeded")]
     Cost,
+    /// The values fit no signature of the function. Absorbed like [`Self::Other`].
+    #[error("no such overload")]
+    NoOverload,
     /// Everything else; `||` and `&&` absorb it when the other side decides.
     #[error("{0}")]
     Other(String),
@@ -69,7 +72,7 @@ impl EvalError {
     }
 
     pub(crate) fn no_overload() -> Self {
-        Self::new("no such overload")
+        Self::NoOverload
     }
 
     pub(crate) fn no_key(key: &str) -> Self {

@@ -4,7 +4,6 @@ use std::net::{Ipv4Addr, Ipv6Addr};
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use k8s_openapi::jiff::Timestamp;
 use k8s_openapi::jiff::civil::Date;
 
 use crate::validate::text::{label_problems, subdomain_problems};
@@ -150,7 +149,7 @@ fn is_duration(text: &str) -> bool {
 }
 
 fn is_date_time(text: &str) -> bool {
-    text.contains(['T', 't']) && text.to_uppercase().parse::<Timestamp>().is_ok()
+    text.contains(['T', 't']) && text.to_uppercase().parse::<crate::time::Time>().is_ok()
 }
 
 /// Whether text has a format that is [`known`].

@@ -9,6 +9,8 @@ use serde_json::Value;
 const MAX_FOUND: usize = 10_000;
 /// Steps of one path.
 const MAX_STEPS: usize = 100;
+/// Filters within filters. Parsing and following recurse once for each.
+const MAX_DEPTH: usize = 32;
 
 #[derive(Debug, Clone, PartialEq)]
 enum Step {
@@ -34,6 +36,8 @@ pub struct JsonPath {
 
 struct Parser<'a> {
     rest: &'a str,
+    /// The filters that are open.
+    depth: usize,
 }
 
 type Parsed<T> = Result<T, String>;
@@ -123,7 +127,12 @@ impl Parser<'_> {
         if !self.eat("@") {
             return Err("a filter must begin with @".to_owned());
         }
+        if self.depth == MAX_DEPTH {
+            return Err(format!("filters are nested more than {MAX_DEPTH} deep"));
+        }
+        self.depth += 1;
         let steps = self.steps()?;
+        self.depth -= 1;
         self.rest = self.rest.trim_start();
         if self.eat(")]") {
             return Ok(Step::Where(steps, Test::Exists));
@@ -159,7 +168,7 @@ impl Parser<'_> {
 impl JsonPath {
     /// Parses `.spec.replicas`. The error is a sentence about it.
     pub fn parse(text: &str) -> Result<Self, String> {
-        let mut parser = Parser { rest: text.trim() };
+        let mut parser = Parser { rest: text.trim(), depth: 0 };
         let steps = parser.steps()?;
         if parser.rest.is_empty() { Ok(Self { steps }) } else { Err(format!("unexpected {:?} in the path", parser.rest)) }
     }

@@ -172,10 +172,9 @@ impl CustomKind {
             (false, true) => &[SCALE],
             (true, true) => &[STATUS, SCALE],
         };
-        let mut columns = Vec::new();
-        for column in list(version, "additionalPrinterColumns") {
-            columns.push(OwnColumn::new(column)?);
-        }
+        // As in Kubernetes, a path that cannot be parsed costs the columns and not the resource.
+        let columns: Result<Vec<OwnColumn>, String> = list(version, "additionalPrinterColumns").iter().map(OwnColumn::new).collect();
+        let mut columns = columns.unwrap_or_default();
         if columns.is_empty() {
             columns.push(OwnColumn::age()?);
         }

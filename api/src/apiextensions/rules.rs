@@ -442,7 +442,7 @@ impl Run {
             }
             Err(error) => {
                 let text = error.to_string();
-                let detail = if text.starts_with("no such overload") {
+                let detail = if error == EvalError::NoOverload {
                     format!("'{text}': call arguments did not match a supported operator, function or macro signature for rule: {shown}")
                 } else {
                     format!("{text} evaluating rule: {shown}")

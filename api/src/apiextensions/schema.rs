@@ -160,11 +160,10 @@ fn ascii_classes(text: &str) -> String {
             // The end of the text, not before its last line feed.
             Some('Z') => out.push_str("\\z"),
             Some('Q') => {
-                let rest: String = chars.by_ref().collect();
-                let (literal, after) = rest.split_once("\\E").map_or((rest.as_str(), ""), |halves| halves);
+                let rest = chars.as_str();
+                let (literal, after) = rest.split_once("\\E").unwrap_or((rest, ""));
                 out.push_str(&regex::escape(literal));
-                out.push_str(&ascii_classes(after));
-                return out;
+                chars = after.chars();
             }
             // Characters that need no escape may have one in Go.
             Some(other) if other.is_ascii_punctuation() => {

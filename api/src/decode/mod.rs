@@ -5,6 +5,7 @@
 
 mod json;
 mod lines;
+pub mod stored;
 mod yaml;
 mod yaml_writer;
 
@@ -234,6 +235,19 @@ mod tests {
         assert_eq!(decoded.duplicates.len(), MAX_COMPLAINTS);
         let unknown: Vec<String> = (0..50_000).map(|index| index.to_string()).collect();
         assert_eq!(decoded.in_document_order(unknown.into_iter().rev().collect())[..2], ["0", "1"]);
+    }
+
+    #[test]
+    fn aliases_do_not_multiply_the_size() {
+        let repeated = |anchored: &str, times: usize| {
+            let aliases: String = (0..times).map(|index| format!("k{index}: *a\n")).collect();
+            yaml(format!("a: &a {anchored}\n{aliases}").as_bytes()).map(drop)
+        };
+        let text = "x".repeat(500_000);
+        assert_eq!(repeated(&text, 4), Ok(()));
+        for anchored in [text.clone(), format!("\"{text}\\n\""), format!("[{}]", "1,".repeat(100_000))] {
+            assert!(repeated(&anchored, 4000).expect_err("too large").contains("aliases expand the document"));
+        }
     }
 
     #[test]

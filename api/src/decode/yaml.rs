@@ -2,7 +2,7 @@
 //! keys as text, merge keys, `!!binary`. Quoted text stays text.
 
 use std::borrow::Cow;
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::fmt;
 
 use base64::Engine as _;
@@ -15,6 +15,9 @@ use super::{Decoded, MAX_DEPTH, Trace};
 /// The tag of base64 text, and its replacement while the library parses, which reports local tags only.
 const BINARY: (&str, &str) = ("!!binary", "!yaml-1-1-binary");
 
+/// Bytes that aliases may add to a document: as much as the largest request.
+const MAX_EXPANSION: usize = 3 << 20;
+
 pub(super) fn decode(bytes: &[u8]) -> Result<Decoded, String> {
     let text = text_of(bytes)?;
     let text = if text.contains(BINARY.0) { Cow::Owned(text.replace(BINARY.0, BINARY.1)) } else { text };
@@ -23,7 +26,8 @@ pub(super) fn decode(bytes: &[u8]) -> Result<Decoded, String> {
         return Err("yaml: exceeded max depth".to_owned());
     }
     let trace = RefCell::new(Trace::default());
-    let seed = Seed { trace: &trace, input: text, depth: 0 };
+    let room = Cell::new(MAX_EXPANSION + 2 * text.len());
+    let seed = Seed { trace: &trace, input: text, depth: 0, room: &room };
     let value = seed.deserialize(serde_yaml_ng::Deserializer::from_str(text)).map_err(|error| format!("yaml: {error}"))?;
     Ok(trace.into_inner().finish(value))
 }
@@ -74,6 +78,8 @@ struct Seed<'a> {
     trace: &'a RefCell<Trace>,
     input: &'a str,
     depth: usize,
+    /// Bytes that the value may still grow by. Each value counts one, and text its length.
+    room: &'a Cell<usize>,
 }
 
 /// What a plain (unquoted) scalar that the library took for text means in YAML 1.1.
@@ -134,6 +140,14 @@ impl Seed<'_> {
         Ok(Self { depth: self.depth + 1, ..self })
     }
 
+    fn take_room<E: serde::de::Error>(self, bytes: usize) -> Result<(), E> {
+        let Some(left) = self.room.get().checked_sub(bytes) else {
+            return Err(E::custom(format!("aliases expand the document by more than {MAX_EXPANSION} bytes")));
+        };
+        self.room.set(left);
+        Ok(())
+    }
+
     /// Whether text that the library lent us stands unquoted in the input.
     fn is_plain(&self, text: &str) -> bool {
         let start = (text.as_ptr() as usize).checked_sub(self.input.as_ptr() as usize);
@@ -145,6 +159,7 @@ impl Seed<'_> {
 impl<'de> DeserializeSeed<'de> for Seed<'_> {
     type Value = Value;
     fn deserialize<D: serde::Deserializer<'de>>(self, deserializer: D) -> Result<Value, D::Error> {
+        self.take_room(1)?;
         deserializer.deserialize_any(self)
     }
 }
@@ -171,11 +186,13 @@ impl<'de> Visitor<'de> for Seed<'_> {
         }
         Number::from_f64(value).map(Value::Number).ok_or_else(|| E::custom("not a finite number"))
     }
-    fn visit_borrowed_str<E>(self, value: &'de str) -> Result<Value, E> {
+    fn visit_borrowed_str<E: serde::de::Error>(self, value: &'de str) -> Result<Value, E> {
+        self.take_room(value.len())?;
         let meant = if self.is_plain(value) { plain(value) } else { None };
         Ok(meant.unwrap_or_else(|| Value::String(restored(value))))
     }
-    fn visit_str<E>(self, value: &str) -> Result<Value, E> {
+    fn visit_str<E: serde::de::Error>(self, value: &str) -> Result<Value, E> {
+        self.take_room(value.len())?;
         Ok(Value::String(restored(value)))
     }
     /// A value with a tag of its own: but for base64 it says nothing to us.

@@ -22,6 +22,16 @@ const MAX_COPIED: usize = 3 * 1024 * 1024;
 
 /// Applies a JSON patch (RFC 6902). A failed `test` or a missing path is 422, a malformed patch 400.
 pub fn json(object: &Value, patch: &Value) -> Result<Value, ApiError> {
+    json_if_tests_hold(object, patch)?.ok_or_else(rejected)
+}
+
+/// Kubernetes says no more than this about an operation that fails.
+fn rejected() -> ApiError {
+    ApiError::new(422, "Invalid", "the server rejected our request due to an error in our request")
+}
+
+/// As [`json`], but `None` if a `test` finds another value.
+pub fn json_if_tests_hold(object: &Value, patch: &Value) -> Result<Option<Value>, ApiError> {
     if let Some(operations) = patch.as_array() {
         if operations.len() > MAX_OPERATIONS {
             let message = format!(
@@ -56,13 +66,25 @@ pub fn json(object: &Value, patch: &Value) -> Result<Value, ApiError> {
         if operation.path().tokens().count() > MAX_DEPTH {
             return Err(ApiError::bad_request("the JSON patch reaches deeper than is allowed"));
         }
+        if let json_patch::PatchOperation::Test(test) = operation {
+            if *tested(&test.path, &out).ok_or_else(rejected)? != test.value {
+                return Ok(None);
+            }
+            continue;
+        }
         let lenient = replace_as_add(operation, &out);
-        json_patch::patch(&mut out, std::slice::from_ref(lenient.as_ref().unwrap_or(operation))).map_err(|_| {
-            // Kubernetes says no more than this either.
-            ApiError::new(422, "Invalid", "the server rejected our request due to an error in our request")
-        })?;
+        json_patch::patch(&mut out, std::slice::from_ref(lenient.as_ref().unwrap_or(operation))).map_err(|_| rejected())?;
     }
-    Ok(out)
+    Ok(Some(out))
+}
+
+/// The value that a `test` compares. As in Kubernetes, a member that an object lacks is null.
+fn tested<'a>(path: &json_patch::jsonptr::Pointer, object: &'a Value) -> Option<&'a Value> {
+    if let Ok(value) = path.resolve(object) {
+        return Some(value);
+    }
+    let parent = path.parent()?.resolve(object).ok()?;
+    parent.is_object().then_some(&Value::Null)
 }
 
 /// Unlike RFC 6902, Kubernetes lets `replace` set a member that an object does not have.
@@ -176,5 +198,19 @@ mod tests {
     #[test]
     fn merge_patch() {
         assert_eq!(merge(&json!({"a": {"b": 1, "c": 2}, "l": [1]}), &json!({"a": {"b": null, "d": {"e": null}}, "l": [2]})), json!({"a": {"c": 2, "d": {}}, "l": [2]}));
+    }
+
+    #[test]
+    fn a_test_that_does_not_hold_is_told_from_a_wrong_path() {
+        let object = json!({"data": {"size": "large"}});
+        let outcome = |path: &str, value: Value| {
+            let patch = json!([{"op": "test", "path": path, "value": value}]);
+            json_if_tests_hold(&object, &patch).map(|patched| patched.is_some()).map_err(|error| error.code)
+        };
+        assert_eq!(outcome("/data/size", json!("large")), Ok(true));
+        assert_eq!(outcome("/data/size", json!("small")), Ok(false));
+        assert_eq!(outcome("/data/colour", json!("green")), Ok(false));
+        assert_eq!(outcome("/data/colour", Value::Null), Ok(true));
+        assert_eq!(outcome("/spec/size", json!("small")), Err(422));
     }
 }

@@ -4,11 +4,11 @@
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use k8s_openapi::jiff::Timestamp;
 use serde_json::{Map, Value};
 
 use super::{MAGIC, is_protobuf};
 use crate::meta::split_api_version;
+use crate::time::Time;
 use crate::schema::check::{micro_time_text, time_text};
 use crate::schema::{Field, Instead, Message, Schema, Type, schema};
 
@@ -341,7 +341,7 @@ fn time(bytes: &[u8], micro: bool) -> Result<Value> {
         return Ok(Value::Null);
     }
     let nanos = i32::try_from(nanos).ok().filter(|nanos| (0..1_000_000_000).contains(nanos));
-    let time = nanos.and_then(|nanos| Timestamp::new(seconds, nanos).ok());
+    let time = nanos.and_then(|nanos| Time::from_nanosecond(i128::from(seconds) * 1_000_000_000 + i128::from(nanos)));
     match time {
         Some(time) if micro => Ok(micro_time_text(time).into()),
         Some(time) => Ok(time_text(time).into()),

@@ -7,12 +7,12 @@
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
-use k8s_openapi::jiff::Timestamp;
 use prost::encoding::{encode_varint, encoded_len_varint};
 use serde_json::{Map, Value};
 
 use super::MAGIC;
 use crate::meta::split_api_version;
+use crate::time::Time;
 use crate::schema::{Field, Instead, Message, Schema, Type, schema};
 
 /// An encoded object.
@@ -285,10 +285,10 @@ fn whole(value: &Value) -> u64 {
 
 /// A point in time. None at all is an empty message.
 fn time(value: &Value, micro: bool, out: &mut Backwards) {
-    let Some(time) = value.as_str().and_then(|text| text.parse::<Timestamp>().ok()) else { return };
-    // Seconds and nanoseconds of one sign, as jiff has them; protobuf counts the fraction forward.
-    let (seconds, nanoseconds) = (time.as_second(), i64::from(time.subsec_nanosecond()));
-    let (seconds, nanoseconds) = if nanoseconds < 0 { (seconds - 1, nanoseconds + 1_000_000_000) } else { (seconds, nanoseconds) };
+    let Some(time) = value.as_str().and_then(|text| text.parse::<Time>().ok()) else { return };
+    // Protobuf counts the fraction forward, also before 1970.
+    let seconds = i64::try_from(time.as_nanosecond().div_euclid(1_000_000_000)).unwrap_or_default();
+    let nanoseconds = i64::from(time.utc().subsec_nanosecond());
     let fraction = if micro { nanoseconds / 1000 * 1000 } else { 0 };
     out.number(2, fraction.cast_unsigned());
     out.number(1, seconds.cast_unsigned());

@@ -5,12 +5,12 @@
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use k8s_openapi::jiff::Timestamp;
 use serde_json::{Map, Value};
 
 use super::{Field, Instead, Message, Schema, Type, schema};
 use crate::kind::TypeMismatch;
 use crate::quantity::Quantity;
+use crate::time::Time;
 
 /// Checks `value` against `message` and normalises it. Returns the unknown fields' paths.
 pub fn check(value: &mut Value, message: &'static Message) -> Result<Vec<String>, TypeMismatch> {
@@ -48,12 +48,12 @@ pub fn found(value: &Value) -> &'static str {
 }
 
 /// `2024-01-02T03:04:05Z`
-pub fn time_text(time: Timestamp) -> String {
-    Timestamp::from_second(time.as_second()).map_or_else(|_| time.to_string(), |whole| whole.to_string())
+pub fn time_text(time: impl Into<Time>) -> String {
+    format!("{:.0}", time.into())
 }
 
 /// `2024-01-02T03:04:05.000000Z`
-pub fn micro_time_text(time: Timestamp) -> String {
+pub fn micro_time_text(time: Time) -> String {
     format!("{time:.6}")
 }
 
@@ -311,7 +311,7 @@ impl Walk {
             return Err(TypeMismatch(format!("json: cannot unmarshal {found} into Go value of type string")));
         };
         let layout = if micro { "2006-01-02T15:04:05.000000Z07:00" } else { "2006-01-02T15:04:05Z07:00" };
-        let parsed: Timestamp = match text.parse() {
+        let parsed: Time = match text.parse() {
             Ok(parsed) if text.contains('T') => parsed,
             _ => {
                 let rest: String = text.chars().take(64).collect();

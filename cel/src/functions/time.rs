@@ -1,7 +1,9 @@
 //! Timestamps and durations: parsing, writing, their parts in a time zone.
 
+use balsa_units::time::Time;
+use jiff::SignedDuration;
+use jiff::civil::DateTime;
 use jiff::tz::{Offset, TimeZone};
-use jiff::{Timestamp, Zoned};
 
 use super::{Answer, Args, Line};
 use crate::error::EvalError;
@@ -44,7 +46,7 @@ pub(crate) const LINES: &[Line] = &[
     ("getMilliseconds", ".duration->int", |args| span(args, 1_000_000)),
 ];
 
-fn weekday(time: &Zoned) -> i64 {
+fn weekday(time: &DateTime) -> i64 {
     i64::from(time.weekday().to_sunday_zero_offset())
 }
 
@@ -89,12 +91,12 @@ pub fn parse_timestamp(text: &str) -> Option<i128> {
     if !shaped {
         return None;
     }
-    text.parse::<Timestamp>().ok().map(Timestamp::as_nanosecond)
+    text.parse().ok().map(Time::as_nanosecond)
 }
 
 /// RFC 3339 in UTC with as many fractional digits as needed.
 pub(crate) fn timestamp_text(nanos: i128) -> String {
-    Timestamp::from_nanosecond(nanos).map_or_else(|_| nanos.to_string(), |time| time.to_string())
+    Time::from_nanosecond(nanos).map_or_else(|| nanos.to_string(), |time| time.to_string())
 }
 
 /// Seconds with `s`, as CEL converts a duration to a string.
@@ -109,11 +111,13 @@ pub(crate) fn duration_text(nanos: i64) -> String {
     format!("{sign}{whole}.{}s", digits.trim_end_matches('0'))
 }
 
-fn part(args: &mut Args<'_>, pick: fn(&Zoned) -> i64) -> Answer {
+fn part(args: &mut Args<'_>, pick: fn(&DateTime) -> i64) -> Answer {
     let Value::Timestamp(nanos) = args.value(0)? else { return Err(EvalError::no_overload()) };
-    let time = Timestamp::from_nanosecond(*nanos).map_err(|_| EvalError::new("timestamp overflow"))?;
+    let time = Time::from_nanosecond(*nanos).ok_or_else(|| EvalError::new("timestamp overflow"))?;
     let zone = if args.values.len() == 2 { zone(&args.text(1)?)? } else { TimeZone::UTC };
-    Ok(Value::Int(pick(&time.to_zoned(zone))))
+    let offset = SignedDuration::from_secs(zone.to_offset(time.saturating_timestamp()).seconds().into());
+    let local = time.utc().checked_add(offset).map_err(|_| EvalError::new("timestamp overflow"))?;
+    Ok(Value::Int(pick(&local)))
 }
 
 /// A zone by its name, or by its distance from UTC: `Europe/Berlin`, `+02:00`, `-8:00`.

@@ -234,7 +234,7 @@ fn load_balancer(findings: &mut Vec<FieldError>, spec: &At<'_>) {
         for range in at.items() {
             let trimmed = range.str().trim();
             // Old objects hold networks with bits behind the prefix; only what is no network at all is refused.
-            if cidr_problems(trimmed).iter().any(|problem| problem.starts_with("must be a valid CIDR")) {
+            if crate::cidr::split_cidr(trimmed).is_none() {
                 findings.push(FieldError::invalid(range.path.clone(), trimmed, &cidr_problems(trimmed).join("; ")));
             }
         }
