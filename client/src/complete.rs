@@ -1,5 +1,6 @@
 //! An object as a Go client reads it: `null` is what no value at all is, and what a type demands but is not there has its
-//! zero value. The Rust types demand it, and would not read such an object. Pure.
+//! zero value. The Rust types demand it, and would not read such an object. Nor do they reach the last day of the year 9999:
+//! such a time becomes their last one. Pure.
 
 use balsa_api::schema::{Message, Schema, Type, schema};
 use serde_json::{Map, Value};
@@ -41,6 +42,11 @@ fn of_type(value: &mut Value, schema: &Schema, r#type: &Type, depth: usize) {
         (Type::Message(index), value) => of_message(value, schema, schema.get(*index), depth),
         (Type::List { item, .. }, Value::Array(items)) => items.iter_mut().for_each(|one| of_type(one, schema, item, depth)),
         (Type::Map(item), Value::Object(map)) => map.values_mut().for_each(|one| of_type(one, schema, item, depth)),
+        (Type::Time | Type::MicroTime, Value::String(text)) => {
+            if let Some(nearest) = balsa_api::duration::timestamp(text) {
+                *text = nearest.to_string();
+            }
+        }
         _ => {}
     }
 }

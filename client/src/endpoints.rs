@@ -13,6 +13,7 @@ use std::time::Duration;
 use anyhow::Context as _;
 use balsa_process::backoff::Backoff;
 use balsa_process::tls::TlsIdentity;
+use balsa_process::lock::RwLock;
 use balsa_proto::api as wire;
 use balsa_proto::api::api_client::ApiClient;
 use futures::FutureExt as _;
@@ -50,7 +51,7 @@ pub(crate) struct Endpoints {
 
 struct Inner {
     /// With their URLs. The list only grows, so an index stays valid.
-    servers: parking_lot::RwLock<Vec<(Arc<str>, ApiClient<Channel>)>>,
+    servers: RwLock<Vec<(Arc<str>, ApiClient<Channel>)>>,
     identity: Option<TlsIdentity>,
     current: AtomicUsize,
     metrics: Metrics,
@@ -61,7 +62,7 @@ impl Endpoints {
     pub(crate) fn new(addresses: &[String], identity: Option<&TlsIdentity>) -> anyhow::Result<Self> {
         anyhow::ensure!(!addresses.is_empty(), "no apiserver is named: at least one URL is needed");
         let servers = addresses.iter().map(|address| Ok((address.as_str().into(), client(address, identity)?)));
-        let servers = servers.collect::<anyhow::Result<Vec<_>>>()?.into();
+        let servers = RwLock::new(servers.collect::<anyhow::Result<Vec<_>>>()?);
         let inner = Inner { servers, identity: identity.cloned(), current: AtomicUsize::new(0), metrics: Metrics::default() };
         Ok(Self { inner: Arc::new(inner), overdue_after: None })
     }

@@ -9,7 +9,7 @@ use std::borrow::Cow;
 const KEY: &[u8] = b"\"managedFields\":";
 
 /// The JSON of an object without its `metadata.managedFields`; as it is where it has none, or where it is no JSON.
-pub(crate) fn without_managed_fields(body: &[u8]) -> Cow<'_, [u8]> {
+pub fn without_managed_fields(body: &[u8]) -> Cow<'_, [u8]> {
     let cut = starts(body).find(|start| is_own_metadata(&body[..*start])).and_then(|start| span(body, start));
     match cut {
         Some((from, to)) => Cow::Owned([&body[..from], &body[to..]].concat()),

@@ -35,8 +35,9 @@ pub use balsa_api::status::ApiError;
 pub use crate::client::{Client, ClientConfig};
 pub use crate::error::{Error, Result};
 pub use crate::events::object_reference;
+pub use crate::lean::without_managed_fields;
 pub use crate::object::{
     Cause, Decode, DeleteOptions, Deleted, DynamicObject, Identity, ListOf, ListParams, Object, Patch, WatchEvent, WatchParams,
-    resource_of, revision_of,
+    metadata_of, resource_of, revision_of,
 };
 pub use crate::watch::WatchStream;

@@ -4,6 +4,7 @@
 
 use std::fmt::Debug;
 
+use balsa_api::decode::stored;
 use balsa_api::meta::GroupVersionResource;
 use balsa_proto::api as wire;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
@@ -81,7 +82,7 @@ impl<K: Object> Decode for K {
         let body = lean.as_ref();
         serde_json::from_slice(body).or_else(|error| {
             let wrong = |error: serde_json::Error| Error::Decode(format!("{}: {error}", K::KIND));
-            let Ok(mut value) = serde_json::from_slice::<Value>(body) else { return Err(wrong(error)) };
+            let Ok(mut value) = stored::read(body) else { return Err(wrong(error)) };
             complete(&mut value, (K::GROUP, K::VERSION, K::KIND));
             // As text again: reading a `Value` would compile a second deserializer for every kind.
             serde_json::from_slice(&encode(&value)?).map_err(wrong)
@@ -104,7 +105,7 @@ pub struct DynamicObject {
 
 impl Decode for DynamicObject {
     fn decode(body: &[u8]) -> Result<Self> {
-        let value: Value = serde_json::from_slice(body).map_err(|error| Error::Decode(error.to_string()))?;
+        let value = stored::read(body).map_err(|error| Error::Decode(error.to_string()))?;
         Self::from_value(value)
     }
 
@@ -116,10 +117,17 @@ impl Decode for DynamicObject {
 impl DynamicObject {
     /// Fails where `metadata` is missing or malformed.
     pub fn from_value(value: Value) -> Result<Self> {
-        let metadata = value.get("metadata").ok_or_else(|| Error::Decode("an object without metadata".to_owned()))?;
-        let metadata = serde::Deserialize::deserialize(metadata).map_err(|error| Error::Decode(format!("metadata: {error}")))?;
-        Ok(Self { metadata, value })
+        Ok(Self { metadata: metadata_of(&value)?, value })
     }
+}
+
+/// The metadata of an object of any kind, without its managed fields: see [`Decode::decode`].
+pub fn metadata_of(object: &Value) -> Result<ObjectMeta> {
+    let metadata = object.get("metadata").and_then(Value::as_object);
+    let metadata = metadata.ok_or_else(|| Error::Decode("an object without metadata".to_owned()))?;
+    let kept = metadata.iter().filter(|(name, _)| *name != "managedFields");
+    let lean: Value = kept.map(|(name, value)| (name.clone(), value.clone())).collect();
+    serde::Deserialize::deserialize(&lean).map_err(|error| Error::Decode(format!("metadata: {error}")))
 }
 
 /// The resource under which `K` is served.

@@ -5,7 +5,7 @@ use std::marker::PhantomData;
 use std::ops::Bound;
 use std::sync::Arc;
 
-use parking_lot::RwLock;
+use balsa_process::lock::RwLock;
 
 use crate::informer::erased::{Erased, typed};
 use crate::object::{Decode, Identity};

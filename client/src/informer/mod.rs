@@ -16,8 +16,8 @@ use std::time::Duration;
 
 use balsa_api::meta::GroupVersionResource;
 use balsa_process::backoff::Backoff;
+use balsa_process::lock::{Mutex, RwLock};
 use futures::StreamExt as _;
-use parking_lot::{Mutex, RwLock};
 use tokio::sync::watch;
 use tokio_util::sync::{CancellationToken, DropGuard};
 
@@ -221,6 +221,8 @@ impl Follow {
         let mut store = self.shared.store.write();
         match step {
             Step::Nothing => {}
+            // Its last readable state stays.
+            Step::Set(object) if erased::is_unreadable(&object) => {}
             Step::Set(object) => {
                 if let Some((key, old)) = store.set(object) {
                     fan.changed(key, old);

@@ -11,7 +11,7 @@ use std::pin::Pin;
 use std::sync::{Arc, Weak};
 use std::task::{Context, Poll, Waker};
 
-use parking_lot::{Mutex, RwLock};
+use balsa_process::lock::{Mutex, RwLock};
 
 use crate::informer::cache::{Change, Key, Store};
 use crate::informer::erased::{Erased, typed};

@@ -88,6 +88,19 @@ async fn the_copy_follows_through_lost_streams_compaction_and_a_dead_apiserver()
 }
 
 #[tokio::test]
+async fn an_object_that_cannot_be_decoded_holds_up_no_other() {
+    let fake = FakeApi::start().await;
+    let wrong = serde_json::json!({"metadata": {"name": "a", "namespace": "default"}, "data": {"k": 1}});
+    fake.put_raw(&crate::resource_of::<ConfigMap>(), wrong);
+    fake.put(&map("b", "1"));
+    let informer = Informer::<ConfigMap>::start(fake.client("test"), Scope::all(), CancellationToken::new());
+    let mut changes = informer.subscribe();
+    assert_eq!(next(&mut changes).await, (None, some("1")));
+    fake.put(&map("a", "2"));
+    assert_eq!(next(&mut changes).await, (None, some("2")));
+}
+
+#[tokio::test]
 async fn a_subscriber_that_lags_gets_the_sum_of_the_changes() {
     let fake = FakeApi::start().await;
     fake.put(&map("a", "1"));

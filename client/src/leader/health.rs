@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use parking_lot::Mutex;
+use balsa_process::lock::Mutex;
 use tokio::time::Instant;
 
 /// How long past its lease a leader may be before it counts as sick, as kube-controller-manager has it.

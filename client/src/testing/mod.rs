@@ -14,8 +14,8 @@ use std::sync::Arc;
 
 use balsa_api::meta::GroupVersionResource;
 use balsa_api::status::ApiError;
+use balsa_process::lock::Mutex;
 use balsa_proto::api::api_server::ApiServer;
-use parking_lot::Mutex;
 use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
 use serde_json::Value;

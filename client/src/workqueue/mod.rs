@@ -7,7 +7,7 @@ pub mod core;
 use std::sync::Arc;
 use std::time::Duration;
 
-use parking_lot::Mutex;
+use balsa_process::lock::Mutex;
 use tokio::sync::Notify;
 use tokio::time::Instant;
 
