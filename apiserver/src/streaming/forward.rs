@@ -15,7 +15,7 @@ use tonic::Status;
 
 use super::channels::{Framing, Incoming};
 use super::node::{Address, Connection, Nodes};
-use super::socket::{PING, Sink, Socket, goodbye, pieces};
+use super::socket::{DELIVERY, PING, Sink, Socket, goodbye, pieces};
 use super::spdy::headers::value;
 use super::spdy::session::{Outgoing, Session, Stream};
 
@@ -200,7 +200,7 @@ async fn spdy_connection(destination: &Destination, port: u16, data: Stream, err
 /// Serves the channels of a WebSocket: one connection per port, for as long as the WebSocket lasts.
 pub async fn websocket(socket: Socket, framing: Framing, ports: &[u16], destination: &Destination) {
     let (mut sink, mut source) = socket.split();
-    let (messages, queue) = mpsc::channel(QUEUE);
+    let (messages, mut queue) = mpsc::channel(QUEUE);
     let mut inboxes = Vec::new();
     let mut connections = JoinSet::new();
     for (index, port) in (0u8..).zip(ports.iter().copied()) {
@@ -222,14 +222,21 @@ pub async fn websocket(socket: Socket, framing: Framing, ports: &[u16], destinat
     };
     tokio::select! {
         () = inward => {}
-        () = write_messages(&mut sink, queue) => {}
+        () = write_messages(&mut sink, &mut queue) => {}
     }
+    // What the client has sent still reaches the pod, and then the end of file.
+    drop(inboxes);
+    tokio::join!(discard(&mut queue), goodbye(sink, source));
     connections.shutdown().await;
-    goodbye(sink, source).await;
+}
+
+/// Drops what the connections send to a client that is gone, until they have ended.
+async fn discard(queue: &mut mpsc::Receiver<Message>) {
+    let _ = tokio::time::timeout(DELIVERY, async { while queue.recv().await.is_some() {} }).await;
 }
 
 /// Ends when every connection has ended, or the client is gone.
-async fn write_messages(sink: &mut Sink, mut queue: mpsc::Receiver<Message>) {
+async fn write_messages(sink: &mut Sink, queue: &mut mpsc::Receiver<Message>) {
     let mut ping = interval_at(Instant::now() + PING, PING);
     loop {
         let message = tokio::select! {
@@ -238,7 +245,7 @@ async fn write_messages(sink: &mut Sink, mut queue: mpsc::Receiver<Message>) {
         };
         let Some(message) = message else { return };
         if sink.send(message).await.is_err() {
-            return;
+            return discard(queue).await;
         }
     }
 }

@@ -3,14 +3,14 @@
 use axum::body::Body;
 use balsa_api::status::ApiError;
 use balsa_proto::node::{ContainerRef, LogsChunk, LogsRequest};
-use futures::{SinkExt as _, StreamExt as _, TryStreamExt as _};
+use bytes::Bytes;
+use futures::{StreamExt as _, TryStreamExt as _};
 use http::{HeaderValue, Response, header};
-use tokio_tungstenite::tungstenite::Message;
 use tonic::{Code, Status};
 
 use super::channels::Framing;
 use super::query::LogOptions;
-use super::socket::{PING, Socket, goodbye};
+use super::socket::{Socket, send_all};
 
 /// What the node is asked.
 pub fn request(container: ContainerRef, options: &LogOptions) -> LogsRequest {
@@ -48,27 +48,9 @@ pub fn response(chunks: tonic::Streaming<LogsChunk>) -> Response<Body> {
 }
 
 /// As messages without a channel.
-pub async fn websocket(socket: Socket, framing: Framing, mut chunks: tonic::Streaming<LogsChunk>) {
-    let (mut sink, mut source) = socket.split();
-    let outward = async {
-        let mut ping = tokio::time::interval_at(tokio::time::Instant::now() + PING, PING);
-        loop {
-            let message = tokio::select! {
-                chunk = chunks.message() => match chunk {
-                    Ok(Some(chunk)) => framing.bare(&chunk.data),
-                    Ok(None) | Err(_) => return,
-                },
-                _ = ping.tick() => Message::Ping(bytes::Bytes::new()),
-            };
-            if sink.send(message).await.is_err() {
-                return;
-            }
-        }
-    };
-    let inward = async { while let Some(Ok(_)) = source.next().await {} };
-    tokio::select! {
-        () = outward => {}
-        () = inward => {}
-    }
-    goodbye(sink, source).await;
+pub async fn websocket(socket: Socket, framing: Framing, chunks: tonic::Streaming<LogsChunk>) {
+    let data = chunks.scan((), |(), chunk| std::future::ready(chunk.ok().map(|chunk| chunk.data)));
+    // As in Kubernetes, an empty message says that the stream stands.
+    let messages = futures::stream::iter([Bytes::new()]).chain(data).map(|data| framing.bare(&data));
+    send_all(socket, messages).await;
 }

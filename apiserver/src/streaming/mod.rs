@@ -14,7 +14,7 @@ pub(crate) mod socket;
 pub mod spdy;
 mod status;
 mod terminal;
-mod upgrade;
+pub(crate) mod upgrade;
 
 #[cfg(test)]
 mod tests;
@@ -23,12 +23,15 @@ use std::sync::Arc;
 
 use axum::body::Body;
 use balsa_api::status::{ApiError, ApiResult};
+use balsa_process::panic::{self, Unit};
 use balsa_process::query::Query;
 use balsa_process::tls::TlsIdentity;
 use balsa_proto::node::stream_input::Input;
 use balsa_proto::node::{AttachStart, ContainerRef, ExecStart, StreamInput};
+use futures::stream::BoxStream;
 use http::{Request, Response, StatusCode};
 use k8s_openapi::api::core::v1::Pod;
+use tokio_tungstenite::tungstenite::Message;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
@@ -106,11 +109,27 @@ impl Streaming {
     pub(crate) fn spawn(&self, stream: impl Future<Output = ()> + Send + 'static) {
         let stop = self.stop.clone();
         self.tasks.spawn(async move {
-            tokio::select! {
-                () = stream => {}
-                () = stop.cancelled() => {}
+            if let Some(Err(panic)) = stop.run_until_cancelled(panic::contain(Unit::Request, Box::pin(stream))).await {
+                tracing::error!(%panic, "stream failed");
             }
         });
+    }
+
+    /// Serves a watch's events in a WebSocket. The subprotocol changes nothing, but a browser wants its offer confirmed.
+    pub(crate) fn watch(
+        &self,
+        mut request: Request<Body>,
+        key: &str,
+        offers: &[String],
+        events: BoxStream<'static, Message>,
+    ) -> Response<Body> {
+        let upgrading = socket::claim(&mut request);
+        self.spawn(async move {
+            if let Some(socket) = socket::websocket(upgrading).await {
+                socket::send_all(socket, events).await;
+            }
+        });
+        upgrade::accept_websocket(key, offers.first().map(String::as_str))
     }
 
     async fn log(&self, mut request: Request<Body>, target: &StreamTarget) -> ApiResult<Response<Body>> {

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use balsa_process::backoff::Backoff;
 use balsa_process::errors::error_chain;
+use balsa_process::lock::Mutex;
 use balsa_process::tls::TlsIdentity;
 use balsa_proto::node::node_client::NodeClient;
 use balsa_proto::node::stream_output::Output;
@@ -12,7 +13,6 @@ use balsa_proto::node::{
     LogsChunk, LogsRequest, PortForwardInput, PortForwardOutput, PortForwardStart, ReadRequest, ReadResponse, StreamInput,
     StreamOutput, port_forward_input,
 };
-use parking_lot::Mutex;
 use tokio::sync::mpsc;
 use tokio::time::{Instant, timeout};
 use tokio_stream::wrappers::ReceiverStream;

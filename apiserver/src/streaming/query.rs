@@ -3,6 +3,7 @@
 use balsa_api::field::FieldError;
 use balsa_api::meta::GroupVersionKind;
 use balsa_api::status::{ApiError, ApiResult};
+use balsa_api::time::Time;
 use balsa_process::query::Query;
 use k8s_openapi::jiff::Timestamp;
 
@@ -98,7 +99,7 @@ impl LogOptions {
 fn since_time(query: &Query) -> ApiResult<Option<Timestamp>> {
     let Some(text) = query.first("sinceTime").filter(|text| !text.is_empty()) else { return Ok(None) };
     let unreadable = |error| ApiError::bad_request(format!("parsing time {text:?} as RFC 3339: {error}"));
-    text.parse().map(Some).map_err(unreadable)
+    text.parse().map(Time::saturating_timestamp).map(Some).map_err(unreadable)
 }
 
 fn before(now: Timestamp, seconds: i64) -> Timestamp {

@@ -30,6 +30,8 @@ pub type Source = SplitStream<Socket>;
 pub const PING: Duration = Duration::from_secs(30);
 /// How long a client may take to read what is left and to answer our farewell.
 const LINGER: Duration = Duration::from_secs(30);
+/// How long a pod may take to read what a client sent before it closed.
+pub const DELIVERY: Duration = Duration::from_secs(300);
 /// How long the 101 may take to reach the client.
 const UPGRADE: Duration = Duration::from_secs(30);
 
@@ -61,12 +63,36 @@ pub async fn websocket(upgrade: OnUpgrade) -> Option<Socket> {
 pub async fn goodbye(mut sink: Sink, mut source: Source) {
     let frame = CloseFrame { code: CloseCode::Normal, reason: "".into() };
     let farewell = async {
-        if sink.send(Message::Close(Some(frame))).await.is_err() {
-            return;
-        }
+        // This fails if the client has closed first. Reading on then sends the answer to its Close.
+        let _ = sink.send(Message::Close(Some(frame))).await;
         while let Some(Ok(_)) = source.next().await {}
     };
     let _ = tokio::time::timeout(LINGER, farewell).await;
+}
+
+/// Sends `messages` until they end or the client goes. What the client sends is ignored.
+pub async fn send_all(socket: Socket, mut messages: impl futures::Stream<Item = Message> + Unpin) {
+    let (mut sink, mut source) = socket.split();
+    let outward = async {
+        let mut ping = tokio::time::interval_at(tokio::time::Instant::now() + PING, PING);
+        loop {
+            let message = tokio::select! {
+                message = messages.next() => message,
+                _ = ping.tick() => Some(Message::Ping(Bytes::new())),
+            };
+            let Some(message) = message else { return };
+            if sink.send(message).await.is_err() {
+                return;
+            }
+        }
+    };
+    let inward = async { while let Some(Ok(_)) = source.next().await {} };
+    tokio::select! {
+        () = outward => {}
+        () = inward => {}
+    }
+    drop(messages);
+    goodbye(sink, source).await;
 }
 
 /// Makes the binary messages of a WebSocket a byte stream; the future moves the bytes and ends with either side.

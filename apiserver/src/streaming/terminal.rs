@@ -3,6 +3,7 @@
 //! The node has started the process before the client sees its 101, so that an old client too gets a proper error; a
 //! client whose protocol has a `Status` channel gets the error there, as Kubernetes does it.
 
+use std::pin::pin;
 use std::time::Duration;
 
 use balsa_proto::node::stream_input::Input;
@@ -11,14 +12,14 @@ use balsa_proto::node::{Closed, Resize, StreamInput, StreamOutput};
 use bytes::Bytes;
 use futures::{SinkExt as _, StreamExt as _};
 use tokio::sync::mpsc;
-use tokio::time::{Instant, interval_at, timeout_at};
+use tokio::time::{Instant, interval_at, timeout, timeout_at};
 use tokio_tungstenite::tungstenite::Message;
 use tonic::{Code, Status};
 
 use super::channels::{self, Framing, Incoming, Version};
 use super::node::Terminal;
 use super::query::TerminalOptions;
-use super::socket::{PING, Sink, Socket, Source, goodbye, pieces};
+use super::socket::{DELIVERY, PING, Sink, Socket, Source, goodbye, pieces};
 use super::spdy::headers::value;
 use super::spdy::session::{Outgoing, Session, Stream};
 use super::status::Outcome;
@@ -28,6 +29,9 @@ pub const SPDY_PROTOCOLS: &[&str] = &["v4.channel.k8s.io", "v3.channel.k8s.io", 
 
 /// How long a client may take to open the streams that it asked for.
 const STREAMS: Duration = Duration::from_secs(30);
+
+/// How long the answer to a client's Close waits for the process to end: the client may look for its data right after it.
+const CLOSE_DELAY: Duration = Duration::from_secs(2);
 
 /// What a failure to start means to the client.
 pub fn failure(status: &Status) -> String {
@@ -45,58 +49,71 @@ fn message(input: Input) -> StreamInput {
 pub async fn websocket(socket: Socket, framing: Framing, opened: Result<Terminal, Status>, options: &TerminalOptions) {
     let (mut sink, mut source) = socket.split();
     let outcome = match opened {
-        Err(status) => Some(Outcome::Failed(failure(&status))),
-        Ok(Terminal { input, output }) => {
+        Err(status) => Outcome::Failed(failure(&status)),
+        Ok(Terminal { input, mut output }) => {
             greet(&mut sink, framing, options).await;
             tokio::select! {
-                outcome = outputs(&mut sink, framing, output, options) => outcome,
-                () = inputs(&mut source, framing, input, options) => None,
+                outcome = outputs(&mut sink, framing, &mut output, options) => outcome,
+                has_sent_input = inputs(&mut source, framing, input, options) => {
+                    if has_sent_input {
+                        return deliver_rest(sink, source, output, options).await;
+                    }
+                    drop(output);
+                    return goodbye(sink, source).await;
+                }
             }
         }
     };
-    if let Some(outcome) = outcome {
-        let text = if framing.version == Version::V1 { outcome.text().into_bytes() } else { outcome.to_json() };
-        if !text.is_empty() {
-            let _ = sink.send(framing.message(channels::ERROR, &text)).await;
-        }
+    let text = if framing.version == Version::V1 { outcome.text().into_bytes() } else { outcome.to_json() };
+    if !text.is_empty() {
+        let _ = sink.send(framing.message(channels::ERROR, &text)).await;
     }
     goodbye(sink, source).await;
 }
 
-/// Clients of the first version wait for an empty message as the sign that the process runs.
-async fn greet(sink: &mut Sink, framing: Framing, options: &TerminalOptions) {
-    if framing.version != Version::V1 {
-        return;
-    }
-    let wanted = [(channels::STDOUT, options.stdout), (channels::STDERR, options.stderr), (channels::ERROR, true)];
-    for (channel, _) in wanted.into_iter().filter(|(_, wanted)| *wanted) {
-        let _ = sink.send(framing.message(channel, b"")).await;
+/// The client has closed, which before v5 is the only way to end the input. Dropping the node's stream now would drop the
+/// input that is still on its way.
+async fn deliver_rest(sink: Sink, source: Source, mut output: tonic::Streaming<StreamOutput>, options: &TerminalOptions) {
+    let mut ended = pin!(async { while let Ok(Some(_)) = output.message().await {} });
+    let has_ended = timeout(CLOSE_DELAY, &mut ended).await.is_ok();
+    goodbye(sink, source).await;
+    // A terminal passes on no end of input, so its process may never end.
+    if !has_ended && !options.tty {
+        let _ = timeout(DELIVERY, ended).await;
     }
 }
 
-/// From the process to the client. `None`: the client is gone.
+/// As in Kubernetes, an empty message on the lowest channel that is written to says that the process runs.
+async fn greet(sink: &mut Sink, framing: Framing, options: &TerminalOptions) {
+    let channel = match (options.stdout, options.stderr) {
+        (true, _) => channels::STDOUT,
+        (false, true) => channels::STDERR,
+        (false, false) => channels::ERROR,
+    };
+    let _ = sink.send(framing.message(channel, b"")).await;
+}
+
+/// From the process to the client. A client that is gone is left to [`inputs`], which first reads what it has sent.
 async fn outputs(
     sink: &mut Sink,
     framing: Framing,
-    mut output: tonic::Streaming<StreamOutput>,
+    output: &mut tonic::Streaming<StreamOutput>,
     options: &TerminalOptions,
-) -> Option<Outcome> {
+) -> Outcome {
     let mut ping = interval_at(Instant::now() + PING, PING);
     loop {
-        let next = tokio::select! {
-            next = output.message() => next,
-            _ = ping.tick() => {
-                sink.send(Message::Ping(Bytes::new())).await.ok()?;
-                continue;
-            }
+        let message = tokio::select! {
+            next = output.message() => match next_step(next, options) {
+                Step::Out(stderr, data) => framing.message(if stderr { channels::STDERR } else { channels::STDOUT }, &data),
+                Step::Nothing => continue,
+                Step::End(outcome) => return outcome,
+            },
+            _ = ping.tick() => Message::Ping(Bytes::new()),
         };
-        match next_step(next, options) {
-            Step::Out(stderr, data) => {
-                let channel = if stderr { channels::STDERR } else { channels::STDOUT };
-                sink.send(framing.message(channel, &data)).await.ok()?;
-            }
-            Step::Nothing => {}
-            Step::End(outcome) => return Some(outcome),
+        if sink.send(message).await.is_err() {
+            // The process may never read its input, and then `inputs` never ends.
+            let _ = timeout(DELIVERY, async { while let Ok(Some(_)) = output.message().await {} }).await;
+            return Outcome::Failed("the client is gone".to_owned());
         }
     }
 }
@@ -129,13 +146,21 @@ fn next_step(next: Result<Option<StreamOutput>, Status>, options: &TerminalOptio
     }
 }
 
-/// From the client to the process. Ends when the client is gone.
-async fn inputs(source: &mut Source, framing: Framing, input: mpsc::Sender<StreamInput>, options: &TerminalOptions) {
+/// From the client to the process, until the client closes or is gone; that ends the input too. Returns whether there was any.
+async fn inputs(source: &mut Source, framing: Framing, input: mpsc::Sender<StreamInput>, options: &TerminalOptions) -> bool {
     let mut resizes = Vec::new();
+    let mut has_sent_input = false;
     while let Some(Ok(next)) = source.next().await {
+        // Reading on would answer it.
+        if next.is_close() {
+            break;
+        }
         // Once the process reads no more, what still comes is dropped; the client learns of the end by its outcome.
         match framing.read(&next) {
-            Incoming::Data(channels::STDIN, data) if options.stdin => stdin(&input, data).await,
+            Incoming::Data(channels::STDIN, data) if options.stdin => {
+                has_sent_input = true;
+                stdin(&input, data).await;
+            }
             Incoming::Data(channels::RESIZE, data) => resize(&input, &mut resizes, &data).await,
             Incoming::Closed(channels::STDIN) => {
                 let _ = input.send(message(Input::StdinClosed(Closed {}))).await;
@@ -143,6 +168,7 @@ async fn inputs(source: &mut Source, framing: Framing, input: mpsc::Sender<Strea
             Incoming::Data(..) | Incoming::Closed(_) | Incoming::Nothing => {}
         }
     }
+    has_sent_input
 }
 
 async fn stdin(input: &mpsc::Sender<StreamInput>, data: Bytes) {

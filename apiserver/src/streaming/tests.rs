@@ -40,6 +40,22 @@ fn said(output: Output) -> Result<StreamOutput, Status> {
     Ok(StreamOutput { output: Some(output) })
 }
 
+/// The bytes that `count` had read when its input ended.
+static COUNTED: std::sync::atomic::AtomicUsize = std::sync::atomic::AtomicUsize::new(0);
+
+/// Reads slowly. As a node agent does, it stops when its caller is gone.
+async fn count(mut input: Incoming<StreamInput>, output: mpsc::Sender<Result<StreamOutput, Status>>) {
+    let mut bytes = 0;
+    while let Ok(Some(StreamInput { input: Some(Input::Stdin(data)) })) = input.message().await {
+        tokio::time::sleep(Duration::from_millis(2)).await;
+        if output.is_closed() {
+            break;
+        }
+        bytes += data.len();
+    }
+    COUNTED.store(bytes, std::sync::atomic::Ordering::Relaxed);
+}
+
 async fn process(
     start: ExecStart,
     mut input: Incoming<StreamInput>,
@@ -51,6 +67,9 @@ async fn process(
         let _ = output.send(said(Output::Stdout("out".into()))).await;
         let _ = output.send(said(Output::Stderr("err".into()))).await;
         code = 7;
+    } else if start.command[0] == "count" {
+        tokio::spawn(count(input, output));
+        return;
     } else {
         while let Ok(Some(message)) = input.message().await {
             let text: Bytes = match message.input {
@@ -258,6 +277,25 @@ async fn exec_over_v5_passes_input_sizes_and_the_end_of_input() {
     let all = channels(&mut socket).await;
     assert_eq!(all[1], b"hello 80x24");
     assert_eq!(status(&all[3])["status"], "Success");
+}
+
+#[tokio::test]
+async fn input_before_a_close_is_delivered_and_the_close_is_answered() {
+    let test = start().await;
+    let (mut socket, _) = test.open("exec?command=count&stdin=1&stderr=1", "v4.channel.k8s.io").await.unwrap();
+    assert_eq!(socket.next().await.unwrap().unwrap(), Message::binary(vec![2]), "the process runs");
+    for _ in 0..100 {
+        socket.send(Message::binary(vec![0; 10_001])).await.unwrap();
+    }
+    socket.close(None).await.unwrap();
+    let delivered = async {
+        assert!(socket.next().await.unwrap().unwrap().is_close());
+        while COUNTED.load(std::sync::atomic::Ordering::Relaxed) == 0 {
+            tokio::time::sleep(Duration::from_millis(10)).await;
+        }
+    };
+    tokio::time::timeout(DEADLINE, delivered).await.unwrap();
+    assert_eq!(COUNTED.load(std::sync::atomic::Ordering::Relaxed), 1_000_000);
 }
 
 #[tokio::test]

@@ -10,6 +10,9 @@ use tokio_tungstenite::tungstenite::protocol::WebSocketConfig;
 const STREAM_PROTOCOL: HeaderName = HeaderName::from_static("x-stream-protocol-version");
 const ACCEPTED_PROTOCOLS: HeaderName = HeaderName::from_static("x-accepted-stream-protocol-versions");
 
+/// Begins a token among the WebSocket protocols that a browser offers, which can send no headers.
+pub const TOKEN_PROTOCOL: &str = "base64url.bearer.authorization.k8s.io.";
+
 /// What the client wants the connection to become.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Wish {
@@ -30,7 +33,7 @@ pub enum Wish {
 }
 
 /// Every comma-separated item of every line of a header.
-fn items(headers: &HeaderMap, name: &HeaderName) -> Vec<String> {
+pub fn items(headers: &HeaderMap, name: &HeaderName) -> Vec<String> {
     let lines = headers.get_all(name).iter().filter_map(|line| line.to_str().ok());
     lines.flat_map(|line| line.split(',')).map(|item| item.trim().to_owned()).filter(|item| !item.is_empty()).collect()
 }
@@ -47,7 +50,10 @@ pub fn wish(headers: &HeaderMap) -> ApiResult<Wish> {
         let Some(key) = key else {
             return Err(ApiError::bad_request("the WebSocket request has no Sec-WebSocket-Key"));
         };
-        return Ok(Wish::WebSocket { key: key.to_owned(), offers: items(headers, &SEC_WEBSOCKET_PROTOCOL) });
+        let mut offers = items(headers, &SEC_WEBSOCKET_PROTOCOL);
+        // A token must not come back in an answer.
+        offers.retain(|offer| !offer.starts_with(TOKEN_PROTOCOL));
+        return Ok(Wish::WebSocket { key: key.to_owned(), offers });
     }
     if has(&UPGRADE, "SPDY/3.1") {
         return Ok(Wish::Spdy { offers: items(headers, &STREAM_PROTOCOL) });
@@ -56,14 +62,14 @@ pub fn wish(headers: &HeaderMap) -> ApiResult<Wish> {
 }
 
 /// The 101 to a WebSocket.
-pub fn accept_websocket(key: &str, protocol: Option<&'static str>) -> Response<Body> {
+pub fn accept_websocket(key: &str, protocol: Option<&str>) -> Response<Body> {
     let mut response = switching("websocket");
     let headers = response.headers_mut();
     if let Ok(accept) = HeaderValue::from_str(&derive_accept_key(key.as_bytes())) {
         headers.insert(SEC_WEBSOCKET_ACCEPT, accept);
     }
-    if let Some(protocol) = protocol {
-        headers.insert(SEC_WEBSOCKET_PROTOCOL, HeaderValue::from_static(protocol));
+    if let Some(Ok(protocol)) = protocol.map(HeaderValue::from_str) {
+        headers.insert(SEC_WEBSOCKET_PROTOCOL, protocol);
     }
     response
 }
