@@ -50,6 +50,8 @@ mod forms_tests;
 #[cfg(test)]
 mod kinds_tests;
 #[cfg(test)]
+mod other_clients_tests;
+#[cfg(test)]
 mod layer_tests;
 #[cfg(test)]
 mod operator_tests;

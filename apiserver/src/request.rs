@@ -8,8 +8,8 @@ pub use balsa_api::decode::FieldValidation;
 use balsa_api::kind::{Kind, Part};
 use balsa_api::quota::Amounts;
 use balsa_api::status::{ApiError, ApiResult};
+use balsa_process::lock::Mutex;
 use k8s_openapi::jiff::Timestamp;
-use parking_lot::Mutex;
 use serde_json::Value;
 
 use crate::authn::Caller;

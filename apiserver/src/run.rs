@@ -5,9 +5,9 @@ use std::path::Path;
 use std::sync::Arc;
 
 use anyhow::Context as _;
-use balsa_process::health;
 use balsa_process::tasks::Tasks;
 use balsa_process::tls::TlsIdentity;
+use balsa_process::{health, panic};
 use balsa_proto::api::api_server::ApiServer;
 use futures::future::{BoxFuture, FutureExt as _};
 use tokio_util::sync::CancellationToken;
@@ -94,19 +94,27 @@ fn spawn_controllers(tasks: &mut Tasks, config: &Config, rest: &Arc<Rest>, ca: V
     let api = &rest.api;
     let until_stop = |task: BoxFuture<'static, ()>| stop.clone().run_until_cancelled_owned(task).map(drop);
     tasks.spawn_finite("bootstrap", until_stop(bootstrap::run(api.clone(), stop.clone()).boxed()));
-    let mut spawn = |name, task| tasks.spawn(name, until_stop(task));
-    spawn("compactor", compactor::run(api.store.clone(), compactor::EVERY, stop.clone()).boxed());
-    spawn("allocation-repair", allocation::repair::run(api.clone(), stop.clone()).boxed());
-    spawn("flow-schema-status", flow::condition::run(api.clone(), stop.clone()).boxed());
-    spawn("crd-controller", apiextensions::controller::run(api.clone(), stop.clone()).boxed());
-    spawn("legacy-tokens", authn::legacy::run(api.clone(), ca, stop.clone()).boxed());
-    spawn("api-services", aggregation::keeper::run(rest.clone(), stop.clone()).boxed());
-    spawn("policy-type-checker", admission::hooks::policy::types::run(api.clone(), stop.clone()).boxed());
+    let mut spawn = |name: &'static str, start: Box<StartLoop>| {
+        let rest = rest.clone();
+        let stop = stop.clone();
+        let restarting = async move { panic::restart_after_panic(name, || start(&rest, stop.clone())).await };
+        tasks.spawn(name, until_stop(restarting.boxed()));
+    };
+    spawn("compactor", Box::new(|rest, stop| compactor::run(rest.api.store.clone(), compactor::EVERY, stop).boxed()));
+    spawn("allocation-repair", Box::new(|rest, stop| allocation::repair::run(rest.api.clone(), stop).boxed()));
+    spawn("flow-schema-status", Box::new(|rest, stop| flow::condition::run(rest.api.clone(), stop).boxed()));
+    spawn("crd-controller", Box::new(|rest, stop| apiextensions::controller::run(rest.api.clone(), stop).boxed()));
+    spawn("legacy-tokens", Box::new(move |rest, stop| authn::legacy::run(rest.api.clone(), ca.clone(), stop).boxed()));
+    spawn("api-services", Box::new(|rest, stop| aggregation::keeper::run(rest.clone(), stop).boxed()));
+    spawn("policy-type-checker", Box::new(|rest, stop| admission::hooks::policy::types::run(rest.api.clone(), stop).boxed()));
     let advertised = SocketAddr::new(config.advertise_address.unwrap_or_else(|| config.listen.ip()), config.listen.port());
     if let Some(place) = presence::place(advertised) {
-        spawn("endpoint-reconciler", presence::run(api.clone(), place, stop.clone()).boxed());
+        spawn("endpoint-reconciler", Box::new(move |rest, stop| presence::run(rest.api.clone(), place.clone(), stop).boxed()));
     }
 }
+
+/// Starts a background loop, at first and again after a panic.
+type StartLoop = dyn Fn(&Arc<Rest>, CancellationToken) -> BoxFuture<'static, ()> + Send + Sync;
 
 /// The request pipeline, with empty caches.
 fn api(config: &Config, store: Arc<dyn Store>) -> anyhow::Result<Api> {

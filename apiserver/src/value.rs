@@ -1,7 +1,8 @@
 //! Short ways into an object's metadata. Pure.
 
 use balsa_api::kind::Kind;
-use k8s_openapi::jiff::{Timestamp, ToSpan as _};
+use balsa_api::time;
+use k8s_openapi::jiff::Timestamp;
 use serde_json::{Map, Value, json};
 
 /// [`Value::pointer`], which allocates twice for each step, for the usual pointers without escapes.
@@ -116,9 +117,10 @@ pub fn timestamp(at: Timestamp) -> String {
     whole.to_string()
 }
 
-/// `at` plus a number of seconds.
+/// `at` plus a user's number of seconds, which may be negative. Both ways stop at the same distance, so one undoes the other.
 pub fn seconds_after(at: Timestamp, seconds: i64) -> Timestamp {
-    at.checked_add(seconds.seconds()).unwrap_or(at)
+    let distance = time::seconds(seconds.saturating_abs());
+    if seconds < 0 { at.checked_sub(distance).unwrap_or(Timestamp::MIN) } else { at.checked_add(distance).unwrap_or(Timestamp::MAX) }
 }
 
 /// Counts metadata.generation up by one.

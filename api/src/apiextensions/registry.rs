@@ -4,9 +4,7 @@ use std::cmp::Ordering;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use serde_json::Value;
-
-use super::kind::{self, CustomKind};
+use super::kind::CustomKind;
 use crate::kind::{Kind as _, KindRef};
 
 /// All kinds made by definitions, at one state of these.
@@ -43,9 +41,9 @@ pub fn preferred(a: &str, b: &str) -> Ordering {
 }
 
 impl Registry {
-    /// From definitions: name, revision, and a way to the object. Kinds that `before` has from the same revision are
-    /// taken over. Also says what could not be used.
-    pub fn build<'a, Load: FnOnce() -> Value>(
+    /// From definitions: name, revision, and a call of [`super::kind::of_definition`]. Kinds that `before` has from the
+    /// same revision are taken over. Also says what could not be used.
+    pub fn build<'a, Load: FnOnce() -> (Vec<CustomKind>, Vec<String>)>(
         definitions: impl IntoIterator<Item = (&'a str, u64, Load)>,
         before: &Self,
     ) -> (Self, Vec<String>) {
@@ -56,7 +54,7 @@ impl Registry {
                 known.into_iter().for_each(|kind| registry.insert(kind));
                 continue;
             }
-            let (kinds, broken) = kind::of_definition(&load());
+            let (kinds, broken) = load();
             kinds.into_iter().for_each(|kind| registry.insert(Arc::new(kind)));
             problems.extend(broken);
         }

@@ -21,10 +21,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use balsa_api::cursor::{find, text};
+use balsa_process::lock::Mutex;
 use balsa_process::tls::TlsIdentity;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use parking_lot::Mutex;
 use serde_json::Value;
 
 use crate::dial::Trust;

@@ -12,6 +12,8 @@ use balsa_api::apiextensions::definition::FINALIZER;
 use balsa_api::apiextensions::kind::of_definition;
 use balsa_api::apiextensions::status::{self, Condition};
 use balsa_api::status::{ApiError, ApiResult};
+use balsa_process::blocking;
+use balsa_process::panic::{self, Unit};
 use serde_json::Value;
 use tokio_util::sync::CancellationToken;
 
@@ -62,15 +64,20 @@ async fn round(api: &Api, settled: &mut BTreeMap<String, u64>) -> bool {
     let listed = definitions.list("");
     let present: BTreeMap<String, u64> = listed.iter().map(|object| (object.name.clone(), object.revision)).collect();
     let groups = changed_groups(&present, settled);
-    let all: Vec<Value> =
-        listed.iter().filter(|object| groups.contains(group_of(&object.name))).map(|object| object.value()).collect();
+    let changed = listed.iter().filter(|object| groups.contains(group_of(&object.name)));
+    // A definition may have megabytes.
+    let all: Vec<Value> = blocking::run_if(!groups.is_empty(), || changed.map(|object| object.value()).collect());
     let (mut waiting, mut unsettled) = (false, BTreeSet::new());
     for definition in &all {
         let name = value::name(definition);
-        let outcome = match value::is_deleting(definition) {
-            true => end(api, definition).await,
-            false => settle(api, name, &all).await.map(|()| false),
-        };
+        let step = Box::pin(async {
+            match value::is_deleting(definition) {
+                true => end(api, definition).await,
+                false => settle(api, name, &all).await.map(|()| false),
+            }
+        });
+        let outcome = blocking::poll_if(true, Box::pin(panic::contain(Unit::Reconciler, step))).await;
+        let outcome = outcome.unwrap_or_else(|panic| Err(ApiError::internal(panic)));
         match outcome {
             Ok(false) => continue,
             Ok(true) => waiting = true,

@@ -8,6 +8,8 @@
 
 pub mod controller;
 pub mod convert;
+#[cfg(test)]
+mod limits_tests;
 pub mod present;
 #[cfg(test)]
 mod tests;
@@ -15,10 +17,14 @@ mod tests;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use balsa_api::apiextensions::kind::of_definition;
 use balsa_api::apiextensions::{CustomKind, Registry};
 use balsa_api::kind::{Kind as _, KindRef};
-use parking_lot::RwLock;
+use balsa_process::blocking;
+use balsa_process::lock::{Mutex, RwLock};
+use balsa_process::panic::{self, Unit};
 
+use crate::watch_cache::object::Object;
 use crate::watch_cache::{Caches, ResourceCache};
 
 /// The group of definitions.
@@ -31,6 +37,8 @@ pub struct Kinds {
     caches: Arc<Caches>,
     definitions: Option<Arc<ResourceCache>>,
     current: RwLock<Arc<State>>,
+    /// Held while `current` is replaced, so that kinds are built once.
+    building: Mutex<()>,
 }
 
 #[derive(Default)]
@@ -40,11 +48,17 @@ struct State {
     registry: Arc<Registry>,
 }
 
+/// The kinds of one definition, and the versions that cannot be served.
+fn kinds_of(definition: &Object) -> (Vec<CustomKind>, Vec<String>) {
+    let built = panic::catch(Unit::Decoder, || of_definition(&definition.value()));
+    built.unwrap_or_else(|panic| (Vec::new(), vec![format!("{}: {panic}", definition.name)]))
+}
+
 impl Kinds {
     /// Follows the definitions in `caches`.
     pub fn new(caches: Arc<Caches>) -> Self {
         let definitions = caches.resource(GROUP, PLURAL).cloned();
-        Self { caches, definitions, current: RwLock::default() }
+        Self { caches, definitions, current: RwLock::default(), building: Mutex::default() }
     }
 
     /// The cache of the definitions.
@@ -55,24 +69,28 @@ impl Kinds {
     /// The custom kinds, as of the newest definitions that this apiserver has heard of.
     pub fn custom(&self) -> Arc<Registry> {
         let Some(definitions) = &self.definitions else { return Arc::default() };
-        let version = definitions.version();
-        {
+        let up_to_date = || {
             let current = self.current.read();
-            if current.version == version {
-                return current.registry.clone();
-            }
-        }
-        let mut current = self.current.write();
-        if current.version == version {
-            return current.registry.clone();
-        }
+            (current.version == definitions.version()).then(|| current.registry.clone())
+        };
+        // A large schema takes seconds to compile. That also goes for waiting until another caller has done it.
+        up_to_date().unwrap_or_else(|| {
+            blocking::run(|| {
+                let _building = self.building.lock();
+                up_to_date().unwrap_or_else(|| self.build(definitions))
+            })
+        })
+    }
+
+    fn build(&self, definitions: &ResourceCache) -> Arc<Registry> {
+        let version = definitions.version();
         let snapshot = definitions.snapshot();
-        let listed = snapshot.objects.values().map(|object| (object.name.as_str(), object.revision, || object.value()));
-        let (registry, problems) = Registry::build(listed, &current.registry);
+        let listed = snapshot.objects.values().map(|object| (object.name.as_str(), object.revision, || kinds_of(object)));
+        let before = self.current.read().registry.clone();
+        let (registry, problems) = Registry::build(listed, &before);
         problems.iter().for_each(|problem| tracing::error!(problem, "a version of a custom resource cannot be served"));
         let registry = Arc::new(registry);
-        *current = Arc::new(State { version, registry: registry.clone() });
-        drop(current);
+        *self.current.write() = Arc::new(State { version, registry: registry.clone() });
         self.follow(&snapshot.objects);
         registry
     }

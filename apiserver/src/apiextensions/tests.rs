@@ -50,7 +50,7 @@ fn tab(name: &str) -> Value {
 }
 
 /// Asks until the answer is as wanted.
-async fn until(server: &Server, path: &str, wanted: impl Fn(u16, &Value) -> bool) -> Value {
+pub(super) async fn until(server: &Server, path: &str, wanted: impl Fn(u16, &Value) -> bool) -> Value {
     let end = std::time::Instant::now() + Duration::from_secs(60);
     loop {
         let (code, value) = server.get(path).await;
@@ -69,7 +69,7 @@ fn condition(object: &Value, name: &str) -> (String, String, String) {
     (text("status"), text("reason"), text("message"))
 }
 
-async fn install(server: &Server, object: Value) -> Value {
+pub(super) async fn install(server: &Server, object: Value) -> Value {
     let name = object["metadata"]["name"].as_str().unwrap().to_owned();
     server.create(DEFINITIONS, object).await;
     until(server, &format!("{DEFINITIONS}/{name}"), |_, object| condition(object, "Established").0 == "True").await
@@ -85,7 +85,7 @@ async fn warned(server: &Server, method: Method, path: &str, kind: &str, body: &
     (code, serde_json::from_slice(&bytes).unwrap_or_default(), warnings)
 }
 
-async fn accepting(server: &Server, path: &str, accept: &str) -> Value {
+pub(super) async fn accepting(server: &Server, path: &str, accept: &str) -> Value {
     let request = Request::get(path).header("accept", accept).body(Body::empty()).unwrap();
     let bytes = server.send(Peer::Loopback, request).await.into_body().collect().await.unwrap().to_bytes();
     serde_json::from_slice(&bytes).unwrap_or_default()

@@ -18,9 +18,9 @@ mod tests;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use balsa_process::lock::Mutex;
 use balsa_process::tasks::Tasks;
 use k8s_openapi::jiff::Timestamp;
-use parking_lot::Mutex;
 use serde_json::Value;
 
 use crate::authn::Caller;

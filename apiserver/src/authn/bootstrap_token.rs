@@ -2,6 +2,7 @@
 //!
 //! The rules are those of Kubernetes (plugin/pkg/auth/authenticator/token/bootstrap).
 
+use balsa_api::time::Time;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use k8s_openapi::jiff::Timestamp;
@@ -56,10 +57,10 @@ pub fn caller(secret: &Value, id: &str, shown: &str, now: Timestamp) -> Result<C
         return refuse("the secret part is wrong");
     }
     let expiration = data(secret, "expiration");
-    if !expiration.is_empty() && expiration.parse::<Timestamp>().is_ok_and(|at| at <= now) {
+    if !expiration.is_empty() && expiration.parse::<Time>().is_ok_and(|at| at <= now.into()) {
         return refuse("it has expired");
     }
-    if !expiration.is_empty() && expiration.parse::<Timestamp>().is_err() {
+    if !expiration.is_empty() && expiration.parse::<Time>().is_err() {
         return refuse("its expiration cannot be read");
     }
     if data(secret, "usage-bootstrap-authentication") != "true" {

@@ -13,7 +13,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use balsa_api::meta::GroupVersionResource;
 use balsa_api::status::ApiError;
-use parking_lot::Mutex;
+use balsa_process::lock::Mutex;
 
 use crate::authn::Caller;
 use crate::bootstrap::roles;

@@ -3,13 +3,13 @@
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 
+use balsa_process::lock::Mutex;
 use balsa_proto::etcd::etcdserverpb::kv_client::KvClient;
 use balsa_proto::etcd::etcdserverpb::watch_client::WatchClient;
 use balsa_proto::etcd::etcdserverpb::watch_request::RequestUnion;
 use balsa_proto::etcd::etcdserverpb::{CompactionRequest, DeleteRangeRequest, PutRequest, WatchCreateRequest, WatchRequest};
 use balsa_proto::etcd::mvccpb::KeyValue;
 use futures::{StreamExt as _, stream};
-use parking_lot::Mutex;
 use serde_json::Value;
 use tokio::sync::watch;
 use tonic::transport::Channel;

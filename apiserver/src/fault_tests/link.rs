@@ -5,6 +5,7 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use axum::body::Body;
 use axum::serve::ListenerExt as _;
+use balsa_process::lock::Mutex;
 use balsa_proto::etcd::etcdserverpb::kv_client::KvClient;
 use balsa_proto::etcd::etcdserverpb::kv_server::{Kv, KvServer};
 use balsa_proto::etcd::etcdserverpb::{
@@ -12,7 +13,6 @@ use balsa_proto::etcd::etcdserverpb::{
     RangeResponse, TxnRequest, TxnResponse,
 };
 use futures::future::BoxFuture;
-use parking_lot::Mutex;
 use tokio_util::task::TaskTracker;
 use tonic::transport::Channel;
 use tonic::{Request, Response, Status};

@@ -22,7 +22,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use balsa_api::status::ApiError;
-use parking_lot::Mutex;
+use balsa_process::lock::Mutex;
 use tokio::sync::oneshot;
 
 use crate::authn::Caller;

@@ -11,6 +11,7 @@ use std::sync::Arc;
 use balsa_api::kind::Part;
 use balsa_api::status::ApiError;
 use balsa_process::identity;
+use balsa_process::panic::{self, Unit};
 use balsa_proto::api::api_server::Api as ApiService;
 use balsa_proto::api::{
     self as pb, BindRequest, BindResponse, CreateRequest, DeleteRequest, DeleteResponse, GetRequest, ListRequest,
@@ -76,8 +77,8 @@ fn caller<T>(request: &Request<T>, plaintext: bool) -> Result<Caller, Status> {
 struct From {
     caller: Caller,
     address: Option<std::net::SocketAddr>,
-    trail: Arc<parking_lot::Mutex<Trail>>,
-    labels: Arc<parking_lot::Mutex<Option<Labels>>>,
+    trail: Arc<balsa_process::lock::Mutex<Trail>>,
+    labels: Arc<balsa_process::lock::Mutex<Option<Labels>>>,
     /// It is a server-side apply.
     applies: bool,
 }
@@ -140,9 +141,9 @@ fn call(caller: Caller, cause: Option<pb::Cause>, dry_run: bool, manager: String
         applies: false,
         field_validation: FieldValidation::Ignore,
         now: balsa_process::clock::now(),
-        warnings: parking_lot::Mutex::default(),
-        annotations: parking_lot::Mutex::default(),
-        charges: parking_lot::Mutex::default(),
+        warnings: balsa_process::lock::Mutex::default(),
+        annotations: balsa_process::lock::Mutex::default(),
+        charges: balsa_process::lock::Mutex::default(),
     }
 }
 
@@ -183,7 +184,11 @@ impl Service {
 
     /// Runs a request and counts it, unless its resource is not ours: REST counts what it passes on.
     async fn counted<T>(&self, from: &From, request: Pin<&mut impl Future<Output = Result<T, ApiError>>>) -> Result<T, ApiError> {
-        let (outcome, took) = timed(request).await;
+        let (outcome, took) = timed(pin!(panic::contain(Unit::Request, request))).await;
+        let outcome = outcome.unwrap_or_else(|panic| {
+            tracing::error!(user = from.caller.user, %panic, "request failed");
+            Err(ApiError::internal(panic))
+        });
         if let Some(labels) = from.labels.lock().take() {
             self.rest.count(labels, outcome.as_ref().map_or_else(|error| error.code, |_| 200), took);
         }
@@ -349,7 +354,7 @@ impl Service {
         let kind = asked.kind.clone();
         let trail = from.trail.lock().clone();
         trail.started(200);
-        tokio::spawn(async move {
+        let forwarding = Box::pin(async move {
             // With the watch the last clone goes, and so the request is over.
             let _trail = trail;
             loop {
@@ -369,6 +374,11 @@ impl Service {
                         return;
                     }
                 }
+            }
+        });
+        tokio::spawn(async move {
+            if let Err(panic) = panic::contain(Unit::Request, forwarding).await {
+                tracing::error!(%panic, "watch failed");
             }
         });
         Ok(ReceiverStream::new(receiver))

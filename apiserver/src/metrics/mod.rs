@@ -8,8 +8,8 @@ pub mod timing;
 use std::collections::{BTreeMap, HashMap};
 use std::fmt;
 
+use balsa_process::lock::Mutex;
 use balsa_process::metrics::Figures;
-use parking_lot::Mutex;
 use prometheus_client::collector::Collector;
 use prometheus_client::encoding::{DescriptorEncoder, EncodeMetric as _};
 use prometheus_client::metrics::MetricType;
@@ -71,6 +71,7 @@ impl Metrics {
         let mut registry = Registry::default();
         registry.register_collector(Box::new(Scrape { requests, seats }));
         registry.register_collector(Box::new(Figures));
+        balsa_process::panic::register(&mut registry);
         balsa_process::metrics::text(&registry)
     }
 }

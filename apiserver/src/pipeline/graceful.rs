@@ -202,6 +202,20 @@ mod tests {
     }
 
     #[test]
+    fn a_grace_period_that_means_never_can_be_shortened() {
+        for never in [999_999_999_999, i64::MAX] {
+            let mut pod = running_pod();
+            pod["spec"]["terminationGracePeriodSeconds"] = json!(never);
+            let Outcome::Mark(marked) = decide(kind("pods"), &pod, &DeleteOptions::default(), now()) else { panic!("marked") };
+            assert_eq!(marked["metadata"]["deletionGracePeriodSeconds"], never);
+            assert!(value::text(&marked, "/metadata/deletionTimestamp") > "2300");
+            let sooner = DeleteOptions { grace_period_seconds: Some(10), ..DeleteOptions::default() };
+            let Outcome::Mark(hurried) = decide(kind("pods"), &marked, &sooner, now()) else { panic!("hurried") };
+            assert_eq!(hurried["metadata"]["deletionTimestamp"], "2026-01-01T00:00:10Z");
+        }
+    }
+
+    #[test]
     fn finalizers_hold_an_object() {
         let object = json!({"metadata": {"name": "c", "finalizers": ["a/b"]}});
         let Outcome::Mark(marked) = decide(kind("configmaps"), &object, &DeleteOptions::default(), now()) else {

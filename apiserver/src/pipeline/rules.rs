@@ -1,5 +1,6 @@
 //! What the server owns in an object's metadata, and what a write may not do to it. Pure.
 
+use balsa_api::decode::stored;
 use balsa_api::field::FieldError;
 use balsa_api::kind::Kind;
 use balsa_api::status::{ApiError, ApiResult};
@@ -108,6 +109,16 @@ pub fn is_released(kind: &dyn Kind, new: &Value, old: &Value) -> bool {
     let grace = old.pointer("/metadata/deletionGracePeriodSeconds").and_then(Value::as_i64).unwrap_or_default();
     let waited = !value::finalizers(old).is_empty() || spec_finalizers(old);
     waited && grace == 0
+}
+
+/// Refuses an object that is too deep as it would be stored. One that is so already may stay so, or its finalizers could not go.
+pub fn check_depth(new: &Value, old: Option<&Value>) -> ApiResult<()> {
+    let depth = stored::depth(new);
+    if depth <= stored::MAX_DEPTH || old.is_some_and(|old| depth <= stored::depth(old)) {
+        return Ok(());
+    }
+    let limit = stored::MAX_DEPTH;
+    Err(ApiError::bad_request(format!("the object is nested {depth} levels deep with its managedFields; the limit is {limit}")))
 }
 
 #[cfg(test)]

@@ -1,7 +1,9 @@
 //! Answers: content with its headers, errors as Status.
 
 use axum::body::Body;
+use balsa_api::decode::stored;
 use balsa_api::status::ApiError;
+use balsa_process::blocking;
 use bytes::Bytes;
 use http::{HeaderName, HeaderValue, Response, StatusCode, header};
 use serde_json::{Value, json};
@@ -47,22 +49,28 @@ impl Answer {
     }
 
     /// What is still JSON, in the form that the client wants.
-    fn in_form(mut self, form: Form) -> Self {
-        if self.content_type != "application/json" || form == Form::Json {
+    fn in_form(mut self, accepted: Accepted) -> Self {
+        if self.content_type != "application/json" || (accepted.form == Form::Json && !accepted.pretty) {
             return self;
         }
-        let value = match self.body {
-            Content::Value(value) => value,
-            encoded => serde_json::from_slice(&encoded.whole()).unwrap_or_default(),
-        };
-        let (content_type, body) = written(&value, form);
+        let is_large = matches!(self.body, Content::List(_));
+        let (content_type, body) = blocking::run_if(is_large, || {
+            let value = match self.body {
+                Content::Value(value) => value,
+                encoded => stored::read(&encoded.whole()).unwrap_or_default(),
+            };
+            match accepted.form {
+                Form::Json => ("application/json", format!("{value:#}\n").into()),
+                form => written(&value, form),
+            }
+        });
         (self.content_type, self.body) = (content_type, body.into());
         self
     }
 
     /// As a response.
     pub fn into_response(self, accepted: Accepted) -> Response<Body> {
-        let this = self.in_form(accepted.form);
+        let this = self.in_form(accepted);
         let (body, compressed) = this.body.into_body(accepted.gzip);
         let mut response = Response::new(body);
         *response.status_mut() = this.status;

@@ -8,17 +8,19 @@ use std::time::Duration;
 
 use axum::body::Body;
 use balsa_api::status::{ApiError, ApiResult};
+use balsa_process::blocking;
+use balsa_process::lock::Mutex;
+use balsa_process::panic::{self, Unit};
 use balsa_process::query::Query;
 use http::request::Parts;
 use http::{HeaderName, HeaderValue, Method, Request, Response, StatusCode, header};
 use k8s_openapi::jiff::{SignedDuration, Timestamp};
-use parking_lot::Mutex;
 use serde_json::Value;
 
 use super::answer::{self, Answer};
 use super::negotiate::{self, Accepted, header_text};
 use super::route::{self, ResourcePath, Route};
-use super::{Exchange, Peer, Rest, capture, injected, resource, unread};
+use super::{Exchange, Peer, Rest, capture, effort, injected, resource, unread};
 use crate::audit::Origin;
 use crate::audit::policy::Level;
 use crate::authn::Caller;
@@ -57,12 +59,15 @@ impl Rest {
     /// Answers one request.
     pub async fn handle(self: Arc<Self>, peer: Peer, request: Request<Body>) -> Response<Body> {
         let (parts, body) = request.into_parts();
+        let body_bytes = http_body::Body::size_hint(&body).exact();
         let (body, unread) = unread::Unread::of(body);
         let origin = origin(&parts);
         let (audit_id, method, path) = (origin.id.clone(), parts.method.clone(), parts.uri.path().to_owned());
         let now = balsa_process::clock::now();
         let parsed = Parsed::of(&parts);
         let labels = self.labels(&parsed.asked, is_apply(&parts));
+        let is_heavy = effort::is_heavy_request(&parsed.asked, body_bytes);
+        let accepted = Accepted::of(&parts.headers);
         let answering = pin!(async {
             match self.authenticate(peer, &parts, now).await {
                 Ok(caller) => {
@@ -71,11 +76,16 @@ impl Rest {
                 }
                 Err(error) => {
                     drop(body);
-                    (Answer::from(error).into_response(Accepted::of(&parts.headers)), String::new())
+                    (Answer::from(error).into_response(accepted), String::new())
                 }
             }
         });
-        let ((mut response, user), took) = timed(answering).await;
+        let contained = pin!(panic::contain(Unit::Request, answering));
+        let (answered, took) = timed(pin!(blocking::poll_if(is_heavy, contained))).await;
+        let (mut response, user) = answered.unwrap_or_else(|panic| {
+            tracing::error!(%method, path, audit_id, %panic, "request failed");
+            (Answer::from(ApiError::internal(panic)).into_response(accepted), String::new())
+        });
         unread.read().await;
         if let Ok(value) = HeaderValue::from_str(&audit_id) {
             response.headers_mut().insert(HeaderName::from_static("audit-id"), value);
@@ -106,7 +116,7 @@ impl Rest {
             // The audit log needs uncompressed responses.
             parts.headers.remove(header::ACCEPT_ENCODING);
         }
-        let accepted = Accepted::of(&parts.headers);
+        let accepted = Accepted { pretty: matches!(query.get("pretty"), "true" | "True" | "1"), ..Accepted::of(&parts.headers) };
         let outcome = async {
             let caller = impersonated?.unwrap_or(caller);
             trail.decision(|| self.api.authorizer.decide(&caller, &asked));
@@ -143,7 +153,7 @@ impl Rest {
             return self.dispatch(exchange, asked, request).await;
         }
         let timeout = exchange.query.get("timeout");
-        if !timeout.is_empty() && timeout.parse::<SignedDuration>().is_err() {
+        if !timeout.is_empty() && balsa_cel::parse_duration(timeout).is_none() && timeout.parse::<SignedDuration>().is_err() {
             let text = format!("invalid timeout specified in the request URL - time: invalid duration {timeout:?}");
             return Err(ApiError::bad_request(text));
         }
@@ -218,8 +228,9 @@ impl Rest {
             return Err(ApiError::method_not_allowed(&resource::gvr(path)));
         }
         self.api.authorize(&exchange.call.caller, asked).await?;
+        panic::planted(Unit::Request, &path.name);
         if verb == "watch" {
-            return self.start_watch(exchange, path).await;
+            return self.start_watch(exchange, path, request).await;
         }
         if resource::is_stream(path) {
             return self.stream(exchange, path, asked, request).await;
@@ -285,7 +296,12 @@ fn origin(request: &Parts) -> Origin {
 }
 
 fn is_apply(request: &Parts) -> bool {
-    header_text(&request.headers, header::CONTENT_TYPE).starts_with("application/apply-patch")
+    content_type(request).starts_with("application/apply-patch")
+}
+
+/// In lower case: a media type is the same in any case.
+fn content_type(request: &Parts) -> String {
+    header_text(&request.headers, header::CONTENT_TYPE).to_ascii_lowercase()
 }
 
 /// The caller and the write options.
@@ -320,7 +336,7 @@ fn exchange(request: &Parts, route: Route, query: Query, accepted: Accepted, cal
         raw_query,
         accept: negotiate::accept(&request.headers),
         accepted,
-        content_type: header_text(&request.headers, header::CONTENT_TYPE).to_owned(),
+        content_type: content_type(request),
         call,
     }
 }

@@ -12,9 +12,7 @@ use super::negotiate::header_text;
 use super::{Peer, Rest};
 use crate::authn::{AUTHENTICATED, Caller, SERVICE_ACCOUNTS, UNAUTHENTICATED};
 use crate::authz::rbac::Attributes;
-
-/// A token among the WebSocket protocols that a browser offers, which can send no headers.
-const PROTOCOL: &str = "base64url.bearer.authorization.k8s.io.";
+use crate::streaming::upgrade;
 
 /// Who was authenticated, and whom they act as.
 #[derive(Debug, Clone)]
@@ -75,8 +73,8 @@ fn bearer(headers: &HeaderMap) -> Option<String> {
     if let Some((_, token)) = by_header {
         return Some(token.trim().to_owned()).filter(|token| !token.is_empty());
     }
-    let protocols = header_text(headers, header::SEC_WEBSOCKET_PROTOCOL);
-    let encoded = protocols.split(',').find_map(|protocol| protocol.trim().strip_prefix(PROTOCOL))?;
+    let protocols = upgrade::items(headers, &header::SEC_WEBSOCKET_PROTOCOL);
+    let encoded = protocols.iter().find_map(|protocol| protocol.strip_prefix(upgrade::TOKEN_PROTOCOL))?;
     let token = URL_SAFE_NO_PAD.decode(encoded.trim_end_matches('=')).ok()?;
     String::from_utf8(token).ok().filter(|token| !token.is_empty())
 }
@@ -164,6 +162,7 @@ impl Wanted {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::streaming::upgrade::TOKEN_PROTOCOL;
 
     fn headers(pairs: &[(&'static str, &str)]) -> HeaderMap {
         let mut headers = HeaderMap::new();
@@ -204,8 +203,8 @@ mod tests {
     fn tokens_come_by_header_or_by_protocol() {
         assert_eq!(bearer(&headers(&[("authorization", "Bearer x.y")])).as_deref(), Some("x.y"));
         assert_eq!(bearer(&headers(&[("authorization", "Basic x")])), None);
-        let protocol = format!("v4.channel.k8s.io, {PROTOCOL}{}", URL_SAFE_NO_PAD.encode("x.y"));
+        let protocol = format!("v4.channel.k8s.io, {TOKEN_PROTOCOL}{}", URL_SAFE_NO_PAD.encode("x.y"));
         assert_eq!(bearer(&headers(&[("sec-websocket-protocol", &protocol)])).as_deref(), Some("x.y"));
-        assert_eq!(bearer(&headers(&[("sec-websocket-protocol", &format!("{PROTOCOL}%%"))])), None);
+        assert_eq!(bearer(&headers(&[("sec-websocket-protocol", &format!("{TOKEN_PROTOCOL}%%"))])), None);
     }
 }

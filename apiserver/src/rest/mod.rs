@@ -5,6 +5,7 @@ mod capture;
 pub mod connect;
 pub mod content;
 pub mod discovery;
+mod effort;
 mod handle;
 pub mod identify;
 mod injected;

@@ -55,6 +55,8 @@ pub struct Accepted {
     pub form: Form,
     /// Large answers may be compressed.
     pub gzip: bool,
+    /// JSON is indented: the parameter `pretty`.
+    pub pretty: bool,
 }
 
 impl Accepted {
@@ -63,6 +65,7 @@ impl Accepted {
         Self {
             form: Form::preferred(&accept(headers)),
             gzip: header_text(headers, header::ACCEPT_ENCODING).contains("gzip"),
+            pretty: false,
         }
     }
 }
@@ -85,13 +88,19 @@ impl Wanted<'_> {
     }
 }
 
+/// The best first: by `q`, then those without wildcards, then as they are written.
 fn alternatives(accept: &str) -> impl Iterator<Item = Wanted<'_>> {
-    accept.split(',').map(|part| {
+    let parsed = accept.split(',').map(|part| {
         let mut pieces = part.split(';').map(str::trim);
         let media = pieces.next().unwrap_or_default();
         let parameters = pieces.filter_map(|piece| piece.split_once('=')).collect();
         Wanted { media, parameters }
-    })
+    });
+    let mut all: Vec<Wanted<'_>> = parsed.collect();
+    let quality = |wanted: &Wanted<'_>| wanted.get("q").parse::<f32>().unwrap_or(1.0);
+    let wildcards = |wanted: &Wanted<'_>| wanted.media.matches('*').count();
+    all.sort_by(|a, b| quality(b).total_cmp(&quality(a)).then_with(|| wildcards(a).cmp(&wildcards(b))));
+    all.into_iter()
 }
 
 fn is_json(media: &str) -> bool {

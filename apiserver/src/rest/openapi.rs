@@ -19,6 +19,7 @@ pub struct OpenApi {
     v2: OnceLock<BuiltIn>,
     v2_protobuf: OnceLock<Bytes>,
     v3: OnceLock<Documents>,
+    /// A plain mutex: each document in it is whole or absent, also after a panic.
     custom: Mutex<Custom>,
 }
 
@@ -130,7 +131,10 @@ impl OpenApi {
 
     /// Frees the documents of kinds that have changed or are gone.
     pub(super) fn drop_stale(&self, more: &More<'_>) {
-        self.with_custom(more, |_| ());
+        // A request that holds the lock may compute for seconds, and has freed them itself.
+        if !self.custom.is_locked() {
+            self.with_custom(more, |_| ());
+        }
     }
 
     pub(super) fn v2(&self, more: &More<'_>) -> Bytes {

@@ -18,6 +18,9 @@ pub(super) fn check(verb: &str, is_apply: bool, query: &Query) -> ApiResult<()> 
             ("PatchOptions", Some(FieldError::forbidden("force", "may not be specified for non-apply patch")))
         }
         "patch" => ("PatchOptions", manager(query)),
+        "get" if query.flag("export") => {
+            return Err(ApiError::bad_request("the export parameter, deprecated since v1.14, is no longer supported"));
+        }
         "list" | "watch" => {
             number(query, "timeoutSeconds")?;
             let conflicts = !query.get("continue").is_empty() && !query.get("resourceVersionMatch").is_empty();

@@ -5,6 +5,7 @@ use balsa_api::kind::{Kind, KindRef, Part};
 use balsa_api::meta::GroupVersionResource;
 use balsa_api::status::{ApiError, ApiResult};
 use balsa_api::table::IncludeObject;
+use balsa_process::blocking;
 use balsa_process::query::Query;
 use http::{Request, Response, StatusCode};
 use serde_json::{Value, json};
@@ -14,7 +15,7 @@ use super::negotiate::{Form, no_stream, view};
 use super::route::ResourcePath;
 use super::view::Shown;
 use super::watch::WatchQuery;
-use super::{Exchange, Rest, watch};
+use super::{Exchange, Rest, effort, watch};
 use crate::authz::rbac::Attributes;
 use crate::component_status;
 use crate::pipeline::body::{self, Body};
@@ -26,6 +27,7 @@ use crate::pipeline::subresources::{eviction, review};
 use crate::pipeline::Api;
 use crate::request::{Call, DeleteOptions, Found, Target};
 use crate::scale;
+use crate::streaming::upgrade::{self, Wish};
 use crate::streaming::{StreamKind, StreamTarget};
 use crate::value;
 use crate::watch_cache::object::Object;
@@ -194,7 +196,7 @@ impl Rest {
             "list" => {
                 let shown = self.shown(exchange, &found, true)?;
                 let listed = api.list(kind, &list_query(kind, path, &exchange.query)?).await?;
-                Ok(shown.list(listed))
+                Ok(blocking::run_if(effort::is_heavy_answer(&shown, &listed.items), || shown.list(listed)))
             }
             "create" => {
                 let is_stored = kind.verbs().contains(&"get");
@@ -262,9 +264,13 @@ impl Rest {
 
     async fn delete_options(&self, exchange: &Exchange, body: HttpBody) -> ApiResult<DeleteOptions> {
         let bytes = decode::read(body).await?;
-        let given = if bytes.is_empty() { Value::Null } else { decode::body(&exchange.content_type, &bytes)?.value };
-        let mut options = eviction::delete_options(&given)?;
         let query = &exchange.query;
+        let given = if bytes.is_empty() {
+            json!({"preconditions": {"uid": query.first("uid"), "resourceVersion": query.first("resourceVersion")}})
+        } else {
+            decode::body(&exchange.content_type, &bytes)?.value
+        };
+        let mut options = eviction::delete_options(&given)?;
         if options.grace_period_seconds.is_none() && query.has("gracePeriodSeconds") {
             let text = query.get("gracePeriodSeconds");
             let seconds = text.parse().map_err(|_| ApiError::bad_request(format!("gracePeriodSeconds: {text:?} is not a number")))?;
@@ -360,8 +366,12 @@ impl Rest {
         &self,
         exchange: &Exchange,
         subresource: &balsa_api::kind::Subresource,
-        body: Body,
+        mut body: Body,
     ) -> ApiResult<Value> {
+        // Kubernetes still takes an Eviction of this removed version, which has the same fields. fabric8 sends it.
+        if subresource.kind == "Eviction" && value::text(&body.value, "/apiVersion") == "policy/v1beta1" {
+            body.value["apiVersion"] = "policy/v1".into();
+        }
         match balsa_api::kinds::find_type(subresource.group, subresource.version, subresource.kind) {
             Some(kind) => body::check(&exchange.call, kind, body),
             None => Ok(body.value),
@@ -369,7 +379,12 @@ impl Rest {
     }
 
     /// Begins a watch.
-    pub(super) async fn start_watch(&self, exchange: &Exchange, path: &ResourcePath) -> ApiResult<Response<HttpBody>> {
+    pub(super) async fn start_watch(
+        &self,
+        exchange: &Exchange,
+        path: &ResourcePath,
+        request: Request<HttpBody>,
+    ) -> ApiResult<Response<HttpBody>> {
         let found = kind_of(&self.api, path).await?;
         let kind = &*found;
         warn_deprecated(&exchange.call, kind);
@@ -385,7 +400,11 @@ impl Rest {
         }
         let (watcher, first) = self.api.watch(&found, selection, &WatchQuery::parse(query)).await?;
         let faultable = super::injected::request(&exchange.call.caller, "watch", kind.names().plural, "");
-        Ok(watch::response(watcher, first, shown, faultable))
+        let events = watch::Events::new(watcher, first, shown, faultable);
+        Ok(match upgrade::wish(request.headers())? {
+            Wish::WebSocket { key, offers } => self.streaming.watch(request, &key, &offers, events.into_messages()),
+            Wish::Spdy { .. } | Wish::Plain => events.into_response(),
+        })
     }
 
     /// Hands a request over to the node that runs the pod.
@@ -411,6 +430,9 @@ impl Rest {
         }
         let node_name = value::text(&pod, "/spec/nodeName").to_owned();
         let node_address = if node_name.is_empty() { String::new() } else { self.node_address(&node_name).await? };
+        // Only what a stream needs: the Rust types cannot hold every time that the rest may have.
+        let metadata = json!({"namespace": target.namespace, "name": target.name, "uid": value::uid(&pod)});
+        let pod = json!({"metadata": metadata, "spec": pod["spec"], "status": {"phase": pod["status"]["phase"]}});
         let pod = serde::Deserialize::deserialize(&pod).map_err(|error| ApiError::internal(format!("the stored pod is malformed: {error}")))?;
         let target = StreamTarget { kind: stream, pod, node_name, node_address, query: exchange.query.clone() };
         Ok(self.streaming.handle(request, target).await)

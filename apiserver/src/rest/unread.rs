@@ -10,10 +10,10 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 
 use axum::body::Body;
+use balsa_process::lock::Mutex;
 use bytes::Bytes;
 use http_body::{Body as _, Frame, SizeHint};
 use http_body_util::BodyExt as _;
-use parking_lot::Mutex;
 
 /// Bytes.
 const MOST: usize = 256 << 10;

@@ -1,6 +1,8 @@
-//! A watch as a response: one JSON object per line, or a frame of protobuf, each sent at once.
+//! A watch as a response: one JSON object per line, or a frame of protobuf, each sent at once. In a WebSocket, one message for
+//! each event.
 
 use std::convert::Infallible;
+use std::pin::pin;
 use std::time::Duration;
 
 use axum::body::Body;
@@ -10,12 +12,16 @@ use balsa_api::meta::GroupVersionKind;
 use balsa_api::protobuf;
 use balsa_api::status::{ApiError, ApiResult};
 use balsa_process::api_fault::{self, Stage};
+use balsa_process::blocking;
+use balsa_process::panic::{self, Unit};
 use balsa_process::query::Query;
 use bytes::{BufMut as _, Bytes, BytesMut};
-use futures::stream;
+use futures::stream::{self, BoxStream, StreamExt as _};
 use http::{HeaderValue, Response, header};
 use rand::RngExt as _;
+use tokio_tungstenite::tungstenite::Message;
 
+use super::effort;
 use super::negotiate::Form;
 use super::view::Shown;
 use crate::pipeline::Api;
@@ -104,7 +110,7 @@ impl Api {
         let start = if start == Start::After(0) { Start::After(self.caches.progress()) } else { start };
         let timeout = match query.timeout_seconds {
             0 => default_timeout(),
-            seconds => Duration::from_secs(seconds),
+            seconds => balsa_api::time::seconds(i64::try_from(seconds).unwrap_or(i64::MAX)),
         };
         let source = (self.cache(&**kind)?, self.lens(kind), Replay::new(self.store.clone(), &**kind));
         let (watcher, mut first) = Watcher::start(source, selection, start, query.bookmarks, timeout).await?;
@@ -129,7 +135,33 @@ pub fn too_old(at: u64, oldest: u64) -> ApiError {
 /// Bytes around an event's object, at most.
 const FRAME: usize = 32;
 
-struct Stream {
+/// The type of an event, and its object in the client's form.
+type Event = (&'static str, Bytes);
+
+fn write_event(form: Form, (word, object): &Event, out: &mut BytesMut) {
+    if form == Form::Protobuf {
+        return out.put_slice(&protobuf::encode_event(word, object));
+    }
+    out.reserve(object.len() + FRAME);
+    out.put_slice(b"{\"type\":\"");
+    out.put_slice(word.as_bytes());
+    out.put_slice(b"\",\"object\":");
+    out.put_slice(object);
+    out.put_slice(b"}\n");
+}
+
+fn message(form: Form, event: &Event) -> Message {
+    let mut out = BytesMut::new();
+    write_event(form, event, &mut out);
+    if form == Form::Protobuf {
+        // A message has a length of its own, so that of the frame is left out.
+        return Message::binary(out.split_off(size_of::<u32>()));
+    }
+    Message::text(String::from_utf8_lossy(&out).into_owned())
+}
+
+/// The events of a running watch.
+pub struct Events {
     watcher: Watcher,
     first: Vec<Notice>,
     shown: Shown,
@@ -139,11 +171,16 @@ struct Stream {
     faultable: Option<api_fault::Request>,
 }
 
-impl Stream {
-    fn encode(&mut self, notices: Vec<Notice>) -> Bytes {
-        let mut out = BytesMut::new();
+impl Events {
+    /// `first` comes before what `watcher` tells.
+    pub fn new(watcher: Watcher, first: Vec<Notice>, shown: Shown, faultable: Option<api_fault::Request>) -> Self {
+        Self { watcher, first, shown, columns_sent: false, over: false, faultable }
+    }
+
+    fn encode(&mut self, notices: Vec<Notice>) -> Vec<Event> {
+        let mut events = Vec::with_capacity(notices.len());
         for notice in notices {
-            let (word, object) = match notice {
+            let event = match notice {
                 Notice::Added(object) => ("ADDED", self.object(&object)),
                 Notice::Modified(object) => ("MODIFIED", self.object(&object)),
                 Notice::Deleted(object) => ("DELETED", self.object(&object)),
@@ -164,18 +201,9 @@ impl Stream {
                     continue;
                 }
             };
-            if self.shown.form == Form::Protobuf {
-                out.put_slice(&protobuf::encode_event(word, &object));
-                continue;
-            }
-            out.reserve(object.len() + FRAME);
-            out.put_slice(b"{\"type\":\"");
-            out.put_slice(word.as_bytes());
-            out.put_slice(b"\",\"object\":");
-            out.put_slice(&object);
-            out.put_slice(b"}\n");
+            events.push(event);
         }
-        out.freeze()
+        events
     }
 
     fn object(&mut self, object: &crate::watch_cache::object::Object) -> Bytes {
@@ -183,7 +211,16 @@ impl Stream {
         self.shown.event(object, first)
     }
 
-    async fn next(&mut self) -> Option<Bytes> {
+    /// The next events that go out together. A panic ends this watch alone, with an error.
+    async fn next(&mut self) -> Option<Vec<Event>> {
+        let outcome = panic::contain(Unit::Request, pin!(self.wait())).await;
+        outcome.unwrap_or_else(|panic| {
+            tracing::error!(resource = self.shown.kind.names().plural, %panic, "watch failed");
+            Some(self.encode(vec![Notice::Failed(ApiError::internal(panic))]))
+        })
+    }
+
+    async fn wait(&mut self) -> Option<Vec<Event>> {
         loop {
             if self.over {
                 return None;
@@ -200,30 +237,45 @@ impl Stream {
                     notices.unwrap_or_else(|| vec![Notice::Failed(super::injected::watch_error())])
                 }
             };
-            let bytes = self.encode(notices);
-            if !bytes.is_empty() {
-                return Some(bytes);
+            let objects = notices.iter().filter_map(|notice| match notice {
+                Notice::Added(object) | Notice::Modified(object) | Notice::Deleted(object) => Some(object),
+                _ => None,
+            });
+            let events = blocking::run_if(effort::is_heavy_answer(&self.shown, objects), || self.encode(notices));
+            if !events.is_empty() {
+                return Some(events);
             }
         }
     }
-}
 
-/// The response of a running watch.
-pub fn response(watcher: Watcher, first: Vec<Notice>, shown: Shown, faultable: Option<api_fault::Request>) -> Response<Body> {
-    let content_type = match shown.form {
-        Form::Protobuf => "application/vnd.kubernetes.protobuf;stream=watch",
-        Form::Json | Form::Yaml => "application/json",
-    };
-    let state = Stream { watcher, first, shown, columns_sent: false, over: false, faultable };
-    let lines = stream::unfold(state, |mut state| async move {
-        let bytes = state.next().await?;
-        Some((Ok::<_, Infallible>(bytes), state))
-    });
-    let mut response = Response::new(Body::from_stream(lines));
-    let headers = response.headers_mut();
-    headers.insert(header::CONTENT_TYPE, HeaderValue::from_static(content_type));
-    headers.insert(header::CACHE_CONTROL, HeaderValue::from_static("no-cache, private"));
-    response
+    fn into_batches(self) -> impl futures::Stream<Item = Vec<Event>> {
+        stream::unfold(self, |mut events| async move { Some((events.next().await?, events)) })
+    }
+
+    /// As the body of a response.
+    pub fn into_response(self) -> Response<Body> {
+        let form = self.shown.form;
+        let content_type = match form {
+            Form::Protobuf => "application/vnd.kubernetes.protobuf;stream=watch",
+            Form::Json | Form::Yaml => "application/json",
+        };
+        let chunks = self.into_batches().map(move |events| {
+            let mut out = BytesMut::new();
+            events.iter().for_each(|event| write_event(form, event, &mut out));
+            Ok::<_, Infallible>(out.freeze())
+        });
+        let mut response = Response::new(Body::from_stream(chunks));
+        let headers = response.headers_mut();
+        headers.insert(header::CONTENT_TYPE, HeaderValue::from_static(content_type));
+        headers.insert(header::CACHE_CONTROL, HeaderValue::from_static("no-cache, private"));
+        response
+    }
+
+    /// As the messages of a WebSocket: text for JSON, binary for protobuf.
+    pub fn into_messages(self) -> BoxStream<'static, Message> {
+        let form = self.shown.form;
+        self.into_batches().flat_map(stream::iter).map(move |event| message(form, &event)).boxed()
+    }
 }
 
 #[cfg(test)]

@@ -9,11 +9,11 @@ use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
 use balsa_process::backoff::Backoff;
+use balsa_process::lock::RwLock;
 use balsa_process::tls::TlsIdentity;
 use balsa_proto::etcd::etcdserverpb::kv_client::KvClient;
 use balsa_proto::etcd::etcdserverpb::{RangeRequest, RangeResponse, ResponseHeader, TxnRequest, TxnResponse};
 use balsa_proto::etcd::mvccpb::KeyValue;
-use parking_lot::RwLock;
 use tonic::transport::Channel;
 use tonic::{Code, Status};
 

@@ -3,6 +3,7 @@
 
 use std::collections::BTreeMap;
 
+use balsa_api::decode::stored;
 use balsa_proto::api;
 use bytes::Bytes;
 use prost::Message as _;
@@ -104,7 +105,7 @@ fn write_member(text: &mut Vec<u8>, key: &str, value: &Value) {
 /// Decodes what the store holds and adds its revision as resourceVersion.
 pub fn decode(value: Bytes, revision: u64) -> Result<Value, StoreError> {
     let envelope = api::Object::decode(value).map_err(malformed)?;
-    let mut object: Value = serde_json::from_slice(&envelope.body).map_err(malformed)?;
+    let mut object = stored::read(&envelope.body).map_err(malformed)?;
     set_revision(&mut object, revision);
     Ok(object)
 }
@@ -125,7 +126,7 @@ pub fn outline(value: Bytes, revision: u64) -> Result<(Bytes, Value), StoreError
         let (version, mut outline, mut metadata) = (to_raw_value(&revision.to_string())?, serde_json::Map::new(), None);
         for (name, text) in &members {
             if !matches!(name.as_str(), "metadata" | "spec") || !text.get().starts_with('{') {
-                outline.insert(name.clone(), serde_json::from_str(text.get())?);
+                outline.insert(name.clone(), stored::read(text.get().as_bytes())?);
                 continue;
             }
             let mut inner: Members<'_> = serde_json::from_str(text.get())?;
@@ -134,7 +135,7 @@ pub fn outline(value: Bytes, revision: u64) -> Result<(Bytes, Value), StoreError
                 metadata = Some(to_raw_value(&inner)?);
             }
             let kept = inner.into_iter().filter(|(_, text)| !text.get().starts_with('['));
-            let parsed = kept.map(|(name, text)| Ok((name, serde_json::from_str(text.get())?)));
+            let parsed = kept.map(|(name, text)| Ok((name, stored::read(text.get().as_bytes())?)));
             outline.insert(name.clone(), Value::Object(parsed.collect::<serde_json::Result<_>>()?));
         }
         members.extend(metadata.as_deref().map(|text| ("metadata".to_owned(), text)));

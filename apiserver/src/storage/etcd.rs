@@ -5,6 +5,7 @@
 use std::time::{Duration, Instant};
 
 use async_trait::async_trait;
+use balsa_process::lock::Mutex;
 use balsa_process::tls::TlsIdentity;
 use balsa_proto::etcd::etcdserverpb::kv_client::KvClient;
 use balsa_proto::etcd::etcdserverpb::lease_client::LeaseClient;
@@ -13,7 +14,6 @@ use balsa_proto::etcd::etcdserverpb::watch_client::WatchClient;
 use balsa_proto::etcd::etcdserverpb::{self as pb, RangeRequest, watch_request};
 use balsa_proto::etcd::mvccpb::{KeyValue, event::EventType};
 use bytes::Bytes;
-use parking_lot::Mutex;
 use tokio::sync::mpsc;
 use tonic::metadata::MetadataValue;
 use tonic::{Code, Status};

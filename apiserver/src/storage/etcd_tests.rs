@@ -5,11 +5,11 @@ use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
 use std::time::Duration;
 
 use async_trait::async_trait;
+use balsa_process::lock::Mutex;
 use balsa_proto::etcd::etcdserverpb::kv_server::{Kv, KvServer};
 use balsa_proto::etcd::etcdserverpb::lease_server::{Lease, LeaseServer};
 use balsa_proto::etcd::etcdserverpb::watch_server::{Watch, WatchServer};
 use balsa_proto::etcd::etcdserverpb::*;
-use parking_lot::Mutex;
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use tokio_util::sync::CancellationToken;

@@ -5,8 +5,8 @@
 use std::collections::BTreeMap;
 
 use async_trait::async_trait;
+use balsa_process::lock::Mutex;
 use bytes::Bytes;
-use parking_lot::Mutex;
 use tokio::sync::mpsc;
 
 use super::{Change, Entry, Page, Store, StoreError, StoreResult, Told, Watch, Written};

@@ -6,11 +6,11 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use balsa_process::errors::error_chain;
+use balsa_process::lock::{Mutex, RwLock};
 use balsa_proto::etcd::etcdserverpb::kv_client::KvClient;
 use balsa_proto::etcd::etcdserverpb::{RangeRequest, RangeResponse, ResponseHeader};
 use balsa_proto::etcd::mvccpb::KeyValue;
 use futures::future::join_all;
-use parking_lot::{Mutex, RwLock};
 use tokio::sync::Notify;
 use tonic::{Code, Status};
 

@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use balsa_process::backoff::Backoff;
+use balsa_process::panic::{self, Unit};
 use tokio_util::sync::CancellationToken;
 
 use super::object::Object;
@@ -133,10 +134,11 @@ async fn follow(caches: &Caches, store: &dyn Store, revision: u64) {
 
 /// A stored value as this cache holds it.
 pub(super) fn cached(cache: &ResourceCache, entry: &Entry) -> Result<Object, StoreError> {
-    match cache.kind {
+    let decoded = panic::catch(Unit::Decoder, || match cache.kind {
         Some(kind) => Object::from_entry(kind, entry),
         None => Object::as_stored(entry),
-    }
+    });
+    decoded.unwrap_or_else(|panic| Err(StoreError::Refused(panic.to_string())))
 }
 
 fn apply(caches: &Caches, change: Change) {

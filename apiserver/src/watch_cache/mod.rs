@@ -21,8 +21,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use balsa_api::kind::Kind;
+use balsa_process::lock::{RwLock, WriteGuard};
 use imbl::OrdMap;
-use parking_lot::{RwLock, RwLockWriteGuard};
 use tokio::sync::watch;
 
 use buckets::{Buckets, Key};
@@ -180,7 +180,7 @@ impl ResourceCache {
     }
 
     /// Forgets the events up to `revision`; running watches get 410.
-    fn restart(&self, mut state: RwLockWriteGuard<'_, State>, revision: u64) {
+    fn restart(&self, mut state: WriteGuard<'_, State>, revision: u64) {
         state.window = Window::new(WINDOW, revision);
         state.revision = revision;
         state.generation += 1;

@@ -5,8 +5,8 @@ use std::sync::{Arc, OnceLock};
 
 use balsa_api::kind::Kind;
 use balsa_api::protobuf::{self, Encoded};
+use balsa_process::lock::Mutex;
 use bytes::Bytes;
-use parking_lot::Mutex;
 use serde_json::Value;
 
 use crate::storage::{Entry, StoreError, envelope, faces};
@@ -119,7 +119,7 @@ impl Object {
 
     /// The object decoded.
     pub fn value(&self) -> Value {
-        serde_json::from_slice(&self.json).unwrap_or_default()
+        balsa_api::decode::stored::read(&self.json).unwrap_or_default()
     }
 
     /// The same state under another revision: what a deletion or the leaving of a selection shows.

@@ -18,8 +18,8 @@ pub mod webhook;
 use std::sync::{Arc, OnceLock, Weak};
 
 use balsa_api::status::ApiResult;
+use balsa_process::lock::Mutex;
 use futures::future::BoxFuture;
-use parking_lot::Mutex;
 use serde_json::Value;
 
 use super::context::Context;

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use axum::body::Body;
 use balsa_process::identity::Actor;
+use balsa_process::lock::Mutex;
 use balsa_process::pki::Authority;
 use balsa_process::tls::ClientCertificate;
 use base64::Engine as _;
@@ -12,7 +13,6 @@ use base64::engine::general_purpose::STANDARD;
 use http::{Method, Request, Response};
 use http_body_util::BodyExt as _;
 use hyper_util::rt::TokioIo;
-use parking_lot::Mutex;
 use serde_json::{Value, json};
 use tokio::net::TcpListener;
 
@@ -380,6 +380,17 @@ async fn mutating_policies_change_what_is_written() {
     let (code, error) = server.post(DEPLOYMENTS, deployment("b", 1)).await;
     assert_eq!((code, error["reason"].as_str()), (403, Some("Invalid")), "{error}");
     assert!(message(&error).starts_with("policy 'n' with binding 'n-b' denied request: expression 'Object{"), "{error}");
+}
+
+#[tokio::test]
+async fn a_patch_with_a_test_changes_only_the_objects_that_pass_it() {
+    let server = Server::start().await;
+    let expression = "[JSONPatch{op: 'test', path: '/spec/replicas', value: 1}, JSONPatch{op: 'replace', path: '/spec/replicas', value: 2}]";
+    let mutation = json!({"patchType": "JSONPatch", "jsonPatch": {"expression": expression}});
+    let policy = json!({"failurePolicy": "Fail", "reinvocationPolicy": "Never", "matchConstraints": constraints(), "mutations": [mutation]});
+    bind(&server, "mutatingadmissionpolic", "m", policy, json!({})).await;
+    assert_eq!(server.create(DEPLOYMENTS, deployment("a", 1)).await["spec"]["replicas"], 2);
+    assert_eq!(server.create(DEPLOYMENTS, deployment("b", 5)).await["spec"]["replicas"], 5);
 }
 
 #[tokio::test]

@@ -6,7 +6,7 @@ use std::sync::{Arc, Weak};
 
 use balsa_api::kinds::admission::expressions::REQUEST_RESOURCE;
 use balsa_cel::{AccessRequest, Bindings, Budget, Decision, Dynamic, EvalError, Key, Program, Value as Cel};
-use parking_lot::Mutex;
+use balsa_process::lock::Mutex;
 use serde_json::Value;
 
 use super::matching::Hit;

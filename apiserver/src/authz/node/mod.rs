@@ -9,7 +9,7 @@ pub mod references;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use parking_lot::Mutex;
+use balsa_process::lock::Mutex;
 
 use super::rbac::{Attributes, Rule};
 use crate::watch_cache::{Caches, ResourceCache};

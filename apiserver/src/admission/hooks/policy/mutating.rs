@@ -180,12 +180,7 @@ fn mutated(
         return patch::apply(object, &made, kind);
     }
     let operations = patch::json_patch(&made)?;
-    match patches::json(object, &operations) {
-        Ok(new) => Ok(new),
-        Err(error) => {
-            let cause = error.details.causes.first().map_or(error.message.clone(), |cause| cause.message.clone());
-            // A test that fails means: not this object.
-            if cause.contains("test failed") { Ok(object.clone()) } else { Err(format!("JSON Patch: {cause}")) }
-        }
-    }
+    let patched = patches::json_if_tests_hold(object, &operations).map_err(|error| format!("JSON Patch: {}", error.message))?;
+    // A test that fails means that the mutation is not for this object.
+    Ok(patched.unwrap_or_else(|| object.clone()))
 }
