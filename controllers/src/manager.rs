@@ -15,6 +15,7 @@ use std::time::Duration;
 use balsa_client::events::EventRecorder;
 use balsa_client::Client;
 use balsa_process::backoff::Backoff;
+use balsa_process::panic::{self, Unit};
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
@@ -156,7 +157,9 @@ fn component(controller: &'static str) -> &'static str {
 async fn supervise(name: &'static str, start: Arc<Start>, context: Context, stop: CancellationToken) {
     let mut backoff = Backoff::new(Duration::from_millis(100), Duration::from_secs(30));
     while !stop.is_cancelled() {
-        start(context.clone(), stop.clone()).await;
+        if let Err(panic) = panic::contain(Unit::Loop, start(context.clone(), stop.clone())).await {
+            tracing::error!(controller = name, %panic, "controller failed");
+        }
         if !stop.is_cancelled() {
             tracing::error!(controller = name, "controller exited unexpectedly, restarting");
             tokio::select! {

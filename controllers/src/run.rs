@@ -36,6 +36,7 @@ pub async fn run(config: Config, stop: CancellationToken) -> anyhow::Result<()> 
     let mut registry = Registry::default();
     let metrics = Metrics::register(&mut registry);
     client.register(&mut registry);
+    balsa_process::panic::register(&mut registry);
     let listener = health::bind(config.listen).await?;
     tracing::info!(name = config.name, listen = %listener.local_addr()?, "controllers are up");
     let election = LeaderConfig::new(LEASE, &config.name);

@@ -10,10 +10,10 @@ use std::time::Duration;
 
 use balsa_client::informer::{Cache, Change, key_of};
 use balsa_client::{Cause, DeleteOptions, Error, Patch};
+use balsa_process::lock::Mutex;
 use k8s_openapi::api::core::v1::{Node, PersistentVolume, PersistentVolumeClaim, Pod};
 use k8s_openapi::api::storage::v1::VolumeAttachment;
 use k8s_openapi::jiff::Timestamp;
-use parking_lot::Mutex;
 use serde_json::json;
 use tokio_util::sync::CancellationToken;
 

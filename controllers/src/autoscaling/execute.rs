@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use balsa_api::selector::LabelSelector;
 use balsa_client::{Cause, DynamicObject, Error};
+use balsa_process::lock::Mutex;
 use k8s_openapi::api::autoscaling::v2::HorizontalPodAutoscaler;
-use parking_lot::Mutex;
 use serde_json::json;
 use tokio_util::sync::CancellationToken;
 

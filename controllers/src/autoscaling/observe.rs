@@ -88,7 +88,7 @@ fn selects(selector: &LabelSelector, pod: &Pod) -> bool {
 }
 
 /// Looks at everything. `selectors`: of all autoscalers' targets, as last seen; this one's is put among them.
-pub async fn observe(context: &Context, key: &Key, scale: Scale, selectors: &parking_lot::Mutex<BTreeMap<Key, LabelSelector>>) -> Observed {
+pub async fn observe(context: &Context, key: &Key, scale: Scale, selectors: &balsa_process::lock::Mutex<BTreeMap<Key, LabelSelector>>) -> Observed {
     let nothing = Observed { scale, selector_problem: None, pods: Vec::new(), claimants: Vec::new(), usage: Ok(Vec::new()) };
     let selector = match LabelSelector::parse(&nothing.scale.selector) {
         Ok(selector) => selector,

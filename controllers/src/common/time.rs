@@ -18,7 +18,7 @@ pub fn after(at: Timestamp, delay: Duration) -> Timestamp {
 
 /// `at` plus whole seconds; negative seconds count as none.
 pub fn after_seconds(at: Timestamp, seconds: i64) -> Timestamp {
-    after(at, Duration::from_secs(u64::try_from(seconds).unwrap_or(0)))
+    after(at, balsa_api::time::seconds(seconds))
 }
 
 /// To whole seconds, as every `Time` in the API is: what is compared with a stored value must be cut alike.

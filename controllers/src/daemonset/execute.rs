@@ -7,10 +7,10 @@ use std::time::Duration;
 
 use balsa_client::informer::Change;
 use balsa_client::{Cause, Error, Patch};
+use balsa_process::lock::Mutex;
 use k8s_openapi::api::apps::v1::{DaemonSet, DaemonSetStatus};
 use k8s_openapi::api::core::v1::{Node, Pod};
 use k8s_openapi::jiff::Timestamp;
-use parking_lot::Mutex;
 use tokio_util::sync::CancellationToken;
 
 use super::plan::{self, Action, Observed, Retry};

@@ -5,8 +5,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use balsa_client::{Cause, DeleteOptions, Error, Patch};
+use balsa_process::lock::Mutex;
 use k8s_openapi::api::apps::v1::{Deployment, DeploymentStatus, ReplicaSet};
-use parking_lot::Mutex;
 use serde_json::json;
 use tokio_util::sync::CancellationToken;
 

@@ -5,9 +5,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use balsa_client::{DeleteOptions, Error};
+use balsa_process::lock::Mutex;
 use k8s_openapi::api::core::v1::Endpoints;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
-use parking_lot::Mutex;
 use tokio_util::sync::CancellationToken;
 
 use super::plan::{self, Action, Observed};

@@ -6,9 +6,9 @@ use std::time::Duration;
 
 use balsa_client::informer::Change;
 use balsa_client::{Cause, DeleteOptions, Error};
+use balsa_process::lock::Mutex;
 use k8s_openapi::api::core::v1::{Pod, Service};
 use k8s_openapi::api::discovery::v1::EndpointSlice;
-use parking_lot::Mutex;
 use tokio_util::sync::CancellationToken;
 
 use super::{observe, plan};

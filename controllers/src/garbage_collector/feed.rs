@@ -11,8 +11,8 @@ use balsa_api::meta::GroupVersionResource;
 use balsa_client::informer::{Change, Informer, Scope};
 use balsa_client::workqueue::WorkQueue;
 use balsa_client::{Decode, Error, Identity, Object, resource_of};
+use balsa_process::lock::Mutex;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
-use parking_lot::Mutex;
 use serde::Deserialize;
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
@@ -38,9 +38,9 @@ struct Envelope {
 
 impl Decode for Metadata {
     fn decode(body: &[u8]) -> Result<Self, Error> {
-        let envelope: Envelope = serde_json::from_slice(body).map_err(|error| Error::Decode(error.to_string()))?;
+        let lean = balsa_client::without_managed_fields(body);
+        let envelope: Envelope = serde_json::from_slice(&lean).map_err(|error| Error::Decode(error.to_string()))?;
         let mut metadata = envelope.metadata;
-        metadata.managed_fields = None;
         metadata.annotations = None;
         metadata.labels = None;
         Ok(Self(metadata))

@@ -3,7 +3,6 @@
 use balsa_api::meta::GroupVersionResource;
 use balsa_client::{Client, Error};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
-use serde::Deserialize as _;
 
 use super::graph::Vertex;
 use super::owners::Owners;
@@ -26,8 +25,7 @@ pub async fn metadata(
         Err(error) if is_gone(&error) => return Ok(None),
         other => other?,
     };
-    let meta = value.get("metadata").ok_or_else(|| Error::Decode("an object without metadata".to_owned()))?;
-    ObjectMeta::deserialize(meta).map(Some).map_err(|error| Error::Decode(format!("metadata: {error}")))
+    balsa_client::metadata_of(&value).map(Some)
 }
 
 /// A vertex as it is now; `None` where it is gone, or another object has its name.

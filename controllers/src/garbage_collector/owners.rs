@@ -7,9 +7,9 @@ use std::sync::Arc;
 use balsa_api::meta::{GroupVersionResource, split_api_version};
 use balsa_client::informer::Cache;
 use balsa_client::{Client, Error};
+use balsa_process::lock::Mutex;
 use futures::future::{BoxFuture, FutureExt as _, Shared};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
-use parking_lot::Mutex;
 
 use super::graph::{Description, Graph, description, waits_for_dependents};
 use super::observe;

@@ -4,10 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use balsa_client::{Error, ListParams, revision_of};
+use balsa_process::lock::Mutex;
 use k8s_openapi::api::batch::v1::Job;
 use k8s_openapi::api::core::v1::Pod;
 use k8s_openapi::jiff::Timestamp;
-use parking_lot::Mutex;
 
 use super::backoff::Backoff;
 use super::plan::Observed;

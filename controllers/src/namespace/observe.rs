@@ -5,8 +5,6 @@ use balsa_api::kinds::api_service::is_remote;
 use balsa_api::meta::GroupVersionResource;
 use balsa_client::{Client, ListParams};
 use futures::{StreamExt as _, stream};
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
-use serde::Deserialize as _;
 use serde_json::Value;
 
 use super::plan::{Observed, Remaining};
@@ -32,7 +30,7 @@ pub fn resources() -> Vec<GroupVersionResource> {
 }
 
 fn remaining(object: &Value) -> Option<Remaining> {
-    let meta = ObjectMeta::deserialize(object.get("metadata")?).ok()?;
+    let meta = balsa_client::metadata_of(object).ok()?;
     Some(Remaining {
         name: meta.name?,
         uid: meta.uid.unwrap_or_default(),

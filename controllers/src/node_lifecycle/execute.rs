@@ -5,9 +5,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use balsa_client::{Cause, DeleteOptions, Error, Patch};
+use balsa_process::lock::Mutex;
 use futures::{StreamExt as _, stream};
 use k8s_openapi::api::core::v1::{Node, Pod, Taint};
-use parking_lot::Mutex;
 use serde_json::json;
 use tokio_util::sync::CancellationToken;
 

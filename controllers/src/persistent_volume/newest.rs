@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use balsa_client::{Object, revision_of};
-use parking_lot::Mutex;
+use balsa_process::lock::Mutex;
 
 use crate::common::Key as Name;
 

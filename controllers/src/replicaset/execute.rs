@@ -6,10 +6,10 @@ use std::time::Duration;
 
 use balsa_client::informer::Informer;
 use balsa_client::{Cause, Error, Object, Patch};
+use balsa_process::lock::Mutex;
 use k8s_openapi::api::apps::v1::{ReplicaSet, ReplicaSetStatus};
 use k8s_openapi::{Metadata as _, Resource as _};
 use k8s_openapi::api::core::v1::ReplicationController;
-use parking_lot::Mutex;
 use tokio_util::sync::CancellationToken;
 
 use super::observe;

@@ -7,8 +7,8 @@ use std::time::Duration;
 use balsa_api::meta::GroupVersionResource;
 use balsa_client::informer::{Change, Informer, Scope};
 use balsa_client::{DynamicObject, Error};
+use balsa_process::lock::Mutex;
 use k8s_openapi::api::core::v1::ResourceQuota;
-use parking_lot::Mutex;
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 

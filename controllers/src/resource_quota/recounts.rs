@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use balsa_client::informer::Informer;
 use balsa_client::workqueue::WorkQueue;
+use balsa_process::lock::Mutex;
 use k8s_openapi::api::core::v1::ResourceQuota;
-use parking_lot::Mutex;
 
 use super::plan::{self, Kind};
 use crate::common::Key;

@@ -6,7 +6,6 @@ use balsa_api::cursor::{find, list, text};
 use balsa_api::meta::GroupVersionResource;
 use balsa_client::{Client, Decode, Error, Identity, ListParams};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
-use serde::Deserialize as _;
 use serde_json::Value;
 
 const PAGE: u64 = 100;
@@ -56,15 +55,14 @@ fn served(object: &Value) -> Option<Served> {
 
 impl Definition {
     fn from_value(object: &Value) -> Result<Self, Error> {
-        let metadata = ObjectMeta::deserialize(find(object, "metadata")).map_err(|error| Error::Decode(format!("metadata: {error}")))?;
-        let metadata = ObjectMeta { managed_fields: None, annotations: None, ..metadata };
+        let metadata = ObjectMeta { annotations: None, ..balsa_client::metadata_of(object)? };
         Ok(Self { metadata, served: served(object) })
     }
 }
 
 impl Decode for Definition {
     fn decode(body: &[u8]) -> Result<Self, Error> {
-        let object: Value = serde_json::from_slice(body).map_err(|error| Error::Decode(error.to_string()))?;
+        let object = balsa_api::decode::stored::read(body).map_err(|error| Error::Decode(error.to_string()))?;
         Self::from_value(&object)
     }
 

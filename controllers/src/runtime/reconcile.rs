@@ -5,12 +5,14 @@
 
 use std::fmt::Display;
 use std::future::Future;
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use balsa_client::Decode;
 use balsa_client::informer::{Change, Informer};
 use balsa_client::workqueue::WorkQueue;
+use balsa_process::panic::{self, Unit};
 use futures::FutureExt as _;
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
@@ -51,8 +53,12 @@ impl<T: Ord + Clone + Display + Send + Sync + 'static> Workers<T> {
         let (mut changes, queue) = (informer.subscribe(), self.queue.clone());
         spawn(&mut self.tasks, async move {
             while let Some(change) = changes.recv().await {
-                for key in keys(&change) {
-                    queue.add(key);
+                match panic::catch(Unit::Reconciler, || keys(&change)) {
+                    Ok(keys) => keys.into_iter().for_each(|key| queue.add(key)),
+                    Err(panic) => {
+                        let object = change.object().map(|object| object.identity());
+                        tracing::error!(?object, %panic, "cannot queue a change, skipping");
+                    }
                 }
             }
         });
@@ -112,16 +118,24 @@ fn spawn(tasks: &mut JoinSet<()>, task: impl Future<Output = ()> + Send + 'stati
 
 async fn reconcile_one<R: Reconciler>(reconciler: &R, queue: &WorkQueue<R::Key>, key: &R::Key, metrics: &Metrics) {
     let start = Instant::now();
-    let outcome = reconciler.reconcile(key).await;
-    metrics.reconciled(R::NAME, start.elapsed(), outcome.is_ok());
+    let reconciling = pin!(async {
+        panic::planted(Unit::Reconciler, key);
+        reconciler.reconcile(key).await
+    });
+    let outcome = panic::contain(Unit::Reconciler, reconciling).await;
+    metrics.reconciled(R::NAME, start.elapsed(), matches!(outcome, Ok(Ok(_))));
     match outcome {
-        Ok(again) => {
+        Err(panic) => {
+            tracing::error!(controller = R::NAME, %key, %panic, "reconcile failed, retrying");
+            queue.add_rate_limited(key.clone());
+        }
+        Ok(Ok(again)) => {
             queue.forget(key);
             if let Some(delay) = again {
                 queue.add_after(key.clone(), delay);
             }
         }
-        Err(error) => {
+        Ok(Err(error)) => {
             if error.is_conflict() {
                 tracing::debug!(controller = R::NAME, %key, %error, "write conflict, requeueing");
             } else {

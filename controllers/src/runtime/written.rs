@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use balsa_client::revision_of;
+use balsa_process::lock::Mutex;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
-use parking_lot::Mutex;
 
 /// By UID of the object. Clones share it.
 #[derive(Clone, Default)]

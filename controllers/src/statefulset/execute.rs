@@ -91,12 +91,14 @@ impl StatefulSets {
 
     /// Tells how a write about a pod went, in the original's words.
     fn tell(&self, set: &StatefulSet, verb: &str, what: &str, done: &Result<(), Error>) {
+        self.tell_with_ending(set, verb, what, "successful", done);
+    }
+
+    /// `end` is the last word after a success, which differs for claims.
+    fn tell_with_ending(&self, set: &StatefulSet, verb: &str, what: &str, end: &str, done: &Result<(), Error>) {
         let name = set.metadata.name.as_deref().unwrap_or_default();
         let note = match done {
-            Ok(()) => {
-                let end = if what.starts_with("Claim ") { "success" } else { "successful" };
-                Note::normal(&format!("Successful{verb}"), format!("{verb} {what} in StatefulSet {name} {end}"))
-            }
+            Ok(()) => Note::normal(&format!("Successful{verb}"), format!("{verb} {what} in StatefulSet {name} {end}")),
             Err(error) => {
                 let text = format!("{verb} {what} in StatefulSet {name} failed error: {error}");
                 Note::warning(&format!("Failed{verb}"), text)
@@ -117,7 +119,7 @@ impl StatefulSets {
                 Ok(()) => format!("Claim {name} Pod {pod}"),
                 Err(_) => format!("Claim {name} for Pod {pod}"),
             };
-            self.tell(set, "Create", &what, &done);
+            self.tell_with_ending(set, "Create", &what, "success", &done);
             done?;
         }
         Ok(())

@@ -4,9 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicU32, Ordering};
 
 use balsa_client::testing::{FakeApi, Written};
+use balsa_process::lock::Mutex;
 use k8s_openapi::api::core::v1::{ConfigMap, Namespace, ServiceAccount};
 use k8s_openapi::api::rbac::v1::{AggregationRule, ClusterRole, PolicyRule};
-use parking_lot::Mutex;
 use proptest::prelude::*;
 use serde_json::{Value, json};
 

@@ -4,9 +4,9 @@
 use std::collections::BTreeSet;
 
 use balsa_client::testing::{FakeApi, Written};
+use balsa_process::lock::Mutex;
 use k8s_openapi::api::core::v1::{Node, PersistentVolume, PersistentVolumeClaim, Pod};
 use k8s_openapi::api::storage::v1::VolumeAttachment;
-use parking_lot::Mutex;
 use proptest::prelude::*;
 use serde_json::{Value, json};
 

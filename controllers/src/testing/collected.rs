@@ -4,9 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use balsa_client::testing::{FakeApi, Written};
 use balsa_client::{Cause, DeleteOptions};
+use balsa_process::lock::Mutex;
 use k8s_openapi::api::core::v1::{ConfigMap, Namespace, Pod, ResourceQuota, Secret, Service};
 use k8s_openapi::api::policy::v1::PodDisruptionBudget;
-use parking_lot::Mutex;
 use proptest::prelude::*;
 use serde_json::{Value, json};
 

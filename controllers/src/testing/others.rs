@@ -3,11 +3,11 @@
 use std::collections::BTreeSet;
 
 use balsa_client::testing::{FakeApi, Written};
+use balsa_process::lock::Mutex;
 use k8s_openapi::api::batch::v1::Job;
 use k8s_openapi::api::core::v1::{EndpointSubset, Endpoints, Pod, Service};
 use k8s_openapi::api::discovery::v1::EndpointSlice;
 use k8s_openapi::jiff::Timestamp;
-use parking_lot::Mutex;
 use proptest::prelude::*;
 use serde_json::{Value, json};
 

@@ -5,10 +5,10 @@ use std::collections::BTreeSet;
 
 use balsa_api::builtin_storage::{self, HELD, REMOVE, SHARED};
 use balsa_client::testing::{FakeApi, Written};
+use balsa_process::lock::Mutex;
 use k8s_openapi::api::core::v1::{PersistentVolume, PersistentVolumeClaim, Pod};
 use k8s_openapi::api::storage::v1::CSINode;
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
-use parking_lot::Mutex;
 use proptest::prelude::*;
 use serde_json::{Value, json};
 
