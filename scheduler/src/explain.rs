@@ -3,9 +3,9 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
+use balsa_process::lock::Mutex;
 use balsa_process::steps::{Stage, Step};
 use balsa_proto::scheduler as wire;
-use parking_lot::Mutex;
 use tonic::{Request, Response, Status};
 
 use crate::cycle::{Choice, Diagnosis, Outcome, Rejected};

@@ -17,7 +17,7 @@ use tokio_util::sync::CancellationToken;
 use tonic::transport::server::TcpIncoming;
 
 use crate::config::Settings;
-use crate::driver::{Driver, Inputs, Outputs};
+use crate::driver::{self, Inputs, Outputs};
 use crate::explain::Explanations;
 use crate::metrics::Metrics;
 
@@ -80,6 +80,7 @@ pub async fn run(config: Config, stop: CancellationToken) -> anyhow::Result<()> 
     let mut registry = Registry::default();
     let metrics = Metrics::new(&mut registry);
     client.register(&mut registry);
+    balsa_process::panic::register(&mut registry);
     let explanations = Explanations::default();
 
     let observed = health::bind(config.listen).await?;
@@ -112,14 +113,12 @@ pub async fn run(config: Config, stop: CancellationToken) -> anyhow::Result<()> 
         explanations: explanations.clone(),
     };
     let leading = leader::run(client.clone(), election, stop.clone(), move |lost| {
-        let driver = Driver::new(outputs.clone(), &settings, lost);
-        let (inputs, metrics, explanations) = (inputs.clone(), metrics.clone(), explanations.clone());
+        let scheduling = driver::lead(outputs.clone(), settings.clone(), inputs.clone(), lost);
+        let (metrics, explanations) = (metrics.clone(), explanations.clone());
         async move {
             metrics.leading(true);
             explanations.leading(true);
-            if let Some(driver) = driver {
-                driver.run(&inputs).await;
-            }
+            scheduling.await;
             metrics.leading(false);
             explanations.leading(false);
         }

@@ -25,6 +25,16 @@ macro_rules! inputs {
             $(#[doc = concat!("Of a ", stringify!($kind), ".")] $kind(Box<Change<$kind>>),)*
         }
 
+        impl Event {
+            /// The UID of the object, and whether the object still exists.
+            pub(super) fn subject(&self) -> (Arc<str>, bool) {
+                match self {
+                    Self::Pod(change) => subject(change),
+                    $(Self::$kind(change) => subject(change),)*
+                }
+            }
+        }
+
         /// What the scheduler follows.
         #[derive(Clone)]
         pub(crate) struct Inputs {
@@ -55,6 +65,11 @@ macro_rules! inputs {
             }
         }
     };
+}
+
+fn subject<K: Decode>(change: &Change<K>) -> (Arc<str>, bool) {
+    let uid = change.object().map_or("", |object| object.identity().uid);
+    (uid.into(), change.new.is_some())
 }
 
 /// Pods that are over use nothing and are not followed: they are gone for the scheduler.

@@ -12,12 +12,14 @@
 //! | from the chosen node to the binding, and back | `bind.rs` |
 //! | making room | `preempt.rs` |
 //! | the writes themselves | `write.rs` |
+//! | what happens after a panic | `recover.rs` |
 
 mod bind;
 mod changes;
 mod inputs;
 mod objects;
 mod preempt;
+mod recover;
 mod write;
 
 use std::collections::BTreeMap;
@@ -35,6 +37,8 @@ use tokio_util::sync::CancellationToken;
 use self::bind::Assumed;
 pub(crate) use self::inputs::Inputs;
 use self::preempt::Preempting;
+pub(crate) use self::recover::lead;
+use self::recover::Failures;
 use self::write::Done;
 use crate::conditions::{Waiting, Writer};
 use crate::config::Settings;
@@ -62,7 +66,7 @@ pub(crate) struct Outputs {
 }
 
 /// See the module.
-pub(crate) struct Driver {
+struct Driver {
     out: Outputs,
     conditions: Writer,
     lost: CancellationToken,
@@ -72,10 +76,11 @@ pub(crate) struct Driver {
     preempting: BTreeMap<Arc<str>, Preempting>,
     writes: JoinSet<Done>,
     start: Instant,
+    failures: Failures,
 }
 
 impl Driver {
-    pub(crate) fn new(out: Outputs, settings: &Settings, lost: CancellationToken) -> Option<Self> {
+    fn new(out: Outputs, settings: &Settings, lost: CancellationToken, failures: Failures) -> Option<Self> {
         let sort = settings.profiles.all().next()?.queue_sort.clone();
         Some(Self {
             conditions: Writer::start(&out.client, &lost),
@@ -87,11 +92,12 @@ impl Driver {
             preempting: BTreeMap::new(),
             writes: JoinSet::new(),
             start: Instant::now(),
+            failures,
         })
     }
 
     /// Schedules until leadership is lost.
-    pub(crate) async fn run(mut self, inputs: &Inputs) {
+    async fn run(&mut self, inputs: &Inputs) {
         let lost = self.lost.clone();
         tokio::select! {
             () = lost.cancelled() => return,
@@ -100,7 +106,7 @@ impl Driver {
         let mut events = inputs.events();
         loop {
             while let Some(Some(event)) = events.next().now_or_never() {
-                self.event(event);
+                self.try_event(event);
             }
             while let Some(done) = self.writes.try_join_next() {
                 self.done(done.ok());
@@ -118,7 +124,7 @@ impl Driver {
             let timer = self.next_timer().map(|at| self.start + at);
             tokio::select! {
                 () = lost.cancelled() => return,
-                Some(event) = events.next() => self.event(event),
+                Some(event) = events.next() => self.try_event(event),
                 Some(done) = self.writes.join_next() => self.done(done.ok()),
                 () = tokio::time::sleep_until(timer.unwrap_or_else(far)), if timer.is_some() => {}
             }
@@ -143,7 +149,7 @@ impl Driver {
                 return false;
             }
             let Some(queued) = self.queue.pop(self.now()) else { return false };
-            self.cycle(queued);
+            self.try_cycle(queued);
         }
         true
     }
