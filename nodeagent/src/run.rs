@@ -9,11 +9,11 @@ use balsa_client::events::EventRecorder;
 use balsa_client::informer::{Informer, Scope};
 use balsa_client::{Client, ClientConfig};
 use balsa_process::health;
+use balsa_process::lock::Mutex;
 use balsa_process::metrics::Figures;
 use balsa_process::tasks::Tasks;
 use balsa_process::tls::TlsFiles;
 use k8s_openapi::api::core::v1::{Node, Pod, Service};
-use parking_lot::Mutex;
 use prometheus_client::registry::Registry as Metrics;
 use sha2::{Digest as _, Sha256};
 use tokio::sync::{Notify, watch};
@@ -236,6 +236,7 @@ fn with_own_metrics(mut metrics: Metrics, agent: &NodeAgent) -> Metrics {
     agent.shared.storage.ledger.register(&mut metrics);
     agent.client.register(&mut metrics);
     metrics.register_collector(Box::new(Figures));
+    balsa_process::panic::register(&mut metrics);
     metrics
 }
 

@@ -6,9 +6,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
+use balsa_process::lock::Mutex;
 use futures::StreamExt as _;
 use k8s_openapi::api::core::v1::Pod;
-use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use super::plan::{Observation, Observations};

@@ -9,9 +9,9 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use balsa_api::quantity::Quantity;
+use balsa_process::lock::Mutex;
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::Pod;
-use parking_lot::Mutex;
 use proptest::prelude::*;
 use serde_json::{Value, json};
 

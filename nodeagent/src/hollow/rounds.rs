@@ -52,7 +52,7 @@ where
 
 #[cfg(test)]
 mod tests {
-    use parking_lot::Mutex;
+    use balsa_process::lock::Mutex;
 
     use super::*;
 

@@ -6,10 +6,10 @@ use std::sync::Arc;
 
 use axum::routing::get;
 use axum::{Json, Router};
+use balsa_process::lock::Mutex;
 use http::StatusCode;
 use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::api::core::v1::Node;
-use parking_lot::Mutex;
 use serde_json::{Value, json};
 use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;

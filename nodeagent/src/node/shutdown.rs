@@ -57,7 +57,7 @@ pub async fn carry_out(agent: &NodeAgent) {
         for pod in &group.pods {
             shared.orders.give(view::uid(pod), kill(pod, &group));
         }
-        let until = Instant::now() + Duration::from_secs(u64::try_from(group.seconds).unwrap_or(0));
+        let until = Instant::now() + balsa_api::time::seconds(group.seconds);
         let left = || group.pods.iter().any(|pod| !shared.is_over(view::uid(pod)));
         while left() && Instant::now() < until {
             tokio::time::sleep(Duration::from_millis(100)).await;

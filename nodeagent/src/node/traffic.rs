@@ -10,11 +10,11 @@ use std::time::Duration;
 use balsa_api::meta::GroupVersionResource;
 use balsa_client::informer::{Informer, Scope, Subscription};
 use balsa_client::{Client, Decode, Identity};
+use balsa_process::lock::Mutex;
 use futures::FutureExt as _;
 use k8s_openapi::api::core::v1::{Namespace, Node, Pod, Service};
 use k8s_openapi::api::discovery::v1::EndpointSlice;
 use k8s_openapi::api::networking::v1::NetworkPolicy;
-use parking_lot::Mutex;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 

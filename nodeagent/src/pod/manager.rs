@@ -15,8 +15,8 @@ use super::actuate;
 use super::life::Stage;
 use super::shared::Shared;
 use super::source::PodSource;
-use super::worker::{Desired, Inbox, Worker};
-use super::{orphans, teardown, view};
+use super::worker::{Desired, Inbox};
+use super::{orphans, supervise, teardown, view};
 use crate::clock;
 use crate::log_files;
 use crate::runtime::{ContainerStatus, RuntimeEvent, SandboxStatus};
@@ -222,14 +222,14 @@ impl Manager {
         let nothing = Snapshot { began: Instant::now(), sandboxes: Vec::new(), containers: Vec::new() };
         let snapshot = snapshot.unwrap_or(nothing);
         let full_name = format!("{}/{}", view::namespace(&pod), view::name(&pod));
-        let (desired, hear_desired) = watch::channel(Desired { pod: pod.clone(), gone: false });
-        let (listed, hear_listed) = watch::channel(snapshot.clone());
+        let (desired, hear_desired) = watch::channel(Desired { pod, gone: false });
+        let (listed, hear_listed) = watch::channel(snapshot);
         let (events, hear_events) = mpsc::channel(64);
-        let worker = Box::new(Worker::new(self.shared.clone(), pod, &snapshot));
+        let shared = self.shared.clone();
         let inbox = Inbox { desired: hear_desired, listed: hear_listed, events: hear_events };
         let name = uid.clone();
         self.workers.spawn(async move {
-            worker.run(inbox).await;
+            supervise::run(shared, inbox).await;
             name
         });
         self.handles.insert(uid, Handle { name: full_name, desired, listed, events });

@@ -50,6 +50,7 @@ mod pull;
 mod report;
 pub mod shared;
 pub mod source;
+mod supervise;
 mod teardown;
 pub mod worker;
 

@@ -403,7 +403,7 @@ impl Observed {
             && self.memory.admission == Admission::Accepted
             && self.memory.kill.is_none()
             && self.memory.stopping.is_none();
-        counts.then(|| after(self.memory.start_time, Duration::from_secs(u64::try_from(seconds).unwrap_or(0))))
+        counts.then(|| after(self.memory.start_time, balsa_api::time::seconds(seconds)))
     }
 
     fn notice_deadline(&mut self, pod: &Pod, now: Timestamp) {

@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 
-use parking_lot::Mutex;
+use balsa_process::lock::Mutex;
 use tokio::sync::watch;
 
 use super::observed::Kill;

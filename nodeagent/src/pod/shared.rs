@@ -6,8 +6,8 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
+use balsa_process::lock::{Mutex, RwLock};
 use k8s_openapi::api::core::v1::{Node, Pod};
-use parking_lot::{Mutex, RwLock};
 use rand::RngExt as _;
 use tokio::sync::{Notify, Semaphore};
 use tokio::time::Instant;

@@ -5,6 +5,7 @@
 
 use std::time::Duration;
 
+use balsa_api::time::seconds;
 use jiff::Timestamp;
 
 use super::observed::{Op, Standing, Why, has_pre_stop};
@@ -147,8 +148,4 @@ fn pre_stop(
     planner.wake_at(deadline);
     planner.act(Action::PreStop { container: unit.name().to_owned(), id: id.to_owned(), within, why });
     false
-}
-
-fn seconds(seconds: i64) -> Duration {
-    Duration::from_secs(u64::try_from(seconds).unwrap_or(0))
 }

@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
+use balsa_process::lock::Mutex;
 use balsa_process::metrics::{Durations, Timer, seconds};
 use k8s_openapi::api::core::v1::{Pod, PodStatus};
-use parking_lot::Mutex;
 use prometheus_client::metrics::histogram::Histogram;
 use prometheus_client::registry::Registry;
 use tokio::time::Instant;

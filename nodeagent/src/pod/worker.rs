@@ -14,7 +14,7 @@ use balsa_process::steps::{self, Begun, Step};
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::{Pod, PodStatus};
 use tokio::sync::{mpsc, watch};
-use tokio::task::{AbortHandle, JoinSet};
+use tokio::task::AbortHandle;
 use tokio::time::Instant;
 
 use super::actuate;
@@ -25,6 +25,7 @@ use super::shared::Shared;
 use super::observed::{Admission, Kill, Memory, Observed, Op, Outcome};
 use super::plan::{Action, Plan, PodEvent, ProbeKey, plan};
 use super::resize::{Allocation, Checkpoint};
+use super::supervise::Subtasks;
 use super::timings::Start;
 use super::{patch, report, view};
 use crate::api::ApiFailure;
@@ -81,7 +82,7 @@ pub struct Worker {
     volumes: Arc<PodVolumes>,
     stage: Option<Stage>,
     start: Start,
-    tasks: JoinSet<()>,
+    tasks: Subtasks,
     running: BTreeMap<Op, Running>,
     next_token: u64,
     /// When an own action last changed what the engine has.
@@ -129,7 +130,7 @@ impl Worker {
             seen,
             volumes: Arc::new(volumes),
             stage: None,
-            tasks: JoinSet::new(),
+            tasks: Subtasks::default(),
             running: BTreeMap::new(),
             next_token: 0,
             acted_at: Instant::now(),
@@ -150,9 +151,9 @@ impl Worker {
     }
 
     /// Works until nothing is left of the pod. Boxed: a task is as large as all that is moved into it, each time.
-    pub async fn run(mut self: Box<Self>, mut inbox: Inbox) {
+    pub async fn run(mut self: Box<Self>, inbox: &mut Inbox) {
         while let Some(requeue) = self.step().await {
-            if !self.wait(&mut inbox, requeue).await {
+            if !self.wait(inbox, requeue).await {
                 return;
             }
         }
@@ -214,7 +215,7 @@ impl Worker {
                 Ok(()) = self.orders.changed() => self.take_order(),
                 Some(told) = self.hear.recv() => self.take_told(*told),
                 Some(told) = self.hear_probes.recv() => self.take_probe(told),
-                // What it did it has told before; one that panicked told nothing.
+                // What it did it has told before; one that was aborted told nothing.
                 Some(ended) = self.tasks.join_next() => if ended.is_ok() { continue },
                 () = tokio::time::sleep_until(until) => {}
             }

@@ -4,10 +4,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
+use balsa_process::lock::Mutex;
 use k8s_openapi::api::core::v1::{
     ConfigMap, Node, PersistentVolume, PersistentVolumeClaim, Pod, PodStatus, Secret, Service,
 };
-use parking_lot::Mutex;
 use serde_json::{Value, json};
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinHandle;
@@ -159,8 +159,8 @@ impl Bench {
         let (listed, hear_listed) = watch::channel(first.clone());
         let (events, hear_events) = mpsc::channel(64);
         let worker = Box::new(Worker::new(shared.clone(), Arc::new(pod.clone()), &first));
-        let inbox = Inbox { desired: hear_desired, listed: hear_listed, events: hear_events };
-        let worker = tokio::spawn(worker.run(inbox));
+        let mut inbox = Inbox { desired: hear_desired, listed: hear_listed, events: hear_events };
+        let worker = tokio::spawn(async move { worker.run(&mut inbox).await });
         Self { api, runtime, shared, pod, desired, listed, events, worker }
     }
 

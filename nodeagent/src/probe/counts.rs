@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use balsa_process::lock::Mutex;
 use k8s_openapi::api::core::v1::Pod;
-use parking_lot::Mutex;
 
 use super::Kind;
 use crate::pod::view;

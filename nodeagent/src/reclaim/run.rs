@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use balsa_client::events::EventType;
-use parking_lot::Mutex;
+use balsa_process::lock::Mutex;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use std::io;
 use std::sync::Arc;
 
-use parking_lot::Mutex;
+use balsa_process::lock::Mutex;
 use tokio::time::Instant;
 
 use super::disks::{FRESH, PATIENCE};

@@ -7,9 +7,9 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
+use balsa_process::lock::Mutex;
 use futures::StreamExt as _;
 use k8s_openapi::api::core::v1::Pod;
-use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use crate::disk;

@@ -4,9 +4,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use balsa_process::lock::Mutex;
 use balsa_proto::node::{ContainerRef, PortForwardStart};
 use k8s_openapi::api::core::v1::{ContainerStatus as Reported, Pod};
-use parking_lot::Mutex;
 use tokio::time::Instant;
 use tonic::Status;
 

@@ -8,9 +8,9 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use balsa_process::lock::Mutex;
 use futures::StreamExt as _;
 use jiff::Timestamp;
-use parking_lot::Mutex;
 use serde_json::{Map, Value, json};
 
 use super::disks::Written;

@@ -7,9 +7,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use balsa_api::builtin_storage::is_builtin;
+use balsa_process::lock::Mutex;
 use balsa_process::metrics::seconds;
 use k8s_openapi::api::core::v1::{PersistentVolumeSpec, Pod, Volume};
-use parking_lot::Mutex;
 use prometheus_client::collector::Collector;
 use prometheus_client::encoding::{DescriptorEncoder, EncodeMetric as _};
 use prometheus_client::metrics::MetricType;

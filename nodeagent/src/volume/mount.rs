@@ -6,11 +6,11 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
+use balsa_process::lock::Mutex;
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::{
     Container, HostPathVolumeSource, KeyToPath, Pod, ProjectedVolumeSource, Volume, VolumeMount, VolumeProjection,
 };
-use parking_lot::Mutex;
 
 use super::content::{self, Files};
 use super::csi::mount::Source;

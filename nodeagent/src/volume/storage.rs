@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use parking_lot::Mutex;
+use balsa_process::lock::Mutex;
 
 use super::csi::mount::Csi;
 use super::directories::Directories;

@@ -5,6 +5,7 @@ use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use balsa_process::lock::Mutex;
 use balsa_proto::csi::node_service_capability::rpc::Type;
 use balsa_api::quantity::Quantity;
 use balsa_proto::csi::{
@@ -15,7 +16,6 @@ use k8s_openapi::api::core::v1::{
 };
 use k8s_openapi::api::storage::v1::{CSIDriver, CSIDriverSpec};
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity as Size;
-use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 
 use super::client::Driver;

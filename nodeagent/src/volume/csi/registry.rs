@@ -6,10 +6,10 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
+use balsa_process::lock::RwLock;
 use balsa_proto::registration::registration_client::RegistrationClient;
 use balsa_proto::registration::{InfoRequest, PluginInfo, RegistrationStatus};
 use k8s_openapi::api::storage::v1::{CSINodeDriver, VolumeNodeResources};
-use parking_lot::RwLock;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
