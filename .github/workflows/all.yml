@@ -27,6 +27,7 @@ jobs:
           - ignored
           - doc
           - e2e
+          - java
           - chaos
           - page
           - pressure
@@ -38,6 +39,7 @@ jobs:
           - applications
           - situations
           - recipes
+          - software
           - sequences
           - conformance
           - peers
@@ -76,10 +78,10 @@ jobs:
               ;;
           esac
 
-      - name: Install micromamba, Tilt and ko
-        if: matrix.part == 'recipes' || matrix.part == 'ports'
+      - name: Install micromamba, Tilt, ko and Helm
+        if: matrix.part == 'recipes' || matrix.part == 'ports' || matrix.part == 'software'
         run: |
-          "$CONDA/bin/conda" create --yes --quiet --override-channels --channel conda-forge --prefix "$RUNNER_TEMP/conda" micromamba tilt ko
+          "$CONDA/bin/conda" create --yes --quiet --override-channels --channel conda-forge --prefix "$RUNNER_TEMP/conda" micromamba tilt ko kubernetes-helm
           echo "$RUNNER_TEMP/conda/bin" >>"$GITHUB_PATH"
 
       - name: Start a Docker Engine that the tests may kill

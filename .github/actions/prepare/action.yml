@@ -18,7 +18,7 @@ runs:
       run: |
         sudo apt-get update
         sudo apt-get install -y --no-install-recommends g++ libclang-dev containernetworking-plugins nftables \
-          fuse3 iproute2 openssl python3-pip python3-venv
+          default-jdk-headless fuse3 iproute2 maven openssl python3-pip python3-venv
 
     - name: Install the Rust of rust-toolchain.toml
       shell: bash
