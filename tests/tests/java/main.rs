@@ -7,10 +7,18 @@ use std::process::Command;
 
 use balsa_tests::{Cluster, patience, repository, run};
 
+/// A program on the JVM. For runs as short as these, the optimising compiler would double the CPU time.
+fn jvm(program: &str) -> Command {
+    let mut command = Command::new(program);
+    let inherited = std::env::var("JAVA_TOOL_OPTIONS").unwrap_or_default();
+    command.env("JAVA_TOOL_OPTIONS", format!("-XX:TieredStopAtLevel=1 {inherited}"));
+    command
+}
+
 /// The libraries of `pom.xml`, which Maven downloads once.
 fn class_path(sources: &Path, scratch: &Path) -> String {
     let file = scratch.join("class-path");
-    let mut maven = Command::new("mvn");
+    let mut maven = jvm("mvn");
     maven.args(["--batch-mode", "--quiet", "dependency:build-classpath"]).current_dir(sources);
     let said = run(maven.arg(format!("-Dmdep.outputFile={}", file.display())));
     assert!(said.success, "mvn: {}{}", said.out, said.err);
@@ -26,14 +34,14 @@ fn fabric8_watches_execs_copies_evicts_and_elects() {
     let scratch = tempfile::tempdir().expect("a folder");
     let libraries = class_path(&sources, scratch.path());
 
-    let mut javac = Command::new("javac");
+    let mut javac = jvm("javac");
     javac.args(["-Xlint:all", "-Werror", "-proc:none", "-cp", &libraries, "-sourcepath", ".", "-d"]).arg(scratch.path());
     let said = run(javac.arg("Main.java").current_dir(&sources));
     assert!(said.success, "javac: {}{}", said.out, said.err);
 
     let cluster = Cluster::under_test();
     let namespace = cluster.namespace("fabric8");
-    let mut java = Command::new("java");
+    let mut java = jvm("java");
     java.arg("-cp").arg(format!(".:{libraries}")).arg(format!("-Dpatience={}", patience())).args(["Main", &namespace.name]);
     let said = run(java.env("KUBECONFIG", cluster.state.join("kubeconfig")).current_dir(scratch.path()));
     println!("{}{}", said.out, said.err);
