@@ -1,5 +1,5 @@
-# Generated additions to compose.yaml that need Compose 2.20: an attached `up` leaves out the processes' logs, and
-# `up --build` also builds the image of `docker compose run balsa`.
+# Generated additions to compose.yaml that need Compose 2.20: an attached `up` leaves out the processes' logs,
+# `restart` keeps an order, and `up --build` also builds the image of `docker compose run balsa`.
 services:
   apiserver1:
     attach: false
@@ -17,20 +17,37 @@ services:
     attach: false
   node1:
     attach: false
+    depends_on:
+      pods:
+        condition: service_started
+        restart: true
   node1-net:
     attach: false
   node2:
     attach: false
+    depends_on:
+      pods:
+        condition: service_started
+        restart: true
   node2-net:
     attach: false
   node3:
     attach: false
+    depends_on:
+      pods:
+        condition: service_started
+        restart: true
   node3-net:
     attach: false
   observer:
     attach: false
   page:
     attach: false
+  ready:
+    depends_on:
+      apiserver1:
+        condition: service_started
+        restart: true
   scheduler1:
     attach: false
   scheduler2:

@@ -266,10 +266,15 @@ fn of_clone() -> Value {
     file
 }
 
-/// Keeps the processes' logs out of an attached `up`. It needs Compose 2.20.
-fn detach_processes(services: &mut Map<String, Value>) {
+/// Adds what needs Compose 2.20.
+fn add_recent_settings(services: &mut Map<String, Value>) {
     for (_, service) in services.iter_mut().filter(|(name, _)| !ATTACHED.contains(&name.as_str())) {
         service["attach"] = false.into();
+    }
+    // Without this, `restart` takes all services at once: the agents would seem stopped, and a network would be gone.
+    let agents = default_layout().node_names().into_iter().map(|node| (node, POD_STOPPER));
+    for (name, earlier) in agents.chain([(READY.to_owned(), "apiserver1")]) {
+        services[&name]["depends_on"][earlier] = json!({"condition": "service_started", "restart": true});
     }
 }
 
@@ -287,7 +292,7 @@ pub fn of_release(repository: &str) -> Result<String> {
     replace(&mut file, "balsa/cli:", "balsa/toolbox:");
     file["services"][CERTIFICATES]["environment"]["BALSA_IMAGES"] = repository.into();
     let services = file["services"].as_object_mut().context("the file has no services")?;
-    detach_processes(services);
+    add_recent_settings(services);
     for service in services.values_mut().filter_map(Value::as_object_mut) {
         let name = image_name(&service["image"]).context("a service has no image")?;
         service["image"] = images::released(repository, &name).into();
@@ -348,7 +353,7 @@ mod tests {
     fn additions(file: &Value) -> String {
         let names = file["services"].as_object().expect("services").keys();
         let mut services = Map::from_iter(names.map(|name| (name.clone(), json!({}))));
-        detach_processes(&mut services);
+        add_recent_settings(&mut services);
         services.retain(|_, service| *service != json!({}));
         // `up --build` leaves out the toolbox, which is in a profile, so a service without containers builds its image too. That service
         // names an image that `balsa up` also makes: else Compose would compile for a cluster that it takes over.
@@ -359,8 +364,8 @@ mod tests {
             "deploy": {"replicas": 0},
         });
         services.insert("toolbox".to_owned(), builder);
-        let head = "# Generated additions to compose.yaml that need Compose 2.20: an attached `up` leaves out the processes' logs, and\n\
-                    # `up --build` also builds the image of `docker compose run balsa`.";
+        let head = "# Generated additions to compose.yaml that need Compose 2.20: an attached `up` leaves out the processes' logs,\n\
+                    # `restart` keeps an order, and `up --build` also builds the image of `docker compose run balsa`.";
         format!("{head}\n{}", balsa_api::decode::to_yaml(&json!({"services": services})).expect("YAML"))
     }
 

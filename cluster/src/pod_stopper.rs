@@ -45,6 +45,11 @@ fn has_stopped(processes: &[Container]) -> bool {
     !processes.iter().any(|container| !container.has_exited && (container.is_agent() || is_replacement(container)))
 }
 
+/// Whether the standby has to end the pods. Not if the service `pods` runs again, as during `docker compose restart`.
+fn is_standbys_turn(processes: &[Container]) -> bool {
+    has_stopped(processes) && !processes.iter().any(|container| container.service() == POD_STOPPER && container.runs)
+}
+
 fn own_endpoint() -> Result<Endpoint> {
     Ok(Endpoint::unix(engine_socket(false, Duration::ZERO).map_err(anyhow::Error::msg)?))
 }
@@ -112,7 +117,7 @@ fn stand_by(layout: &Layout, state: &Path) -> Result<()> {
     loop {
         // The engine may be restarting.
         if let Ok(engine) = own_endpoint().and_then(Engine::at)
-            && present::processes(&engine, layout).is_ok_and(|processes| has_stopped(&processes))
+            && present::processes(&engine, layout).is_ok_and(|processes| is_standbys_turn(&processes))
         {
             // Without a grace period: the cluster was killed, and `down --volumes` may follow at once.
             return end_pods(&engine, layout, Some(state), 0);
@@ -140,6 +145,12 @@ mod tests {
         let labels = [(owner::CLUSTER, "c"), (owner::SERVICE, service)].map(|(name, value)| (name.to_owned(), value.to_owned()));
         let name = format!("c-{service}");
         Container { name, labels: labels.into(), runs: state == "runs", has_exited: state == "exited", ..Container::default() }
+    }
+
+    #[test]
+    fn the_standby_leaves_the_pods_to_a_service_that_runs_again() {
+        assert!(is_standbys_turn(&["pods:exited", "pods-standby:runs", "node1:exited"].map(container)));
+        assert!(!is_standbys_turn(&["pods:runs", "pods-standby:runs", "node1:exited"].map(container)));
     }
 
     #[test]

@@ -81,7 +81,7 @@ fn compose_alone_starts_uses_and_stops_a_cluster() {
     bed.check_clean();
 }
 
-/// Pods outlive a replacement of the cluster's containers, but not Ctrl-C or `kill`.
+/// Pods outlive a replacement or a restart of the cluster's containers, but not Ctrl-C or `kill`.
 fn end_in_other_ways(bed: &Bed, mut attached: Background) {
     let pods = "docker ps -aq -f label=balsa.pod.namespace=default";
     let start = || {
@@ -95,6 +95,7 @@ fn end_in_other_ways(bed: &Bed, mut attached: Background) {
 
     let before = bed.type_in(pods);
     bed.type_in(&format!("{COMPOSE} up --wait --force-recreate --no-deps pods node1 node2 node3"));
+    bed.type_in(&format!("{COMPOSE} restart pods node1 node2 node3"));
     assert_eq!(bed.type_in(pods), before);
 
     bed.type_in(&format!("{COMPOSE} kill"));

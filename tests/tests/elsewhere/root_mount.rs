@@ -37,6 +37,7 @@ fn use_the_machine(bed: &Bed, kubectl: &str) {
     let logs = bed.type_in(&format!("{kubectl} get --raw /api/v1/nodes/node1/proxy/logs/"));
     assert_eq!(logs.matches("<a href").count(), fs::read_dir("/var/log").unwrap().count(), "{logs}");
     bed.type_in(&format!("{kubectl} delete pod reader"));
+    bed.until(r#"echo "left: $(docker ps -aq -f name=_reader_default_).""#, "left: .");
 }
 
 /// For a cluster on an ordinary engine.
