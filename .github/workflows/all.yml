@@ -29,6 +29,7 @@ jobs:
           - e2e
           - java
           - chaos
+          - extremes
           - page
           - pressure
           - dual-stack

@@ -19,6 +19,7 @@ pub const GROUPS: &[(&str, &str)] = &[
     ("e2e", "kubectl, other clients and Balsa's own commands on a cluster"),
     ("java", "A program on fabric8's client; a JDK and Maven have to be on PATH"),
     ("chaos", "Fault injection"),
+    ("extremes", "Extreme values in every field and parameter, and planted panics: no process ends"),
     ("page", "The web page, in a headless Chromium"),
     ("pressure", "Eviction on a node with little memory"),
     ("dual-stack", "IPv6 beside IPv4"),
@@ -83,7 +84,7 @@ pub struct Suite {
     pub scripts: &'static [&'static str],
     /// Targets of `tests/Cargo.toml`, in order. Each has the starts of the names of the tests that are run; `""` for all.
     pub targets: &'static [(&'static str, &'static [&'static str])],
-    /// Starts of names that are left out, unless `--only` begins with one.
+    /// Starts of names that are left out.
     pub except: &'static [&'static str],
     /// Variables for the tests, each a path in the repository.
     pub paths: &'static [(&'static str, &'static str)],
@@ -134,12 +135,16 @@ const LONG_IN_CHAOS: &[&str] = &[
     "pods::a_kill_waits_for",
 ];
 
+const LONG_ON_MACHINES: &str = "machines::long";
+
 const README: Suite = suite(QUICK, Cluster::Usual, &[("e2e", CORE_OF_E2E), ("chaos", &["leader::"])]);
 
 /// In the order of a run. e2e comes late, when its clients have been compiled, and situations uses its Helm.
 pub const SUITES: &[Suite] = &[
     README,
     suite("chaos", Cluster::Usual, &[("chaos", EVERY)]).extended_but(LONG_IN_CHAOS),
+    Suite { except: &["on_real_nodes"], ..suite("extremes", Cluster::None, &[("extremes", EVERY)]) }.extended_but(&["long_"]),
+    suite("extremes", Cluster::Small, &[("extremes", &["on_real_nodes"])]),
     suite("pressure", Cluster::LittleMemory, &[("pressure", EVERY)]).extended(),
     suite("dual-stack", Cluster::DualStack, &[("dual_stack", EVERY)]).extended(),
     suite("java", Cluster::Small, &[("java", EVERY)]).extended(),
@@ -148,7 +153,7 @@ pub const SUITES: &[Suite] = &[
     suite("released", Cluster::Released("a0d7239"), &[("released", WITHOUT_SPECIFICATIONS)]).extended(),
     suite("released", Cluster::None, &[("released_history", EVERY)]).extended(),
     suite("lifecycle", Cluster::None, &[("lifecycle", EVERY)]).extended(),
-    Suite { except: &["machines::long"], ..suite("elsewhere", Cluster::None, &[("elsewhere", EVERY)]) }
+    Suite { except: &[LONG_ON_MACHINES], ..suite("elsewhere", Cluster::None, &[("elsewhere", EVERY)]) }
         .extended_but(&["machines::"]),
     suite("page", Cluster::Usual, &[("page", EVERY)]).extended_but(&["in_a_browser", "long_in_a_browser"]),
     suite("e2e", Cluster::Usual, &[("e2e", EVERY)]).extended_but(&["rust_client::"]),
@@ -177,7 +182,7 @@ pub const SUITES: &[Suite] = &[
     script("machine", Cluster::None, &[PACKAGE, "tests/machines/run"]),
     Suite {
         scripts: &[PACKAGE, "tests/peers/run images", "tests/machines/machine have docker28"],
-        ..suite("machines-long", Cluster::None, &[("elsewhere", &["machines::long"])])
+        ..suite("machines-long", Cluster::None, &[("elsewhere", &[LONG_ON_MACHINES])])
     },
     script("plain-user", Cluster::None, &["tests/machines/plain-user"]),
 ];
@@ -260,7 +265,9 @@ impl Selection {
 
     /// Whether one of the [`Self::suites`] runs this test of one of its targets.
     pub fn has_test(&self, suite: &Suite, target: &str, name: &str) -> bool {
-        let is_asked_for = self.only.as_ref().is_some_and(|only| starts_with_any(only, suite.except));
+        // `elsewhere --only machines::long…` runs one of these without the long preparation of their own group.
+        let is_asked_for =
+            self.only.as_ref().is_some_and(|only| only.starts_with(LONG_ON_MACHINES)) && !self.has("machines-long");
         if !suite.has_test(target, name) || !self.allows(name) || starts_with_any(name, suite.except) && !is_asked_for {
             return false;
         }
