@@ -1,5 +1,7 @@
 //! What makes a pod the one of its ordinal: name, labels, host name, subdomain, volumes.
 
+use std::ops::Range;
+
 use k8s_openapi::api::apps::v1::{StatefulSet, StatefulSetSpec};
 use k8s_openapi::api::core::v1::{PersistentVolumeClaim, PersistentVolumeClaimVolumeSource, Pod, PodTemplateSpec, Volume};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
@@ -30,6 +32,22 @@ pub fn owner(meta: &ObjectMeta) -> Owner {
 pub fn ordinal(set: &str, pod: &str) -> Option<i32> {
     let digits = pod.strip_prefix(set)?.strip_prefix('-')?;
     if digits.is_empty() || !digits.bytes().all(|byte| byte.is_ascii_digit()) { None } else { digits.parse().ok() }
+}
+
+/// Missing pods that one round looks at. The work of a round must not grow with `replicas`, which may be two billion.
+const BURST: usize = 500;
+
+/// The ordinals that the set wants.
+pub fn wanted(spec: &StatefulSetSpec) -> Range<i32> {
+    let start = spec.ordinals.as_ref().and_then(|ordinals| ordinals.start).unwrap_or(0);
+    start..start.saturating_add(spec.replicas.unwrap_or(1).max(0))
+}
+
+/// The first of the wanted ordinals, among which a set with so many pods finds the next to create.
+pub fn first_wanted(spec: &StatefulSetSpec, pods: usize) -> Range<i32> {
+    let wanted = wanted(spec);
+    let length = i32::try_from(pods + BURST).unwrap_or(i32::MAX);
+    wanted.start..wanted.end.min(wanted.start.saturating_add(length))
 }
 
 /// `data-web-0`

@@ -8,7 +8,7 @@ use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::Pod;
 use k8s_openapi::jiff::Timestamp;
 
-use super::identity::{claim_name, ordinal};
+use super::identity::{claim_name, first_wanted, ordinal};
 use super::plan::Observed;
 use crate::common::{owners, pods, selector};
 use crate::runtime::PodControl;
@@ -39,10 +39,9 @@ pub async fn observe(control: &PodControl, set: &StatefulSet, now: Timestamp) ->
     });
 
     let mut claims = BTreeMap::new();
-    let templates = spec.volume_claim_templates.unwrap_or_default();
+    let templates = spec.volume_claim_templates.as_deref().unwrap_or_default();
     if !templates.is_empty() {
-        let start = spec.ordinals.and_then(|ordinals| ordinals.start).unwrap_or(0);
-        let wanted = start..start.saturating_add(spec.replicas.unwrap_or(1).max(0));
+        let wanted = first_wanted(&spec, own.len());
         let known = own.iter().filter_map(|pod| ordinal(name, pods::name(pod)));
         let cache = control.context.volume_claims.cache();
         for at in wanted.clone().chain(known.filter(|at| !wanted.contains(at))) {

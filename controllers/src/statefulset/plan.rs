@@ -360,8 +360,7 @@ fn roll(scene: &Scene<'_>, update: &str, replicas: &BTreeMap<i32, Arc<Pod>>, pla
 pub fn plan(set: &StatefulSet, observed: &Observed, now: Timestamp) -> Plan<Action, StatefulSetStatus> {
     let mut plan = Plan::default();
     let spec = &set.spec;
-    let start = spec.ordinals.as_ref().and_then(|ordinals| ordinals.start).unwrap_or(0);
-    let end = start.saturating_add(spec.replicas.unwrap_or(1).max(0));
+    let std::ops::Range { start, end } = identity::wanted(spec);
     let scene = Scene { set, spec, owner: owner(&set.metadata), observed, now, start, end };
     let revisions = revisions(&scene, &mut plan.actions);
     let own = claim_pods(&scene, &mut plan.actions);
@@ -409,7 +408,9 @@ fn steps(scene: &Scene<'_>, revisions: &Revisions, own: &[Arc<Pod>], plan: &mut 
         Some(_) => bad(ordinal).map(|pod| pods::uid(pod)),
     });
     let mut waits = false;
-    for ordinal in scene.start..scene.end {
+    let first = identity::first_wanted(scene.spec, own.len());
+    let later = by_ordinal.range(first.end..scene.end).map(|(ordinal, _)| *ordinal);
+    for ordinal in first.chain(later) {
         let waited = replica(scene, revisions, ordinal, by_ordinal.get(&ordinal), plan);
         if waited && ordered {
             return;

@@ -36,6 +36,13 @@ fn set(parts: &Value, image: &str) -> StatefulSet {
     .unwrap()
 }
 
+#[test]
+fn two_billion_replicas_are_created_some_at_a_time() {
+    let huge = set(&json!({"replicas": i32::MAX, "podManagementPolicy": "Parallel"}), "v1");
+    let planned = plan(&huge, &Observed::default(), at(0));
+    assert_eq!(planned.actions.iter().filter(|action| matches!(action, Action::Create(_))).count(), 500);
+}
+
 struct Story {
     set: StatefulSet,
     observed: Observed,
