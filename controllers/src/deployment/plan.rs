@@ -192,7 +192,7 @@ impl Round<'_> {
     /// The revision that the present template has: one more than every other's.
     fn revision(&self, sets: &[ReplicaSet]) -> i64 {
         let others = (0..sets.len()).filter(|index| Some(*index) != self.new);
-        others.map(|index| revision::of(&sets[index].metadata)).max().unwrap_or(0) + 1
+        others.map(|index| revision::of(&sets[index].metadata)).max().unwrap_or(0).saturating_add(1)
     }
 
     /// Annotations, revision and minReadySeconds of the new set, and the Deployment's own revision.
@@ -286,7 +286,7 @@ impl Round<'_> {
             progress::judge(self.deployment, &mut status, before, self.new, self.now);
         }
         if self.observed.failure == Some(CreateFailure::Collision) {
-            status.collision_count = Some(status.collision_count.unwrap_or(0) + 1);
+            status.collision_count = Some(status.collision_count.unwrap_or(0).saturating_add(1));
         }
         status
     }

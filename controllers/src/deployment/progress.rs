@@ -65,12 +65,12 @@ pub fn deadline(deployment: &Deployment) -> Option<Duration> {
 }
 
 fn sum(sets: &[ReplicaSet], number: impl Fn(&k8s_openapi::api::apps::v1::ReplicaSetStatus) -> Option<i32>) -> i32 {
-    sets.iter().filter_map(|set| set.status.as_ref()).filter_map(number).sum()
+    scale::total(sets.iter().filter_map(|set| set.status.as_ref()).filter_map(number))
 }
 
 /// Pods that there should be and that are not available, those included that nobody could create yet.
 pub fn missing<'a>(sets: impl IntoIterator<Item = &'a ReplicaSet>, available: i32) -> Option<i32> {
-    let wanted: i32 = sets.into_iter().map(scale::size).sum();
+    let wanted = scale::total(sets.into_iter().map(scale::size));
     Some((wanted - available).max(0))
 }
 

@@ -19,7 +19,7 @@ pub fn new_size(deployment: &Deployment, sets: &[ReplicaSet], present: i32) -> i
     if !fence::is_rolling(deployment) {
         return wanted;
     }
-    let total: i32 = sets.iter().map(size).sum();
+    let total = scale::total(sets.iter().map(size));
     let room = wanted + fence::max_surge(deployment) - total;
     if room <= 0 { present } else { present + room.min(wanted - present) }
 }
@@ -48,7 +48,7 @@ pub fn step_old(deployment: &Deployment, sets: &mut [ReplicaSet], new: usize) ->
     }
     old.sort_by(|a, b| revision::by_age(&sets[*a], &sets[*b]));
     let floor = fence::replicas(deployment) - fence::max_unavailable(deployment);
-    let total: i32 = sets.iter().map(size).sum();
+    let total = scale::total(sets.iter().map(size));
     // New pods that are not there yet are not to be counted on.
     let new_missing = size(&sets[new]) - available(&sets[new]);
     let limit = total - floor - new_missing;
@@ -57,7 +57,7 @@ pub fn step_old(deployment: &Deployment, sets: &mut [ReplicaSet], new: usize) ->
     }
     let unhealthy = drop_unavailable(deployment, sets, &old, limit);
     let healthy = drop_available(deployment, sets, &old, floor);
-    unhealthy + healthy > 0
+    unhealthy > 0 || healthy > 0
 }
 
 fn drop_unavailable(deployment: &Deployment, sets: &mut [ReplicaSet], old: &[usize], limit: i32) -> i32 {
@@ -75,7 +75,7 @@ fn drop_unavailable(deployment: &Deployment, sets: &mut [ReplicaSet], old: &[usi
 }
 
 fn drop_available(deployment: &Deployment, sets: &mut [ReplicaSet], old: &[usize], floor: i32) -> i32 {
-    let total_available: i32 = sets.iter().map(available).sum();
+    let total_available = scale::total(sets.iter().map(available));
     let allowed = (total_available - floor).max(0);
     let mut dropped = 0;
     for index in old {

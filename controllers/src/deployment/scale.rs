@@ -9,6 +9,11 @@ pub fn size(set: &ReplicaSet) -> i32 {
     set.spec.replicas.unwrap_or(1)
 }
 
+/// A sum over ReplicaSets. It saturates, because a user can scale each of them to any size.
+pub fn total(counts: impl IntoIterator<Item = i32>) -> i32 {
+    counts.into_iter().fold(0, i32::saturating_add)
+}
+
 /// Available pods of a ReplicaSet.
 pub fn available(set: &ReplicaSet) -> i32 {
     set.status.as_ref().and_then(|status| status.available_replicas).unwrap_or(0)
@@ -54,10 +59,10 @@ fn share(deployment: &Deployment, set: &ReplicaSet, to_add: i32, added: i32) -> 
         }
         let scaled = i64::from(size(set)) * i64::from(wanted + fence::max_surge(deployment));
         // To the nearest, halves away from zero: sizes are never negative here.
-        let rounded = (2 * scaled + i64::from(before)).div_euclid(2 * i64::from(before));
+        let rounded = (2 * scaled).saturating_add(i64::from(before)).div_euclid(2 * i64::from(before));
         i32::try_from(rounded).unwrap_or(i32::MAX) - size(set)
     };
-    let allowed = to_add - added;
+    let allowed = to_add.saturating_sub(added);
     if to_add > 0 { fraction.min(allowed) } else { fraction.max(allowed) }
 }
 
@@ -98,7 +103,7 @@ pub fn scale(deployment: &Deployment, sets: &mut [ReplicaSet], new: Option<usize
 
 fn spread(deployment: &Deployment, sets: &mut [ReplicaSet], mut active: Vec<usize>) {
     let wanted = fence::replicas(deployment);
-    let total: i32 = active.iter().map(|index| size(&sets[*index])).sum();
+    let total = total(active.iter().map(|index| size(&sets[*index])));
     let allowed = if wanted > 0 { wanted + fence::max_surge(deployment) } else { 0 };
     let to_add = allowed - total;
     // The largest first; among equals the newest grows and the oldest shrinks.
@@ -107,15 +112,15 @@ fn spread(deployment: &Deployment, sets: &mut [ReplicaSet], mut active: Vec<usiz
         let age = revision::by_age(a, b);
         size(b).cmp(&size(a)).then(if to_add > 0 { age.reverse() } else { age })
     });
-    let mut added = 0;
+    let mut added: i32 = 0;
     let mut sizes = Vec::with_capacity(active.len());
     for index in &active {
         let part = if to_add == 0 { 0 } else { share(deployment, &sets[*index], to_add, added) };
-        added += part;
-        sizes.push(size(&sets[*index]) + part);
+        added = added.saturating_add(part);
+        sizes.push(size(&sets[*index]).saturating_add(part));
     }
     if let Some(first) = sizes.first_mut() {
-        *first = (*first + to_add - added).max(0);
+        *first = first.saturating_add(to_add.saturating_sub(added)).max(0);
     }
     for (index, to) in active.into_iter().zip(sizes) {
         resize(deployment, &mut sets[index], to);

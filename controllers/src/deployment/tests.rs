@@ -338,6 +338,34 @@ fn move_pods(set: &mut ReplicaSet, what: u8) {
 }
 
 proptest! {
+    /// Users can write all of these, on the Deployment and on its ReplicaSets.
+    #[test]
+    fn no_count_or_annotation_overflows(
+        counts in prop::collection::vec(prop::sample::select(vec![0, 1, 3, i32::MAX - 1, i32::MAX]), 12),
+        notes in prop::collection::vec(prop::sample::select(vec![i64::MIN, -1, 1, i32::MAX.into(), i64::MAX]), 9),
+        image in prop::sample::select(vec!["v3", "v4"]),
+    ) {
+        let mut model = Model::new(3);
+        for image in ["v1", "v2", "v3"] {
+            model.spec(|spec| spec.template = template(image));
+            model.round();
+            model.round();
+        }
+        prop_assert_eq!(model.sets.len(), 3);
+        for ((set, counts), notes) in model.sets.iter_mut().zip(counts.chunks(3)).zip(notes.chunks(3)) {
+            set.spec.replicas = Some(counts[0]);
+            set.status = Some(ReplicaSetStatus { replicas: counts[1], available_replicas: Some(counts[1].min(counts[2])), ..Default::default() });
+            let keys = [revision::REVISION, revision::DESIRED, revision::MAX].map(str::to_owned);
+            set.metadata.annotations = Some(keys.into_iter().zip(notes.iter().map(i64::to_string)).collect());
+        }
+        model.strategy(IntOrString::Int(counts[9]), IntOrString::Int(counts[10]));
+        model.spec(|spec| (spec.replicas, spec.template) = (Some(counts[11]), template(image)));
+        for _ in 0..3 {
+            model.round();
+        }
+        prop_assert!(model.sets.iter().all(|set| scale::size(set) >= 0));
+    }
+
     #[test]
     fn within_limits_on_the_way_and_quiet_in_the_end(
         replicas in 0..12i32, surge in 0..4i32, unavailable in 0..4i32, ops in ops()
