@@ -11,6 +11,7 @@ use balsa_client::{Client, ClientConfig};
 use balsa_process::health;
 use balsa_process::lock::Mutex;
 use balsa_process::metrics::Figures;
+use balsa_process::panic::restart_after_panic;
 use balsa_process::tasks::Tasks;
 use balsa_process::tls::TlsFiles;
 use k8s_openapi::api::core::v1::{Node, Pod, Service};
@@ -245,11 +246,16 @@ fn spawn_node_tasks(agent: &Arc<NodeAgent>, tasks: &mut Tasks, stop: &Cancellati
     let (node, until) = (agent.clone(), stop.clone());
     tasks.spawn_finite("node-object", async move { node.keep_object(until).await });
     let (node, until) = (agent.clone(), stop.clone());
-    tasks.spawn("node-status", async move { node.keep_status(until).await });
+    tasks.spawn(
+        "node-status",
+        async move { restart_after_panic("node-status", || Box::pin(node.keep_status(until.clone()))).await },
+    );
     let (node, until) = (agent.clone(), stop.clone());
     tasks.spawn("node-lease", async move { node.keep_lease(until).await });
     let (node, until) = (agent.clone(), stop.clone());
-    tasks.spawn_finite("node-network", async move { node.keep_network(until).await });
+    tasks.spawn_finite("node-network", async move {
+        restart_after_panic("node-network", || Box::pin(node.keep_network(until.clone()))).await
+    });
 }
 
 /// Keeps the CSINode object current until `stop`.
@@ -264,7 +270,7 @@ async fn publish_csi_node(keeper: Arc<Keeper>, shared: Arc<Shared>, stop: Cancel
     {
         tracing::warn!(error, "cannot publish CSI drivers, retrying on the next change");
     }
-    keeper.run(stop).await;
+    restart_after_panic("volume-keeper", || Box::pin(keeper.run(stop.clone()))).await;
 }
 
 /// The settings as a KubeletConfiguration.

@@ -16,6 +16,7 @@ pub type WriteGuard<'a, T> = Guard<parking_lot::RwLockWriteGuard<'a, T>>;
 
 /// Exclusive access to the value of a lock.
 #[must_use]
+#[derive(Debug)]
 pub struct Guard<G> {
     inner: G,
     is_changing: bool,

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use balsa_client::events::{EventType, object_reference};
+use balsa_process::panic::{self, Unit};
 use k8s_openapi::api::core::v1::Pod;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
@@ -95,7 +96,9 @@ impl<S: Senses, H: Hands> Evictor<S, H> {
             let memory = self.senses.memory().await;
             has_limit |= memory.is_some();
             if due || memory.is_some_and(|memory| self.is_low(memory)) {
-                self.round().await;
+                if let Err(panic) = panic::contain(Unit::Loop, Box::pin(self.round())).await {
+                    tracing::error!(%panic, "eviction round failed, retrying");
+                }
                 next = balsa_process::clock::next_tick(ROUND);
             }
             tokio::select! {

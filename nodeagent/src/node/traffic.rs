@@ -11,6 +11,7 @@ use balsa_api::meta::GroupVersionResource;
 use balsa_client::informer::{Informer, Scope, Subscription};
 use balsa_client::{Client, Decode, Identity};
 use balsa_process::lock::Mutex;
+use balsa_process::panic::{self, Unit};
 use futures::FutureExt as _;
 use k8s_openapi::api::core::v1::{Namespace, Node, Pod, Service};
 use k8s_openapi::api::discovery::v1::EndpointSlice;
@@ -96,7 +97,10 @@ impl Traffic {
         let (nodes, name) = (self.nodes.clone(), self.name.clone());
         let updates = proxy_health::start(move || nodes.cache().get("", &name), &stop);
         loop {
-            let done = self.step(&lists, &mut zone_serial, &checks, &updates).await;
+            let done = match panic::contain(Unit::Loop, Box::pin(self.step(&lists, &mut zone_serial, &checks, &updates))).await {
+                Ok(done) => done.map_err(|error| error.to_string()),
+                Err(panic) => Err(panic.to_string()),
+            };
             let retry = done.err().map(|error| {
                 tracing::warn!(%error, "cannot apply Service and network policy rules, retrying");
                 Instant::now() + RETRY

@@ -27,7 +27,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::Context as _;
+use axum::response::IntoResponse as _;
 use balsa_client::Client;
+use balsa_process::panic::{self, Unit};
 use balsa_process::tls::{ClientCertificate, TlsIdentity};
 use balsa_process::{accept, identity};
 use balsa_proto::node::node_server::{Node, NodeServer};
@@ -109,7 +111,8 @@ pub async fn serve(listener: TcpListener, config: ServerConfig, stop: Cancellati
     let service = NodeService::new(config);
     let open = open::routes(client, service.reader.clone(), &node);
     let service = NodeServer::with_interceptor(service, move |request| authorize(request, secure));
-    let routes = Routes::from(Routes::new(service).into_axum_router().fallback_service(open));
+    let routes = Routes::new(service).into_axum_router().fallback_service(open);
+    let routes = Routes::from(routes.layer(axum::middleware::from_fn(contain_panic)));
     let router = server.accept_http1(true).add_routes(routes);
     let until = stop.clone().cancelled_owned();
     let serving = async {
@@ -129,6 +132,15 @@ pub async fn serve(listener: TcpListener, config: ServerConfig, stop: Cancellati
         result = serving => result,
         () = late => Ok(()),
     }
+}
+
+/// A panic fails its request alone.
+async fn contain_panic(request: axum::extract::Request, next: axum::middleware::Next) -> axum::response::Response {
+    let path = request.uri().path().to_owned();
+    panic::contain(Unit::Request, Box::pin(next.run(request))).await.unwrap_or_else(|panic| {
+        tracing::error!(path, %panic, "request failed");
+        (axum::http::StatusCode::INTERNAL_SERVER_ERROR, panic.to_string()).into_response()
+    })
 }
 
 /// The one who calls must be an apiserver.
