@@ -265,7 +265,9 @@ fn image_info(name: &str) -> ImageInfo {
     let hash = name.bytes().fold(0xcbf2_9ce4_8422_2325_u64, |hash, byte| (hash ^ u64::from(byte)).wrapping_mul(0x0100_0000_01b3));
     let id = format!("sha256:{}", format!("{hash:016x}").repeat(4));
     let repository = name.rsplit_once(':').map_or(name, |(repository, _)| repository);
-    ImageInfo { digest: format!("{repository}@{id}"), id, tags: vec![name.to_owned()], size: 1 << 20, user: String::new() }
+    // The real image's user is unknown. This one lets a pod with `runAsNonRoot` start.
+    let user = "65532".to_owned();
+    ImageInfo { digest: format!("{repository}@{id}"), id, tags: vec![name.to_owned()], size: 1 << 20, user }
 }
 
 #[async_trait]

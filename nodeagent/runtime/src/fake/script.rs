@@ -113,18 +113,21 @@ pub fn of_command(words: &[&str], role: Role) -> Outcome {
     };
     let mut outcome = Outcome { takes: Some(Duration::ZERO), ..Outcome::default() };
     let script = text.replace("&&", ";");
-    let steps = script.split([';', '\n']).map(str::trim).filter(|step| !step.is_empty());
+    let lines = script.lines().filter(|line| !line.trim_start().starts_with('#'));
+    let steps: Vec<&str> = lines.flat_map(|line| line.split(';')).map(str::trim).filter(|step| !step.is_empty()).collect();
     let mut next = Next::Unknown;
-    for step in steps {
+    let mut unplayed = steps.as_slice();
+    while let [step, rest @ ..] = unplayed {
         next = take_step(&mut outcome, step);
         if next != Next::Step {
             break;
         }
+        unplayed = rest;
     }
     match next {
         Next::Step | Next::Exit => {}
         // The later steps are not played: an `exit 1` among them may be in a branch that is not taken.
-        Next::Unknown if role == Role::Task && !is_endless(&text) => outcome.exit_code = 0,
+        Next::Unknown if role == Role::Task && !is_endless(unplayed) => outcome.exit_code = 0,
         Next::Unknown | Next::Hang => outcome.takes = None,
     }
     // Minimum run time, so that a poll sees Running.
@@ -132,13 +135,20 @@ pub fn of_command(words: &[&str], role: Role) -> Outcome {
     outcome
 }
 
-/// The usual ways to keep a container running.
-fn is_endless(text: &str) -> bool {
-    let words: Vec<&str> = text.split(|c: char| c.is_whitespace() || c == ';').filter(|word| !word.is_empty()).collect();
-    let waits =
-        words.windows(2).any(|pair| matches!(pair, ["while", "true" | ":"] | ["tail", "-f" | "-F"] | ["sleep", "infinity"]));
-    // With `&`, the endless part may be in the background.
-    waits && !words.iter().any(|word| ["break", "exit", "&", "timeout"].contains(word))
+/// Whether the first or the last of these steps is a usual way to keep a container running. Those between may be text for a file.
+fn is_endless(steps: &[&str]) -> bool {
+    let waits = |step: &&str| {
+        let words: Vec<&str> = step.split_whitespace().skip_while(|word| *word == "exec").collect();
+        is_simple(step) && matches!(words[..], ["while", "true" | ":"] | ["tail", "-f" | "-F", ..] | ["sleep", "infinity"])
+    };
+    let has_way_out = steps.iter().flat_map(|step| step.split_whitespace()).any(|word| ["break", "exit", "&"].contains(&word));
+    (steps.first().is_some_and(waits) || steps.last().is_some_and(waits)) && !has_way_out
+}
+
+/// Whether a step is one whole command: no pipe, no background job, and not a part of a quoted text.
+fn is_simple(step: &str) -> bool {
+    let is_piped = step.contains('|') || step.split_whitespace().any(|word| word.ends_with('&'));
+    !is_piped && ['"', '\''].iter().all(|quote| step.matches(*quote).count().is_multiple_of(2))
 }
 
 /// What follows a step.
@@ -161,6 +171,9 @@ fn seconds(word: &str) -> Option<f64> {
 }
 
 fn take_step(outcome: &mut Outcome, step: &str) -> Next {
+    if !is_simple(step) {
+        return Next::Unknown;
+    }
     let mut words = step.split_whitespace();
     let program = words.next().unwrap_or_default();
     let rest: Vec<&str> = words.collect();
@@ -197,6 +210,7 @@ mod tests {
             (&["sleep", "0.5"], Some(0.5), 0, ""),
             (&["sleep", "infinity"], None, 0, ""),
             (&["nginx"], None, 0, ""),
+            (&["sh", "-c", "echo hello | nc -lk 80"], None, 0, ""),
             (&[], None, 0, ""),
         ] {
             let outcome = of_command(words, Role::Server);
@@ -214,6 +228,12 @@ mod tests {
             ("until nslookup db; do sleep 2; done", Some(0)),
             ("if ! pg_isready; then\n exit 1\nfi", Some(0)),
             ("while true; do nc -z db 5432 && break; done", Some(0)),
+            ("# no need to tail -f here\nchown 1 /d", Some(0)),
+            ("cat >/run.sh <<EOF\ntail -f /log\nEOF", Some(0)),
+            ("w(){ while true; do nc -z a 1 && return; done; }; w", Some(0)),
+            ("timeout 5 tail -f /log | grep -m1 ready", Some(0)),
+            ("tail -f /log &\nmigrate", Some(0)),
+            ("echo \"failed; exit 1\"", Some(0)),
             ("echo a; exit 3", Some(3)),
             ("false", Some(1)),
             ("sleep infinity", None),
