@@ -71,7 +71,14 @@ impl Back<'_> {
     async fn deliver(&self, data: Bytes) -> bool {
         match self {
             Self::Spdy(stream) => stream.send(data).await,
-            Self::Channel(channel) => channel.put(channel.data, &data).await,
+            Self::Channel(channel) => {
+                for piece in pieces(data) {
+                    if !channel.put(channel.data, &piece).await {
+                        return false;
+                    }
+                }
+                true
+            }
         }
     }
 }

@@ -10,7 +10,7 @@ use tonic::{Code, Status};
 
 use super::channels::Framing;
 use super::query::LogOptions;
-use super::socket::{Socket, send_all};
+use super::socket::{Socket, pieces, send_all};
 
 /// What the node is asked.
 pub fn request(container: ContainerRef, options: &LogOptions) -> LogsRequest {
@@ -50,6 +50,7 @@ pub fn response(chunks: tonic::Streaming<LogsChunk>) -> Response<Body> {
 /// As messages without a channel.
 pub async fn websocket(socket: Socket, framing: Framing, chunks: tonic::Streaming<LogsChunk>) {
     let data = chunks.scan((), |(), chunk| std::future::ready(chunk.ok().map(|chunk| chunk.data)));
+    let data = data.flat_map(|data| futures::stream::iter(pieces(data)));
     // As in Kubernetes, an empty message says that the stream stands.
     let messages = futures::stream::iter([Bytes::new()]).chain(data).map(|data| framing.bare(&data));
     send_all(socket, messages).await;

@@ -141,8 +141,8 @@ async fn carry(socket: Socket, far: DuplexStream) {
     goodbye(sink, source).await;
 }
 
-/// `data` in pieces that fit a gRPC message well.
+/// `data` in pieces of the size that a kubelet copies at a time. Some clients cannot take larger WebSocket messages.
 pub fn pieces(mut data: Bytes) -> impl Iterator<Item = Bytes> {
-    const PIECE: usize = 256 * 1024;
+    const PIECE: usize = 32 * 1024;
     std::iter::from_fn(move || (!data.is_empty()).then(|| data.split_to(data.len().min(PIECE))))
 }

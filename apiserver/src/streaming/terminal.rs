@@ -102,15 +102,19 @@ async fn outputs(
 ) -> Outcome {
     let mut ping = interval_at(Instant::now() + PING, PING);
     loop {
-        let message = tokio::select! {
+        let sent = tokio::select! {
             next = output.message() => match next_step(next, options) {
-                Step::Out(stderr, data) => framing.message(if stderr { channels::STDERR } else { channels::STDOUT }, &data),
+                Step::Out(stderr, data) => {
+                    let channel = if stderr { channels::STDERR } else { channels::STDOUT };
+                    let messages = pieces(data).map(|piece| Ok(framing.message(channel, &piece)));
+                    sink.send_all(&mut futures::stream::iter(messages)).await
+                }
                 Step::Nothing => continue,
                 Step::End(outcome) => return outcome,
             },
-            _ = ping.tick() => Message::Ping(Bytes::new()),
+            _ = ping.tick() => sink.send(Message::Ping(Bytes::new())).await,
         };
-        if sink.send(message).await.is_err() {
+        if sent.is_err() {
             // The process may never read its input, and then `inputs` never ends.
             let _ = timeout(DELIVERY, async { while let Ok(Some(_)) = output.message().await {} }).await;
             return Outcome::Failed("the client is gone".to_owned());

@@ -387,6 +387,21 @@ async fn logs_are_plain_text_or_messages() {
 }
 
 #[tokio::test]
+async fn no_message_is_larger_than_a_kubelet_sends() {
+    let test = start().await;
+    for path in ["portforward?ports=80", "exec?command=echo&stdin=1&stdout=1"] {
+        let (mut socket, _) = test.open(path, "v4.channel.k8s.io").await.unwrap();
+        socket.send(Message::binary(vec![0; 200_001])).await.unwrap();
+        let mut received = 0;
+        while received < 200_000 {
+            let message = tokio::time::timeout(DEADLINE, socket.next()).await.unwrap().unwrap().unwrap();
+            assert!(message.len() <= 1 + 32 * 1024, "{path}: {} bytes", message.len());
+            received += message.len() - 1;
+        }
+    }
+}
+
+#[tokio::test]
 async fn ports_are_forwarded_over_channels() {
     let test = start().await;
     // kube-rs offers both; there is no v5 of port-forward.
