@@ -116,6 +116,12 @@ impl Owner {
         object(cluster, "apps/v1", namespace, self.kind, &self.name).await
     }
 
+    /// Its own of `pods`. Not by its selector, which may also match another workload's pods, or a pod that nothing would replace.
+    pub async fn pods_among(&self, cluster: &Cluster, namespace: &str, pods: &[Pod]) -> Result<Vec<Pod>> {
+        let controllers = self.controllers(cluster, namespace).await?;
+        Ok(pods.iter().filter(|pod| controllers.iter().any(|uid| is_controlled_by(&pod.metadata, uid))).cloned().collect())
+    }
+
     /// The UIDs of the controllers of its pods: a Deployment's ReplicaSets, else its own.
     async fn controllers(&self, cluster: &Cluster, namespace: &str) -> Result<Vec<String>> {
         let object = self.get(cluster, namespace).await?;
@@ -284,11 +290,7 @@ impl Pods {
         match &self.by {
             By::Name(name) => pods.retain(|pod| pod.metadata.name.as_ref() == Some(&name.0)),
             By::Labels(labels) => pods.retain(|pod| labels.matches(pod.metadata.labels.as_ref())),
-            By::Owner(owner) => {
-                // Not by its selector, which may also match another workload's pods, or a pod that nothing would replace.
-                let controllers = owner.controllers(cluster, namespace).await?;
-                pods.retain(|pod| controllers.iter().any(|uid| is_controlled_by(&pod.metadata, uid)));
-            }
+            By::Owner(owner) => pods = owner.pods_among(cluster, namespace, &pods).await?,
             By::Service(name) => {
                 let service = object(cluster, "v1", namespace, "service", name).await?;
                 pods.retain(|pod| service_selects(&service, pod.metadata.labels.as_ref()));

@@ -125,7 +125,13 @@ fn change(workload: &Workload, namespace: &str, container: &str, finding: String
         Rollout::With(strategy) => (strategy, format!("{finding}. The patch also makes a new pod wait for the old one:")),
         Rollout::Never => return workload.advice(finding, format!("{GIVE_GRACE} and {field} to {value}")),
     };
+    let grace = workload.template.spec.as_ref().and_then(|pod| pod.termination_grace_period_seconds);
+    let sleep = value["preStop"]["sleep"]["seconds"].as_i64();
     spec["template"] = json!({"spec": {"containers": [{"name": container, field: value}]}});
+    // The API refuses a hook that sleeps longer than the grace period, and the program needs its own time after it.
+    if let Some((grace, sleep)) = grace.zip(sleep).filter(|(grace, sleep)| grace <= sleep) {
+        spec["template"]["spec"]["terminationGracePeriodSeconds"] = json!(sleep + grace.max(1));
+    }
     workload.advice(finding, workload.patch(namespace, &spec))
 }
 
@@ -209,7 +215,7 @@ mod tests {
 
     fn findings(replicas: u64, container: Value, target: &str, marks: &str) -> Vec<String> {
         let spec = json!({"replicas": replicas, "template": {"spec": {"containers": [container]}}});
-        let workload = Workload::new("deployment", &json!({"metadata": {"name": "web"}, "spec": spec}), &[], &[]).unwrap();
+        let workload = Workload::new("deployment", &json!({"metadata": {"name": "web"}, "spec": spec}), &[], &[], &[]).unwrap();
         advice(&workload, target, marks).into_iter().map(|advice| advice.finding).collect()
     }
 
@@ -217,6 +223,20 @@ mod tests {
     fn remedies(workload: &Workload) -> [String; 3] {
         let all = advice(workload, &workload.owner.to_string(), ".xx..xxx..");
         all.into_iter().map(|advice| advice.remedy).collect::<Vec<_>>().try_into().unwrap()
+    }
+
+    #[test]
+    fn the_remedy_with_a_hook_makes_room_for_it_in_the_grace_period() {
+        let hook_remedy = |grace: i64| {
+            let [_, _, hook] = remedies(&with_volume(
+                "deployment",
+                json!({"emptyDir": {}}),
+                pod(json!({"terminationGracePeriodSeconds": grace})),
+            ));
+            hook
+        };
+        assert!(hook_remedy(0).contains(r#""terminationGracePeriodSeconds":4"#), "{}", hook_remedy(0));
+        assert!(!hook_remedy(30).contains("terminationGracePeriodSeconds"));
     }
 
     #[test]

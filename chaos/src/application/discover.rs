@@ -159,7 +159,7 @@ mod tests {
             "readinessProbe": {"httpGet": {"path": "/ok?a={b}", "port": 9000}}});
         let template = json!({"metadata": {"labels": {"a": "b"}}, "spec": {"containers": [container]}});
         let object = json!({"metadata": {"name": "web"}, "spec": {"replicas": 1, "template": template}});
-        let workloads = [Workload::new("statefulset", &object, &[], &[]).unwrap()];
+        let workloads = [Workload::new("statefulset", &object, &[], &[], &[]).unwrap()];
         let service = |(name, label, port, target)| {
             let spec = json!({"selector": {"a": label}, "ports": [{"port": port, "targetPort": target}]});
             from_value(json!({"metadata": {"name": name}, "spec": spec})).unwrap()

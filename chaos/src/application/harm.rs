@@ -63,16 +63,12 @@ impl Workload {
         if self.replicas > Some(1) { self.storage.labels(&[Sharing::OneWriter]) } else { self.kept_data() }
     }
 
-    /// Without a grace period, a deleted pod leaves the API while its containers still run, and no controller waits for them.
-    fn has_no_grace(&self) -> bool {
-        self.template.spec.as_ref().is_some_and(|pod| pod.termination_grace_period_seconds == Some(0))
-    }
-
     /// The volumes that a deleted pod and its replacement can write to at the same time.
     fn shared_with_replacement(&self) -> Option<String> {
         // A ReplicaSet replaces a terminating pod at once, whatever the Deployment's strategy. A StatefulSet waits until the
-        // pod is gone, and so does a DaemonSet without a surge.
-        let overlaps = self.owner.kind == "deployment" || self.overlaps_in_rollout || self.has_no_grace();
+        // pod is gone, and so does a DaemonSet without a surge. But without a grace period, a deleted pod leaves the API while its
+        // containers still run.
+        let overlaps = self.owner.kind == "deployment" || self.overlaps_in_rollout || self.has_no_grace;
         self.fragile_data().filter(|_| overlaps)
     }
 
@@ -85,7 +81,7 @@ impl Workload {
 
     pub fn safe_rollout(&self) -> Rollout {
         let is_fragile = self.fragile_data().is_some();
-        if is_fragile && self.has_no_grace() {
+        if is_fragile && self.has_no_grace {
             Rollout::Never
         // With an exclusive claim, a new pod beside the old one would wait for ever.
         } else if self.overlaps_in_rollout && (is_fragile || self.storage.is_exclusive) {
@@ -130,7 +126,7 @@ impl Workload {
         let is_deployment = self.owner.kind == "deployment";
         let stop_overlap = self.patch(namespace, &self.strategy_without_overlap());
         let shared = format!("a deleted or evicted pod and its replacement share {data}");
-        let mut found = vec![if self.has_no_grace() {
+        let mut found = vec![if self.has_no_grace {
             self.advice(format!("{shared}: without a grace period, the new pod does not wait for the old one"), GIVE_GRACE)
         } else if is_deployment {
             let finding = format!("{shared}: the new pod starts while the old one is still stopping");

@@ -1,4 +1,4 @@
-//! Where the pods of a workload write, by its template. Pure.
+//! Where the pods of a workload write. Pure.
 
 use k8s_openapi::api::core::v1::{PersistentVolumeClaim, PodSpec, Volume};
 
@@ -48,6 +48,17 @@ impl Storage {
             }
         }
         storage
+    }
+
+    /// Of two specifications of one workload's pods.
+    pub fn join(mut self, other: Self) -> Self {
+        self.is_exclusive &= other.is_exclusive;
+        for volume in other.writable {
+            if !self.writable.contains(&volume) {
+                self.writable.push(volume);
+            }
+        }
+        self
     }
 
     /// `claim a and claim b`: the volumes that are shared in one of these ways, if there are any.

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use anyhow::Result;
 use k8s_openapi::api::autoscaling::v2::HorizontalPodAutoscaler;
-use k8s_openapi::api::core::v1::{Container, PersistentVolumeClaim, PodTemplateSpec};
+use k8s_openapi::api::core::v1::{Container, PersistentVolumeClaim, Pod, PodSpec, PodTemplateSpec};
 use serde_json::Value;
 
 use super::storage::Storage;
@@ -20,14 +20,17 @@ pub struct Workload {
     /// Whether a rollout starts a new pod before the old one has ended.
     pub overlaps_in_rollout: bool,
     pub storage: Storage,
+    /// Whether its template or one of its pods has a grace period of 0.
+    pub has_no_grace: bool,
     pub autoscaler: Option<HorizontalPodAutoscaler>,
 }
 
 impl Workload {
-    /// `claims` and `autoscalers` are those of its namespace. Pure.
+    /// `pods` are its own, and `claims` and `autoscalers` those of its namespace. Pure.
     pub fn new(
         kind: &'static str,
         object: &Value,
+        pods: &[Pod],
         claims: &[PersistentVolumeClaim],
         autoscalers: &[HorizontalPodAutoscaler],
     ) -> Result<Self> {
@@ -35,7 +38,11 @@ impl Workload {
         let spec = &object["spec"];
         let template: PodTemplateSpec = serde_json::from_value(spec["template"].clone())?;
         let claim_templates: Option<Vec<PersistentVolumeClaim>> = serde_json::from_value(spec["volumeClaimTemplates"].clone())?;
-        let storage = template.spec.as_ref().map(|pod| Storage::of(pod, &claim_templates.unwrap_or_default(), claims));
+        let claim_templates = claim_templates.unwrap_or_default();
+        // Its pods differ from the template during a rollout, also a paused one, and if a webhook changes them.
+        let specs: Vec<&PodSpec> = template.spec.iter().chain(pods.iter().filter_map(|pod| pod.spec.as_ref())).collect();
+        let storage = specs.iter().map(|pod| Storage::of(pod, &claim_templates, claims)).reduce(Storage::join);
+        let has_no_grace = specs.iter().any(|pod| pod.termination_grace_period_seconds == Some(0));
         let autoscaler = autoscalers.iter().find(|autoscaler| {
             let target = &autoscaler.spec.scale_target_ref;
             target.kind.eq_ignore_ascii_case(kind) && target.name == name
@@ -46,6 +53,7 @@ impl Workload {
             template,
             overlaps_in_rollout: overlaps_in_rollout(kind, spec),
             storage: storage.unwrap_or_default(),
+            has_no_grace,
             autoscaler: autoscaler.cloned(),
         })
     }
@@ -81,11 +89,15 @@ fn overlaps_in_rollout(kind: &str, spec: &Value) -> bool {
 pub async fn list(cluster: &Cluster, namespace: &str) -> Result<Vec<Workload>> {
     let claims = cluster.list(namespace).await?;
     let autoscalers = cluster.list(namespace).await?;
+    let mut pods = cluster.list::<Pod>(namespace).await?;
+    pods.retain(|pod| !balsa_api::pod::is_terminal(pod));
     let mut all = Vec::new();
     for kind in ["deployment", "statefulset", "daemonset"] {
         let list: Value = cluster.get(&collection("apps/v1", namespace, &format!("{kind}s"))).await?;
         for item in list["items"].as_array().into_iter().flatten() {
-            all.push(Workload::new(kind, item, &claims, &autoscalers)?);
+            let owner = Owner { kind, name: Name(item["metadata"]["name"].as_str().unwrap_or_default().to_owned()) };
+            let own = owner.pods_among(cluster, namespace, &pods).await?;
+            all.push(Workload::new(kind, item, &own, &claims, &autoscalers)?);
         }
     }
     Ok(all)
@@ -111,7 +123,7 @@ pub mod samples {
         merge(&mut spec, patch);
         let claim = |mode| from_value(json!({"metadata": {"name": mode}, "spec": {"accessModes": [mode]}})).unwrap();
         let claims = ["ReadWriteOnce", "ReadWriteOncePod", "ReadWriteMany", "ReadOnlyMany"].map(claim);
-        Workload::new(kind, &json!({"metadata": {"name": "db"}, "spec": spec}), &claims, &[]).unwrap()
+        Workload::new(kind, &json!({"metadata": {"name": "db"}, "spec": spec}), &[], &claims, &[]).unwrap()
     }
 
     pub fn claim(name: &str) -> Value {
@@ -146,10 +158,27 @@ mod tests {
     #[test]
     fn an_autoscaler_belongs_to_the_workload_of_its_kind_and_name() {
         let object = json!({"metadata": {"name": "web"}, "spec": {"template": {}}});
-        let has =
-            |kind, name| Workload::new("deployment", &object, &[], &[autoscaler(kind, name, 2)]).unwrap().autoscaler.is_some();
+        let has = |kind, name| {
+            Workload::new("deployment", &object, &[], &[], &[autoscaler(kind, name, 2)]).unwrap().autoscaler.is_some()
+        };
         assert!(has("Deployment", "web"));
         assert!(!has("StatefulSet", "web"));
         assert!(!has("Deployment", "db"));
+    }
+
+    #[test]
+    fn the_volumes_of_its_pods_count_beside_those_of_the_template() {
+        let spec = |volume: Value| {
+            let container = json!({"name": "a", "volumeMounts": [{"name": "data", "mountPath": "/data"}]});
+            json!({"containers": [container], "volumes": [volume]})
+        };
+        let template = spec(json!({"name": "data", "emptyDir": {}}));
+        let object = json!({"metadata": {"name": "db"}, "spec": {"replicas": 1, "template": {"spec": template}}});
+        let old = spec(json!({"name": "data", "persistentVolumeClaim": {"claimName": "db"}}));
+        let old: Pod = serde_json::from_value(json!({"spec": old})).unwrap();
+        assert_eq!(Workload::new("deployment", &object, &[], &[], &[]).unwrap().unsafe_deletion(), None);
+        let workload = Workload::new("deployment", &object, &[old.clone(), old], &[], &[]).unwrap();
+        assert_eq!(workload.kept_data().as_deref(), Some("claim db"));
+        assert!(workload.unsafe_deletion().is_some());
     }
 }
