@@ -86,6 +86,14 @@ pub fn faults_worked(injections: &[Injection]) -> Finding {
     condition("the faults took effect", measured, reason.or_else(|| injections.is_empty().then(|| "there was none".to_owned())))
 }
 
+/// The faults that were due and did not happen, for the list of what was not checked.
+fn faults_not_run(injections: &[Injection]) -> Vec<String> {
+    let skipped = injections.iter().filter(|injection| matches!(injection.effect, Effect::Skipped(_)));
+    let mut lines: Vec<String> = skipped.map(|injection| format!("{} (not run)", injection.label)).collect();
+    lines.dedup();
+    lines
+}
+
 impl Report {
     fn new(experiment: &Experiment, findings: Vec<Finding>) -> Self {
         Self {
@@ -131,7 +139,9 @@ impl Report {
         // A store's own load and compactions can be the whole experiment.
         let has_other_stress = experiment.workload().is_some_and(|own| own.compact_every.is_some() || !own.load.is_empty());
         findings.extend((!injections.is_empty() || !has_other_stress).then(|| faults_worked(&injections)));
-        let (faults, not_checked) = (writes.recoveries(&injections), headline::not_checked(experiment, &application, namespaces));
+        let faults = writes.recoveries(&injections);
+        let mut not_checked = headline::not_checked(experiment, &application, namespaces);
+        not_checked.extend(faults_not_run(&injections));
         let judged_in_seconds = began.elapsed().as_secs_f64();
         let namespaces = namespaces.iter().chain([&record.namespace]).filter(|name| !name.is_empty()).cloned().collect();
         Self { namespaces, judged_in_seconds, faults, terms, record, application, not_checked, ..Self::new(experiment, findings) }
@@ -335,5 +345,16 @@ mod tests {
         assert_eq!(verdict(&[Effect::Measured, Effect::Skipped]), Verdict::Pass);
         assert_eq!(verdict(&[Effect::Measured, Effect::Failed]), Verdict::Unknown);
         assert_eq!([verdict(&[Effect::Skipped]), verdict(&[])], [Verdict::Unknown; 2]);
+    }
+
+    #[test]
+    fn a_skipped_fault_is_listed_once_as_not_run() {
+        let injection = |label: &str, effect| Injection { label: label.into(), effect, ..Injection::new(&Fault::default(), 0) };
+        let injections = [
+            injection("kill", Effect::Measured(String::new())),
+            injection("drain", Effect::Skipped(String::new())),
+            injection("drain", Effect::Skipped(String::new())),
+        ];
+        assert_eq!(faults_not_run(&injections), ["drain (not run)"]);
     }
 }
