@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use balsa_process::https::{Answer, Api};
 use balsa_process::tls::TlsFiles;
-use balsa_tests::{Background, Cluster, program, wait_for};
+use balsa_tests::{Background, Cluster, program, run, wait_for};
 use http::Method;
 use serde_json::Value;
 
@@ -93,8 +93,12 @@ impl Dev {
         fs::read_to_string(self.folder.path().join("log")).unwrap()
     }
 
-    pub fn assert_running(&mut self) {
+    /// Asserts that it still runs, and stops in order. It would not if a thread were stuck in a loop over a user's number.
+    pub fn stop(&mut self) {
         assert_eq!(self.process.0.try_wait().unwrap(), None, "the process has ended");
+        assert!(run(Command::new("kill").args(["-INT", &self.process.0.id().to_string()])).success);
+        let status = wait_for("its exit", PATIENCE, || self.process.0.try_wait().unwrap().ok_or_else(|| "running".to_owned()));
+        assert!(status.success(), "{status}");
     }
 }
 

@@ -93,7 +93,7 @@ fn try_in_one_process(samples: &BTreeMap<String, Value>, wanted: fn(&Case) -> bo
     for namespace in namespaces {
         dev.client.wait_until_gone(&format!("/api/v1/namespaces/{namespace}"));
     }
-    dev.assert_running();
+    dev.stop();
     assert_no_failure(&tally, &dev.log());
     tally
 }
@@ -192,25 +192,28 @@ fn in_one_process_every_parameter_and_subresource_takes_extremes() {
     }
     client.send(Method::DELETE, &format!("{deployments}/scaled"), None);
     life::assert_cluster_works(client);
-    dev.assert_running();
+    dev.stop();
     assert_no_failure(&tally, &dev.log());
     assert!(tally.accepted > 50, "too little was exercised: {tally:?}");
 }
 
-/// The fake runtime leaves out Docker, cgroups, volumes and real probes.
+/// The fake runtime leaves out Docker, cgroups, volumes, the network and real probes.
 #[test]
-fn on_real_nodes_every_field_of_a_pod_takes_its_largest_value() {
+fn on_real_nodes_every_field_that_a_node_reads_takes_its_largest_value() {
     let client = Client::new(Cluster::under_test());
     let processes = ["apiserver1", "scheduler1", "controllers1", "node1"].map(|name| client.cluster.container(name));
     let starts = || processes.each_ref().map(|name| docker(&["inspect", "--format", "{{.State.StartedAt}}", name]).out);
     let before = starts();
     assert!(before.iter().all(|start| !start.is_empty()), "{processes:?}");
-    let pod = running_pod();
-    let mut cases = life::cases_of(&pod);
-    cases.retain(|case| case.is_largest);
+    let samples = samples();
     let mut tally = Tally::default();
-    Life::new(&client, &pod, "extremes", &mut tally).run(&cases, &mut generator());
-    client.wait_until_gone("/api/v1/namespaces/extremes");
+    for name in ["Pod", "Service", "NetworkPolicy", "EndpointSlice"] {
+        let mut cases = life::cases_of(&samples[name]);
+        cases.retain(|case| case.is_largest);
+        let namespace = format!("extremes-{}", name.to_lowercase());
+        Life::new(&client, &samples[name], &namespace, &mut tally).run(&cases, &mut generator());
+        client.wait_until_gone(&format!("/api/v1/namespaces/{namespace}"));
+    }
     assert_eq!(starts(), before, "a process has ended");
     assert_no_failure(&tally, &processes.each_ref().map(|name| docker(&["logs", name]).err).concat());
     assert!(tally.running > 10, "too little was exercised: {tally:?}");

@@ -38,7 +38,7 @@ fn in_a_handler_it_is_one_500() {
     let metrics = dev.client.send(Method::GET, "/metrics", None).body;
     assert!(metrics.contains("balsa_contained_panics_total{unit=\"request\"} 1\n"), "{metrics}");
     assert_cluster_works(&dev.client);
-    dev.assert_running();
+    dev.stop();
 }
 
 #[test]
@@ -52,7 +52,7 @@ fn in_a_reconciler_it_is_one_failing_object() {
     assert_eq!(dev.client.get(&failing).unwrap()["status"], json!({}));
     dev.client.send(Method::DELETE, &failing, None);
     dev.client.wait_until_gone(&failing);
-    dev.assert_running();
+    dev.stop();
 }
 
 #[test]
@@ -62,7 +62,7 @@ fn in_the_scheduler_it_is_one_pending_pod() {
     dev.client.wait_until(&failing, "/status/conditions/0/reason", &json!("SchedulerError"));
     assert_cluster_works(&dev.client);
     assert_eq!(dev.client.get(&failing).unwrap()["status"]["phase"], "Pending");
-    dev.assert_running();
+    dev.stop();
 }
 
 #[test]
@@ -78,5 +78,5 @@ fn in_a_pod_worker_it_is_one_pod_that_does_not_start() {
     dev.client.create(PODS, &neighbour);
     dev.client.wait_until(&format!("{PODS}/neighbour"), "/status/phase", &json!("Running"));
     assert_eq!(dev.client.get(&failing).unwrap()["status"]["phase"], "Pending");
-    dev.assert_running();
+    dev.stop();
 }
