@@ -1,6 +1,19 @@
 //! House rules: see `balsa_tests::tidy`.
 
+use std::ffi::OsString;
+use std::fs;
+use std::process::Command;
+
 use balsa_tests::{repository, tidy};
+
+/// Skips the test if there is none.
+fn cargo() -> Option<OsString> {
+    let cargo = std::env::var_os("CARGO").or_else(|| balsa_host::run::exists("cargo").then(|| "cargo".into()));
+    if cargo.is_none() {
+        balsa_skip::skip("cargo is not installed");
+    }
+    cargo
+}
 
 fn none(findings: Vec<String>) {
     assert!(findings.is_empty(), "{}", findings.join("\n"));
@@ -18,10 +31,9 @@ fn modules_of_the_top_floor_point_one_way() {
 
 #[test]
 fn dependencies_are_compiled_once_for_all_crates() {
-    if std::env::var_os("CARGO").is_none() && !balsa_host::run::exists("cargo") {
-        return balsa_skip::skip("cargo is not installed");
+    if cargo().is_some() {
+        none(tidy::uneven_features(&repository()));
     }
-    none(tidy::uneven_features(&repository()));
 }
 
 #[test]
@@ -57,4 +69,32 @@ fn paths_and_functions_named_in_docs_exist() {
 #[test]
 fn nothing_is_left_for_later_unsaid() {
     none(tidy::leftovers(&repository()));
+}
+
+/// Tries `.cargo/config.toml` with a program in the starter's place that prints how it is linked.
+#[test]
+fn only_the_starter_is_linked_dynamically_beside_any_rustflags_of_the_user() {
+    let Some(cargo) = cargo() else { return };
+    for flags in [r#""-C debuginfo=0""#, r#"["-C", "debuginfo=0"]"#] {
+        let home = tempfile::tempdir().expect("a folder");
+        let write = |name: &str, text: &str| {
+            let path = home.path().join(name);
+            fs::create_dir_all(path.parent().expect("in a folder")).expect("made");
+            fs::write(path, text).expect("written");
+        };
+        write(".cargo/config.toml", &format!("[build]\nrustflags = {flags}\n"));
+        write("clone/.cargo/config.toml", include_str!("../../.cargo/config.toml"));
+        write("clone/rust-toolchain.toml", include_str!("../../rust-toolchain.toml"));
+        write("clone/Cargo.toml", "[package]\nname = \"balsa-start\"\nedition = \"2024\"\n");
+        write("clone/src/main.rs", r#"fn main() { print!("{}", cfg!(target_feature = "crt-static")); }"#);
+
+        for (verb, is_static) in [("balsa", "false"), ("run", "true")] {
+            let mut command = Command::new(&cargo);
+            command.arg(verb).current_dir(home.path().join("clone"));
+            command.env("CARGO_TARGET_DIR", home.path().join("target")).env_remove("RUSTFLAGS");
+            let output = command.output().expect("cargo starts");
+            let errors = String::from_utf8_lossy(&output.stderr);
+            assert_eq!(String::from_utf8_lossy(&output.stdout), is_static, "cargo {verb} with {flags}: {errors}");
+        }
+    }
 }
