@@ -109,7 +109,7 @@ fn spawn_controllers(tasks: &mut Tasks, config: &Config, rest: &Arc<Rest>, ca: V
     spawn("policy-type-checker", Box::new(|rest, stop| admission::hooks::policy::types::run(rest.api.clone(), stop).boxed()));
     let advertised = SocketAddr::new(config.advertise_address.unwrap_or_else(|| config.listen.ip()), config.listen.port());
     if let Some(place) = presence::place(advertised) {
-        spawn("endpoint-reconciler", Box::new(move |rest, stop| presence::run(rest.api.clone(), place.clone(), stop).boxed()));
+        spawn("endpoint-reconciler", Box::new(move |rest, stop| presence::run(rest.api.clone(), place, stop).boxed()));
     }
 }
 
