@@ -82,12 +82,26 @@ impl NodeInfo {
     }
 
     fn take_off(&mut self, pod: &PodInfo) {
-        self.requested.sub(&pod.requests);
-        self.assumed.sub(pod.assumed);
+        if self.requested.is_saturated() || self.assumed.is_saturated() {
+            // Such a sum has lost a part, so subtracting would leave too little.
+            self.add_up();
+        } else {
+            self.requested.sub(&pod.requests);
+            self.assumed.sub(pod.assumed);
+        }
         for port in &pod.host_ports {
             if let Some(at) = self.host_ports.iter().position(|taken| taken == port) {
                 self.host_ports.swap_remove(at);
             }
+        }
+    }
+
+    fn add_up(&mut self) {
+        self.requested = Resources::default();
+        self.assumed = Compute::default();
+        for pod in self.pods.values() {
+            self.requested.add(&pod.requests);
+            self.assumed.add(pod.assumed);
         }
     }
 
@@ -119,4 +133,23 @@ impl NodeInfo {
 
 fn repels(taint: &Taint) -> bool {
     matches!(taint.effect.as_str(), "NoSchedule" | "NoExecute")
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use crate::testing::{node, pod, requests, snapshot};
+
+    #[test]
+    fn requests_are_exact_again_after_pods_whose_sum_overflowed() {
+        let huge = |name| pod(name, requests(json!({"memory": "7Ei"})));
+        let (a, b) = (huge("a"), huge("b"));
+        let small = pod("small", requests(json!({"memory": "1Ki"})));
+        let cluster = snapshot(&[node("n", json!({}))], &[("n", &small), ("n", &a), ("n", &b)]);
+        let mut node = super::NodeInfo::clone(cluster.nodes().next().expect("a node"));
+        node.remove(&a.uid);
+        node.remove(&b.uid);
+        assert_eq!((node.requested.memory, node.assumed.memory), (1024, 1024));
+    }
 }

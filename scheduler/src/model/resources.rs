@@ -39,6 +39,11 @@ pub struct Compute {
 }
 
 impl Compute {
+    /// Whether an amount has reached the largest number.
+    pub fn is_saturated(self) -> bool {
+        self.milli_cpu == i64::MAX || self.memory == i64::MAX
+    }
+
     /// Adds, saturating.
     pub fn add(&mut self, more: Self) {
         self.milli_cpu = self.milli_cpu.saturating_add(more.milli_cpu);
@@ -96,6 +101,11 @@ impl Resources {
             "pods" => self.pods,
             name => self.other.get(name).copied().unwrap_or(0),
         }
+    }
+
+    /// Whether a requested amount has reached the largest number.
+    pub fn is_saturated(&self) -> bool {
+        self.compute().is_saturated() || self.ephemeral_storage == i64::MAX || self.other.values().any(|amount| *amount == i64::MAX)
     }
 
     /// Adds, saturating.

@@ -45,7 +45,7 @@ impl PreScore for ImageLocality {
 impl Score for Wanted<'_> {
     fn score(&self, node: &NodeInfo) -> i64 {
         let size = |(sizes, share): &(&Sizes, f64)| Some((*sizes.get(&node.slot)? as f64 * share) as i64);
-        let sum: i64 = self.images.iter().filter_map(size).sum();
+        let sum = self.images.iter().filter_map(size).fold(0, i64::saturating_add);
         let top = LARGE * self.containers;
         MAX_SCORE * (sum.clamp(SMALL, top) - SMALL) / (top - SMALL)
     }

@@ -223,7 +223,8 @@ fn usage(kind: &Kind, pod: &PodInfo, node: &NodeInfo) -> (i64, i64) {
     if more == 0 && matches!(kind, Kind::Scalar(_)) {
         return (0, 0);
     }
-    (all, used.saturating_add(more))
+    // A pod's status can name negative amounts.
+    (all, used.saturating_add(more).max(0))
 }
 
 impl Score for Preference<'_> {
