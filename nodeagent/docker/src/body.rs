@@ -15,7 +15,7 @@ use super::names;
 /// The engine refuses less memory than this.
 const MIN_MEMORY: u64 = 6 * 1024 * 1024;
 /// CFS period in microseconds.
-const CPU_PERIOD: i64 = 100_000;
+pub(crate) const CPU_PERIOD: i64 = 100_000;
 /// The kernel refuses a CFS quota below this, in microseconds.
 const MIN_CPU_QUOTA: i64 = 1_000;
 /// The usual limit of open files on Kubernetes nodes. Above it, programs that close every possible descriptor hang.
@@ -280,7 +280,8 @@ fn cpu_shares(wanted: u64) -> i64 {
     i64::try_from(wanted.clamp(2, 262_144)).unwrap_or(2)
 }
 
-fn cpu_quota(milli: u64) -> i64 {
+/// Microseconds of each period, for a limit in thousandths of a CPU.
+pub(crate) fn cpu_quota(milli: u64) -> i64 {
     i64::try_from(milli).unwrap_or(i64::MAX).saturating_mul(CPU_PERIOD / 1000).max(MIN_CPU_QUOTA)
 }
 

@@ -19,6 +19,7 @@ use std::time::Duration;
 
 use balsa_nodeagent_runtime::{DiskIo, NodeGroup, PodResources, Stalls, Tier, Usage};
 
+use super::body::{CPU_PERIOD, cpu_quota};
 use super::disk_io;
 use super::slices::Slices;
 
@@ -33,8 +34,6 @@ pub struct Layout {
 
 /// Controllers that enforce pod limits.
 const LIMITED: [&str; 3] = ["memory", "cpu", "pids"];
-/// CFS period in microseconds.
-const PERIOD: u64 = 100_000;
 
 impl Layout {
     /// Detects the cgroup version mounted at `root`. `driver` is Docker's cgroup driver.
@@ -371,12 +370,12 @@ fn enable_controllers(root: &Path, dir: &Path) {
 /// Files and values that limit a pod's group.
 fn limits(resources: &PodResources, unified: bool) -> Vec<(&'static str, &'static str, String)> {
     let mut files = Vec::new();
-    let quota = resources.cpu_limit_milli.map(|milli| (milli * PERIOD / 1000).max(1000));
+    let quota = resources.cpu_limit_milli.map(cpu_quota);
     if unified {
         if resources.cpu_shares > 0 {
             files.push(("", "cpu.weight", weight(resources.cpu_shares).to_string()));
         }
-        files.extend(quota.map(|quota| ("", "cpu.max", format!("{quota} {PERIOD}"))));
+        files.extend(quota.map(|quota| ("", "cpu.max", format!("{quota} {CPU_PERIOD}"))));
         files.extend(resources.memory_limit.map(|bytes| ("", "memory.max", bytes.to_string())));
         return files;
     }
@@ -436,6 +435,8 @@ mod tests {
         assert_eq!(text(false), "cpu.shares=1024 cpu.cfs_quota_us=150000 memory.limit_in_bytes=1048576");
         assert_eq!(text(true), "cpu.weight=39 cpu.max=150000 100000 memory.max=1048576");
         assert!(limits(&PodResources::default(), true).is_empty());
+        let largest = PodResources { cpu_limit_milli: Some(u64::MAX), ..PodResources::default() };
+        assert_eq!(limits(&largest, false), [("cpu", "cpu.cfs_quota_us", i64::MAX.to_string())]);
     }
 
     #[test]

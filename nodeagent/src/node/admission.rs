@@ -143,8 +143,8 @@ fn fits(pod: &Pod, node: &Node, others: &[&Pod]) -> Refusal {
             continue;
         }
         let capacity = quantity::milli_of(Some(allocatable), &resource).unwrap_or(0);
-        let used: i64 = used.iter().filter_map(|other| other.get(&resource)).sum();
-        if requested + used > capacity {
+        let used = used.iter().filter_map(|other| other.get(&resource).copied()).fold(0, i64::saturating_add);
+        if requested.saturating_add(used) > capacity {
             // CPU is told in thousandths, everything else in whole units.
             let shown = |milli: i64| if resource == "cpu" { milli } else { milli / 1000 };
             let message = format!(
@@ -198,6 +198,7 @@ mod tests {
             verdict(portless("600m"), &[&other]),
             "OutOfcpu: Pod was rejected: Node didn't have enough resource: cpu, requested: 600, used: 500, capacity: 1000"
         );
+        assert!(verdict(portless("9223372036854775807"), &[&other]).starts_with("OutOfcpu: "));
         assert_eq!(
             verdict(portless("1m"), &[&other, &other]),
             "OutOfpods: Pod was rejected: Node didn't have enough resource: pods, requested: 1, used: 2, capacity: 2"

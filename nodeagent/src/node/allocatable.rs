@@ -86,7 +86,7 @@ pub fn pods_memory(machine: &Machine, settings: &Settings) -> Option<u64> {
 pub fn group(machine: &Machine, settings: &Settings, pods: &[Arc<Pod>]) -> NodeGroup {
     let reserved_cpu = if settings.enforce_pods { settings.reserved.get("cpu").copied().unwrap_or(0) } else { 0 };
     let burstable = pods.iter().filter(|pod| view::qos(pod) == view::Qos::Burstable);
-    let asked: i64 = burstable.filter_map(|pod| resources::requests(pod).get("cpu").copied()).sum();
+    let asked = burstable.filter_map(|pod| resources::requests(pod).get("cpu").copied()).fold(0, i64::saturating_add);
     let pids = settings.reserved.get("pid").filter(|_| settings.enforce_pods);
     NodeGroup {
         memory_limit: pods_memory(machine, settings).filter(|limit| *limit > 0),

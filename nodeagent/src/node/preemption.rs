@@ -33,7 +33,7 @@ pub fn missing(pod: &Pod, node: &Node, others: &[&Pod]) -> BTreeMap<String, i64>
     let asked = resources::requests(pod).into_keys().chain(["pods".to_owned()]);
     let lacks = asked.filter_map(|resource| {
         let there = quantity::milli_of(allocatable, &resource).unwrap_or(if resource == "pods" { i64::MAX } else { 0 });
-        let used: i64 = others.iter().map(|other| takes(other, &resource)).sum();
+        let used = others.iter().map(|other| takes(other, &resource)).fold(0, i64::saturating_add);
         let lack = takes(pod, &resource).saturating_add(used).saturating_sub(there);
         (lack > 0).then_some((resource, lack))
     });
@@ -42,7 +42,7 @@ pub fn missing(pod: &Pod, node: &Node, others: &[&Pod]) -> BTreeMap<String, i64>
 
 fn less(missing: &Missing, pods: &[&Pod]) -> Missing {
     let left = missing.iter().map(|(resource, lack)| {
-        let given: i64 = pods.iter().map(|pod| takes(pod, resource)).sum();
+        let given = pods.iter().map(|pod| takes(pod, resource)).fold(0, i64::saturating_add);
         (resource.clone(), lack - given)
     });
     left.filter(|(_, lack)| *lack > 0).collect()
