@@ -1,7 +1,8 @@
 //! The Docker Engine of a test run, and the programs that every suite needs.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::Command;
+use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result};
 use balsa_cluster::engine;
@@ -76,8 +77,18 @@ impl Drop for TestEngine {
     fn drop(&mut self) {
         if let Some(file) = self.pid_file.as_ref().filter(|_| self.stops) {
             let process = std::fs::read_to_string(file).unwrap_or_default();
-            run::output(Command::new("kill").arg(process.trim())).ok();
+            if run::output(Command::new("kill").arg(process.trim())).is_ok() {
+                wait_for_exit(process.trim());
+            }
             std::fs::remove_file(file).ok();
         }
+    }
+}
+
+/// The engine of the next run refuses to start while this one is shutting down.
+fn wait_for_exit(process: &str) {
+    let deadline = Instant::now() + Duration::from_secs(30);
+    while Path::new("/proc").join(process).exists() && Instant::now() < deadline {
+        std::thread::sleep(Duration::from_millis(100));
     }
 }
