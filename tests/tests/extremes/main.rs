@@ -201,7 +201,9 @@ fn in_one_process_every_parameter_and_subresource_takes_extremes() {
 #[test]
 fn on_real_nodes_every_field_that_a_node_reads_takes_its_largest_value() {
     let client = Client::new(Cluster::under_test());
-    let processes = ["apiserver1", "scheduler1", "controllers1", "node1"].map(|name| client.cluster.container(name));
+    // Either replica may be the leader.
+    let names = ["apiserver1", "scheduler1", "scheduler2", "controllers1", "controllers2", "node1"];
+    let processes = names.map(|name| client.cluster.container(name));
     let starts = || processes.each_ref().map(|name| docker(&["inspect", "--format", "{{.State.StartedAt}}", name]).out);
     let before = starts();
     assert!(before.iter().all(|start| !start.is_empty()), "{processes:?}");
@@ -215,6 +217,8 @@ fn on_real_nodes_every_field_that_a_node_reads_takes_its_largest_value() {
         client.wait_until_gone(&format!("/api/v1/namespaces/{namespace}"));
     }
     assert_eq!(starts(), before, "a process has ended");
-    assert_no_failure(&tally, &processes.each_ref().map(|name| docker(&["logs", name]).err).concat());
+    let logs = processes.each_ref().map(|name| docker(&["logs", name]));
+    assert!(logs.iter().all(|log| log.success), "a log cannot be read");
+    assert_no_failure(&tally, &logs.map(|log| log.err).concat());
     assert!(tally.running > 10, "too little was exercised: {tally:?}");
 }
