@@ -33,7 +33,7 @@ const CERTIFICATES: &str = "certificates";
 const READY: &str = "ready";
 /// Runs the user's verbs.
 const TOOLBOX: &str = "balsa";
-/// The services whose output an attached `up` shows. One of them keeps running: else `up` would return.
+/// An attached `up` shows the output of these services. One of them keeps running: else `up` would return.
 const ATTACHED: [&str; 4] = [CERTIFICATES, READY, POD_STOPPER, TOOLBOX];
 /// The source of the [`root_mount`]. A variable cannot remove a mount, so by default it is of an empty file.
 const HOST_ROOT: &str = "${BALSA_HOST_ROOT:-/dev/null}";
@@ -278,7 +278,7 @@ fn add_recent_settings(services: &mut Map<String, Value>) {
     }
 }
 
-/// The file of a release whose images are in `repository`. It builds nothing, and its folder takes the place of the clone.
+/// The file of a release, with its images in `repository`. It builds nothing, and its folder takes the place of the clone.
 pub fn of_release(repository: &str) -> Result<String> {
     let fits = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || "./:_-".contains(c);
     ensure!(

@@ -32,7 +32,7 @@ pub struct Options {
     /// Name of the cluster.
     #[arg(long)]
     cluster: String,
-    /// Be the standby of the cluster whose state has this path on the engine's machine.
+    /// Run as the standby. STATE is the path of the cluster's state on the engine's machine.
     #[arg(long, value_name = "STATE")]
     standby: Option<PathBuf>,
 }
