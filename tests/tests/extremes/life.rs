@@ -73,6 +73,7 @@ impl<'a> Life<'a> {
     /// Ends by deleting the namespace. The caller waits until it is gone.
     pub fn run(mut self, cases: &[Case], random: &mut StdRng) {
         self.prepare_namespace();
+        self.check_sample();
         let (of_status, of_spec): (Vec<&Case>, Vec<&Case>) = cases.iter().partition(|case| case.is_of_status());
         let accepted: Vec<&Case> = of_spec.into_iter().filter(|case| self.create(&[case]).is_some()).collect();
         for _ in 0..COMBINATIONS.min(accepted.len() / 4) {
@@ -98,6 +99,18 @@ impl<'a> Life<'a> {
         self.client.create(&format!("{path}/resourcequotas"), &quota);
         self.client.wait_until(&format!("{path}/resourcequotas/pods"), "/status/used/pods", &json!("0"));
         self.client.wait_until(&format!("{path}/serviceaccounts/default"), "/kind", &json!("ServiceAccount"));
+    }
+
+    /// If the sample itself were refused, every case would be too, and none would get past validation.
+    fn check_sample(&mut self) {
+        let mut object = self.sample.clone();
+        if !object["metadata"]["name"].is_string() {
+            object["metadata"]["name"] = json!("sample");
+        }
+        let answer = self.client.send(Method::POST, &format!("{}?dryRun=All", self.collection()), Some(&object));
+        if answer.code >= 300 {
+            self.tally.failures.push(format!("the sample of {} is refused: {}", self.namespace, answer.body));
+        }
     }
 
     fn collection(&self) -> String {
