@@ -10,13 +10,13 @@ use balsa_cluster::access::is_free;
 use balsa_cluster::folder::Content;
 use balsa_cluster::layout::observer_port;
 use balsa_process::identity::names;
+use balsa_process::ports::{free_address, free_ports, reserve};
 use balsa_process::tls::TlsFiles;
 use balsa_process::{service, steps, telemetry};
 use clap::Args;
 use tokio_util::sync::CancellationToken;
 
 use crate::in_process::{LOG, Services, config};
-use crate::ports::free_ports;
 
 /// Also the port of the default cluster's second API server, so it is only used if it is free.
 const USUAL_PORT: u16 = 16443;
@@ -76,10 +76,8 @@ pub fn dev(options: &Options) -> Result<()> {
 }
 
 async fn cluster(options: &Options, state: &Path, started: Instant, stop: CancellationToken) -> Result<()> {
-    let [store, peer, rest, grpc] = free_ports()?;
-    let port = options.port.or_else(|| (is_free(USUAL_PORT) && is_free(observer_port(USUAL_PORT))).then_some(USUAL_PORT));
-    let ports =
-        Ports { store, peer, rest: port.filter(|port| *port != 0).unwrap_or(rest), grpc: options.grpc_port.unwrap_or(grpc) };
+    let [store, peer, grpc] = free_ports()?;
+    let ports = Ports { store, peer, rest: rest_port(options.port)?, grpc: options.grpc_port.unwrap_or(grpc) };
     let mut services = Services::new(state, ports.grpc, stop.clone())?;
     spawn_observer(&services, &ports)?;
     spawn_store_and_apiserver(&mut services, &ports)?;
@@ -95,6 +93,22 @@ async fn cluster(options: &Options, state: &Path, started: Instant, stop: Cancel
         Ok(())
     });
     services.join().await
+}
+
+/// The port that was asked for, or else one for which the observer's port is free too.
+fn rest_port(asked: Option<u16>) -> Result<u16> {
+    match asked {
+        Some(port) if port != 0 => return Ok(port),
+        None if is_free(USUAL_PORT) && is_free(observer_port(USUAL_PORT)) => return Ok(USUAL_PORT),
+        _ => {}
+    }
+    for _ in 0..100 {
+        let port = free_address()?.port();
+        if reserve(observer_port(port)).is_ok() {
+            return Ok(port);
+        }
+    }
+    bail!("found no pair of free ports for the API server and the observer: choose one with --port")
 }
 
 /// The cluster does not depend on the observer and goes on without it. All services report their steps as the process `dev`.

@@ -7,12 +7,12 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context as _, Result};
 use balsa_process::identity::{Actor, names};
 use balsa_process::pki::Authority;
+use balsa_process::ports::free_ports;
 use balsa_process::tls::TlsFiles;
 use clap::Parser;
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
-use crate::ports::free_ports;
 
 /// The default filter of their logs.
 pub const LOG: &str = "info,openraft=error,hickory_proto=error";

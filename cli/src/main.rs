@@ -23,7 +23,6 @@ mod machines;
 mod open;
 mod output;
 mod past;
-mod ports;
 mod probe;
 mod services;
 mod status;

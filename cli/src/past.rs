@@ -7,6 +7,7 @@ use balsa_cluster::access::Access;
 use balsa_cluster::health;
 use balsa_cluster::layout::Layout;
 use balsa_explain_gather::history::{History, shown};
+use balsa_process::ports::free_ports;
 use balsa_process::telemetry;
 use balsa_proto::observer::Moment;
 use clap::Parser as _;
@@ -14,7 +15,6 @@ use jiff::Timestamp;
 use tokio::runtime::Runtime;
 use tokio_util::sync::{CancellationToken, DropGuard};
 
-use crate::ports::free_ports;
 
 /// The flags of an apiserver that shows a revision.
 fn apiserver(observer: &str, layout: &Layout, moment: &Moment, [rest, grpc]: [u16; 2]) -> balsa_apiserver::Config {

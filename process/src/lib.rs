@@ -23,6 +23,7 @@ pub mod memory;
 pub mod metrics;
 pub mod panic;
 pub mod pki;
+pub mod ports;
 pub mod query;
 pub mod recent_log;
 pub mod service;

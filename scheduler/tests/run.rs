@@ -29,17 +29,12 @@ impl Running {
     }
 }
 
-fn free_address() -> SocketAddr {
-    let listener = std::net::TcpListener::bind("127.0.0.1:0").expect("a free port");
-    listener.local_addr().expect("a bound port")
-}
-
 fn start(fake: &FakeApi, name: &str) -> Running {
     start_with(fake, name, None)
 }
 
 fn start_with(fake: &FakeApi, name: &str, config: Option<PathBuf>) -> Running {
-    let grpc = free_address();
+    let grpc = balsa_process::ports::free_address().expect("a free port");
     let config = Config {
         name: name.to_owned(),
         apiservers: vec![fake.url()],

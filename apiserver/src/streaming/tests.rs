@@ -516,7 +516,7 @@ async fn exec_over_spdy() {
 #[tokio::test]
 async fn an_unreachable_node_is_an_error_in_time() {
     let streaming = Streaming::new(None);
-    let closed = TcpListener::bind("127.0.0.1:0").await.unwrap().local_addr().unwrap();
+    let closed = balsa_process::ports::free_address().unwrap();
     let target = StreamTarget {
         kind: StreamKind::Log,
         pod: pod("Running", "n1"),

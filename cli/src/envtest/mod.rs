@@ -10,6 +10,7 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, Result, anyhow};
 use balsa_cluster::shell_word;
+use balsa_process::ports::free_ports;
 use balsa_process::tls::TlsFiles;
 use balsa_process::{service, telemetry};
 use clap::error::{ContextKind, ErrorKind};
@@ -17,7 +18,6 @@ use clap::{Args, Parser, Subcommand};
 
 use crate::in_process::{LOG, Services};
 use crate::output;
-use crate::ports::free_ports;
 
 /// Flags of `envtest`.
 #[derive(Args, Debug, Clone)]

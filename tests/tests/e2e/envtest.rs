@@ -2,7 +2,6 @@
 //! and all of them in `tests/peers/envtest.py`.
 
 use std::fs;
-use std::net::TcpListener;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
@@ -43,8 +42,7 @@ impl Environment {
         };
         let (server, admin) = (issue("apiserver"), issue("admin"));
         fs::write(at("sa.key"), signing_key_pem().expect("a key")).expect("its file");
-        let listeners = [(); 2].map(|()| TcpListener::bind("127.0.0.1:0").expect("a port"));
-        let [etcd, port] = listeners.map(|listener| listener.local_addr().expect("its address").port());
+        let [etcd, port] = balsa_process::ports::free_ports().expect("two ports");
         let (assets, url) = (assets(&state, flags), format!("http://127.0.0.1:{etcd}"));
         let mut store = Command::new(assets.join("etcd"));
         store.args([format!("--listen-client-urls={url}"), format!("--advertise-client-urls={url}")]);

@@ -3,7 +3,6 @@
 //!
 //! By hand, against stores that run already: `BALSA_TEST_STORES=127.0.0.1:2379,127.0.0.1:22379,…`.
 
-use std::net::TcpListener;
 use std::time::Duration;
 
 use balsa_proto::etcd::etcdserverpb::PutRequest;
@@ -26,11 +25,7 @@ impl Stores {
         if let Ok(stores) = std::env::var("BALSA_TEST_STORES") {
             return Self { endpoints: stores.split(',').map(str::to_owned).collect(), _containers: Vec::new() };
         }
-        // Held until all are known, so that they differ.
-        let held: Vec<TcpListener> = (0..9).map(|_| TcpListener::bind("127.0.0.1:0").expect("a port")).collect();
-        let addresses: Vec<String> =
-            held.iter().map(|listener| listener.local_addr().expect("an address").to_string()).collect();
-        drop(held);
+        let addresses = [(); 9].map(|()| balsa_process::ports::free_address().expect("a port").to_string());
         let cluster: Vec<String> = (0..3).map(|n| format!("own{n}=http://{}", addresses[n * 3 + 1])).collect();
         let mut containers = Vec::new();
         for number in 0..3 {

@@ -4,7 +4,6 @@
 //! file's commands.
 
 use std::fs;
-use std::net::TcpListener;
 use std::process::Stdio;
 use std::time::Duration;
 
@@ -18,7 +17,7 @@ fn the_record_of_561612f_gives_the_golden_output() {
     let folder = tempfile::tempdir().unwrap();
     let (sample, state) = (folder.path().join("sample"), folder.path().join("state"));
     unpack_released("561612f", &sample).unwrap();
-    let port = TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().port();
+    let port = balsa_process::ports::free_address().unwrap().port();
     let mut certificates = program();
     certificates.args(["certificates", "--api-port", &(port - OBSERVER_OFFSET).to_string(), "--state"]).arg(&state);
     let made = run(certificates.arg("--kubeconfig").arg(state.join("kubeconfig")));

@@ -10,6 +10,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, anyhow, ensure};
 use balsa_host::run;
+use balsa_process::ports::free_address;
 use balsa_tests::Background;
 use balsa_tests::http::{self, Connection};
 use serde_json::json;
@@ -30,10 +31,6 @@ fn answer(mut stream: TcpStream) -> std::io::Result<()> {
         }
     }
     Ok(())
-}
-
-fn free_address() -> Result<SocketAddr> {
-    Ok(TcpListener::bind("127.0.0.1:0")?.local_addr()?)
 }
 
 /// Ours and Traefik, each with its address.
