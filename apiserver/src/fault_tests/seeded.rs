@@ -21,7 +21,7 @@ use super::workload::{self, Effect};
 use crate::storage::etcd::Timeouts;
 
 const SEEDS: u64 = 16;
-const CONCURRENT_SEEDS: usize = 16;
+const CONCURRENT_SEEDS: u64 = 16;
 const CLIENTS: u32 = 4;
 const REQUESTS: u32 = 10;
 const TIMEOUTS: Timeouts = Timeouts { attempt: Duration::from_millis(500), call: Duration::from_secs(2) };
@@ -133,7 +133,9 @@ async fn every_write_takes_effect_once() {
     let world = World { servers, faults, history: History::follow(&urls[0]).await };
 
     let (from, count) = (number("BALSA_WRITE_FROM", 1), number("BALSA_WRITE_SEEDS", SEEDS));
-    let mut runs = stream::iter(from..from + count).map(|seed| world.run(seed)).buffer_unordered(CONCURRENT_SEEDS);
+    // On a slow machine so many would make every call to the store time out, and its retry too.
+    let at_once = CONCURRENT_SEEDS.div_ceil(number("BALSA_TEST_PATIENCE", 1)) as usize;
+    let mut runs = stream::iter(from..from + count).map(|seed| world.run(seed)).buffer_unordered(at_once);
     let (mut requests, mut successes, mut unknown, mut failed_seeds) = (0, 0, 0, 0);
     while let Some((exchanges, findings)) = runs.next().await {
         requests += exchanges.len();
