@@ -4,7 +4,7 @@ use std::io::{self, BufRead as _, BufReader, Read as _, Write as _};
 use std::net::{SocketAddr, TcpStream};
 use std::time::Duration;
 
-use crate::wait_for;
+use crate::{patience, wait_for};
 
 const TIMEOUT: Duration = Duration::from_secs(10);
 
@@ -17,7 +17,7 @@ impl Connection {
     pub fn open(address: &str) -> io::Result<Self> {
         let stream =
             TcpStream::connect_timeout(&address.parse::<SocketAddr>().map_err(io::Error::other)?, Duration::from_secs(3))?;
-        stream.set_read_timeout(Some(TIMEOUT))?;
+        stream.set_read_timeout(Some(TIMEOUT * patience()))?;
         Ok(Self(BufReader::new(stream)))
     }
 

@@ -113,7 +113,7 @@ pub fn kubectl_minor() -> u32 {
     minor.parse().unwrap_or_else(|_| panic!("kubectl does not say its version: {}{}", said.out, said.err))
 }
 
-/// By how much `BALSA_TEST_PATIENCE` multiplies the time limits of tests on a cluster, for an emulated machine.
+/// By how much `BALSA_TEST_PATIENCE` multiplies the time limits and pauses of tests on a cluster, for an emulated machine.
 pub fn patience() -> u32 {
     std::env::var("BALSA_TEST_PATIENCE").map_or(1, |factor| factor.parse().expect("BALSA_TEST_PATIENCE is a number"))
 }
@@ -132,7 +132,7 @@ pub fn wait_for<T>(what: &str, limit: Duration, mut condition: impl FnMut() -> R
         match condition() {
             Ok(value) => return value,
             Err(last) if Instant::now() > deadline => panic!("{what}: not within {limit:?}; last seen: {last}"),
-            Err(_) => std::thread::sleep(Duration::from_millis(100)),
+            Err(_) => std::thread::sleep(Duration::from_millis(100) * patience()),
         }
     }
 }

@@ -116,7 +116,7 @@ fn create_pods(cluster: &Cluster, namespace: &str, stop: &AtomicBool, acknowledg
                 break;
             }
         }
-        std::thread::sleep(Duration::from_millis(1500));
+        std::thread::sleep(Duration::from_millis(1500) * balsa_tests::patience());
     }
 }
 

@@ -9,7 +9,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use balsa_tests::http::{Connection, until};
-use balsa_tests::{Cluster, Namespace, run, wait_for};
+use balsa_tests::{Cluster, Namespace, patience, run, wait_for};
 use serde_json::{Value, json};
 
 /// Keeps connections alive, and answers with its pod, its readiness and the request's head.
@@ -65,7 +65,7 @@ impl Site {
             r#"trap exit TERM; echo "$0" >/tmp/serve; nc -ll -p 8080 -e sh /tmp/serve & sleep 1; touch /tmp/ready; wait"#;
         let container = json!({"name": "c", "image": "balsa/busybox:1", "command": ["sh", "-c", script, SERVER],
             "ports": [{"name": "web", "containerPort": 8080}],
-            "readinessProbe": {"exec": {"command": ["test", "-e", "/tmp/ready"]}, "periodSeconds": 1, "failureThreshold": 1, "timeoutSeconds": 10}});
+            "readinessProbe": {"exec": {"command": ["test", "-e", "/tmp/ready"]}, "periodSeconds": patience(), "failureThreshold": 1, "timeoutSeconds": 10 * patience()}});
         let template = json!({"metadata": {"labels": {"app": name}}, "spec": {"containers": [container]}});
         self.apply(
             "apps/v1",

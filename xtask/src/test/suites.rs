@@ -138,7 +138,9 @@ impl Run<'_> {
                 front_end::with_browser("test")?;
             }
         }
-        command.env("GOFLAGS", builds::go_flags()).arg("--test-threads=2");
+        // On a slow machine, the pods of one test would make the nodes miss their heartbeats during another.
+        let threads = if balsa_tests::patience() > 1 { 1 } else { 2 };
+        command.env("GOFLAGS", builds::go_flags()).arg(format!("--test-threads={threads}"));
         Ok(Program::select(command, &tests))
     }
 }
