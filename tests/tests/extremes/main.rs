@@ -38,6 +38,11 @@ fn running_pod() -> Value {
     serde_json::from_str(include_str!("pod.json")).unwrap()
 }
 
+/// Where the cases of a sample are created.
+fn namespace_of(sample: &str) -> String {
+    sample.to_lowercase().replace('/', "-")
+}
+
 /// At least one for each kind that is stored, by name.
 fn samples() -> BTreeMap<String, Value> {
     let text = std::fs::read_to_string(repository().join("tests/peers/api_objects.json")).unwrap();
@@ -45,7 +50,10 @@ fn samples() -> BTreeMap<String, Value> {
     // These pods have no field that "Pod" and "Pod/rich" lack.
     samples.retain(|name, _| !["Pod/hostNetwork", "Pod/resources"].contains(&name.as_str()));
     samples.insert("Pod".to_owned(), running_pod());
-    for sample in samples.values_mut() {
+    for (name, sample) in &mut samples {
+        if let Some(namespace) = sample.pointer_mut("/involvedObject/namespace") {
+            *namespace = json!(namespace_of(name));
+        }
         for (parent, name) in REMOVED.iter().filter_map(|path| path.rsplit_once('/')) {
             sample.pointer_mut(parent).and_then(Value::as_object_mut).map(|members| members.remove(name));
         }
@@ -86,7 +94,7 @@ fn try_in_one_process(samples: &BTreeMap<String, Value>, wanted: fn(&Case) -> bo
             continue;
         }
         println!("{name}: {} cases", cases.len());
-        let namespace = name.to_lowercase().replace('/', "-");
+        let namespace = namespace_of(name);
         Life::new(&dev.client, sample, &namespace, &mut tally).run(&cases, &mut random);
         namespaces.push(namespace);
     }
