@@ -13,7 +13,6 @@ use clap::Parser;
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
-
 /// The default filter of their logs.
 pub const LOG: &str = "info,openraft=error,hickory_proto=error";
 

@@ -15,7 +15,6 @@ use jiff::Timestamp;
 use tokio::runtime::Runtime;
 use tokio_util::sync::{CancellationToken, DropGuard};
 
-
 /// The flags of an apiserver that shows a revision.
 fn apiserver(observer: &str, layout: &Layout, moment: &Moment, [rest, grpc]: [u16; 2]) -> balsa_apiserver::Config {
     let pki = layout.state.join("pki");
