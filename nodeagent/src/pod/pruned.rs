@@ -46,6 +46,10 @@ impl Observed {
     fn missing<'a>(&self, pod: &'a Pod, unit: &Unit<'_>) -> Option<(&'a Record, &'a str)> {
         let record = view::record(pod, unit.name())?;
         let (_, id) = record.container_id.as_deref()?.split_once("://")?;
+        // Another writer may have raised the restart count. The instance would then be there twice, and one would never end.
+        if self.containers.iter().any(|instance| instance.id == id) {
+            return None;
+        }
         // When all containers start over, the agent itself removes instances.
         let removed = self.memory.container(unit.name()).and_then(|memory| memory.removed);
         let mut known = self.instances(unit.name()).map(|instance| instance.attempt).chain(removed);

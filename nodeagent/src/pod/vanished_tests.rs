@@ -97,3 +97,12 @@ fn a_removed_instance_counts_although_an_older_one_is_left() {
         ["phase Running", "a: Running ready last=ContainerStatusUnknown(137) restarts=2"]
     );
 }
+
+#[test]
+fn a_wrong_restart_count_does_not_make_a_running_container_count_as_removed() {
+    let (mut world, _) = after("pod a; settle");
+    let statuses = world.pod.status.as_mut().and_then(|status| status.container_statuses.as_mut());
+    statuses.expect("a reported container")[0].restart_count = 5;
+    assert_eq!(world.line("settle").as_deref(), Ok(""));
+    assert_eq!(world.seen.containers.len(), 1);
+}
