@@ -212,9 +212,11 @@ fn on_real_nodes_every_field_that_a_node_reads_takes_its_largest_value() {
     // Either replica may be the leader.
     let names = ["apiserver1", "scheduler1", "scheduler2", "controllers1", "controllers2", "node1"];
     let processes = names.map(|name| client.cluster.container(name));
-    let starts = || processes.each_ref().map(|name| docker(&["inspect", "--format", "{{.State.StartedAt}}", name]).out);
+    // A process that has ended keeps its start time until it is restarted.
+    let format = "{{.State.Status}} {{.State.StartedAt}}";
+    let starts = || processes.each_ref().map(|name| docker(&["inspect", "--format", format, name]).out);
     let before = starts();
-    assert!(before.iter().all(|start| !start.is_empty()), "{processes:?}");
+    assert!(before.iter().all(|start| start.starts_with("running ")), "{processes:?}: {before:?}");
     let samples = samples();
     let mut tally = Tally::default();
     for name in ["Pod", "Service", "NetworkPolicy", "EndpointSlice"] {
