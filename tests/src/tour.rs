@@ -27,7 +27,8 @@ fn tour(readme: &str) -> Vec<(&str, String)> {
 }
 
 fn normalized(text: &str) -> String {
-    let numbers = Regex::new(r"(\d+m|\d+ min )?\d[\d.:]*( ?(µs|ms|s|min|m)\b)?").expect("a pattern");
+    // A bare `m` is an age only in the last column. Elsewhere it can be thousandths of a CPU.
+    let numbers = Regex::new(r"(\d+m|\d+ min )?\d[\d.:]*( ?(µs|ms|s|min)\b|m$)?").expect("a pattern");
     let line = |line: &str| numbers.replace_all(line, "0").split_whitespace().collect::<Vec<_>>().join(" ") + "\n";
     text.lines().map(line).collect()
 }
@@ -58,5 +59,6 @@ fn numbers_and_gaps_may_differ_but_words_may_not() {
     let shown = "ready on node1 for 14 s\n[…]\n  +5 ms   start\n";
     assert!(matches(shown, "ready on node3 for 1.20 s\na\nb\n+431 µs start\n"));
     assert!(matches("16s, for 14 s\n", "2m5s, for 2 min 05 s\n") && matches("16s\n", "12m\n"));
+    assert!(!matches("requests 100 CPU\n", "requests 100m CPU\n"));
     assert!(!matches(shown, "unready on node1 for 14 s\n+5 ms start\n") && !matches(shown, "ready on node1 for 14 s\n"));
 }
