@@ -17,7 +17,8 @@ fn the_record_of_561612f_gives_the_golden_output() {
     let folder = tempfile::tempdir().unwrap();
     let (sample, state) = (folder.path().join("sample"), folder.path().join("state"));
     unpack_released("561612f", &sample).unwrap();
-    let port = balsa_process::ports::free_address().unwrap().port();
+    // Not any free port: those of a cluster reach 10,000 above the observer's, and the kernel picks up to 60999.
+    let port = (29_000..30_000).find(|port| balsa_process::ports::reserve(*port).is_ok()).expect("no free port");
     let mut certificates = program();
     certificates.args(["certificates", "--api-port", &(port - OBSERVER_OFFSET).to_string(), "--state"]).arg(&state);
     let made = run(certificates.arg("--kubeconfig").arg(state.join("kubeconfig")));
