@@ -44,6 +44,8 @@ pub mod webhook_client;
 #[cfg(test)]
 mod bad_input;
 #[cfg(test)]
+mod admission_tests;
+#[cfg(test)]
 mod fault_tests;
 #[cfg(test)]
 mod forms_tests;

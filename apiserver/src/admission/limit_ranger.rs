@@ -167,19 +167,23 @@ fn check_one(limit: &Value, what: &str, requests: &Amounts, tops: &Amounts, find
         }
     }
     for (resource, bound) in bounds(limit, "maxLimitRequestRatio") {
-        let (Some(request), Some(top)) = (requests.get(resource), tops.get(resource)) else {
-            findings.push(format!(
-                "{resource} max limit to request ratio per {what} is {}, but no request is specified or request is 0", shown(bound)
-            ));
-            continue;
-        };
-        let ratio = if request.is_zero() { f64::INFINITY } else { top.as_f64() / request.as_f64() };
-        if ratio > quantity(bound).as_f64() {
-            findings.push(format!(
-                "{resource} max limit to request ratio per {what} is {}, but provided ratio is {ratio:.6}", shown(bound)
-            ));
+        let bounded = format!("{resource} max limit to request ratio per {what} is {}", shown(bound));
+        let above_zero = |amounts: &Amounts| amounts.get(resource).filter(|amount| !amount.is_zero()).map(millis);
+        match (above_zero(requests), above_zero(tops)) {
+            (None, _) => findings.push(format!("{bounded}, but no request is specified or request is 0")),
+            (_, None) => findings.push(format!("{bounded}, but no limit is specified or limit is 0")),
+            // Kubernetes' steps, so that a ratio right at the bound is rounded the same way.
+            (Some(request), Some(top)) if top / request * 1000.0 > millis(&quantity(bound)) => {
+                findings.push(format!("{bounded}, but provided ratio is {:.6}", top / request));
+            }
+            _ => {}
         }
     }
+}
+
+/// A whole number, unlike the float of 350m.
+fn millis(amount: &Quantity) -> f64 {
+    (amount.in_millis().nanos() / 1_000_000) as f64
 }
 
 #[cfg(test)]

@@ -18,7 +18,6 @@ pub mod pod_security;
 pub mod priority;
 pub mod resource_quota;
 pub mod runtime_class;
-mod security_labels;
 pub mod service_account;
 pub mod stamps;
 pub mod storage_protection;
@@ -118,11 +117,13 @@ pub fn validate<'a>(
             if (review.creates("pods") || resizes || claims) && cx.has(PlugIn::LimitRanger) {
                 limit_ranger::check(cx, review, object)?;
             }
+            if cx.has(PlugIn::Priority) {
+                priority::check_default(cx, review, object).await?;
+            }
             if resizes {
                 pod_resize::admit(cx, review, object).await?;
             }
             if cx.has(PlugIn::PodSecurity) {
-                security_labels::admit(review, object)?;
                 pod_security::admit(cx, review, object).await?;
             }
             certificates::admit(cx, review, object)?;
@@ -136,9 +137,7 @@ pub fn validate<'a>(
         if review.operation != Operation::Delete {
             hooks::validate(cx, hooks, review, object).await?;
         }
-        let is_charged =
-            review.operation == Operation::Create || pod_resize::is_resize(review) || resource_quota::moved(review, object).is_some();
-        if is_charged && cx.has(PlugIn::ResourceQuota) {
+        if cx.has(PlugIn::ResourceQuota) {
             resource_quota::admit(cx, review, object).await?;
         }
         Ok(())

@@ -1,6 +1,7 @@
 //! A pod's priority comes from its PriorityClass, never from the pod.
 
 use std::borrow::Borrow;
+use std::sync::Arc;
 
 use balsa_api::status::{ApiError, ApiResult};
 use serde_json::{Value, json};
@@ -19,13 +20,38 @@ struct Class {
 
 /// Looks the class up and fills in what it says.
 pub fn admit(cx: &Context<'_>, review: &Review<'_>, pod: &mut Value) -> ApiResult<()> {
-    let classes = match balsa_api::kinds::find("scheduling.k8s.io", "v1", "priorityclasses") {
-        Some(kind) => cx.reader.cache(kind)?.list("").iter().map(|object| object.shared_value()).collect(),
-        None => Vec::new(),
-    };
-    resolve(pod, &classes).map_err(|detail| {
+    resolve(pod, &classes(cx)?).map_err(|detail| {
         ApiError::forbidden(&review.target.kind.gvr(), review.target.name, &detail)
     })
+}
+
+fn classes(cx: &Context<'_>) -> ApiResult<Vec<Arc<Value>>> {
+    let Some(kind) = balsa_api::kinds::find("scheduling.k8s.io", "v1", "priorityclasses") else { return Ok(Vec::new()) };
+    Ok(cx.reader.cache(kind)?.list("").iter().map(|object| object.shared_value()).collect())
+}
+
+/// Refuses a second default class. One that is a default already can be changed, because earlier releases allowed several.
+pub async fn check_default(cx: &Context<'_>, review: &Review<'_>, class: &Value) -> ApiResult<()> {
+    let names = review.target.kind.names();
+    let is_class = (names.group, names.plural) == ("scheduling.k8s.io", "priorityclasses");
+    if !is_class || !is_default(class) || review.old.is_some_and(is_default) {
+        return Ok(());
+    }
+    // The other class may be from the same `kubectl apply`.
+    cx.reader.catch_up().await?;
+    let classes = classes(cx)?;
+    let Some(other) = default_class(classes.iter().map(Arc::as_ref)) else { return Ok(()) };
+    let detail = format!("PriorityClass {} is already marked as default. Only one default can exist", value::name(other));
+    Err(ApiError::forbidden(&review.target.kind.gvr(), review.target.name, &detail))
+}
+
+fn is_default(class: &Value) -> bool {
+    class["globalDefault"] == true
+}
+
+/// Of several, the one with the lowest value.
+fn default_class<'a>(classes: impl Iterator<Item = &'a Value>) -> Option<&'a Value> {
+    classes.filter(|class| is_default(class)).min_by_key(|class| class["value"].as_i64())
 }
 
 /// An update that leaves out what was filled in keeps it.
@@ -61,10 +87,8 @@ fn class_of(pod: &Value, classes: &[impl Borrow<Value>]) -> Result<Class, String
             .map(|value| Class { name: wanted.to_owned(), value, policy: "PreemptLowerPriority".to_owned() })
             .ok_or_else(|| format!("no PriorityClass with name {wanted} was found"));
     }
-    let default = classes.filter(|class| class.get("globalDefault") == Some(&json!(true)));
-    let lowest = default.min_by_key(|class| class.get("value").and_then(Value::as_i64));
     let none = Class { name: String::new(), value: 0, policy: "PreemptLowerPriority".to_owned() };
-    Ok(lowest.map_or(none, read))
+    Ok(default_class(classes).map_or(none, read))
 }
 
 /// Sets priority and preemption policy. Pure.

@@ -1,7 +1,10 @@
 //! ResourceQuotas: how much of what a namespace may hold. Counting what there is is the quota controller's work; here a
-//! creation is checked against, and added to, the last count.
+//! write is checked against, and added to, the last count.
+
+use std::sync::Arc;
 
 use balsa_api::kind::Part;
+use balsa_api::pod::is_pod_level_resource;
 use balsa_api::quantity::Quantity;
 use balsa_api::quota::{self, Amounts};
 use balsa_api::status::{ApiError, ApiResult};
@@ -25,11 +28,47 @@ pub async fn wait_for_first_quotas(cx: &Context<'_>, review: &Review<'_>) -> Api
     if has_none && is_new(cx, target.namespace, review.call.now)? { cx.reader.catch_up().await } else { Ok(()) }
 }
 
-/// Charges every quota of the namespace that covers the object.
+/// Held by a request that several quotas cover, so that none of them fills up between its check and its writes.
+static CHARGING_SEVERAL: tokio::sync::Mutex<()> = tokio::sync::Mutex::const_new(());
+
+/// An object that is written, and what it costs.
+struct Request<'a> {
+    plural: &'a str,
+    object: &'a Value,
+    usage: Amounts,
+    /// For an update: the object before it, and what that cost.
+    before: Option<(&'a Value, Amounts)>,
+}
+
+impl Request<'_> {
+    /// What it adds to a quota; `None` if the quota does not cover it, or an update adds nothing. Pure.
+    fn addition(&self, quota: &Value) -> Option<Amounts> {
+        let covers = |object| !quota::is_scoped(quota) || (quota::scoped_resource(quota) == self.plural && quota::in_scope(quota, object));
+        if !covers(self.object) {
+            return None;
+        }
+        match &self.before {
+            Some((old, usage)) if covers(old) => Some(growth(&self.usage, usage)).filter(|grown| !grown.is_empty()),
+            _ => Some(self.usage.clone()),
+        }
+    }
+}
+
+/// Whether a write can make an object cost more, or move it into the scope of a quota. Pure.
+fn can_add_usage(review: &Review<'_>, object: &Value) -> bool {
+    let has_deadline = |pod: &Value| !pod["spec"]["activeDeadlineSeconds"].is_null();
+    match (review.operation, review.old) {
+        (Operation::Create, _) => review.subresource.is_empty(),
+        (Operation::Update, Some(old)) if review.is("pods") => has_deadline(old) != has_deadline(object),
+        (Operation::Update, Some(old)) if review.is("services") || review.is("persistentvolumeclaims") => old["spec"] != object["spec"],
+        _ => super::pod_resize::is_resize(review),
+    }
+}
+
+/// Charges every quota of the namespace that covers the object, or none if one of them refuses it.
 pub async fn admit(cx: &Context<'_>, review: &Review<'_>, object: &Value) -> ApiResult<()> {
     let target = review.target;
-    let resized = review.old.filter(|_| super::pod_resize::is_resize(review));
-    if !target.kind.namespaced() || (!review.subresource.is_empty() && resized.is_none()) {
+    if !target.kind.namespaced() || !can_add_usage(review, object) {
         return Ok(());
     }
     let Some(kind) = balsa_api::kinds::find("", "v1", "resourcequotas") else { return Ok(()) };
@@ -37,58 +76,54 @@ pub async fn admit(cx: &Context<'_>, review: &Review<'_>, object: &Value) -> Api
         wait_for_first_quotas(cx, review).await?;
     }
     let cache = cx.reader.cache(kind)?;
-    let mut quotas = cache.list(target.namespace);
-    let is_uncounted = quotas.iter().any(|quota| quota.value().pointer("/status/hard").is_none());
-    if is_uncounted {
+    let read_quotas = || cache.list(target.namespace).iter().map(|quota| quota.shared_value()).collect::<Vec<_>>();
+    let mut quotas = read_quotas();
+    if quotas.iter().any(|quota| quota.pointer("/status/hard").is_none()) {
         // Another apiserver may have heard of its first count, and its client of that.
         cx.reader.catch_up().await?;
-        quotas = cache.list(target.namespace);
+        quotas = read_quotas();
     }
     if quotas.is_empty() {
         return Ok(());
     }
     let names = target.kind.names();
-    let usage = match resized {
-        Some(old) => growth(&quota::pod_usage(object), &quota::pod_usage(old)),
-        None => quota::usage(names.group, names.plural, object, review.call.now),
-    };
-    if resized.is_some() && usage.len() == 1 {
+    let usage = |object| quota::usage(names.group, names.plural, object, review.call.now);
+    let plural = if names.group.is_empty() { names.plural } else { "" };
+    let request = Request { plural, object, usage: usage(object), before: review.old.map(|old| (old, usage(old))) };
+    let refuse = |detail: String| ApiError::forbidden(&target.kind.gvr(), target.name, &detail);
+    let check = |quotas: &[Arc<Value>]| charges(quotas, &request, &target.key(), &review.call.charges.lock()).map_err(refuse);
+
+    let mut due = check(&quotas)?;
+    if review.call.dry_run {
         return Ok(());
     }
-    let before = moved(review, object);
-    for quota in quotas {
-        // What counted there already is not counted again.
-        if before.is_some_and(|old| !quota::is_scoped(&quota.value()) || quota::in_scope(&quota.value(), old)) {
-            continue;
-        }
-        let this = Charge { quota: quota.name.clone(), key: target.key(), usage: usage.clone() };
-        if review.call.charges.lock().contains(&this) {
-            continue;
-        }
-        let refuse = |detail: String| ApiError::forbidden(&target.kind.gvr(), target.name, &detail);
-        match charge(&quota.value(), object, &usage).map_err(refuse)? {
-            None => {}
-            Some(_) if review.call.dry_run => {}
-            Some(_) => {
-                let quota_target = Target { kind, namespace: target.namespace, name: &quota.name };
-                let write = Write { target: quota_target, part: Part::Status, by_rules: false };
-                let change = |quota: &Value| match charge(quota, object, &usage).map_err(refuse)? {
-                    Some(charged) => Ok(charged),
-                    None => Ok(quota.clone()),
-                };
-                cx.writer.write(review.call, write, &change).await?;
-                review.call.charges.lock().push(this);
-            }
-        }
+    let _turn = if due.len() > 1 { Some(CHARGING_SEVERAL.lock().await) } else { None };
+    if due.len() > 1 {
+        // The cache may lack what the previous holder of the lock has charged.
+        cx.reader.catch_up().await?;
+        due = check(&read_quotas())?;
+    }
+    for this in due {
+        let quota_target = Target { kind, namespace: target.namespace, name: &this.quota };
+        let write = Write { target: quota_target, part: Part::Status, by_rules: false };
+        let change = |quota: &Value| Ok(charge(quota, &request, &this.usage).map_err(refuse)?.unwrap_or_else(|| quota.clone()));
+        cx.writer.write(review.call, write, &change).await?;
+        review.call.charges.lock().push(this);
     }
     Ok(())
 }
 
-/// The pod as it was, where a change of its deadline makes it count for other quotas. Pure.
-pub fn moved<'r>(review: &'r Review<'_>, object: &Value) -> Option<&'r Value> {
-    let has_deadline = |pod: &Value| pod.pointer("/spec/activeDeadlineSeconds").is_some_and(|seconds| !seconds.is_null());
-    let is_change = review.operation == Operation::Update && review.subresource.is_empty() && review.is("pods");
-    review.old.filter(|old| is_change && has_deadline(old) != has_deadline(object))
+/// What has to be added to which quota, or the first refusal. `paid` was added by an earlier try of this request. Pure.
+fn charges(quotas: &[Arc<Value>], request: &Request<'_>, key: &str, paid: &[Charge]) -> Result<Vec<Charge>, String> {
+    let mut due = Vec::new();
+    for quota in quotas {
+        let Some(usage) = request.addition(quota) else { continue };
+        let this = Charge { quota: value::name(quota).to_owned(), key: key.to_owned(), usage };
+        if !paid.contains(&this) && charge(quota, request, &this.usage)?.is_some() {
+            due.push(this);
+        }
+    }
+    Ok(due)
 }
 
 /// Whether a namespace was made a moment ago: quotas come with it.
@@ -99,9 +134,9 @@ fn is_new(cx: &Context<'_>, namespace: &str, now: Timestamp) -> ApiResult<bool> 
     Ok(created.is_ok_and(|created| now.duration_since(created) < NEW))
 }
 
-/// What a resized pod costs more than before; what it gives back is counted later. No further pod comes with it. Pure.
+/// What an object costs more than before; what it gives back is counted later. Pure.
 fn growth(new: &Amounts, old: &Amounts) -> Amounts {
-    let mut grown = Amounts::from([("pods".to_owned(), Quantity::ZERO)]);
+    let mut grown = Amounts::new();
     for (key, amount) in new {
         let more = amount.minus(old.get(key).unwrap_or(&Quantity::ZERO));
         if !more.is_negative() && !more.is_zero() {
@@ -117,16 +152,14 @@ fn amounts(container: &Value, part: &str) -> Amounts {
     map.into_iter().flatten().map(|(key, amount)| (key.clone(), Quantity::lenient(&text(amount)))).collect()
 }
 
-/// The quota with the object added; `None`: it is not about the object. Pure.
-fn charge(quota: &Value, object: &Value, usage: &Amounts) -> Result<Option<Value>, String> {
-    if quota::is_scoped(quota) && (!usage.contains_key(quota::scoped_resource(quota)) || !quota::in_scope(quota, object)) {
-        return Ok(None);
-    }
+/// The quota with `usage` added; `None`: it limits none of that. Pure.
+fn charge(quota: &Value, request: &Request<'_>, usage: &Amounts) -> Result<Option<Value>, String> {
     let name = value::name(quota);
     // Until the quota's controller has looked at it, a quota limits nothing.
     let Some(hard) = quota.pointer("/status/hard").and_then(Value::as_object) else { return Ok(None) };
-    let is_pod = usage.contains_key("pods");
-    require(name, hard, object, is_pod)?;
+    if request.plural == "pods" {
+        require(name, hard, request.object)?;
+    }
     let relevant: Vec<(&String, &Quantity)> = usage.iter().filter(|(key, _)| hard.contains_key(*key)).collect();
     if relevant.is_empty() {
         return Ok(None);
@@ -166,9 +199,10 @@ fn join(parts: impl Iterator<Item = String>) -> String {
     parts.collect::<Vec<_>>().join(",")
 }
 
-/// A quota on compute makes every container say what it needs.
-fn require(name: &str, hard: &serde_json::Map<String, Value>, object: &Value, is_pod: bool) -> Result<(), String> {
-    if !is_pod {
+/// A quota on compute makes every container say what it needs, unless the pod says it as a whole.
+fn require(name: &str, hard: &serde_json::Map<String, Value>, object: &Value) -> Result<(), String> {
+    let mut of_pod = ["requests", "limits"].into_iter().flat_map(|part| amounts(&object["spec"], part).into_keys());
+    if of_pod.any(|resource| is_pod_level_resource(&resource)) {
         return Ok(());
     }
     let mut missing = Vec::new();
@@ -201,6 +235,11 @@ mod tests {
 
     fn quota(hard: Value, used: Value) -> Value {
         json!({"metadata": {"name": "q1"}, "spec": {"hard": hard}, "status": {"hard": hard, "used": used}})
+    }
+
+    fn charge(quota: &Value, object: &Value, usage: &Amounts) -> Result<Option<Value>, String> {
+        let request = Request { plural: "pods", object, usage: usage.clone(), before: None };
+        super::charge(quota, &request, usage)
     }
 
     #[test]

@@ -1,4 +1,6 @@
-//! The labels by which a namespace says how safe its pods must be. What they mean is in [`super::pod_security`].
+//! The labels by which a namespace says how safe its pods must be. What a level forbids is in [`super::checks`].
+
+use std::fmt;
 
 use balsa_api::field::FieldError;
 use balsa_api::status::{ApiError, ApiResult};
@@ -7,13 +9,79 @@ use serde_json::Value;
 use crate::request::Review;
 use crate::value;
 
+/// A standard, from lax to strict.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Level {
+    /// Anything goes.
+    #[default]
+    Privileged,
+    /// No known way to the host.
+    Baseline,
+    /// Hardened.
+    Restricted,
+}
+
+/// The names of the levels, in their order.
 const LEVELS: [&str; 3] = ["privileged", "baseline", "restricted"];
+
+/// A level as one release of Kubernetes defined it.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct Standard {
+    pub level: Level,
+    /// The 30 of `v1.30`; `None` for `latest`.
+    pub minor: Option<u64>,
+}
+
+impl Standard {
+    /// Whether it has what came with this minor version.
+    pub fn since(self, minor: u64) -> bool {
+        self.minor.is_none_or(|own| own >= minor)
+    }
+}
+
+impl fmt::Display for Standard {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let level = LEVELS[self.level as usize];
+        match self.minor {
+            Some(minor) => write!(f, "{level}:v1.{minor}"),
+            None => write!(f, "{level}:latest"),
+        }
+    }
+}
+
+/// The standard of each mode.
+#[derive(Debug, Clone, Copy)]
+pub struct Policy {
+    pub enforce: Standard,
+    pub audit: Standard,
+    pub warn: Standard,
+}
+
+impl Policy {
+    /// Reads a namespace's labels. Pure.
+    pub fn of(namespace: &Value) -> Self {
+        let standard = |level: Option<&str>, version: Option<&str>| Standard {
+            level: match level {
+                Some("baseline") => Level::Baseline,
+                Some("restricted") => Level::Restricted,
+                _ => Level::Privileged,
+            },
+            minor: version.and_then(|version| version.strip_prefix("v1.")?.parse().ok()),
+        };
+        let label = |name: &str| value::label(namespace, &format!("pod-security.kubernetes.io/{name}"));
+        let enforce = standard(label("enforce"), label("enforce-version"));
+        let audit = standard(label("audit"), label("audit-version"));
+        // Without a level of its own, a workload is warned of what will refuse its pods.
+        let warn = match label("warn") {
+            None => standard(label("enforce"), label("warn-version").or_else(|| label("enforce-version"))),
+            own => standard(own, label("warn-version")),
+        };
+        Self { enforce, audit, warn }
+    }
+}
 
 /// Refuses labels that say nothing, unless they were there before.
 pub fn admit(review: &Review<'_>, namespace: &Value) -> ApiResult<()> {
-    if !review.is("namespaces") {
-        return Ok(());
-    }
     let findings = problems(namespace);
     if findings.is_empty() || review.old.is_some_and(|old| problems(old) == findings) {
         return Ok(());
