@@ -333,27 +333,19 @@ fn roll(scene: &Scene<'_>, update: &str, replicas: &BTreeMap<i32, Arc<Pod>>, pla
     let rolling = strategy.rolling_update.unwrap_or_default();
     let lowest = scene.start.saturating_add(rolling.partition.unwrap_or(0));
     let wanted = scene.end - scene.start;
-    let outdated = |pod: &Pod| identity::revision(pod) != update && !scene.going(pod);
-    let Some(most) = rolling.max_unavailable.as_ref().and_then(|most| scaled_count(most, wanted, Round::Down)) else {
-        for ordinal in (lowest..scene.end).rev() {
-            // One that is being made is unavailable too.
-            let Some(pod) = replicas.get(&ordinal) else { return };
-            if outdated(pod) {
-                plan.reasons.push(format!("rolling update: pod with ordinal {ordinal} has an old revision"));
-                plan.actions.push(delete(pod));
-                return;
-            }
-            if !scene.available(pod) {
-                return;
-            }
-        }
-        return;
-    };
-    let most = usize::try_from(most).unwrap_or(0).max(1);
+    let most = rolling.max_unavailable.as_ref().and_then(|most| scaled_count(most, wanted, Round::Down));
+    let most = usize::try_from(most.unwrap_or(1)).unwrap_or(0).max(1);
     let available = replicas.values().filter(|pod| scene.available(pod)).count();
     let unavailable = usize::try_from(wanted).unwrap_or(0).saturating_sub(available);
-    let old = replicas.range(lowest..).rev().filter(|(_, pod)| outdated(pod));
-    plan.actions.extend(old.take(most.saturating_sub(unavailable)).map(|(_, pod)| delete(pod)));
+    // A finished pod is deleted whatever its revision is.
+    let is_outdated = |pod: &Pod| identity::revision(pod) != update && !scene.going(pod) && !pods::is_finished(pod);
+    let outdated = replicas.range(lowest..).rev().filter(|(_, pod)| is_outdated(pod));
+    let (serving, broken): (Vec<_>, Vec<_>) = outdated.partition(|(_, pod)| scene.available(pod));
+    // Replacing a pod that does not serve costs no availability. Only a Parallel set gets here with such pods.
+    for (ordinal, pod) in broken.into_iter().chain(serving.into_iter().take(most.saturating_sub(unavailable))) {
+        plan.reasons.push(format!("rolling update: pod with ordinal {ordinal} has an old revision"));
+        plan.actions.push(delete(pod));
+    }
 }
 
 /// The decision.

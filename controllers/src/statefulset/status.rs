@@ -51,8 +51,7 @@ pub fn count(set: &StatefulSet, spec: &StatefulSetSpec, own: &[Arc<Pod>], going:
 /// When every pod is of the new revision and ready, the update is over.
 pub fn complete_update(spec: &StatefulSetSpec, status: &mut StatefulSetStatus) {
     let all = spec.replicas.unwrap_or(1);
-    let rolling = spec.update_strategy.as_ref().and_then(|strategy| strategy.type_.as_deref()) != Some("OnDelete");
-    if rolling && status.updated_replicas == Some(all) && status.ready_replicas == Some(all) && status.replicas == all {
+    if status.updated_replicas == Some(all) && status.ready_replicas == Some(all) && status.replicas == all {
         status.current_replicas = status.updated_replicas;
         status.current_revision.clone_from(&status.update_revision);
     }
