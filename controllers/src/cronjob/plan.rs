@@ -20,6 +20,8 @@ const SLACK: Duration = Duration::from_millis(100);
 
 /// More times missed than this are told.
 const MANY: i64 = 100;
+/// Annotation of a Job that the schedule started. One from `kubectl create job --from` has the same owner, but not this.
+pub(super) const SCHEDULED_AT: &str = "batch.kubernetes.io/cronjob-scheduled-timestamp";
 
 /// What there is beside the CronJob itself.
 #[derive(Debug, Clone, Default)]
@@ -194,7 +196,7 @@ fn job(cron: &CronJob, spec: &CronJobSpec, zone: &TimeZone, at: Timestamp) -> Jo
     let mut annotations = meta.annotations.unwrap_or_default();
     let local = at.to_zoned(zone.clone());
     let stamp = if local.offset().seconds() == 0 { at.to_string() } else { local.strftime("%Y-%m-%dT%H:%M:%S%:z").to_string() };
-    annotations.insert("batch.kubernetes.io/cronjob-scheduled-timestamp".to_owned(), stamp);
+    annotations.insert(SCHEDULED_AT.to_owned(), stamp);
     let name = format!("{}-{}", cron.metadata.name.as_deref().unwrap_or_default(), at.as_second().div_euclid(60));
     Job {
         metadata: ObjectMeta {
@@ -223,9 +225,11 @@ fn start(cron: &CronJob, spec: &CronJobSpec, observed: &Observed, zone: &TimeZon
     if started || status.last_schedule_time.as_ref().is_some_and(|last| last.0 == at) {
         return Vec::new();
     }
-    // One that we started and could not write down runs all the same.
+    // One that we started for an earlier time and could not write down runs all the same.
     let listed: BTreeSet<String> = active.iter().filter_map(|reference| reference.uid.clone()).collect();
-    let unlisted = observed.jobs.iter().filter(|job| end(job).is_none() && !listed.contains(uid(job)));
+    let is_scheduled = |job: &Job| job.metadata.annotations.as_ref().is_some_and(|annotations| annotations.contains_key(SCHEDULED_AT));
+    let earlier = observed.jobs.iter().filter(|job| is_scheduled(job) && job.metadata.name != new.metadata.name);
+    let unlisted = earlier.filter(|job| end(job).is_none() && !listed.contains(uid(job)));
     let mut actions = Vec::new();
     match spec.concurrency_policy.as_deref() {
         Some("Forbid") if !active.is_empty() || unlisted.clone().next().is_some() => {

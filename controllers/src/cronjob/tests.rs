@@ -8,7 +8,7 @@ use k8s_openapi::jiff::Timestamp;
 use proptest::prelude::*;
 use serde_json::{Value, json};
 
-use super::plan::{Action, Observed, plan};
+use super::plan::{Action, Observed, SCHEDULED_AT, plan};
 use crate::common::time;
 
 fn second(text: &str) -> Timestamp {
@@ -36,7 +36,8 @@ fn job(name: &str, end: Option<(&str, &str)>) -> Arc<Job> {
         let done = if kind == "Complete" { json!(at) } else { Value::Null };
         json!({"startTime": at, "completionTime": done, "conditions": [{"type": kind, "status": "True"}]})
     });
-    Arc::new(serde_json::from_value(json!({"metadata": {"name": name, "uid": format!("uid-{name}")}, "status": status})).unwrap())
+    let metadata = json!({"name": name, "uid": format!("uid-{name}"), "annotations": {SCHEDULED_AT: ""}});
+    Arc::new(serde_json::from_value(json!({"metadata": metadata, "status": status})).unwrap())
 }
 
 fn running(name: &str) -> ObjectReference {
@@ -107,6 +108,19 @@ fn what_running_jobs_mean_for_the_next() {
         cron.status = Some(CronJobStatus { active: Some(vec![running("tick-1")]), ..CronJobStatus::default() });
         let observed = Observed { jobs: vec![job("tick-1", None)], ..Observed::default() };
         assert_eq!(lines(&cron, &observed, "2026-11-23T10:00:00Z"), expected, "{policy}");
+    }
+}
+
+#[test]
+fn a_job_that_a_user_started_is_neither_replaced_nor_waited_for() {
+    let mut manual = job("tick-1", None);
+    Arc::make_mut(&mut manual).metadata.annotations = None;
+    // The second is the Job of this very time, from a try that could not write the status.
+    let observed = Observed { jobs: vec![manual, job("tick-29923800", None)], ..Observed::default() };
+    for policy in ["Replace", "Forbid"] {
+        let mut actions = lines(&cron(&json!({ "concurrencyPolicy": policy })), &observed, "2026-11-23T10:00:00Z");
+        actions.retain(|line| !line.contains("UnexpectedJob"));
+        assert_eq!(actions, [TEN], "{policy}");
     }
 }
 
