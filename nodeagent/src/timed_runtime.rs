@@ -92,6 +92,7 @@ forward! {
     unpack_image(image: &str, into: &Path) -> () = None;
     logs(id: &str, options: &LogOptions) -> Receiver<RuntimeResult<Output>> = None;
     route(id: &str, port: u16) -> Route = None;
+    memory_volume(pod: &PodRef, name: &str) -> std::path::PathBuf = None;
     usage(id: &str) -> Usage = None;
     shape_node(group: &NodeGroup) -> () = None;
     node_usage() -> Usage = None;

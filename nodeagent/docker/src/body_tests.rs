@@ -27,6 +27,7 @@ fn sandbox_spec() -> SandboxSpec {
         host_ipc: false,
         sysctls: BTreeMap::new(),
         memory_volumes: BTreeMap::from([("cache".to_owned(), Some(1024))]),
+        fs_group: None,
         resources: PodResources::default(),
         tier: Default::default(),
         huge_pages: Default::default(),

@@ -164,6 +164,7 @@ fn sandbox(name: &str) -> SandboxSpec {
         host_ipc: false,
         sysctls: BTreeMap::new(),
         memory_volumes: BTreeMap::new(),
+        fs_group: None,
         resources: PodResources::default(),
         tier: Default::default(),
         huge_pages: Default::default(),

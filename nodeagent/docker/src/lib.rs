@@ -537,6 +537,10 @@ impl Runtime for Docker {
         self.pressure_of_node().await
     }
 
+    async fn memory_volume(&self, pod: &PodRef, name: &str) -> RuntimeResult<std::path::PathBuf> {
+        self.folder_of_volume(pod, name).await
+    }
+
     async fn container_disk(&self, id: &str) -> RuntimeResult<(Occupied, Occupied)> {
         self.disk_of_container(id).await
     }
@@ -568,13 +572,7 @@ impl Runtime for Docker {
     }
 
     async fn pod_usage(&self, sandbox_id: &str) -> RuntimeResult<Option<PodUsage>> {
-        let (parent, _, pid) = self.place(sandbox_id).await?;
-        let usage = self.engine().await?.cgroups.group_usage(&parent);
-        let usage = usage.map_err(|error| RuntimeError::NotFound(format!("control group {parent}: {error}")))?;
-        // A sandbox in the node's network has no traffic of its own.
-        let own = self.inner.network.addresses(sandbox_id).is_some();
-        let counters = pid.filter(|_| own).and_then(|pid| std::fs::read_to_string(format!("/proc/{pid}/net/dev")).ok());
-        Ok(Some(PodUsage { usage, traffic: counters.map(|text| state::traffic(&text)).unwrap_or_default() }))
+        self.use_of_pod(sandbox_id).await
     }
 }
 

@@ -133,11 +133,12 @@ pub fn label_filter<'a>(labels: impl IntoIterator<Item = (&'a str, &'a str)>) ->
 }
 
 /// A volume's driver options: a tmpfs of that size. Mode 0777 without the sticky bit is what an emptyDir has.
-pub fn tmpfs_options(size_limit: Option<u64>) -> BTreeMap<String, String> {
-    let options = match size_limit {
-        Some(bytes) if bytes > 0 => format!("size={bytes},mode=0777"),
-        _ => "mode=0777".to_owned(),
-    };
+pub fn tmpfs_options(size_limit: Option<u64>, group: Option<u32>) -> BTreeMap<String, String> {
+    // With the setgid bit, new files belong to the volume's group.
+    let mut options = group.map_or_else(|| "mode=0777".to_owned(), |group| format!("mode=2777,gid={group}"));
+    if let Some(bytes) = size_limit.filter(|bytes| *bytes > 0) {
+        options = format!("size={bytes},{options}");
+    }
     [("type", "tmpfs".to_owned()), ("device", "tmpfs".to_owned()), ("o", options)]
         .into_iter()
         .map(|(key, value)| (key.to_owned(), value))

@@ -4,7 +4,7 @@ use std::path::Path;
 
 use balsa_nodeagent_runtime::disk;
 use balsa_nodeagent_runtime::host::on_host;
-use balsa_nodeagent_runtime::{DiskIo, Occupied, OwnImages, RuntimeError, RuntimeResult, Space, Usage};
+use balsa_nodeagent_runtime::{DiskIo, Occupied, OwnImages, PodUsage, RuntimeError, RuntimeResult, Space, Usage};
 use bollard::query_parameters::{InspectContainerOptionsBuilder, ListContainersOptionsBuilder, RemoveImageOptionsBuilder};
 
 use super::error::Op;
@@ -25,6 +25,16 @@ impl Docker {
         let cgroups = &self.engine().await?.cgroups;
         let parent = cgroups.node(&self.inner.config.cluster, &self.inner.config.node);
         cgroups.group_usage(&parent).map_err(|error| RuntimeError::Other(format!("control group {parent}: {error}")))
+    }
+
+    pub(super) async fn use_of_pod(&self, sandbox_id: &str) -> RuntimeResult<Option<PodUsage>> {
+        let (parent, _, pid) = self.place(sandbox_id).await?;
+        let usage = self.engine().await?.cgroups.group_usage(&parent);
+        let usage = usage.map_err(|error| RuntimeError::NotFound(format!("control group {parent}: {error}")))?;
+        // A sandbox in the node's network has no traffic of its own.
+        let own = self.inner.network.addresses(sandbox_id).is_some();
+        let counters = pid.filter(|_| own).and_then(|pid| std::fs::read_to_string(format!("/proc/{pid}/net/dev")).ok());
+        Ok(Some(PodUsage { usage, traffic: counters.map(|text| state::traffic(&text)).unwrap_or_default() }))
     }
 
     pub(super) async fn use_of_container(&self, id: &str) -> RuntimeResult<Usage> {

@@ -5,8 +5,10 @@
 //! is free by then, only the name is left: it is kept here and tried again.
 
 use std::collections::HashMap;
+use std::os::unix::fs::MetadataExt as _;
+use std::path::PathBuf;
 
-use balsa_nodeagent_runtime::{RuntimeError, RuntimeResult, SandboxSpec};
+use balsa_nodeagent_runtime::{PodRef, RuntimeError, RuntimeResult, SandboxSpec, host};
 use bollard::models::VolumeCreateRequest;
 use bollard::query_parameters::{ListVolumesOptionsBuilder, RemoveVolumeOptions};
 
@@ -23,13 +25,26 @@ impl Docker {
             let request = VolumeCreateRequest {
                 name: Some(names::volume_name(&spec.pod, name)),
                 driver: Some("local".to_owned()),
-                driver_opts: Some(names::tmpfs_options(*size).into_iter().collect()),
+                driver_opts: Some(names::tmpfs_options(*size, spec.fs_group).into_iter().collect()),
                 labels: Some(names::pod_labels(&self.inner.config.cluster, &self.inner.config.node, &spec.pod)),
                 ..VolumeCreateRequest::default()
             };
             self.call(Op::Create, SHORT, api.create_volume(request)).await?;
         }
         Ok(())
+    }
+
+    /// Where the engine has mounted it.
+    pub(super) async fn folder_of_volume(&self, pod: &PodRef, name: &str) -> RuntimeResult<PathBuf> {
+        let api = &self.engine().await?.api;
+        let volume = self.call(Op::Other, SHORT, api.inspect_volume(&names::volume_name(pod, name))).await?;
+        let folder = PathBuf::from(volume.mountpoint);
+        // An engine in a mount namespace of its own hides the mount, and the agent would see the empty folder below it.
+        let device = |path: &std::path::Path| std::fs::metadata(host::on_host(path)).ok().map(|meta| meta.dev());
+        match (device(&folder), folder.parent().and_then(device)) {
+            (Some(own), Some(parent)) if own != parent => Ok(folder),
+            _ => Err(RuntimeError::NotFound(format!("the agent sees no mount at {} on the engine's host", folder.display()))),
+        }
     }
 
     /// The volumes of a pod that has no containers any more.

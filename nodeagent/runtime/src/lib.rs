@@ -62,6 +62,8 @@ pub struct SandboxSpec {
     pub sysctls: BTreeMap<String, String>,
     /// Memory-backed emptyDirs, which live as long as the sandbox: name → size limit in bytes.
     pub memory_volumes: BTreeMap<String, Option<u64>>,
+    /// The group that owns them.
+    pub fs_group: Option<u32>,
     /// Limits of the pod's cgroup.
     pub resources: PodResources,
     /// The QoS cgroup of the pod.
@@ -535,6 +537,10 @@ pub trait Runtime: Send + Sync + 'static {
     /// How a probe or a hook of a container reaches a port.
     async fn route(&self, _id: &str, _port: u16) -> RuntimeResult<sockets::Route> {
         Ok(sockets::Route::Network)
+    }
+    /// The folder on the engine's host at which a memory volume is mounted while its sandbox runs.
+    async fn memory_volume(&self, _pod: &PodRef, name: &str) -> RuntimeResult<PathBuf> {
+        Err(RuntimeError::NotFound(format!("this runtime has no folder for volume {name}")))
     }
     /// Resource use of a container.
     async fn usage(&self, id: &str) -> RuntimeResult<Usage>;

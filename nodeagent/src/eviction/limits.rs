@@ -71,7 +71,7 @@ pub fn exceeded(pod: &Pod, usage: &PodUse, image_disk: bool) -> Option<String> {
     {
         return Some(message::pod_storage(&limit));
     }
-    for (_, name, limit) in limits.iter().filter(|(role, ..)| *role == Role::App) {
+    for (_, name, limit) in limits.iter().filter(|(role, ..)| matches!(role, Role::App | Role::Sidecar)) {
         let Some(container) = usage.containers.get(name) else { continue };
         let root = if image_disk { 0 } else { container.root.bytes };
         if container.log.bytes.saturating_add(root) > limit.units() {
@@ -79,4 +79,23 @@ pub fn exceeded(pod: &Pod, usage: &PodUse, image_disk: bool) -> Option<String> {
         }
     }
     None
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn a_sidecar_is_held_to_its_own_limit() {
+        let limited = |name: &str, size: &str| json!({"name": name, "resources": {"limits": {STORAGE: size}}});
+        let mut sidecar = limited("s", "1Mi");
+        sidecar["restartPolicy"] = json!("Always");
+        let pod = json!({"spec": {"initContainers": [sidecar], "containers": [limited("c", "1Gi")]}});
+        let mut usage = PodUse::default();
+        usage.containers.entry("s".to_owned()).or_default().root.bytes = 2 << 20;
+        let expected = message::container_storage("s", &Quantity::lenient("1Mi"));
+        assert_eq!(exceeded(&serde_json::from_value(pod).unwrap(), &usage, false), Some(expected));
+    }
 }

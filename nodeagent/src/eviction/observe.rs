@@ -139,6 +139,10 @@ impl Senses for NodeSenses {
     }
 }
 
+fn is_running(container: &ContainerStatus) -> bool {
+    matches!(container.state, ContainerState::Running { .. })
+}
+
 impl NodeSenses {
     async fn pod(
         &self,
@@ -156,7 +160,9 @@ impl NodeSenses {
             cpu_milli: self.cpu_rate(uid, whole_pod.cpu_nanos),
             ..PodUse::default()
         };
-        for container in containers.iter().filter(|container| container.pod.uid == uid) {
+        let own = || containers.iter().filter(|container| container.pod.uid == uid);
+        // As in Kubernetes, only containers that run are counted, each with the logs of its earlier runs.
+        for container in own().filter(|container| own().any(|other| other.name == container.name && is_running(other))) {
             let one = usage.containers.entry(container.name.clone()).or_default();
             self.container(container, disks, one).await;
         }
@@ -166,9 +172,9 @@ impl NodeSenses {
         Some(usage)
     }
 
-    /// Dead instances hold no memory, but what they wrote is still there.
+    /// Of an instance that has ended, only the log counts.
     async fn container(&self, container: &ContainerStatus, disks: bool, into: &mut ContainerUse) {
-        if matches!(container.state, ContainerState::Running { .. }) {
+        if is_running(container) {
             let memory = self.runtime.usage(&container.id).await.map_or(0, |usage| usage.memory_bytes);
             into.memory = into.memory.saturating_add(whole(memory));
         }
@@ -177,7 +183,9 @@ impl NodeSenses {
                 to.bytes = to.bytes.saturating_add(whole(more.bytes));
                 to.inodes = to.inodes.saturating_add(whole(more.inodes));
             };
-            add(&mut into.root, root);
+            if is_running(container) {
+                add(&mut into.root, root);
+            }
             add(&mut into.log, log);
         }
     }

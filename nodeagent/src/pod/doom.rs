@@ -3,6 +3,12 @@
 use std::fmt;
 
 use jiff::Timestamp;
+use k8s_openapi::api::core::v1::Pod;
+
+use super::observed::Observed;
+use super::restart;
+use super::view::Unit;
+use crate::runtime::ContainerStatus;
 
 /// Why a container is stopped.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -23,6 +29,23 @@ pub enum Why {
     Resize,
     /// All containers of the pod start over.
     StartOver,
+}
+
+impl Why {
+    /// Whether the container counts as failed, even if it answers the stop signal with exit code 0.
+    pub fn is_fault(self) -> bool {
+        matches!(self, Self::Liveness | Self::Startup | Self::Sandbox)
+    }
+}
+
+impl Observed {
+    /// Whether an instance that ended with `exit_code` gets a successor, by the reason of its end and the restart policy.
+    pub fn restarts(&self, pod: &Pod, unit: &Unit<'_>, instance: &ContainerStatus, exit_code: i32) -> bool {
+        let interrupted = self.memory.container(unit.name()).and_then(|memory| memory.interrupted.as_ref());
+        self.ended_for_resize(instance)
+            || (interrupted == Some(&instance.id) && restart::after_failure(pod, &unit.container))
+            || restart::wanted(pod, unit.role, &unit.container, exit_code)
+    }
 }
 
 /// A container that has to end, whatever the pod does.

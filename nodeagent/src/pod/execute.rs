@@ -9,8 +9,8 @@ use k8s_openapi::api::core::v1::{Container, Pod};
 
 use super::observed::{Admission, Outcome, StartFailure, Why};
 use super::plan::Action;
-use super::view::{self, RestartPolicy, Role, Unit};
-use super::{image, report};
+use super::view::{self, Role, Unit};
+use super::{image, report, restart};
 use super::shared::Shared;
 use crate::api;
 use crate::clock;
@@ -18,10 +18,9 @@ use crate::env::fields::Surroundings;
 use crate::env::vars::Sources;
 use crate::env::{expand, files, resources, security, services, vars};
 use crate::runtime::{
-    ContainerSpec, ContainerState, ContainerStatus, HostPort, ImageInfo, Mount, MountSource, PodResources, RuntimeError, SandboxSpec, Security,
-    Tier,
+    ContainerSpec, ContainerState, ContainerStatus, HostPort, ImageInfo, PodResources, RuntimeError, SandboxSpec, Tier,
 };
-use crate::volume::mount::PodVolumes;
+use crate::volume::mount::{PodVolumes, fs_group};
 
 /// How long a postStart hook may take at most. Kubernetes knows no limit; a day stands for that.
 const HOOK_LIMIT: Duration = Duration::from_secs(24 * 3600);
@@ -134,6 +133,9 @@ impl Executor {
             self.event(None, true, "FailedCreatePodSandBox", &format!("Failed to create pod sandbox: {problem}"));
             return Outcome::Failed(problem);
         }
+        if let Err(problem) = self.write_resolv_conf().await {
+            return Outcome::Failed(problem);
+        }
         let _turns = (self.shared.sandboxes.acquire().await, self.shared.starts.acquire().await);
         match self.shared.runtime.create_sandbox(&self.sandbox_spec(attempt)).await {
             Ok(sandbox) => Outcome::Sandbox(sandbox),
@@ -192,6 +194,7 @@ impl Executor {
             host_ipc: spec.host_ipc.unwrap_or(false),
             sysctls: sysctls.map(|sysctl| (sysctl.name.replace('/', "."), sysctl.value.clone())).collect(),
             memory_volumes: spec.volumes.iter().flatten().filter_map(memory).collect(),
+            fs_group: fs_group(&self.pod),
             resources: PodResources { ..pod_resources.clone() },
             tier: match view::qos(&self.pod) {
                 view::Qos::Guaranteed => Tier::Guaranteed,
@@ -329,6 +332,8 @@ impl Executor {
         let around = self.around();
         let given = self.given(container, image).await;
         let security = security::of_container(&self.pod, container, &given)?;
+        self.volumes.mount_missing(&self.pod, container, &around).await?;
+        self.locate_memory_volumes(container).await?;
         let env = self.variables(unit, &around).await?;
         let lookup = |name: &str| env.iter().rev().find(|(own, _)| own == name).map(|(_, value)| value.clone());
         let words = |list: &Option<Vec<String>>| list.iter().flatten().map(|word| expand::expand(word, lookup)).collect();
@@ -364,6 +369,19 @@ impl Executor {
             process_target: self.process_target(unit).await?,
             env,
         })
+    }
+
+    /// Memory volumes are the engine's. It is asked for their folders only if a container needs a path inside one.
+    async fn locate_memory_volumes(&self, container: &Container) -> Result<(), String> {
+        let parts = container.volume_mounts.iter().flatten().filter(|mount| mount.sub_path.is_some() || mount.sub_path_expr.is_some());
+        let names = parts.map(|mount| mount.name.clone()).chain(vars::files(container).into_iter().map(|(volume, _)| volume));
+        for name in names.collect::<Vec<_>>() {
+            if !self.shared.hollow && self.volumes.is_in_memory(&name) {
+                let folder = self.shared.runtime.memory_volume(&view::pod_ref(&self.pod), &name).await;
+                self.volumes.put_memory(&name, folder.map_err(|error| format!("cannot find the memory volume \"{name}\": {error}"))?);
+            }
+        }
+        Ok(())
     }
 
     /// What the node adds to what the pod says of its security.
@@ -407,47 +425,6 @@ impl Executor {
             self.event(Some(unit), true, "InvalidEnvironmentVariableNames", warning);
         }
         Ok(variables.list)
-    }
-
-    /// /etc/hosts, /etc/resolv.conf and the termination message file; what the pod mounts there itself wins.
-    async fn own_files(
-        &self,
-        container: &Container,
-        attempt: u32,
-        _security: &Security,
-        around: &Surroundings,
-    ) -> Result<Vec<Mount>, String> {
-        let facts = self.shared.facts();
-        let uid = view::uid(&self.pod);
-        let layout = &self.shared.layout;
-        let (host, domain) = files::hostname(&self.pod, &facts.node.name, &facts.dns.domain);
-        let hosts = match view::host_network(&self.pod) {
-            true => {
-                let own = tokio::fs::read_to_string("/etc/hosts").await.unwrap_or_default();
-                files::host_network_hosts(&self.pod, &own)
-            }
-            false => files::hosts(&self.pod, &around.pod_ips, &host, domain.as_deref()),
-        };
-        let (resolver, warnings) = files::resolv_conf(&self.pod, &facts.dns);
-        warnings.iter().for_each(|warning| self.event(None, true, "DNSConfigForming", warning));
-        let message = container.termination_message_path.clone().unwrap_or_else(|| "/dev/termination-log".to_owned());
-        let wanted = [
-            ("/etc/hosts".to_owned(), layout.etc(uid, "hosts"), hosts, 0o644),
-            ("/etc/resolv.conf".to_owned(), layout.etc(uid, "resolv.conf"), resolver, 0o644),
-            (message, layout.termination_log(uid, &container.name, attempt), String::new(), 0o666),
-        ];
-        let mut mounts = Vec::new();
-        for (target, path, text, mode) in wanted {
-            let taken = container.volume_mounts.iter().flatten().any(|mount| mount.mount_path.trim_end_matches('/') == target);
-            if taken || target.is_empty() {
-                continue;
-            }
-            if !self.shared.hollow {
-                write(&path, &text, mode).await.map_err(|error| format!("{}: {error}", path.display()))?;
-            }
-            mounts.push(Mount { source: MountSource::Host(path), target, read_only: false });
-        }
-        Ok(mounts)
     }
 
     async fn post_start(&self, name: &str, id: String) -> Outcome {
@@ -504,11 +481,10 @@ impl Executor {
 /// What is said of a container that is about to be stopped.
 fn killing(pod: &Pod, unit: &Unit<'_>, why: Why) -> String {
     let name = unit.name();
-    let (what, comes_back) = match (unit.role, &unit.container.restart_policy) {
+    let (what, comes_back) = match unit.role {
         // Of a sidecar it goes without saying.
-        (Role::Init | Role::Sidecar, _) => ("Init container", false),
-        (_, Some(own)) => ("Container", own != "Never"),
-        (_, None) => ("Container", view::restart_policy(pod) != RestartPolicy::Never),
+        Role::Init | Role::Sidecar => ("Init container", false),
+        Role::App | Role::Ephemeral => ("Container", restart::after_failure(pod, &unit.container)),
     };
     let then = if comes_back { ", will be restarted" } else { "" };
     match why {
@@ -541,15 +517,6 @@ fn host_ports(pod: &Pod) -> Vec<HostPort> {
             })
         })
         .collect()
-}
-
-async fn write(path: &std::path::Path, text: &str, mode: u32) -> std::io::Result<()> {
-    use std::os::unix::fs::PermissionsExt as _;
-    if let Some(parent) = path.parent() {
-        tokio::fs::create_dir_all(parent).await?;
-    }
-    tokio::fs::write(path, text).await?;
-    tokio::fs::set_permissions(path, std::fs::Permissions::from_mode(mode)).await
 }
 
 #[cfg(test)]

@@ -106,6 +106,8 @@ pub struct ContainerMemory {
     pub doom: Option<Doom>,
     /// The instance that ended for a resize or another image: its successor is due, whatever the restart policy.
     pub resized: Option<String>,
+    /// The instance that was stopped because of a fault: its exit code says nothing about its work.
+    pub interrupted: Option<String>,
     /// What a running start is busy with, for a person.
     pub progress: String,
     /// The instance that was started last, and as whom it runs.
@@ -361,11 +363,9 @@ impl Observed {
             return false;
         }
         let memory = self.memory.container(unit.name());
-        let hook_done = !has_post_start(unit)
-            || memory.is_some_and(|memory| matches!(&memory.post_start, Some((id, Ok(()))) if *id == newest.id));
         let probe_done = unit.container.startup_probe.is_none()
             || memory.is_some_and(|memory| memory.probes.id == newest.id && memory.probes.startup == Some(true));
-        hook_done && probe_done
+        self.is_past_post_start(unit, newest) && probe_done
     }
 
     /// Takes in what follows from the pod, the engine's state and the time alone: the start of a stop, a deadline
@@ -473,6 +473,9 @@ impl Observed {
         } else {
             None
         };
+        if doom.is_some_and(|(why, _)| why.is_fault()) {
+            memory.interrupted = Some(newest.id.clone());
+        }
         memory.doom = doom.map(|(why, grace_seconds)| Doom { id: newest.id, since: now, grace_seconds, why });
     }
 

@@ -11,11 +11,11 @@ use jiff::Timestamp;
 use k8s_openapi::api::core::v1::{Pod, PodStatus};
 
 use super::life::Stage;
-use super::observed::{Admission, Observed, Op, Standing, Why, has_post_start};
+use super::observed::{Admission, Observed, Op, Standing, Why};
 use super::resize::Step;
 use super::restart::{self, Backoff};
 use super::view::{self, Role, Unit, after, since};
-use super::{image_change, observed, reset, status, termination};
+use super::{image_change, observed, reset, starts, status, termination};
 use crate::probe::Kind;
 use crate::runtime::{ContainerState, ContainerStatus};
 
@@ -354,10 +354,7 @@ impl Planner<'_> {
         apps.peek().is_some()
             && apps.all(|unit| {
                 self.seen.newest(unit.name()).is_some_and(|newest| match self.seen.standing(newest) {
-                    Standing::Dead { exit_code, .. } => {
-                        !self.seen.ended_for_resize(newest)
-                            && !restart::wanted(self.pod, unit.role, &unit.container, exit_code)
-                    }
+                    Standing::Dead { exit_code, .. } => !self.seen.restarts(self.pod, unit, newest, exit_code),
                     Standing::Created | Standing::Running(_) => false,
                 })
             })
@@ -427,6 +424,7 @@ impl Planner<'_> {
             }
             self.remove_old(&unit);
         }
+        starts::one_at_a_time(self);
     }
 
     /// Starts a container where it is its turn.
@@ -441,12 +439,11 @@ impl Planner<'_> {
         let (attempt, raised) = match newest.as_ref().map(|newest| (newest, self.seen.standing(newest))) {
             None => (self.seen.next_attempt(self.pod, &name), None),
             Some((newest, Standing::Created)) => (newest.attempt, None),
-            Some((newest, Standing::Running(_))) => return self.post_start(unit, &newest.id),
+            Some((newest, Standing::Running(_))) => return starts::post_start(self, unit, &newest.id),
             Some((newest, Standing::Dead { finished_at, exit_code, .. })) => {
                 let resized = self.seen.ended_for_resize(newest);
                 let again = unit.role == Role::Init && !self.seen.is_current(newest)
-                    || resized
-                    || restart::wanted(self.pod, unit.role, &unit.container, exit_code);
+                    || self.seen.restarts(self.pod, unit, newest, exit_code);
                 if !again {
                     return;
                 }
@@ -532,15 +529,6 @@ impl Planner<'_> {
         self.now < until
     }
 
-    fn post_start(&mut self, unit: &Unit<'_>, id: &str) {
-        let done = self.seen.memory.container(unit.name()).is_some_and(|memory| {
-            memory.post_start.as_ref().is_some_and(|(of, _)| of == id)
-        });
-        if has_post_start(unit) && !done {
-            self.act(Action::PostStart { container: unit.name().to_owned(), id: id.to_owned() });
-        }
-    }
-
     /// Stops the containers that have to end although the pod goes on.
     fn end_doomed(&mut self) {
         for unit in self.units.clone() {
@@ -574,7 +562,9 @@ impl Planner<'_> {
         let stopping = self.seen.memory.stopping.is_some();
         for unit in self.units.iter().filter(|unit| matches!(unit.role, Role::App | Role::Sidecar)) {
             let Some(newest) = self.seen.newest(unit.name()) else { continue };
-            let Standing::Running(_) = self.seen.standing(newest) else { continue };
+            if !matches!(self.seen.standing(newest), Standing::Running(_)) || !self.seen.is_past_post_start(unit, newest) {
+                continue;
+            }
             let memory = self.seen.memory.container(unit.name());
             let doomed = memory.is_some_and(|memory| memory.doom.is_some());
             let mut want = |kind| {

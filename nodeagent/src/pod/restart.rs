@@ -146,6 +146,14 @@ pub fn wanted(pod: &Pod, role: Role, container: &Container, exit_code: i32) -> b
     }
 }
 
+/// Whether a container's policy, or else its pod's, restarts it when it has failed.
+pub fn after_failure(pod: &Pod, container: &Container) -> bool {
+    match &container.restart_policy {
+        Some(own) => own != "Never",
+        None => view::restart_policy(pod) != RestartPolicy::Never,
+    }
+}
+
 fn has_own_policy(container: &Container) -> bool {
     container.restart_policy.is_some()
 }

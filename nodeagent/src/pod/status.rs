@@ -252,11 +252,7 @@ fn state(
     match newest {
         // While the postStart hook runs the container is not shown as running.
         Some((instance, Standing::Running(started_at))) => {
-            let memory = seen.memory.container(unit.name());
-            let hooked = memory.is_some_and(|memory| {
-                memory.post_start.as_ref().is_some_and(|(id, result)| *id == instance.id && result.is_ok())
-            });
-            if super::observed::has_post_start(unit) && !hooked && seen.memory.stopping.is_none() {
+            if !seen.is_past_post_start(unit, instance) && seen.memory.stopping.is_none() {
                 return default_waiting(pod, seen, unit);
             }
             let running = ContainerStateRunning { started_at: Some(Time(*started_at)) };
@@ -389,11 +385,9 @@ fn app_phase(pod: &Pod, seen: &Observed, units: &[Unit<'_>], apps: &[&ContainerS
     }
     let comes_back = |app: &&&ContainerStatus| {
         let unit = units.iter().find(|unit| unit.role == Role::App && unit.name() == app.name);
-        let code = exit_code(app);
-        let resized = seen.newest(&app.name).is_some_and(|newest| seen.ended_for_resize(newest));
         // Whatever became of the last one, there will be another.
-        let lost = seen.newest(&app.name).is_none();
-        resized || lost || seen.memory.reset == Some(true) || unit.zip(code).is_some_and(|(unit, code)| restart::wanted(pod, Role::App, &unit.container, code))
+        let Some(newest) = seen.newest(&app.name) else { return true };
+        seen.memory.reset == Some(true) || unit.zip(exit_code(app)).is_some_and(|(unit, code)| seen.restarts(pod, unit, newest, code))
     };
     if apps.iter().any(|app| comes_back(&app)) || seen.anything_alive() {
         // The last one holds while sidecars are still being stopped.

@@ -82,8 +82,7 @@ pub fn port(container: &Container, port: &IntOrString) -> Result<u16, String> {
 
 /// The request of an `httpGet`; the host defaults to the pod's address.
 pub fn request(container: &Container, action: &HTTPGetAction, pod_ip: &str) -> Result<Request, String> {
-    let path = action.path.as_deref().unwrap_or("/");
-    let path = if path.starts_with('/') { path.to_owned() } else { format!("/{path}") };
+    let path = super::target::escape(action.path.as_deref().unwrap_or_default());
     Ok(Request {
         host: action.host.clone().filter(|host| !host.is_empty()).unwrap_or_else(|| pod_ip.to_owned()),
         port: port(container, &action.port)?,

@@ -8,6 +8,7 @@ pub mod counts;
 pub mod http;
 pub mod prober;
 pub mod schedule;
+mod target;
 pub mod threshold;
 
 use std::fmt;

@@ -95,10 +95,15 @@ pub fn token(token: &str, owner: Option<i64>, fs_group: Option<i64>, default_mod
     File { data: token.as_bytes().to_vec(), mode, owner }
 }
 
-/// A relative path that does not lead out. The API server has checked it; a second look costs nothing.
+/// A path inside a volume without `.` and repeated or final slashes; `None` if it is absolute or has `..`.
+pub fn clean(path: &str) -> Option<String> {
+    let parts: Vec<&str> = path.split('/').filter(|part| !matches!(*part, "" | ".")).collect();
+    (!path.starts_with('/') && !parts.contains(&"..")).then(|| parts.join("/"))
+}
+
+/// The clean path of a projected file. The API server has checked it; a second look costs nothing.
 pub fn safe(path: &str) -> Result<String, String> {
-    let leads_out = path.starts_with('/') || path.split('/').any(|part| part == ".." || part.is_empty());
-    if leads_out || path.starts_with("..") { Err(format!("invalid path: {path}")) } else { Ok(path.to_owned()) }
+    clean(path).filter(|path| !path.is_empty() && !path.starts_with("..")).ok_or_else(|| format!("invalid path: {path}"))
 }
 
 /// Widens permissions for a volume's group: everything that is there must be readable by it.
@@ -124,5 +129,14 @@ mod tests {
         assert_eq!(missing.unwrap_err(), "references non-existent config key: z");
         assert!(keys(&data, Some(&[item("z", "z")]), None, true, "secret").unwrap().is_empty());
         assert!(keys(&data, Some(&[item("a", "../z")]), None, true, "secret").is_err());
+    }
+
+    #[test]
+    fn a_path_has_one_spelling() {
+        for path in ["dir/name", "./dir/name", "dir//name", "dir/./name/"] {
+            assert_eq!(safe(path).as_deref(), Ok("dir/name"));
+        }
+        assert_eq!(clean("./").as_deref(), Some(""));
+        assert!(["/a", "a/../b", ".", "./..data"].iter().all(|path| safe(path).is_err()));
     }
 }

@@ -22,7 +22,7 @@ use crate::api::{ApiFailure, PodApi, Token};
 use crate::clock;
 use crate::env::fields::Surroundings;
 use crate::env::security;
-use crate::pod::view::{self, after, since};
+use crate::pod::view::{self, Role, after, since};
 use crate::runtime::{Mount, MountSource, Propagation};
 
 /// Files of volumes that the agent reads itself have at most so many bytes.
@@ -38,8 +38,8 @@ pub(super) enum Place {
         /// Nobody may write.
         read_only: bool,
     },
-    /// In the sandbox's memory.
-    Memory,
+    /// In the sandbox's memory; with its folder on the host, once a path inside it was needed.
+    Memory(Option<PathBuf>),
     /// The files of an image, which are fetched when a container that mounts them starts.
     Image,
 }
@@ -75,10 +75,28 @@ impl PodVolumes {
         Self { layout, storage, api, hollow, places: Mutex::default(), tokens: Mutex::default(), credentials, writing: Arc::default() }
     }
 
-    /// Mounts everything, or says what could not be. May be repeated: content is brought up to date.
+    /// Mounts the volumes that containers use, or says what could not be. May be repeated: content is brought up to date.
     pub async fn mount_all(&self, pod: &Pod, around: &Surroundings) -> Result<(), Vec<MountFailure>> {
+        // A volume of an ephemeral container must not hold the others back when the agent restarts.
+        let mut units = view::units(pod);
+        units.retain(|unit| unit.role != Role::Ephemeral);
+        let spec = view::spec(pod);
+        let used = spec.volumes.iter().flatten().filter(|volume| units.iter().any(|unit| uses(&unit.container, volume)));
+        self.mount_each(pod, used.collect(), around).await
+    }
+
+    /// Mounts the volumes of an ephemeral container that no container used before it.
+    pub async fn mount_missing(&self, pod: &Pod, container: &Container, around: &Surroundings) -> Result<(), String> {
+        let spec = view::spec(pod);
+        let volumes = spec.volumes.iter().flatten().filter(|volume| uses(container, volume));
+        let missing = volumes.filter(|volume| !self.places.lock().contains_key(&volume.name)).collect();
+        let failure = self.mount_each(pod, missing, around).await.err().and_then(|failures| failures.into_iter().next());
+        failure.map_or(Ok(()), |failure| Err(format!("cannot mount volume \"{}\": {}", failure.volume, failure.message)))
+    }
+
+    async fn mount_each(&self, pod: &Pod, volumes: Vec<&Volume>, around: &Surroundings) -> Result<(), Vec<MountFailure>> {
         let mut failures = Vec::new();
-        for volume in view::spec(pod).volumes.iter().flatten() {
+        for volume in volumes {
             let began = std::time::Instant::now();
             let mounted = self.mount(pod, volume, around).await;
             if !self.hollow {
@@ -112,7 +130,8 @@ impl PodVolumes {
     fn changes(&self, pod: &Pod, volume: &Volume) -> bool {
         let driven = volume.csi.is_some() || volume.persistent_volume_claim.is_some() || volume.ephemeral.is_some();
         let again = || self.storage.csi.as_ref().is_some_and(|csi| csi.wants_again(view::uid(pod)));
-        is_projected(volume) || (driven && again())
+        let is_used = || view::units(pod).iter().any(|unit| uses(&unit.container, volume));
+        (is_projected(volume) || (driven && again())) && is_used()
     }
 
     /// Finds a hostPath volume on the engine's host, and checks or creates it as its type says.
@@ -129,7 +148,7 @@ impl PodVolumes {
         let ours = |read_only| Place::Host { path: directory.clone(), read_only };
         if let Some(empty) = &volume.empty_dir {
             if empty.medium.as_deref() == Some("Memory") {
-                return Ok(Place::Memory);
+                return Ok(Place::Memory(None));
             }
             self.disk(move || empty_dir(&directory, group)).await?;
             return Ok(Place::Host { path: self.layout.volume(view::uid(pod), &volume.name), read_only: false });
@@ -327,10 +346,9 @@ impl PodVolumes {
             (_, Some(path)) => path.clone(),
             _ => String::new(),
         };
-        let leads_out = below.starts_with('/') || below.split('/').any(|part| part == "..") || below.contains('`');
-        if leads_out {
+        let Some(below) = content::clean(&below) else {
             return Err(format!("failed to prepare subPath for volumeMount \"{}\" of container: unacceptable path {below}", mount.name));
-        }
+        };
         let target = if mount.mount_path.starts_with('/') { mount.mount_path.clone() } else { format!("/{}", mount.mount_path) };
         let wants_read_only = mount.read_only.unwrap_or(false);
         if mount.recursive_read_only.as_deref() == Some("Enabled") {
@@ -338,13 +356,12 @@ impl PodVolumes {
             return Err(format!("failed to resolve recursive read-only mode: volume \"{}\" {problem}", mount.name));
         }
         match place {
-            Place::Memory if below.is_empty() => {
-                Ok(Mount { source: MountSource::Memory(mount.name.clone()), target, read_only: wants_read_only })
+            Place::Memory(Some(folder)) if !below.is_empty() => {
+                let source = self.below(&folder, &below, &mount.name, false)?;
+                Ok(Mount { source: MountSource::Host(source), target, read_only: wants_read_only })
             }
-            Place::Memory => Err(format!(
-                "failed to prepare subPath for volumeMount \"{}\": this node cannot mount a part of a memory volume",
-                mount.name
-            )),
+            // A node without real containers has no folder for it, and mounts nothing.
+            Place::Memory(_) => Ok(Mount { source: MountSource::Memory(mount.name.clone()), target, read_only: wants_read_only }),
             Place::Image => Err(format!("volume \"{}\": the files of its image are not here", mount.name)),
             Place::Host { path, read_only } => {
                 let is_projected = is_projected_by_name(pod, &mount.name);
@@ -365,11 +382,13 @@ impl PodVolumes {
         }
     }
 
-    /// The text of a file in a volume that lies on disk; `None` where there is no such file.
+    /// The text of a file in a volume; `None` where there is no such file.
     pub async fn read(&self, volume: &str, path: &str) -> Result<Option<String>, String> {
         let place = self.places.lock().get(volume).cloned();
-        let Some(Place::Host { path: root, .. }) = place else {
-            return Err(format!("cannot find the volume \"{volume}\" on the node's disk"));
+        let root = match place {
+            Some(Place::Host { path, .. }) => path,
+            Some(Place::Memory(Some(folder))) => on_host(&folder),
+            _ => return Err(format!("cannot find the volume \"{volume}\" on the node's disk")),
         };
         let path = path.to_owned();
         let read = tokio::task::spawn_blocking(move || subpath::read(&root, &path, LARGEST_FILE)).await;
@@ -389,6 +408,16 @@ impl PodVolumes {
         self.places.lock().insert(name.to_owned(), Place::Host { path, read_only: true });
     }
 
+    /// Whether a mounted volume is an emptyDir in memory.
+    pub fn is_in_memory(&self, name: &str) -> bool {
+        matches!(self.places.lock().get(name), Some(Place::Memory(_)))
+    }
+
+    /// Notes the folder of a memory volume on the host.
+    pub fn put_memory(&self, name: &str, folder: PathBuf) {
+        self.places.lock().insert(name.to_owned(), Place::Memory(Some(folder)));
+    }
+
     /// Removes everything of the pod from the disk.
     pub async fn remove(&self, uid: &str) -> Result<(), String> {
         self.storage.take_back(uid).await?;
@@ -401,6 +430,12 @@ impl PodVolumes {
     }
 }
 
+/// Charts often make only the mount conditional, so a volume without one may name what does not exist.
+fn uses(container: &Container, volume: &Volume) -> bool {
+    container.volume_mounts.iter().flatten().any(|mount| mount.name == volume.name)
+        || container.volume_devices.iter().flatten().any(|device| device.name == volume.name)
+}
+
 fn is_projected(volume: &Volume) -> bool {
     volume.config_map.is_some() || volume.secret.is_some() || volume.downward_api.is_some() || volume.projected.is_some()
 }
@@ -409,7 +444,8 @@ fn is_projected_by_name(pod: &Pod, name: &str) -> bool {
     view::spec(pod).volumes.iter().flatten().any(|volume| volume.name == name && is_projected(volume))
 }
 
-pub(super) fn fs_group(pod: &Pod) -> Option<u32> {
+/// The group that owns the pod's volumes.
+pub fn fs_group(pod: &Pod) -> Option<u32> {
     let group = view::spec(pod).security_context.as_ref().and_then(|context| context.fs_group);
     group.and_then(|group| u32::try_from(group).ok())
 }
