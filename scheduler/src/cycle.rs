@@ -349,7 +349,13 @@ pub fn make_room(
     let mut void = profile.post_filters.is_empty();
     for plugin in &profile.post_filters {
         match plugin.post_filter(pod, diagnosis, Trial::new(snapshot, profile)) {
-            PostFiltered::Preempt(preemption) => return Ok(preemption),
+            PostFiltered::Preempt(preemption) => {
+                let node = &preemption.node;
+                let victims = preemption.victims.len();
+                diagnosis.post_filter =
+                    format!("preemption: found a potential placement for pod on node {node}, preempting {victims} victims");
+                return Ok(preemption);
+            }
             PostFiltered::Hopeless(why) => {
                 diagnosis.post_filter = why;
                 void = true;

@@ -47,6 +47,23 @@ fn the_node_where_least_is_lost() {
     assert_eq!(cluster.pods().count(), 3, "everybody is where they were");
 }
 
+#[test]
+fn the_message_names_the_node_where_room_is_made() {
+    let low = important("low", 1, "4");
+    let mut cluster = snapshot(&[node("a", json!({}))], &[("a", &low)]);
+    let high = important("p", 8, "1");
+    let profile = profile("");
+    let Outcome::Unschedulable(mut diagnosis) = cycle::schedule(&high, &mut cluster, &profile, Turn::default()) else {
+        panic!("it fits as it is")
+    };
+    cycle::make_room(&high, &mut diagnosis, &mut cluster, &profile).expect("room");
+    assert_eq!(
+        diagnosis.message(),
+        "0/1 nodes are available: 1 Insufficient cpu. \
+         preemption: found a potential placement for pod on node a, preempting 1 victims"
+    );
+}
+
 // Found by comparing with kube-scheduler, which starts anywhere: else the first hundred nodes bear it all.
 #[test]
 fn among_equal_nodes_not_always_the_same_is_emptied() {
