@@ -10,7 +10,6 @@ use k8s_openapi::api::core::v1::{
     ObjectReference, Pod, PodAffinityTerm, PodSpec, PodStatus,
     PreferredSchedulingTerm, Toleration, TopologySpreadConstraint, Volume, WeightedPodAffinityTerm,
 };
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector;
 
 use super::crowd::{Crowd, Named};
 use super::labels::{Labelled as _, Labels};
@@ -200,36 +199,18 @@ pub struct PodInfo {
 // There may be 50,000: the allocator has 320 bytes for it and its counters, and the next larger piece is a fifth more.
 const _: () = assert!(size_of::<PodInfo>() <= 304);
 
-/// A selector with what `matchLabelKeys` add: the same value as the pod itself has (or another).
-fn with_label_keys(
-    selector: Option<&LabelSelector>,
-    labels: &Labels,
-    same: Option<&Vec<String>>,
-    different: Option<&Vec<String>>,
-) -> Option<Selector> {
-    let mut selector = Selector::new(selector?)?;
-    for (keys, operator) in [(same, Operator::In as fn(Vec<String>) -> Operator), (different, Operator::NotIn)] {
-        for key in keys.into_iter().flatten() {
-            if let Some(value) = labels.value(key) {
-                selector = selector.with(key, operator, value);
-            }
-        }
-    }
-    Some(selector)
-}
-
-fn pod_term(term: &PodAffinityTerm, weight: i64, namespace: &str, labels: &Labels) -> PodTerm {
+/// The API server has put `matchLabelKeys` and `mismatchLabelKeys` into the selector, with the values of the pod's creation.
+fn pod_term(term: &PodAffinityTerm, weight: i64, namespace: &str) -> PodTerm {
     let mut namespaces = term.namespaces.clone().unwrap_or_default();
     if namespaces.is_empty() && term.namespace_selector.is_none() {
         namespaces.push(namespace.to_owned());
     }
     namespaces.sort();
     namespaces.dedup();
-    let (same, different) = (term.match_label_keys.as_ref(), term.mismatch_label_keys.as_ref());
     let crowd = Crowd::of(vec![Named {
         namespaces,
         namespace_selector: term.namespace_selector.as_ref().and_then(Selector::new),
-        selector: with_label_keys(term.label_selector.as_ref(), labels, same, different),
+        selector: term.label_selector.as_ref().and_then(Selector::new),
     }]);
     let mut key = format!("{weight}");
     word(&mut key, &term.topology_key);
@@ -237,9 +218,19 @@ fn pod_term(term: &PodAffinityTerm, weight: i64, namespace: &str, labels: &Label
     PodTerm { key: key.into(), crowd, topology_key: term.topology_key.clone(), weight }
 }
 
+/// A constraint's selector with the pod's present values of `matchLabelKeys`, which kube-scheduler adds here too.
+fn with_label_keys(constraint: &TopologySpreadConstraint, labels: &Labels) -> Option<Selector> {
+    let mut selector = Selector::new(constraint.label_selector.as_ref()?)?;
+    for key in constraint.match_label_keys.iter().flatten() {
+        if let Some(value) = labels.value(key) {
+            selector = selector.with(key, Operator::In, value);
+        }
+    }
+    Some(selector)
+}
+
 fn own_spread(constraint: &TopologySpreadConstraint, namespace: &str, labels: &Labels) -> Spread {
-    let same = constraint.match_label_keys.as_ref();
-    let selector = with_label_keys(constraint.label_selector.as_ref(), labels, same, None);
+    let selector = with_label_keys(constraint, labels);
     let crowd = Crowd::staying(namespace, selector.as_ref());
     spread(constraint, selector, crowd)
 }
@@ -335,7 +326,7 @@ static NOTHING: LazyLock<Arc<Wants>> = LazyLock::new(Arc::default);
 static NOBODY: LazyLock<Arc<Neighbours>> = LazyLock::new(Arc::default);
 
 /// What its affinity says about other pods.
-fn neighbours(spec: &PodSpec, namespace: &str, labels: &Labels) -> Arc<Neighbours> {
+fn neighbours(spec: &PodSpec, namespace: &str) -> Arc<Neighbours> {
     let affinity = spec.affinity.as_ref();
     let near = affinity.and_then(|affinity| affinity.pod_affinity.as_ref());
     let apart = affinity.and_then(|affinity| affinity.pod_anti_affinity.as_ref());
@@ -343,11 +334,11 @@ fn neighbours(spec: &PodSpec, namespace: &str, labels: &Labels) -> Arc<Neighbour
         return NOBODY.clone();
     }
     let demands = |terms: Option<&Vec<PodAffinityTerm>>| -> Box<[PodTerm]> {
-        terms.into_iter().flatten().map(|term| pod_term(term, 0, namespace, labels)).collect()
+        terms.into_iter().flatten().map(|term| pod_term(term, 0, namespace)).collect()
     };
     let wishes = |terms: Option<&Vec<WeightedPodAffinityTerm>>, sign: i64| -> Vec<PodTerm> {
         let wish = |wish: &WeightedPodAffinityTerm| {
-            pod_term(&wish.pod_affinity_term, sign * i64::from(wish.weight), namespace, labels)
+            pod_term(&wish.pod_affinity_term, sign * i64::from(wish.weight), namespace)
         };
         terms.into_iter().flatten().map(wish).collect()
     };
@@ -395,7 +386,7 @@ impl PodInfo {
             requests: pod_requests(&object, false),
             assumed: pod_requests(&object, true).compute(),
             host_ports: host_ports(spec),
-            neighbours: neighbours(spec, meta.namespace.as_deref().unwrap_or_default(), &labels),
+            neighbours: neighbours(spec, meta.namespace.as_deref().unwrap_or_default()),
             gang: gang(&labels),
             labels,
             wants: NOTHING.clone(),

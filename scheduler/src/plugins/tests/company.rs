@@ -66,16 +66,16 @@ fn labelled(name: &str, labels: Value, change: Value) -> Arc<crate::model::PodIn
 }
 
 #[test]
-fn label_keys_narrow_a_rule_to_pods_of_the_same_version() {
-    let rule = |keys: &str| {
-        let term = json!([{"labelSelector": {"matchLabels": {"app": "web"}}, "topologyKey": "zone", keys: ["version"]}]);
-        json!({"spec": {"affinity": {"podAntiAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": term}}}})
-    };
-    let old = labelled("old", json!({"app": "web", "version": "1"}), json!({}));
-    let new = |rule: Value| labelled("new", json!({"app": "web", "version": "2"}), rule);
-    let mut there = snapshot(&[zone("a1", "a")], &[("a1", &old)]);
-    assert_eq!(result(&new(rule("matchLabelKeys")), &mut there), "a1", "another version does not matter");
-    assert!(result(&new(rule("mismatchLabelKeys")), &mut there).contains("anti-affinity"), "only others matter");
+fn label_keys_keep_the_values_of_the_pods_creation() {
+    // As the API server stores it for a pod of version 1.
+    let selector = json!({"matchExpressions": [{"key": "version", "operator": "In", "values": ["1"]}]});
+    let term = json!([{"labelSelector": selector, "topologyKey": "zone", "matchLabelKeys": ["version"]}]);
+    let rule = json!({"spec": {"affinity": {"podAntiAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": term}}}});
+    let relabelled = labelled("relabelled", json!({"version": "2"}), rule);
+    let mut there = snapshot(&[zone("a1", "a")], &[("a1", &relabelled)]);
+    let of_version = |version: &str| labelled("new", json!({"version": version}), json!({}));
+    assert!(result(&of_version("1"), &mut there).contains("anti-affinity"));
+    assert_eq!(result(&of_version("2"), &mut there), "a1");
 }
 
 #[test]
