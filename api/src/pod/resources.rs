@@ -53,18 +53,16 @@ pub fn is_pod_level_resource(name: &str) -> bool {
 
 /// The most that a pod's containers need at one time: all app containers and sidecars, or one init container with the
 /// sidecars started before it.
-///
-/// `amount_of` gets each container and whether it keeps running after initialization.
-pub fn effective_amount<A: Amount>(spec: &PodSpec, amount_of: impl Fn(&Container, bool) -> A) -> A {
+pub fn effective_amount<A: Amount>(spec: &PodSpec, amount_of: impl Fn(&Container) -> A) -> A {
     let (mut total, mut sidecars, mut init_peak) = (A::default(), A::default(), A::default());
     for container in &spec.containers {
-        total.add(&amount_of(container, true));
+        total.add(&amount_of(container));
     }
     for container in spec.init_containers.iter().flatten() {
         if is_sidecar(container) {
-            sidecars.add(&amount_of(container, true));
+            sidecars.add(&amount_of(container));
         } else {
-            let mut step = amount_of(container, false);
+            let mut step = amount_of(container);
             step.add(&sidecars);
             init_peak.raise(&step);
         }
@@ -93,7 +91,7 @@ pub fn effective_limits(spec: &PodSpec) -> Amounts {
 }
 
 fn without_overhead(spec: &PodSpec, side: fn(&ResourceRequirements) -> Option<&ResourceList>) -> Amounts {
-    let mut total = effective_amount(spec, |container, _| parsed(container.resources.as_ref().and_then(side)));
+    let mut total = effective_amount(spec, |container| parsed(container.resources.as_ref().and_then(side)));
     total.extend(parsed(spec.resources.as_ref().and_then(side)).into_iter().filter(|(name, _)| is_pod_level_resource(name)));
     total
 }

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use balsa_api::pod::{Amount, condition, effective_amount, is_pod_level_resource};
 use balsa_api::quantity::Quantity;
-use k8s_openapi::api::core::v1::{Container, Pod, PodSpec};
+use k8s_openapi::api::core::v1::{Container, ContainerStatus, Pod, PodSpec};
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity as Text;
 
 /// What the scheduler assumes for scoring where a container asks for no CPU: thousandths.
@@ -173,16 +173,43 @@ fn effective(pod: &Pod, wanted: &Resources, actual: Option<&List>, granted: Opti
     effective
 }
 
-fn container_requests(pod: &Pod, container: &Container, lasts: bool, missing: Compute) -> Resources {
-    let list = container.resources.as_ref().and_then(|resources| resources.requests.as_ref());
-    let mut requests = Resources::from_list(list);
-    if let Some(status) = pod.status.as_ref().filter(|_| lasts) {
-        let all = status.container_statuses.iter().chain(&status.init_container_statuses).flatten();
-        let own = all.into_iter().find(|status| status.name == container.name);
-        if let Some((own, actual)) = own.and_then(|own| Some((own, own.resources.as_ref()?))) {
-            requests = effective(pod, &requests, actual.requests.as_ref(), own.allocated_resources.as_ref());
-        }
+/// What a container requests at one stage of a resize.
+type Stage = for<'p> fn(&'p Pod, &'p Container) -> Option<&'p List>;
+
+fn container_status<'p>(pod: &'p Pod, container: &Container) -> Option<&'p ContainerStatus> {
+    let status = pod.status.as_ref()?;
+    status.container_statuses.iter().chain(&status.init_container_statuses).flatten().find(|own| own.name == container.name)
+}
+
+fn in_spec<'p>(_: &'p Pod, container: &'p Container) -> Option<&'p List> {
+    container.resources.as_ref()?.requests.as_ref()
+}
+
+fn allocated<'p>(pod: &'p Pod, container: &'p Container) -> Option<&'p List> {
+    container_status(pod, container).and_then(|status| status.allocated_resources.as_ref()).or_else(|| in_spec(pod, container))
+}
+
+fn applied<'p>(pod: &'p Pod, container: &'p Container) -> Option<&'p List> {
+    let status = container_status(pod, container);
+    status.and_then(|status| status.resources.as_ref()?.requests.as_ref()).or_else(|| allocated(pod, container))
+}
+
+/// The largest of the stages' sums: what one container gives up for another is not held twice.
+fn requests_of_containers(pod: &Pod, spec: &PodSpec, missing: Compute) -> Resources {
+    let sum = |stage: Stage| effective_amount(spec, |container| container_requests(stage(pod, container), missing));
+    if pod.status.as_ref().is_none_or(|status| status.container_statuses.is_none()) {
+        return sum(in_spec);
     }
+    let mut total = sum(applied);
+    total.max(&sum(allocated));
+    if !resize_is_infeasible(pod) {
+        total.max(&sum(in_spec));
+    }
+    total
+}
+
+fn container_requests(list: Option<&List>, missing: Compute) -> Resources {
+    let mut requests = Resources::from_list(list);
     let asks = |name: &str| list.is_some_and(|list| list.contains_key(name));
     if requests.milli_cpu == 0 && !asks("cpu") {
         requests.milli_cpu = missing.milli_cpu;
@@ -211,7 +238,7 @@ pub(super) fn pod_requests(pod: &Pod, non_zero: bool) -> Resources {
             }
         }
     };
-    let mut total = effective_amount(spec, |container, lasts| container_requests(pod, container, lasts, missing));
+    let mut total = requests_of_containers(pod, spec, missing);
     if !whole.is_empty() {
         let requests = whole_requests(pod, spec);
         for name in whole {
@@ -295,6 +322,18 @@ mod tests {
         assert_eq!(resized("Deferred", "1"), 2000);
         assert_eq!(resized("Infeasible", "1"), 1000);
         assert_eq!(resized("Infeasible", "1500m"), 1500);
+    }
+
+    #[test]
+    fn what_a_resize_moves_between_containers_counts_once() {
+        let had = |name: &str, cpu: &str| {
+            json!({"name": name, "image": "", "imageID": "", "ready": true, "restartCount": 0,
+                "allocatedResources": {"cpu": cpu}, "resources": {"requests": {"cpu": cpu}}})
+        };
+        let mut swapped = pod(json!({"containers": [container("1"), container("2")]}));
+        let status = json!({"containerStatuses": [had("c1", "2"), had("c2", "1")]});
+        swapped.status = Some(serde_json::from_value(status).expect("a status"));
+        assert_eq!(pod_requests(&swapped, false).milli_cpu, 3000);
     }
 
     #[test]
