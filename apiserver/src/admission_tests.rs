@@ -181,3 +181,17 @@ async fn a_stricter_namespace_warns_of_its_pods_and_workloads_and_lets_older_pod
     let new_image = json!({"spec": {"containers": [{"name": "c", "image": "other"}]}});
     assert_eq!(server.patch(&format!("{PODS}/a"), "strategic-merge-patch+json", new_image).await.0, 403);
 }
+
+#[tokio::test]
+async fn a_name_is_generated_after_mutating_admission() {
+    let server = Server::start().await;
+    let mut unnamed = pod("", json!({}));
+    unnamed["metadata"] = json!({"generateName": "web-"});
+    let created = server.create(PODS, unnamed.clone()).await;
+    let name = created["metadata"]["name"].as_str().unwrap();
+    assert_eq!(server.get(&format!("{PODS}/{name}")).await.0, 200);
+
+    unnamed["spec"]["priorityClassName"] = json!("absent");
+    let refusal = server.post(PODS, unnamed).await.1;
+    assert_eq!(refusal["message"], "pods \"web-\" is forbidden: no PriorityClass with name absent was found");
+}

@@ -29,7 +29,7 @@ use balsa_api::status::ApiResult;
 use futures::future::BoxFuture;
 use serde_json::{Value, json};
 
-use crate::request::{Operation, Review};
+use crate::request::{Operation, Review, Target};
 use crate::value;
 use context::Context;
 use hooks::Hooks;
@@ -44,9 +44,11 @@ pub fn mutate<'a>(
     object: &'a mut Value,
 ) -> BoxFuture<'a, ApiResult<()>> {
     Box::pin(async move {
+        let name = shown_name(review.target.name, object).to_owned();
+        let named = Review { target: Target { name: &name, ..review.target }, ..*review };
         let mut rounds = hooks::rounds::Rounds::default();
         loop {
-            plug_ins(cx, review, object).await?;
+            plug_ins(cx, &named, object).await?;
             hooks::mutate(cx, hooks, review, object, &mut rounds).await?;
             if rounds.second || !rounds.wanted {
                 return Ok(());
@@ -54,6 +56,11 @@ pub fn mutate<'a>(
             rounds.second = true;
         }
     })
+}
+
+/// The name in messages: what is yet to be named goes by the prefix of its name. Pure.
+fn shown_name<'a>(name: &'a str, object: &'a Value) -> &'a str {
+    [name, value::text(object, "/metadata/generateName")].into_iter().find(|name| !name.is_empty()).unwrap_or("Unknown")
 }
 
 async fn plug_ins(cx: &Context<'_>, review: &Review<'_>, object: &mut Value) -> ApiResult<()> {

@@ -82,14 +82,12 @@ impl Api {
         body::place_in(kind, &mut object, namespace)?;
         let prefix = value::text(&object, "/metadata/generateName").to_owned();
         if !value::name(&object).is_empty() || prefix.is_empty() {
-            return self.create_once(call, kind, namespace, object).await;
+            return self.create_once(call, kind, namespace, object, None).await;
         }
         let mut attempt = 0;
         loop {
-            let mut candidate = object.clone();
-            value::metadata(&mut candidate).insert("name".to_owned(), names::generate_name(&prefix).into());
             attempt += 1;
-            match self.create_once(call, kind, namespace, candidate).await {
+            match self.create_once(call, kind, namespace, object.clone(), Some(names::generate_name(&prefix))).await {
                 Err(error) if error.is_already_exists() && attempt < ATTEMPTS => {}
                 outcome => return outcome,
             }
@@ -102,10 +100,11 @@ impl Api {
         kind: &'a dyn Kind,
         namespace: &'a str,
         object: Value,
+        generated: Option<String>,
     ) -> BoxFuture<'a, ApiResult<Seen>> {
         Box::pin(async move {
-            let name = value::name(&object).to_owned();
-            let outcome = self.admit_and_insert(call, kind, namespace, object).await;
+            let name = generated.as_deref().unwrap_or_else(|| value::name(&object)).to_owned();
+            let outcome = self.admit_and_insert(call, kind, namespace, object, generated).await;
             if let Err(error) = &outcome {
                 steps::refused(call, Target { kind, namespace, name: &name }, Verb::Create, error);
             }
@@ -119,19 +118,27 @@ impl Api {
         kind: &dyn Kind,
         namespace: &str,
         mut object: Value,
+        generated: Option<String>,
     ) -> ApiResult<Seen> {
         let admission_began = balsa_process::clock::now();
         // Refused as late as in Kubernetes: what admission says comes first. There the store refuses it, which a dry run does not reach.
         let is_old = !call.dry_run && !value::text(&object, "/metadata/resourceVersion").is_empty();
         rules::stamp_new(&mut object, names::new_uid(), call.now);
         kind.default(&mut object);
-        let name = value::name(&object).to_owned();
-        let target = Target { kind, namespace, name: &name };
+        let given = value::name(&object).to_owned();
+        let target = Target { kind, namespace, name: &given };
         let review = Review { call, target, operation: Operation::Create, subresource: "", old: None };
         admission::resource_quota::wait_for_first_quotas(&self.admission(), &review).await?;
         // What admission and the server add is nobody's.
         self.track_managers(call, kind, &mut object, None, "")?;
         admission::mutate(&self.admission(), &self.hooks, &review, &mut object).await?;
+        // As in Kubernetes, mutating admission sees no generated name, and may give one itself.
+        if let Some(generated) = generated.filter(|_| value::name(&object).is_empty()) {
+            value::metadata(&mut object).insert("name".to_owned(), generated.into());
+        }
+        let name = if given.is_empty() { value::name(&object).to_owned() } else { given.clone() };
+        let target = Target { kind, namespace, name: &name };
+        let review = Review { call, target, operation: Operation::Create, subresource: "", old: None };
         // What the server sets follows from what admission has made of the object, such as a pod's QoS class from its limits.
         kind.prepare_create(&mut object);
         super::graceful::prepare_new(kind, &mut object);

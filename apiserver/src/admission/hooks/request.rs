@@ -217,13 +217,8 @@ impl<'a> Asked<'a> {
         told
     }
 
-    /// The name in messages: what is yet to be named goes by the prefix of its name.
+    /// The name in messages.
     pub fn shown_name(&self) -> String {
-        let prefix = self.object.as_ref().map_or("", |object| value::text(object, "/metadata/generateName"));
-        match (self.name.is_empty(), prefix.is_empty()) {
-            (false, _) => self.name.clone(),
-            (true, false) => prefix.to_owned(),
-            (true, true) => "Unknown".to_owned(),
-        }
+        crate::admission::shown_name(&self.name, self.object.as_ref().unwrap_or(&Value::Null)).to_owned()
     }
 }
