@@ -97,11 +97,22 @@ fn service_usage(service: &Value) -> Amounts {
     usage
 }
 
+/// The class of a claim before there was a field for it.
+pub const CLASS_ANNOTATION: &str = "volume.beta.kubernetes.io/storage-class";
+
+/// The storage class that a claim asks for; empty for none.
+pub fn storage_class(claim: &Value) -> &str {
+    find(claim, "metadata.annotations")[CLASS_ANNOTATION].as_str().unwrap_or_else(|| text(claim, "spec.storageClassName"))
+}
+
 fn claim_usage(claim: &Value) -> Amounts {
     let mut usage = Amounts::from([("persistentvolumeclaims".to_owned(), number(1))]);
-    let storage = Quantity::lenient(text(claim, "spec.resources.requests.storage"));
+    // A request that is lowered after a failed expansion gives nothing back that may be in use.
+    let allocated = Quantity::lenient(text(claim, "status.allocatedResources.storage"));
+    let size = allocated.max(Quantity::lenient(text(claim, "spec.resources.requests.storage")));
+    let storage = Quantity::from_units(size.units(), size.format());
     usage.insert("requests.storage".to_owned(), storage);
-    let class = text(claim, "spec.storageClassName");
+    let class = storage_class(claim);
     if !class.is_empty() {
         let of_class = format!("{class}.storageclass.storage.k8s.io");
         usage.insert(format!("{of_class}/requests.storage"), storage);
@@ -168,13 +179,21 @@ fn scope_fits(scope: &str, expression: &Value, pod: &Value) -> bool {
         "BestEffort" => best_effort(),
         "NotBestEffort" => !best_effort(),
         "PriorityClass" => class_fits(expression, text(pod, "spec.priorityClassName")),
-        // While its class changes, a claim counts for both.
-        CLAIMS_SCOPE => ["spec.volumeAttributesClassName", "status.currentVolumeAttributesClassName"]
-            .iter()
-            .any(|place| class_fits(expression, text(pod, place))),
+        CLAIMS_SCOPE => attributes_class_fits(expression, pod),
         "CrossNamespacePodAffinity" => reaches_elsewhere(pod),
         _ => false,
     }
+}
+
+/// While its class changes, a claim counts for each that it names.
+fn attributes_class_fits(expression: &Value, claim: &Value) -> bool {
+    let places = [
+        "spec.volumeAttributesClassName",
+        "status.currentVolumeAttributesClassName",
+        "status.modifyVolumeStatus.targetVolumeAttributesClassName",
+    ];
+    let classes: Vec<&str> = places.into_iter().map(|place| text(claim, place)).filter(|class| !class.is_empty()).collect();
+    if classes.is_empty() { class_fits(expression, "") } else { classes.iter().any(|class| class_fits(expression, class)) }
 }
 
 fn class_fits(expression: &Value, class: &str) -> bool {
@@ -241,6 +260,27 @@ mod tests {
              gold.storageclass.storage.k8s.io/requests.storage=1Gi persistentvolumeclaims=1 requests.storage=1Gi"
         );
         assert_eq!(shown(&usage("apps", "deployments", &json!({}), now())), "count/deployments.apps=1");
+    }
+
+    #[test]
+    fn a_claim_costs_whole_bytes_of_what_it_may_hold_in_the_class_of_its_annotation() {
+        let cost = |request: &str, allocated: Value| {
+            let claim = json!({"metadata": {"annotations": {CLASS_ANNOTATION: "old"}},
+                "spec": {"resources": {"requests": {"storage": request}}}, "status": {"allocatedResources": allocated}});
+            claim_usage(&claim)["old.storageclass.storage.k8s.io/requests.storage"].to_string()
+        };
+        assert_eq!(cost("2Gi", json!({"storage": "5Gi"})), "5Gi");
+        assert_eq!(cost("2Gi", json!({"storage": "1Gi"})), "2Gi");
+        assert_eq!(cost("1500m", Value::Null), "2");
+    }
+
+    #[test]
+    fn a_claim_with_an_attributes_class_is_not_also_one_without() {
+        let gold = json!({"spec": {"volumeAttributesClassName": "gold"}});
+        for expression in [json!({"operator": "NotIn", "values": ["gold"]}), json!({"operator": "DoesNotExist"})] {
+            assert!(!attributes_class_fits(&expression, &gold), "{expression}");
+            assert!(attributes_class_fits(&expression, &json!({})), "{expression}");
+        }
     }
 
     #[test]

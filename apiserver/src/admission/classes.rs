@@ -1,6 +1,7 @@
 //! The cluster's default classes: of storage for claims, of Ingresses. Also which claims may grow.
 
 use balsa_api::quantity::Quantity;
+use balsa_api::quota::{CLASS_ANNOTATION, storage_class};
 use balsa_api::status::{ApiError, ApiResult};
 use serde_json::{Value, json};
 
@@ -11,8 +12,6 @@ use crate::value;
 const STORAGE: [&str; 2] =
     ["storageclass.kubernetes.io/is-default-class", "storageclass.beta.kubernetes.io/is-default-class"];
 const INGRESS: [&str; 1] = ["ingressclass.kubernetes.io/is-default-class"];
-/// The class of a claim before there was a field for it.
-const OLD_STORAGE: &str = "volume.beta.kubernetes.io/storage-class";
 /// The class of an Ingress before there was a field for it.
 const OLD_INGRESS: &str = "kubernetes.io/ingress.class";
 
@@ -45,7 +44,7 @@ pub fn fill_in(cx: &Context<'_>, review: &Review<'_>, object: &mut Value) {
     }
     let (field, old, group, plural, marks): (_, _, _, _, &[&str]) = match (names.group, names.plural) {
         ("", "persistentvolumeclaims") => {
-            ("storageClassName", OLD_STORAGE, "storage.k8s.io", "storageclasses", &STORAGE)
+            ("storageClassName", CLASS_ANNOTATION, "storage.k8s.io", "storageclasses", &STORAGE)
         }
         ("networking.k8s.io", "ingresses") => {
             ("ingressClassName", OLD_INGRESS, "networking.k8s.io", "ingressclasses", &INGRESS)
@@ -71,12 +70,11 @@ pub fn check_growth(cx: &Context<'_>, review: &Review<'_>, object: &Value) -> Ap
     if value::text(old, "/status/phase") != "Bound" {
         return refuse("Only bound persistent volume claims can be expanded");
     }
-    let class = |claim| annotation(claim, OLD_STORAGE).unwrap_or_else(|| value::text(claim, "/spec/storageClassName"));
-    let (new_class, old_class) = (class(object), class(old));
+    let new_class = storage_class(object);
     let known = classes(cx, "storage.k8s.io", "storageclasses");
     let allows = |of: &Value| of.get("allowVolumeExpansion") == Some(&Value::Bool(true));
     let expandable = known.iter().any(|of| value::name(of) == new_class && allows(of));
-    if new_class.is_empty() || new_class != old_class || !expandable {
+    if new_class.is_empty() || new_class != storage_class(old) || !expandable {
         return refuse(
             "only dynamically provisioned pvc can be resized and the storageclass that provisions the pvc must support resize",
         );
