@@ -215,13 +215,14 @@ fn require(name: &str, hard: &serde_json::Map<String, Value>, object: &Value) ->
             },
         };
         let containers = ["/spec/containers", "/spec/initContainers"].map(|path| object.pointer(path).and_then(Value::as_array));
-        let without: Vec<String> = containers
+        let mut without: Vec<String> = containers
             .into_iter()
             .flatten()
             .flatten()
             .filter(|container| !amounts(container, part).contains_key(resource))
             .map(|container| value::text(container, "/name").to_owned())
             .collect();
+        without.sort();
         if !without.is_empty() {
             missing.push(format!("{key} for: {}", without.join(",")));
         }
@@ -275,5 +276,8 @@ mod tests {
         let pod = json!({"spec": {"containers": [container], "initContainers": [{"name": "setup"}]}});
         let error = charge(&quota(json!({"requests.cpu": "1"}), json!({})), &pod, &usage).unwrap_err();
         assert_eq!(error, "failed quota: q1: must specify requests.cpu for: setup");
+        let pod = json!({"spec": {"containers": [{"name": "web"}, {"name": "log"}], "initContainers": [{"name": "setup"}]}});
+        let error = charge(&quota(json!({"requests.cpu": "1"}), json!({})), &pod, &usage).unwrap_err();
+        assert_eq!(error, "failed quota: q1: must specify requests.cpu for: log,setup,web");
     }
 }
