@@ -195,3 +195,29 @@ async fn a_name_is_generated_after_mutating_admission() {
     let refusal = server.post(PODS, unnamed).await.1;
     assert_eq!(refusal["message"], "pods \"web-\" is forbidden: no PriorityClass with name absent was found");
 }
+
+#[tokio::test]
+async fn an_account_can_limit_the_secrets_of_new_pods() {
+    let server = Server::start().await;
+    let reading = |name: &str, secret: &str| {
+        let mut reader = pod(name, json!({}));
+        reader["spec"]["containers"][0]["envFrom"] = json!([{"secretRef": {"name": secret}}]);
+        reader
+    };
+    server.create(PODS, reading("older", "other")).await;
+    let annotations = json!({"kubernetes.io/enforce-mountable-secrets": "true"});
+    let limit = json!({"metadata": {"annotations": annotations}, "secrets": [{"name": "own"}]});
+    assert_eq!(server.patch(&format!("{NAMESPACE}/serviceaccounts/default"), MERGE, limit).await.0, 200);
+    server.settle().await;
+
+    server.create(PODS, reading("allowed", "own")).await;
+    let mut mounting = pod("mounting", json!({}));
+    mounting["spec"]["volumes"] = json!([{"name": "v", "secret": {"secretName": "other"}}]);
+    let mut pulling = pod("pulling", json!({}));
+    pulling["spec"]["imagePullSecrets"] = json!([{"name": "own"}]);
+    for refused in [reading("reading", "other"), mounting, pulling] {
+        let (code, refusal) = server.post(PODS, refused).await;
+        assert!(code == 403 && refusal.to_string().contains("service account default does not reference"), "{refusal}");
+    }
+    assert_eq!(server.patch(&format!("{PODS}/older"), MERGE, json!({"metadata": {"labels": {"a": "b"}}})).await.0, 200);
+}

@@ -124,6 +124,9 @@ pub fn validate<'a>(
             if (review.creates("pods") || resizes || claims) && cx.has(PlugIn::LimitRanger) {
                 limit_ranger::check(cx, review, object)?;
             }
+            if cx.has(PlugIn::ServiceAccount) {
+                service_account::check_secrets(cx, review, object).await?;
+            }
             if cx.has(PlugIn::Priority) {
                 priority::check_default(cx, review, object).await?;
             }

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use balsa_api::cursor::{list, text};
 use balsa_api::names;
 use balsa_api::status::{ApiError, ApiResult};
 use serde_json::{Value, json};
@@ -19,6 +20,8 @@ const ATTEMPTS: usize = 10;
 const PAUSE: Duration = Duration::from_millis(150);
 /// Where the token is mounted.
 const MOUNT_PATH: &str = "/var/run/secrets/kubernetes.io/serviceaccount";
+/// With this annotation, an account's pods may use only the secrets that it lists.
+const ENFORCE_SECRETS: &str = "kubernetes.io/enforce-mountable-secrets";
 
 /// Fills in account, token volume and pull secrets.
 pub async fn admit(cx: &Context<'_>, review: &Review<'_>, pod: &mut Value) -> ApiResult<()> {
@@ -40,6 +43,70 @@ pub async fn admit(cx: &Context<'_>, review: &Review<'_>, pod: &mut Value) -> Ap
     };
     equip(pod, &account, &names::generate_name("kube-api-access-"));
     Ok(())
+}
+
+/// Refuses a new pod or ephemeral container that uses a secret which its account does not allow.
+pub async fn check_secrets(cx: &Context<'_>, review: &Review<'_>, pod: &Value) -> ApiResult<()> {
+    let name = value::text(pod, "/spec/serviceAccountName");
+    let is_new = review.creates("pods");
+    if name.is_empty() || !(is_new || review.subresource == "ephemeralcontainers") {
+        return Ok(());
+    }
+    let Some(kind) = balsa_api::kinds::find("", "v1", "serviceaccounts") else { return Ok(()) };
+    let account = cx.reader.lookup_shared(Target { kind, namespace: review.target.namespace, name }).await?;
+    let Some(account) = account.filter(|account| enforces_secrets(account)) else { return Ok(()) };
+    let found = if is_new {
+        unlisted_secret(pod, &account)
+    } else {
+        unlisted_in_environment(list(pod, "spec.ephemeralContainers"), "ephemeral container", &account)
+    };
+    found.map_or(Ok(()), |detail| Err(ApiError::forbidden(&review.target.kind.gvr(), review.target.name, &detail)))
+}
+
+fn enforces_secrets(account: &Value) -> bool {
+    matches!(account["metadata"]["annotations"][ENFORCE_SECRETS].as_str(), Some("1" | "t" | "T" | "true" | "True" | "TRUE"))
+}
+
+/// The refusal of the first secret of a pod that the account does not list. Pure.
+fn unlisted_secret(pod: &Value, account: &Value) -> Option<String> {
+    let of_volume = |volume: &Value| unlisted(volume.get("secret")?["secretName"].as_str()?, "volume with", account);
+    let in_volumes = list(pod, "spec.volumes").iter().find_map(of_volume);
+    in_volumes
+        .or_else(|| unlisted_in_environment(list(pod, "spec.initContainers"), "init container", account))
+        .or_else(|| unlisted_in_environment(list(pod, "spec.containers"), "container", account))
+        .or_else(|| unlisted_pull_secret(pod, account))
+}
+
+fn unlisted_in_environment(containers: &[Value], what: &str, account: &Value) -> Option<String> {
+    containers.iter().find_map(|container| {
+        let name = text(container, "name");
+        let of_variable = |variable: &Value| {
+            let usage = format!("{what} {name} with envVar {} referencing", text(variable, "name"));
+            unlisted(variable["valueFrom"]["secretKeyRef"]["name"].as_str()?, &usage, account)
+        };
+        let of_source = |source: &Value| {
+            unlisted(source["secretRef"]["name"].as_str()?, &format!("{what} {name} with envFrom referencing"), account)
+        };
+        list(container, "env").iter().find_map(of_variable).or_else(|| list(container, "envFrom").iter().find_map(of_source))
+    })
+}
+
+fn unlisted(secret: &str, usage: &str, account: &Value) -> Option<String> {
+    let name = value::name(account);
+    let is_listed = list(account, "secrets").iter().any(|listed| text(listed, "name") == secret);
+    (!is_listed).then(|| {
+        format!("{usage} secret.secretName=\"{secret}\" is not allowed because service account {name} does not reference that secret")
+    })
+}
+
+fn unlisted_pull_secret(pod: &Value, account: &Value) -> Option<String> {
+    let secrets = list(pod, "spec.imagePullSecrets");
+    let index = secrets.iter().position(|secret| !list(account, "imagePullSecrets").contains(secret))?;
+    Some(format!(
+        "imagePullSecrets[{index}].name=\"{}\" is not allowed because service account {} does not reference that imagePullSecret",
+        text(&secrets[index], "name"),
+        value::name(account)
+    ))
 }
 
 /// The account. The one called `default` is made a moment after its namespace: it is waited for, as in Kubernetes.
