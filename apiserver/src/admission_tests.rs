@@ -221,3 +221,21 @@ async fn an_account_can_limit_the_secrets_of_new_pods() {
     }
     assert_eq!(server.patch(&format!("{PODS}/older"), MERGE, json!({"metadata": {"labels": {"a": "b"}}})).await.0, 200);
 }
+
+#[tokio::test]
+async fn an_eviction_meets_the_budgets_of_the_requests_before() {
+    let server = Server::start().await;
+    server.create(PODS, pod("p", json!({}))).await;
+    assert_eq!(server.patch(&format!("{PODS}/p/status"), MERGE, json!({"status": {"phase": "Running"}})).await.0, 200);
+    for name in ["one", "two"] {
+        let budget = json!({"metadata": {"name": name}, "spec": {"minAvailable": 1, "selector": {}}});
+        server.create("/apis/policy/v1/namespaces/default/poddisruptionbudgets", budget).await;
+    }
+    let eviction = json!({"apiVersion": "policy/v1", "kind": "Eviction", "metadata": {"name": "p"}});
+    let (code, refusal) = server.post(&format!("{PODS}/p/eviction"), eviction).await;
+    assert_eq!(code, 500);
+    assert_eq!(
+        refusal["message"],
+        "This pod has more than one PodDisruptionBudget, which the eviction subresource does not support."
+    );
+}

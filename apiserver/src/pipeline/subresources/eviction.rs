@@ -108,7 +108,10 @@ pub fn ask(budget: &Value, pod: &str, now: Timestamp) -> Answer {
     if noted > MAX_DISRUPTED {
         let about = GroupVersionResource::new("policy", "v1", "poddisruptionbudgets");
         let why = "DisruptedPods map too big - too many evictions not confirmed by PDB controller";
-        return Answer::Refused(ApiError::forbidden(&about, name, why));
+        let cause = format!(
+            "The disruption budget {name} does not allow evicting pods currently: too many pending evictions not confirmed by PDB controller"
+        );
+        return Answer::Refused(ApiError::forbidden(&about, name, why).with_cause("DisruptionBudget", cause, ""));
     }
     if allowed <= 0 {
         return Answer::Refused(violates(0, nothing_left(budget)));
@@ -186,6 +189,8 @@ impl Api {
 
     async fn ask_budgets(&self, call: &Call, target: Target<'_>, pod: &Value, dry_run: bool) -> ApiResult<Guard> {
         let Some(kind) = balsa_api::kinds::find("policy", "v1", "poddisruptionbudgets") else { return Ok(Guard::None) };
+        // The budget may be from the command before.
+        self.catch_up().await?;
         let budgets: Vec<Value> = self.cache(kind)?.list(target.namespace).iter().map(|object| object.value()).collect();
         let matching: Vec<&Value> = budgets.iter().filter(|budget| selects(budget, pod)).collect();
         let budget = match matching.as_slice() {
@@ -193,9 +198,8 @@ impl Api {
             [one] if spares_unhealthy(one, pod) => return Ok(Guard::Unhealthy(value::name(one).to_owned())),
             [one] => value::name(one).to_owned(),
             _ => {
-                return Err(ApiError::internal(
-                    "This pod has more than one PodDisruptionBudget, which the eviction subresource does not support.",
-                ));
+                let message = "This pod has more than one PodDisruptionBudget, which the eviction subresource does not support.";
+                return Err(ApiError::new(500, "", message));
             }
         };
         self.take_disruption(call, kind, target, &budget, dry_run).await?;
