@@ -1,8 +1,8 @@
 //! Annotations of pods that mean something to the cluster.
 
-use serde_json::Value;
+use serde_json::{Value, json};
 
-use crate::cursor::{find, text};
+use crate::cursor::{find, items_mut, make_object, object_mut, text};
 use crate::field::FieldError;
 
 /// A pod that a node runs by itself and only shows in the API.
@@ -18,6 +18,38 @@ fn annotation<'a>(pod: &'a Value, key: &str) -> Option<&'a str> {
 
 fn path(key: &str) -> String {
     format!("metadata.annotations[{key}]")
+}
+
+/// The `appArmorProfile` that an annotation's value stands for.
+fn app_armor_profile(value: &str) -> Option<Value> {
+    match value {
+        "unconfined" => Some(json!({"type": "Unconfined"})),
+        "runtime/default" => Some(json!({"type": "RuntimeDefault"})),
+        _ => {
+            let name = value.strip_prefix("localhost/").filter(|name| !name.is_empty() && name.trim() == *name)?;
+            Some(json!({"type": "Localhost", "localhostProfile": name}))
+        }
+    }
+}
+
+/// Gives the containers of a new pod the AppArmor profiles of its annotations: nodes apply only the field.
+pub fn copy_app_armor(pod: &mut Value) {
+    if text(pod, "spec.os.name") == "windows" || !keys(pod).any(|key| key.starts_with(APP_ARMOR)) {
+        return;
+    }
+    let annotations = find(pod, "metadata.annotations").clone();
+    let of_pod = find(pod, "spec.securityContext.appArmorProfile").clone();
+    let Some(spec) = object_mut(pod, "spec") else { return };
+    for field in ["initContainers", "containers"] {
+        for container in items_mut(spec, field) {
+            let key = format!("{APP_ARMOR}{}", text(container, "name"));
+            let profile = annotations[&key].as_str().and_then(app_armor_profile);
+            let has_none = find(container, "securityContext.appArmorProfile").is_null();
+            if let Some(profile) = profile.filter(|profile| has_none && *profile != of_pod) {
+                make_object(container, "securityContext")["appArmorProfile"] = profile;
+            }
+        }
+    }
 }
 
 /// A whole number of 32 bits, written without a plus or zeros before it.
@@ -70,7 +102,6 @@ pub fn validate_update(findings: &mut Vec<FieldError>, new: &Value, old: &Value)
 #[cfg(test)]
 mod tests {
     use super::*;
-    use serde_json::json;
 
     #[test]
     fn annotations_in_kubernetes_words() {
@@ -97,5 +128,19 @@ mod tests {
         assert_eq!(armor, "metadata.annotations[container.apparmor.security.beta.kubernetes.io/c]: Forbidden: may not add AppArmor annotations");
         let removed = found(&|findings| validate_update(findings, &plain, &mirror));
         assert_eq!(removed, "metadata.annotations[kubernetes.io/config.mirror]: Forbidden: may not remove or update mirror pod annotation");
+    }
+
+    #[test]
+    fn an_app_armor_annotation_becomes_the_field_of_its_container() {
+        let copied = |value: &str, context: Value| {
+            let annotations = json!({format!("{APP_ARMOR}c"): value});
+            let mut pod = json!({"metadata": {"annotations": annotations}, "spec": {"containers": [{"name": "c", "securityContext": context}]}});
+            copy_app_armor(&mut pod);
+            pod["spec"]["containers"][0]["securityContext"]["appArmorProfile"].clone()
+        };
+        assert_eq!(copied("localhost/strict", Value::Null), json!({"type": "Localhost", "localhostProfile": "strict"}));
+        assert_eq!(copied("localhost/", Value::Null), Value::Null);
+        let own = json!({"type": "RuntimeDefault"});
+        assert_eq!(copied("unconfined", json!({"appArmorProfile": own})), own);
     }
 }

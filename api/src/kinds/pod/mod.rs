@@ -88,6 +88,7 @@ fn prepare_create(pod: &mut Value) {
         }]);
     }
     placement::merge_label_keys(pod);
+    annotations::copy_app_armor(pod);
 }
 
 fn validate(pod: &Value) -> Vec<FieldError> {
