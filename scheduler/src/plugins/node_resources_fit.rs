@@ -178,16 +178,19 @@ impl Filter for Needs<'_> {
 }
 
 impl EnqueueExtensions for NodeResourcesFit {
-    fn may_help(&self, pod: &PodInfo, change: &ClusterChange<'_>, _: &Snapshot) -> bool {
+    fn may_help(&self, pod: &PodInfo, change: &ClusterChange<'_>, snapshot: &Snapshot) -> bool {
+        // What is still lacking may now be little enough for preemption.
+        let may_fit = |node: &NodeInfo| match self.verdict(&pod.requests, node) {
+            Ok(()) => true,
+            Err(refusal) => refusal.resolvable && snapshot.has_lesser(pod.priority),
+        };
         match change {
             ClusterChange::NodeAdded(node) => self.verdict(&pod.requests, node).is_ok(),
             ClusterChange::NodeUpdated(node, old) => {
                 let before = old.status.as_ref().and_then(|status| status.allocatable.as_ref());
-                node.allocatable.grew_for(&Resources::from_list(before), &pod.requests)
-                    && self.verdict(&pod.requests, node).is_ok()
+                node.allocatable.grew_for(&Resources::from_list(before), &pod.requests) && may_fit(node)
             }
-            // Only on that node, and there only where enough is free now.
-            ClusterChange::PodFreed(_, node) => node.is_none_or(|node| self.verdict(&pod.requests, node).is_ok()),
+            ClusterChange::PodFreed(_, node) => node.is_none_or(may_fit),
             ClusterChange::PodShrunk(now, before) => before.requests.grew_for(&now.requests, &pod.requests),
             _ => false,
         }

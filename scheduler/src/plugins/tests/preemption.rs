@@ -6,7 +6,7 @@ use k8s_openapi::api::policy::v1::PodDisruptionBudget;
 use serde_json::{Value, json};
 
 use crate::cycle::{self, Outcome, Turn};
-use crate::framework::Preemption;
+use crate::framework::{ClusterChange, Preemption};
 use crate::model::{PodInfo, Snapshot};
 use crate::testing::{both, node, pod, profile, requests, result, snapshot};
 
@@ -74,6 +74,16 @@ fn among_equal_nodes_not_always_the_same_is_emptied() {
     let mut cluster = snapshot(&nodes, &there);
     let chosen = (0..10).map(|at| room(&important(&format!("p{at}"), 9, "1"), &mut cluster).expect("room").node);
     assert!(chosen.collect::<std::collections::BTreeSet<_>>().len() > 3);
+}
+
+#[test]
+fn a_pod_is_tried_again_when_preemption_could_free_the_rest() {
+    let low = important("low", 1, "2");
+    let cluster = snapshot(&[node("a", json!({}))], &[("a", &low)]);
+    let gone = important("high", 9, "2");
+    let freed = ClusterChange::PodFreed(&gone, cluster.node("a"));
+    let helps = |priority: i32, cpu: &str| profile("").may_help(&important("p", priority, cpu), "NodeResourcesFit", &freed, &cluster);
+    assert_eq!([helps(5, "4"), helps(1, "4"), helps(5, "5")], [true, false, false]);
 }
 
 #[test]
