@@ -239,3 +239,13 @@ async fn an_eviction_meets_the_budgets_of_the_requests_before() {
         "This pod has more than one PodDisruptionBudget, which the eviction subresource does not support."
     );
 }
+
+#[tokio::test]
+async fn an_eviction_of_another_pod_is_refused_as_a_delete_is() {
+    let server = Server::start().await;
+    server.create(PODS, pod("p", json!({}))).await;
+    let options = json!({"preconditions": {"uid": "other"}});
+    let eviction = json!({"apiVersion": "policy/v1", "kind": "Eviction", "metadata": {"name": "p"}, "deleteOptions": options});
+    let (code, refusal) = server.post(&format!("{PODS}/p/eviction"), eviction).await;
+    assert!(code == 409 && refusal.to_string().contains("the UID in the precondition (other) does not match"), "{refusal}");
+}

@@ -142,7 +142,7 @@ impl Api {
                 self.ask_budgets(call, target, &pod, dry_run).await?
             };
             // Kubernetes asks the budgets first, and finds out only when it deletes that another pod was meant.
-            options.preconditions.check(target, &pod)?;
+            options.preconditions.check_deletion(target, &pod)?;
             if dry_run {
                 return Ok(());
             }
@@ -172,7 +172,7 @@ impl Api {
             wanted.version = Some(value::revision(pod).to_string());
         }
         let marked = |pod: &Value| {
-            wanted.check(target, pod)?;
+            wanted.check_deletion(target, pod)?;
             let mut pod = pod.clone();
             let condition = json!({"type": "DisruptionTarget", "status": "True", "reason": "EvictionByEvictionAPI",
                 "message": "Eviction API: evicting", "lastProbeTime": null});
