@@ -267,6 +267,7 @@ fn replica(scene: &Scene<'_>, revisions: &Revisions, ordinal: i32, pod: Option<&
         if !claims.is_empty() {
             actions.push(Action::CreateClaims { pod: pods::name(&pod).to_owned(), claims });
         }
+        scene.own_claims(&pod, ordinal, actions);
         plan.reasons.push(format!("pod with ordinal {ordinal} is missing"));
         actions.push(Action::Create(Box::new(pod)));
         return true;
@@ -285,6 +286,9 @@ fn replica(scene: &Scene<'_>, revisions: &Revisions, ordinal: i32, pod: Option<&
         }
     }
     if !scene.available(pod) && !is_parallel(scene.spec) {
+        if !scene.going(pod) {
+            scene.own_claims(pod, ordinal, actions);
+        }
         return true;
     }
     if let Some(labels) = identity::missing_labels(pod, ordinal) {
