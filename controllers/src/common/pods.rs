@@ -1,7 +1,7 @@
 //! Pure facts about a pod: active, ready, available, and when it will be.
 
 pub use balsa_api::pod::{condition, is_ready, is_terminal as is_finished};
-use k8s_openapi::api::core::v1::{Pod, PodCondition};
+use k8s_openapi::api::core::v1::{ContainerStatus, Pod, PodCondition};
 use k8s_openapi::jiff::Timestamp;
 
 use super::time;
@@ -58,10 +58,20 @@ pub fn uid(pod: &Pod) -> &str {
     pod.metadata.uid.as_deref().unwrap_or_default()
 }
 
-/// The most restarts of any of its app containers.
-pub fn max_restarts(pod: &Pod) -> i32 {
+/// The statuses of its sidecars.
+pub fn sidecar_statuses(pod: &Pod) -> Vec<&ContainerStatus> {
+    let containers = pod.spec.as_ref().and_then(|spec| spec.init_containers.as_deref()).unwrap_or_default();
+    let statuses = pod.status.as_ref().and_then(|status| status.init_container_statuses.as_deref()).unwrap_or_default();
+    let is_sidecar = |name: &str| containers.iter().any(|one| one.name == name && balsa_api::pod::is_sidecar(one));
+    statuses.iter().filter(|status| is_sidecar(&status.name)).collect()
+}
+
+/// The most restarts of any of its app containers, and of any of its sidecars.
+pub fn max_restarts(pod: &Pod) -> (i32, i32) {
     let statuses = pod.status.as_ref().and_then(|status| status.container_statuses.as_ref());
-    statuses.into_iter().flatten().map(|status| status.restart_count).max().unwrap_or(0)
+    let of_apps = statuses.into_iter().flatten().map(|status| status.restart_count).max();
+    let of_sidecars = sidecar_statuses(pod).into_iter().map(|status| status.restart_count).max();
+    (of_apps.unwrap_or(0), of_sidecars.unwrap_or(0))
 }
 
 /// When it was created; the beginning of time where it is not known.

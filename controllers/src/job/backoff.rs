@@ -60,13 +60,8 @@ fn all_ended<'a>(statuses: impl Iterator<Item = &'a ContainerStatus>, from: Opti
 pub fn finished_at(pod: &Pod) -> Timestamp {
     let status = pod.status.as_ref();
     let containers = status.and_then(|status| status.container_statuses.as_ref()).into_iter().flatten();
-    let init = status.and_then(|status| status.init_container_statuses.as_ref()).into_iter().flatten();
-    let is_sidecar = |name: &str| {
-        let init = pod.spec.as_ref().and_then(|spec| spec.init_containers.as_ref());
-        init.into_iter().flatten().any(|one| one.name == name && balsa_api::pod::is_sidecar(one))
-    };
     let by_containers = all_ended(containers, None);
-    let by_containers = by_containers.and_then(|end| all_ended(init.filter(|one| is_sidecar(&one.name)), Some(end)));
+    let by_containers = by_containers.and_then(|end| all_ended(pods::sidecar_statuses(pod).into_iter(), Some(end)));
     let unready = pods::condition(pod, "Ready").filter(|condition| condition.status == "False");
     let unready = unready.and_then(|condition| condition.last_transition_time.as_ref()).map(|time| time.0);
     let deleted = || {

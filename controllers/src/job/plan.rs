@@ -262,8 +262,7 @@ fn ending(view: &View<'_>, numbers: &Numbers, now: Timestamp, again: &mut Option
 
 /// Active pods to delete: of an indexed Job those without a valid index and all but the best of an index; then, up to
 /// `at_least`, the least advanced.
-fn too_many(view: &View<'_>, at_least: usize, now: Timestamp) -> Vec<Arc<Pod>> {
-    let nowhere = BTreeMap::new();
+fn too_many(view: &View<'_>, at_least: usize) -> Vec<Arc<Pod>> {
     let (mut remove, mut keep): (Vec<Arc<Pod>>, Vec<&Arc<Pod>>) = (Vec::new(), Vec::new());
     if view.indexed() {
         let mut by_index: BTreeMap<i32, Vec<&Arc<Pod>>> = BTreeMap::new();
@@ -274,7 +273,7 @@ fn too_many(view: &View<'_>, at_least: usize, now: Timestamp) -> Vec<Arc<Pod>> {
             }
         }
         for twins in by_index.values() {
-            let ranked = rank::victims(twins, twins.len(), &nowhere, now);
+            let ranked = rank::least_advanced(twins, twins.len());
             let best = ranked.len().saturating_sub(1);
             remove.extend(ranked.iter().take(best).map(|pod| Arc::clone(pod)));
             keep.extend(ranked.into_iter().skip(best));
@@ -283,7 +282,7 @@ fn too_many(view: &View<'_>, at_least: usize, now: Timestamp) -> Vec<Arc<Pod>> {
         keep.extend(&view.active);
     }
     let more = at_least.saturating_sub(remove.len());
-    remove.extend(rank::victims(&keep, more, &nowhere, now).into_iter().cloned());
+    remove.extend(rank::least_advanced(&keep, more).into_iter().cloned());
     remove
 }
 
@@ -332,7 +331,7 @@ fn manage(job: &Job, view: &View<'_>, numbers: &Numbers, backoff: Backoff, now: 
         None => parallelism,
         Some(all) => usize::try_from(i64::from(all) - numbers.succeeded).unwrap_or(0).min(parallelism),
     };
-    let mut remove = too_many(view, active.saturating_sub(wanted), now);
+    let mut remove = too_many(view, active.saturating_sub(wanted));
     remove.truncate(BURST);
     if !remove.is_empty() {
         plan.reasons.push(format!("{active} pods active, {wanted} desired: deleting {}", remove.len()));
