@@ -447,7 +447,8 @@ pub fn plan(job: &Job, observed: &Observed, now: Timestamp) -> Decision {
     let moves = match &ending {
         Some(ending) if !observed.hold => wind_up(&view, ending, plan),
         None if settled && !view.deleting => manage(job, &view, &numbers, decision.backoff, now, plan),
-        _ => Moves::default(),
+        // A Job is resumed even if its pods are refused.
+        _ => Moves { looked: observed.hold && !view.deleting, ..Moves::default() },
     };
     let active = view.active.len() + observed.creates_in_flight + moves.created - moves.deleted.len();
     if ending.is_none() && active == 0 {

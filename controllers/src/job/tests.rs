@@ -166,6 +166,16 @@ fn pods_of_indexed_jobs_know_their_index() {
     assert_eq!(path, "metadata.labels['batch.kubernetes.io/job-completion-index']");
 }
 
+#[test]
+fn a_job_is_resumed_although_its_pod_is_refused() {
+    let mut resumed = job(json!({}));
+    resumed.status = plan(&job(json!({"suspend": true})), &Observed::default(), at(0)).plan.status;
+    let refused = Observed { hold: true, ..Observed::default() };
+    let status = plan(&resumed, &refused, at(10)).plan.status.unwrap();
+    assert!(holds(&status, "Suspended").is_none(), "{}", shown(&status));
+    assert_eq!(status.start_time, time::api(at(10)));
+}
+
 /// A Job and its pods as they are, as the caches show them, and what the controller remembers.
 struct Model {
     truth: Job,
