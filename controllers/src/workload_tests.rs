@@ -112,12 +112,12 @@ async fn a_cron_job_starts_what_is_due() {
     api.put::<CronJob>(&typed(json!({
         "metadata": {"name": "tick", "namespace": "default", "creationTimestamp": "2026-01-01T00:00:00Z"},
         "spec": {
-            "schedule": "0 0 1 1 *", "timeZone": "Europe/Berlin", "concurrencyPolicy": "Forbid", "suspend": true,
+            "schedule": "* * * * *", "timeZone": "Europe/Berlin", "concurrencyPolicy": "Forbid", "suspend": true,
             "jobTemplate": {"spec": {"parallelism": 1, "completions": 1, "backoffLimit": 0, "template": {}}},
         },
     })));
     let client = api.client("kubectl");
-    let go = json!({"spec": {"suspend": false, "schedule": "* * * * *"}});
+    let go = json!({"spec": {"suspend": false}});
     client.patch::<CronJob>("default", "tick", "", Patch::Merge(go), &Cause::new("test")).await.unwrap();
     let started = api
         .until("a Job runs", |api| {

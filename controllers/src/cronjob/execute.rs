@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
+use balsa_client::informer::Change;
 use balsa_client::{Cause, DeleteOptions, Error, object_reference};
 use k8s_openapi::api::batch::v1::{CronJob, CronJobStatus, Job};
 use k8s_openapi::jiff::Timestamp;
@@ -31,6 +32,13 @@ fn zone(name: &str) -> Result<TimeZone, String> {
         .ok_or_else(|| format!("unknown time zone {name}"))
 }
 
+fn wait_after(change: &Change<CronJob>, now: Timestamp) -> Option<Duration> {
+    let old = change.old.as_deref()?;
+    let new = change.new.as_deref()?;
+    let local = new.spec.time_zone.as_deref().map_or(Ok(TimeZone::UTC), zone).ok()?;
+    plan::wait_after_change(old, new, &local, now)
+}
+
 impl CronJobs {
     /// Runs until `stop`.
     pub async fn run(context: Context, stop: CancellationToken) {
@@ -39,13 +47,18 @@ impl CronJobs {
             () = async { context.cron_jobs.synced().await; context.jobs.synced().await } => {}
         }
         let controller = Arc::new(Self { context: context.clone(), written: Written::default() });
-        let mut workers = Workers::default();
+        let mut workers = Workers::<Key>::default();
         let written = controller.written.clone();
+        let queue = workers.queue.clone();
+        let clock = context.clone();
         workers.feed(&context.cron_jobs, move |change| {
             if let (Some(old), None) = (&change.old, &change.new) {
                 written.forget(&old.metadata);
             }
-            change.object().map(|cron| Key::of(&cron.metadata)).into_iter().collect()
+            let Some(key) = change.object().map(|cron| Key::of(&cron.metadata)) else { return Vec::new() };
+            let Some(delay) = wait_after(change, clock.now()) else { return vec![key] };
+            queue.add_after(key, delay);
+            Vec::new()
         });
         workers.feed(&context.jobs, |change| {
             let mut keys = Vec::new();

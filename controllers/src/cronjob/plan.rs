@@ -190,6 +190,17 @@ fn next_look(cron: &CronJob, status: &CronJobStatus, schedule: &Schedule, zone: 
     Some(time::since(now, schedule.next(from, zone)?) + SLACK)
 }
 
+/// How long a CronJob is left alone after a change. A new schedule or zone starts with its next time, not with one that
+/// it would have named earlier. `None`: not at all.
+pub fn wait_after_change(old: &CronJob, new: &CronJob, zone: &TimeZone, now: Timestamp) -> Option<Duration> {
+    let is_rescheduled = old.spec.schedule != new.spec.schedule || old.spec.time_zone != new.spec.time_zone;
+    if !is_rescheduled || old.metadata.uid != new.metadata.uid {
+        return None;
+    }
+    let schedule = Schedule::parse(&new.spec.schedule).ok()?;
+    next_look(new, &new.status.clone().unwrap_or_default(), &schedule, zone, now)
+}
+
 /// The Job for a time.
 fn job(cron: &CronJob, spec: &CronJobSpec, zone: &TimeZone, at: Timestamp) -> Job {
     let meta = spec.job_template.metadata.clone().unwrap_or_default();

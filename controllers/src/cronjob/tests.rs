@@ -5,10 +5,11 @@ use std::sync::Arc;
 use k8s_openapi::api::batch::v1::{CronJob, CronJobStatus, Job};
 use k8s_openapi::api::core::v1::ObjectReference;
 use k8s_openapi::jiff::Timestamp;
+use k8s_openapi::jiff::tz::TimeZone;
 use proptest::prelude::*;
 use serde_json::{Value, json};
 
-use super::plan::{Action, Observed, SCHEDULED_AT, plan};
+use super::plan::{Action, Observed, SCHEDULED_AT, plan, wait_after_change};
 use crate::common::time;
 
 fn second(text: &str) -> Timestamp {
@@ -83,8 +84,19 @@ fn when_a_job_starts() {
 }
 
 #[test]
+fn a_new_schedule_waits_for_its_next_time() {
+    let old = cron(&json!({}));
+    let now = second("2026-11-23T09:50:00Z");
+    let wait = |parts: Value| wait_after_change(&old, &cron(&parts), &TimeZone::UTC, now).map(|delay| delay.as_secs());
+    assert_eq!(wait(json!({"schedule": "40 * * * *"})), Some(3000), "not for 09:40");
+    assert_eq!(wait(json!({"timeZone": "Etc/UTC"})), Some(600));
+    assert_eq!(wait(json!({"suspend": true})), None);
+    assert_eq!(wait(json!({"schedule": "x"})), None);
+}
+
+#[test]
 fn time_zones() {
-    let zone = k8s_openapi::jiff::tz::TimeZone::get("Asia/Kolkata").unwrap();
+    let zone = TimeZone::get("Asia/Kolkata").unwrap();
     let cron_job = cron(&json!({"schedule": "0 16 * * *", "timeZone": "Asia/Kolkata"}));
     let observed = Observed { zone: Some(Ok(zone)), ..Observed::default() };
     let plan = plan(&cron_job, &observed, second("2026-11-23T10:30:00Z"));
