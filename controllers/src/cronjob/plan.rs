@@ -20,6 +20,8 @@ const SLACK: Duration = Duration::from_millis(100);
 
 /// More times missed than this are told.
 const MANY: i64 = 100;
+/// Kubernetes also says this of a schedule that names no time, such as 31 February.
+const NO_INTERVAL: &str = "time difference between two schedules is less than 1 second";
 /// Annotation of a Job that the schedule started. One from `kubectl create job --from` has the same owner, but not this.
 pub(super) const SCHEDULED_AT: &str = "batch.kubernetes.io/cronjob-scheduled-timestamp";
 
@@ -159,14 +161,16 @@ fn missed(cron: &CronJob, status: &CronJobStatus, schedule: &Schedule, zone: &Ti
         let oldest = now.checked_sub(SignedDuration::from_secs(deadline.max(0))).unwrap_or(Timestamp::MIN);
         earliest = earliest.max(oldest);
     }
-    let none = |earliest| Ok(Missed { earliest, last: None, count: 0 });
-    let Some(first) = schedule.next(earliest, zone).filter(|first| *first <= now) else { return none(earliest) };
+    let first = schedule.next(earliest, zone).ok_or(NO_INTERVAL)?;
+    if first > now {
+        return Ok(Missed { earliest, last: None, count: 0 });
+    }
     let Some(second) = schedule.next(first, zone).filter(|second| *second <= now) else {
         return Ok(Missed { earliest, last: Some(first), count: 0 });
     };
     let between = second.as_second() - first.as_second();
     if between < 1 {
-        return Err("time difference between two schedules is less than 1 second".to_owned());
+        return Err(NO_INTERVAL.to_owned());
     }
     // Roughly: intervals need not be equal. From one interval before the estimate the exact times are walked.
     let count = (now.as_second() - first.as_second()) / between + 1;

@@ -71,6 +71,11 @@ fn when_a_job_starts() {
             ],
         ),
         (
+            json!({"schedule": "0 0 31 2 *"}),
+            "2026-11-23T12:00:00Z",
+            vec!["event Warning InvalidSchedule: invalid schedule: 0 0 31 2 * : time difference between two schedules is less than 1 second"],
+        ),
+        (
             json!({"schedule": "x * * * *"}),
             "2026-11-23T12:00:00Z",
             vec!["event Warning UnparseableSchedule: unparseable schedule: \"x * * * *\" : failed to parse int from x: strconv.Atoi: parsing \"x\": invalid syntax"],
