@@ -131,6 +131,26 @@ async fn a_cron_job_starts_what_is_due() {
     leading.end().await;
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_old_job_that_cannot_be_deleted_does_not_stop_the_schedule() {
+    let api = FakeApi::start().await;
+    api.put(&namespace("default"));
+    api.put::<CronJob>(&typed(json!({
+        "metadata": {"name": "tick", "namespace": "default", "creationTimestamp": "2026-01-01T00:00:00Z"},
+        "spec": {"schedule": "* * * * *", "successfulJobsHistoryLimit": 0, "jobTemplate": {"spec": {"template": {}}}},
+    })));
+    let cron: CronJob = api.get("default", "tick").unwrap();
+    let owner = crate::cronjob::plan::owner(&cron.metadata).controller_reference();
+    api.put::<Job>(&typed(json!({
+        "metadata": {"name": "old", "namespace": "default", "ownerReferences": [owner]},
+        "status": {"conditions": [{"type": "Complete", "status": "True"}]},
+    })));
+    api.fail("DELETE jobs", u32::MAX, ApiError::unavailable("busy"));
+    let leading = Leading::start(&api, "1h");
+    api.until("a second Job came", |api| (api.list::<Job>().len() > 1).then_some(())).await;
+    leading.end().await;
+}
+
 /// Places and readies pods as a cluster would: each on the node it is for, or on n1.
 fn run_pods(api: &FakeApi) {
     for mut pod in api.list::<Pod>() {

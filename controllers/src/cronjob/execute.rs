@@ -166,6 +166,8 @@ impl Reconciler for CronJobs {
             tracing::debug!(controller = Self::NAME, %key, %action);
             let done = match action {
                 Action::Delete { job, uid } => self.delete(&cron, &job, uid, &why).await,
+                // A failure is told as an event, and must not hold up the schedule.
+                Action::Prune { job, uid } => self.delete(&cron, &job, uid, &why).await.or(Ok(())),
                 Action::Start { job, at } => {
                     let done = self.start(&cron, &job, at, &mut status, &why).await;
                     changed |= done.is_ok();

@@ -46,6 +46,13 @@ pub enum Action {
         /// Its UID: the precondition.
         uid: String,
     },
+    /// Delete a finished Job that the history has no room for.
+    Prune {
+        /// Its name.
+        job: String,
+        /// Its UID: the precondition.
+        uid: String,
+    },
     /// Start a Job, for this time.
     Start {
         /// The whole object.
@@ -60,7 +67,7 @@ pub enum Action {
 impl fmt::Display for Action {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Delete { job, .. } => write!(f, "delete {job}"),
+            Self::Delete { job, .. } | Self::Prune { job, .. } => write!(f, "delete {job}"),
             Self::Start { job, at } => write!(f, "start {} for {at}", job.metadata.name.as_deref().unwrap_or_default()),
             Self::Note(note) => note.fmt(f),
         }
@@ -285,7 +292,7 @@ pub fn plan(cron: &CronJob, observed: &Observed, now: Timestamp) -> Plan<Action,
     let mut status = stored.clone();
     review(observed, &mut status, &mut plan.actions);
     for job in surplus(spec, &observed.jobs) {
-        plan.actions.push(delete(&job));
+        plan.actions.push(Action::Prune { job: name(&job).to_owned(), uid: uid(&job).to_owned() });
         status.active.get_or_insert_default().retain(|reference| reference.uid.as_deref() != Some(uid(&job)));
     }
     if cron.metadata.deletion_timestamp.is_none() {

@@ -195,7 +195,9 @@ proptest! {
             let mut status = plan.status.or_else(|| cron.status.clone()).unwrap_or_default();
             for action in plan.actions {
                 match action {
-                    Action::Delete { job, .. } => jobs.retain(|known| known.metadata.name.as_deref() != Some(job.as_str())),
+                    Action::Delete { job, .. } | Action::Prune { job, .. } => {
+                        jobs.retain(|known| known.metadata.name.as_deref() != Some(job.as_str()));
+                    }
                     Action::Start { job: new, at } if works => {
                         let name = new.metadata.name.clone().unwrap();
                         // The apiserver knows a name that is taken; whoever starts finds it is ours.
