@@ -22,6 +22,8 @@ pub const MAX: &str = "deployment.kubernetes.io/max-replicas";
 pub const TEMPLATE_HASH: &str = "pod-template-hash";
 /// Longest revision history in characters.
 const HISTORY_LENGTH: usize = 2000;
+/// Longest name of a ReplicaSet.
+const NAME_LENGTH: usize = 253;
 
 /// Annotations of a Deployment that are about itself.
 const NOT_COPIED: [&str; 6] = [
@@ -136,9 +138,10 @@ pub fn new_set(deployment: &Deployment, revision: i64) -> ReplicaSet {
     let mut selector = spec.selector;
     selector.match_labels.get_or_insert_default().insert(TEMPLATE_HASH.to_owned(), hash.clone());
     let owner = owner(deployment);
+    let prefix: String = owner.name.chars().take(NAME_LENGTH - 1 - hash.len()).collect();
     let mut set = ReplicaSet {
         metadata: ObjectMeta {
-            name: Some(format!("{}-{hash}", owner.name)),
+            name: Some(format!("{prefix}-{hash}")),
             namespace: Some(owner.namespace.clone()),
             labels: Some(labels),
             owner_references: Some(vec![owner.controller_reference()]),

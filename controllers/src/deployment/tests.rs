@@ -173,6 +173,16 @@ impl Model {
     }
 }
 
+#[test]
+fn a_long_name_is_cut_to_make_room_for_the_hash() {
+    let mut deployment = Model::new(1).deployment;
+    deployment.metadata.name = Some("x".repeat(253));
+    let set = revision::new_set(&deployment, 1).metadata;
+    let name = set.name.unwrap();
+    assert_eq!(name.len(), 253);
+    assert!(name.ends_with(&format!("x-{}", set.labels.unwrap()[revision::TEMPLATE_HASH])), "{name}");
+}
+
 struct Story(Model);
 
 impl Story {
