@@ -11,7 +11,7 @@ use serde_json::json;
 use tokio_util::sync::CancellationToken;
 
 use super::plan::{self, Action, CreateFailure};
-use super::{observe, revision, scale};
+use super::{observe, progress, revision, scale};
 use crate::common::{Key, Note, owners, selector};
 use crate::runtime::context::cause;
 use crate::runtime::{Context, Flights, Reconciler, Workers, Written};
@@ -168,7 +168,7 @@ impl Deployments {
             Err(error) => error,
         };
         let text = format!("Failed to create new replica set {name:?}: {failure}");
-        self.context.note(deployment, &Note::warning("FailedCreate", text));
+        self.context.note(deployment, &Note::warning(progress::CREATE_ERROR, text));
         self.failures.lock().insert(uid, CreateFailure::Refused(failure.to_string()));
         Err(failure)
     }
@@ -217,12 +217,10 @@ impl Reconciler for Deployments {
                 break;
             }
         }
-        if result.is_err() {
-            let failure = self.failures.lock().get(&uid).cloned();
-            if failure != observed.failure {
-                let again = plan::Observed { failure, ..observed };
-                plan.status = plan::plan(&deployment, &again, now).status;
-            }
+        let failure = self.failures.lock().get(&uid).cloned();
+        if failure != observed.failure {
+            let again = plan::Observed { failure, ..observed };
+            plan.status = plan::plan(&deployment, &again, now).status;
         }
         if let Some(status) = plan.status {
             self.write_status(&deployment, status, &why).await?;

@@ -300,12 +300,13 @@ fn note_progress(round: &Round<'_>, status: &mut DeploymentStatus, before: &[Rep
     let mut say = |value: &str, reason: &str, text: String| {
         progress::set(status, progress::condition(progress::PROGRESSING, value, reason, text, now));
     };
-    if let Some(CreateFailure::Refused(message)) = &round.observed.failure {
-        let name = revision::new_set(round.deployment, 0).metadata.name.unwrap_or_default();
-        say("False", "ReplicaSetCreateError", format!("Failed to create new replica set \"{name}\": {message}"));
-    } else if let Some(created) = &round.created {
+    if let Some(created) = &round.created {
         let name = created.metadata.name.as_deref().unwrap_or_default();
-        say("True", "NewReplicaSetCreated", format!("Created new replica set \"{name}\""));
+        if let Some(CreateFailure::Refused(message)) = &round.observed.failure {
+            say("False", progress::CREATE_ERROR, format!("Failed to create new replica set \"{name}\": {message}"));
+        } else {
+            say("True", "NewReplicaSetCreated", format!("Created new replica set \"{name}\""));
+        }
     } else if paused && reason != progress::DEADLINE_EXCEEDED {
         say("Unknown", "DeploymentPaused", "Deployment is paused".to_owned());
     } else if !paused && reason == "DeploymentPaused" {

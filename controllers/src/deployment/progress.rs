@@ -16,6 +16,8 @@ pub const PROGRESSING: &str = "Progressing";
 pub const REPLICA_FAILURE: &str = "ReplicaFailure";
 /// Reason: the rollout has arrived.
 pub const NEW_SET_AVAILABLE: &str = "NewReplicaSetAvailable";
+/// Reason, also of the event: the new ReplicaSet was refused.
+pub const CREATE_ERROR: &str = "ReplicaSetCreateError";
 /// Reason: nothing moved for `progressDeadlineSeconds`.
 pub const DEADLINE_EXCEEDED: &str = "ProgressDeadlineExceeded";
 

@@ -183,6 +183,20 @@ fn a_long_name_is_cut_to_make_room_for_the_hash() {
     assert!(name.ends_with(&format!("x-{}", set.labels.unwrap()[revision::TEMPLATE_HASH])), "{name}");
 }
 
+#[test]
+fn a_refusal_is_not_reported_once_no_replica_set_is_needed() {
+    let mut model = Model::new(1);
+    for _ in 0..5 {
+        model.round();
+        model.settle_pods();
+    }
+    model.failure = Some(CreateFailure::Refused("quota".to_owned()));
+    model.spec(|spec| spec.paused = Some(true));
+    model.round();
+    let status = model.deployment.status.unwrap();
+    assert_eq!(progress::find(&status, progress::PROGRESSING).unwrap().reason.as_deref(), Some("DeploymentPaused"));
+}
+
 struct Story(Model);
 
 impl Story {
