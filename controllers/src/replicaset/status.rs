@@ -83,7 +83,7 @@ pub fn count(desired: &Desired, own: &[Arc<Pod>], observed: &Observed, now: Time
     Counted { status: as_stored(status, &desired.status), recheck_after }
 }
 
-/// Writes zeros the way the stored status does, so that equal statuses compare equal.
+/// Writes zeros the way the stored status does, so that equal statuses compare equal. `terminatingReplicas` keeps its zero.
 fn as_stored(mut new: ReplicaSetStatus, old: &ReplicaSetStatus) -> ReplicaSetStatus {
     let like = |new: &mut Option<i32>, old: Option<i32>| {
         if new.unwrap_or(0) == old.unwrap_or(0) {
@@ -93,7 +93,6 @@ fn as_stored(mut new: ReplicaSetStatus, old: &ReplicaSetStatus) -> ReplicaSetSta
     like(&mut new.fully_labeled_replicas, old.fully_labeled_replicas);
     like(&mut new.ready_replicas, old.ready_replicas);
     like(&mut new.available_replicas, old.available_replicas);
-    like(&mut new.terminating_replicas, old.terminating_replicas);
     if new.conditions.is_none() && old.conditions.as_ref().is_some_and(Vec::is_empty) {
         new.conditions.clone_from(&old.conditions);
     }

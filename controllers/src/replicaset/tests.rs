@@ -113,6 +113,12 @@ fn stories() {
     run_scripts("replicaset", || Story { desired: desired(), observed: Observed::default() });
 }
 
+#[test]
+fn no_terminating_pods_are_reported_as_zero() {
+    let status = plan(&desired(), &Observed::default(), at(0)).status.unwrap();
+    assert_eq!(status.terminating_replicas, Some(0));
+}
+
 /// Pods as they are, as the cache shows them, and what we wrote.
 struct Model {
     desired: Desired,
