@@ -338,6 +338,9 @@ pub fn plan(set: &DaemonSet, observed: &Observed, now: Timestamp) -> Decision {
     }
     let is_updated = |pod: &Pod| fit::is_updated(pod, generation, &hash);
     let seconds = spec.min_ready_seconds.unwrap_or(0);
+    let old = set.status.clone().unwrap_or_default();
+    // A changed set may have mended what made its pods fail.
+    let retries = if old.observed_generation == set.metadata.generation { observed.retries.clone() } else { BTreeMap::new() };
     let settled = observed.creates_in_flight == 0;
     if settled {
         let mut tidy = Tidy {
@@ -350,7 +353,7 @@ pub fn plan(set: &DaemonSet, observed: &Observed, now: Timestamp) -> Decision {
             delete: Vec::new(),
             notes: Vec::new(),
             again: None,
-            retries: observed.retries.clone(),
+            retries,
         };
         for site in &sites {
             tidy.node(site, placed.get(&site.node).map(Vec::as_slice).unwrap_or_default());
@@ -377,7 +380,6 @@ pub fn plan(set: &DaemonSet, observed: &Observed, now: Timestamp) -> Decision {
     } else {
         plan.requeue_within(LOOK_AFTER);
     }
-    let old = set.status.clone().unwrap_or_default();
     // What was not acted on was not observed.
     let observed_generation = if settled { set.metadata.generation } else { old.observed_generation };
     let status = status::count(&old, &sites, &placed, is_updated, (seconds, observed_generation, now));

@@ -130,6 +130,23 @@ fn stories() {
     run_scripts("daemonset", || Story { set: set(&json!({}), "v1"), observed: Observed::default(), names: Vec::new() });
 }
 
+#[test]
+fn a_changed_set_does_not_wait_to_replace_a_failed_pod() {
+    let mut set = set(&json!({"updateStrategy": {"type": "OnDelete"}}), "v1");
+    let failed = pod("a").label("app", "log").owned_by("uid-log").on("n1").phase("Failed").arc();
+    let mut observed = Observed { nodes: vec![node("n1", None)], pods: vec![failed], ..Observed::default() };
+    let first = plan(&set, &observed, at(0));
+    set.status = first.plan.status;
+    observed.retries = first.retries;
+    let deletes = |set: &DaemonSet| {
+        let actions = plan(set, &observed, at(0)).plan.actions;
+        actions.iter().any(|action| matches!(action, Action::Delete { .. }))
+    };
+    assert!(!deletes(&set));
+    set.metadata.generation = Some(2);
+    assert!(deletes(&set));
+}
+
 /// Nodes and pods as they are, and pods as the cache shows them.
 struct Model {
     set: DaemonSet,
