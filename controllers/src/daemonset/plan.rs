@@ -302,7 +302,10 @@ fn revision(set: &DaemonSet, spec: &DaemonSetSpec, observed: &Observed, own: &[A
     let mut in_use: BTreeSet<&str> =
         revisions.iter().filter(|revision| live.contains(&label(revision))).map(|revision| history::name(revision)).collect();
     in_use.insert(history::name(&current));
-    let surplus = history::surplus(&revisions, &in_use, spec.revision_history_limit.unwrap_or(10));
+    // Unlike a StatefulSet's, old revisions that pods still use count towards the limit.
+    let old_in_use = i32::try_from(in_use.len() - 1).unwrap_or(i32::MAX);
+    let limit = spec.revision_history_limit.unwrap_or(10).saturating_sub(old_in_use).max(0);
+    let surplus = history::surplus(&revisions, &in_use, limit);
     actions.extend(surplus.into_iter().map(Action::Revision));
     label(&current)
 }
