@@ -25,13 +25,10 @@ pub enum Verdict {
     LeaveAt(Timestamp),
 }
 
-/// Shortest time (seconds) that the tolerations of one taint grant. `None`: not tolerated; `Some(None)`: for good.
+/// The time (seconds) that the first toleration of a taint grants. `None`: not tolerated; `Some(None)`: for good.
 fn granted(tolerations: &[Toleration], taint: &Taint) -> Option<Option<i64>> {
-    let matching: Vec<&Toleration> = tolerations.iter().filter(|toleration| tolerates(toleration, taint)).collect();
-    if matching.is_empty() {
-        return None;
-    }
-    Some(matching.iter().filter_map(|toleration| toleration.toleration_seconds).min().map(|seconds| seconds.max(0)))
+    let first = tolerations.iter().find(|toleration| tolerates(toleration, taint))?;
+    Some(first.toleration_seconds.map(|seconds| seconds.max(0)))
 }
 
 /// Decides. A toleration's time runs from when the taint came, or from when the pod came where that was later.

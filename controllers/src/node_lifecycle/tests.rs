@@ -166,14 +166,15 @@ fn pods_leave_when_their_shortest_toleration_ends() {
     let plain = pod("p").on("n1").arc();
     let five_minutes = pod("p").on("n1").tolerates(toleration("k", Some(300))).arc();
     let shorter = pod("p").on("n1").tolerates(toleration("k", Some(300))).tolerates(toleration("", Some(20))).arc();
-    let forever = pod("p").on("n1").tolerates(toleration("", None)).arc();
+    let forever = pod("p").on("n1").tolerates(toleration("", None)).tolerates(toleration("k", Some(20))).arc();
     let late = pod("p").on("n1").created(90).tolerates(toleration("k", Some(10))).arc();
     for (what, pod, taints, seen, expected) in [
         ("no taint", &plain, vec![], &none, Verdict::Stay),
         ("not tolerated", &plain, vec![taint("k", Some(50))], &none, Verdict::LeaveAt(at(100))),
         ("for a while", &five_minutes, vec![taint("k", Some(50))], &none, Verdict::LeaveAt(at(350))),
         ("one of two", &five_minutes, vec![taint("k", Some(50)), taint("other", None)], &none, Verdict::LeaveAt(at(100))),
-        ("the shortest", &shorter, vec![taint("k", Some(50))], &none, Verdict::LeaveAt(at(70))),
+        ("the first of a taint", &shorter, vec![taint("k", Some(50))], &none, Verdict::LeaveAt(at(350))),
+        ("the shortest", &shorter, vec![taint("k", Some(50)), taint("other", Some(50))], &none, Verdict::LeaveAt(at(70))),
         ("for good", &forever, vec![taint("k", Some(50))], &none, Verdict::Stay),
         ("no time on it", &five_minutes, vec![taint("k", None)], &seen, Verdict::LeaveAt(at(340))),
         ("came later", &late, vec![taint("k", Some(50))], &none, Verdict::LeaveAt(at(100))),
