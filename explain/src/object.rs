@@ -207,6 +207,12 @@ pub trait Fields {
     fn containers(&self) -> impl Iterator<Item = &Value> {
         self.list("spec.initContainers").iter().chain(self.list("spec.containers"))
     }
+
+    /// The volumes of a pod that a container mounts. Nodes do not set up the others.
+    fn mounted_volumes(&self) -> Vec<&Value> {
+        let mounts: Vec<&Value> = self.containers().flat_map(|container| container.list("volumeMounts")).collect();
+        self.list("spec.volumes").iter().filter(|volume| mounts.iter().any(|mount| mount["name"] == volume["name"])).collect()
+    }
 }
 
 impl Fields for Value {

@@ -125,11 +125,11 @@ impl Scenes<'_> {
                 )
             }
             Stage::Admit => ("Node", either(format!("{process} checks that the pod fits, and admits it."), "admit the pod")),
-            Stage::Volumes if !failed && self.0.object().list("spec.volumes").is_empty() => {
+            Stage::Volumes if !failed && self.0.object().mounted_volumes().is_empty() => {
                 ("Volumes", "The pod has no volumes to mount.".to_owned())
             }
             Stage::Volumes => {
-                let volumes = counted(self.0.object().list("spec.volumes").len(), "volume");
+                let volumes = counted(self.0.object().mounted_volumes().len(), "volume");
                 ("Volumes", either(format!("{process} mounts {volumes} for the pod."), "mount the volumes"))
             }
             Stage::Sandbox => {

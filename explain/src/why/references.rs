@@ -43,7 +43,7 @@ pub fn of_volume(volume: &Value) -> Vec<Config<'_>> {
 }
 
 pub fn of_pod(pod: &Value) -> Vec<Config<'_>> {
-    pod.containers().flat_map(of_environment).chain(pod.list("spec.volumes").iter().flat_map(of_volume)).collect()
+    pod.containers().flat_map(of_environment).chain(pod.mounted_volumes().into_iter().flat_map(of_volume)).collect()
 }
 
 /// `USER refers to KIND NAME, which was not found`, with what may have been meant and who deleted it. `None` if it exists.

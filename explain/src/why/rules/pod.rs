@@ -76,7 +76,7 @@ fn volume_source(cx: &Context, pod: &Object) -> Vec<Finding> {
         required.find_map(|config| references::unresolved(cx, &user, pod.namespace(), &config))
     };
     let is_new = cx.seconds_since(pod.created_us()) < 5;
-    let found = pod.list("spec.volumes").iter().filter(|_| is_preparing(pod)).filter_map(of_volume);
+    let found = pod.mounted_volumes().into_iter().filter(|_| is_preparing(pod)).filter_map(of_volume);
     found.map(|finding| finding.lowered(is_new, Severity::InProgress)).collect()
 }
 
