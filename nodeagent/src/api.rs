@@ -208,7 +208,9 @@ impl PodApi for RealApi {
 pub async fn pull_secrets(api: &dyn PodApi, pod: &Pod) -> (Vec<Secret>, Vec<String>) {
     let namespace = pod.metadata.namespace.as_deref().unwrap_or_default();
     let (mut found, mut missing) = (Vec::new(), Vec::new());
-    for reference in pod.spec.iter().flat_map(|spec| spec.image_pull_secrets.iter().flatten()) {
+    let references = pod.spec.iter().flat_map(|spec| spec.image_pull_secrets.iter().flatten());
+    // Charts leave the name empty where no secret is configured.
+    for reference in references.filter(|reference| !reference.name.is_empty()) {
         match api.secret(namespace, &reference.name).await {
             Ok(secret) => found.push(secret),
             Err(_) => missing.push(reference.name.clone()),

@@ -85,6 +85,7 @@ impl Executor {
             Ok(found) => Ok(Some(found)),
             Err(Trouble::Engine) => Ok(None),
             Err(Trouble::Pull(message)) => {
+                self.report_missing_secrets().await;
                 self.event(Some(unit), true, "Failed", &format!("Failed to pull image \"{asked}\": {message}"));
                 self.event(Some(unit), true, "Failed", "Error: ErrImagePull");
                 Err(fail("ErrImagePull", message))
@@ -121,7 +122,14 @@ impl Executor {
         if decision == PullDecision::Use && found.is_some_and(|found| self.may_use(asked, found, &[])) {
             return Ok(Vec::new());
         }
-        let (secrets, missing) = api::pull_secrets(self.shared.api.as_ref(), &self.pod).await;
+        let (secrets, _) = api::pull_secrets(self.shared.api.as_ref(), &self.pod).await;
+        registry_auth::candidates(asked, &secrets).inspect_err(|problem| {
+            tracing::info!(pod = %view::full_name(&self.pod), container = unit.name(), problem, "cannot read image pull credentials");
+        })
+    }
+
+    async fn report_missing_secrets(&self) {
+        let (_, missing) = api::pull_secrets(self.shared.api.as_ref(), &self.pod).await;
         if !missing.is_empty() {
             let text = format!(
                 "Unable to retrieve some image pull secrets ({}); attempting to pull the image may not succeed.",
@@ -129,9 +137,6 @@ impl Executor {
             );
             self.event(None, true, "FailedToRetrieveImagePullSecret", &text);
         }
-        registry_auth::candidates(asked, &secrets).inspect_err(|problem| {
-            tracing::info!(pod = %view::full_name(&self.pod), container = unit.name(), problem, "cannot read image pull credentials");
-        })
     }
 
     async fn pull(
