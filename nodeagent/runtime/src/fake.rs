@@ -163,6 +163,11 @@ impl FakeRuntime {
         self.world.lock().sandboxes.values().map(|sandbox| sandbox.spec.resources.clone()).collect()
     }
 
+    /// What the containers were made from.
+    pub fn specs(&self) -> Vec<ContainerSpec> {
+        self.world.lock().containers.values().map(|container| container.spec.clone()).collect()
+    }
+
     /// Closes every event channel, as an engine that restarts does.
     pub fn cut_events(&self) {
         self.world.lock().listeners.clear();

@@ -1,4 +1,4 @@
-//! The files that the agent gives to every container: `/etc/hosts`, `/etc/resolv.conf` and the termination message.
+//! The files that the agent gives to every container: `/etc/hosts`, `/etc/hostname`, `/etc/resolv.conf` and the termination message.
 
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
@@ -44,6 +44,14 @@ impl Executor {
             self.write(&path, &self.hosts(around).await, 0o644).await?;
             mount(path, "/etc/hosts", false);
         }
+        // Since version 28, Docker leaves this file empty where it does not set up the network.
+        if is_free("/etc/hostname") && !view::host_network(&self.pod) {
+            let path = layout.etc(uid, "hostname");
+            if !self.shared.hollow && !path.exists() {
+                self.write(&path, &format!("{}\n", self.hostname().0), 0o644).await?;
+            }
+            mount(path, "/etc/hostname", security.read_only_root);
+        }
         if is_free("/etc/resolv.conf") {
             let path = layout.etc(uid, "resolv.conf");
             // The sandbox may be from a release that wrote the file only when a container started.
@@ -61,13 +69,17 @@ impl Executor {
         Ok(mounts)
     }
 
+    fn hostname(&self) -> (String, Option<String>) {
+        let facts = self.shared.facts();
+        files::hostname(&self.pod, &facts.node.name, &facts.dns.domain)
+    }
+
     async fn hosts(&self, around: &Surroundings) -> String {
         if view::host_network(&self.pod) {
             let own = tokio::fs::read_to_string("/etc/hosts").await.unwrap_or_default();
             return files::host_network_hosts(&self.pod, &own);
         }
-        let facts = self.shared.facts();
-        let (host, domain) = files::hostname(&self.pod, &facts.node.name, &facts.dns.domain);
+        let (host, domain) = self.hostname();
         files::hosts(&self.pod, &around.pod_ips, &host, domain.as_deref())
     }
 

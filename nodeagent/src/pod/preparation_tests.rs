@@ -55,3 +55,14 @@ async fn a_pull_secret_is_missed_only_if_it_has_a_name_and_the_pull_fails() {
         assert!(has_event("Pulling") && !has_event("FailedToRetrieveImagePullSecret"), "{image}");
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn the_agent_gives_its_own_files_which_follow_a_read_only_root_except_for_hosts() {
+    let container = json!({ "name": "c", "image": "fake/run:1", "securityContext": { "readOnlyRootFilesystem": true } });
+    let bench = Bench::new(json!({ "containers": [container] })).await;
+    bench.until("Running", phase("Running")).await;
+    let specs = bench.runtime.specs();
+    let mounts: Vec<(&str, bool)> = specs[0].mounts.iter().map(|mount| (mount.target.as_str(), mount.read_only)).collect();
+    let expected = [("/etc/hosts", false), ("/etc/hostname", true), ("/etc/resolv.conf", true), ("/dev/termination-log", false)];
+    assert_eq!(mounts, expected);
+}

@@ -4,7 +4,7 @@
 //!
 //! ```text
 //! STATE/pods/UID/volumes/NAME/            emptyDir, and ..data of what is projected
-//! STATE/pods/UID/etc/{hosts,resolv.conf}
+//! STATE/pods/UID/etc/{hosts,hostname,resolv.conf}
 //! STATE/pods/UID/containers/NAME/ATTEMPT  the termination message file
 //! STATE/local-volumes/HANDLE/             the node's built-in volumes, see [`directories`]
 //! ```
@@ -90,7 +90,7 @@ impl Layout {
         is_ours.then(|| inside.iter().fold(self.volume(uid, name), |path, part| path.join(part)))
     }
 
-    /// A file of the agent's: `hosts`, `resolv.conf`.
+    /// A file of the agent's: `hosts`, `hostname`, `resolv.conf`.
     pub fn etc(&self, uid: &str, name: &str) -> PathBuf {
         self.pod(uid).join("etc").join(name)
     }

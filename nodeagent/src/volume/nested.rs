@@ -5,7 +5,7 @@ use std::path::{Component, Path, PathBuf};
 
 use crate::runtime::{Mount, MountSource};
 
-/// The engine mounts this file into every container.
+/// The engine may mount this file into a container that has no mount there.
 const HOSTNAME: &str = "/etc/hostname";
 
 /// A mount point that must exist in another mount.
