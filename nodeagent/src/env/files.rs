@@ -58,8 +58,9 @@ pub fn hosts(pod: &Pod, pod_ips: &[String], host: &str, domain: Option<&str>) ->
          fe00::1\tip6-allnodes\n\
          fe00::2\tip6-allrouters\n",
     );
+    // A pod's name may have dots, so the first one need not begin the domain.
+    let short = domain.and_then(|domain| host.strip_suffix(domain)?.strip_suffix('.')).unwrap_or(host);
     for ip in pod_ips {
-        let short = host.split('.').next().unwrap_or(host);
         text.push_str(&match domain {
             Some(domain) => format!("{ip}\t{short}.{domain}\t{short}\n"),
             None => format!("{ip}\t{host}\n"),
@@ -267,5 +268,14 @@ mod tests {
         assert!(text.starts_with("# Kubernetes-managed hosts file.\n127.0.0.1\tlocalhost\n"), "{text}");
         assert!(text.contains("\n10.244.0.5\tp.sub.n.svc.cluster.local\tp\n"), "{text}");
         assert!(text.ends_with("\n\n# Entries added by HostAliases.\n1.2.3.4\tfoo\tbar\n"), "{text}");
+    }
+
+    #[test]
+    fn a_name_with_dots_stays_whole() {
+        let pod = pod(serde_json::json!({ "containers": [] }));
+        for host in ["web.v1", "web.v1.sub.n.svc.cluster.local"] {
+            let text = hosts(&pod, &["10.244.0.5".to_owned()], host, Some("sub.n.svc.cluster.local"));
+            assert!(text.ends_with("\n10.244.0.5\tweb.v1.sub.n.svc.cluster.local\tweb.v1\n"), "{text}");
+        }
     }
 }
