@@ -3,6 +3,7 @@
 //! Limits that the machine does not grant (capabilities, a negative OOM score) are settled here from [`Machine`].
 
 use std::collections::HashMap;
+use std::path::Path;
 
 use balsa_nodeagent_runtime::{ContainerSpec, Mount, MountSource, Propagation, SandboxSpec, Security};
 use bollard::models::{
@@ -135,7 +136,7 @@ pub fn container(
         ipc_mode: Some(if joined.host_ipc { "host".to_owned() } else { join.clone() }),
         pid_mode,
         cgroup_parent: Some(cgroup_parent.to_owned()),
-        mounts: Some(spec.mounts.iter().map(|mount| engine_mount(spec, mount)).collect()),
+        mounts: Some(uncovered(&spec.mounts).into_iter().map(|mount| engine_mount(spec, mount)).collect()),
         cpu_shares: Some(cpu_shares(spec.cpu_shares)),
         cpu_period: spec.cpu_limit_milli.map(|_| CPU_PERIOD),
         cpu_quota: spec.cpu_limit_milli.map(cpu_quota),
@@ -228,6 +229,16 @@ fn names_capability(given: &str, name: &str) -> bool {
     upper.strip_prefix("CAP_").unwrap_or(&upper) == name
 }
 
+/// Of two mounts at one path, such as `/data` and `/data/`, containerd puts the later on top. The engine refuses the pair.
+fn uncovered(mounts: &[Mount]) -> Vec<&Mount> {
+    let mut kept: Vec<&Mount> = Vec::new();
+    for mount in mounts {
+        kept.retain(|earlier| Path::new(&earlier.target) != Path::new(&mount.target));
+        kept.push(mount);
+    }
+    kept
+}
+
 fn engine_mount(spec: &ContainerSpec, mount: &Mount) -> EngineMount {
     match &mount.source {
         MountSource::Memory(name) => volume_mount(names::volume_name(&spec.pod, name), mount.target.clone(), mount.read_only),
@@ -244,7 +255,7 @@ fn engine_mount(spec: &ContainerSpec, mount: &Mount) -> EngineMount {
 }
 
 /// `Mounts`, not `Binds`: a source that is missing is an error, not a new directory owned by root.
-fn host_mount(path: &std::path::Path, mount: &Mount) -> EngineMount {
+fn host_mount(path: &Path, mount: &Mount) -> EngineMount {
     EngineMount {
         typ: Some(MountType::BIND),
         source: Some(path.to_string_lossy().into_owned()),

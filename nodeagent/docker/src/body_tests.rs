@@ -206,3 +206,12 @@ fn the_soft_limit_of_open_files_is_raised_to_the_hard_one() {
     assert_eq!(limits(Some(1 << 30)), json!([{"Name": "nofile", "Soft": 1_048_576, "Hard": 1_048_576}]));
     assert_eq!(limits(None), Value::Null);
 }
+
+#[test]
+fn of_two_mounts_at_one_path_the_later_stays() {
+    let mut spec = container_spec();
+    spec.mounts.push(Mount { source: MountSource::Host(PathBuf::from("/later")), target: "/y/".into(), read_only: false });
+    let host = host_of(&container(&spec, OWNER, FULL, "sb", Joined::default(), "/b", &LogLimits::default()));
+    let sources: Vec<Value> = host["Mounts"].as_array().expect("a list").iter().map(|mount| mount["Source"].clone()).collect();
+    assert_eq!(sources, [json!("balsa_u_cache"), json!("/later")]);
+}
