@@ -147,10 +147,11 @@ impl PodVolumes {
         let directory = self.layout.volume(view::uid(pod), &volume.name);
         let ours = |read_only| Place::Host { path: directory.clone(), read_only };
         if let Some(empty) = &volume.empty_dir {
-            if empty.medium.as_deref() == Some("Memory") {
+            let medium = empty.medium.clone().unwrap_or_default();
+            if medium == "Memory" {
                 return Ok(Place::Memory(None));
             }
-            self.disk(move || empty_dir(&directory, group)).await?;
+            self.disk(move || empty_dir(&directory, &medium, group)).await?;
             return Ok(Place::Host { path: self.layout.volume(view::uid(pod), &volume.name), read_only: false });
         }
         if let Some(host) = &volume.host_path {
@@ -450,9 +451,13 @@ pub fn fs_group(pod: &Pod) -> Option<u32> {
     group.and_then(|group| u32::try_from(group).ok())
 }
 
-fn empty_dir(directory: &Path, group: Option<u32>) -> Result<(), String> {
+fn empty_dir(directory: &Path, medium: &str, group: Option<u32>) -> Result<(), String> {
+    // Before the check of the medium: earlier releases took any, and their pods keep running.
     if directory.is_dir() {
         return Ok(());
+    }
+    if !matches!(medium, "" | "HugePages") && !medium.starts_with("HugePages-") {
+        return Err(format!("unknown storage medium {medium:?}"));
     }
     let made = (|| {
         std::fs::create_dir_all(directory)?;
@@ -461,4 +466,18 @@ fn empty_dir(directory: &Path, group: Option<u32>) -> Result<(), String> {
         std::fs::set_permissions(directory, std::fs::Permissions::from_mode(mode))
     })();
     made.map_err(|error: std::io::Error| format!("{}: {error}", directory.display()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_unknown_medium_is_refused_unless_the_volume_exists() {
+        let base = tempfile::tempdir().unwrap();
+        let directory = base.path().join("v");
+        assert_eq!(empty_dir(&directory, "memory", None).unwrap_err(), "unknown storage medium \"memory\"");
+        assert_eq!(empty_dir(&directory, "", None), Ok(()));
+        assert_eq!(empty_dir(&directory, "memory", None), Ok(()));
+    }
 }
