@@ -2,7 +2,7 @@
 //!
 //! Pure. Where container and pod disagree, the container wins.
 
-use k8s_openapi::api::core::v1::{Container, Pod, PodSecurityContext, SeccompProfile, SecurityContext};
+use k8s_openapi::api::core::v1::{Capabilities, Container, Pod, PodSecurityContext, SeccompProfile, SecurityContext};
 
 use crate::pod::view;
 use crate::runtime::Security;
@@ -22,6 +22,12 @@ const SAFE_SYSCTLS: &[&str] = &[
     "net.ipv4.tcp_rmem",
     "net.ipv4.tcp_wmem",
 ];
+
+/// The capabilities of Linux, and the word for all of them.
+const CAPABILITIES: &str = "ALL AUDIT_CONTROL AUDIT_READ AUDIT_WRITE BLOCK_SUSPEND BPF CHECKPOINT_RESTORE CHOWN DAC_OVERRIDE \
+    DAC_READ_SEARCH FOWNER FSETID IPC_LOCK IPC_OWNER KILL LEASE LINUX_IMMUTABLE MAC_ADMIN MAC_OVERRIDE MKNOD NET_ADMIN \
+    NET_BIND_SERVICE NET_BROADCAST NET_RAW PERFMON SETFCAP SETGID SETPCAP SETUID SYSLOG SYS_ADMIN SYS_BOOT SYS_CHROOT SYS_MODULE \
+    SYS_NICE SYS_PACCT SYS_PTRACE SYS_RAWIO SYS_RESOURCE SYS_TIME SYS_TTY_CONFIG WAKE_ALARM";
 
 /// Beginnings of the names of sysctls that belong to a namespace; the rest are the whole machine's.
 const NAMESPACED: &[(&str, &str)] =
@@ -61,7 +67,7 @@ pub fn of_container(pod: &Pod, container: &Container, given: &Given) -> Result<S
     groups.extend(all.fs_group);
     groups.sort_unstable();
     groups.dedup();
-    let capabilities = own.capabilities.clone().unwrap_or_default();
+    let (add_capabilities, drop_capabilities) = capabilities(own.capabilities.clone().unwrap_or_default());
     let seccomp = seccomp(own.seccomp_profile.as_ref().or(all.seccomp_profile.as_ref()), privileged, given)?;
     let apparmor = own.app_armor_profile.or(all.app_armor_profile).filter(|_| given.apparmor);
     Ok(Security {
@@ -75,8 +81,8 @@ pub fn of_container(pod: &Pod, container: &Container, given: &Given) -> Result<S
             (None, None) => None,
         },
         groups,
-        add_capabilities: bare(capabilities.add),
-        drop_capabilities: bare(capabilities.drop),
+        add_capabilities,
+        drop_capabilities,
         privileged,
         read_only_root: own.read_only_root_filesystem.unwrap_or(false),
         no_new_privileges: own.allow_privilege_escalation == Some(false) && !privileged,
@@ -90,9 +96,22 @@ pub fn of_container(pod: &Pod, container: &Container, given: &Given) -> Result<S
     })
 }
 
-fn bare(capabilities: Option<Vec<String>>) -> Vec<String> {
-    let strip = |name: String| name.strip_prefix("CAP_").map(str::to_owned).unwrap_or(name);
-    capabilities.into_iter().flatten().map(strip).collect()
+/// What to add and what to drop. A name in both lists is dropped, as in containerd; Docker would add it.
+fn capabilities(asked: Capabilities) -> (Vec<String>, Vec<String>) {
+    let dropped = known_capabilities(asked.drop);
+    let mut added = known_capabilities(asked.add);
+    added.retain(|name| !dropped.contains(name));
+    (added, dropped)
+}
+
+/// containerd ignores a name that is no capability; Docker would refuse the container.
+fn known_capabilities(names: Option<Vec<String>>) -> Vec<String> {
+    let known = |name: String| {
+        let upper = name.to_ascii_uppercase();
+        let bare = upper.strip_prefix("CAP_").unwrap_or(&upper);
+        CAPABILITIES.split_whitespace().find(|capability| *capability == bare).map(str::to_owned)
+    };
+    names.into_iter().flatten().filter_map(known).collect()
 }
 
 fn check_non_root(
@@ -208,6 +227,17 @@ mod tests {
         assert_eq!(security.groups, [5, 9]);
         assert_eq!((security.add_capabilities, security.drop_capabilities), (vec!["NET_ADMIN".to_owned()], vec!["ALL".to_owned()]));
         assert!(security.no_new_privileges);
+    }
+
+    #[test]
+    fn dropping_wins_and_unknown_capabilities_are_ignored() {
+        let of = |add: &[&str], dropped: &[&str]| {
+            let (add, dropped) = capabilities(serde_json::from_value(serde_json::json!({ "add": add, "drop": dropped })).unwrap());
+            format!("+{} -{}", add.join(","), dropped.join(","))
+        };
+        assert_eq!(of(&["net_admin", "NET_BIND", ""], &["all", "NONE"]), "+NET_ADMIN -ALL");
+        assert_eq!(of(&["NET_RAW", "CHOWN"], &["NET_RAW"]), "+CHOWN -NET_RAW");
+        assert_eq!(of(&["ALL"], &["ALL"]), "+ -ALL");
     }
 
     #[test]
