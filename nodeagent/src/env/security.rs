@@ -21,6 +21,8 @@ const SAFE_SYSCTLS: &[&str] = &[
     "net.ipv4.tcp_keepalive_probes",
     "net.ipv4.tcp_rmem",
     "net.ipv4.tcp_wmem",
+    "net.ipv4.tcp_notsent_lowat",
+    "net.ipv4.tcp_slow_start_after_idle",
 ];
 
 /// The capabilities of Linux, and the word for all of them.
@@ -292,6 +294,8 @@ mod tests {
         let none = serde_json::json!({});
         assert_eq!(check("net.ipv4.tcp_syncookies", none.clone(), &[]), "fine");
         assert_eq!(check("net/ipv4/tcp_syncookies", none.clone(), &[]), "fine");
+        assert_eq!(check("net.ipv4.tcp_notsent_lowat", none.clone(), &[]), "fine");
+        assert_eq!(check("net.ipv4.tcp_slow_start_after_idle", none.clone(), &[]), "fine");
         assert_eq!(check("kernel.msgmax", none.clone(), &[]), "\"kernel.msgmax\" not allowlisted");
         assert_eq!(check("kernel.msgmax", none.clone(), &["kernel.msg*"]), "fine");
         assert_eq!(check("vm.swappiness", none.clone(), &["vm.swappiness"]), "\"vm.swappiness\" not allowlisted");
