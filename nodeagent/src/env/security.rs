@@ -48,6 +48,8 @@ pub struct Given {
     pub seccomp: Option<Result<String, String>>,
     /// Whether the machine has AppArmor.
     pub apparmor: bool,
+    /// The groups that the pod's PersistentVolumes name.
+    pub volume_groups: Vec<i64>,
 }
 
 /// The name of the node's own seccomp profile that a container asks for.
@@ -67,6 +69,7 @@ pub fn of_container(pod: &Pod, container: &Container, given: &Given) -> Result<S
     let privileged = own.privileged.unwrap_or(false);
     let mut groups: Vec<i64> = all.supplemental_groups.clone().unwrap_or_default();
     groups.extend(all.fs_group);
+    groups.extend(&given.volume_groups);
     groups.sort_unstable();
     groups.dedup();
     let (add_capabilities, drop_capabilities) = capabilities(own.capabilities.clone().unwrap_or_default());
@@ -261,6 +264,13 @@ mod tests {
 
     fn pod(spec: serde_json::Value) -> Pod {
         serde_json::from_value(serde_json::json!({ "metadata": { "name": "p" }, "spec": spec })).unwrap()
+    }
+
+    #[test]
+    fn the_groups_of_volumes_are_added_once() {
+        let pod = pod(serde_json::json!({ "securityContext": { "supplementalGroups": [5] }, "containers": [] }));
+        let given = Given { volume_groups: vec![7, 5], ..Given::default() };
+        assert_eq!(of_container(&pod, &Container::default(), &given).unwrap().groups, [5, 7]);
     }
 
     #[test]

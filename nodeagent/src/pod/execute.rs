@@ -330,8 +330,6 @@ impl Executor {
         let container = unit.container.as_ref();
         let facts = self.shared.facts();
         let around = self.around();
-        let given = self.given(container, image).await;
-        let security = security::of_container(&self.pod, container, &given)?;
         self.volumes.mount_missing(&self.pod, container, &around).await?;
         self.locate_memory_volumes(container).await?;
         let env = self.variables(unit, &around).await?;
@@ -341,6 +339,8 @@ impl Executor {
         for mount in container.volume_mounts.iter().flatten() {
             mounts.push(self.volumes.resolve(&self.pod, mount, |text| expand::expand_all(text, lookup))?);
         }
+        let given = self.given(container, image).await;
+        let security = security::of_container(&self.pod, container, &given)?;
         mounts.extend(self.own_files(container, attempt, &security, &around).await?);
         self.volumes.make_mount_points(&self.pod, container, &mounts).await?;
         let limits = resources::of_container(&self.pod, container);
@@ -394,7 +394,7 @@ impl Executor {
             None => None,
         };
         let apparmor = self.shared.facts().policy.apparmor;
-        security::Given { image_user: image.user.clone(), seccomp, apparmor }
+        security::Given { image_user: image.user.clone(), seccomp, apparmor, volume_groups: self.volumes.groups() }
     }
 
     /// The running instance of the container whose processes an ephemeral container wants to see.

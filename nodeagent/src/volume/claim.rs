@@ -50,6 +50,11 @@ fn is_alone(volume: &PersistentVolume) -> bool {
     modes.into_iter().flatten().any(|mode| mode == "ReadWriteOncePod")
 }
 
+/// The group that every container of a pod with this volume is added to.
+fn group(volume: &PersistentVolume) -> Option<i64> {
+    volume.metadata.annotations.as_ref()?.get("pv.beta.kubernetes.io/gid")?.parse::<u32>().ok().map(i64::from)
+}
+
 impl PodVolumes {
     /// Mounts the volume of a claim, which for an `ephemeral` volume has to be the pod's own. `known_as` is its name in the pod.
     pub(super) async fn claim(&self, pod: &Pod, known_as: &str, name: &str, read_only: bool, ephemeral: bool) -> Result<Place, String> {
@@ -57,6 +62,7 @@ impl PodVolumes {
         let volume = usable(pod, &claim, ephemeral)?;
         let volume = self.api.volume(&volume).await.map_err(|error| error.to_string())?;
         belongs(&volume, &claim)?;
+        self.groups.lock().extend(group(&volume));
         volume.spec.iter().for_each(|spec| self.storage.ledger.note_claim(pod, known_as, name, spec));
         let named = volume.metadata.name.clone().unwrap_or_default();
         if is_alone(&volume) {
@@ -178,5 +184,11 @@ mod tests {
         assert!(belongs(&volume("uc", "Filesystem"), &claim).is_ok());
         assert!(belongs(&volume("other", "Filesystem"), &claim).unwrap_err().contains("not bound"));
         assert!(belongs(&volume("uc", "Block"), &claim).unwrap_err().contains("block device"));
+    }
+
+    #[test]
+    fn a_volume_may_name_a_group() {
+        let annotated = |gid: &str| -> PersistentVolume { of(json!({"metadata": {"annotations": {"pv.beta.kubernetes.io/gid": gid}}})) };
+        assert_eq!((group(&annotated("1234")), group(&annotated("staff"))), (Some(1234), None));
     }
 }

@@ -1,6 +1,6 @@
 //! The volumes of one pod: made, kept current, taken away.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::os::unix::fs::{PermissionsExt as _, chown};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -52,6 +52,7 @@ pub struct PodVolumes {
     /// Nothing touches the disk: a node without real containers.
     pub(super) hollow: bool,
     places: Mutex<BTreeMap<String, Place>>,
+    pub(super) groups: Mutex<BTreeSet<i64>>,
     tokens: Mutex<BTreeMap<String, (Token, Timestamp)>>,
     /// By volume and position among its sources.
     credentials: tokio::sync::Mutex<BTreeMap<(String, usize), Credential>>,
@@ -71,8 +72,22 @@ pub struct MountFailure {
 impl PodVolumes {
     /// None mounted yet.
     pub fn new(layout: Layout, storage: Arc<Storage>, api: Arc<dyn PodApi>, hollow: bool) -> Self {
-        let credentials = tokio::sync::Mutex::default();
-        Self { layout, storage, api, hollow, places: Mutex::default(), tokens: Mutex::default(), credentials, writing: Arc::default() }
+        Self {
+            layout,
+            storage,
+            api,
+            hollow,
+            places: Mutex::default(),
+            groups: Mutex::default(),
+            tokens: Mutex::default(),
+            credentials: tokio::sync::Mutex::default(),
+            writing: Arc::default(),
+        }
+    }
+
+    /// The groups that the mounted PersistentVolumes name.
+    pub fn groups(&self) -> Vec<i64> {
+        self.groups.lock().iter().copied().collect()
     }
 
     /// Mounts the volumes that containers use, or says what could not be. May be repeated: content is brought up to date.
