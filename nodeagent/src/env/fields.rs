@@ -97,10 +97,11 @@ pub fn resource(
     let of = |list: Option<&BTreeMap<_, _>>| quantity::milli_of(list, resource).filter(|milli| *milli != 0);
     let resources = container.resources.as_ref();
     let whole = pod.spec.as_ref().and_then(|spec| spec.resources.as_ref());
-    let request = of(resources.and_then(|r| r.requests.as_ref()));
+    let request = quantity::milli_of(resources.and_then(|r| r.requests.as_ref()), resource);
     let limit = of(resources.and_then(|r| r.limits.as_ref()));
     let allocatable = around.allocatable.get(resource).and_then(|text| quantity::milli(text));
     let value = match kind {
+        "limits" if resource.starts_with("hugepages-") => limit.unwrap_or(0),
         // What the pod as a whole may use comes before what the node has.
         "limits" => limit.or_else(|| of(whole.and_then(|whole| whole.limits.as_ref()))).or(allocatable).unwrap_or(0),
         _ => request.or(limit).unwrap_or(0),
@@ -151,6 +152,17 @@ mod tests {
             let selector =
                 serde_json::from_value(serde_json::json!({ "resource": name, "divisor": divisor })).unwrap();
             assert_eq!(resource(&pod, own, &around, &selector).unwrap(), expected, "{name}");
+        }
+    }
+
+    #[test]
+    fn a_request_of_zero_and_huge_pages_without_a_limit_are_zero() {
+        let resources = serde_json::json!({ "requests": { "cpu": "0" }, "limits": { "cpu": "2" } });
+        let container: Container = serde_json::from_value(serde_json::json!({ "name": "c", "resources": resources })).unwrap();
+        let around = Surroundings { allocatable: [("hugepages-2Mi".to_owned(), "1Gi".to_owned())].into(), ..Surroundings::default() };
+        for name in ["requests.cpu", "limits.hugepages-2Mi"] {
+            let selector = ResourceFieldSelector { resource: name.to_owned(), ..ResourceFieldSelector::default() };
+            assert_eq!(resource(&Pod::default(), Some(&container), &around, &selector).unwrap(), "0", "{name}");
         }
     }
 }
