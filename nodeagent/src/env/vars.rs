@@ -211,7 +211,8 @@ fn from_file(reference: &FileKeySelector, sources: &Sources) -> Result<Option<St
             Err(problem) => Err(format!("couldn't parse env file {path}: {problem}")),
         },
         Some(Err(problem)) => Err(format!("couldn't parse env file {path}: {problem}")),
-        Some(Ok(None)) | None => missing(),
+        // In the kubelet `optional` covers only the key, although the API's description names the file too.
+        Some(Ok(None)) | None => Err(format!("couldn't parse env file {path}: no such file")),
     }
 }
 
@@ -262,7 +263,7 @@ mod tests {
         let services = "SVC_HOST=10.96.0.1;k=service;";
         assert_eq!(of("f", "F", false), format!("{services}A=from file;"));
         assert_eq!(of("f", "G", true), services);
-        assert_eq!(of("none", "F", true), services);
+        assert_eq!(of("none", "F", true), "couldn't parse env file none: no such file");
         assert_eq!(of("f", "G", false), "environment variable key \"G\" not found in file \"f\"");
     }
 
