@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 
 use balsa_api::pod::{effective_limits, effective_requests};
-use k8s_openapi::api::core::v1::{Container, Pod, ResourceRequirements};
+use k8s_openapi::api::core::v1::{Container, Pod, PodSpec, ResourceRequirements};
 
 use crate::pod::view::{self, Qos, Role};
 use crate::quantity::{milli_of, whole_of};
@@ -83,23 +83,33 @@ pub fn of_pod(pod: &Pod) -> PodResources {
     }
 }
 
+/// Each container's equal part of the bytes that the pod requests beyond its containers.
+fn memory_share(pod: &Pod) -> i64 {
+    let spec = view::spec(pod);
+    let Some(of_pod) = whole_of(lists(spec.resources.as_ref()).0, "memory") else { return 0 };
+    let containers_alone = PodSpec { resources: None, overhead: None, ..spec.into_owned() };
+    let of_containers = effective_requests(&containers_alone).get("memory").map_or(0, |amount| amount.units());
+    let count = containers_alone.containers.len() + containers_alone.init_containers.iter().flatten().count();
+    of_pod.saturating_sub(of_containers).max(0) / i64::try_from(count.max(1)).unwrap_or(i64::MAX)
+}
+
 /// The OOM killer's score. `node_memory` is the node's capacity in bytes.
 pub fn oom_score_adj(pod: &Pod, container: &Container, role: Role, node_memory: i64) -> i64 {
-    let critical = view::spec(pod).priority.is_some_and(|priority| priority >= 2_000_000_000);
-    if critical {
+    if view::is_critical(pod) && view::spec(pod).priority_class_name.as_deref() == Some("system-node-critical") {
         return -997;
     }
+    let share = i128::from(memory_share(pod));
     let of = |container: &Container| {
         let (requests, limits) = lists(container.resources.as_ref());
         let request = whole_of(requests, "memory").or_else(|| whole_of(limits, "memory")).unwrap_or(0);
-        (1000 - i128::from(request) * 1000 / i128::from(node_memory.max(1))).clamp(3, 999)
+        (1000 - (i128::from(request) + share) * 1000 / i128::from(node_memory.max(1))).clamp(3, 999)
     };
     let score = match view::qos(pod) {
         Qos::Guaranteed => return -997,
         Qos::BestEffort => return 1000,
         Qos::Burstable if role == Role::Sidecar => {
             // A sidecar must not die before the containers that it serves.
-            let apps = view::spec(pod).containers.iter().map(of).min().unwrap_or(999);
+            let apps = view::spec(pod).containers.iter().map(of).max().unwrap_or(999);
             of(container).min(apps)
         }
         Qos::Burstable => of(container),
@@ -153,5 +163,21 @@ mod tests {
         let huge = pod(serde_json::json!({ "containers": [
             { "name": "c", "resources": { "limits": { "hugepages-2Mi": "4Mi", "cpu": "1" } } }] }));
         assert_eq!(huge_pages(&huge), [(2 << 20, 4 << 20)].into());
+    }
+
+    #[test]
+    fn scores_of_critical_pods_sidecars_and_pod_level_requests() {
+        let score = |spec: serde_json::Value| {
+            let pod = pod(spec);
+            let units = view::units(&pod);
+            oom_score_adj(&pod, &units[0].container, units[0].role, 1000 << 20)
+        };
+        let critical = |class: &str| serde_json::json!({ "priority": 2_000_000_000, "priorityClassName": class, "containers": [{ "name": "c" }] });
+        assert_eq!((score(critical("system-node-critical")), score(critical("system-cluster-critical"))), (-997, 1000));
+        let asks = |name: &str, memory: &str| serde_json::json!({ "name": name, "resources": { "requests": { "memory": memory } } });
+        let apps = [asks("a", "100Mi"), asks("b", "300Mi")];
+        let sidecar = serde_json::json!({ "name": "s", "restartPolicy": "Always" });
+        assert_eq!(score(serde_json::json!({ "initContainers": [sidecar], "containers": apps })), 900);
+        assert_eq!(score(serde_json::json!({ "resources": { "requests": { "memory": "600Mi" } }, "containers": apps })), 800);
     }
 }
