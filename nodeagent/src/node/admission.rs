@@ -2,7 +2,7 @@
 //!
 //! Pure. A pod that is refused ends as Failed and nothing of it is started.
 
-use balsa_api::pod::{matches_node_affinity, untolerated};
+use balsa_api::pod::{matches_node_affinity, running_containers, untolerated};
 use k8s_openapi::api::core::v1::{ContainerPort, Node, Pod};
 
 use crate::env::resources;
@@ -92,9 +92,9 @@ fn taint(pod: &Pod, node: &Node) -> Refusal {
 
 fn host_ports(pod: &Pod) -> Vec<ContainerPort> {
     let host_network = view::host_network(pod);
-    view::units(pod)
-        .iter()
-        .flat_map(|unit| unit.container.ports.clone().unwrap_or_default())
+    let spec = view::spec(pod);
+    running_containers(&spec)
+        .flat_map(|container| container.ports.clone().unwrap_or_default())
         .filter_map(|port| {
             let host_port = port.host_port.filter(|port| *port > 0).or(host_network.then_some(port.container_port))?;
             Some(ContainerPort { host_port: Some(host_port), ..port })
@@ -234,5 +234,16 @@ mod tests {
                 { "matchExpressions": [{ "key": "gen", "operator": operator, "values": [value] }] }] } } });
         assert_eq!(with("affinity", terms("Gt", "6")), "Accepted");
         assert!(with("affinity", terms("Lt", "7")).starts_with("NodeAffinity: "));
+    }
+
+    #[test]
+    fn a_sidecar_holds_a_host_port_and_an_init_container_does_not() {
+        let spec = |policy: Option<&str>| {
+            let ports = serde_json::json!([{ "containerPort": 80, "hostPort": 8080 }]);
+            serde_json::json!({ "initContainers": [{ "name": "i", "restartPolicy": policy, "ports": ports }], "containers": [] })
+        };
+        let holder = pod("o", spec(Some("Always")));
+        assert_eq!(verdict(spec(None), &[&holder]), "Accepted");
+        assert!(verdict(spec(Some("Always")), &[&holder]).starts_with("NodePorts: "));
     }
 }

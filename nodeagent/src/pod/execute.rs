@@ -504,7 +504,8 @@ fn host_ports(pod: &Pod) -> Vec<HostPort> {
     if view::host_network(pod) {
         return Vec::new();
     }
-    let ports = view::units(pod).into_iter().flat_map(|unit| unit.container.ports.clone().unwrap_or_default());
+    let spec = view::spec(pod);
+    let ports = balsa_api::pod::running_containers(&spec).flat_map(|container| container.ports.clone().unwrap_or_default());
     ports
         .filter_map(|port| {
             let host_port = u16::try_from(port.host_port?).ok().filter(|port| *port > 0)?;
