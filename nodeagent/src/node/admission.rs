@@ -14,14 +14,17 @@ use crate::quantity;
 
 /// Decides. `others` are the pods that the node has taken and that have not ended.
 pub fn admit(pod: &Pod, node: &Node, others: &[&Pod], policy: &Policy) -> Admission {
+    let shortage = room(pod, node, others);
+    // A critical pod preempts others for room, so room has to be the last thing that it lacks.
     let refusal = features::refusal(pod, policy)
         .or_else(|| operating_system(pod))
         .or_else(|| groups(pod, node))
-        .or_else(|| node_name(pod, node))
+        .or_else(|| shortage.clone().filter(|_| !view::is_critical(pod)))
         .or_else(|| selector(pod, node))
-        .or_else(|| taint(pod, node))
+        .or_else(|| node_name(pod, node))
         .or_else(|| ports(pod, others))
-        .or_else(|| room(pod, node, others));
+        .or_else(|| taint(pod, node))
+        .or(shortage);
     match refusal {
         None => Admission::Accepted,
         Some((reason, message)) => {
@@ -55,8 +58,15 @@ fn refuse(reason: &str, message: impl Into<String>) -> Refusal {
 }
 
 fn operating_system(pod: &Pod) -> Refusal {
-    let name = view::spec(pod).os.as_ref().map(|os| os.name.clone()).filter(|name| name != "linux")?;
-    refuse("PodOSNotSupported", format!("Failed to admit pod as the OS field doesn't match node OS: {name}"))
+    let label = pod.metadata.labels.as_ref().and_then(|labels| labels.get("kubernetes.io/os"));
+    if label.is_some_and(|name| name != "linux") {
+        let message = "Failed to admit pod as the `kubernetes.io/os` label doesn't match node label";
+        return refuse("PodOSSelectorNodeLabelDoesNotMatch", message);
+    }
+    if view::spec(pod).os.as_ref().is_some_and(|os| os.name != "linux") {
+        return refuse("PodOSNotSupported", "Failed to admit pod as the OS field doesn't match node OS");
+    }
+    None
 }
 
 /// A pod that wants no groups but those that it names cannot run where the engine adds others.
@@ -87,7 +97,7 @@ fn taint(pod: &Pod, node: &Node) -> Refusal {
     let spec = view::spec(pod);
     let tolerations = spec.tolerations.as_deref().unwrap_or_default();
     untolerated(node.spec.as_ref()?.taints.as_ref()?, tolerations, &["NoExecute"])?;
-    refuse("TaintToleration", "Predicate TaintToleration failed: node(s) had untolerated taint(s)")
+    refuse("TaintToleration", "Predicate TaintToleration failed: node(s) had taints that the pod didn't tolerate")
 }
 
 fn host_ports(pod: &Pod) -> Vec<ContainerPort> {
@@ -137,7 +147,10 @@ fn is_extended(resource: &str) -> bool {
 fn fits(pod: &Pod, node: &Node, others: &[&Pod]) -> Refusal {
     let allocatable = node.status.as_ref().and_then(|status| status.allocatable.as_ref())?;
     let used: Vec<_> = others.iter().map(|other| resources::requests(other)).collect();
-    for (resource, requested) in resources::requests(pod) {
+    let mut requests = Vec::from_iter(resources::requests(pod));
+    // The first shortage gives the reason, and the kubelet looks at these first.
+    requests.sort_by_key(|(name, _)| ["cpu", "memory", "ephemeral-storage"].iter().position(|first| *first == name.as_str()).unwrap_or(usize::MAX));
+    for (resource, requested) in requests {
         // What is no node's own is the scheduler's matter alone.
         if is_extended(&resource) && !allocatable.contains_key(&resource) {
             continue;
@@ -245,5 +258,18 @@ mod tests {
         let holder = pod("o", spec(Some("Always")));
         assert_eq!(verdict(spec(None), &[&holder]), "Accepted");
         assert!(verdict(spec(Some("Always")), &[&holder]).starts_with("NodePorts: "));
+    }
+
+    #[test]
+    fn the_reason_is_the_first_that_the_kubelet_finds() {
+        let reason = |spec: serde_json::Value| verdict(spec, &[]).split(':').next().unwrap().to_owned();
+        let large = serde_json::json!([{ "name": "c", "resources": { "requests": { "memory": "2Gi", "ephemeral-storage": "1Gi" } } }]);
+        let mut spec = serde_json::json!({ "nodeSelector": { "disk": "hdd" }, "containers": large });
+        assert_eq!(reason(spec.clone()), "OutOfmemory");
+        spec["priority"] = serde_json::json!(2_000_000_000);
+        assert_eq!(reason(spec), "NodeAffinity", "nobody is preempted for it");
+        let mut labelled = pod("p", serde_json::json!({ "containers": [] }));
+        labelled.metadata.labels = Some([("kubernetes.io/os".to_owned(), "windows".to_owned())].into());
+        assert_eq!(operating_system(&labelled).unwrap().0, "PodOSSelectorNodeLabelDoesNotMatch");
     }
 }
