@@ -136,7 +136,7 @@ fn check_non_root(
         (Some(_), _) => Ok(()),
         (None, Ok(0)) => Err(format!("container has runAsNonRoot and image will run as root {whose}")),
         (None, Ok(_)) => Ok(()),
-        (None, Err(_)) if image_user.is_empty() || image_user == "root" => {
+        (None, Err(_)) if image_user.is_empty() => {
             Err(format!("container has runAsNonRoot and image will run as root {whose}"))
         }
         (None, Err(_)) => Err(format!(
@@ -254,6 +254,7 @@ mod tests {
         let whose = "(pod: \"p_n(u)\", container: c)";
         assert_eq!(of(Some(5), ""), Ok(()));
         assert_eq!(of(None, "1000:1000"), Ok(()));
+        assert!(of(None, "root").unwrap_err().contains("non-numeric user (root)"));
         assert_eq!(of(Some(0), "5"), Err(format!("container's runAsUser breaks non-root policy {whose}")));
         assert_eq!(of(None, ""), Err(format!("container has runAsNonRoot and image will run as root {whose}")));
         assert_eq!(

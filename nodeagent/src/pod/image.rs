@@ -2,7 +2,10 @@
 //!
 //! Pure. It neither pulls nor knows what is in the cache.
 
+use crate::env::registry_auth::repository;
 use crate::runtime::own_images;
+
+const INVALID: &str = "invalid reference format";
 
 /// When an image is fetched.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -55,10 +58,10 @@ pub fn with_tag(image: &str) -> String {
 }
 
 /// Why `image` is not a reference; `None` where it is one.
-pub fn invalid(image: &str) -> Option<&'static str> {
+pub fn invalid(image: &str) -> Option<String> {
     let (rest, digest) = image.split_once('@').map_or((image, None), |(rest, digest)| (rest, Some(digest)));
     if digest.is_some_and(|digest| !valid_digest(digest)) {
-        return Some("invalid reference format");
+        return Some(INVALID.to_owned());
     }
     let slash = rest.rfind('/').map_or(0, |at| at + 1);
     let (name, tag) = match rest[slash..].find(':') {
@@ -71,7 +74,7 @@ pub fn invalid(image: &str) -> Option<&'static str> {
             && tag.bytes().all(|b| b.is_ascii_alphanumeric() || matches!(b, b'_' | b'.' | b'-'))
     };
     if tag.is_some_and(|tag| !valid_tag(tag)) || name.is_empty() {
-        return Some("invalid reference format");
+        return Some(INVALID.to_owned());
     }
     let mut parts: Vec<&str> = name.split('/').collect();
     let is_host = |part: &str| {
@@ -81,7 +84,9 @@ pub fn invalid(image: &str) -> Option<&'static str> {
         parts.remove(0);
     }
     if parts.iter().any(|part| part.bytes().any(|b| b.is_ascii_uppercase())) {
-        return Some("invalid reference format: repository name must be lowercase");
+        let repository = repository(name);
+        let path = repository.split_once('/').map_or(name, |(_, path)| path);
+        return Some(format!("{INVALID}: repository name ({path}) must be lowercase"));
     }
     let valid_part = |part: &&str| {
         !part.is_empty()
@@ -89,7 +94,7 @@ pub fn invalid(image: &str) -> Option<&'static str> {
             && part.ends_with(|c: char| c.is_ascii_alphanumeric())
             && part.bytes().all(|b| b.is_ascii_alphanumeric() || matches!(b, b'_' | b'.' | b'-'))
     };
-    (!parts.iter().all(valid_part)).then_some("invalid reference format")
+    (!parts.iter().all(valid_part)).then(|| INVALID.to_owned())
 }
 
 fn valid_digest(digest: &str) -> bool {
@@ -110,6 +115,7 @@ mod tests {
         for bad in ["", "a b", "Foo", "x:", "x@sha256:zz", "a//b", "some/image:inv@lid", "../x"] {
             assert!(invalid(bad).is_some(), "{bad}");
         }
+        assert_eq!(invalid("Foo:1").as_deref(), Some("invalid reference format: repository name (library/Foo) must be lowercase"));
         assert_eq!(with_tag("a"), "a:latest");
         assert_eq!(with_tag("h:5000/a"), "h:5000/a:latest");
         assert_eq!(with_tag("a:1"), "a:1");

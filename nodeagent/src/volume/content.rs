@@ -8,6 +8,11 @@ use k8s_openapi::api::core::v1::{ConfigMap, DownwardAPIVolumeFile, KeyToPath, Po
 
 use crate::env::fields::{self, Surroundings};
 
+/// The kubelet's words for an item whose key is not in its ConfigMap.
+pub const NO_CONFIG_KEY: &str = "configmap references non-existent config key";
+/// The same for a Secret.
+pub const NO_SECRET_KEY: &str = "references non-existent secret key";
+
 /// One file.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct File {
@@ -39,13 +44,13 @@ pub fn secret_data(secret: &Secret) -> BTreeMap<String, Vec<u8>> {
     secret.data.iter().flatten().map(|(key, value)| (key.clone(), value.0.clone())).collect()
 }
 
-/// Keys as files: all of them, or those that `items` name. `what` is `config` or `secret`, for the error.
+/// Keys as files: all of them, or those that `items` name. `no_key` begins the error for a missing one.
 pub fn keys(
     data: &BTreeMap<String, Vec<u8>>,
     items: Option<&[KeyToPath]>,
     default_mode: Option<i32>,
     optional: bool,
-    what: &str,
+    no_key: &str,
 ) -> Result<Files, String> {
     let file = |data: &[u8], mode| File { data: data.to_vec(), mode, owner: None };
     let Some(items) = items.filter(|items| !items.is_empty()) else {
@@ -58,7 +63,7 @@ pub fn keys(
                 files.insert(safe(&item.path)?, file(data, mode(item.mode, default_mode)));
             }
             None if optional => {}
-            None => return Err(format!("references non-existent {what} key: {}", item.key)),
+            None => return Err(format!("{no_key}: {}", item.key)),
         }
     }
     Ok(files)
@@ -120,15 +125,15 @@ mod tests {
     #[test]
     fn keys_and_items() {
         let data = [("a".to_owned(), b"1".to_vec()), ("b".to_owned(), b"2".to_vec())].into();
-        let all = keys(&data, None, Some(0o400), false, "config").unwrap();
+        let all = keys(&data, None, Some(0o400), false, NO_CONFIG_KEY).unwrap();
         assert_eq!(all.iter().map(|(path, file)| format!("{path}:{:o}", file.mode)).collect::<Vec<_>>(), ["a:400", "b:400"]);
         let item = |key: &str, path: &str| KeyToPath { key: key.to_owned(), path: path.to_owned(), ..KeyToPath::default() };
-        let some = keys(&data, Some(&[item("b", "dir/x")]), None, false, "config").unwrap();
+        let some = keys(&data, Some(&[item("b", "dir/x")]), None, false, NO_CONFIG_KEY).unwrap();
         assert_eq!(some["dir/x"].mode, 0o644);
-        let missing = keys(&data, Some(&[item("z", "z")]), None, false, "config");
-        assert_eq!(missing.unwrap_err(), "references non-existent config key: z");
-        assert!(keys(&data, Some(&[item("z", "z")]), None, true, "secret").unwrap().is_empty());
-        assert!(keys(&data, Some(&[item("a", "../z")]), None, true, "secret").is_err());
+        let missing = keys(&data, Some(&[item("z", "z")]), None, false, NO_CONFIG_KEY);
+        assert_eq!(missing.unwrap_err(), "configmap references non-existent config key: z");
+        assert!(keys(&data, Some(&[item("z", "z")]), None, true, NO_SECRET_KEY).unwrap().is_empty());
+        assert!(keys(&data, Some(&[item("a", "../z")]), None, true, NO_SECRET_KEY).is_err());
     }
 
     #[test]

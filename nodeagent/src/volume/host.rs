@@ -13,6 +13,18 @@ pub(super) fn host_path(source: &HostPathVolumeSource) -> Result<(), String> {
     host_path_in(machine_root(), source)
 }
 
+/// The hostPath type of a file; `None` for a pipe.
+fn type_name(kind: std::fs::FileType) -> Option<&'static str> {
+    let types = [
+        (kind.is_dir(), "Directory"),
+        (kind.is_file(), "File"),
+        (kind.is_socket(), "Socket"),
+        (kind.is_char_device(), "CharDevice"),
+        (kind.is_block_device(), "BlockDevice"),
+    ];
+    types.into_iter().find_map(|(fits, name)| fits.then_some(name))
+}
+
 fn host_path_in(root: &Path, source: &HostPathVolumeSource) -> Result<(), String> {
     let (shown, path) = (&source.path, within(root, Path::new(&source.path)));
     let found = std::fs::metadata(&path).ok().map(|meta| meta.file_type());
@@ -27,19 +39,25 @@ fn host_path_in(root: &Path, source: &HostPathVolumeSource) -> Result<(), String
         })();
         made.map_err(|error: std::io::Error| format!("{shown}: {error}"))
     };
-    let is = |wanted: bool, what: &str| match wanted {
-        true => Ok(()),
-        false => Err(format!("hostPath type check failed: {shown} is not {what}")),
+    let is = |wanted: &str, what: &str| {
+        let unknown =
+            |why: &str| format!("hostPath type check failed, {shown} is not {what}, unable to determine its type: {why}");
+        match found.map(type_name) {
+            Some(Some(name)) if name == wanted => Ok(()),
+            Some(Some(name)) => Err(format!("hostPath type check failed: {shown} is not {what}, it's a {name}")),
+            Some(None) => Err(unknown("only recognise file, directory, socket, block device and character device")),
+            None => Err(unknown(&format!("path {shown:?} does not exist"))),
+        }
     };
     match (source.type_.as_deref().unwrap_or_default(), found) {
         ("" | "DirectoryOrCreate", None) => make(0o755, true),
         ("", Some(_)) => Ok(()),
         ("FileOrCreate", None) => make(0o644, false),
-        ("DirectoryOrCreate" | "Directory", found) => is(found.is_some_and(|kind| kind.is_dir()), "a directory"),
-        ("FileOrCreate" | "File", found) => is(found.is_some_and(|kind| kind.is_file()), "a file"),
-        ("Socket", found) => is(found.is_some_and(|kind| kind.is_socket()), "a socket file"),
-        ("CharDevice", found) => is(found.is_some_and(|kind| kind.is_char_device()), "a character device"),
-        ("BlockDevice", found) => is(found.is_some_and(|kind| kind.is_block_device()), "a block device"),
+        ("DirectoryOrCreate" | "Directory", _) => is("Directory", "a directory"),
+        ("FileOrCreate" | "File", _) => is("File", "a file"),
+        ("Socket", _) => is("Socket", "a socket file"),
+        ("CharDevice", _) => is("CharDevice", "a character device"),
+        ("BlockDevice", _) => is("BlockDevice", "a block device"),
         (other, _) => Err(format!("hostPath type \"{other}\" is not known")),
     }
 }
@@ -93,7 +111,7 @@ mod tests {
         mount("/var/run/docker.sock", "Socket").unwrap();
         assert_eq!(
             mount("/var/run/docker.sock", "File").unwrap_err(),
-            "hostPath type check failed: /var/run/docker.sock is not a file"
+            "hostPath type check failed: /var/run/docker.sock is not a file, it's a Socket"
         );
         mount("/run/dangling/deep", "DirectoryOrCreate").unwrap();
         assert!(root.join("var/lib/later/deep").is_dir());
@@ -101,6 +119,7 @@ mod tests {
         assert!(root.join("run/new").is_file());
         mount("/var/run/made", "").unwrap();
         assert!(root.join("run/made").is_dir());
-        assert!(mount("/var/run/none", "Directory").is_err() && !root.join("run/none").exists());
+        assert!(mount("/var/run/none", "Directory").unwrap_err().ends_with("path \"/var/run/none\" does not exist"));
+        assert!(!root.join("run/none").exists());
     }
 }

@@ -261,7 +261,7 @@ impl PodVolumes {
             Err(ApiFailure::NotFound(_)) if optional => return Ok(Files::new()),
             Err(error) => return Err(error.to_string()),
         };
-        content::keys(&data, items, mode, optional, "config")
+        content::keys(&data, items, mode, optional, content::NO_CONFIG_KEY)
     }
 
     async fn secret(
@@ -278,7 +278,7 @@ impl PodVolumes {
             Err(ApiFailure::NotFound(_)) if optional => return Ok(Files::new()),
             Err(error) => return Err(error.to_string()),
         };
-        content::keys(&data, items, mode, optional, "secret")
+        content::keys(&data, items, mode, optional, content::NO_SECRET_KEY)
     }
 
     async fn projected(
@@ -290,10 +290,14 @@ impl PodVolumes {
     ) -> Result<Files, String> {
         let mode = projected.default_mode;
         let mut files = Files::new();
+        let mut problems = Vec::new();
         for (index, source) in projected.sources.iter().flatten().enumerate() {
-            files.extend(self.projection(pod, (volume, index), source, mode, around).await?);
+            match self.projection(pod, (volume, index), source, mode, around).await {
+                Ok(more) => files.extend(more),
+                Err(problem) => problems.push(problem),
+            }
         }
-        Ok(files)
+        balsa_api::status::aggregate(problems).map_or(Ok(files), Err)
     }
 
     async fn projection(
@@ -363,7 +367,10 @@ impl PodVolumes {
             _ => String::new(),
         };
         let Some(below) = content::clean(&below) else {
-            return Err(format!("failed to prepare subPath for volumeMount \"{}\" of container: unacceptable path {below}", mount.name));
+            return Err(match below.starts_with('/') {
+                true => format!("error SubPath `{below}` must not be an absolute path"),
+                false => format!("unable to provision SubPath `{below}`: must not contain '..'"),
+            });
         };
         let target = if mount.mount_path.starts_with('/') { mount.mount_path.clone() } else { format!("/{}", mount.mount_path) };
         let wants_read_only = mount.read_only.unwrap_or(false);
