@@ -7,7 +7,7 @@ use k8s_openapi::api::core::v1::Pod;
 
 use super::observed::Observed;
 use super::restart;
-use super::view::Unit;
+use super::view::{Role, Unit};
 use crate::runtime::ContainerStatus;
 
 /// Why a container is stopped.
@@ -45,6 +45,13 @@ impl Observed {
         self.ended_for_resize(instance)
             || (interrupted == Some(&instance.id) && restart::after_failure(pod, &unit.container))
             || restart::wanted(pod, unit.role, &unit.container, exit_code)
+    }
+
+    /// Whether an app container is restarted although its exit code alone would have been its end.
+    pub fn restarts_despite_policy(&self, pod: &Pod, unit: &Unit<'_>, instance: &ContainerStatus, exit_code: i32) -> bool {
+        unit.role == Role::App
+            && self.restarts(pod, unit, instance, exit_code)
+            && !restart::wanted(pod, unit.role, &unit.container, exit_code)
     }
 }
 

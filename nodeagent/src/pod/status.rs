@@ -258,6 +258,12 @@ fn state(
             let running = ContainerStateRunning { started_at: Some(Time(*started_at)) };
             ContainerState { running: Some(running), ..ContainerState::default() }
         }
+        // Once it was reported as terminated, the API server would refuse every status in which it runs again.
+        Some((instance, Standing::Dead { exit_code, .. }))
+            if !final_now && !waiting.contains_key(unit.name()) && seen.restarts_despite_policy(pod, unit, instance, *exit_code) =>
+        {
+            default_waiting(pod, seen, unit)
+        }
         Some((instance, standing @ Standing::Dead { .. })) if final_now || !waiting.contains_key(unit.name()) => {
             let terminated = terminated(pod, seen, instance, standing);
             ContainerState { terminated: Some(terminated), ..ContainerState::default() }

@@ -327,3 +327,14 @@ fn containers_stopped_for_a_sidecars_restart_rule_do_not_end_the_pod() {
         }
     }
 }
+
+#[test]
+fn a_container_that_is_restarted_despite_its_policy_is_never_reported_as_terminated() {
+    for (pod, cause) in [("pod a.liveness restart=OnFailure", "probe a liveness=bad"), ("pod a restart=Never", "image img-2")] {
+        let mut story = lines(&[pod, "settle", cause, "begin", "exit a 0", "finish", "begin"]);
+        let (world, out) = told(&story);
+        assert_eq!((container(&world, "a"), phase(&world)), ("Waiting(ContainerCreating) 0".into(), "Running".into()), "{out}");
+        story.extend(lines(&["finish", "settle"]));
+        assert_eq!(container(&told(&story).0, "a"), "Running 1", "{pod}");
+    }
+}
