@@ -32,10 +32,7 @@ impl Says {
 /// The agent's conditions for `status`, whose containers and phase are final.
 pub fn build(pod: &Pod, seen: &Observed, status: &PodStatus, now: Timestamp) -> Vec<PodCondition> {
     let phase = status.phase.as_deref().unwrap_or_default();
-    let ready_to_start = Says {
-        yes: seen.sandbox().is_some(),
-        ..Says::yes("PodReadyToStartContainers")
-    };
+    let ready_to_start = ready_to_start(seen, status, phase);
     let containers = containers_ready(pod, status, phase);
     let ready = ready(pod, &containers);
     let mut all = vec![ready_to_start, initialized(pod, seen, status, phase), ready, containers, Says::yes("PodScheduled")];
@@ -83,6 +80,17 @@ fn condition(pod: &Pod, says: Says, generation: Option<i64>, now: Timestamp) -> 
         last_probe_time: None,
         observed_generation: generation,
     }
+}
+
+/// The kubelet stops the sandbox before it reports a final phase.
+fn ready_to_start(seen: &Observed, status: &PodStatus, phase: &str) -> Says {
+    const KIND: &str = "PodReadyToStartContainers";
+    if seen.sandbox().is_some() && !balsa_api::pod::is_terminal_phase(phase) {
+        return Says::yes(KIND);
+    }
+    let had_sandbox = !seen.sandboxes.is_empty() || status.pod_ip.is_some();
+    let message = if had_sandbox { "pod sandbox is not ready" } else { "no pod sandbox exists" };
+    Says::because(KIND, false, "PodSandboxNotReady", message.to_owned())
 }
 
 fn initialized(pod: &Pod, seen: &Observed, status: &PodStatus, phase: &str) -> Says {

@@ -338,3 +338,10 @@ fn a_container_that_is_restarted_despite_its_policy_is_never_reported_as_termina
         assert_eq!(container(&told(&story).0, "a"), "Running 1", "{pod}");
     }
 }
+
+#[test]
+fn the_last_status_of_a_deleted_pod_says_that_its_sandbox_is_not_ready() {
+    let (world, _) = told(&lines(&["pod a", "settle", "delete 30", "step", "begin"]));
+    assert!(world.seen.sandbox().is_some(), "the status is written before the teardown");
+    assert_eq!((phase(&world), condition(&world, "PodReadyToStartContainers")), ("Failed".into(), "False".into()));
+}
