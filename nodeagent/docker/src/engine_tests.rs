@@ -279,8 +279,8 @@ fn a_pods_whole_life() {
         let limit = Duration::from_secs(30);
         let result = docker.exec(&id, &exec("cat /cache/f; exit 42"), limit).await.expect("ran");
         assert_eq!((result.exit_code, result.output.as_str()), (42, "x\n"));
-        let result = docker.exec(&id, &words(&["nosuch"]), limit).await.expect("ran");
-        assert_eq!(result.exit_code, 126, "{}", result.output);
+        let result = docker.exec(&id, &words(&["nosuch"]), limit).await;
+        assert!(matches!(result, Err(RuntimeError::Start { .. })), "{result:?}");
         let result = docker.exec(&id, &exec("stat -c %a /cache; dd if=/dev/zero of=/cache/big bs=1M count=3"), limit).await;
         let result = result.expect("ran");
         // Docker reads the two streams concurrently, so their order is undefined.

@@ -48,8 +48,7 @@ impl Docker {
                 return Err(RuntimeError::Timeout(timeout));
             }
         }
-        let exit_code = self.exec_exit_code(&exec).await?;
-        Ok(ExecResult { exit_code, output: String::from_utf8_lossy(&output).into_owned() })
+        exec_result(self.exec_exit_code(&exec).await?, &output)
     }
 
     pub(super) async fn exec_with_streams(&self, id: &str, command: &[String], stdin: bool, tty: bool) -> RuntimeResult<Session> {
@@ -133,6 +132,15 @@ impl Docker {
             tokio::time::sleep(POLL_INTERVAL).await;
         }
     }
+}
+
+/// The engine reports a program that could not be started as if it had run, with the runtime's error as its output.
+fn exec_result(exit_code: i32, output: &[u8]) -> RuntimeResult<ExecResult> {
+    let output = String::from_utf8_lossy(output).into_owned();
+    if exit_code != 0 && output.starts_with("OCI runtime exec failed") {
+        return Err(RuntimeError::Start { message: output.trim_end().to_owned(), exit_code });
+    }
+    Ok(ExecResult { exit_code, output })
 }
 
 /// Whether a process of this machine is in the container's control group: ids mean nothing in another namespace.
@@ -259,5 +267,17 @@ async fn forward_outputs(
             0 => return Ok(()),
             _ => demultiplexer.push(&chunk),
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_program_that_could_not_be_started_has_no_result() {
+        let missing = exec_result(126, b"OCI runtime exec failed: exec: \"curl\": executable file not found in $PATH\r\n");
+        assert!(matches!(missing, Err(RuntimeError::Start { exit_code: 126, .. })), "{missing:?}");
+        assert_eq!(exec_result(127, b"sh: curl: not found\n").map(|result| result.exit_code), Ok(127));
     }
 }

@@ -436,7 +436,7 @@ pub enum RuntimeError {
     /// The container could not be made.
     #[error("{0}")]
     Create(String),
-    /// The container could not be started. The exit code is 127 (no such program), 126 (not executable) or 128.
+    /// The container or the command could not be started. The exit code is 127 (no such program), 126 (not executable) or 128.
     #[error("{message}")]
     Start {
         /// The runtime's error message.
