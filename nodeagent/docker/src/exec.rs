@@ -25,6 +25,8 @@ const CHUNK: usize = 32 * 1024;
 const MAX_OUTPUT: usize = 16 * 1024;
 /// The engine knows the process id about 60 ms after the streams, and the exit code a moment after their end.
 const SETTLE: Duration = Duration::from_secs(2);
+/// Most commands have ended by then, so the engine need not be asked whether they have started.
+const USUAL_START: Duration = Duration::from_millis(100);
 /// Poll interval.
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
@@ -41,9 +43,9 @@ impl Docker {
         let mut streams = self.start_exec(&exec, false).await?;
         let mut output = Vec::new();
         let read = read_output(&mut streams, &mut output);
-        match tokio::time::timeout(timeout, read).await {
-            Ok(result) => result?,
-            Err(_) => {
+        match timeout_from_start(timeout, self.exec_pid(&exec), read).await {
+            Some(result) => result?,
+            None => {
                 self.kill_exec(id, &exec).await;
                 return Err(RuntimeError::Timeout(timeout));
             }
@@ -131,6 +133,19 @@ impl Docker {
             }
             tokio::time::sleep(POLL_INTERVAL).await;
         }
+    }
+}
+
+/// As in containerd, the time that the engine needs to start a process does not count. `None` if the time ran out.
+async fn timeout_from_start<T>(timeout: Duration, started: impl Future, work: impl Future<Output = T>) -> Option<T> {
+    let expired = async {
+        tokio::time::sleep(USUAL_START).await;
+        started.await;
+        tokio::time::sleep(timeout).await;
+    };
+    tokio::select! {
+        result = work => Some(result),
+        () = expired => None,
     }
 }
 
@@ -279,5 +294,12 @@ mod tests {
         let missing = exec_result(126, b"OCI runtime exec failed: exec: \"curl\": executable file not found in $PATH\r\n");
         assert!(matches!(missing, Err(RuntimeError::Start { exit_code: 126, .. })), "{missing:?}");
         assert_eq!(exec_result(127, b"sh: curl: not found\n").map(|result| result.exit_code), Ok(127));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_slow_start_does_not_use_up_the_timeout() {
+        let after = |millis| tokio::time::sleep(Duration::from_millis(millis));
+        assert_eq!(timeout_from_start(Duration::from_secs(1), after(1500), after(2400)).await, Some(()));
+        assert_eq!(timeout_from_start(Duration::from_secs(1), after(1500), after(2600)).await, None);
     }
 }
