@@ -317,13 +317,13 @@ impl Planner<'_> {
     }
 
     pub(super) fn init(&self) -> Init {
-        let app_has_run = self.units.iter().any(|unit| {
-            unit.role == Role::App && self.seen.newest(unit.name()).is_some_and(|newest| self.seen.is_current(newest))
-        });
+        let app_has_run = self.units.iter().any(|unit| unit.role == Role::App && self.seen.has_run(unit));
+        let furthest = self.units.iter().rposition(|unit| unit.role != Role::Ephemeral && self.seen.has_run(unit));
         for (index, unit) in self.units.iter().enumerate() {
             match unit.role {
                 Role::App | Role::Ephemeral => break,
-                Role::Sidecar if app_has_run || self.seen.is_started(unit) => {}
+                // Once it has let a later container start, its restarts hold nothing back.
+                Role::Sidecar if Some(index) < furthest || self.seen.is_started(unit) => {}
                 Role::Sidecar => return Init::At(index),
                 Role::Init if app_has_run => {}
                 Role::Init => match self.seen.newest(unit.name()) {

@@ -9,6 +9,11 @@ use super::view::{Role, Unit};
 use crate::runtime::ContainerStatus;
 
 impl Observed {
+    /// Whether a container has an instance in the sandbox that is good now.
+    pub fn has_run(&self, unit: &Unit<'_>) -> bool {
+        self.newest(unit.name()).is_some_and(|newest| self.is_current(newest))
+    }
+
     /// Whether an instance has no postStart hook, or its hook has succeeded.
     pub fn is_past_post_start(&self, unit: &Unit<'_>, instance: &ContainerStatus) -> bool {
         let hook = self.memory.container(unit.name()).and_then(|memory| memory.post_start.as_ref());

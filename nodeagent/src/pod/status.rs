@@ -353,10 +353,11 @@ fn phase(pod: &Pod, seen: &Observed, status: &PodStatus) -> &'static str {
     let apps: Vec<_> = status.container_statuses.iter().flatten().collect();
     let app_has_run = apps.iter().any(|app| app.state.as_ref().is_some_and(|state| state.waiting.is_none()));
     let units = view::units(pod);
+    let is_initialized = app_has_run || units.iter().any(|unit| unit.role == Role::App && seen.has_run(unit));
     for unit in units.iter().filter(|unit| matches!(unit.role, Role::Init | Role::Sidecar)) {
         let newest = seen.newest(unit.name()).map(|newest| seen.standing(newest));
         match (unit.role, newest) {
-            (Role::Sidecar, _) => pending_init |= !app_has_run && !seen.is_started(unit),
+            (Role::Sidecar, _) => pending_init |= !is_initialized && !seen.is_started(unit),
             (_, Some(Standing::Dead { exit_code: 0, .. })) => {}
             (_, Some(Standing::Dead { exit_code, .. }))
                 if !restart::wanted(pod, unit.role, &unit.container, exit_code) =>

@@ -345,3 +345,13 @@ fn the_last_status_of_a_deleted_pod_says_that_its_sandbox_is_not_ready() {
     assert!(world.seen.sandbox().is_some(), "the status is written before the teardown");
     assert_eq!((phase(&world), condition(&world, "PodReadyToStartContainers")), ("Failed".into(), "False".into()));
 }
+
+#[test]
+fn a_sidecar_that_has_started_once_holds_nothing_back() {
+    let mut story = lines(&["pod sidecar/s.startup init/i a", "settle", "probe s startup=ok", "settle"]);
+    story.extend(lines(&["exit s 1", "settle", "exit i 0", "settle"]));
+    assert_eq!(container(&told(&story).0, "a"), "Running 0");
+    story.extend(lines(&["exit a 1", "settle", "exit a 1", "wait 2", "settle"]));
+    let (world, _) = told(&story);
+    assert_eq!((container(&world, "a"), phase(&world)), ("Waiting(CrashLoopBackOff) 1".into(), "Running".into()));
+}
