@@ -5,7 +5,7 @@ use std::fmt;
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::Pod;
 
-use super::observed::Observed;
+use super::observed::{Observed, Standing};
 use super::restart;
 use super::view::{Role, Unit};
 use crate::runtime::ContainerStatus;
@@ -52,6 +52,24 @@ impl Observed {
         unit.role == Role::App
             && self.restarts(pod, unit, instance, exit_code)
             && !restart::wanted(pod, unit.role, &unit.container, exit_code)
+    }
+
+    /// From when the back-off counts after an instance ended at `finished_at`; `None` if there is none.
+    ///
+    /// The kubelet replaces a container in the step that stops it, and then knows only the end of the instance before.
+    /// Only if that back-off is not over yet does a later step count from the new end.
+    pub fn backoff_start(&self, instance: &ContainerStatus, finished_at: Timestamp) -> Option<Timestamp> {
+        if self.ended_for_resize(instance) {
+            return None;
+        }
+        let memory = self.memory.container(&instance.name);
+        let Some(memory) = memory.filter(|memory| memory.interrupted.as_ref() == Some(&instance.id)) else {
+            return Some(finished_at);
+        };
+        let previous = self.instances(&instance.name).nth(1)?;
+        let Standing::Dead { finished_at: before, .. } = self.standing(previous) else { return None };
+        let is_over = restart::waits(memory.crash.as_ref(), &instance.spec_hash, before, finished_at).is_none();
+        Some(if is_over { before } else { finished_at })
     }
 }
 

@@ -441,21 +441,20 @@ impl Planner<'_> {
             Some((newest, Standing::Created)) => (newest.attempt, None),
             Some((newest, Standing::Running(_))) => return starts::post_start(self, unit, &newest.id),
             Some((newest, Standing::Dead { finished_at, exit_code, .. })) => {
-                let resized = self.seen.ended_for_resize(newest);
                 let again = unit.role == Role::Init && !self.seen.is_current(newest)
                     || self.seen.restarts(self.pod, unit, newest, exit_code);
                 if !again {
                     return;
                 }
                 let crash = self.seen.memory.container(&name).and_then(|memory| memory.crash.as_ref());
-                if resized {
+                let Some(failed_at) = self.seen.backoff_start(newest, finished_at) else {
                     return self.start_again(unit, newest.attempt + 1);
-                }
-                if let Some((delay, until)) = restart::waits(crash, &hash, finished_at, self.now) {
+                };
+                if let Some((delay, until)) = restart::waits(crash, &hash, failed_at, self.now) {
                     return self.crash_loop(unit, delay, finished_at, until);
                 }
                 let limits = self.seen.node.restarts.of(self.pod);
-                (newest.attempt + 1, Some(restart::raised(crash, &hash, finished_at, self.now, limits)))
+                (newest.attempt + 1, Some(restart::raised(crash, &hash, failed_at, self.now, limits)))
             }
         };
         if self.start_failed_lately(unit, &hash) {
@@ -470,7 +469,7 @@ impl Planner<'_> {
         }
     }
 
-    /// The successor of a container that ended for a resize waits for nothing but the pod's own limits.
+    /// A successor without a back-off waits for nothing but the pod's own limits.
     fn start_again(&mut self, unit: &Unit<'_>, attempt: u32) {
         let hash = view::spec_hash(&unit.container);
         if !self.start_failed_lately(unit, &hash) && !self.resize_first() {
