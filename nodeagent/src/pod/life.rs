@@ -24,7 +24,7 @@ pub enum Stage {
     Terminating,
     /// Nothing runs any more; containers, network, volumes and cgroup are taken away.
     Cleaning,
-    /// All gone: the last status is written and the object deleted.
+    /// All gone: the last status is written and the object deleted. Finalizers may still hold it.
     Deleting,
     /// Nothing is left, here or in the API.
     Gone,

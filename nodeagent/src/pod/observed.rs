@@ -179,6 +179,8 @@ pub struct Memory {
     pub stopping: Option<Timestamp>,
     /// The object is gone from the API.
     pub gone: bool,
+    /// Everything of it on this node has to go.
+    pub removing: bool,
     /// Everything of it on this node is gone.
     pub torn_down: bool,
     /// The object was deleted for good.
@@ -282,6 +284,7 @@ impl Memory {
             kill: None,
             stopping: None,
             gone: false,
+            removing: false,
             torn_down: false,
             deleted: false,
             messages: BTreeMap::new(),
@@ -383,7 +386,8 @@ impl Observed {
             self.memory.admission = Admission::Accepted;
         }
         self.notice_deadline(pod, now);
-        let ends = view::is_deleted(pod) || self.memory.gone || self.memory.kill.is_some();
+        self.memory.removing |= self.memory.gone || view::is_deleted(pod) && !view::is_held(pod);
+        let ends = self.memory.removing || self.memory.kill.is_some();
         if ends && self.memory.stopping.is_none() {
             self.memory.stopping = Some(now);
         }

@@ -238,6 +238,7 @@ pub fn plan(pod: &Pod, seen: &Observed, now: Timestamp) -> Plan {
         Stage::Completed => termination::complete(&mut planner),
         Stage::Terminating => termination::terminate(&mut planner),
         Stage::Cleaning => planner.act(Action::Teardown),
+        Stage::Deleting if seen.memory.deleted => {}
         Stage::Deleting => planner.act(Action::Delete),
     }
     if let Some(deadline) = seen.deadline(pod) {
@@ -290,12 +291,11 @@ impl Planner<'_> {
 
     fn stopping_stage(&self) -> Stage {
         let memory = &self.seen.memory;
-        let removes = view::is_deleted(self.pod) || memory.gone;
         match () {
-            () if memory.deleted || memory.gone && memory.torn_down => Stage::Gone,
+            () if memory.deleted && !view::has_finalizers(self.pod) || memory.gone && memory.torn_down => Stage::Gone,
             () if memory.torn_down => Stage::Deleting,
             () if self.seen.anything_alive() || memory.starting() => Stage::Terminating,
-            () if removes => Stage::Cleaning,
+            () if memory.removing => Stage::Cleaning,
             () => Stage::Completed,
         }
     }

@@ -367,6 +367,7 @@ impl World {
                     Some(k8s_openapi::apimachinery::pkg::apis::meta::v1::Time(self.now));
                 self.pod.metadata.deletion_grace_period_seconds = Some(grace);
             }
+            "finalizer" => self.pod.metadata.finalizers = Some(vec!["example.com/hold".to_owned()]),
             "gone" => self.seen.memory.gone = true,
             "image" => {
                 let image = args.next_pos().ok_or("which?")?.to_owned();

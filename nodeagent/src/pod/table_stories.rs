@@ -355,3 +355,22 @@ fn a_sidecar_that_has_started_once_holds_nothing_back() {
     let (world, _) = told(&story);
     assert_eq!((container(&world, "a"), phase(&world)), ("Waiting(CrashLoopBackOff) 1".into(), "Running".into()));
 }
+
+#[test]
+fn a_pod_that_has_ended_keeps_its_containers_while_a_finalizer_holds_it() {
+    for end in ["exit a 0", "wait 100"] {
+        let mut story = lines(&["pod a restart=Never deadline=100", "finalizer", "settle", end, "settle", "delete 0", "settle"]);
+        assert_eq!(told(&story).0.seen.containers.len(), 1, "{end}");
+        story.extend(lines(&["gone", "settle"]));
+        let (_, out) = told(&story);
+        assert!(out.ends_with("  tear down\nGone\n"), "{out}");
+    }
+}
+
+#[test]
+fn a_deleted_pod_is_known_until_its_finalizers_are_gone() {
+    let (mut world, out) = told(&lines(&["pod a", "finalizer", "settle", "delete 30", "settle"]));
+    assert!(out.ends_with("  delete object\n"), "{out}");
+    world.line("gone").unwrap();
+    assert_eq!(world.line("settle").as_deref(), Ok("Gone\n"));
+}

@@ -176,6 +176,16 @@ pub fn is_deleted(pod: &Pod) -> bool {
     pod.metadata.deletion_timestamp.is_some()
 }
 
+/// Whether its object outlasts the node's own deletion of it.
+pub fn has_finalizers(pod: &Pod) -> bool {
+    !is_static(pod) && pod.metadata.finalizers.as_ref().is_some_and(|finalizers| !finalizers.is_empty())
+}
+
+/// Whether it was deleted after its end, and only finalizers hold it. Their owners may still want its logs.
+pub fn is_held(pod: &Pod) -> bool {
+    is_terminal(pod) && pod.metadata.deletion_grace_period_seconds == Some(0) && has_finalizers(pod)
+}
+
 /// Whether it uses the node's network.
 pub fn host_network(pod: &Pod) -> bool {
     pod.spec.as_ref().and_then(|spec| spec.host_network).unwrap_or(false)
