@@ -93,6 +93,12 @@ fn ready_to_start(seen: &Observed, status: &PodStatus, phase: &str) -> Says {
     Says::because(KIND, false, "PodSandboxNotReady", message.to_owned())
 }
 
+/// Whether the API says that the pod is initialized.
+pub(super) fn was_initialized(pod: &Pod) -> bool {
+    let mut conditions = pod.status.iter().flat_map(|status| status.conditions.iter().flatten());
+    conditions.any(|condition| condition.type_ == "Initialized" && condition.status == "True")
+}
+
 fn initialized(pod: &Pod, seen: &Observed, status: &PodStatus, phase: &str) -> Says {
     if phase == "Succeeded" {
         return Says::because("Initialized", true, "PodCompleted", String::new());
@@ -110,12 +116,8 @@ fn initialized(pod: &Pod, seen: &Observed, status: &PodStatus, phase: &str) -> S
         })
         .map(|unit| unit.name().to_owned())
         .collect();
-    let was = |kind: &str| {
-        let conditions = pod.status.iter().flat_map(|status| status.conditions.iter().flatten());
-        conditions.into_iter().any(|condition| condition.type_ == kind && condition.status == "True")
-    };
     // A pod has been initialized once and for all, also where its init containers run again.
-    if incomplete.is_empty() || was("Initialized") {
+    if incomplete.is_empty() || was_initialized(pod) {
         return Says::yes("Initialized");
     }
     let message = format!("containers with incomplete status: [{}]", incomplete.join(" "));

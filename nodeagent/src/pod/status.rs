@@ -169,8 +169,9 @@ fn was_due(pod: &Pod, seen: &Observed, unit: &Unit<'_>) -> bool {
         Role::Ephemeral => false,
         Role::App => {
             let well = |last: &Unit<'_>| match seen.newest(last.name()).map(|newest| seen.standing(newest)) {
-                Some(Standing::Dead { exit_code, .. }) => last.role == Role::Sidecar || exit_code == 0,
-                Some(Standing::Running(_)) => last.role == Role::Sidecar,
+                _ if last.role == Role::Sidecar => conditions::was_initialized(pod),
+                Some(Standing::Dead { exit_code, .. }) => exit_code == 0,
+                Some(Standing::Running(_)) => false,
                 Some(Standing::Created) | None => view::record(pod, last.name()).is_some_and(|record| record.ready),
             };
             inits.last().is_none_or(|last| well(last)) || units.iter().any(|unit| unit.role == Role::App && has_run(unit))

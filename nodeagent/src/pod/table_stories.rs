@@ -374,3 +374,9 @@ fn a_deleted_pod_is_known_until_its_finalizers_are_gone() {
     world.line("gone").unwrap();
     assert_eq!(world.line("settle").as_deref(), Ok("Gone\n"));
 }
+
+#[test]
+fn a_container_behind_a_sidecar_that_never_started_is_not_lost() {
+    let (world, _) = told(&lines(&["pod sidecar/s.startup a", "settle", "delete 30", "settle"]));
+    assert_eq!((container(&world, "a"), phase(&world)), ("Waiting(PodInitializing) 0".into(), "Failed".into()));
+}

@@ -138,6 +138,7 @@ pub fn log_container(
     let Some(report) = report else {
         return Err(Status::failed_precondition(format!("container {name:?} in pod {pod_name:?} is not available")));
     };
+    let ended = report.state.as_ref().and_then(|state| state.terminated.as_ref());
     Err(Status::failed_precondition(match waits {
         Some("ErrImagePull") => {
             format!("container {name:?} in pod {pod_name:?} is waiting to start: image can't be pulled")
@@ -146,7 +147,8 @@ pub fn log_container(
             format!("container {name:?} in pod {pod_name:?} is waiting to start: trying and failing to pull image")
         }
         Some(reason) => format!("container {name:?} in pod {pod_name:?} is waiting to start: {reason}"),
-        None if report.state.as_ref().is_some_and(|state| state.terminated.is_some()) => return Err(removed()),
+        None if ended.is_some_and(|ended| ended.container_id.is_some()) => return Err(removed()),
+        None if ended.is_some() => format!("container {name:?} in pod {pod_name:?} is terminated"),
         None => format!("container {name:?} in pod {pod_name:?} is waiting to start - no logs yet"),
     }))
 }
@@ -221,6 +223,8 @@ mod tests {
         let asked = |pod: &Pod, list: &[ContainerStatus], previous| log_container(Some(pod), &wanted("c"), list, previous).unwrap_err();
         let none = serde_json::json!({});
         assert_eq!(asked(&status(&ended, &none), &[], false).message(), text);
+        let never_ran = serde_json::json!({"terminated": {"exitCode": 137}});
+        assert_eq!(asked(&status(&never_ran, &none), &[], false).message(), "container \"c\" in pod \"web\" is terminated");
         let running = serde_json::json!({"running": {}});
         assert_eq!(asked(&status(&running, &ended), &[container("c", 1, "running")], true).message(), text);
     }
