@@ -6,7 +6,7 @@ use jiff::Timestamp;
 use k8s_openapi::api::core::v1::{ContainerStatus, Pod, PodCondition, PodStatus};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
-use super::observed::Observed;
+use super::observed::{DEADLINE, Observed};
 use super::reset;
 use super::view::{self, Role};
 use crate::node::preemption;
@@ -33,7 +33,9 @@ impl Says {
 pub fn build(pod: &Pod, seen: &Observed, status: &PodStatus, now: Timestamp) -> Vec<PodCondition> {
     let phase = status.phase.as_deref().unwrap_or_default();
     let ready_to_start = ready_to_start(seen, status, phase);
-    let containers = containers_ready(pod, status, phase);
+    // Past its deadline a pod is out of service at once, while its phase waits for its containers.
+    let is_overdue = phase != "Succeeded" && seen.memory.kill.as_ref().is_some_and(|kill| kill.reason == DEADLINE);
+    let containers = containers_ready(pod, status, if is_overdue { "Failed" } else { phase });
     let ready = ready(pod, &containers);
     let mut all = vec![ready_to_start, initialized(pod, seen, status, phase), ready, containers, Says::yes("PodScheduled")];
     if reset::may_happen(pod) {

@@ -380,3 +380,9 @@ fn a_container_behind_a_sidecar_that_never_started_is_not_lost() {
     let (world, _) = told(&lines(&["pod sidecar/s.startup a", "settle", "delete 30", "settle"]));
     assert_eq!((container(&world, "a"), phase(&world)), ("Waiting(PodInitializing) 0".into(), "Failed".into()));
 }
+
+#[test]
+fn a_pod_past_its_deadline_is_not_ready_while_it_stops() {
+    let (world, _) = told(&lines(&["pod a deadline=60", "settle", "wait 60", "begin"]));
+    assert_eq!((phase(&world), condition(&world, "Ready")), ("Running".into(), "False".into()));
+}
