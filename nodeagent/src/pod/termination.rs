@@ -137,7 +137,7 @@ fn pre_stop(
 ) -> bool {
     let memory = &planner.seen.memory;
     let done = memory.container(unit.name()).is_some_and(|memory| memory.pre_stop.as_deref() == Some(id));
-    if done || !has_pre_stop(unit) || memory.gone {
+    if done || !has_pre_stop(unit) {
         return true;
     }
     let deadline = after(started, seconds(grace_seconds));
