@@ -529,7 +529,7 @@ impl Observed {
                         reason: "PostStartHookError".to_owned(),
                         message: message.clone(),
                         at: now,
-                        id: None,
+                        id: Some(id.clone()),
                         spec_hash: String::new(),
                         instance: None,
                     });

@@ -461,9 +461,8 @@ impl Planner<'_> {
             return;
         }
         // The wait is raised once per instance that ended, not once per try to start the next one.
-        let failed_before = self.seen.memory.container(&name).is_some_and(|memory| {
-            memory.failure.as_ref().is_some_and(|failure| failure.id.is_none() && failure.reason != "PostStartHookError")
-        });
+        let failure = self.seen.memory.container(&name).and_then(|memory| memory.failure.as_ref());
+        let failed_before = failure.is_some_and(|failure| failure.id.is_none());
         if !self.resize_first() {
             self.act(Action::Start { container: name, attempt, raised: raised.filter(|_| !failed_before) });
         }

@@ -305,7 +305,7 @@ fn default_waiting(pod: &Pod, seen: &Observed, unit: &Unit<'_>) -> ContainerStat
     // Too short a time to be worth a write.
     let progress = if progress == super::worker::CREATING { "" } else { progress };
     let failure = seen.memory.container(unit.name()).and_then(|memory| memory.failure.as_ref());
-    match failure.filter(|failure| failure.id.is_none() && failure.reason != "PostStartHookError") {
+    match failure.filter(|failure| failure.id.is_none()) {
         // The next try is under way: the reason of the last one stays until there is a better one.
         Some(failure) => waits(&failure.reason, &failure.message),
         None => waits(if has_init { "PodInitializing" } else { "ContainerCreating" }, progress),

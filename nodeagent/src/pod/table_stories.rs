@@ -386,3 +386,11 @@ fn a_pod_past_its_deadline_is_not_ready_while_it_stops() {
     let (world, _) = told(&lines(&["pod a deadline=60", "settle", "wait 60", "begin"]));
     assert_eq!((phase(&world), condition(&world, "Ready")), ("Running".into(), "False".into()));
 }
+
+#[test]
+fn a_post_start_hook_that_keeps_failing_is_named_before_the_back_off() {
+    let mut story = lines(&["pod a.postStart", "fail postStart/a x no", "fail postStart/a x no", "settle"]);
+    assert_eq!(container(&told(&story).0, "a"), "Waiting(PostStartHookError) 1");
+    story.extend(lines(&["wait 3", "settle"]));
+    assert_eq!(container(&told(&story).0, "a"), "Waiting(CrashLoopBackOff) 1");
+}
