@@ -46,7 +46,11 @@ pub(super) fn one_at_a_time(planner: &mut Planner<'_>) {
     let is_blocked = ordered.iter().any(|name| is_starting(name));
     let due = ordered.iter().filter(|name| !is_blocked && planned.contains(&Op::Start((**name).to_owned())));
     // Every container gets its first turn before one that has failed gets a second.
-    let next = due.min_by_key(|name| seen.newest(name).is_some_and(|newest| seen.is_current(newest))).copied();
+    let was_tried = |name: &str| {
+        let has_failed = seen.memory.container(name).is_some_and(|memory| memory.failure.is_some());
+        has_failed || seen.newest(name).is_some_and(|newest| seen.is_current(newest))
+    };
+    let next = due.copied().min_by_key(|name| was_tried(name));
     planner.actions.retain(|action| match action {
         Action::Start { container, .. } => !ordered.contains(&container.as_str()) || next == Some(container.as_str()),
         _ => true,

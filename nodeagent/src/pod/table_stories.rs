@@ -394,3 +394,11 @@ fn a_post_start_hook_that_keeps_failing_is_named_before_the_back_off() {
     story.extend(lines(&["wait 3", "settle"]));
     assert_eq!(container(&told(&story).0, "a"), "Waiting(CrashLoopBackOff) 1");
 }
+
+#[test]
+fn slow_pulls_that_fail_do_not_keep_a_later_container_from_its_turn() {
+    let mut story = lines(&["pod a b c", "fail a ErrImagePull no", "fail b ErrImagePull no", "step", "step", "step"]);
+    story.extend(lines(&["step", "begin", "wait 30", "finish", "step"]));
+    let (_, out) = told(&story);
+    assert!(out.ends_with("  start a/0\n  start b/0\n  start c/0\n"), "{out}");
+}
