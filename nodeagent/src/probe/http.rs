@@ -76,7 +76,7 @@ pub fn port(container: &Container, port: &IntOrString) -> Result<u16, String> {
     let valid = number.and_then(|number| u16::try_from(number).ok()).filter(|number| *number > 0);
     valid.ok_or_else(|| match port {
         IntOrString::Int(number) => format!("invalid port number: {number}"),
-        IntOrString::String(name) => format!("couldn't find port: {name}"),
+        IntOrString::String(name) => format!("port {name:?} not found"),
     })
 }
 
@@ -206,8 +206,10 @@ async fn exchange<S>(stream: S, request: &Request, default_agent: &str) -> Resul
 where
     S: hyper::rt::Read + hyper::rt::Write + Unpin + Send + 'static,
 {
-    let (mut sender, connection) =
-        hyper::client::conn::http1::handshake(stream).await.map_err(|error| error.to_string())?;
+    let mut client = hyper::client::conn::http1::Builder::new();
+    // As Go writes them: small servers compare the names of headers letter by letter.
+    client.title_case_headers(true);
+    let (mut sender, connection) = client.handshake(stream).await.map_err(|error| error.to_string())?;
     let connection = tokio::spawn(connection);
     let result = async {
         let message = message(request, default_agent)?;
@@ -223,26 +225,29 @@ where
 }
 
 fn message(request: &Request, default_agent: &str) -> Result<hyper::Request<Empty<Bytes>>, String> {
-    let mut headers: BTreeMap<String, String> = BTreeMap::new();
-    headers.insert("host".to_owned(), request.authority());
-    headers.insert("user-agent".to_owned(), default_agent.to_owned());
-    headers.insert("accept".to_owned(), "*/*".to_owned());
-    headers.insert("connection".to_owned(), "close".to_owned());
+    let authority = request.authority();
+    let mut headers: BTreeMap<String, Vec<&str>> = BTreeMap::new();
     for (name, value) in &request.headers {
-        let name = name.to_ascii_lowercase();
-        // An empty value of these two takes the header away.
-        if value.is_empty() && (name == "accept" || name == "user-agent") {
-            headers.remove(&name);
-        } else {
-            headers.insert(name, value.clone());
+        headers.entry(name.to_ascii_lowercase()).or_default().push(value.as_str());
+    }
+    for (name, default) in [("host", authority.as_str()), ("user-agent", default_agent), ("accept", "*/*"), ("connection", "close")] {
+        let values = headers.entry(name.to_owned()).or_default();
+        let first = values.first().copied();
+        match (name, first) {
+            (_, None) | ("host", Some("")) => *values = vec![default],
+            (_, Some("")) => values.clear(),
+            ("host" | "user-agent", Some(_)) => values.truncate(1),
+            (_, Some(_)) => {}
         }
     }
     let mut message =
         hyper::Request::builder().uri(&request.path).body(Empty::new()).map_err(|error| error.to_string())?;
-    for (name, value) in headers {
+    for (name, values) in headers {
         let name = HeaderName::from_bytes(name.as_bytes()).map_err(|error| error.to_string())?;
-        let value = HeaderValue::from_str(&value).map_err(|error| error.to_string())?;
-        message.headers_mut().insert(name, value);
+        for value in values {
+            let value = HeaderValue::from_str(value).map_err(|error| error.to_string())?;
+            message.headers_mut().append(name.clone(), value);
+        }
     }
     Ok(message)
 }
@@ -289,6 +294,17 @@ mod tests {
         }
         assert_eq!(from.towards("/login").unwrap().headers.len(), 2);
         assert_eq!(from.towards("http://10.0.0.1/").unwrap().headers.len(), 1);
+    }
+
+    #[test]
+    fn headers_may_repeat_and_empty_ones_take_a_default_away() {
+        let given = [("Cookie", "a=1"), ("cookie", "b=2"), ("Accept", ""), ("Host", ""), ("User-Agent", "x"), ("User-Agent", "y")];
+        let headers = given.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect();
+        let request = Request { host: "10.0.0.1".to_owned(), port: 80, tls: false, path: "/".to_owned(), headers };
+        let sent = message(&request, "test").unwrap();
+        let mut lines: Vec<_> = sent.headers().iter().map(|(name, value)| format!("{name}: {}", value.to_str().unwrap())).collect();
+        lines.sort();
+        assert_eq!(lines, ["connection: close", "cookie: a=1", "cookie: b=2", "host: 10.0.0.1:80", "user-agent: x"]);
     }
 
     /// A server that answers each request with what `answer` makes of its path.
