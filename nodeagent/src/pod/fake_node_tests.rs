@@ -60,3 +60,11 @@ async fn only_the_pod_of_a_job_ends_by_itself() {
     bare.live(Duration::from_secs(60)).await;
     assert!(phase("Running")(&bare.api.status.lock()));
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_readiness_probe_that_fails_at_the_start_is_repeated_soon_once() {
+    let probe = json!({"exec": {"command": ["false"]}, "periodSeconds": 60});
+    let bench = Bench::new(json!({"containers": [{"name": "c", "image": "app:1", "readinessProbe": probe}]})).await;
+    bench.live(Duration::from_secs(30)).await;
+    assert_eq!(bench.api.events.lock().iter().filter(|event| event.contains("Readiness probe failed")).count(), 2);
+}

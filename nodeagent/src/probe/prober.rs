@@ -48,6 +48,7 @@ impl Prober {
         tokio::time::sleep(wait).await;
         let mut ticks = tokio::time::interval(schedule.period);
         ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
+        let mut first_retry = Some(schedule.first_retry).filter(|retry| *retry < schedule.period);
         loop {
             ticks.tick().await;
             let early = crate::clock::now() < schedule.counts_from;
@@ -57,6 +58,9 @@ impl Prober {
                 if matches!(answer, Answer::Unknown(_)) {
                     answer = self.ask(&runtime).await;
                 }
+            }
+            if let Some(retry) = first_retry.take().filter(|_| answer != Answer::Success) {
+                ticks.reset_after(retry);
             }
             if early && matches!(answer, Answer::Failure(_) | Answer::Unknown(_)) {
                 continue;

@@ -21,6 +21,8 @@ pub struct Schedule {
     pub counts_from: Timestamp,
     /// Between two attempts.
     pub period: Duration,
+    /// Between the first two attempts instead, if the first one fails.
+    pub first_retry: Duration,
 }
 
 impl Schedule {
@@ -33,9 +35,13 @@ impl Schedule {
         let delay = seconds(probe.initial_delay_seconds, 0);
         let (soon, settled) = (after(started_at, delay), after(started_at, delay.max(period)));
         match kind {
-            Kind::Startup => Self { first: soon, counts_from: settled, period },
-            Kind::Liveness => Self { first: settled, counts_from: settled, period },
-            Kind::Readiness => Self { first: soon, counts_from: soon, period },
+            Kind::Startup => Self { first: soon, counts_from: settled, period, first_retry: period },
+            Kind::Liveness => Self { first: settled, counts_from: settled, period, first_retry: period },
+            Kind::Readiness => {
+                // The kubelet probes an unready container at each sync of its pod, and a start causes two of them.
+                let first_retry = if delay.is_zero() { Duration::from_secs(1) } else { period };
+                Self { first: soon, counts_from: soon, period, first_retry }
+            }
         }
     }
 }
