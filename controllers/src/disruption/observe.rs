@@ -9,7 +9,7 @@ use k8s_openapi::api::core::v1::Pod;
 use k8s_openapi::api::policy::v1::PodDisruptionBudget;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
 
-use super::plan::Observed;
+use super::plan::{Observed, Scale};
 use crate::common::{Key, owners, selector};
 use crate::runtime::Context;
 
@@ -43,9 +43,10 @@ pub async fn observe(context: &Context, budget: &PodDisruptionBudget) -> Result<
 }
 
 /// What a controller wants; of a ReplicaSet what its Deployment wants. `None`: it is not there, or has no scale.
-async fn scale(context: &Context, namespace: &str, owner: &OwnerReference) -> Result<Option<i32>, Error> {
+async fn scale(context: &Context, namespace: &str, owner: &OwnerReference) -> Result<Option<Scale>, Error> {
     let same = |uid: Option<&String>| uid == Some(&owner.uid);
-    Ok(match (owner.kind.as_str(), owner.api_version.split('/').next().unwrap_or_default()) {
+    let mut uid = owner.uid.clone();
+    let replicas = match (owner.kind.as_str(), owner.api_version.split('/').next().unwrap_or_default()) {
         ("ReplicaSet", "apps" | "extensions") => {
             let set = context.replica_sets.cache().get(namespace, &owner.name).filter(|set| same(set.metadata.uid.as_ref()));
             let Some(set) = set else { return Ok(None) };
@@ -53,8 +54,13 @@ async fn scale(context: &Context, namespace: &str, owner: &OwnerReference) -> Re
                 let deployment = context.deployments.cache().get(namespace, &above.name)?;
                 (deployment.metadata.uid.as_ref() == Some(&above.uid)).then_some(deployment)
             });
-            let own = set.spec.replicas.unwrap_or(1);
-            Some(deployment.map_or(own, |deployment| deployment.spec.replicas.unwrap_or(1)))
+            match deployment {
+                Some(deployment) => {
+                    uid = deployment.metadata.uid.clone().unwrap_or_default();
+                    Some(deployment.spec.replicas.unwrap_or(1))
+                }
+                None => Some(set.spec.replicas.unwrap_or(1)),
+            }
         }
         ("ReplicationController", "v1") => {
             let found = context.replication_controllers.cache().get(namespace, &owner.name);
@@ -67,8 +73,9 @@ async fn scale(context: &Context, namespace: &str, owner: &OwnerReference) -> Re
             Err(error) if error.is_not_found() => None,
             Err(error) => return Err(error),
         },
-        (kind, group) => return custom_scale(context, namespace, owner, (group, kind)).await,
-    })
+        (kind, group) => custom_scale(context, namespace, owner, (group, kind)).await?,
+    };
+    Ok(replicas.map(|replicas| Scale { uid, replicas }))
 }
 
 /// What a custom resource with a scale wants.

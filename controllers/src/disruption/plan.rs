@@ -16,13 +16,22 @@ use crate::common::{Note, Plan, pods, selector, time};
 /// How long an eviction may take to become a deletion before it no longer counts.
 pub const DELETION_TIMEOUT: Duration = Duration::from_secs(120);
 
+/// How many pods a workload wants.
+#[derive(Debug, Clone)]
+pub struct Scale {
+    /// The workload's UID. The ReplicaSets of a Deployment all have the Deployment's scale.
+    pub uid: String,
+    /// Its `spec.replicas`.
+    pub replicas: i32,
+}
+
 /// What there is.
 #[derive(Debug, Clone)]
 pub struct Observed {
     /// The pods that the budget selects.
     pub pods: Vec<Arc<Pod>>,
     /// What the pods' controllers want, by the controllers' UIDs. One that is missing was not found.
-    pub scales: BTreeMap<String, i32>,
+    pub scales: BTreeMap<String, Scale>,
     /// The time.
     pub now: Timestamp,
 }
@@ -128,7 +137,7 @@ fn scale(observed: &Observed) -> Result<(i32, bool), String> {
             continue;
         };
         let found = observed.scales.get(&owner.uid).ok_or_else(|| format!("found no controllers for pod {:?}", pods::name(pod)))?;
-        wanted.insert(&owner.uid, *found);
+        wanted.insert(&found.uid, found.replicas);
     }
     Ok((wanted.values().fold(0, |sum, one| sum.saturating_add(*one)), unmanaged))
 }
@@ -211,7 +220,8 @@ mod tests {
         let name = |number: usize| format!("p{number}");
         let ready_pods = (0..ready).map(|number| pod(&name(number)).ready_since(0).owned_by("rs").arc());
         let other = (ready..ready + unready).map(|number| pod(&name(number)).owned_by("rs").arc());
-        Observed { pods: ready_pods.chain(other).collect(), scales: [("rs".to_owned(), 10)].into(), now: at(100) }
+        let scale = Scale { uid: "deployment".to_owned(), replicas: 10 };
+        Observed { pods: ready_pods.chain(other).collect(), scales: [("rs".to_owned(), scale)].into(), now: at(100) }
     }
 
     fn numbers(spec: Value, observed: &Observed) -> (i32, i32, i32, i32) {
@@ -232,6 +242,15 @@ mod tests {
         assert_eq!(numbers(json!({"maxUnavailable": "25%"}), &observed(8, 2)), (10, 7, 8, 1));
         assert_eq!(numbers(json!({"minAvailable": 0}), &observed(0, 0)), (0, 0, 0, 0));
         assert_eq!(numbers(json!({"maxUnavailable": 20}), &observed(1, 0)), (10, 0, 1, 1));
+    }
+
+    #[test]
+    fn a_deployment_counts_once_during_a_rollout() {
+        let mut world = observed(9, 0);
+        world.pods.push(pod("new").ready_since(0).owned_by("new-rs").arc());
+        let scale = world.scales["rs"].clone();
+        world.scales.insert("new-rs".to_owned(), scale);
+        assert_eq!(numbers(json!({"maxUnavailable": 1}), &world), (10, 9, 10, 1));
     }
 
     #[test]
