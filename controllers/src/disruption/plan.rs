@@ -4,10 +4,11 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use balsa_api::meta::split_api_version;
 use balsa_api::pod::{Round, scaled_count};
 use k8s_openapi::api::core::v1::Pod;
 use k8s_openapi::api::policy::v1::{PodDisruptionBudget, PodDisruptionBudgetStatus};
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, OwnerReference, Time};
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use k8s_openapi::jiff::Timestamp;
 
@@ -136,10 +137,19 @@ fn scale(observed: &Observed) -> Result<(i32, bool), String> {
             unmanaged = true;
             continue;
         };
-        let found = observed.scales.get(&owner.uid).ok_or_else(|| format!("found no controllers for pod {:?}", pods::name(pod)))?;
+        let found = observed.scales.get(&owner.uid).ok_or_else(|| why_no_scale(pod, owner))?;
         wanted.insert(&found.uid, found.replicas);
     }
     Ok((wanted.values().fold(0, |sum, one| sum.saturating_add(*one)), unmanaged))
+}
+
+fn why_no_scale(pod: &Pod, owner: &OwnerReference) -> String {
+    let (group, version) = split_api_version(&owner.api_version);
+    let kind = balsa_api::kinds::find_kind(group, version, &owner.kind);
+    match kind.filter(|kind| kind.subresources().iter().all(|subresource| subresource.name != "scale")) {
+        Some(kind) => format!("{} does not implement the scale subresource", kind.gvr()),
+        None => format!("found no controllers for pod {:?}", pods::name(pod)),
+    }
 }
 
 /// A number, or a part of `total`, rounded up.
@@ -274,6 +284,12 @@ mod tests {
         assert!(outcome.notes[0].message.contains("found no controllers for pod \"p0\""), "{:?}", outcome.notes);
         let closed = budget(json!({"maxUnavailable": 1}), serde_json::to_value(plan(&budget(json!({"maxUnavailable": 1}), Value::Null), &world).plan.status).unwrap());
         assert!(plan(&closed, &world).plan.is_quiet());
+    }
+
+    #[test]
+    fn a_controller_without_a_scale_is_named() {
+        let owner = OwnerReference { api_version: "apps/v1".to_owned(), kind: "DaemonSet".to_owned(), ..OwnerReference::default() };
+        assert_eq!(why_no_scale(&pod("p").arc(), &owner), "daemonsets.apps does not implement the scale subresource");
     }
 
     #[test]
