@@ -26,7 +26,11 @@ fn condition(claim: &PersistentVolumeClaim, users: &[Arc<Pod>], now: Timestamp) 
         ("False", "PodUsingPVC", "A pod is currently referencing this PVC")
     };
     let mut present = claim.status.iter().flat_map(|status| status.conditions.iter().flatten());
-    let is_due = claim.metadata.deletion_timestamp.is_none() && !present.any(|one| one.type_ == "Unused" && one.status == status);
+    // An earlier write would conflict with those that bind the claim.
+    let is_bound = claim.status.as_ref().is_some_and(|status| status.phase.as_deref() == Some("Bound"));
+    let is_due = is_bound
+        && claim.metadata.deletion_timestamp.is_none()
+        && !present.any(|one| one.type_ == "Unused" && one.status == status);
     is_due.then(|| json!({"type": "Unused", "status": status, "reason": reason, "message": message, "lastTransitionTime": time::api(now)}))
 }
 
@@ -75,7 +79,8 @@ mod tests {
     #[test]
     fn a_claim_is_used_until_its_pods_have_finished() {
         let written = |present: &str, phases: &[&str]| {
-            let claim = from_value(json!({"status": {"conditions": [{"type": "Unused", "status": present}]}})).unwrap();
+            let claim =
+                from_value(json!({"status": {"phase": "Bound", "conditions": [{"type": "Unused", "status": present}]}})).unwrap();
             let users: Vec<_> =
                 phases.iter().map(|phase| Arc::new(from_value(json!({"status": {"phase": phase}})).unwrap())).collect();
             condition(&claim, &users, Timestamp::UNIX_EPOCH).map(|condition| condition["status"].clone())
@@ -85,5 +90,11 @@ mod tests {
             [written("False", &["Succeeded"]), written("True", &["Running"])],
             [Some(json!("True")), Some(json!("False"))]
         );
+    }
+
+    #[test]
+    fn a_pending_claim_gets_no_condition() {
+        let claim = from_value(json!({"status": {"phase": "Pending"}})).unwrap();
+        assert_eq!(condition(&claim, &[], Timestamp::UNIX_EPOCH), None);
     }
 }
