@@ -249,3 +249,22 @@ async fn an_eviction_of_another_pod_is_refused_as_a_delete_is() {
     let (code, refusal) = server.post(&format!("{PODS}/p/eviction"), eviction).await;
     assert!(code == 409 && refusal.to_string().contains("the UID in the precondition (other) does not match"), "{refusal}");
 }
+
+#[tokio::test]
+async fn a_terminating_namespace_refuses_bindings_evictions_and_tokens() {
+    let server = Server::start().await;
+    let namespace = "/api/v1/namespaces/going";
+    server.create("/api/v1/namespaces", json!({"metadata": {"name": "going"}})).await;
+    server.create(&format!("{namespace}/serviceaccounts"), json!({"metadata": {"name": "default"}})).await;
+    server.create(&format!("{namespace}/pods"), pod("p", json!({}))).await;
+    assert_eq!(server.delete(namespace, json!({})).await.0, 200);
+    server.settle().await;
+    for (path, body) in [
+        ("pods/p/binding", json!({"metadata": {"name": "p"}, "target": {"name": "n"}})),
+        ("pods/p/eviction", json!({"apiVersion": "policy/v1", "kind": "Eviction", "metadata": {"name": "p"}})),
+        ("serviceaccounts/default/token", json!({"apiVersion": "authentication.k8s.io/v1", "kind": "TokenRequest", "spec": {}})),
+    ] {
+        let (code, refusal) = server.post(&format!("{namespace}/{path}"), body).await;
+        assert!(code == 403 && refusal.to_string().contains("NamespaceTerminating"), "{path}: {refusal}");
+    }
+}

@@ -58,6 +58,14 @@ pub fn mutate<'a>(
     })
 }
 
+/// Admits a binding, an eviction or a token request, and returns it as webhooks and policies leave it.
+pub async fn post(cx: &Context<'_>, hooks: &Hooks, review: &Review<'_>, object: Value) -> ApiResult<Value> {
+    if cx.has(PlugIn::NamespaceLifecycle) {
+        namespace_lifecycle::admit(cx, review).await?;
+    }
+    hooks::post(cx, hooks, review, object).await
+}
+
 /// The name in messages: what is yet to be named goes by the prefix of its name. Pure.
 fn shown_name<'a>(name: &'a str, object: &'a Value) -> &'a str {
     [name, value::text(object, "/metadata/generateName")].into_iter().find(|name| !name.is_empty()).unwrap_or("Unknown")

@@ -6,7 +6,7 @@ use balsa_api::status::{ApiError, ApiResult, aggregate};
 use k8s_openapi::jiff::Timestamp;
 use serde_json::{Value, json};
 
-use crate::admission::{hooks, topology};
+use crate::admission::{self, topology};
 use crate::pipeline::Api;
 use crate::request::{Call, Found, Operation, Preconditions, Review, Target, Write};
 use crate::value;
@@ -77,7 +77,7 @@ impl Api {
         let mut binding = binding.clone();
         let node = value::text(&binding, "/target/name").to_owned();
         topology::label(&self.admission(), &node, &mut binding);
-        let binding = hooks::post(&self.admission(), &self.hooks, &review, binding).await?;
+        let binding = admission::post(&self.admission(), &self.hooks, &review, binding).await?;
         let write = Write { target, part: Part::Other("binding"), by_rules: false };
         self.modify(call, write, &|pod| bind(target, pod, &binding, call.now)).await
     }

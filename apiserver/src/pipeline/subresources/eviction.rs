@@ -9,7 +9,7 @@ use balsa_api::status::{ApiError, ApiResult};
 use k8s_openapi::jiff::Timestamp;
 use serde_json::{Value, json};
 
-use crate::admission::hooks;
+use crate::admission;
 use crate::pipeline::Api;
 use crate::request::{Call, DeleteOptions, Operation, Preconditions, Propagation, Review, Target, Write};
 use crate::value;
@@ -130,12 +130,12 @@ impl Api {
     /// Evicts a pod, or says why not.
     pub async fn evict(&self, call: &Call, target: Target<'_>, eviction: &Value) -> ApiResult<()> {
         let review = Review { call, target, operation: Operation::Create, subresource: "eviction", old: None };
-        let eviction = hooks::post(&self.admission(), &self.hooks, &review, eviction.clone()).await?;
+        let eviction = admission::post(&self.admission(), &self.hooks, &review, eviction.clone()).await?;
         let options = delete_options(eviction.get("deleteOptions").unwrap_or(&Value::Null))?;
         let dry_run = call.dry_run || options.dry_run;
         for _ in 0..ATTEMPTS {
             let pod = self.fetch(target).await?.ok_or_else(|| target.not_found())?.value;
-            crate::admission::node_restriction::admit_eviction(call, target, &pod)?;
+            admission::node_restriction::admit_eviction(call, target, &pod)?;
             let guard = if needs_no_budget(&pod) {
                 if is_over(&pod) { Guard::None } else { Guard::Unhealthy(String::new()) }
             } else {

@@ -5,7 +5,7 @@ use balsa_api::meta::GroupVersionKind;
 use balsa_api::status::{ApiError, ApiResult};
 use serde_json::{Value, json};
 
-use crate::admission::hooks;
+use crate::admission;
 use crate::authn::token::{Bound, Subject};
 use crate::pipeline::Api;
 use crate::request::{Call, Operation, Review, Target};
@@ -23,12 +23,12 @@ const POD_REAL_SECONDS: i64 = 365 * 24 * 3600;
 impl Api {
     /// Answers a TokenRequest.
     pub async fn request_token(&self, call: &Call, target: Target<'_>, request: &Value) -> ApiResult<Value> {
-        let account = self.lookup(target).await?.ok_or_else(|| target.not_found())?.value;
         let review = Review { call, target, operation: Operation::Create, subresource: "token", old: None };
-        let request = &hooks::post(&self.admission(), &self.hooks, &review, request.clone()).await?;
+        let request = &admission::post(&self.admission(), &self.hooks, &review, request.clone()).await?;
+        let account = self.lookup(target).await?.ok_or_else(|| target.not_found())?.value;
         let seconds = request.pointer("/spec/expirationSeconds").and_then(Value::as_i64).unwrap_or(3600);
         self.check_request(target, seconds)?;
-        crate::admission::node_restriction::admit_token(&self.admission(), call, target, request).await?;
+        admission::node_restriction::admit_token(&self.admission(), call, target, request).await?;
         let bound = self.bound_object(target, request.pointer("/spec/boundObjectRef").unwrap_or(&Value::Null)).await?;
         let mut audiences = value::strings(request, "/spec/audiences");
         if audiences.is_empty() {
