@@ -3,6 +3,7 @@
 use balsa_api::cursor::At;
 use balsa_api::kind::Part;
 use balsa_api::status::{ApiError, ApiResult, aggregate};
+use balsa_api::validate::text::subdomain_problems;
 use k8s_openapi::jiff::Timestamp;
 use serde_json::{Value, json};
 
@@ -57,11 +58,14 @@ fn check(binding: &Value) -> ApiResult<()> {
     let target = At::root(binding).get("target");
     let (kind, name) = (target.get("kind"), target.get("name"));
     let mut findings = Vec::new();
-    if !matches!(kind.str(), "" | "Node") {
+    let is_node = matches!(kind.str(), "" | "Node");
+    if !is_node {
         findings.push(kind.not_supported(&["Node", "<empty>"]));
     }
     if name.is_empty() {
         findings.push(name.required(""));
+    } else if is_node {
+        findings.extend(subdomain_problems(name.str()).iter().map(|problem| name.invalid(problem)));
     }
     match aggregate(findings.iter().map(ToString::to_string).collect()) {
         None => Ok(()),
@@ -91,6 +95,8 @@ mod tests {
     fn a_binding_names_a_node() {
         let refused = |target: Value| check(&json!({ "target": target })).err().map(|error| (error.code, error.message));
         assert_eq!((refused(json!({"name": "n"})), refused(json!({"kind": "Node", "name": "n"}))), (None, None));
+        let (_, message) = refused(json!({"name": "Node_1"})).unwrap();
+        assert!(message.starts_with("target.name: Invalid value: \"Node_1\": a lowercase RFC 1123 subdomain"), "{message}");
         let unsupported = "target.kind: Unsupported value: \"Pod\": supported values: \"Node\", \"<empty>\"";
         assert_eq!(refused(json!({"kind": "Pod", "name": "n"})), Some((500, unsupported.to_owned())));
         assert_eq!(refused(json!({"kind": "Pod"})), Some((500, format!("[{unsupported}, target.name: Required value]"))));
