@@ -268,3 +268,18 @@ async fn a_terminating_namespace_refuses_bindings_evictions_and_tokens() {
         assert!(code == 403 && refusal.to_string().contains("NamespaceTerminating"), "{path}: {refusal}");
     }
 }
+
+#[tokio::test]
+async fn a_resize_gets_the_defaults_of_a_limit_range_but_not_its_annotation() {
+    let server = Server::start().await;
+    server.create(PODS, pod("p", json!({"requests": {"cpu": "100m"}}))).await;
+    let limit = json!({"type": "Container", "default": {"cpu": "1"}, "max": {"cpu": "2"}});
+    server.create(&format!("{NAMESPACE}/limitranges"), json!({"metadata": {"name": "l"}, "spec": {"limits": [limit]}})).await;
+    server.settle().await;
+    let more = json!({"spec": {"containers": [{"name": "c", "resources": {"requests": {"cpu": "200m"}}}]}});
+    let (code, resized) = server.patch(&format!("{PODS}/p/resize"), "strategic-merge-patch+json", more).await;
+    assert_eq!(code, 200, "{resized}");
+    assert_eq!(resized["spec"]["containers"][0]["resources"], json!({"requests": {"cpu": "200m"}, "limits": {"cpu": "1"}}));
+    assert_eq!(resized["metadata"]["generation"], 2);
+    assert_eq!(resized["metadata"]["annotations"], Value::Null);
+}

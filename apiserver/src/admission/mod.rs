@@ -82,10 +82,10 @@ async fn plug_ins(cx: &Context<'_>, review: &Review<'_>, object: &mut Value) -> 
     if review.creates("nodes") && cx.has(PlugIn::TaintNodesByCondition) {
         taint_new_node(object);
     }
+    if (review.creates("pods") || pod_resize::is_resize(review)) && cx.has(PlugIn::LimitRanger) {
+        limit_ranger::default(cx, review, object)?;
+    }
     if review.creates("pods") {
-        if cx.has(PlugIn::LimitRanger) {
-            limit_ranger::default(cx, review, object)?;
-        }
         if cx.has(PlugIn::ServiceAccount) {
             service_account::admit(cx, review, object).await?;
         }

@@ -185,6 +185,10 @@ impl Api {
             kind.prepare_update(new, old, part);
             self.track_managers(call, kind, new, Some(old), subresource)?;
             admission::mutate(&self.admission(), &self.hooks, &review, new).await?;
+            // Of what admission adds, too, only resources are kept, and they count for the generation.
+            if admission::pod_resize::is_resize(&review) {
+                kind.prepare_update(new, old, part);
+            }
         }
         self.authorizer.check_grants(&review, new)?;
         let claims = match part {
