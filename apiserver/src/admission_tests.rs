@@ -283,3 +283,13 @@ async fn a_resize_gets_the_defaults_of_a_limit_range_but_not_its_annotation() {
     assert_eq!(resized["metadata"]["generation"], 2);
     assert_eq!(resized["metadata"]["annotations"], Value::Null);
 }
+
+#[tokio::test]
+async fn a_quota_wants_requests_of_an_older_pod_that_gets_a_deadline() {
+    let server = Server::start().await;
+    server.create(PODS, pod("p", json!({}))).await;
+    add_quota(&server, "q", json!({"requests.cpu": "1"}), json!({"requests.cpu": "0"})).await;
+    assert_eq!(server.patch(&format!("{PODS}/p"), MERGE, json!({"metadata": {"labels": {"a": "b"}}})).await.0, 200);
+    let (code, refusal) = server.patch(&format!("{PODS}/p"), MERGE, json!({"spec": {"activeDeadlineSeconds": 600}})).await;
+    assert!(code == 403 && refusal.to_string().contains("must specify requests.cpu for: c"), "{refusal}");
+}

@@ -41,14 +41,14 @@ struct Request<'a> {
 }
 
 impl Request<'_> {
-    /// What it adds to a quota; `None` if the quota does not cover it, or an update adds nothing. Pure.
+    /// What it adds to a quota; `None` if the quota does not cover it. Pure.
     fn addition(&self, quota: &Value) -> Option<Amounts> {
         let covers = |object| !quota::is_scoped(quota) || (quota::scoped_resource(quota) == self.plural && quota::in_scope(quota, object));
         if !covers(self.object) {
             return None;
         }
         match &self.before {
-            Some((old, usage)) if covers(old) => Some(growth(&self.usage, usage)).filter(|grown| !grown.is_empty()),
+            Some((old, usage)) if covers(old) => Some(growth(&self.usage, usage)),
             _ => Some(self.usage.clone()),
         }
     }
