@@ -208,9 +208,19 @@ fn volume_types(pod: &Value, _: Standard) -> Option<Violation> {
     })
 }
 
+/// How a message lists containers.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Order {
+    AsInPod,
+    ByName,
+}
+
 /// `container "a" uses hostPort 80`, for containers in which `used` finds something.
-fn using(pod: &Value, noun: &'static str, used: fn(&Value) -> Vec<String>) -> Option<Violation> {
-    let names = container_names(pod, |container| !used(container).is_empty());
+fn using(pod: &Value, noun: &'static str, order: Order, used: fn(&Value) -> Vec<String>) -> Option<Violation> {
+    let mut names = container_names(pod, |container| !used(container).is_empty());
+    if order == Order::ByName {
+        names.sort_unstable();
+    }
     let subject = named("container", &names)?;
     let all: BTreeSet<String> = containers(pod).flat_map(used).collect();
     let verb = plural(names.len(), "uses", "use");
@@ -219,7 +229,7 @@ fn using(pod: &Value, noun: &'static str, used: fn(&Value) -> Vec<String>) -> Op
 }
 
 fn host_ports(pod: &Value, _: Standard) -> Option<Violation> {
-    using(pod, "hostPort", |container| {
+    using(pod, "hostPort", Order::AsInPod, |container| {
         let numbers = list(container, "ports").iter().filter_map(|port| port["hostPort"].as_i64());
         numbers.filter(|number| *number != 0).map(|number| number.to_string()).collect()
     })
@@ -227,7 +237,7 @@ fn host_ports(pod: &Value, _: Standard) -> Option<Violation> {
 
 /// A probe or hook with a host makes the node connect to it.
 fn probe_hosts(pod: &Value, _: Standard) -> Option<Violation> {
-    using(pod, "probe or lifecycle host", |container| {
+    using(pod, "probe or lifecycle host", Order::ByName, |container| {
         let handlers = ["livenessProbe", "readinessProbe", "startupProbe", "lifecycle.postStart", "lifecycle.preStop"];
         let handlers = handlers.into_iter().map(|path| find(container, path));
         let hosts = handlers.flat_map(|handler| [text(handler, "httpGet.host"), text(handler, "tcpSocket.host")]);

@@ -82,3 +82,10 @@ fn a_version_has_the_rules_of_its_release() {
     let windows = json!({"os": {"name": "windows"}, "containers": [{"name": "c"}]});
     assert_eq!(reasons(&windows, RESTRICTED), ["runAsNonRoot != true"]);
 }
+
+#[test]
+fn containers_that_probe_a_host_are_listed_by_name() {
+    let probing = |name: &str| json!({"name": name, "livenessProbe": {"tcpSocket": {"host": "example.com"}}});
+    let pod = json!({"spec": {"containers": [probing("web"), probing("log")]}});
+    assert_eq!(violations(&pod, BASELINE)[0].detail, "containers \"log\", \"web\" use probe or lifecycle host \"example.com\"");
+}
