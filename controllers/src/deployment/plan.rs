@@ -276,9 +276,11 @@ impl Round<'_> {
     }
 
     fn status(&self, before: &[ReplicaSet], after: &[ReplicaSet], paused: bool) -> DeploymentStatus {
+        if let (Some(created), Some(CreateFailure::Refused(message))) = (&self.created, &self.observed.failure) {
+            return self.refused(created, message);
+        }
         let mut status = progress::count(self.deployment, before, self.new, self.now);
-        let created = self.created.iter().filter(|_| self.observed.failure.is_none());
-        status.unavailable_replicas = progress::missing(after.iter().chain(created), status.available_replicas.unwrap_or(0));
+        status.unavailable_replicas = progress::missing(after.iter().chain(&self.created), status.available_replicas.unwrap_or(0));
         if progress::deadline(self.deployment).is_some() {
             note_progress(self, &mut status, before, paused);
         }
@@ -287,6 +289,17 @@ impl Round<'_> {
         }
         if self.observed.failure == Some(CreateFailure::Collision) {
             status.collision_count = Some(status.collision_count.unwrap_or(0).saturating_add(1));
+        }
+        status
+    }
+
+    /// Only the condition changes: a generation whose ReplicaSet is refused does not count as observed.
+    fn refused(&self, set: &ReplicaSet, message: &str) -> DeploymentStatus {
+        let mut status = self.deployment.status.clone().unwrap_or_default();
+        if progress::deadline(self.deployment).is_some() {
+            let name = set.metadata.name.as_deref().unwrap_or_default();
+            let text = format!("Failed to create new replica set \"{name}\": {message}");
+            progress::set(&mut status, progress::condition(progress::PROGRESSING, "False", progress::CREATE_ERROR, text, self.now));
         }
         status
     }
@@ -302,11 +315,7 @@ fn note_progress(round: &Round<'_>, status: &mut DeploymentStatus, before: &[Rep
     };
     if let Some(created) = &round.created {
         let name = created.metadata.name.as_deref().unwrap_or_default();
-        if let Some(CreateFailure::Refused(message)) = &round.observed.failure {
-            say("False", progress::CREATE_ERROR, format!("Failed to create new replica set \"{name}\": {message}"));
-        } else {
-            say("True", "NewReplicaSetCreated", format!("Created new replica set \"{name}\""));
-        }
+        say("True", "NewReplicaSetCreated", format!("Created new replica set \"{name}\""));
     } else if paused && reason != progress::DEADLINE_EXCEEDED {
         say("Unknown", "DeploymentPaused", "Deployment is paused".to_owned());
     } else if !paused && reason == "DeploymentPaused" {

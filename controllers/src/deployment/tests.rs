@@ -197,6 +197,18 @@ fn a_refusal_is_not_reported_once_no_replica_set_is_needed() {
     assert_eq!(progress::find(&status, progress::PROGRESSING).unwrap().reason.as_deref(), Some("DeploymentPaused"));
 }
 
+#[test]
+fn a_generation_whose_replica_set_is_refused_is_not_observed() {
+    let mut model = Model::new(1);
+    model.round();
+    model.failure = Some(CreateFailure::Refused("quota".to_owned()));
+    model.spec(|spec| spec.template = template("v2"));
+    model.round();
+    let status = model.deployment.status.unwrap();
+    assert_eq!(status.observed_generation, Some(1));
+    assert_eq!(progress::find(&status, progress::PROGRESSING).unwrap().reason.as_deref(), Some(progress::CREATE_ERROR));
+}
+
 struct Story(Model);
 
 impl Story {
