@@ -1,6 +1,6 @@
 //! What a ReplicaSet or ReplicationController asks for and what there is, as plain data.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use balsa_client::Object;
@@ -95,15 +95,16 @@ pub fn controller_status(status: ReplicaSetStatus) -> ReplicationControllerStatu
     }
 }
 
-/// Active pods per node of all ReplicaSets with the same controller as this one.
+/// The UIDs of all sets with the same controller as this one. Without a controller there are none, not even its own.
+fn related_sets(meta: &ObjectMeta, sets: impl FnOnce() -> Vec<Arc<ReplicaSet>>) -> BTreeSet<String> {
+    let Some(controller) = owners::controller_of(meta) else { return BTreeSet::new() };
+    let siblings = sets().into_iter().filter(|set| owners::is_controlled_by(&set.metadata, &controller.uid));
+    siblings.filter_map(|set| set.metadata.uid.clone()).chain(meta.uid.clone()).collect()
+}
+
+/// Active pods per node of the related sets.
 fn related_per_node(context: &Context, meta: &ObjectMeta) -> BTreeMap<String, usize> {
-    let own = meta.uid.clone().unwrap_or_default();
-    let mut uids = vec![own.clone()];
-    if let Some(controller) = owners::controller_of(meta) {
-        let siblings = context.replica_sets.cache().by_namespace(meta.namespace.as_deref().unwrap_or_default());
-        let siblings = siblings.iter().filter(|set| owners::is_controlled_by(&set.metadata, &controller.uid));
-        uids.extend(siblings.filter_map(|set| set.metadata.uid.clone()).filter(|uid| *uid != own));
-    }
+    let uids = related_sets(meta, || context.replica_sets.cache().by_namespace(meta.namespace.as_deref().unwrap_or_default()));
     let mut per_node = BTreeMap::new();
     for pod in uids.iter().flat_map(|uid| context.pods.cache().by_index(&controlled_by(uid))) {
         if pods::is_active(&pod) && !pods::node(&pod).is_empty() {
@@ -136,4 +137,17 @@ pub async fn observe(
     own.sort_by(|a, b| pods::name(a).cmp(pods::name(b)));
     let related_per_node = related_per_node(context, meta);
     Ok(Observed { pods: own, creates_in_flight, deletes_in_flight, related_per_node, failure })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::testing::pod;
+
+    #[test]
+    fn only_a_set_with_a_controller_has_relatives() {
+        assert!(related_sets(&pod("alone").arc().metadata, Vec::new).is_empty());
+        let owned = pod("owned").owned_by("deployment").arc();
+        assert_eq!(related_sets(&owned.metadata, Vec::new), BTreeSet::from(["uid-owned".to_owned()]));
+    }
 }
