@@ -28,6 +28,16 @@ pub fn template(revision: &ControllerRevision) -> Option<PodTemplateSpec> {
     serde::Deserialize::deserialize(&template).ok()
 }
 
+/// Whether a revision stands for this template once both have today's defaults.
+pub fn stands_for(revision: &ControllerRevision, wanted: &PodTemplateSpec) -> bool {
+    let with_defaults = |template: &PodTemplateSpec| {
+        let mut template = serde_json::to_value(template).unwrap_or_default();
+        balsa_api::kinds::pod::defaults::template(&mut template);
+        template
+    };
+    template(revision).is_some_and(|own| with_defaults(&own) == with_defaults(wanted))
+}
+
 /// Its name.
 pub fn name(revision: &ControllerRevision) -> &str {
     revision.metadata.name.as_deref().unwrap_or_default()

@@ -212,7 +212,14 @@ fn revisions(scene: &Scene<'_>, actions: &mut Vec<Action>) -> Revisions {
     let labels = spec.template.metadata.as_ref().and_then(|meta| meta.labels.as_ref());
     let annotations = set.metadata.annotations.as_ref();
     let fresh = history::new(&scene.owner, labels, annotations, (HASH, &hash), data, 0);
-    let (update, write) = history::newest(&own, fresh);
+    let (mut update, mut write) = history::newest(&own, fresh);
+    // The last revision may be from a release with fewer defaults, which is no reason to replace the pods.
+    if matches!(write, Some(Write::Create(_)))
+        && let Some(last) = own.last().filter(|last| history::stands_for(last, &spec.template))
+    {
+        update = last.clone();
+        write = None;
+    }
     if !deleting {
         actions.extend(adopted.into_iter().chain(write).map(Action::Revision));
     }

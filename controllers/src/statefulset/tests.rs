@@ -43,6 +43,23 @@ fn two_billion_replicas_are_created_some_at_a_time() {
     assert_eq!(planned.actions.iter().filter(|action| matches!(action, Action::Create(_))).count(), 500);
 }
 
+#[test]
+fn a_new_default_makes_no_new_revision() {
+    let created = |set: &StatefulSet, observed: &Observed| -> Vec<Arc<ControllerRevision>> {
+        let revision = |action: Action| match action {
+            Action::Revision(Write::Create(revision)) => Some(Arc::new(*revision)),
+            _ => None,
+        };
+        plan(set, observed, at(0)).actions.into_iter().filter_map(revision).collect()
+    };
+    let mut set = set(&json!({}), "v1");
+    let observed = Observed { revisions: created(&set, &Observed::default()), ..Observed::default() };
+    for (policy, revisions) in [("ClusterFirst", 0), ("Default", 1)] {
+        set.spec.template.spec.as_mut().unwrap().dns_policy = Some(policy.to_owned());
+        assert_eq!(created(&set, &observed).len(), revisions, "{policy}");
+    }
+}
+
 struct Story {
     set: StatefulSet,
     observed: Observed,
