@@ -1,4 +1,4 @@
-//! Keeps pods off nodes to which a CSI driver can attach no more volumes.
+//! Keeps pods off nodes to which a CSI driver can attach no more volumes, or which lack a driver that must be there.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -51,8 +51,23 @@ impl PreFilter for NodeVolumeLimits {
     }
 }
 
+impl Attaching<'_> {
+    /// A driver of the pod's volumes that has `preventPodSchedulingIfMissing` and is not on the node.
+    fn missing_driver(&self, node: &NodeInfo) -> Option<&str> {
+        let storage = &self.snapshot.storage;
+        let installed = storage.csi_node(&node.name);
+        self.wanted.iter().map(|(driver, _)| driver.as_str()).find(|name| {
+            let is_required = storage.driver(name).is_some_and(|driver| driver.spec.prevent_pod_scheduling_if_missing == Some(true));
+            is_required && !installed.into_iter().flat_map(|csi| &csi.spec.drivers).any(|driver| driver.name == *name)
+        })
+    }
+}
+
 impl Filter for Attaching<'_> {
     fn filter(&self, node: &NodeInfo) -> Verdict {
+        if let Some(driver) = self.missing_driver(node) {
+            return Err(Refusal::resolvable(format!("{driver}{}", reasons::NO_DRIVER)));
+        }
         let storage = &self.snapshot.storage;
         let drivers = storage.csi_node(&node.name).into_iter().flat_map(|csi| &csi.spec.drivers);
         let limits: BTreeMap<&str, i64> = drivers
@@ -85,6 +100,7 @@ impl EnqueueExtensions for NodeVolumeLimits {
     fn may_help(&self, pod: &PodInfo, change: &ClusterChange<'_>, _: &Snapshot) -> bool {
         match change {
             ClusterChange::CsiNode(..) | ClusterChange::Detached(_) | ClusterChange::NodeAdded(_) => true,
+            ClusterChange::CsiDriver(_) => true,
             ClusterChange::PodFreed(other, _) => !other.claims.is_empty(),
             ClusterChange::Claim(claim, _) => super::volume_restrictions::names_claim(pod, claim),
             ClusterChange::Volume(volume) => volume.spec.as_ref().is_some_and(|spec| spec.csi.is_some()),

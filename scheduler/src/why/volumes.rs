@@ -73,6 +73,9 @@ pub(super) fn on_node(case: &Case<'_>, node: &NodeInfo, refusal: &Refusal) -> Sa
         let detail = "the node can attach no more volumes of this kind";
         return said(detail, format!("delete a pod with such a volume on {name}"), 2);
     }
+    if let Some(driver) = refusal.reasons.iter().find_map(|reason| reason.strip_suffix(reasons::NO_DRIVER)) {
+        return said(format!("the node lacks the CSI driver {driver}"), format!("run the CSI driver {driver} on {name}"), 5);
+    }
     if gives(refusal, reasons::CLAIM_IN_USE) {
         return shared(case);
     }

@@ -261,6 +261,20 @@ fn zones_of_volumes_and_how_many_a_node_takes() {
 }
 
 #[test]
+fn a_driver_can_keep_pods_off_nodes_that_lack_it() {
+    let mut cluster = cluster();
+    cluster.storage.set_volume(object(json!({"metadata": {"name": "v"}, "spec": {"csi": {"driver": "d", "volumeHandle": "1"}}})));
+    cluster.storage.set_claim(object(bound("data", "v")));
+    let driver = json!({"metadata": {"name": "d"}, "spec": {"preventPodSchedulingIfMissing": true}});
+    cluster.storage.set_driver("d", Some(object(driver)));
+    let user = pod("p", mounts(&["data"]));
+    assert_eq!(result(&user, &mut cluster), "0/2 nodes are available: 2 d CSI driver is not installed on the node.");
+    let installed = json!({"metadata": {"name": "b"}, "spec": {"drivers": [{"name": "d", "nodeID": "n"}]}});
+    cluster.storage.set_csi_node("b", Some(object(installed)));
+    assert_eq!(result(&user, &mut cluster), "b");
+}
+
+#[test]
 fn a_claim_made_for_a_pod_is_waited_for() {
     let mut cluster = cluster();
     class(&mut cluster, "WaitForFirstConsumer", "example.com/maker");
