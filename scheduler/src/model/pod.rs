@@ -129,8 +129,6 @@ pub struct Wants {
     pub features: Vec<&'static str>,
     /// Images of its containers and volumes, each with a tag or digest.
     pub images: Vec<String>,
-    /// How many containers it has, init containers included.
-    pub containers: usize,
 }
 
 /// Which pods a pod wants, or does not want, beside itself.
@@ -419,7 +417,6 @@ impl PodInfo {
             spread: constraints.map(|constraint| own_spread(constraint, &self.namespace, &self.labels)).collect(),
             features: features(spec),
             images: images(spec),
-            containers: spec.containers.len() + spec.init_containers.as_ref().map_or(0, Vec::len),
         }
     }
 
