@@ -162,7 +162,7 @@ pub async fn get(request: &Request, default_agent: &str, timeout: Duration) -> R
             .await
             .map_err(|error| format!("dial tcp {}: connect: {}", request.authority(), words(&error)))?;
         if request.tls {
-            let connector = tokio_rustls::TlsConnector::from(balsa_process::tls::trusting_client().map_err(|error| error.to_string())?);
+            let connector = super::tls::connector().map_err(|error| error.to_string())?;
             let name = ServerName::try_from(request.host.clone()).map_err(|error| error.to_string())?;
             let stream = connector.connect(name, stream).await.map_err(|error| no_tls(&error))?;
             exchange(TokioIo::new(stream), request, default_agent).await.map_err(Failure::from)

@@ -10,6 +10,7 @@ pub mod prober;
 pub mod schedule;
 mod target;
 pub mod threshold;
+mod tls;
 
 use std::fmt;
 
