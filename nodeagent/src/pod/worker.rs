@@ -30,9 +30,9 @@ use super::timings::Start;
 use super::{patch, report, view};
 use crate::api::ApiFailure;
 use crate::clock;
+use crate::probe::Kind;
 use crate::probe::prober::{Prober, Told};
 use crate::probe::threshold::Row;
-use crate::probe::{Answer, Kind};
 use crate::runtime::{ContainerState, RuntimeError, RuntimeEvent};
 use crate::volume::mount::PodVolumes;
 
@@ -337,14 +337,8 @@ impl Worker {
         let Some(unit) = units.iter().find(|unit| unit.name() == key.container) else { return };
         let Some(probe) = key.kind.of(&unit.container) else { return };
         self.shared.probes.note(&self.pod, &key.container, key.kind, answer.word());
-        let tell = |reason: &str, text: String| self.shared.api.event(&self.pod, &unit.field_path(), true, reason, &text);
-        match &answer {
-            Answer::Success => {}
-            Answer::Warning(text) => tell("ProbeWarning", format!("{} probe warning: {text}", key.kind)),
-            Answer::Failure(text) => tell("Unhealthy", format!("{} probe failed: {text}", key.kind)),
-            Answer::Unknown(text) => {
-                tell("Unhealthy", format!("{} probe errored and resulted in unknown state: {text}", key.kind));
-            }
+        if let Some((reason, text)) = answer.event(key.kind) {
+            self.shared.api.event(&self.pod, &unit.field_path(), true, reason, &text);
         }
         let Some(result) = row.record(probe, &answer) else { return };
         if row.is_change(result) {

@@ -84,9 +84,10 @@ async fn exec(runtime: &Arc<dyn Runtime>, id: &str, command: &[String], timeout:
 async fn http_get(request: &http::Request, timeout: Duration) -> Answer {
     match http::follow(request, USER_AGENT, timeout).await {
         Err(error) => Answer::Failure(error.message),
-        Ok(response) => match response.status {
+        Ok(http::Response { body: Err(problem), .. }) => Answer::Incomplete(problem),
+        Ok(http::Response { status, body: Ok(body), .. }) => match status {
             200..300 => Answer::Success,
-            300..400 => Answer::Warning(format!("Probe terminated redirects, Response body: {}", response.body)),
+            300..400 => Answer::Warning(format!("Probe terminated redirects, Response body: {body}")),
             status => Answer::Failure(format!("HTTP probe failed with statuscode: {status}")),
         },
     }

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use http_body_util::{BodyExt as _, Empty};
+use hyper::body::Incoming;
 use hyper::header::{HeaderName, HeaderValue};
 use hyper_util::rt::TokioIo;
 use k8s_openapi::api::core::v1::{Container, HTTPGetAction};
@@ -19,6 +20,8 @@ const BODY_LIMIT: usize = 10 << 10;
 const MOST_REQUESTS: usize = 10;
 /// What is said of a server that speaks no TLS where TLS was asked for.
 const PLAIN: &str = "http: server gave HTTP response to HTTPS client";
+/// What is said of a body that does not end in time.
+const STALLED: &str = "context deadline exceeded (Client.Timeout or context cancellation while reading body)";
 
 /// A request, ready to be made.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -42,8 +45,8 @@ pub struct Response {
     pub status: u16,
     /// `Location`, where there is one.
     pub location: Option<String>,
-    /// Beginning of the body.
-    pub body: String,
+    /// Beginning of the body, or why it could not be read.
+    pub body: Result<String, String>,
 }
 
 /// Why there is no answer.
@@ -157,7 +160,8 @@ pub async fn follow(request: &Request, default_agent: &str, timeout: Duration) -
 
 /// Makes one request.
 pub async fn get(request: &Request, default_agent: &str, timeout: Duration) -> Result<Response, Failure> {
-    let whole = async {
+    let began = tokio::time::Instant::now();
+    let head = async {
         let stream = TcpStream::connect((request.host.as_str(), request.port))
             .await
             .map_err(|error| format!("dial tcp {}: connect: {}", request.authority(), words(&error)))?;
@@ -170,8 +174,8 @@ pub async fn get(request: &Request, default_agent: &str, timeout: Duration) -> R
             exchange(TokioIo::new(stream), request, default_agent).await.map_err(Failure::from)
         }
     };
-    match tokio::time::timeout(timeout, whole).await {
-        Ok(Ok(response)) => Ok(response),
+    match tokio::time::timeout(timeout, head).await {
+        Ok(Ok(response)) => Ok(read(response, timeout.saturating_sub(began.elapsed())).await),
         Ok(Err(error)) => Err(Failure { message: format!("Get \"{}\": {}", request.url(), error.message), ..error }),
         Err(_) => Err(format!(
             "Get \"{}\": context deadline exceeded (Client.Timeout exceeded while awaiting headers)",
@@ -202,7 +206,7 @@ pub fn words(error: &std::io::Error) -> String {
     }
 }
 
-async fn exchange<S>(stream: S, request: &Request, default_agent: &str) -> Result<Response, String>
+async fn exchange<S>(stream: S, request: &Request, default_agent: &str) -> Result<hyper::Response<Incoming>, String>
 where
     S: hyper::rt::Read + hyper::rt::Write + Unpin + Send + 'static,
 {
@@ -210,18 +214,17 @@ where
     // As Go writes them: small servers compare the names of headers letter by letter.
     client.title_case_headers(true);
     let (mut sender, connection) = client.handshake(stream).await.map_err(|error| error.to_string())?;
-    let connection = tokio::spawn(connection);
-    let result = async {
-        let message = message(request, default_agent)?;
-        let response = sender.send_request(message).await.map_err(|error| error.to_string())?;
-        let status = response.status().as_u16();
-        let location = response.headers().get("location").and_then(|value| value.to_str().ok()).map(str::to_owned);
-        let body = body(response.into_body()).await;
-        Ok(Response { status, location, body })
-    }
-    .await;
-    connection.abort();
-    result
+    // It ends when the response is dropped.
+    tokio::spawn(connection);
+    let message = message(request, default_agent)?;
+    sender.send_request(message).await.map_err(|error| error.to_string())
+}
+
+async fn read(response: hyper::Response<Incoming>, within: Duration) -> Response {
+    let status = response.status().as_u16();
+    let location = response.headers().get("location").and_then(|value| value.to_str().ok()).map(str::to_owned);
+    let body = tokio::time::timeout(within, body(response)).await;
+    Response { status, location, body: body.unwrap_or_else(|_| Err(STALLED.to_owned())) }
 }
 
 fn message(request: &Request, default_agent: &str) -> Result<hyper::Request<Empty<Bytes>>, String> {
@@ -252,9 +255,17 @@ fn message(request: &Request, default_agent: &str) -> Result<hyper::Request<Empt
     Ok(message)
 }
 
-async fn body(mut body: hyper::body::Incoming) -> String {
+async fn body(response: hyper::Response<Incoming>) -> Result<String, String> {
+    let has_end = ["content-length", "transfer-encoding"].iter().any(|name| response.headers().contains_key(*name));
+    let mut body = response.into_body();
     let mut text = Vec::new();
-    while let Some(Ok(frame)) = body.frame().await {
+    while let Some(frame) = body.frame().await {
+        let frame = match frame {
+            Ok(frame) => frame,
+            Err(_) if has_end => return Err("unexpected EOF".to_owned()),
+            // Unlike Go, rustls reports an error if the server closes the connection without an alert.
+            Err(_) => break,
+        };
         if let Some(data) = frame.data_ref() {
             text.extend_from_slice(&data[..data.len().min(BODY_LIMIT - text.len())]);
         }
@@ -262,7 +273,7 @@ async fn body(mut body: hyper::body::Incoming) -> String {
             break;
         }
     }
-    String::from_utf8_lossy(&text).into_owned()
+    Ok(String::from_utf8_lossy(&text).into_owned())
 }
 
 #[cfg(test)]
@@ -341,7 +352,7 @@ mod tests {
         let limit = Duration::from_secs(60);
         assert_eq!(follow(&ask("/"), "test", limit).await.unwrap().status, 204);
         let away = follow(&ask("/away"), "test", limit).await.unwrap();
-        assert_eq!((away.status, away.body.as_str()), (302, "Found"));
+        assert_eq!((away.status, away.body), (302, Ok("Found".to_owned())));
         let error = follow(&ask("/again"), "test", limit).await.unwrap_err().message;
         assert!(error.ends_with("/again\": stopped after 10 redirects"), "{error}");
     }
@@ -358,5 +369,25 @@ mod tests {
     async fn no_timeout_is_too_long() {
         let request = server(|_, _| "HTTP/1.1 204 No Content\r\n\r\n".to_owned()).await;
         assert_eq!(follow(&request, "test", Duration::MAX).await.unwrap().status, 204);
+    }
+
+    #[tokio::test]
+    async fn a_body_that_is_cut_short_is_an_error() {
+        let request = server(|_, _| "HTTP/1.1 200 OK\r\nContent-Length: 5\r\n\r\nok".to_owned()).await;
+        let response = get(&request, "test", Duration::from_secs(60)).await.unwrap();
+        assert_eq!((response.status, response.body), (200, Err("unexpected EOF".to_owned())));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_body_that_stalls_is_an_error_of_its_own() {
+        let (near, mut far) = tokio::io::duplex(4096);
+        let request = Request { host: "pod".to_owned(), port: 80, tls: false, path: "/".to_owned(), headers: Vec::new() };
+        let answer = async {
+            assert!(far.read(&mut [0; 4096]).await.unwrap() > 0);
+            far.write_all(b"HTTP/1.1 200 OK\r\nContent-Length: 5\r\n\r\nok").await.unwrap();
+        };
+        let (head, ()) = tokio::join!(exchange(TokioIo::new(near), &request, "test"), answer);
+        let response = read(head.unwrap(), Duration::from_secs(1)).await;
+        assert_eq!((response.status, response.body), (200, Err(STALLED.to_owned())));
     }
 }

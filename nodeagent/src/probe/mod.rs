@@ -59,6 +59,8 @@ pub enum Answer {
     Failure(String),
     /// The attempt itself went wrong; counts as nothing.
     Unknown(String),
+    /// The body of a response broke off or stalled; counts as nothing.
+    Incomplete(String),
 }
 
 impl Answer {
@@ -67,7 +69,27 @@ impl Answer {
         match self {
             Self::Success | Self::Warning(_) => "successful",
             Self::Failure(_) => "failed",
-            Self::Unknown(_) => "unknown",
+            Self::Unknown(_) | Self::Incomplete(_) => "unknown",
         }
+    }
+
+    /// Whether the container is well; `None` if the answer does not say.
+    pub fn is_well(&self) -> Option<bool> {
+        match self {
+            Self::Success | Self::Warning(_) => Some(true),
+            Self::Failure(_) => Some(false),
+            Self::Unknown(_) | Self::Incomplete(_) => None,
+        }
+    }
+
+    /// Reason and message of the warning that it gives.
+    pub fn event(&self, kind: Kind) -> Option<(&'static str, String)> {
+        Some(match self {
+            Self::Success => return None,
+            Self::Warning(text) => ("ProbeWarning", format!("{kind} probe warning: {text}")),
+            Self::Failure(text) => ("Unhealthy", format!("{kind} probe failed: {text}")),
+            Self::Unknown(text) => ("Unhealthy", format!("{kind} probe errored and resulted in unknown state: {text}")),
+            Self::Incomplete(text) => ("Unhealthy", format!("{kind} probe errored and resulted in failure state: {text}")),
+        })
     }
 }

@@ -55,14 +55,14 @@ impl Prober {
             let mut answer = self.ask(&runtime).await;
             // An attempt that could not be made is repeated at once, at most twice.
             for _ in 0..2 {
-                if matches!(answer, Answer::Unknown(_)) {
+                if answer.is_well().is_none() {
                     answer = self.ask(&runtime).await;
                 }
             }
             if let Some(retry) = first_retry.take().filter(|_| answer != Answer::Success) {
                 ticks.reset_after(retry);
             }
-            if early && matches!(answer, Answer::Failure(_) | Answer::Unknown(_)) {
+            if early && answer.is_well() != Some(true) {
                 continue;
             }
             let message = Told { key: self.key.clone(), answer };

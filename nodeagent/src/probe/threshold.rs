@@ -17,11 +17,7 @@ pub struct Row {
 impl Row {
     /// Takes in an answer; the result, where the row is now long enough for one.
     pub fn record(&mut self, probe: &Probe, answer: &Answer) -> Option<bool> {
-        let well = match answer {
-            Answer::Success | Answer::Warning(_) => true,
-            Answer::Failure(_) => false,
-            Answer::Unknown(_) => return None,
-        };
+        let well = answer.is_well()?;
         if self.length == 0 || self.well != well {
             (self.well, self.length) = (well, 0);
         }
