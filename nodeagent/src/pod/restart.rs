@@ -172,7 +172,9 @@ pub fn rule(container: &Container, exit_code: i32) -> Option<&str> {
     fits.map(|rule| rule.action.as_str())
 }
 
-fn own_policy(pod: &Pod, container: &Container, exit_code: i32) -> bool {
+/// Whether a container's rules, its policy or its pod's restart it, whatever its role. The API server asks the same before it lets
+/// a terminated container run again.
+pub fn own_policy(pod: &Pod, container: &Container, exit_code: i32) -> bool {
     let ruled = matches!(rule(container, exit_code), Some("Restart" | "RestartAllContainers"));
     let policy = match &container.restart_policy {
         Some(own) => RestartPolicy::parse(Some(own)),

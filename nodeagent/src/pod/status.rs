@@ -103,6 +103,7 @@ fn container(pod: &Pod, seen: &Observed, unit: &Unit<'_>, waiting: &Waiting) -> 
     }
     let standing = newest.map(|newest| seen.standing(newest));
     let state = state(pod, seen, unit, newest.zip(standing.as_ref()), waiting);
+    let state = final_state(pod, unit).filter(|_| state.terminated.is_none()).unwrap_or(state);
     let is_waiting = state.waiting.is_some();
     // What ended last is the last state, unless it is the state.
     let ended = |instance: &runtime::ContainerStatus| match seen.standing(instance) {
@@ -114,7 +115,7 @@ fn container(pod: &Pod, seen: &Observed, unit: &Unit<'_>, waiting: &Waiting) -> 
     let container_id = newest.map(|newest| format!("{}://{}", seen.node.runtime, newest.id));
     let last = last.or_else(|| lost(pod, name, container_id.as_ref()));
     let running = matches!(standing, Some(Standing::Running(_)));
-    let started = seen.is_started(unit);
+    let started = seen.is_started(unit) && state.terminated.is_none();
     ContainerStatus {
         name: name.to_owned(),
         ready: match (unit.role, &standing) {
@@ -136,6 +137,14 @@ fn container(pod: &Pod, seen: &Observed, unit: &Unit<'_>, waiting: &Waiting) -> 
         stop_signal: unit.container.lifecycle.as_ref().and_then(|lifecycle| lifecycle.stop_signal.clone()).filter(|_| running),
         ..ContainerStatus::default()
     }
+}
+
+/// The reported end of an init container, if the API server would refuse every status in which it runs again, as it does in a
+/// new sandbox.
+fn final_state(pod: &Pod, unit: &Unit<'_>) -> Option<ContainerState> {
+    let state = view::record(pod, unit.name()).filter(|_| unit.role == Role::Init)?.state.as_ref()?;
+    let may_run = restart::own_policy(pod, &unit.container, state.terminated.as_ref()?.exit_code) || reset::may_happen(pod);
+    (!may_run).then(|| state.clone())
 }
 
 /// What the API remembers of a container whose instances the engine no longer has, where it is the better source: the

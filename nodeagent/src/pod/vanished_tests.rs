@@ -106,3 +106,17 @@ fn a_wrong_restart_count_does_not_make_a_running_container_count_as_removed() {
     assert_eq!(world.line("settle").as_deref(), Ok(""));
     assert_eq!(world.seen.containers.len(), 1);
 }
+
+#[test]
+fn an_init_container_that_runs_again_stays_terminated_if_the_api_server_insists() {
+    let rerun = |pod: &str| format!("pod {pod}; settle; exit i 0; settle; sandbox-dies; wait 1; settle");
+    for pod in ["init/i a restart=OnFailure", "init/i.onFailure a restart=Always"] {
+        assert_eq!(status(&rerun(pod))[1], "i: Terminated Completed(0) last=Completed(0) restarts=1", "{pod}");
+        let done = status(&format!("{}; exit i 0; settle", rerun(pod)));
+        assert_eq!(
+            done[1..],
+            ["i: Terminated Completed(0) ready last=Completed(0) restarts=1", "a: Running ready last=Error(143) restarts=1"]
+        );
+    }
+    assert_eq!(status(&rerun("init/i a restart=Always"))[1], "i: Running last=Completed(0) restarts=1");
+}
