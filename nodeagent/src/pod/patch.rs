@@ -68,14 +68,22 @@ fn addresses(old: Option<&Value>, new: Option<&Value>) -> Value {
     Value::Array(patch)
 }
 
-/// Conditions that are ours and go when what they say is over.
-const PASSING: [&str; 2] = ["PodResizePending", "PodResizeInProgress"];
+/// Conditions that are ours and go when our status lacks them: after a resize, and all of them from a rejected pod.
+const OWN_CONDITIONS: &[&str] = &[
+    "PodScheduled",
+    "PodReadyToStartContainers",
+    "Initialized",
+    "ContainersReady",
+    "Ready",
+    "PodResizePending",
+    "PodResizeInProgress",
+];
 
 fn changed_conditions(old: Option<&Value>, new: Option<&Value>) -> Vec<Value> {
     let list = |value: Option<&Value>| value.and_then(Value::as_array).cloned().unwrap_or_default();
     let (old, new) = (list(old), list(new));
     let has = |all: &[Value], kind: &str| all.iter().any(|condition| condition["type"] == kind);
-    let over = PASSING.iter().filter(|kind| has(&old, kind) && !has(&new, kind));
+    let over = OWN_CONDITIONS.iter().filter(|kind| has(&old, kind) && !has(&new, kind));
     let over: Vec<Value> = over.map(|kind| json!({ "$patch": "delete", "type": kind })).collect();
     new.into_iter()
         .filter_map(|mut condition| {
@@ -103,7 +111,7 @@ pub fn applied(pod: &Pod, wanted: &PodStatus) -> Pod {
     let old = pod.status.take().unwrap_or_default();
     let mut conditions = old.conditions.unwrap_or_default();
     let still = |kind: &str| wanted.conditions.iter().flatten().any(|condition| condition.type_ == kind);
-    conditions.retain(|condition| !PASSING.contains(&condition.type_.as_str()) || still(&condition.type_));
+    conditions.retain(|condition| !OWN_CONDITIONS.contains(&condition.type_.as_str()) || still(&condition.type_));
     for condition in wanted.conditions.iter().flatten() {
         match conditions.iter_mut().find(|old| old.type_ == condition.type_) {
             Some(old) => *old = condition.clone(),
@@ -165,5 +173,14 @@ mod tests {
         let wanted: PodStatus = serde_json::from_value(json!({ "podIPs": [{ "ip": "10.0.0.2" }] })).unwrap();
         let patch = status(&pod, &wanted).unwrap();
         assert_eq!(patch["status"]["podIPs"], json!([{ "ip": "10.0.0.2" }, { "$patch": "delete", "ip": "10.0.0.1" }]));
+    }
+
+    #[test]
+    fn a_rejected_pod_loses_the_schedulers_condition() {
+        let pod = pod(json!({ "conditions": [{ "type": "Mine", "status": "True" }, { "type": "PodScheduled", "status": "True" }] }));
+        let wanted = PodStatus { phase: Some("Failed".to_owned()), ..PodStatus::default() };
+        let patch = status(&pod, &wanted).unwrap();
+        assert_eq!(patch["status"]["conditions"], json!([{ "$patch": "delete", "type": "PodScheduled" }]));
+        assert_eq!(status(&applied(&pod, &wanted), &wanted), None);
     }
 }

@@ -252,7 +252,7 @@ pub fn plan(pod: &Pod, seen: &Observed, now: Timestamp) -> Plan {
     Plan {
         stage,
         status,
-        defers_status: stage == Stage::Running && image_change::defers_status(&mut planner),
+        defers_status: stage == Stage::Admitting || stage == Stage::Running && image_change::defers_status(&mut planner),
         probes,
         requeue_after: planner.wake.map(|wake| since(now, wake).max(Duration::from_millis(10))),
         actions: planner.actions,

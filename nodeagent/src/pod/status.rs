@@ -30,16 +30,15 @@ pub fn build(pod: &Pod, seen: &Observed, waiting: &Waiting, now: Timestamp) -> P
         start_time: Some(Time(seen.memory.start_time)),
         qos_class: Some(view::qos(pod).as_str().to_owned()),
         observed_generation: seen.observed_generation(pod),
-        host_ip: seen.node.host_ips.first().map(ToString::to_string),
-        host_ips: some(seen.node.host_ips.iter().map(|ip| HostIP { ip: ip.to_string() }).collect()),
         ..PodStatus::default()
     };
     if let Admission::Rejected { reason, message } = &seen.memory.admission {
         status.phase = Some("Failed".to_owned());
         (status.reason, status.message) = (Some(reason.clone()), Some(message.clone()));
-        status.conditions = Some(conditions::build(pod, seen, &status, now));
         return status;
     }
+    status.host_ip = seen.node.host_ips.first().map(ToString::to_string);
+    status.host_ips = some(seen.node.host_ips.iter().map(|ip| HostIP { ip: ip.to_string() }).collect());
     let ips = pod_ips(pod, seen);
     status.pod_ip = ips.first().cloned();
     status.pod_ips = some(ips.into_iter().map(|ip| PodIP { ip }).collect());

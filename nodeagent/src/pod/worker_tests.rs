@@ -25,6 +25,8 @@ use crate::runtime::fake::{FakeConfig, FakeRuntime};
 use crate::runtime::{Runtime, RuntimeEvent};
 use crate::volume::Layout;
 
+#[path = "admission_tests.rs"]
+mod admission_tests;
 #[path = "image_change_tests.rs"]
 mod image_change_tests;
 #[path = "preparation_tests.rs"]
