@@ -8,7 +8,7 @@ use balsa_client::{Cause, Client, DeleteOptions, Error, Patch};
 use jiff::Timestamp;
 use k8s_openapi::api::authentication::v1::{BoundObjectReference, TokenRequest, TokenRequestSpec};
 use k8s_openapi::api::core::v1::{
-    ConfigMap, PersistentVolume, PersistentVolumeClaim, Pod, Secret, Service,
+    ConfigMap, Node, PersistentVolume, PersistentVolumeClaim, Pod, Secret, Service,
 };
 use k8s_openapi::api::node::v1::RuntimeClass;
 use serde_json::Value;
@@ -77,6 +77,10 @@ pub trait PodApi: Send + Sync + 'static {
     fn services(&self, namespace: &str) -> Vec<Service>;
     /// A token for the pod's service account.
     async fn token(&self, pod: &Pod, audience: Option<&str>, seconds: i64) -> ApiResult<Token>;
+    /// The Node as it is now, which may be newer than the watch; `None` if it cannot be read.
+    async fn node(&self, name: &str) -> Option<Node> {
+        self.client()?.get::<Node>("", name).await.ok()
+    }
     /// The client itself, for trust bundles and pod certificates; `None` where the API server is faked.
     fn client(&self) -> Option<&Client> {
         None

@@ -57,7 +57,7 @@ impl Executor {
 
     async fn carry_out(self, action: Action) -> Outcome {
         match action {
-            Action::Admit => self.admit(),
+            Action::Admit => self.admit().await,
             Action::MountVolumes => self.mount_volumes().await,
             Action::CreateSandbox { attempt } => self.create_sandbox(attempt).await,
             Action::Start { container, attempt, .. } => match self.start(&container, attempt).await {
@@ -94,12 +94,18 @@ impl Executor {
         view::units(&self.pod).into_iter().find(|unit| unit.name() == name)
     }
 
-    fn admit(&self) -> Outcome {
+    async fn admit(&self) -> Outcome {
         let facts = self.shared.facts();
         if facts.object.metadata.name.is_none() || facts.provisional && !view::is_static(&self.pod) {
             return Outcome::Failed("the node is not registered yet".to_owned());
         }
-        let admission = self.shared.admit(&self.pod);
+        let mut admission = self.shared.admit(&self.pod);
+        // The scheduler may have seen a new label before our watch has.
+        if matches!(&admission, Admission::Rejected { reason, .. } if reason == "NodeAffinity")
+            && let Some(node) = self.shared.api.node(&facts.node.name).await
+        {
+            admission = self.shared.admit_to(&self.pod, &node);
+        }
         if admission == Admission::Pending {
             return Outcome::Failed("waiting for preempted pods to terminate".to_owned());
         }

@@ -178,9 +178,15 @@ impl Shared {
 
     /// Weighs a pod against the node and, where it fits, counts it in at once.
     pub fn admit(&self, pod: &Arc<Pod>) -> Admission {
-        let (node, policy, pressures, shutting_down) = {
+        let node = self.facts.read().object.clone();
+        self.admit_to(pod, &node)
+    }
+
+    /// The same with another version of the Node object.
+    pub fn admit_to(&self, pod: &Arc<Pod>, node: &Node) -> Admission {
+        let (policy, pressures, shutting_down) = {
             let facts = self.facts.read();
-            (facts.object.clone(), facts.policy.clone(), facts.pressures.clone(), facts.shutting_down)
+            (facts.policy.clone(), facts.pressures.clone(), facts.shutting_down)
         };
         let down = || shutting_down.then(|| ("NodeShutdown".to_owned(), "Pod was rejected as the node is shutting down.".to_owned()));
         if let Some((reason, message)) = refusal(pod, &pressures).or_else(down) {
@@ -189,8 +195,8 @@ impl Shared {
         let mut taken = self.taken.lock();
         let uid = view::uid(pod);
         let others: Vec<&Pod> = taken.iter().filter(|(other, _)| *other != uid).map(|(_, pod)| pod.as_ref()).collect();
-        let admission = admission::admit(pod, &node, &others, &policy);
-        if matches!(&admission, Admission::Rejected { reason, .. } if reason.starts_with("OutOf")) && self.make_room(pod, &node, &others) {
+        let admission = admission::admit(pod, node, &others, &policy);
+        if matches!(&admission, Admission::Rejected { reason, .. } if reason.starts_with("OutOf")) && self.make_room(pod, node, &others) {
             return Admission::Pending;
         }
         if admission == Admission::Accepted {

@@ -41,6 +41,7 @@ struct FakeApi {
     down: Mutex<bool>,
     maps: Mutex<Vec<ConfigMap>>,
     secrets: Mutex<Vec<Secret>>,
+    node: Option<Node>,
 }
 
 #[async_trait]
@@ -87,6 +88,10 @@ impl PodApi for FakeApi {
 
     async fn runtime_handler(&self, class: &str) -> ApiResult<String> {
         Ok(class.to_owned())
+    }
+
+    async fn node(&self, _: &str) -> Option<Node> {
+        self.node.clone()
     }
 
     fn services(&self, _: &str) -> Vec<Service> {
