@@ -7,7 +7,7 @@ use k8s_openapi::api::core::v1::Pod;
 
 use super::observed::{Observed, Standing};
 use super::restart;
-use super::view::{Role, Unit};
+use super::view::{self, Role, Unit};
 use crate::runtime::ContainerStatus;
 
 /// Why a container is stopped.
@@ -39,6 +39,11 @@ impl Why {
 }
 
 impl Observed {
+    /// Whether another writer has given the pod a final phase while it runs. The phase of a mirror pod has no such effect.
+    pub(super) fn is_declared_ended(&self, pod: &Pod) -> bool {
+        view::is_terminal(pod) && self.anything_alive() && !view::is_static(pod)
+    }
+
     /// Whether an instance that ended with `exit_code` gets a successor, by the reason of its end and the restart policy.
     pub fn restarts(&self, pod: &Pod, unit: &Unit<'_>, instance: &ContainerStatus, exit_code: i32) -> bool {
         let interrupted = self.memory.container(unit.name()).and_then(|memory| memory.interrupted.as_ref());

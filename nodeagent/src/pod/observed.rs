@@ -387,7 +387,7 @@ impl Observed {
         }
         self.notice_deadline(pod, now);
         self.memory.removing |= self.memory.gone || view::is_deleted(pod) && !view::is_held(pod);
-        let ends = self.memory.removing || self.memory.kill.is_some();
+        let ends = self.memory.removing || self.memory.kill.is_some() || self.is_declared_ended(pod);
         if ends && self.memory.stopping.is_none() {
             self.memory.stopping = Some(now);
         }

@@ -368,6 +368,7 @@ impl World {
                 self.pod.metadata.deletion_grace_period_seconds = Some(grace);
             }
             "finalizer" => self.pod.metadata.finalizers = Some(vec!["example.com/hold".to_owned()]),
+            "phase" => self.pod.status.get_or_insert_default().phase = args.next_pos().map(str::to_owned),
             "gone" => self.seen.memory.gone = true,
             "image" => {
                 let image = args.next_pos().ok_or("which?")?.to_owned();

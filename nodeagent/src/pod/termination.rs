@@ -24,6 +24,7 @@ pub(super) fn grace_seconds(planner: &Planner<'_>) -> i64 {
     match (deletion, kill) {
         (Some(deletion), Some(kill)) => deletion.min(kill).max(1),
         (Some(seconds), None) | (None, Some(seconds)) => seconds.max(1),
+        (None, None) if !memory.removing => own.max(1),
         // Gone from the API without a word: somebody forced it.
         (None, None) => 1,
     }
