@@ -32,7 +32,7 @@ impl Says {
 /// The agent's conditions for `status`, whose containers and phase are final.
 pub fn build(pod: &Pod, seen: &Observed, status: &PodStatus, now: Timestamp) -> Vec<PodCondition> {
     let phase = status.phase.as_deref().unwrap_or_default();
-    let ready_to_start = ready_to_start(seen, status, phase);
+    let ready_to_start = ready_to_start(pod, seen, status, phase);
     // Past its deadline a pod is out of service at once, while its phase waits for its containers.
     let is_overdue = phase != "Succeeded" && seen.memory.kill.as_ref().is_some_and(|kill| kill.reason == DEADLINE);
     let containers = containers_ready(pod, status, if is_overdue { "Failed" } else { phase });
@@ -85,12 +85,12 @@ fn condition(pod: &Pod, says: Says, generation: Option<i64>, now: Timestamp) -> 
 }
 
 /// The kubelet stops the sandbox before it reports a final phase.
-fn ready_to_start(seen: &Observed, status: &PodStatus, phase: &str) -> Says {
+fn ready_to_start(pod: &Pod, seen: &Observed, status: &PodStatus, phase: &str) -> Says {
     const KIND: &str = "PodReadyToStartContainers";
     if seen.sandbox().is_some() && !balsa_api::pod::is_terminal_phase(phase) {
         return Says::yes(KIND);
     }
-    let had_sandbox = !seen.sandboxes.is_empty() || status.pod_ip.is_some();
+    let had_sandbox = !seen.sandboxes.is_empty() || status.pod_ip.is_some() && !view::host_network(pod);
     let message = if had_sandbox { "pod sandbox is not ready" } else { "no pod sandbox exists" };
     Says::because(KIND, false, "PodSandboxNotReady", message.to_owned())
 }

@@ -76,8 +76,7 @@ fn some<T>(list: Vec<T>) -> Option<Vec<T>> {
 
 fn pod_ips(pod: &Pod, seen: &Observed) -> Vec<String> {
     if view::host_network(pod) {
-        let up = seen.sandbox().is_some() || view::status(pod).pod_ip.is_some();
-        return if up { seen.node.host_ips.iter().map(ToString::to_string).collect() } else { Vec::new() };
+        return seen.node.host_ips.iter().map(ToString::to_string).collect();
     }
     match seen.sandbox() {
         Some(sandbox) if !sandbox.ips.is_empty() => sandbox.ips.iter().map(ToString::to_string).collect(),
@@ -433,5 +432,15 @@ mod tests {
         let long = "ü".repeat(2048);
         assert_eq!(last_words(&pod(3), "", &long).map(|text| text.len()), Some(4096));
         assert_eq!(last_words(&pod(7), "", &long).map(|text| text.len()), Some(1754), "no letter is cut in two");
+    }
+
+    #[test]
+    fn a_pod_on_the_hosts_network_has_its_address_before_its_sandbox() {
+        let mut world = crate::pod::scripts::World::new();
+        world.line("pod a").unwrap();
+        world.pod.spec.as_mut().unwrap().host_network = Some(true);
+        let out = world.line("status").unwrap();
+        assert_eq!(view::status(&world.pod).pod_ip.as_deref(), Some("192.168.0.1"));
+        assert!(out.contains("no pod sandbox exists"), "{out}");
     }
 }
