@@ -343,7 +343,7 @@ impl Executor {
         let words = |list: &Option<Vec<String>>| list.iter().flatten().map(|word| expand::expand(word, lookup)).collect();
         let mut mounts = Vec::new();
         for mount in container.volume_mounts.iter().flatten() {
-            mounts.push(self.volumes.resolve(&self.pod, mount, |text| expand::expand_all(text, lookup))?);
+            mounts.push(self.volumes.resolve(&self.pod, &container.name, mount, |text| expand::expand_all(text, lookup))?);
         }
         let given = self.given(container, image).await;
         let security = security::of_container(&self.pod, container, &given)?;

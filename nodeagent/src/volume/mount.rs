@@ -358,7 +358,13 @@ impl PodVolumes {
 
     /// A container's mount of a volume. `expand` resolves `subPathExpr`. An `Err` is the message of
     /// CreateContainerConfigError.
-    pub fn resolve(&self, pod: &Pod, mount: &VolumeMount, expand: impl Fn(&str) -> Result<String, String>) -> Result<Mount, String> {
+    pub fn resolve(
+        &self,
+        pod: &Pod,
+        container: &str,
+        mount: &VolumeMount,
+        expand: impl Fn(&str) -> Result<String, String>,
+    ) -> Result<Mount, String> {
         let place = self.places.lock().get(&mount.name).cloned();
         let place = place.ok_or_else(|| format!("volume \"{}\" is not mounted", mount.name))?;
         let below = match (&mount.sub_path_expr, &mount.sub_path) {
@@ -378,9 +384,14 @@ impl PodVolumes {
             let problem = "requested recursive read-only mode, but it is not supported by the runtime";
             return Err(format!("failed to resolve recursive read-only mode: volume \"{}\" {problem}", mount.name));
         }
+        // The cause would tell a pod's owner about the files of the host.
+        let refused = |error: std::io::Error| {
+            tracing::info!(pod = %view::full_name(pod), container, volume = mount.name, %error, "cannot prepare subPath");
+            format!("failed to prepare subPath for volumeMount \"{}\" of container \"{container}\"", mount.name)
+        };
         match place {
             Place::Memory(Some(folder)) if !below.is_empty() => {
-                let source = self.below(&folder, &below, &mount.name, false)?;
+                let source = self.below(&folder, &below, false).map_err(refused)?;
                 Ok(Mount { source: MountSource::Host(source), target, read_only: wants_read_only })
             }
             // A node without real containers has no folder for it, and mounts nothing.
@@ -388,7 +399,7 @@ impl PodVolumes {
             Place::Image => Err(format!("volume \"{}\": the files of its image are not here", mount.name)),
             Place::Host { path, read_only } => {
                 let is_projected = is_projected_by_name(pod, &mount.name);
-                let source = if below.is_empty() || self.hollow { path } else { self.below(&path, &below, &mount.name, is_projected)? };
+                let source = if below.is_empty() || self.hollow { path } else { self.below(&path, &below, is_projected).map_err(refused)? };
                 let source = match mount.mount_propagation.as_deref() {
                     Some("Bidirectional") => {
                         self.storage.share(&source);
@@ -418,12 +429,12 @@ impl PodVolumes {
         read.map_err(|error| error.to_string())?.map_err(|error| error.to_string())
     }
 
-    fn below(&self, root: &Path, below: &str, name: &str, is_projected: bool) -> Result<PathBuf, String> {
+    fn below(&self, root: &Path, below: &str, is_projected: bool) -> std::io::Result<PathBuf> {
         let ours = root.starts_with(self.layout.pods()) || self.storage.directories.owns(root);
-        let from = if ours { root.to_owned() } else { on_host(root) };
-        subpath::resolve(&from, &if is_projected { atomic::sub_path(&from, below) } else { below.to_owned() })
-            .map(|path| path.strip_prefix(machine_root()).map(|path| Path::new("/").join(path)).unwrap_or(path))
-            .map_err(|error| format!("failed to prepare subPath for volumeMount \"{name}\": {error}"))
+        let machine = if ours { Path::new("/") } else { machine_root() };
+        let below = if is_projected { atomic::sub_path(root, below) } else { below.to_owned() };
+        let path = subpath::resolve(machine, root, &below)?;
+        Ok(path.strip_prefix(machine_root()).map(|path| Path::new("/").join(path)).unwrap_or(path))
     }
 
     /// The files of an image volume are there: nobody may write to them.

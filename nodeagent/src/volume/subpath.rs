@@ -1,26 +1,41 @@
 //! A path inside a volume, resolved so that no link in it leads out.
 //!
-//! Containers write into volumes, so every link there is an outsider's word: the kernel resolves it with the volume
-//! as root, and what comes back is the real path of what was opened.
+//! Containers write into volumes, so every link there is an outsider's word: the kernel resolves it without
+//! leaving the volume, and what comes back is the real path of what was opened.
 
 use std::os::fd::{AsFd as _, AsRawFd as _, OwnedFd};
 use std::path::{Path, PathBuf};
 
 use rustix::fs::{Mode, OFlags, ResolveFlags};
 
-/// The real path of `below` in `root`. Missing directories are made, with the permissions of `root`.
-pub fn resolve(root: &Path, below: &str) -> std::io::Result<PathBuf> {
+use crate::runtime::host::within;
+
+/// The real path of `below` in `volume`, a path of the machine whose root is at `machine`. Missing directories are made, with the
+/// permissions of `volume`. A link that leads out of the volume is an error.
+pub fn resolve(machine: &Path, volume: &Path, below: &str) -> std::io::Result<PathBuf> {
+    let root = within(machine, volume);
+    match beneath(&root, Path::new(below)) {
+        // The kernel refuses every absolute link, but one in a hostPath volume may well lead back into it.
+        Err(error) if error.kind() == std::io::ErrorKind::CrossesDevices => {
+            let target = within(machine, &volume.join(below));
+            beneath(&root, target.strip_prefix(&root).map_err(|_| std::io::Error::other("a link leads out of the volume"))?)
+        }
+        found => found,
+    }
+}
+
+fn beneath(root: &Path, below: &Path) -> std::io::Result<PathBuf> {
     let top = rustix::fs::open(root, OFlags::PATH | OFlags::DIRECTORY | OFlags::CLOEXEC, Mode::empty())?;
     let inside = |path: &Path| -> rustix::io::Result<OwnedFd> {
         let flags = OFlags::PATH | OFlags::CLOEXEC;
-        rustix::fs::openat2(top.as_fd(), path, flags, Mode::empty(), ResolveFlags::IN_ROOT | ResolveFlags::NO_MAGICLINKS)
+        rustix::fs::openat2(top.as_fd(), path, flags, Mode::empty(), ResolveFlags::BENEATH | ResolveFlags::NO_MAGICLINKS)
     };
     let mode = Mode::from_raw_mode(rustix::fs::fstat(&top)?.st_mode & 0o7777);
     let mut done = PathBuf::new();
     let mut last: Option<OwnedFd> = None;
-    for part in Path::new(below).components() {
+    for part in below.components() {
         if !matches!(part, std::path::Component::Normal(_)) {
-            let text = format!("unacceptable path {below}: it has to be relative and without '..'");
+            let text = format!("unacceptable path {}: it has to be relative and without '..'", below.display());
             return Err(std::io::Error::new(std::io::ErrorKind::InvalidInput, text));
         }
         done.push(part);
@@ -72,17 +87,22 @@ mod tests {
     #[test]
     fn links_do_not_lead_out() {
         let directory = tempfile::tempdir().unwrap();
-        let root = directory.path().canonicalize().unwrap().join("volume");
+        let machine = directory.path().canonicalize().unwrap();
+        let root = machine.join("volume");
         std::fs::create_dir_all(root.join("real")).unwrap();
-        symlink("/etc", root.join("out")).unwrap();
-        symlink("real", root.join("in")).unwrap();
-        assert_eq!(resolve(&root, "in/new").unwrap(), root.join("real/new"));
-        assert!(root.join("real/new").is_dir());
-        assert!(resolve(&root, "../x").is_err());
-        // An absolute link is followed below the volume, where there is no such thing.
-        let led = resolve(&root, "out/passwd");
-        assert!(led.is_err() || led.unwrap().starts_with(&root));
-        assert_eq!(resolve(&root, "").unwrap(), root);
+        std::fs::create_dir_all(machine.join("real")).unwrap();
+        for (target, name) in [("real", "in"), ("/volume/real", "back"), ("/real", "out"), ("../real", "up")] {
+            symlink(target, root.join(name)).unwrap();
+        }
+        let find = |below: &str| resolve(&machine, Path::new("/volume"), below).ok();
+        assert_eq!(find(""), Some(root.clone()));
+        assert_eq!(find("in/new"), Some(root.join("real/new")));
+        assert_eq!(find("back/other"), Some(root.join("real/other")));
+        assert!(root.join("real/new").is_dir() && root.join("real/other").is_dir());
+        for below in ["../x", "out", "out/new", "up", "up/new"] {
+            assert_eq!(find(below), None, "{below}");
+        }
+        assert!(!machine.join("real/new").exists());
     }
 
     #[test]
