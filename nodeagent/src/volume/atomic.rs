@@ -6,7 +6,7 @@
 
 use std::collections::BTreeSet;
 use std::fs;
-use std::io;
+use std::io::{self, Write as _};
 use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _, chown, symlink};
 use std::path::{Path, PathBuf};
 
@@ -16,10 +16,11 @@ const DATA: &str = "..data";
 /// The mode of a file that is only a mount point. No file of a set has the sticky bit.
 const MOUNT_POINT: u32 = 0o1644;
 
-/// Makes `directory` hold `files` and nothing else; whether anything had to change. `group` owns all of it.
-pub fn write(directory: &Path, files: &Files, group: Option<u32>, stamp: &str) -> io::Result<bool> {
+/// Makes `directory` hold `files` and nothing else; whether anything had to change. It gets `mode`, and `group` owns all of it.
+pub fn write(directory: &Path, mode: u32, files: &Files, group: Option<u32>, stamp: &str) -> io::Result<bool> {
+    let set_gid = if group.is_some() { 0o2000 } else { 0 };
     fs::create_dir_all(directory)?;
-    set_mode(directory, if group.is_some() { 0o2777 } else { 0o777 })?;
+    set_mode(directory, mode | set_gid)?;
     chown(directory, None, group)?;
     if is_same(directory, files) {
         return Ok(false);
@@ -31,7 +32,7 @@ pub fn write(directory: &Path, files: &Files, group: Option<u32>, stamp: &str) -
         .ok_or_else(|| io::Error::new(io::ErrorKind::AlreadyExists, "no free name for a new version"))?;
     let root = directory.join(&fresh);
     fs::create_dir(&root)?;
-    set_mode(&root, 0o755)?;
+    set_mode(&root, 0o755 | set_gid)?;
     chown(&root, None, group)?;
     for (path, file) in files {
         let target = root.join(path);
@@ -40,7 +41,7 @@ pub fn write(directory: &Path, files: &Files, group: Option<u32>, stamp: &str) -
             parent = parent.join(part);
             if !parent.exists() {
                 fs::create_dir(&parent)?;
-                set_mode(&parent, 0o755)?;
+                set_mode(&parent, 0o755 | set_gid)?;
                 chown(&parent, None, group)?;
             }
         }
@@ -102,15 +103,20 @@ fn is_reserved(below: &Path) -> bool {
 /// Writes in place: a file that is replaced loses the mounts on it.
 fn copy_or_empty(from: &Path, to: &Path) -> io::Result<()> {
     let Some(meta) = from.metadata().ok().filter(fs::Metadata::is_file) else {
-        fs::write(to, "")?;
+        overwrite(to, b"")?;
         return set_mode(to, MOUNT_POINT);
     };
     let data = fs::read(from)?;
     if fs::read(to).ok().as_ref() != Some(&data) {
-        fs::write(to, data)?;
+        overwrite(to, &data)?;
     }
     chown(to, Some(meta.uid()), Some(meta.gid()))?;
     fs::set_permissions(to, meta.permissions())
+}
+
+/// With `fs.protected_regular`, not even root may ask to create another user's file in a sticky directory.
+fn overwrite(path: &Path, data: &[u8]) -> io::Result<()> {
+    fs::File::options().write(true).truncate(true).create(!path.exists()).open(path)?.write_all(data)
 }
 
 /// Makes `below`, a path without `..`, a mount point in a volume or in a directory of its current version. A path that has the
@@ -189,18 +195,18 @@ mod tests {
     fn a_version_replaces_the_other_in_one_step() {
         let directory = tempfile::tempdir().unwrap();
         let root = directory.path().join("v");
-        assert!(write(&root, &files(&[("a", "1", 0o644), ("d/e/b", "2", 0o400)]), None, "one").unwrap());
+        assert!(write(&root, 0o777, &files(&[("a", "1", 0o644), ("d/e/b", "2", 0o400)]), None, "one").unwrap());
         assert_eq!(fs::read_to_string(root.join("a")).unwrap(), "1");
         assert_eq!(fs::read_to_string(root.join("d/e/b")).unwrap(), "2");
         assert_eq!(fs::read_link(root.join("d")).unwrap(), Path::new("..data/d"));
         let version = fs::read_link(root.join("..data")).unwrap();
 
-        assert!(!write(&root, &files(&[("a", "1", 0o644), ("d/e/b", "2", 0o400)]), None, "one").unwrap());
-        assert!(write(&root, &files(&[("a", "3", 0o644)]), None, "one").unwrap());
+        assert!(!write(&root, 0o777, &files(&[("a", "1", 0o644), ("d/e/b", "2", 0o400)]), None, "one").unwrap());
+        assert!(write(&root, 0o777, &files(&[("a", "3", 0o644)]), None, "one").unwrap());
         assert_eq!(fs::read_to_string(root.join("a")).unwrap(), "3");
         assert!(root.join("d").symlink_metadata().is_err(), "what is gone is gone");
         assert!(!root.join(version).exists(), "the old version is removed");
-        assert!(write(&root, &Files::new(), None, "one").unwrap(), "an optional source that vanished");
+        assert!(write(&root, 0o777, &Files::new(), None, "one").unwrap(), "an optional source that vanished");
         assert!(root.join("a").symlink_metadata().is_err());
     }
 
@@ -209,7 +215,7 @@ mod tests {
         let directory = tempfile::tempdir().unwrap();
         let root = directory.path().join("v");
         let version = |text| files(&[("a", text, 0o644), ("d/e/b", text, 0o644)]);
-        write(&root, &version("1"), None, "one").unwrap();
+        write(&root, 0o777, &version("1"), None, "one").unwrap();
         let points = [("x/y", true), ("d/e/more", true), ("d/file", false), ("a", false)];
         for (below, is_directory) in points {
             make_mount_point(&root, Path::new(below), is_directory).unwrap();
@@ -220,10 +226,20 @@ mod tests {
         assert_eq!(before.map(|(_, is_directory)| is_directory), points.map(|(_, is_directory)| is_directory));
         assert_eq!(read(), ["1", "1"]);
         make_mount_point(&root.join(sub_path(&root, "d")), Path::new("in-sub-path"), false).unwrap();
-        assert!(!write(&root, &version("1"), None, "one").unwrap(), "a mount point is no change");
+        assert!(!write(&root, 0o777, &version("1"), None, "one").unwrap(), "a mount point is no change");
         for (set, shown) in [(version("2"), "2"), (Files::new(), ""), (version("3"), "3")] {
-            assert!(write(&root, &set, None, "one").unwrap());
+            assert!(write(&root, 0o777, &set, None, "one").unwrap());
             assert_eq!((inodes(), read()), (before, [shown; 2].map(str::to_owned)));
         }
+    }
+
+    #[test]
+    fn with_a_group_every_directory_is_setgid() {
+        let directory = tempfile::tempdir().unwrap();
+        let root = directory.path().join("v");
+        let group = directory.path().metadata().unwrap().gid();
+        write(&root, 0o1777, &files(&[("d/b", "2", 0o440)]), Some(group), "one").unwrap();
+        let modes = ["", "..data", "d"].map(|below| root.join(below).metadata().unwrap().mode() & 0o7777);
+        assert_eq!(modes, [0o3777, 0o2755, 0o2755]);
     }
 }
