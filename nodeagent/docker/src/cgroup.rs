@@ -217,6 +217,14 @@ impl Layout {
         self.remove(parent).await;
     }
 
+    /// Has the kernel kill all processes of a container when it kills one for memory. Does nothing on cgroup v1, which cannot.
+    pub fn set_oom_group(&self, parent: &str, id: &str) -> io::Result<()> {
+        if !self.unified {
+            return Ok(());
+        }
+        fs::write(self.container_dir("", parent, id).join("memory.oom.group"), "1")
+    }
+
     /// OOM kills in the cgroup, including removed containers. Needs cgroup v2.
     pub fn oom_kills_below(&self, parent: &str) -> Option<u64> {
         let text = fs::read_to_string(self.dir("", parent).join("memory.events")).ok().filter(|_| self.unified)?;
@@ -502,5 +510,17 @@ mod tests {
         assert_eq!(usage.stalls.memory, None);
         fs::write(dir.path().join("p/memory.events"), "low 0\noom 3\noom_kill 2\n").expect("write");
         assert_eq!(Layout::detect(dir.path(), "cgroupfs").oom_kills_below("/p"), Some(2));
+    }
+
+    #[test]
+    fn only_version_2_kills_a_container_as_a_whole() {
+        let dir = tempfile::tempdir().expect("temp dir");
+        let file = dir.path().join("p/id/memory.oom.group");
+        fs::create_dir_all(dir.path().join("p/id")).expect("mkdir");
+        Layout::detect(dir.path(), "cgroupfs").set_oom_group("/p", "id").expect("nothing to do");
+        assert!(!file.exists());
+        fs::write(dir.path().join("cgroup.controllers"), "cpu memory\n").expect("write");
+        Layout::detect(dir.path(), "cgroupfs").set_oom_group("/p", "id").expect("set");
+        assert_eq!(fs::read_to_string(file).expect("read"), "1");
     }
 }

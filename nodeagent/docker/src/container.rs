@@ -54,7 +54,19 @@ impl Docker {
         if state::has_started(&found) {
             return Ok(());
         }
-        self.start_limited(id).await
+        self.start_limited(id).await?;
+        self.set_oom_group(&found).await;
+        Ok(())
+    }
+
+    /// Docker has no option for it, and the cgroup exists only while the container runs.
+    pub(super) async fn set_oom_group(&self, found: &ContainerInspectResponse) {
+        let Ok(engine) = self.engine().await else { return };
+        let parent = found.host_config.as_ref().and_then(|host| host.cgroup_parent.as_deref()).unwrap_or_default();
+        let id = found.id.as_deref().unwrap_or_default();
+        if let Err(error) = engine.cgroups.set_oom_group(parent, id) {
+            tracing::debug!(id, %error, "cannot set memory.oom.group");
+        }
     }
 
     pub(super) async fn stop_app(&self, id: &str, grace: Duration) -> RuntimeResult<()> {

@@ -452,7 +452,10 @@ impl Runtime for Docker {
     ) -> RuntimeResult<()> {
         let api = &self.engine().await?.api;
         let body = body::update(cpu_shares, cpu_limit_milli, memory_limit);
-        self.call(Op::Other, SHORT, api.update_container(id, body)).await.map(|_| ())
+        self.call(Op::Other, SHORT, api.update_container(id, body)).await?;
+        // systemd resets it when it applies new limits.
+        self.set_oom_group(&self.inspect(id).await?).await;
+        Ok(())
     }
 
     async fn list_sandboxes(&self) -> RuntimeResult<Vec<SandboxStatus>> {
