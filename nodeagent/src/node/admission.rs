@@ -33,22 +33,10 @@ pub fn admit(pod: &Pod, node: &Node, others: &[&Pod], policy: &Policy) -> Admiss
     }
 }
 
-/// Whether a resize may be given. What the node cannot give at all is infeasible; what others have is deferred.
+/// Whether a resize may be given. The API server has refused one that exceeds the whole node.
 pub fn resize(pod: &Pod, node: &Node, others: &[&Pod]) -> Verdict {
-    let allocatable = node.status.as_ref().and_then(|status| status.allocatable.as_ref());
-    for (resource, requested) in resources::requests(pod).iter().filter(|(name, _)| matches!(name.as_str(), "cpu" | "memory")) {
-        let capacity = quantity::milli_of(allocatable, resource).unwrap_or(0);
-        if *requested > capacity {
-            let shown = |milli: i64| if resource == "cpu" { milli } else { milli / 1000 };
-            return Verdict::Infeasible(format!(
-                "Node didn't have enough capacity: {resource}, requested: {}, capacity: {}",
-                shown(*requested),
-                shown(capacity)
-            ));
-        }
-    }
     // The number of pods stays as it is.
-    fits(pod, node, others).map_or(Verdict::Fits, |(_, message)| Verdict::Deferred(message))
+    fits(pod, node, others).map_or(Verdict::Fits, |(reason, message)| Verdict::Deferred { reason, message })
 }
 
 type Refusal = Option<(String, String)>;

@@ -154,16 +154,19 @@ pub enum Verdict {
     /// It fits.
     Fits,
     /// Not now.
-    Deferred(String),
-    /// Never on this node.
-    Infeasible(String),
+    Deferred {
+        /// `OutOfcpu`, …
+        reason: String,
+        /// For a person.
+        message: String,
+    },
 }
 
 /// A resize that the node has not agreed to.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Pending {
-    /// Never, or not now.
-    pub infeasible: bool,
+    /// `OutOfcpu`, …
+    pub reason: String,
     /// For a person.
     pub message: String,
     /// `metadata.generation` that was weighed.
@@ -368,7 +371,6 @@ impl Observed {
     /// The node's word arrives.
     pub fn weighed(&mut self, verdict: Verdict, allocation: Allocation, generation: i64, now: Timestamp) {
         let resize = &mut self.memory.resize;
-        let pending = |infeasible, message| Some(Pending { infeasible, message, generation, again: after(now, AGAIN) });
         match verdict {
             Verdict::Fits => {
                 resize.kept.allocated = Some(allocation);
@@ -376,8 +378,9 @@ impl Observed {
                 resize.progress = Some(Progress { generation, error: String::new() });
                 resize.began = Some(generation);
             }
-            Verdict::Deferred(message) => resize.pending = pending(false, message),
-            Verdict::Infeasible(message) => resize.pending = pending(true, message),
+            Verdict::Deferred { reason, message } => {
+                resize.pending = Some(Pending { reason, message, generation, again: after(now, AGAIN) });
+            }
         }
     }
 
@@ -414,10 +417,7 @@ impl Observed {
     /// The conditions of a resize.
     pub fn resize_conditions(&self, pod: &Pod, now: Timestamp) -> Vec<PodCondition> {
         let resize = &self.memory.resize;
-        let pending = resize.pending.as_ref().map(|pending| {
-            let reason = if pending.infeasible { "Infeasible" } else { "Deferred" };
-            ("PodResizePending", reason, pending.message.clone(), pending.generation)
-        });
+        let pending = resize.pending.as_ref().map(|pending| ("PodResizePending", "Deferred", pending.message.clone(), pending.generation));
         let progress = resize.progress.as_ref().map(|progress| {
             let reason = if progress.error.is_empty() { "" } else { "Error" };
             ("PodResizeInProgress", reason, progress.error.clone(), progress.generation)
@@ -448,7 +448,6 @@ impl Planner<'_> {
         if self.seen.wants_resize(self.pod) && !busy {
             let weighed = resize.pending.clone().filter(|pending| pending.generation == generation(self.pod));
             match weighed {
-                Some(pending) if pending.infeasible => {}
                 Some(pending) if pending.again > self.now => self.wake_at(pending.again),
                 _ => self.act(Action::Allocate),
             }
@@ -479,9 +478,7 @@ impl Planner<'_> {
             tell(false, "ResizeStarted", "started", generation, "", &allocated);
         }
         if let Some(pending) = resize.pending {
-            let (reason, what) =
-                if pending.infeasible { ("ResizeInfeasible", "Infeasible") } else { ("ResizeDeferred", "Deferred") };
-            tell(true, reason, what, pending.generation, &pending.message, pod);
+            tell(true, "ResizeDeferred", &pending.reason, pending.generation, &pending.message, pod);
         }
         if let Some(progress) = resize.progress.filter(|progress| !progress.error.is_empty()) {
             tell(true, "ResizeError", "error", progress.generation, &progress.error, &allocated);

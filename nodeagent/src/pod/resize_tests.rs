@@ -19,6 +19,10 @@ fn pod(generation: i64, containers: &[Value]) -> Pod {
     .unwrap()
 }
 
+fn deferred(message: &str) -> Verdict {
+    Verdict::Deferred { reason: "OutOfcpu".to_owned(), message: message.to_owned() }
+}
+
 /// A pod that runs with what its spec says.
 struct Bench {
     pod: Pod,
@@ -188,11 +192,11 @@ fn nothing_is_seen_before_it_is_weighed_and_said_until_it_is_done() {
 }
 
 #[test]
-fn what_does_not_fit_waits_and_what_never_fits_does_not_ask_again() {
+fn what_does_not_fit_waits_until_it_fits_or_is_taken_back() {
     let mut bench = Bench::new(pod(1, &[container("a", "20m", "30Mi")]));
     bench.change(&[container("a", "2", "30Mi")]);
-    let events = bench.settle(Verdict::Deferred("no room".into()));
-    assert!(events[0].starts_with("ResizeDeferred: Pod resize Deferred: {") && events[0].contains("no room"));
+    let events = bench.settle(deferred("no room"));
+    assert!(events[0].starts_with("ResizeDeferred: Pod resize OutOfcpu: {") && events[0].contains("no room"));
     assert_eq!(bench.conditions(), ["PodResizePending Deferred: no room"]);
     assert_eq!((bench.writes.len(), view::status(&bench.pod).observed_generation), (0, Some(2)));
     assert!(bench.plan().requeue_after.is_some_and(|wait| wait <= AGAIN));
@@ -200,10 +204,8 @@ fn what_does_not_fit_waits_and_what_never_fits_does_not_ask_again() {
     bench.settle(Verdict::Fits);
     assert!(bench.conditions().is_empty() && bench.writes.len() == 2, "{:?}", bench.writes);
     bench.change(&[container("a", "200", "30Mi")]);
-    bench.settle(Verdict::Infeasible("too much".into()));
-    assert_eq!(bench.conditions(), ["PodResizePending Infeasible: too much"]);
-    bench.now = after(bench.now, Duration::from_secs(3600));
-    assert!(bench.plan().actions.is_empty());
+    bench.settle(deferred("too much"));
+    assert_eq!(bench.conditions(), ["PodResizePending Deferred: too much"]);
     assert_eq!(bench.resources("a").0.requests["cpu"], "2", "the old allocation holds");
     bench.change(&[container("a", "2", "30Mi")]);
     bench.settle(Verdict::Fits);
@@ -263,7 +265,7 @@ fn an_agent_that_comes_back_goes_on_where_the_last_one_was() {
     bench.seen.memory = Memory::new(bench.now);
     bench.seen.memory.volumes_mounted = true;
     bench.seen.memory.resize.kept = serde_json::from_str(&text).unwrap();
-    bench.settle(Verdict::Infeasible("it is not asked again".into()));
+    bench.settle(deferred("it is not asked again"));
     assert!(bench.writes.iter().any(|write| write.starts_with("a 30")), "{:?}", bench.writes);
     assert!(bench.conditions().is_empty());
 }
@@ -272,7 +274,7 @@ fn an_agent_that_comes_back_goes_on_where_the_last_one_was() {
 fn spelling_is_no_change() {
     let mut bench = Bench::new(pod(1, &[container("a", "1", "1Gi")]));
     bench.change(&[container("a", "1000m", "1024Mi")]);
-    assert!(bench.settle(Verdict::Infeasible("not asked".into())).is_empty());
+    assert!(bench.settle(deferred("not asked")).is_empty());
     assert_eq!((bench.writes.len(), view::status(&bench.pod).observed_generation), (0, Some(2)));
 }
 

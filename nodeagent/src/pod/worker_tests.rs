@@ -395,7 +395,7 @@ async fn a_resize_beyond_the_node_waits() {
         }
     };
     bench.change(2, sized("5", "64Mi", "NotRequired"));
-    bench.until("the refusal", says("Infeasible", "Node didn't have enough capacity: cpu, requested: 5000, capacity: 4000")).await;
+    bench.until("the refusal", says("Deferred", "Node didn't have enough resource: cpu, requested: 5000, used: 0, capacity: 4000")).await;
     // Another pod takes nearly all of the node.
     let mut other = pod(sized("3500m", "64Mi", "NotRequired"));
     other.metadata.uid = Some("u2".to_owned());
