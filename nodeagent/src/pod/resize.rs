@@ -489,8 +489,8 @@ impl Planner<'_> {
     }
 }
 
-/// What a resize event says of the resources.
-fn summary(pod: &Pod, generation: i64, error: &str) -> Value {
+/// What a resize event says of the resources: JSON, with its members in the kubelet's order.
+fn summary(pod: &Pod, generation: i64, error: &str) -> String {
     let list = |roles: &[Role]| -> Vec<Value> {
         view::units(pod)
             .iter()
@@ -498,16 +498,17 @@ fn summary(pod: &Pod, generation: i64, error: &str) -> Value {
             .map(|unit| json!({"name": unit.name(), "resources": Resources::of(unit.container.resources.as_ref()).to_api()}))
             .collect()
     };
-    let mut said = json!({ "generation": generation });
+    let mut members = Vec::new();
     for (member, list) in [("initContainers", list(&[Role::Init, Role::Sidecar])), ("containers", list(&[Role::App]))] {
         if !list.is_empty() {
-            said[member] = list.into();
+            members.push(format!("\"{member}\":{}", Value::Array(list)));
         }
     }
+    members.push(format!("\"generation\":{generation}"));
     if !error.is_empty() {
-        said["error"] = error.into();
+        members.push(format!("\"error\":{}", Value::from(error)));
     }
-    said
+    format!("{{{}}}", members.join(","))
 }
 
 #[cfg(test)]

@@ -290,3 +290,10 @@ fn a_container_without_limits_follows_those_of_its_pod() {
     bench.settle(Verdict::Fits);
     assert_eq!(bench.writes, ["start a/0", "a 2 Some(1000) Some(1000) shrinks", "pod 2 Some(1000) Some(1000)"]);
 }
+
+#[test]
+fn an_event_lists_its_members_in_the_kubelets_order() {
+    let pod = serde_json::from_value(json!({ "spec": { "initContainers": [{ "name": "i" }], "containers": [{ "name": "c" }] } })).unwrap();
+    let containers = r#""initContainers":[{"name":"i","resources":{}}],"containers":[{"name":"c","resources":{}}]"#;
+    assert_eq!(summary(&pod, 2, "no"), format!(r#"{{{containers},"generation":2,"error":"no"}}"#));
+}
