@@ -55,7 +55,7 @@ impl Executor {
 
     /// A memory limit below what is in use would end processes; Kubernetes looks first, too.
     async fn may_shrink(&self, steps: &[Step]) -> Result<(), String> {
-        let mut problems = Vec::new();
+        let mut problems = Vec::from_iter(self.pod_memory().await.and_then(|used| below_usage(steps, used)));
         for step in steps {
             let Step::Container { name, id, shrinks_to: Some(limit), .. } = step else { continue };
             match self.shared.runtime.usage(id).await {
@@ -69,6 +69,21 @@ impl Executor {
         }
         aggregate(problems).map_or(Ok(()), |problems| Err(format!("cannot decrease memory limits: {problems}")))
     }
+
+    /// The working set of the whole pod, bytes; `None` where it is not measured.
+    async fn pod_memory(&self) -> Option<u64> {
+        let (sandbox, _) = self.sandbox.as_ref()?;
+        Some(self.shared.runtime.pod_usage(sandbox).await.ok()??.usage.memory_bytes)
+    }
+}
+
+/// The problem, if the steps leave the pod's group with less memory than is in use. Pure.
+fn below_usage(steps: &[Step], used: u64) -> Option<String> {
+    let limit = steps.iter().rev().find_map(|step| match step {
+        Step::Pod(resources) => resources.memory_limit,
+        Step::Container { .. } => None,
+    })?;
+    (used > limit).then(|| format!("attempting to set pod memory limit ({limit}) below current usage ({used})"))
 }
 
 /// What an earlier agent remembered of the pod; nothing where there is no such file.
@@ -112,5 +127,14 @@ mod tests {
         assert_eq!(load(&layout, &pod), kept);
         std::fs::write(layout.pod("u").join(FILE), "{").unwrap();
         assert_eq!(load(&layout, &pod), Checkpoint::default());
+    }
+
+    #[test]
+    fn the_pods_last_limit_must_hold_what_is_in_use() {
+        let step = |limit| Step::Pod(crate::runtime::PodResources { memory_limit: Some(limit), ..Default::default() });
+        let steps = [step(200), step(100)];
+        assert_eq!(below_usage(&steps, 150).as_deref(), Some("attempting to set pod memory limit (100) below current usage (150)"));
+        assert_eq!(below_usage(&steps, 100), None, "a pod at its limit may still get more CPU");
+        assert_eq!(below_usage(&[], 150), None);
     }
 }
