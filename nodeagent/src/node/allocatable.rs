@@ -22,7 +22,7 @@ pub fn capacity(machine: &Machine, max_pods: u32) -> BTreeMap<String, String> {
     let mut all: BTreeMap<String, String> = [
         ("cpu".to_owned(), machine.cpus.to_string()),
         ("memory".to_owned(), kibi(machine.memory)),
-        ("ephemeral-storage".to_owned(), kibi(machine.storage)),
+        ("ephemeral-storage".to_owned(), Quantity::from_units(whole(machine.storage), Format::DecimalSi).to_string()),
         ("hugepages-2Mi".to_owned(), "0".to_owned()),
         ("pods".to_owned(), max_pods.to_string()),
     ]
@@ -113,6 +113,7 @@ mod tests {
         let all = capacity(&machine, 110);
         assert_eq!((all["cpu"].as_str(), all["memory"].as_str(), all["hugepages-2Mi"].as_str()), ("2", "4194304Ki", "8Mi"));
         assert_eq!((all["hugepages-1Gi"].as_str(), all["pods"].as_str()), ("0", "110"));
+        assert_eq!(all["ephemeral-storage"], "107374182400");
         let text = "apiVersion: kubelet.config.k8s.io/v1beta1\nkind: KubeletConfiguration\n\
             kubeReserved: {cpu: 100m, memory: 1Gi, ephemeral-storage: 1Gi}\nsystemReserved: {cpu: 200m}\n";
         let settings = Settings::new(file::read(text.as_bytes()).unwrap()).unwrap();
