@@ -40,7 +40,7 @@ pub fn field(pod: &Pod, around: &Surroundings, path: &str) -> Result<String, Str
         "metadata.uid" => view::uid(pod).to_owned(),
         "metadata.labels" => lines(meta.labels.as_ref()),
         "metadata.annotations" => lines(meta.annotations.as_ref()),
-        "spec.nodeName" => around.node_name.clone(),
+        "spec.nodeName" | "spec.host" => around.node_name.clone(),
         "spec.serviceAccountName" => spec.service_account_name.clone().unwrap_or_default(),
         "status.hostIP" => around.host_ips.first().cloned().unwrap_or_default(),
         "status.hostIPs" => around.host_ips.join(","),
@@ -128,6 +128,7 @@ mod tests {
         .unwrap();
         let around = Surroundings {
             pod_ips: vec!["10.0.0.1".to_owned()],
+            node_name: "n1".to_owned(),
             allocatable: [("ephemeral-storage".to_owned(), "1Gi".to_owned())].into(),
             ..Surroundings::default()
         };
@@ -137,6 +138,7 @@ mod tests {
             ("metadata.labels['b']", "2"),
             ("metadata.annotations['none']", ""),
             ("status.podIP", "10.0.0.1"),
+            ("spec.host", "n1"),
         ] {
             assert_eq!(field(&pod, &around, path).unwrap(), expected, "{path}");
         }

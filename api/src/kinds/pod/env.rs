@@ -90,7 +90,8 @@ pub fn field_ref(findings: &mut Findings, at: &At<'_>, supported: &[&str]) {
         }
     }
     let path = at.get("fieldPath");
-    let text = path.str();
+    // `spec.host` is the name that the field had before Kubernetes 1.0.
+    let text = if path.str() == "spec.host" { "spec.nodeName" } else { path.str() };
     if let Some((base, key)) = text.strip_suffix("']").and_then(|rest| rest.split_once("['")) {
         let problems = match base {
             "metadata.labels" => qualified_name_problems(key),
@@ -171,5 +172,18 @@ pub fn from(findings: &mut Findings, list: &At<'_>) {
             _ => "may not have more than one field specified at a time",
         };
         findings.push(FieldError::invalid(list.path.clone(), "", detail));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_old_name_of_the_node_field_is_accepted() {
+        let reference = serde_json::json!({"apiVersion": "v1", "fieldPath": "spec.host"});
+        let mut findings = Findings::new();
+        field_ref(&mut findings, &At::root(&reference), &ENV_FIELDS);
+        assert!(findings.is_empty());
     }
 }
