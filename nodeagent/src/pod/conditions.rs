@@ -7,7 +7,7 @@ use k8s_openapi::api::core::v1::{ContainerStatus, Pod, PodCondition, PodStatus};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
 use super::observed::{DEADLINE, Observed};
-use super::reset;
+use super::{reset, restart};
 use super::view::{self, Role};
 use crate::node::preemption;
 
@@ -35,7 +35,14 @@ pub fn build(pod: &Pod, seen: &Observed, status: &PodStatus, now: Timestamp) -> 
     let ready_to_start = ready_to_start(pod, seen, status, phase);
     // Past its deadline a pod is out of service at once, while its phase waits for its containers.
     let is_overdue = phase != "Succeeded" && seen.memory.kill.as_ref().is_some_and(|kill| kill.reason == DEADLINE);
-    let containers = containers_ready(pod, status, if is_overdue { "Failed" } else { phase });
+    let phase_for_readiness = if is_overdue {
+        "Failed"
+    } else if phase == "Failed" && seen.memory.kill.is_none() && would_be_pending(pod, status) {
+        "Pending"
+    } else {
+        phase
+    };
+    let containers = containers_ready(pod, status, phase_for_readiness);
     let ready = ready(pod, &containers);
     let mut all = vec![ready_to_start, initialized(pod, seen, status, phase), ready, containers, Says::yes("PodScheduled")];
     if reset::may_happen(pod) {
@@ -53,6 +60,17 @@ pub fn build(pod: &Pod, seen: &Observed, status: &PodStatus, now: Timestamp) -> 
         all.push(Says::because("DisruptionTarget", true, "TerminationByKubelet", message.to_owned()));
     }
     all.into_iter().map(|says| condition(pod, says, status.observed_generation, now)).collect()
+}
+
+/// Whether only its deletion has failed a pod. The kubelet changes the phase of such a pod after it has made the conditions.
+fn would_be_pending(pod: &Pod, status: &PodStatus) -> bool {
+    let inits = status.init_container_statuses.as_deref().unwrap_or_default();
+    let has_failed_for_good = |unit: &view::Unit<'_>| {
+        let end = find(inits, unit.name()).and_then(|init| init.state.as_ref()?.terminated.as_ref());
+        end.is_some_and(|end| end.exit_code != 0 && !restart::wanted(pod, unit.role, &unit.container, end.exit_code))
+    };
+    let never_ran = status.container_statuses.iter().flatten().any(|app| app.container_id.is_none());
+    view::is_deleted(pod) && never_ran && !view::units(pod).iter().any(has_failed_for_good)
 }
 
 /// Why something that only a living pod has is not the case.

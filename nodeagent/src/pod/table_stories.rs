@@ -402,3 +402,16 @@ fn slow_pulls_that_fail_do_not_keep_a_later_container_from_its_turn() {
     let (_, out) = told(&story);
     assert!(out.ends_with("  start a/0\n  start b/0\n  start c/0\n"), "{out}");
 }
+
+#[test]
+fn a_pod_that_is_deleted_while_pending_still_names_its_unready_containers() {
+    let reason = |story: &[&str]| {
+        let (world, _) = told(&lines(story));
+        assert_eq!(phase(&world), "Failed");
+        let conditions = view::status(&world.pod).conditions.clone().unwrap_or_default();
+        conditions.into_iter().find(|condition| condition.type_ == "Ready").and_then(|ready| ready.reason)
+    };
+    assert_eq!(reason(&["pod init/i a", "settle", "delete 30", "settle"]).as_deref(), Some("ContainersNotReady"));
+    let failed_before = ["pod init/i a restart=Never", "settle", "exit i 1", "settle", "delete 30", "settle"];
+    assert_eq!(reason(&failed_before).as_deref(), Some("PodFailed"));
+}
