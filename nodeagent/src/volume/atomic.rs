@@ -119,8 +119,8 @@ fn overwrite(path: &Path, data: &[u8]) -> io::Result<()> {
     fs::File::options().write(true).truncate(true).create(!path.exists()).open(path)?.write_all(data)
 }
 
-/// Makes `below`, a path without `..`, a mount point in a volume or in a directory of its current version. A path that has the
-/// other type already is left for the engine to refuse.
+/// Makes `below`, a path without `..`, a mount point in a volume or in a directory of its current version. A directory takes
+/// the place of a key. Any other path that has the other type already is left as it is.
 pub fn make_mount_point(directory: &Path, below: &Path, is_directory: bool) -> io::Result<()> {
     if is_reserved(below) {
         return Ok(());
@@ -129,7 +129,8 @@ pub fn make_mount_point(directory: &Path, below: &Path, is_directory: bool) -> i
     for part in below.components() {
         done.push(part);
         let (path, wants_directory) = (directory.join(&done), is_directory || done != below);
-        if path.exists() && path.is_dir() != wants_directory {
+        let covers_a_key = wants_directory && path.is_symlink();
+        if path.exists() && path.is_dir() != wants_directory && !covers_a_key {
             return Ok(());
         }
         if path.is_symlink() {
@@ -231,6 +232,19 @@ mod tests {
             assert!(write(&root, 0o777, &set, None, "one").unwrap());
             assert_eq!((inodes(), read()), (before, [shown; 2].map(str::to_owned)));
         }
+    }
+
+    #[test]
+    fn a_directory_covers_a_key_but_not_the_file_of_an_earlier_mount() {
+        let directory = tempfile::tempdir().unwrap();
+        let root = directory.path().join("v");
+        write(&root, 0o777, &files(&[("a", "1", 0o644)]), None, "one").unwrap();
+        make_mount_point(&root, Path::new("earlier"), false).unwrap();
+        for below in ["a", "earlier"] {
+            make_mount_point(&root, Path::new(below), true).unwrap();
+        }
+        assert!(write(&root, 0o777, &files(&[("a", "2", 0o644)]), None, "one").unwrap());
+        assert!(root.join("a").is_dir() && root.join("earlier").is_file());
     }
 
     #[test]

@@ -210,10 +210,12 @@ impl PodVolumes {
             if !is_projected_by_name(pod, &name) {
                 continue;
             }
-            let (source, writing) = (inner.map(|inner| mounts[inner].source.clone()), self.writing.clone());
+            // The kubelet makes a directory for each of `volumeMounts`, on which a single file cannot be mounted.
+            let is_directory = inner.is_some_and(|inner| inner < container.volume_mounts.iter().flatten().count());
+            let writing = self.writing.clone();
             self.disk(move || {
                 let _writing = writing.lock();
-                atomic::make_mount_point(&directory, &below, source.as_ref().is_some_and(nested::is_directory))
+                atomic::make_mount_point(&directory, &below, is_directory)
                     .map_err(|error| format!("cannot create the mount point {} in volume \"{name}\": {error}", below.display()))
             })
             .await?;

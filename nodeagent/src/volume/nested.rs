@@ -3,7 +3,7 @@
 
 use std::path::{Component, Path, PathBuf};
 
-use crate::runtime::{Mount, MountSource};
+use crate::runtime::Mount;
 
 /// The engine may mount this file into a container that has no mount there.
 const HOSTNAME: &str = "/etc/hostname";
@@ -45,17 +45,10 @@ pub fn mount_points(mounts: &[Mount]) -> Vec<MountPoint> {
     all.chain(hostname.iter().map(|path| (None, path))).filter_map(point).collect()
 }
 
-/// Whether a mount needs a directory as its mount point, rather than a file.
-pub fn is_directory(source: &MountSource) -> bool {
-    match source {
-        MountSource::Memory(_) => true,
-        MountSource::Host(path) | MountSource::Propagated(path, _) => super::host::on_host(path).is_dir(),
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::runtime::MountSource;
 
     #[test]
     fn a_mount_point_lies_in_the_innermost_mount_around_it() {

@@ -138,14 +138,13 @@ fn volumes_are_mounted_below_config_maps_and_secrets_and_stay_there_when_these_c
            volumeMounts: [{name: own, mountPath: /own}, {name: scratch, mountPath: /own/x/y}]}], \
          containers: [{name: c, image: 'balsa/busybox:1', command: [sleep, '1000'], volumeMounts: [ \
            {name: cm, mountPath: /conf}, {name: all, mountPath: /conf/all}, {name: scratch, mountPath: /conf/all/conf.d/more}, \
-           {name: s, mountPath: /conf/key, subPath: key}, {name: s, mountPath: /conf/b, subPath: key}, \
-           {name: s, mountPath: /var/run/secrets}]}]}}",
+           {name: s, mountPath: /conf/b}, {name: s, mountPath: /var/run/secrets}]}]}}",
     );
     cluster.wait_phase(ns, "nested", "Running");
-    let script = "cd /conf; for file in a all/conf.d/a all/conf.d/more/note key b /var/run/secrets/key \
+    let script = "cd /conf; for file in a all/conf.d/a all/conf.d/more/note b/key /var/run/secrets/key \
                   /var/run/secrets/kubernetes.io/serviceaccount/namespace; do echo $(cat $file); done";
     let read = || cluster.kubectl_ok(&["exec", "nested", "-n", ns, "--", "sh", "-c", script]);
-    let mounted = format!("written\nsecret\nsecret\nsecret\n{ns}\n");
+    let mounted = format!("written\nsecret\nsecret\n{ns}\n");
     assert_eq!(read(), format!("old\nold\n{mounted}"));
     cluster.kubectl_ok(&["patch", "configmap", "cm", "-p", r#"{"data": {"a": "new"}}"#, "-n", ns]);
     // A change of the pod's annotations refreshes its volumes at once.
