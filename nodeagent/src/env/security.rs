@@ -109,12 +109,11 @@ fn capabilities(asked: Capabilities) -> (Vec<String>, Vec<String>) {
     (added, dropped)
 }
 
-/// containerd ignores a name that is no capability; Docker would refuse the container.
+/// containerd ignores a name that is no capability or starts with `CAP_`; Docker would refuse the first and take the second.
 fn known_capabilities(names: Option<Vec<String>>) -> Vec<String> {
     let known = |name: String| {
         let upper = name.to_ascii_uppercase();
-        let bare = upper.strip_prefix("CAP_").unwrap_or(&upper);
-        CAPABILITIES.split_whitespace().find(|capability| *capability == bare).map(str::to_owned)
+        CAPABILITIES.split_whitespace().find(|capability| *capability == upper).map(str::to_owned)
     };
     names.into_iter().flatten().filter_map(known).collect()
 }
@@ -224,7 +223,7 @@ mod tests {
         let security = check(
             serde_json::json!({ "securityContext": { "runAsUser": 1, "runAsGroup": 2, "fsGroup": 9, "supplementalGroups": [5] },
                 "containers": [{ "name": "c", "securityContext": { "runAsUser": 7, "allowPrivilegeEscalation": false,
-                    "capabilities": { "add": ["CAP_NET_ADMIN"], "drop": ["ALL"] } } }] }),
+                    "capabilities": { "add": ["NET_ADMIN"], "drop": ["ALL"] } } }] }),
             "",
         )
         .unwrap();
@@ -242,6 +241,7 @@ mod tests {
         };
         assert_eq!(of(&["net_admin", "NET_BIND", ""], &["all", "NONE"]), "+NET_ADMIN -ALL");
         assert_eq!(of(&["NET_RAW", "CHOWN"], &["NET_RAW"]), "+CHOWN -NET_RAW");
+        assert_eq!(of(&["CAP_NET_RAW"], &["CAP_CHOWN"]), "+ -");
         assert_eq!(of(&["ALL"], &["ALL"]), "+ -ALL");
     }
 
