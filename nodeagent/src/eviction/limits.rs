@@ -25,7 +25,7 @@ fn container_limits(pod: &Pod) -> Vec<(Role, String, Quantity)> {
     let units = view::units(pod);
     let limits = units.iter().filter_map(|unit| {
         let limits = unit.container.resources.as_ref()?.limits.as_ref()?;
-        let limit = limits.get(STORAGE)?.0.parse::<Quantity>().ok().filter(|limit| !limit.is_zero())?;
+        let limit = limits.get(STORAGE)?.0.parse::<Quantity>().ok()?;
         Some((unit.role, unit.name().to_owned(), limit))
     });
     limits.collect()
@@ -71,7 +71,8 @@ pub fn exceeded(pod: &Pod, usage: &PodUse, image_disk: bool) -> Option<String> {
     {
         return Some(message::pod_storage(&limit));
     }
-    for (_, name, limit) in limits.iter().filter(|(role, ..)| matches!(role, Role::App | Role::Sidecar)) {
+    // Unlike in the pod's total, a container's limit of 0 is none.
+    for (_, name, limit) in limits.iter().filter(|(role, _, limit)| matches!(role, Role::App | Role::Sidecar) && !limit.is_zero()) {
         let Some(container) = usage.containers.get(name) else { continue };
         let root = if image_disk { 0 } else { container.root.bytes };
         if container.log.bytes.saturating_add(root) > limit.units() {
@@ -97,5 +98,15 @@ mod tests {
         usage.containers.entry("s".to_owned()).or_default().root.bytes = 2 << 20;
         let expected = message::container_storage("s", &Quantity::lenient("1Mi"));
         assert_eq!(exceeded(&serde_json::from_value(pod).unwrap(), &usage, false), Some(expected));
+    }
+
+    #[test]
+    fn a_total_of_zero_allows_nothing() {
+        let limited = |name: &str, size: &str| json!({"name": name, "resources": {"limits": {STORAGE: size}}});
+        let mut usage = PodUse::default();
+        usage.containers.entry("c".to_owned()).or_default().root.bytes = 4096;
+        let verdict = |containers| exceeded(&serde_json::from_value(json!({"spec": {"containers": containers}})).unwrap(), &usage, false);
+        assert_eq!(verdict(json!([limited("c", "0")])), Some(message::pod_storage(&Quantity::ZERO)));
+        assert_eq!(verdict(json!([limited("c", "0"), limited("d", "1Gi")])), None);
     }
 }
