@@ -42,6 +42,7 @@ jobs:
           - recipes
           - software
           - sequences
+          - scenarios
           - conformance
           - peers
           - planted

@@ -22,13 +22,13 @@ const HELPERS: &[(&str, &str)] = &[
     ("tests/peers/api_requests.py", "tests/peers/api_differential.py"),
     ("tests/peers/build", "tests/peers/run"),
     ("tests/peers/conformance", "tests/peers/run"),
-    ("tests/peers/controllers_beside_kubernetes.py", "tests/peers/run"),
     ("tests/peers/envtest.py", "tests/peers/run"),
     ("tests/peers/follow", "CONTRIBUTING.md"),
     ("tests/peers/images", "tests/peers/run"),
     ("tests/peers/ip_families_differential.py", "tests/peers/run"),
     ("tests/peers/kubernetes_on_store.py", "tests/peers/run"),
     ("tests/rustc-wrapper", "xtask/src/test/builds.rs"),
+    ("tests/scenarios/start-kubelet", "tests/scenarios/harness/reference.py"),
 ];
 
 /// One line for each test that is left out.
@@ -80,9 +80,11 @@ fn is_opened(sample: &str) -> bool {
     SUITES.iter().any(|suite| matches!(suite.cluster, Cluster::Released(version) if sample.contains(version)))
 }
 
-/// A file with `#!`, or a shell or Python file among tests. The labs' designs are inputs, which a test finds by their folder.
+/// A file with `#!`, or a shell or Python file among tests. The labs' designs are inputs, which a test finds by their folder,
+/// and the scenarios' harness is a package.
 fn is_script(root: &Path, path: &Path) -> bool {
-    let is_among_tests = path.iter().any(|part| part == "tests") && !path.starts_with("labs/tests/designs");
+    let is_part_of_a_whole = path.starts_with("labs/tests/designs") || path.starts_with("tests/scenarios/harness");
+    let is_among_tests = path.iter().any(|part| part == "tests") && !is_part_of_a_whole;
     is_among_tests && path.extension().is_some_and(|end| end == "py" || end == "sh") || read(root, path).starts_with("#!/")
 }
 

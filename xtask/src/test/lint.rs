@@ -17,7 +17,7 @@ use crate::{build, front_end};
 const EXEMPT: &str = "xtask/lint-exempt.txt";
 
 /// Files and folders of Python that is typed. mypy reads each by itself, because their modules have the same names.
-const PYTHON: [&str; 8] = [
+const PYTHON: [&str; 9] = [
     "docs/chaos/etcd",
     "docs/chaos/operator",
     "docs/chaos/redis",
@@ -26,6 +26,7 @@ const PYTHON: [&str; 8] = [
     "labs/solutions/raft",
     "labs/tests/mutants",
     "tests/peers/envtest.py",
+    "tests/scenarios/harness",
 ];
 
 /// Fails where a new file has a finding, which it prints.
@@ -59,13 +60,12 @@ fn python(root: &Path, summary: &Summary) -> Result<()> {
         command.current_dir(root).env("MYPYPATH", "labs/kit/raft");
         command
     };
-    if !tools.join("bin/mypy").exists() {
-        if run::output(Command::new("python3").args(["-m", "venv"]).arg(&tools)).is_err() {
-            summary.skip("lint of the Python files", &"it needs Python with venv");
-            return Ok(());
-        }
-        run::output(tool("pip").args(["install", "--quiet", "ruff==0.16.9", "mypy==2.3.0"]))?;
+    if !tools.join("bin/pip").exists() && run::output(Command::new("python3").args(["-m", "venv"]).arg(&tools)).is_err() {
+        summary.skip("lint of the Python files", &"it needs Python with venv");
+        return Ok(());
     }
+    let packages = ["ruff==0.16.9", "mypy==2.3.0", "--requirement=tests/scenarios/requirements.txt"];
+    run::output(tool("pip").args(["install", "--quiet"]).args(packages))?;
     run::inherit(tool("ruff").args(["check", "--no-cache", "--quiet", "docs/course/example"]).args(PYTHON))?;
     run::inherit(tool("ruff").args(["format", "--no-cache", "--quiet", "--diff", "--line-length=130"]).args(PYTHON))?;
     for folder in PYTHON {
