@@ -26,6 +26,7 @@ func main() {
 	section("Feature gates that are now on (+) or off (-) by default", changedGates(readGates(old), gates))
 	section("Stable resources", difference(stableResources(old), stableResources(new)))
 	section("Enabled fields and values", changedFields(output("git", "-C", root, "show", "HEAD:api/data/types.txt"), types))
+	section("Bug fixes on a pod's way", newFixes(old, new))
 	section("Conformance specs to add to a tier (+), or taken out of one (-)", renameSpecs(filepath.Join(root, "tests/peers/tiers"), new))
 }
 
