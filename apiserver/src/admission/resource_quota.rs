@@ -1,6 +1,7 @@
 //! ResourceQuotas: how much of what a namespace may hold. Counting what there is is the quota controller's work; here a
 //! write is checked against, and added to, the last count.
 
+use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 use std::sync::Arc;
 
 use balsa_api::kind::Part;
@@ -29,7 +30,13 @@ pub async fn wait_for_first_quotas(cx: &Context<'_>, review: &Review<'_>) -> Api
 }
 
 /// Held by a request that several quotas cover, so that none of them fills up between its check and its writes.
-static CHARGING_SEVERAL: tokio::sync::Mutex<()> = tokio::sync::Mutex::const_new(());
+/// Namespaces share 64 locks by the hash of their name.
+fn charging_lock(namespace: &str) -> &'static tokio::sync::Mutex<()> {
+    static LOCKS: [tokio::sync::Mutex<()>; 64] = [const { tokio::sync::Mutex::const_new(()) }; 64];
+    let mut hasher = DefaultHasher::new();
+    namespace.hash(&mut hasher);
+    &LOCKS[hasher.finish() as usize % LOCKS.len()]
+}
 
 /// An object that is written, and what it costs.
 struct Request<'a> {
@@ -97,7 +104,7 @@ pub async fn admit(cx: &Context<'_>, review: &Review<'_>, object: &Value) -> Api
     if review.call.dry_run {
         return Ok(());
     }
-    let _turn = if due.len() > 1 { Some(CHARGING_SEVERAL.lock().await) } else { None };
+    let _turn = if due.len() > 1 { Some(charging_lock(target.namespace).lock().await) } else { None };
     if due.len() > 1 {
         // The cache may lack what the previous holder of the lock has charged.
         cx.reader.catch_up().await?;
