@@ -24,11 +24,12 @@ pub struct Amounts {
     pub rounds: u32,
     /// Of the store.
     pub members: u16,
-    /// End after the first workload.
+    /// Only the workloads that create pods.
     pub only_creates: bool,
 }
 
 const CLIENTS: u64 = 50;
+const QUOTA_CLIENTS: [u64; 2] = [1, 10];
 /// Requests share connections as those of one program do.
 const CONNECTIONS: usize = 10;
 const LISTS: u64 = 10;
@@ -41,14 +42,11 @@ type Print<'a> = &'a dyn Fn(Value);
 
 /// Everything, in order: what is created first is read afterwards.
 pub async fn all(system: &System, amounts: Amounts, print: Print<'_>) -> Result<()> {
-    let mut client = system.connect().await?;
-    client.done("POST", "/api/v1/namespaces", Some(json!({"metadata": {"name": "bench"}}).to_string())).await?;
-    let account = json!({"metadata": {"name": "default"}}).to_string();
-    client.done("POST", &format!("{NAMESPACE}/serviceaccounts"), Some(account)).await?;
+    make_namespace(system, "bench").await?;
     let create = |number: u64| ("POST", format!("{NAMESPACE}/pods"), Some(pod(number)));
     measured(system, "create-pod", CLIENTS, amounts.pods, create, print).await?;
     if amounts.only_creates {
-        return Ok(());
+        return creates_with_quotas(system, amounts.pods, print).await;
     }
     let get = move |number: u64| ("GET", format!("{NAMESPACE}/pods/pod-{:06}", number * 7919 % amounts.pods), None);
     measured(system, "get-pod", CLIENTS, amounts.pods, get, print).await?;
@@ -66,6 +64,36 @@ pub async fn all(system: &System, amounts: Amounts, print: Print<'_>) -> Result<
     watch(system, "watch", amounts.watchers, 1_000, None, print).await?;
     watch(system, "watch-easy", 100, 200, Some(EASY_RATE), print).await?;
     print(json!({"workload": "memory-after-watches", "rss_mib": system.resident_mib()}));
+    creates_with_quotas(system, amounts.pods, print).await
+}
+
+/// Gives its path.
+async fn make_namespace(system: &System, name: &str) -> Result<String> {
+    let mut client = system.connect().await?;
+    let path = format!("/api/v1/namespaces/{name}");
+    client.done("POST", "/api/v1/namespaces", Some(json!({"metadata": {"name": name}}).to_string())).await?;
+    let account = json!({"metadata": {"name": "default"}}).to_string();
+    client.done("POST", &format!("{path}/serviceaccounts"), Some(account)).await?;
+    Ok(path)
+}
+
+/// A tenth of `pods` each, in a namespace with one quota and in one with two. Every create also writes to each quota.
+async fn creates_with_quotas(system: &System, pods: u64, print: Print<'_>) -> Result<()> {
+    let mut client = system.connect().await?;
+    let quotas = [("create-pod-one-quota", &["pods"][..]), ("create-pod-two-quotas", &["pods", "requests.cpu"])];
+    for (clients, (workload, resources)) in QUOTA_CLIENTS.into_iter().flat_map(|clients| quotas.map(|one| (clients, one))) {
+        let namespace = make_namespace(system, &format!("{workload}-{clients}")).await?;
+        for &resource in resources {
+            let hard = json!({resource: "1M"});
+            let quota = json!({"metadata": {"name": resource}, "spec": {"hard": hard}});
+            client.done("POST", &format!("{namespace}/resourcequotas"), Some(quota.to_string())).await?;
+            // No controller runs that would count.
+            let status = json!({"status": {"hard": hard, "used": {resource: "0"}}});
+            client.done("PATCH", &format!("{namespace}/resourcequotas/{resource}/status"), Some(status.to_string())).await?;
+        }
+        let create = |number: u64| ("POST", format!("{namespace}/pods"), Some(pod(number)));
+        measured(system, workload, clients, pods.div_ceil(10), create, print).await?;
+    }
     Ok(())
 }
 
