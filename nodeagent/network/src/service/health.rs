@@ -149,15 +149,21 @@ mod tests {
 
     async fn ask(port: u16) -> String {
         let Ok(mut stream) = TcpStream::connect((Ipv4Addr::LOCALHOST, port)).await else { return "refused".to_owned() };
-        stream.write_all(b"GET / HTTP/1.1\r\nHost: x\r\n\r\n").await.unwrap();
         let mut text = String::new();
-        stream.read_to_string(&mut text).await.unwrap();
-        text
+        // A listener that closes resets the connections that it has not accepted yet.
+        let exchange = async {
+            stream.write_all(b"GET / HTTP/1.1\r\nHost: x\r\n\r\n").await?;
+            stream.read_to_string(&mut text).await
+        };
+        match exchange.await {
+            Ok(_) => text,
+            Err(error) => error.to_string(),
+        }
     }
 
     #[tokio::test]
     async fn ports_are_served_as_long_as_they_are_wanted() {
-        let port = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.unwrap().local_addr().unwrap().port();
+        let port = balsa_process::ports::free_address().unwrap().port();
         let checks = Checks::default();
         let check = |endpoints| [(port, Check { namespace: "ns".into(), name: "web".into(), endpoints })].into();
         checks.set(check(2)).await;
