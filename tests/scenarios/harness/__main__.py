@@ -40,7 +40,7 @@ def compare(cluster: Cluster, one: Scenario) -> str:
     expected = one.expected(pinned_release(), (REPOSITORY / "docs/CONFORMANCE.md").read_text())
     play = Play(cluster, one, expected)
     play.run()
-    if play.is_complete and play.outcomes == expected:
+    if play.is_complete and scenario.is_same(play.outcomes, expected):
         return ""
     reached = {label: expected[label] for label in play.outcomes}
     sides = [scenario.as_text(outcomes).splitlines() for outcomes in (reached, play.outcomes)]
@@ -77,7 +77,7 @@ def run_all(scenarios: list[Scenario], check: Check, parallel: int) -> list[Scen
 
 
 def chosen(folder: Path, texts: list[str]) -> list[Scenario]:
-    paths = sorted(folder.glob("*/*.yaml"))
+    paths = sorted([*folder.rglob("*.yaml"), *folder.rglob("*.yml")])
     for text in texts:
         if not any(text in str(path.relative_to(folder)) for path in paths):
             raise ScenarioError(f"no scenario has {text!r} in its path")
@@ -92,7 +92,7 @@ def chosen(folder: Path, texts: list[str]) -> list[Scenario]:
         except ScenarioError as error:
             raise ScenarioError(f"{path}: {error}") from error
     if not scenarios:
-        raise ScenarioError(f"the folders in {folder} hold no scenario")
+        raise ScenarioError(f"{folder} holds no scenario")
     return list(scenarios.values())
 
 
@@ -106,7 +106,7 @@ def options() -> argparse.Namespace:
     for verb, parallel in ((comparing, 12), (recording, 6)):
         verb.add_argument("texts", nargs="*", metavar="TEXT", help="only the scenarios with one of these in their path")
         verb.add_argument("--parallel", type=int, default=parallel)
-        verb.add_argument("--folder", type=Path, default=REPOSITORY / "tests/scenarios", help="with folders of scenarios")
+        verb.add_argument("--folder", type=Path, default=REPOSITORY / "tests/scenarios", help="where the scenarios are")
     verbs.add_parser("reference", help="start Kubernetes, print its kubeconfig and wait for Ctrl-C")
     return parser.parse_args()
 

@@ -12,7 +12,7 @@ import jmespath
 
 from . import manifests, nodes, outcomes
 from .api import Answer, Api, Json, Resource
-from .scenario import Outcomes, Scenario, ScenarioError, Step
+from .scenario import WITHOUT_OUTCOME, Outcomes, Scenario, ScenarioError, Step, is_same
 
 POLL_SECONDS = 0.25
 # How long an outcome may take to become the expected one, or steady.
@@ -52,7 +52,7 @@ class Play:
         try:
             for step in self.scenario.steps:
                 outcome = self.carry_out(Step(step.number, step.verb, self.substituted(step.fields)), step.label)
-                if step.verb not in ("sleep", "node", "alone"):
+                if step.verb not in WITHOUT_OUTCOME:
                     self.outcomes[step.label] = outcome
                 if step.verb == "wait" and outcome != REACHED:
                     return
@@ -184,7 +184,7 @@ class Play:
             if outcome != last:
                 last = outcome
                 since = time.monotonic()
-            is_expected = self.expected is None or outcome == self.expected[label]
+            is_expected = self.expected is None or is_same(outcome, self.expected[label])
             return is_expected and time.monotonic() - since >= needed
 
         if self.within(OUTCOME_SECONDS, is_steady) or time.monotonic() - since >= needed:

@@ -3,6 +3,7 @@
 import hashlib
 import json
 import re
+from collections.abc import Hashable
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -25,6 +26,8 @@ STEPS = {
     "node": {"labels", "taints", "allocatable"},
     "alone": set(),
 }
+
+WITHOUT_OUTCOME = ("sleep", "node", "alone")
 
 RECORD_START = "--- # Recorded"
 
@@ -69,7 +72,7 @@ class Scenario:
     def runs_alone(self) -> bool:
         return any(step.verb in ("alone", "node") for step in self.steps)
 
-    def expected(self, release: str, known_differences: str) -> Outcomes:
+    def expected(self, release: str, conformance: str) -> Outcomes:
         """What Balsa has to give: the outcomes on Kubernetes, but for a known difference."""
         if self.record is None:
             raise ScenarioError("it has no recorded outcomes")
@@ -80,7 +83,7 @@ class Scenario:
         outcomes: Outcomes = self.record["outcomes"]
         if self.known is None:
             return outcomes
-        if f"\n| {self.known['known']} |" not in known_differences:
+        if self.known["known"] not in known_rows(conformance):
             raise ScenarioError(f"docs/CONFORMANCE.md has no row {self.known['known']!r}")
         own: Outcomes = self.known["outcomes"]
         for label in own:
@@ -93,6 +96,28 @@ class Scenario:
         record = {"kubernetes": release, "digest": self.digest, "outcomes": outcomes}
         documents[1:2] = [f"{RECORD_START}\n{as_text(record)}"]
         self.path.write_text(documents[0].rstrip("\n") + "\n" + "".join(documents[1:]))
+
+
+def known_rows(conformance: str) -> list[str]:
+    """The first cells of the known differences, without the tables' heads."""
+    tables = conformance.partition("\n## Known differences\n")[2]
+    return re.findall(r"(?m)^\| (.+?) \|.*$(?!\n\|--)", tables)
+
+
+def is_same(one: Json, other: Json) -> bool:
+    """Unlike `==`, it tells 1 from true."""
+    return json.dumps(one, sort_keys=True) == json.dumps(other, sort_keys=True)
+
+
+class StrictLoader(yaml.SafeLoader):
+    """Refuses a key that stands twice, of which PyYAML would take the last."""
+
+    def construct_mapping(self, node: yaml.MappingNode, deep: bool = False) -> dict[Hashable, Json]:
+        keys = [key.value for key, _ in node.value]
+        for key in keys:
+            if keys.count(key) > 1:
+                raise ScenarioError(f"the key {key!r} stands twice")
+        return super().construct_mapping(node, deep)
 
 
 def as_text(value: Json) -> str:
@@ -111,11 +136,15 @@ def read_step(number: int, fields: Json) -> Step:
 
 def read(path: Path) -> Scenario:
     try:
-        listed, record, known, *_ = [*yaml.safe_load_all(path.read_text()), None, None, None]
+        listed, record, known, *others = [*yaml.load_all(path.read_text(), StrictLoader), None, None, None]
         digest = hashlib.sha256(json.dumps(listed, sort_keys=True).encode()).hexdigest()[:12]
     except (yaml.YAMLError, TypeError) as error:
         raise ScenarioError(str(error)) from error
     if not isinstance(listed, list) or not listed:
         raise ScenarioError("its first document is not a list of steps")
     steps = [read_step(number, fields) for number, fields in enumerate(listed, start=1)]
+    if any(others):
+        raise ScenarioError("it has more than three documents")
+    if all(step.verb in WITHOUT_OUTCOME for step in steps):
+        raise ScenarioError("none of its steps has an outcome")
     return Scenario(path, steps, digest, record, known)
