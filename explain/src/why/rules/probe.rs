@@ -5,6 +5,7 @@ use balsa_proto::steps::Stage;
 
 use super::POD;
 use crate::object::{Fields as _, Object};
+use crate::upstream;
 use crate::why::container::{Container, Role};
 use crate::why::engine::{Check, Context, Rule, rule};
 use crate::why::finding::{Finding, Severity};
@@ -15,6 +16,7 @@ pub const RULES: &[Rule] = &[
     rule("init-running", POD, "init containers", Check::Container(init_running)),
     rule("post-start-running", POD, "", Check::Container(post_start_running)),
     rule("probe-failing", POD, "probes", Check::Container(probe_failing)),
+    rule("probe-cannot-run", POD, "", Check::Container(probe_cannot_run)),
     rule("readiness-gates", POD, "", Check::One(readiness_gates)),
 ];
 
@@ -22,6 +24,8 @@ pub const RULES: &[Rule] = &[
 const STARTING: i64 = 30;
 /// Seconds for which an init container counts as doing its work.
 const INITIALIZING: i64 = 600;
+/// Seconds for which an event counts as current: one that keeps repeating is written only every five minutes.
+const CURRENT: i64 = 360;
 
 fn init_running(container: &Container) -> Option<Finding> {
     let since = container.running_since().filter(|_| container.role == Role::Init)?;
@@ -35,7 +39,7 @@ fn init_running(container: &Container) -> Option<Finding> {
     let port = cx.sockets(container.pod).and_then(<[_]>::first).filter(|_| !has_sidecars).map(|socket| socket.port);
     let server = port.map(|port| format!("; it listens on port {port}, like a server")).unwrap_or_default();
     // A migration may take long; a server or a loop of failed calls never ends.
-    let is_stuck = port.is_some() || output.iter().any(|line| crate::upstream::is_network_error(line));
+    let is_stuck = port.is_some() || output.iter().any(|line| upstream::is_network_error(line));
     let limit = if is_stuck { STARTING } else { INITIALIZING };
     let finding = problem!("{running}, so the containers after it cannot start{server}{said}")
         .remedy("find what it is waiting for")
@@ -80,11 +84,27 @@ fn probe_failing(container: &Container) -> Option<Finding> {
     let state = format!("{container} {}", if kind == "startup" { "has not finished starting" } else { "is not ready" });
     let has_errors =
         output.iter().map(String::as_str).chain(probes::last_result(container, kind).filter(|_| probe["exec"].is_object()));
-    let has_errors =
-        has_errors.into_iter().any(crate::upstream::is_network_error) || failure.may_be_slow || probe["exec"].is_object();
+    let has_errors = has_errors.into_iter().any(upstream::is_network_error) || failure.may_be_slow || probe["exec"].is_object();
     let obstacle = has_errors.then(|| dependency::obstacle(container, &state, output.clone())).flatten();
     let own = || Finding { remedies: failure.remedies.clone(), output, ..problem!("{state} because its {}", failure.text) };
     Some(obstacle.unwrap_or_else(own).lowered(is_starting, Severity::InProgress))
+}
+
+/// Such a probe counts neither as a success nor as a failure, so the container stays ready.
+fn probe_cannot_run(container: &Container) -> Option<Finding> {
+    let since = container.running_since().filter(|_| container.is_ready())?;
+    let cx = container.cx;
+    ["liveness", "readiness"].into_iter().find_map(|kind| {
+        let missing = |at, said| Some((at, upstream::missing_program(upstream::probe_result(said, kind)?)?));
+        let (at, program) = container.event("Unhealthy", missing)?;
+        (at >= since && cx.seconds_since(at) < CURRENT).then_some(())?;
+        let finding = problem!(
+            "the {kind} probe of {container} checks nothing: its program {} was not found {} ago",
+            quoted(program),
+            cx.age(at)
+        );
+        Some(finding.remedy("correct the probe's command, or add the program to the image"))
+    })
 }
 
 fn readiness_gates(cx: &Context, pod: &Object) -> Option<Finding> {
