@@ -290,6 +290,8 @@ fn a_pods_whole_life() {
         assert_eq!(slow, Err(RuntimeError::Timeout(timeout)));
         let left = docker.exec(&id, &exec("sleep 0.2; ps | grep -c '[s]leep 7777'"), limit).await.expect("ran");
         assert_eq!(left.output.trim(), "0", "the timed-out process is dead, and its child");
+        let parent = docker.exec(&id, &exec("sleep 5 & exit 0"), Duration::from_millis(1500)).await;
+        assert_eq!(parent.map(|result| result.exit_code), Ok(0), "its child has the output open");
 
         let both = all_output(docker.logs(&id, &LogOptions::default()).await.expect("a log")).await;
         assert!(both.contains("hello\n") && both.contains("bad\n"), "{both}");

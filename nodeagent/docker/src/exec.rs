@@ -45,6 +45,8 @@ impl Docker {
         let read = read_output(&mut streams, &mut output);
         match timeout_from_start(timeout, self.exec_pid(&exec), read).await {
             Some(result) => result?,
+            // As in containerd, a child that keeps the output open does not fail a command that has ended.
+            None if self.has_exec_ended(&exec).await => {}
             None => {
                 self.kill_exec(id, &exec).await;
                 return Err(RuntimeError::Timeout(timeout));
@@ -86,6 +88,12 @@ impl Docker {
     async fn start_exec(&self, exec: &str, tty: bool) -> RuntimeResult<Hijacked> {
         let path = format!("{}/exec/{exec}/start", self.engine().await?.prefix);
         self.inner.wire.hijack(&path, &json!({"Detach": false, "Tty": tty})).await
+    }
+
+    async fn has_exec_ended(&self, exec: &str) -> bool {
+        let Ok(engine) = self.engine().await else { return false };
+        let found = self.call(Op::Other, SHORT, engine.api.inspect_exec(exec)).await;
+        found.is_ok_and(|found| found.running == Some(false) && found.exit_code.is_some())
     }
 
     /// The exit code, once the engine has it.
