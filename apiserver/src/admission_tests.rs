@@ -1,5 +1,7 @@
 //! Admission rules that span several objects or requests, through the REST front.
 
+use std::sync::Arc;
+
 use axum::body::Body;
 use http::{Method, Request};
 use serde_json::{Value, json};
@@ -292,4 +294,17 @@ async fn a_quota_wants_requests_of_an_older_pod_that_gets_a_deadline() {
     assert_eq!(server.patch(&format!("{PODS}/p"), MERGE, json!({"metadata": {"labels": {"a": "b"}}})).await.0, 200);
     let (code, refusal) = server.patch(&format!("{PODS}/p"), MERGE, json!({"spec": {"activeDeadlineSeconds": 600}})).await;
     assert!(code == 403 && refusal.to_string().contains("must specify requests.cpu for: c"), "{refusal}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn many_creates_at_once_under_a_quota_do_not_conflict() {
+    let server = Arc::new(Server::start().await);
+    add_quota(&server, "q", json!({"pods": "100"}), json!({"pods": "0"})).await;
+    let mut creates = tokio::task::JoinSet::new();
+    for number in 0..100 {
+        let server = server.clone();
+        creates.spawn(async move { server.create(PODS, pod(&format!("p{number}"), json!({}))).await });
+    }
+    creates.join_all().await;
+    assert_eq!(used(&server, "q").await, json!({"pods": "100"}));
 }

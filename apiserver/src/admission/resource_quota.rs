@@ -29,7 +29,8 @@ pub async fn wait_for_first_quotas(cx: &Context<'_>, review: &Review<'_>) -> Api
     if has_none && is_new(cx, target.namespace, review.call.now)? { cx.reader.catch_up().await } else { Ok(()) }
 }
 
-/// Held by a request that several quotas cover, so that none of them fills up between its check and its writes.
+/// Held while a request is charged: concurrent writes to one quota would conflict until some run out of attempts, and of
+/// several quotas one could fill up between the check and the writes.
 /// Namespaces share 64 locks by the hash of their name.
 fn charging_lock(namespace: &str) -> &'static tokio::sync::Mutex<()> {
     static LOCKS: [tokio::sync::Mutex<()>; 64] = [const { tokio::sync::Mutex::const_new(()) }; 64];
@@ -101,10 +102,10 @@ pub async fn admit(cx: &Context<'_>, review: &Review<'_>, object: &Value) -> Api
     let check = |quotas: &[Arc<Value>]| charges(quotas, &request, &target.key(), &review.call.charges.lock()).map_err(refuse);
 
     let mut due = check(&quotas)?;
-    if review.call.dry_run {
+    if review.call.dry_run || due.is_empty() {
         return Ok(());
     }
-    let _turn = if due.len() > 1 { Some(charging_lock(target.namespace).lock().await) } else { None };
+    let _turn = charging_lock(target.namespace).lock().await;
     if due.len() > 1 {
         // The cache may lack what the previous holder of the lock has charged.
         cx.reader.catch_up().await?;
