@@ -242,7 +242,7 @@ pub fn client_of(authority: &[u8]) -> anyhow::Result<Arc<ClientConfig>> {
     Ok(Arc::new(builder.with_root_certificates(roots).with_no_client_auth()))
 }
 
-/// For a TLS client that takes any server's certificate, because nobody can vouch for it: a pod that is
+/// For a TLS client that takes any server's certificate, because no known CA has signed it: a pod that is
 /// proxied to, as Kubernetes does it. The handshake is still checked: the server holds the key of what it shows.
 pub fn trusting_client() -> Result<Arc<ClientConfig>, TlsError> {
     let config = ClientConfig::builder_with_provider(provider())

@@ -293,7 +293,7 @@ impl Round<'_> {
         status
     }
 
-    /// Only the condition changes: a generation whose ReplicaSet is refused does not count as observed.
+    /// Only the condition changes: a generation with a refused ReplicaSet does not count as observed.
     fn refused(&self, set: &ReplicaSet, message: &str) -> DeploymentStatus {
         let mut status = self.deployment.status.clone().unwrap_or_default();
         if progress::deadline(self.deployment).is_some() {

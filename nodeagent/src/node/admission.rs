@@ -255,7 +255,7 @@ mod tests {
         let mut spec = serde_json::json!({ "nodeSelector": { "disk": "hdd" }, "containers": large });
         assert_eq!(reason(spec.clone()), "OutOfmemory");
         spec["priority"] = serde_json::json!(2_000_000_000);
-        assert_eq!(reason(spec), "NodeAffinity", "nobody is preempted for it");
+        assert_eq!(reason(spec), "NodeAffinity", "no pod is preempted for it");
         let mut labelled = pod("p", serde_json::json!({ "containers": [] }));
         labelled.metadata.labels = Some([("kubernetes.io/os".to_owned(), "windows".to_owned())].into());
         assert_eq!(operating_system(&labelled).unwrap().0, "PodOSSelectorNodeLabelDoesNotMatch");

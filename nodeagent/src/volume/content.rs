@@ -8,7 +8,7 @@ use k8s_openapi::api::core::v1::{ConfigMap, DownwardAPIVolumeFile, KeyToPath, Po
 
 use crate::env::fields::{self, Surroundings};
 
-/// The kubelet's words for an item whose key is not in its ConfigMap.
+/// The kubelet's words for an item with a key that its ConfigMap lacks.
 pub const NO_CONFIG_KEY: &str = "configmap references non-existent config key";
 /// The same for a Secret.
 pub const NO_SECRET_KEY: &str = "references non-existent secret key";

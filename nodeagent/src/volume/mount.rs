@@ -191,7 +191,7 @@ impl PodVolumes {
             content::for_group(&mut files);
         }
         let stamp = clock::now().strftime("%Y_%m_%d_%H_%M_%S").to_string();
-        // The kubelet keeps the other kinds on a tmpfs, whose root is sticky.
+        // The kubelet keeps the other kinds on a tmpfs, which has a sticky root.
         let mode = if volume.config_map.is_some() { 0o777 } else { 0o1777 };
         let (target, writing) = (directory.clone(), self.writing.clone());
         self.disk(move || {

@@ -10,7 +10,7 @@ use rustix::fs::{Mode, OFlags, ResolveFlags};
 
 use crate::runtime::host::within;
 
-/// The real path of `below` in `volume`, a path of the machine whose root is at `machine`. Missing directories are made, with the
+/// The real path of `below` in `volume`, a path of the machine with its root at `machine`. Missing directories are made, with the
 /// permissions of `volume`. A link that leads out of the volume is an error.
 pub fn resolve(machine: &Path, volume: &Path, below: &str) -> std::io::Result<PathBuf> {
     let root = within(machine, volume);

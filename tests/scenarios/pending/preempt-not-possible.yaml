@@ -1,4 +1,4 @@
-# A pod preempts nobody of its own priority, nobody in vain, and nobody if its class says Never.
+# A pod preempts no pod of its own priority, none in vain, and none if its class says Never.
 - create:
     kind: PriorityClass
     metadata: {name: "{{namespace}}-high"}
