@@ -41,7 +41,7 @@ const REQUESTS: &str = "/apis/certificates.k8s.io/v1/certificatesigningrequests"
 #[tokio::test]
 async fn a_certificate_is_asked_for_approved_and_given() {
     let server = Server::start().await;
-    let pem = include_str!("../../api/src/kinds/certificates/request.pem");
+    let pem = include_str!("../../lib/api/src/kinds/certificates/request.pem");
     let spec = json!({"request": STANDARD.encode(pem), "signerName": "example.com/e2e", "usages": ["client auth"],
         "expirationSeconds": 3600, "username": "somebody-else", "groups": ["system:masters"]});
     let made = server.create(REQUESTS, json!({"metadata": {"generateName": "csr-"}, "spec": spec})).await;

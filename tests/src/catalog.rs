@@ -197,7 +197,7 @@ const PACKAGE: &str = "cargo balsa package";
 
 /// In a target folder of its own: the program with the bugs must not replace the one under test.
 const PLANTED: &str = "cargo build --features planted-bugs --target-dir target/planted && \
-    chaos/planted.sh \"$PWD\"/target/planted/*/debug/balsa target/planted/reports";
+    cli/chaos/planted.sh \"$PWD\"/target/planted/*/debug/balsa target/planted/reports";
 
 const MUTANTS: &str = "cargo build --package balsa-labs && python3 labs/tests/mutants/run.py \"$BALSA_TEST_PROGRAM-lab\"";
 

@@ -13,7 +13,7 @@ const WORKFLOW: &str = ".github/workflows/all.yml";
 
 /// Scripts that no line of the catalog names, each with the file that uses it.
 const HELPERS: &[(&str, &str)] = &[
-    ("deploy/busybox.sh", "cluster/src/busybox.rs"),
+    ("deploy/busybox.sh", "cli/cluster/src/busybox.rs"),
     ("deploy/compile.sh", "deploy/Dockerfile"),
     ("deploy/unpack.sh", "deploy/Dockerfile"),
     ("tests/machines/checks", "tests/machines/run"),
@@ -39,7 +39,7 @@ pub fn findings(root: &Path) -> Vec<String> {
         if name.ends_with("Cargo.toml") {
             findings.extend(unlisted_targets(&read(root, &path), SUITES));
         } else if name.ends_with(".test.ts") && !is_run_by_npm(root, &path) {
-            findings.push(format!("no script of web/page/package.json runs {name}"));
+            findings.push(format!("no script of addons/web/page/package.json runs {name}"));
         } else if name.ends_with("/state.tar.gz") && !is_opened(&name) {
             findings.push(format!("no suite of tests/src/catalog.rs starts on {name}"));
         } else if is_script(root, &path) && !is_used(root, &path) {
@@ -72,8 +72,8 @@ fn unlisted_targets(manifest: &str, suites: &[Suite]) -> Vec<String> {
 }
 
 fn is_run_by_npm(root: &Path, test: &Path) -> bool {
-    let folder = test.parent().and_then(|folder| folder.strip_prefix("web/page").ok()).unwrap_or(test);
-    read(root, Path::new("web/page/package.json")).contains(&format!(" {}/*.test.ts", folder.display()))
+    let folder = test.parent().and_then(|folder| folder.strip_prefix("addons/web/page").ok()).unwrap_or(test);
+    read(root, Path::new("addons/web/page/package.json")).contains(&format!(" {}/*.test.ts", folder.display()))
 }
 
 fn is_opened(sample: &str) -> bool {
@@ -112,19 +112,19 @@ mod tests {
         for (path, text) in [
             ("tests/Cargo.toml", tables.concat().as_str()),
             ("chaos/check", "#!/bin/sh\n"),
-            ("chaos/planted.sh", "#!/bin/sh\n"),
+            ("cli/chaos/planted.sh", "#!/bin/sh\n"),
             ("tests/released/1234567/state.tar.gz", ""),
             ("tests/tests/new/main.rs", "run(\"used.py\")"),
             ("tests/tests/new/unused.py", ""),
             ("tests/tests/new/used.py", ""),
-            ("web/page/tests/new/a.test.ts", ""),
+            ("addons/web/page/tests/new/a.test.ts", ""),
         ] {
             let path = root.path().join(path);
             fs::create_dir_all(path.with_file_name(""))?;
             fs::write(path, text)?;
         }
         let (unscheduled, found): (Vec<_>, Vec<_>) = findings(root.path()).into_iter().partition(|line| line.contains(WORKFLOW));
-        let expected = ["chaos/check", "tests of new", "1234567", "unused.py", "a.test.ts"];
+        let expected = ["a.test.ts", "chaos/check", "tests of new", "1234567", "unused.py"];
         assert!(
             found.len() == expected.len() && found.iter().zip(expected).all(|(line, part)| line.contains(part)),
             "{found:#?}"

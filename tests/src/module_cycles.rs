@@ -6,7 +6,7 @@ use std::path::Path;
 
 use crate::tidy::sources;
 
-const CRATES: [&str; 4] = ["cli", "cluster", "explain", "xtask"];
+const CRATES: [&str; 4] = ["cli", "cli/cluster", "cli/explain", "xtask"];
 
 /// Module names, each with the modules that it imports.
 type Graph = BTreeMap<String, BTreeSet<String>>;

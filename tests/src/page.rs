@@ -1,4 +1,4 @@
-//! The web page: its tests in a browser (`web/page/tests`), and its calls without one.
+//! The web page: its tests in a browser (`addons/web/page/tests`), and its calls without one.
 
 use std::path::Path;
 use std::process::{Command, Stdio};
@@ -38,10 +38,10 @@ impl Page {
         run(curl.arg(format!("{}{path}", self.origin()))).out
     }
 
-    /// Runs a script of `web/page/package.json` against it, and expects success.
+    /// Runs a script of `addons/web/page/package.json` against it, and expects success.
     pub fn browse(&self, script: &str, kubeconfig: &Path) {
         let mut npm = Command::new("npm");
-        npm.args(["run", "--silent", script]).current_dir(repository().join("web/page")).stdin(Stdio::null());
+        npm.args(["run", "--silent", script]).current_dir(repository().join("addons/web/page")).stdin(Stdio::null());
         let said = run(npm.env("BALSA_PAGE", &self.0).env("KUBECONFIG", kubeconfig));
         println!("{}", said.out);
         assert!(

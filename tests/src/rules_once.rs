@@ -7,22 +7,22 @@ use crate::tidy::sources;
 
 /// Files, and text that marks a definition of their rule: a function's head, or a literal that any copy would need.
 const RULES: [(&str, &[&str]); 13] = [
-    ("api/src/pod/taints.rs", &["fn tolerates(", "fn untolerated<"]),
-    ("api/src/pod/affinity.rs", &["fn matches_node_affinity(", "fn node_term(term:"]),
-    ("api/src/pod/labels.rs", &["fn selector_matches(", "fn selector_requirements("]),
-    ("api/src/pod/resources.rs", &["fn effective_requests(", "fn effective_limits(", "fn effective_amount<", "fn is_sidecar("]),
-    ("api/src/pod/qos.rs", &["fn qos_class(", "\"Burstable\""]),
+    ("lib/api/src/pod/taints.rs", &["fn tolerates(", "fn untolerated<"]),
+    ("lib/api/src/pod/affinity.rs", &["fn matches_node_affinity(", "fn node_term(term:"]),
+    ("lib/api/src/pod/labels.rs", &["fn selector_matches(", "fn selector_requirements("]),
+    ("lib/api/src/pod/resources.rs", &["fn effective_requests(", "fn effective_limits(", "fn effective_amount<", "fn is_sidecar("]),
+    ("lib/api/src/pod/qos.rs", &["fn qos_class(", "\"Burstable\""]),
     (
-        "api/src/pod/status.rs",
+        "lib/api/src/pod/status.rs",
         &["fn is_ready(pod:", "fn is_node_ready(", "fn is_terminal(pod:", r#"phase, "Succeeded" | "Failed""#],
     ),
-    ("api/src/pod/percent.rs", &["fn scaled_count(", "strip_suffix('%')?"]),
-    ("api/src/owners.rs", &["fn controller_of(", "fn is_controlled_by(", "find(|owner| owner.controller"]),
-    ("units/src/duration.rs", &["fn parse_duration(", "\"ms\" =>"]),
-    ("units/src/quantity.rs", &["struct Quantity {", "unable to parse quantity's suffix"]),
-    ("units/src/cidr.rs", &["fn split_cidr(", "FromStr for Cidr", "::MAX.checked_sh"]),
-    ("process/src/query.rs", &["fn percent_decoded(", "fn flag(&self, name"]),
-    ("process/src/errors.rs", &["fn error_chain(", ".source()"]),
+    ("lib/api/src/pod/percent.rs", &["fn scaled_count(", "strip_suffix('%')?"]),
+    ("lib/api/src/owners.rs", &["fn controller_of(", "fn is_controlled_by(", "find(|owner| owner.controller"]),
+    ("lib/units/src/duration.rs", &["fn parse_duration(", "\"ms\" =>"]),
+    ("lib/units/src/quantity.rs", &["struct Quantity {", "unable to parse quantity's suffix"]),
+    ("lib/units/src/cidr.rs", &["fn split_cidr(", "FromStr for Cidr", "::MAX.checked_sh"]),
+    ("lib/process/src/query.rs", &["fn percent_decoded(", "fn flag(&self, name"]),
+    ("lib/process/src/errors.rs", &["fn error_chain(", ".source()"]),
 ];
 
 /// Second definitions, and rules that have left their file. Tests may have reference models of their own.

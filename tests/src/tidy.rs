@@ -9,11 +9,11 @@ use std::process::Command;
 /// ARCHITECTURE.md. `features` has no code and is used by all.
 pub const ARROWS: [(&str, &[&str]); 32] = [
     ("proto", &[]),
-    ("units", &[]),
-    ("api", &["cel", "units"]),
-    ("cel", &["units"]),
-    ("process", &["proto"]),
-    ("client", &["api", "process", "proto"]),
+    ("lib/units", &[]),
+    ("lib/api", &["cel", "units"]),
+    ("lib/cel", &["units"]),
+    ("lib/process", &["proto"]),
+    ("lib/client", &["api", "process", "proto"]),
     ("store", &["process", "proto", "units"]),
     ("store/sim", &[]),
     ("apiserver", &["api", "cel", "process", "proto"]),
@@ -24,21 +24,21 @@ pub const ARROWS: [(&str, &[&str]); 32] = [
     ("nodeagent/network", &["api", "nodeagent-runtime"]),
     ("nodeagent/dns", &["api", "nodeagent-network"]),
     ("nodeagent/docker", &["nodeagent-network", "nodeagent-runtime", "process"]),
-    ("ingress", &["process"]),
-    ("door", &["api", "client", "host", "ingress", "nodeagent-network", "process"]),
-    ("observer", &["process", "proto", "store"]),
-    ("checks", &["api", "checks-list", "proto"]),
-    ("checks/list", &[]),
-    ("cluster", &["api", "host", "process", "proto"]),
-    ("chaos", &["api", "checks", "cluster", "host", "process", "proto"]),
-    ("explain", &["api", "proto"]),
-    ("explain/gather", &["apiserver", "cluster", "explain", "process", "proto"]),
-    ("web", &["api", "apiserver", "chaos", "cluster", "explain", "explain-gather", "host", "process", "proto"]),
+    ("addons/ingress", &["process"]),
+    ("addons/door", &["api", "client", "host", "ingress", "nodeagent-network", "process"]),
+    ("addons/observer", &["process", "proto", "store"]),
+    ("lib/checks", &["api", "checks-list", "proto"]),
+    ("lib/checks/list", &[]),
+    ("cli/cluster", &["api", "host", "process", "proto"]),
+    ("cli/chaos", &["api", "checks", "cluster", "host", "process", "proto"]),
+    ("cli/explain", &["api", "proto"]),
+    ("cli/explain/gather", &["apiserver", "cluster", "explain", "process", "proto"]),
+    ("addons/web", &["api", "apiserver", "chaos", "cluster", "explain", "explain-gather", "host", "process", "proto"]),
     ("cli", &["api", "apiserver", "chaos", "client", "cluster", "controllers", "door", "explain", "explain-gather", "host", "ingress", "labs", "nodeagent", "observer", "process", "proto", "scheduler", "store", "web"]),
     ("xtask", &["api", "cluster", "host", "process", "proto", "skip", "start", "tests"]),
     ("xtask/skip", &[]),
     ("xtask/start", &["host"]),
-    ("cluster/host", &[]),
+    ("cli/cluster/host", &[]),
     ("labs", &["checks-list"]),
 ];
 
@@ -103,9 +103,12 @@ pub fn uneven_features(root: &Path) -> Vec<String> {
         text.lines().map(|line| line.trim_end_matches(" (*)").to_owned()).filter(|line| !line.contains(" (/")).collect()
     };
     let whole = features(&["--workspace"]);
-    let members = ARROWS.iter().filter(|(member, _)| !["xtask/start", "xtask/skip", "cluster/host", "checks/list", "labs"].contains(member)).map(|(member, _)| match *member {
+    let members = ARROWS.iter().filter(|(member, _)| !["xtask/start", "xtask/skip", "cli/cluster/host", "lib/checks/list", "labs"].contains(member)).map(|(member, _)| match *member {
         "cli" => "balsa".to_owned(),
-        other => format!("balsa-{}", other.replace('/', "-")),
+        other => {
+            let name = ["addons/", "cli/", "lib/"].iter().find_map(|group| other.strip_prefix(group)).unwrap_or(other);
+            format!("balsa-{}", name.replace('/', "-"))
+        }
     });
     let uneven = members.flat_map(|member| {
         let own = features(&["--package", &member]);

@@ -1,4 +1,4 @@
-//! The tools of `web/page`. Building Balsa needs none of them: the bundle is checked in.
+//! The tools of `addons/web/page`. Building Balsa needs none of them: the bundle is checked in.
 
 use std::fs;
 use std::process::Command;
@@ -39,7 +39,7 @@ pub fn ensure_npm() -> Result<()> {
 pub fn npm(script: &str) -> Result<Command> {
     ensure_npm()?;
     let _alone = INSTALLING.lock().unwrap_or_else(PoisonError::into_inner);
-    let folder = select::repository()?.join("web/page");
+    let folder = select::repository()?.join("addons/web/page");
     let (lock, installed) = (fs::read(folder.join("package-lock.json"))?, folder.join("node_modules/.installed"));
     if !fs::read(&installed).is_ok_and(|installed| installed == lock) {
         run::output(Command::new("npm").args(["ci", "--ignore-scripts", "--no-audit", "--no-fund"]).current_dir(&folder))?;

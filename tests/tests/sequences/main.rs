@@ -1,6 +1,6 @@
 //! Random sequences of `up`, `down`, `down --wipe` and Compose on a real engine, some of them killed, beside a user's own things.
 //!
-//! `cluster/src/sequence_tests.rs` runs many more on a model. `BALSA_TEST_SEEDS=FIRST..END` chooses the sequences. Compose has to
+//! `cli/cluster/src/sequence_tests.rs` runs many more on a model. `BALSA_TEST_SEEDS=FIRST..END` chooses the sequences. Compose has to
 //! be installed.
 
 use std::fs;

@@ -1,4 +1,4 @@
-//! The web page: the time to its first picture, from a write to the screen, and between frames. `web/page/scripts/bench.ts`
+//! The web page: the time to its first picture, from a write to the screen, and between frames. `addons/web/page/scripts/bench.ts`
 //! measures; this gives it a cluster with hollow nodes.
 
 use anyhow::Result;

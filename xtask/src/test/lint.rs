@@ -1,5 +1,5 @@
 //! `test lint`: clippy and rustfmt on all Rust files but those in `xtask/lint-exempt.txt`, which are older than these checks;
-//! ruff, mypy, gofmt and go vet on the examples and the labs' project; tsc and Biome on `web/page`.
+//! ruff, mypy, gofmt and go vet on the examples and the labs' project; tsc and Biome on `addons/web/page`.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -91,7 +91,7 @@ fn new_files(root: &Path) -> Result<Vec<PathBuf>> {
     let list = std::fs::read_to_string(root.join(EXEMPT)).context(EXEMPT)?;
     let exempt: BTreeSet<&Path> = list.lines().filter(|line| !line.starts_with('#')).map(Path::new).collect();
     if let Some(gone) = exempt.iter().find(|path| !root.join(path).exists()) {
-        bail!("{} was moved or deleted: remove it from {EXEMPT}", gone.display());
+        bail!("{} was moved or deleted: correct or remove its line in {EXEMPT}", gone.display());
     }
     Ok(balsa_tests::tidy::sources(root).into_iter().filter(|path| !exempt.contains(path.as_path())).collect())
 }

@@ -19,13 +19,13 @@ func main() {
 	gates := readGates(new)
 
 	types := typeTable(gates)
-	writeFile(filepath.Join(root, "api/data/types.txt"), types)
+	writeFile(filepath.Join(root, "lib/api/data/types.txt"), types)
 	roles := filepath.Join(root, "apiserver/data/roles.txt")
 	writeFile(roles, comments(readFile(roles))+roleTable(new))
 
 	section("Feature gates that are now on (+) or off (-) by default", changedGates(readGates(old), gates))
 	section("Stable resources", difference(stableResources(old), stableResources(new)))
-	section("Enabled fields and values", changedFields(output("git", "-C", root, "show", "HEAD:api/data/types.txt"), types))
+	section("Enabled fields and values", changedFields(output("git", "-C", root, "show", "HEAD:lib/api/data/types.txt"), types))
 	section("Bug fixes on a pod's way", newFixes(old, new))
 	section("Conformance specs to add to a tier (+), or taken out of one (-)", renameSpecs(filepath.Join(root, "tests/peers/tiers"), new))
 }

@@ -1,4 +1,4 @@
-// The table of facts about Kubernetes' built-in types (api/data/types.txt) that checking, protobuf, patches and managed
+// The table of facts about Kubernetes' built-in types (lib/api/data/types.txt) that checking, protobuf, patches and managed
 // fields are driven by: JSON name, protobuf number, type, omitempty, merge keys, the values of enumerations, and the
 // feature gate of a field that is disabled by default. No prose is taken over.
 

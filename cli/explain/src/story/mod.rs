@@ -44,7 +44,7 @@ pub struct Story {
     steps: Vec<lines::Line>,
 }
 
-/// `Story` in `web/page/src/protocol.ts`.
+/// `Story` in `addons/web/page/src/protocol.ts`.
 #[derive(Debug, Serialize)]
 pub struct Playback {
     sentence: String,

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use std::process::Command;
 
 fn main() {
-    let source = "../nodeagent/pause/pause.rs";
+    let source = "../../nodeagent/pause/pause.rs";
     println!("cargo::rerun-if-changed={source}");
     let folder = env::var_os("OUT_DIR").map(PathBuf::from).unwrap_or_default();
     let compiler = env::var_os("RUSTC").unwrap_or_else(|| "rustc".into());

@@ -9,7 +9,7 @@ import { deleteDemo, serverNow } from "../tests/support/server";
 import { withDeployments } from "../tests/support/workloads";
 import { encodeGif, type Frame } from "./gif";
 
-const OUTPUT = join(import.meta.dirname, "../../../docs/images/page.gif");
+const OUTPUT = join(import.meta.dirname, "../../../../docs/images/page.gif");
 const LIMIT_BYTES = 1_500_000;
 const FRAME_TIME = 80;
 const MAX_TAKES = 12;

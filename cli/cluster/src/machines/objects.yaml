@@ -1,4 +1,4 @@
-# What `up --advertise` adds to a cluster. The names are those of api/src/machines.rs.
+# What `up --advertise` adds to a cluster. The names are those of lib/api/src/machines.rs.
 - {apiVersion: v1, kind: Namespace, metadata: {name: balsa-system}}
 
 # A token: read the roster, and get the certificate of a node that does not exist yet.

@@ -1,5 +1,5 @@
 //! What may be wrong with a pod's volumes. Those sources that PersistentVolumes have too are checked in
-//! `api/src/kinds/volume_source.rs`.
+//! `lib/api/src/kinds/volume_source.rs`.
 
 use std::collections::BTreeMap;
 

@@ -9,7 +9,7 @@ use sha2::{Digest as _, Sha256};
 use crate::archive::hex;
 
 /// Fetches, configures and compiles it.
-const SCRIPT: &str = include_str!("../../deploy/busybox.sh");
+const SCRIPT: &str = include_str!("../../../deploy/busybox.sh");
 
 /// A folder with the program and its licence.
 pub struct Built(PathBuf);

@@ -1,4 +1,4 @@
-//! What may be wrong with a pod spec, of a pod or of a template. Where it may stand is checked in `api/src/kinds/pod/placement.rs`.
+//! What may be wrong with a pod spec, of a pod or of a template. Where it may stand is checked in `lib/api/src/kinds/pod/placement.rs`.
 
 use std::collections::BTreeSet;
 
