@@ -1,4 +1,4 @@
-# A Balsa cluster on one machine. It is generated; docs/COMPOSE.md says how to use that of a clone or a release, and what the variables mean.
+# A Balsa cluster on one machine. It is generated; docs/guides/COMPOSE.md says how to use that of a clone or a release, and what the variables mean.
 networks:
   cluster:
     ipam:

@@ -5,7 +5,7 @@ body:
   - type: markdown
     attributes:
       value: |
-        `docs/TROUBLESHOOTING.md` lists known errors, and `docs/CONFORMANCE.md` the known differences from Kubernetes.
+        `docs/guides/TROUBLESHOOTING.md` lists known errors, and `docs/CONFORMANCE.md` the known differences from Kubernetes.
         Report a vulnerability privately, as `SECURITY.md` describes.
   - type: textarea
     id: problem

@@ -7,7 +7,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 /// Directories with Markdown pages.
-const DIRECTORIES: [&str; 4] = ["", "docs", "docs/course", "tests/peers"];
+const DIRECTORIES: [&str; 7] = ["", "docs", "docs/course", "docs/guides", "docs/internals", "docs/reference", "tests/peers"];
 /// The heading of the index in ARCHITECTURE.md.
 const INDEX: &str = "## Where is X decided?";
 

@@ -126,7 +126,7 @@ fn tarball(name: &str, program: &[u8], documents: &Documents) -> Result<Vec<u8>>
     for (document, text) in documents {
         archive.file(&format!("{name}/{document}"), text, 0o644)?;
     }
-    archive.link(&format!("{name}/INSTALL.md"), "docs/INSTALL.md")?;
+    archive.link(&format!("{name}/INSTALL.md"), "docs/guides/INSTALL.md")?;
     archive.finish()
 }
 
@@ -149,7 +149,7 @@ fn deb(program: &[u8], documents: &Documents, mut files: Documents) -> Result<Ve
     for (path, content) in &files {
         data.file(path, content, 0o644)?;
     }
-    data.link(&format!("{docs}/INSTALL.md"), "docs/INSTALL.md")?;
+    data.link(&format!("{docs}/INSTALL.md"), "docs/guides/INSTALL.md")?;
     let kibibytes = program.len() / 1024;
     let control = format!(
         "Package: {PACKAGE}\nVersion: {VERSION}\nArchitecture: {}\nMaintainer: The Balsa authors\nInstalled-Size: {kibibytes}\n\

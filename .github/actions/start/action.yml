@@ -1,4 +1,4 @@
-# See docs/CI.md. start.sh was tested with a stub package; the action has not run on a forge.
+# See docs/guides/CI.md. start.sh was tested with a stub package; the action has not run on a forge.
 name: Start Balsa
 description: Install Balsa, start a Kubernetes cluster, and point kubectl at it
 

@@ -1,4 +1,4 @@
-//! The server of a cluster's web page (docs/PAGE.md). It shows what the record, the diagnosis and the faults know, and does nothing
+//! The server of a cluster's web page (docs/guides/PAGE.md). It shows what the record, the diagnosis and the faults know, and does nothing
 //! while no page is open. The front end is in `page/`; `page/src/protocol.ts` describes the messages.
 //!
 //! | what | where |

@@ -1,4 +1,4 @@
-//! `balsa chaos` and `balsa fault` (docs/CHAOS.md).
+//! `balsa chaos` and `balsa fault` (docs/guides/CHAOS.md).
 //!
 //! A run (`run.rs`) starts a recording workload (`workload/`) or the checks of a user's application (`application/`), injects the
 //! faults of an experiment (`experiment.rs`, `nemesis.rs`), waits for the cluster to settle (`settle.rs`), reads the observer's

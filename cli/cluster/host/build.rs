@@ -5,7 +5,7 @@ fn main() {
     if std::env::var("CARGO_CFG_TARGET_OS").is_ok_and(|system| system != "linux") {
         println!(
             "cargo::error=Balsa's program builds only on Linux. On macOS and Windows, start Docker and run `docker compose up --wait` \
-             in a clone (docs/COMPOSE.md). On Windows, WSL 2 works too."
+             in a clone (docs/guides/COMPOSE.md). On Windows, WSL 2 works too."
         );
     }
 }

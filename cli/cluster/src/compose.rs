@@ -22,7 +22,7 @@ use crate::{folder, owner, published, select};
 
 /// Follows [`folder::COMPOSE_HEAD`].
 const HEAD: &str = "\
-. It is generated; docs/COMPOSE.md says how to use that of a clone or a release, and what the variables mean.
+. It is generated; docs/guides/COMPOSE.md says how to use that of a clone or a release, and what the variables mean.
 ";
 
 /// Where containers have the clone.
@@ -384,7 +384,7 @@ mod tests {
             BTreeSet::from_iter(ports.flatten().map(|port| variable(port).unwrap_or_else(|| panic!("{port} is fixed"))));
         assert_eq!(variables.len(), default_layout().ports().len());
         let certificates = file["services"][CERTIFICATES].to_string();
-        let manual = fs::read_to_string("../../docs/COMPOSE.md").expect("the page");
+        let manual = fs::read_to_string("../../docs/guides/COMPOSE.md").expect("the page");
         for variable in variables {
             assert!(certificates.contains(&format!("{variable}:-")) && manual.contains(&format!("`{variable}`")), "{variable}");
         }

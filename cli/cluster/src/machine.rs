@@ -1,4 +1,4 @@
-//! This machine's place in a cluster of several (docs/MACHINES.md). Pure.
+//! This machine's place in a cluster of several (docs/guides/MACHINES.md). Pure.
 
 use std::net::Ipv4Addr;
 

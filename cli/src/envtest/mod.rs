@@ -1,4 +1,4 @@
-//! `envtest`: Balsa's store and API server under the names that controller-runtime's envtest starts (docs/ENVTEST.md).
+//! `envtest`: Balsa's store and API server under the names that controller-runtime's envtest starts (docs/guides/ENVTEST.md).
 
 mod flags;
 

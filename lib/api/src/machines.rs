@@ -1,4 +1,4 @@
-//! What the services and the commands of a cluster of several machines agree on (docs/MACHINES.md).
+//! What the services and the commands of a cluster of several machines agree on (docs/guides/MACHINES.md).
 
 use std::collections::BTreeMap;
 use std::net::Ipv4Addr;

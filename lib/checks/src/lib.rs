@@ -1,4 +1,4 @@
-//! Checkers of the cluster's promises and of a user's [`application`] (docs/CHAOS.md). Pure: a [`record::Record`] in, [`Finding`]s out.
+//! Checkers of the cluster's promises and of a user's [`application`] (docs/guides/CHAOS.md). Pure: a [`record::Record`] in, [`Finding`]s out.
 
 #![forbid(unsafe_code)]
 

@@ -2,7 +2,7 @@
 //!
 //! h2 writes and flushes every frame of more than 256 bytes by itself. With many watches on a connection an event is
 //! then a TLS record, a system call and a packet for each of them; that was half of the apiserver's CPU time
-//! (docs/BENCHMARKS.md). Here frames are held back until the connection has nothing more to do, and other tasks that
+//! (docs/reference/BENCHMARKS.md). Here frames are held back until the connection has nothing more to do, and other tasks that
 //! are ready have had their turn to give it more.
 //!
 //! Only for connections that are never upgraded: who takes over the stream would not know what is held back.

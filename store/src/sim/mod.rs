@@ -2,7 +2,7 @@
 //! some replicas in one thread, over a network, disks and clocks that one seed decides.
 //!
 //! What is simulated is what lies below the seams: [`crate::rt`] (tasks, clock), [`crate::disk`]'s database and files,
-//! `raft::network`. A seed gives the same run every time, to the byte of its event log; docs/STORE.md says how to run
+//! `raft::network`. A seed gives the same run every time, to the byte of its event log; docs/internals/STORE.md says how to run
 //! one. What the runs are checked for is in [`checks`]; that the checks see anything is shown by breaking the store on
 //! purpose ([`Mutation`]).
 

@@ -107,7 +107,7 @@ const MOST: u64 = 300;
 /// How many are tried where nothing is demanded.
 const SOME: u64 = 30;
 
-/// Broken rules that need more seeds than a test has time for, or a sharper world; docs/STORE.md says what is known.
+/// Broken rules that need more seeds than a test has time for, or a sharper world; docs/internals/STORE.md says what is known.
 const NOT_DEMANDED: [Mutation; 3] = [Mutation::KeepTruncated, Mutation::RenewUnconfirmed, Mutation::TellUncommitted];
 
 /// The seeds until a broken store is found out: by anything, and by what it is to show as. And how.

@@ -1,4 +1,4 @@
-//! The recipes of docs/DEVELOP.md, taken from that page and run with the real tools. No image is pushed or pulled.
+//! The recipes of docs/guides/DEVELOP.md, taken from that page and run with the real tools. No image is pushed or pulled.
 
 use std::fs::{self, File};
 use std::path::Path;
@@ -10,7 +10,7 @@ use serde_json::json;
 
 /// The code blocks of a section.
 fn blocks(title: &str) -> Vec<String> {
-    let page = fs::read_to_string(repository().join("docs/DEVELOP.md")).unwrap();
+    let page = fs::read_to_string(repository().join("docs/guides/DEVELOP.md")).unwrap();
     let section = page.split("\n## ").find(|section| section.starts_with(title)).unwrap();
     section.split("```").skip(1).step_by(2).map(|block| block.split_once('\n').unwrap().1.to_owned()).collect()
 }

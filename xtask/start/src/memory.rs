@@ -95,7 +95,7 @@ pub fn check_first_build(budget: Budget) -> Result<()> {
     match budget.memory {
         Some(memory) if memory < RUST.first => Err(Error(format!(
             "the first build needs {} MiB of free memory, and {memory} MiB are available. Give this machine, or Docker's virtual \
-             machine, 3 GiB or more, or use a package (docs/INSTALL.md). With swap space, {JOBS}=1 tries it anyway",
+             machine, 3 GiB or more, or use a package (docs/guides/INSTALL.md). With swap space, {JOBS}=1 tries it anyway",
             RUST.first
         ))),
         _ => Ok(()),

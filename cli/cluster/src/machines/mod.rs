@@ -1,4 +1,4 @@
-//! A cluster of several machines (docs/MACHINES.md): `up --advertise`, `token`, `join` and `leave`.
+//! A cluster of several machines (docs/guides/MACHINES.md): `up --advertise`, `token`, `join` and `leave`.
 //!
 //! Each machine has a record and a volume of its own, so `up`, `down` and `list` treat it as a small cluster. What the machines
 //! share is in the API: the roster, and the Node objects. Every step can be repeated.

@@ -1,4 +1,4 @@
-//! The diagnosis behind `why`, the first sentence of `story`, `status` and chaos reports (docs/WHY.md).
+//! The diagnosis behind `why`, the first sentence of `story`, `status` and chaos reports (docs/guides/WHY.md).
 //!
 //! | what | where |
 //! |---|---|
