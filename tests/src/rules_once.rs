@@ -10,7 +10,10 @@ const RULES: [(&str, &[&str]); 13] = [
     ("lib/api/src/pod/taints.rs", &["fn tolerates(", "fn untolerated<"]),
     ("lib/api/src/pod/affinity.rs", &["fn matches_node_affinity(", "fn node_term(term:"]),
     ("lib/api/src/pod/labels.rs", &["fn selector_matches(", "fn selector_requirements("]),
-    ("lib/api/src/pod/resources.rs", &["fn effective_requests(", "fn effective_limits(", "fn effective_amount<", "fn is_sidecar("]),
+    (
+        "lib/api/src/pod/resources.rs",
+        &["fn effective_requests(", "fn effective_limits(", "fn effective_amount<", "fn is_sidecar("],
+    ),
     ("lib/api/src/pod/qos.rs", &["fn qos_class(", "\"Burstable\""]),
     (
         "lib/api/src/pod/status.rs",
