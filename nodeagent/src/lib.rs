@@ -2,8 +2,9 @@
 //!
 //! - [`pod`]: a pod's life, decided by a pure planner, carried out by one worker per pod
 //! - [`probe`], [`volume`], [`env`]: what containers need while they live
-//! - [`node`]: the Node object, its lease, and whether the node takes a pod
+//! - [`node`]: the Node's status, and whether the node takes a pod
 //! - [`eviction`], [`reclaim`]: what happens when the node runs low; [`static_pods`]: pods from files on the node
+//! - [`upkeep`]: the loops that carry those decisions out, and renew the node's lease
 //! - [`settings`]: what a person decides about the node
 //! - [`network`]: pods' addresses, Services and network policies on the node; [`dns`]: the cluster's names
 //! - [`runtime`]: the container engine behind a trait; [`docker`] implements it
@@ -17,6 +18,8 @@
 pub mod api;
 pub mod clock;
 pub mod quantity;
+pub mod verdict;
+pub mod view;
 
 pub mod env;
 pub mod pod;
@@ -31,6 +34,7 @@ pub mod settings;
 pub mod static_pods;
 
 pub mod server;
+pub mod upkeep;
 
 pub mod config;
 pub mod container;
@@ -38,7 +42,6 @@ pub mod hollow;
 mod machine;
 mod run;
 mod timed_runtime;
-mod upkeep;
 
 pub use balsa_nodeagent_dns as dns;
 pub use balsa_nodeagent_docker as docker;

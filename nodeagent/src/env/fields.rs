@@ -6,8 +6,8 @@ use std::collections::BTreeMap;
 
 use k8s_openapi::api::core::v1::{Container, Pod, ResourceFieldSelector};
 
-use crate::pod::view;
 use crate::quantity;
+use crate::view;
 
 /// What a pod cannot know by itself.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]

@@ -4,7 +4,7 @@
 
 use k8s_openapi::api::core::v1::{Pod, PodDNSConfig};
 
-use crate::pod::view;
+use crate::view;
 
 /// How names are resolved on this node.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]

@@ -7,9 +7,9 @@ use std::collections::BTreeMap;
 use balsa_api::pod::{effective_limits, effective_requests};
 use k8s_openapi::api::core::v1::{Container, Pod, PodSpec, ResourceRequirements};
 
-use crate::pod::view::{self, Qos, Role};
 use crate::quantity::{milli_of, whole_of};
 use crate::runtime::PodResources;
+use crate::view::{self, Qos, Role};
 
 /// Of one container.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -4,8 +4,8 @@
 
 use k8s_openapi::api::core::v1::{Capabilities, Container, Pod, PodSecurityContext, SeccompProfile, SecurityContext};
 
-use crate::pod::view;
 use crate::runtime::Security;
+use crate::view;
 
 /// Sysctls that a pod may set without the node's leave.
 const SAFE_SYSCTLS: &[&str] = &[

@@ -9,7 +9,7 @@ use k8s_openapi::api::core::v1::{ConfigMap, Container, EnvVar, EnvVarSource, Fil
 use super::env_file;
 use super::expand::expand;
 use super::fields::{self, Surroundings};
-use crate::pod::view;
+use crate::view;
 
 /// Objects that containers refer to, by name; `None` for those that do not exist.
 #[derive(Debug, Clone, Default)]

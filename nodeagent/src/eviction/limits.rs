@@ -7,7 +7,7 @@ use k8s_openapi::api::core::v1::{EmptyDirVolumeSource, Pod};
 
 use super::message;
 use super::usage::{Parts, PodUse};
-use crate::pod::view::{self, Role};
+use crate::view::{self, Role};
 
 const STORAGE: &str = "ephemeral-storage";
 

@@ -8,8 +8,8 @@ use k8s_openapi::api::core::v1::{Container, Pod};
 use super::plan::{Observations, Starved};
 use super::signal::Resource;
 use super::usage::{ContainerUse, PodUse};
-use crate::pod::view;
 use crate::quantity;
+use crate::view;
 
 /// `status.reason` of a pod that was evicted, and of the event.
 pub const REASON: &str = "Evicted";

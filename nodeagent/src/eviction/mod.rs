@@ -7,7 +7,7 @@
 //! one per round, the pod that the [`rank`]ing puts first. It ends as Failed with reason Evicted; its controller makes
 //! another one, elsewhere.
 //!
-//! [`plan`] and what it uses decide; [`observe`] looks; [`run`] is the loop around both.
+//! [`plan`] and what it uses decide; [`crate::upkeep::senses`] looks; [`crate::upkeep::evictor`] is the loop around both.
 //!
 //! # Limits
 //! CPU pressure (`cpu.available`, from the kernel's pressure stall information) is ours and off unless a threshold
@@ -15,10 +15,8 @@
 
 pub mod limits;
 pub mod message;
-pub mod observe;
 pub mod plan;
 pub mod rank;
-pub mod run;
 pub mod signal;
 pub mod threshold;
 pub mod usage;

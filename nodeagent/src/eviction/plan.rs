@@ -24,8 +24,8 @@ use super::signal::{Pressure, Resource, Signal};
 use super::threshold::Threshold;
 use super::usage::Candidate;
 use super::{limits, message, rank};
-use crate::pod::observed::Kill;
-use crate::pod::view::{self, since};
+use crate::verdict::Kill;
+use crate::view::{self, since};
 
 /// The grace of a pod that has to go at once, seconds.
 const AT_ONCE: i64 = 1;

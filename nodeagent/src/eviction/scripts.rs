@@ -15,13 +15,13 @@ use k8s_openapi::api::core::v1::Pod;
 use proptest::prelude::*;
 use serde_json::{Value, json};
 
-use super::observe::Senses;
 use super::plan::{self, Eviction, Memory, Observation, Observations, Rules};
-use super::run::{Evictor, Hands};
 use super::signal::{Pressure, Resource, Signal};
 use super::threshold::{self, Written};
 use super::usage::{Candidate, ContainerUse, Disk, PodUse};
-use crate::pod::view;
+use crate::upkeep::evictor::{Evictor, Hands};
+use crate::upkeep::senses::Senses;
+use crate::view;
 
 fn units(text: &str) -> i64 {
     text.parse::<Quantity>().unwrap().units()

@@ -7,7 +7,7 @@ use k8s_openapi::api::core::v1::Pod;
 
 use super::signal::Resource;
 use crate::env::resources;
-use crate::pod::view;
+use crate::view;
 
 /// Bytes and inodes on a disk.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]

@@ -35,7 +35,6 @@ use self::shape::Shape;
 use crate::api::RealApi;
 use crate::config::{Config, Watches};
 use crate::env::files::Dns;
-use crate::node::agent::{NodeAgent, Standing};
 use crate::node::facts::Machine;
 use crate::pod::manager::Manager;
 use crate::pod::shared::{Facts, Shared};
@@ -45,6 +44,7 @@ use crate::pod::source::PodSource;
 use crate::runtime::fake::{FakeConfig, FakeRuntime, Pool};
 use crate::run::{first_facts, labels};
 use crate::settings::Settings;
+use crate::upkeep::agent::{NodeAgent, Standing};
 use crate::volume::Layout;
 
 /// Nodes that share a connection: a server takes a bounded number of streams on each, and a watch is one.

@@ -8,7 +8,7 @@ use k8s_openapi::api::core::v1::Node;
 use crate::network::Peer;
 
 /// The node's addresses, the primary first. What is not `given` is taken from the default route.
-pub(super) fn own(given: &[IpAddr], dual_stack: bool) -> Vec<IpAddr> {
+pub(crate) fn own(given: &[IpAddr], dual_stack: bool) -> Vec<IpAddr> {
     let primary = || of_default_route(Family::V4).unwrap_or(IpAddr::V4(Ipv4Addr::LOCALHOST));
     if !dual_stack {
         return vec![given.first().copied().unwrap_or_else(primary)];
@@ -27,14 +27,14 @@ fn of_default_route(family: Family) -> Option<IpAddr> {
 }
 
 /// A node's pod ranges, the primary first.
-pub(super) fn pod_ranges(node: &Node) -> Vec<String> {
+pub(crate) fn pod_ranges(node: &Node) -> Vec<String> {
     let Some(spec) = &node.spec else { return Vec::new() };
     let all = spec.pod_cidrs.clone().filter(|ranges| !ranges.is_empty());
     all.unwrap_or_else(|| spec.pod_cidr.iter().filter(|range| !range.is_empty()).cloned().collect())
 }
 
 /// A node's pod ranges, each with the node's address of the same family. A range without one is left out.
-pub(super) fn peers(node: &Node) -> Vec<Peer> {
+pub(crate) fn peers(node: &Node) -> Vec<Peer> {
     let addresses = node.status.as_ref().and_then(|status| status.addresses.as_deref()).unwrap_or_default();
     let peer = |range: &String| {
         let pod_cidr: Cidr = range.parse().ok()?;

@@ -7,10 +7,9 @@ use k8s_openapi::api::core::v1::{ContainerPort, Node, Pod};
 
 use crate::env::resources;
 use super::features::{self, Policy};
-use crate::pod::observed::Admission;
-use crate::pod::resize::Verdict;
-use crate::pod::view;
 use crate::quantity;
+use crate::verdict::{Admission, Verdict};
+use crate::view;
 
 /// Decides. `others` are the pods that the node has taken and that have not ended.
 pub fn admit(pod: &Pod, node: &Node, others: &[&Pod], policy: &Policy) -> Admission {

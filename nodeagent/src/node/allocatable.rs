@@ -12,9 +12,9 @@ use k8s_openapi::api::core::v1::Pod;
 use super::facts::Machine;
 use crate::env::resources;
 use crate::eviction::signal::Signal;
-use crate::pod::view;
 use crate::runtime::NodeGroup;
 use crate::settings::Settings;
+use crate::view;
 
 /// `status.capacity`
 pub fn capacity(machine: &Machine, max_pods: u32) -> BTreeMap<String, String> {

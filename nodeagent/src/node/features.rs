@@ -5,7 +5,7 @@
 use k8s_openapi::api::core::v1::Pod;
 
 use crate::env::security;
-use crate::pod::view;
+use crate::view;
 
 /// Where the kernel says whether it has AppArmor.
 const APPARMOR: &str = "/sys/module/apparmor/parameters/enabled";

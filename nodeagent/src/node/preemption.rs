@@ -9,8 +9,8 @@ use k8s_openapi::api::core::v1::{Node, Pod};
 
 use crate::env::resources;
 use crate::eviction::usage::priority;
-use crate::pod::view::{self, Qos};
 use crate::quantity;
+use crate::view::{self, Qos};
 
 /// `status.reason` of a pod that gave way, and of the event.
 pub const REASON: &str = "Preempting";

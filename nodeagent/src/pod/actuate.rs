@@ -8,7 +8,7 @@ use k8s_openapi::api::core::v1::Pod;
 use super::execute::Executor;
 use super::observed::Outcome;
 use super::resize::{Allocation, Checkpoint, Step};
-use super::view;
+use crate::view;
 use crate::volume::Layout;
 
 /// The file's name in the pod's folder.

@@ -7,8 +7,8 @@ use proptest::prelude::*;
 
 use super::observed::Standing;
 use super::scripts::World;
-use super::view;
 use crate::runtime::ContainerState;
+use crate::view;
 
 /// What may happen to a pod.
 #[derive(Debug, Clone)]

@@ -8,8 +8,8 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
 use super::observed::{DEADLINE, Observed};
 use super::{reset, restart};
-use super::view::{self, Role};
 use crate::node::preemption;
+use crate::view::{self, Role};
 
 /// What one condition says, before times are put to it.
 struct Says {

@@ -7,8 +7,8 @@ use k8s_openapi::api::core::v1::Pod;
 
 use super::observed::{Observed, Standing};
 use super::restart;
-use super::view::{self, Role, Unit};
 use crate::runtime::ContainerStatus;
+use crate::view::{self, Role, Unit};
 
 /// Why a container is stopped.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -7,9 +7,8 @@ use std::time::Duration;
 use balsa_process::steps::{Begun, Stage, Step};
 use k8s_openapi::api::core::v1::{Container, Pod};
 
-use super::observed::{Admission, Outcome, StartFailure, Why};
+use super::observed::{Outcome, StartFailure, Why};
 use super::plan::Action;
-use super::view::{self, Role, Unit};
 use super::{image, report, restart};
 use super::shared::Shared;
 use crate::api;
@@ -20,6 +19,8 @@ use crate::env::{expand, files, resources, security, services, vars};
 use crate::runtime::{
     ContainerSpec, ContainerState, ContainerStatus, HostPort, ImageInfo, PodResources, RuntimeError, SandboxSpec, Tier,
 };
+use crate::verdict::Admission;
+use crate::view::{self, Role, Unit};
 use crate::volume::mount::{PodVolumes, fs_group};
 
 /// How long a postStart hook may take at most. Kubernetes knows no limit; a day stands for that.

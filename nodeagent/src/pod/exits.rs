@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use balsa_process::lock::Mutex;
 use k8s_openapi::api::core::v1::Pod;
 
-use super::view::{self, Role};
+use crate::view::{self, Role};
 
 /// The reason of a container that exceeded its memory limit.
 pub const OOM_KILLED: &str = "OOMKilled";

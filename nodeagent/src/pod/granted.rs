@@ -9,9 +9,9 @@ use k8s_openapi::api::core::v1::{Pod, ResourceRequirements};
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 
 use super::observed::Observed;
-use super::view;
 use crate::env::resources;
 use crate::quantity::milli;
+use crate::view;
 
 type List = BTreeMap<String, Quantity>;
 

@@ -5,9 +5,9 @@ use std::time::Duration;
 use k8s_openapi::api::core::v1::{ExecAction, HTTPGetAction, LifecycleHandler};
 
 use super::execute::Executor;
-use super::view::{self, Unit};
 use crate::probe::{check, http};
 use crate::runtime::sockets::Route;
+use crate::view::{self, Unit};
 
 /// Who calls, as servers see it.
 const USER_AGENT: &str = balsa_api::version::HOOK_AGENT;

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use super::observed::{Op, Standing};
 use super::plan::Planner;
-use super::view::{self, Unit};
+use crate::view::{self, Unit};
 
 /// After this time, a status says that the old container has exited.
 const MAX_DELAY: Duration = Duration::from_secs(3);

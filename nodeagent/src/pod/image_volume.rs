@@ -11,9 +11,9 @@ use std::path::{Path, PathBuf};
 use super::execute::Executor;
 use super::observed::StartFailure;
 use super::shared::Shared;
-use super::view::{self, Unit};
 use crate::clock;
 use crate::runtime::ImageInfo;
+use crate::view::{self, Unit};
 
 /// An image's identifier as a file's name.
 fn file_name(id: &str) -> String {

@@ -5,8 +5,9 @@ use std::io::{Read as _, Seek as _, SeekFrom};
 use std::path::Path;
 
 use super::Worker;
-use crate::pod::{report, view};
+use crate::pod::report;
 use crate::runtime::ContainerState;
+use crate::view;
 
 /// A termination message is at most this long, bytes.
 const MESSAGE_LIMIT: u64 = 4096;

@@ -16,11 +16,12 @@ use super::life::Stage;
 use super::shared::Shared;
 use super::source::PodSource;
 use super::worker::{Desired, Inbox};
-use super::{orphans, supervise, teardown, view};
+use super::{orphans, supervise, teardown};
 use crate::clock;
 use crate::log_files;
 use crate::runtime::{ContainerStatus, RuntimeEvent, SandboxStatus};
 use crate::static_pods::statics::{self, Statics};
+use crate::view;
 use crate::volume::mount::PodVolumes;
 
 /// Between two listings that were asked for.

@@ -14,8 +14,6 @@
 //!
 //! The states and the ways between them are the table in [`life`].
 
-pub mod view;
-
 pub mod access;
 pub mod doom;
 pub mod image;

@@ -11,11 +11,12 @@ use k8s_openapi::api::core::v1::{ContainerStateTerminated, Pod};
 
 pub use super::doom::{Doom, Why};
 pub use super::probed::Probes;
-use super::resize::{Allocation, Resizing, Step, Verdict};
+use super::resize::{Allocation, Resizing, Step};
 use super::restart::{self, Backoff, Limits};
 use super::user::RunsAs;
-use super::view::{self, Role, Unit, after, since};
 use crate::runtime::{ContainerState, ContainerStatus, SandboxStatus};
+use crate::verdict::{Admission, Kill, Verdict};
+use crate::view::{self, Role, Unit, after, since};
 
 /// Facts about the node that show in a pod.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -32,23 +33,6 @@ pub struct NodeFacts {
     pub restarts: Limits,
 }
 
-/// What the node said to the pod.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub enum Admission {
-    /// Nothing yet.
-    #[default]
-    Pending,
-    /// It may run.
-    Accepted,
-    /// It may not.
-    Rejected {
-        /// `OutOfcpu`, `NodeAffinity`, …
-        reason: String,
-        /// For a person.
-        message: String,
-    },
-}
-
 /// Why a container ended that the engine could not start.
 pub const START_ERROR: &str = "StartError";
 /// What failed is tried again after this time at the latest.
@@ -56,19 +40,6 @@ pub const LONGEST_RETRY: Duration = Duration::from_secs(15);
 
 /// Why a pod ends that was active for too long.
 pub const DEADLINE: &str = "DeadlineExceeded";
-
-/// The node ends the pod by itself.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Kill {
-    /// `DeadlineExceeded`, `Evicted`, …
-    pub reason: String,
-    /// For a person.
-    pub message: String,
-    /// Instead of the pod's own grace, seconds.
-    pub grace_seconds: Option<i64>,
-    /// Whether the condition DisruptionTarget is set.
-    pub disruption: bool,
-}
 
 /// Why a container could not be started.
 #[derive(Debug, Clone, PartialEq, Eq)]

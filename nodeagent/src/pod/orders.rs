@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use balsa_process::lock::Mutex;
 use tokio::sync::watch;
 
-use super::observed::Kill;
+use crate::verdict::Kill;
 
 /// The way to every worker, by UID.
 #[derive(Debug, Default)]

@@ -6,10 +6,10 @@ use std::path::Path;
 use k8s_openapi::api::core::v1::Container;
 
 use super::execute::Executor;
-use super::view;
 use crate::env::fields::Surroundings;
 use crate::env::files;
 use crate::runtime::{Mount, MountSource, Security};
+use crate::view;
 
 impl Executor {
     /// Written once for each sandbox, as containerd does, so that an init container can change it for the others.

@@ -11,13 +11,14 @@ use jiff::Timestamp;
 use k8s_openapi::api::core::v1::{Pod, PodStatus};
 
 use super::life::Stage;
-use super::observed::{Admission, Observed, Op, Standing, Why};
+use super::observed::{Observed, Op, Standing, Why};
 use super::resize::Step;
 use super::restart::{self, Backoff};
-use super::view::{self, Role, Unit, after, since};
 use super::{image_change, observed, reset, starts, status, termination};
-use crate::probe::Kind;
+use crate::probe::{Kind, ProbeKey};
 use crate::runtime::{ContainerState, ContainerStatus};
+use crate::verdict::Admission;
+use crate::view::{self, Role, Unit, after, since};
 
 /// One thing to do. Each names one [`Op`]; no second one of the same op starts before the first has ended.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -155,17 +156,6 @@ pub struct PodEvent {
     pub reason: String,
     /// For a person.
     pub message: String,
-}
-
-/// A probe that shall run.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub struct ProbeKey {
-    /// Container name.
-    pub container: String,
-    /// Instance.
-    pub id: String,
-    /// Which of its probes.
-    pub kind: Kind,
 }
 
 /// The answer.

@@ -2,8 +2,8 @@
 
 use k8s_openapi::api::core::v1::Pod;
 
-use super::view;
 use crate::runtime::ContainerStatus;
+use crate::view;
 
 /// What the probes of one instance say. `None`: not yet known.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]

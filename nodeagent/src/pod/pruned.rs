@@ -10,8 +10,8 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
 use super::observed::{Observed, has_post_start};
 use super::status;
-use super::view::{self, Role, Unit};
 use crate::runtime::{ContainerState, ContainerStatus};
+use crate::view::{self, Role, Unit};
 
 impl Observed {
     /// Restores the last instance of each container from the pod status, if the engine no longer has it.

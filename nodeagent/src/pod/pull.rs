@@ -11,11 +11,11 @@ use super::execute::Executor;
 use super::image::{self, PullDecision};
 use super::report;
 use super::observed::StartFailure;
-use super::view::{self, Unit};
 use crate::api;
 use crate::clock;
 use crate::env::registry_auth::{self, Candidate};
 use crate::runtime::{ImageInfo, RegistryAuth, RuntimeError, own_images};
+use crate::view::{self, Unit};
 
 /// Why there is no image.
 enum Trouble {

@@ -5,12 +5,13 @@ use std::time::Duration;
 use balsa_process::steps::{self, Begun, Stage, Step};
 use k8s_openapi::api::core::v1::Pod;
 
-use super::observed::{Admission, Outcome};
+use super::observed::Outcome;
 use super::plan::Action;
 use super::shared::Shared;
-use super::view;
 use crate::clock;
 use crate::runtime::{ContainerState, ContainerStatus, LogOptions, Output, Runtime};
+use crate::verdict::Admission;
+use crate::view;
 
 /// Log lines that are recorded of a container that failed.
 const OUTPUT_LINES: u64 = 5;

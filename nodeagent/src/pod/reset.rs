@@ -11,7 +11,7 @@ use super::observed::{Observed, Op, Standing, Why};
 use super::plan::{Action, Planner};
 use super::restart;
 use super::termination::LEAST_GRACE;
-use super::view::{self, Role, Unit};
+use crate::view::{self, Role, Unit};
 
 /// Why a container waits, and what its last state says.
 pub const REASON: &str = "RestartingAllContainers";

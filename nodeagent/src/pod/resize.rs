@@ -16,12 +16,13 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use super::observed::{Admission, Observed, Op, Standing};
+use super::observed::{Observed, Op, Standing};
 use super::plan::{Action, Planner};
-use super::view::{self, Role, Unit, after};
 use crate::env::resources::{self, Limits};
 use crate::quantity::{milli, whole};
 use crate::runtime::{ContainerStatus, PodResources};
+use crate::verdict::{Admission, Verdict};
+use crate::view::{self, Role, Unit, after};
 
 /// How long a resize that does not fit waits until it is weighed again.
 const AGAIN: Duration = Duration::from_secs(10);
@@ -146,20 +147,6 @@ pub struct Actuated {
     pub resources: Resources,
     /// The pod-level resources that it inherited limits from; `None` in checkpoints of agents that passed none on.
     pub pod: Option<Resources>,
-}
-
-/// The node's word on a resize.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Verdict {
-    /// It fits.
-    Fits,
-    /// Not now.
-    Deferred {
-        /// `OutOfcpu`, …
-        reason: String,
-        /// For a person.
-        message: String,
-    },
 }
 
 /// A resize that the node has not agreed to.

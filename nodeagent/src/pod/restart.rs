@@ -12,7 +12,7 @@ use jiff::Timestamp;
 use k8s_openapi::api::core::v1::{Container, Pod};
 
 use super::set_back;
-use super::view::{self, RestartPolicy, Role, after, since};
+use crate::view::{self, RestartPolicy, Role, after, since};
 
 /// The first wait, where nobody says otherwise.
 pub const INITIAL: Duration = Duration::from_secs(10);

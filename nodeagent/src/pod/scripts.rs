@@ -13,12 +13,14 @@ use jiff::Timestamp;
 use k8s_openapi::api::core::v1::{ContainerStatus as ApiStatus, Pod};
 use serde_json::{Value, json};
 
-use super::observed::{Admission, Memory, NodeFacts, Observed, Op, Outcome, StartFailure};
+use super::observed::{Memory, NodeFacts, Observed, Op, Outcome, StartFailure};
 use super::plan::{Action, plan};
 use super::restart::Limits;
-use super::resize::{Allocation, Verdict};
-use super::{life, patch, view};
+use super::resize::Allocation;
+use super::{life, patch};
 use crate::runtime::{ContainerState, ContainerStatus, SandboxStatus};
+use crate::verdict::{Admission, Verdict};
+use crate::view;
 
 pub(super) struct World {
     pub(super) pod: Pod,

@@ -8,7 +8,7 @@ use std::time::Duration;
 use jiff::Timestamp;
 
 use super::observed::{LONGEST_RETRY, Memory};
-use super::view::after;
+use crate::view::after;
 
 /// The engine's clock and ours are the same one, but times are cut to a second here and there.
 const TOLERANCE: Duration = Duration::from_secs(1);

@@ -5,8 +5,8 @@
 
 use super::observed::{Observed, Op, Why, has_post_start};
 use super::plan::{Action, Planner};
-use super::view::{Role, Unit};
 use crate::runtime::ContainerStatus;
+use crate::view::{Role, Unit};
 
 impl Observed {
     /// Whether a container has an instance in the sandbox that is good now.

@@ -12,10 +12,11 @@ use k8s_openapi::api::core::v1::{
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
 use super::conditions;
-use super::observed::{Admission, Observed, Standing};
-use super::view::{self, Role, Unit};
+use super::observed::{Observed, Standing};
 use super::{granted, reset, restart, user};
 use crate::runtime;
+use crate::verdict::Admission;
+use crate::view::{self, Role, Unit};
 
 /// Termination messages of all containers of a pod have this much room together, bytes.
 const MESSAGES_LIMIT: usize = 12 << 10;

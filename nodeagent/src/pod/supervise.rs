@@ -8,8 +8,8 @@ use tokio::task::{AbortHandle, JoinError, JoinSet};
 use tokio::time::Instant;
 
 use super::shared::Shared;
-use super::view;
 use super::worker::{Inbox, Worker};
+use crate::view;
 
 /// The tasks of one worker. Dropping this aborts them.
 #[derive(Default)]

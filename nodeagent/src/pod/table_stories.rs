@@ -3,8 +3,8 @@
 //! planner says it: as rules of the reference, not as states of ours.
 
 use super::scripts::World;
-use super::view;
 use crate::runtime::ContainerState;
+use crate::view;
 
 const POLICIES: [&str; 3] = ["Always", "OnFailure", "Never"];
 

@@ -10,7 +10,7 @@ use jiff::Timestamp;
 
 use super::observed::{Op, Standing, Why, has_pre_stop};
 use super::plan::{Action, Planner};
-use super::view::{self, Role, Unit, after, since};
+use crate::view::{self, Role, Unit, after, since};
 
 /// The least time between stop signal and kill.
 pub const LEAST_GRACE: Duration = Duration::from_secs(2);

@@ -4,7 +4,7 @@
 
 use k8s_openapi::api::core::v1::{ContainerUser, LinuxContainerUser, Pod};
 
-use super::view;
+use crate::view;
 
 /// User, group, and all groups.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -1,7 +1,7 @@
 //! Pods that find their containers removed from the engine, as after `balsa down` or `docker rm`.
 
 use super::scripts::World;
-use super::view;
+use crate::view;
 
 /// Runs commands of the scripts, separated by `;`. Returns the world and what the last command printed.
 fn after(script: &str) -> (World, String) {

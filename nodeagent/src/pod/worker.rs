@@ -22,18 +22,20 @@ use super::execute::Executor;
 use super::life::{self, Stage};
 use super::manager::Snapshot;
 use super::shared::Shared;
-use super::observed::{Admission, Kill, Memory, Observed, Op, Outcome};
-use super::plan::{Action, Plan, PodEvent, ProbeKey, plan};
+use super::observed::{Memory, Observed, Op, Outcome};
+use super::plan::{Action, Plan, PodEvent, plan};
 use super::resize::{Allocation, Checkpoint};
 use super::supervise::Subtasks;
 use super::timings::Start;
-use super::{patch, report, view};
+use super::{patch, report};
 use crate::api::ApiFailure;
 use crate::clock;
-use crate::probe::Kind;
+use crate::probe::{Kind, ProbeKey};
 use crate::probe::prober::{Prober, Told};
 use crate::probe::threshold::Row;
 use crate::runtime::{ContainerState, RuntimeError, RuntimeEvent};
+use crate::verdict::{Admission, Kill};
+use crate::view;
 use crate::volume::mount::PodVolumes;
 
 /// How often what is projected into volumes is brought up to date.

@@ -15,14 +15,15 @@ use tokio::time::Instant;
 
 use super::manager::Snapshot;
 use super::shared::{Facts, Shared};
-use super::observed::{Admission, Kill, NodeFacts};
-use super::view;
+use super::observed::NodeFacts;
 use super::worker::{Desired, Inbox, Worker};
 use crate::api::{ApiFailure, ApiResult, PodApi, Token};
 use crate::clock;
 use crate::eviction::signal::Pressure;
 use crate::runtime::fake::{FakeConfig, FakeRuntime};
 use crate::runtime::{Runtime, RuntimeEvent};
+use crate::verdict::{Admission, Kill};
+use crate::view;
 use crate::volume::Layout;
 
 #[path = "admission_tests.rs"]

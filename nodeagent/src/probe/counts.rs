@@ -6,7 +6,7 @@ use balsa_process::lock::Mutex;
 use k8s_openapi::api::core::v1::Pod;
 
 use super::Kind;
-use crate::pod::view;
+use crate::view;
 
 /// One probe of one container, and one kind of answer.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]

@@ -48,6 +48,17 @@ impl fmt::Display for Kind {
     }
 }
 
+/// A probe that shall run.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub struct ProbeKey {
+    /// Container name.
+    pub container: String,
+    /// Instance.
+    pub id: String,
+    /// Which of its probes.
+    pub kind: Kind,
+}
+
 /// What one attempt gave.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Answer {

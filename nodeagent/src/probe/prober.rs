@@ -9,9 +9,9 @@ use tokio::sync::mpsc;
 
 use super::schedule::Schedule;
 use super::{Answer, check};
-use crate::pod::plan::ProbeKey;
-use crate::pod::view::since;
+use crate::probe::ProbeKey;
 use crate::runtime::Runtime;
+use crate::view::since;
 
 /// A probe's answer on its way to the pod's worker.
 #[derive(Debug, Clone, PartialEq, Eq)]

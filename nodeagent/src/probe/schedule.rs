@@ -10,7 +10,7 @@ use jiff::Timestamp;
 use k8s_openapi::api::core::v1::Probe;
 
 use super::Kind;
-use crate::pod::view::after;
+use crate::view::after;
 
 /// The plan of one probe.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

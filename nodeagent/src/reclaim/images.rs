@@ -9,8 +9,8 @@ use std::time::Duration;
 
 use jiff::Timestamp;
 
-use crate::pod::view::since;
 use crate::runtime::{ImageInfo, Space};
+use crate::view::since;
 
 /// When images go.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -8,8 +8,8 @@ use std::sync::Arc;
 
 use k8s_openapi::api::core::v1::Pod;
 
-use crate::pod::view;
 use crate::runtime::{ContainerState, ContainerStatus};
+use crate::view;
 use crate::volume::Layout;
 
 /// Directories that `ended` pods no longer need.

@@ -13,8 +13,8 @@ use k8s_openapi::api::core::v1::Pod;
 use tokio::time::Instant;
 
 use crate::disk;
-use crate::pod::view;
 use crate::runtime::{Occupied, Runtime};
+use crate::view;
 use crate::volume::Layout;
 
 /// What was seen so lately is good enough.

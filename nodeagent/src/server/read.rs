@@ -21,8 +21,8 @@ use super::metrics::{self, Beside};
 use super::disks::Disks;
 use super::stats::{self, About, Look, Room, Stats};
 use crate::env::resources;
-use crate::pod::view;
 use crate::runtime::{ContainerState, RuntimeResult, Stalls};
+use crate::view;
 use crate::volume::Layout;
 use crate::runtime::host::{machine_root, within};
 

@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 
 use super::statics::mirrors;
 use crate::api::{ApiFailure, ApiResult, PodApi, Token};
-use crate::pod::view;
+use crate::view;
 
 /// Another [`PodApi`], with static pods led to their mirrors.
 pub struct MirrorApi {

@@ -127,7 +127,7 @@ fn hash(pod: &Value, path: &str, node: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::pod::view;
+    use crate::view;
 
     fn file(spec: &str) -> Result<Pod, String> {
         let text = format!("apiVersion: v1\nkind: Pod\nmetadata: {{name: web}}\nspec: {{{spec}}}\n");

@@ -17,5 +17,4 @@
 pub mod api;
 pub mod manifest;
 pub mod plan;
-pub mod run;
 pub mod statics;

@@ -9,7 +9,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
 
 use super::manifest::MIRROR;
 use super::statics::mirrors;
-use crate::pod::view;
+use crate::view;
 
 /// One write.
 #[derive(Debug, Clone, PartialEq)]

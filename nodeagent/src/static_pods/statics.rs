@@ -8,7 +8,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use tokio::sync::watch;
 
 use super::manifest::MIRROR;
-use crate::pod::view;
+use crate::view;
 
 /// The node's own pods, as their files say.
 #[derive(Debug)]

@@ -12,7 +12,7 @@ use super::directories::Directories;
 use super::host::{host_path, on_host};
 use super::mount::{self, Place, PodVolumes};
 use super::ownership;
-use crate::pod::view;
+use crate::view;
 
 /// The name of the volume that a pod may mount for a claim. Pure. An `Err` is for a person.
 pub fn usable(pod: &Pod, claim: &PersistentVolumeClaim, ephemeral: bool) -> Result<String, String> {

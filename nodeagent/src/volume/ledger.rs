@@ -20,7 +20,7 @@ use prometheus_client::metrics::histogram::Histogram;
 use prometheus_client::registry::Registry;
 
 use super::mount::Place;
-use crate::pod::view;
+use crate::view;
 
 const CSI: &str = "kubernetes.io/csi";
 const HOST_PATH: &str = "kubernetes.io/host-path";

@@ -22,8 +22,8 @@ use crate::api::{ApiFailure, PodApi, Token};
 use crate::clock;
 use crate::env::fields::Surroundings;
 use crate::env::security;
-use crate::pod::view::{self, Role, after, since};
 use crate::runtime::{Mount, MountSource, Propagation};
+use crate::view::{self, Role, after, since};
 
 /// Files of volumes that the agent reads itself have at most so many bytes.
 const LARGEST_FILE: u64 = 1 << 20;

@@ -15,7 +15,7 @@ use rsa::pkcs8::EncodePrivateKey as _;
 
 use crate::api::PodApi;
 use crate::clock;
-use crate::pod::view;
+use crate::view;
 
 /// A new request is read this often, for a second in all, before the mount fails and is retried later.
 const POLLS: (u32, Duration) = (10, Duration::from_millis(100));

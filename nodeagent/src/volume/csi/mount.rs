@@ -23,7 +23,7 @@ use super::objects::CsiApi;
 use super::registry::Registry;
 use super::{Paths, attachment_name, ephemeral_handle, told, unique_name};
 use crate::api::PodApi;
-use crate::pod::view;
+use crate::view;
 
 /// A volume to mount.
 #[derive(Debug, Clone, Default, PartialEq)]

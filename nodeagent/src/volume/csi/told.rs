@@ -9,7 +9,7 @@ use k8s_openapi::api::core::v1::Pod;
 use serde_json::json;
 
 use crate::api::Token;
-use crate::pod::view;
+use crate::view;
 
 /// How a volume may be used. `several`: the driver tells pods of one node apart (SINGLE_NODE_MULTI_WRITER).
 pub fn mode(access: Option<&str>, several: bool) -> Mode {

@@ -9,11 +9,11 @@ use std::time::Duration;
 use k8s_openapi::api::core::v1::Pod;
 use tokio::time::Instant;
 
-use super::agent::NodeAgent;
 use crate::eviction::usage::priority;
-use crate::pod::observed::Kill;
-use crate::pod::view;
 use crate::settings::ShutdownClass;
+use crate::upkeep::agent::NodeAgent;
+use crate::verdict::Kill;
+use crate::view;
 
 const REASON: &str = "Terminated";
 const MESSAGE: &str = "Pod was terminated in response to imminent node shutdown.";

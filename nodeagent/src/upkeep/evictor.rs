@@ -10,13 +10,13 @@ use k8s_openapi::api::core::v1::Pod;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
-use super::observe::Senses;
-use super::plan::{self, Eviction, Memory, Observation, Observations, Rules};
-use super::signal::{Pressure, Resource, Signal};
-use super::{limits, message};
 use crate::clock;
-use crate::node::agent::NodeAgent;
-use crate::pod::view;
+use crate::eviction::plan::{self, Eviction, Memory, Observation, Observations, Rules};
+use crate::eviction::signal::{Pressure, Resource, Signal};
+use crate::eviction::{limits, message};
+use crate::upkeep::agent::NodeAgent;
+use crate::upkeep::senses::Senses;
+use crate::view;
 
 /// Between two rounds.
 const ROUND: Duration = Duration::from_secs(10);

@@ -1,6 +1,6 @@
 //! Keeps the Node object, its lease and the node's network up to date.
 //!
-//! It decides nothing about pods. What the object says is in [`super::status`].
+//! It decides nothing about pods. What the object says is in [`crate::node::status`].
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -22,12 +22,12 @@ use tokio::sync::Notify;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
-use super::facts::Machine;
-use super::status::{self, Seen};
-use super::{addresses, allocatable};
 use crate::clock;
 use crate::eviction::signal::{Pressure, Signal};
 use crate::network::{Network, Peer};
+use crate::node::facts::Machine;
+use crate::node::status::{self, Seen};
+use crate::node::{addresses, allocatable};
 use crate::pod::shared::Shared;
 use crate::runtime::ImageInfo;
 use crate::settings::Settings;

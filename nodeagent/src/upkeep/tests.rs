@@ -10,7 +10,7 @@ use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 
 use crate::config::Config;
-use crate::pod::view;
+use crate::view;
 
 struct Agent {
     stop: CancellationToken,

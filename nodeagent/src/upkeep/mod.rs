@@ -1,6 +1,13 @@
 //! What the process does for the node as a whole, beside its pods: its groups, eviction, reclaiming, static pods, and
 //! the end of the machine. It starts these parts and decides nothing.
 
+pub mod agent;
+pub mod evictor;
+pub mod reclaimer;
+pub mod senses;
+pub mod shutdown;
+pub mod static_pods;
+
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -15,17 +22,17 @@ use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
 use crate::config::{Config, Engine};
-use crate::eviction::observe::NodeSenses;
-use crate::eviction::run::Evictor;
 use crate::eviction::signal::Signal;
-use crate::node::agent::NodeAgent;
 use crate::node::facts::Machine;
-use crate::node::{allocatable, shutdown};
-use crate::reclaim::run::Reclaimer;
+use crate::node::allocatable;
 use crate::runtime::Runtime;
 use crate::settings::Settings;
-use crate::static_pods::run::{Files, Mirrors};
 use crate::static_pods::statics::Statics;
+use crate::upkeep::agent::NodeAgent;
+use crate::upkeep::evictor::Evictor;
+use crate::upkeep::reclaimer::Reclaimer;
+use crate::upkeep::senses::NodeSenses;
+use crate::upkeep::static_pods::{Files, Mirrors};
 
 /// Between two settings of the groups' limits.
 const GROUPS: Duration = Duration::from_secs(60);
@@ -163,5 +170,4 @@ pub(crate) async fn stop_when_asked(
 }
 
 #[cfg(test)]
-#[path = "upkeep_tests.rs"]
 mod tests;

@@ -11,14 +11,14 @@ use futures::StreamExt as _;
 use k8s_openapi::api::core::v1::Pod;
 use tokio::time::Instant;
 
-use super::plan::{Observation, Observations};
-use super::signal::{Resource, Signal};
-use super::usage::{Candidate, ContainerUse, Disk, PodUse};
 use crate::disk;
+use crate::eviction::plan::{Observation, Observations};
+use crate::eviction::signal::{Resource, Signal};
+use crate::eviction::usage::{Candidate, ContainerUse, Disk, PodUse};
 use crate::node::facts;
-use crate::pod::view;
-use crate::reclaim::run::Reclaimer;
 use crate::runtime::{ContainerState, ContainerStatus, Occupied, Runtime, SandboxStatus, Space};
+use crate::upkeep::reclaimer::Reclaimer;
+use crate::view;
 use crate::volume::Layout;
 
 /// So many pods are measured at one time.

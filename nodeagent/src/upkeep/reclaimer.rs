@@ -8,13 +8,13 @@ use balsa_process::lock::Mutex;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
-use super::images::{self, Need, Policy, Records};
-use super::leftovers;
 use crate::clock;
 use crate::disk;
-use crate::node::agent::NodeAgent;
 use crate::pod::shared::Shared;
+use crate::reclaim::images::{self, Need, Policy, Records};
+use crate::reclaim::leftovers;
 use crate::runtime::RuntimeResult;
+use crate::upkeep::agent::NodeAgent;
 
 /// Between two looks at the images.
 const IMAGES: Duration = Duration::from_secs(300);

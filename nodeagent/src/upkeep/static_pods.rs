@@ -13,11 +13,11 @@ use tokio::sync::watch;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
-use super::manifest;
-use super::plan::{Action, plan};
 use crate::clock;
 use crate::pod::shared::Shared;
-use crate::pod::view;
+use crate::static_pods::manifest;
+use crate::static_pods::plan::{Action, plan};
+use crate::view;
 
 /// Between two looks at names, sizes and times of change.
 const LOOK: Duration = Duration::from_secs(1);
