@@ -3,15 +3,12 @@
 use std::fs;
 use std::path::Path;
 
-/// Background controllers, which are clients of the pipeline.
-const CONTROLLERS: [&str; 2] = ["admission/hooks/policy/types.rs", "allocation/repair.rs"];
-
 fn assert_no_import(path: &Path, modules: &[&str]) {
     if path.is_dir() {
         for entry in fs::read_dir(path).expect("a source directory") {
             assert_no_import(&entry.expect("a directory entry").path(), modules);
         }
-    } else if !path.ends_with("tests.rs") && !CONTROLLERS.iter().any(|file| path.ends_with(file)) {
+    } else if !path.ends_with("tests.rs") {
         let text = fs::read_to_string(path).expect("a source file");
         for line in text.lines().filter(|line| !line.trim_start().starts_with("//")) {
             assert!(!modules.iter().any(|module| line.contains(&format!("crate::{module}"))), "{}: {line}", path.display());

@@ -2,7 +2,7 @@
 //!
 //! | layer | modules |
 //! |---|---|
-//! | start-up | [`run()`], [`config`], [`bootstrap`] (initial objects), [`presence`] (this server's Lease and endpoint) |
+//! | start-up | [`run()`], [`config`], [`bootstrap`] (initial objects), [`background`] (the server's own controllers) |
 //! | front ends | [`rest`], [`grpc`], with [`authn`], [`audit`] and [`flow`] (priority and fairness) |
 //! | forwarded requests | [`streaming`] (exec, logs, port-forward), [`proxy`], [`aggregation`] |
 //! | [`pipeline`] | default → admit → validate → one store transaction |
@@ -19,6 +19,7 @@ pub mod apiextensions;
 pub mod audit;
 pub mod authn;
 pub mod authz;
+pub mod background;
 pub mod bootstrap;
 pub mod component_status;
 pub mod config;
@@ -27,7 +28,6 @@ pub mod flow;
 pub mod grpc;
 pub mod metrics;
 pub mod pipeline;
-pub mod presence;
 pub mod proxy;
 pub mod reader;
 pub mod request;

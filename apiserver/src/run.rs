@@ -19,6 +19,7 @@ use crate::authn::settings::Tokens;
 use crate::authn::static_tokens::StaticTokens;
 use crate::authn::token::Signer;
 use crate::authz::Authorizer;
+use crate::background::{crds, flow_schemas, legacy_tokens, policy_types, presence, repair};
 use crate::config::Config;
 use crate::flow::FlowControl;
 use crate::pipeline::{Api, Settings};
@@ -31,9 +32,7 @@ use crate::storage::etcd::EtcdStore;
 use crate::storage::past::Past;
 use crate::storage::{Store, compactor};
 use crate::watch_cache::{Caches, feed};
-use crate::{
-    admission, aggregation, allocation, apiextensions, authn, bootstrap, flow, grpc, presence, rest, streaming, watch_cache,
-};
+use crate::{admission, aggregation, apiextensions, bootstrap, grpc, rest, streaming, watch_cache};
 
 /// Largest gRPC message taken: a list of a large cluster on the way out, an object on the way in.
 const MAX_GRPC_BYTES: usize = 64 << 20;
@@ -101,12 +100,12 @@ fn spawn_controllers(tasks: &mut Tasks, config: &Config, rest: &Arc<Rest>, ca: V
         tasks.spawn(name, until_stop(restarting.boxed()));
     };
     spawn("compactor", Box::new(|rest, stop| compactor::run(rest.api.store.clone(), compactor::EVERY, stop).boxed()));
-    spawn("allocation-repair", Box::new(|rest, stop| allocation::repair::run(rest.api.clone(), stop).boxed()));
-    spawn("flow-schema-status", Box::new(|rest, stop| flow::condition::run(rest.api.clone(), stop).boxed()));
-    spawn("crd-controller", Box::new(|rest, stop| apiextensions::controller::run(rest.api.clone(), stop).boxed()));
-    spawn("legacy-tokens", Box::new(move |rest, stop| authn::legacy::run(rest.api.clone(), ca.clone(), stop).boxed()));
+    spawn("allocation-repair", Box::new(|rest, stop| repair::run(rest.api.clone(), stop).boxed()));
+    spawn("flow-schema-status", Box::new(|rest, stop| flow_schemas::run(rest.api.clone(), stop).boxed()));
+    spawn("crd-controller", Box::new(|rest, stop| crds::run(rest.api.clone(), stop).boxed()));
+    spawn("legacy-tokens", Box::new(move |rest, stop| legacy_tokens::run(rest.api.clone(), ca.clone(), stop).boxed()));
     spawn("api-services", Box::new(|rest, stop| aggregation::keeper::run(rest.clone(), stop).boxed()));
-    spawn("policy-type-checker", Box::new(|rest, stop| admission::hooks::policy::types::run(rest.api.clone(), stop).boxed()));
+    spawn("policy-type-checker", Box::new(|rest, stop| policy_types::run(rest.api.clone(), stop).boxed()));
     let advertised = SocketAddr::new(config.advertise_address.unwrap_or_else(|| config.listen.ip()), config.listen.port());
     if let Some(place) = presence::place(advertised) {
         spawn("endpoint-reconciler", Box::new(move |rest, stop| presence::run(rest.api.clone(), place, stop).boxed()));

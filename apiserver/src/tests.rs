@@ -83,7 +83,7 @@ impl Server {
         assert!(rest.api.caches.wait_for(written, Duration::from_secs(30)).await);
         let rest = Arc::new(rest);
         rest.api.converter.reach_by(reach.unwrap_or_else(|| Box::new(crate::apiextensions::convert::Posts(rest.dialer()))));
-        tokio::spawn(crate::apiextensions::controller::run(rest.api.clone(), stop.clone()));
+        tokio::spawn(crate::background::crds::run(rest.api.clone(), stop.clone()));
         rest.api.hooks.set_dial(rest.dialer());
         Self { rest, store, _stop: stop.drop_guard() }
     }

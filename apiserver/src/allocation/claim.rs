@@ -157,7 +157,7 @@ pub struct Allocator<'a> {
 
 impl Allocator<'_> {
     /// Claims a value for a Service.
-    pub(super) async fn claim(&self, claim: &Claim, owner: &Owner, now: Timestamp) -> ApiResult<Claimed> {
+    pub(crate) async fn claim(&self, claim: &Claim, owner: &Owner, now: Timestamp) -> ApiResult<Claimed> {
         let written = self.reader.store.put(&key(claim), encoded(claim, owner, now)?, 0, None).await;
         match written.map_err(store_error)? {
             Written::Done(_) => Ok(Claimed::Yes),
@@ -166,7 +166,7 @@ impl Allocator<'_> {
     }
 
     /// The claim as the store has it now.
-    pub(super) async fn held(&self, claim: &Claim) -> ApiResult<Option<Held>> {
+    pub(crate) async fn held(&self, claim: &Claim) -> ApiResult<Option<Held>> {
         let (entry, _) = self.reader.store.get(&key(claim)).await.map_err(store_error)?;
         let Some(entry) = entry else { return Ok(None) };
         match claim {
@@ -190,20 +190,20 @@ impl Allocator<'_> {
     }
 
     /// Removes a claim as it was read. False: it changed since.
-    pub(super) async fn drop_claim(&self, held: &Held) -> ApiResult<bool> {
+    pub(crate) async fn drop_claim(&self, held: &Held) -> ApiResult<bool> {
         let written = self.reader.store.delete(&key(&held.claim), held.revision).await;
         Ok(matches!(written.map_err(store_error)?, Written::Done(_)))
     }
 
     /// All claims of node ports.
-    pub(super) async fn held_ports(&self) -> ApiResult<Vec<Held>> {
+    pub(crate) async fn held_ports(&self) -> ApiResult<Vec<Held>> {
         let prefix = port_prefix();
         let page = self.reader.store.range(&prefix, &prefix_end(&prefix), 0, 0).await;
         Ok(page.map_err(store_error)?.entries.iter().filter_map(held_port).collect())
     }
 
     /// All claims of addresses.
-    pub(super) async fn held_addresses(&self) -> ApiResult<Vec<Held>> {
+    pub(crate) async fn held_addresses(&self) -> ApiResult<Vec<Held>> {
         let prefix = resource_prefix("networking.k8s.io", "ipaddresses");
         let page = self.reader.store.range(&prefix, &prefix_end(&prefix), 0, 0).await;
         let entries = page.map_err(store_error)?.entries;
@@ -212,7 +212,7 @@ impl Allocator<'_> {
     }
 
     /// The Service of a claim, linearizably.
-    pub(super) async fn service(&self, owner: &Owner) -> ApiResult<Option<Value>> {
+    pub(crate) async fn service(&self, owner: &Owner) -> ApiResult<Option<Value>> {
         let kind = balsa_api::kinds::find("", "v1", "services").ok_or_else(ApiError::no_such_path)?;
         let target = Target { kind, namespace: &owner.namespace, name: &owner.name };
         Ok(self.reader.fetch(target).await?.map(|found| found.value))

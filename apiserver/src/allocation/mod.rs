@@ -3,7 +3,7 @@
 //! The order is what makes it safe with several apiservers and with crashes at any point: first the claims (each one
 //! key, created if absent), then the Service, and only after a Service is gone or changed are its claims removed. So
 //! a value is never with two Services; what a crash in between leaves behind is a claim without a Service, which
-//! [`repair`] removes after a while. Where it is unknown whether a Service was written, its claims stay.
+//! [`crate::background::repair`] removes after a while. Where it is unknown whether a Service was written, its claims stay.
 //!
 //! Nothing here routes to an address; that is for whoever watches Services.
 
@@ -12,7 +12,6 @@ pub mod families;
 pub mod order;
 pub mod plan;
 pub mod range;
-pub mod repair;
 #[cfg(test)]
 mod tests;
 

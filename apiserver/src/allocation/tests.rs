@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 
 use super::claim::Owner;
 use super::plan::Claim;
-use super::repair;
+use crate::background::repair;
 use crate::storage::{Store as _, Written, prefix_end};
 use crate::tests::Server;
 

@@ -1,12 +1,10 @@
-//! Custom resources in the apiserver: which kinds there are now, how their objects are shown, who writes the conditions
-//! of definitions.
+//! Custom resources in the apiserver: which kinds there are now, and how their objects are shown.
 //!
 //! [`Kinds`] follows the store: definitions are objects like others, and the kinds that they make are built anew when
 //! the watch cache has heard of a change. So several apiservers agree as soon as they have heard the same, and a
 //! restart forgets nothing. Objects lie in the store in their definition's storage version; the cache holds them so,
 //! and [`present`] shows them in the version that was asked for.
 
-pub mod controller;
 pub mod convert;
 #[cfg(test)]
 mod limits_tests;

@@ -1,9 +1,7 @@
 //! Who calls: a client certificate, a proxy's word, a token of some sort, or nobody known.
 
-pub mod bearer;
 pub mod bootstrap_token;
 pub mod front_proxy;
-pub mod legacy;
 pub mod settings;
 pub mod static_tokens;
 #[cfg(test)]

@@ -5,6 +5,7 @@ pub mod cover;
 pub mod grants;
 pub mod node;
 pub mod rbac;
+pub mod roles;
 #[cfg(test)]
 mod tests;
 
@@ -16,7 +17,6 @@ use balsa_api::status::ApiError;
 use balsa_process::lock::Mutex;
 
 use crate::authn::Caller;
-use crate::bootstrap::roles;
 use crate::watch_cache::Caches;
 use node::NodeAuthorizer;
 use rbac::{Attributes, Policy};

@@ -1,7 +1,6 @@
 //! What every cluster has from the start. Idempotent; every apiserver does it, whoever is first wins.
 
 pub mod reconcile;
-pub mod roles;
 pub mod storage;
 
 use std::sync::Arc;
@@ -16,7 +15,9 @@ use serde_json::{Value, json};
 use tokio_util::sync::CancellationToken;
 
 use crate::allocation::range::Network;
-use crate::allocation::repair;
+use crate::allocation::order::DEFAULT_NETWORK;
+use crate::authz::roles;
+use crate::background::repair;
 use crate::pipeline::Api;
 use crate::request::{Call, DeleteOptions, Target};
 use crate::value;
@@ -107,9 +108,9 @@ async fn ensure_roles(api: &Api) -> Result<(), ApiError> {
 async fn ensure_service_cidr(api: &Api) -> Result<(), ApiError> {
     let wanted: Vec<String> = api.settings.service_cidr.iter().map(|network| network.text.clone()).collect();
     let spec = json!({"spec": {"cidrs": wanted}});
-    ensure(api, "", &object("networking.k8s.io/v1", "ServiceCIDR", repair::DEFAULT_NETWORK, spec)).await?;
+    ensure(api, "", &object("networking.k8s.io/v1", "ServiceCIDR", DEFAULT_NETWORK, spec)).await?;
     let kind = balsa_api::kinds::find("networking.k8s.io", "v1", "servicecidrs").ok_or_else(ApiError::no_such_path)?;
-    let target = Target { kind, namespace: "", name: repair::DEFAULT_NETWORK };
+    let target = Target { kind, namespace: "", name: DEFAULT_NETWORK };
     let Some(mut existing) = api.lookup(target).await?.map(|found| found.value) else { return Ok(()) };
     let present = value::strings(&existing, "/spec/cidrs");
     if present.len() < wanted.len() && wanted.starts_with(&present) {

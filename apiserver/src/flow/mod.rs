@@ -5,13 +5,12 @@
 //! | levels and schemas, from the objects of flowcontrol.apiserver.k8s.io (pure) | [`config`] |
 //! | seats, queues, borrowing (pure) | [`machine`] |
 //! | the waiting (here) | [`FlowControl`] |
-//! | whether schemas have their levels | [`condition`] |
+//! | whether schemas have their levels | [`crate::background::flow_schemas`] |
 //!
 //! A request gets seats of its level, or waits in one of the level's queues: those of a flow (a user, a namespace) are
 //! spread so that one flow fills few of them. Watches hold seats only until they have begun; exec, attach, logs,
 //! port-forward and proxied requests hold none.
 
-pub mod condition;
 pub mod config;
 pub mod machine;
 #[cfg(test)]
@@ -39,8 +38,8 @@ const OBJECTS_PER_SEAT: usize = 100;
 /// Seats that a list takes at most.
 const MAX_SEATS: u32 = 10;
 
-const GROUP: &str = "flowcontrol.apiserver.k8s.io";
-const RESOURCES: [&str; 2] = ["flowschemas", "prioritylevelconfigurations"];
+pub(crate) const GROUP: &str = "flowcontrol.apiserver.k8s.io";
+pub(crate) const RESOURCES: [&str; 2] = ["flowschemas", "prioritylevelconfigurations"];
 
 struct State {
     machine: Machine,

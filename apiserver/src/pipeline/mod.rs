@@ -3,11 +3,13 @@
 //! Decoding, authentication and authorization lie before ([`crate::rest`], [`crate::grpc`], [`crate::authz`]). What a kind
 //! is comes from `balsa_api`; this machinery is the same for all of them.
 
+pub mod bearer;
 pub mod body;
 pub mod create;
 pub mod decode;
 pub mod delete;
 pub mod graceful;
+pub mod legacy_token;
 pub mod list;
 mod managers;
 pub mod patch;

@@ -4,5 +4,4 @@ pub mod compiled;
 pub mod mutating;
 pub mod params;
 pub mod patch;
-pub mod types;
 pub mod validating;

@@ -2,7 +2,7 @@
 //! the networks that addresses come from get their finalizer and their Ready condition.
 //!
 //! Every apiserver does it, without a leader: each step is one guarded write, and whoever comes second finds it done.
-//! What is to be done is [`super::order`]'s word; here it is looked and carried out.
+//! What is to be done is [`crate::allocation::order`]'s word; here it is looked and carried out.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,10 +13,9 @@ use serde_json::{Value, json};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
-use super::claim::{Claimed, Owner};
-pub use super::order::DEFAULT_NETWORK;
-use super::order::{FINALIZER, NetworkStep, Step, network_step, plan};
-use super::plan::{Claim, holdings};
+use crate::allocation::claim::{Claimed, Owner};
+use crate::allocation::order::{DEFAULT_NETWORK, FINALIZER, NetworkStep, Step, network_step, plan};
+use crate::allocation::plan::{Claim, holdings};
 use crate::pipeline::Api;
 use crate::request::{Call, Target, Write};
 use crate::value;
@@ -66,7 +65,7 @@ fn cached(api: &Api, group: &str, plural: &str) -> ApiResult<Vec<Value>> {
 }
 
 /// One round. False: something waits for its time.
-pub(super) async fn once(api: &Api, now: Timestamp) -> ApiResult<bool> {
+pub(crate) async fn once(api: &Api, now: Timestamp) -> ApiResult<bool> {
     let mut held = api.allocator().held_addresses().await?;
     held.extend(api.allocator().held_ports().await?);
     // Read after the claims: a claim is older than its Service.

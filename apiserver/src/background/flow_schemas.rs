@@ -10,7 +10,7 @@ use k8s_openapi::jiff::Timestamp;
 use serde_json::{Value, json};
 use tokio_util::sync::CancellationToken;
 
-use super::{GROUP, RESOURCES};
+use crate::flow::{GROUP, RESOURCES};
 use crate::pipeline::Api;
 use crate::request::Target;
 use crate::value;

@@ -1,12 +1,9 @@
 //! Tokens without an end that live in Secrets of type `kubernetes.io/service-account-token`: filled in for whoever makes
 //! such a Secret, good as long as the Secret holds them and the account exists.
 //!
-//! What a Secret lacks is decided by [`due`], which is pure; [`run`] reads and writes. After Kubernetes' `TokensController`
+//! What a Secret lacks is decided by [`due`], which is pure; `keep_legacy_tokens` reads and writes. After Kubernetes' `TokensController`
 //! and `pkg/serviceaccount/legacy.go`. Every apiserver does it, without a leader: each write is guarded by the Secret's
 //! revision, and whoever comes second finds nothing to do.
-
-use std::sync::Arc;
-use std::time::Duration;
 
 use balsa_api::cursor::{find, text};
 use balsa_api::kind::{Kind, Part};
@@ -15,9 +12,8 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use k8s_openapi::jiff::Timestamp;
 use serde_json::{Value, json};
-use tokio_util::sync::CancellationToken;
 
-use super::{Caller, implied_groups};
+use crate::authn::{Caller, implied_groups};
 use crate::pipeline::Api;
 use crate::request::{Call, DeleteOptions, Preconditions, Target, Write};
 use crate::value;
@@ -30,8 +26,6 @@ const ACCOUNT: &str = "kubernetes.io/service-account.name";
 const ACCOUNT_UID: &str = "kubernetes.io/service-account.uid";
 const LAST_USED: &str = "kubernetes.io/legacy-token-last-used";
 const INVALID_SINCE: &str = "kubernetes.io/legacy-token-invalid-since";
-/// How often it is looked whether Secrets or accounts changed.
-const LOOK: Duration = Duration::from_millis(300);
 
 fn annotation<'a>(secret: &'a Value, name: &str) -> &'a str {
     find(secret, "metadata.annotations").get(name).and_then(Value::as_str).unwrap_or_default()
@@ -230,32 +224,6 @@ impl Api {
         match done {
             Err(error) if error.is_not_found() || error.is_conflict() => Ok(()),
             other => other,
-        }
-    }
-}
-
-/// Keeps the Secrets until `stop`. `ca`: what they show as the cluster's authority (PEM).
-pub async fn run(api: Arc<Api>, ca: Vec<u8>, stop: CancellationToken) {
-    let caches = ["secrets", "serviceaccounts"].map(|plural| api.caches.resource("", plural));
-    let [Some(mut secrets), Some(mut accounts)] = caches.map(|cache| cache.map(|cache| cache.subscribe())) else { return };
-    let mut seen = Vec::new();
-    while !stop.is_cancelled() {
-        let versions: Vec<(u64, u64)> = caches.into_iter().flatten().map(|cache| cache.version()).collect();
-        if api.authorizer.is_complete() && versions != seen {
-            match api.keep_legacy_tokens(&ca).await {
-                Ok(()) => seen = versions,
-                Err(error) => tracing::warn!(%error, "cannot reconcile ServiceAccount token Secrets, retrying"),
-            }
-        } else if versions == seen {
-            tokio::select! {
-                () = stop.cancelled() => return,
-                _ = secrets.changed() => continue,
-                _ = accounts.changed() => continue,
-            }
-        }
-        tokio::select! {
-            () = stop.cancelled() => return,
-            () = tokio::time::sleep(LOOK) => {}
         }
     }
 }

@@ -5,9 +5,9 @@ use balsa_api::status::ApiError;
 use k8s_openapi::jiff::Timestamp;
 use serde_json::Value;
 
-use super::token::Verified;
-use super::{Caller, bootstrap_token, legacy};
-use crate::pipeline::Api;
+use crate::authn::token::Verified;
+use crate::authn::{Caller, bootstrap_token};
+use crate::pipeline::{Api, legacy_token};
 use crate::request::Target;
 use crate::value;
 
@@ -42,7 +42,7 @@ impl Api {
             return meant(caller, own(), audiences);
         }
         let claims = self.signer.claims(token)?;
-        if claims["iss"] == legacy::ISSUER {
+        if claims["iss"] == legacy_token::ISSUER {
             return meant(self.verify_legacy(token, &claims, now).await?, own(), audiences);
         }
         let verified = self.verify_claims(&claims, audiences, now).await?;

@@ -17,7 +17,7 @@ use balsa_process::panic::{self, Unit};
 use serde_json::Value;
 use tokio_util::sync::CancellationToken;
 
-use super::{GROUP, PLURAL};
+use crate::apiextensions::{GROUP, PLURAL};
 use crate::pipeline::Api;
 use crate::request::{Call, DeleteOptions, Target};
 use crate::value;
