@@ -16,6 +16,7 @@ use balsa_process::blocking;
 use balsa_process::panic::{self, Unit};
 use serde_json::Value;
 use tokio_util::sync::CancellationToken;
+use tracing::Instrument as _;
 
 use crate::apiextensions::{GROUP, PLURAL};
 use crate::pipeline::Api;
@@ -76,6 +77,7 @@ async fn round(api: &Api, settled: &mut BTreeMap<String, u64>) -> bool {
                 false => settle(api, name, &all).await.map(|()| false),
             }
         });
+        let step = step.instrument(tracing::error_span!("reconcile", controller = "crd", key = %name));
         let outcome = blocking::poll_if(true, Box::pin(panic::contain(Unit::Reconciler, step))).await;
         let outcome = outcome.unwrap_or_else(|panic| Err(ApiError::internal(panic)));
         match outcome {

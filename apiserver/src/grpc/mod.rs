@@ -23,6 +23,8 @@ use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::transport::server::{TcpConnectInfo, TlsConnectInfo};
 use tonic::{Request, Response, Status};
+use tracing::Instrument as _;
+use tracing::field::Empty;
 
 use crate::audit::policy::Level;
 use crate::audit::{Auditor, Origin, Trail};
@@ -174,6 +176,8 @@ impl Service {
             ..Attributes::default()
         };
         let attributes = attributes.selecting(fields);
+        let span = tracing::Span::current();
+        span.record("verb", verb).record("resource", names.plural).record("namespace", &asked.namespace).record("name", name);
         *from.labels.lock() = Some(self.rest.labels(&attributes, from.applies));
         *from.trail.lock() = self.audit.begin(from.origin(&attributes), &from.caller, None, &attributes);
         from.trail.lock().decision(|| self.api.authorizer.decide(&from.caller, &attributes));
@@ -184,9 +188,11 @@ impl Service {
 
     /// Runs a request and counts it, unless its resource is not ours: REST counts what it passes on.
     async fn counted<T>(&self, from: &From, request: Pin<&mut impl Future<Output = Result<T, ApiError>>>) -> Result<T, ApiError> {
-        let (outcome, took) = timed(pin!(panic::contain(Unit::Request, request))).await;
+        // The object is recorded once the request has been read.
+        let span = tracing::error_span!("request", user = from.caller.user, verb = Empty, resource = Empty, namespace = Empty, name = Empty);
+        let (outcome, took) = timed(pin!(panic::contain(Unit::Request, request.instrument(span.clone())))).await;
         let outcome = outcome.unwrap_or_else(|panic| {
-            tracing::error!(user = from.caller.user, %panic, "request failed");
+            tracing::error!(parent: &span, %panic, "request failed");
             Err(ApiError::internal(panic))
         });
         if let Some(labels) = from.labels.lock().take() {

@@ -16,6 +16,7 @@ use http::request::Parts;
 use http::{HeaderName, HeaderValue, Method, Request, Response, StatusCode, header};
 use k8s_openapi::jiff::{SignedDuration, Timestamp};
 use serde_json::Value;
+use tracing::Instrument as _;
 
 use super::answer::{self, Answer};
 use super::negotiate::{self, Accepted, header_text};
@@ -62,7 +63,8 @@ impl Rest {
         let body_bytes = http_body::Body::size_hint(&body).exact();
         let (body, unread) = unread::Unread::of(body);
         let origin = origin(&parts);
-        let (audit_id, method, path) = (origin.id.clone(), parts.method.clone(), parts.uri.path().to_owned());
+        let audit_id = origin.id.clone();
+        let span = tracing::error_span!("request", method = %parts.method, path = parts.uri.path(), audit_id);
         let now = balsa_process::clock::now();
         let parsed = Parsed::of(&parts);
         let labels = self.labels(&parsed.asked, is_apply(&parts));
@@ -80,10 +82,10 @@ impl Rest {
                 }
             }
         });
-        let contained = pin!(panic::contain(Unit::Request, answering));
+        let contained = pin!(panic::contain(Unit::Request, answering.instrument(span.clone())));
         let (answered, took) = timed(pin!(blocking::poll_if(is_heavy, contained))).await;
         let (mut response, user) = answered.unwrap_or_else(|panic| {
-            tracing::error!(%method, path, audit_id, %panic, "request failed");
+            tracing::error!(parent: &span, %panic, "request failed");
             (Answer::from(ApiError::internal(panic)).into_response(accepted), String::new())
         });
         unread.read().await;
@@ -92,7 +94,7 @@ impl Rest {
         }
         let code = response.status().as_u16();
         self.count(labels, code, took);
-        tracing::debug!(%method, path, code, user, audit_id, "request");
+        tracing::debug!(parent: &span, code, user, "request");
         response
     }
 

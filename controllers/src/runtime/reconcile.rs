@@ -16,6 +16,7 @@ use balsa_process::panic::{self, Unit};
 use futures::FutureExt as _;
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
+use tracing::Instrument as _;
 
 use crate::metrics::Metrics;
 
@@ -92,7 +93,8 @@ impl<T: Ord + Clone + Display + Send + Sync + 'static> Workers<T> {
                             None => return,
                         },
                     };
-                    reconcile_one(&*reconciler, &queue, &key, &metrics).await;
+                    let span = tracing::error_span!("reconcile", controller = R::NAME, %key);
+                    reconcile_one(&*reconciler, &queue, &key, &metrics).instrument(span).await;
                     queue.done(&key);
                 }
             });
@@ -126,7 +128,7 @@ async fn reconcile_one<R: Reconciler>(reconciler: &R, queue: &WorkQueue<R::Key>,
     metrics.reconciled(R::NAME, start.elapsed(), matches!(outcome, Ok(Ok(_))));
     match outcome {
         Err(panic) => {
-            tracing::error!(controller = R::NAME, %key, %panic, "reconcile failed, retrying");
+            tracing::error!(%panic, "reconcile failed, retrying");
             queue.add_rate_limited(key.clone());
         }
         Ok(Ok(again)) => {
@@ -137,9 +139,9 @@ async fn reconcile_one<R: Reconciler>(reconciler: &R, queue: &WorkQueue<R::Key>,
         }
         Ok(Err(error)) => {
             if error.is_conflict() {
-                tracing::debug!(controller = R::NAME, %key, %error, "write conflict, requeueing");
+                tracing::debug!(%error, "write conflict, requeueing");
             } else {
-                tracing::warn!(controller = R::NAME, %key, %error, "reconcile failed, retrying");
+                tracing::warn!(%error, "reconcile failed, retrying");
             }
             queue.add_rate_limited(key.clone());
         }

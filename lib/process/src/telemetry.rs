@@ -1,4 +1,7 @@
 //! Logging: one line per event to standard error, level by `RUST_LOG` (default `info`).
+//!
+//! A span around each request, reconcile, scheduling cycle and pod sync puts its object on every line that is logged inside.
+//! These spans have the level `error`, so that no level of `RUST_LOG` shows a line without its object.
 
 use tracing_subscriber::EnvFilter;
 

@@ -440,7 +440,7 @@ impl Executor {
         let Some((unit, hook)) = unit.zip(hook) else { return Outcome::PostStart(id, Ok(())) };
         let result = self.hook(&unit, &hook, &id, HOOK_LIMIT).await;
         if let Err(problem) = &result {
-            tracing::info!(pod = %view::full_name(&self.pod), container = name, problem, "postStart hook failed");
+            tracing::info!(container = name, problem, "postStart hook failed");
             self.event(Some(&unit), true, "FailedPostStartHook", "PostStartHook failed");
         }
         Outcome::PostStart(id, result)
@@ -452,7 +452,7 @@ impl Executor {
         let Some((unit, hook)) = unit.zip(hook) else { return Outcome::PreStop(id) };
         self.event(Some(&unit), false, "Killing", &killing(&self.pod, &unit, why));
         if let Err(problem) = self.hook(&unit, &hook, &id, within).await {
-            tracing::info!(pod = %view::full_name(&self.pod), container = name, problem, "preStop hook failed");
+            tracing::info!(container = name, problem, "preStop hook failed");
             self.event(Some(&unit), true, "FailedPreStopHook", "PreStopHook failed");
         }
         Outcome::PreStop(id)

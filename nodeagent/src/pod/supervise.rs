@@ -6,6 +6,7 @@ use std::sync::Arc;
 use balsa_process::panic::{self, Panic, Unit};
 use tokio::task::{AbortHandle, JoinError, JoinSet};
 use tokio::time::Instant;
+use tracing::Instrument as _;
 
 use super::shared::Shared;
 use super::worker::{Inbox, Worker};
@@ -17,7 +18,7 @@ pub(super) struct Subtasks(JoinSet<Result<(), Panic>>);
 
 impl Subtasks {
     pub(super) fn spawn(&mut self, task: impl Future<Output = ()> + Send + 'static) -> AbortHandle {
-        self.0.spawn(panic::contain(Unit::PodWorker, Box::pin(task)))
+        self.0.spawn(panic::contain(Unit::PodWorker, Box::pin(task).in_current_span()))
     }
 
     /// Waits until one has ended or was aborted. Its panic becomes the worker's.
@@ -32,13 +33,14 @@ pub(super) async fn run(shared: Arc<Shared>, mut inbox: Inbox) {
     let mut backoff = panic::backoff();
     loop {
         let pod = inbox.desired.borrow().pod.clone();
+        let span = tracing::error_span!("sync", pod = %view::full_name(&pod));
         let working = Box::pin(async {
             panic::planted(Unit::PodWorker, &view::name(&pod));
             let worker = Box::new(Worker::new(shared.clone(), pod.clone(), &inbox.listed.borrow()));
             worker.run(&mut inbox).await;
         });
-        let Err(panic) = panic::contain(Unit::PodWorker, working).await else { return };
-        tracing::error!(pod = %view::full_name(&pod), %panic, "pod worker failed, retrying");
+        let Err(panic) = panic::contain(Unit::PodWorker, working.instrument(span.clone())).await else { return };
+        tracing::error!(parent: &span, %panic, "pod worker failed, retrying");
         shared.api.event(&pod, "", true, "FailedSync", &panic.to_string());
         let is_gone = tokio::time::timeout(backoff.next_delay(), inbox.desired.wait_for(|desired| desired.gone)).await.is_ok();
         if is_gone || !wait_for_listing(&shared, view::uid(&pod), &mut inbox).await {

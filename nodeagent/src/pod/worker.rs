@@ -313,7 +313,7 @@ impl Worker {
                     report::exited(&self.shared, &self.pod, status);
                 }
                 if let Outcome::Failed(problem) = &outcome {
-                    tracing::warn!(pod = %view::full_name(&self.pod), ?op, problem, "pod action failed, retrying");
+                    tracing::warn!(?op, problem, "pod action failed, retrying");
                 }
                 self.seen.finish(&op, outcome, clock::now());
             }
@@ -364,10 +364,10 @@ impl Worker {
 
     fn check_stage(&mut self, stage: Stage) {
         if let Some(before) = self.stage.filter(|before| !life::allowed(*before, stage)) {
-            tracing::error!(pod = %view::full_name(&self.pod), %before, after = %stage, "invalid pod stage transition");
+            tracing::error!(%before, after = %stage, "invalid pod stage transition");
         }
         if self.stage != Some(stage) {
-            tracing::debug!(pod = %view::full_name(&self.pod), %stage, "pod stage changed");
+            tracing::debug!(%stage, "pod stage changed");
             self.stage = Some(stage);
         }
         if matches!(stage, Stage::Terminating | Stage::Cleaning | Stage::Completed) {
@@ -401,7 +401,7 @@ impl Worker {
         if last && unwritten && !self.seen.memory.gone {
             return;
         }
-        tracing::debug!(pod = %view::full_name(&self.pod), %action, "starting pod action");
+        tracing::debug!(%action, "starting pod action");
         let op = action.op();
         let until = match &action {
             Action::Stop { grace, .. } => view::after(now, *grace),
@@ -448,7 +448,7 @@ impl Worker {
         }
         match actuate::save(&self.shared.layout, view::uid(&self.pod), kept).await {
             Ok(()) => self.kept.clone_from(kept),
-            Err(error) => tracing::warn!(pod = %view::full_name(&self.pod), %error, "cannot save allocated resources, retrying"),
+            Err(error) => tracing::warn!(%error, "cannot save allocated resources, retrying"),
         }
     }
 
@@ -565,7 +565,7 @@ impl Worker {
             Err(error) => {
                 self.write_failures += 1;
                 let wait = Duration::from_millis(250).saturating_mul(1 << self.write_failures.min(6));
-                tracing::warn!(pod = %view::full_name(&self.pod), %error, "cannot update pod status, retrying");
+                tracing::warn!(%error, "cannot update pod status, retrying");
                 self.write_after = Some(Instant::now() + wait.min(Duration::from_secs(10)));
             }
         }

@@ -48,6 +48,7 @@ use tonic::service::Routes;
 use tonic::transport::Server;
 use tonic::transport::server::TcpIncoming;
 use tonic::{Code, Request, Response, Status, Streaming};
+use tracing::Instrument as _;
 
 use crate::node::facts::Machine;
 use crate::probe::counts::Counted;
@@ -136,9 +137,9 @@ pub async fn serve(listener: TcpListener, config: ServerConfig, stop: Cancellati
 
 /// A panic fails its request alone.
 async fn contain_panic(request: axum::extract::Request, next: axum::middleware::Next) -> axum::response::Response {
-    let path = request.uri().path().to_owned();
-    panic::contain(Unit::Request, Box::pin(next.run(request))).await.unwrap_or_else(|panic| {
-        tracing::error!(path, %panic, "request failed");
+    let span = tracing::error_span!("request", path = request.uri().path());
+    panic::contain(Unit::Request, Box::pin(next.run(request).instrument(span.clone()))).await.unwrap_or_else(|panic| {
+        tracing::error!(parent: &span, %panic, "request failed");
         (axum::http::StatusCode::INTERNAL_SERVER_ERROR, panic.to_string()).into_response()
     })
 }

@@ -100,6 +100,8 @@ impl Driver {
             return self.queue.retry(queued, now);
         }
         self.failures.in_progress = Some(work);
+        let _span =
+            tracing::error_span!("schedule", pod = %format_args!("{}/{}", queued.pod.namespace, queued.pod.name)).entered();
         panic::planted(Unit::Scheduler, &queued.pod.name);
         self.cycle(queued);
         self.failures.in_progress = None;

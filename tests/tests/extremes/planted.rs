@@ -34,6 +34,8 @@ fn in_a_handler_it_is_one_500() {
     let mut dev = start();
     let answer = dev.client.send(Method::GET, &format!("{PODS}/panic-in-request"), None);
     assert!(answer.code == 500 && answer.body.contains("caused a panic: planted"), "{}", answer.body);
+    let span = format!("request{{method=GET path=\"{PODS}/panic-in-request\"");
+    assert!(dev.log().contains(&span), "{}", dev.log());
     assert_eq!(dev.client.send(Method::GET, &format!("{PODS}/other"), None).code, 404);
     let metrics = dev.client.send(Method::GET, "/metrics", None).body;
     assert!(metrics.contains("balsa_contained_panics_total{unit=\"request\"} 1\n"), "{metrics}");
@@ -47,7 +49,7 @@ fn in_a_reconciler_it_is_one_failing_object() {
     let deployments = "/apis/apps/v1/namespaces/default/deployments";
     let failing = format!("{deployments}/panic-in-reconciler");
     dev.client.create(deployments, &deployment("panic-in-reconciler"));
-    wait_for_retries(&dev, "reconcile failed", "panic-in-reconciler");
+    wait_for_retries(&dev, "reconcile failed", r#"reconcile{controller="deployment" key=default/panic-in-reconciler}"#);
     assert_cluster_works(&dev.client);
     assert_eq!(dev.client.get(&failing).unwrap()["status"], json!({}));
     dev.client.send(Method::DELETE, &failing, None);
@@ -69,7 +71,7 @@ fn in_the_scheduler_it_is_one_pending_pod() {
 fn in_a_pod_worker_it_is_one_pod_that_does_not_start() {
     let mut dev = start();
     let failing = create_pod(&dev, "panic-in-pod-worker");
-    wait_for_retries(&dev, "pod worker failed", "panic-in-pod-worker");
+    wait_for_retries(&dev, "pod worker failed", "sync{pod=panic-in-pod-worker_default(");
     let events = "/api/v1/namespaces/default/events?fieldSelector=reason%3DFailedSync";
     dev.client.wait_until(events, "/items/0/involvedObject/name", &json!("panic-in-pod-worker"));
     let node = dev.client.get(&failing).unwrap()["spec"]["nodeName"].clone();
