@@ -9,7 +9,7 @@ use crate::{at, chaos, dev, diff, door, envtest, kubectl, logs, open, status, st
 
 /// A light Kubernetes on a Raft: start, inspect, fault-test and stop a cluster on a Docker Engine.
 #[derive(Parser)]
-#[command(version)]
+#[command(version = crate::VERSION)]
 pub struct Arguments {
     #[command(subcommand)]
     pub verb: Verb,

@@ -43,7 +43,7 @@ pub fn logs(options: &Options) -> Result<()> {
     let folder = format!("{}-logs-{}", layout.cluster, jiff::Zoned::now().strftime("%Y%m%d-%H%M%S"));
     let path = options.output.clone().unwrap_or_else(|| format!("{folder}.tar.gz").into());
     ensure!(!path.exists(), "{} exists: remove it, or name another file with --output", path.display());
-    let version = format!("balsa {} on {}\n", env!("CARGO_PKG_VERSION"), std::env::consts::ARCH);
+    let version = format!("balsa {} on {}\n", crate::VERSION, std::env::consts::ARCH);
     let mut files: Files =
         vec![("version.txt".to_owned(), Ok(version)), ("cluster.yaml".to_owned(), layout.settings().to_yaml())];
     for (name, part) in [("engine.json", from_engine(layout, options.tail)), ("status.txt", from_api(layout))] {

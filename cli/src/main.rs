@@ -39,6 +39,9 @@ use clap::{CommandFactory as _, FromArgMatches as _};
 
 use arguments::{Arguments, Verb};
 
+/// The release, and the commit that this program was built from.
+const VERSION: &str = concat!(env!("CARGO_PKG_VERSION"), " (", env!("BALSA_COMMIT"), ")");
+
 /// Many small, short-lived allocations on many threads are what the services spend their time on.
 #[global_allocator]
 static ALLOCATOR: balsa_process::allocator::Allocator = balsa_process::allocator::Allocator;

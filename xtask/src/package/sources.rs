@@ -39,7 +39,8 @@ fn list(root: &Path, program: &Path) -> Result<String> {
     let generated = files::resolve(program.parent().unwrap_or(program));
     let mut sources = BTreeSet::new();
     while let Some(path) = pending.pop().map(|path| files::resolve(&path)) {
-        if !path.starts_with(&root) || path.starts_with(&generated) {
+        // Git's files give only the commit in `--version`, and a build context leaves them out.
+        if !path.starts_with(&root) || path.starts_with(&generated) || path.starts_with(root.join(".git")) {
             continue;
         }
         if path.is_dir() {
@@ -91,10 +92,11 @@ mod tests {
         let temporary = tempfile::tempdir()?;
         let root = &temporary.path().join("my clone");
         let sources = ["a/src/main.rs", "a/Cargo.toml", "Cargo.toml", "proto/one.proto", "Cargo.lock", ".cargo/config.toml"];
-        let others = ["README.md", "target/debug/build/out.rs"];
+        let others = ["README.md", ".git/HEAD", "target/debug/build/out.rs"];
         sources.iter().chain(&others).try_for_each(|name| write(root, name, b"old"))?;
         let escaped = root.display().to_string().replace(' ', "\\ ");
-        let rule = "R/target/debug/balsa: R/b/../a/src/main.rs R/proto R/target/debug/build/out.rs\n".replace('R', &escaped);
+        let rule = "R/target/debug/balsa: R/b/../a/src/main.rs R/proto R/a/../.git/HEAD R/target/debug/build/out.rs\n"
+            .replace('R', &escaped);
         write(root, "target/debug/balsa.d", rule.as_bytes())?;
         let list = list(root, &root.join("target/debug/balsa"))?;
 
