@@ -25,7 +25,7 @@ fn crates_point_one_way() {
 }
 
 #[test]
-fn modules_of_the_top_floor_point_one_way() {
+fn modules_point_one_way() {
     none(balsa_tests::module_cycles::findings(&repository()));
 }
 
