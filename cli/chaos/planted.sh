@@ -1,5 +1,5 @@
 #!/bin/sh
-# Runs the table of planted bugs in docs/guides/CHAOS.md: each experiment must pass without its bug and fail with it.
+# Runs the table of planted bugs in docs/guides/CHAOS-CONTROL-PLANE.md: each experiment must pass without its bug and fail with it.
 # Each bug gets a new cluster "planted", which is wiped afterwards.
 # usage: planted.sh PROGRAM OUTDIR [BUG...]     PROGRAM is a balsa from `cargo build --features planted-bugs`
 set -eu
@@ -10,11 +10,11 @@ out=$(cd "$2" && pwd)
 shift 2
 export BALSA_CLUSTER=planted BALSA_STATE_DIR="$out/state"
 
-table=$(sed -n 's/^| `\([A-Z][a-z][A-Za-z]*\)` | `\([a-z/-]*\)` |.*/\1 \2/p' "$here/../../docs/guides/CHAOS.md")
+table=$(sed -n 's/^| `\([A-Z][a-z][A-Za-z]*\)` | `\([a-z/-]*\)` |.*/\1 \2/p' "$here/../../docs/guides/CHAOS-CONTROL-PLANE.md")
 experiment_of() { echo "$table" | awk -v bug="$1" '$1 == bug { print $2 }'; }
 [ $# -gt 0 ] || set -- $(echo "$table" | cut -d' ' -f1)
 for bug; do
-    [ -n "$(experiment_of "$bug")" ] || { echo "docs/guides/CHAOS.md has no experiment for $bug" >&2; exit 2; }
+    [ -n "$(experiment_of "$bug")" ] || { echo "docs/guides/CHAOS-CONTROL-PLANE.md has no experiment for $bug" >&2; exit 2; }
 done
 
 cluster() {

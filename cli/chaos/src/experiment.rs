@@ -327,7 +327,7 @@ mod tests {
 
     #[test]
     fn experiments_for_planted_bugs_are_valid_and_documented() {
-        let manual = std::fs::read_to_string("../../docs/guides/CHAOS.md").unwrap();
+        let manual = std::fs::read_to_string("../../docs/guides/CHAOS-CONTROL-PLANE.md").unwrap();
         for entry in std::fs::read_dir("experiments/planted").unwrap() {
             let name = Experiment::load(entry.unwrap().path().to_str().unwrap()).unwrap().remove(0).name;
             assert!(manual.contains(&format!("| `planted/{name}` |")), "{name}");

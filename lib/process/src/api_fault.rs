@@ -1,4 +1,4 @@
-//! Faults in the API for one ServiceAccount (docs/guides/CHAOS.md): what an API server asks their injectors, and what these answer.
+//! Faults in the API for one ServiceAccount (docs/reference/FAULTS.md): what an API server asks their injectors, and what these answer.
 //!
 //! An injector listens on a Unix socket in the server's `/`, where only root can create one. The server looks for sockets when
 //! it reads its [failpoints](crate::failpoint). An injector delays a request by answering late; without an answer the request goes on.

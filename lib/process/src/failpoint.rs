@@ -1,4 +1,4 @@
-//! Faults that cannot be injected from outside a process: clock skew, a full or slow disk, planted bugs (docs/guides/CHAOS.md).
+//! Faults that cannot be injected from outside a process: clock skew, a full or slow disk, planted bugs (docs/reference/FAULTS.md).
 //!
 //! A failpoint is on while its file in `/` holds a number and was written within [`LEASE`]. Only root can write there, and a fault
 //! ends by itself when its injector dies. SIGURG makes the process read the files; it polls only while a failpoint is on.

@@ -1,4 +1,4 @@
-//! The JSON lines of a user's client (docs/guides/CHAOS.md): answers to requests, or a log of its own operations.
+//! The JSON lines of a user's client (docs/reference/EXPERIMENTS.md): answers to requests, or a log of its own operations.
 
 use std::collections::{HashMap, HashSet};
 
