@@ -39,6 +39,7 @@ jobs:
           - elsewhere
           - applications
           - situations
+          - tutorial
           - recipes
           - software
           - sequences

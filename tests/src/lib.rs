@@ -20,6 +20,7 @@ pub mod page;
 pub mod rules_once;
 pub mod tidy;
 pub mod tour;
+pub mod transcript;
 
 /// The cluster under test.
 #[derive(Debug, Clone)]
