@@ -1,15 +1,15 @@
 //! Checks that the paths, links and functions named in the documentation exist.
 //!
 //! A code span is a path if it starts with a top-level directory of the repository. A function is written as two code spans joined
-//! by "in": its name, then its file. Every row of ARCHITECTURE.md's index must name one.
+//! by "in": its name, then its file. Every row of the code index must name one.
 
 use std::fs;
 use std::path::{Path, PathBuf};
 
 /// Directories with Markdown pages.
 const DIRECTORIES: [&str; 7] = ["", "docs", "docs/course", "docs/guides", "docs/internals", "docs/reference", "tests/peers"];
-/// The heading of the index in ARCHITECTURE.md.
-const INDEX: &str = "## Where is X decided?";
+/// The title of the code index.
+const INDEX: &str = "# Where is X decided?";
 
 /// Broken references, each with its page and line.
 pub fn findings(root: &Path) -> Vec<String> {
@@ -23,7 +23,7 @@ pub fn findings(root: &Path) -> Vec<String> {
             if in_fence {
                 continue;
             }
-            if line.starts_with("## ") {
+            if line.starts_with("# ") {
                 in_index = line == INDEX;
             }
             let mut problems = broken(root, &page, line);
@@ -89,7 +89,7 @@ mod tests {
             "| good | `plan_all` in `api/a.rs`, `pods/proxy`, `api/*.rs`, [a](api/a.rs#top), [b](#top) |",
             "| renamed | `plan` in `api/a.rs` |",
             "| file only | `api/a.rs` |",
-            "## Other",
+            "# Other",
             "| moved | `api/b.rs`, [c](C.md) |",
         ];
         fs::write(root.path().join("A.md"), page.join("\r\n"))?;
