@@ -1,7 +1,10 @@
 //! The verbs of the command line, and its completion scripts.
 
-use balsa_cluster::machines::{join, leave, token};
-use balsa_cluster::{down, host_network, in_compose, leftovers, probe};
+use balsa_cluster::compose::in_container;
+use balsa_cluster::docker::{host_network, probe};
+use balsa_cluster::lifecycle::down;
+use balsa_cluster::lifecycle::machines::{join, leave, token};
+use balsa_cluster::state::leftovers;
 use clap::{CommandFactory as _, Parser, Subcommand};
 
 use crate::services::SERVICES;
@@ -70,13 +73,13 @@ pub enum Verb {
     },
     /// Check a cluster's record, and make its certificates and kubeconfig. For `docker compose up`.
     #[command(hide = true)]
-    Certificates(in_compose::Certificates),
+    Certificates(in_container::Certificates),
     /// Wait until the nodes are Ready. For `docker compose up`.
     #[command(hide = true)]
     AwaitReady,
     /// Stop the pods when Compose stops their cluster.
     #[command(hide = true)]
-    StopPods(balsa_cluster::pod_stopper::Options),
+    StopPods(balsa_cluster::compose::pod_stopper::Options),
     /// Write the files of the images into a folder. For the Dockerfile.
     #[command(hide = true)]
     ImageFiles {

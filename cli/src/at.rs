@@ -3,9 +3,9 @@
 use std::ffi::OsString;
 
 use anyhow::Result;
-use balsa_cluster::access::Access;
-use balsa_cluster::runtime;
-use balsa_cluster::select::Flags;
+use balsa_cluster::connect::access::Access;
+use balsa_cluster::state::select::Flags;
+use balsa_cluster::support::runtime;
 use clap::Args;
 use tokio::process::Command;
 
@@ -32,7 +32,7 @@ pub fn at(options: &Options) -> Result<()> {
     let past = past::open(layout, &access, &runtime, &options.when)?;
     let folder = tempfile::Builder::new().prefix("balsa-past-").tempdir()?;
     let config = folder.path().join("kubeconfig");
-    balsa_cluster::kubeconfig::write_to(&config, &past.layout, &access.files)?;
+    balsa_cluster::disk::kubeconfig::write_to(&config, &past.layout, &access.files)?;
     let ended = match options.command.split_first() {
         Some((program, arguments)) => {
             runtime.block_on(child::run(Command::new(program).args(arguments).env("KUBECONFIG", &config)))

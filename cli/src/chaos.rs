@@ -5,10 +5,10 @@ use std::process::ExitCode;
 use anyhow::Result;
 use balsa_chaos::Site;
 use balsa_chaos::command::{self, ChaosOptions, Explainer, FaultOptions};
-use balsa_cluster::access::Access;
-use balsa_cluster::engine::Engine;
-use balsa_cluster::runtime;
-use balsa_cluster::select::Flags;
+use balsa_cluster::connect::access::Access;
+use balsa_cluster::docker::engine::Engine;
+use balsa_cluster::state::select::Flags;
+use balsa_cluster::support::runtime;
 use clap::{Arg, Args};
 
 use crate::{story, why};

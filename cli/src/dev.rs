@@ -6,9 +6,9 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, bail};
 use balsa_client::{Client, ClientConfig, ListParams};
-use balsa_cluster::access::is_free;
-use balsa_cluster::folder::Content;
-use balsa_cluster::layout::observer_port;
+use balsa_cluster::connect::access::is_free;
+use balsa_cluster::definition::layout::observer_port;
+use balsa_cluster::disk::folder::Content;
 use balsa_process::identity::names;
 use balsa_process::ports::{free_address, free_ports, reserve};
 use balsa_process::tls::TlsFiles;
@@ -58,7 +58,7 @@ pub fn dev(options: &Options) -> Result<()> {
     let started = Instant::now();
     let own = std::env::temp_dir().join(format!("balsa-dev-{}", std::process::id()));
     let state = options.state.clone().unwrap_or_else(|| own.clone());
-    match balsa_cluster::select::content(&state)? {
+    match balsa_cluster::state::select::content(&state)? {
         Content::Empty | Content::Dev => {}
         Content::Foreign(entry) => {
             bail!("{} is not empty (it has {entry:?}): choose an empty or new folder with --state", state.display())
@@ -84,7 +84,7 @@ async fn cluster(options: &Options, state: &Path, started: Instant, stop: Cancel
     services.controllers(None)?;
     services.nodes(options.nodes, &options.runtime)?;
     // Last, so that the services start while its RSA key is made. `story`, `at` and `diff` look for it there too.
-    let admin = balsa_cluster::pki::issue_admin(&services.authority, &state.join("pki"))?;
+    let admin = balsa_cluster::disk::pki::issue_admin(&services.authority, &state.join("pki"))?;
     let kubeconfig = write_kubeconfig(state, &admin, ports.rest)?;
     let announced = announce(admin, ports, options.clone(), kubeconfig, started, stop.clone());
     services.spawn("wait for the nodes", async move {

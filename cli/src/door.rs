@@ -5,13 +5,13 @@ use std::time::Duration;
 
 use anyhow::{Result, bail};
 use balsa_api::load_balancer::PUBLISHER;
+use balsa_cluster::connect::tunnel::Tunnel;
 use balsa_cluster::containers::present;
 use balsa_cluster::containers::summary::POD_CLUSTER;
-use balsa_cluster::engine::Engine;
-use balsa_cluster::layout::Layout;
-use balsa_cluster::owner::Container;
-use balsa_cluster::select::Flags;
-use balsa_cluster::tunnel::Tunnel;
+use balsa_cluster::definition::layout::Layout;
+use balsa_cluster::definition::owner::Container;
+use balsa_cluster::docker::engine::Engine;
+use balsa_cluster::state::select::Flags;
 use balsa_explain::terminal::printable;
 use clap::Args;
 

@@ -7,7 +7,7 @@ use std::net::{IpAddr, SocketAddr};
 use std::path::PathBuf;
 use std::time::Duration;
 
-use balsa_cluster::select::{self, Flags};
+use balsa_cluster::state::select::{self, Flags};
 use clap::{Arg, Args as _, Command, CommandFactory as _};
 
 use crate::arguments::Arguments;

@@ -3,10 +3,11 @@
 use std::ffi::OsString;
 
 use anyhow::Result;
-use balsa_cluster::access::Access;
-use balsa_cluster::layout::Layout;
-use balsa_cluster::select::Flags;
-use balsa_cluster::{kubeconfig, pki, runtime};
+use balsa_cluster::connect::access::Access;
+use balsa_cluster::definition::layout::Layout;
+use balsa_cluster::disk::{kubeconfig, pki};
+use balsa_cluster::state::select::Flags;
+use balsa_cluster::support::runtime;
 use clap::Args;
 use tokio::process::Command;
 
@@ -30,7 +31,7 @@ pub struct Options {
 /// Ends this process with kubectl's exit code.
 pub fn kubectl(options: &Options) -> Result<()> {
     let Options { cluster, state, arguments } = options.clone();
-    let layout = Flags::from(balsa_cluster::settings::Settings { cluster, state, ..Default::default() }).find()?;
+    let layout = Flags::from(balsa_cluster::definition::settings::Settings { cluster, state, ..Default::default() }).find()?;
     let (access, folder) = (Access::open(&layout)?, tempfile::tempdir()?);
     let path = folder.path().join("kubeconfig");
     kubeconfig::write_to(&path, &Layout { api_port: access.port(layout.api_port), apiservers: 1, ..layout }, &access.files)?;

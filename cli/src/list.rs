@@ -2,10 +2,10 @@
 
 use anyhow::Result;
 use balsa_cluster::containers::present;
-use balsa_cluster::engine::Engine;
-use balsa_cluster::folder::Content;
-use balsa_cluster::locate::Known;
-use balsa_cluster::{select, volume};
+use balsa_cluster::disk::folder::Content;
+use balsa_cluster::docker::engine::Engine;
+use balsa_cluster::plan::folder_choice::Known;
+use balsa_cluster::state::{select, volume};
 use balsa_explain::terminal::table;
 
 use crate::output::print;
@@ -39,7 +39,7 @@ fn row(engine: Option<&Engine>, Known { name, folder, has_containers }: Known) -
     };
     let mut settings = facts.ok().and_then(|facts| Some(facts.saved()?.settings.clone())).unwrap_or_default();
     // Of a cluster of machines, what runs on this one.
-    if let Some(own) = balsa_cluster::layout::Layout::new(settings.clone()).machine {
+    if let Some(own) = balsa_cluster::definition::layout::Layout::new(settings.clone()).machine {
         (settings.stores, settings.apiservers) = (Some(own.has_store().into()), Some(own.number().is_some().into()));
     }
     let [stores, apiservers, nodes] = [settings.stores, settings.apiservers, settings.nodes].map(|count| count.map(u16::from));

@@ -1,8 +1,9 @@
 //! `join`, and the container's end of the checks of a machine's network.
 
 use anyhow::{Result, anyhow};
-use balsa_cluster::machines::join;
-use balsa_cluster::{host_network, runtime};
+use balsa_cluster::docker::host_network;
+use balsa_cluster::lifecycle::machines::join;
+use balsa_cluster::support::runtime;
 use balsa_host::duration;
 
 use crate::output::print;

@@ -33,8 +33,12 @@ mod why;
 
 use std::process::ExitCode;
 
-use balsa_cluster::machines::{leave, token};
-use balsa_cluster::{command, down, in_compose, leftovers, state, tunnel};
+use balsa_cluster::command;
+use balsa_cluster::compose::in_container;
+use balsa_cluster::connect::tunnel;
+use balsa_cluster::lifecycle::down;
+use balsa_cluster::lifecycle::machines::{leave, token};
+use balsa_cluster::state::{self, leftovers};
 use clap::{CommandFactory as _, FromArgMatches as _};
 
 use arguments::{Arguments, Verb};
@@ -91,10 +95,10 @@ fn main() -> ExitCode {
         Verb::Dev(options) => dev::dev(&options),
         Verb::Envtest(options) => envtest::envtest(&options),
         Verb::Lab(options) => return balsa_labs::run(&options),
-        Verb::Certificates(options) => in_compose::certificates(&options, || probe::problem(&Default::default())),
-        Verb::AwaitReady => in_compose::await_ready(),
-        Verb::StopPods(options) => balsa_cluster::pod_stopper::run(&options),
-        Verb::ImageFiles { folder } => balsa_cluster::images::write_files(&folder),
+        Verb::Certificates(options) => in_container::certificates(&options, || probe::problem(&Default::default())),
+        Verb::AwaitReady => in_container::await_ready(),
+        Verb::StopPods(options) => balsa_cluster::compose::pod_stopper::run(&options),
+        Verb::ImageFiles { folder } => balsa_cluster::docker::images::write_files(&folder),
         Verb::Toolbox(options) => toolbox::toolbox(&options),
         Verb::Probe(options) => output::print(&format!("{}\n", serde_json::json!(probe::problem(&options)))),
         Verb::State => state::serve(),

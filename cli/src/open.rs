@@ -4,11 +4,13 @@ use std::io::IsTerminal as _;
 use std::process::{Command, Stdio};
 
 use anyhow::{Context as _, Result, ensure};
+use balsa_cluster::connect::access;
+use balsa_cluster::connect::tunnel::Tunnel;
 use balsa_cluster::containers::present;
-use balsa_cluster::engine::Engine;
-use balsa_cluster::select::Flags;
-use balsa_cluster::tunnel::Tunnel;
-use balsa_cluster::{COMPOSE, access, command, page};
+use balsa_cluster::disk::page_link;
+use balsa_cluster::docker::engine::Engine;
+use balsa_cluster::state::select::Flags;
+use balsa_cluster::{COMPOSE, command};
 use clap::Args;
 
 use crate::output::print;
@@ -28,7 +30,7 @@ pub struct Options {
 
 pub fn open(options: &Options) -> Result<()> {
     let (layout, engine) = (&options.cluster.find()?, Engine::connect()?);
-    let (port, link) = (page::port(layout)?, page::link(layout)?);
+    let (port, link) = (page_link::port(layout)?, page_link::link(layout)?);
     let runs = present::processes(&engine, layout)?.iter().any(|container| container.runs && container.service() == "page");
     ensure!(runs, "{} is not running: `{}` starts it", layout.container("page"), layout.hint("up"));
     print(&format!("{link}\n"))?;

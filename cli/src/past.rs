@@ -3,9 +3,9 @@
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, bail};
-use balsa_cluster::access::Access;
-use balsa_cluster::health;
-use balsa_cluster::layout::Layout;
+use balsa_cluster::connect::access::Access;
+use balsa_cluster::connect::health;
+use balsa_cluster::definition::layout::Layout;
 use balsa_explain_gather::history::{History, shown};
 use balsa_process::ports::free_ports;
 use balsa_process::telemetry;

@@ -1,6 +1,7 @@
 //! The container's end of the probe: the checks of `balsa_cluster`, with the node agent's own packet rules.
 
-use balsa_cluster::{probe, runtime};
+use balsa_cluster::docker::probe;
+use balsa_cluster::support::runtime;
 use balsa_nodeagent::network::probe::try_rules;
 
 /// What the engine's machine lacks.

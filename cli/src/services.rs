@@ -48,8 +48,8 @@ mod tests {
 
     #[test]
     fn every_service_has_an_image_and_is_in_the_help() {
-        assert_eq!(SERVICES.map(|service| service.word), balsa_cluster::images::SERVICES);
-        assert!(HELP.ends_with(&balsa_cluster::images::SERVICES.join(", ")));
+        assert_eq!(SERVICES.map(|service| service.word), balsa_cluster::docker::images::SERVICES);
+        assert!(HELP.ends_with(&balsa_cluster::docker::images::SERVICES.join(", ")));
     }
 
     #[test]

@@ -4,10 +4,10 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, bail, ensure};
-use balsa_cluster::access::Access;
-use balsa_cluster::layout::Layout;
-use balsa_cluster::runtime;
-use balsa_cluster::select::Flags;
+use balsa_cluster::connect::access::Access;
+use balsa_cluster::definition::layout::Layout;
+use balsa_cluster::state::select::Flags;
+use balsa_cluster::support::runtime;
 use balsa_explain::name::Named;
 use balsa_explain::story::{Filter, Story};
 use balsa_explain::terminal::line;

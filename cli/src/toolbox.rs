@@ -9,10 +9,10 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
-use balsa_cluster::folder::FILES;
-use balsa_cluster::in_compose::owner_of_clone;
-use balsa_cluster::layout::{MOUNT, VOLUME};
-use balsa_cluster::runtime;
+use balsa_cluster::compose::in_container::owner_of_clone;
+use balsa_cluster::definition::layout::{MOUNT, VOLUME};
+use balsa_cluster::disk::folder::FILES;
+use balsa_cluster::support::runtime;
 use balsa_host::machine::engine_socket;
 use clap::Args;
 use tokio::net::{UnixListener, UnixStream};

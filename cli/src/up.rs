@@ -1,7 +1,11 @@
 //! `up`: brings a cluster up and suggests what to try next.
 
 use anyhow::Result;
-use balsa_cluster::{access, page, select, shell_word, up};
+use balsa_cluster::connect::access;
+use balsa_cluster::disk::page_link;
+use balsa_cluster::lifecycle::up;
+use balsa_cluster::shell_word;
+use balsa_cluster::state::select;
 use balsa_host::{duration, run};
 use balsa_nodeagent::network::cni_config;
 use clap::Args;
@@ -42,7 +46,7 @@ pub fn up(options: &Options) -> Result<()> {
         eprintln!("kubectl is not installed: https://kubernetes.io/docs/tasks/tools\n");
     }
     if layout.served_page_port().is_some() {
-        eprintln!("Watch the cluster at {}\n", page::link(&layout)?);
+        eprintln!("Watch the cluster at {}\n", page_link::link(&layout)?);
     }
     Ok(())
 }

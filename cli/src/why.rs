@@ -3,10 +3,10 @@
 use std::process::ExitCode;
 
 use anyhow::{Result, anyhow, bail};
-use balsa_cluster::access::Access;
-use balsa_cluster::layout::Layout;
-use balsa_cluster::runtime;
-use balsa_cluster::select::Flags;
+use balsa_cluster::connect::access::Access;
+use balsa_cluster::definition::layout::Layout;
+use balsa_cluster::state::select::Flags;
+use balsa_cluster::support::runtime;
 use balsa_explain::name::Named;
 use balsa_explain::why::{self, Diagnosis, Verdict};
 use balsa_explain_gather::history::shown;

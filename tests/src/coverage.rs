@@ -13,7 +13,7 @@ const WORKFLOW: &str = ".github/workflows/all.yml";
 
 /// Scripts that no line of the catalog names, each with the file that uses it.
 const HELPERS: &[(&str, &str)] = &[
-    ("deploy/busybox.sh", "cli/cluster/src/busybox.rs"),
+    ("deploy/busybox.sh", "cli/cluster/src/docker/busybox.rs"),
     ("deploy/compile.sh", "deploy/Dockerfile"),
     ("deploy/unpack.sh", "deploy/Dockerfile"),
     ("tests/machines/checks", "tests/machines/run"),

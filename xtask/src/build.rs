@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use std::process::Command;
 
 use anyhow::{Context as _, Result};
-use balsa_cluster::select;
+use balsa_cluster::state::select;
 
 /// The five services, as packages and as binaries.
 pub const SERVICES: [&str; 5] = ["balsa-store", "balsa-apiserver", "balsa-scheduler", "balsa-controllers", "balsa-nodeagent"];

@@ -5,7 +5,7 @@ use std::process::Command;
 use std::sync::{Mutex, PoisonError};
 
 use anyhow::Result;
-use balsa_cluster::select;
+use balsa_cluster::state::select;
 use balsa_host::needs::{Need, Packages, ensure};
 use balsa_host::run;
 

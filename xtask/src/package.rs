@@ -6,10 +6,11 @@ use std::path::Path;
 use std::process::Command;
 
 use anyhow::{Context as _, Result};
-use balsa_cluster::archive::{Builder, gzip, hex};
-use balsa_cluster::images::{SERVICES, architecture};
-use balsa_cluster::tools::{Tools, embed};
-use balsa_cluster::{command, compose, select};
+use balsa_cluster::docker::images::{SERVICES, architecture};
+use balsa_cluster::docker::tools::{Tools, embed};
+use balsa_cluster::state::select;
+use balsa_cluster::support::archive::{Builder, gzip, hex};
+use balsa_cluster::{command, compose};
 use balsa_host::run;
 use clap::Args;
 use sha2::{Digest as _, Sha256};

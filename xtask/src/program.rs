@@ -5,9 +5,9 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
 use anyhow::{Context as _, Result, ensure};
-use balsa_cluster::layout::Layout;
-use balsa_cluster::select::Flags;
-use balsa_cluster::settings::Settings;
+use balsa_cluster::definition::layout::Layout;
+use balsa_cluster::definition::settings::Settings;
+use balsa_cluster::state::select::Flags;
 use clap::Args as _;
 
 /// `cargo balsa` has built it beside this one.

@@ -5,9 +5,9 @@ use std::time::Duration;
 
 use anyhow::{Result, anyhow};
 use balsa_chaos::Site;
-use balsa_cluster::access::Access;
-use balsa_cluster::endpoint::Endpoint;
-use balsa_cluster::layout::Layout;
+use balsa_cluster::connect::access::Access;
+use balsa_cluster::definition::layout::Layout;
+use balsa_cluster::docker::endpoint::Endpoint;
 use balsa_explain_gather::history::History;
 use balsa_explain_gather::{Objects, Sources};
 use balsa_host::machine::engine_socket;

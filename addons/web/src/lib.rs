@@ -34,10 +34,10 @@ use std::path::PathBuf;
 
 use anyhow::{Context as _, Result};
 use axum::serve::ListenerExt as _;
-use balsa_cluster::access::Access;
-use balsa_cluster::layout::Layout;
-use balsa_cluster::roster::refreshed;
-use balsa_cluster::settings::Settings;
+use balsa_cluster::connect::access::Access;
+use balsa_cluster::connect::machine_roster::refreshed;
+use balsa_cluster::definition::layout::Layout;
+use balsa_cluster::definition::settings::Settings;
 use balsa_process::tls::TlsFiles;
 use tokio_util::sync::CancellationToken;
 
@@ -70,7 +70,7 @@ pub struct Config {
     #[arg(long)]
     store_port: u16,
     #[command(flatten)]
-    published: balsa_cluster::published::Published,
+    published: balsa_cluster::definition::published::Published,
     /// In a cluster of machines: the address of this one. The page exits when the control plane changes, to be restarted.
     #[arg(long, value_name = "ADDRESS")]
     machine: Option<std::net::Ipv4Addr>,

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Result, bail};
 use balsa_chaos::menu::{Active, EngineView, Role};
-use balsa_cluster::health;
+use balsa_cluster::connect::health;
 use balsa_explain::why;
 use balsa_proto::etcd::etcdserverpb::StatusRequest;
 use balsa_proto::etcd::etcdserverpb::maintenance_client::MaintenanceClient;

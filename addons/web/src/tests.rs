@@ -2,9 +2,9 @@
 
 use axum::Router;
 use axum::body::{Body, to_bytes};
-use balsa_cluster::access::Access;
-use balsa_cluster::layout::Layout;
-use balsa_cluster::pki;
+use balsa_cluster::connect::access::Access;
+use balsa_cluster::definition::layout::Layout;
+use balsa_cluster::disk::pki;
 use http::response::Parts;
 use http::{Request, StatusCode};
 use tower::ServiceExt as _;

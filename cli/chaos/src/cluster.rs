@@ -7,11 +7,11 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, anyhow, ensure};
 pub use balsa_api::meta::collection;
-use balsa_cluster::access::Access;
+use balsa_cluster::connect::access::Access;
 pub use balsa_cluster::containers::summary::{POD_CLUSTER, is_running, is_sandbox, label};
-use balsa_cluster::endpoint::Endpoint;
-use balsa_cluster::owner::Container;
-pub use balsa_cluster::owner::{PROJECT, SERVICE};
+use balsa_cluster::definition::owner::Container;
+pub use balsa_cluster::definition::owner::{PROJECT, SERVICE};
+use balsa_cluster::docker::endpoint::Endpoint;
 use balsa_process::https::{Answer, Api};
 use balsa_process::tls;
 use balsa_proto::etcd::etcdserverpb::maintenance_client::MaintenanceClient;
@@ -46,7 +46,7 @@ pub struct Site {
     /// What the user types for this program: `balsa` or `cargo balsa`.
     pub program: String,
     /// Set if it has several machines.
-    pub machines: Option<balsa_cluster::layout::Layout>,
+    pub machines: Option<balsa_cluster::definition::layout::Layout>,
 }
 
 /// Its processes share the machine's network, and the injectors run on one engine.

@@ -4,9 +4,9 @@ use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, bail, ensure};
-use balsa_cluster::engine::force_remove;
-use balsa_cluster::layout::MOUNT;
-use balsa_cluster::session::{Session, helper, like_an_agent};
+use balsa_cluster::definition::layout::MOUNT;
+use balsa_cluster::docker::engine::force_remove;
+use balsa_cluster::docker::session::{Session, helper, like_an_agent};
 use bollard::errors::Error::DockerResponseServerError;
 use bollard::models::{ContainerSummary, ContainerSummaryStateEnum, HostConfig, HostConfigCgroupnsModeEnum};
 use bollard::query_parameters::KillContainerOptionsBuilder;
@@ -47,11 +47,11 @@ impl<'a> Injector<'a> {
         let Cluster { site, docker, .. } = cluster;
         // A node agent's image and rights are what the injector needs. By identifier: the name may belong to another version.
         let node = cluster.with_role(Role::Node).next().map(|node| node.container.clone());
-        let node = node.or_else(|| Some(site.machines.as_ref()?.container(balsa_cluster::machine::AGENT)));
+        let node = node.or_else(|| Some(site.machines.as_ref()?.container(balsa_cluster::definition::machine::AGENT)));
         let agent = docker.inspect_container(&node.context("the cluster has no node")?, None).await?;
         let mounted = agent.mounts.into_iter().flatten().find(|mount| mount.destination.as_deref() == Some(MOUNT));
         let mut of_agent = agent.config.and_then(|config| config.labels).unwrap_or_default();
-        let labelled = of_agent.remove(balsa_cluster::owner::STATE);
+        let labelled = of_agent.remove(balsa_cluster::definition::owner::STATE);
         let folder = mounted.and_then(|mount| mount.source).or(labelled).map_or_else(|| site.state.clone(), PathBuf::from);
         let text = serde_json::to_string(&Order { folder, ..order.clone() })?;
         let host = HostConfig {
@@ -59,7 +59,7 @@ impl<'a> Injector<'a> {
             device_cgroup_rules: Some(vec!["c 10:200 rwm".to_owned()]),
             // For the paths of the targets' cgroups.
             cgroupns_mode: Some(HostConfigCgroupnsModeEnum::HOST),
-            ..like_an_agent(of_agent.get(balsa_cluster::owner::ROOT).is_some_and(|source| source == "/"))
+            ..like_an_agent(of_agent.get(balsa_cluster::definition::owner::ROOT).is_some_and(|source| source == "/"))
         };
         let labels = [INJECTOR, (POD_CLUSTER, &site.name), (ORDER, &text)];
         let body = helper(&agent.image.unwrap_or_default(), &["inject", &text], &labels, host);

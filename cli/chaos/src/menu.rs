@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, HashMap};
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, anyhow, bail};
-use balsa_cluster::owner::CLUSTER;
+use balsa_cluster::definition::owner::CLUSTER;
 use balsa_proto::observer::Step;
 use bollard::query_parameters::EventsOptionsBuilder;
 use futures::{Stream, StreamExt as _};

@@ -1,71 +1,36 @@
 //! A local cluster on a Docker Engine. No service is linked here: the services are images that this crate starts.
 //!
-//! | job | modules |
+//! Each folder imports only those below it in this table.
+//!
+//! | folder | job |
 //! |---|---|
-//! | what a cluster is | [`settings`], [`layout`], [`published`] |
-//! | where it is | [`folder`], [`volume`], [`index`], [`locate`], [`select`] |
-//! | what `up`, `down` and Compose may do to it (pure) | [`plan`], [`members`], [`owner`], [`subnet`] |
-//! | doing it | [`up`], [`down`], [`containers`], [`state`], [`leftovers`], [`in_compose`], [`pod_stopper`] |
-//! | the engine, wherever it is | [`endpoint`], [`engine`], [`probe`], [`session`] |
-//! | reaching its services | [`access`], [`tunnel`] |
-//! | several machines | [`machine`], [`roster`], [`machines`], [`host_network`] |
-//! | what it needs | [`images`], [`tools`], [`pki`], [`kubeconfig`], [`compose`] |
+//! | [`lifecycle`] | `up`, `down`, `token`, `join` and `leave` |
+//! | [`compose`] | the Compose files, and the verbs that they run in containers |
+//! | [`state`] | finding, changing and removing a cluster's state, in a folder or in a volume |
+//! | [`connect`] | reaching the services of a running cluster |
+//! | [`containers`] | the cluster's containers: their specification, starting and stopping them |
+//! | [`docker`] | the engine and the images |
+//! | [`plan`] | what a command does to a cluster, or why it refuses (pure) |
+//! | [`disk`] | the record, the keys and the kubeconfigs as files |
+//! | [`definition`] | settings and layout: what a cluster is |
+//! | [`support`] | files, archives, locks and terminal output |
 //!
 //! `sequence_tests` runs the plans on a model of the engine.
 
 #![forbid(unsafe_code)]
 
-pub mod access;
-pub mod adopt;
-pub mod archive;
-mod busybox;
 pub mod compose;
+pub mod connect;
 pub mod containers;
-mod context;
-pub mod down;
-mod drain;
-pub mod endpoint;
-pub mod engine;
-pub mod files;
-pub mod folder;
-pub mod health;
-pub mod host_network;
-pub mod images;
-pub mod in_compose;
-pub mod index;
-pub mod kubeconfig;
-pub mod layout;
-pub mod leftovers;
-pub mod locate;
-pub mod lock;
-pub mod machine;
-pub mod machines;
-pub mod members;
-mod membership;
-pub mod owner;
-pub mod page;
-pub mod pki;
+pub mod definition;
+pub mod disk;
+pub mod docker;
+pub mod lifecycle;
 pub mod plan;
-pub mod pod_stopper;
-mod preflight;
-pub mod probe;
-pub mod progress;
-pub mod published;
-pub mod roster;
-pub mod runtime;
-pub mod select;
-pub mod session;
-pub mod settings;
-mod shell;
 pub mod state;
-pub mod subnet;
-pub mod tools;
-pub mod tunnel;
-pub mod up;
-pub mod volume;
-pub mod wipe;
+pub mod support;
 
 #[cfg(test)]
 mod sequence_tests;
 
-pub use shell::{COMPOSE, command, shell_word};
+pub use support::shell::{COMPOSE, command, shell_word};

@@ -10,13 +10,13 @@ use rand::rngs::StdRng;
 use rand::seq::IndexedRandom as _;
 use rand::{RngExt as _, SeedableRng as _};
 
-use crate::folder::{Content, Saved, Store};
-use crate::layout::{Layout, number_of};
-use crate::locate::{Known, locate};
-use crate::members::{self, Change, Member, Observed};
-use crate::owner::{CLUSTER, Container, PROJECT, SERVICE, STATE};
+use crate::definition::layout::{Layout, number_of};
+use crate::definition::owner::{CLUSTER, Container, PROJECT, SERVICE, STATE};
+use crate::definition::settings::Settings;
+use crate::disk::folder::{Content, Saved, Store};
+use crate::plan::folder_choice::{Known, locate};
+use crate::plan::store_members::{self, Change, Member, Observed};
 use crate::plan::{self, Facts, Step, Stores};
-use crate::settings::Settings;
 
 const SEQUENCES: u64 = 10_000;
 const COMMANDS: usize = 14;
@@ -210,7 +210,7 @@ impl Machine {
                 is_leader: number == group.leader,
             });
             let seen = Observed { members: members.collect(), with_data: folder.data.keys().copied().collect(), with_container };
-            let Some(change) = members::next(wanted, &seen) else { return Ok(()) };
+            let Some(change) = store_members::next(wanted, &seen) else { return Ok(()) };
             self.effect()?;
             self.log(format_args!("    {change}"));
             match change {

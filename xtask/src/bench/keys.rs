@@ -3,7 +3,8 @@
 use std::time::Instant;
 
 use anyhow::Result;
-use balsa_cluster::{runtime, select};
+use balsa_cluster::state::select;
+use balsa_cluster::support::runtime;
 use serde_json::json;
 
 use super::figures::print_line;

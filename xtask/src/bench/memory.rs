@@ -3,8 +3,8 @@
 use std::fs;
 
 use anyhow::{Context as _, Result};
-use balsa_cluster::engine;
-use balsa_cluster::layout::Layout;
+use balsa_cluster::definition::layout::Layout;
+use balsa_cluster::docker::engine;
 use balsa_host::run;
 use serde_json::json;
 

@@ -26,7 +26,7 @@ mod workloads;
 use std::path::PathBuf;
 
 use anyhow::Result;
-use balsa_cluster::select::Flags;
+use balsa_cluster::state::select::Flags;
 use clap::{Args, ValueEnum};
 
 use crate::build::Profile;

@@ -6,8 +6,9 @@ use std::process::{Child, Stdio};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, bail, ensure};
-use balsa_cluster::layout::Layout;
-use balsa_cluster::{engine, runtime};
+use balsa_cluster::definition::layout::Layout;
+use balsa_cluster::docker::engine;
+use balsa_cluster::support::runtime;
 use balsa_host::run;
 use balsa_process::tls::{TlsFiles, TlsIdentity};
 use serde_json::{Value, json};

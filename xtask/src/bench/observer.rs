@@ -5,9 +5,12 @@ use std::process::Command;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, ensure};
-use balsa_cluster::layout::Layout;
-use balsa_cluster::settings::Settings;
-use balsa_cluster::{engine, pki, runtime, select};
+use balsa_cluster::definition::layout::Layout;
+use balsa_cluster::definition::settings::Settings;
+use balsa_cluster::disk::pki;
+use balsa_cluster::docker::engine;
+use balsa_cluster::state::select;
+use balsa_cluster::support::runtime;
 use balsa_host::run;
 use serde_json::{Value, json};
 

@@ -2,10 +2,11 @@
 //! measures; this gives it a cluster with hollow nodes.
 
 use anyhow::Result;
-use balsa_cluster::layout::Layout;
-use balsa_cluster::select::{self, Flags};
-use balsa_cluster::settings::Settings;
-use balsa_cluster::{engine, page};
+use balsa_cluster::definition::layout::Layout;
+use balsa_cluster::definition::settings::Settings;
+use balsa_cluster::disk::page_link;
+use balsa_cluster::docker::engine;
+use balsa_cluster::state::select::{self, Flags};
 use balsa_host::run;
 
 use crate::{front_end, program};
@@ -23,7 +24,7 @@ fn with_hollow_nodes(layout: &Layout, pods: u32) -> Result<()> {
         pods.div_ceil(PODS_PER_NODE)
     );
     let mut script = front_end::with_browser("bench")?;
-    script.arg(pods.to_string()).env("BALSA_PAGE", page::link(layout)?).env("KUBECONFIG", layout.kubeconfig());
+    script.arg(pods.to_string()).env("BALSA_PAGE", page_link::link(layout)?).env("KUBECONFIG", layout.kubeconfig());
     // A real node could not route to the hollow ones, and would not be Ready.
     run::output(&mut engine::docker(&["rm", "--force", &layout.container("node1")]))?;
     run::output(hollow.args(flags.split(' ')))?;

@@ -3,8 +3,9 @@
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, bail};
-use balsa_cluster::layout::Layout;
-use balsa_cluster::{engine, runtime};
+use balsa_cluster::definition::layout::Layout;
+use balsa_cluster::docker::engine;
+use balsa_cluster::support::runtime;
 use balsa_host::run;
 use balsa_process::https::Api;
 use balsa_process::tls::TlsFiles;

@@ -7,7 +7,8 @@
 use std::path::Path;
 
 use anyhow::Result;
-use balsa_cluster::{runtime, select};
+use balsa_cluster::state::select;
+use balsa_cluster::support::runtime;
 use serde_json::{Value, json};
 
 use super::figures::{joined, percentile, print_line};

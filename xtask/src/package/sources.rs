@@ -5,8 +5,8 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, Result};
-use balsa_cluster::archive::hex;
-use balsa_cluster::files;
+use balsa_cluster::support::archive::hex;
+use balsa_cluster::support::files;
 use sha2::{Digest as _, Sha256};
 
 use crate::build::{self, Profile};
@@ -63,8 +63,8 @@ fn list(root: &Path, program: &Path) -> Result<String> {
 mod tests {
     use std::process::Command;
 
-    use balsa_cluster::archive::{Builder, gzip};
-    use balsa_cluster::images::architecture;
+    use balsa_cluster::docker::images::architecture;
+    use balsa_cluster::support::archive::{Builder, gzip};
 
     use super::*;
 
@@ -82,7 +82,7 @@ mod tests {
         write(root, &format!("target/package/balsa-1-linux-{}.tar.gz", architecture()), &gzip(&tarball.finish()?)?)?;
         let unpacked = tempfile::tempdir()?;
         let mut script = Command::new("sh");
-        script.arg(balsa_cluster::select::repository()?.join("deploy/unpack.sh")).arg(unpacked.path()).current_dir(root);
+        script.arg(balsa_cluster::state::select::repository()?.join("deploy/unpack.sh")).arg(unpacked.path()).current_dir(root);
         let said = balsa_host::run::output(&mut script)?;
         Ok((unpacked.path().join("parts/pause").exists(), said))
     }

@@ -5,7 +5,7 @@ use std::process::Command;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result};
-use balsa_cluster::select;
+use balsa_cluster::state::select;
 use balsa_host::needs::{Need, Packages, ensure};
 use balsa_host::run;
 

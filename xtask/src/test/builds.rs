@@ -4,7 +4,7 @@ use std::path::PathBuf;
 use std::process::Command;
 
 use anyhow::Result;
-use balsa_cluster::select;
+use balsa_cluster::state::select;
 use balsa_host::run;
 use balsa_tests::catalog::{self, QUICK, Selection, Suite};
 

@@ -3,11 +3,12 @@
 use std::process::Command;
 
 use anyhow::{Context as _, Result};
-use balsa_cluster::engine::Engine;
-use balsa_cluster::folder::RECORD;
-use balsa_cluster::layout::{Layout, MOUNT};
-use balsa_cluster::settings::Settings;
-use balsa_cluster::{files, select, volume};
+use balsa_cluster::definition::layout::{Layout, MOUNT};
+use balsa_cluster::definition::settings::Settings;
+use balsa_cluster::disk::folder::RECORD;
+use balsa_cluster::docker::engine::Engine;
+use balsa_cluster::state::{select, volume};
+use balsa_cluster::support::files;
 use balsa_host::run;
 use balsa_tests::catalog::Cluster;
 

@@ -5,7 +5,7 @@ use std::process::Command;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result};
-use balsa_cluster::engine;
+use balsa_cluster::docker::engine;
 use balsa_host::needs::{Need, Packages, check, ensure};
 use balsa_host::run;
 

@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use anyhow::{Context as _, Result};
-use balsa_cluster::select;
+use balsa_cluster::state::select;
 use balsa_host::run;
 use serde_json::Value;
 

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
 use anyhow::{Context as _, Result, bail, ensure};
-use balsa_cluster::select;
+use balsa_cluster::state::select;
 use balsa_host::run;
 use serde_json::Value;
 

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context as _, Result, ensure};
 use balsa_api::pod::{controller_of, is_terminal};
 use balsa_checks::counted;
-use balsa_cluster::layout::Layout;
+use balsa_cluster::definition::layout::Layout;
 use balsa_host::machine::on_host;
 use balsa_process::https::{self, Answer};
 use balsa_process::tls::TlsIdentity;
@@ -48,7 +48,7 @@ pub struct Drain {
 
 impl Drain {
     pub fn new(order: &Order) -> Result<Self> {
-        let (_, identity) = balsa_cluster::pki::admin(&Layout { state: on_host(&order.folder), ..Layout::default() })?;
+        let (_, identity) = balsa_cluster::disk::pki::admin(&Layout { state: on_host(&order.folder), ..Layout::default() })?;
         let (sides, error, (hosts, evicted)) = (order.sides.clone(), Some(String::new()), Default::default());
         Ok(Self { identity, sides, hosts, next: Instant::now(), error, evicted, refused: 0, unowned: 0 })
     }

@@ -10,8 +10,8 @@ use sha2::{Digest as _, Sha256};
 
 use super::plan::Wanted;
 use super::spec::{Container, Network};
-use crate::layout::{Layout, STATE, VOLUME};
-use crate::owner::{self, CONFIG, PROJECT, SERVICE};
+use crate::definition::layout::{Layout, STATE, VOLUME};
+use crate::definition::owner::{self, CONFIG, PROJECT, SERVICE};
 
 /// Log files of a container: bytes of one, and how many.
 pub const LOG_LIMITS: [(&str, &str); 2] = [("max-file", "3"), ("max-size", "10m")];
@@ -103,7 +103,7 @@ fn body(container: &Container, layout: &Layout, placed: impl Fn(&String) -> Stri
 mod tests {
     use super::*;
     use crate::containers::spec::containers;
-    use crate::layout::testing::layout;
+    use crate::definition::layout::testing::layout;
 
     fn made(in_volume: bool, image: &str) -> Vec<Wanted> {
         let layout =

@@ -9,8 +9,8 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, Result, anyhow};
 
-use crate::archive::Builder;
-use crate::layout::{Layout, STATE};
+use crate::definition::layout::{Layout, STATE};
+use crate::support::archive::Builder;
 
 const CONF: &str = "/etc/cni/net.d";
 /// In the agent's container this holds the image's plugins, so the node's copy is not mounted over it.
@@ -73,7 +73,7 @@ pub fn archive(dir: &Path, path: &str) -> Result<Vec<u8>> {
 
 /// Sorted: the first by name is the one in force, and no other may be there before it.
 fn files_in(dir: &Path) -> Result<Vec<PathBuf>> {
-    Ok(crate::files::names(dir)?.into_iter().map(PathBuf::from).filter(|name| dir.join(name).is_file()).collect())
+    Ok(crate::support::files::names(dir)?.into_iter().map(PathBuf::from).filter(|name| dir.join(name).is_file()).collect())
 }
 
 /// Copies the files of `from`, each in one step because an agent may be reading, and removes earlier copies that it lacks.
@@ -96,7 +96,7 @@ fn mirror(from: &Path, to: &Path) -> Result<()> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::layout::testing::layout;
+    use crate::definition::layout::testing::layout;
 
     #[test]
     fn nodes_follow_the_directory_and_keep_what_pods_installed() -> Result<()> {

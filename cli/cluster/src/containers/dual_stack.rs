@@ -2,7 +2,7 @@
 
 use sha2::{Digest as _, Sha256};
 
-use crate::layout::Layout;
+use crate::definition::layout::Layout;
 
 /// The subnet of the Docker network: a unique local one (RFC 4193) from the cluster's name. Docker before 27 allocates none itself.
 pub fn subnet(layout: &Layout) -> Option<String> {

@@ -22,12 +22,12 @@ use bollard::models::{Ipam, IpamConfig, NetworkCreateRequest};
 use bollard::query_parameters::{CreateContainerOptionsBuilder, StopContainerOptionsBuilder};
 use futures::future::{join_all, try_join_all};
 
-use crate::engine::{Engine, force_remove, ignore_missing};
-use crate::layout::Layout;
-use crate::machine::STORE_CLIENT;
-use crate::owner::{CONFIG, Container, Network};
+use crate::definition::layout::Layout;
+use crate::definition::machine::STORE_CLIENT;
+use crate::definition::owner::{CONFIG, Container, Network};
+use crate::docker::engine::{Engine, force_remove, ignore_missing};
+use crate::docker::{images, probe};
 use crate::plan::Stores;
-use crate::{images, probe};
 use plan::{Change, Present, Wanted};
 
 /// Compose's service that stops the pods when it gets its own stop signal. `up` and `down` give it none.

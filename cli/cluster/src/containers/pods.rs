@@ -11,8 +11,8 @@ use bollard::query_parameters::{
 use futures::future::{join_all, try_join_all};
 
 use super::summary::{POD_CLUSTER, is_running, is_sandbox, label};
-use crate::engine::{Engine, by_label, force_remove, ignore_missing};
-use crate::layout::Layout;
+use crate::definition::layout::Layout;
+use crate::docker::engine::{Engine, by_label, force_remove, ignore_missing};
 
 /// The default limit of a pod's grace period, seconds: Kubernetes' default period.
 pub const GRACE: u16 = 30;

@@ -9,11 +9,11 @@ use bollard::models::{ContainerSummary, ContainerSummaryStateEnum as State};
 use bollard::query_parameters::{ListContainersOptionsBuilder, ListNetworksOptions};
 
 use super::summary::is_running;
-use crate::adopt::{Service, Services};
-use crate::engine::Engine;
-use crate::files::resolve;
-use crate::layout::{Layout, MOUNT, VOLUME};
-use crate::owner::{self, Container, Network, STATE};
+use crate::definition::adopt::{Service, Services};
+use crate::definition::layout::{Layout, MOUNT, VOLUME};
+use crate::definition::owner::{self, Container, Network, STATE};
+use crate::docker::engine::Engine;
+use crate::support::files::resolve;
 
 fn container(found: ContainerSummary) -> Option<Container> {
     let runs = is_running(&found);

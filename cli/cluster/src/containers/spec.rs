@@ -4,9 +4,9 @@ mod machine;
 
 use balsa_api::machines::OBSERVER_PORT;
 
-use crate::layout::{Layout, MOUNT, STATE};
+use crate::definition::layout::{Layout, MOUNT, STATE};
+use crate::docker::session::{NO_LABELS, NODE_CAPABILITIES, UNCONFINED, root_mount};
 use crate::plan::Stores;
-use crate::session::{NO_LABELS, NODE_CAPABILITIES, UNCONFINED, root_mount};
 
 /// The TLS flags of real etcd members.
 const ETCD_TLS: &str = "--client-cert-auth --trusted-ca-file=/pki/ca.crt --cert-file=/pki/tls.crt --key-file=/pki/tls.key \
@@ -256,7 +256,7 @@ fn page(layout: &Layout, address: &str, flags: &str) -> Option<Container> {
     let arguments = format!(
         "--listen={address}:{port} {flags} --token-file=/pki/token --cluster={cluster} --stores={stores} --apiservers={apiservers} \
          --api-port={api_port} --store-port={store_port} {}{TLS}",
-        crate::published::flags(layout)
+        crate::definition::published::flags(layout)
     );
     Some(Container { ports: vec![(port, port)], ..Container::new("page", "page", &arguments).with_machine(&["SYS_PTRACE"]) })
 }
@@ -275,7 +275,7 @@ pub fn containers(layout: &Layout, stores: &Stores, tag: &str) -> Vec<Container>
     all.into_iter()
         .map(|container| {
             let container = if layout.in_volume { container.with_whole_state() } else { container };
-            let tag = if container.image == "balsa/pause" { crate::images::SHARED_TAG } else { tag };
+            let tag = if container.image == "balsa/pause" { crate::docker::images::SHARED_TAG } else { tag };
             Container { image: format!("{}:{tag}", container.image), ..container }
         })
         .collect()

@@ -2,7 +2,7 @@
 
 use bollard::models::{ContainerSummary, ContainerSummaryStateEnum};
 
-pub use crate::owner::POD_CLUSTER;
+pub use crate::definition::owner::POD_CLUSTER;
 
 /// A container's label; empty if it has none.
 pub fn label<'a>(container: &'a ContainerSummary, name: &str) -> &'a str {

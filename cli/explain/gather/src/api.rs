@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use anyhow::{Result, anyhow, bail};
-use balsa_cluster::access::Access;
-use balsa_cluster::layout::Layout;
+use balsa_cluster::connect::access::Access;
+use balsa_cluster::definition::layout::Layout;
 use balsa_process::https::{Answer, Api};
 use http::Method;
 use serde_json::Value;

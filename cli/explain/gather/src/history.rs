@@ -2,8 +2,8 @@
 
 use anyhow::{Context as _, Result, anyhow, bail};
 use balsa_apiserver::storage::{envelope, prefix_end};
-use balsa_cluster::access::Access;
-use balsa_cluster::layout::Layout;
+use balsa_cluster::connect::access::Access;
+use balsa_cluster::definition::layout::Layout;
 use balsa_explain::time;
 use balsa_explain::timeline::{Recorded, Timeline};
 use balsa_proto::etcd::etcdserverpb::RangeRequest;

@@ -11,10 +11,10 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result, anyhow, bail, ensure};
 use balsa_apiserver::storage::{envelope, place, resource_prefix, split_key};
-use balsa_cluster::access::Access;
-use balsa_cluster::endpoint::Endpoint;
-use balsa_cluster::engine::Engine;
-use balsa_cluster::layout::Layout;
+use balsa_cluster::connect::access::Access;
+use balsa_cluster::definition::layout::Layout;
+use balsa_cluster::docker::endpoint::Endpoint;
+use balsa_cluster::docker::engine::Engine;
 use balsa_explain::facts::{Fact, Facts, Need, Socket, Table};
 use balsa_explain::name::{Catalog, Named, Resource};
 use balsa_explain::object::Object;

@@ -11,7 +11,8 @@ mod work;
 use std::path::PathBuf;
 
 use anyhow::Result;
-use balsa_cluster::{runtime, select};
+use balsa_cluster::state::select;
+use balsa_cluster::support::runtime;
 use serde_json::{Value, json};
 
 use self::system::System;

@@ -12,7 +12,7 @@ pub mod watch;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, Result};
-use balsa_cluster::select;
+use balsa_cluster::state::select;
 use balsa_host::run;
 use serde_json::{Value, json};
 

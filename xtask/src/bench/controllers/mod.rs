@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use anyhow::{Result, ensure};
-use balsa_cluster::runtime;
+use balsa_cluster::support::runtime;
 use serde::Deserialize;
 use serde_json::{Value, json};
 

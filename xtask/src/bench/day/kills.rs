@@ -1,7 +1,7 @@
 //! Which service is killed in which round: the same in every run.
 
 use anyhow::Result;
-use balsa_cluster::engine;
+use balsa_cluster::docker::engine;
 use balsa_host::run;
 use sha2::{Digest as _, Sha256};
 

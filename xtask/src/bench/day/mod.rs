@@ -11,8 +11,9 @@ mod usage;
 use std::time::Duration;
 
 use anyhow::Result;
-use balsa_cluster::layout::Layout;
-use balsa_cluster::{pki, runtime};
+use balsa_cluster::definition::layout::Layout;
+use balsa_cluster::disk::pki;
+use balsa_cluster::support::runtime;
 use serde_json::{Value, json};
 
 use self::round::Target;
@@ -42,7 +43,7 @@ pub fn measure(layout: &Layout, amounts: &Amounts, alone: bool) -> Result<()> {
     runtime.block_on(balsa(layout, amounts))?;
     // Kubernetes keeps its files in a clone's `target`.
     if !alone
-        && balsa_cluster::select::repository().is_ok()
+        && balsa_cluster::state::select::repository().is_ok()
         && let Some(side) = cluster::kubernetes()?
     {
         let measured = runtime.block_on(kubernetes(&side, layout, amounts));

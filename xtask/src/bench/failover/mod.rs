@@ -9,7 +9,8 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, ensure};
-use balsa_cluster::{runtime, select};
+use balsa_cluster::state::select;
+use balsa_cluster::support::runtime;
 use balsa_process::identity::names;
 use balsa_proto::etcd::etcdserverpb::PutRequest;
 use balsa_proto::etcd::etcdserverpb::kv_client::KvClient;

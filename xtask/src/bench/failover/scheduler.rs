@@ -3,8 +3,10 @@
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, ensure};
-use balsa_cluster::layout::Layout;
-use balsa_cluster::{engine, pki, runtime};
+use balsa_cluster::definition::layout::Layout;
+use balsa_cluster::disk::pki;
+use balsa_cluster::docker::engine;
+use balsa_cluster::support::runtime;
 use balsa_host::run;
 use rustix::process::Signal;
 use serde_json::{Value, json};

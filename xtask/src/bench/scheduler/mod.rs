@@ -9,7 +9,7 @@ mod workloads;
 use std::time::{Duration, Instant};
 
 use anyhow::Result;
-use balsa_cluster::runtime;
+use balsa_cluster::support::runtime;
 use serde_json::{Value, json};
 use tokio::task::JoinSet;
 

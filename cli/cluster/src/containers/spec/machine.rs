@@ -6,10 +6,10 @@ use balsa_api::machines::{AGENT_PORT, API_PORT, GRPC_PORT, OBSERVER_PORT, PEER_P
 use balsa_process::identity::names::{MASTERS, OBSERVER, PAGE};
 
 use super::{Container, LAPTOP, Network, TLS, controllers_flags, door, observer_flags, page};
-use crate::layout::{Layout, MOUNT, STATE};
-use crate::machine::{AGENT, Machine, STORE_CLIENT, peer_url};
+use crate::definition::layout::{Layout, MOUNT, STATE};
+use crate::definition::machine::{AGENT, Machine, STORE_CLIENT, peer_url};
+use crate::docker::session::NODE_CAPABILITIES;
 use crate::plan::Stores;
-use crate::session::NODE_CAPABILITIES;
 
 fn with_data(mut container: Container) -> Container {
     container.volumes.push(format!("{STATE}/data/{}:/data", container.service));

@@ -1,0 +1,162 @@
+//! Whether a cluster is sound: the status of its stores, API servers and nodes, and what is wrong with that. For `up` and `status`.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use anyhow::{Context as _, Result};
+use balsa_api::machines::LABEL;
+use balsa_process::https::Api;
+use balsa_proto::etcd::etcdserverpb::cluster_client::ClusterClient;
+use balsa_proto::etcd::etcdserverpb::maintenance_client::MaintenanceClient;
+use balsa_proto::etcd::etcdserverpb::{Member, MemberListRequest, StatusRequest, StatusResponse};
+use futures::future::join_all;
+use serde_json::Value;
+use tonic::transport::Channel;
+
+use crate::connect::access::Access;
+use crate::definition::layout::{Layout, number_of};
+use crate::plan::split_message;
+
+/// One store's answer to a status request.
+pub struct Reply {
+    pub number: u8,
+    pub status: Result<StatusResponse>,
+}
+
+impl Reply {
+    /// Whether it takes itself for the leader.
+    pub fn leads(&self) -> bool {
+        self.status.as_ref().is_ok_and(|status| status.header.as_ref().is_some_and(|header| header.member_id == status.leader))
+    }
+}
+
+/// A connection to the store with this number.
+pub async fn connect(layout: &Layout, access: &Access, number: u8) -> Result<Channel> {
+    access.channel(layout.store_port_of(usize::from(number - 1))).await.context("unreachable")
+}
+
+/// Asks these stores, all at once.
+pub async fn stores(layout: &Layout, access: &Access, numbers: impl Iterator<Item = u8>) -> Vec<Reply> {
+    let ask = async |number| {
+        let status = async { Ok(MaintenanceClient::new(connect(layout, access, number).await?).status(StatusRequest {}).await?) };
+        let status: Result<_> =
+            tokio::time::timeout(Duration::from_secs(3), status).await.context("no answer within 3 s").flatten();
+        Reply { number, status: status.map(tonic::Response::into_inner) }
+    };
+    join_all(numbers.map(ask)).await
+}
+
+/// The committed membership, by the numbers in the peer URLs. Members that the user has added under other names are left out.
+pub async fn members(layout: &Layout, leader: &Channel) -> Result<BTreeMap<u8, Member>> {
+    let listed = ClusterClient::new(leader.clone()).member_list(MemberListRequest { linearizable: true }).await?;
+    let number = |member: &Member| {
+        let host = member.peer_ur_ls.first()?.strip_prefix("https://")?.strip_suffix(":2380")?;
+        number_of(host, "store").or_else(|| layout.machine.as_ref()?.number_at(host.parse().ok()?))
+    };
+    Ok(listed.into_inner().members.into_iter().filter_map(|member| Some((number(&member)?, member))).collect())
+}
+
+/// The error message if the stores that answer are of several Raft groups.
+pub fn split(layout: &Layout, replies: &[Reply]) -> Option<String> {
+    let mut groups: BTreeMap<u64, Vec<u8>> = BTreeMap::new();
+    for reply in replies {
+        if let Some(header) = reply.status.as_ref().ok().and_then(|status| status.header.as_ref()) {
+            groups.entry(header.cluster_id).or_default().push(reply.number);
+        }
+    }
+    (groups.len() > 1)
+        .then(|| split_message(layout, &groups.into_values().collect::<BTreeSet<_>>().into_iter().collect::<Vec<_>>()))
+}
+
+/// The number of the one store that leads, or why there is none.
+pub fn leader(replies: &[Reply]) -> Result<u8, String> {
+    match replies.iter().filter(|reply| reply.leads()).collect::<Vec<_>>()[..] {
+        [only] => Ok(only.number),
+        [] => Err("the stores have no leader".to_owned()),
+        _ => Err("several stores claim to lead".to_owned()),
+    }
+}
+
+/// Whether an API server is ready, or why not.
+pub async fn apiserver(api: &Api) -> Result<(), String> {
+    match api.send(http::Method::GET, "/readyz", None, Duration::from_secs(3)).await {
+        Ok(answer) if answer.code == 200 => Ok(()),
+        Ok(answer) => Err(failing_checks(&answer.body)),
+        Err(error) => Err(format!("{error:#}")),
+    }
+}
+
+/// The lines of `/readyz` that fail.
+fn failing_checks(body: &str) -> String {
+    let failing: Vec<&str> = body.lines().filter(|line| line.starts_with("[-]")).collect();
+    if failing.is_empty() { body.lines().next().unwrap_or("no answer").to_owned() } else { failing.join(", ") }
+}
+
+/// Which of the first `count` nodes are not Ready in a node list.
+pub fn unready_nodes(list: &Value, count: u8) -> BTreeSet<String> {
+    let items = list["items"].as_array().map_or(&[][..], Vec::as_slice);
+    let is_ready =
+        |name: &String| items.iter().any(|node| node["metadata"]["name"] == *name && balsa_api::pod::is_ready_json(node));
+    (1..=count).map(|number| format!("node{number}")).filter(|name| !is_ready(name)).collect()
+}
+
+/// Which of the nodes that are machines are not Ready.
+pub fn unready_machines(list: &Value) -> BTreeSet<String> {
+    let all = list["items"].as_array().into_iter().flatten();
+    let unready = all.filter(|node| node["metadata"]["labels"][LABEL].is_string() && !balsa_api::pod::is_ready_json(node));
+    unready.filter_map(|node| node["metadata"]["name"].as_str().map(str::to_owned)).collect()
+}
+
+/// One thing that the cluster still lacks.
+pub async fn what_is_missing(layout: &Layout, nodes: u8, access: &Access) -> Option<String> {
+    for (index, name) in layout.apiserver_names().iter().enumerate() {
+        if let Err(cause) = apiserver(&access.api(layout.api_port_of(index))).await {
+            return Some(format!("{name} ({cause})"));
+        }
+    }
+    let api = access.api(layout.api_port);
+    // Admission refuses pods until the controllers have created it.
+    if api.get("/api/v1/namespaces/default/serviceaccounts/default").await.is_err() {
+        return Some("the ServiceAccount default".to_owned());
+    }
+    match api.get("/api/v1/nodes").await {
+        Err(error) => Some(format!("the node list ({error:#})")),
+        Ok(list) => {
+            let missing = unready_nodes(&list, nodes);
+            (!missing.is_empty()).then(|| format!("nodes that are not Ready: {}", Vec::from_iter(missing).join(", ")))
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use balsa_proto::etcd::etcdserverpb::ResponseHeader;
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn only_our_nodes_with_a_true_condition_count() {
+        let node =
+            |name, status| json!({"metadata": {"name": name}, "status": {"conditions": [{"type": "Ready", "status": status}]}});
+        let list = json!({"items": [node("node1", "True"), node("node2", "Unknown"), node("hollow", "True"), {}]});
+        assert_eq!(Vec::from_iter(unready_nodes(&list, 3)), ["node2", "node3"]);
+    }
+
+    #[test]
+    fn the_failing_check_is_quoted() {
+        assert_eq!(failing_checks("[+]ping ok\n[-]etcd failed: no leader\nreadyz check failed"), "[-]etcd failed: no leader");
+    }
+
+    #[test]
+    fn two_raft_groups_are_a_split() {
+        let reply = |number: u8, cluster_id, leader| {
+            let header = Some(ResponseHeader { cluster_id, member_id: number.into(), ..ResponseHeader::default() });
+            Reply { number, status: Ok(StatusResponse { header, leader, ..StatusResponse::default() }) }
+        };
+        let sound = [reply(1, 7, 2), reply(2, 7, 2)];
+        assert_eq!((split(&Layout::default(), &sound), leader(&sound)), (None, Ok(2)));
+        let two = [reply(1, 9, 1), reply(2, 7, 2), reply(3, 7, 2)];
+        assert!(split(&Layout::default(), &two).unwrap().contains("(store1) and (store2, store3)") && leader(&two).is_err());
+    }
+}

@@ -1,0 +1,6 @@
+//! Reaching the services of a running cluster, and asking them about its health and its machines.
+
+pub mod access;
+pub mod health;
+pub mod machine_roster;
+pub mod tunnel;

@@ -1,0 +1,532 @@
+//! A cluster with every setting decided: its name, its size, its ports, and where its files are.
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+
+use anyhow::{Result, anyhow, bail, ensure};
+use balsa_api::cidr::Cidr;
+use balsa_api::load_balancer::PortMapping;
+
+use crate::definition::machine::{AGENT, FOUNDER, Machine, Membership};
+use crate::definition::settings::{MAX_APISERVERS, MAX_NODES, Settings, parse_stores};
+
+/// Stands for the state folder in the containers' specifications, as in a Compose file.
+pub const STATE: &str = "${BALSA_STATE}";
+
+/// Compose's name of a cluster's volume.
+pub const VOLUME: &str = "state";
+/// Where containers have that volume.
+pub const MOUNT: &str = "/state";
+
+/// The first choices of a new cluster, which Compose has too.
+pub const HTTP_PORT: u16 = 8080;
+pub const HTTPS_PORT: u16 = 8443;
+pub const PAGE_PORT: u16 = 10270;
+pub const NODE_CIDR: &str = "172.16.213.0/24";
+
+/// The name of a cluster that was given none.
+pub const DEFAULT_NAME: &str = "balsa";
+
+/// [`Settings`] has the meaning of each field.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Layout {
+    pub cluster: String,
+    /// Absolute. For a cluster in a volume it holds a copy of the record and the keys.
+    pub state: PathBuf,
+    /// Where the state is; the only field that is no setting.
+    pub in_volume: bool,
+    pub nodes: u8,
+    pub stores: u8,
+    pub apiservers: u8,
+    pub api_port: u16,
+    pub store_port: u16,
+    pub moved_ports: BTreeMap<String, u16>,
+    /// `None` until `up` has chosen it: the cluster of an earlier version has no door.
+    pub http_port: Option<u16>,
+    pub https_port: Option<u16>,
+    pub page_port: Option<u16>,
+    pub port: Vec<String>,
+    pub pod_cidr: String,
+    pub service_cidr: String,
+    /// `None` where the network has a subnet that `up` did not choose.
+    pub node_cidr: Option<String>,
+    pub node_memory: Vec<String>,
+    pub no_load_balancer: bool,
+    pub no_ingress: bool,
+    pub cni_conf: Option<PathBuf>,
+    pub dual_stack: bool,
+    pub no_observer: bool,
+    pub no_page: bool,
+    pub keep_secrets: bool,
+    pub otlp_endpoint: Option<String>,
+    pub etcd: Option<PathBuf>,
+    /// Set in a cluster of several machines.
+    pub machine: Option<Machine>,
+}
+
+impl Default for Layout {
+    fn default() -> Self {
+        Self::new(Settings::default())
+    }
+}
+
+/// The observer's port in a cluster with its first apiserver at `api_port`.
+pub fn observer_port(api_port: u16) -> u16 {
+    api_port.saturating_add(3818)
+}
+
+/// The number of `store2` or `node3`, given `store` or `node`.
+pub fn number_of(name: &str, role: &str) -> Option<u8> {
+    let digits = name.strip_prefix(role)?;
+    digits.parse::<u8>().ok().filter(|number| *number > 0 && number.to_string() == digits)
+}
+
+/// Refuses names that Docker, Compose or a path could not carry.
+pub fn check_name(name: &str) -> Result<()> {
+    let fits = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '-';
+    let is_valid = (1..=40).contains(&name.len()) && name.chars().all(fits) && !name.starts_with('-');
+    ensure!(is_valid, "--cluster {name:?}: use up to 40 of a-z, 0-9 and -, not starting with -");
+    Ok(())
+}
+
+impl Layout {
+    /// Defaults take the place of what is left out or empty.
+    pub fn new(settings: Settings) -> Self {
+        let path = |path: Option<PathBuf>| path.filter(|path| path != Path::new(""));
+        let text = |text: Option<String>| text.filter(|text| !text.is_empty());
+        let list = |words: Option<Vec<String>>| words.into_iter().flatten().filter(|word| !word.is_empty()).collect();
+        Self {
+            cluster: settings.cluster.unwrap_or_else(|| DEFAULT_NAME.to_owned()),
+            state: settings.state.unwrap_or_default(),
+            nodes: settings.nodes.unwrap_or(3),
+            stores: settings.stores.unwrap_or(3),
+            apiservers: settings.apiservers.unwrap_or(2),
+            api_port: settings.api_port.unwrap_or(6443),
+            store_port: settings.store_port.unwrap_or(2379),
+            moved_ports: settings.moved_ports.unwrap_or_default(),
+            in_volume: false,
+            http_port: settings.http_port,
+            https_port: settings.https_port,
+            page_port: settings.page_port,
+            port: list(settings.port),
+            pod_cidr: text(settings.pod_cidr).unwrap_or_else(|| "10.244.0.0/16".to_owned()),
+            service_cidr: text(settings.service_cidr).unwrap_or_else(|| "10.96.0.0/16".to_owned()),
+            node_cidr: text(settings.node_cidr),
+            node_memory: list(settings.node_memory),
+            no_load_balancer: settings.no_load_balancer.unwrap_or_default(),
+            no_ingress: settings.no_ingress.unwrap_or_default(),
+            cni_conf: path(settings.cni_conf),
+            dual_stack: settings.dual_stack.unwrap_or_default(),
+            no_observer: settings.no_observer.unwrap_or_default(),
+            no_page: settings.no_page.unwrap_or_default(),
+            keep_secrets: settings.keep_secrets.unwrap_or_default(),
+            otlp_endpoint: text(settings.otlp_endpoint),
+            etcd: path(settings.etcd),
+            machine: settings.advertise.map(|address| Machine {
+                address,
+                node: settings.node_name.unwrap_or_default(),
+                store_endpoints: list(settings.store_endpoints),
+                membership: settings
+                    .membership
+                    .unwrap_or_else(|| Membership { number: Some(FOUNDER), control_planes: [(FOUNDER, address)].into() }),
+            }),
+        }
+    }
+
+    /// The settings that give this layout.
+    pub fn settings(&self) -> Settings {
+        let machine = self.machine.as_ref();
+        Settings {
+            cluster: Some(self.cluster.clone()),
+            state: Some(self.state.clone()),
+            nodes: Some(self.nodes),
+            stores: Some(self.stores),
+            apiservers: Some(self.apiservers),
+            api_port: Some(self.api_port),
+            store_port: Some(self.store_port),
+            moved_ports: Some(self.moved_ports.clone()).filter(|moved| !moved.is_empty()),
+            http_port: self.http_port,
+            https_port: self.https_port,
+            page_port: self.page_port,
+            port: Some(self.port.clone()),
+            pod_cidr: Some(self.pod_cidr.clone()),
+            service_cidr: Some(self.service_cidr.clone()),
+            node_cidr: self.node_cidr.clone(),
+            node_memory: Some(self.node_memory.clone()),
+            no_load_balancer: Some(self.no_load_balancer),
+            no_ingress: Some(self.no_ingress),
+            cni_conf: self.cni_conf.clone(),
+            dual_stack: Some(self.dual_stack),
+            no_observer: Some(self.no_observer),
+            no_page: Some(self.no_page),
+            keep_secrets: Some(self.keep_secrets),
+            otlp_endpoint: self.otlp_endpoint.clone(),
+            etcd: self.etcd.clone(),
+            advertise: machine.map(|own| own.address),
+            node_name: machine.map(|own| own.node.clone()),
+            store_endpoints: machine.map(|own| own.store_endpoints.clone()).filter(|all| !all.is_empty()),
+            membership: machine.map(|own| own.membership.clone()),
+        }
+    }
+
+    /// This machine; an error in a cluster on one engine.
+    pub fn joined(&self) -> Result<&Machine> {
+        let hint = || format!("`{}` and `{}` create one that is", self.hint("down --wipe"), self.hint("up --advertise ADDRESS"));
+        self.machine.as_ref().ok_or_else(|| anyhow!("the cluster {:?} is not open to other machines: {}", self.cluster, hint()))
+    }
+
+    /// Whether this is a machine that runs only a node.
+    pub fn is_worker(&self) -> bool {
+        self.machine.as_ref().is_some_and(|own| own.number().is_none())
+    }
+
+    /// The numbers of a service's replicas: `count` on one engine, else those of the control-plane machines.
+    fn numbers(&self, count: u8) -> Vec<u8> {
+        self.machine.as_ref().map_or_else(|| (1..=count).collect(), |own| own.membership.control_planes.keys().copied().collect())
+    }
+
+    /// None on the user's etcd.
+    pub fn store_numbers(&self) -> Vec<u8> {
+        if self.machine.as_ref().is_some_and(|own| !own.store_endpoints.is_empty()) {
+            Vec::new()
+        } else {
+            self.numbers(self.stores)
+        }
+    }
+
+    /// The name and the published port of each API server.
+    pub fn apiserver_ports(&self) -> Vec<(String, u16)> {
+        let of = |number: u8| (format!("apiserver{number}"), self.api_port_of(usize::from(number - 1)));
+        self.numbers(self.apiservers).into_iter().map(of).collect()
+    }
+
+    pub fn scheduler_ports(&self) -> Vec<u16> {
+        self.numbers(2).into_iter().map(|number| self.scheduler_port_of(usize::from(number - 1))).collect()
+    }
+
+    /// The name of the nearest API server.
+    pub fn own_apiserver(&self) -> String {
+        format!("apiserver{}", self.machine.as_ref().and_then(Machine::number).unwrap_or(1))
+    }
+
+    /// What selects this cluster at the end of a command: nothing, or ` --cluster NAME`.
+    pub fn flag(&self) -> String {
+        if self.cluster == DEFAULT_NAME { String::new() } else { format!(" --cluster {}", self.cluster) }
+    }
+
+    /// `balsa VERB` for this cluster, as a hint.
+    pub fn hint(&self, verb: &str) -> String {
+        format!("{} {verb}{}", crate::support::shell::command(), self.flag())
+    }
+
+    /// The same with the folder, which is needed where several clusters have the name.
+    pub fn exact_hint(&self, verb: &str) -> String {
+        format!("{} --state {}", self.hint(verb), crate::support::shell::shell_word(&self.state.to_string_lossy()))
+    }
+
+    /// The kubeconfig that reaches this cluster and nothing else.
+    pub fn kubeconfig(&self) -> PathBuf {
+        self.state.join("kubeconfig")
+    }
+
+    /// The name of its volume, if it is `in_volume`.
+    pub fn volume(&self) -> String {
+        format!("{}_{VOLUME}", self.cluster)
+    }
+
+    /// Where its state is, for messages.
+    pub fn place(&self) -> String {
+        if self.in_volume { format!("the volume {}", self.volume()) } else { self.state.display().to_string() }
+    }
+
+    /// Addresses of pods; each node gets a /24 and a /64.
+    pub fn pod_ranges(&self) -> String {
+        format!("{}{}", self.pod_cidr, if self.dual_stack { ",fd00:10:244::/56" } else { "" })
+    }
+
+    /// Addresses of Services.
+    pub fn service_ranges(&self) -> String {
+        format!("{}{}", self.service_cidr, if self.dual_stack { ",fd00:10:96::/112" } else { "" })
+    }
+
+    /// `--port`, which [`Self::check`] has checked.
+    pub fn mappings(&self) -> Vec<PortMapping> {
+        self.port.iter().filter_map(|word| word.parse().ok()).collect()
+    }
+
+    /// `store1`, `store2`, …
+    pub fn store_names(&self) -> Vec<String> {
+        self.store_numbers().into_iter().map(|number| format!("store{number}")).collect()
+    }
+
+    /// `apiserver1`, …
+    pub fn apiserver_names(&self) -> Vec<String> {
+        self.apiserver_ports().into_iter().map(|(name, _)| name).collect()
+    }
+
+    /// `node1`, …
+    pub fn node_names(&self) -> Vec<String> {
+        (1..=self.nodes).map(|number| format!("node{number}")).collect()
+    }
+
+    /// What `--node-memory` says of a node: of itself before of all.
+    pub fn memory_of(&self, node: &str) -> Option<&str> {
+        let own = self.node_memory.iter().rev().find_map(|word| word.strip_prefix(node)?.strip_prefix('='));
+        own.or_else(|| self.node_memory.iter().rev().find(|word| !word.contains('=')).map(String::as_str))
+    }
+
+    /// The port of a service, unless it was moved.
+    fn moved_or(&self, service: &str, usual: u16) -> u16 {
+        self.moved_ports.get(service).copied().unwrap_or(usual)
+    }
+
+    /// The published port of each service that follows from `api_port` and `store_port`, unless it was moved.
+    pub fn derived_ports(&self) -> Vec<(String, u16)> {
+        let stores = (1..usize::from(self.stores)).map(|index| (format!("store{}", index + 1), self.store_port_of(index)));
+        let schedulers = [0, 1].map(|index| (format!("scheduler{}", index + 1), self.scheduler_port_of(index)));
+        let observer = ("observer".to_owned(), self.observer_port());
+        self.apiserver_ports().into_iter().skip(1).chain(stores).chain(schedulers).chain([observer]).collect()
+    }
+
+    /// Client port on 127.0.0.1 of the store with this index, from 0: 2379, 22379, 32379, 42379, 52379.
+    pub fn store_port_of(&self, index: usize) -> u16 {
+        if index == 0 {
+            return self.store_port;
+        }
+        self.moved_or(&format!("store{}", index + 1), self.store_port.saturating_add((index as u16 + 1) * 10_000))
+    }
+
+    /// Port on 127.0.0.1 of the apiserver with this index, from 0: 6443, 16443, …
+    pub fn api_port_of(&self, index: usize) -> u16 {
+        if index == 0 {
+            return self.api_port;
+        }
+        self.moved_or(&format!("apiserver{}", index + 1), self.api_port.saturating_add(index as u16 * 10_000))
+    }
+
+    /// Port on 127.0.0.1 where the scheduler with this index, from 0, explains itself: 3817 above an apiserver's, which
+    /// is 10260 and 20260 by default.
+    pub fn scheduler_port_of(&self, index: usize) -> u16 {
+        self.moved_or(&format!("scheduler{}", index + 1), self.api_port.saturating_add(index as u16 * 10_000 + 3817))
+    }
+
+    /// Port on 127.0.0.1 where the observer shows the past: next to the first scheduler's, 10261 by default.
+    pub fn observer_port(&self) -> u16 {
+        self.moved_or("observer", observer_port(self.api_port))
+    }
+
+    /// Port on 127.0.0.1 of the web page, if the cluster has one.
+    pub fn served_page_port(&self) -> Option<u16> {
+        self.page_port.filter(|_| !self.no_page && !self.no_observer)
+    }
+
+    /// The name of the container that runs `process`.
+    pub fn container(&self, process: &str) -> String {
+        format!("{}-{process}", self.cluster)
+    }
+
+    /// The name of the cluster's Docker network, as Compose would choose it.
+    pub fn network(&self) -> String {
+        format!("{}_cluster", self.cluster)
+    }
+
+    /// The ports that follow from `api_port`.
+    pub fn api_ports(&self) -> Vec<u16> {
+        let apiservers = (0..usize::from(self.apiservers)).map(|index| self.api_port_of(index));
+        let observer = (!self.no_observer).then(|| self.observer_port());
+        apiservers.chain([0, 1].map(|index| self.scheduler_port_of(index))).chain(observer).collect()
+    }
+
+    /// The ports that follow from `store_port`.
+    pub fn store_ports(&self) -> Vec<u16> {
+        (0..usize::from(self.stores)).map(|index| self.store_port_of(index)).collect()
+    }
+
+    /// The ports of the door, each with the flag that sets it.
+    pub fn door_ports(&self) -> Vec<(&'static str, u16)> {
+        let own = [("--http-port", self.http_port), ("--https-port", self.https_port)]
+            .into_iter()
+            .filter_map(|(flag, port)| Some((flag, port?)));
+        own.chain(self.mappings().into_iter().map(|mapping| ("--port", mapping.host))).collect()
+    }
+
+    /// Every port that the cluster has on 127.0.0.1, with the flag that sets it.
+    pub fn flagged_ports(&self) -> Vec<(&'static str, u16)> {
+        let of = |flag, ports: Vec<u16>| ports.into_iter().map(move |port| (flag, port));
+        let own = of("--store-port", self.store_ports()).chain(of("--api-port", self.api_ports()));
+        let own = own.filter(|_| self.machine.is_none()).chain(self.door_ports());
+        own.chain(self.served_page_port().map(|port| ("--page-port", port))).collect()
+    }
+
+    /// The same without the flags.
+    pub fn ports(&self) -> Vec<u16> {
+        self.flagged_ports().into_iter().map(|(_, port)| port).collect()
+    }
+
+    /// The names of its processes on this engine, with the holders of the nodes' networks.
+    pub fn services(&self) -> Vec<String> {
+        let pairs = ["scheduler1", "scheduler2", "controllers1", "controllers2"].map(str::to_owned).to_vec();
+        let nodes = self.node_names().into_iter().flat_map(|node| [format!("{node}-net"), node]).collect();
+        let observer = if self.no_observer { Vec::new() } else { vec!["observer".to_owned()] };
+        let door = self.http_port.iter().map(|_| "door".to_owned()).collect();
+        let page = self.served_page_port().iter().map(|_| "page".to_owned()).collect();
+        match &self.machine {
+            None => [self.store_names(), self.apiserver_names(), pairs, observer, nodes, door, page].concat(),
+            Some(own) if own.is_founder() => [own.control_plane(), vec![AGENT.to_owned()], observer, door, page].concat(),
+            Some(own) => [own.control_plane(), vec![AGENT.to_owned()]].concat(),
+        }
+    }
+
+    /// Refuses values that cannot work.
+    pub fn check(&self) -> Result<()> {
+        check_name(&self.cluster)?;
+        parse_stores(&self.stores.to_string()).map_err(|problem| anyhow!("--stores {}: {problem}", self.stores))?;
+        ensure!((1..=MAX_NODES).contains(&self.nodes), "--nodes {}: must be 1 to {MAX_NODES}", self.nodes);
+        ensure!(
+            (1..=MAX_APISERVERS).contains(&self.apiservers),
+            "--apiservers {}: must be 1 to {MAX_APISERVERS}",
+            self.apiservers
+        );
+        let mountable = self.state.to_str().is_some_and(|path| !path.contains(|c: char| c == ':' || c.is_control()));
+        ensure!(
+            mountable,
+            "Docker cannot mount {:?}: choose a folder without `:` and control characters with --state",
+            self.state
+        );
+        for word in &self.node_memory {
+            let (node, amount) = word.split_once('=').map_or((None, word.as_str()), |(node, amount)| (Some(node), amount));
+            if let Some(node) = node.filter(|node| !self.node_names().iter().any(|name| name == node)) {
+                bail!("--node-memory {word:?}: there is no {node}");
+            }
+            let digits = amount.trim_end_matches(|c: char| c.is_ascii_alphabetic());
+            let suffix = &amount[digits.len()..];
+            if digits.parse::<u64>().is_err() || !["", "k", "M", "G", "T", "Ki", "Mi", "Gi", "Ti"].contains(&suffix) {
+                bail!("--node-memory {word:?}: {amount:?} is not a memory quantity such as 1Gi");
+            }
+        }
+        if let Some(url) = &self.otlp_endpoint {
+            ensure!(url.chars().all(|c| c.is_ascii_graphic()), "--otlp-endpoint {url:?} is not a URL such as http://HOST:4317");
+            ensure!(!self.no_observer, "--otlp-endpoint needs the observer: add --no-observer=false, or --otlp-endpoint=");
+        }
+        for word in &self.port {
+            word.parse::<PortMapping>().map_err(|problem| anyhow!("--port {word:?}: {problem}"))?;
+        }
+        let ports = self.flagged_ports();
+        for (index, (flag, port)) in ports.iter().enumerate() {
+            ensure!(*port > 0, "{flag} cannot be 0: leave it out to get a free port");
+            ensure!(*port < u16::MAX, "{flag} is too high: a port would exceed 65534");
+            if let Some((other, _)) = ports[..index].iter().find(|(_, earlier)| earlier == port) {
+                bail!("{other} and {flag} both lead to port {port}: change one");
+            }
+        }
+        self.check_ranges()
+    }
+
+    fn check_ranges(&self) -> Result<()> {
+        // Each node needs a /24 of the pods' range.
+        let longest_for_pods = 24 - u32::from(self.nodes).next_power_of_two().ilog2() as u8;
+        let all = [
+            ("--pod-cidr", Some(&self.pod_cidr), 8..=longest_for_pods.min(22)),
+            ("--service-cidr", Some(&self.service_cidr), 12..=24),
+            ("--node-cidr", self.node_cidr.as_ref(), 8..=24),
+        ];
+        let mut earlier: Vec<(&str, Cidr)> = Vec::new();
+        for (flag, text, prefixes) in all.into_iter().filter_map(|(flag, text, prefixes)| Some((flag, text?, prefixes))) {
+            let range: Cidr = text.parse().map_err(|problem| anyhow!("{flag}: {problem}"))?;
+            ensure!(range.to_string() == *text, "{flag} {text}: name the range by its first address, {range}");
+            let fits = range.address().is_ipv4() && prefixes.contains(&range.prefix());
+            ensure!(fits, "{flag} {text}: use an IPv4 range of /{} to /{}", prefixes.start(), prefixes.end());
+            if let Some((other, overlapping)) = earlier.iter().find(|(_, other)| other.overlaps(range)) {
+                bail!("{other} {overlapping} and {flag} {range} overlap: change one");
+            }
+            earlier.push((flag, range));
+        }
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+pub(crate) mod testing {
+    use super::*;
+    use clap::Parser;
+
+    #[derive(Parser)]
+    struct Line {
+        #[command(flatten)]
+        settings: Settings,
+    }
+
+    /// What these flags ask for.
+    pub fn layout(words: &[&str]) -> Layout {
+        Layout::new(Line::parse_from([&["x"], words].concat()).settings)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use clap::Parser;
+
+    use super::*;
+
+    #[derive(Parser)]
+    struct Line {
+        #[command(flatten)]
+        settings: Settings,
+    }
+
+    fn layout(words: &[&str]) -> Layout {
+        Layout::new(Line::parse_from([&["x"], words].concat()).settings)
+    }
+
+    #[test]
+    fn default_ports_are_those_that_etcd_users_know() {
+        let layout = layout(&[]);
+        assert_eq!([0, 1, 2].map(|index| layout.store_port_of(index)), [2379, 22379, 32379]);
+        assert_eq!([0, 1].map(|index| layout.api_port_of(index)), [6443, 16443]);
+        assert!(layout.check().is_ok());
+    }
+
+    #[test]
+    fn memory_is_for_all_nodes_or_for_one() {
+        let both = layout(&["--node-memory", "1Gi,node2=512Mi"]);
+        assert_eq!((both.memory_of("node1"), both.memory_of("node2")), (Some("1Gi"), Some("512Mi")));
+        assert!(both.check().is_ok());
+        assert_eq!(layout(&["--node-memory", "node2=512Mi"]).memory_of("node1"), None);
+        assert!(layout(&["--node-memory", "node9=1Gi"]).check().is_err());
+        assert!(layout(&["--node-memory", "much"]).check().is_err());
+        assert!(layout(&["--node-memory", "1 Gi"]).check().is_err());
+    }
+
+    #[test]
+    fn odd_names_even_quorums_and_clashing_ports_are_refused() {
+        assert!(layout(&["--cluster", "a b"]).check().is_err());
+        assert!(Line::try_parse_from(["x", "--stores", "2"]).is_err());
+        assert!(Layout { stores: 2, ..Layout::default() }.check().is_err());
+        assert!(layout(&["--store-port", "6443"]).check().is_err());
+    }
+
+    #[test]
+    fn bad_ranges_and_port_mappings_are_named() {
+        for (flags, cause) in [
+            ("--pod-cidr=10.96.0.0/12", "--pod-cidr 10.96.0.0/12 and --service-cidr 10.96.0.0/16 overlap"),
+            ("--pod-cidr=10.1.0.0/22 --nodes=5", "use an IPv4 range of /8 to /21"),
+            ("--service-cidr=fd00::/20", "use an IPv4 range"),
+            ("--node-cidr=172.16.0.5/24", "by its first address, 172.16.0.0/24"),
+            ("--node-cidr=lan", "is not an IP range"),
+            ("--port=81:80", "use HOST:SERVICE:PORT"),
+            ("--port=6443:web:80", "--api-port and --port both lead to port 6443"),
+            ("--http-port=0", "--http-port cannot be 0"),
+        ] {
+            let error = layout(&flags.split(' ').collect::<Vec<_>>()).check().unwrap_err().to_string();
+            assert!(error.contains(cause), "{flags}: {error}");
+        }
+    }
+
+    #[test]
+    fn every_choice_can_be_taken_back() {
+        let chosen = layout(&["--no-ingress", "--node-memory", "1Gi", "--cni-conf", "/c", "--otlp-endpoint", "http://h:1"]);
+        let undo = Line::parse_from(["x", "--no-ingress=false", "--node-memory=", "--cni-conf=", "--otlp-endpoint="]).settings;
+        assert_eq!(Layout::new(Settings::default().or(chosen.settings())), chosen);
+        assert_eq!(Layout::new(undo.or(chosen.settings())), Layout::default());
+    }
+}

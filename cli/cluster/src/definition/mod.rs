@@ -1,0 +1,9 @@
+//! What a cluster is: its settings, the layout that follows from them, and the labels that mark its containers.
+
+pub mod adopt;
+pub mod layout;
+pub mod machine;
+pub mod owner;
+pub mod published;
+pub mod settings;
+pub mod subnet;

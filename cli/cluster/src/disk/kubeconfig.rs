@@ -1,0 +1,289 @@
+//! Kubeconfigs: one of our own that reaches this cluster, and a context in the user's.
+//!
+//! The user's file is read as Go reads YAML, and written in place under kubectl's lock, so that links, owner and mode stay. An
+//! entry is replaced or removed only if it is of a Balsa cluster, which its certificate tells.
+
+use std::fs::{self, File, OpenOptions};
+use std::io::ErrorKind;
+use std::os::unix::fs::{FileExt as _, MetadataExt as _, OpenOptionsExt as _};
+use std::path::{Path, PathBuf};
+use std::time::{Duration, Instant};
+
+use anyhow::{Context as _, Result, anyhow, bail, ensure};
+use balsa_api::decode::{to_yaml, yaml};
+use balsa_process::pki::{is_issued_by_balsa, write_private};
+use balsa_process::tls::TlsFiles;
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use serde_json::{Value, json};
+
+use crate::definition::layout::Layout;
+use crate::support::files;
+
+/// The lists of a kubeconfig, each with the key of an entry's content.
+const LISTS: [(&str, &str); 3] = [("clusters", "cluster"), ("users", "user"), ("contexts", "context")];
+/// The extension of our context that holds the context which was current before.
+const EXTENSION: &str = "balsa.dev/previous-context";
+/// The mode of our lock files; kubectl's have mode 0.
+const LOCK_MODE: u32 = 0o500;
+/// How long another program's lock is waited for.
+const LOCK_TIMEOUT: Duration = Duration::from_secs(5);
+
+fn encoded(path: &Path) -> Result<String> {
+    Ok(STANDARD.encode(fs::read(path).with_context(|| path.display().to_string())?))
+}
+
+/// The CA of the cluster in this folder, as a kubeconfig has it.
+pub fn authority(state: &Path) -> Option<String> {
+    encoded(&state.join("pki/ca.crt")).ok()
+}
+
+/// The URLs of the API servers, the nearest first.
+fn servers(layout: &Layout) -> Vec<String> {
+    match &layout.machine {
+        Some(own) => own.nearest_first().iter().map(|(_, address)| format!("https://{address}:{}", layout.api_port)).collect(),
+        None => layout.apiserver_ports().iter().map(|(_, port)| format!("https://127.0.0.1:{port}")).collect(),
+    }
+}
+
+/// The contents of the three entries that make a context.
+fn contents(name: &str, server: &str, admin: &TlsFiles) -> Result<[Value; 3]> {
+    Ok([
+        json!({"server": server, "certificate-authority-data": encoded(&admin.ca)?}),
+        json!({"client-certificate-data": encoded(&admin.cert)?, "client-key-data": encoded(&admin.key)?}),
+        json!({"cluster": name, "user": name}),
+    ])
+}
+
+fn empty() -> Value {
+    json!({"apiVersion": "v1", "kind": "Config", "preferences": {}})
+}
+
+fn entries<'a>(config: &'a Value, list: &str) -> &'a [Value] {
+    config[list].as_array().map_or(&[], Vec::as_slice)
+}
+
+/// The contents of the entries with this name, in the order of [`LISTS`].
+fn named<'a>(config: &'a Value, name: &str) -> [Option<&'a Value>; 3] {
+    LISTS.map(|(list, key)| entries(config, list).iter().find(|entry| entry["name"] == name).map(|entry| &entry[key]))
+}
+
+/// Version 0.1 wrote names without quotes, so that some became numbers or booleans and made the file unreadable.
+fn is_misspelled(entry: &Value, name: &str) -> bool {
+    entry.get("name").is_some_and(|found| !found.is_string() && yaml(name.as_bytes()).is_ok_and(|read| read.value == *found))
+}
+
+/// Whether no entry with this name is the user's own.
+fn may_replace(config: &Value, name: &str) -> bool {
+    let is_ours = |content: &Value, field: &str| {
+        content[field].as_str().and_then(|data| STANDARD.decode(data).ok()).is_some_and(|pem| is_issued_by_balsa(&pem))
+    };
+    let [cluster, user, context] = named(config, name);
+    cluster.is_none_or(|cluster| is_ours(cluster, "certificate-authority-data"))
+        && user.is_none_or(|user| is_ours(user, "client-certificate-data"))
+        && context.is_none_or(|context| cluster.is_some() && context["cluster"] == name)
+}
+
+/// Sets our fields in the entries with this name; others, such as a context's namespace, stay.
+fn put(config: &mut Value, name: &str, contents: [Value; 3]) {
+    for ((list, key), content) in LISTS.into_iter().zip(contents) {
+        let mut all: Vec<Value> = entries(config, list).iter().filter(|entry| !is_misspelled(entry, name)).cloned().collect();
+        match all.iter_mut().find(|entry| entry["name"] == name).and_then(|entry| entry.get_mut(key)?.as_object_mut()) {
+            Some(there) => there.extend(content.as_object().cloned().unwrap_or_default()),
+            None => all.push(json!({"name": name, key: content})),
+        }
+        config[list] = all.into();
+    }
+}
+
+/// Makes a context current, and notes in it which one was.
+fn select(config: &mut Value, name: &str) {
+    let previous = config["current-context"].as_str().filter(|previous| !["", name].contains(previous)).map(str::to_owned);
+    let own = config["contexts"].as_array_mut().and_then(|contexts| contexts.iter_mut().find(|entry| entry["name"] == name));
+    if let Some((own, previous)) = own.zip(previous) {
+        let others = entries(&own["context"], "extensions").iter().filter(|extension| extension["name"] != EXTENSION).cloned();
+        own["context"]["extensions"] = others.chain([json!({"name": EXTENSION, "extension": {"name": previous}})]).collect();
+    }
+    config["current-context"] = name.into();
+}
+
+/// Removes the entries with this name, and selects the context that was current before.
+fn take_out(config: &mut Value, name: &str) {
+    let noted = named(config, name)[2].and_then(|own| entries(own, "extensions").iter().find(|entry| entry["name"] == EXTENSION));
+    let previous = noted.and_then(|noted| noted["extension"]["name"].as_str()).unwrap_or_default().to_owned();
+    for (list, _) in LISTS {
+        if let Some(all) = config.get_mut(list).and_then(Value::as_array_mut) {
+            all.retain(|entry| entry["name"] != name && !is_misspelled(entry, name));
+        }
+    }
+    if config["current-context"] == name {
+        config["current-context"] = if named(config, &previous)[2].is_some() { previous.into() } else { "".into() };
+    }
+}
+
+/// Writes a kubeconfig with a context per apiserver, the first one current.
+pub fn write_to(path: &Path, layout: &Layout, admin: &TlsFiles) -> Result<()> {
+    Ok(write_private(path, &text(layout, admin)?)?)
+}
+
+/// What [`write_to`] writes.
+pub fn text(layout: &Layout, admin: &TlsFiles) -> Result<String> {
+    let mut config = empty();
+    for (index, server) in servers(layout).iter().enumerate() {
+        let name = if index == 0 { layout.cluster.clone() } else { format!("{}-{}", layout.cluster, index + 1) };
+        put(&mut config, &name, contents(&name, server, admin)?);
+    }
+    select(&mut config, &layout.cluster);
+    to_yaml(&config).context("cannot write YAML")
+}
+
+/// Writes the cluster's own kubeconfig. If the user has added entries to it, they stay.
+pub fn write_own(layout: &Layout, admin: &TlsFiles) -> Result<()> {
+    let path = layout.kubeconfig();
+    if read(&path).is_ok_and(|config| config != empty()) && !is_generated(&path) {
+        return merge_into(&[path], layout, admin).map(drop);
+    }
+    write_to(&path, layout, admin)
+}
+
+/// The cluster's own kubeconfig, and the user's. The cluster is up whatever becomes of that, so a failure there is only noted.
+pub fn write_all(layout: &Layout, no_merge: bool) -> Result<String> {
+    let (admin, _) = crate::disk::pki::admin(layout)?;
+    write_own(layout, &admin)?;
+    if no_merge {
+        return Ok(layout.kubeconfig().display().to_string());
+    }
+    Ok(match merge_into(&users_files(), layout, &admin) {
+        Ok(path) => format!("context {:?} in {}", layout.cluster, path.display()),
+        Err(error) => format!("no context added, and kubectl does not reach this cluster without the export below: {error:#}"),
+    })
+}
+
+/// Whether a file has nothing but entries of Balsa clusters.
+pub fn is_generated(path: &Path) -> bool {
+    read(path).is_ok_and(|config| {
+        let mut names = LISTS.iter().flat_map(|(list, _)| entries(&config, list)).filter_map(|entry| entry["name"].as_str());
+        !entries(&config, "clusters").is_empty() && names.all(|name| may_replace(&config, name))
+    })
+}
+
+/// The files that kubectl reads.
+pub fn users_files() -> Vec<PathBuf> {
+    match std::env::var_os("KUBECONFIG").filter(|paths| !paths.is_empty()) {
+        Some(paths) => std::env::split_paths(&paths).filter(|path| !path.as_os_str().is_empty()).collect(),
+        None => std::env::var_os("HOME").map(|home| Path::new(&home).join(".kube/config")).into_iter().collect(),
+    }
+}
+
+/// A file that does not exist is an empty kubeconfig.
+fn read(path: &Path) -> Result<Value> {
+    if !path.exists() {
+        return Ok(empty());
+    }
+    ensure!(path.is_file(), "not a regular file");
+    let decoded = yaml(&fs::read(path)?).map_err(|error| anyhow!("not a valid kubeconfig ({})", error.escape_debug()))?;
+    let has_lists = LISTS.iter().all(|(list, _)| decoded.value[list].is_null() || decoded.value[list].is_array());
+    match decoded.value {
+        Value::Null => Ok(empty()),
+        config if config.is_object() && has_lists => Ok(config),
+        _ => bail!("not a valid kubeconfig"),
+    }
+}
+
+/// kubectl's lock of a file, held until this is dropped.
+struct Lock {
+    path: PathBuf,
+    _file: File,
+}
+
+impl Drop for Lock {
+    fn drop(&mut self) {
+        fs::remove_file(&self.path).ok();
+    }
+}
+
+/// Creates `FILE.lock`. One of ours is also locked by the kernel, so one that a killed command left behind is taken over.
+/// `None` where the folder is read-only, as for a file that is mounted by itself.
+fn lock(config: &Path) -> Result<Option<Lock>> {
+    let path = PathBuf::from(format!("{}.lock", config.display()));
+    let deadline = Instant::now() + LOCK_TIMEOUT;
+    loop {
+        let opened = match OpenOptions::new().write(true).create_new(true).mode(LOCK_MODE).open(&path) {
+            Ok(file) => Some(file),
+            Err(error) if error.kind() == ErrorKind::AlreadyExists => {
+                File::open(&path).ok().filter(|file| file.metadata().is_ok_and(|found| found.mode() & 0o777 == LOCK_MODE))
+            }
+            Err(error) if matches!(error.kind(), ErrorKind::PermissionDenied | ErrorKind::ReadOnlyFilesystem) => return Ok(None),
+            Err(error) => return Err(error).with_context(|| path.display().to_string()),
+        };
+        let is_still_there = |file: &File| file.metadata().is_ok_and(|found| found.nlink() > 0);
+        if let Some(file) = opened.filter(|file| file.try_lock().is_ok() && is_still_there(file)) {
+            return Ok(Some(Lock { path, _file: file }));
+        }
+        ensure!(Instant::now() < deadline, "locked by another program: if no kubectl is running, delete {}", path.display());
+        std::thread::sleep(Duration::from_millis(20));
+    }
+}
+
+/// Changes a file in place, unless `change` leaves it as it is.
+fn edit(path: &Path, change: impl FnOnce(&mut Value)) -> Result<()> {
+    let is_new = !path.exists();
+    if is_new {
+        files::create_folder(std::path::absolute(path)?.parent().unwrap_or(path))?;
+    }
+    ensure!(is_new || path.is_file(), "not a regular file");
+    let _lock = lock(path)?;
+    let before = read(path)?;
+    let mut config = before.clone();
+    change(&mut config);
+    if config == before {
+        return Ok(());
+    }
+    let text = to_yaml(&config).context("cannot write YAML")?;
+    let file = OpenOptions::new().write(true).create(true).truncate(false).mode(0o600).open(path)?;
+    if is_new {
+        files::own_like_folder(&fs::canonicalize(path)?);
+    }
+    // Blank lines first take the space and cover the old text's end, so the file is valid between any two calls.
+    let old = usize::try_from(file.metadata()?.len())?;
+    let padding = |length: usize| "\n".repeat(length);
+    file.write_all_at(padding(text.len().saturating_sub(old)).as_bytes(), old as u64)?;
+    file.write_all_at(format!("{text}{}", padding(old.saturating_sub(text.len()))).as_bytes(), 0)?;
+    file.set_len(text.len() as u64)?;
+    Ok(file.sync_data()?)
+}
+
+/// Adds the cluster's context to one of `paths` and makes it current, as kind does. Returns that file.
+pub fn merge_into(paths: &[PathBuf], layout: &Layout, admin: &TlsFiles) -> Result<PathBuf> {
+    let name = &layout.cluster;
+    let configs: Vec<(&PathBuf, Value)> = paths.iter().filter_map(|path| Some((path, read(path).ok()?))).collect();
+    if let Some((path, _)) = configs.iter().find(|(_, config)| !may_replace(config, name)) {
+        bail!("{} has an entry {name:?} that is not Balsa's", path.display());
+    }
+    // As kubectl chooses: entries stay in their file; new ones and the current context go to the first file that exists.
+    let first = paths.iter().find(|path| path.exists()).or_else(|| paths.last()).context("there is no home directory")?;
+    let holder = configs.iter().find(|(_, config)| named(config, name)[0].is_some()).map_or(first, |(path, _)| path);
+    let contents = contents(name, servers(layout).first().context("the cluster has no API server")?, admin)?;
+    edit(holder, |config| put(config, name, contents)).with_context(|| holder.display().to_string())?;
+    edit(first, |config| select(config, name)).with_context(|| first.display().to_string())?;
+    Ok(holder.clone())
+}
+
+/// Takes the cluster's context out of `paths`. That of another cluster with the same name, which has another CA, stays.
+pub fn remove_from(paths: &[PathBuf], layout: &Layout) -> Result<()> {
+    let Some(authority) = authority(&layout.state) else { return Ok(()) };
+    let name = &layout.cluster;
+    let is_this = |entry: &Value| {
+        (entry["name"] == *name || is_misspelled(entry, name)) && entry["cluster"]["certificate-authority-data"] == authority
+    };
+    for path in paths.iter().filter(|path| files::resolve(path) != layout.kubeconfig() || !is_generated(path)) {
+        if read(path).is_ok_and(|config| entries(&config, "clusters").iter().any(is_this) && may_replace(&config, name)) {
+            edit(path, |config| take_out(config, name)).with_context(|| path.display().to_string())?;
+        }
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+#[path = "kubeconfig_tests.rs"]
+mod tests;

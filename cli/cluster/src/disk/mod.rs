@@ -1,0 +1,9 @@
+//! A cluster's files: its folder with the record and the keys, kubeconfigs, and the index of all clusters' folders.
+
+pub mod folder;
+pub mod index;
+pub mod kubeconfig;
+pub mod page_link;
+pub mod pki;
+pub(crate) mod preflight;
+pub mod wipe;

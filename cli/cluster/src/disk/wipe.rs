@@ -1,0 +1,109 @@
+//! Deleting a cluster's files, and only those: version 0.1 put clusters into folders that hold a user's files too.
+
+use std::fs;
+use std::io::ErrorKind;
+use std::path::Path;
+
+use anyhow::{Context as _, Result};
+
+use crate::definition::layout::number_of;
+use crate::definition::machine::{AGENT, STORE_CLIENT};
+use crate::disk::folder::{COMPOSE_HEAD, COPY_MARK, DELETING, RECORD, SHARED_MARK, write};
+use crate::support::files::names;
+
+/// Whether a file is a Compose file or an `.env` that `up` wrote.
+pub fn is_generated(path: &Path) -> bool {
+    let is_environment = |text: &str| {
+        matches!(text.lines().collect::<Vec<_>>()[..], [state, project]
+            if state.starts_with("BALSA_STATE=") && project.starts_with("COMPOSE_PROJECT_NAME="))
+    };
+    fs::read_to_string(path).is_ok_and(|text| text.starts_with(COMPOSE_HEAD) || is_environment(&text))
+}
+
+/// Whether Balsa makes an entry with this name in this subfolder.
+fn is_ours(subfolder: &str, name: &str) -> bool {
+    let name = name.strip_suffix(".partial").unwrap_or(name);
+    let name = name.split_once(".removed-").map_or(name, |(name, _)| name);
+    let is_process = |roles: &[&str]| roles.iter().any(|role| number_of(name, role).is_some());
+    match subfolder {
+        "data" => is_process(&["store"]) || ["observer", "voters", "dual-stack"].contains(&name),
+        "nodes" => is_process(&["node"]),
+        "shared" => name.starts_with("pvc-"),
+        "pki" => {
+            is_process(&["store", "apiserver", "scheduler", "controllers", "node"])
+                || ["observer", "door", "page", AGENT, STORE_CLIENT, "ca.crt", "ca.key", "admin.crt", "admin.key", "sa.key"]
+                    .contains(&name)
+        }
+        _ => false,
+    }
+}
+
+fn remove(path: &Path) -> Result<()> {
+    let removed = if path.is_dir() && !path.is_symlink() { fs::remove_dir_all(path) } else { fs::remove_file(path) };
+    match removed {
+        Err(error) if error.kind() == ErrorKind::NotFound => Ok(()),
+        other => other.with_context(|| format!("cannot delete {}", path.display())),
+    }
+}
+
+/// Deletes the files of the cluster `name`, and its folder if nothing else is in it. If interrupted, it can be repeated.
+pub fn wipe(state: &Path, name: &str) -> Result<()> {
+    if !state.exists() {
+        return Ok(());
+    }
+    write(&state.join(DELETING), name)?;
+    let owns_shared = state.join(SHARED_MARK).exists();
+    for subfolder in ["data", "nodes", "shared", "pki"] {
+        let folder = state.join(subfolder);
+        // In reverse, so that the mark goes after the volumes.
+        for entry in names(&folder)?.iter().rev() {
+            if is_ours(subfolder, entry) || (owns_shared && subfolder == "shared") {
+                remove(&folder.join(entry))?;
+            }
+        }
+        fs::remove_dir(folder).ok();
+    }
+    let generated = ["compose.yaml", ".env"].into_iter().filter(|name| is_generated(&state.join(name)));
+    let has_own_kubeconfig = crate::disk::kubeconfig::is_generated(&state.join("kubeconfig"));
+    for name in generated.chain(has_own_kubeconfig.then_some("kubeconfig")).chain(["chaos-runs", RECORD]) {
+        remove(&state.join(name))?;
+    }
+    for name in ["compose.yaml", ".env", "kubeconfig", RECORD] {
+        remove(&state.join(format!("{name}.partial")))?;
+    }
+    remove(&state.join(DELETING))?;
+    remove(&state.join(COPY_MARK))?;
+    fs::remove_dir(state).ok();
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::definition::layout::Layout;
+    use crate::disk::folder::write_record;
+
+    #[test]
+    fn a_users_files_beside_and_inside_ours_stay() {
+        let above = tempfile::tempdir().unwrap();
+        let layout = Layout { state: above.path().join("project"), ..Layout::default() };
+        let users =
+            ["data/notes", "shared/lib.py", "nodes/list.txt", "pki/own.key", ".env", "compose.yaml", "kubeconfig", "mine"];
+        let ours = ["data/store1/MEMBER", "data/store2.removed-1/MEMBER", "shared/pvc-1/f", "nodes/node1/f", "pki/ca.key"];
+        users.iter().chain(&ours).for_each(|path| write(&layout.state.join(path), "x").unwrap());
+        write_record(&layout).unwrap();
+        wipe(&layout.state, "balsa").unwrap();
+        assert!(users.iter().all(|path| fs::read_to_string(layout.state.join(path)).is_ok_and(|text| text == "x")));
+        assert!(ours.iter().chain(&[RECORD, DELETING]).all(|path| !layout.state.join(path).exists()));
+    }
+
+    #[test]
+    fn a_folder_of_our_own_goes_whole() {
+        let above = tempfile::tempdir().unwrap();
+        let layout = Layout { state: above.path().join("new"), ..Layout::default() };
+        write_record(&layout).unwrap();
+        write(&layout.state.join("shared/named-by-hand/f"), "x").unwrap();
+        wipe(&layout.state, "balsa").unwrap();
+        assert!(!layout.state.exists());
+    }
+}

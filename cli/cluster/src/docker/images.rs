@@ -1,0 +1,330 @@
+//! The images, made from this program: an archive as `docker save` writes it, handed to the engine, so that no base image and no
+//! registry are needed.
+//!
+//! All services are one program, and their images share the layer that holds it. An image carries a fingerprint of its content as
+//! a label and is left alone while that has not changed.
+//!
+//! Each installation of the program has its own tag, which its clusters run from. The tag `1`, which pods and Compose use, follows
+//! the last `up`; an image that loses it keeps a name.
+
+use std::path::Path;
+
+use anyhow::{Context as _, Result, bail};
+use bytes::Bytes;
+use serde_json::{Value, json};
+use sha2::{Digest as _, Sha256};
+
+use crate::docker::engine::Engine;
+use crate::docker::tools::{self, Tools, is_static, libraries_of, own_program};
+use crate::support::archive::{Builder, hex};
+
+/// The services of a cluster. Each is this program under the name `balsa-SERVICE`, and has an image.
+pub const SERVICES: [&str; 9] =
+    ["store", "apiserver", "scheduler", "controllers", "nodeagent", "ingress", "observer", "door", "page"];
+
+/// The label that holds the fingerprint.
+const FINGERPRINT: &str = "balsa.fingerprint";
+/// The search path in containers, for `docker exec`.
+const PATH: &str = "PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
+/// mimalloc would touch two huge pages before `main` can switch them off, which is most of a small service's memory.
+const NO_HUGE_PAGES: &str = "MIMALLOC_ALLOW_THP=0";
+/// Holds the namespaces of pods and nodes; compiled with this program.
+const PAUSE: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/pause"));
+
+/// The tag of the images that pods and Compose use.
+pub const SHARED_TAG: &str = "1";
+
+/// The tag of this installation's images: its version, and a hash of the program's path.
+pub fn own_tag() -> String {
+    let path = std::env::current_exe().unwrap_or_default();
+    format!("{}-{}", env!("CARGO_PKG_VERSION"), &hex(&Sha256::digest(path.as_os_str().as_encoded_bytes()))[..8])
+}
+
+/// The image of short-lived containers that run this program's own verbs.
+pub fn helper_image() -> String {
+    format!("balsa/nodeagent:{}", own_tag())
+}
+
+/// Files as a layer of images.
+struct Layer {
+    tar: Bytes,
+    digest: String,
+}
+
+impl Layer {
+    fn of(files: Builder) -> Result<Self> {
+        let tar = files.finish()?;
+        let digest = hex(&Sha256::digest(&tar));
+        Ok(Self { tar: tar.into(), digest })
+    }
+}
+
+/// An image: a name, what the engine is to run, and layers from the lowest up.
+struct Image<'l> {
+    name: String,
+    run: Value,
+    layers: Vec<&'l Layer>,
+}
+
+impl Image<'_> {
+    /// The image's configuration and its fingerprint.
+    fn config(&self) -> (String, String) {
+        let digests: Vec<String> = self.layers.iter().map(|layer| format!("sha256:{}", layer.digest)).collect();
+        let fingerprint = hex(&Sha256::digest(format!("{} {}", self.run, digests.join(" "))));
+        let mut run = self.run.clone();
+        run["Labels"] = json!({ FINGERPRINT: fingerprint });
+        let history: Vec<Value> = digests.iter().map(|_| json!({"created": EPOCH, "created_by": "balsa"})).collect();
+        let config = json!({
+            "architecture": architecture(), "os": "linux", "created": EPOCH, "config": run,
+            "rootfs": {"type": "layers", "diff_ids": digests}, "history": history,
+        });
+        (config.to_string(), fingerprint)
+    }
+}
+
+/// The time of creation of every image: the same content is the same image.
+const EPOCH: &str = "1970-01-01T00:00:00Z";
+
+/// This machine's architecture in the words of images.
+pub fn architecture() -> &'static str {
+    match std::env::consts::ARCH {
+        "x86_64" => "amd64",
+        "aarch64" => "arm64",
+        other => other,
+    }
+}
+
+/// The archive of some images; each layer is in it once.
+fn archive(images: &[&Image<'_>]) -> Result<Vec<Bytes>> {
+    let mut parts = Vec::new();
+    let mut manifest = Vec::new();
+    let mut written: Vec<&str> = Vec::new();
+    let mut add = |path: &str, content: Bytes| -> Result<()> {
+        let mut header = Builder::header(tar::EntryType::Regular, 0o644, content.len() as u64);
+        header.set_path(path)?;
+        header.set_cksum();
+        let padding = content.len().next_multiple_of(512) - content.len();
+        parts.extend([Bytes::copy_from_slice(header.as_bytes()), content, Bytes::from(vec![0; padding])]);
+        Ok(())
+    };
+    let layer_path = |layer: &Layer| format!("{}/layer.tar", layer.digest);
+    for image in images {
+        for layer in &image.layers {
+            if !written.contains(&layer.digest.as_str()) {
+                written.push(&layer.digest);
+                add(&layer_path(layer), layer.tar.clone())?;
+            }
+        }
+        let (config, _) = image.config();
+        let path = format!("{}.json", hex(&Sha256::digest(&config)));
+        add(&path, config.into())?;
+        let layers: Vec<String> = image.layers.iter().map(|layer| layer_path(layer)).collect();
+        manifest.push(json!({"Config": path, "RepoTags": [image.name], "Layers": layers}));
+    }
+    add("manifest.json", Value::from(manifest).to_string().into())?;
+    // An archive ends with two empty blocks.
+    parts.push(Bytes::from(vec![0; 1024]));
+    Ok(parts)
+}
+
+/// Where Debian, Fedora and SUSE keep their root certificates. The API server needs them for a webhook without a `caBundle`.
+const ROOTS: [&str; 3] = ["/etc/ssl/certs/ca-certificates.crt", "/etc/pki/tls/certs/ca-bundle.crt", "/etc/ssl/ca-bundle.pem"];
+
+/// This program under all its names, with the libraries that it needs where it is not static, and this machine's root certificates.
+fn program() -> Result<Layer> {
+    let mut layer = Builder::default();
+    layer.file("/balsa", &own_program()?, 0o755)?;
+    for service in SERVICES {
+        layer.link(&format!("/balsa-{service}"), "/balsa")?;
+    }
+    let own = std::env::current_exe().context("cannot locate this program")?;
+    for library in libraries_of(&own) {
+        let content = std::fs::read(&library).with_context(|| format!("{}", library.display()))?;
+        layer.file(&library.to_string_lossy(), &content, 0o755)?;
+    }
+    if let Some(roots) = ROOTS.iter().find_map(|path| std::fs::read(path).ok()) {
+        layer.file(ROOTS[0], &roots, 0o644)?;
+    }
+    layer.folder("tmp", 0o1777)?;
+    Layer::of(layer)
+}
+
+/// A small userland for pods.
+fn userland(tools: &Tools) -> Result<Layer> {
+    let mut layer = Builder::default();
+    tools.userland(&mut layer)?;
+    layer.folder("tmp", 0o1777)?;
+    layer.folder("root", 0o700)?;
+    layer.folder("etc", 0o755)?;
+    layer.file("/etc/passwd", b"root:x:0:0:root:/root:/bin/sh\nnobody:x:65534:65534:nobody:/:/bin/sh\n", 0o644)?;
+    layer.file("/etc/group", b"root:x:0:\nnogroup:x:65534:\n", 0o644)?;
+    layer.folder("www", 0o755)?;
+    layer.file("/www/index.html", b"Balsa: this page comes from a pod.\n", 0o644)?;
+    Layer::of(layer)
+}
+
+/// Refuses an etcd program that cannot run in an image of its own.
+pub fn check_etcd(program: &Path) -> Result<()> {
+    if !is_static(program) {
+        bail!("{} is missing or dynamically linked: name a static etcd with --etcd", program.display());
+    }
+    Ok(())
+}
+
+/// A real etcd, for a cluster on it.
+fn etcd(program: &Path) -> Result<Layer> {
+    let mut layer = Builder::default();
+    layer.file("/etcd", &std::fs::read(program)?, 0o755)?;
+    layer.folder("tmp", 0o1777)?;
+    Layer::of(layer)
+}
+
+/// The layers of all images but etcd's.
+struct Layers {
+    program: Layer,
+    on_node: Layer,
+    userland: Layer,
+    pause: Layer,
+}
+
+impl Layers {
+    fn of(tools: &Tools) -> Result<Self> {
+        let mut pause = Builder::default();
+        pause.file("/pause", PAUSE, 0o755)?;
+        let mut on_node = Builder::default();
+        tools.all(&mut on_node)?;
+        Ok(Self { program: program()?, on_node: Layer::of(on_node)?, userland: userland(tools)?, pause: Layer::of(pause)? })
+    }
+}
+
+/// The verb `image-files`: each layer as a folder, from which `deploy/Dockerfile` makes the images of a package.
+pub fn write_files(folder: &Path) -> Result<()> {
+    let Layers { program, on_node, userland, pause } = Layers::of(&tools::tools(&|_| {})?)?;
+    for (name, layer) in [("program", program), ("parts/node", on_node), ("parts/userland", userland), ("parts", pause)] {
+        let target = folder.join(name);
+        let mut archive = tar::Archive::new(&layer.tar[..]);
+        // For the sticky bit of /tmp.
+        archive.set_preserve_permissions(true);
+        archive.unpack(&target).with_context(|| target.display().to_string())?;
+    }
+    Ok(())
+}
+
+/// The name under which a release publishes an image in `repository`.
+pub fn released(repository: &str, name: &str) -> String {
+    format!("{repository}/{name}:{}", env!("CARGO_PKG_VERSION"))
+}
+
+/// Gives the released images that pods use the names by which agents, controllers and examples know them.
+pub fn share_released(engine: &Engine, repository: &str) -> Result<()> {
+    for name in ["pause", "ingress", "busybox"] {
+        share(engine, &released(repository, name), &format!("balsa/{name}"), &[])?;
+    }
+    Ok(())
+}
+
+/// What making the images has done.
+#[derive(Debug, Default)]
+pub struct Made {
+    /// For the progress line.
+    pub note: String,
+    /// Identifiers of this installation's earlier images.
+    pub replaced: Vec<String>,
+}
+
+/// Makes every image whose content has changed. `real_etcd` is the program to run in place of our store, if any.
+pub fn make(engine: &Engine, real_etcd: Option<&Path>, say: &dyn Fn(&str)) -> Result<Made> {
+    say("reading this program");
+    let tools = tools::tools(say)?;
+    let Layers { program, on_node, userland, pause } = Layers::of(&tools)?;
+    let etcd = real_etcd.map(etcd).transpose()?;
+    let mut images = Vec::new();
+    let tag = own_tag();
+    let image = |name: &str, run: Value, layers: Vec<_>| Image { name: format!("balsa/{name}:{tag}"), run, layers };
+    for service in SERVICES {
+        let run = json!({"Entrypoint": [format!("/balsa-{service}")], "Env": [PATH, NO_HUGE_PAGES]});
+        let mut layers = vec![&program];
+        if service == "nodeagent" {
+            layers.push(&on_node);
+        }
+        images.push(image(service, run, layers));
+    }
+    // For the verbs in a release's Compose file. A clone's file builds it with kubectl and Python.
+    images.push(image("toolbox", json!({"Entrypoint": ["/balsa"], "Env": [PATH]}), vec![&program]));
+    images.push(image("pause", json!({"Entrypoint": ["/pause"]}), vec![&pause]));
+    images.push(image("busybox", json!({"Cmd": ["sh"], "Env": [PATH]}), vec![&userland]));
+    images.extend(etcd.as_ref().map(|layer| image("etcd", json!({"Entrypoint": ["/etcd"]}), vec![layer])));
+    let changed: Vec<&Image<'_>> = images
+        .iter()
+        .filter(|image| engine.image_label(&image.name, FINGERPRINT).is_none_or(|there| there != image.config().1))
+        .collect();
+    let replaced: Vec<String> = changed.iter().filter_map(|image| engine.image_id(&image.name)).collect();
+    let mut note = "unchanged".to_owned();
+    if !changed.is_empty() {
+        say("loading");
+        let parts = archive(&changed)?;
+        note = format!("{} built, {} MB", changed.len(), parts.iter().map(Bytes::len).sum::<usize>() / 1_000_000);
+        engine.load(parts)?;
+    }
+    for Image { name, .. } in &images {
+        share(engine, name, name.split(':').next().unwrap_or(name), &replaced)?;
+    }
+    Ok(Made { note, replaced })
+}
+
+/// Moves the shared tag of `repository` to one of our images. An image of another version that would be left without a name gets `kept-ID`.
+fn share(engine: &Engine, image: &str, repository: &str, replaced: &[String]) -> Result<()> {
+    let holder = engine.image_id(&format!("{repository}:{SHARED_TAG}"));
+    if holder == engine.image_id(image) {
+        return Ok(());
+    }
+    if let Some(id) = holder.filter(|id| !replaced.contains(id) && engine.image_names(id).len() == 1) {
+        let short: String = id.trim_start_matches("sha256:").chars().take(12).collect();
+        engine.tag_image(&id, repository, &format!("kept-{short}"))?;
+    }
+    engine.tag_image(image, repository, SHARED_TAG)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::io::Read as _;
+
+    use super::*;
+
+    #[test]
+    fn a_layer_that_two_images_share_is_in_the_archive_once() {
+        let mut shared = Builder::default();
+        shared.file("/a", b"content", 0o755).expect("a file");
+        let layer = Layer::of(shared).expect("a layer");
+        let image = |name: &str| Image { name: name.to_owned(), run: json!({"Entrypoint": ["/a"]}), layers: vec![&layer] };
+        let (one, two) = (image("x/one:1"), image("x/two:1"));
+        let bytes = archive(&[&one, &two]).expect("an archive").concat();
+        let mut archive = tar::Archive::new(bytes.as_slice());
+        let mut names = Vec::new();
+        let mut manifest = String::new();
+        for entry in archive.entries().expect("entries") {
+            let mut entry = entry.expect("an entry");
+            let name = entry.path().expect("a path").display().to_string();
+            if name == "manifest.json" {
+                entry.read_to_string(&mut manifest).expect("text");
+            }
+            names.push(name);
+        }
+        assert_eq!(names.iter().filter(|name| name.ends_with("layer.tar")).count(), 1, "{names:?}");
+        let manifest: Value = serde_json::from_str(&manifest).expect("JSON");
+        assert_eq!(manifest[1]["RepoTags"], json!(["x/two:1"]));
+        assert_eq!(manifest[0]["Layers"], manifest[1]["Layers"]);
+    }
+
+    #[test]
+    fn the_same_content_has_the_same_fingerprint() {
+        let layer = |text: &[u8]| {
+            let mut builder = Builder::default();
+            builder.file("/a", text, 0o644).expect("a file");
+            Layer::of(builder).expect("a layer")
+        };
+        let of = |layer: &Layer| Image { name: "x".to_owned(), run: json!({}), layers: vec![layer] }.config().1;
+        assert_eq!(of(&layer(b"1")), of(&layer(b"1")));
+        assert_ne!(of(&layer(b"1")), of(&layer(b"2")));
+    }
+}

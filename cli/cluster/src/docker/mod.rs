@@ -1,0 +1,10 @@
+//! The Docker Engine: finding it, checking that it can run nodes, and giving it the images.
+
+mod busybox;
+pub mod endpoint;
+pub mod engine;
+pub mod host_network;
+pub mod images;
+pub mod probe;
+pub mod session;
+pub mod tools;

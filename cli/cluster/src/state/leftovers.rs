@@ -1,0 +1,171 @@
+//! What a cluster leaves on the engine's machine besides containers: control groups, mounts, and its folder or volume. Removing them
+//! needs root on that machine, so a container does it unless this process is that.
+
+use std::fs::{self, File};
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use anyhow::{Context as _, Result};
+use balsa_host::machine::machine_process;
+use balsa_host::needs::is_root;
+use balsa_host::run;
+use clap::Args;
+use nix::mount::{MntFlags, umount2};
+use nix::sched::{CloneFlags, setns};
+
+use crate::definition::layout::Layout;
+use crate::docker::engine::{Engine, force_remove};
+use crate::docker::session::{helper, like_an_agent};
+use crate::docker::{images, probe};
+use crate::state::{self, volume};
+
+/// systemd's runtime units; it exists only where systemd runs.
+const UNITS: &str = "/run/systemd/system";
+
+/// Flags of `clean-up`.
+#[derive(Args, Debug, Clone)]
+pub struct Options {
+    /// Name of the cluster.
+    #[arg(long)]
+    cluster: String,
+    /// Also delete the cluster's data in this state directory.
+    #[arg(long)]
+    wipe: Option<PathBuf>,
+    /// Also undo the mounts in this state directory, which is a volume's.
+    #[arg(long)]
+    unmount: Option<PathBuf>,
+    /// Leave the control groups, which another cluster of this name uses.
+    #[arg(long)]
+    data_only: bool,
+    /// Enter the host's file system first; for a container in the host's PID namespace.
+    #[arg(long)]
+    in_container: bool,
+}
+
+/// Removes the control groups of a cluster that has been `stopped`, and with `wipe` its data.
+pub fn remove_leftovers(engine: Option<&Engine>, layout: &Layout, stopped: bool, wipe: bool) -> Result<()> {
+    let mut options =
+        Options { cluster: layout.cluster.clone(), wipe: None, unmount: None, data_only: !stopped, in_container: false };
+    let Some(engine) = engine.filter(|_| layout.in_volume) else {
+        options.wipe = wipe.then(|| layout.state.clone());
+        return engine.filter(|_| !is_root()).map_or_else(|| clean_up(&options), |engine| in_container(engine, &options));
+    };
+    let found = volume::find(engine, layout)?.filter(|found| wipe && volume::cluster_of(found) == Some(&layout.cluster));
+    options.unmount = found.map(|found| found.mountpoint.into());
+    in_container(engine, &options)?;
+    if options.unmount.is_some() {
+        // An `up` that was killed may have left it.
+        let name = state::container(layout);
+        engine.call("removing a container", async |api| match api.inspect_container(&name, None).await {
+            Ok(found) if found.path.as_deref() == Some("/balsa") => force_remove(api, &name).await,
+            _ => Ok(()),
+        })?;
+        crate::containers::retrying(|| volume::remove(engine, layout))?;
+    }
+    if wipe { crate::disk::wipe::wipe(&layout.state, &layout.cluster) } else { Ok(()) }
+}
+
+fn in_container(engine: &Engine, options: &Options) -> Result<()> {
+    // The images may have been removed since `up`.
+    images::make(engine, None, &|_| {})?;
+    let mut words = vec!["clean-up".to_owned(), format!("--cluster={}", options.cluster), "--in-container".to_owned()];
+    words.extend(options.wipe.iter().map(|state| format!("--wipe={}", state.display())));
+    words.extend(options.unmount.iter().map(|state| format!("--unmount={}", state.display())));
+    words.extend(options.data_only.then(|| "--data-only".to_owned()));
+    // For an engine whose containers may not enter the host's file system.
+    let cgroups = probe::needs_root_mount(engine, &[])?.then_some(Path::new("/sys/fs/cgroup"));
+    let folders = options.wipe.iter().map(PathBuf::as_path).filter(|state| state.exists()).chain(cgroups);
+    let mut host = like_an_agent(false);
+    host.binds = Some(folders.map(|folder| format!("{0}:{0}", folder.display())).collect());
+    engine.run_to_end(helper(&images::helper_image(), &Vec::from_iter(words.iter().map(String::as_str)), &[], host))?;
+    // The container cannot remove a folder that is mounted into it.
+    options.wipe.iter().for_each(|state| drop(fs::remove_dir(state)));
+    Ok(())
+}
+
+/// The verb `clean-up`.
+pub fn clean_up(options: &Options) -> Result<()> {
+    if options.in_container {
+        match File::open(machine_process().join("ns/mnt")) {
+            Ok(machine) => setns(machine, CloneFlags::CLONE_NEWNS).context("cannot enter the host's file system")?,
+            // The mounted folders have to do.
+            Err(error) if error.kind() == std::io::ErrorKind::PermissionDenied => {}
+            Err(error) => return Err(error).context("cannot open the host's mount namespace"),
+        }
+    }
+    if !options.data_only {
+        remove_slices(&options.cluster);
+        remove_cgroups(&options.cluster);
+    }
+    options.wipe.iter().chain(&options.unmount).try_for_each(|state| unmount_below(&state.join("nodes")))?;
+    options.wipe.iter().try_for_each(|state| crate::disk::wipe::wipe(state, &options.cluster))
+}
+
+/// Stops the pods' systemd slices and removes their unit files.
+fn remove_slices(cluster: &str) {
+    // systemd reads a dash as a step down.
+    let slice = format!("balsa-{}", cluster.replace('-', "_"));
+    if !Path::new(UNITS).is_dir() {
+        return;
+    }
+    // One that is not there any more is stopped.
+    run::output(Command::new("systemctl").args(["stop", &format!("{slice}.slice")])).ok();
+    let others = fs::read_dir("/sys/fs/cgroup/balsa.slice").into_iter().flatten().flatten();
+    if !others.into_iter().any(|entry| entry.file_type().is_ok_and(|kind| kind.is_dir())) {
+        run::output(Command::new("systemctl").args(["stop", "balsa.slice"])).ok();
+    }
+    let units = fs::read_dir(UNITS).into_iter().flatten().flatten();
+    let own = units.filter(|unit| unit.file_name().to_string_lossy().starts_with(&format!("{slice}-")));
+    own.for_each(|unit| drop(fs::remove_file(unit.path())));
+}
+
+/// The engine leaves the pods' cgroup folders behind.
+fn remove_cgroups(cluster: &str) {
+    let Ok(hierarchies) = fs::read_dir("/sys/fs/cgroup") else { return };
+    let roots = hierarchies.flatten().map(|entry| entry.path()).chain([PathBuf::from("/sys/fs/cgroup")]);
+    for root in roots {
+        remove_empty_tree(&root.join("balsa").join(cluster));
+        // Other clusters' folders keep it.
+        fs::remove_dir(root.join("balsa")).ok();
+    }
+}
+
+/// Depth first; a folder that still has processes in it stays, which is no error here.
+fn remove_empty_tree(folder: &Path) {
+    if let Ok(entries) = fs::read_dir(folder) {
+        for entry in entries.flatten().filter(|entry| entry.file_type().is_ok_and(|kind| kind.is_dir())) {
+            remove_empty_tree(&entry.path());
+        }
+    }
+    fs::remove_dir(folder).ok();
+}
+
+/// Takes away what node agents and storage drivers have mounted there: nothing of it is to be removed with the folder.
+fn unmount_below(folder: &Path) -> Result<()> {
+    let table = fs::read_to_string("/proc/self/mountinfo").unwrap_or_default();
+    for point in mounts_below(&table, folder) {
+        umount2(point.as_str(), MntFlags::MNT_DETACH).with_context(|| format!("cannot unmount {point}"))?;
+    }
+    Ok(())
+}
+
+/// Mount points below a folder, the innermost first.
+fn mounts_below(mountinfo: &str, folder: &Path) -> Vec<String> {
+    let points = mountinfo.lines().filter_map(|line| line.split(' ').nth(4)).map(|point| point.replace("\\040", " "));
+    let mut below: Vec<String> = points.filter(|point| Path::new(point).starts_with(folder)).collect();
+    below.reverse();
+    below
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn what_is_mounted_innermost_goes_first() {
+        let table = "1 0 8:1 / / rw - ext4 a rw\n2 1 8:1 / /s/nodes/n1/kubelet rw shared:1 - ext4 a rw\n\
+                     3 2 0:9 / /s/nodes/n1/kubelet/pods/u\\040v rw - tmpfs t rw\n4 1 0:8 / /s/nodes2 rw - tmpfs t rw";
+        let points = mounts_below(table, Path::new("/s/nodes"));
+        assert_eq!(points, ["/s/nodes/n1/kubelet/pods/u v", "/s/nodes/n1/kubelet"]);
+    }
+}

@@ -1,0 +1,204 @@
+//! What `up` does to a cluster's state, in a folder of this machine or in a volume.
+//!
+//! For a volume the same requests go to a container that has it mounted. That container's name is also the lock between commands
+//! on different machines.
+
+pub mod leftovers;
+pub mod select;
+pub mod volume;
+
+use std::cell::RefCell;
+use std::io::{BufRead as _, Write as _};
+use std::path::Path;
+use std::time::{Duration, Instant};
+
+use anyhow::{Context as _, Result, anyhow, ensure};
+use bollard::errors::Error as EngineError;
+use bollard::models::HostConfig;
+use bollard::query_parameters::UploadToContainerOptionsBuilder;
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+use tokio::io::AsyncWriteExt as _;
+
+use crate::containers::cni;
+use crate::definition::adopt::Services;
+use crate::definition::layout::{Layout, MOUNT};
+use crate::definition::settings::Settings;
+use crate::disk::index::Index;
+use crate::disk::{folder, pki, preflight};
+use crate::docker::engine::{self, Engine, force_remove};
+use crate::docker::images;
+use crate::docker::session::{NO_LABELS, Session, helper};
+use crate::plan;
+
+/// The longest wait for another command.
+const TIMEOUT: Duration = Duration::from_secs(600);
+/// After this long, a container of that name that does not run was left by a command that was killed.
+const ABANDONED: Duration = Duration::from_secs(3);
+const POLL: Duration = Duration::from_millis(100);
+/// Where the container gets a copy of `--cni-conf`.
+const CNI: &str = "/tmp/cni";
+
+/// One read or change. Each has the function of that name in [`folder`], [`pki`] or [`cni`].
+#[derive(Debug, Serialize, Deserialize)]
+pub enum Request {
+    Inspect(Services),
+    WriteRecord(Settings),
+    WriteVoters(u8),
+    /// The name of a folder in `data`.
+    SetAside(String),
+    StoresWithData(Settings),
+    Volumes,
+    MakeCertificates(Settings),
+    WriteKeys(std::collections::BTreeMap<String, String>),
+    InstallCni(Settings),
+}
+
+fn execute(state: &Path, request: Request) -> Result<Value> {
+    let here = |settings| Layout { state: state.to_owned(), ..Layout::new(settings) };
+    Ok(match request {
+        Request::Inspect(running) => json!(folder::inspect(state, || Ok(running))?),
+        Request::WriteRecord(settings) => json!(folder::write_record(&here(settings))?),
+        Request::WriteVoters(voters) => json!(folder::write_voters(state, voters)?),
+        Request::SetAside(name) => json!(folder::set_aside(&state.join("data").join(name))?),
+        Request::StoresWithData(settings) => json!(folder::stores_with_data(&here(settings))?),
+        Request::Volumes => json!(folder::volumes(state)?),
+        Request::MakeCertificates(settings) => json!(pki::make(&here(settings)).map(drop)?),
+        Request::WriteKeys(files) => json!(pki::write_keys(state, &files)?),
+        Request::InstallCni(settings) => json!(cni::install(&here(settings))?),
+    })
+}
+
+/// The verb `state`: the container's end.
+pub fn serve() -> Result<()> {
+    preflight::check_room(Path::new(MOUNT)).context("the Docker Engine's disk is full: free space there")?;
+    for line in std::io::stdin().lock().lines() {
+        let answer = execute(Path::new(MOUNT), serde_json::from_str(&line?)?).map_err(|error| format!("{error:#}"));
+        writeln!(std::io::stdout(), "{}", json!(answer))?;
+    }
+    Ok(())
+}
+
+/// The name of that container.
+pub fn container(layout: &Layout) -> String {
+    layout.container("state")
+}
+
+/// A cluster's state. For a volume, the first request creates it and needs this program's images.
+pub struct State<'e> {
+    engine: &'e Engine,
+    /// Only its name and place count.
+    place: Layout,
+    session: RefCell<Option<Session>>,
+}
+
+impl<'e> State<'e> {
+    pub fn new(engine: &'e Engine, place: Layout) -> Self {
+        Self { engine, place, session: RefCell::default() }
+    }
+
+    /// Returns when no container has the name. Removes one that a killed command has left.
+    fn await_name(&self, name: &str, started: Instant) -> Result<()> {
+        let mut announced = false;
+        while let Ok(holder) = self.engine.block_on(async |api| api.inspect_container(name, None).await) {
+            ensure!(holder.path.as_deref() == Some("/balsa"), plan::name_is_taken(name));
+            ensure!(started.elapsed() < TIMEOUT, "the container {name} has held the cluster for ten minutes: remove it");
+            if started.elapsed() > ABANDONED && holder.state.and_then(|state| state.running) == Some(false) {
+                let id = holder.id.unwrap_or_default();
+                self.engine.call("removing an abandoned container", async |api| force_remove(api, &id).await)?;
+            } else if started.elapsed() > 2 * ABANDONED && !std::mem::replace(&mut announced, true) {
+                eprintln!("waiting for another `up` (container {name}); if there is none, remove that container");
+            }
+            std::thread::sleep(POLL);
+        }
+        Ok(())
+    }
+
+    fn start(&self) -> Result<Session> {
+        let binds = Some(vec![format!("{}:{MOUNT}", self.place.volume())]);
+        let host = HostConfig { binds, security_opt: Some(vec![NO_LABELS.to_owned()]), ..HostConfig::default() };
+        let (name, body) = (container(&self.place), helper(&images::helper_image(), &["state"], &[], host));
+        let started = Instant::now();
+        loop {
+            self.await_name(&name, started)?;
+            volume::create(self.engine, &self.place)?;
+            let session = self.engine.call("opening the cluster's volume", async |api| {
+                match Session::start(api, Some(name.clone()), body.clone()).await {
+                    // Another command was quicker.
+                    Err(EngineError::DockerResponseServerError { status_code: 409, .. }) if started.elapsed() < TIMEOUT => {
+                        Ok(None)
+                    }
+                    other => other.map(Some),
+                }
+            })?;
+            match session {
+                Some(session) => return Ok(session),
+                None => std::thread::sleep(POLL),
+            }
+        }
+    }
+
+    fn with_session<T>(&self, work: impl FnOnce(&mut Session) -> Result<T>) -> Result<T> {
+        let mut slot = self.session.borrow_mut();
+        let session = slot.take().map_or_else(|| self.start(), Ok)?;
+        work(slot.insert(session))
+    }
+
+    /// Carries a request out. Not for async callers.
+    pub fn call<T: DeserializeOwned>(&self, request: Request) -> Result<T> {
+        if !self.place.in_volume {
+            return Ok(serde_json::from_value(execute(&self.place.state, request)?)?);
+        }
+        let answer: Option<Result<T, String>> = self.with_session(|session| {
+            self.engine.block_on(async |_| {
+                // If the container has exited, its message says more than this error.
+                session.input.write_all(format!("{}\n", json!(request)).as_bytes()).await.and(session.input.flush().await).ok();
+                session.read().await
+            })
+        })?;
+        answer
+            .with_context(|| engine::lost(&self.engine.endpoint))?
+            .map_err(|cause| anyhow!("in the volume {}: {cause}", self.place.volume()))
+    }
+
+    /// Writes the record, and what leads this user to it.
+    pub fn write_record(&self, record: &Layout) -> Result<()> {
+        self.call::<()>(Request::WriteRecord(record.settings()))?;
+        if record.in_volume {
+            volume::note_current(self.engine, record, &[])?;
+            folder::write_record_alone(record)?;
+        }
+        // Without the index the cluster is found while it runs, and by --state.
+        Index::of_user().inspect(|index| drop(index.add(&record.cluster, &record.state)));
+        Ok(())
+    }
+
+    /// Brings the user's copy of the record and the keys up to date.
+    pub fn update_copy(&self) -> Result<()> {
+        if self.place.in_volume {
+            self.with_session(|session| volume::copy(self.engine, &self.place, &session.id))?;
+        }
+        Ok(())
+    }
+
+    /// Gives each node the files of `--cni-conf`.
+    pub fn install_cni(&self, layout: &Layout) -> Result<()> {
+        let Some(folder) = layout.cni_conf.as_ref().filter(|_| layout.in_volume) else { return cni::install(layout) };
+        let archive = bollard::body_full(cni::archive(folder, CNI)?.into());
+        let options = UploadToContainerOptionsBuilder::default().path("/").build();
+        self.with_session(|session| {
+            self.engine.call("copying --cni-conf", async |api| api.upload_to_container(&session.id, Some(options), archive).await)
+        })?;
+        self.call(Request::InstallCni(Settings { cni_conf: Some(CNI.into()), ..layout.settings() }))
+    }
+}
+
+impl Drop for State<'_> {
+    /// The name is free when the command has ended.
+    fn drop(&mut self) {
+        if let Some(session) = self.session.get_mut().take() {
+            self.engine.block_on(async |api| force_remove(api, &session.id).await).ok();
+        }
+    }
+}

@@ -1,0 +1,166 @@
+//! A cluster whose state is in a named volume, and the copy of its record and keys that the user's folder holds for commands.
+//!
+//! The volume is laid out as a cluster's folder is. The copy may be deleted at any time: it is read again from a container.
+
+use std::collections::HashMap;
+use std::fs;
+use std::io::Read as _;
+use std::path::{Component, Path};
+
+use anyhow::{Context as _, Result, ensure};
+use balsa_process::pki::{is_in_last_third, write_private};
+use bollard::errors::Error as EngineError;
+use bollard::models::{HostConfig, Volume, VolumeCreateRequest};
+use bollard::query_parameters::{DownloadFromContainerOptionsBuilder, ListVolumesOptionsBuilder, RemoveVolumeOptions};
+use futures::TryStreamExt as _;
+use k8s_openapi::jiff::Timestamp;
+use sha2::{Digest as _, Sha256};
+
+use crate::containers::summary::POD_CLUSTER;
+use crate::definition::layout::{Layout, MOUNT, VOLUME};
+use crate::definition::machine::AGENT;
+use crate::definition::owner::{self, Container};
+use crate::disk::folder::{self, COPY_MARK, RECORD};
+use crate::disk::{kubeconfig, pki};
+use crate::docker::engine::{Engine, force_remove, ignore_missing};
+use crate::docker::session::{NO_LABELS, Session, helper};
+use crate::support::files;
+
+/// The volume with this cluster's volume name, with or without our labels.
+pub fn find(engine: &Engine, layout: &Layout) -> Result<Option<Volume>> {
+    engine.call("inspecting the cluster's volume", async |api| match api.inspect_volume(&layout.volume()).await {
+        Err(EngineError::DockerResponseServerError { status_code: 404, .. }) => Ok(None),
+        found => found.map(Some),
+    })
+}
+
+/// The cluster that owns this volume.
+pub fn cluster_of(volume: &Volume) -> Option<&str> {
+    volume.labels.get(owner::CLUSTER).map(String::as_str)
+}
+
+/// The names of the clusters that have a volume.
+pub fn clusters(engine: &Engine) -> Result<Vec<String>> {
+    let options = ListVolumesOptionsBuilder::default().filters(&HashMap::from([("label", vec![owner::CLUSTER])])).build();
+    let listed = engine.call("listing volumes", async |api| api.list_volumes(Some(options)).await)?;
+    Ok(listed.volumes.iter().flatten().filter_map(cluster_of).map(str::to_owned).collect())
+}
+
+/// Creates it, with the labels by which Compose takes it for its own. One that exists stays.
+pub fn create(engine: &Engine, layout: &Layout) -> Result<()> {
+    let labels =
+        [(owner::CLUSTER, layout.cluster.as_str()), (owner::PROJECT, &layout.cluster), ("com.docker.compose.volume", VOLUME)];
+    let labels = Some(labels.map(|(name, value)| (name.to_owned(), value.to_owned())).into());
+    let request = VolumeCreateRequest { name: Some(layout.volume()), labels, ..VolumeCreateRequest::default() };
+    engine.call("creating the cluster's volume", async |api| api.create_volume(request).await).map(drop)
+}
+
+/// Deletes it.
+pub fn remove(engine: &Engine, layout: &Layout) -> Result<()> {
+    engine.call("deleting the cluster's volume", async |api| {
+        ignore_missing(api.remove_volume(&layout.volume(), None::<RemoveVolumeOptions>).await)
+    })
+}
+
+/// Whether a folder holds such a copy.
+pub fn is_copy(folder: &Path) -> bool {
+    folder.join(COPY_MARK).exists()
+}
+
+/// The mark's text: the engine, and the containers that there were. Record and keys change only together with those.
+fn mark<'c>(engine: &Engine, containers: impl Iterator<Item = &'c Container>) -> String {
+    let mut ids: Vec<&str> = containers.map(|container| container.id.as_str()).collect();
+    ids.sort_unstable();
+    format!("{}\n{:x}\n", engine.info.id.as_deref().unwrap_or_default(), Sha256::digest(ids.concat()))
+}
+
+/// Whether the copy in a folder was read from this engine.
+pub fn is_copy_from(engine: &Engine, folder: &Path) -> bool {
+    fs::read_to_string(folder.join(COPY_MARK)).is_ok_and(|text| text.lines().next() == engine.info.id.as_deref())
+}
+
+/// Notes that the copy is current for these containers.
+pub fn note_current(engine: &Engine, layout: &Layout, containers: &[&Container]) -> Result<()> {
+    folder::write(&layout.state.join(COPY_MARK), &mark(engine, containers.iter().copied()))
+}
+
+/// Brings the copy up to date from the cluster's containers, if it has any.
+pub fn refresh(engine: &Engine, layout: &Layout, containers: &[&Container]) -> Result<()> {
+    let is_marked =
+        fs::read_to_string(layout.state.join(COPY_MARK)).is_ok_and(|text| text == mark(engine, containers.iter().copied()));
+    // An agent renews its own certificate, while its container stays.
+    let agent = fs::read(layout.state.join("pki").join(AGENT).join("tls.crt"));
+    if is_marked && !agent.is_ok_and(|pem| is_in_last_third(&pem, Timestamp::now())) {
+        return Ok(());
+    }
+    let with_volume = containers.iter().filter(|container| container.state.is_some());
+    let is_whole = match with_volume.max_by_key(|container| (!container.has_binds, container.runs)) {
+        Some(source) if source.has_binds => copy_with_helper(engine, layout, source)?,
+        Some(source) => copy(engine, layout, &source.id)?,
+        None => false,
+    };
+    // Compose creates the containers before the volume has a record.
+    if is_whole { note_current(engine, layout, containers) } else { Ok(()) }
+}
+
+/// [`copy`] from a short-lived container of the same image that mounts the volume alone.
+fn copy_with_helper(engine: &Engine, layout: &Layout, source: &Container) -> Result<bool> {
+    let binds = Some(vec![format!("{}:{MOUNT}", layout.volume())]);
+    let host = HostConfig { binds, security_opt: Some(vec![NO_LABELS.to_owned()]), ..HostConfig::default() };
+    let session = engine.call("opening the cluster's volume", async |api| {
+        let image = api.inspect_container(&source.id, None).await?.image.unwrap_or_default();
+        Session::start(api, None, helper(&image, &["state"], &[(POD_CLUSTER, &layout.cluster)], host)).await
+    })?;
+    let copied = copy(engine, layout, &session.id);
+    engine.call("removing a container", async |api| force_remove(api, &session.id).await)?;
+    copied
+}
+
+/// Copies the record and the keys from a container that has the volume. Returns whether it had both.
+///
+/// The container must not mount `/`: on Docker 20.10 each download from it doubles the machine's mounts.
+pub fn copy(engine: &Engine, layout: &Layout, container: &str) -> Result<bool> {
+    let local = &layout.state;
+    files::create_folder(local).with_context(|| format!("cannot create {}", local.display()))?;
+    note_current(engine, layout, &[])?;
+    for name in [RECORD, "pki"] {
+        let options = DownloadFromContainerOptionsBuilder::default().path(&format!("{MOUNT}/{name}")).build();
+        let parts = engine.call("reading the cluster's volume", async |api| {
+            match api.download_from_container(container, Some(options)).try_collect::<Vec<_>>().await {
+                Err(EngineError::DockerResponseServerError { status_code: 404, .. }) => Ok(None),
+                other => other.map(Some),
+            }
+        })?;
+        let Some(parts) = parts else { return Ok(false) };
+        unpack(&parts.concat(), local).with_context(|| format!("cannot copy {name} to {}", local.display()))?;
+    }
+    let recorded =
+        Layout { state: local.clone(), ..Layout::new(crate::definition::settings::Settings::read(&local.join(RECORD))?) };
+    if recorded.is_worker() {
+        return Ok(pki::own(&recorded).is_ok());
+    }
+    let Ok((admin, _)) = pki::admin(&recorded) else { return Ok(false) };
+    kubeconfig::write_own(&recorded, &admin).map(|()| true)
+}
+
+/// Writes the files of an archive that differ, for this user alone.
+fn unpack(archive: &[u8], local: &Path) -> Result<()> {
+    for entry in tar::Archive::new(archive).entries()? {
+        let mut entry = entry?;
+        let name = entry.path()?.into_owned();
+        ensure!(
+            name.components().all(|part| matches!(part, Component::Normal(_))),
+            "the engine sent the path {}",
+            name.display()
+        );
+        if entry.header().entry_type().is_file() {
+            let (path, mut text) = (local.join(name), String::new());
+            entry.read_to_string(&mut text)?;
+            if fs::read_to_string(&path).ok().as_ref() != Some(&text) {
+                fs::create_dir_all(path.parent().unwrap_or(local))?;
+                write_private(&path, &text)?;
+            }
+        }
+    }
+    Ok(())
+}
