@@ -13,10 +13,10 @@ use futures::future::{join_all, try_join_all};
 use serde_json::{Value, json};
 use tokio::time::{sleep, timeout};
 
-use super::check::Program;
 use super::exec::{self, Exec};
 use super::{Context, Monitor, Observed, POLL, STEADY, Trace, await_recovery};
 use crate::cluster::retry;
+use crate::experiment::check::Program;
 use crate::nemesis::Injection;
 use crate::pods::Pods;
 use crate::values::micros;

@@ -10,10 +10,10 @@ use balsa_checks::record::Micros;
 use balsa_checks::{Checked, MAX_OPERATIONS, Operation, Problem};
 use tokio::time::{sleep, timeout};
 
-use super::check::{Program, When};
 use super::exec::{self, Exec};
-use super::{Check, Context, Monitor, Observed, STEADY};
+use super::{Context, Monitor, Observed, STEADY};
 use crate::cluster::retry;
+use crate::experiment::check::{Check, Program, When};
 use crate::nemesis::Injection;
 use crate::pods::Pods;
 use crate::values::micros;

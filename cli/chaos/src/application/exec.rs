@@ -17,8 +17,8 @@ use tokio_util::codec::{FramedRead, LinesCodec};
 use tokio_util::io::StreamReader;
 
 use super::Context;
-use super::check::Program;
 use crate::cluster::{Cluster, Process, retry};
+use crate::experiment::check::Program;
 use crate::injectors::Injector;
 use crate::order::{Action, Details, Order};
 use crate::pods::{Part, Pods};

@@ -10,11 +10,11 @@ use bollard::query_parameters::LogsOptionsBuilder;
 use futures::StreamExt as _;
 use jiff::Timestamp;
 
-use super::check::Program;
 use super::client::{FINAL_READ, judge};
 use super::exec::{self, MAX_LINE};
 use super::{Context, Monitor, Observed, STEADY};
 use crate::cluster::{Process, retry};
+use crate::experiment::check::Program;
 use crate::nemesis::Injection;
 use crate::workload::Clock;
 

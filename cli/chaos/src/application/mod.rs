@@ -1,7 +1,6 @@
 //! The checks of a user's application: each is confirmed before the first fault, watched during the run, and judged at its end.
 
 pub mod advice;
-mod check;
 mod client;
 mod command;
 pub mod discover;
@@ -27,10 +26,10 @@ use serde::Serialize;
 
 use crate::cluster::Cluster;
 use crate::experiment::Experiment;
+use crate::experiment::check::Check;
 use crate::nemesis::{Disturbed, Injection};
 use crate::workload::Clock;
 use crate::yaml::Invalid;
-pub use check::Check;
 pub use exec::stop_commands;
 use harm::Advice;
 

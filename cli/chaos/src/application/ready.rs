@@ -10,8 +10,9 @@ use balsa_checks::counted;
 use balsa_checks::record::{Micros, SECOND};
 use balsa_checks::{Checked, Operation, Problem, seconds};
 
-use super::{Check, Context, Monitor, Observed, POLL, STEADY, Trace, await_recovery};
+use super::{Context, Monitor, Observed, POLL, STEADY, Trace, await_recovery};
 use crate::cluster::retry;
+use crate::experiment::check::Check;
 use crate::nemesis::Injection;
 use crate::pods::{By, Owner, Pods};
 use crate::values::micros;

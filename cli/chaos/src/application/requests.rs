@@ -14,10 +14,11 @@ use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use tokio::sync::Mutex;
 use tokio::time::sleep;
 
-use super::advice::Route;
+use super::advice::{self, Route};
 use super::workloads::{self, Workload};
-use super::{Check, Context, Monitor, Observed, POLL, STEADY, advice, await_recovery, check};
+use super::{Context, Monitor, Observed, POLL, STEADY, await_recovery};
 use crate::cluster::Process;
+use crate::experiment::check::{self, Check};
 use crate::injectors::Injector;
 use crate::nemesis::Injection;
 use crate::order::{Action, Details, Http, Order, Reply, Sides};

@@ -1,5 +1,7 @@
 //! Experiments: the YAML format, its validation, and the ready-made ones.
 
+pub mod check;
+
 use std::collections::BTreeSet;
 use std::io::Read as _;
 use std::path::Path;
@@ -10,12 +12,12 @@ use anyhow::{Context as _, Result, bail, ensure};
 use balsa_checks::PROMISES;
 use serde::{Deserialize, Deserializer};
 
-use crate::application::Check;
 use crate::application::harm::{Advice, NotTried};
 use crate::fault::Fault;
 use crate::pods::Name;
 use crate::values::Span;
 use crate::yaml::{self, Invalid, require};
+use check::Check;
 
 const MAX_BYTES: usize = 64 << 10;
 const MAX_FAULTS: usize = 300;
@@ -23,7 +25,7 @@ pub const MAX_CHECKS: usize = 20;
 const MAX_LOAD_KIB: u64 = 64 << 10;
 
 macro_rules! built_in {
-    ($($name:literal),* $(,)?) => { [$(($name, include_str!(concat!("../experiments/", $name, ".yaml")))),*] };
+    ($($name:literal),* $(,)?) => { [$(($name, include_str!(concat!("../../experiments/", $name, ".yaml")))),*] };
 }
 
 const BUILT_IN: [(&str, &str); 21] = built_in![
