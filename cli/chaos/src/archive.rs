@@ -12,8 +12,7 @@ use prost::Message as _;
 use serde_json::from_slice;
 use tonic::transport::Channel;
 
-use crate::cluster::retry;
-use crate::target::Role;
+use crate::cluster::{Role, retry};
 use crate::workload::{self, KEYS, Workload, prefix_end, writes};
 
 const MAX_MESSAGE: usize = 256 << 20;

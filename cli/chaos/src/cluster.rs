@@ -19,6 +19,7 @@ use balsa_proto::etcd::etcdserverpb::{MoveLeaderRequest, StatusRequest, StatusRe
 use bollard::Docker;
 use bollard::models::ContainerSummary;
 use bollard::query_parameters::ListContainersOptionsBuilder;
+use clap::ValueEnum;
 use futures::future::{join_all, select_ok};
 use http::Method;
 use k8s_openapi::api::core::v1::{Node, Service};
@@ -29,8 +30,6 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use tokio::time::{sleep, timeout};
 use tonic::transport::Channel;
-
-use crate::target::Role;
 
 /// The deadline of one request.
 pub const TIMEOUT: Duration = Duration::from_secs(3);
@@ -51,6 +50,33 @@ pub struct Site {
 
 /// Its processes share the machine's network, and the injectors run on one engine.
 pub const ON_MACHINES: &str = "in a cluster of machines, only `fault kill`, `pause` and `delete` work, on the control-plane processes and pods of this machine";
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum, Serialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Role {
+    Store,
+    Apiserver,
+    Scheduler,
+    Controllers,
+    Node,
+    Observer,
+}
+
+impl Role {
+    /// The role of a process: its name without the number.
+    pub fn of(name: &str) -> Option<Self> {
+        ValueEnum::from_str(name.trim_end_matches(|c: char| c.is_ascii_digit()), false).ok()
+    }
+
+    /// The Lease in kube-system that elects its leader.
+    pub fn lease(self) -> Option<&'static str> {
+        match self {
+            Self::Scheduler => Some("kube-scheduler"),
+            Self::Controllers => Some("kube-controller-manager"),
+            _ => None,
+        }
+    }
+}
 
 /// A process of the cluster, or a container of a pod.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]

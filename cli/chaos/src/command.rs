@@ -6,25 +6,26 @@ use std::process::ExitCode;
 
 use anyhow::{Context as _, Result, anyhow, bail, ensure};
 use balsa_checks::Verdict;
-use balsa_process::failpoint::PLANTED_BUGS;
 use clap::{Args, Subcommand};
 use tokio::runtime::Runtime;
 
+use crate::application;
 use crate::application::discover::{self, Subject};
 use crate::application::harm::CONSENT;
+use crate::clock::Clock;
 use crate::cluster::{Cluster, Site};
 use crate::experiment::Experiment;
 use crate::fault::{Fault, Kind};
 use crate::nemesis::Nemesis;
 use crate::pods::{Name, Pick, Pods};
 use crate::recorded::RecordedRun;
-use crate::report::{self, Report, announce, progress};
+use crate::report::{self, Report};
+use crate::run::{self, EngineOptions, RunOptions};
 use crate::target::Target;
+use crate::terminal::{announce, progress};
 use crate::values::{Span, shell_word};
 use crate::victims::Victims;
-use crate::workload::proxy::Lie;
-use crate::workload::{self, Clock};
-use crate::{application, injectors, run, schedule};
+use crate::{injectors, schedule, workload};
 
 /// The exit code of UNKNOWN, and of a run that could not take place.
 pub const UNKNOWN: u8 = 2;
@@ -70,34 +71,6 @@ enum ChaosVerb {
     },
     /// List the ready-made experiments.
     List,
-}
-
-#[derive(Args, Debug, Clone)]
-pub(crate) struct RunOptions {
-    /// Decides the faults and random targets [default: at random].
-    #[arg(long, global = true)]
-    seed: Option<u64>,
-    /// Leave the workload's namespace and keys until the next run.
-    #[arg(long, global = true)]
-    keep: bool,
-    /// Where reports and junit.xml go [default: a new folder in chaos-runs/ of the cluster's folder].
-    #[arg(long, global = true, value_name = "DIR")]
-    report: Option<PathBuf>,
-    /// Test the checkers: falsify one message between the cluster and the workload.
-    #[arg(long, global = true)]
-    pub lie: Option<Lie>,
-    /// Test the checkers: switch on a bug in stores built with the feature planted-bugs. It can corrupt the cluster's data.
-    #[arg(long, global = true, value_name = "BUG", value_parser = PLANTED_BUGS)]
-    pub plant: Option<String>,
-    #[command(flatten)]
-    pub engine: EngineOptions,
-}
-
-#[derive(Args, Debug, Clone)]
-pub(crate) struct EngineOptions {
-    /// Allow engine-restart although the engine runs containers outside this cluster.
-    #[arg(long, global = true)]
-    pub shared_engine: bool,
 }
 
 /// Flags of `fault`.

@@ -6,8 +6,9 @@ use std::time::Duration;
 use clap::ValueEnum;
 use serde::{Deserialize, Serialize};
 
+use crate::cluster::Role;
 use crate::pods::By;
-use crate::target::{Choice, Role, Target};
+use crate::target::{Choice, Target};
 use crate::values::{Amount, MAX_DURATION, Offset, Percent, Span, word};
 use crate::yaml::{Invalid, require};
 

@@ -15,10 +15,10 @@ use k8s_openapi::api::core::v1::Node;
 use tokio::io::AsyncWriteExt as _;
 use tokio::time::timeout_at;
 
-use crate::cluster::{Cluster, POD_CLUSTER, Process, collection, is_running, is_sandbox, label, retry};
-use crate::inject::{Unsupported, drain};
+use crate::cluster::{Cluster, POD_CLUSTER, Process, Role, collection, is_running, is_sandbox, label, retry};
+use crate::inject::drain;
 use crate::order::{Action, Effect, Order, Reply, Sides};
-use crate::target::Role;
+use crate::unsupported::Unsupported;
 
 /// The label of injectors' containers.
 const INJECTOR: (&str, &str) = ("balsa.injector", "true");

@@ -10,17 +10,17 @@ use bollard::query_parameters::EventsOptionsBuilder;
 use futures::{Stream, StreamExt as _};
 use serde::Serialize;
 
+use crate::clock::Clock;
+pub use crate::cluster::Role;
 use crate::cluster::{Cluster, SERVICE, Site, is_running, label};
 use crate::fault::{Fault, Kind};
 use crate::injectors;
 use crate::nemesis::Nemesis;
 use crate::order::{Action, Order};
 use crate::pods::By;
-pub use crate::target::Role;
 use crate::target::Target;
 use crate::values::{Span, word};
 use crate::victims::Victims;
-use crate::workload::Clock;
 
 const REPLICATED: &[&str] = &["apiserver", "scheduler", "controllers"];
 

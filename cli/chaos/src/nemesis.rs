@@ -13,17 +13,18 @@ use serde::Serialize;
 use serde_json::json;
 use tokio::time::{sleep, sleep_until};
 
-use crate::cluster::{Cluster, POD_CLUSTER, PROJECT, collection, is_running, label, retry};
+use crate::clock::Clock;
+use crate::cluster::{Cluster, POD_CLUSTER, PROJECT, Role, collection, is_running, label, retry};
 use crate::fault::{Fault, Kind};
-use crate::inject::{Unsupported, engine};
+use crate::inject::engine;
 use crate::injectors::{GRACE, Injector};
 use crate::order::{Action, Effect, Order, Reply};
 use crate::pods::Pods;
 use crate::recorded::Recorded;
-use crate::report::announce;
-use crate::target::{Role, Target};
+use crate::target::Target;
+use crate::terminal::announce;
+use crate::unsupported::Unsupported;
 use crate::victims::Victims;
-use crate::workload::Clock;
 
 /// How often the pods of a fault are looked up again.
 const FOLLOW: Duration = Duration::from_millis(250);

@@ -15,6 +15,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::cluster::Process;
 use crate::fault::Kind;
+use crate::unsupported::Unsupported;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Action {
@@ -148,6 +149,12 @@ pub enum Effect {
     /// This machine or cluster cannot do it.
     Skipped(String),
     Failed(String),
+}
+
+impl From<anyhow::Error> for Effect {
+    fn from(error: anyhow::Error) -> Self {
+        if error.is::<Unsupported>() { Self::Skipped(format!("{error:#}")) } else { Self::Failed(format!("{error:#}")) }
+    }
 }
 
 impl std::fmt::Display for Effect {

@@ -20,7 +20,7 @@ use serde::de::DeserializeOwned;
 use serde_json::Value;
 
 use crate::cluster::{Cluster, Process, collection, is_running, is_sandbox, label};
-use crate::inject::Unsupported;
+use crate::unsupported::Unsupported;
 use crate::values::Percent;
 use crate::yaml::from_text;
 

@@ -12,11 +12,10 @@ use balsa_proto::observer::{ReportRequest, Step};
 use balsa_proto::steps::{EXPERIMENTS, FAULTS, Stage, report_of};
 use jiff::Timestamp;
 
-use crate::cluster::{Cluster, Process};
+use crate::cluster::{Cluster, Process, Role};
 use crate::experiment::Experiment;
 use crate::fault::Kind;
 use crate::order::Sides;
-use crate::target::Role;
 use crate::values::word;
 
 /// The observer may be down, or be the fault's target.

@@ -1,11 +1,13 @@
 //! One experiment from the preflight checks to the findings.
 
+use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, ensure};
 use balsa_checks::record::{End, Micros, Record};
 use balsa_process::failpoint::PLANTED_BUGS;
 use bollard::models::SystemInfo;
+use clap::Args;
 use futures::future::join_all;
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::Pod;
@@ -15,21 +17,50 @@ use rand::{RngExt as _, SeedableRng as _};
 use tokio::time::sleep_until;
 
 use crate::application::Application;
-use crate::cluster::{Cluster, retry};
-use crate::command::RunOptions;
+use crate::clock::Clock;
+use crate::cluster::{Cluster, Role, retry};
 use crate::experiment::{self, Experiment};
 use crate::fault::{Fault, Kind};
 use crate::injectors::{self, Injector};
 use crate::nemesis::{Disturbed, Injection, Nemesis};
 use crate::order::{Action, Order};
-use crate::report::{self, Evidence, Report, announce, progress};
-use crate::target::{Role, Target};
+use crate::report::{self, Evidence, Report};
+use crate::target::Target;
+use crate::terminal::{announce, progress};
 use crate::values::{MAX_DURATION, micros, word};
 use crate::victims::Victims;
-use crate::workload::proxy::Proxy;
+use crate::workload::proxy::{Lie, Proxy};
 use crate::workload::rest::Rest;
-use crate::workload::{self, Clock, Workload, audit, pods};
+use crate::workload::{self, Workload, audit, pods};
 use crate::{archive, settle};
+
+#[derive(Args, Debug, Clone)]
+pub struct RunOptions {
+    /// Decides the faults and random targets [default: at random].
+    #[arg(long, global = true)]
+    pub seed: Option<u64>,
+    /// Leave the workload's namespace and keys until the next run.
+    #[arg(long, global = true)]
+    pub keep: bool,
+    /// Where reports and junit.xml go [default: a new folder in chaos-runs/ of the cluster's folder].
+    #[arg(long, global = true, value_name = "DIR")]
+    pub report: Option<PathBuf>,
+    /// Test the checkers: falsify one message between the cluster and the workload.
+    #[arg(long, global = true)]
+    pub lie: Option<Lie>,
+    /// Test the checkers: switch on a bug in stores built with the feature planted-bugs. It can corrupt the cluster's data.
+    #[arg(long, global = true, value_name = "BUG", value_parser = PLANTED_BUGS)]
+    pub plant: Option<String>,
+    #[command(flatten)]
+    pub engine: EngineOptions,
+}
+
+#[derive(Args, Debug, Clone)]
+pub struct EngineOptions {
+    /// Allow engine-restart although the engine runs containers outside this cluster.
+    #[arg(long, global = true)]
+    pub shared_engine: bool,
+}
 
 /// Refuses faults that have no target. Without a namespace, those of the workload's pods are left out.
 async fn check_targets(cluster: &Cluster, experiment: &Experiment, namespace: Option<&str>) -> Result<()> {

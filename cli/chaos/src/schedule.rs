@@ -8,8 +8,9 @@ use rand::rngs::Xoshiro256PlusPlus;
 use rand::seq::{IndexedRandom as _, SliceRandom as _};
 use rand::{RngExt as _, SeedableRng as _};
 
+use crate::cluster::Role;
 use crate::fault::{Fault, Kind};
-use crate::target::{Choice, Role, Target};
+use crate::target::{Choice, Target};
 use crate::values::{Offset, Span, word};
 
 /// One fault starts per slot. On a busy machine it waits until the one before it has healed.

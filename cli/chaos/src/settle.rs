@@ -15,8 +15,8 @@ use k8s_openapi::api::core::v1::{Node, Pod};
 use k8s_openapi::api::policy::v1::PodDisruptionBudget;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 
-use crate::cluster::{Cluster, TIMEOUT, collection, is_running};
-use crate::target::{Role, leader_lease};
+use crate::cluster::{Cluster, Role, TIMEOUT, collection, is_running};
+use crate::target::leader_lease;
 use crate::values::micros;
 use crate::workload::pods::{CALLER, DB, UNREADY, WEB, app, is_complete};
 use crate::workload::{self, Workload};

@@ -8,41 +8,14 @@ use anyhow::{Context as _, Result, bail, ensure};
 use clap::ValueEnum;
 use k8s_openapi::api::coordination::v1::Lease;
 use k8s_openapi::api::core::v1::Pod;
-use serde::{Deserialize, Deserializer, Serialize};
+use serde::{Deserialize, Deserializer};
 
-use crate::cluster::{Cluster, Process, retry};
+use crate::cluster::{Cluster, Process, Role, retry};
 use crate::pods::{By, Fields, Name, Part, Pods};
 use crate::values::word;
 
 /// How long a fault waits for its target to be elected or scheduled.
 const WAIT: Duration = Duration::from_secs(20);
-
-#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum, Serialize)]
-#[serde(rename_all = "lowercase")]
-pub enum Role {
-    Store,
-    Apiserver,
-    Scheduler,
-    Controllers,
-    Node,
-    Observer,
-}
-
-impl Role {
-    /// The role of a process: its name without the number.
-    pub fn of(name: &str) -> Option<Self> {
-        ValueEnum::from_str(name.trim_end_matches(|c: char| c.is_ascii_digit()), false).ok()
-    }
-
-    /// The Lease in kube-system that elects its leader.
-    pub fn lease(self) -> Option<&'static str> {
-        match self {
-            Self::Scheduler => Some("kube-scheduler"),
-            Self::Controllers => Some("kube-controller-manager"),
-            _ => None,
-        }
-    }
-}
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub enum Choice {

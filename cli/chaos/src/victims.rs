@@ -8,11 +8,11 @@ use balsa_checks::counted;
 use balsa_process::api_fault::SERVICE_ACCOUNT;
 use k8s_openapi::api::core::v1::ServiceAccount;
 
-use crate::cluster::{Cluster, ON_MACHINES, Process};
+use crate::cluster::{Cluster, ON_MACHINES, Process, Role};
 use crate::fault::{Fault, Kind};
 use crate::order::{Action, ApiFault, Details, Order, Sides, Stress};
 use crate::pods::{By, Part, Pick, Pods, object};
-use crate::target::{Choice, Role, Target, names};
+use crate::target::{Choice, Target, names};
 use crate::yaml::{Invalid, require};
 
 /// One side of a fault.

@@ -9,8 +9,9 @@ use k8s_openapi::api::core::v1::{Container, ServicePort};
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use serde_json::{Value, json};
 
-use super::harm::{Advice, GIVE_GRACE, Rollout};
+use super::harm::{GIVE_GRACE, Rollout};
 use super::workloads::Workload;
+use crate::experiment::Advice;
 use crate::fault::Kind;
 use crate::nemesis::Injection;
 use crate::pods::By;

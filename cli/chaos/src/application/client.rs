@@ -15,12 +15,12 @@ use tokio::time::{sleep, timeout};
 
 use super::exec::{self, Exec};
 use super::{Context, Monitor, Observed, POLL, STEADY, Trace, await_recovery};
+use crate::clock::Clock;
 use crate::cluster::retry;
 use crate::experiment::check::Program;
 use crate::nemesis::Injection;
 use crate::pods::Pods;
 use crate::values::micros;
-use crate::workload::Clock;
 
 /// The most commands that run at a time.
 const MAX_SESSIONS: usize = 30;

@@ -12,12 +12,12 @@ use tokio::time::{sleep, timeout};
 
 use super::exec::{self, Exec};
 use super::{Context, Monitor, Observed, STEADY};
+use crate::clock::Clock;
 use crate::cluster::retry;
 use crate::experiment::check::{Check, Program, When};
 use crate::nemesis::Injection;
 use crate::pods::Pods;
 use crate::values::micros;
-use crate::workload::Clock;
 
 pub struct Command<'a> {
     context: Context<'a>,

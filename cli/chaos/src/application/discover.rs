@@ -7,10 +7,9 @@ use anyhow::{Result, ensure};
 use k8s_openapi::api::core::v1::{Service, ServicePort};
 
 use super::advice::{number, serving, target_port};
-use super::harm::{Advice, NotTried};
 use super::workloads::{self, Workload};
 use crate::cluster::Cluster;
-use crate::experiment::{Experiment, MAX_CHECKS};
+use crate::experiment::{Advice, Experiment, MAX_CHECKS, NotTried};
 use crate::pods::{Name, Owner, is_headless, service_selects};
 
 /// Ports on which a server without other signs is taken to speak HTTP.

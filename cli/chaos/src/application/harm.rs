@@ -2,42 +2,18 @@
 //!
 //! A kill and a pause keep the pod, and its container restarts only after the old one has ended: they add no writer.
 
-use serde::Serialize;
 use serde_json::{Value, json};
 
 use super::storage::Sharing;
 use super::workloads::Workload;
+use crate::experiment::{Advice, NotTried};
 use crate::fault::Kind;
-use crate::values::{shell_word, word};
+use crate::values::shell_word;
 
 /// The flag that allows the deletion of a pod that shares its data with its replacement.
 pub const CONSENT: &str = "--allow-two-writers";
 /// Advice where no command is safe.
 pub const GIVE_GRACE: &str = "stop its pods, and then set terminationGracePeriodSeconds above 0";
-
-/// A gap in a workload's specification.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
-pub struct Advice {
-    pub workload: String,
-    pub finding: String,
-    /// A command, or a sentence if no command is safe.
-    pub remedy: String,
-}
-
-/// A fault that was left out of a generated experiment.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
-pub struct NotTried {
-    pub fault: Kind,
-    pub workload: String,
-    pub reason: String,
-}
-
-impl NotTried {
-    /// `delete deployment/db`
-    pub fn label(&self) -> String {
-        format!("{} {}", word(&self.fault), self.workload)
-    }
-}
 
 /// How a change of the pod template can be rolled out without a second writer.
 #[derive(Debug, PartialEq, Eq)]

@@ -13,10 +13,10 @@ use jiff::Timestamp;
 use super::client::{FINAL_READ, judge};
 use super::exec::{self, MAX_LINE};
 use super::{Context, Monitor, Observed, STEADY};
+use crate::clock::Clock;
 use crate::cluster::{Process, retry};
 use crate::experiment::check::Program;
 use crate::nemesis::Injection;
-use crate::workload::Clock;
 
 const MAX_BYTES: usize = 64 << 20;
 

@@ -24,14 +24,14 @@ use balsa_checks::{Checked, Finding};
 use futures::future::{join_all, try_join_all};
 use serde::Serialize;
 
+use crate::clock::Clock;
 use crate::cluster::Cluster;
+use crate::experiment::Advice;
 use crate::experiment::Experiment;
 use crate::experiment::check::Check;
 use crate::nemesis::{Disturbed, Injection};
-use crate::workload::Clock;
 use crate::yaml::Invalid;
 pub use exec::stop_commands;
-use harm::Advice;
 
 /// How long a check gets to hold before the first fault.
 const STEADY: Duration = Duration::from_secs(15);

@@ -11,12 +11,12 @@ use balsa_checks::record::{Micros, SECOND};
 use balsa_checks::{Checked, Operation, Problem, seconds};
 
 use super::{Context, Monitor, Observed, POLL, STEADY, Trace, await_recovery};
+use crate::clock::Clock;
 use crate::cluster::retry;
 use crate::experiment::check::Check;
 use crate::nemesis::Injection;
 use crate::pods::{By, Owner, Pods};
 use crate::values::micros;
-use crate::workload::Clock;
 
 /// When a look began, and the numbers of ready and wanted pods.
 type Look = (Micros, [usize; 2]);

@@ -17,15 +17,14 @@ use tokio::time::sleep;
 use super::advice::{self, Route};
 use super::workloads::{self, Workload};
 use super::{Context, Monitor, Observed, POLL, STEADY, await_recovery};
-use crate::cluster::Process;
+use crate::clock::Clock;
+use crate::cluster::{Process, Role};
 use crate::experiment::check::{self, Check};
 use crate::injectors::Injector;
 use crate::nemesis::Injection;
 use crate::order::{Action, Details, Http, Order, Reply, Sides};
 use crate::pods::{Part, Pods, is_headless, object, service_selects};
-use crate::target::Role;
 use crate::values::{MAX_DURATION, micros};
-use crate::workload::Clock;
 
 /// How long requests go on after the last fault, while they fail.
 const RECOVERY: Micros = 15 * SECOND;

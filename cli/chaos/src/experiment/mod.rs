@@ -10,12 +10,11 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result, bail, ensure};
 use balsa_checks::PROMISES;
-use serde::{Deserialize, Deserializer};
+use serde::{Deserialize, Deserializer, Serialize};
 
-use crate::application::harm::{Advice, NotTried};
-use crate::fault::Fault;
+use crate::fault::{Fault, Kind};
 use crate::pods::Name;
-use crate::values::Span;
+use crate::values::{Span, word};
 use crate::yaml::{self, Invalid, require};
 use check::Check;
 
@@ -88,6 +87,30 @@ pub struct Experiment {
     pub promises: Option<Vec<Promise>>,
     #[serde(default)]
     pub thresholds: Thresholds,
+}
+
+/// A gap in a workload's specification.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+pub struct Advice {
+    pub workload: String,
+    pub finding: String,
+    /// A command, or a sentence if no command is safe.
+    pub remedy: String,
+}
+
+/// A fault that was left out of a generated experiment.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+pub struct NotTried {
+    pub fault: Kind,
+    pub workload: String,
+    pub reason: String,
+}
+
+impl NotTried {
+    /// `delete deployment/db`
+    pub fn label(&self) -> String {
+        format!("{} {}", word(&self.fault), self.workload)
+    }
 }
 
 /// A promise by its name or number.

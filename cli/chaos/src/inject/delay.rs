@@ -18,7 +18,8 @@ use nix::sys::stat::{Mode, SFlag, makedev, mknod};
 
 use super::flows::Slot;
 use super::host::{Host, INTERFACE};
-use super::{Unsupported, output};
+use super::output;
+use crate::unsupported::Unsupported;
 
 /// Packets in flight; further ones are dropped, as by a full router.
 const QUEUE: usize = 20_000;

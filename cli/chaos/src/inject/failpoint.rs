@@ -10,9 +10,10 @@ use balsa_process::failpoint::Failpoint;
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 
-use super::{Held, Injector, PROOF_TIMEOUT, Proof, Unsupported, process};
+use super::{Held, Injector, PROOF_TIMEOUT, Proof, process};
 use crate::cluster::Process;
 use crate::order::Sides;
+use crate::unsupported::Unsupported;
 
 const REPORT_INTERVAL: Duration = Duration::from_secs(1);
 

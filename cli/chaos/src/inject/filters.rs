@@ -10,11 +10,11 @@ use balsa_checks::counted;
 use super::delay::{self, Line};
 use super::flows::{self, End, Flow, Placement};
 use super::host::{Host, Hosts};
-use super::{PROOF_TIMEOUT, Unsupported, process};
-use crate::cluster::Process;
+use super::{PROOF_TIMEOUT, process};
+use crate::cluster::{Process, Role};
 use crate::fault::Kind;
 use crate::order::Order;
-use crate::target::Role;
+use crate::unsupported::Unsupported;
 
 const TABLE_PREFIX: &str = "balsa_fault_";
 

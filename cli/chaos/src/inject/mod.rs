@@ -45,24 +45,6 @@ pub struct Options {
     order: String,
 }
 
-/// The cause of an error that skips a fault instead of failing it.
-#[derive(Debug)]
-pub(crate) struct Unsupported(pub String);
-
-impl std::fmt::Display for Unsupported {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str(&self.0)
-    }
-}
-
-impl std::error::Error for Unsupported {}
-
-impl From<anyhow::Error> for Effect {
-    fn from(error: anyhow::Error) -> Self {
-        if error.is::<Unsupported>() { Self::Skipped(format!("{error:#}")) } else { Self::Failed(format!("{error:#}")) }
-    }
-}
-
 /// A fault that lasts. Dropping it heals it.
 trait Held {
     /// Puts the fault in place wherever it is not, as after a restart of its target, and measures. Called at every tick.

@@ -8,8 +8,9 @@ use anyhow::{Result, ensure};
 use nix::sys::signal::{self, Signal};
 use nix::unistd::Pid;
 
-use super::{Injector, TICK, Unsupported};
+use super::{Injector, TICK};
 use crate::cluster::Process;
+use crate::unsupported::Unsupported;
 
 /// The fields of `/proc/PID/stat` that are needed.
 pub struct Stat {

@@ -4,9 +4,10 @@ use askama::Template;
 use balsa_checks::record::Micros;
 use balsa_checks::{Counterexample, Finding, Verdict, promise_name};
 
-use super::{Report, chart, precise, seconds, without_controls};
+use super::{Report, chart, precise, seconds};
 use crate::application::Trace;
 use crate::nemesis::Injection;
+use crate::terminal::without_controls;
 
 #[derive(Template)]
 #[template(path = "report.html")]

@@ -1,4 +1,4 @@
-//! The result of an experiment, its files, and progress on the terminal.
+//! The result of an experiment, its files, and the countdown of active faults.
 
 mod chart;
 mod headline;
@@ -14,18 +14,18 @@ use std::time::{Duration, Instant};
 use anyhow::{Context as _, Result};
 use balsa_checks::history::export;
 use balsa_checks::record::{Micros, Record};
-pub use balsa_checks::seconds;
-use balsa_checks::{Counterexample, Finding, Problem, Verdict};
+use balsa_checks::{Counterexample, Finding, Problem, Verdict, seconds};
 use bollard::models::SystemInfo;
 use serde::Serialize;
 
-use crate::application::harm::{Advice, NotTried};
 use crate::application::{Observed, Trace};
+use crate::clock::Clock;
 use crate::cluster::Cluster;
-use crate::experiment::Experiment;
+use crate::experiment::{Advice, Experiment, NotTried};
 use crate::nemesis::Injection;
 use crate::order::{Effect, Order};
-use crate::workload::{Clock, MAX_OPERATIONS, Term};
+use crate::terminal::{progress, without_controls};
+use crate::workload::{MAX_OPERATIONS, Term};
 use recovery::Recovery;
 
 /// Everything that a run has recorded.
@@ -236,23 +236,9 @@ fn escaped(text: &str) -> String {
     without_controls(text).replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;").replace('"', "&quot;")
 }
 
-fn without_controls(text: &str) -> String {
-    text.replace(|c: char| c.is_control() && !"\n\t".contains(c), "\u{fffd}")
-}
-
 /// Seconds with milliseconds.
 fn precise(time: Micros) -> String {
     format!("{:.3} s", time as f64 / 1e6)
-}
-
-/// Prints a line in place of the countdown.
-pub fn progress(line: std::fmt::Arguments<'_>) {
-    eprintln!("{}{}", if std::io::stderr().is_terminal() { "\r\x1b[K" } else { "" }, without_controls(&line.to_string()));
-}
-
-/// [`progress`] with the run's present time.
-pub fn announce(clock: Clock, line: std::fmt::Arguments<'_>) {
-    progress(format_args!("{:>7}  {line}", seconds(clock.now())));
 }
 
 /// A line for each active fault.

@@ -2,8 +2,9 @@
 
 use balsa_checks::{Counterexample, Verdict, promise_name};
 
-use super::{Report, precise, seconds, without_controls};
+use super::{Report, precise, seconds};
 use crate::nemesis::Injection;
+use crate::terminal::without_controls;
 
 pub fn counterexample(example: &Counterexample) -> String {
     format!("  {}\n{}", example.reason, operations(example))

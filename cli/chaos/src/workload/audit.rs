@@ -8,10 +8,9 @@ use futures::future::join_all;
 use tokio::time::{sleep, timeout};
 
 use super::{BACKOFF, CALL_TIMEOUT, Workload, revision};
-use crate::cluster::{Cluster, leading_term};
+use crate::cluster::{Cluster, Role, leading_term};
 use crate::fault::Kind;
 use crate::nemesis::Injection;
-use crate::target::Role;
 
 /// Records each term in which one store leads.
 pub async fn claims(workload: &Workload<'_>, server: usize) {

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use balsa_checks::history::{Call, Compare, Op};
+use balsa_checks::seconds;
 use balsa_proto::etcd::etcdserverpb::{CompactionRequest, kv_client::KvClient};
 use futures::future::join_all;
 use tokio::time::{sleep, sleep_until, timeout};
@@ -10,7 +11,7 @@ use tokio::time::{sleep, sleep_until, timeout};
 use super::{KEYS, Workload, store};
 use crate::cluster::TIMEOUT;
 use crate::experiment::Load;
-use crate::report::{progress, seconds};
+use crate::terminal::progress;
 
 /// Sends each write at its time, without waiting for earlier ones.
 pub async fn write(workload: &Workload<'_>, load: &Load) {

@@ -11,7 +11,7 @@ pub mod rest;
 mod store;
 pub mod writes;
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use anyhow::{Result, ensure};
 use balsa_checks::history::{Call, Event, Op, Outcome};
@@ -24,9 +24,9 @@ use parking_lot::Mutex;
 use serde::Serialize;
 use serde_json::{Value, json};
 
+use crate::clock::Clock;
 use crate::cluster::{Cluster, collection, retry};
 use crate::experiment;
-use crate::values::micros;
 use proxy::Proxy;
 pub use store::revision;
 
@@ -42,28 +42,6 @@ const BACKOFF: Duration = Duration::from_millis(100);
 const WATCH_IDLE: Duration = Duration::from_secs(2);
 /// Clients stop here, which keeps a run below 1 GiB.
 pub const MAX_OPERATIONS: usize = 500_000;
-
-/// The time of a run.
-#[derive(Debug, Clone, Copy)]
-pub struct Clock {
-    pub start: Instant,
-    pub wall: jiff::Timestamp,
-}
-
-impl Clock {
-    pub fn start() -> Self {
-        Self { start: Instant::now(), wall: jiff::Timestamp::now() }
-    }
-
-    pub fn now(&self) -> Micros {
-        micros(self.start.elapsed())
-    }
-
-    /// Converts Unix time in milliseconds; what came before the run is at 0.
-    pub fn of_wall(&self, millis: i64) -> Micros {
-        Micros::try_from(millis * 1000 - self.wall.as_microsecond()).unwrap_or(0)
-    }
-}
 
 /// A Raft term with its leader.
 #[derive(Debug, Clone, Serialize)]

@@ -8,7 +8,8 @@ use futures::{StreamExt as _, stream};
 use parking_lot::Mutex;
 use tonic::transport::Channel;
 
-use super::{Clock, store};
+use super::store;
+use crate::clock::Clock;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
 pub enum Lie {

@@ -9,8 +9,7 @@ use tonic::body::Body;
 use tonic::client::GrpcService as _;
 use tonic::transport::Channel;
 
-use crate::cluster::Cluster;
-use crate::target::Role;
+use crate::cluster::{Cluster, Role};
 
 pub const JSON: &str = "application/json";
 pub const JSON_PATCH: &str = "application/json-patch+json";

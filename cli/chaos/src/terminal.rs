@@ -1,0 +1,21 @@
+//! Progress lines on the terminal.
+
+use std::io::IsTerminal as _;
+
+use balsa_checks::seconds;
+
+use crate::clock::Clock;
+
+/// Prints a line in place of the countdown.
+pub fn progress(line: std::fmt::Arguments<'_>) {
+    eprintln!("{}{}", if std::io::stderr().is_terminal() { "\r\x1b[K" } else { "" }, without_controls(&line.to_string()));
+}
+
+/// [`progress`] with the run's present time.
+pub fn announce(clock: Clock, line: std::fmt::Arguments<'_>) {
+    progress(format_args!("{:>7}  {line}", seconds(clock.now())));
+}
+
+pub fn without_controls(text: &str) -> String {
+    text.replace(|c: char| c.is_control() && !"\n\t".contains(c), "\u{fffd}")
+}
