@@ -9,10 +9,12 @@ use crate::catalog::Lab;
 use crate::course::Course;
 use crate::grade::{self, Record, SeedOptions, Settings, Verdict};
 use crate::handins::{Form, Handin, Search};
-use crate::report::{Entry, Files, Outcome, Report, Skipped, totals};
+use crate::report::Files;
+use crate::results::{Entry, Outcome, Report, Skipped, totals};
 use crate::submission::{self, Submission};
 use crate::target::{self, Target};
-use crate::{command, copy, folder, say};
+use crate::terminal::{command, say};
+use crate::{copy, folder};
 
 const COPY: &str = "Apart from comments and white space, this program equals the published solution.";
 

@@ -7,10 +7,11 @@ use anyhow::{Context as _, Result, bail, ensure};
 use serde::Deserialize;
 
 use crate::catalog::{Kit, LABS, Lab, Language, PAGES, TEACHERS};
+use crate::folder;
 use crate::grade::MAX_SEEDS;
 use crate::outside::Outside;
 use crate::sim::{ANSWERS_CALLS, Rule};
-use crate::{flag, folder};
+use crate::terminal::flag;
 
 pub const FILE: &str = "balsa-course.yaml";
 const VERSION: u64 = 1;

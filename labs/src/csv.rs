@@ -2,7 +2,8 @@
 
 use serde_json::{Value, json};
 
-use crate::report::{Entry, Report, printable};
+use crate::results::{Entry, Report};
+use crate::terminal::printable;
 
 const COLUMNS: [&str; 9] = ["student", "lab", "points", "max_points", "outcome", "uploads", "equals_solution", "file", "verdict"];
 

@@ -7,7 +7,9 @@ use crate::catalog::Language;
 use crate::course::Course;
 use crate::folder::{self, CALLS, RUN};
 use crate::grade::{Record, SeedOptions, grade};
-use crate::{Work, command, program, quoted, say};
+use crate::program;
+use crate::target::Work;
+use crate::terminal::{command, quoted, say};
 
 #[derive(Args)]
 pub struct Options {

@@ -6,7 +6,8 @@ use anyhow::{Result, bail, ensure};
 use clap::Args;
 
 use crate::catalog::{LABS, Language};
-use crate::{balsa, folder, quoted, say};
+use crate::folder;
+use crate::terminal::{balsa, quoted, say};
 
 /// The part with the key-value service.
 const LAB: usize = 15;

@@ -7,7 +7,7 @@ use anyhow::{Context as _, Result, anyhow, bail, ensure};
 use clap::ValueEnum as _;
 
 use crate::catalog::{Lab, Language};
-use crate::command;
+use crate::terminal::command;
 
 /// An executable with this name is started in place of the built-in languages.
 pub const RUN: &str = "run";

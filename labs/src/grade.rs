@@ -10,8 +10,8 @@ use serde::Serialize;
 use crate::case::Case;
 use crate::catalog::Lab;
 use crate::outside::BrokenLab;
-use crate::program::{Program, ensure_hidden};
-use crate::report::Outcome;
+use crate::program::{Program, TIMEOUT, ensure_hidden};
+use crate::results::Outcome;
 use crate::session::Session;
 use crate::sim::{ANSWERS_CALLS, Kind, Rule, Violation, split_mix};
 use crate::{folder, sessions, steps};
@@ -19,7 +19,6 @@ use crate::{folder, sessions, steps};
 /// Unless a course file sets points per rule.
 const MAX_POINTS: usize = 10;
 const SAFE_POINTS: usize = 3;
-pub const TIMEOUT: Duration = Duration::from_secs(10);
 /// The number of failing seeds that are shrunk in search of the smallest case.
 const SHRUNK: usize = 4;
 /// The cache of answers is verified and emptied after this many seeds.

@@ -6,7 +6,7 @@ use anyhow::Result;
 
 use crate::catalog::Lab;
 use crate::folder;
-use crate::report::Skipped;
+use crate::results::Skipped;
 use crate::submission::{self, Submission};
 
 #[derive(Clone, Copy, PartialEq)]

@@ -20,6 +20,7 @@ mod page;
 mod program;
 mod project;
 mod report;
+mod results;
 mod sandbox;
 mod session;
 mod sessions;
@@ -28,11 +29,11 @@ mod solutions;
 mod steps;
 mod submission;
 mod target;
+mod terminal;
 mod worlds;
 mod wrong;
 
-use std::io::Write as _;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::process::ExitCode;
 
 use anyhow::{Context as _, Result, ensure};
@@ -40,8 +41,10 @@ use clap::{Args, Subcommand};
 
 use catalog::Language;
 use course::Course;
-use report::Outcome;
+use results::Outcome;
 use submission::Submission;
+use target::Work;
+use terminal::{command, flag, printable, say};
 
 // The arguments of `balsa lab`.
 #[derive(Args)]
@@ -99,26 +102,10 @@ enum Verb {
     Text { name: String },
 }
 
-// A lab and the folder with a student's work on it.
-#[derive(Args)]
-struct Work {
-    /// The lab's number.
-    lab: usize,
-    /// The lab's folder [default: labN; raft for the project]
-    #[arg(long)]
-    dir: Option<PathBuf>,
-}
-
-impl Work {
-    fn folder(&self, course: &Course) -> Result<PathBuf> {
-        folder::locate(course.lab(self.lab)?, self.dir.as_deref())
-    }
-}
-
 /// Runs a verb and prints its result or error.
 pub fn run(options: &Options) -> ExitCode {
     let outcome = dispatch(options).unwrap_or_else(|error| {
-        eprintln!("{}: {}", command(), report::printable(&format!("{error:#}")));
+        eprintln!("{}: {}", command(), printable(&format!("{error:#}")));
         Outcome::Undecided
     });
     ExitCode::from(outcome as u8)
@@ -182,43 +169,4 @@ fn start(course: &Course, work: &Work, language: Language, solution: bool, wrong
     say(&format!("  Read  {}\n  Edit  {}", path.join(lab.text_file()).display(), path.join(edited).display()));
     say(&format!("  Run   {} grade {}{}{}", command(), lab.number, flag("--dir", work.dir.as_deref()), course.flag));
     Ok(())
-}
-
-/// What a person types for this command.
-fn command() -> String {
-    if std::env::args_os().next().is_some_and(|program| Path::new(&program).file_stem() == Some("balsa-lab".as_ref())) {
-        return "balsa-lab".into();
-    }
-    format!("{} lab", balsa())
-}
-
-/// What a person types for `balsa`.
-fn balsa() -> String {
-    std::env::var("BALSA_COMMAND").unwrap_or_else(|_| "balsa".into())
-}
-
-/// ` --flag 'path'` for a command line that is meant to be pasted, or nothing.
-fn flag(name: &str, path: Option<&Path>) -> String {
-    path.map(|path| format!(" {name} {}", quoted(path))).unwrap_or_default()
-}
-
-/// A path as one word of a POSIX shell, or of PowerShell on Windows.
-fn quoted(path: &Path) -> String {
-    let text = path.to_string_lossy();
-    let start = if text.starts_with('-') { "./" } else { "" };
-    let mut word = String::new();
-    for letter in text.chars() {
-        match letter {
-            // PowerShell takes typographic quotes for quotes too.
-            '\'' | '\u{2018}'..='\u{201b}' if cfg!(windows) => word.extend([letter, letter]),
-            '\'' => word += r"'\''",
-            _ => word.push(letter),
-        }
-    }
-    format!("'{start}{word}'")
-}
-
-/// Prints a line that may hold a student's text. A closed pipe is not an error.
-fn say(line: &str) {
-    let _ = writeln!(std::io::stdout(), "{}", report::printable(line));
 }

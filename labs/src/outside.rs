@@ -10,8 +10,7 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 
 use crate::case::{Case, Path, Simulation};
-use crate::grade::TIMEOUT;
-use crate::program::{Process, Program};
+use crate::program::{Process, Program, TIMEOUT};
 use crate::sim::{ANSWERS_CALLS, Arrow, Call, Fatal, Frame, Kind, Place, Rule, Student, Violation};
 
 /// Of one run, counting steps and calls: a world that never ends is stopped here.

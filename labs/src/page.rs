@@ -10,7 +10,8 @@ use serde_json::json;
 
 use crate::course::Course;
 use crate::grade::{Record, SeedOptions, grade};
-use crate::{folder, say, target};
+use crate::terminal::say;
+use crate::{folder, target};
 
 #[derive(Args)]
 pub struct Options {

@@ -18,6 +18,8 @@ use crate::catalog::Language;
 use crate::folder::{RUN, languages};
 use crate::sandbox::{Limits, Sandbox, User};
 
+/// The default time limit for one answer.
+pub const TIMEOUT: Duration = Duration::from_secs(10);
 const RUNNING: Limits = Limits { memory_mib: 512, processes: 16, output_kib: 64 };
 const COMPILING: Limits = Limits { memory_mib: 4096, processes: 256, output_kib: 1024 };
 const COMPILE_TIME: Duration = Duration::from_secs(300);

@@ -7,56 +7,9 @@ use clap::Args;
 use serde::Serialize;
 use serde_json::{Value, json};
 
+use crate::results::{Entry, Outcome, Report, Skipped, count};
+use crate::terminal::printable;
 use crate::{csv, folder};
-
-/// The numbers are the exit codes.
-#[derive(Clone, Copy, PartialEq, Serialize)]
-#[serde(rename_all = "lowercase")]
-pub enum Outcome {
-    Right = 0,
-    Wrong = 1,
-    Undecided = 2,
-}
-
-/// The result of one submission, or of one chapter of a cluster.
-#[derive(Serialize)]
-pub struct Entry {
-    pub name: String,
-    pub outcome: Outcome,
-    pub points: usize,
-    pub max_points: usize,
-    pub text: String,
-    pub details: Value,
-}
-
-impl Entry {
-    pub fn headline(&self) -> &str {
-        self.text.lines().next().unwrap_or_default()
-    }
-}
-
-/// A file or folder that was handed in but not graded.
-#[derive(Serialize)]
-pub struct Skipped {
-    pub name: String,
-    pub reason: String,
-}
-
-impl Skipped {
-    pub fn text(&self) -> String {
-        format!("Skipped {}: {}.", self.name, self.reason)
-    }
-}
-
-/// Everything that a grading has to say.
-#[derive(Serialize)]
-pub struct Report<'a> {
-    pub results: &'a [Entry],
-    pub skipped: &'a [Skipped],
-    /// Why nothing was graded.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub problem: Option<&'a str>,
-}
 
 #[derive(Clone, Copy, Serialize, clap::ValueEnum)]
 #[serde(rename_all = "snake_case")]
@@ -113,20 +66,6 @@ impl Files {
             .find(|outcome| count(entries, *outcome) > 0)
             .unwrap_or(Outcome::Right))
     }
-}
-
-fn count(entries: &[Entry], outcome: Outcome) -> usize {
-    entries.iter().filter(|entry| entry.outcome == outcome).count()
-}
-
-pub fn totals(entries: &[Entry]) -> String {
-    let [right, wrong, undecided] = [Outcome::Right, Outcome::Wrong, Outcome::Undecided].map(|outcome| count(entries, outcome));
-    format!("{right} passed, {wrong} failed, {undecided} undecided.")
-}
-
-/// Without the characters that steer a terminal or that XML forbids.
-pub fn printable(text: &str) -> String {
-    text.replace(|letter: char| (letter.is_control() && !"\n\t".contains(letter)) || "\u{fffe}\u{ffff}".contains(letter), "?")
 }
 
 fn junit(report: &Report) -> String {

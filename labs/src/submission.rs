@@ -9,9 +9,10 @@ use serde::{Deserialize, Serialize};
 use tempfile::TempDir;
 
 use crate::catalog::Lab;
+use crate::course;
 use crate::folder::{self, ANSWERS, CALLS, MAX_BYTES, PAGE, RUN};
-use crate::report::Outcome;
-use crate::{course, say};
+use crate::results::Outcome;
+use crate::terminal::say;
 
 const MAX_FILES: usize = 200;
 /// What tools and the grader put into a folder.

@@ -1,4 +1,4 @@
-//! What `grade`, `show` and `debug` work on: a lab's folder, or a submission.
+//! What a verb works on: a lab's folder, or a submission.
 
 use std::path::{Path, PathBuf};
 
@@ -8,8 +8,9 @@ use tempfile::TempDir;
 
 use crate::catalog::Lab;
 use crate::course::Course;
+use crate::folder;
 use crate::submission::Submission;
-use crate::{flag, folder};
+use crate::terminal::flag;
 
 #[derive(Args)]
 #[group(id = "target")]
@@ -24,6 +25,22 @@ pub struct Options {
 impl Options {
     pub fn open<'a>(&self, course: &'a Course) -> Result<Target<'a>> {
         Target::open(course, &self.lab, self.dir.as_deref())
+    }
+}
+
+// A lab and the folder with a student's work on it.
+#[derive(Args)]
+pub struct Work {
+    /// The lab's number.
+    pub lab: usize,
+    /// The lab's folder [default: labN; raft for the project]
+    #[arg(long)]
+    pub dir: Option<PathBuf>,
+}
+
+impl Work {
+    pub fn folder(&self, course: &Course) -> Result<PathBuf> {
+        folder::locate(course.lab(self.lab)?, self.dir.as_deref())
     }
 }
 

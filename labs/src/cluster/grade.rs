@@ -9,8 +9,9 @@ use serde_json::json;
 
 use super::chapters::{CHAPTERS, Chapter, Exam};
 use super::{IMAGE, Kubectl};
-use crate::report::{Entry, Files, Outcome, totals};
-use crate::say;
+use crate::report::Files;
+use crate::results::{Entry, Outcome, totals};
+use crate::terminal::say;
 
 #[derive(Args)]
 pub struct Options {

@@ -12,13 +12,13 @@ use serde_json::{Value, json};
 
 use super::objects::{self, APP_LABEL, FINALIZER, IDLE, items, name};
 use super::{IMAGE, Kubectl, POLL};
-use crate::grade::TIMEOUT;
-use crate::program::{Process, Program};
+use crate::program::{Process, Program, TIMEOUT};
 use crate::sim::decode;
 use crate::solutions::controller::{Call, Verb};
 use crate::solutions::scheduler::{Phase, Pod, View};
+use crate::target::Work;
+use crate::terminal::say;
 use crate::worlds::{controller, scheduler};
-use crate::{Work, say};
 
 const SCHEDULER_NAME: &str = "lab";
 
