@@ -512,7 +512,8 @@ fn host_ports(pod: &Pod) -> Vec<HostPort> {
         return Vec::new();
     }
     let spec = view::spec(pod);
-    let ports = balsa_api::pod::running_containers(&spec).flat_map(|container| container.ports.clone().unwrap_or_default());
+    // The kubelet reserves a sidecar's host ports, but does not forward them.
+    let ports = spec.containers.iter().flat_map(|container| container.ports.clone().unwrap_or_default());
     ports
         .filter_map(|port| {
             let host_port = u16::try_from(port.host_port?).ok().filter(|port| *port > 0)?;
@@ -550,5 +551,14 @@ mod tests {
         assert_eq!(said("Never", "n", Why::Changed), "Container n definition changed, will be restarted");
         assert_eq!(said("Always", "s", Why::Liveness), "Init container s failed liveness probe");
         assert_eq!(said("Always", "s", Why::PodStops), "Stopping container s");
+    }
+
+    #[test]
+    fn a_sidecars_host_port_is_not_forwarded() {
+        let pod = serde_json::json!({ "spec": {
+            "initContainers": [{ "name": "s", "restartPolicy": "Always", "ports": [{ "containerPort": 81, "hostPort": 8081 }] }],
+            "containers": [{ "name": "c", "ports": [{ "containerPort": 80, "hostPort": 8080 }] }] } });
+        let forwarded = host_ports(&serde_json::from_value(pod).unwrap());
+        assert_eq!(forwarded.iter().map(|port| port.host_port).collect::<Vec<_>>(), [8080]);
     }
 }
