@@ -12,6 +12,8 @@ use base64::Engine as _;
 use base64::engine::general_purpose::{STANDARD, STANDARD_NO_PAD};
 use k8s_openapi::api::core::v1::Secret;
 use serde::Deserialize;
+use serde::de::{DeserializeOwned, Deserializer, Error as _};
+use serde_json::{Map, Value};
 use sha2::{Digest as _, Sha256};
 
 use crate::runtime::RegistryAuth;
@@ -30,7 +32,19 @@ struct Entry {
 #[derive(Deserialize)]
 struct Config {
     #[serde(default)]
-    auths: BTreeMap<String, Entry>,
+    auths: BTreeMap<String, Lenient<Entry>>,
+}
+
+/// A struct read as Go reads it: field names match in any case, and `null` counts as absent.
+struct Lenient<T>(T);
+
+impl<'de, T: DeserializeOwned> Deserialize<'de> for Lenient<T> {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        let fields = Option::<Map<String, Value>>::deserialize(deserializer)?.unwrap_or_default();
+        let present = fields.into_iter().filter(|(_, value)| !value.is_null());
+        let lower_case = present.map(|(name, value)| (name.to_lowercase(), value)).collect();
+        serde_json::from_value(Value::Object(lower_case)).map(Self).map_err(D::Error::custom)
+    }
 }
 
 /// Where credentials are from: which secret, and a fingerprint of what it said then.
@@ -63,7 +77,7 @@ pub fn candidates(image: &str, secrets: &[Secret]) -> Result<Vec<Candidate>, Str
     let target = repository(image);
     let mut ring: BTreeMap<String, Vec<Candidate>> = BTreeMap::new();
     for secret in secrets {
-        for (server, entry) in entries(secret)? {
+        for (server, Lenient(entry)) in entries(secret)? {
             let key = key_of(&server);
             let (username, password) = credentials(entry).map_err(|problem| named(secret, &problem))?;
             let source = source_of(secret, &username, &password);
@@ -79,11 +93,11 @@ pub fn candidates(image: &str, secrets: &[Secret]) -> Result<Vec<Candidate>, Str
 /// # Errors
 /// Says what is wrong with the text, without showing any of it.
 pub fn of_node(image: &str, text: &str) -> Result<Vec<RegistryAuth>, String> {
-    let config: Config =
+    let Lenient(config): Lenient<Config> =
         serde_json::from_str(text.trim_start_matches('\u{feff}')).map_err(|_| "cannot be read as JSON of a Docker configuration")?;
     let target = repository(image);
     let mut ring: BTreeMap<String, Vec<RegistryAuth>> = BTreeMap::new();
-    for (name, entry) in config.auths {
+    for (name, Lenient(entry)) in config.auths {
         let (username, password) = credentials(entry)?;
         // `docker login` leaves an empty entry where a credential helper has the password.
         if !username.is_empty() {
@@ -121,7 +135,7 @@ fn source_of(secret: &Secret, username: &str, password: &str) -> Source {
 }
 
 /// What a secret says, by its type; one of another type says nothing about registries.
-fn entries(secret: &Secret) -> Result<BTreeMap<String, Entry>, String> {
+fn entries(secret: &Secret) -> Result<BTreeMap<String, Lenient<Entry>>, String> {
     let data = |key: &str| {
         let bytes = secret.data.as_ref().and_then(|data| data.get(key)).map(|bytes| bytes.0.as_slice());
         bytes.filter(|bytes| !bytes.is_empty())
@@ -130,7 +144,7 @@ fn entries(secret: &Secret) -> Result<BTreeMap<String, Entry>, String> {
     let unreadable = |_| named(secret, "its data cannot be read as JSON of a Docker configuration");
     match secret.type_.as_deref() {
         Some("kubernetes.io/dockerconfigjson") => match data(".dockerconfigjson") {
-            Some(json) => serde_json::from_slice::<Config>(json).map(|config| config.auths).map_err(unreadable),
+            Some(json) => serde_json::from_slice::<Lenient<Config>>(json).map(|Lenient(config)| config.auths).map_err(unreadable),
             None => Ok(BTreeMap::new()),
         },
         Some("kubernetes.io/dockercfg") => match data(".dockercfg") {
@@ -143,7 +157,8 @@ fn entries(secret: &Secret) -> Result<BTreeMap<String, Entry>, String> {
 
 /// `auth` counts where it is given: `base64(user:password)`, padded or not.
 fn credentials(entry: Entry) -> Result<(String, String), String> {
-    let field = entry.auth.trim();
+    // The `base64` command breaks long lines, and Go's decoder skips the breaks.
+    let field = entry.auth.trim().replace(['\r', '\n'], "");
     if field.is_empty() {
         return Ok((entry.username, entry.password));
     }
@@ -168,6 +183,7 @@ pub fn repository(image: &str) -> String {
     let slash = name.rfind('/').map_or(0, |at| at + 1);
     let name = name[slash..].find(':').map_or(name, |colon| &name[..slash + colon]);
     match name.split_once('/') {
+        Some(("docker.io" | "index.docker.io", rest)) if !rest.contains('/') => format!("docker.io/library/{rest}"),
         Some(("index.docker.io", rest)) => format!("docker.io/{rest}"),
         Some((first, _)) if first.contains(['.', ':']) || first == "localhost" => name.to_owned(),
         Some(_) => format!("docker.io/{name}"),
@@ -324,5 +340,31 @@ mod tests {
         assert_eq!(of_node("team/app:1", text).unwrap(), [hub]);
         assert!(of_node("quay.io/app", text).unwrap().is_empty() && of_node("other.io/app", text).unwrap().is_empty());
         assert!(!of_node("app", r#"{"auths": "hunter2"}"#).unwrap_err().contains("hunter2"));
+    }
+
+    #[test]
+    fn a_secret_is_read_as_leniently_as_the_kubelet_reads_it() {
+        let table: [(&str, &[&str]); 5] = [
+            (r#"{"Auths": {"quay.io": {"Username": "u", "PASSWORD": "p"}}}"#, &["u:p"]),
+            (r#"{"auths": {"quay.io": {"username": "u", "password": "p", "auth": null}, "other.io": null}}"#, &["u:p"]),
+            (r#"{"auths": {"quay.io": {"auth": "dXNl\r\ncjpw\ndw==\n"}}}"#, &["user:pw"]),
+            (r#"{"auths": {"QUAY.io": {"auth": "dTpw"}}}"#, &[]),
+            (r#"{"auths": null}"#, &[]),
+        ];
+        for (text, expected) in table {
+            let data = BTreeMap::from([(".dockerconfigjson".to_owned(), k8s_openapi::ByteString(text.into()))]);
+            let secret = Secret { data: Some(data), ..secret("a", serde_json::json!({})) };
+            let found = candidates("quay.io/a", &[secret]).unwrap();
+            let logins: Vec<_> = found.iter().map(|one| format!("{}:{}", one.auth.username, one.auth.password)).collect();
+            assert_eq!(logins, expected, "{text}");
+        }
+    }
+
+    #[test]
+    fn an_official_image_is_below_library_however_it_is_named() {
+        let secrets = [secret("a", serde_json::json!({ "docker.io/library": { "auth": encoded("u:p") } }))];
+        for image in ["redis", "library/redis", "docker.io/redis:7", "index.docker.io/redis"] {
+            assert_eq!(users(image, &secrets), ["u@docker.io"], "{image}");
+        }
     }
 }
