@@ -51,7 +51,7 @@ pub fn give(root: &Path, group: u32, read_only: bool, only_on_mismatch: bool) ->
                 Err(rustix::io::Errno::NOENT) => continue,
                 // A link: it is the link that gets the group.
                 Err(rustix::io::Errno::LOOP) => {
-                    rustix::fs::chownat(&directory, name.as_slice(), None, Some(Gid::from_raw(group)), AtFlags::SYMLINK_NOFOLLOW)?;
+                    log_refusal(rustix::fs::chownat(&directory, name.as_slice(), None, Some(Gid::from_raw(group)), AtFlags::SYMLINK_NOFOLLOW));
                     continue;
                 }
                 opened => opened?,
@@ -74,14 +74,21 @@ fn open(top: &OwnedFd, below: &Path, flags: OFlags) -> rustix::io::Result<OwnedF
 fn change(file: BorrowedFd<'_>, group: u32, read_only: bool) -> std::io::Result<bool> {
     let stat = rustix::fs::fstat(file)?;
     let kind = FileType::from_raw_mode(stat.st_mode);
-    rustix::fs::chownat(file, "", None, Some(Gid::from_raw(group)), AtFlags::EMPTY_PATH | AtFlags::SYMLINK_NOFOLLOW)?;
+    log_refusal(rustix::fs::chownat(file, "", None, Some(Gid::from_raw(group)), AtFlags::EMPTY_PATH | AtFlags::SYMLINK_NOFOLLOW));
     if kind == FileType::Symlink {
         return Ok(false);
     }
     let wanted = mode(stat.st_mode & 0o7777, kind == FileType::Directory, read_only);
     // What is only opened as a path cannot be changed by its descriptor, but by its name.
-    rustix::fs::chmod(format!("/proc/self/fd/{}", file.as_raw_fd()), Mode::from_raw_mode(wanted))?;
+    log_refusal(rustix::fs::chmod(format!("/proc/self/fd/{}", file.as_raw_fd()), Mode::from_raw_mode(wanted)));
     Ok(kind == FileType::Directory)
+}
+
+/// Some file systems refuse these changes, such as NFS with `root_squash`. The kubelet starts the pod all the same.
+fn log_refusal(changed: rustix::io::Result<()>) {
+    if let Err(error) = changed {
+        tracing::info!(%error, "cannot apply fsGroup to a file");
+    }
 }
 
 #[cfg(test)]
@@ -124,5 +131,22 @@ mod tests {
         assert_eq!(bits(&root.join("a/b/file")), 0o600, "the root is right, so all is taken as right");
         give(&root, group, false, false).unwrap();
         assert_eq!(bits(&root.join("a/b/file")), 0o660);
+    }
+
+    #[test]
+    fn a_file_system_that_refuses_the_group_does_not_fail_the_mount() {
+        let without_privileges = std::thread::spawn(|| {
+            // Acts like NFS with `root_squash`, for this thread only. It changes nothing for a user other than root.
+            nix::unistd::setfsuid(65534.into());
+            let volume = tempfile::tempdir_in("/tmp").unwrap();
+            let file = volume.path().join("file");
+            std::fs::write(&file, "x").unwrap();
+            std::fs::set_permissions(&file, std::fs::Permissions::from_mode(0o600)).unwrap();
+            give(volume.path(), 54321, false, false).unwrap();
+            file.metadata().unwrap()
+        });
+        let file = without_privileges.join().unwrap();
+        assert_ne!(file.gid(), 54321);
+        assert_eq!(file.mode() & 0o777, 0o660);
     }
 }
