@@ -22,7 +22,9 @@ pub fn usable(pod: &Pod, claim: &PersistentVolumeClaim, ephemeral: bool) -> Resu
         let own = format!("{namespace}/{}", view::name(pod));
         return Err(format!("PVC {namespace}/{name} was not created for pod {own} (pod is not owner)"));
     }
-    if claim.metadata.deletion_timestamp.is_some() {
+    // A protected claim stays as long as its pod, and a restarted agent has to mount it again.
+    let is_protected = claim.metadata.finalizers.iter().flatten().any(|finalizer| finalizer == "kubernetes.io/pvc-protection");
+    if claim.metadata.deletion_timestamp.is_some() && !is_protected {
         return Err(format!("can't start pod because PVC {namespace}/{name} is being deleted"));
     }
     let bound = claim.status.as_ref().and_then(|status| status.phase.as_deref()) == Some("Bound");
@@ -173,6 +175,9 @@ mod tests {
         assert_eq!(problem(&claim(json!({"status": {"phase": "Pending"}})), false), "error processing PVC n/c: PVC is not bound");
         let going = claim(json!({"metadata": {"name": "c", "deletionTimestamp": "2026-01-01T00:00:00Z"}}));
         assert_eq!(problem(&going, false), "can't start pod because PVC n/c is being deleted");
+        let mut protected = going;
+        protected.metadata.finalizers = Some(vec!["kubernetes.io/pvc-protection".to_owned()]);
+        assert_eq!(usable(&pod, &protected, false).unwrap(), "v");
     }
 
     #[test]
