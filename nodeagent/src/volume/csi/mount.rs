@@ -70,7 +70,8 @@ impl Source {
             handle: csi.volume_handle.clone(),
             attributes: csi.volume_attributes.clone().unwrap_or_default(),
             fs_type: csi.fs_type.clone().unwrap_or_default(),
-            read_only: read_only || csi.read_only == Some(true),
+            // The kubelet does not read a PersistentVolume's `csi.readOnly`, which is for the attacher.
+            read_only,
             modes: spec.and_then(|spec| spec.access_modes.clone()).unwrap_or_default(),
             options: spec.and_then(|spec| spec.mount_options.clone()).unwrap_or_default(),
             stage_secret: secret(&csi.node_stage_secret_ref),
@@ -181,7 +182,7 @@ impl Csi {
         let _turn = turn.lock().await;
         let target = self.paths.target(view::uid(pod), &source.name);
         let group = source.group.filter(|_| !source.read_only);
-        let by_driver = group.filter(|_| driver.can(Type::VolumeMountGroup));
+        let by_driver = source.group.filter(|_| driver.can(Type::VolumeMountGroup));
         let policy = spec.fs_group_policy.as_deref().unwrap_or("ReadWriteOnceWithFSType");
         let ours = group.is_some() && by_driver.is_none() && told::group_applies(policy, &source.fs_type, &source.modes);
         let done = (view::uid(pod).to_owned(), source.name.clone());

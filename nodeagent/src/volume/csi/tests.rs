@@ -34,6 +34,8 @@ struct FakeDriver {
     endpoint: String,
     calls: Calls,
     contexts: Arc<Mutex<Vec<BTreeMap<String, String>>>>,
+    /// The `volume_mount_group` of each publish call. `None`: the driver lacks the capability.
+    groups: Arc<Mutex<Option<Vec<String>>>>,
     /// Calls that fail, such as `unstage h`.
     failing: Calls,
     /// Calls that never end.
@@ -93,6 +95,11 @@ impl Node for FakeDriver {
         let request = request.into_inner();
         self.calls.lock().push(format!("publish {} {}", request.volume_id, request.target_path));
         self.contexts.lock().push(request.volume_context.into_iter().collect());
+        if let Some(groups) = self.groups.lock().as_mut()
+            && let Some(volume_capability::AccessType::Mount(mount)) = request.volume_capability.unwrap().access_type
+        {
+            groups.push(mount.volume_mount_group);
+        }
         Ok(Response::new(NodePublishVolumeResponse {}))
     }
 
@@ -116,7 +123,10 @@ impl Node for FakeDriver {
 
     async fn node_get_capabilities(&self, _: Request<NodeGetCapabilitiesRequest>) -> Answer<NodeGetCapabilitiesResponse> {
         let able = |kind: rpc::Type| NodeServiceCapability { r#type: Some(Type::Rpc(Rpc { r#type: kind.into() })) };
-        let capabilities = vec![able(rpc::Type::StageUnstageVolume), able(rpc::Type::ExpandVolume)];
+        let mut capabilities = vec![able(rpc::Type::StageUnstageVolume), able(rpc::Type::ExpandVolume)];
+        if self.groups.lock().is_some() {
+            capabilities.push(able(rpc::Type::VolumeMountGroup));
+        }
         Ok(Response::new(NodeGetCapabilitiesResponse { capabilities }))
     }
 
@@ -221,6 +231,7 @@ fn serve(paths: &Paths, calls: &Calls) -> FakeDriver {
         endpoint: "/var/lib/kubelet/plugins/fake/csi.sock".to_owned(),
         calls: calls.clone(),
         contexts: Arc::default(),
+        groups: Arc::default(),
         failing: Arc::default(),
         hanging: Arc::default(),
     };
@@ -427,6 +438,26 @@ async fn an_inline_volume_with_a_file_system_gets_the_group() {
     let source = Source::of_pod(&pod("one"), "v", &inline, Some(7));
     assert_eq!(source.fs_type, "xfs");
     assert!(csi.mount(&Pods, &pod("one"), &source).await.unwrap().1);
+}
+
+#[tokio::test]
+async fn a_read_only_volume_gets_the_group_only_from_its_driver() {
+    let base = tempfile::tempdir().unwrap();
+    let (driver, _, csi) = registered(base.path(), json!({"fsGroupPolicy": "File"})).await;
+    let source = Source { group: Some(7), read_only: true, ..source() };
+    assert!(!csi.mount(&Pods, &pod("one"), &source).await.unwrap().1);
+    *driver.groups.lock() = Some(Vec::new());
+    csi.registry.look(&mut Known::default()).await;
+    csi.mount(&Pods, &pod("two"), &source).await.unwrap();
+    assert_eq!(*driver.groups.lock(), Some(vec!["7".to_owned()]));
+}
+
+#[test]
+fn only_the_pod_makes_the_mount_of_a_claim_read_only() {
+    let csi = serde_json::from_value(json!({"driver": "fake.example.com", "volumeHandle": "h", "readOnly": true})).unwrap();
+    for read_only in [false, true] {
+        assert_eq!(Source::of_volume(&PersistentVolume::default(), &csi, read_only, None).read_only, read_only);
+    }
 }
 
 /// The host-path driver of kubernetes-csi, which `cargo balsa test` does not build. As root:
