@@ -251,7 +251,7 @@ impl Csi {
     /// did.
     pub async fn expand(&self, pods: &dyn PodApi, pod: &Pod, source: &Source, claim: &PersistentVolumeClaim, size: &Size) -> Result<bool, String> {
         let driver = self.registry.driver(&source.driver)?;
-        let Some(more) = growth(claim, size).filter(|_| driver.can(Type::ExpandVolume)) else { return Ok(false) };
+        let Some(more) = growth(claim, size).filter(|_| driver.can(Type::ExpandVolume) && !source.read_only) else { return Ok(false) };
         let staging = self.paths.staging(&source.driver, &source.handle);
         let staged = driver.can(Type::StageUnstageVolume);
         let request = NodeExpandVolumeRequest {
@@ -266,6 +266,10 @@ impl Csi {
             let message = format!("NodeExpandVolume failed: {}", super::client::text(&status));
             if let Some(patch) = super::objects::resize_failed(claim, status.code(), &message, crate::clock::now()) {
                 self.api.patch_claim(claim, patch).await.map_err(|error| format!("{message}; cannot update the claim: {error}"))?;
+            }
+            // This driver cannot expand a volume that is in use: the pod runs with the old size.
+            if status.code() == tonic::Code::FailedPrecondition {
+                return Ok(false);
             }
             return Err(message);
         }
@@ -406,7 +410,13 @@ fn capability(driver: &Driver, source: &Source, group: Option<u32>) -> VolumeCap
 
 /// Bytes of the volume, where its claim's status says that its file system has less. Pure.
 fn growth(claim: &PersistentVolumeClaim, size: &Size) -> Option<i64> {
-    let told = claim.status.as_ref()?.capacity.as_ref()?.get("storage")?;
+    let status = claim.status.as_ref()?;
+    let state = status.allocated_resource_statuses.as_ref().and_then(|states| states.get("storage"));
+    // In the other states the next step is the external resizer's. Older resizers write no state.
+    if state.is_some_and(|state| state != "NodeResizePending" && state != "NodeResizeInProgress") {
+        return None;
+    }
+    let told = status.capacity.as_ref()?.get("storage")?;
     let (told, size) = (Quantity::lenient(&told.0), Quantity::lenient(&size.0));
     (size > told).then(|| size.units())
 }

@@ -115,6 +115,9 @@ impl Node for FakeDriver {
         let bytes = request.capacity_range.map(|range| range.required_bytes).unwrap_or_default();
         self.calls.lock().push(format!("expand {} {bytes}", request.volume_id));
         self.fault(format!("expand {}", request.volume_id)).await?;
+        if request.volume_id == "offline-only" {
+            return Err(Status::failed_precondition("the volume is in use"));
+        }
         if bytes > 1 << 40 {
             return Err(Status::out_of_range("too large"));
         }
@@ -351,7 +354,7 @@ async fn a_failed_resize_is_written_to_the_claim_once() {
     let base = tempfile::tempdir().unwrap();
     let (driver, api, csi) = registered(base.path(), json!({})).await;
     let mut status = json!({});
-    for (busy, expected) in [(true, Some("NodeResizeInProgress")), (false, Some("NodeResizeInfeasible")), (false, None)] {
+    for (busy, expected) in [(true, Some("NodeResizeInProgress")), (true, None), (false, Some("NodeResizeInfeasible"))] {
         *driver.failing.lock() = Vec::from_iter(busy.then(|| "expand h".to_owned()));
         status["capacity"] = json!({"storage": "1k"});
         let claim = serde_json::from_value(json!({"metadata": {}, "status": status})).unwrap();
@@ -457,6 +460,25 @@ fn only_the_pod_makes_the_mount_of_a_claim_read_only() {
     let csi = serde_json::from_value(json!({"driver": "fake.example.com", "volumeHandle": "h", "readOnly": true})).unwrap();
     for read_only in [false, true] {
         assert_eq!(Source::of_volume(&PersistentVolume::default(), &csi, read_only, None).read_only, read_only);
+    }
+}
+
+#[tokio::test]
+async fn an_expansion_that_cannot_be_done_now_does_not_fail_the_mount() {
+    let table = [
+        ("NodeResizeInfeasible", source(), 0),
+        ("ControllerResizeInProgress", source(), 0),
+        ("NodeResizePending", Source { read_only: true, ..source() }, 0),
+        ("NodeResizePending", Source { handle: "offline-only".to_owned(), ..source() }, 1),
+    ];
+    for (state, source, calls) in table {
+        let base = tempfile::tempdir().unwrap();
+        let (driver, _, csi) = registered(base.path(), json!({})).await;
+        let status = json!({"capacity": {"storage": "1k"}, "allocatedResourceStatuses": {"storage": state}});
+        let claim = serde_json::from_value(json!({"metadata": {}, "status": status})).unwrap();
+        let expanded = csi.expand(&Pods, &pod("u"), &source, &claim, &Quantity("1Pi".to_owned())).await;
+        assert_eq!(expanded, Ok(false), "{state} {source:?}");
+        assert_eq!(driver.count("expand"), calls, "{state} {source:?}");
     }
 }
 
