@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::os::unix::fs::{FileTypeExt as _, MetadataExt as _};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use balsa_process::lock::RwLock;
 use balsa_proto::registration::registration_client::RegistrationClient;
@@ -24,8 +24,8 @@ const PERIOD: Duration = Duration::from_secs(1);
 /// A socket that could not be registered is tried again after this long.
 const RETRY: Duration = Duration::from_secs(10);
 
-/// A socket file: its path, and which file it is.
-type Socket = (PathBuf, u64);
+/// A socket file: its path, inode and modification time. A restarted driver's socket often gets the inode of the old one.
+type Socket = (PathBuf, u64, Option<SystemTime>);
 
 /// The drivers of this node.
 pub struct Registry {
@@ -178,7 +178,24 @@ fn sockets(folder: &Path) -> BTreeSet<Socket> {
     let entries = std::fs::read_dir(folder).into_iter().flatten().flatten();
     let found = entries.filter_map(|entry| {
         let meta = entry.metadata().ok()?;
-        meta.file_type().is_socket().then(|| (entry.path(), meta.ino()))
+        meta.file_type().is_socket().then(|| (entry.path(), meta.ino(), meta.modified().ok()))
     });
     found.collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_newer_socket_with_the_same_path_and_inode_is_another_socket() {
+        let folder = tempfile::tempdir().unwrap();
+        let path = folder.path().join("reg.sock");
+        let _listener = std::os::unix::net::UnixListener::bind(&path).unwrap();
+        let newer = sockets(folder.path());
+        assert_eq!(sockets(folder.path()), newer);
+        let earlier = nix::sys::time::TimeVal::new(1, 0);
+        nix::sys::stat::utimes(&path, &earlier, &earlier).unwrap();
+        assert_ne!(sockets(folder.path()), newer);
+    }
 }
