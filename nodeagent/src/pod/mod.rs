@@ -47,6 +47,7 @@ pub mod orphans;
 mod own_files;
 pub mod patch;
 mod pull;
+mod release;
 mod report;
 pub mod shared;
 pub mod source;

@@ -66,3 +66,15 @@ async fn the_agent_gives_its_own_files_which_follow_a_read_only_root_except_for_
     let expected = [("/etc/hosts", false), ("/etc/hostname", true), ("/etc/resolv.conf", true), ("/dev/termination-log", false)];
     assert_eq!(mounts, expected);
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_pod_releases_its_claims_when_it_has_ended() {
+    let spec = json!({ "restartPolicy": "Never", "containers": [{ "name": "c", "image": "i", "command": ["sleep", "5"] }] });
+    let bench = Bench::new(spec).await;
+    let storage = &bench.shared.storage;
+    storage.take_alone("volume", view::uid(&bench.pod)).unwrap();
+    bench.until("Running", phase("Running")).await;
+    assert!(storage.take_alone("volume", "next pod").is_err());
+    bench.until("Succeeded", phase("Succeeded")).await;
+    bench.until("the release", |_| storage.take_alone("volume", "next pod").is_ok()).await;
+}

@@ -182,6 +182,9 @@ impl Worker {
         for action in plan.actions {
             self.start(action, unwritten, now);
         }
+        if super::release::is_due(plan.stage, &self.seen) && self.volumes.mark_ended() {
+            self.tasks.spawn(super::release::run(self.volumes.clone(), view::uid(&self.pod).to_owned()));
+        }
         self.refresh();
         Some(plan.requeue_after)
     }

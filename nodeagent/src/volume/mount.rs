@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::os::unix::fs::{PermissionsExt as _, chown};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use balsa_process::lock::Mutex;
@@ -58,6 +59,10 @@ pub struct PodVolumes {
     credentials: tokio::sync::Mutex<BTreeMap<(String, usize), Credential>>,
     /// Held while files or mount points are written into a projected volume.
     writing: Arc<Mutex<()>>,
+    /// No container will run again, so nothing is refreshed.
+    ended: AtomicBool,
+    /// Held while a claim or CSI volume is refreshed or released, so that a refresh cannot undo a release.
+    claims_turn: tokio::sync::Mutex<()>,
 }
 
 /// Which volume could not be mounted, and why.
@@ -82,6 +87,8 @@ impl PodVolumes {
             tokens: Mutex::default(),
             credentials: tokio::sync::Mutex::default(),
             writing: Arc::default(),
+            ended: AtomicBool::new(false),
+            claims_turn: tokio::sync::Mutex::default(),
         }
     }
 
@@ -129,7 +136,11 @@ impl PodVolumes {
 
     /// Brings what is projected up to date. What cannot be read now keeps its last content.
     pub async fn refresh(&self, pod: &Pod, around: &Surroundings) {
-        for volume in view::spec(pod).volumes.iter().flatten().filter(|volume| self.changes(pod, volume)) {
+        for volume in view::spec(pod).volumes.iter().flatten() {
+            let _turn = if is_projected(volume) { None } else { Some(self.claims_turn.lock().await) };
+            if !self.changes(pod, volume) {
+                continue;
+            }
             if let Err(message) = self.mount(pod, volume, around).await {
                 tracing::debug!(pod = %view::full_name(pod), volume = volume.name, message, "cannot refresh volume");
             }
@@ -146,7 +157,7 @@ impl PodVolumes {
         let driven = volume.csi.is_some() || volume.persistent_volume_claim.is_some() || volume.ephemeral.is_some();
         let again = || self.storage.csi.as_ref().is_some_and(|csi| csi.wants_again(view::uid(pod)));
         let is_used = || view::units(pod).iter().any(|unit| uses(&unit.container, volume));
-        (is_projected(volume) || (driven && again())) && is_used()
+        (is_projected(volume) || (driven && again())) && is_used() && !self.ended.load(Ordering::Relaxed)
     }
 
     /// Finds a hostPath volume on the engine's host, and checks or creates it as its type says.
@@ -456,9 +467,20 @@ impl PodVolumes {
         self.places.lock().insert(name.to_owned(), Place::Memory(Some(folder)));
     }
 
+    /// Stops refreshing the volumes. Returns `true` the first time.
+    pub fn mark_ended(&self) -> bool {
+        !self.ended.swap(true, Ordering::Relaxed)
+    }
+
+    /// Unmounts the pod's CSI volumes, and frees its claims for other pods. May be repeated.
+    pub async fn release(&self, uid: &str) -> Result<(), String> {
+        let _turn = self.claims_turn.lock().await;
+        self.storage.take_back(uid).await
+    }
+
     /// Removes everything of the pod from the disk.
     pub async fn remove(&self, uid: &str) -> Result<(), String> {
-        self.storage.take_back(uid).await?;
+        self.release(uid).await?;
         let directory = self.layout.pod(uid);
         self.disk(move || match std::fs::remove_dir_all(&directory) {
             Err(error) if error.kind() != std::io::ErrorKind::NotFound => Err(format!("{}: {error}", directory.display())),

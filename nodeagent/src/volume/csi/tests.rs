@@ -26,6 +26,11 @@ use super::objects::CsiApi;
 use super::registry::{Known, Registry};
 use super::{Paths, attachment_name};
 use crate::api::{ApiFailure, ApiResult, PodApi, Token};
+use crate::env::fields::Surroundings;
+use crate::volume::Layout;
+use crate::volume::directories::Directories;
+use crate::volume::mount::PodVolumes;
+use crate::volume::storage::Storage;
 
 type Calls = Arc<Mutex<Vec<String>>>;
 
@@ -480,6 +485,29 @@ async fn an_expansion_that_cannot_be_done_now_does_not_fail_the_mount() {
         assert_eq!(expanded, Ok(false), "{state} {source:?}");
         assert_eq!(driver.count("expand"), calls, "{state} {source:?}");
     }
+}
+
+#[tokio::test]
+async fn a_released_volume_is_not_published_again_even_if_the_release_failed() {
+    let base = tempfile::tempdir().unwrap();
+    let (driver, _, csi) = registered(base.path(), json!({"volumeLifecycleModes": ["Ephemeral"], "requiresRepublish": true})).await;
+    let storage = Arc::new(Storage::new("n1", Directories::new(base.path(), None), None).with_csi(Some(Arc::new(csi))));
+    let volumes = PodVolumes::new(Layout::new(&base.path().join("state")), storage.clone(), Arc::new(Pods), false);
+    let spec = json!({"volumes": [{"name": "v", "csi": {"driver": "fake.example.com"}}],
+        "containers": [{"name": "c", "volumeMounts": [{"name": "v", "mountPath": "/v"}]}]});
+    let pod = Pod { spec: serde_json::from_value(spec).unwrap(), ..pod("u") };
+    let around = Surroundings::default();
+    volumes.mount_all(&pod, &around).await.unwrap();
+    volumes.refresh(&pod, &around).await;
+    assert_eq!(driver.count("publish"), 2);
+    driver.failing.lock().push(format!("unpublish {}", super::ephemeral_handle("u", "v")));
+    assert!(volumes.mark_ended());
+    volumes.release("u").await.unwrap_err();
+    volumes.refresh(&pod, &around).await;
+    assert_eq!(driver.count("publish"), 2);
+    driver.failing.lock().clear();
+    volumes.release("u").await.unwrap();
+    assert!(storage.mounted_pods().is_empty());
 }
 
 /// The host-path driver of kubernetes-csi, which `cargo balsa test` does not build. As root:
