@@ -148,7 +148,7 @@ impl Reader {
     /// What the store holds as this kind shows it.
     pub async fn open(&self, kind: &dyn Kind, entry: &Entry) -> ApiResult<Found> {
         let Some(custom) = kind.custom() else { return decode(kind, entry) };
-        let value = envelope::decode(entry.value.clone(), entry.revision).map_err(store_error)?;
+        let value = envelope::decode(entry.value.clone(), entry.revision).map_err(|error| store_error(error.into()))?;
         let value = show_values(&self.converter, custom, vec![value]).await?.pop().ok_or_else(lost)?;
         Ok(Found { value, revision: entry.revision })
     }
@@ -175,7 +175,7 @@ impl Reader {
         let Some(custom) = target.kind.custom() else { return Ok(false) };
         let (entry, _) = self.store.get(&target.key()).await.map_err(store_error)?;
         let Some(entry) = entry else { return Ok(false) };
-        let stored = envelope::decode(entry.value, entry.revision).map_err(store_error)?;
+        let stored = envelope::decode(entry.value, entry.revision).map_err(|error| store_error(error.into()))?;
         Ok(value::text(&stored, "/apiVersion") != custom.storage_api_version())
     }
 }
@@ -195,7 +195,7 @@ pub fn too_large(asked: u64, current: u64) -> ApiError {
 
 /// Decodes what the store holds, as the kind shows it.
 pub fn decode(kind: &dyn Kind, entry: &Entry) -> ApiResult<Found> {
-    let value = envelope::decode(entry.value.clone(), entry.revision).map_err(store_error)?;
+    let value = envelope::decode(entry.value.clone(), entry.revision).map_err(|error| store_error(error.into()))?;
     Ok(Found { value: faces::from_stored(kind, value), revision: entry.revision })
 }
 

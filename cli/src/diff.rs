@@ -3,13 +3,13 @@
 use std::collections::BTreeSet;
 
 use anyhow::{Result, ensure};
-use balsa_apiserver::storage::{ROOT, split_key};
 use balsa_cluster::connect::access::Access;
 use balsa_cluster::definition::layout::Layout;
 use balsa_cluster::state::select::Flags;
 use balsa_cluster::support::runtime;
 use balsa_explain::diff::{Change, fields, is_selected, render};
 use balsa_explain_gather::history::{History, object, shown};
+use balsa_keys::{ROOT, split_key};
 use bytes::Bytes;
 use clap::Args;
 

@@ -7,16 +7,17 @@ use std::process::Command;
 
 /// Which of our own crates each crate may use. An arrow that is not here is a mistake or a decision for
 /// ARCHITECTURE.md. `features` has no code and is used by all.
-pub const ARROWS: [(&str, &[&str]); 32] = [
+pub const ARROWS: [(&str, &[&str]); 33] = [
     ("proto", &[]),
     ("lib/units", &[]),
     ("lib/api", &["cel", "units"]),
     ("lib/cel", &["units"]),
     ("lib/process", &["proto"]),
     ("lib/client", &["api", "process", "proto"]),
+    ("lib/keys", &["api", "proto"]),
     ("store", &["process", "proto", "units"]),
     ("store/sim", &[]),
-    ("apiserver", &["api", "cel", "process", "proto"]),
+    ("apiserver", &["api", "cel", "keys", "process", "proto"]),
     ("scheduler", &["api", "client", "process", "proto"]),
     ("controllers", &["api", "client", "ingress", "process", "proto"]),
     ("nodeagent", &["api", "client", "nodeagent-dns", "nodeagent-docker", "nodeagent-network", "nodeagent-runtime", "process", "proto"]),
@@ -32,9 +33,9 @@ pub const ARROWS: [(&str, &[&str]); 32] = [
     ("cli/cluster", &["api", "host", "process", "proto"]),
     ("cli/chaos", &["api", "checks", "cluster", "host", "process", "proto"]),
     ("cli/explain", &["api", "proto"]),
-    ("cli/explain/gather", &["apiserver", "cluster", "explain", "process", "proto"]),
-    ("addons/web", &["api", "apiserver", "chaos", "cluster", "explain", "explain-gather", "host", "process", "proto"]),
-    ("cli", &["api", "apiserver", "chaos", "client", "cluster", "controllers", "door", "explain", "explain-gather", "host", "ingress", "labs", "nodeagent", "observer", "process", "proto", "scheduler", "store", "web"]),
+    ("cli/explain/gather", &["cluster", "explain", "keys", "process", "proto"]),
+    ("addons/web", &["api", "chaos", "cluster", "explain", "explain-gather", "host", "keys", "process", "proto"]),
+    ("cli", &["api", "apiserver", "chaos", "client", "cluster", "controllers", "door", "explain", "explain-gather", "host", "ingress", "keys", "labs", "nodeagent", "observer", "process", "proto", "scheduler", "store", "web"]),
     ("xtask", &["api", "cluster", "host", "process", "proto", "skip", "start", "tests"]),
     ("xtask/skip", &[]),
     ("xtask/start", &["host"]),

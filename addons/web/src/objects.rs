@@ -6,11 +6,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use balsa_api::kinds::node::status_column;
 use balsa_api::kinds::pod::columns::summary;
 use balsa_api::pod::is_ready_json;
-use balsa_apiserver::storage::resource_prefix;
 use balsa_chaos::menu::Role;
 use balsa_explain::object::Fields as _;
 use balsa_explain::stage::{PodStage, pending_reason};
 use balsa_explain::status::holder;
+use balsa_keys::resource_prefix;
 use serde::Serialize;
 use serde_json::Value;
 

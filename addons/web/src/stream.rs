@@ -4,9 +4,9 @@ use std::convert::Infallible;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, anyhow, ensure};
-use balsa_apiserver::storage::envelope;
 use balsa_chaos::menu::{self, Active};
 use balsa_explain_gather::history::{self, History};
+use balsa_keys::envelope;
 use balsa_proto::observer::Change;
 use balsa_proto::steps::{FAULTS, LEADERS};
 use bytes::Bytes;

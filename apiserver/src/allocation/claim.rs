@@ -208,7 +208,7 @@ impl Allocator<'_> {
         let page = self.reader.store.range(&prefix, &prefix_end(&prefix), 0, 0).await;
         let entries = page.map_err(store_error)?.entries;
         let read = |entry: &Entry| envelope::decode(entry.value.clone(), entry.revision).map(|object| held_address(&object, entry.revision));
-        entries.iter().map(read).collect::<Result<_, _>>().map_err(store_error)
+        entries.iter().map(read).collect::<Result<_, _>>().map_err(|error| store_error(error.into()))
     }
 
     /// The Service of a claim, linearizably.

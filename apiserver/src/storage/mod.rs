@@ -7,7 +7,6 @@ pub mod compactor;
 mod connection;
 pub mod encryption;
 mod endpoints;
-pub mod envelope;
 pub mod etcd;
 #[cfg(test)]
 mod etcd_tests;
@@ -21,12 +20,10 @@ mod pin;
 mod write;
 
 use async_trait::async_trait;
+pub use balsa_keys::{ROOT, envelope, place, prefix_end, resource_prefix, split_key};
 use bytes::Bytes;
 use thiserror::Error;
 use tokio::sync::mpsc;
-
-/// The prefix of every object's key.
-pub const ROOT: &str = "/registry/";
 
 /// One key as it was at some revision.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -113,6 +110,12 @@ pub enum StoreError {
     Refused(String),
 }
 
+impl From<envelope::Malformed> for StoreError {
+    fn from(error: envelope::Malformed) -> Self {
+        Self::Refused(error.to_string())
+    }
+}
+
 /// The result of a call to the store.
 pub type StoreResult<T> = Result<T, StoreError>;
 
@@ -153,43 +156,5 @@ pub trait Store: Send + Sync + 'static {
     /// Whether a value should be written again although it would not change: it is sealed with a key of yesterday.
     async fn is_stale(&self, _key: &str) -> StoreResult<bool> {
         Ok(false)
-    }
-}
-
-/// The first key behind all keys with this prefix.
-pub fn prefix_end(prefix: &str) -> String {
-    // Prefixes end in '/', so the next character is '0' and no carry can happen.
-    let mut bytes = prefix.as_bytes().to_vec();
-    if let Some(last) = bytes.last_mut() {
-        *last += 1;
-    }
-    String::from_utf8(bytes).unwrap_or_default()
-}
-
-/// `/registry/pods/` or `/registry/deployments.apps/`.
-pub fn resource_prefix(group: &str, plural: &str) -> String {
-    if group.is_empty() { format!("{ROOT}{plural}/") } else { format!("{ROOT}{plural}.{group}/") }
-}
-
-/// `NAMESPACE/NAME`, or `NAME` for what is in no namespace: an object's place within its resource.
-pub fn place(namespace: &str, name: &str) -> String {
-    if namespace.is_empty() { name.to_owned() } else { format!("{namespace}/{name}") }
-}
-
-/// The inverse of resource prefix plus place: (`pods` or `deployments.apps`, place).
-pub fn split_key(key: &str) -> Option<(&str, &str)> {
-    key.strip_prefix(ROOT)?.split_once('/')
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn keys_come_apart_again() {
-        let key = format!("{}{}", resource_prefix("apps", "deployments"), place("default", "web"));
-        assert_eq!(key, "/registry/deployments.apps/default/web");
-        assert_eq!(split_key(&key), Some(("deployments.apps", "default/web")));
-        assert_eq!(prefix_end("/registry/pods/"), "/registry/pods0");
     }
 }

@@ -1,11 +1,11 @@
 //! The client of the observer's history.
 
 use anyhow::{Context as _, Result, anyhow, bail};
-use balsa_apiserver::storage::{envelope, prefix_end};
 use balsa_cluster::connect::access::Access;
 use balsa_cluster::definition::layout::Layout;
 use balsa_explain::time;
 use balsa_explain::timeline::{Recorded, Timeline};
+use balsa_keys::{envelope, prefix_end};
 use balsa_proto::etcd::etcdserverpb::RangeRequest;
 use balsa_proto::etcd::etcdserverpb::kv_client::KvClient;
 use balsa_proto::etcd::mvccpb::KeyValue;

@@ -10,7 +10,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, anyhow, bail, ensure};
-use balsa_apiserver::storage::{envelope, place, resource_prefix, split_key};
 use balsa_cluster::connect::access::Access;
 use balsa_cluster::definition::layout::Layout;
 use balsa_cluster::docker::endpoint::Endpoint;
@@ -20,6 +19,7 @@ use balsa_explain::name::{Catalog, Named, Resource};
 use balsa_explain::object::Object;
 use balsa_explain::timeline::Timeline;
 use balsa_explain::why::{self, Diagnosis, Survey};
+use balsa_keys::{envelope, place, resource_prefix, split_key};
 use balsa_proto::etcd::mvccpb::KeyValue;
 use balsa_proto::observer::Moment;
 use balsa_proto::scheduler::scheduler_client::SchedulerClient;

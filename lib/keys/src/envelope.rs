@@ -10,11 +10,14 @@ use prost::Message as _;
 use serde_json::Value;
 use serde_json::value::{RawValue, to_raw_value};
 
-use super::StoreError;
+/// A value that is not an envelope with JSON in it.
+#[derive(Debug, thiserror::Error)]
+#[error("a stored object cannot be read: {0}")]
+pub struct Malformed(String);
 
 const VERSION: &str = "resourceVersion";
 
-/// Makes the values of two writes differ, as [`super::Store::put`] requires. To a reader of `Object` it is an unknown field.
+/// Makes the values of two writes differ, as the API server's `Store::put` requires. To a reader of `Object` it is an unknown field.
 #[derive(prost::Message)]
 struct WriteId {
     #[prost(fixed64, tag = "100")]
@@ -103,15 +106,15 @@ fn write_member(text: &mut Vec<u8>, key: &str, value: &Value) {
 }
 
 /// Decodes what the store holds and adds its revision as resourceVersion.
-pub fn decode(value: Bytes, revision: u64) -> Result<Value, StoreError> {
+pub fn decode(value: Bytes, revision: u64) -> Result<Value, Malformed> {
     let envelope = api::Object::decode(value).map_err(malformed)?;
     let mut object = stored::read(&envelope.body).map_err(malformed)?;
     set_revision(&mut object, revision);
     Ok(object)
 }
 
-fn malformed(error: impl std::fmt::Display) -> StoreError {
-    StoreError::Refused(format!("a stored object cannot be read: {error}"))
+fn malformed(error: impl std::fmt::Display) -> Malformed {
+    Malformed(error.to_string())
 }
 
 /// The members of a JSON object, not parsed further.
@@ -119,7 +122,7 @@ type Members<'a> = BTreeMap<String, &'a RawValue>;
 
 /// The text of what [`decode`] returns, and an outline for selectors: the object without the lists directly in its metadata and
 /// spec. Those are most of an object, and are copied without being parsed.
-pub fn outline(value: Bytes, revision: u64) -> Result<(Bytes, Value), StoreError> {
+pub fn outline(value: Bytes, revision: u64) -> Result<(Bytes, Value), Malformed> {
     let body = api::Object::decode(value).map_err(malformed)?.body;
     let read = || {
         let mut members: Members<'_> = serde_json::from_slice(&body)?;
