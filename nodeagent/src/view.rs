@@ -6,7 +6,7 @@
 use std::borrow::Cow;
 use std::time::Duration;
 
-pub use balsa_api::pod::{Qos, is_terminal};
+pub use balsa_api::pod::{Qos, is_mirror, is_terminal};
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::{Container, ContainerStatus, EphemeralContainer, Pod, PodSpec, PodStatus};
 use sha2::{Digest as _, Sha256};
@@ -195,11 +195,6 @@ pub fn host_network(pod: &Pod) -> bool {
 pub fn is_static(pod: &Pod) -> bool {
     let source = pod.metadata.annotations.as_ref().and_then(|notes| notes.get("kubernetes.io/config.source"));
     source.is_some_and(|source| source != "api")
-}
-
-/// Whether it only shows, in the API, a pod that comes from a file on its node.
-pub fn is_mirror(pod: &Pod) -> bool {
-    pod.metadata.annotations.as_ref().is_some_and(|notes| notes.contains_key("kubernetes.io/config.mirror"))
 }
 
 /// Whether the cluster cannot do without it: from a file, or of system priority. Such pods are never evicted.

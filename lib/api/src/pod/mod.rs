@@ -5,6 +5,7 @@
 
 mod affinity;
 mod labels;
+mod mirror;
 mod percent;
 mod qos;
 mod resources;
@@ -15,6 +16,7 @@ mod tests;
 
 pub use self::affinity::{NodeTerm, matches_node_affinity, node_term};
 pub use self::labels::{selector_matches, selector_requirements};
+pub use self::mirror::is_mirror;
 pub use self::percent::{Round, parse_percent, scaled_count};
 pub use self::qos::{Qos, qos_class, qos_class_json};
 pub use self::resources::{

@@ -1,6 +1,6 @@
 //! Pods: what they default to, what may be wrong with them, what of them may change, how they are shown.
 
-mod annotations;
+pub(crate) mod annotations;
 pub mod columns;
 pub mod container;
 pub mod defaults;
