@@ -11,7 +11,6 @@ use balsa_cluster::docker::engine::Engine;
 use balsa_cluster::state::select::Flags;
 use balsa_cluster::support::archive::{Builder, gzip};
 use balsa_cluster::support::runtime;
-use balsa_explain_gather::api::ApiServers;
 use clap::Args;
 use serde_json::{Value, json};
 
@@ -97,13 +96,13 @@ fn from_api(layout: &Layout) -> Result<Files> {
     let (access, runtime) = (Access::open(layout)?, runtime::new()?);
     let (mut screen, problems) = runtime.block_on(status::screen(layout, &access, None));
     screen.extend(problems.iter().map(|problem| format!("problem: {problem}\n")));
-    let api = ApiServers::new(layout, &access);
+    let api = access.client(layout);
     let list = |(name, path): (&str, &str)| {
-        let redacted = runtime.block_on(api.json(path)).map(|mut list| {
+        let redacted = runtime.block_on(api.read::<Value>(path)).map(|mut list| {
             redact(&mut list);
             format!("{list:#}\n")
         });
-        (name.to_owned(), redacted)
+        (name.to_owned(), redacted.map_err(anyhow::Error::from))
     };
     Ok([("status.txt".to_owned(), Ok(screen))].into_iter().chain(LISTS.map(list)).collect())
 }

@@ -14,7 +14,7 @@ use balsa_cluster::support::runtime;
 use balsa_explain::status::{self, Machine};
 use balsa_explain_gather::history::{History, shown};
 use balsa_explain_gather::{Objects, Sources};
-use balsa_process::https::Api;
+use balsa_rest::Client;
 use clap::Args;
 use jiff::Timestamp;
 use serde_json::Value;
@@ -43,7 +43,7 @@ pub fn status(options: &Options) -> Result<()> {
     if let Some(when) = &options.at {
         let past = past::open(layout, access, &runtime, when)?;
         let mut out = String::new();
-        runtime.block_on(write_objects(&mut out, &past.access.api(past.layout.api_port)));
+        runtime.block_on(write_objects(&mut out, &Client::new([past.access.api(past.layout.api_port)])));
         out += &runtime.block_on(diagnosis(layout, access, Some(when)));
         return print(out.trim_start());
     }
@@ -146,7 +146,7 @@ pub async fn screen(layout: &Layout, access: &Access, machine: Option<&Machine>)
         writeln!(out, "\nno API server is ready: leaders, nodes and pods are unknown").ok();
         return (out, problems);
     };
-    match write_objects(&mut out, &api).await {
+    match write_objects(&mut out, &Client::new([api])).await {
         Some((nodes, pods)) => {
             out.extend(machine.map(|machine| status::machine(&pods, machine)));
             let unready = if layout.machine.is_some() {
@@ -169,12 +169,12 @@ pub async fn screen(layout: &Layout, access: &Access, machine: Option<&Machine>)
 }
 
 /// Writes leaders, nodes and pods. Returns the nodes and the pods.
-async fn write_objects(out: &mut String, api: &Api) -> Option<(Value, Value)> {
-    match api.get("/apis/coordination.k8s.io/v1/namespaces/kube-system/leases").await {
+async fn write_objects(out: &mut String, api: &Client) -> Option<(Value, Value)> {
+    match api.read("/apis/coordination.k8s.io/v1/namespaces/kube-system/leases").await {
         Ok(leases) => *out += &format!("\n{}", status::leaders(&leases)),
         Err(error) => drop(writeln!(out, "\nleaders: {error:#}")),
     }
-    match (api.get("/api/v1/nodes").await, api.get("/api/v1/pods").await) {
+    match (api.read("/api/v1/nodes").await, api.read("/api/v1/pods").await) {
         (Ok(nodes), Ok(pods)) => {
             *out += &format!("\n{}\n{}", status::nodes(&nodes, &pods), status::pods(&pods));
             Some((nodes, pods))

@@ -7,7 +7,7 @@ use std::process::Command;
 
 /// Which of our own crates each crate may use. An arrow that is not here is a mistake or a decision for
 /// ARCHITECTURE.md. `features` has no code and is used by all.
-pub const ARROWS: [(&str, &[&str]); 33] = [
+pub const ARROWS: [(&str, &[&str]); 34] = [
     ("proto", &[]),
     ("lib/units", &[]),
     ("lib/api", &["cel", "units"]),
@@ -15,6 +15,7 @@ pub const ARROWS: [(&str, &[&str]); 33] = [
     ("lib/process", &["proto"]),
     ("lib/client", &["api", "process", "proto"]),
     ("lib/keys", &["api", "proto"]),
+    ("lib/rest", &["api", "process"]),
     ("store", &["process", "proto", "units"]),
     ("store/sim", &[]),
     ("apiserver", &["api", "cel", "keys", "process", "proto"]),
@@ -25,18 +26,18 @@ pub const ARROWS: [(&str, &[&str]); 33] = [
     ("nodeagent/network", &["api", "nodeagent-runtime"]),
     ("nodeagent/dns", &["api", "nodeagent-network"]),
     ("nodeagent/docker", &["nodeagent-network", "nodeagent-runtime", "process"]),
-    ("addons/ingress", &["process"]),
+    ("addons/ingress", &["process", "rest"]),
     ("addons/door", &["api", "client", "host", "ingress", "nodeagent-network", "process"]),
     ("addons/observer", &["process", "proto", "store"]),
     ("lib/checks", &["api", "checks-list", "proto"]),
     ("lib/checks/list", &[]),
-    ("cli/cluster", &["api", "host", "process", "proto"]),
-    ("cli/chaos", &["api", "checks", "cluster", "host", "process", "proto"]),
+    ("cli/cluster", &["api", "host", "process", "proto", "rest"]),
+    ("cli/chaos", &["api", "checks", "cluster", "host", "keys", "process", "proto", "rest"]),
     ("cli/explain", &["api", "proto"]),
-    ("cli/explain/gather", &["cluster", "explain", "keys", "process", "proto"]),
-    ("addons/web", &["api", "chaos", "cluster", "explain", "explain-gather", "host", "keys", "process", "proto"]),
-    ("cli", &["api", "apiserver", "chaos", "client", "cluster", "controllers", "door", "explain", "explain-gather", "host", "ingress", "keys", "labs", "nodeagent", "observer", "process", "proto", "scheduler", "store", "web"]),
-    ("xtask", &["api", "cluster", "host", "process", "proto", "skip", "start", "tests"]),
+    ("cli/explain/gather", &["cluster", "explain", "keys", "proto", "rest"]),
+    ("addons/web", &["api", "chaos", "cluster", "explain", "explain-gather", "host", "keys", "process", "proto", "rest"]),
+    ("cli", &["api", "apiserver", "chaos", "client", "cluster", "controllers", "door", "explain", "explain-gather", "host", "ingress", "keys", "labs", "nodeagent", "observer", "process", "proto", "rest", "scheduler", "store", "web"]),
+    ("xtask", &["api", "cluster", "host", "process", "proto", "rest", "skip", "start", "tests"]),
     ("xtask/skip", &[]),
     ("xtask/start", &["host"]),
     ("cli/cluster/host", &[]),

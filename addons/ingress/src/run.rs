@@ -91,7 +91,7 @@ async fn watch_table(namespace: &str, name: &str, apply: &impl Fn(Result<Option<
         let text = secret.and_then(|secret| secret.data?.remove(FILE));
         apply(text.map(|text| serde_json::from_slice(&text.0).context(FILE)).transpose());
     };
-    watch(&format!("/api/v1/namespaces/{namespace}/secrets"), &format!("&fieldSelector=metadata.name%3D{name}"), report).await;
+    watch(namespace, &format!("&fieldSelector=metadata.name%3D{name}"), report).await;
 }
 
 async fn watch_endpoints(proxy: &Proxy) {
@@ -103,5 +103,5 @@ async fn watch_endpoints(proxy: &Proxy) {
         }
         Change::One(slice, exists) => proxy.endpoints.write().iter_mut().for_each(|endpoints| endpoints.apply(&slice, exists)),
     };
-    watch("/apis/discovery.k8s.io/v1/endpointslices", "", report).await;
+    watch("", "", report).await;
 }

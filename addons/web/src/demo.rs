@@ -2,18 +2,16 @@
 
 use std::time::Duration;
 
-use anyhow::{Result, bail};
+use anyhow::Result;
 use balsa_api::names::generate_name;
-use balsa_api::pod::is_ready_json;
-use balsa_explain::object::Fields as _;
+use balsa_api::pod::is_ready;
 use balsa_explain::words::counted;
-use balsa_explain_gather::api::ApiServers;
-use http::Method;
+use balsa_rest::{Client, Tolerate as _};
+use k8s_openapi::api::core::v1::Pod;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 pub const NAMESPACE: &str = "default";
-const PODS: &str = "/api/v1/namespaces/default/pods";
 const LABEL: &str = "balsa.page/demo";
 /// How long a pod that is to be terminated may take to become ready.
 const START_TIMEOUT: Duration = Duration::from_secs(120);
@@ -68,46 +66,38 @@ impl Demo {
     }
 }
 
-/// `also` is the status of a request that an earlier attempt has carried out.
-async fn write(api: &ApiServers, method: Method, path: &str, body: &Value, also: u16) -> Result<()> {
-    let answer = api.send(method, path, Some(body)).await?;
-    if answer.code >= 300 && answer.code != also {
-        let status: Value = serde_json::from_str(&answer.body).unwrap_or_default();
-        bail!("the API server refuses it with {}: {}", answer.code, status.text("message"));
-    }
+async fn delete(api: &Client, pod: &Pod) -> Result<()> {
+    let name = pod.metadata.name.as_deref().unwrap_or_default();
+    api.delete::<Pod>(NAMESPACE, name, pod.metadata.uid.as_deref()).await.tolerate(&[404])?;
     Ok(())
 }
 
-async fn delete(api: &ApiServers, pod: &Value) -> Result<()> {
-    let options = json!({"apiVersion": "v1", "kind": "DeleteOptions", "preconditions": {"uid": pod.text("metadata.uid")}});
-    write(api, Method::DELETE, &format!("{PODS}/{}", pod.text("metadata.name")), &options, 404).await
-}
-
 /// Returns a sentence.
-pub async fn delete_all(api: &ApiServers) -> Result<String> {
-    let listed = api.json(&format!("{PODS}?labelSelector={LABEL}")).await?;
-    for pod in listed.list("items") {
+pub async fn delete_all(api: &Client) -> Result<String> {
+    let listed = api.list_where(NAMESPACE, &format!("labelSelector={LABEL}")).await?;
+    for pod in &listed {
         delete(api, pod).await?;
     }
-    Ok(format!("{} deleted", counted(listed.list("items").len(), "demo pod")))
+    Ok(format!("{} deleted", counted(listed.len(), "demo pod")))
 }
 
-async fn delete_when_ready(api: ApiServers, name: String) -> Result<()> {
+async fn delete_when_ready(api: Client, name: String) -> Result<()> {
     loop {
-        let pod = api.json(&format!("{PODS}/{name}")).await?;
+        let pod = api.get(NAMESPACE, &name).await?;
         tokio::time::sleep(Duration::from_secs(1)).await;
-        if is_ready_json(&pod) {
+        if is_ready(&pod) {
             return delete(&api, &pod).await;
         }
     }
 }
 
 /// Replaces the earlier demo pod. Returns the name of the new one.
-pub async fn create(api: ApiServers, demo: Demo) -> Result<String> {
+pub async fn create(api: Client, demo: Demo) -> Result<String> {
     delete_all(&api).await?;
     let pod = demo.pod();
-    write(&api, Method::POST, PODS, &pod, 409).await?;
-    let name = pod.text("metadata.name").to_owned();
+    // The name is random, so a conflict means that an earlier attempt has created the pod.
+    api.create(NAMESPACE, &pod).await.tolerate(&[409])?;
+    let name = balsa_api::cursor::text(&pod, "metadata.name").to_owned();
     if demo == Demo::Terminates {
         tokio::spawn(tokio::time::timeout(START_TIMEOUT, delete_when_ready(api, name.clone())));
     }

@@ -13,8 +13,8 @@ use axum::{Json, Router};
 use balsa_chaos::menu::{self, Accepted};
 use balsa_explain::name::Catalog;
 use balsa_explain::story::{Filter, Playback, Story};
-use balsa_explain_gather::api::ApiServers;
 use balsa_proto::steps::report_of;
+use balsa_rest::Client;
 use futures::StreamExt as _;
 use http::header::{CONTENT_SECURITY_POLICY, CONTENT_TYPE};
 use http::{HeaderValue, StatusCode};
@@ -75,8 +75,8 @@ impl Server {
         self.work.clone().try_acquire_owned().map_err(|_| busy())
     }
 
-    fn api(&self) -> ApiServers {
-        ApiServers::new(&self.cluster.layout, &self.cluster.access)
+    fn api(&self) -> Client {
+        self.cluster.access.client(&self.cluster.layout).repeating_writes()
     }
 }
 

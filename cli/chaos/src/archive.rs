@@ -5,6 +5,7 @@ use std::time::Duration;
 use anyhow::{Context as _, Result, anyhow};
 use balsa_checks::history::etcd::text;
 use balsa_checks::record::{Change, Object, PODS};
+use balsa_keys::{prefix_end, resource_prefix};
 use balsa_proto::etcd::etcdserverpb::{RangeRequest, kv_client::KvClient};
 use balsa_proto::observer::{ChangesRequest, observer_client::ObserverClient};
 use k8s_openapi::api::core::v1::ConfigMap;
@@ -13,7 +14,7 @@ use serde_json::from_slice;
 use tonic::transport::Channel;
 
 use crate::cluster::{Role, retry};
-use crate::workload::{self, KEYS, Workload, prefix_end, writes};
+use crate::workload::{self, KEYS, Workload, writes};
 
 const MAX_MESSAGE: usize = 256 << 20;
 
@@ -45,10 +46,10 @@ fn decode(key: &str, value: &[u8]) -> Result<Object> {
 pub async fn read(workload: &Workload<'_>, observer: &Channel, start: i64) -> Result<Vec<Change>> {
     let revisions = futures::future::join_all(workload.cluster.stores.iter().map(|(_, store)| workload::revision(store))).await;
     let end = revisions.into_iter().flatten().max().context("no store reports the last revision")?;
-    let existing = [PODS.to_owned(), "/registry/nodes/".to_owned()];
+    let existing = [PODS.to_owned(), resource_prefix("", "nodes")];
     let leases = [Role::Scheduler, Role::Controllers].into_iter().filter_map(Role::lease);
     let mut prefixes: Vec<String> =
-        leases.map(|name| format!("/registry/leases.coordination.k8s.io/kube-system/{name}")).collect();
+        leases.map(|name| format!("{}kube-system/{name}", resource_prefix("coordination.k8s.io", "leases"))).collect();
     prefixes.extend(
         ["configmaps", "poddisruptionbudgets.policy", writes::RESOURCE].map(|resource| workload.registry_prefix(resource)),
     );

@@ -5,29 +5,27 @@ use std::net::IpAddr;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
-use anyhow::{Context as _, Result, anyhow, ensure};
+use anyhow::{Context as _, Result, ensure};
 pub use balsa_api::meta::collection;
 use balsa_cluster::connect::access::Access;
 pub use balsa_cluster::containers::summary::{POD_CLUSTER, is_running, is_sandbox, label};
 use balsa_cluster::definition::owner::Container;
 pub use balsa_cluster::definition::owner::{PROJECT, SERVICE};
 use balsa_cluster::docker::endpoint::Endpoint;
-use balsa_process::https::{Answer, Api};
 use balsa_process::tls;
 use balsa_proto::etcd::etcdserverpb::maintenance_client::MaintenanceClient;
 use balsa_proto::etcd::etcdserverpb::{MoveLeaderRequest, StatusRequest, StatusResponse};
+use balsa_rest::{Client, Server};
 use bollard::Docker;
 use bollard::models::ContainerSummary;
 use bollard::query_parameters::ListContainersOptionsBuilder;
 use clap::ValueEnum;
-use futures::future::{join_all, select_ok};
-use http::Method;
+use futures::future::join_all;
+use k8s_openapi::ListableResource;
 use k8s_openapi::api::core::v1::{Node, Service};
-use k8s_openapi::{List, ListableResource};
 use parking_lot::Mutex;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
-use serde_json::Value;
 use tokio::time::{sleep, timeout};
 use tonic::transport::Channel;
 
@@ -117,7 +115,10 @@ pub struct Cluster {
     pub docker: Docker,
     pub processes: Vec<Process>,
     pub stores: Vec<(String, Channel)>,
-    pub apiservers: Vec<(String, Api)>,
+    /// For the recording workload and for health checks: a request to one of these is never repeated.
+    pub apiservers: Vec<(String, Server)>,
+    /// Reads from whichever apiserver responds.
+    pub api: Client,
     pub observer: Option<Channel>,
     /// The engine's identifiers of the commands that checks have started in pods, until they are seen to exit.
     pub execs: Mutex<BTreeSet<String>>,
@@ -154,7 +155,16 @@ impl Cluster {
     /// Knows only the engine.
     pub async fn connect(site: Site) -> Result<Self> {
         let docker = site.endpoint.connect().await?.with_timeout(Duration::from_secs(60));
-        Ok(Self { site, docker, processes: vec![], stores: vec![], apiservers: vec![], observer: None, execs: Mutex::default() })
+        Ok(Self {
+            site,
+            docker,
+            processes: vec![],
+            stores: vec![],
+            apiservers: vec![],
+            api: Client::new([]),
+            observer: None,
+            execs: Mutex::default(),
+        })
     }
 
     /// Asks the engine for the cluster's size and ports.
@@ -182,6 +192,9 @@ impl Cluster {
             cluster.stores = layout.store_numbers().into_iter().map(store).collect::<Result<_>>()?;
             cluster.apiservers = layout.apiserver_ports().into_iter().map(|(name, port)| (name, access.api(port))).collect();
             cluster.observer = (!layout.no_observer).then(|| channel(layout.observer_port())).transpose()?;
+        }
+        cluster.api = Client::new(cluster.apiservers.iter().map(|(_, server)| server.clone()));
+        if cluster.site.machines.is_some() {
             return Ok(cluster);
         }
         let Site { name, program, .. } = &cluster.site;
@@ -200,7 +213,7 @@ impl Cluster {
 
     /// The cluster IP of one of the cluster's own Services.
     pub async fn service_address(&self, namespace: &str, name: &str) -> Result<IpAddr> {
-        let service: Service = self.get(&collection("v1", namespace, &format!("services/{name}"))).await?;
+        let service: Service = self.api.get(namespace, name).await?;
         service.spec.and_then(|spec| spec.cluster_ip?.parse().ok()).with_context(|| format!("the Service {name} has no address"))
     }
 
@@ -266,27 +279,13 @@ impl Cluster {
         Ok(())
     }
 
-    /// Sends a request to one apiserver after the other, until one responds without a server error.
-    pub async fn send(&self, method: Method, path: &str, body: Option<&Value>) -> Result<Answer> {
-        let mut failure = anyhow!("there is no apiserver");
-        for (name, api) in &self.apiservers {
-            match api.send(method.clone(), path, body, TIMEOUT).await {
-                Ok(answer) if answer.code < 500 => return Ok(answer),
-                Ok(answer) => failure = anyhow!("{name}: {method} {path}: {} {}", answer.code, answer.body),
-                Err(error) => failure = error,
-            }
-        }
-        Err(failure)
-    }
-
-    /// Reads an object from the apiserver that responds first.
-    pub async fn get<T: DeserializeOwned>(&self, path: &str) -> Result<T> {
-        let (object, _) = select_ok(self.apiservers.iter().map(|(_, api)| Box::pin(api.get(path)))).await?;
-        serde_json::from_value(object).with_context(|| format!("GET {path}"))
+    /// For idempotent writes: they go to one apiserver after the other, until one responds without a server error.
+    pub fn writer(&self) -> Client {
+        self.api.clone().with_limit(TIMEOUT).repeating_writes()
     }
 
     /// Lists a kind in a namespace, or with `""` in the whole cluster.
     pub async fn list<T: ListableResource + DeserializeOwned>(&self, namespace: &str) -> Result<Vec<T>> {
-        Ok(self.get::<List<T>>(&collection(T::API_VERSION, namespace, T::URL_PATH_SEGMENT)).await?.items)
+        Ok(self.api.list(namespace).await?)
     }
 }

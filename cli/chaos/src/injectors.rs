@@ -7,16 +7,15 @@ use anyhow::{Context as _, Result, bail, ensure};
 use balsa_cluster::definition::layout::MOUNT;
 use balsa_cluster::docker::engine::force_remove;
 use balsa_cluster::docker::session::{Session, helper, like_an_agent};
+use balsa_rest::drain::Drain;
 use bollard::errors::Error::DockerResponseServerError;
 use bollard::models::{ContainerSummary, ContainerSummaryStateEnum, HostConfig, HostConfigCgroupnsModeEnum};
 use bollard::query_parameters::KillContainerOptionsBuilder;
-use http::Method;
 use k8s_openapi::api::core::v1::Node;
 use tokio::io::AsyncWriteExt as _;
 use tokio::time::timeout_at;
 
-use crate::cluster::{Cluster, POD_CLUSTER, Process, Role, collection, is_running, is_sandbox, label, retry};
-use crate::inject::drain;
+use crate::cluster::{Cluster, POD_CLUSTER, Process, Role, is_running, is_sandbox, label, retry};
 use crate::order::{Action, Effect, Order, Reply, Sides};
 use crate::unsupported::Unsupported;
 
@@ -179,9 +178,9 @@ pub async fn heal(cluster: &Cluster) -> Result<String> {
     let left = injector.measurement().await?;
     let mut uncordoned = String::new();
     for node in cluster.list::<Node>("").await.unwrap_or_default() {
-        if let Some((name, patch)) = node.metadata.name.as_ref().zip(drain::uncordon(&node)) {
-            cluster.send(Method::PATCH, &collection("v1", "", &format!("nodes/{name}")), Some(&patch)).await?;
-            uncordoned += &format!("; {name} is uncordoned");
+        if Drain::Fault.mark(&node).is_some() {
+            Drain::Fault.uncordon(&cluster.writer(), &node).await?;
+            uncordoned += &format!("; {} is uncordoned", node.metadata.name.unwrap_or_default());
         }
     }
     Ok(format!("{active} active faults ended; {left}{uncordoned}"))

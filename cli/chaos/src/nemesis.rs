@@ -8,13 +8,13 @@ use std::time::{Duration, Instant};
 use anyhow::{Context as _, Result, bail, ensure};
 use balsa_checks::counted;
 use balsa_checks::record::Micros;
-use http::Method;
+use balsa_rest::Tolerate as _;
+use k8s_openapi::api::core::v1::Pod;
 use serde::Serialize;
-use serde_json::json;
 use tokio::time::{sleep, sleep_until};
 
 use crate::clock::Clock;
-use crate::cluster::{Cluster, POD_CLUSTER, PROJECT, Role, collection, is_running, label, retry};
+use crate::cluster::{Cluster, POD_CLUSTER, PROJECT, Role, is_running, label, retry};
 use crate::fault::{Fault, Kind};
 use crate::inject::engine;
 use crate::injectors::{GRACE, Injector};
@@ -183,11 +183,10 @@ impl Nemesis<'_> {
         for pod in pods.select(self.cluster, self.namespace).await? {
             let name = pod.metadata.name.unwrap_or_default();
             if sides.targets.iter().any(|process| process.short_name() == name) {
-                let path = collection("v1", pods.namespace(self.namespace), &format!("pods/{name}"));
-                let options = json!({"apiVersion": "v1", "kind": "DeleteOptions", "preconditions": {"uid": pod.metadata.uid}});
-                let answer = self.cluster.send(Method::DELETE, &path, Some(&options)).await?;
-                ensure!(matches!(answer.code, 200 | 202 | 404 | 409), "cannot delete pod {name}: {}", answer.body);
-                count += usize::from(answer.code < 300);
+                let uid = pod.metadata.uid.as_deref();
+                let deleted = self.cluster.writer().delete::<Pod>(pods.namespace(self.namespace), &name, uid).await;
+                let deleted = deleted.tolerate(&[404, 409]).with_context(|| format!("cannot delete pod {name}"))?;
+                count += usize::from(deleted.is_some());
             }
         }
         ensure!(count > 0, Unsupported("it is terminating already".to_owned()));

@@ -8,7 +8,7 @@ use anyhow::{Context as _, Result, bail, ensure};
 use balsa_api::owners::is_controlled_by;
 use balsa_api::pod::{is_terminal, selector_matches};
 use balsa_api::selector::LabelSelector;
-use http::Method;
+use balsa_rest::Tolerate as _;
 use k8s_openapi::api::apps::v1::ReplicaSet;
 use k8s_openapi::api::core::v1::{Pod, Service};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1 as meta;
@@ -105,10 +105,9 @@ pub async fn object<T: DeserializeOwned>(
     kind: &str,
     name: &Name,
 ) -> Result<T> {
-    let answer = cluster.send(Method::GET, &collection(version, namespace, &format!("{kind}s/{name}")), None).await?;
-    ensure!(answer.code != 404, "namespace {namespace} has no {kind}/{name}");
-    ensure!(answer.code == 200, "cannot read {kind}/{name}: {}", answer.body);
-    Ok(serde_json::from_str(&answer.body)?)
+    let found = cluster.api.read(&collection(version, namespace, &format!("{kind}s/{name}"))).await;
+    let found = found.tolerate(&[404]).with_context(|| format!("cannot read {kind}/{name}"))?;
+    found.with_context(|| format!("namespace {namespace} has no {kind}/{name}"))
 }
 
 impl Owner {

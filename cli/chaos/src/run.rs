@@ -30,7 +30,6 @@ use crate::terminal::{announce, progress};
 use crate::values::{MAX_DURATION, micros, word};
 use crate::victims::Victims;
 use crate::workload::proxy::{Lie, Proxy};
-use crate::workload::rest::Rest;
 use crate::workload::{self, Workload, audit, pods};
 use crate::{archive, settle};
 
@@ -237,13 +236,12 @@ async fn with_workload(
     prepare(cluster, namespace, experiment, settings).await?;
     let application = Application::start(cluster, experiment, disturbed).await?;
     let restart_counts = if settings.audit { Some(audit::restart_counts(cluster).await?) } else { None };
-    let writers = if settings.has_api_writes() { Rest::all(cluster).await? } else { Vec::new() };
     let planted = if let Some(bug) = &options.plant { Some(plant(cluster, bug).await?) } else { None };
 
     let clock = Clock::start();
     let record = Mutex::new(Record { namespace: namespace.clone(), has_pods: settings.pods, ..Record::default() });
     let proxy = Proxy::new(clock, options.lie);
-    let workload = Workload { cluster, settings, namespace, seed, clock, proxy, writers, record, terms: Mutex::default() };
+    let workload = Workload { cluster, settings, namespace, seed, clock, proxy, record, terms: Mutex::default() };
     let (namespace, shared_engine) = (experiment.namespace().unwrap_or(namespace), options.engine.shared_engine);
     let nemesis = Nemesis { cluster, clock, namespace, shared_engine, disturbed };
     let phases = async {

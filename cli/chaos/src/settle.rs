@@ -6,7 +6,7 @@ use std::time::Duration;
 use anyhow::{Result, ensure};
 use balsa_api::pod::{is_ready, is_terminal};
 use balsa_checks::record::{End, Micros, PODS, Record};
-use http::Method;
+use balsa_rest::Request;
 use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::api::apps::v1::{Deployment, StatefulSet};
 use k8s_openapi::api::batch::v1::Job;
@@ -72,7 +72,7 @@ pub async fn health(cluster: &Cluster, since: Timestamp) -> Result<Health> {
         problems.extend(workload::revision(store).await.err().map(|error| format!("{name} does not serve reads: {error}")));
     }
     for (name, api) in &cluster.apiservers {
-        let is_ready = api.send(Method::GET, "/readyz", None, TIMEOUT).await.is_ok_and(|answer| answer.code == 200);
+        let is_ready = api.send(&Request::get("/readyz"), TIMEOUT).await.is_ok_and(|answer| answer.code == 200);
         problems.extend((!is_ready).then(|| format!("{name} is not ready")));
     }
     let mut health = Health::default();
@@ -149,10 +149,10 @@ fn lagging_watchers(record: &Record, pods: &[Pod], healthy: i64) -> Vec<String> 
 }
 
 async fn log(workload: &Workload<'_>, pod: &str) -> Result<String> {
-    let answer =
-        workload.cluster.send(Method::GET, &collection("v1", workload.namespace, &format!("pods/{pod}/log")), None).await?;
-    ensure!(answer.code == 200, "cannot read the log of pod {pod}: {}", answer.body);
-    Ok(answer.body)
+    let request = Request::get(collection("v1", workload.namespace, &format!("pods/{pod}/log")));
+    let answer = workload.cluster.api.clone().with_limit(TIMEOUT).send(request).await?;
+    ensure!(answer.code == 200, "cannot read the log of pod {pod}: {}", answer.text());
+    Ok(answer.text().into_owned())
 }
 
 /// One look at what has to converge. `healthy` keeps the revision at which the processes were first found healthy.

@@ -172,7 +172,7 @@ fn named(cluster: &Cluster, name: &str) -> Result<Process> {
 
 /// A Lease of kube-system.
 pub async fn leader_lease(cluster: &Cluster, name: &str) -> Result<Lease> {
-    cluster.get(&format!("/apis/coordination.k8s.io/v1/namespaces/kube-system/leases/{name}")).await
+    Ok(cluster.api.get("kube-system", name).await?)
 }
 
 async fn leader(cluster: &Cluster, role: Role) -> Result<String> {

@@ -16,7 +16,6 @@ pub mod errors;
 pub mod failpoint;
 pub mod health;
 pub mod hop_by_hop;
-pub mod https;
 pub mod identity;
 pub mod lock;
 pub mod memory;

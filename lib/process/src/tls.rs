@@ -234,10 +234,10 @@ impl TlsIdentity {
     }
 }
 
-/// For a TLS client without a certificate, which trusts this CA, DER.
-pub fn client_of(authority: &[u8]) -> anyhow::Result<Arc<ClientConfig>> {
+/// For a TLS client without a certificate, which trusts these CAs, DER.
+pub fn client_of(authorities: &[Vec<u8>]) -> anyhow::Result<Arc<ClientConfig>> {
     let mut roots = RootCertStore::empty();
-    roots.add(authority.into())?;
+    roots.add_parsable_certificates(authorities.iter().map(|one| one.as_slice().into()));
     let builder = ClientConfig::builder_with_provider(provider()).with_safe_default_protocol_versions()?;
     Ok(Arc::new(builder.with_root_certificates(roots).with_no_client_auth()))
 }

@@ -4,8 +4,8 @@ use std::fs::{self, File};
 use std::process::Command;
 use std::time::Duration;
 
-use balsa_process::https::{Answer, Api};
 use balsa_process::tls::TlsFiles;
+use balsa_rest::{Answer, Error, Request, Server};
 use balsa_tests::{Background, Cluster, program, run, wait_for};
 use http::Method;
 use serde_json::Value;
@@ -14,7 +14,7 @@ pub const PATIENCE: Duration = Duration::from_secs(90);
 
 pub struct Client {
     pub cluster: Cluster,
-    api: Api,
+    api: Server,
     runtime: tokio::runtime::Runtime,
 }
 
@@ -24,28 +24,36 @@ impl Client {
         let port = server.rsplit(':').next().unwrap().parse().unwrap();
         let pki = cluster.state.join("pki");
         let identity = TlsFiles { ca: pki.join("ca.crt"), cert: pki.join("admin.crt"), key: pki.join("admin.key") };
-        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
-        Self { cluster, api: Api::new(identity.load().unwrap(), port), runtime }
+        // The connection needs a thread between the requests too, to answer the server's pings.
+        let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build().unwrap();
+        let mut api = Server::local(&identity.load().unwrap(), port);
+        api.is_pinged = false;
+        Self { cluster, api, runtime }
     }
 
     pub fn send(&self, method: Method, path: &str, body: Option<&Value>) -> Answer {
-        let sent = self.runtime.block_on(self.api.send(method.clone(), path, body, PATIENCE));
+        let request = Request::new(method.clone(), path, body.map(Value::to_string).unwrap_or_default());
+        let sent = self.runtime.block_on(self.api.send(&request, PATIENCE));
         sent.unwrap_or_else(|error| panic!("no answer to {method} {path} with {body:?}: {error:#}"))
     }
 
     /// The status code of a GET, without waiting for a body that may not end.
     pub fn open(&self, path: &str) -> u16 {
-        let opening = async { tokio::time::timeout(PATIENCE, self.api.open(Method::GET, path, None)).await? };
-        self.runtime.block_on(opening).unwrap_or_else(|error| panic!("no answer to GET {path}: {error:#}")).status().as_u16()
+        match self.runtime.block_on(self.api.watch(path, PATIENCE)) {
+            Ok(_) => 200,
+            Err(Error::Status { code, .. }) => code,
+            Err(error) => panic!("no answer to GET {path}: {error}"),
+        }
     }
 
     pub fn get(&self, path: &str) -> Result<Value, String> {
-        self.runtime.block_on(self.api.get(path)).map_err(|error| format!("{error:#}"))
+        let sent = self.runtime.block_on(self.api.send(&Request::get(path), PATIENCE));
+        sent.and_then(Answer::json).map_err(|error| format!("GET {path}: {error}"))
     }
 
     pub fn create(&self, path: &str, object: &Value) {
         let answer = self.send(Method::POST, path, Some(object));
-        assert_eq!(answer.code, 201, "POST {path}: {}", answer.body);
+        assert_eq!(answer.code, 201, "POST {path}: {}", answer.text());
     }
 
     /// Waits until the object at `path` has this value at `pointer`.
@@ -59,7 +67,7 @@ impl Client {
     pub fn wait_until_gone(&self, path: &str) {
         wait_for(&format!("{path} is gone"), PATIENCE, || {
             let answer = self.send(Method::GET, path, None);
-            if answer.code == 404 { Ok(()) } else { Err(answer.body) }
+            if answer.code == 404 { Ok(()) } else { Err(answer.text().into_owned()) }
         });
     }
 }

@@ -109,7 +109,7 @@ impl<'a> Life<'a> {
         }
         let answer = self.client.send(Method::POST, &format!("{}?dryRun=All", self.collection()), Some(&object));
         if answer.code >= 300 {
-            self.tally.failures.push(format!("the sample of {} is refused: {}", self.namespace, answer.body));
+            self.tally.failures.push(format!("the sample of {} is refused: {}", self.namespace, answer.text()));
         }
     }
 
@@ -126,7 +126,7 @@ impl<'a> Life<'a> {
         // Kubernetes too answers 500 if it cannot allocate this port.
         let is_as_upstream = body.is_some_and(|body| body["spec"]["healthCheckNodePort"].is_number());
         if answer.code >= 500 && !is_as_upstream {
-            self.tally.failures.push(format!("{method} {path} with {}: {}", body.unwrap_or(&Value::Null), answer.body));
+            self.tally.failures.push(format!("{method} {path} with {}: {}", body.unwrap_or(&Value::Null), answer.text()));
         }
         answer.code < 300
     }

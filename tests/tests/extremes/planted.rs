@@ -33,11 +33,11 @@ fn wait_for_retries(dev: &Dev, message: &str, object: &str) {
 fn in_a_handler_it_is_one_500() {
     let mut dev = start();
     let answer = dev.client.send(Method::GET, &format!("{PODS}/panic-in-request"), None);
-    assert!(answer.code == 500 && answer.body.contains("caused a panic: planted"), "{}", answer.body);
+    assert!(answer.code == 500 && answer.text().contains("caused a panic: planted"), "{}", answer.text());
     let span = format!("request{{method=GET path=\"{PODS}/panic-in-request\"");
     assert!(dev.log().contains(&span), "{}", dev.log());
     assert_eq!(dev.client.send(Method::GET, &format!("{PODS}/other"), None).code, 404);
-    let metrics = dev.client.send(Method::GET, "/metrics", None).body;
+    let metrics = dev.client.send(Method::GET, "/metrics", None).text().into_owned();
     assert!(metrics.contains("balsa_contained_panics_total{unit=\"request\"} 1\n"), "{metrics}");
     assert_cluster_works(&dev.client);
     dev.stop();

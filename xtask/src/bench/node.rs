@@ -150,11 +150,11 @@ async fn until(lines: &mut Lines, seen: &mut Seen, what: &str, mut so: impl FnMu
 
 impl Bench {
     async fn pods(&self, round: u32) -> Result<()> {
-        let mut client = Client::connect(&self.identity, self.port).await?;
+        let client = Client::connect(&self.identity, self.port).await?;
         let watching = Client::connect(&self.identity, self.port).await?;
         let mut lines = Lines::from_now(watching, PODS, "labelSelector=bench%3Dnode").await?;
         let mut seen = Seen::default();
-        let done = self.live(&mut client, &mut lines, &mut seen, round).await;
+        let done = self.live(&client, &mut lines, &mut seen, round).await;
         // Also after a failure nothing is left.
         let started = Instant::now();
         let options = json!({"gracePeriodSeconds": 0}).to_string();
@@ -168,7 +168,7 @@ impl Bench {
         Ok(())
     }
 
-    async fn live(&self, client: &mut Client, lines: &mut Lines, seen: &mut Seen, round: u32) -> Result<()> {
+    async fn live(&self, client: &Client, lines: &mut Lines, seen: &mut Seen, round: u32) -> Result<()> {
         let (before, started) = (cpu_micros(self.agent), Instant::now());
         let mut sent = BTreeMap::new();
         for number in 0..self.count {

@@ -7,8 +7,9 @@ use balsa_cluster::definition::layout::Layout;
 use balsa_cluster::docker::engine;
 use balsa_cluster::support::runtime;
 use balsa_host::run;
-use balsa_process::https::Api;
 use balsa_process::tls::TlsFiles;
+use balsa_rest::{Client, Server};
+use k8s_openapi::api::core::v1::Pod;
 use serde_json::{Value, json};
 
 use super::figures::{percentile, print_line};
@@ -22,7 +23,7 @@ pub fn measure(layout: &Layout, count: u32) -> Result<()> {
     let pki = layout.state.join("pki");
     let admin = TlsFiles { ca: pki.join("ca.crt"), cert: pki.join("admin.crt"), key: pki.join("admin.key") };
     let identity = admin.load().with_context(|| format!("is a cluster up? `{} up`", balsa_cluster::command()))?;
-    let api = Api::new(identity, layout.api_port_of(0));
+    let api = Client::new([Server::local(&identity, layout.api_port_of(0))]).with_limit(Duration::from_secs(30));
     let runtime = runtime::new()?;
     let mut pods = Vec::new();
     let mut containers = Vec::new();
@@ -59,26 +60,21 @@ pub fn sleeping_pod(metadata: &Value) -> Value {
     })
 }
 
-async fn one_pod(api: &Api, number: u32) -> Result<f64> {
+async fn one_pod(api: &Client, number: u32) -> Result<f64> {
     let name = format!("bench-{number}");
-    let path = format!("{PODS}/{name}");
     let pod = sleeping_pod(&json!({"name": name}));
-    let limit = Duration::from_secs(30);
     let started = Instant::now();
-    let created = api.send(http::Method::POST, PODS, Some(&pod), limit).await?;
-    if created.code != 201 {
-        bail!("creating {name}: {} {}", created.code, created.body);
-    }
+    api.create("default", &pod).await.with_context(|| format!("creating {name}"))?;
     let elapsed = loop {
-        let now: Value = api.get(&path).await?;
-        if now["status"]["phase"] == "Running" {
+        let status = api.get::<Pod>("default", &name).await?.status.unwrap_or_default();
+        if status.phase.as_deref() == Some("Running") {
             break started.elapsed().as_secs_f64() * 1e3;
         }
         if started.elapsed() > Duration::from_secs(60) {
-            bail!("{name} is not Running after 60 s: {}", now["status"]);
+            bail!("{name} is not Running after 60 s: {}", json!(status));
         }
         tokio::time::sleep(Duration::from_millis(5)).await;
     };
-    api.send(http::Method::DELETE, &format!("{path}?gracePeriodSeconds=0"), None, limit).await?;
+    api.delete::<Pod>("default", &name, None).await?;
     Ok(elapsed)
 }

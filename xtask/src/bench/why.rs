@@ -93,7 +93,7 @@ fn node(number: usize) -> Value {
         "status": {"capacity": room, "allocatable": room, "conditions": [ready]}})
 }
 
-async fn heartbeats(mut client: Client, nodes: usize) -> Result<()> {
+async fn heartbeats(client: Client, nodes: usize) -> Result<()> {
     loop {
         tokio::time::sleep(HEARTBEAT).await;
         for number in 0..nodes {
@@ -122,7 +122,7 @@ fn status(pod: &Value, number: usize) -> Value {
     }})
 }
 
-async fn populate(mut client: Client, applications: usize) -> Result<()> {
+async fn populate(client: Client, applications: usize) -> Result<()> {
     const PODS: &str = "/api/v1/namespaces/default/pods";
     let (mut started, deadline) = (0, Instant::now() + PATIENCE);
     for first in (0..applications).step_by(BATCH) {
@@ -137,7 +137,7 @@ async fn populate(mut client: Client, applications: usize) -> Result<()> {
             let scheduled = client.done("GET", &format!("{PODS}?fieldSelector=spec.nodeName!=,status.podIP="), None).await?;
             let scheduled: Value = serde_json::from_slice(&scheduled)?;
             let writes = scheduled["items"].as_array().into_iter().flatten().map(|pod| {
-                let (mut client, path) =
+                let (client, path) =
                     (client.clone(), format!("{PODS}/{}/status", pod["metadata"]["name"].as_str().unwrap_or_default()));
                 let body = status(pod, started).to_string();
                 started += 1;
@@ -161,7 +161,7 @@ fn measure_one(program: &Path, pods: usize, rounds: u32) -> Result<()> {
     // With threads of its own, so that the heartbeats go on.
     let runtime = tokio::runtime::Runtime::new()?;
     runtime.block_on(async {
-        let mut client = Client::connect(&admin.load()?, PORT.parse()?).await?;
+        let client = Client::connect(&admin.load()?, PORT.parse()?).await?;
         for number in 0..nodes {
             client.done("POST", "/api/v1/nodes", Some(node(number).to_string())).await?;
         }

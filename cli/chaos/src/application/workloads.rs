@@ -93,7 +93,7 @@ pub async fn list(cluster: &Cluster, namespace: &str) -> Result<Vec<Workload>> {
     pods.retain(|pod| !balsa_api::pod::is_terminal(pod));
     let mut all = Vec::new();
     for kind in ["deployment", "statefulset", "daemonset"] {
-        let list: Value = cluster.get(&collection("apps/v1", namespace, &format!("{kind}s"))).await?;
+        let list: Value = cluster.api.read(&collection("apps/v1", namespace, &format!("{kind}s"))).await?;
         for item in list["items"].as_array().into_iter().flatten() {
             let owner = Owner { kind, name: Name(item["metadata"]["name"].as_str().unwrap_or_default().to_owned()) };
             let own = owner.pods_among(cluster, namespace, &pods).await?;

@@ -6,7 +6,7 @@ mod api;
 mod cgroup;
 mod delay;
 mod dns;
-pub(crate) mod drain;
+mod drain;
 pub(crate) mod engine;
 mod failpoint;
 mod filters;
@@ -160,7 +160,7 @@ impl Injector {
             (Action::Fault(kind), _) if kind.is_network() => self.hold(network::Network::new(&order, kind)),
             (Action::Fault(Kind::DnsError), Details::Dns(server)) => self.hold(dns::DnsError::new(&order, *server)),
             (Action::Fault(Kind::Stress), Details::Stress(amounts)) => self.hold(stress::Stressed::new(&order, *amounts)?),
-            (Action::Fault(Kind::Drain), _) => self.hold(drain::Drain::new(&order)?),
+            (Action::Fault(Kind::Drain), _) => self.hold(drain::Draining::new(&order)?),
             (Action::Fault(kind), Details::Api(fault)) => self.hold(api::Api::new(&order, kind, fault, self.sides.clone())),
             (Action::Fault(Kind::DiskFull), _) => self.hold(failpoint::Switches::new(self, &DISK_FULL)?),
             (Action::Fault(Kind::SlowDisk), _) => self.hold(failpoint::Switches::new(self, &SLOW_DISK)?),

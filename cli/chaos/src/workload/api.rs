@@ -2,17 +2,15 @@
 
 use std::time::Duration;
 
-use anyhow::{Context as _, Result, bail, ensure};
+use anyhow::{Context as _, Result};
 use balsa_checks::history::{Answer, Call, Compare, Op, Outcome, Seen};
 use balsa_checks::record::WatchEvent;
-use balsa_process::https::Api;
-use http::Method;
-use http_body_util::BodyExt as _;
+use balsa_rest::{Error, Event, Method, Request, Server};
 use serde_json::{Value, json};
 use tokio::time::{sleep, timeout};
 
 use super::store::key_revision;
-use super::{BACKOFF, WATCH_IDLE, Workload, read};
+use super::{BACKOFF, CALL_TIMEOUT, WATCH_IDLE, Workload, read};
 use crate::cluster::{TIMEOUT, collection};
 
 const INTERVAL: Duration = Duration::from_millis(150);
@@ -46,8 +44,8 @@ pub async fn client(workload: &Workload<'_>, server: usize) {
 }
 
 /// A consistent list, which the apiserver serves from its cache.
-async fn list_one(api: &Api, path: &str, name: &str, key: String) -> Result<Outcome> {
-    let list = api.get(path).await?;
+async fn list_one(api: &Server, path: &str, name: &str, key: String) -> Result<Outcome> {
+    let list: Value = api.send(&Request::get(path), CALL_TIMEOUT).await?.json()?;
     let mut found = Vec::new();
     if let Some(item) = list["items"].as_array().into_iter().flatten().find(|item| item["metadata"]["name"] == name) {
         let value = item["data"]["value"].as_str().unwrap_or_default().to_owned();
@@ -56,17 +54,12 @@ async fn list_one(api: &Api, path: &str, name: &str, key: String) -> Result<Outc
     Ok(Outcome::Done { revision: resource_version(&list)?, succeeded: true, answers: vec![Answer::Range(found)] })
 }
 
-async fn write(api: &Api, path: &str, name: &str, revision: i64, value: &str) -> Result<Outcome> {
+async fn write(api: &Server, path: &str, name: &str, revision: i64, value: &str) -> Result<Outcome> {
     let (method, path) = if revision == 0 { (Method::POST, path.to_owned()) } else { (Method::PUT, format!("{path}/{name}")) };
     let metadata = json!({"name": name, "resourceVersion": (revision > 0).then(|| revision.to_string())});
     let object = json!({"apiVersion": "v1", "kind": "ConfigMap", "metadata": metadata, "data": {"value": value}});
-    let answer = api.send(method, &path, Some(&object), TIMEOUT).await?;
-    ensure!(answer.code < 300, "{}", answer.body);
-    Ok(Outcome::Done {
-        revision: resource_version(&serde_json::from_str(&answer.body)?)?,
-        succeeded: true,
-        answers: vec![Answer::Put],
-    })
+    let written = api.send(&Request::new(method, path, object), TIMEOUT).await?.json()?;
+    Ok(Outcome::Done { revision: resource_version(&written)?, succeeded: true, answers: vec![Answer::Put] })
 }
 
 /// A list and watch, as an informer does it.
@@ -80,39 +73,25 @@ struct Watcher<'a> {
 
 impl Watcher<'_> {
     /// Follows one apiserver until it fails or is silent.
-    async fn follow(&mut self, api: &Api) -> Result<()> {
+    async fn follow(&mut self, api: &Server) -> Result<()> {
         let workload = self.workload;
         let (path, prefix) = (collection("v1", workload.namespace, self.resource), workload.registry_prefix(self.resource));
         let (watch, last) = match self.position {
             Some(position) => position,
             None => {
-                let listed = resource_version(&timeout(TIMEOUT, api.get(&path)).await??)?;
+                let listed = resource_version(&api.send(&Request::get(&path), TIMEOUT).await?.json()?)?;
                 *self.position.insert((workload.add_watch(&self.name, &prefix, listed), listed))
             }
         };
-        let mut response =
-            timeout(WATCH_IDLE, api.open(Method::GET, &format!("{path}?watch=true&resourceVersion={last}"), None)).await??;
-        if response.status() == 410 {
-            self.position = None;
-        }
-        ensure!(response.status() == 200, "the watch was refused");
-        let mut buffer = Vec::new();
-        while let Some(frame) = timeout(WATCH_IDLE, response.frame()).await? {
-            buffer.extend_from_slice(&frame?.into_data().unwrap_or_default());
-            while let Some(end) = buffer.iter().position(|byte| *byte == b'\n') {
-                let event: Value = serde_json::from_slice(buffer.drain(..=end).as_slice())?;
-                let object = &event["object"];
-                if event["type"] == "ERROR" {
-                    self.position.take_if(|_| object["code"] == 410);
-                    bail!("the watch failed");
-                }
-                let text = |pointer| object.pointer(pointer).and_then(Value::as_str).map(str::to_owned);
-                let (revision, key) =
-                    (resource_version(object)?, format!("{prefix}{}", text("/metadata/name").unwrap_or_default()));
-                self.position = Some((watch, revision));
-                let placement = text("/metadata/uid").zip(text("/spec/nodeName"));
-                workload.deliver(watch, WatchEvent { at: workload.clock.now(), revision, key, placement });
-            }
+        let mut events = api.watch(&format!("{path}?watch=true&resourceVersion={last}"), WATCH_IDLE).await?;
+        while let Some(event) = timeout(WATCH_IDLE, events.next::<Value>()).await?? {
+            let (Event::Written(object) | Event::Deleted(object)) = event else { continue };
+            let text = |pointer| object.pointer(pointer).and_then(Value::as_str).map(str::to_owned);
+            let revision = resource_version(&object)?;
+            let key = format!("{prefix}{}", text("/metadata/name").unwrap_or_default());
+            self.position = Some((watch, revision));
+            let placement = text("/metadata/uid").zip(text("/spec/nodeName"));
+            workload.deliver(watch, WatchEvent { at: workload.clock.now(), revision, key, placement });
         }
         Ok(())
     }
@@ -122,7 +101,11 @@ impl Watcher<'_> {
 pub async fn watch(workload: &Workload<'_>, server: usize, resource: &str) {
     let mut watcher = Watcher { workload, name: format!("{resource} watcher {}", server + 1), resource, position: None };
     for (_, api) in workload.cluster.apiservers.iter().cycle().skip(server) {
-        watcher.follow(api).await.ok();
+        if let Err(error) = watcher.follow(api).await
+            && let Some(Error::Status { code: 410, .. }) = error.downcast_ref()
+        {
+            watcher.position = None;
+        }
         sleep(BACKOFF).await;
     }
 }

@@ -7,25 +7,25 @@ mod member;
 mod monitor;
 pub mod pods;
 pub mod proxy;
-pub mod rest;
 mod store;
 pub mod writes;
 
 use std::time::Duration;
 
-use anyhow::{Result, ensure};
+use anyhow::{Context as _, Result};
 use balsa_checks::history::{Call, Event, Op, Outcome};
 use balsa_checks::record::{Micros, Record, Watch, WatchEvent};
+use balsa_keys::{place, resource_prefix};
+use balsa_rest::Tolerate as _;
 use futures::FutureExt as _;
 use futures::future::join_all;
-use http::Method;
 use k8s_openapi::api::core::v1::Namespace;
 use parking_lot::Mutex;
 use serde::Serialize;
 use serde_json::{Value, json};
 
 use crate::clock::Clock;
-use crate::cluster::{Cluster, collection, retry};
+use crate::cluster::{Cluster, retry};
 use crate::experiment;
 use proxy::Proxy;
 pub use store::revision;
@@ -60,18 +60,14 @@ pub struct Workload<'a> {
     pub seed: u64,
     pub clock: Clock,
     pub proxy: Proxy,
-    /// The connections of `workload.apiWrites`; empty without it.
-    pub writers: Vec<rest::Rest>,
     pub record: Mutex<Record>,
     pub terms: Mutex<Vec<Term>>,
 }
 
 /// Creates an object. Idempotent, so that it can be retried after a lost response.
 async fn create(cluster: &Cluster, namespace: &str, object: &Value) -> Result<()> {
-    let text = |field: &str| object[field].as_str().unwrap_or_default();
-    let path = collection(text("apiVersion"), namespace, &format!("{}s", text("kind").to_lowercase()));
-    let answer = cluster.send(Method::POST, &path, Some(object)).await?;
-    ensure!(matches!(answer.code, 201 | 409), "cannot create the workload's {}: {}", text("kind"), answer.body);
+    let created = cluster.writer().create(namespace, object).await.tolerate(&[409]);
+    created.with_context(|| format!("cannot create the workload's {}", object["kind"].as_str().unwrap_or_default()))?;
     Ok(())
 }
 
@@ -104,7 +100,7 @@ pub async fn namespaces(cluster: &Cluster) -> Result<Vec<String>> {
 pub async fn remove(cluster: &Cluster) -> Result<()> {
     retry(Duration::from_secs(10), async || {
         for name in namespaces(cluster).await? {
-            cluster.send(Method::DELETE, &format!("/api/v1/namespaces/{name}"), None).await?;
+            cluster.writer().delete::<Namespace>("", &name, None).await.tolerate(&[404, 409])?;
         }
         let (_, channel) = &cluster.stores[rand::random_range(0..cluster.stores.len())];
         member::remove(channel).await?;
@@ -117,11 +113,6 @@ fn read(key: &str) -> Op {
     Op::Range { from: key.to_owned(), to: format!("{key}\0") }
 }
 
-/// The end of the range of all keys with a prefix that ends in `/`.
-pub fn prefix_end(prefix: &str) -> String {
-    format!("{}0", prefix.trim_end_matches('/'))
-}
-
 impl Workload<'_> {
     /// The prefix of the store clients' keys.
     pub fn key_prefix(&self) -> String {
@@ -130,7 +121,7 @@ impl Workload<'_> {
 
     /// The prefix in the store of a resource in the workload's namespace.
     pub fn registry_prefix(&self, resource: &str) -> String {
-        format!("/registry/{resource}/{}/", self.namespace)
+        resource_prefix("", resource) + &place(self.namespace, "")
     }
 
     /// Runs the clients, watchers and monitors until it is dropped. Watches begin after the revision `start`.
@@ -148,7 +139,7 @@ impl Workload<'_> {
             tasks.extend([api::client(self, server).boxed_local(), api::watch(self, server, "configmaps").boxed_local()]);
             tasks.extend(self.settings.pods.then(|| api::watch(self, server, "pods").boxed_local()));
         }
-        tasks.extend(self.settings.has_api_writes().then(|| writes::run(self, &self.writers).boxed_local()));
+        tasks.extend(self.settings.has_api_writes().then(|| writes::run(self).boxed_local()));
         tasks.extend(self.settings.pods.then(|| monitor::containers(self).boxed_local()));
         tasks.extend(self.settings.absent_member.then(|| member::update(self).boxed_local()));
         tasks.extend(self.settings.compact_every.map(|period| load::compact(self, period.0).boxed_local()));

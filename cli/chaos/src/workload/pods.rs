@@ -4,13 +4,14 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result};
 use balsa_api::quantity::Quantity;
-use http::Method;
+use balsa_rest::{Client, Tolerate as _};
+use k8s_openapi::api::apps::v1::Deployment;
 use k8s_openapi::api::batch::v1::Job;
 use k8s_openapi::api::core::v1::{Node, Pod};
 use serde_json::{Value, json};
 
 use super::{Workload, create};
-use crate::cluster::collection;
+use crate::cluster::TIMEOUT;
 
 /// The app behind the Service.
 pub const WEB: &str = "web";
@@ -93,16 +94,10 @@ async fn change(workload: &Workload<'_>, turn: usize) -> Result<()> {
     let Workload { cluster, namespace, .. } = workload;
     match turn % 4 {
         0 => evict_all(workload).await,
-        1 => cluster
-            .send(Method::DELETE, &collection("v1", namespace, &format!("pods/{DB}-{}", 1 - turn / 4 % 2)), None)
-            .await
-            .map(drop),
+        1 => Ok(cluster.writer().delete::<Pod>(namespace, &format!("{DB}-{}", 1 - turn / 4 % 2), None).await?),
         2 => {
             let rollout = json!({"spec": {"template": {"metadata": {"annotations": {"turn": turn.to_string()}}}}});
-            cluster
-                .send(Method::PATCH, &collection("apps/v1", namespace, &format!("deployments/{WEB}")), Some(&rollout))
-                .await
-                .map(drop)
+            Ok(cluster.writer().patch::<Deployment>(namespace, WEB, &rollout).await?)
         }
         _ => replace_job(workload, turn).await,
     }
@@ -111,13 +106,9 @@ async fn change(workload: &Workload<'_>, turn: usize) -> Result<()> {
 /// Evicts all guarded pods at once, through different apiservers. The budget allows one.
 async fn evict_all(workload: &Workload<'_>) -> Result<()> {
     let Workload { cluster, namespace, .. } = workload;
-    let names =
-        cluster.list::<Pod>(namespace).await?.into_iter().filter(|pod| app(pod) == GUARDED).filter_map(|pod| pod.metadata.name);
-    let evictions = names.zip(cluster.apiservers.iter().cycle()).map(|(name, (_, api))| async move {
-        let eviction = json!({"apiVersion": "policy/v1", "kind": "Eviction", "metadata": {"name": name}});
-        let path = collection("v1", namespace, &format!("pods/{name}/eviction"));
-        api.send(Method::POST, &path, Some(&eviction), crate::cluster::TIMEOUT).await
-    });
+    let pods = cluster.list::<Pod>(namespace).await?.into_iter().filter(|pod| app(pod) == GUARDED);
+    let clients = cluster.apiservers.iter().map(|(_, server)| Client::new([server.clone()]).with_limit(TIMEOUT));
+    let evictions = pods.zip(clients.cycle()).map(|(pod, api)| async move { api.evict(&pod).await });
     futures::future::join_all(evictions).await;
     Ok(())
 }
@@ -135,8 +126,7 @@ async fn replace_job(workload: &Workload<'_>, turn: usize) -> Result<()> {
         if !is_complete(&job) {
             return Ok(());
         }
-        let path = collection("batch/v1", namespace, &format!("jobs/{}", job.metadata.name.unwrap_or_default()));
-        cluster.send(Method::DELETE, &format!("{path}?propagationPolicy=Background"), None).await?;
+        cluster.writer().delete::<Job>(namespace, &job.metadata.name.unwrap_or_default(), None).await.tolerate(&[404])?;
     }
     let open = cluster.list::<Node>("").await?.into_iter().filter(|node| node.spec.iter().all(|spec| spec.taints.is_none()));
     let storage = |node: Node| Some((node.metadata.name?, node.status?.allocatable?.remove("ephemeral-storage")?));

@@ -5,6 +5,7 @@ use std::time::Duration;
 use anyhow::{Context as _, Result};
 use balsa_checks::history::{Answer, Call, Compare, Op, Outcome, etcd as convert};
 use balsa_checks::record::{LeaseLife, SECOND, WatchEvent};
+use balsa_keys::prefix_end;
 use balsa_proto::etcd::etcdserverpb::lease_client::LeaseClient;
 use balsa_proto::etcd::etcdserverpb::watch_client::WatchClient;
 use balsa_proto::etcd::etcdserverpb::{self as etcd, kv_client::KvClient, watch_request::RequestUnion};
@@ -14,7 +15,7 @@ use rand::{RngExt as _, SeedableRng as _};
 use tokio::time::{sleep, timeout};
 use tonic::transport::Channel;
 
-use super::{BACKOFF, KEYS, WATCH_IDLE, Workload, prefix_end, read};
+use super::{BACKOFF, KEYS, WATCH_IDLE, Workload, read};
 use crate::cluster::TIMEOUT;
 
 const REGISTERS: usize = 4;

@@ -6,18 +6,19 @@ use std::collections::VecDeque;
 use std::time::Duration;
 
 use balsa_checks::record::{ApiAnswer, ApiWrite, Verb};
+use balsa_rest::{Answer, Method, Request, Server};
 use futures::FutureExt as _;
 use futures::future::join_all;
-use http::Method;
 use k8s_openapi::api::core::v1::PodTemplate;
 use serde_json::{Value, json};
-use tokio::time::{sleep, timeout};
+use tokio::time::sleep;
 
 use super::Workload;
-use super::rest::{APPLY, JSON, JSON_PATCH, Request, Rest};
 use crate::cluster::{TIMEOUT, collection};
 
 pub const RESOURCE: &str = "podtemplates";
+const JSON_PATCH: &str = "application/json-patch+json";
+const APPLY: &str = "application/apply-patch+yaml";
 /// The object that all patchers change.
 const CONTENDED: &str = "contended";
 /// The list of tokens in an object.
@@ -62,7 +63,7 @@ fn answer(code: u16, body: &Value) -> ApiAnswer {
 
 struct Writers<'a> {
     workload: &'a Workload<'a>,
-    servers: &'a [Rest],
+    servers: &'a [(String, Server)],
     path: String,
     issued: Cell<u64>,
     /// For each apiserver, the objects that no write is pending on.
@@ -70,7 +71,8 @@ struct Writers<'a> {
 }
 
 /// Runs the clients at all apiservers.
-pub async fn run(workload: &Workload<'_>, servers: &[Rest]) {
+pub async fn run(workload: &Workload<'_>) {
+    let servers = &workload.cluster.apiservers;
     let finished = servers.iter().map(|_| RefCell::default()).collect();
     let writers =
         &Writers { workload, servers, path: collection("v1", workload.namespace, RESOURCE), issued: Cell::new(0), finished };
@@ -90,8 +92,10 @@ impl Writers<'_> {
     /// Records a write before it is sent, so that one that is in flight at the end is in the record too. Returns the response of
     /// one that succeeded.
     async fn write(&self, server: usize, verb: Verb, (object, token): (&str, &str), request: Request) -> Option<Value> {
-        let (Workload { record, clock, .. }, rest) = (self.workload, &self.servers[server]);
-        let (client, called) = (format!("writer at {}", rest.name), clock.now());
+        let Workload { record, clock, .. } = self.workload;
+        let (name, server) = &self.servers[server];
+        let client = format!("writer at {name}");
+        let called = clock.now();
         let write = ApiWrite {
             client,
             verb,
@@ -107,7 +111,8 @@ impl Writers<'_> {
             writes.push(write);
             writes.len() - 1
         };
-        let (code, body) = timeout(ANSWER_TIMEOUT, rest.send(request)).await.ok()?.ok()?;
+        let Answer { code, body, .. } = server.send(&request, ANSWER_TIMEOUT).await.ok()?;
+        let body = serde_json::from_slice(&body).ok()?;
         let mut record = record.lock();
         let write = &mut record.api_writes.as_mut()?[index];
         (write.returned, write.answer) = (clock.now(), answer(code, &body));
@@ -120,7 +125,7 @@ impl Writers<'_> {
             let (field, name) =
                 if generates_name { ("generateName", format!("{token}-")) } else { ("name", self.unique("named-")) };
             let body = object(&json!({field: name, "labels": {"token": token}}), &[&token]);
-            let request = Request { method: Method::POST, path: self.path.clone(), content_type: JSON, body };
+            let request = Request::new(Method::POST, &self.path, body);
             let created = tokio::select! {
                 created = self.write(server, Verb::Create, (&name, &token), request) => created,
                 never = self.change_meanwhile((server + 1) % self.servers.len(), &token) => match never {},
@@ -135,8 +140,8 @@ impl Writers<'_> {
     async fn change_meanwhile(&self, server: usize, token: &str) -> std::convert::Infallible {
         loop {
             sleep(LATE).await;
-            let list = Request::without_body(Method::GET, format!("{}?labelSelector=token%3D{token}", self.path));
-            if let Ok(Ok((200, list))) = timeout(TIMEOUT, self.servers[server].send(list)).await
+            let list = Request::get(format!("{}?labelSelector=token%3D{token}", self.path));
+            if let Ok(list) = self.servers[server].1.send(&list, TIMEOUT).await.and_then(Answer::json::<Value>)
                 && let Some(name) = list["items"][0]["metadata"]["name"].as_str()
                 && self.append(server, name).await
             {
@@ -150,12 +155,8 @@ impl Writers<'_> {
         let token = self.unique("t");
         let mut operations = vec![json!({"op": "add", "path": format!("{TOKENS}/-"), "value": token})];
         operations.extend((name == CONTENDED).then(|| json!({"op": "remove", "path": format!("{TOKENS}/0")})));
-        let request = Request {
-            method: Method::PATCH,
-            path: format!("{}/{name}", self.path),
-            content_type: JSON_PATCH,
-            body: operations.into(),
-        };
+        let path = format!("{}/{name}", self.path);
+        let request = Request { content_type: JSON_PATCH, ..Request::new(Method::PATCH, path, Value::from(operations)) };
         self.write(server, Verb::Patch, (name, &token), request).await.is_some()
     }
 
@@ -174,7 +175,7 @@ impl Writers<'_> {
                 let token = self.unique("t");
                 let body = object(&json!({"name": name, "annotations": {&token: ""}}), &["-"]);
                 let path = format!("{}/{name}?fieldManager=m{manager}&force=true", self.path);
-                let request = Request { method: Method::PATCH, path, content_type: APPLY, body };
+                let request = Request { content_type: APPLY, ..Request::new(Method::PATCH, path, body) };
                 self.write(manager % self.servers.len(), Verb::Apply, (name, &token), request).await.is_some()
             };
             if join_all((0..APPLIERS * self.servers.len()).map(apply)).await.into_iter().all(|is_done| is_done) {
@@ -192,7 +193,7 @@ impl Writers<'_> {
                 sleep(INTERVAL).await;
                 continue;
             };
-            let request = Request::without_body(Method::DELETE, format!("{}/{name}", self.path));
+            let request = Request::new(Method::DELETE, format!("{}/{name}", self.path), "");
             self.write(server, Verb::Delete, (&name, &name), request).await;
         }
     }

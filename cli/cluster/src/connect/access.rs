@@ -4,12 +4,12 @@
 use std::collections::BTreeMap;
 use std::io::ErrorKind;
 use std::net::{TcpListener, TcpStream};
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use anyhow::Result;
-use balsa_process::https::Api;
 use balsa_process::tls::{TlsFiles, TlsIdentity};
+use balsa_rest::{Client, Credential, Server};
 use tonic::transport;
 
 use crate::connect::tunnel::Tunnel;
@@ -52,13 +52,15 @@ pub struct Access {
     tunnel: Option<Arc<Tunnel>>,
     /// On the cluster's network, or among machines: the host and the port behind each published port.
     inside: BTreeMap<u16, (String, u16)>,
+    /// By published port, so that all requests of a command share their connections.
+    apiservers: Arc<Mutex<BTreeMap<u16, Server>>>,
 }
 
 impl Access {
     /// Straight to ports on loopback, or to the machines.
     pub fn direct(layout: &Layout) -> Result<Self> {
         let (files, identity) = pki::admin(layout)?;
-        Ok(Self { files, identity, tunnel: None, inside: on_machines(layout) })
+        Ok(Self { files, identity, tunnel: None, inside: on_machines(layout), apiservers: Arc::default() })
     }
 
     /// From a container of the cluster, with its own identity.
@@ -67,7 +69,7 @@ impl Access {
         for spec::Container { service, ports, .. } in spec::containers(layout, &Stores::Bootstrap, "") {
             inside.extend(ports.into_iter().map(|(published, port)| (published, (service.clone(), port))));
         }
-        Ok(Self { identity: files.load()?, files, tunnel: None, inside })
+        Ok(Self { identity: files.load()?, files, tunnel: None, inside, apiservers: Arc::default() })
     }
 
     /// Through a tunnel if the cluster runs and its ports are elsewhere. Not for async callers.
@@ -95,11 +97,20 @@ impl Access {
     }
 
     /// The API server with this published port.
-    pub fn api(&self, published: u16) -> Api {
-        match self.inside.get(&published) {
-            Some((host, port)) => Api::at(self.identity.clone(), host, *port),
-            None => Api::new(self.identity.clone(), self.port(published)),
-        }
+    pub fn api(&self, published: u16) -> Server {
+        let mut known = self.apiservers.lock().unwrap_or_else(PoisonError::into_inner);
+        let server = known.entry(published).or_insert_with(|| match self.inside.get(&published) {
+            Some((host, port)) => Server::new(Credential::Certificate(self.identity.clone()), host, *port),
+            None => Server::local(&self.identity, self.port(published)),
+        });
+        server.clone()
+    }
+
+    /// A client of all API servers, this machine's first. Each has 5 s for a request.
+    pub fn client(&self, layout: &Layout) -> Client {
+        let mut all = layout.apiserver_ports();
+        all.sort_by_key(|(name, _)| *name != layout.own_apiserver());
+        Client::new(all.into_iter().map(|(_, port)| self.api(port))).with_limit(Duration::from_secs(5))
     }
 
     /// The URL of a published port.

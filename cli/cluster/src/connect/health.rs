@@ -5,11 +5,12 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result};
 use balsa_api::machines::LABEL;
-use balsa_process::https::Api;
 use balsa_proto::etcd::etcdserverpb::cluster_client::ClusterClient;
 use balsa_proto::etcd::etcdserverpb::maintenance_client::MaintenanceClient;
 use balsa_proto::etcd::etcdserverpb::{Member, MemberListRequest, StatusRequest, StatusResponse};
+use balsa_rest::{Client, Request, Server};
 use futures::future::join_all;
+use k8s_openapi::api::core::v1::ServiceAccount;
 use serde_json::Value;
 use tonic::transport::Channel;
 
@@ -78,10 +79,10 @@ pub fn leader(replies: &[Reply]) -> Result<u8, String> {
 }
 
 /// Whether an API server is ready, or why not.
-pub async fn apiserver(api: &Api) -> Result<(), String> {
-    match api.send(http::Method::GET, "/readyz", None, Duration::from_secs(3)).await {
+pub async fn apiserver(api: &Server) -> Result<(), String> {
+    match api.send(&Request::get("/readyz"), Duration::from_secs(3)).await {
         Ok(answer) if answer.code == 200 => Ok(()),
-        Ok(answer) => Err(failing_checks(&answer.body)),
+        Ok(answer) => Err(failing_checks(&answer.text())),
         Err(error) => Err(format!("{error:#}")),
     }
 }
@@ -114,12 +115,12 @@ pub async fn what_is_missing(layout: &Layout, nodes: u8, access: &Access) -> Opt
             return Some(format!("{name} ({cause})"));
         }
     }
-    let api = access.api(layout.api_port);
+    let api = Client::new([access.api(layout.api_port)]);
     // Admission refuses pods until the controllers have created it.
-    if api.get("/api/v1/namespaces/default/serviceaccounts/default").await.is_err() {
+    if api.get::<ServiceAccount>("default", "default").await.is_err() {
         return Some("the ServiceAccount default".to_owned());
     }
-    match api.get("/api/v1/nodes").await {
+    match api.read("/api/v1/nodes").await {
         Err(error) => Some(format!("the node list ({error:#})")),
         Ok(list) => {
             let missing = unready_nodes(&list, nodes);

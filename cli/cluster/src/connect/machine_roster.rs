@@ -1,34 +1,38 @@
 //! Reads and changes the list of a cluster's control-plane machines, which is a ConfigMap.
 
+use std::net::Ipv4Addr;
 use std::time::Duration;
 
-use anyhow::{Context as _, Result, ensure};
+use anyhow::{Context as _, Result};
 use balsa_api::machines::{API_PORT, NAMESPACE, ROSTER, Roster};
-use balsa_process::https::Api;
 use balsa_process::tls::TlsIdentity;
-use http::Method;
-use serde_json::Value;
+use balsa_rest::{Client, Credential, Method, Request, Server, Tolerate as _};
+use k8s_openapi::api::core::v1::ConfigMap;
 
 use crate::definition::layout::Layout;
+
+/// The API server of the control-plane machine with this address.
+pub fn apiserver(identity: &TlsIdentity, address: Ipv4Addr) -> Server {
+    Server::new(Credential::Certificate(identity.clone()), &address.to_string(), API_PORT)
+}
 
 pub fn path() -> String {
     format!("/api/v1/namespaces/{NAMESPACE}/configmaps/{ROSTER}")
 }
 
-pub fn parse(map: Value) -> Result<Roster> {
-    Roster::of(&serde_json::from_value(map)?).with_context(|| format!("the ConfigMap {NAMESPACE}/{ROSTER} is damaged"))
+pub fn parse(map: &ConfigMap) -> Result<Roster> {
+    Roster::of(map).with_context(|| format!("the ConfigMap {NAMESPACE}/{ROSTER} is damaged"))
 }
 
 /// Changes it, and tries again if another command was quicker. Returns what was written.
-pub async fn update(api: &Api, change: impl Fn(&mut Roster) -> Result<()>) -> Result<Roster> {
+pub async fn update(api: &Client, change: impl Fn(&mut Roster) -> Result<()>) -> Result<Roster> {
     loop {
-        let mut map = api.get(&path()).await?;
-        let mut roster = parse(map.clone())?;
+        let mut map = api.get(NAMESPACE, ROSTER).await?;
+        let mut roster = parse(&map)?;
         change(&mut roster)?;
-        map["data"][ROSTER] = serde_json::to_string(&roster)?.into();
-        let answer = api.send(Method::PUT, &path(), Some(&map), Duration::from_secs(10)).await?;
-        if answer.code != 409 {
-            ensure!(answer.code == 200, "cannot write the ConfigMap {NAMESPACE}/{ROSTER}: {}", answer.body);
+        map.data.get_or_insert_default().insert(ROSTER.to_owned(), serde_json::to_string(&roster)?);
+        let written = api.send(Request::new(Method::PUT, path(), serde_json::to_string(&map)?)).await?.success();
+        if written.tolerate(&[409]).with_context(|| format!("cannot write the ConfigMap {NAMESPACE}/{ROSTER}"))?.is_some() {
             return Ok(roster);
         }
     }
@@ -36,13 +40,9 @@ pub async fn update(api: &Api, change: impl Fn(&mut Roster) -> Result<()>) -> Re
 
 /// The roster from the cache of the first API server that answers, which needs no quorum.
 pub async fn read(layout: &Layout, identity: &TlsIdentity) -> Option<Roster> {
-    for (_, address) in layout.machine.as_ref()?.nearest_first() {
-        let (api, path) = (Api::at(identity.clone(), &address.to_string(), API_PORT), path() + "?resourceVersion=0");
-        if let Ok(Ok(map)) = tokio::time::timeout(Duration::from_secs(2), api.get(&path)).await {
-            return parse(map).ok();
-        }
-    }
-    None
+    let machines = layout.machine.as_ref()?.nearest_first().into_iter();
+    let api = Client::new(machines.map(|(_, address)| apiserver(identity, address))).with_limit(Duration::from_secs(2));
+    parse(&api.read(&(path() + "?resourceVersion=0")).await.ok()?).ok()
 }
 
 /// The layout with the control plane as it is now; as it was, if no API server answers.

@@ -1,47 +1,25 @@
-//! `leave`, and `up` with fewer nodes: draining those that go, as `kubectl drain --ignore-daemonsets --delete-emptydir-data` does.
+//! `leave`, and `up` with fewer nodes: checks that nothing is lost with the nodes that go, and waits for their drain.
 
+use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
-use anyhow::{Result, bail, ensure};
-use balsa_api::pod::{controller_of, is_terminal, node_term};
-use balsa_process::https::{Answer, Api};
-use http::Method;
+use anyhow::{Result, bail};
+use balsa_api::pod::node_term;
+use balsa_rest::drain::{Drain, full_name, is_unmanaged};
+use balsa_rest::{Client, Tolerate as _};
+use k8s_openapi::ListableResource;
 use k8s_openapi::api::core::v1::{Node, PersistentVolume, Pod};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
-use k8s_openapi::{List, ListableResource};
 use serde::de::DeserializeOwned;
-use serde_json::{Value, json};
 
 use crate::containers::pods;
 use crate::lifecycle::context::Run;
 use crate::plan;
 use crate::state::Request;
 
-/// On a node from the start of its drain; the value is what `spec.unschedulable` was before.
-const DRAINING: &str = "balsa.dev/draining";
-
 fn name(meta: &ObjectMeta) -> &str {
     meta.name.as_deref().unwrap_or_default()
-}
-
-fn annotation<'m>(meta: &'m ObjectMeta, key: &str) -> Option<&'m str> {
-    meta.annotations.as_ref()?.get(key).map(String::as_str)
-}
-
-fn full_name(pod: &Pod) -> String {
-    format!("{}/{}", pod.metadata.namespace.as_deref().unwrap_or_default(), name(&pod.metadata))
-}
-
-/// The pods on these nodes, but for those that belong to their node.
-fn to_evict<'p>(pods: &'p [Pod], leaving: &[String]) -> Vec<&'p Pod> {
-    let is_there =
-        |pod: &&Pod| pod.spec.as_ref().and_then(|spec| spec.node_name.as_ref()).is_some_and(|node| leaving.contains(node));
-    let is_of_node = |pod: &Pod| {
-        controller_of(&pod.metadata).is_some_and(|owner| owner.kind == "DaemonSet")
-            || annotation(&pod.metadata, "kubernetes.io/config.mirror").is_some()
-    };
-    pods.iter().filter(is_there).filter(|pod| !is_of_node(pod)).collect()
 }
 
 /// What would be lost with these nodes. Pure.
@@ -63,41 +41,26 @@ fn obstacle(leaving: &[String], nodes: &[Node], pods: &[Pod], volumes: &[Persist
             ));
         }
     }
-    let is_bare =
-        |pod: &&Pod| controller_of(&pod.metadata).is_none() && !is_terminal(pod) && pod.metadata.deletion_timestamp.is_none();
-    let bare: Vec<String> = to_evict(pods, leaving).into_iter().filter(is_bare).map(full_name).collect();
+    let is_there =
+        |pod: &Pod| pod.spec.as_ref().and_then(|spec| spec.node_name.as_ref()).is_some_and(|node| leaving.contains(node));
+    let bare: Vec<String> = pods.iter().filter(|pod| is_there(pod) && is_unmanaged(pod)).map(full_name).collect();
     (!bare.is_empty())
         .then(|| format!("no controller would recreate these pods: {}. Delete them first, or keep their nodes", bare.join(", ")))
 }
 
-struct Client<'a> {
+struct Removal<'a> {
     run: &'a Run<'a>,
-    api: Api,
+    api: Client,
 }
 
-impl<'a> Client<'a> {
-    fn new(run: &'a Run<'a>) -> Result<Self> {
-        Ok(Self { run, api: run.access()?.api(run.layout.api_port) })
+impl<'a> Removal<'a> {
+    fn new(run: &'a Run<'a>, api: Client) -> Self {
+        // An eviction may wait for webhooks.
+        Self { run, api: api.with_limit(Duration::from_secs(30)) }
     }
 
     fn list<T: ListableResource + DeserializeOwned>(&self) -> Result<Vec<T>> {
-        let list = self.run.runtime.block_on(self.api.get(&format!("/api/v1/{}", T::URL_PATH_SEGMENT)))?;
-        Ok(serde_json::from_value::<List<T>>(list)?.items)
-    }
-
-    fn send(&self, method: Method, path: &str, body: Option<&Value>) -> Result<Answer> {
-        self.run.runtime.block_on(self.api.send(method, path, body, Duration::from_secs(30)))
-    }
-
-    fn change_node(&self, node: &Node, method: Method, body: Option<&Value>) -> Result<()> {
-        let answer = self.send(method, &format!("/api/v1/nodes/{}", name(&node.metadata)), body)?;
-        ensure!(answer.code < 300 || answer.code == 404, "{}: {}", name(&node.metadata), answer.body);
-        Ok(())
-    }
-
-    fn mark(&self, node: &Node, draining: Option<String>, unschedulable: bool) -> Result<()> {
-        let patch = json!({"metadata": {"annotations": {DRAINING: draining}}, "spec": {"unschedulable": unschedulable}});
-        self.change_node(node, Method::PATCH, Some(&patch))
+        Ok(self.run.runtime.block_on(self.api.list(""))?)
     }
 
     fn check(&self, numbers: Option<&RangeInclusive<u8>>, leaving: &[String]) -> Result<()> {
@@ -107,30 +70,15 @@ impl<'a> Client<'a> {
 
     /// Asks for the eviction of each pod that is left, and names one of them.
     fn evict(&self, leaving: &[String]) -> Result<Option<String>> {
-        let (all, mut left) = (self.list()?, None);
-        for pod in to_evict(&all, leaving) {
-            left.get_or_insert_with(|| format!("the pod {} to terminate", full_name(pod)));
-            if pod.metadata.deletion_timestamp.is_some() {
-                continue;
-            }
-            let ObjectMeta { namespace, uid, .. } = &pod.metadata;
-            let eviction = json!({"apiVersion": "policy/v1", "kind": "Eviction",
-                "metadata": {"name": name(&pod.metadata), "namespace": namespace}, "deleteOptions": {"preconditions": {"uid": uid}}});
-            let path = format!("/api/v1/namespaces/{}/eviction", full_name(pod).replace('/', "/pods/"));
-            let answer = self.send(Method::POST, &path, Some(&eviction))?;
-            if answer.code >= 300 {
-                let status: Value = serde_json::from_str(&answer.body).unwrap_or_default();
-                left = Some(format!("the eviction of {} ({})", full_name(pod), status["message"].as_str().unwrap_or("refused")));
-            }
-        }
-        Ok(left)
+        let left = self.run.runtime.block_on(Drain::Removal.evict(&self.api, leaving, &mut BTreeSet::new()))?;
+        let refused = left.refused.last().map(|(pod, message)| format!("the eviction of {pod} ({message})"));
+        Ok(refused.or_else(|| left.terminating.first().map(|pod| format!("the pod {pod} to terminate"))))
     }
 
     fn drain(&self, numbers: Option<&RangeInclusive<u8>>, leaving: &[String], say: &dyn Fn(&str)) -> Result<()> {
         self.check(numbers, leaving)?;
-        for node in self.list::<Node>()?.iter().filter(|node| leaving.iter().any(|own| own == name(&node.metadata))) {
-            let was = node.spec.as_ref().and_then(|spec| spec.unschedulable).unwrap_or_default();
-            self.mark(node, Some(annotation(&node.metadata, DRAINING).map_or_else(|| was.to_string(), str::to_owned)), true)?;
+        for node in leaving {
+            self.run.runtime.block_on(Drain::Removal.cordon(&self.api, node)).tolerate(&[404])?;
         }
         // A pod or a volume may have come before the cordon.
         self.check(numbers, leaving)?;
@@ -143,13 +91,12 @@ impl<'a> Client<'a> {
 
     /// Deletes the drained nodes that are `gone`, and uncordons the others.
     fn finish(&self, is_gone: impl Fn(&str) -> bool) -> Result<()> {
-        for node in self.list::<Node>()? {
-            let Some(was) = annotation(&node.metadata, DRAINING) else { continue };
+        for node in self.list()?.iter().filter(|node| Drain::Removal.mark(node).is_some()) {
             if is_gone(name(&node.metadata)) {
                 pods::remove_all(self.run.engine, self.run.layout, Some(name(&node.metadata)), pods::GRACE)?;
-                self.change_node(&node, Method::DELETE, None)?;
+                self.run.runtime.block_on(self.api.delete::<Node>("", name(&node.metadata), None)).tolerate(&[404])?;
             } else {
-                self.mark(&node, None, was == "true")?;
+                self.run.runtime.block_on(Drain::Removal.uncordon(&self.api, node))?;
             }
         }
         Ok(())
@@ -158,34 +105,37 @@ impl<'a> Client<'a> {
 
 /// Drains the nodes with these numbers. If that fails, they are uncordoned and stay.
 pub fn drain(run: &Run<'_>, numbers: &RangeInclusive<u8>, say: &dyn Fn(&str)) -> Result<String> {
-    let client = Client::new(run)?;
+    let removal = Removal::new(run, run.access()?.client(run.layout));
     let leaving: Vec<String> = numbers.clone().map(|number| format!("node{number}")).collect();
-    if let Err(error) = client.drain(Some(numbers), &leaving, say) {
+    if let Err(error) = removal.drain(Some(numbers), &leaving, say) {
         // The next `up` uncordons them otherwise.
-        client.finish(|_| false).ok();
+        removal.finish(|_| false).ok();
         bail!("{error:#}. The cluster keeps its {} nodes", numbers.end());
     }
     Ok(leaving.join(", "))
 }
 
 /// The same for the node of a machine that leaves. Unless its agent `runs`, it has no pods to evict, and is only checked.
-pub fn machine(run: &Run<'_>, api: Api, node: &str, runs: bool, say: &dyn Fn(&str)) -> Result<()> {
-    let (client, leaving) = (Client { run, api }, [node.to_owned()]);
-    let drained = if runs { client.drain(None, &leaving, say) } else { client.check(None, &leaving) };
+pub fn machine(run: &Run<'_>, api: Client, node: &str, runs: bool, say: &dyn Fn(&str)) -> Result<()> {
+    let removal = Removal::new(run, api);
+    let leaving = [node.to_owned()];
+    let drained = if runs { removal.drain(None, &leaving, say) } else { removal.check(None, &leaving) };
     let Err(error) = drained else { return Ok(()) };
-    for own in client.list::<Node>().iter().flatten().filter(|own| name(&own.metadata) == node) {
-        annotation(&own.metadata, DRAINING).map(|was| client.mark(own, None, was == "true")).transpose().ok();
+    for own in removal.list::<Node>().iter().flatten().filter(|own| name(&own.metadata) == node) {
+        run.runtime.block_on(Drain::Removal.uncordon(&removal.api, own)).ok();
     }
     bail!("{error:#}. This machine stays in the cluster")
 }
 
 /// See [`plan::Step::FinishDrain`].
 pub fn finish(run: &Run<'_>) -> Result<()> {
-    Client::new(run)?.finish(|node| !run.layout.node_names().iter().any(|kept| kept == node))
+    Removal::new(run, run.access()?.client(run.layout)).finish(|node| !run.layout.node_names().iter().any(|kept| kept == node))
 }
 
 #[cfg(test)]
 mod tests {
+    use serde_json::{Value, json};
+
     use super::*;
 
     fn parse<T: DeserializeOwned>(value: Value) -> T {
@@ -213,7 +163,6 @@ mod tests {
             pod("node2", "Running", Some("DaemonSet")),
         ];
         assert_eq!(obstacle(&leaving, &nodes, &harmless, &[volume(&["node1", "node2"]), PersistentVolume::default()]), None);
-        assert_eq!(to_evict(&harmless, &leaving).len(), 2);
         assert!(obstacle(&leaving, &nodes, &[pod("node2", "Running", None)], &[]).unwrap().contains("n/p"));
         assert!(obstacle(&leaving, &nodes, &[], &[volume(&["node2"])]).unwrap().starts_with("node2 has the only copy"));
     }

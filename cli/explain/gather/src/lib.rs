@@ -2,7 +2,6 @@
 
 #![forbid(unsafe_code)]
 
-pub mod api;
 pub mod history;
 
 use std::collections::BTreeMap;
@@ -24,6 +23,7 @@ use balsa_proto::etcd::mvccpb::KeyValue;
 use balsa_proto::observer::Moment;
 use balsa_proto::scheduler::scheduler_client::SchedulerClient;
 use balsa_proto::scheduler::{ExplainRequest, ExplainResponse};
+use balsa_rest::{Client, Request};
 use futures::{StreamExt as _, stream};
 use jiff::tz::TimeZone;
 use jiff::{Timestamp, Zoned};
@@ -32,7 +32,6 @@ use tokio::sync::OnceCell;
 use tonic::Code;
 use tonic::transport::Channel;
 
-use crate::api::ApiServers;
 use crate::history::History;
 
 /// Requests at a time.
@@ -61,7 +60,7 @@ pub enum Objects {
 pub struct Sources<'a> {
     layout: &'a Layout,
     access: &'a Access,
-    api: ApiServers,
+    api: Client,
     objects: Objects,
     history: OnceCell<Result<History, String>>,
     schedulers: OnceCell<Vec<Channel>>,
@@ -90,7 +89,7 @@ async fn optional(fetch: impl Future<Output = Result<Fact>>) -> Fact {
 impl<'a> Sources<'a> {
     /// `at` is `--at`; without it, `present` says where the objects come from.
     pub async fn open(layout: &'a Layout, access: &'a Access, at: Option<&str>, present: Objects) -> Result<Self> {
-        let (api, history, schedulers) = (ApiServers::new(layout, access), OnceCell::new(), OnceCell::new());
+        let (api, history, schedulers) = (access.client(layout), OnceCell::new(), OnceCell::new());
         let mut sources = Self { layout, access, api, objects: present, history, schedulers, engine: None };
         if let Some(when) = at {
             sources.objects = Objects::Past(sources.history().await?.moment(when).await?);
@@ -198,9 +197,10 @@ impl<'a> Sources<'a> {
                 let path =
                     format!("/api/v1/namespaces/{namespace}/pods/{pod}/log?container={container}&previous={previous}&{LOG}");
                 optional(async {
-                    let answer = self.api.get(&path).await.map_err(|_| anyhow!("the node does not answer"))?;
+                    let answer = self.api.send(Request::get(path)).await.ok().filter(|answer| answer.code < 500);
+                    let answer = answer.context("the node does not answer")?;
                     // The container has no log yet, or none any more.
-                    Ok(Fact::Log(if answer.code == 200 { answer.body } else { String::new() }))
+                    Ok(Fact::Log(if answer.code == 200 { answer.text().into_owned() } else { String::new() }))
                 })
                 .await
             }
@@ -245,14 +245,15 @@ impl<'a> Sources<'a> {
         let Resource { group, version, plural, .. } = &**resource;
         let group = if group.is_empty() { "api".to_owned() } else { format!("apis/{group}") };
         let scope = if namespace.is_empty() { String::new() } else { format!("/namespaces/{namespace}") };
-        let listed = self.api.text(&format!("/{group}/{version}{scope}/{plural}")).await?;
-        Ok(Object::parse_list(resource, &listed)?)
+        let path = format!("/{group}/{version}{scope}/{plural}");
+        let answer = self.api.send(Request::get(&path)).await.context("no API server is reachable")?;
+        Ok(Object::parse_list(resource, &answer.success().with_context(|| format!("GET {path}"))?.text())?)
     }
 
     async fn sockets(&self, node: &str, uids: &[String]) -> Vec<(Need, Fact)> {
         let path = format!("/api/v1/nodes/{node}/proxy/sockets?pod={}", uids.join("&pod="));
-        let answer = tokio::time::timeout(TIMEOUT, self.api.json(&path)).await.ok().and_then(Result::ok);
-        let mut found: Option<BTreeMap<String, Vec<Socket>>> = answer.and_then(|answer| serde_json::from_value(answer).ok());
+        let answer = tokio::time::timeout(TIMEOUT, self.api.read(&path)).await;
+        let mut found: Option<BTreeMap<String, Vec<Socket>>> = answer.ok().and_then(Result::ok);
         let one = |uid: &String| {
             let fact = match found.as_mut().map(|found| found.remove(uid)) {
                 Some(Some(sockets)) => Fact::Sockets(sockets),

@@ -154,7 +154,7 @@ impl System {
     }
 
     async fn is_ready(&self) -> bool {
-        let Ok(mut client) = self.connect().await else { return false };
+        let Ok(client) = self.connect().await else { return false };
         matches!(client.call("GET", "/readyz", None).await, Ok(answer) if answer.code == 200)
     }
 

@@ -4,8 +4,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
-use anyhow::{Context as _, Result, bail, ensure};
-use http_body_util::BodyExt as _;
+use anyhow::{Context as _, Result, bail};
+use balsa_rest::Watch;
 use serde_json::{Value, json};
 use tokio::task::JoinSet;
 
@@ -69,7 +69,7 @@ pub async fn all(system: &System, amounts: Amounts, print: Print<'_>) -> Result<
 
 /// Gives its path.
 async fn make_namespace(system: &System, name: &str) -> Result<String> {
-    let mut client = system.connect().await?;
+    let client = system.connect().await?;
     let path = format!("/api/v1/namespaces/{name}");
     client.done("POST", "/api/v1/namespaces", Some(json!({"metadata": {"name": name}}).to_string())).await?;
     let account = json!({"metadata": {"name": "default"}}).to_string();
@@ -79,7 +79,7 @@ async fn make_namespace(system: &System, name: &str) -> Result<String> {
 
 /// A tenth of `pods` each, in a namespace with one quota and in one with two. Every create also writes to each quota.
 async fn creates_with_quotas(system: &System, pods: u64, print: Print<'_>) -> Result<()> {
-    let mut client = system.connect().await?;
+    let client = system.connect().await?;
     let quotas = [("create-pod-one-quota", &["pods"][..]), ("create-pod-two-quotas", &["pods", "requests.cpu"])];
     for (clients, (workload, resources)) in QUOTA_CLIENTS.into_iter().flat_map(|clients| quotas.map(|one| (clients, one))) {
         let namespace = make_namespace(system, &format!("{workload}-{clients}")).await?;
@@ -142,7 +142,7 @@ async fn measured(
     let started = Instant::now();
     let mut tasks = JoinSet::new();
     for (_, client) in (0..clients).zip(shared.iter().cycle()) {
-        let (mut client, requests, next, bytes) = (client.clone(), requests.clone(), next.clone(), bytes.clone());
+        let (client, requests, next, bytes) = (client.clone(), requests.clone(), next.clone(), bytes.clone());
         tasks.spawn(async move {
             let mut took = Vec::new();
             loop {
@@ -185,7 +185,7 @@ async fn watch(
     print: Print<'_>,
 ) -> Result<()> {
     let shared = connections(system).await?;
-    let mut client = system.connect().await?;
+    let client = system.connect().await?;
     let names = format!("{NAMESPACE}/configmaps");
     let made = json!({"metadata": {"name": workload}, "data": {"sent": "0", "filler": "x".repeat(200)}}).to_string();
     let made: Value = serde_json::from_slice(&client.done("POST", &names, Some(made)).await?)?;
@@ -194,9 +194,7 @@ async fn watch(
     let mut tasks = JoinSet::new();
     for (_, client) in (0..watchers).zip(shared.iter().cycle()) {
         let path = format!("{names}?watch=true&resourceVersion={from}&fieldSelector=metadata.name={workload}");
-        let answer = client.clone().begin("GET", &path, None).await?;
-        ensure!(answer.status().as_u16() == 200, "a watch was refused: {}", answer.status());
-        tasks.spawn(follow(answer, changes, begun));
+        tasks.spawn(follow(client.watch(&path).await?, changes, begun));
     }
     let before = system.cpu_micros();
     let started = Instant::now();
@@ -228,20 +226,12 @@ async fn watch(
 }
 
 /// Reads `changes` events; returns the latency of each in milliseconds.
-async fn follow(answer: http::Response<hyper::body::Incoming>, changes: u64, begun: Instant) -> Result<Vec<f64>> {
-    let mut body = answer.into_body();
-    let (mut took, mut line) = (Vec::new(), Vec::new());
+async fn follow(mut watch: Watch, changes: u64, begun: Instant) -> Result<Vec<f64>> {
+    let mut took = Vec::new();
     while (took.len() as u64) < changes {
-        let frame = tokio::time::timeout(DEADLINE, body.frame()).await.context("an event is missing")?;
-        let Some(frame) = frame else { bail!("a watch ended after {} events", took.len()) };
-        let Ok(data) = frame?.into_data() else { continue };
-        for piece in data.split_inclusive(|byte| *byte == b'\n') {
-            line.extend_from_slice(piece);
-            if piece.ends_with(b"\n") {
-                took.push(age(&line, begun)?);
-                line.clear();
-            }
-        }
+        let line = tokio::time::timeout(DEADLINE, watch.next_line()).await.context("an event is missing")??;
+        let Some(line) = line else { bail!("a watch ended after {} events", took.len()) };
+        took.push(age(&line, begun)?);
     }
     Ok(took)
 }

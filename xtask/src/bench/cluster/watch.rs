@@ -4,8 +4,8 @@
 //! busy machine); as every client does, this one goes on after the last event that it has seen.
 
 use anyhow::{Context as _, Result, bail, ensure};
-use http_body_util::BodyExt as _;
-use hyper::body::Incoming;
+use balsa_rest::Watch;
+use bytes::BytesMut;
 use serde_json::Value;
 
 use crate::bench::api::client::Client;
@@ -20,51 +20,35 @@ pub struct Lines {
     query: String,
     /// Of the last event.
     version: String,
-    body: Incoming,
-    buffer: Vec<u8>,
-    /// What of the buffer has been handed out.
-    taken: usize,
+    watch: Watch,
+    line: BytesMut,
     in_vain: u32,
 }
 
-async fn open(client: &mut Client, path: &str, query: &str, version: &str) -> Result<Incoming> {
-    let path = format!("{path}?watch=true&timeoutSeconds=7200&resourceVersion={version}&{query}");
-    let answer = client.begin("GET", &path, None).await?;
-    ensure!(answer.status().as_u16() == 200, "a watch was refused: {}", answer.status());
-    Ok(answer.into_body())
+async fn open(client: &Client, path: &str, query: &str, version: &str) -> Result<Watch> {
+    client.watch(&format!("{path}?watch=true&timeoutSeconds=7200&resourceVersion={version}&{query}")).await
 }
 
 impl Lines {
     /// Lists `path` and watches from there on; `query` says what: `fieldSelector=…`, or nothing.
-    pub async fn from_now(mut client: Client, path: &str, query: &str) -> Result<Self> {
+    pub async fn from_now(client: Client, path: &str, query: &str) -> Result<Self> {
         let list = client.done("GET", &format!("{path}?limit=1&{query}"), None).await?;
         let list: Value = serde_json::from_slice(&list)?;
         let version = list["metadata"]["resourceVersion"].as_str().context("a list without a version")?.to_owned();
-        let body = open(&mut client, path, query, &version).await?;
+        let watch = open(&client, path, query, &version).await?;
         let (path, query) = (path.to_owned(), query.to_owned());
-        Ok(Self { client, path, query, version, body, buffer: Vec::new(), taken: 0, in_vain: 0 })
+        Ok(Self { client, path, query, version, watch, line: BytesMut::new(), in_vain: 0 })
     }
 
     /// The next event; an error where the watch cannot go on.
     pub async fn next(&mut self) -> Result<&[u8]> {
-        let length = loop {
-            if let Some(length) = self.buffer[self.taken..].iter().position(|byte| *byte == b'\n') {
-                break length;
-            }
-            self.buffer.drain(..self.taken);
-            self.taken = 0;
-            match self.body.frame().await {
-                Some(frame) => {
-                    if let Ok(data) = frame?.into_data() {
-                        self.buffer.extend_from_slice(&data);
-                    }
-                }
+        self.line = loop {
+            match self.watch.next_line().await? {
+                Some(line) => break line,
                 None => self.go_on().await?,
             }
         };
-        let start = self.taken;
-        self.taken += length + 1;
-        let line = &self.buffer[start..start + length];
+        let line = self.line.trim_ascii_end();
         if member(line, "type") == Some("ERROR") {
             bail!("a watch failed: {}", String::from_utf8_lossy(line).chars().take(300).collect::<String>());
         }
@@ -78,9 +62,7 @@ impl Lines {
     async fn go_on(&mut self) -> Result<()> {
         self.in_vain += 1;
         ensure!(self.in_vain <= IN_VAIN, "a watch ends at once, again and again");
-        // Half an event is sent again.
-        self.buffer.clear();
-        self.body = open(&mut self.client, &self.path, &self.query, &self.version).await?;
+        self.watch = open(&self.client, &self.path, &self.query, &self.version).await?;
         Ok(())
     }
 }

@@ -4,7 +4,6 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, ensure};
 use balsa_process::tls::TlsIdentity;
-use http_body_util::BodyExt as _;
 use serde_json::{Value, json};
 use tokio::task::JoinSet;
 
@@ -38,7 +37,7 @@ impl Target<'_> {
         let deadline = Instant::now() + TIMEOUT;
         loop {
             let attempt = async {
-                let mut client = self.connect().await?;
+                let client = self.connect().await?;
                 for path in ["/readyz", "/api/v1/namespaces/kube-node-lease"] {
                     client.done("GET", path, None).await?;
                 }
@@ -60,10 +59,8 @@ pub async fn run(target: &Target<'_>, number: u32, victim: Option<String>) -> Re
     round.send("POST", "/api/v1/namespaces", json!({"metadata": {"name": NAMESPACE, "labels": {LABEL: "true"}}})).await?;
     let mut watches = JoinSet::new();
     for resource in ["pods", "configmaps", "events", "services"].repeat(2) {
-        let answer = target.connect().await?.begin("GET", &format!("{CORE}/{resource}?watch=true"), None).await?;
-        ensure!(answer.status().is_success(), "a watch of {resource} was refused: {}", answer.status());
-        let mut body = answer.into_body();
-        watches.spawn(async move { while let Some(Ok(_)) = body.frame().await {} });
+        let mut watch = target.connect().await?.watch(&format!("{CORE}/{resource}?watch=true")).await?;
+        watches.spawn(async move { while let Ok(Some(_)) = watch.next_line().await {} });
     }
     let worked = async {
         round.definitions().await?;

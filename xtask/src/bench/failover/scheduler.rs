@@ -31,7 +31,7 @@ pub fn measure(layout: &Layout, rounds: u32) -> Result<()> {
 }
 
 async fn outage(layout: &Layout, is_restarted: bool) -> Result<Duration> {
-    let mut client = Client::connect(&pki::admin(layout)?.1, layout.api_port_of(0)).await.context("is the cluster up?")?;
+    let client = Client::connect(&pki::admin(layout)?.1, layout.api_port_of(0)).await.context("is the cluster up?")?;
     tokio::time::sleep(UPTIME).await;
     let lease: Value = serde_json::from_slice(&client.done("GET", LEASE, None).await?)?;
     let (leader, _) =
@@ -43,15 +43,15 @@ async fn outage(layout: &Layout, is_restarted: bool) -> Result<Duration> {
         let is_in_container =
             |id| std::fs::read_to_string(format!("/proc/{id}/cgroup")).is_ok_and(|groups| groups.contains(container.trim()));
         send(Signal::KILL, processes(layout)?.into_iter().find(|(_, id)| is_in_container(*id)))?;
-        return bind_pod(&mut client).await;
+        return bind_pod(&client).await;
     }
     docker("kill")?;
-    let time = bind_pod(&mut client).await;
+    let time = bind_pod(&client).await;
     docker("start")?;
     time
 }
 
-async fn bind_pod(client: &mut Client) -> Result<Duration> {
+async fn bind_pod(client: &Client) -> Result<Duration> {
     let (began, pod) = (Instant::now(), sleeping_pod(&json!({"generateName": "bench-"})));
     let mut pod: Value = serde_json::from_slice(&client.done("POST", PODS, Some(pod.to_string())).await?)?;
     let path = format!("{PODS}/{}", pod["metadata"]["name"].as_str().context("the pod has no name")?);

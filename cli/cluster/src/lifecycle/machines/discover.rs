@@ -5,8 +5,7 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result, anyhow, bail};
 use balsa_api::machines::{API_PORT, Roster};
-use balsa_process::https::{Api, shown_certificates};
-use http_body_util::BodyExt as _;
+use balsa_rest::{Credential, Request, Server, shown_certificates};
 use k8s_openapi::jiff::Timestamp;
 use k8s_openapi::jiff::fmt::rfc2822::DateTimeParser;
 use sha2::{Digest as _, Sha256};
@@ -47,7 +46,7 @@ pub fn check_port(address: Ipv4Addr, port: u16) -> Result<()> {
 
 pub struct Found {
     /// With the token.
-    pub api: Api,
+    pub api: Server,
     /// PEM.
     pub authority: String,
     pub roster: Roster,
@@ -64,19 +63,19 @@ pub async fn discover(server: Ipv4Addr, token: &str, ca_hash: &str) -> Result<Fo
         let authority = shown.into_iter().find(|one| hash(one).eq_ignore_ascii_case(ca_hash));
         let authority = authority
             .with_context(|| format!("the CA of {host} does not match --ca-hash, so the token was not sent: {again}"))?;
-        let api = Api::with_token(token, &authority, &host, API_PORT);
-        let answer = api.open(http::Method::GET, &machine_roster::path(), None).await;
-        let (head, body) = answer
-            .with_context(|| format!("cannot verify {host}; this machine's clock says {:.0}", Timestamp::now()))?
-            .into_parts();
-        match head.status.as_u16() {
+        let api = Server::new(Credential::Token(token.to_owned(), vec![authority.clone()]), &host, API_PORT);
+        // The limit of the whole discovery ends first, and has its own message.
+        let answer = api.send(&Request::get(machine_roster::path()), 5 * TIMEOUT).await;
+        let answer =
+            answer.with_context(|| format!("cannot verify {host}; this machine's clock says {:.0}", Timestamp::now()))?;
+        match answer.code {
             200 => {}
             401 => bail!("the token is wrong or has expired: {again}"),
-            _ => bail!("{host} answers {}: see `{} status` there", head.status, command()),
+            code => bail!("{host} answers {}: see `{} status` there", http::StatusCode::from_u16(code)?, command()),
         }
-        let date = head.headers.get("date").and_then(|date| DateTimeParser::new().parse_timestamp(date).ok());
+        let date = answer.headers.get("date").and_then(|date| DateTimeParser::new().parse_timestamp(date).ok());
         let ahead = Timestamp::now().as_second() - date.context("the API server does not tell its time")?.as_second();
-        let roster = machine_roster::parse(serde_json::from_slice(&body.collect().await?.to_bytes())?)?;
+        let roster = machine_roster::parse(&answer.json()?)?;
         Ok(Found { api, authority: pem::encode(&pem::Pem::new("CERTIFICATE", authority)).replace('\r', ""), roster, ahead })
     };
     tokio::time::timeout(4 * TIMEOUT, ask)

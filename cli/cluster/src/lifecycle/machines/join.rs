@@ -17,7 +17,7 @@ use tokio::runtime::Runtime;
 
 use super::discover::{self, Found, check_port};
 use super::keys::{self, Files};
-use super::rest::{INTERRUPTED, NODES, Rest, wait};
+use super::rest::{INTERRUPTED, Rest, wait};
 use super::stores::{self, Goal};
 use super::{leave, network_check, plan, start, token};
 use crate::connect::{health, machine_roster};
@@ -131,7 +131,7 @@ fn examine(options: &Options, server: Ipv4Addr, runtime: &Runtime) -> Result<(Fo
     if !options.control_plane {
         return Ok((found, settings, None));
     }
-    let secret = Rest { runtime, api: found.api.clone() }.get::<Secret>(&token::secret_path(&options.token));
+    let secret = Rest::new(runtime, found.api.clone()).get::<Secret>(token::NAMESPACE, &token::secret_name(&options.token));
     let encrypted = secret.ok().and_then(|secret| secret.data?.remove(keys::FIELD)).zip(options.key.as_ref());
     let (encrypted, key) = encrypted
         .with_context(|| format!("--control-plane needs the command that `{} token --control-plane` prints", command()))?;
@@ -176,15 +176,16 @@ fn describe(
 impl Join<'_> {
     /// A worker's identity, unless it has one that works.
     fn request_certificate(&self, found: &Found) -> Result<Files> {
-        if self.resumes && self.rest().is_ok_and(|rest| rest.list::<Node>(NODES).is_ok()) {
+        if self.resumes && self.rest().is_ok_and(|rest| rest.nodes().is_ok()) {
             return Ok(Files::new());
         }
-        let (rest, node, key) =
-            (Rest { runtime: self.runtime, api: found.api.clone() }, &self.layout.joined()?.node, signing_key_pem()?);
-        let created = rest.create(&json!(machines::signing_request(node, node_request(node, &key)?)))?.unwrap_or_default();
-        let name = balsa_api::cursor::text(&created, "metadata.name");
+        let rest = Rest::new(self.runtime, found.api.clone());
+        let node = &self.layout.joined()?.node;
+        let key = signing_key_pem()?;
+        let created = rest.run(rest.api.create("", &machines::signing_request(node, node_request(node, &key)?)))?;
+        let name = created.metadata.name.unwrap_or_default();
         let issued = wait(self.limit, || {
-            let request = rest.get(&format!("/apis/certificates.k8s.io/v1/certificatesigningrequests/{name}"))?;
+            let request = rest.get("", &name)?;
             machines::issued(&request)
                 .with_context(|| format!("the request {name} is not approved: are the controllers running?"))
         })?;
@@ -199,13 +200,13 @@ impl Join<'_> {
     /// Takes the node's name and a number in the control plane. Of two machines that want the same, the API lets one win.
     fn register(&mut self) -> Result<()> {
         let (rest, mut machine) = (Rest::at(self.runtime, &self.layout, self.server)?, self.layout.joined()?.clone());
-        plan::check_nodes(&rest.list(NODES)?, &machine, self.resumes)?;
+        plan::check_nodes(&rest.nodes()?, &machine, self.resumes)?;
         let metadata = json!({"name": machine.node, "labels": {LABEL: machine.address}, "annotations": {JOINING: "true"}});
         if rest
-            .create(&json!({"apiVersion": "v1", "kind": "Node", "metadata": metadata, "spec": {"unschedulable": true}}))?
+            .create("", &json!({"apiVersion": "v1", "kind": "Node", "metadata": metadata, "spec": {"unschedulable": true}}))?
             .is_none()
         {
-            plan::check_nodes(&rest.list(NODES)?, &machine, self.resumes)?;
+            plan::check_nodes(&rest.nodes()?, &machine, self.resumes)?;
         }
         self.is_registered = true;
         if machine.number().is_some() {
@@ -246,7 +247,7 @@ impl Join<'_> {
             progress.run("control plane", |_| {
                 let hint = || format!("the store does not catch up; is TCP port {PEER_PORT} of {} open?", machine.address);
                 self.change_store(Goal::Voter).with_context(hint)?;
-                let own = Rest::at(self.runtime, layout, machine.address)?.api;
+                let own = machine_roster::apiserver(&pki::own(layout)?, machine.address);
                 wait(limit, || {
                     self.runtime
                         .block_on(health::apiserver(&own))
@@ -255,10 +256,12 @@ impl Join<'_> {
                 Ok(((), machine.control_plane().join(", ")))
             })?;
         }
-        let path = format!("{NODES}/{}", machine.node);
-        wait(limit, || match rest.get::<Node>(&path)?.metadata.annotations.is_some_and(|all| all.contains_key(JOINING)) {
-            true => rest.patch(&path, &json!({"metadata": {"annotations": {JOINING: null}}, "spec": {"unschedulable": false}})),
-            false => Ok(()),
+        let uncordon = json!({"metadata": {"annotations": {JOINING: null}}, "spec": {"unschedulable": false}});
+        wait(limit, || {
+            match rest.get::<Node>("", &machine.node)?.metadata.annotations.is_some_and(|all| all.contains_key(JOINING)) {
+                true => rest.run(rest.api.patch::<Node>("", &machine.node, &uncordon)),
+                false => Ok(()),
+            }
         })
     }
 

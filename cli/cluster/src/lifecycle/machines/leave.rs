@@ -9,7 +9,7 @@ use balsa_api::pod::is_node_ready;
 use clap::Args;
 use k8s_openapi::api::core::v1::Node;
 
-use super::rest::{NODES, Rest, wait};
+use super::rest::{Rest, wait};
 use super::stores::{self, Goal};
 use crate::connect::machine_roster;
 use crate::containers::{self, pods, present};
@@ -65,7 +65,7 @@ pub fn leave(options: &Options) -> Result<()> {
         let rest = Rest::ready(&run.runtime, layout, Some(machine.address)).with_context(hint)?;
         let is_others =
             |node: &Node| node.metadata.name.as_ref() == Some(&machine.node) && machines::address(node) != Some(machine.address);
-        if !rest.list(NODES)?.iter().any(is_others) {
+        if !rest.nodes()?.iter().any(is_others) {
             let runs = !present::processes(engine, layout)?.is_empty();
             progress.run("draining", |say| {
                 Ok((drain::machine(&run, rest.api.clone(), &machine.node, runs, say)?, machine.node.clone()))
@@ -79,7 +79,7 @@ pub fn leave(options: &Options) -> Result<()> {
 fn remove_lost(layout: &Layout, name: &str, limit: Duration) -> Result<()> {
     let (_admin, runtime) = (pki::admin(layout)?, runtime::new()?);
     let rest = Rest::ready(&runtime, layout, None)?;
-    let node = rest.list::<Node>(NODES)?.into_iter().find(|node| node.metadata.name.as_deref() == Some(name));
+    let node = rest.nodes()?.into_iter().find(|node| node.metadata.name.as_deref() == Some(name));
     ensure!(
         !node.as_ref().is_some_and(is_node_ready),
         "{name} is Ready: run `{}` on that machine, which drains it",
@@ -88,14 +88,13 @@ fn remove_lost(layout: &Layout, name: &str, limit: Duration) -> Result<()> {
     let Some(node) = node else {
         // `kubectl delete node` leaves a machine in the control plane.
         let address = name.parse().ok().filter(|address| layout.joined().is_ok_and(|own| own.number_at(*address).is_some()));
-        let is_unused = |address: &Ipv4Addr| {
-            rest.list(NODES).is_ok_and(|all| all.iter().all(|node| machines::address(node) != Some(*address)))
-        };
+        let is_unused =
+            |address: &Ipv4Addr| rest.nodes().is_ok_and(|all| all.iter().all(|node| machines::address(node) != Some(*address)));
         let hint = || format!("there is no node {name}; name a control-plane machine that has lost its Node by its address");
         return leave_control_plane(&rest, layout, address.filter(is_unused).with_context(hint)?, limit);
     };
     machines::address(&node).map(|address| leave_control_plane(&rest, layout, address, limit)).transpose()?;
-    rest.delete(&format!("{NODES}/{name}"))
+    rest.delete::<Node>("", name)
 }
 
 fn leave_control_plane(rest: &Rest<'_>, layout: &Layout, address: Ipv4Addr, limit: Duration) -> Result<()> {
@@ -117,7 +116,7 @@ pub(super) fn withdraw(engine: &Engine, rest: &Rest<'_>, layout: &Layout, limit:
     let machine = layout.joined()?;
     leave_control_plane(rest, layout, machine.address, limit)?;
     containers::stop(engine, layout, pods::GRACE)?;
-    rest.delete(&format!("{NODES}/{}", machine.node))
+    rest.delete::<Node>("", &machine.node)
 }
 
 pub(super) fn wipe(layout: &Layout) -> Result<()> {

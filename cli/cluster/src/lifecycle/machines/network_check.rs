@@ -6,11 +6,11 @@ use std::time::Duration;
 use anyhow::{Context as _, Result, anyhow, bail};
 use balsa_api::machines::{AGENT_PORT, NAMESPACE, VXLAN_PORT};
 use balsa_api::pod::is_node_ready;
+use balsa_rest::Request;
 use bollard::models::{ContainerCreateBody, HostConfig};
-use k8s_openapi::api::core::v1::{Node, Pod};
-use serde_json::Value;
+use k8s_openapi::api::core::v1::Pod;
 
-use super::rest::{NODES, Rest, wait};
+use super::rest::{Rest, wait};
 use crate::definition::layout::Layout;
 use crate::docker::engine::Engine;
 use crate::docker::images;
@@ -63,11 +63,11 @@ fn verdict(output: &str, peers: &[(Ipv4Addr, String)]) -> Result<String> {
 
 /// Returns what was checked.
 pub fn run(engine: &Engine, rest: &Rest<'_>, layout: &Layout, limit: Duration) -> Result<String> {
-    let (machine, pods) = (layout.joined()?, format!("/api/v1/namespaces/{NAMESPACE}/pods"));
+    let machine = layout.joined()?;
     let (own, peers) = wait(limit, || {
-        let ready = rest.list::<Node>(NODES)?.into_iter().filter(is_node_ready).filter_map(|node| node.metadata.name);
-        let mut all =
-            Vec::from_iter(rest.list(&format!("{pods}?labelSelector=app=network-check"))?.into_iter().filter_map(target));
+        let ready = rest.nodes()?.into_iter().filter(is_node_ready).filter_map(|node| node.metadata.name);
+        let pods = rest.run(rest.api.list_where(NAMESPACE, "labelSelector=app=network-check"))?;
+        let mut all = Vec::from_iter(pods.into_iter().filter_map(target));
         // A pod of this node's last life may still be listed.
         let runs_here = |one: &Target| engine.block_on(async |api| api.inspect_container(&one.container, None).await).is_ok();
         all.retain(|one| one.node != machine.node || runs_here(one));
@@ -79,7 +79,8 @@ pub fn run(engine: &Engine, rest: &Rest<'_>, layout: &Layout, limit: Duration) -
         let peers = peers.collect::<Result<Vec<_>>>()?;
         Ok((on(&machine.node)?, peers))
     })?;
-    wait(Duration::from_secs(3), || rest.get::<Value>(&format!("{pods}/{}/log", own.pod))).map_err(|error| {
+    let log = format!("/api/v1/namespaces/{NAMESPACE}/pods/{}/log", own.pod);
+    wait(Duration::from_secs(3), || Ok(rest.run(rest.api.send(Request::get(&log)))?.success()?)).map_err(|error| {
         anyhow!("the API server does not reach this machine: open TCP port {AGENT_PORT} of {} ({error:#})", machine.address)
     })?;
     let words =

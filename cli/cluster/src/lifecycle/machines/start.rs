@@ -6,11 +6,11 @@ use anyhow::{Context as _, Result, anyhow, ensure};
 use balsa_api::machines::{NAMESPACE, ROSTER};
 use balsa_api::pod::is_node_ready;
 use balsa_process::tls::TlsFiles;
-use k8s_openapi::api::core::v1::Node;
-use serde_json::{Value, json};
+use k8s_openapi::api::core::v1::{Node, ServiceAccount};
+use serde_json::json;
 
 use super::keys::{self, Files};
-use super::rest::{NODES, Rest, wait};
+use super::rest::{Rest, wait};
 use super::{plan, stores};
 use crate::connect::machine_roster;
 use crate::containers;
@@ -47,7 +47,7 @@ pub(super) fn save(state: &State<'_>, layout: &Layout, files: Files) -> Result<(
 pub(super) fn await_node(rest: &Rest<'_>, layout: &Layout, limit: Duration) -> Result<()> {
     let name = &layout.joined()?.node;
     wait(limit, || {
-        let node: Node = rest.get(&format!("{NODES}/{name}"))?;
+        let node: Node = rest.get("", name)?;
         let ready = node.status.iter().flat_map(|status| status.conditions.iter().flatten()).find(|one| one.type_ == "Ready");
         let cause = ready.and_then(|ready| ready.message.as_deref()).unwrap_or("its agent has not reported");
         ensure!(is_node_ready(&node), "the node {name} is not Ready: {cause}");
@@ -58,10 +58,10 @@ pub(super) fn await_node(rest: &Rest<'_>, layout: &Layout, limit: Duration) -> R
 /// Adds the roles, the network check and the roster, or brings them up to date.
 fn publish(rest: &Rest<'_>, layout: &Layout) -> Result<()> {
     let objects = balsa_api::decode::yaml(include_bytes!("objects.yaml")).map_err(|problem| anyhow!(problem))?.value;
-    objects.as_array().into_iter().flatten().try_for_each(|object| rest.apply(object))?;
+    objects.as_array().into_iter().flatten().try_for_each(|object| rest.run(rest.api.create_or_patch(object)))?;
     let first = serde_json::to_string(&plan::roster(layout, layout.joined()?.membership.control_planes.clone()))?;
     let metadata = json!({"name": ROSTER, "namespace": NAMESPACE});
-    rest.create(&json!({"apiVersion": "v1", "kind": "ConfigMap", "metadata": metadata, "data": {ROSTER: first}}))?;
+    rest.create(NAMESPACE, &json!({"apiVersion": "v1", "kind": "ConfigMap", "metadata": metadata, "data": {ROSTER: first}}))?;
     let updated = machine_roster::update(&rest.api, |roster| {
         *roster = plan::roster(layout, roster.control_planes.clone());
         Ok(())
@@ -104,9 +104,7 @@ pub(crate) fn up(run: &Run<'_>, facts: &Facts, store_files: Option<TlsFiles>, pr
             .context("more than half of the control-plane machines have to be up")?;
         if let Some(own) = machine.number().map(|_| Rest::at(runtime, layout, machine.address)).transpose()? {
             state.call::<()>(Request::WriteVoters(1))?;
-            wait(*limit, || {
-                own.get::<Value>("/api/v1/namespaces/default/serviceaccounts/default").and_then(|_| publish(&own, layout))
-            })?;
+            wait(*limit, || own.get::<ServiceAccount>("default", "default").and_then(|_| publish(&own, layout)))?;
         }
         await_node(&rest, layout, *limit).with_context(|| format!("see `docker logs {}`", layout.container(AGENT)))?;
         Ok(((), format!("node {} at {}", machine.node, machine.address)))

@@ -15,7 +15,8 @@ use crate::disk::pki;
 use crate::state::select::Flags;
 use crate::support::runtime;
 
-const SECRETS: &str = "/api/v1/namespaces/kube-system/secrets";
+/// Of the tokens' Secrets.
+pub(super) const NAMESPACE: &str = "kube-system";
 /// On the tokens that this command has made.
 const LABEL: &str = "balsa.dev/token";
 
@@ -32,16 +33,16 @@ pub struct Options {
     cluster: Flags,
 }
 
-/// The path of a token's Secret.
-pub(super) fn secret_path(token: &str) -> String {
-    format!("{SECRETS}/bootstrap-token-{}", token.split('.').next().unwrap_or_default())
+/// The name of a token's Secret.
+pub(super) fn secret_name(token: &str) -> String {
+    format!("bootstrap-token-{}", token.split('.').next().unwrap_or_default())
 }
 
 fn delete_expired(rest: &Rest<'_>) -> Result<()> {
-    for Secret { metadata, data, .. } in rest.list(&format!("{SECRETS}?labelSelector={LABEL}"))? {
+    for Secret { metadata, data, .. } in rest.run(rest.api.list_where(NAMESPACE, &format!("labelSelector={LABEL}")))? {
         let end = data.and_then(|data| std::str::from_utf8(&data.get("expiration")?.0).ok()?.parse::<Timestamp>().ok());
         if end.is_some_and(|end| end < Timestamp::now()) {
-            rest.delete(&format!("{SECRETS}/{}", metadata.name.unwrap_or_default()))?;
+            rest.delete::<Secret>(NAMESPACE, &metadata.name.unwrap_or_default())?;
         }
     }
     Ok(())
@@ -51,14 +52,14 @@ fn delete_expired(rest: &Rest<'_>) -> Result<()> {
 fn grant_keys(rest: &Rest<'_>, id: &str, secret: &Value) -> Result<()> {
     let (name, group) = (&secret["metadata"]["name"], "rbac.authorization.k8s.io");
     let owner = json!({"apiVersion": "v1", "kind": "Secret", "name": name, "uid": secret["metadata"]["uid"]});
-    let (version, metadata) =
-        (format!("{group}/v1"), json!({"name": name, "namespace": "kube-system", "ownerReferences": [owner]}));
+    let (version, metadata) = (format!("{group}/v1"), json!({"name": name, "namespace": NAMESPACE, "ownerReferences": [owner]}));
     let rule = json!({"apiGroups": [""], "resources": ["secrets"], "resourceNames": [name], "verbs": ["get"]});
-    rest.apply(&json!({"apiVersion": version, "kind": "Role", "metadata": metadata, "rules": [rule]}))?;
-    rest.apply(&json!({
+    let role = json!({"apiVersion": version, "kind": "Role", "metadata": metadata, "rules": [rule]});
+    let binding = json!({
         "apiVersion": version, "kind": "RoleBinding", "metadata": metadata, "roleRef": {"apiGroup": group, "kind": "Role", "name": name},
         "subjects": [{"kind": "User", "name": format!("system:bootstrap:{id}")}],
-    }))
+    });
+    [role, binding].iter().try_for_each(|object| rest.run(rest.api.create_or_patch(object)))
 }
 
 /// Returns the command.
@@ -72,7 +73,7 @@ pub fn token(options: &Options) -> Result<String> {
     let [id, secret] = [6, 16].map(|length| balsa_api::names::suffix(&mut rand::rng(), length));
     let mut object = json!({
         "apiVersion": "v1", "kind": "Secret", "type": "bootstrap.kubernetes.io/token",
-        "metadata": {"name": format!("bootstrap-token-{id}"), "namespace": "kube-system", "labels": {LABEL: "true"}},
+        "metadata": {"name": format!("bootstrap-token-{id}"), "namespace": NAMESPACE, "labels": {LABEL: "true"}},
         "stringData": {"token-id": id, "token-secret": secret, "expiration": end, "usage-bootstrap-authentication": "true"},
     });
     let hash = discover::hash(pem::parse(admin.ca_pem())?.contents());
@@ -82,7 +83,7 @@ pub fn token(options: &Options) -> Result<String> {
         object["data"] = json!({keys::FIELD: ByteString(encrypted)});
         command += &format!(" --control-plane --key {key}");
     }
-    let created = rest.create(&object)?.context("another token has the same id: try again")?;
+    let created = rest.create(NAMESPACE, &object)?.context("another token has the same id: try again")?;
     if options.control_plane {
         grant_keys(&rest, &id, &created)?;
     }
