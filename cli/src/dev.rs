@@ -163,7 +163,7 @@ async fn announce(
     })?;
     while !stop.is_cancelled() {
         if let Ok(list) = client.list::<Node>("", &ListParams::default()).await
-            && list.items.iter().filter(|node| balsa_api::pod::is_node_ready(node)).count() >= usize::from(nodes)
+            && list.items.iter().filter(balsa_api::pod::is_node_ready).count() >= usize::from(nodes)
         {
             let fake = "\nPods are fake: they become Running but run nothing. --runtime docker runs real containers.";
             let note = if runtime == "fake" { fake } else { "" };

@@ -11,6 +11,7 @@ use balsa_cluster::definition::layout::Layout;
 use balsa_cluster::docker::engine::{self, Engine};
 use balsa_cluster::state::select::{self, Flags};
 use balsa_cluster::support::runtime;
+use balsa_explain::content::Content;
 use balsa_explain::status::{self, Machine};
 use balsa_explain_gather::history::{History, shown};
 use balsa_explain_gather::{Objects, Sources};
@@ -169,14 +170,15 @@ pub async fn screen(layout: &Layout, access: &Access, machine: Option<&Machine>)
 }
 
 /// Writes leaders, nodes and pods. Returns the nodes and the pods.
-async fn write_objects(out: &mut String, api: &Client) -> Option<(Value, Value)> {
+async fn write_objects(out: &mut String, api: &Client) -> Option<(Value, Vec<Content>)> {
     match api.read("/apis/coordination.k8s.io/v1/namespaces/kube-system/leases").await {
-        Ok(leases) => *out += &format!("\n{}", status::leaders(&leases)),
+        Ok(leases) => *out += &format!("\n{}", status::leaders(&status::items("Lease", leases))),
         Err(error) => drop(writeln!(out, "\nleaders: {error:#}")),
     }
-    match (api.read("/api/v1/nodes").await, api.read("/api/v1/pods").await) {
+    match (api.read::<Value>("/api/v1/nodes").await, api.read("/api/v1/pods").await) {
         (Ok(nodes), Ok(pods)) => {
-            *out += &format!("\n{}\n{}", status::nodes(&nodes, &pods), status::pods(&pods));
+            let pods = status::items("Pod", pods);
+            *out += &format!("\n{}\n{}", status::nodes(&status::items("Node", nodes.clone()), &pods), status::pods(&pods));
             Some((nodes, pods))
         }
         (Err(error), _) | (_, Err(error)) => {

@@ -223,5 +223,5 @@ pub fn after(at: Timestamp, wait: Duration) -> Timestamp {
 
 /// The pod's class.
 pub fn qos(pod: &Pod) -> Qos {
-    balsa_api::pod::qos_class(&spec(pod))
+    balsa_api::pod::qos_class(&*spec(pod))
 }

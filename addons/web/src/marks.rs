@@ -2,8 +2,9 @@
 
 use std::collections::BTreeSet;
 
+use balsa_explain::content::Typed;
 use balsa_explain::facts::event_time;
-use balsa_explain::object::{Fields as _, Object};
+use balsa_explain::object::Object;
 use balsa_explain::timeline::end;
 use balsa_explain::words::message;
 use balsa_proto::observer::Step;
@@ -53,15 +54,20 @@ fn newest(marks: impl Iterator<Item = Mark>) -> Vec<Mark> {
 
 /// Each where it last occurred.
 pub fn warnings(events: &[Object]) -> Vec<Mark> {
-    newest(events.iter().filter(|event| event.text("type") == "Warning").map(|event| {
-        let (kind, name) = (event.text("involvedObject.kind").to_lowercase(), event.text("involvedObject.name"));
+    let warnings = events.iter().filter_map(|event| match event.typed() {
+        Typed::Event(event) if event.type_.as_deref() == Some("Warning") => Some(event),
+        _ => None,
+    });
+    newest(warnings.map(|event| {
+        let fields = [&event.involved_object.kind, &event.involved_object.name, &event.reason, &event.message];
+        let [kind, name, reason, said] = fields.map(|field| field.as_deref().unwrap_or_default());
         // Events have whole seconds: at the end of that second, it has happened.
         let at = event_time(event) / 1_000_000 * 1000 + 999;
         Mark {
             kind: "warning",
             from: at,
             until: at,
-            text: format!("{kind} {name}: {}: {}", event.text("reason"), message(event.text("message"))),
+            text: format!("{} {name}: {reason}: {}", kind.to_lowercase(), message(said)),
         }
     }))
 }

@@ -3,11 +3,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use balsa_api::cursor::text;
 use balsa_api::kinds::node::status_column;
 use balsa_api::kinds::pod::columns::summary;
-use balsa_api::pod::is_ready_json;
+use balsa_api::pod::is_ready;
 use balsa_chaos::menu::Role;
-use balsa_explain::object::Fields as _;
+use balsa_explain::content::Content;
 use balsa_explain::stage::{PodStage, pending_reason};
 use balsa_explain::status::holder;
 use balsa_keys::resource_prefix;
@@ -27,10 +28,12 @@ struct Pod {
 
 impl Pod {
     fn of(pod: &Value) -> Self {
-        let (stage, row) = (PodStage::of(pod), summary(pod));
+        let content = Content::new("Pod", pod.clone());
+        let stage = PodStage::of(&content);
+        let row = summary(pod);
         let [namespace, name, node] =
-            ["metadata.namespace", "metadata.name", "spec.nodeName"].map(|path| pod.text(path).to_owned());
-        let reason = if node.is_empty() { pending_reason(pod) } else { String::new() };
+            ["metadata.namespace", "metadata.name", "spec.nodeName"].map(|path| text(pod, path).to_owned());
+        let reason = if node.is_empty() { pending_reason(&content) } else { String::new() };
         Self { namespace, name, node, stage, status: row.status, restarts: row.restarts, reason }
     }
 }
@@ -44,7 +47,7 @@ struct Node {
 
 impl Node {
     fn of(node: &Value) -> Self {
-        Self { name: node.text("metadata.name").to_owned(), ready: is_ready_json(node), status: status_column(node) }
+        Self { name: text(node, "metadata.name").to_owned(), ready: is_ready(node), status: status_column(node) }
     }
 }
 
@@ -123,7 +126,7 @@ impl Picture {
         } else if let Some(name) = key.strip_prefix(&self.prefixes[1]) {
             self.nodes.set(name, object.map(Node::of));
         } else if self.prefixes.iter().any(|lease| *lease == key) {
-            self.leaders.set(&key, object.map(|lease| holder(lease).to_owned()));
+            self.leaders.set(&key, object.map(|lease| holder(&Content::new("Lease", lease.clone())).to_owned()));
         }
     }
 

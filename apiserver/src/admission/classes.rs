@@ -1,5 +1,6 @@
 //! The cluster's default classes: of storage for claims, of Ingresses. Also which claims may grow.
 
+use balsa_api::classes::{DEFAULT_INGRESS, DEFAULT_STORAGE, OLD_INGRESS, is_default, preferred};
 use balsa_api::quantity::Quantity;
 use balsa_api::quota::{CLASS_ANNOTATION, storage_class};
 use balsa_api::status::{ApiError, ApiResult};
@@ -9,26 +10,14 @@ use super::context::Context;
 use crate::request::{Operation, Review};
 use crate::value;
 
-const STORAGE: [&str; 2] =
-    ["storageclass.kubernetes.io/is-default-class", "storageclass.beta.kubernetes.io/is-default-class"];
-const INGRESS: [&str; 1] = ["ingressclass.kubernetes.io/is-default-class"];
-/// The class of an Ingress before there was a field for it.
-const OLD_INGRESS: &str = "kubernetes.io/ingress.class";
-
 fn annotation<'a>(object: &'a Value, key: &str) -> Option<&'a str> {
     object.pointer("/metadata/annotations")?.get(key)?.as_str()
 }
 
 /// The newest class that is marked as default; of equally old ones the first by name. Pure.
 fn default_of(classes: &[Value], marks: &[&str]) -> Option<String> {
-    let marked = |class: &&Value| marks.iter().any(|mark| annotation(class, mark) == Some("true"));
-    let mut all: Vec<(&str, &str)> = classes
-        .iter()
-        .filter(marked)
-        .map(|class| (value::text(class, "/metadata/creationTimestamp"), value::name(class)))
-        .collect();
-    all.sort_by(|a, b| b.0.cmp(a.0).then(a.1.cmp(b.1)));
-    all.first().map(|(_, name)| (*name).to_owned())
+    let marked = classes.iter().filter(|class| is_default(marks, |key| annotation(class, key)));
+    preferred(marked.map(|class| (value::text(class, "/metadata/creationTimestamp"), value::name(class))))
 }
 
 fn classes(cx: &Context<'_>, group: &str, plural: &str) -> Vec<Value> {
@@ -44,10 +33,10 @@ pub fn fill_in(cx: &Context<'_>, review: &Review<'_>, object: &mut Value) {
     }
     let (field, old, group, plural, marks): (_, _, _, _, &[&str]) = match (names.group, names.plural) {
         ("", "persistentvolumeclaims") => {
-            ("storageClassName", CLASS_ANNOTATION, "storage.k8s.io", "storageclasses", &STORAGE)
+            ("storageClassName", CLASS_ANNOTATION, "storage.k8s.io", "storageclasses", &DEFAULT_STORAGE)
         }
         ("networking.k8s.io", "ingresses") => {
-            ("ingressClassName", OLD_INGRESS, "networking.k8s.io", "ingressclasses", &INGRESS)
+            ("ingressClassName", OLD_INGRESS, "networking.k8s.io", "ingressclasses", &[DEFAULT_INGRESS])
         }
         _ => return,
     };
@@ -97,7 +86,7 @@ mod tests {
     #[test]
     fn the_newest_default_counts() {
         let class = |name: &str, made: &str, mark: &str| {
-            json!({"metadata": {"name": name, "creationTimestamp": made, "annotations": {STORAGE[0]: mark}}})
+            json!({"metadata": {"name": name, "creationTimestamp": made, "annotations": {DEFAULT_STORAGE[0]: mark}}})
         };
         let all = [
             class("old", "2026-01-01T00:00:00Z", "true"),
@@ -105,8 +94,8 @@ mod tests {
             class("a", "2026-02-01T00:00:00Z", "true"),
             class("newest", "2026-03-01T00:00:00Z", "false"),
         ];
-        assert_eq!(default_of(&all, &STORAGE).as_deref(), Some("a"));
-        assert_eq!(default_of(&all[3..], &STORAGE), None);
+        assert_eq!(default_of(&all, &DEFAULT_STORAGE).as_deref(), Some("a"));
+        assert_eq!(default_of(&all[3..], &DEFAULT_STORAGE), None);
     }
 
     #[test]

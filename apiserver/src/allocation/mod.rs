@@ -68,7 +68,7 @@ const ALLOCATED_PORT: &str = "provided port is already allocated";
 
 /// Whether a network has a Ready condition and is not about to go. Pure.
 fn is_ready(network: &Value) -> bool {
-    balsa_api::pod::is_ready_json(network) && !value::is_deleting(network)
+    balsa_api::pod::is_ready(network) && !value::is_deleting(network)
 }
 
 impl Allocator<'_> {

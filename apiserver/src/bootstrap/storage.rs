@@ -21,7 +21,7 @@ pub fn classes() -> Vec<Value> {
         let mut class = json!({"apiVersion": "storage.k8s.io/v1", "kind": "StorageClass", "metadata": {"name": name},
             "provisioner": provisioner, "reclaimPolicy": "Delete", "volumeBindingMode": mode, "allowVolumeExpansion": true});
         if default {
-            class["metadata"]["annotations"] = json!({"storageclass.kubernetes.io/is-default-class": "true"});
+            class["metadata"]["annotations"] = json!({balsa_api::classes::DEFAULT_STORAGE[0]: "true"});
         }
         class
     };

@@ -85,7 +85,7 @@ fn pod_grace(object: &Value, options: &DeleteOptions) -> i64 {
     let own = object.pointer("/spec/terminationGracePeriodSeconds").and_then(Value::as_i64);
     let wanted = options.grace_period_seconds.or(own).unwrap_or(30);
     let scheduled = !value::text(object, "/spec/nodeName").is_empty();
-    let ended = balsa_api::pod::is_terminal_json(object);
+    let ended = balsa_api::pod::is_terminal_phase(value::text(object, "/status/phase"));
     if !scheduled || ended {
         return 0;
     }

@@ -5,7 +5,6 @@ use std::ops::RangeInclusive;
 
 use serde_json::Value;
 
-use crate::object::Fields as _;
 use crate::terminal::line;
 use crate::timeline::{Timeline, Version};
 use crate::words::clipped;
@@ -49,7 +48,8 @@ pub fn is_selected(resource: &str, name: &str, namespace: Option<&str>, all: boo
 
 /// The key of a list element.
 fn name_of(element: &Value) -> Option<String> {
-    ["name", "type", "key", "ip", "port", "containerPort"].into_iter().map(|key| element.scalar(key)).find(|key| !key.is_empty())
+    let keys = ["name", "type", "key", "ip", "port", "containerPort"].into_iter().map(|key| &element[key]);
+    keys.filter(|key| !key.is_null()).map(plain).find(|key| !key.is_empty())
 }
 
 /// Collects what differs below a path.
@@ -84,12 +84,13 @@ pub fn fields(from: &Value, to: &Value, all: bool) -> Vec<Field> {
     found
 }
 
+/// A value as text; a string without its quotes.
+pub fn plain(value: &Value) -> String {
+    value.as_str().map_or_else(|| value.to_string(), str::to_owned)
+}
+
 fn shown(value: Option<&Value>) -> String {
-    match value {
-        None => "(none)".to_owned(),
-        Some(Value::String(text)) => clipped(text, SHOWN),
-        Some(other) => clipped(&other.to_string(), SHOWN),
-    }
+    value.map_or_else(|| "(none)".to_owned(), |value| clipped(&plain(value), SHOWN))
 }
 
 /// For each field, the user who changed it last within `revisions`; empty if that is not recorded.
@@ -102,7 +103,7 @@ fn authors<'t>(changed: &[Field], versions: &'t [Version], revisions: &RangeIncl
             break;
         }
         // The first version is that of an object which was deleted and created again.
-        let written = index.checked_sub(1).map(|before| fields(&versions[before].object, &version.object, true));
+        let written = index.checked_sub(1).map(|before| fields(versions[before].object.json(), version.object.json(), true));
         for (user, field) in users.iter_mut().zip(changed).filter(|(user, _)| user.is_none()) {
             let touches = |one: &Field| is_within(&one.path, &field.path) || is_within(&field.path, &one.path);
             *user = written.as_ref().is_none_or(|written| written.iter().any(touches)).then_some(&version.user);

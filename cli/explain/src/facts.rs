@@ -2,19 +2,20 @@
 //! runs the diagnosis again, until there are none. So rules do no IO, and only what they ask for is fetched.
 
 use std::cell::{OnceCell, RefCell};
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::net::IpAddr;
 
-use balsa_api::owners::controller;
 use balsa_proto::scheduler::ExplainResponse;
 use jiff::Zoned;
+use k8s_openapi::api::core::v1;
 use serde::Deserialize;
-use serde_json::Value;
 
 use crate::name::Catalog;
-use crate::object::{Fields as _, Object};
+use crate::object::{Labels, Object};
 use crate::time::age;
 use crate::timeline::Timeline;
+use crate::words::message;
 
 /// Owner references that are followed at most; they may form a cycle.
 const MAX_OWNERS: usize = 8;
@@ -79,7 +80,7 @@ pub struct Table {
     objects: Vec<Object>,
     /// By the uid of an owner; Events by that of their object.
     by_owner: Index,
-    /// By `NAMESPACE KEY="VALUE"`, and again with an empty namespace.
+    /// By `NAMESPACE KEY=VALUE`, and again with an empty namespace.
     by_label: Index,
     /// The same for the labels of their pod templates.
     by_template_label: Index,
@@ -100,13 +101,13 @@ impl Table {
     }
 }
 
-fn label_keys(namespace: &str, labels: &Value) -> Vec<String> {
-    labels.as_object().into_iter().flatten().map(|(key, value)| format!("{namespace} {key}={value}")).collect()
+fn label_keys(namespace: &str, labels: &Labels) -> Vec<String> {
+    labels.iter().map(|(key, value)| format!("{namespace} {key}={value}")).collect()
 }
 
 /// Whether labels include all of a selector without expressions, such as a Service's.
-pub fn has_labels(labels: &Value, selector: &Value) -> bool {
-    selector.as_object().into_iter().flatten().all(|(key, value)| labels.get(key) == Some(value))
+pub fn has_labels(labels: &Labels, selector: &Labels) -> bool {
+    selector.iter().all(|(key, value)| labels.get(key) == Some(value))
 }
 
 #[derive(Debug)]
@@ -162,7 +163,20 @@ impl Facts {
 
     /// What could not be checked, with the reasons.
     pub fn not_checked(&self) -> Vec<String> {
-        BTreeSet::from_iter(self.gaps.borrow().iter().cloned()).into_iter().collect()
+        let mut gaps = BTreeSet::from_iter(self.gaps.borrow().iter().cloned());
+        for (need, fact) in &self.known {
+            match (need, fact) {
+                (_, Fact::List(table)) => gaps.extend(table.objects.iter().filter_map(|one| {
+                    one.error_so_far().map(|error| format!("the fields of {} ({})", one.reference(), message(error)))
+                })),
+                (Need::History(key), Fact::History(Some(timeline))) => {
+                    let error = timeline.versions.iter().find_map(|version| version.object.error_so_far());
+                    gaps.extend(error.map(|error| format!("a recorded version of {key} ({})", message(error))));
+                }
+                _ => {}
+            }
+        }
+        gaps.into_iter().collect()
     }
 
     pub fn now_us(&self) -> i64 {
@@ -210,15 +224,13 @@ impl Facts {
     }
 
     /// The objects of [`Self::list`] that have all these labels.
-    pub fn labelled(&self, kind: &str, namespace: &str, labels: &Value) -> Vec<&Object> {
+    pub fn labelled(&self, kind: &str, namespace: &str, labels: &Labels) -> Vec<&Object> {
         self.select(kind, namespace, labels, |table| &table.by_label, Object::labels)
     }
 
     /// The workloads with all these labels in their pod template.
-    pub fn with_template(&self, namespace: &str, labels: &Value) -> Vec<&Object> {
-        let of_kind = |kind: &&str| {
-            self.select(kind, namespace, labels, |table| &table.by_template_label, |one| template(one).at("metadata.labels"))
-        };
+    pub fn with_template(&self, namespace: &str, labels: &Labels) -> Vec<&Object> {
+        let of_kind = |kind: &&str| self.select(kind, namespace, labels, |table| &table.by_template_label, template_labels);
         WORKLOADS.iter().flat_map(of_kind).collect()
     }
 
@@ -226,9 +238,9 @@ impl Facts {
         &self,
         kind: &str,
         namespace: &str,
-        labels: &Value,
+        labels: &Labels,
         index: fn(&Table) -> &Index,
-        labels_of: fn(&Object) -> &Value,
+        labels_of: fn(&Object) -> &Labels,
     ) -> Vec<&Object> {
         let Some(table) = self.table(kind, namespace) else { return Vec::new() };
         let index = index(table).get_or_init(|| {
@@ -244,30 +256,25 @@ impl Facts {
     }
 
     /// The Events about an object, the newest first.
-    pub fn events(&self, object: &Object) -> Vec<&Object> {
-        let mut events = self.owned(object, "Event");
-        events.sort_by_cached_key(|event| {
-            std::cmp::Reverse((event_time(event), event.scalar("metadata.resourceVersion").parse::<u64>().ok()))
-        });
+    pub fn events(&self, object: &Object) -> Vec<&v1::Event> {
+        let mut events = Vec::from_iter(self.owned(object, "Event").into_iter().filter_map(|event| get!(event, Event)));
+        events
+            .sort_by_cached_key(|event| Reverse((event_time(event), text!(event.metadata.resource_version).parse::<u64>().ok())));
         events
     }
 
     /// The newest Event with this reason.
-    pub fn event(&self, object: &Object, reason: &str) -> Option<&Object> {
-        self.events(object).into_iter().find(|event| event.text("reason") == reason)
-    }
-
-    /// The object's controller, if it has one that exists.
-    pub fn controller(&self, object: &Object) -> Option<&Object> {
-        let reference = controller(object)?;
-        let owner = self.get(&self.catalog.of(reference)?.id, object.namespace(), reference.text("name"));
-        owner.filter(|owner| owner.uid() == reference.text("uid"))
+    pub fn event(&self, object: &Object, reason: &str) -> Option<&v1::Event> {
+        self.events(object).into_iter().find(|event| text!(event.reason) == reason)
     }
 
     /// The outermost built-in workload that controls an object, or else the object itself.
     pub fn workload<'a>(&'a self, object: &'a Object) -> &'a Object {
-        let is_workload = |reference: &&Value| self.catalog.of(reference).is_some_and(|kind| WORKLOADS.contains(&&*kind.id));
-        let owner = |one: &&'a Object| controller(one).filter(is_workload).and_then(|_| self.controller(one));
+        let owner = |one: &&'a Object| {
+            let reference = one.controller()?;
+            let kind = self.catalog.of(&reference.api_version, &reference.kind).filter(|kind| WORKLOADS.contains(&&*kind.id))?;
+            self.get(&kind.id, one.namespace(), &reference.name).filter(|owner| owner.uid() == reference.uid)
+        };
         std::iter::successors(Some(object), owner).take(MAX_OWNERS).last().unwrap_or(object)
     }
 
@@ -292,7 +299,7 @@ impl Facts {
     }
 
     pub fn sockets(&self, pod: &Object) -> Option<&[Socket]> {
-        match self.ask(Need::Sockets { node: pod.text("spec.nodeName").to_owned(), uid: pod.uid().to_owned() })? {
+        match self.ask(Need::Sockets { node: pod.node_name().to_owned(), uid: pod.uid().to_owned() })? {
             Fact::Sockets(sockets) => Some(sockets),
             _ => None,
         }
@@ -314,13 +321,14 @@ impl Facts {
 pub const WORKLOADS: [&str; 7] =
     ["Deployment", "StatefulSet", "DaemonSet", "CronJob", "Job", "ReplicaSet", "ReplicationController"];
 
-/// The pod template of a workload.
-pub fn template(workload: &Value) -> &Value {
-    workload.at(if workload.at("spec.jobTemplate").is_object() { "spec.jobTemplate.spec.template" } else { "spec.template" })
+/// The labels of a workload's pod template.
+pub fn template_labels(workload: &Object) -> &Labels {
+    let template = workload.template();
+    map!(template.metadata.labels)
 }
 
 /// When an Event last happened.
-pub fn event_time(event: &Value) -> i64 {
-    let times = ["series.lastObservedTime", "lastTimestamp", "eventTime", "metadata.creationTimestamp"];
-    times.iter().find_map(|path| event.time(path)).unwrap_or(0)
+pub fn event_time(event: &v1::Event) -> i64 {
+    let repeated = time!(event.series.last_observed_time).or_else(|| time!(event.last_timestamp));
+    repeated.or_else(|| time!(event.event_time)).or_else(|| time!(event.metadata.creation_timestamp)).unwrap_or(0)
 }

@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
 
+use balsa_api::cursor::{find, text};
 use balsa_api::decode;
 use balsa_proto::observer::{Step, Verb};
 use balsa_proto::scheduler::{ExplainResponse, NodeVerdict, PluginScore, Rejection};
@@ -18,7 +19,6 @@ use serde_json::{Value, json};
 
 use crate::facts::{Fact, Facts, Need, Socket, Table};
 use crate::name::{Catalog, Named};
-use crate::object::Fields as _;
 use crate::story::{Filter, Story};
 use crate::timeline::{Recorded, Timeline};
 use crate::why::{self, Diagnosis, RULES};
@@ -206,7 +206,7 @@ impl Cluster {
         let request = |(wrote, (at, user, patch)): (i64, &(f64, String, Value))| {
             let verb = match patch {
                 Value::Null => Verb::Delete,
-                _ if patch.is_terminating() => Verb::MarkDeleted,
+                _ if find(patch, "metadata.deletionTimestamp").is_string() => Verb::MarkDeleted,
                 _ => Verb::Update,
             };
             let (process, user) = ("apiserver1".to_owned(), user.clone());
@@ -241,18 +241,21 @@ impl Cluster {
             all.iter().any(|slice| slice["metadata"]["labels"]["kubernetes.io/service-name"] == service["metadata"]["name"])
         };
         let services: Vec<&Value> =
-            services.iter().filter(|service| service.at("spec.selector").is_object() && !has_own(service)).collect();
+            services.iter().filter(|service| find(service, "spec.selector").is_object() && !has_own(service)).collect();
         for service in services {
             let is_endpoint = |pod: &&Value| {
-                let is_selected = crate::facts::has_labels(pod.at("metadata.labels"), service.at("spec.selector"));
-                is_selected && pod.has_condition("Ready") && pod.at("metadata.namespace") == service.at("metadata.namespace")
+                let mut selector = find(service, "spec.selector").as_object().into_iter().flatten();
+                let is_selected = selector.all(|(key, value)| pod["metadata"]["labels"][key] == *value);
+                is_selected
+                    && balsa_api::pod::is_ready(pod)
+                    && find(pod, "metadata.namespace") == find(service, "metadata.namespace")
             };
             let endpoint =
-                |pod: &Value| json!({"targetRef": {"name": pod.at("metadata.name")}, "nodeName": pod.at("spec.nodeName")});
+                |pod: &Value| json!({"targetRef": {"name": find(pod, "metadata.name")}, "nodeName": find(pod, "spec.nodeName")});
             let endpoints: Vec<Value> = self.objects("Pod").iter().filter(is_endpoint).map(endpoint).collect();
-            let labels = json!({"kubernetes.io/service-name": service.at("metadata.name")});
+            let labels = json!({"kubernetes.io/service-name": find(service, "metadata.name")});
             all.push(
-                json!({"metadata": {"namespace": service.at("metadata.namespace"), "labels": labels}, "endpoints": endpoints}),
+                json!({"metadata": {"namespace": find(service, "metadata.namespace"), "labels": labels}, "endpoints": endpoints}),
             );
         }
         all
@@ -293,7 +296,7 @@ impl Cluster {
         match need {
             Need::List { kind, namespace } => {
                 let mut objects = self.objects(kind);
-                objects.retain(|object| namespace.is_empty() || object.text("metadata.namespace") == namespace);
+                objects.retain(|object| namespace.is_empty() || text(object, "metadata.namespace") == namespace);
                 let resource = self.catalog.by_id(kind).expect("a kind");
                 let parse =
                     |json: Value| crate::object::Object::parse(resource.clone(), json.to_string().as_bytes()).expect("an object");

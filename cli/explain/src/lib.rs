@@ -5,6 +5,10 @@
 
 #![forbid(unsafe_code)]
 
+#[macro_use]
+mod fields;
+
+pub mod content;
 pub mod diff;
 pub mod facts;
 pub mod name;

@@ -20,6 +20,8 @@ pub struct Resource {
     short_names: Vec<String>,
     pub is_namespaced: bool,
     pub is_custom: bool,
+    /// Whether a custom kind has the subresource `status`.
+    pub has_status: bool,
 }
 
 impl Resource {
@@ -35,10 +37,12 @@ impl Resource {
             short_names: names.short_names.iter().map(|name| (*name).to_owned()).collect(),
             is_namespaced: kind.namespaced(),
             is_custom: false,
+            has_status: false,
         }
     }
 
     /// Of a CustomResourceDefinition: its storage version if that is served, because it needs no conversion.
+    /// It is read as JSON, because every command would otherwise decode all the schemas for a few names.
     fn custom(definition: &Value) -> Option<Self> {
         let served = list(definition, "spec.versions").iter().filter(|version| version["served"] == true);
         let version = served.max_by_key(|version| version["storage"] == true)?;
@@ -53,6 +57,7 @@ impl Resource {
             short_names: list(definition, "spec.names.shortNames").iter().filter_map(Value::as_str).map(str::to_owned).collect(),
             is_namespaced: text(definition, "spec.scope") == "Namespaced",
             is_custom: true,
+            has_status: list(definition, "spec.versions").iter().any(|version| version["subresources"]["status"].is_object()),
         })
     }
 
@@ -116,9 +121,9 @@ impl Catalog {
     }
 
     /// The kind of a reference with `apiVersion` and `kind`.
-    pub fn of(&self, reference: &Value) -> Option<&Arc<Resource>> {
-        let group = text(reference, "apiVersion").split_once('/').map_or("", |(group, _)| group);
-        self.0.iter().find(|resource| resource.kind == text(reference, "kind") && resource.group == group)
+    pub fn of(&self, api_version: &str, kind: &str) -> Option<&Arc<Resource>> {
+        let (group, _) = balsa_api::meta::split_api_version(api_version);
+        self.0.iter().find(|resource| resource.kind == kind && resource.group == group)
     }
 
     /// The kind that kubectl knows by this word: plural, singular, short name or kind, with a group behind it or without.

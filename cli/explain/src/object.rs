@@ -1,16 +1,18 @@
-//! An API object as JSON, with its kind. A missing field reads as empty.
+//! An API object: its kind, the fields by which it is found, and its content.
 
+use std::collections::BTreeMap;
 use std::fmt;
 use std::ops::Deref;
 use std::sync::{Arc, OnceLock};
 
-use balsa_api::cursor::{find, list, text};
-use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use serde_json::value::RawValue;
 
+use crate::content::Content;
 use crate::name::Resource;
+
+pub type Labels = BTreeMap<String, String>;
 
 #[derive(Debug, Clone)]
 pub struct Object {
@@ -18,9 +20,7 @@ pub struct Object {
     /// It is the last state of an object that no longer exists.
     pub is_deleted: bool,
     head: Head,
-    /// Parsed into `json` on first use: a question looks at few objects of a list.
-    unparsed: Box<[u8]>,
-    json: OnceLock<Value>,
+    content: Content,
 }
 
 /// The fields by which objects are found.
@@ -37,7 +37,10 @@ struct Metadata {
     name: Option<String>,
     namespace: Option<String>,
     uid: Option<String>,
+    /// JSON, so that one malformed object does not fail its whole list. Decoding its content reports it.
     labels: Value,
+    #[serde(skip)]
+    decoded_labels: OnceLock<Labels>,
     owner_references: Option<Vec<Owner>>,
 }
 
@@ -72,26 +75,25 @@ impl fmt::Display for Object {
 }
 
 impl Deref for Object {
-    type Target = Value;
+    type Target = Content;
 
-    fn deref(&self) -> &Value {
-        self.json()
+    fn deref(&self) -> &Content {
+        &self.content
     }
 }
 
 impl Object {
     pub fn new(resource: Arc<Resource>, json: Value) -> Self {
         let head = Head::deserialize(&json).unwrap_or_default();
-        Self { resource, is_deleted: false, head, unparsed: Box::default(), json: json.into() }
+        Self { content: Content::new(&resource.id, json), resource, is_deleted: false, head }
     }
 
     pub fn parse(resource: Arc<Resource>, json: &[u8]) -> serde_json::Result<Self> {
         Ok(Self {
+            content: Content::unparsed(&resource.id, json),
             resource,
             is_deleted: false,
             head: serde_json::from_slice(json)?,
-            unparsed: json.into(),
-            json: OnceLock::new(),
         })
     }
 
@@ -107,16 +109,12 @@ impl Object {
     }
 
     /// The last state of an object that no longer exists.
-    pub fn deleted(resource: Arc<Resource>, json: Value) -> Self {
-        Self { is_deleted: true, ..Self::new(resource, json) }
+    pub fn deleted(resource: Arc<Resource>, last: &Content) -> Self {
+        Self { is_deleted: true, ..Self::new(resource, last.json().clone()) }
     }
 
-    pub fn json(&self) -> &Value {
-        self.json.get_or_init(|| serde_json::from_slice(&self.unparsed).unwrap_or_default())
-    }
-
-    pub fn labels(&self) -> &Value {
-        &self.head.metadata.labels
+    pub fn labels(&self) -> &Labels {
+        self.head.metadata.decoded_labels.get_or_init(|| Labels::deserialize(&self.head.metadata.labels).unwrap_or_default())
     }
 
     /// The uids of its owners; for an Event, that of its object.
@@ -143,7 +141,7 @@ impl Object {
     }
 
     pub fn created_us(&self) -> i64 {
-        self.time("metadata.creationTimestamp").unwrap_or(0)
+        time!(self, metadata.creation_timestamp).unwrap_or(0)
     }
 
     pub fn reference(&self) -> Reference {
@@ -153,78 +151,5 @@ impl Object {
     /// The arguments that name it for kubectl: `pod web -n shop`.
     pub fn arguments(&self) -> String {
         if self.resource.is_namespaced { format!("{self} -n {}", self.namespace()) } else { self.to_string() }
-    }
-}
-
-/// Reads fields by paths such as `status.phase`.
-pub trait Fields {
-    fn at(&self, path: &str) -> &Value;
-    fn text(&self, path: &str) -> &str;
-    fn list(&self, path: &str) -> &[Value];
-
-    fn number(&self, path: &str) -> i64 {
-        self.at(path).as_i64().unwrap_or(0)
-    }
-
-    /// Unix time in microseconds.
-    fn time(&self, path: &str) -> Option<i64> {
-        self.text(path).parse().ok().map(Timestamp::as_microsecond)
-    }
-
-    /// The strings of a list.
-    fn texts(&self, path: &str) -> Vec<&str> {
-        self.list(path).iter().filter_map(Value::as_str).collect()
-    }
-
-    /// A string or a number without quotes, such as a port.
-    fn scalar(&self, path: &str) -> String {
-        match self.at(path) {
-            Value::Null => String::new(),
-            Value::String(text) => text.clone(),
-            other => other.to_string(),
-        }
-    }
-
-    /// The condition of this type; null if there is none.
-    fn condition(&self, kind: &str) -> &Value {
-        self.list("status.conditions").iter().find(|one| one["type"] == kind).unwrap_or(&Value::Null)
-    }
-
-    fn has_condition(&self, kind: &str) -> bool {
-        self.condition(kind)["status"] == "True"
-    }
-
-    fn is_terminating(&self) -> bool {
-        !self.text("metadata.deletionTimestamp").is_empty()
-    }
-
-    /// The statuses of a pod's init containers, then those of its containers.
-    fn container_statuses(&self) -> impl Iterator<Item = &Value> {
-        self.list("status.initContainerStatuses").iter().chain(self.list("status.containerStatuses"))
-    }
-
-    /// The init containers of a pod, then its containers.
-    fn containers(&self) -> impl Iterator<Item = &Value> {
-        self.list("spec.initContainers").iter().chain(self.list("spec.containers"))
-    }
-
-    /// The volumes of a pod that a container mounts. Nodes do not set up the others.
-    fn mounted_volumes(&self) -> Vec<&Value> {
-        let mounts: Vec<&Value> = self.containers().flat_map(|container| container.list("volumeMounts")).collect();
-        self.list("spec.volumes").iter().filter(|volume| mounts.iter().any(|mount| mount["name"] == volume["name"])).collect()
-    }
-}
-
-impl Fields for Value {
-    fn at(&self, path: &str) -> &Value {
-        find(self, path)
-    }
-
-    fn text(&self, path: &str) -> &str {
-        text(self, path)
-    }
-
-    fn list(&self, path: &str) -> &[Value] {
-        list(self, path)
     }
 }

@@ -7,6 +7,8 @@ use balsa_proto::observer::{Step, Verb};
 use balsa_proto::steps::Stage;
 use serde_json::Value;
 
+use crate::content::Content;
+
 /// One write to an object's key, as the observer recorded it.
 #[derive(Debug, Clone)]
 pub struct Recorded {
@@ -25,7 +27,7 @@ pub struct Version {
     pub at_us: i64,
     /// Who wrote it; empty if that is not recorded.
     pub user: String,
-    pub object: Value,
+    pub object: Content,
 }
 
 /// One object from its creation to now, or to its deletion. Times are Unix times in microseconds.
@@ -62,7 +64,8 @@ impl Timeline {
             if timeline.deleted_us.is_some() || timeline.uid() != text(&object, "metadata.uid") {
                 timeline = Self::default();
             }
-            timeline.versions.push(Version { revision: recorded.revision, at_us, user, object });
+            let kind = text(&object, "kind").to_owned();
+            timeline.versions.push(Version { revision: recorded.revision, at_us, user, object: Content::new(&kind, object) });
         }
         // A request that was refused after the deletion is the latest news about the name.
         let is_refusal = |step: &&Step| {
@@ -85,23 +88,25 @@ impl Timeline {
         Some(Self { steps, began_us, ..timeline })
     }
 
-    /// The newest version; null if the object was never created.
-    pub fn object(&self) -> &Value {
-        self.versions.last().map_or(&Value::Null, |version| &version.object)
+    /// The newest version; an empty one if the object was never created.
+    pub fn object(&self) -> &Content {
+        static NONE: std::sync::OnceLock<Content> = std::sync::OnceLock::new();
+        self.versions.last().map_or_else(|| NONE.get_or_init(Content::default), |version| &version.object)
     }
 
+    /// Read without decoding, because it is compared for every version.
     pub fn uid(&self) -> &str {
-        text(self.object(), "metadata.uid")
+        text(self.object().json(), "metadata.uid")
     }
 
     /// When the predicate last became true; `None` if it is false for the newest version.
-    pub fn since(&self, predicate: impl Fn(&Value) -> bool) -> Option<i64> {
+    pub fn since(&self, predicate: impl Fn(&Content) -> bool) -> Option<i64> {
         let last_other = self.versions.iter().rposition(|version| !predicate(&version.object));
         self.versions.get(last_other.map_or(0, |index| index + 1)).map(|version| version.at_us)
     }
 
     /// When the predicate was first true.
-    pub fn first(&self, predicate: impl Fn(&Value) -> bool) -> Option<i64> {
+    pub fn first(&self, predicate: impl Fn(&Content) -> bool) -> Option<i64> {
         self.versions.iter().find(|version| predicate(&version.object)).map(|version| version.at_us)
     }
 
@@ -154,7 +159,7 @@ mod tests {
     fn a_refused_object_has_no_versions() {
         let refused = Step { failed: true, ..step(Stage::Request, "", 100, 0) };
         let timeline = Timeline::newest(Vec::new(), vec![refused]).expect("recorded");
-        assert!(timeline.versions.is_empty() && timeline.steps.len() == 1 && timeline.object().is_null());
+        assert!(timeline.versions.is_empty() && timeline.steps.len() == 1 && timeline.object().json().is_null());
         assert!(Timeline::newest(Vec::new(), Vec::new()).is_none());
     }
 }

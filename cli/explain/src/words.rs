@@ -2,9 +2,11 @@
 
 use std::fmt::Display;
 
-use serde_json::Value;
+use balsa_api::pod::{ResourceList, selector_text};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector;
+use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 
-use crate::object::Fields as _;
+use crate::object::Labels;
 
 /// Items of a list that are named; the rest is counted.
 const NAMED: usize = 3;
@@ -60,21 +62,27 @@ pub fn quoted(text: &str) -> String {
 }
 
 /// `app=web,tier=front`
-pub fn labels(labels: &Value) -> String {
-    let pairs =
-        labels.as_object().into_iter().flatten().map(|(key, value)| format!("{key}={}", value.as_str().unwrap_or_default()));
-    pairs.collect::<Vec<_>>().join(",")
+pub fn labels(labels: &Labels) -> String {
+    labels.iter().map(|(key, value)| format!("{key}={value}")).collect::<Vec<_>>().join(",")
 }
 
 /// A label selector as kubectl takes it.
-pub fn selector(selector: &Value) -> String {
-    let expression = |one: &Value| match one.text("operator") {
-        "Exists" => one.text("key").to_owned(),
-        "DoesNotExist" => format!("!{}", one.text("key")),
-        operator => format!("{} {} ({})", one.text("key"), operator.to_lowercase(), one.texts("values").join(",")),
-    };
-    let parts = [labels(&selector["matchLabels"])].into_iter().chain(selector.list("matchExpressions").iter().map(expression));
-    parts.filter(|part| !part.is_empty()).collect::<Vec<_>>().join(",")
+pub fn selector(selector: Option<&LabelSelector>) -> String {
+    selector.map(selector_text).unwrap_or_default()
+}
+
+/// A port or a count as it is written; empty if it is not set.
+pub fn scalar(value: Option<&IntOrString>) -> String {
+    match value {
+        Some(IntOrString::Int(number)) => number.to_string(),
+        Some(IntOrString::String(text)) => text.clone(),
+        None => String::new(),
+    }
+}
+
+/// The amount of a resource as it is written; empty if it is not set.
+pub fn amount<'a>(resources: Option<&'a ResourceList>, name: &str) -> &'a str {
+    resources.and_then(|all| all.get(name)).map_or("", |amount| &amount.0)
 }
 
 /// The candidate that is most likely meant: it differs in case or by a typo, or one name begins or ends with the other.

@@ -4,6 +4,7 @@
 
 use std::collections::BTreeMap;
 
+pub use balsa_api::pod::selector_text as text;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector;
 
 /// Labels of an object.
@@ -18,21 +19,6 @@ pub fn is_empty(selector: &LabelSelector) -> bool {
 /// Whether `labels` satisfy every requirement. An empty selector matches everything.
 pub fn matches(selector: &LabelSelector, labels: Option<&Labels>) -> bool {
     balsa_api::pod::selector_matches(Some(selector), labels)
-}
-
-/// As a list request spells it: `app=web,tier notin (db,cache),!old`.
-pub fn text(selector: &LabelSelector) -> String {
-    let equal = selector.match_labels.iter().flatten().map(|(key, value)| format!("{key}={value}"));
-    let others = selector.match_expressions.iter().flatten().map(|one| {
-        let (key, values) = (&one.key, one.values.as_deref().unwrap_or_default().join(","));
-        match one.operator.as_str() {
-            "In" => format!("{key} in ({values})"),
-            "NotIn" => format!("{key} notin ({values})"),
-            "DoesNotExist" => format!("!{key}"),
-            _ => key.clone(),
-        }
-    });
-    equal.chain(others).collect::<Vec<_>>().join(",")
 }
 
 /// As Go prints a selector in the messages of some events.

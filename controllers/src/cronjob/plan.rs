@@ -5,6 +5,7 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
+use balsa_api::conditions::job_end;
 use balsa_api::schedule::Schedule;
 use k8s_openapi::api::batch::v1::{CronJob, CronJobSpec, CronJobStatus, Job};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
@@ -13,7 +14,6 @@ use k8s_openapi::jiff::{SignedDuration, Timestamp};
 
 use crate::common::owners::Owner;
 use crate::common::{Note, Plan, time};
-use crate::job::conditions::holds;
 
 /// Clocks differ a little: the next look comes so much after the time.
 const SLACK: Duration = Duration::from_millis(100);
@@ -93,12 +93,6 @@ fn uid(job: &Job) -> &str {
     job.metadata.uid.as_deref().unwrap_or_default()
 }
 
-/// `Complete` or `Failed`.
-fn end(job: &Job) -> Option<&'static str> {
-    let status = job.status.as_ref()?;
-    ["Complete", "Failed"].into_iter().find(|kind| holds(status, kind).is_some())
-}
-
 fn delete(job: &Job) -> Action {
     Action::Delete { job: name(job).to_owned(), uid: uid(job).to_owned() }
 }
@@ -108,7 +102,7 @@ fn surplus(spec: &CronJobSpec, jobs: &[Arc<Job>]) -> Vec<Arc<Job>> {
     let mut gone = Vec::new();
     for (kind, limit) in [("Complete", spec.successful_jobs_history_limit), ("Failed", spec.failed_jobs_history_limit)] {
         let Some(limit) = limit.and_then(|limit| usize::try_from(limit).ok()) else { continue };
-        let mut ended: Vec<&Arc<Job>> = jobs.iter().filter(|job| end(job) == Some(kind)).collect();
+        let mut ended: Vec<&Arc<Job>> = jobs.iter().filter(|job| job_end(job) == Some(kind)).collect();
         ended.sort_by_key(|job| {
             let start = job.status.as_ref().and_then(|status| status.start_time.as_ref()).map(|time| time.0);
             (start.is_none(), start, name(job))
@@ -124,7 +118,7 @@ fn review(observed: &Observed, status: &mut CronJobStatus, actions: &mut Vec<Act
     let active = status.active.get_or_insert_default();
     for job in &observed.jobs {
         let position = active.iter().position(|reference| reference.uid.as_deref() == Some(uid(job)));
-        let Some(kind) = end(job) else {
+        let Some(kind) = job_end(job) else {
             if position.is_none() {
                 let text = format!("Saw a job that the controller did not create or forgot: {}", name(job));
                 actions.push(Action::Note(Note::warning("UnexpectedJob", text)));
@@ -251,7 +245,7 @@ fn start(cron: &CronJob, spec: &CronJobSpec, observed: &Observed, zone: &TimeZon
     let listed: BTreeSet<String> = active.iter().filter_map(|reference| reference.uid.clone()).collect();
     let is_scheduled = |job: &Job| job.metadata.annotations.as_ref().is_some_and(|annotations| annotations.contains_key(SCHEDULED_AT));
     let earlier = observed.jobs.iter().filter(|job| is_scheduled(job) && job.metadata.name != new.metadata.name);
-    let unlisted = earlier.filter(|job| end(job).is_none() && !listed.contains(uid(job)));
+    let unlisted = earlier.filter(|job| job_end(job).is_none() && !listed.contains(uid(job)));
     let mut actions = Vec::new();
     match spec.concurrency_policy.as_deref() {
         Some("Forbid") if !active.is_empty() || unlisted.clone().next().is_some() => {

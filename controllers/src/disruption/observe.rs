@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use balsa_api::pod::budget_selects;
 use balsa_client::{DynamicObject, Error};
 use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::Pod;
@@ -10,27 +11,21 @@ use k8s_openapi::api::policy::v1::PodDisruptionBudget;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
 
 use super::plan::{Observed, Scale};
-use crate::common::{Key, owners, selector};
+use crate::common::{Key, owners};
 use crate::runtime::Context;
-
-/// Whether the budget is about the pod.
-pub fn selects(budget: &PodDisruptionBudget, pod: &Pod) -> bool {
-    let wanted = budget.spec.as_ref().and_then(|spec| spec.selector.as_ref());
-    wanted.is_some_and(|wanted| selector::matches(wanted, pod.metadata.labels.as_ref()))
-}
 
 /// The budgets that are about the pod.
 pub fn budgets_of(context: &Context, pod: &Pod) -> Vec<Key> {
     let namespace = pod.metadata.namespace.as_deref().unwrap_or_default();
     let budgets = context.disruption_budgets.cache().by_namespace(namespace);
-    budgets.iter().filter(|budget| selects(budget, pod)).map(|budget| Key::of(&budget.metadata)).collect()
+    budgets.iter().filter(|budget| budget_selects(budget, pod.metadata.labels.as_ref())).map(|budget| Key::of(&budget.metadata)).collect()
 }
 
 /// Looks at the caches; at the API server for controllers that are not cached.
 pub async fn observe(context: &Context, budget: &PodDisruptionBudget) -> Result<Observed, Error> {
     let namespace = budget.metadata.namespace.as_deref().unwrap_or_default();
     let mut pods = context.pods.cache().by_namespace(namespace);
-    pods.retain(|pod: &Arc<Pod>| selects(budget, pod));
+    pods.retain(|pod: &Arc<Pod>| budget_selects(budget, pod.metadata.labels.as_ref()));
     let mut scales = BTreeMap::new();
     for owner in pods.iter().filter_map(|pod| owners::controller_of(&pod.metadata)) {
         if !scales.contains_key(&owner.uid)

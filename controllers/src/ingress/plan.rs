@@ -3,18 +3,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+pub use balsa_api::classes::{DEFAULT_INGRESS as DEFAULT_CLASS, INGRESS_CONTROLLER as CONTROLLER};
+use balsa_api::classes::{applies, named_by};
 use balsa_ingress::table::{Certificate, Route, ServicePort, Table};
 use k8s_openapi::api::core::v1::{Secret, Service};
 use k8s_openapi::api::networking::v1::{HTTPIngressPath, Ingress, IngressBackend, IngressClass, IngressRule};
 
 use crate::common::{Key, Note};
 
-/// What classes name that are ours.
-pub const CONTROLLER: &str = "balsa.dev/ingress";
-/// Marks the class of Ingresses that name none.
-pub const DEFAULT_CLASS: &str = "ingressclass.kubernetes.io/is-default-class";
-/// The class of an Ingress before there was a field for it.
-const OLD_CLASS: &str = "kubernetes.io/ingress.class";
 /// Domains of the annotations that configure other ingress controllers.
 const FOREIGN: [&str; 6] = ["ingress.kubernetes.io", "nginx.org", "nginx.com", "haproxy.org", "konghq.com", "projectcontour.io"];
 /// The limit of the table's JSON, bytes: a Secret holds 1 MiB.
@@ -27,16 +23,10 @@ pub type Notes = Vec<(Key, Note)>;
 /// warning.
 pub fn ours(ingresses: &[Arc<Ingress>], classes: &[Arc<IngressClass>]) -> (Vec<Arc<Ingress>>, Notes) {
     let is_ours = |class: &IngressClass| class.spec.as_ref().and_then(|spec| spec.controller.as_deref()) == Some(CONTROLLER);
-    let is_default = |class: &IngressClass| {
-        class.metadata.annotations.iter().flatten().any(|(key, value)| key == DEFAULT_CLASS && value == "true")
-    };
     let (mut found, mut notes) = (Vec::new(), Vec::new());
     for ingress in ingresses.iter().filter(|ingress| ingress.metadata.deletion_timestamp.is_none()) {
-        let named = ingress.spec.as_ref().and_then(|spec| spec.ingress_class_name.as_ref());
-        let named = named.or_else(|| ingress.metadata.annotations.as_ref()?.get(OLD_CLASS));
-        let fits =
-            |class: &&Arc<IngressClass>| if named.is_some() { class.metadata.name.as_ref() == named } else { is_default(class) };
-        let own: Vec<_> = classes.iter().filter(fits).collect();
+        let named = named_by(ingress);
+        let own: Vec<_> = classes.iter().filter(|class| applies(class, named)).collect();
         if let Some(name) = named.filter(|_| own.is_empty()) {
             let text = format!("there is no IngressClass {name:?}: install its controller, or use the class balsa");
             notes.push((Key::of(&ingress.metadata), Note::warning("IngressClassNotFound", text)));

@@ -1,6 +1,7 @@
 //! Conditions of a Job: reading, setting, and the two by which it ends.
 
-use k8s_openapi::api::batch::v1::{Job, JobCondition, JobStatus};
+pub use balsa_api::conditions::is_finished;
+use k8s_openapi::api::batch::v1::{JobCondition, JobStatus};
 use k8s_openapi::jiff::Timestamp;
 
 use crate::common::time;
@@ -8,11 +9,6 @@ use crate::common::time;
 /// The condition of that type, where it is True.
 pub fn holds<'a>(status: &'a JobStatus, kind: &str) -> Option<&'a JobCondition> {
     status.conditions.iter().flatten().find(|condition| condition.type_ == kind && condition.status == "True")
-}
-
-/// Whether a Job has ended.
-pub fn is_finished(job: &Job) -> bool {
-    job.status.as_ref().is_some_and(|status| holds(status, "Complete").or_else(|| holds(status, "Failed")).is_some())
 }
 
 /// A condition that is True as of `now`.

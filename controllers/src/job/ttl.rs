@@ -25,7 +25,7 @@ pub fn time_left(job: &Job, now: Timestamp) -> Option<Duration> {
         return None;
     }
     let status = job.status.as_ref()?;
-    let end = conditions::holds(status, "Complete").or_else(|| conditions::holds(status, "Failed"))?;
+    let end = conditions::holds(status, balsa_api::conditions::job_end(job)?)?;
     let end = end.last_transition_time.as_ref()?.0;
     Some(time::since(now, time::after_seconds(end, i64::from(ttl))))
 }

@@ -4,6 +4,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use balsa_api::classes::{DEFAULT_STORAGE, is_default, preferred};
 use balsa_api::builtin_storage::{self, HELD, NODE_ATTRIBUTE, NODE_LOCAL};
 use balsa_client::informer::key_of;
 use balsa_client::{Error, ListParams};
@@ -43,14 +44,9 @@ pub fn claim(context: &Context, writes: &Writes, namespace: &str, name: &str) ->
 
 /// The class that is the default: marked so, the newest, then the first by name.
 pub fn default_class(classes: &[Arc<StorageClass>]) -> Option<String> {
-    const MARKS: [&str; 2] =
-        ["storageclass.kubernetes.io/is-default-class", "storageclass.beta.kubernetes.io/is-default-class"];
-    let marked = classes.iter().filter(|class| MARKS.iter().any(|mark| annotation(&class.metadata, mark) == Some("true")));
-    let first = marked.min_by(|a, b| {
-        let made = |class: &StorageClass| class.metadata.creation_timestamp.as_ref().map(|time| time.0);
-        made(b).cmp(&made(a)).then_with(|| a.metadata.name.cmp(&b.metadata.name))
-    });
-    first.and_then(|class| class.metadata.name.clone())
+    let all = classes.iter().map(|class| &class.metadata);
+    let marked = all.filter(|class| is_default(&DEFAULT_STORAGE, |key| annotation(class, key)));
+    preferred(marked.filter_map(|class| Some((&class.creation_timestamp, class.name.as_deref()?))))
 }
 
 /// What a claim needs to be decided.

@@ -11,6 +11,8 @@
 
 pub mod apiextensions;
 pub mod builtin_storage;
+pub mod classes;
+pub mod conditions;
 pub mod cursor;
 pub mod decode;
 pub mod duration;

@@ -1,16 +1,8 @@
 //! Owner references: the controller of an object.
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, OwnerReference};
-use serde_json::Value;
-
-use crate::cursor::list;
 
 /// The reference to the controller, where there is one.
-pub fn controller(object: &Value) -> Option<&Value> {
-    list(object, "metadata.ownerReferences").iter().find(|owner| owner.get("controller") == Some(&Value::Bool(true)))
-}
-
-/// The same for typed metadata.
 pub fn controller_of(meta: &ObjectMeta) -> Option<&OwnerReference> {
     meta.owner_references.iter().flatten().find(|owner| owner.controller == Some(true))
 }

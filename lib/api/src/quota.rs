@@ -10,7 +10,7 @@ use serde::Deserialize as _;
 use serde_json::Value;
 
 use crate::cursor::{find, list, text};
-use crate::pod::{Qos, effective_limits, effective_requests, is_terminal_json, qos_class_json};
+use crate::pod::{Qos, effective_limits, effective_requests, is_terminal_phase, qos_class};
 use crate::quantity::{Format, Quantity};
 
 /// Amounts by name: `pods`, `requests.cpu`, `count/deployments.apps`.
@@ -51,7 +51,7 @@ pub fn usage(group: &str, plural: &str, object: &Value, now: Timestamp) -> Amoun
 
 /// Whether the pod may still use what it asked for.
 fn is_charged(pod: &Value, now: Timestamp) -> bool {
-    if is_terminal_json(pod) {
+    if is_terminal_phase(text(pod, "status.phase")) {
         return false;
     }
     let deleted: Option<Timestamp> = text(pod, "metadata.deletionTimestamp").parse().ok();
@@ -172,7 +172,7 @@ pub fn in_scope(quota: &Value, pod: &Value) -> bool {
 
 fn scope_fits(scope: &str, expression: &Value, pod: &Value) -> bool {
     let terminating = find(pod, "spec.activeDeadlineSeconds").as_i64().is_some_and(|seconds| seconds >= 0);
-    let best_effort = || qos_class_json(pod) == Qos::BestEffort;
+    let best_effort = || qos_class(&pod["spec"]) == Qos::BestEffort;
     match scope {
         "Terminating" => terminating,
         "NotTerminating" => !terminating,

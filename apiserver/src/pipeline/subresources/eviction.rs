@@ -3,8 +3,9 @@
 use balsa_api::cursor::At;
 use balsa_api::field::FieldError;
 use balsa_api::kind::{Kind, Part};
+use balsa_api::kinds::pod::spec::selects;
 use balsa_api::meta::{GroupVersionKind, GroupVersionResource};
-use balsa_api::pod::{is_ready_json, is_terminal_json};
+use balsa_api::pod::{is_ready, is_terminal_phase};
 use balsa_api::status::{ApiError, ApiResult};
 use k8s_openapi::jiff::Timestamp;
 use serde_json::{Value, json};
@@ -28,14 +29,6 @@ pub fn needs_no_budget(pod: &Value) -> bool {
     is_over(pod) || matches!(value::text(pod, "/status/phase"), "Pending" | "")
 }
 
-/// Whether a budget (policy/v1) selects these labels. Pure.
-pub fn selects(budget: &Value, pod: &Value) -> bool {
-    let selector: Option<k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector> =
-        budget.pointer("/spec/selector").and_then(|selector| serde_json::from_value(selector.clone()).ok());
-    let labels = pod.pointer("/metadata/labels").and_then(|labels| serde_json::from_value(labels.clone()).ok());
-    balsa_api::pod::selector_matches(selector.as_ref(), labels.as_ref())
-}
-
 /// How often an eviction is tried again while others write the pod.
 const ATTEMPTS: usize = 20;
 /// Evictions that a budget's controller has not confirmed yet, at most.
@@ -52,7 +45,7 @@ enum Guard {
 
 /// Whether the pod has ended or is ending. Pure.
 fn is_over(pod: &Value) -> bool {
-    value::is_deleting(pod) || is_terminal_json(pod)
+    value::is_deleting(pod) || is_terminal_phase(value::text(pod, "/status/phase"))
 }
 
 /// Whether the budget lets the pod go without counting it: it is not healthy, and either the budget says that such pods
@@ -60,7 +53,7 @@ fn is_over(pod: &Value) -> bool {
 fn spares_unhealthy(budget: &Value, pod: &Value) -> bool {
     let number = |pointer: &str| budget.pointer(pointer).and_then(Value::as_i64).unwrap_or_default();
     let (current, desired) = (number("/status/currentHealthy"), number("/status/desiredHealthy"));
-    !is_ready_json(pod)
+    !is_ready(pod)
         && (value::text(budget, "/spec/unhealthyPodEvictionPolicy") == "AlwaysAllow" || (current >= desired && desired > 0))
 }
 
@@ -192,7 +185,8 @@ impl Api {
         // The budget may be from the command before.
         self.catch_up().await?;
         let budgets: Vec<Value> = self.cache(kind)?.list(target.namespace).iter().map(|object| object.value()).collect();
-        let matching: Vec<&Value> = budgets.iter().filter(|budget| selects(budget, pod)).collect();
+        let matching: Vec<&Value> =
+            budgets.iter().filter(|budget| selects(&budget["spec"]["selector"], &pod["metadata"]["labels"])).collect();
         let budget = match matching.as_slice() {
             [] => return Ok(Guard::None),
             [one] if spares_unhealthy(one, pod) => return Ok(Guard::Unhealthy(value::name(one).to_owned())),

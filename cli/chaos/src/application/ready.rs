@@ -55,7 +55,7 @@ impl Ready<'_> {
         let pods = Pods::all(By::Owner(self.owner.clone())).select(cluster, namespace).await?;
         let unready = pods.iter().filter(|pod| !is_ready(pod)).flat_map(|pod| &pod.metadata.name);
         *self.unready.borrow_mut() = unready.map(|name| format!("{namespace}/{name}")).collect();
-        Ok([pods.iter().filter(|pod| is_ready(pod)).count(), usize::try_from(wanted.unwrap_or(1))?])
+        Ok([pods.iter().filter(is_ready).count(), usize::try_from(wanted.unwrap_or(1))?])
     }
 }
 

@@ -218,7 +218,7 @@ fn pod_counts(chart: &Chart, record: &Record) -> [[f64; BUCKETS]; 2] {
         let Some(name) = name.filter(|name| *name != UNREADY) else { continue };
         match &change.object {
             Object::Pod(pod) if !is_terminal(pod) => {
-                pods.insert(name, is_ready(pod) && pod.metadata.deletion_timestamp.is_none())
+                pods.insert(name, is_ready(pod.as_ref()) && pod.metadata.deletion_timestamp.is_none())
             }
             _ => pods.remove(name),
         };

@@ -96,15 +96,14 @@ fn failing_checks(body: &str) -> String {
 /// Which of the first `count` nodes are not Ready in a node list.
 pub fn unready_nodes(list: &Value, count: u8) -> BTreeSet<String> {
     let items = list["items"].as_array().map_or(&[][..], Vec::as_slice);
-    let is_ready =
-        |name: &String| items.iter().any(|node| node["metadata"]["name"] == *name && balsa_api::pod::is_ready_json(node));
+    let is_ready = |name: &String| items.iter().any(|node| node["metadata"]["name"] == *name && balsa_api::pod::is_ready(node));
     (1..=count).map(|number| format!("node{number}")).filter(|name| !is_ready(name)).collect()
 }
 
 /// Which of the nodes that are machines are not Ready.
 pub fn unready_machines(list: &Value) -> BTreeSet<String> {
     let all = list["items"].as_array().into_iter().flatten();
-    let unready = all.filter(|node| node["metadata"]["labels"][LABEL].is_string() && !balsa_api::pod::is_ready_json(node));
+    let unready = all.filter(|node| node["metadata"]["labels"][LABEL].is_string() && !balsa_api::pod::is_ready(node));
     unready.filter_map(|node| node["metadata"]["name"].as_str().map(str::to_owned)).collect()
 }
 

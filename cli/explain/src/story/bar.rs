@@ -1,12 +1,10 @@
 //! Where the time went: each moment belongs to the innermost step that was under way, else to the object's state.
 
-use balsa_api::cursor::{list, text};
-use balsa_api::pod::{is_ready_json, is_terminal_json};
 use balsa_proto::steps::Stage;
 use serde::{Serialize, Serializer};
-use serde_json::Value;
 
-use crate::object::Fields as _;
+use crate::content::{Content, Typed};
+use crate::stage::is_being_created;
 use crate::timeline::{Timeline, end};
 use crate::why::has_converged;
 
@@ -82,14 +80,18 @@ pub struct Segment {
     pub took_us: i64,
 }
 
-fn state(object: &Value) -> Option<Activity> {
+fn state(object: &Content) -> Option<Activity> {
     let ready_if = |is_ready| Some(if is_ready { Activity::Ready } else { Activity::NotReady });
-    match text(object, "kind") {
-        kind @ ("Deployment" | "StatefulSet" | "DaemonSet" | "ReplicaSet") => ready_if(has_converged(kind, object)),
-        "Job" if object.has_condition("Complete") || object.has_condition("Failed") => Some(Activity::Terminated),
-        "Job" => (object.number("status.active") > 0).then_some(Activity::Step(Stage::Run)),
-        "Pod" => pod_state(object),
-        _ => object.condition("Ready").as_object().and_then(|_| ready_if(is_ready_json(object))),
+    match object.typed() {
+        _ if object.error().is_some() => None,
+        _ if object.is_finished() => Some(Activity::Terminated),
+        Typed::Deployment(_) | Typed::StatefulSet(_) | Typed::DaemonSet(_) | Typed::ReplicaSet(_) => {
+            ready_if(has_converged(object))
+        }
+        Typed::Job(job) => (number!(job.status.active) > 0).then_some(Activity::Step(Stage::Run)),
+        Typed::Pod(_) => pod_state(object),
+        _ if object.condition("Ready").type_.is_empty() => None,
+        _ => ready_if(object.is_ready()),
     }
 }
 
@@ -101,23 +103,16 @@ pub fn is_informative(segments: &[Segment]) -> bool {
     total(false) > total(true)
 }
 
-fn pod_state(pod: &Value) -> Option<Activity> {
+fn pod_state(pod: &Content) -> Option<Activity> {
     let waits =
-        |reason: &str| list(pod, "status.containerStatuses").iter().any(|one| text(one, "state.waiting.reason") == reason);
-    match text(pod, "status.phase") {
-        _ if is_terminal_json(pod) => Some(Activity::Terminated),
-        _ if pod.condition("PodScheduled")["status"] == "False" => Some(Activity::Unschedulable),
-        "Pending" if text(pod, "spec.nodeName").is_empty() => Some(Activity::AwaitingScheduler),
+        |reason: &str| list!(pod, Pod.status.container_statuses).iter().any(|one| text!(one.state.waiting.reason) == reason);
+    match pod.phase() {
+        _ if pod.condition("PodScheduled").status == "False" => Some(Activity::Unschedulable),
+        "Pending" if pod.node_name().is_empty() => Some(Activity::AwaitingScheduler),
         _ if waits("CrashLoopBackOff") || waits("ImagePullBackOff") => Some(Activity::BackOff),
-        _ if is_ready_json(pod) => Some(Activity::Ready),
+        _ if pod.is_ready() => Some(Activity::Ready),
         // An init container runs, or a container cannot be created.
-        "Pending"
-            if pod
-                .container_statuses()
-                .any(|one| !matches!(text(one, "state.waiting.reason"), "ContainerCreating" | "PodInitializing")) =>
-        {
-            Some(Activity::NotReady)
-        }
+        "Pending" if !pod.container_statuses().all(is_being_created) => Some(Activity::NotReady),
         "Running" => Some(Activity::NotReady),
         _ => None,
     }
@@ -126,7 +121,8 @@ fn pod_state(pod: &Value) -> Option<Activity> {
 /// Where the bar ends: when a pod became ready that has stayed so, when the object was deleted or terminated, or else now.
 pub fn until(timeline: &Timeline, now_us: i64) -> i64 {
     let is_undisturbed = timeline.deleted_us.is_none() && timeline.steps_of(Stage::Run).all(|run| !run.failed);
-    let ready = timeline.since(is_ready_json).filter(|since| is_undisturbed && Some(*since) == timeline.first(is_ready_json));
+    let ready =
+        timeline.since(Content::is_ready).filter(|since| is_undisturbed && Some(*since) == timeline.first(Content::is_ready));
     ready
         .or(timeline.deleted_us)
         .or_else(|| timeline.since(|object| state(object) == Some(Activity::Terminated)))
@@ -206,7 +202,7 @@ mod tests {
         let waiting =
             json!({"kind": "Pod", "status": {"containerStatuses": [{"state": {"waiting": {"reason": "CrashLoopBackOff"}}}]}});
         let timeline = Timeline {
-            versions: vec![Version { revision: 2, at_us: 160, user: String::new(), object: waiting }],
+            versions: vec![Version { revision: 2, at_us: 160, user: String::new(), object: Content::new("Pod", waiting) }],
             steps: vec![
                 step(Stage::Write, 100, 50),
                 step(Stage::Request, 110, 30),

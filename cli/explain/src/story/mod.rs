@@ -14,10 +14,10 @@ mod lines;
 mod scenes;
 mod text;
 
-use balsa_api::pod::is_ready_json;
 use jiff::Zoned;
 use serde::Serialize;
 
+use crate::content::Content;
 use crate::time::{clock, span};
 use crate::timeline::Timeline;
 use crate::why::{Diagnosis, Finding, Verdict};
@@ -74,8 +74,8 @@ impl Story {
     pub fn new(diagnosis: Diagnosis, timeline: &Timeline, now: &Zoned, filter: Filter) -> Self {
         let until_us = bar::until(timeline, now.timestamp().as_microsecond());
         let Diagnosis { object, mut sentence, verdict, findings, lead, .. } = diagnosis;
-        if let Some(ready_us) = timeline.first(is_ready_json).filter(|_| {
-            object.kind == "pod" && findings.is_empty() && verdict == Verdict::NoProblemFound && is_ready_json(timeline.object())
+        if let Some(ready_us) = timeline.first(Content::is_ready).filter(|_| {
+            object.kind == "pod" && findings.is_empty() && verdict == Verdict::NoProblemFound && timeline.object().is_ready()
         }) {
             sentence = format!("{lead}; it first became ready {} after its creation.", span(ready_us - timeline.began_us));
         }

@@ -6,10 +6,9 @@ use balsa_api::kinds::pod::columns::summary;
 use balsa_proto::observer::{Step, Verb};
 use balsa_proto::steps::Stage;
 use serde::Serialize;
-use serde_json::Value;
 
 use super::lines::is_redundant;
-use crate::object::Fields as _;
+use crate::content::Content;
 use crate::stage::PodStage;
 use crate::time::span;
 use crate::timeline::{Timeline, Version, end};
@@ -39,7 +38,7 @@ struct Scenes<'a>(&'a Timeline);
 
 impl Scenes<'_> {
     /// The pod at a time.
-    fn pod(&self, us: i64) -> Option<&Value> {
+    fn pod(&self, us: i64) -> Option<&Content> {
         let Timeline { versions, deleted_us, .. } = self.0;
         let known = versions.partition_point(|version| version.at_us <= us);
         versions[..known].last().filter(|_| deleted_us.is_none_or(|deleted| us < deleted)).map(|version| &version.object)
@@ -58,7 +57,7 @@ impl Scenes<'_> {
             took: if step.took_us > 0 { span(step.took_us) } else { String::new() },
             failed: step.failed,
             stage: pod.map(PodStage::of),
-            node: pod.map_or("", |pod| pod.text("spec.nodeName")).to_owned(),
+            node: pod.map_or("", |pod| pod.node_name()).to_owned(),
             at_us,
         }
     }
@@ -92,7 +91,7 @@ impl Scenes<'_> {
 
     /// Whether it is the request that gave the pod its node.
     fn binds(&self, step: &Step) -> bool {
-        let bound = || self.0.versions.iter().find(|version| !version.object.text("spec.nodeName").is_empty());
+        let bound = || self.0.versions.iter().find(|version| !version.object.node_name().is_empty());
         step.is_request(Verb::Update) && bound().is_some_and(|version| version.revision == step.wrote)
     }
 
@@ -100,7 +99,7 @@ impl Scenes<'_> {
     fn describe(&self, step: &Step) -> Option<(&'static str, String)> {
         let Step { process, part, failed, .. } = step;
         let text = if step.stage() == Stage::Schedule { upstream::unschedulable(&step.message) } else { &step.message };
-        let (text, node) = (message(text), self.0.object().text("spec.nodeName"));
+        let (text, node) = (message(text), self.0.object().node_name());
         // What the process does, and what it cannot do if it fails.
         let either =
             |done: String, attempted: &str| if *failed { format!("{process} cannot {attempted}: {text}.") } else { done };
@@ -172,9 +171,9 @@ impl Scenes<'_> {
     /// A change of the pod's status that no step shows.
     fn status(&self, before: &Version, after: &Version) -> Option<Scene> {
         let (pod, stage) = (&after.object, PodStage::of(&after.object));
-        let status = summary(pod).status;
+        let status = summary(pod.json()).status;
         let sentence = match stage {
-            _ if stage == PodStage::of(&before.object) && status == summary(&before.object).status => return None,
+            _ if stage == PodStage::of(&before.object) && status == summary(before.object.json()).status => return None,
             PodStage::Ready => "The pod is ready: Services that select it now send it traffic.".to_owned(),
             PodStage::NotReady if PodStage::of(&before.object) == PodStage::Ready => {
                 "The pod is no longer ready: Services stop sending it traffic.".to_owned()
@@ -185,11 +184,11 @@ impl Scenes<'_> {
             PodStage::Failing => format!("The status is {status}."),
             PodStage::Completed => "The pod has succeeded. It stays, with its logs, until it is deleted.".to_owned(),
             PodStage::Failed => "The pod has failed, and is not restarted.".to_owned(),
-            PodStage::Evicted => format!("The pod is evicted: {}.", message(pod.text("status.message"))),
+            PodStage::Evicted => format!("The pod is evicted: {}.", message(text!(pod, Pod.status.message))),
             PodStage::Pending | PodStage::Starting | PodStage::NotReady | PodStage::Terminating => return None,
         };
         let failed = !matches!(stage, PodStage::Ready | PodStage::Completed);
-        let step = Step { began_us: after.at_us, process: pod.text("spec.nodeName").to_owned(), failed, ..Step::default() };
+        let step = Step { began_us: after.at_us, process: pod.node_name().to_owned(), failed, ..Step::default() };
         Some(self.scene("Status", sentence, &step))
     }
 }

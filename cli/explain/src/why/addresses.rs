@@ -1,10 +1,10 @@
 //! The host names that a container's command, environment and output mention, and the Services that they mean.
 
-use serde_json::Value;
+use k8s_openapi::api::core::v1;
 
 use super::references;
 use crate::facts::Facts;
-use crate::object::{Fields as _, Object};
+use crate::object::Object;
 
 /// Characters of one text that are searched.
 const SEARCHED: usize = 16_384;
@@ -46,16 +46,14 @@ pub fn in_text(text: &str) -> Vec<Address> {
 }
 
 /// Those of a container's command, arguments, probes and environment, also from ConfigMaps.
-pub fn in_spec(facts: &Facts, pod: &Object, container: &Value) -> Vec<Address> {
-    let commands = ["command", "args", "readinessProbe.exec.command"].map(|path| container.texts(path).join(" "));
-    let mut found = in_text(&commands.join(" "));
-    let configs = references::of_environment(container).into_iter().filter(|config| config.kind == "ConfigMap");
-    let from_configs = configs
-        .filter_map(|config| Some((facts.get(config.kind, pod.namespace(), config.name)?.at("data").as_object()?, config.keys)));
-    let from_configs =
-        from_configs.flat_map(|(data, keys)| data.iter().filter(move |(key, _)| keys.is_empty() || keys.contains(&key.as_str())));
-    let values = container.list("env").iter().map(|variable| &variable["value"]).chain(from_configs.map(|(_, value)| value));
-    found.extend(values.filter_map(Value::as_str).flat_map(in_text));
+pub fn in_spec(facts: &Facts, pod: &Object, container: &v1::Container) -> Vec<Address> {
+    let commands = [list!(container.command), list!(container.args), list!(container.readiness_probe.exec.command)];
+    let mut found = in_text(&commands.concat().join(" "));
+    found.extend(list!(container.env).iter().flat_map(|variable| in_text(text!(variable.value))));
+    for config in references::of_environment(container).into_iter().filter(|config| config.kind == "ConfigMap") {
+        let data = facts.get(config.kind, pod.namespace(), config.name).into_iter().flat_map(|one| map!(one, ConfigMap.data));
+        found.extend(data.filter(|(key, _)| config.uses(key)).flat_map(|(_, value)| in_text(value)));
+    }
     found
 }
 
@@ -66,9 +64,7 @@ pub fn service<'a>(facts: &Facts, host: &'a str, namespace: &'a str) -> Option<(
         [name] => Some((namespace, name)),
         [name, other] | [_, name, other] if is_qualified || facts.get("Namespace", "", other).is_some() => Some((other, name)),
         // A pod of a StatefulSet.
-        [_, name] if facts.get("Service", namespace, name).is_some_and(|one| one.text("spec.clusterIP") == "None") => {
-            Some((namespace, name))
-        }
+        [_, name] if facts.get("Service", namespace, name).is_some_and(|one| one.is_headless()) => Some((namespace, name)),
         _ => None,
     }
 }

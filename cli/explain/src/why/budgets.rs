@@ -1,14 +1,15 @@
 //! Why PodDisruptionBudgets refuse an eviction.
 
+use balsa_api::pod::budget_selects;
+
 use super::engine::Context;
 use super::finding::Finding;
-use super::pods;
-use crate::object::{Fields as _, Object};
-use crate::words::listed;
+use crate::object::Object;
+use crate::words::{listed, scalar};
 
 pub fn covering<'c>(cx: &'c Context, pod: &Object) -> Vec<&'c Object> {
     let budgets = cx.list("PodDisruptionBudget", pod.namespace()).iter();
-    budgets.filter(|budget| pods::matches(budget.at("spec.selector"), pod.at("metadata.labels"))).collect()
+    budgets.filter(|one| get!(one, PodDisruptionBudget).is_some_and(|one| budget_selects(one, Some(pod.labels())))).collect()
 }
 
 pub fn overlap(cx: &Context, pod: &Object) -> Option<Finding> {
@@ -24,11 +25,12 @@ pub fn overlap(cx: &Context, pod: &Object) -> Option<Finding> {
 }
 
 pub fn exhausted(cx: &Context, budget: &Object) -> Option<Finding> {
-    let [expected, healthy, allowed] =
-        ["expectedPods", "currentHealthy", "disruptionsAllowed"].map(|field| budget["status"].number(field));
-    (expected > 0 && allowed == 0).then(|| {
-        let field = if budget.at("spec.minAvailable").is_null() { "maxUnavailable" } else { "minAvailable" };
-        let limit = budget["spec"].scalar(field);
+    let own = get!(budget, PodDisruptionBudget)?;
+    let expected = number!(own.status.expected_pods);
+    let healthy = number!(own.status.current_healthy);
+    (expected > 0 && number!(own.status.disruptions_allowed) == 0).then(|| {
+        let field = if get!(own.spec.min_available).is_none() { "maxUnavailable" } else { "minAvailable" };
+        let limit = scalar(get!(own.spec.min_available).or_else(|| get!(own.spec.max_unavailable)));
         problem!("{} allows no disruptions, so evictions and drains are refused: its {field} is {limit}, with {healthy} of {expected} pods healthy", cx.it(budget))
             .remedy(if healthy < expected { "make its pods ready" } else { "run more replicas" })
             .remedy(format!("loosen {field}"))

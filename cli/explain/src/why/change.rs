@@ -4,14 +4,14 @@
 
 use std::collections::BTreeSet;
 
-use balsa_api::pod::is_ready_json;
 use serde_json::Value;
 
 use super::references;
-use super::state::has_converged;
-use crate::diff::{Field, fields};
-use crate::facts::{Facts, template};
-use crate::object::{Fields as _, Object};
+use super::state::{Replicas, has_converged};
+use crate::content::Content;
+use crate::diff::{Field, fields, plain};
+use crate::facts::Facts;
+use crate::object::Object;
 use crate::timeline::{Timeline, Version};
 use crate::words::{clipped, counted, listed};
 
@@ -26,16 +26,21 @@ fn by(user: &str) -> &str {
     if user.is_empty() { "somebody" } else { user }
 }
 
-/// The versions before and after the last change of a part of the object.
-fn last_change(timeline: &Timeline, part: impl Fn(&Value) -> &Value) -> Option<(&Version, &Version)> {
-    let pairs = timeline.versions.windows(2).rev().map(|pair| (&pair[0], &pair[1]));
-    pairs.into_iter().find(|(old, new)| part(&old.object) != part(&new.object))
+/// The JSON at a `path!`, to compare two versions. `job_template` finds `jobTemplate`.
+fn part<'v>(version: &'v Version, path: &str) -> &'v Value {
+    let member = |json: &'v Value, name: &str| Some(json.as_object()?.iter().find(|(key, _)| key.eq_ignore_ascii_case(name))?.1);
+    path.replace('_', "").split('.').try_fold(version.object.json(), member).unwrap_or(&Value::Null)
+}
+
+/// The versions before and after the last change at a `path!`.
+fn last_change<'t>(timeline: &'t Timeline, path: &str) -> Option<(&'t Version, &'t Version)> {
+    timeline.versions.windows(2).map(|pair| (&pair[0], &pair[1])).rfind(|(old, new)| part(old, path) != part(new, path))
 }
 
 fn described(changes: &[Field]) -> Option<String> {
     let field = changes.iter().find(|field| field.path.ends_with(".image")).or_else(|| changes.first())?;
     let name = if field.path.ends_with(".image") { "the image" } else { field.path.trim_start_matches("spec.") };
-    let value = |value: &Value| clipped(&value.as_str().map_or_else(|| value.to_string(), str::to_owned), VALUE);
+    let value = |value: &Value| clipped(&plain(value), VALUE);
     let is_short = |value: &Value| !value.is_object() && value.as_array().is_none_or(|list| !list.iter().any(Value::is_object));
     let what = match (&field.from, &field.to) {
         (Some(from), Some(to)) if is_short(from) && is_short(to) => {
@@ -53,18 +58,18 @@ fn described(changes: &[Field]) -> Option<String> {
     })
 }
 
-/// The last change of a field such as `spec.selector`, if the version before it `worked`.
-pub fn of_field(facts: &Facts, object: &Object, path: &str, worked: impl Fn(&Value) -> bool) -> Option<String> {
-    let (old, new) = last_change(facts.history_of(object)?, |version| version.at(path))?;
-    let mut changes = fields(&old.object, &new.object, false);
-    changes.retain(|field| field.path.starts_with(path));
+/// The last change at a `path!`, if the version before it `worked`.
+pub fn of_field(facts: &Facts, object: &Object, path: &str, worked: impl Fn(&Content) -> bool) -> Option<String> {
+    let (old, new) = last_change(facts.history_of(object)?, path)?;
+    let mut changes = fields(old.object.json(), new.object.json(), false);
+    changes.retain(|field| field.path.to_lowercase().starts_with(&path.replace('_', "")));
     let what = described(&changes).filter(|_| worked(&old.object))?;
     Some(format!("{} {what} {} ago", by(&new.user), facts.age(new.at_us)))
 }
 
 /// The last change of a field, in words of its own: `ann cordoned node1 2 min ago`.
 pub fn named(facts: &Facts, object: &Object, path: &str, verb: &str) -> Option<String> {
-    let (_, new) = last_change(facts.history_of(object)?, |version| version.at(path))?;
+    let (_, new) = last_change(facts.history_of(object)?, path)?;
     Some(format!("{} {verb} {} ago", by(&new.user), facts.age(new.at_us)))
 }
 
@@ -72,7 +77,7 @@ pub fn named(facts: &Facts, object: &Object, path: &str, verb: &str) -> Option<S
 pub fn of_policies(facts: &Facts, policies: &[&Object]) -> Option<String> {
     let histories = || policies.iter().filter_map(|policy| Some((*policy, facts.history_of(policy)?)));
     let changes = histories()
-        .filter_map(|(policy, timeline)| Some(("changed", policy, last_change(timeline, |version| &version["spec"])?.1)));
+        .filter_map(|(policy, timeline)| Some(("changed", policy, last_change(timeline, path!(NetworkPolicy.spec))?.1)));
     let creations = histories().filter_map(|(policy, timeline)| Some(("created", policy, timeline.versions.first()?)));
     let latest =
         changes.max_by_key(|(.., version)| version.at_us).or_else(|| creations.min_by_key(|(.., version)| version.at_us));
@@ -88,7 +93,7 @@ pub fn deletion(facts: &Facts, kind: &str, namespace: &str, name: &str) -> Optio
 }
 
 /// Whether the object worked for [`SURVIVED`] in a period that began after a time.
-fn has_survived(facts: &Facts, timeline: &Timeline, after_us: i64, works: impl Fn(&Value) -> bool) -> bool {
+fn has_survived(facts: &Facts, timeline: &Timeline, after_us: i64, works: impl Fn(&Content) -> bool) -> bool {
     let mut since = None;
     for version in timeline.versions.iter().filter(|version| version.at_us >= after_us) {
         if since.is_some_and(|since| version.at_us - since >= SURVIVED) {
@@ -101,23 +106,24 @@ fn has_survived(facts: &Facts, timeline: &Timeline, after_us: i64, works: impl F
 
 /// The last change of the pod template of a workload, or of the spec of a pod, with its time.
 pub fn of_template(facts: &Facts, workload: &Object) -> Option<(i64, String)> {
-    let (timeline, is_pod) = (facts.history_of(workload)?, workload.kind() == "Pod");
-    let (old, new) =
-        last_change(timeline, |version| if is_pod { version.at("spec.containers") } else { &template(version)["spec"] })?;
-    let worked = |one: &Value| {
-        let counts = ["status.readyReplicas", "status.numberReady"].map(|path| one.number(path));
-        is_ready_json(one) || counts != [0, 0] || one.time("status.lastSuccessfulTime").is_some()
+    let timeline = facts.history_of(workload)?;
+    let spec = match workload.kind() {
+        "Pod" => path!(Pod.spec),
+        "CronJob" => path!(CronJob.spec.job_template.spec.template.spec),
+        _ => path!(Deployment.spec.template.spec),
     };
-    let works = |one: &Value| match workload.kind() {
-        "Pod" => is_ready_json(one),
-        "CronJob" => one.time("status.lastSuccessfulTime") > Some(new.at_us),
-        kind => has_converged(kind, one),
+    let (old, new) = last_change(timeline, if workload.kind() == "Pod" { path!(Pod.spec.containers) } else { spec })?;
+    let succeeded = |one: &Content| time!(one, CronJob.status.last_successful_time);
+    let worked = |one: &Content| one.is_ready() || Replicas::of(one).ready != 0 || succeeded(one).is_some();
+    let works = |one: &Content| match workload.kind() {
+        "Pod" => one.is_ready(),
+        "CronJob" => succeeded(one) > Some(new.at_us),
+        _ => has_converged(one),
     };
     if !worked(&old.object) || has_survived(facts, timeline, new.at_us, works) {
         return None;
     }
-    let [from, to] = [old, new].map(|version| if is_pod { &version.object } else { template(&version.object) });
-    let what = described(&fields(&from["spec"], &to["spec"], false))?;
+    let what = described(&fields(part(old, spec), part(new, spec), false))?;
     Some((new.at_us, format!("{} {what} {} ago", by(&new.user), facts.age(new.at_us))))
 }
 
@@ -125,7 +131,7 @@ pub fn of_template(facts: &Facts, workload: &Object) -> Option<(i64, String)> {
 pub fn of_data(facts: &Facts, config: &Object, wanted: &[&str]) -> Option<(i64, String)> {
     let versions = &facts.history_of(config)?.versions;
     versions.windows(2).rev().find_map(|pair| {
-        let [old, new] = [0, 1].map(|index| &pair[index].object["data"]);
+        let [old, new] = [0, 1].map(|index| part(&pair[index], path!(ConfigMap.data)));
         let keys = [old, new].into_iter().filter_map(Value::as_object).flat_map(|data| data.keys().map(String::as_str));
         let keys: BTreeSet<&str> =
             keys.filter(|key| old[key] != new[key] && (wanted.is_empty() || wanted.contains(key))).collect();
@@ -145,7 +151,7 @@ pub fn before_failure_of(facts: &Facts, pod: &Object) -> Option<String> {
     let of_configs = references::of_pod(pod).into_iter().filter_map(changed).filter(|(at_us, _)| {
         *at_us > workload.created_us() + 1_000_000
             && (0..CONFIG_TOO_OLD).contains(&(first_failure - at_us))
-            && !has_survived(facts, timeline, *at_us, is_ready_json)
+            && !has_survived(facts, timeline, *at_us, Content::is_ready)
     });
     of_template.into_iter().chain(of_configs).max().map(|(_, change)| change)
 }

@@ -4,12 +4,12 @@ use std::fmt;
 
 use balsa_proto::observer::Step;
 use balsa_proto::steps::Stage;
-use serde_json::Value;
+use k8s_openapi::api::core::v1;
 
 use super::engine::Context;
 use super::finding::{Finding, Severity};
 use crate::facts::event_time;
-use crate::object::{Fields as _, Object};
+use crate::object::Object;
 use crate::time::age;
 use crate::timeline::end;
 use crate::words::{counted, quoted};
@@ -33,8 +33,8 @@ pub enum Role {
 pub struct Container<'a> {
     pub cx: &'a Context<'a>,
     pub pod: &'a Object,
-    pub spec: &'a Value,
-    pub status: &'a Value,
+    pub spec: &'a v1::Container,
+    pub status: &'a v1::ContainerStatus,
     pub role: Role,
 }
 
@@ -74,20 +74,17 @@ impl fmt::Display for Container<'_> {
 impl<'a> Container<'a> {
     /// Those that have a status, in the order in which they start.
     pub fn all(cx: &'a Context<'a>, pod: &'a Object) -> Vec<Self> {
-        let inits = pod.list("spec.initContainers").len();
-        let container = |(index, spec): (usize, &'a Value)| {
-            let role = match spec.text("restartPolicy") {
-                _ if index >= inits => Role::App,
-                "Always" => Role::Sidecar,
-                _ => Role::Init,
-            };
-            Some(Self { cx, pod, spec, status: pod.container_statuses().find(|status| status["name"] == spec["name"])?, role })
+        let inits = list!(pod, Pod.spec.init_containers).len();
+        let container = |(index, spec): (usize, &'a v1::Container)| {
+            let init_role = if balsa_api::pod::is_sidecar(spec) { Role::Sidecar } else { Role::Init };
+            let role = if index < inits { init_role } else { Role::App };
+            Some(Self { cx, pod, spec, status: pod.container_statuses().find(|status| status.name == spec.name)?, role })
         };
         pod.containers().enumerate().filter_map(container).collect()
     }
 
     pub fn name(&self) -> &'a str {
-        self.spec.text("name")
+        &self.spec.name
     }
 
     /// Marks a finding as the one for this container.
@@ -97,16 +94,16 @@ impl<'a> Container<'a> {
 
     /// The reason for which it is waiting; empty if it is not.
     pub fn waiting(&self) -> &'a str {
-        if self.pod.is_deleted { "" } else { self.status.text("state.waiting.reason") }
+        if self.pod.is_deleted { "" } else { text!(self.status.state.waiting.reason) }
     }
 
     /// When the running instance started.
     pub fn running_since(&self) -> Option<i64> {
-        self.status.time("state.running.startedAt").filter(|_| !self.pod.is_deleted)
+        time!(self.status.state.running.started_at).filter(|_| !self.pod.is_deleted)
     }
 
     pub fn is_ready(&self) -> bool {
-        self.status["ready"] == true
+        self.status.ready
     }
 
     /// The newest Event about this container for which `select` has a result.
@@ -114,32 +111,32 @@ impl<'a> Container<'a> {
         let own = format!("{{{}}}", self.name());
         let mut events = self.cx.events(self.pod).into_iter();
         events.find_map(|event| {
-            let is_wanted = event.text("reason") == reason && event.text("involvedObject.fieldPath").ends_with(&own);
-            is_wanted.then(|| select(event_time(event), event.text("message")))?
+            let is_wanted = text!(event.reason) == reason && text!(event.involved_object.field_path).ends_with(&own);
+            is_wanted.then(|| select(event_time(event), text!(event.message)))?
         })
     }
 
     /// The exit that needs explaining: a failure, or an end that leads to a restart; that of a container that runs again only
     /// while it is recent.
     pub fn exit(&self) -> Option<Exit<'a>> {
-        let is_current = self.status.at("state.terminated").is_object();
-        let ended = self.status.at(if is_current { "state.terminated" } else { "lastState.terminated" });
-        let finished_us = ended.time("finishedAt").unwrap_or_else(|| self.cx.now_us());
+        let is_current = get!(self.status.state.terminated).is_some();
+        let ended = get!(self.status.state.terminated).or_else(|| get!(self.status.last_state.terminated))?;
+        let finished_us = time!(ended.finished_at).unwrap_or_else(|| self.cx.now_us());
         let exit = Exit {
-            code: ended["exitCode"].as_i64()?,
-            reason: ended.text("reason"),
-            message: ended.text("message"),
-            started_us: ended.time("startedAt").filter(|started| *started > 0).unwrap_or(finished_us),
+            code: ended.exit_code.into(),
+            reason: text!(ended.reason),
+            message: text!(ended.message),
+            started_us: time!(ended.started_at).filter(|started| *started > 0).unwrap_or(finished_us),
             finished_us,
         };
-        let policy = self.spec["restartPolicy"].as_str().unwrap_or_else(|| self.pod.text("spec.restartPolicy"));
+        let policy = self.spec.restart_policy.as_deref().unwrap_or_else(|| text!(self.pod, Pod.spec.restart_policy));
         let is_expected = exit.code == 0 && (self.role == Role::Init || policy != "Always");
         // The node stops sidecars when the pod has finished, and all containers when it is deleted.
-        let has_finished = balsa_api::pod::is_terminal_json(self.pod);
+        let has_finished = self.pod.is_finished();
         let was_stopped =
             is_current && (self.role == Role::Sidecar && has_finished || self.pod.is_terminating() && !has_finished);
         let is_old = self.running_since().is_some() && self.cx.seconds_since(finished_us) > RECENT;
-        let is_over = self.pod.text("status.phase") == "Succeeded";
+        let is_over = self.pod.phase() == "Succeeded";
         (!is_expected && !was_stopped && !is_old && !is_over).then_some(exit)
     }
 
@@ -157,7 +154,7 @@ impl<'a> Container<'a> {
     pub fn output(&self, exit: Option<&Exit>) -> Vec<String> {
         let recorded = exit.and_then(|exit| self.steps(Stage::Run).rfind(|run| (end(run) - exit.finished_us).abs() < ROUNDING));
         let recorded = recorded.map(|run| run.output.as_str()).filter(|output| !output.is_empty());
-        let previous = exit.is_some() && !self.status.at("state.terminated").is_object();
+        let previous = exit.is_some() && get!(self.status.state.terminated).is_none();
         let log = recorded.or_else(|| self.cx.log(self.pod, self.name(), previous).filter(|_| !self.pod.is_deleted));
         log.unwrap_or_default().lines().filter(|line| !line.trim().is_empty()).map(str::to_owned).collect()
     }
@@ -166,15 +163,13 @@ impl<'a> Container<'a> {
     fn has_recovered(&self, exit: &Exit) -> bool {
         let Some(since) = self.running_since() else { return false };
         let has_outlasted = self.cx.seconds_since(since) >= (2 * exit.seconds()).clamp(RECOVERED, LONG_RUN);
-        has_outlasted || self.is_ready() && (self.status.number("restartCount") < 2 || exit.seconds() > RECENT)
+        has_outlasted || self.is_ready() && (self.status.restart_count < 2 || exit.seconds() > RECENT)
     }
 
     /// `failed with exit code 1`, in the tense that fits.
     pub fn failed(&self, exit: &Exit) -> String {
-        let is_looping = self.status.number("restartCount") > 0
-            && exit.seconds() <= RECENT
-            && !self.pod.is_deleted
-            && !self.has_recovered(exit);
+        let is_looping =
+            self.status.restart_count > 0 && exit.seconds() <= RECENT && !self.pod.is_deleted && !self.has_recovered(exit);
         format!("{} with exit code {}", if is_looping { "keeps failing" } else { "failed" }, exit.code)
     }
 
@@ -189,7 +184,7 @@ impl<'a> Container<'a> {
 
     /// Adds to the finding about an exit its time, the restarts and the output. It is only a note once the container has recovered.
     pub fn exited(&self, exit: &Exit, finding: Finding) -> Finding {
-        let (restarts, ago) = (self.status.number("restartCount"), self.cx.age(exit.finished_us));
+        let (restarts, ago) = (self.status.restart_count, self.cx.age(exit.finished_us));
         let restarted = if restarts > 0 {
             format!("; it has been restarted {}", if restarts == 1 { "once".to_owned() } else { counted(restarts, "time") })
         } else {
@@ -209,8 +204,12 @@ impl<'a> Container<'a> {
         finding
     }
 
-    /// A port's number, also for a name that the container declares.
-    pub fn port(&self, port: &Value) -> Option<i64> {
-        port.as_i64().or_else(|| self.spec.list("ports").iter().find(|one| one["name"] == *port)?["containerPort"].as_i64())
+    /// The probe of a kind: `liveness`, `readiness` or `startup`.
+    pub fn probe(&self, kind: &str) -> Option<&'a v1::Probe> {
+        match kind {
+            "liveness" => self.spec.liveness_probe.as_ref(),
+            "startup" => self.spec.startup_probe.as_ref(),
+            _ => self.spec.readiness_probe.as_ref(),
+        }
     }
 }

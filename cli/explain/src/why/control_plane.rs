@@ -5,14 +5,14 @@ use balsa_proto::steps::Stage;
 
 use super::finding::Finding;
 use crate::facts::Facts;
-use crate::object::{Fields as _, Object};
+use crate::object::Object;
 use crate::timeline::end;
 
 /// The finding if the Lease of the schedulers or the controllers has expired.
 pub fn leaderless(facts: &Facts, lease: &str, component: &str) -> Option<Finding> {
     let lease = facts.get("Lease", "kube-system", lease)?;
-    let renewed = lease.time("spec.renewTime")?;
-    (facts.seconds_since(renewed) > lease.number("spec.leaseDurationSeconds").max(15)).then(|| {
+    let renewed = time!(lease, Lease.spec.renew_time)?;
+    (facts.seconds_since(renewed) > number!(lease, Lease.spec.lease_duration_seconds).max(15)).then(|| {
         let finding = problem!("no {component} is active: {lease} was last renewed {} ago", facts.age(renewed));
         finding
             .remedy("`balsa status` shows which processes are down, and `balsa up` starts them")

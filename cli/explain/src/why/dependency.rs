@@ -5,7 +5,7 @@ use super::container::Container;
 use super::finding::{Finding, Severity};
 use super::path::{self, Request};
 use crate::facts::has_labels;
-use crate::object::{Fields as _, Object};
+use crate::object::Object;
 use crate::upstream;
 
 /// Hosts of one container that are followed.
@@ -13,7 +13,7 @@ const FOLLOWED: usize = 5;
 
 /// Members of a StatefulSet often wait for each other's names before they become ready.
 fn unpublished(container: &Container, service: &Object) -> Option<Finding> {
-    let is_hidden = service.text("spec.clusterIP") == "None" && service.at("spec.publishNotReadyAddresses") != true;
+    let is_hidden = service.is_headless() && !is_true!(service, Service.spec.publish_not_ready_addresses);
     (is_hidden && !container.is_ready()).then(|| {
         let finding =
             problem!("the headless {service} has DNS records only for ready pods, and publishNotReadyAddresses is not set");
@@ -31,7 +31,7 @@ pub fn obstacle(container: &Container, effect: &str, output: Vec<String>) -> Opt
     let is_blamed = |one: &Address| in_errors.iter().any(|other| other.host.split('.').next() == one.host.split('.').next());
     let mut mentions = addresses::in_spec(cx, pod, container.spec);
     // A plain word counts only if an error repeats it, and it is a variable's value or the name of a Service.
-    let is_value = |host: &str| container.spec.list("env").iter().any(|variable| variable["value"] == host);
+    let is_value = |host: &str| list!(container.spec.env).iter().any(|variable| text!(variable.value) == host);
     mentions.retain(|one| {
         one.is_host || is_blamed(one) && (is_value(&one.host) || cx.get("Service", pod.namespace(), &one.host).is_some())
     });
@@ -45,10 +45,8 @@ pub fn obstacle(container: &Container, effect: &str, output: Vec<String>) -> Opt
                 .filter(|_| is_lookup)
                 .map(|finding| cx.completed(finding.external(), "path-dns", pod));
         };
-        let selector = cx.get("Service", namespace, service).map(|service| service.at("spec.selector"));
-        let is_own = namespace == pod.namespace()
-            && selector.is_some_and(|one| one.is_object() && has_labels(pod.at("metadata.labels"), one));
-        if is_own {
+        let selector = cx.get("Service", namespace, service).and_then(|service| get!(service, Service.spec.selector));
+        if namespace == pod.namespace() && selector.is_some_and(|one| has_labels(pod.labels(), one)) {
             return unpublished(container, cx.get("Service", namespace, service)?).filter(|_| is_blamed(one));
         }
         let request = Request { client: pod, namespace, service, port: one.port.map(|port| port.to_string()) };
@@ -64,6 +62,6 @@ pub fn obstacle(container: &Container, effect: &str, output: Vec<String>) -> Opt
     let finding = mentions.iter().take(FOLLOWED).find_map(of_host)?;
     let output = if finding.output.is_empty() { output } else { finding.output.clone() };
     // A Service that is only starting does not explain a container that has been failing for long.
-    let is_old = container.status.number("restartCount") > 3 && finding.severity == Severity::InProgress;
+    let is_old = container.status.restart_count > 3 && finding.severity == Severity::InProgress;
     (!is_old).then(|| Finding { effect: Some(effect.to_owned()), output, ..finding.likely() })
 }

@@ -12,7 +12,7 @@ use super::change;
 use super::container::Container;
 use super::finding::{Finding, Severity};
 use crate::facts::Facts;
-use crate::object::{Fields as _, Object};
+use crate::object::Object;
 
 /// Objects that one chain of causes passes at most.
 const MAX_DEPTH: usize = 24;

@@ -8,7 +8,7 @@ use super::state::State;
 use super::{Diagnosis, Verdict, pods, rules};
 use crate::facts::Facts;
 use crate::name::Named;
-use crate::object::{Fields as _, Reference};
+use crate::object::Reference;
 use crate::time::clock;
 use crate::timeline::Timeline;
 use crate::upstream;
@@ -21,9 +21,9 @@ fn deletion(facts: &Facts, timeline: &Timeline, when: &str) -> String {
     if let Some(fault) = timeline.steps_of(Stage::Fault).rfind(|fault| fault.reason == "delete") {
         return format!("was deleted {when} by the injected fault \"{}\"", fault.message);
     }
-    let detail = message(disruption.text("message"));
-    match disruption.text("reason") {
-        _ if disruption["status"] != "True" => format!("was deleted {when}{by}"),
+    let detail = message(&disruption.message);
+    match disruption.reason.as_str() {
+        _ if disruption.status != "True" => format!("was deleted {when}{by}"),
         "PreemptionByScheduler" => {
             let uid = timeline.steps_of(Stage::Event).rev().find_map(|step| upstream::preemptor(&step.message));
             let preemptor = uid.and_then(|uid| facts.list("Pod", "").iter().find(|pod| pod.uid() == uid));

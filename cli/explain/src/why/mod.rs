@@ -34,12 +34,11 @@ mod verdicts;
 
 use std::collections::BTreeMap;
 
-use balsa_api::pod::is_ready_json;
 use serde::Serialize;
 
 use crate::facts::Facts;
 use crate::name::Named;
-use crate::object::{Fields as _, Object, Reference};
+use crate::object::{Object, Reference};
 use engine::Context;
 pub use finding::{Finding, Severity};
 pub use path::Hop;
@@ -123,8 +122,7 @@ pub fn diagnose(facts: &Facts, named: &Named) -> Option<Diagnosis> {
 /// [`diagnose`], and for a ready pod without findings the scheduler's scores.
 pub fn explain(facts: &Facts, named: &Named) -> Option<Diagnosis> {
     let mut diagnosis = diagnose(facts, named)?;
-    let pod =
-        facts.get(&named.resource.id, &named.namespace, &named.name).filter(|one| one.kind() == "Pod" && is_ready_json(one));
+    let pod = facts.get(&named.resource.id, &named.namespace, &named.name).filter(|one| one.kind() == "Pod" && one.is_ready());
     if let Some(verdicts) = pod.filter(|_| diagnosis.findings.is_empty()).and_then(|pod| facts.verdicts(pod)) {
         diagnosis.placement = verdicts::scores(verdicts);
     }

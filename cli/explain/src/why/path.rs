@@ -1,15 +1,15 @@
 //! Follows a request from a pod: name, DNS, Service, endpoints, policies, port. It sends nothing; each hop is worked out from
 //! objects and listening sockets.
 
+use k8s_openapi::api::core::v1;
 use serde::Serialize;
-use serde_json::Value;
 
 use super::engine::Context;
 use super::finding::{Finding, Severity};
 use super::{addresses, pods, policies, ports, references, state};
 use crate::name::Named;
-use crate::object::{Fields as _, Object};
-use crate::words::{counted, listed};
+use crate::object::Object;
+use crate::words::{counted, listed, scalar};
 
 #[derive(Debug, Clone, Serialize)]
 pub struct Hop {
@@ -75,25 +75,30 @@ impl Walk<'_> {
             let missing = references::missing(cx, &format!("{client} calls"), "Service", namespace, name);
             return self.hop("service", "path-service", client, missing, String::new());
         };
-        if service.text("spec.type") == "ExternalName" {
-            let alias = format!("{service} is an alias for {}, which is not followed", service.text("spec.externalName"));
+        if text!(service, Service.spec.type_) == "ExternalName" {
+            let alias =
+                format!("{service} is an alias for {}, which is not followed", text!(service, Service.spec.external_name));
             self.hop("service", "path-service", service, cx.obstacles(service), alias)?;
             self.path.hops.last_mut()?.passed = None;
             return Some(());
         }
-        let (all, is_headless) = (service.list("spec.ports"), service.text("spec.clusterIP") == "None");
-        let is_asked =
-            |port: &&Value| request.port.as_ref().is_none_or(|asked| [port.scalar("port"), port.scalar("name")].contains(asked));
-        let asked: Vec<&Value> = all.iter().filter(is_asked).collect();
-        let numbers = listed(all.iter().map(|port| port.number("port")));
+        let (all, is_headless) = (list!(service, Service.spec.ports), service.is_headless());
+        let is_asked = |port: &&v1::ServicePort| {
+            request.port.as_ref().is_none_or(|asked| *asked == port.port.to_string() || asked == text!(port.name))
+        };
+        let asked = Vec::from_iter(all.iter().filter(is_asked));
+        let numbers = listed(all.iter().map(|port| port.port));
         let no_port = request.port.as_ref().filter(|_| asked.is_empty() && !is_headless).map(|port| {
-            let is_target = all.iter().any(|one| one.scalar("targetPort") == *port);
+            let is_target = all.iter().any(|one| scalar(get!(one.target_port)) == *port);
             let target = if is_target { format!("; {port} is its targetPort") } else { String::new() };
             problem!("{client} calls port {port}, and {service} has only port {numbers}{target}")
                 .remedy(format!("call port {numbers}"))
         });
-        let address =
-            if is_headless { "is headless".to_owned() } else { format!("has the address {}", service.text("spec.clusterIP")) };
+        let address = if is_headless {
+            "is headless".to_owned()
+        } else {
+            format!("has the address {}", text!(service, Service.spec.cluster_ip))
+        };
         self.hop("service", "path-service", service, no_port, format!("{service} {address}"))?;
         let (ready, sample) = (state::ready_endpoints(cx, service), ports::sample(cx, service));
         let mut empty = if ready == 0 { cx.findings(service) } else { Vec::from_iter(none_on_node(cx, client, service)) };
@@ -112,7 +117,7 @@ impl Walk<'_> {
         }
         // The name of a headless Service leads straight to the pods, so the port is not translated.
         if let Some(port) = request.port.as_ref().and_then(|port| port.parse().ok()).filter(|_| is_headless) {
-            let protocol = asked.first().map_or("TCP", |port| ports::protocol(port));
+            let protocol = asked.first().map_or("TCP", |port| ports::protocol(&port.protocol));
             let result = sample.iter().try_for_each(|pod| self.pod(pod, &[(protocol, port)]));
             if let Some(finding) = self.path.findings.first_mut().filter(|finding| finding.rule == "path-port") {
                 finding.cause = format!("{service} is headless, so its ports are not mapped to targetPorts: {}", finding.cause);
@@ -120,7 +125,7 @@ impl Walk<'_> {
             return result;
         }
         let targets = |pod: &'_ Object| {
-            asked.iter().filter_map(|port| Some((ports::protocol(port), ports::target(port, pod)?))).collect::<Vec<_>>()
+            asked.iter().filter_map(|port| Some((ports::protocol(&port.protocol), ports::target(port, pod)?))).collect::<Vec<_>>()
         };
         let blocked = sample.iter().find_map(|pod| {
             targets(pod).into_iter().find_map(|(protocol, port)| policies::between(cx, client, pod, protocol, port))
@@ -187,12 +192,15 @@ impl Walk<'_> {
             "path-endpoints",
             pod,
             not_running(cx, pod),
-            format!("{pod} has the address {}", pod.text("status.podIP")),
+            format!("{pod} has the address {}", text!(pod, Pod.status.pod_ip)),
         )?;
         let number = port.and_then(|port| port.parse::<i64>().ok());
-        let is_asked = |one: &&Value| port.is_none_or(|port| one["name"] == port || one["containerPort"].as_i64() == number);
-        let mut targets: Vec<(&str, i64)> =
-            ports::declared(pod).filter(is_asked).map(|one| (ports::protocol(one), one.number("containerPort"))).collect();
+        let is_asked =
+            |one: &&v1::ContainerPort| port.is_none() || one.name.as_deref() == port || Some(one.container_port.into()) == number;
+        let mut targets: Vec<(&str, i64)> = ports::declared(pod)
+            .filter(is_asked)
+            .map(|one| (ports::protocol(&one.protocol), i64::from(one.container_port)))
+            .collect();
         let open = cx.sockets(pod).unwrap_or_default().iter().filter(|socket| !socket.address.is_loopback());
         match (number, port) {
             _ if !targets.is_empty() => {}
@@ -211,7 +219,7 @@ impl Walk<'_> {
 }
 
 fn not_running(cx: &Context, pod: &Object) -> Vec<Finding> {
-    if pods::is_active(pod) && !pod.text("status.podIP").is_empty() {
+    if pods::is_active(pod) && !text!(pod, Pod.status.pod_ip).is_empty() {
         return Vec::new();
     }
     let mut findings = cx.obstacles(pod);
@@ -221,21 +229,21 @@ fn not_running(cx: &Context, pod: &Object) -> Vec<Finding> {
 
 /// Why a pod cannot resolve the names of Services.
 pub fn dns(cx: &Context, client: &Object) -> Option<Finding> {
-    let server = cx.get("Service", "kube-system", "kube-dns").map_or("", |service| service.text("spec.clusterIP"));
+    let server = cx.get("Service", "kube-system", "kube-dns").map_or("", |service| text!(service, Service.spec.cluster_ip));
     let cannot = format!("{client} cannot resolve the names of Services");
-    match client.text("spec.dnsPolicy") {
+    match text!(client, Pod.spec.dns_policy) {
         "Default" => Some(
             problem!("{cannot}: dnsPolicy Default uses the node's resolvers, not the cluster DNS")
                 .remedy("set dnsPolicy: ClusterFirst"),
         ),
-        "None" if !client.texts("spec.dnsConfig.nameservers").contains(&server) => {
-            let servers = listed(client.texts("spec.dnsConfig.nameservers"));
+        "None" if !texts!(client, Pod.spec.dns_config.nameservers).contains(&server) => {
+            let servers = listed(texts!(client, Pod.spec.dns_config.nameservers));
             Some(
                 problem!("{cannot}: dnsPolicy None makes it ask the nameserver {servers}, not the cluster DNS")
                     .remedy("set dnsPolicy: ClusterFirst"),
             )
         }
-        "ClusterFirst" if client.at("spec.hostNetwork") == true => Some(
+        "ClusterFirst" if is_true!(client, Pod.spec.host_network) => Some(
             problem!("{cannot}: with hostNetwork, dnsPolicy ClusterFirst uses the node's resolvers, not the cluster DNS")
                 .remedy("set dnsPolicy: ClusterFirstWithHostNet"),
         ),
@@ -244,10 +252,9 @@ pub fn dns(cx: &Context, client: &Object) -> Option<Finding> {
 }
 
 fn none_on_node(cx: &Context, client: &Object, service: &Object) -> Option<Finding> {
-    let node = client.text("spec.nodeName");
-    let endpoints = state::slices(cx, service).into_iter().flat_map(|slice| slice.list("endpoints"));
-    let nodes: Vec<&str> = endpoints.filter(|one| one.at("conditions.ready") != false).map(|one| one.text("nodeName")).collect();
-    (service.text("spec.internalTrafficPolicy") == "Local" && !nodes.contains(&node)).then(|| {
+    let node = client.node_name();
+    let nodes: Vec<&str> = state::ready(cx, service).map(|one| text!(one.node_name)).collect();
+    (text!(service, Service.spec.internal_traffic_policy) == "Local" && !nodes.contains(&node)).then(|| {
         problem!("{service} has internalTrafficPolicy Local and no ready endpoint on {node}, the node of {client}")
             .evidence([format!("its endpoints are on {}", listed(&nodes))])
             .remedy("set internalTrafficPolicy: Cluster")
@@ -293,13 +300,13 @@ fn called(cx: &Context, client: &Object, target: &Named) -> (Option<addresses::A
 /// The whole path from a pod, or from a pod of a workload, to a Service or a pod.
 pub fn follow(cx: &Context, from: &Object, target: &Named, port: Option<&str>) -> Path {
     let candidates = pods::of(cx, from);
-    let client = candidates.into_iter().max_by_key(|pod| (pods::is_active(pod), !pod.text("status.podIP").is_empty()));
+    let client = candidates.into_iter().max_by_key(|pod| (pods::is_active(pod), !text!(pod, Pod.status.pod_ip).is_empty()));
     let mut walk = Walk { cx, client: client.unwrap_or(from), path: Path::default() };
     let mut steps = || {
         let Some(client) = client else {
             return walk.hop("client", "path-client", from, [problem!("{from} has no pods")], String::new());
         };
-        let place = format!("{client} has the address {} on {}", client.text("status.podIP"), client.text("spec.nodeName"));
+        let place = format!("{client} has the address {} on {}", text!(client, Pod.status.pod_ip), client.node_name());
         walk.hop("client", "path-client", client, not_running(cx, client), place)?;
         if target.resource.id == "Pod" {
             return walk.direct(target, port);

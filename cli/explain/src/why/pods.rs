@@ -4,16 +4,15 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use balsa_api::owners::controller;
-use balsa_api::pod::{is_ready_json, is_terminal_json, selector_matches};
-use serde::Deserialize as _;
-use serde_json::Value;
+use balsa_api::pod::selector_matches;
+use k8s_openapi::api::core::v1;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector;
 
 use super::engine::Context;
 use super::finding::Finding;
 use crate::facts::Facts;
 use crate::name::Resource;
-use crate::object::{Fields as _, Object};
+use crate::object::{Labels, Object};
 use crate::timeline::Timeline;
 use crate::words::{labels, listed, similar};
 
@@ -22,7 +21,7 @@ const EACH: usize = 12;
 
 /// Whether a pod runs or is going to.
 pub fn is_active(pod: &Object) -> bool {
-    !is_terminal_json(pod) && !pod.is_terminating()
+    !pod.is_finished() && !pod.is_terminating()
 }
 
 /// The pods of a workload; of a pod, itself.
@@ -38,8 +37,8 @@ pub fn of<'f>(facts: &'f Facts, workload: &'f Object) -> Vec<&'f Object> {
 
 /// The active pods that a Service selects.
 pub fn behind<'f>(facts: &'f Facts, service: &Object) -> Vec<&'f Object> {
-    let selector = service.at("spec.selector");
-    if selector.as_object().is_none_or(serde_json::Map::is_empty) {
+    let selector = map!(service, Service.spec.selector);
+    if selector.is_empty() {
         return Vec::new();
     }
     facts.labelled("Pod", service.namespace(), selector).into_iter().filter(|pod| is_active(pod)).collect()
@@ -47,9 +46,9 @@ pub fn behind<'f>(facts: &'f Facts, service: &Object) -> Vec<&'f Object> {
 
 /// The names of the claims that a pod mounts, those of ephemeral volumes too.
 pub fn claims(pod: &Object) -> impl Iterator<Item = String> {
-    pod.list("spec.volumes").iter().filter_map(|volume| match volume.at("persistentVolumeClaim.claimName").as_str() {
-        None => volume["ephemeral"].is_object().then(|| format!("{}-{}", pod.name(), volume.text("name"))),
-        name => name.map(str::to_owned),
+    list!(pod, Pod.spec.volumes).iter().filter_map(|volume| match &volume.persistent_volume_claim {
+        None => volume.ephemeral.is_some().then(|| format!("{}-{}", pod.name(), volume.name)),
+        Some(source) => Some(source.claim_name.clone()),
     })
 }
 
@@ -57,33 +56,27 @@ pub fn using<'f>(facts: &'f Facts, claim: &Object) -> impl Iterator<Item = &'f O
     facts.list("Pod", claim.namespace()).iter().filter(|pod| claims(pod).any(|name| name == claim.name()))
 }
 
-/// Whether labels satisfy a selector with `matchLabels` and `matchExpressions`.
-pub fn matches(selector: &Value, labels: &Value) -> bool {
-    let selector = Option::deserialize(selector).unwrap_or_default();
-    selector_matches(selector.as_ref(), Option::deserialize(labels).unwrap_or_default().as_ref())
-}
-
-/// The active pods of a namespace that such a selector matches.
-pub fn selected<'f>(facts: &'f Facts, namespace: &str, selector: &Value) -> Vec<&'f Object> {
-    let is_simple = selector.is_object() && selector.list("matchExpressions").is_empty();
-    let candidates = facts.labelled("Pod", namespace, &selector["matchLabels"]).into_iter();
-    candidates.filter(|pod| is_active(pod) && (is_simple || matches(selector, pod.at("metadata.labels")))).collect()
+/// The active pods of a namespace that a selector matches.
+pub fn selected<'f>(facts: &'f Facts, namespace: &str, selector: Option<&LabelSelector>) -> Vec<&'f Object> {
+    let candidates = facts.labelled("Pod", namespace, map!(selector.match_labels)).into_iter();
+    candidates.filter(|pod| selector_matches(selector, Some(pod.labels())) && is_active(pod)).collect()
 }
 
 /// What pods have in common if they have the same findings.
 fn symptoms(facts: &Facts, pod: &Object) -> String {
-    let owner = controller(pod).map_or_else(|| pod.uid(), |owner| owner.text("uid"));
-    let node = pod.text("spec.nodeName");
-    let bad_node = if node.is_empty() || facts.get("Node", "", node).is_some_and(|node| is_ready_json(node)) { "" } else { node };
-    let container = |status: &Value| {
-        let exits = ["state.terminated.exitCode", "lastState.terminated.exitCode"].map(|path| status.scalar(path));
-        format!("{} {} {}", status.text("state.waiting.reason"), status["ready"], exits.join("/"))
+    let owner = pod.controller().map_or_else(|| pod.uid(), |owner| owner.uid.as_str());
+    let node = pod.node_name();
+    let bad_node = if node.is_empty() || facts.get("Node", "", node).is_some_and(|node| node.is_ready()) { "" } else { node };
+    let container = |status: &v1::ContainerStatus| {
+        let exits = [get!(status.state.terminated.exit_code), get!(status.last_state.terminated.exit_code)];
+        format!("{} {} {exits:?}", text!(status.state.waiting.reason), status.ready)
     };
     let containers: Vec<String> = pod.container_statuses().map(container).collect();
-    let (phase, revision) = (pod.text("status.phase"), &pod["metadata"]["labels"]["controller-revision-hash"]);
+    let revision = pod.labels().get("controller-revision-hash");
+    let phase = pod.phase();
     format!(
-        "{owner} {revision} {phase} {} {} {bad_node} {} {containers:?}",
-        is_ready_json(pod),
+        "{owner} {revision:?} {phase} {} {} {bad_node} {} {containers:?}",
+        pod.is_ready(),
         node.is_empty(),
         pod.is_terminating()
     )
@@ -97,7 +90,7 @@ pub fn groups<'f>(cx: &Context, pods: &[&'f Object]) -> Vec<Vec<&'f Object>> {
     }
     let mut groups: Vec<Vec<&Object>> = groups.into_values().collect();
     for group in &mut groups {
-        group.sort_by_cached_key(|pod| if is_terminal_json(pod) { -pod.created_us() } else { pod.created_us() });
+        group.sort_by_cached_key(|pod| if pod.is_finished() { -pod.created_us() } else { pod.created_us() });
     }
     groups.sort_by_cached_key(|group| Reverse(group[0].created_us()));
     groups
@@ -107,7 +100,7 @@ pub fn groups<'f>(cx: &Context, pods: &[&'f Object]) -> Vec<Vec<&'f Object>> {
 pub fn findings(cx: &Context, pods: &[&Object]) -> Vec<Finding> {
     let each = if cx.is_thorough() && pods.len() <= EACH { EACH } else { 1 };
     let of_group = |group: Vec<&Object>| {
-        let is_alike = group.len() > 1 && !is_ready_json(group[0]);
+        let is_alike = group.len() > 1 && !group[0].is_ready();
         let alike = is_alike
             .then(|| format!("{} pods are in the same state: {}", group.len(), listed(group.iter().map(|pod| pod.name()))));
         let found: Vec<Finding> = group.iter().take(each).flat_map(|pod| cx.findings(pod)).collect();
@@ -120,20 +113,20 @@ pub fn findings(cx: &Context, pods: &[&Object]) -> Vec<Finding> {
 pub fn last_state(resource: &Arc<Resource>, timeline: &Timeline) -> Option<Object> {
     let version =
         timeline.versions.iter().rfind(|version| !version.object.is_terminating()).or_else(|| timeline.versions.first())?;
-    Some(Object::deleted(resource.clone(), version.object.clone()))
+    Some(Object::deleted(resource.clone(), &version.object))
 }
 
 /// The pod with labels that come closest to a selector.
-pub fn nearest<'c>(cx: &'c Facts, namespace: &str, selector: &Value) -> Option<&'c Object> {
+pub fn nearest<'c>(cx: &'c Facts, namespace: &str, selector: &Labels) -> Option<&'c Object> {
     let score = |pod: &&Object| {
-        let own = pod.at("metadata.labels").as_object()?;
-        let of_label = |(key, value): (&String, &Value)| match own.get(key) {
+        let own = pod.labels();
+        let of_label = |(key, value): (&String, &String)| match own.get(key) {
             Some(found) if found == value => 4,
-            Some(found) if similar(value.as_str().unwrap_or_default(), found.as_str()).is_some() => 3,
+            Some(found) if similar(value, [found.as_str()]).is_some() => 3,
             _ if own.values().any(|found| found == value) => 2,
             found => i32::from(found.is_some()),
         };
-        Some(selector.as_object()?.iter().map(of_label).sum::<i32>()).filter(|score| *score > 1)
+        Some(selector.iter().map(of_label).sum::<i32>()).filter(|score| *score > 1)
     };
     /// Pods that are compared.
     const COMPARED: usize = 500;
@@ -143,7 +136,7 @@ pub fn nearest<'c>(cx: &'c Facts, namespace: &str, selector: &Value) -> Option<&
 
 /// A pod's labels without those that controllers add.
 pub fn own_labels(pod: &Object) -> String {
-    let mut own = pod.at("metadata.labels").as_object().cloned().unwrap_or_default();
+    let mut own = pod.labels().clone();
     own.retain(|key, _| !key.ends_with("-hash") && !key.starts_with("batch.kubernetes.io/") && key != "controller-uid");
-    labels(&own.into())
+    labels(&own)
 }

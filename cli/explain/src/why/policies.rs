@@ -2,16 +2,15 @@
 
 use std::sync::Arc;
 
-use balsa_api::network_policy::plan::{Denial, denial};
+use balsa_api::network_policy::plan::{Denial, denial, isolates};
 use balsa_api::network_policy::{DNS_PORT, Inputs, PolicyPod, Protocol};
-use serde::Deserialize;
-use serde_json::Value;
+use k8s_openapi::api::networking::v1::{NetworkPolicyPeer, NetworkPolicyPort};
 
 use super::engine::Context;
 use super::finding::Finding;
 use super::{change, pods, ports};
-use crate::object::{Fields as _, Object};
-use crate::words::{labels, listed, selector};
+use crate::object::{Labels, Object};
+use crate::words::{labels, listed, scalar, selector};
 
 /// One end of a connection.
 struct End {
@@ -22,41 +21,37 @@ struct End {
 
 impl End {
     fn of(pod: &Object) -> Self {
-        Self { pod: PolicyPod::of(&Deserialize::deserialize(pod.json()).unwrap_or_default()), name: pod.to_string() }
-    }
-
-    fn labels(&self) -> Value {
-        serde_json::json!(self.pod.labels)
+        Self { pod: get!(pod, Pod).map(PolicyPod::of).unwrap_or_default(), name: pod.to_string() }
     }
 }
 
 fn inputs(cx: &Context, namespaces: [&str; 2]) -> Inputs {
     let mut inputs = Inputs::default();
     for namespace in std::collections::BTreeSet::from(namespaces) {
-        let policies =
-            cx.list("NetworkPolicy", namespace).iter().filter_map(|policy| Deserialize::deserialize(policy.json()).ok());
+        let policies = cx.list("NetworkPolicy", namespace).iter().filter_map(|policy| get!(policy, NetworkPolicy).cloned());
         inputs.policies.extend(policies.map(Arc::new));
     }
     for namespace in
         namespaces.into_iter().filter(|_| !inputs.policies.is_empty()).filter_map(|name| cx.get("Namespace", "", name))
     {
-        let labels = Deserialize::deserialize(namespace.at("metadata.labels")).unwrap_or_default();
-        inputs.namespaces.insert(namespace.name().to_owned(), labels);
+        inputs.namespaces.insert(namespace.name().to_owned(), namespace.labels().clone());
     }
     inputs
 }
 
-/// `ingress` or `egress`, and the field of their peers.
-fn fields(direction: &str) -> (&'static str, &'static str) {
-    if direction == "Ingress" { ("spec.ingress", "from") } else { ("spec.egress", "to") }
+/// The peers and the ports of each rule for `Ingress` or `Egress`.
+pub fn rules<'p>(policy: &'p Object, direction: &str) -> Vec<(&'p [NetworkPolicyPeer], &'p [NetworkPolicyPort])> {
+    let ingress = list!(policy, NetworkPolicy.spec.ingress).iter().map(|rule| (list!(rule.from), list!(rule.ports)));
+    let egress = list!(policy, NetworkPolicy.spec.egress).iter().map(|rule| (list!(rule.to), list!(rule.ports)));
+    if direction == "Ingress" { ingress.collect() } else { egress.collect() }
 }
 
-fn peer(peer: &Value, own_namespace: &str) -> String {
-    let with = |path| Some(selector(peer.at(path))).filter(|text| !text.is_empty());
-    let pods = with("podSelector").map_or_else(|| "all pods".to_owned(), |labels| format!("pods with {labels}"));
-    match (peer["ipBlock"]["cidr"].as_str(), peer["namespaceSelector"].is_object(), with("namespaceSelector")) {
-        (Some(range), ..) if peer.list("ipBlock.except").is_empty() => format!("ipBlock {range}"),
-        (Some(range), ..) => format!("ipBlock {range} except {}", listed(peer.texts("ipBlock.except"))),
+fn peer(peer: &NetworkPolicyPeer, own_namespace: &str) -> String {
+    let with = |labels| Some(selector(labels)).filter(|text| !text.is_empty());
+    let pods = with(peer.pod_selector.as_ref()).map_or_else(|| "all pods".to_owned(), |labels| format!("pods with {labels}"));
+    match (get!(peer.ip_block.cidr), peer.namespace_selector.is_some(), with(peer.namespace_selector.as_ref())) {
+        (Some(range), ..) if list!(peer.ip_block.except).is_empty() => format!("ipBlock {range}"),
+        (Some(range), ..) => format!("ipBlock {range} except {}", listed(texts!(peer.ip_block.except))),
         (_, false, _) => format!("{pods} in namespace {own_namespace}"),
         (_, true, None) => format!("{pods} in any namespace"),
         (_, true, Some(labels)) => format!("{pods} in namespaces with {labels}"),
@@ -65,19 +60,20 @@ fn peer(peer: &Value, own_namespace: &str) -> String {
 
 /// What the rules of these policies allow in one direction: `from pods with app=web in … on TCP port 80`.
 pub fn allowed(policies: &[&Object], direction: &str) -> Vec<String> {
-    let (rules, peers) = fields(direction);
-    let port = |port: &Value| match (port.scalar("port"), port.scalar("endPort")) {
-        (first, _) if first.is_empty() => format!("any {} port", ports::protocol(port)),
-        (first, last) if last.is_empty() => format!("{} port {first}", ports::protocol(port)),
-        (first, last) => format!("{} ports {first} to {last}", ports::protocol(port)),
+    let preposition = if direction == "Ingress" { "from" } else { "to" };
+    let port = |port: &NetworkPolicyPort| match (scalar(port.port.as_ref()), port.end_port) {
+        (first, _) if first.is_empty() => format!("any {} port", ports::protocol(&port.protocol)),
+        (first, None) => format!("{} port {first}", ports::protocol(&port.protocol)),
+        (first, Some(last)) => format!("{} ports {first} to {last}", ports::protocol(&port.protocol)),
     };
-    let rule = |policy: &Object, rule: &Value| {
-        let ends = listed(rule.list(peers).iter().map(|one| peer(one, policy.namespace())));
-        let ports = listed(rule.list("ports").iter().map(port));
-        let parts = [(!ends.is_empty()).then(|| format!("{peers} {ends}")), (!ports.is_empty()).then(|| format!("on {ports}"))];
+    let rule = |policy: &Object, (peers, ports): (&[NetworkPolicyPeer], &[NetworkPolicyPort])| {
+        let ends = listed(peers.iter().map(|one| peer(one, policy.namespace())));
+        let ports = listed(ports.iter().map(port));
+        let parts =
+            [(!ends.is_empty()).then(|| format!("{preposition} {ends}")), (!ports.is_empty()).then(|| format!("on {ports}"))];
         parts.into_iter().flatten().collect::<Vec<_>>().join(" ")
     };
-    policies.iter().flat_map(|policy| policy.list(rules).iter().map(|one| rule(policy, one))).collect()
+    policies.iter().flat_map(|policy| rules(policy, direction).into_iter().map(|one| rule(policy, one))).collect()
 }
 
 /// `networkpolicy a allows only ingress from …`, or `networkpolicy a denies all ingress`.
@@ -100,15 +96,12 @@ fn finding(cx: &Context, denial: &Denial, [from, to]: [&End; 2], what: &str) -> 
     let names = denial.policies.iter().filter_map(|policy| policy.metadata.name.as_deref());
     let policies: Vec<&Object> = names.filter_map(|name| cx.get("NetworkPolicy", &isolated.pod.namespace, name)).collect();
     let oldest = policies.iter().min_by_key(|policy| policy.created_us())?;
-    let labelled = |all: &Value| {
-        Some(labels(all))
-            .filter(|all| !all.is_empty())
-            .map_or_else(|| "has no labels".to_owned(), |all| format!("is labelled {all}"))
-    };
-    let namespace = cx.get("Namespace", "", &other.pod.namespace).map_or(&Value::Null, |one| one.at("metadata.labels"));
+    let labelled =
+        |all: &Labels| if all.is_empty() { "has no labels".to_owned() } else { format!("is labelled {}", labels(all)) };
+    let namespace = cx.get("Namespace", "", &other.pod.namespace).map_or(const { &Labels::new() }, Object::labels);
     let direction = denial.direction.to_lowercase();
     let evidence = [
-        format!("{} {}", other.name, labelled(&other.labels())),
+        format!("{} {}", other.name, labelled(&other.pod.labels)),
         format!("its namespace {} {}", other.pod.namespace, labelled(namespace)),
     ];
     let finding = problem!("{what} blocked: {}", summary(&policies, denial.direction)).evidence(evidence).part(direction);
@@ -134,29 +127,26 @@ pub fn between(cx: &Context, client: &Object, server: &Object, protocol: &str, p
 pub fn of_dns(cx: &Context, client: &Object) -> Option<Finding> {
     let inputs = inputs(cx, [client.namespace(), "kube-system"]);
     inputs.policies.first()?;
-    let range = cx.get("Node", "", client.text("spec.nodeName"))?.text("spec.podCIDR").parse().ok()?;
+    let range = text!(cx.get("Node", "", client.node_name())?, Node.spec.pod_cidr).parse().ok()?;
     let (from, to) = (End::of(client), End { pod: PolicyPod::cluster_dns(range), name: "the DNS server".to_owned() });
     let denial = denial(&inputs, &from.pod, &to.pod, Protocol::Udp, DNS_PORT)?;
     let finding = finding(cx, &denial, [&from, &to], &format!("DNS queries from {client} (UDP port 53) are"))?;
     Some(finding.part("dns").remedy("allow UDP and TCP port 53 to pods with k8s-app=kube-dns in namespace kube-system"))
 }
 
-/// The policies that isolate a pod for ingress.
-pub fn isolating<'c>(cx: &'c Context, pod: &Object) -> Vec<&'c Object> {
-    let isolates = |policy: &&Object| {
-        policy.texts("spec.policyTypes").contains(&"Ingress")
-            && pods::matches(policy.at("spec.podSelector"), pod.at("metadata.labels"))
-    };
-    cx.list("NetworkPolicy", pod.namespace()).iter().filter(isolates).collect()
+/// The policies that isolate a pod for `Ingress` or `Egress`.
+pub fn isolating<'c>(cx: &'c Context, pod: &Object, direction: &str) -> Vec<&'c Object> {
+    let applies = |policy: &&Object| get!(policy, NetworkPolicy).is_some_and(|policy| isolates(policy, pod.labels(), direction));
+    cx.list("NetworkPolicy", pod.namespace()).iter().filter(applies).collect()
 }
 
 /// Whether any client at all may connect to a pod's port.
 pub fn admits_anyone(policies: &[&Object], pod: &Object, protocol: &str, port: i64) -> bool {
     // The same policies without their peers, asked about an arbitrary client.
     let without_peers = |policy: &&Object| {
-        let mut json = policy.json().clone();
-        json["spec"]["ingress"].as_array_mut().into_iter().flatten().for_each(|rule| rule["from"] = Value::Null);
-        Deserialize::deserialize(json).ok().map(Arc::new)
+        let mut policy = get!(policy, NetworkPolicy)?.clone();
+        policy.spec.as_mut()?.ingress.iter_mut().flatten().for_each(|rule| rule.from = None);
+        Some(Arc::new(policy))
     };
     let inputs = Inputs { policies: policies.iter().filter_map(without_peers).collect(), ..Inputs::default() };
     let client = PolicyPod { ips: vec![std::net::Ipv4Addr::UNSPECIFIED.into()], ..PolicyPod::default() };

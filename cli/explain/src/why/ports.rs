@@ -1,13 +1,15 @@
 //! Whether a pod accepts connections on a port, by the sockets that it really listens on.
 
-use serde_json::Value;
+use k8s_openapi::api::core::v1;
+use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 
 use super::engine::Context;
 use super::finding::{Finding, Severity};
 use super::{change, pods};
+use crate::content::Content;
 use crate::facts::Socket;
-use crate::object::{Fields as _, Object};
-use crate::words::{labels, listed, named};
+use crate::object::Object;
+use crate::words::{labels, listed, named, scalar};
 
 /// Seconds that a program may take to open its port, if no probe says when it is ready.
 const OPENING: i64 = 10;
@@ -62,39 +64,45 @@ pub fn closed(sockets: &[Socket], protocol: &str, port: i64) -> Option<Closed> {
     Some(Closed::Others(ports))
 }
 
-pub fn protocol(port: &Value) -> &str {
-    port["protocol"].as_str().unwrap_or("TCP")
+pub fn protocol(field: &Option<String>) -> &str {
+    field.as_deref().unwrap_or("TCP")
 }
 
-pub fn declared(pod: &Value) -> impl Iterator<Item = &Value> {
-    pod.containers().flat_map(|container| container.list("ports"))
+pub fn declared(pod: &Object) -> impl Iterator<Item = &v1::ContainerPort> {
+    pod.containers().flat_map(|container| list!(container.ports))
 }
 
-/// The pod's port for a port of a Service; `None` for a name that the pod does not declare.
-pub fn target(port: &Value, pod: &Value) -> Option<i64> {
-    match &port["targetPort"] {
-        Value::String(name) => {
-            declared(pod).find(|one| one["name"] == *name && protocol(one) == protocol(port))?["containerPort"].as_i64()
-        }
-        number => number.as_i64().or_else(|| port["port"].as_i64()),
+/// A port's number; `None` for a name that is not among these.
+pub fn resolve<'p>(port: &IntOrString, mut declared: impl Iterator<Item = &'p v1::ContainerPort>) -> Option<i64> {
+    match port {
+        IntOrString::Int(number) => Some((*number).into()),
+        IntOrString::String(name) => declared.find(|one| one.name.as_ref() == Some(name)).map(|one| one.container_port.into()),
     }
+}
+
+/// The pod's port for a port of a Service.
+pub fn target(port: &v1::ServicePort, pod: &Object) -> Option<i64> {
+    let Some(target) = &port.target_port else { return Some(port.port.into()) };
+    resolve(target, declared(pod).filter(|one| protocol(&one.protocol) == protocol(&port.protocol)))
 }
 
 /// One ready pod of each kind behind a Service.
 pub fn sample<'c>(cx: &'c Context, service: &Object) -> Vec<&'c Object> {
     /// Pods that are examined at most.
     const SAMPLE: usize = 6;
-    let ready: Vec<&Object> = pods::behind(cx, service).into_iter().filter(|pod| balsa_api::pod::is_ready_json(pod)).collect();
+    let ready: Vec<&Object> = pods::behind(cx, service).into_iter().filter(|pod| pod.is_ready()).collect();
     pods::groups(cx, &ready).into_iter().map(|group| group[0]).take(SAMPLE).collect()
 }
 
-fn is_open(cx: &Context, port: &Value, pod: &Object) -> bool {
-    target(port, pod).zip(cx.sockets(pod)).is_some_and(|(number, sockets)| closed(sockets, protocol(port), number).is_none())
+fn is_open(cx: &Context, port: &v1::ServicePort, pod: &Object) -> bool {
+    target(port, pod)
+        .zip(cx.sockets(pod))
+        .is_some_and(|(number, sockets)| closed(sockets, protocol(&port.protocol), number).is_none())
 }
 
 /// Where the sockets are not known. A program may listen on a port that its pod does not declare.
 fn undeclared(forwards: &str, pod: &Object, target: i64) -> Option<Finding> {
-    let ports: Vec<i64> = declared(pod).map(|port| port.number("containerPort")).collect();
+    let ports: Vec<i64> = declared(pod).map(|port| i64::from(port.container_port)).collect();
     (!ports.is_empty() && !ports.contains(&target)).then(|| {
         let finding = note!("{forwards} to targetPort {target}, and {pod} declares only {}", named("port", ports));
         finding.likely().remedy("correct targetPort, unless the program listens there too")
@@ -102,23 +110,23 @@ fn undeclared(forwards: &str, pod: &Object, target: i64) -> Option<Finding> {
 }
 
 /// What findings about a port of a Service have as their part.
-pub fn part(port: &Value) -> String {
-    format!("{} port {}", protocol(port), port.number("port"))
+pub fn part(port: &v1::ServicePort) -> String {
+    format!("{} port {}", protocol(&port.protocol), port.port)
 }
 
 /// The findings of a Service that matter to a client inside the cluster which uses one of its ports.
-pub fn findings_for(cx: &Context, service: &Object, port: &Value) -> Vec<Finding> {
-    let matters =
-        |finding: &Finding| finding.origin != service.reference() || finding.part.is_empty() || finding.part == part(port);
+pub fn findings_for(cx: &Context, service: &Object, port: Option<&v1::ServicePort>) -> Vec<Finding> {
+    let own = port.map(part).unwrap_or_default();
+    let matters = |finding: &Finding| finding.origin != service.reference() || finding.part.is_empty() || finding.part == own;
     cx.findings(service).into_iter().filter(matters).collect()
 }
 
 /// Why a port of a Service does not lead to a listening socket.
-pub fn of_service(cx: &Context, service: &Object, port: &Value) -> Option<Finding> {
-    let (sample, number) = (sample(cx, service), port.number("port"));
+pub fn of_service(cx: &Context, service: &Object, port: &v1::ServicePort) -> Option<Finding> {
+    let (sample, number) = (sample(cx, service), i64::from(port.port));
     let forwards = format!("{} forwards port {number}", cx.it(service));
     let old_port =
-        |old: &Value| old.list("spec.ports").iter().find(|one| one["name"] == port["name"]).cloned().unwrap_or_default();
+        |old: &Content| list!(old, Service.spec.ports).iter().find(|one| one.name == port.name).cloned().unwrap_or_default();
     sample
         .iter()
         .find_map(|pod| {
@@ -127,24 +135,25 @@ pub fn of_service(cx: &Context, service: &Object, port: &Value) -> Option<Findin
                 // Kubernetes leaves such a pod out, which is how ports are added to some pods of a Service.
                 None if sample.iter().any(|other| target(port, other).is_some()) => return None,
                 None => {
-                    let names: Vec<&str> = declared(pod).filter_map(|one| one["name"].as_str()).collect();
+                    let names: Vec<&str> = declared(pod).filter_map(|one| one.name.as_deref()).collect();
                     let only = if names.is_empty() { String::new() } else { format!(", only {}", listed(&names)) };
-                    problem!(
-                        "{forwards} to the targetPort named {}, and {pod} has no port of that name{only}",
-                        port.text("targetPort")
-                    )
-                    .remedy("use the name or the number of one of the container's ports")
+                    let name = scalar(port.target_port.as_ref());
+                    problem!("{forwards} to the targetPort named {name}, and {pod} has no port of that name{only}")
+                        .remedy("use the name or the number of one of the container's ports")
                 }
                 Some(target) => {
                     let Some(sockets) = cx.sockets(pod) else { return undeclared(&forwards, pod, target) };
-                    let closed = closed(sockets, protocol(port), target)?;
-                    let started = pod.container_statuses().filter_map(|status| status.time("state.running.startedAt")).max();
-                    let over =
-                        if matches!(closed, Closed::Protocol(_)) { format!(" over {}", protocol(port)) } else { String::new() };
-                    let is_declared = declared(pod).any(|one| one["containerPort"] == target);
-                    let has_other = service.list("spec.ports").iter().any(|other| is_open(cx, other, pod));
+                    let closed = closed(sockets, protocol(&port.protocol), target)?;
+                    let started = pod.container_statuses().filter_map(|status| time!(status.state.running.started_at)).max();
+                    let over = if matches!(closed, Closed::Protocol(_)) {
+                        format!(" over {}", protocol(&port.protocol))
+                    } else {
+                        String::new()
+                    };
+                    let is_declared = declared(pod).any(|one| i64::from(one.container_port) == target);
+                    let has_other = list!(service, Service.spec.ports).iter().any(|other| is_open(cx, other, pod));
                     // A StatefulSet's Service often has a port only because the API used to require one.
-                    let is_placeholder = service.text("spec.clusterIP") == "None" && sockets.is_empty();
+                    let is_placeholder = service.is_headless() && sockets.is_empty();
                     let is_unused = matches!(closed, Closed::Others(_)) && (is_placeholder || is_declared && has_other);
                     problem!("{forwards} to targetPort {target}{over}, and {pod} {}", closed.text(target))
                         .remedy(if has_other {
@@ -160,7 +169,7 @@ pub fn of_service(cx: &Context, service: &Object, port: &Value) -> Option<Findin
                 }
             };
             if let Some(working) = working.map(|pod| cx.workload(pod)).filter(|one| one.uid() != cx.workload(pod).uid()) {
-                let (selector, other) = (labels(service.at("spec.selector")), cx.workload(pod));
+                let (selector, other) = (labels(map!(service, Service.spec.selector)), cx.workload(pod));
                 let cause = format!(
                     "{} matches {other} as well as {working}: {}",
                     cx.its(service, &format!("selector {selector}")),
@@ -172,7 +181,7 @@ pub fn of_service(cx: &Context, service: &Object, port: &Value) -> Option<Findin
                     ..finding
                 });
             }
-            let change = change::of_field(cx, service, "spec.ports", |old| is_open(cx, &old_port(old), pod));
+            let change = change::of_field(cx, service, path!(Service.spec.ports), |old| is_open(cx, &old_port(old), pod));
             Some(finding.since(change).since(change::of_template(cx, cx.workload(pod)).map(|(_, change)| change)))
         })
         .map(|finding| finding.part(part(port)))

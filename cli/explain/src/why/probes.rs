@@ -1,12 +1,12 @@
 //! Why a probe fails.
 
-use serde_json::Value;
+use k8s_openapi::api::core::v1;
+use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 
 use super::container::Container;
 use super::ports::{self, Closed};
-use crate::object::Fields as _;
 use crate::upstream;
-use crate::words::{clipped, listed, message, named};
+use crate::words::{clipped, listed, message, named, scalar};
 
 pub struct Failure {
     /// Begins with the probe: `readiness probe checks port 80, and …`.
@@ -17,8 +17,8 @@ pub struct Failure {
 }
 
 /// Seconds from a container's start until a probe that always fails has its effect.
-pub fn patience(probe: &Value) -> i64 {
-    probe.number("initialDelaySeconds") + probe.number("failureThreshold") * probe.number("periodSeconds")
+pub fn patience(probe: &v1::Probe) -> i64 {
+    number!(probe.initial_delay_seconds) + number!(probe.failure_threshold) * number!(probe.period_seconds)
 }
 
 /// The result of the last failed probe of a kind: `liveness`, `readiness` or `startup`.
@@ -27,32 +27,34 @@ pub fn last_result<'a>(container: &Container<'a>, kind: &str) -> Option<&'a str>
 }
 
 pub fn failure(container: &Container, kind: &str) -> Failure {
-    let probe = &container.spec[format!("{kind}Probe")];
+    let probe = container.probe(kind);
     let result = last_result(container, kind).unwrap_or_default();
-    let handler = ["httpGet", "tcpSocket", "grpc"].into_iter().map(|name| &probe[name]).find(|handler| handler.is_object());
+    let grpc_port = get!(probe.grpc.port).copied().map(IntOrString::Int);
+    let port = get!(probe.http_get.port).or_else(|| get!(probe.tcp_socket.port)).or(grpc_port.as_ref());
+    let written = scalar(port);
     let failure = |text: String, remedy: String, may_be_slow| Failure {
         text: format!("{kind} probe {text}"),
         remedies: vec![remedy],
         may_be_slow,
     };
-    let fails = if kind == "readiness" || container.status.number("restartCount") == 0 { "fails" } else { "failed" };
-    let check = match handler {
-        Some(handler) if probe["httpGet"].is_object() => {
-            let scheme = if handler["scheme"] == "HTTPS" { "HTTPS " } else { "" };
-            format!("{scheme}GET {} on port {}", handler["path"].as_str().unwrap_or("/"), handler.scalar("port"))
+    let fails = if kind == "readiness" || container.status.restart_count == 0 { "fails" } else { "failed" };
+    let check = match get!(probe.http_get) {
+        Some(http) => {
+            let scheme = if text!(http.scheme) == "HTTPS" { "HTTPS " } else { "" };
+            format!("{scheme}GET {} on port {written}", http.path.as_deref().unwrap_or("/"))
         }
-        Some(handler) => format!("port {}", handler.scalar("port")),
-        None => format!("`{}`", clipped(&probe.texts("exec.command").join(" "), 80)),
+        None if port.is_some() => format!("port {written}"),
+        None => format!("`{}`", clipped(&texts!(probe.exec.command).join(" "), 80)),
     };
-    if let Some(handler) = handler.filter(|handler| handler["host"].is_null()) {
-        let Some(port) = container.port(&handler["port"]) else {
-            let names = listed(container.spec.list("ports").iter().filter_map(|port| port["name"].as_str()));
+    if let Some(port) = port.filter(|_| get!(probe.http_get.host).is_none() && get!(probe.tcp_socket.host).is_none()) {
+        let Some(port) = ports::resolve(port, list!(container.spec.ports).iter()) else {
+            let names = listed(list!(container.spec.ports).iter().filter_map(|port| get!(port.name)));
             let only = if names.is_empty() { names } else { format!(", only {names}") };
-            let text = format!("uses the port name {}, and the container has no port of that name{only}", handler.scalar("port"));
+            let text = format!("uses the port name {written}, and the container has no port of that name{only}");
             return failure(text, "use the name or the number of one of the container's ports".to_owned(), false);
         };
         let sockets = container.running_since().and_then(|_| container.cx.sockets(container.pod));
-        let declared: Vec<i64> = container.spec.list("ports").iter().map(|port| port.number("containerPort")).collect();
+        let declared: Vec<i64> = list!(container.spec.ports).iter().map(|port| i64::from(port.container_port)).collect();
         match sockets
             .map(|sockets| ports::closed(sockets, "TCP", port))
             .filter(|_| result.is_empty() || upstream::is_refused(result))
@@ -79,7 +81,7 @@ pub fn failure(container: &Container, kind: &str) -> Failure {
     }
     let said = if result.is_empty() { String::new() } else { format!(": {}", message(result)) };
     if upstream::is_timeout(result) {
-        let text = format!("({check}) timed out after {} s (timeoutSeconds)", probe.number("timeoutSeconds"));
+        let text = format!("({check}) timed out after {} s (timeoutSeconds)", number!(probe.timeout_seconds));
         return failure(text, "raise timeoutSeconds, or make the check quicker".to_owned(), false);
     }
     failure(format!("({check}) {fails}{said}"), "correct the probe, or what it checks".to_owned(), false)

@@ -1,11 +1,11 @@
 //! The ConfigMaps and Secrets that a pod refers to, and the finding for a reference that leads nowhere.
 
-use serde_json::Value;
+use k8s_openapi::api::core::v1;
 
 use super::change;
 use super::finding::Finding;
 use crate::facts::Facts;
-use crate::object::{Fields as _, Object, Reference};
+use crate::object::{Object, Reference};
 use crate::words::{listed, named, similar};
 
 /// Other namespaces with an object of the same name are a hint only if there are at most so many.
@@ -20,29 +20,51 @@ pub struct Config<'p> {
     pub is_optional: bool,
 }
 
-fn config<'p>(kind: &'static str, source: &'p Value) -> Option<Config<'p>> {
-    let name = source["name"].as_str().or_else(|| source["secretName"].as_str())?;
-    let keys = source.list("items").iter().chain([source]).filter_map(|one| one["key"].as_str()).collect();
-    Some(Config { kind, name, keys, is_optional: source["optional"] == true })
+impl Config<'_> {
+    pub fn uses(&self, key: &str) -> bool {
+        self.keys.is_empty() || self.keys.contains(&key)
+    }
+}
+
+fn config<'p>(kind: &'static str, name: &'p str, keys: Vec<&'p str>, optional: Option<bool>) -> Config<'p> {
+    Config { kind, name, keys, is_optional: optional == Some(true) }
 }
 
 /// Those of a container's environment.
-pub fn of_environment(container: &Value) -> Vec<Config<'_>> {
-    let whole =
-        container.list("envFrom").iter().flat_map(|one| [("ConfigMap", &one["configMapRef"]), ("Secret", &one["secretRef"])]);
-    let sources = container.list("env").iter().map(|variable| &variable["valueFrom"]);
-    let single = sources.flat_map(|one| [("ConfigMap", &one["configMapKeyRef"]), ("Secret", &one["secretKeyRef"])]);
-    whole.chain(single).filter_map(|(kind, source)| config(kind, source)).collect()
+pub fn of_environment(container: &v1::Container) -> Vec<Config<'_>> {
+    let mut all = Vec::new();
+    for source in list!(container.env_from) {
+        all.extend(get!(source.config_map_ref).map(|one| config("ConfigMap", &one.name, Vec::new(), one.optional)));
+        all.extend(get!(source.secret_ref).map(|one| config("Secret", &one.name, Vec::new(), one.optional)));
+    }
+    for source in list!(container.env).iter().flat_map(|variable| &variable.value_from) {
+        all.extend(get!(source.config_map_key_ref).map(|one| config("ConfigMap", &one.name, vec![&one.key], one.optional)));
+        all.extend(get!(source.secret_key_ref).map(|one| config("Secret", &one.name, vec![&one.key], one.optional)));
+    }
+    all
 }
 
-pub fn of_volume(volume: &Value) -> Vec<Config<'_>> {
-    let sources = volume.list("projected.sources").iter().chain([volume]);
-    let sources = sources.flat_map(|one| [("ConfigMap", &one["configMap"]), ("Secret", &one["secret"])]);
+pub fn of_volume<'p>(volume: &'p v1::Volume) -> Vec<Config<'p>> {
+    let keys = |items: &'p Option<Vec<v1::KeyToPath>>| items.iter().flatten().map(|item| item.key.as_str()).collect();
+    let mut all = Vec::new();
+    for source in list!(volume.projected.sources) {
+        all.extend(get!(source.config_map).map(|one| config("ConfigMap", &one.name, keys(&one.items), one.optional)));
+        all.extend(get!(source.secret).map(|one| config("Secret", &one.name, keys(&one.items), one.optional)));
+    }
+    all.extend(get!(volume.config_map).map(|one| config("ConfigMap", &one.name, keys(&one.items), one.optional)));
+    all.extend(get!(volume.secret).map(|one| config("Secret", text!(one.secret_name), keys(&one.items), one.optional)));
     // The API server adds this one to every pod.
-    sources.filter_map(|(kind, source)| config(kind, source)).filter(|config| config.name != "kube-root-ca.crt").collect()
+    all.into_iter().filter(|config| config.name != "kube-root-ca.crt").collect()
 }
 
-pub fn of_pod(pod: &Value) -> Vec<Config<'_>> {
+/// The keys of a ConfigMap or a Secret, if they are known. Of an encrypted Secret, the record has only the name.
+pub fn keys_of(config: &Object) -> Option<Vec<&str>> {
+    let binary = map!(config, ConfigMap.binary_data).keys().chain(map!(config, Secret.data).keys());
+    let keys = map!(config, ConfigMap.data).keys().chain(binary).map(String::as_str);
+    (!config.uid().is_empty() && config.error().is_none()).then(|| keys.collect())
+}
+
+pub fn of_pod(pod: &Object) -> Vec<Config<'_>> {
     pod.containers().flat_map(of_environment).chain(pod.mounted_volumes().into_iter().flat_map(of_volume)).collect()
 }
 
@@ -82,10 +104,8 @@ pub fn unresolved(facts: &Facts, user: &str, namespace: &str, config: &Config) -
     let Some(object) = facts.get(kind, namespace, name) else {
         return missing(facts, &format!("{user} needs"), kind, namespace, name);
     };
-    let data = [object.at("data"), object.at("binaryData")].into_iter().filter_map(Value::as_object);
-    let present: Vec<&str> = data.flat_map(|data| data.keys().map(String::as_str)).collect();
-    // Of an encrypted Secret, the record has only the name.
-    let key = keys.iter().find(|key| !present.contains(key) && !object.uid().is_empty())?;
+    let present = keys_of(object)?;
+    let key = keys.iter().find(|key| !present.contains(key))?;
     let others = if present.is_empty() {
         "which has no keys".to_owned()
     } else {

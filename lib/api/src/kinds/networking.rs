@@ -18,7 +18,7 @@ use crate::validate::{each, label_selector, one_of, unchanged};
 
 type Findings = Vec<FieldError>;
 
-const CLASS_ANNOTATION: &str = "kubernetes.io/ingress.class";
+const CLASS_ANNOTATION: &str = crate::classes::OLD_INGRESS;
 const MAX_CONTROLLER: usize = 250;
 
 /// NetworkPolicy.

@@ -4,7 +4,7 @@ use serde_json::Value;
 
 use super::definition::{Definition, NAME, PLAIN, column, names};
 use super::{pod, show};
-use crate::cursor::{At, find, make_object, text};
+use crate::cursor::{At, find, make_object};
 use crate::validate::{not_negative, unchanged};
 
 static POD_TEMPLATE: Definition = Definition {
@@ -55,12 +55,13 @@ static CONTROLLER_REVISION: Definition = Definition {
     },
     columns: &[NAME, column("Controller"), column("Revision"), column("Age")],
     cells: |object, now| {
-        let owner = crate::owners::controller(object);
+        let metadata = serde::Deserialize::deserialize(&object["metadata"]).unwrap_or_default();
+        let owner = crate::owners::controller_of(&metadata);
         let owner = owner.map_or_else(|| "<none>".to_owned(), |owner| {
-            let (group, _) = crate::meta::split_api_version(text(owner, "apiVersion"));
-            let kind = text(owner, "kind").to_lowercase();
+            let (group, _) = crate::meta::split_api_version(&owner.api_version);
+            let kind = owner.kind.to_lowercase();
             let resource = if group.is_empty() { kind } else { format!("{kind}.{group}") };
-            format!("{resource}/{}", text(owner, "name"))
+            format!("{resource}/{}", owner.name)
         });
         vec![show::name(object), owner.into(), show::number(object, "revision").into(), show::age(object, now)]
     },

@@ -55,9 +55,7 @@ pub static STORAGE_CLASS: Definition = Definition {
     ],
     cells: |object, now| {
         let annotations = find(object, "metadata.annotations");
-        let default = ["storageclass.kubernetes.io/is-default-class", "storageclass.beta.kubernetes.io/is-default-class"]
-            .iter()
-            .any(|key| annotations.get(key).and_then(Value::as_str) == Some("true"));
+        let default = crate::classes::is_default(&crate::classes::DEFAULT_STORAGE, |key| annotations[key].as_str());
         let name = format!("{}{}", text(object, "metadata.name"), if default { " (default)" } else { "" });
         vec![
             name.into(),

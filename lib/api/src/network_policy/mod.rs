@@ -73,9 +73,7 @@ impl PolicyPod {
         let mut ips: Vec<IpAddr> = ips.filter(|_| !ended && !on_host).filter_map(|ip| ip.parse().ok()).collect();
         ips.sort_unstable();
         ips.dedup();
-        let sidecars = spec.into_iter().flat_map(|spec| spec.init_containers.iter().flatten());
-        let sidecars = sidecars.filter(|container| container.restart_policy.as_deref() == Some("Always"));
-        let containers = spec.into_iter().flat_map(|spec| &spec.containers).chain(sidecars);
+        let containers = spec.into_iter().flat_map(crate::pod::running_containers);
         let ports = containers.flat_map(|container| container.ports.iter().flatten()).filter_map(|port| {
             let protocol = Protocol::parse(port.protocol.as_deref())?;
             Some((port.name.clone().filter(|name| !name.is_empty())?, protocol, u16::try_from(port.container_port).ok()?))

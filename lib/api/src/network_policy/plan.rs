@@ -64,7 +64,7 @@ pub fn plan(inputs: &Inputs, local: &[LocalPod]) -> Plan {
         let rules = match known.get(&(pod.namespace.as_str(), pod.name.as_str())) {
             Some(known) => {
                 let selecting: Vec<&NetworkPolicy> =
-                    policies.map(AsRef::as_ref).filter(|policy| selects(policy, known)).collect();
+                    policies.map(AsRef::as_ref).filter(|policy| selects(policy, &known.labels)).collect();
                 rules_of(&selecting, known, inputs)
             }
             None => PodRules { ingress: Some(Vec::new()), egress: Some(Vec::new()) },
@@ -112,7 +112,7 @@ pub fn denial<'a>(inputs: &'a Inputs, from: &PolicyPod, to: &PolicyPod, protocol
     let sides = [("Egress", from, destination), ("Ingress", to, source)];
     sides.into_iter().filter(|_| source != destination).find_map(|(direction, pod, peer)| {
         let applies = |policy: &&NetworkPolicy| {
-            policy.metadata.namespace.as_deref() == Some(&pod.namespace) && selects(policy, pod) && has_type(policy, direction)
+            policy.metadata.namespace.as_deref() == Some(&pod.namespace) && isolates(policy, &pod.labels, direction)
         };
         let policies: Vec<&NetworkPolicy> = inputs.policies.iter().map(AsRef::as_ref).filter(applies).collect();
         policies.first()?;
@@ -154,10 +154,15 @@ pub fn without_dns(inputs: &Inputs, local: &[LocalPod], pod_range: Cidr) -> BTre
     denied
 }
 
-fn selects(policy: &NetworkPolicy, pod: &PolicyPod) -> bool {
+/// Whether a policy restricts the `Ingress` or the `Egress` of the pods in its namespace that have these labels.
+pub fn isolates(policy: &NetworkPolicy, labels: &BTreeMap<String, String>, direction: &str) -> bool {
+    selects(policy, labels) && has_type(policy, direction)
+}
+
+fn selects(policy: &NetworkPolicy, labels: &BTreeMap<String, String>) -> bool {
     let Some(spec) = &policy.spec else { return false };
     // An absent selector is an empty one here.
-    spec.pod_selector.is_none() || selector_matches(spec.pod_selector.as_ref(), Some(&pod.labels))
+    spec.pod_selector.is_none() || selector_matches(spec.pod_selector.as_ref(), Some(labels))
 }
 
 fn has_type(policy: &NetworkPolicy, direction: &str) -> bool {

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use k8s_openapi::api::policy::v1::PodDisruptionBudget;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector;
 
 use crate::selector::{Operator, Requirement};
@@ -24,6 +25,26 @@ pub fn selector_matches(selector: Option<&LabelSelector>, labels: Option<&BTreeM
                 _ => false,
             }
         })
+}
+
+/// Whether a budget covers a pod of its namespace.
+pub fn budget_selects(budget: &PodDisruptionBudget, pod_labels: Option<&BTreeMap<String, String>>) -> bool {
+    selector_matches(budget.spec.as_ref().and_then(|spec| spec.selector.as_ref()), pod_labels)
+}
+
+/// As a list request spells it: `app=web,tier notin (db,cache),!old`.
+pub fn selector_text(selector: &LabelSelector) -> String {
+    let equal = selector.match_labels.iter().flatten().map(|(key, value)| format!("{key}={value}"));
+    let others = selector.match_expressions.iter().flatten().map(|one| {
+        let (key, values) = (&one.key, one.values.as_deref().unwrap_or_default().join(","));
+        match one.operator.as_str() {
+            "In" => format!("{key} in ({values})"),
+            "NotIn" => format!("{key} notin ({values})"),
+            "DoesNotExist" => format!("!{key}"),
+            _ => key.clone(),
+        }
+    });
+    equal.chain(others).collect::<Vec<_>>().join(",")
 }
 
 /// A selector as requirements that must all hold; `None` if it is malformed.

@@ -15,14 +15,15 @@ mod taints;
 mod tests;
 
 pub use self::affinity::{NodeTerm, matches_node_affinity, node_term};
-pub use self::labels::{selector_matches, selector_requirements};
+pub use self::labels::{budget_selects, selector_matches, selector_requirements, selector_text};
 pub use self::mirror::is_mirror;
 pub use self::percent::{Round, parse_percent, scaled_count};
-pub use self::qos::{Qos, qos_class, qos_class_json};
+pub use self::qos::{Qos, qos_class};
 pub use self::resources::{
     Amount, Amounts, ResourceList, effective_amount, effective_limits, effective_requests, is_pod_level_resource, is_sidecar,
-    running_containers,
+    is_sidecar_policy, running_containers,
 };
-pub use self::status::{condition, is_node_ready, is_ready, is_ready_json, is_terminal, is_terminal_json, is_terminal_phase};
+pub use self::status::{condition, is_terminal, is_terminal_phase};
 pub use self::taints::{tolerates, untolerated};
+pub use crate::conditions::{is_ready, is_ready as is_node_ready};
 pub use crate::owners::{controller_of, is_controlled_by};

@@ -1,7 +1,9 @@
 //! A pod's quality-of-service class.
 
-use k8s_openapi::api::core::v1::{PodSpec, ResourceRequirements};
-use serde_json::Value;
+use std::iter::once;
+
+use k8s_openapi::api::core::v1::PodSpec;
+use serde_json::{Map, Value};
 
 use super::ResourceList;
 use crate::cursor::list;
@@ -32,43 +34,56 @@ impl Qos {
     }
 }
 
+/// A pod's spec, typed or as JSON. The API server needs the class of every new pod, and does not decode the pod for it.
+pub trait Spec {
+    /// Amounts by resource name.
+    type List;
+    /// The pod-level requests and limits, then those of each container and init container.
+    fn resources(&self) -> impl Iterator<Item = [Option<&Self::List>; 2]>;
+    fn amount<'a>(list: &'a Self::List, name: &str) -> Option<&'a str>;
+}
+
+impl Spec for PodSpec {
+    type List = ResourceList;
+
+    fn resources(&self) -> impl Iterator<Item = [Option<&ResourceList>; 2]> {
+        let containers = self.containers.iter().chain(self.init_containers.iter().flatten());
+        let all = once(&self.resources).chain(containers.map(|container| &container.resources));
+        all.map(|one| one.as_ref().map_or([None; 2], |one| [one.requests.as_ref(), one.limits.as_ref()]))
+    }
+
+    fn amount<'a>(list: &'a ResourceList, name: &str) -> Option<&'a str> {
+        Some(&list.get(name)?.0)
+    }
+}
+
+impl Spec for Value {
+    type List = Map<String, Value>;
+
+    fn resources(&self) -> impl Iterator<Item = [Option<&Self::List>; 2]> {
+        let all = once(self).chain(list(self, "containers")).chain(list(self, "initContainers"));
+        all.map(|one| ["requests", "limits"].map(|side| one["resources"][side].as_object()))
+    }
+
+    fn amount<'a>(list: &'a Self::List, name: &str) -> Option<&'a str> {
+        list.get(name)?.as_str()
+    }
+}
+
 /// The class by the pod-level resources if there are any, else by all containers. Zero counts as not set.
-pub fn qos_class(spec: &PodSpec) -> Qos {
-    let amount = |list: Option<&ResourceList>, name: &str| positive(&list?.get(name)?.0);
-    let pairs = |resources: Option<&ResourceRequirements>| {
-        let (requests, limits) = resources.map_or((None, None), |own| (own.requests.as_ref(), own.limits.as_ref()));
-        RESOURCES.map(|name| (amount(requests, name), amount(limits, name)))
-    };
-    if spec.resources.as_ref().is_some_and(|own| own.requests.is_some() || own.limits.is_some()) {
-        return classify(pairs(spec.resources.as_ref()));
-    }
-    let containers = spec.containers.iter().chain(spec.init_containers.iter().flatten());
-    classify(containers.flat_map(|container| pairs(container.resources.as_ref())))
-}
-
-/// [`qos_class`] for a whole pod as JSON.
-pub fn qos_class_json(pod: &Value) -> Qos {
-    let amount = |list: &Value, name: &str| positive(list[name].as_str()?);
-    let pairs =
-        |resources: &Value| RESOURCES.map(|name| (amount(&resources["requests"], name), amount(&resources["limits"], name)));
-    let own = &pod["spec"]["resources"];
-    if own["requests"].is_object() || own["limits"].is_object() {
-        return classify(pairs(own));
-    }
-    let containers = list(pod, "spec.containers").iter().chain(list(pod, "spec.initContainers"));
-    classify(containers.flat_map(|container| pairs(&container["resources"])))
-}
-
-fn positive(text: &str) -> Option<Quantity> {
-    text.parse().ok().filter(|amount| *amount > Quantity::ZERO)
-}
-
-/// From pairs of request and limit. Kubernetes compares their sums, which is the same because no request exceeds its limit.
-fn classify(pairs: impl IntoIterator<Item = (Option<Quantity>, Option<Quantity>)>) -> Qos {
-    let (mut any, mut guaranteed) = (false, true);
-    for (request, limit) in pairs {
-        any |= request.is_some() || limit.is_some();
-        guaranteed &= limit.is_some() && request == limit;
+pub fn qos_class<S: Spec>(spec: &S) -> Qos {
+    let mut resources = spec.resources();
+    let pod_level = resources.next().filter(|lists| lists.iter().any(Option::is_some));
+    let mut any = false;
+    let mut guaranteed = true;
+    for lists in pod_level.into_iter().chain(resources.take_while(|_| pod_level.is_none())) {
+        for name in RESOURCES {
+            let positive = |list| S::amount(list, name)?.parse().ok().filter(|amount: &Quantity| *amount > Quantity::ZERO);
+            let [request, limit] = lists.map(|list| list.and_then(positive));
+            any |= request.is_some() || limit.is_some();
+            // Kubernetes compares the sums, which is the same because no request exceeds its limit.
+            guaranteed &= limit.is_some() && request == limit;
+        }
     }
     match (any, guaranteed) {
         (false, _) => Qos::BestEffort,

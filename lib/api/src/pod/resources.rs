@@ -38,7 +38,13 @@ impl Amount for Amounts {
 /// Whether an init container keeps running beside the app containers.
 #[inline]
 pub fn is_sidecar(init_container: &Container) -> bool {
-    init_container.restart_policy.as_deref() == Some("Always")
+    init_container.restart_policy.as_deref().is_some_and(is_sidecar_policy)
+}
+
+/// Whether this `restartPolicy` makes an init container a sidecar.
+#[inline]
+pub fn is_sidecar_policy(restart_policy: &str) -> bool {
+    restart_policy == "Always"
 }
 
 /// The containers of an initialized pod: app containers, then sidecars.

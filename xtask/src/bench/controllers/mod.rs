@@ -169,11 +169,7 @@ async fn is_there(load: &Load, path: &str) -> bool {
 async fn usable_nodes(load: &Load) -> Result<usize> {
     let list = load.client().done("GET", "/api/v1/nodes?resourceVersion=0", None).await?;
     let list: Value = serde_json::from_slice(&list)?;
-    let usable = |node: &&Value| {
-        let conditions = node["status"]["conditions"].as_array();
-        let ready = conditions.into_iter().flatten().any(|one| one["type"] == "Ready" && one["status"] == "True");
-        ready && node["spec"]["taints"].as_array().is_none_or(Vec::is_empty)
-    };
+    let usable = |node: &&Value| balsa_api::pod::is_ready(node) && node["spec"]["taints"].as_array().is_none_or(Vec::is_empty);
     // A list of thousands of nodes is no light thing to ask for: not twenty times a second.
     tokio::time::sleep(Duration::from_millis(200)).await;
     Ok(list["items"].as_array().into_iter().flatten().filter(usable).count())

@@ -152,7 +152,10 @@ impl Round {
             self.wait(&web, is_rolled_out).await?;
         }
         self.wait(&format!("{jobs}/job"), |job| job["status"]["succeeded"] == 1).await?;
-        self.wait(&format!("{CORE}/pods/failing"), balsa_api::pod::is_terminal_json).await
+        self.wait(&format!("{CORE}/pods/failing"), |pod| {
+            balsa_api::pod::is_terminal_phase(balsa_api::cursor::text(pod, "status.phase"))
+        })
+        .await
     }
 
     async fn logs(&mut self) -> Result<()> {

@@ -1,13 +1,13 @@
 //! HorizontalPodAutoscalers.
 
-use serde_json::Value;
+use balsa_api::pod::running_containers;
+use k8s_openapi::api::core::v1;
 
-use crate::facts::template;
-use crate::object::{Fields as _, Object};
+use crate::object::Object;
 use crate::why::engine::Check::{Many, One};
 use crate::why::engine::{Context, Rule, rule};
 use crate::why::finding::{Finding, Severity};
-use crate::why::references;
+use crate::why::{pods, references};
 use crate::words::{counted, listed, message};
 
 const AUTOSCALER: &[&str] = &["HorizontalPodAutoscaler"];
@@ -26,19 +26,18 @@ const USUAL: i64 = 90;
 
 /// The controller finds a target by its kind and its group, so a wrong group is a cause too.
 fn target<'c>(cx: &'c Context, scaler: &Object) -> Option<&'c Object> {
-    let reference = scaler.at("spec.scaleTargetRef");
-    cx.get(&cx.catalog.of(reference)?.id, scaler.namespace(), reference.text("name"))
+    let reference = get!(scaler, HorizontalPodAutoscaler.spec.scale_target_ref)?;
+    cx.get(&cx.catalog.of(text!(reference.api_version), &reference.kind)?.id, scaler.namespace(), &reference.name)
 }
 
 fn missing_target(cx: &Context, scaler: &Object) -> Option<Finding> {
-    let (reference, its) = (scaler.at("spec.scaleTargetRef"), cx.its(scaler, "scaleTargetRef"));
-    let (kind, name) = (reference.text("kind"), reference.text("name"));
-    let Some(resource) = cx.catalog.of(reference) else {
-        let finding = problem!(
-            "{its} has the kind {kind} with the apiVersion \"{}\", which the cluster does not serve",
-            reference.text("apiVersion")
-        );
-        return (scaler.condition("AbleToScale")["status"] == "False")
+    let reference = get!(scaler, HorizontalPodAutoscaler.spec.scale_target_ref)?;
+    let its = cx.its(scaler, "scaleTargetRef");
+    let (kind, name) = (&reference.kind, &reference.name);
+    let version = text!(reference.api_version);
+    let Some(resource) = cx.catalog.of(version, kind) else {
+        let finding = problem!("{its} has the kind {kind} with the apiVersion \"{version}\", which the cluster does not serve");
+        return (scaler.condition("AbleToScale").status == "False")
             .then(|| finding.remedy("for a Deployment, write apiVersion: apps/v1 and kind: Deployment"));
     };
     if kind == "DaemonSet" {
@@ -68,79 +67,78 @@ fn rival(cx: &Context, scaler: &Object) -> Option<Finding> {
 fn requests(cx: &Context, scaler: &Object) -> Option<Finding> {
     let target = target(cx, scaler)?;
     // Running pods have the defaults of LimitRanges too.
-    let pods = crate::why::pods::of(cx, target);
-    let pod: &Value = pods.iter().find(|pod| crate::why::pods::is_active(pod)).map_or_else(|| template(target), |pod| pod.json());
-    scaler.list("spec.metrics").iter().flat_map(|metric| [&metric["resource"], &metric["containerResource"]]).find_map(|metric| {
-        let resource = metric["name"].as_str().filter(|_| metric.text("target.type") == "Utilization")?;
-        let is_measured = |one: &&Value| metric["container"].is_null() || metric["container"] == one["name"];
-        let running = pod
-            .list("spec.containers")
-            .iter()
-            .chain(pod.list("spec.initContainers").iter().filter(|one| one["restartPolicy"] == "Always"));
-        let has_request = |one: &Value| ["requests", "limits"].iter().any(|part| !one["resources"][part][resource].is_null());
-        let without = running.filter(is_measured).find(|one| !has_request(one) && !has_request(&pod["spec"]))?;
-        let shown = if resource == "cpu" { "CPU" } else { resource };
-        let finding = problem!(
-            "container {} of {target} has no {shown} request, and the utilization target of autoscaler {} is a percentage of that request", without.text("name"), scaler.name()
-        );
-        Some(
-            finding
-                .remedy(format!("set resources.requests.{resource} on every container"))
-                .remedy("use a target of type AverageValue"),
-        )
-    })
+    let pod = pods::of(cx, target).into_iter().find(|pod| pods::is_active(pod));
+    let spec = pod.and_then(|pod| get!(pod, Pod.spec)).or_else(|| target.template()?.spec.as_ref())?;
+    let (resource, without) = list!(scaler, HorizontalPodAutoscaler.spec.metrics).iter().find_map(|metric| {
+        let resource = get!(metric.resource.name).or_else(|| get!(metric.container_resource.name))?;
+        let is_relative =
+            [text!(metric.resource.target.type_), text!(metric.container_resource.target.type_)].contains(&"Utilization");
+        let is_measured = |name| is_relative && get!(metric.container_resource.container).is_none_or(|only| only == name);
+        let has_request =
+            |one: &v1::ResourceRequirements| map!(one.requests).contains_key(resource) || map!(one.limits).contains_key(resource);
+        let mut measured = running_containers(spec).filter(|one| is_measured(&one.name));
+        Some((resource, &measured.find(|one| !one.resources.iter().chain(&spec.resources).any(has_request))?.name))
+    })?;
+    let shown = if resource == "cpu" { "CPU" } else { resource };
+    let finding = problem!(
+        "container {without} of {target} has no {shown} request, and the utilization target of autoscaler {} is a percentage of that request",
+        scaler.name()
+    );
+    Some(
+        finding
+            .remedy(format!("set resources.requests.{resource} on every container"))
+            .remedy("use a target of type AverageValue"),
+    )
 }
 
 fn disabled(cx: &Context, scaler: &Object) -> Option<Finding> {
-    let target = target(cx, scaler).filter(|target| target.at("spec.replicas") == 0)?;
+    let target = target(cx, scaler).filter(|target| target.replicas() == Some(0))?;
     let finding = note!("{target} is scaled to zero, which disables autoscaling").explaining();
     Some(finding.remedy(format!("`kubectl scale {} --replicas=1`", target.arguments())))
 }
 
 fn inactive(cx: &Context, scaler: &Object) -> Vec<Finding> {
     let conditions = ["AbleToScale", "ScalingActive"].map(|kind| scaler.condition(kind));
-    let failed = conditions.into_iter().find(|one| one["status"] == "False" && one["reason"] != "ScalingDisabled");
+    let failed = conditions.into_iter().find(|one| one.status == "False" && one.reason != "ScalingDisabled");
     let mut found = target(cx, scaler).map(|target| cx.obstacles(target)).unwrap_or_default();
     let Some(failed) = failed else {
         found.retain(|finding| finding.severity == Severity::Problem);
         return found;
     };
-    let api = scaler.list("spec.metrics").iter().find_map(|metric| {
-        let (field, group) = match metric.text("type") {
-            "Pods" => ("pods", "custom.metrics.k8s.io"),
-            "Object" => ("object", "custom.metrics.k8s.io"),
-            "External" => ("external", "external.metrics.k8s.io"),
+    let api = list!(scaler, HorizontalPodAutoscaler.spec.metrics).iter().find_map(|metric| {
+        let (name, group) = match metric.type_.as_str() {
+            "Pods" => (text!(metric.pods.metric.name), "custom.metrics.k8s.io"),
+            "Object" => (text!(metric.object.metric.name), "custom.metrics.k8s.io"),
+            "External" => (text!(metric.external.metric.name), "external.metrics.k8s.io"),
             _ => return None,
         };
-        cx.list("APIService", "")
-            .iter()
-            .all(|api| api.text("spec.group") != group)
-            .then(|| (metric[field].text("metric.name"), group))
+        cx.list("APIService", "").iter().all(|api| text!(api, APIService.spec.group) != group).then_some((name, group))
     });
     if let Some((metric, group)) = api {
         let finding =
             problem!("{} is unavailable, because no adapter serves the API {group}", cx.its(scaler, &format!("metric {metric}")));
         return vec![finding.remedy("install a metrics adapter, such as prometheus-adapter or KEDA")];
     }
-    let is_new = cx.seconds_since(failed.time("lastTransitionTime").unwrap_or(0)) < USUAL;
-    let own = problem!("{} reports {}: {}", cx.it(scaler), failed.text("reason"), message(failed.text("message")));
+    let is_new = cx.seconds_since(failed.changed_us.unwrap_or(0)) < USUAL;
+    let own = problem!("{} reports {}: {}", cx.it(scaler), failed.reason, message(&failed.message));
     found.extend(found.is_empty().then(|| own.lowered(is_new, Severity::InProgress)));
     found
 }
 
 fn limited(cx: &Context, scaler: &Object) -> Option<Finding> {
-    let (limit, it) = (Some(scaler.condition("ScalingLimited")).filter(|one| one["status"] == "True"), cx.it(scaler));
-    let maximum = scaler.number("spec.maxReplicas");
-    if maximum == scaler.number("spec.minReplicas") {
+    let (limit, it) = (Some(scaler.condition("ScalingLimited")).filter(|one| one.status == "True"), cx.it(scaler));
+    let own = get!(scaler, HorizontalPodAutoscaler)?;
+    let maximum = i64::from(own.spec.max_replicas);
+    if maximum == number!(own.spec.min_replicas) {
         return Some(
             note!("{it} cannot scale, because minReplicas and maxReplicas are both {maximum}").remedy("raise maxReplicas"),
         );
     }
-    if limit.is_some_and(|limit| limit["reason"] == "TooManyReplicas") {
+    if limit.is_some_and(|limit| limit.reason == "TooManyReplicas") {
         return Some(note!("{it} is capped at its maxReplicas of {maximum}").remedy("raise maxReplicas"));
     }
-    let is_held = scaler.condition("AbleToScale")["reason"] == "ScaleDownStabilized"
-        && scaler.number("status.currentReplicas") > scaler.number("spec.minReplicas");
-    let window = scaler.at("spec.behavior.scaleDown.stabilizationWindowSeconds").as_i64().unwrap_or(300);
+    let is_held = scaler.condition("AbleToScale").reason == "ScaleDownStabilized"
+        && number!(own.status.current_replicas) > number!(own.spec.min_replicas);
+    let window = get!(own.spec.behavior.scale_down.stabilization_window_seconds).copied().unwrap_or(300);
     is_held.then(|| note!("{it} scales down only after its stabilization window of {}", counted(window, "second")))
 }

@@ -2,7 +2,7 @@
 
 use balsa_proto::steps::Stage;
 
-use crate::object::{Fields as _, Object};
+use crate::object::Object;
 use crate::upstream;
 use crate::why::engine::Check::{Many, One};
 use crate::why::engine::{Context, Rule, rule};
@@ -25,15 +25,11 @@ pub const RULES: &[Rule] = &[
 /// Seconds that the controller may be late.
 const LATE: i64 = 10;
 
-fn is_finished(job: &Object) -> bool {
-    job.has_condition("Complete") || job.has_condition("Failed")
-}
-
 fn suspended(cx: &Context, object: &Object) -> Option<Finding> {
-    (object.at("spec.suspend") == true && !is_finished(object)).then(|| {
+    (is_true!(object, [Job, CronJob].spec.suspend) && !object.is_finished()).then(|| {
         let children = if object.kind() == "Job" { "pods" } else { "jobs" };
         note!("{} is suspended (spec.suspend), so it starts no {children}", cx.it(object))
-            .since(change::named(cx, object, "spec.suspend", "suspended it"))
+            .since(change::named(cx, object, path!(Job.spec.suspend), "suspended it"))
             .remedy(format!("`kubectl patch {} -p '{{\"spec\":{{\"suspend\":false}}}}'`", object.arguments()))
             .explaining()
     })
@@ -42,7 +38,7 @@ fn suspended(cx: &Context, object: &Object) -> Option<Finding> {
 /// The finding of the last pod that failed, from the record if the Job has deleted it.
 fn last_failure(cx: &Context, job: &Object) -> Option<Finding> {
     let failed: Vec<&Object> =
-        cx.owned(job, "Pod").into_iter().filter(|pod| pod.text("status.phase") == "Failed" && !pod.is_terminating()).collect();
+        cx.owned(job, "Pod").into_iter().filter(|pod| pod.phase() == "Failed" && !pod.is_terminating()).collect();
     pods::findings(cx, &failed).into_iter().next().or_else(|| {
         let name = cx.history_of(job)?.steps_of(Stage::Event).rev().find_map(|step| upstream::created_pod(&step.message))?;
         let pod = pods::last_state(cx.catalog.by_id("Pod")?, cx.history("Pod", job.namespace(), name)?)?;
@@ -52,37 +48,34 @@ fn last_failure(cx: &Context, job: &Object) -> Option<Finding> {
 }
 
 fn job_failed(cx: &Context, job: &Object) -> Option<Finding> {
-    let failed = ["Failed", "FailureTarget"].map(|kind| job.condition(kind)).into_iter().find(|one| one["status"] == "True")?;
+    let failed = ["Failed", "FailureTarget"].map(|kind| job.condition(kind)).into_iter().find(|one| one.status == "True")?;
     let (it, pod) = (cx.it(job), last_failure(cx, job));
-    let (limit, remedy) = match failed.text("reason") {
+    let (limit, remedy) = match failed.reason.as_str() {
         "BackoffLimitExceeded" => (
-            format!("{it} reached its backoffLimit of {}", job.number("spec.backoffLimit")),
+            format!("{it} reached its backoffLimit of {}", number!(job, Job.spec.backoff_limit)),
             "correct the failure, then create the Job again",
         ),
         "DeadlineExceeded" => (
-            format!("{it} exceeded its activeDeadlineSeconds of {}", job.number("spec.activeDeadlineSeconds")),
+            format!("{it} exceeded its activeDeadlineSeconds of {}", number!(job, Job.spec.active_deadline_seconds)),
             "raise activeDeadlineSeconds, and create the Job again",
         ),
         "PodFailurePolicy" => {
             (format!("{} ended it without a retry", cx.its(job, "podFailurePolicy")), "correct the failure, or the policy")
         }
-        reason => (
-            format!("{it} ended with {reason} ({})", message(failed.text("message"))),
-            "correct the failure, then create the Job again",
-        ),
+        reason => {
+            (format!("{it} ended with {reason} ({})", message(&failed.message)), "correct the failure, then create the Job again")
+        }
     };
     let Some(pod) = pod else { return Some(problem!("{limit}").remedy(remedy)) };
     let Finding { change, evidence, output, remedies, .. } = pod.clone();
-    let (cause, joint) = (
-        Finding { change: None, ..pod }.statement(),
-        if failed["reason"] == "DeadlineExceeded" { "; earlier," } else { " after" },
-    );
+    let (cause, joint) =
+        (Finding { change: None, ..pod }.statement(), if failed.reason == "DeadlineExceeded" { "; earlier," } else { " after" });
     let remedies = remedies.into_iter().map(|remedy| format!("{remedy}; then create the Job again")).collect();
     Some(Finding { change, evidence, output, remedies, ..problem!("{limit}{joint} {cause}") })
 }
 
 fn no_parallelism(cx: &Context, job: &Object) -> Option<Finding> {
-    (job.at("spec.parallelism") == 0 && !is_finished(job)).then(|| {
+    (get!(job, Job.spec.parallelism) == Some(&0) && !job.is_finished()).then(|| {
         note!("{} is 0, so it starts no pods", cx.its(job, "parallelism"))
             .remedy("set spec.parallelism to 1 or more")
             .explaining()
@@ -93,15 +86,15 @@ fn never_due(cx: &Context, cron: &Object) -> Option<Finding> {
     due_after(cron, cx.now_us())?.is_none().then(|| {
         problem!(
             "{} is never due, because no such date exists",
-            cx.its(cron, &format!("schedule \"{}\"", cron.text("spec.schedule")))
+            cx.its(cron, &format!("schedule \"{}\"", text!(cron, CronJob.spec.schedule)))
         )
         .remedy("correct it; its fields are minute, hour, day of the month, month and day of the week")
     })
 }
 
 fn runs_skipped(cx: &Context, cron: &Object) -> Option<Finding> {
-    let due = overdue(cx, cron).filter(|_| cron.text("spec.concurrencyPolicy") == "Forbid")?;
-    let job = cx.owned(cron, "Job").into_iter().find(|job| !is_finished(job))?;
+    let due = overdue(cx, cron).filter(|_| text!(cron, CronJob.spec.concurrency_policy) == "Forbid")?;
+    let job = cx.owned(cron, "Job").into_iter().find(|job| !job.is_finished())?;
     let skips = format!("{} skips its runs (concurrencyPolicy Forbid) while {job} is still active", cx.it(cron));
     if let Some(stuck) = cx.findings(job).into_iter().find(|finding| finding.severity == Severity::Problem) {
         return Some(Finding { effect: Some(skips), ..stuck });
@@ -116,13 +109,13 @@ fn runs_skipped(cx: &Context, cron: &Object) -> Option<Finding> {
 }
 
 fn runs_replaced(cx: &Context, cron: &Object) -> Option<Finding> {
-    (cron.text("spec.concurrencyPolicy") == "Replace").then_some(())?;
-    let finished = cx.owned(cron, "Job").into_iter().filter(|job| is_finished(job)).map(Object::created_us);
-    let since = finished.chain(cron.time("status.lastSuccessfulTime")).chain([cron.created_us()]).max()?;
+    (text!(cron, CronJob.spec.concurrency_policy) == "Replace").then_some(())?;
+    let finished = cx.owned(cron, "Job").into_iter().filter(|job| job.is_finished()).map(Object::created_us);
+    let since = finished.chain(time!(cron, CronJob.status.last_successful_time)).chain([cron.created_us()]).max()?;
     // A run was started after that, and has not been seen to finish before a later one began.
-    let is_replaced =
-        due_after(cron, since)?? < cron.time("status.lastScheduleTime")? && cx.event(cron, "SuccessfulDelete").is_some();
-    (is_replaced && cron.at("spec.successfulJobsHistoryLimit") != 0).then(|| {
+    let is_replaced = due_after(cron, since)?? < time!(cron, CronJob.status.last_schedule_time)?
+        && cx.event(cron, "SuccessfulDelete").is_some();
+    (is_replaced && get!(cron, CronJob.spec.successful_jobs_history_limit) != Some(&0)).then(|| {
         problem!(
             "{} do not finish, because concurrencyPolicy Replace deletes each one when the next is due",
             cx.its(cron, "jobs")
@@ -134,7 +127,7 @@ fn runs_replaced(cx: &Context, cron: &Object) -> Option<Finding> {
 
 /// The jobs that are active, and the last one that finished.
 fn last_job(cx: &Context, cron: &Object) -> Vec<Finding> {
-    let (finished, active): (Vec<&Object>, Vec<&Object>) = cx.owned(cron, "Job").into_iter().partition(|job| is_finished(job));
+    let (finished, active): (Vec<&Object>, Vec<&Object>) = cx.owned(cron, "Job").into_iter().partition(|job| job.is_finished());
     let newest = |jobs: Vec<&'_ Object>| {
         jobs.into_iter().max_by_key(|job| job.created_us()).map(|job| cx.findings(job)).unwrap_or_default()
     };
@@ -147,7 +140,8 @@ fn last_job(cx: &Context, cron: &Object) -> Vec<Finding> {
 
 fn run_missed(cx: &Context, cron: &Object) -> Option<Finding> {
     let due = overdue(cx, cron).filter(|due| cx.seconds_since(*due) > LATE)?;
-    let deadline = cron.at("spec.startingDeadlineSeconds").as_i64().filter(|deadline| cx.seconds_since(due) > *deadline)?;
+    let deadline =
+        get!(cron, CronJob.spec.starting_deadline_seconds).copied().filter(|deadline| cx.seconds_since(due) > *deadline)?;
     let finding = problem!(
         "{} missed the run that was due {} ago, because it could not start within its startingDeadlineSeconds of {deadline}",
         cx.it(cron),

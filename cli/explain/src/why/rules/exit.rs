@@ -3,7 +3,6 @@
 use balsa_proto::steps::Stage;
 
 use super::POD;
-use crate::object::Fields as _;
 use crate::upstream;
 use crate::why::container::Container;
 use crate::why::engine::{Check, Rule, rule};
@@ -37,8 +36,9 @@ fn killed_by_fault(container: &Container) -> Option<Finding> {
 
 fn out_of_memory(container: &Container) -> Option<Finding> {
     let exit = container.exit().filter(|exit| exit.reason == "OOMKilled")?;
-    let limit = [container.spec, container.pod.at("spec")].into_iter().find_map(|one| one.at("resources.limits.memory").as_str());
-    let defaults = container.pod["metadata"]["annotations"]["kubernetes.io/limit-ranger"].as_str().unwrap_or_default();
+    let limits = [map!(container.spec.resources.limits), map!(container.pod, Pod.spec.resources.limits)];
+    let limit = limits.into_iter().find_map(|limits| Some(&limits.get("memory")?.0));
+    let defaults = map!(container.pod, metadata.annotations).get("kubernetes.io/limit-ranger").map_or("", String::as_str);
     let source =
         if upstream::has_default_memory_limit(defaults, container.name()) { ", the default of a LimitRange" } else { "" };
     let finding = match limit {
@@ -52,7 +52,7 @@ fn out_of_memory(container: &Container) -> Option<Finding> {
 }
 
 fn post_start_hook(container: &Container) -> Option<Finding> {
-    let exit = container.exit().filter(|_| container.spec.at("lifecycle.postStart").is_object())?;
+    let exit = container.exit().filter(|_| get!(container.spec.lifecycle.post_start).is_some())?;
     let recorded = container.steps(Stage::PostStart).rfind(|step| step.failed && exit.includes(step.began_us));
     let error = recorded.map(|step| format!(": {}", message(upstream::hook_error(&step.message))));
     let error = error.or_else(|| container.event("FailedPostStartHook", |at, _| exit.includes(at).then(String::new)))?;
@@ -72,15 +72,14 @@ fn killed_by_probe(container: &Container) -> Option<Finding> {
         // An Event has only the time of its last repetition.
         let is_recent =
             |at: i64, said: &str| (upstream::is_killed_by(said, kind) && at >= exit.started_us - 1_000_000).then_some(());
-        container.spec[format!("{kind}Probe")].is_object() && (container.event("Killing", is_recent).is_some() || is_recorded())
+        container.probe(kind).is_some() && (container.event("Killing", is_recent).is_some() || is_recorded())
     };
     let kind = ["liveness", "startup"].into_iter().find(is_killer)?;
     let failure = probes::failure(container, kind);
     let mut finding = problem!("{container} was killed {} because its {}", after(exit.seconds()), failure.text);
     finding.remedies = failure.remedies;
     if failure.may_be_slow {
-        let probe = &container.spec[format!("{kind}Probe")];
-        let limit = probes::patience(probe);
+        let limit = probes::patience(container.probe(kind)?);
         finding.cause += &format!("; the probe allows only about {limit} s for startup");
         finding = finding.remedy(if kind == "startup" {
             "raise its failureThreshold"

@@ -1,15 +1,19 @@
 //! References of webhooks, APIServices and RBAC bindings; and any other kind by its owned objects, conditions and events.
 
-use serde_json::Value;
+use k8s_openapi::api::admissionregistration::v1::ServiceReference;
 
+use crate::content::Condition;
 use crate::facts::event_time;
-use crate::object::{Fields as _, Object};
+use crate::object::Object;
 use crate::why::engine::Check::{Many, One};
 use crate::why::engine::{Context, Rule, rule};
 use crate::why::finding::{Finding, Severity};
 use crate::why::state::{bad_conditions, last_write};
 use crate::why::{ports, references};
 use crate::words::message;
+
+/// Runs before all others, which would take the object's fields for absent.
+pub const UNDECODABLE: Rule = rule("undecodable", &[], "", One(undecodable));
 
 pub const RULES: &[Rule] = &[
     rule(
@@ -45,20 +49,19 @@ const WITH_RULES: [&str; 9] = [
     "HorizontalPodAutoscaler",
 ];
 
+fn undecodable(cx: &Context, object: &Object) -> Option<Finding> {
+    let error = message(object.error()?);
+    let finding = problem!("{} cannot be decoded, so it was not examined: {error}", cx.it(object)).external();
+    Some(finding.remedy(format!("correct that value; `kubectl get {} -o yaml` shows the object", object.arguments())))
+}
+
 fn api_backend(cx: &Context, object: &Object) -> Vec<Finding> {
-    let webhooks = object
-        .list("webhooks")
-        .iter()
-        .map(|one| (format!("webhook {}", one.text("name")), one.at("clientConfig.service"), one["failurePolicy"] == "Ignore"));
-    let api =
-        (format!("the API {}/{}", object.text("spec.group"), object.text("spec.version")), object.at("spec.service"), false);
-    let of_backend = |(user, service, is_optional): (String, &Value, bool)| {
-        let (namespace, name) = (service.text("namespace"), service.text("name"));
+    let of_backend = |user: String, namespace: &str, name: &str, port: Option<i32>, is_optional: bool| {
         let Some(backend) = cx.get("Service", namespace, name) else {
             let missing = references::missing(cx, &format!("{user} is served by"), "Service", namespace, name);
             return Vec::from_iter(missing.map(|finding| finding.lowered(is_optional, Severity::Note)));
         };
-        let port = backend.list("spec.ports").iter().find(|port| port["port"] == service["port"]).unwrap_or(&Value::Null);
+        let port = list!(backend, Service.spec.ports).iter().find(|one| Some(one.port) == port);
         let mut found = ports::findings_for(cx, backend, port);
         // Every request fails while there is no backend, whatever the reason.
         for finding in found.iter_mut().filter(|finding| finding.explains_state) {
@@ -68,26 +71,41 @@ fn api_backend(cx: &Context, object: &Object) -> Vec<Finding> {
         }
         found.into_iter().map(|finding| finding.lowered(is_optional, Severity::Note)).collect()
     };
-    webhooks.chain([api]).filter(|(_, service, _)| service.is_object()).flat_map(of_backend).collect()
+    if let Some(api) = get!(object, APIService.spec)
+        && let Some(service) = &api.service
+    {
+        let user = format!("the API {}/{}", text!(api.group), text!(api.version));
+        return of_backend(user, text!(service.namespace), text!(service.name), service.port, false);
+    }
+    let found = webhooks(object).filter_map(|(name, service, policy)| {
+        service.map(|one| of_backend(format!("webhook {name}"), &one.namespace, &one.name, one.port, policy == "Ignore"))
+    });
+    found.flatten().collect()
+}
+
+/// The name, the Service and the failurePolicy of each webhook of a configuration.
+pub fn webhooks(object: &Object) -> impl Iterator<Item = (&String, Option<&ServiceReference>, &str)> {
+    let mutating = list!(object, MutatingWebhookConfiguration.webhooks).iter();
+    let validating = list!(object, ValidatingWebhookConfiguration.webhooks).iter();
+    let mutating = mutating.map(|one| (&one.name, get!(one.client_config.service), text!(one.failure_policy)));
+    mutating.chain(validating.map(|one| (&one.name, get!(one.client_config.service), text!(one.failure_policy))))
 }
 
 fn binding(cx: &Context, binding: &Object) -> Option<Finding> {
     // Kubernetes' own bindings name accounts that exist only where each controller has its own.
-    (binding["metadata"]["labels"]["kubernetes.io/bootstrapping"].is_null()).then_some(())?;
-    let (it, role) = (cx.it(binding), binding.at("roleRef"));
-    let missing_role = references::missing(
-        cx,
-        &format!("{it} grants nothing, because it refers to"),
-        role.text("kind"),
-        binding.namespace(),
-        role.text("name"),
-    );
-    missing_role.or_else(|| {
-        let mut accounts = binding.list("subjects").iter().filter(|subject| subject["kind"] == "ServiceAccount");
-        let namespace = |subject: &'_ Value| subject["namespace"].as_str().unwrap_or_else(|| binding.namespace()).to_owned();
-        let missing = accounts
-            .find_map(|one| references::missing(cx, &format!("{it} binds"), "ServiceAccount", &namespace(one), one.text("name")));
-        missing.map(|finding| finding.severity(Severity::Note))
+    if binding.labels().contains_key("kubernetes.io/bootstrapping") {
+        return None;
+    }
+    let it = cx.it(binding);
+    let role = get!(binding, [RoleBinding, ClusterRoleBinding].role_ref)?;
+    let user = format!("{it} grants nothing, because it refers to");
+    references::missing(cx, &user, &role.kind, binding.namespace(), &role.name).or_else(|| {
+        let mut accounts =
+            list!(binding, [RoleBinding, ClusterRoleBinding].subjects).iter().filter(|one| one.kind == "ServiceAccount");
+        accounts.find_map(|one| {
+            let namespace = one.namespace.as_deref().unwrap_or_else(|| binding.namespace());
+            Some(references::missing(cx, &format!("{it} binds"), &one.kind, namespace, &one.name)?.severity(Severity::Note))
+        })
     })
 }
 
@@ -106,26 +124,21 @@ fn owned_objects(cx: &Context, owner: &Object) -> Vec<Finding> {
     children.flat_map(|child| cx.obstacles(child)).map(|finding| finding.evidence(own.clone())).collect()
 }
 
-fn described(condition: &Value) -> String {
-    let parts = [condition.text("reason").to_owned(), message(condition.text("message"))];
+fn described(condition: &Condition) -> String {
+    let parts = [condition.reason.to_owned(), message(&condition.message)];
     let detail: Vec<String> = parts.into_iter().filter(|part| !part.is_empty()).collect();
     let detail = if detail.is_empty() { String::new() } else { format!(" ({})", detail.join(": ")) };
-    format!("{}={}{detail}", condition.text("type"), condition.text("status"))
+    format!("{}={}{detail}", condition.type_, condition.status)
 }
 
 fn conditions(cx: &Context, object: &Object) -> Option<Finding> {
     (!WITH_RULES.contains(&object.kind())).then_some(())?;
     let remedy = "fix the error above, or read the log of its controller";
     // A summary such as Ready says least.
-    let Some(bad) = bad_conditions(object).max_by_key(|one| (one["type"] != "Ready", one["message"].is_string())) else {
-        let phase = ["status.phase", "status.state"]
-            .map(|path| object.text(path))
-            .into_iter()
-            .find(|phase| matches!(*phase, "Failed" | "Error"));
-        let said = message(object.text("status.message"));
-        return phase
-            .filter(|_| object.resource.is_custom)
-            .map(|phase| problem!("{} is in the phase {phase} ({said})", cx.it(object)).remedy(remedy));
+    let Some(bad) = bad_conditions(object).max_by_key(|one| (one.type_ != "Ready", !one.message.is_empty())) else {
+        let custom = get!(object, Other).filter(|_| object.resource.is_custom)?;
+        let phase = custom.phases.iter().find(|phase| matches!(phase.as_str(), "Failed" | "Error"))?;
+        return Some(problem!("{} is in the phase {phase} ({})", cx.it(object), message(&custom.message)).remedy(remedy));
     };
     let others = bad_conditions(object).filter(|other| *other != bad).map(|other| format!("it also has {}", described(other)));
     let finding = problem!("{} reports {}", cx.it(object), described(bad)).evidence(others).remedy(remedy);
@@ -133,25 +146,17 @@ fn conditions(cx: &Context, object: &Object) -> Option<Finding> {
 }
 
 fn not_reconciled(cx: &Context, object: &Object) -> Option<Finding> {
+    let custom = get!(object, Other).filter(|_| object.resource.is_custom)?;
     let changed = last_write(object);
-    object.resource.is_custom.then_some(())?;
-    let definition = cx.get("CustomResourceDefinition", "", &object.resource.qualified())?;
-    let has_status = definition.list("spec.versions").iter().any(|version| version.at("subresources.status").is_object());
-    let generation = object.number("metadata.generation");
-    let observed = object
-        .list("status.conditions")
-        .iter()
-        .chain([object.at("status")])
-        .filter_map(|one| one["observedGeneration"].as_i64())
-        .max();
-    let finding = match observed {
+    let generation = number!(object, metadata.generation);
+    let finding = match custom.observed_generation {
         Some(observed) if observed < generation => problem!(
             "no controller has seen {} (generation {generation}, observedGeneration {observed})",
             cx.its(object, "last change")
         )
         .lowered(cx.seconds_since(changed) < USUAL, Severity::InProgress),
         // Some kinds are only configuration.
-        None if has_status && object.at("status").is_null() => {
+        None if object.resource.has_status && !custom.has_status => {
             note!("no controller has written {}; its operator may not be running", cx.its(object, "status"))
         }
         _ => return None,
@@ -166,7 +171,7 @@ fn warning(cx: &Context, object: &Object) -> Option<Finding> {
         .events(object)
         .into_iter()
         .next()
-        .filter(|event| event["type"] == "Warning" && cx.seconds_since(event_time(event)) < RECENT)?;
-    let (reason, said) = (event.text("reason"), message(event.text("message")));
+        .filter(|event| text!(event.type_) == "Warning" && cx.seconds_since(event_time(event)) < RECENT)?;
+    let (reason, said) = (text!(event.reason), message(text!(event.message)));
     Some(note!("{} is a warning from {} ago ({reason}: {said})", cx.its(object, "last event"), cx.age(event_time(event))))
 }

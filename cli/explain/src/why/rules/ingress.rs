@@ -1,9 +1,11 @@
 //! Ingresses.
 
-use serde_json::{Value, json};
+use balsa_api::classes;
+use k8s_openapi::api::core::v1;
+use k8s_openapi::api::networking::v1::{HTTPIngressPath, IngressServiceBackend};
 
 use crate::facts::event_time;
-use crate::object::{Fields as _, Object};
+use crate::object::Object;
 use crate::why::engine::Check::{Many, One};
 use crate::why::engine::{Context, Rule, rule};
 use crate::why::finding::{Finding, Severity};
@@ -21,41 +23,36 @@ pub const RULES: &[Rule] = &[
     rule("ingress-address", INGRESS, "", Many(address)),
 ];
 
-/// The controller of the built-in class, and its proxy's name in `kube-system`.
-const BUILT_IN: &str = "balsa.dev/ingress";
+/// The name of the built-in proxy in `kube-system`.
 const PROXY: &str = "balsa-ingress";
 /// Seconds within which a controller gives an Ingress its address.
 const USUAL: i64 = 60;
 
 fn class_name(ingress: &Object) -> Option<&str> {
-    ingress
-        .at("spec.ingressClassName")
-        .as_str()
-        .or_else(|| ingress["metadata"]["annotations"]["kubernetes.io/ingress.class"].as_str())
+    classes::named_by(get!(ingress, Ingress)?)
 }
 
 fn class_of<'c>(cx: &'c Context, ingress: &Object) -> Option<&'c Object> {
-    let is_default = |class: &Object| class["metadata"]["annotations"]["ingressclass.kubernetes.io/is-default-class"] == "true";
-    cx.list("IngressClass", "")
-        .iter()
-        .find(|class| class_name(ingress).map_or_else(|| is_default(class), |name| class.name() == name))
+    let applies = |class| classes::applies(class, class_name(ingress));
+    cx.list("IngressClass", "").iter().find(|class| get!(class, IngressClass).is_some_and(applies))
 }
 
 fn is_built_in(cx: &Context, ingress: &Object) -> bool {
-    class_of(cx, ingress).is_some_and(|class| class.text("spec.controller") == BUILT_IN)
+    class_of(cx, ingress).is_some_and(|class| text!(class, IngressClass.spec.controller) == classes::INGRESS_CONTROLLER)
 }
 
 fn class(cx: &Context, ingress: &Object) -> Option<Finding> {
-    (ingress.list("status.loadBalancer.ingress").is_empty() && !is_built_in(cx, ingress)).then_some(())?;
+    (list!(ingress, Ingress.status.load_balancer.ingress).is_empty() && !is_built_in(cx, ingress)).then_some(())?;
     let it = cx.it(ingress);
     let finding = match (class_of(cx, ingress), class_name(ingress)) {
         // Some controllers serve an Ingress without writing its status.
-        (Some(class), _) => {
-            problem!("the controller {} of {class} has not assigned an address to {it}", class.text("spec.controller"))
-                .likely()
-                .remedy("check that this controller is installed and running")
-                .lowered(cx.seconds_since(ingress.created_us()) < USUAL, Severity::InProgress)
-        }
+        (Some(class), _) => problem!(
+            "the controller {} of {class} has not assigned an address to {it}",
+            text!(class, IngressClass.spec.controller)
+        )
+        .likely()
+        .remedy("check that this controller is installed and running")
+        .lowered(cx.seconds_since(ingress.created_us()) < USUAL, Severity::InProgress),
         (None, Some(name)) => {
             references::missing(cx, &format!("no controller serves {it}, because it names"), "IngressClass", "", name)?
         }
@@ -81,26 +78,24 @@ fn certificate(cx: &Context, ingress: &Object) -> Vec<Finding> {
             let written = state::last_write(cx.get("Secret", ingress.namespace(), name)?).max(state::last_write(ingress));
             let event = cx
                 .event(ingress, "InvalidCertificate")
-                .filter(|event| event_time(event) > written && event.text("message").contains(name))?;
+                .filter(|event| event_time(event) > written && text!(event.message).contains(name))?;
             Some(
-                problem!("{} is not used: {}", cx.its(ingress, "TLS certificate"), message(event.text("message")))
+                problem!("{} is not used: {}", cx.its(ingress, "TLS certificate"), message(text!(event.message)))
                     .remedy("recreate the Secret with `kubectl create secret tls`"),
             )
         })?;
         // A controller such as cert-manager may be issuing it.
-        let is_issued = ingress
-            .at("metadata.annotations")
-            .as_object()
-            .is_some_and(|all| all.keys().any(|key| key.starts_with("cert-manager.io/")));
+        let is_issued = map!(ingress, metadata.annotations).keys().any(|key| key.starts_with("cert-manager.io/"));
         Some(finding.part("tls").lowered(is_issued && cx.seconds_since(ingress.created_us()) < USUAL, Severity::InProgress))
     };
-    ingress.list("spec.tls").iter().filter_map(|tls| of_secret(tls["secretName"].as_str()?)).collect()
+    list!(ingress, Ingress.spec.tls).iter().filter_map(|tls| of_secret(get!(tls.secret_name)?)).collect()
 }
 
 /// Host and path of each rule, with its backend.
-fn routes(ingress: &Value) -> impl Iterator<Item = (String, &Value)> {
-    let paths = ingress.list("spec.rules").iter().flat_map(|rule| rule.list("http.paths").iter().map(move |path| (rule, path)));
-    paths.map(|(rule, path)| (format!("{}{}", rule.text("host"), path.text("path")), path))
+fn routes(ingress: &Object) -> impl Iterator<Item = (String, &HTTPIngressPath)> {
+    let paths =
+        list!(ingress, Ingress.spec.rules).iter().flat_map(|rule| list!(rule.http.paths).iter().map(move |path| (rule, path)));
+    paths.map(|(rule, path)| (format!("{}{}", text!(rule.host), text!(path.path)), path))
 }
 
 /// The controller's Event says that there is a conflict; the objects say whether it still exists.
@@ -112,7 +107,7 @@ fn conflict(cx: &Context, ingress: &Object) -> Option<Finding> {
     older.flat_map(|other| routes(other).map(move |route| (other, route))).find_map(|(other, (place, path))| {
         routes(ingress).find(|(own, own_path)| {
             own.trim_end_matches('/') == place.trim_end_matches('/')
-                && (own_path["pathType"] == "Exact") == (path["pathType"] == "Exact")
+                && (own_path.path_type == "Exact") == (path.path_type == "Exact")
         })?;
         let finding = problem!(
             "{} is ignored, because the older {} has the same host and path",
@@ -124,60 +119,57 @@ fn conflict(cx: &Context, ingress: &Object) -> Option<Finding> {
 }
 
 fn backend(cx: &Context, ingress: &Object) -> Vec<Finding> {
-    let rules = routes(ingress).map(|(place, path)| (format!("rule for {place}"), path.at("backend.service")));
-    let all = rules.chain([("default backend".to_owned(), ingress.at("spec.defaultBackend.service"))]);
-    let of_backend = |(rule, backend): (String, &Value)| {
-        let (name, sends) = (backend.text("name"), format!("{} sends requests to", cx.its(ingress, &rule)));
+    let rules = routes(ingress).map(|(place, path)| (format!("rule for {place}"), get!(path.backend.service)));
+    let all = rules.chain([("default backend".to_owned(), get!(ingress, Ingress.spec.default_backend.service))]);
+    let of_backend = |(rule, backend): (String, &IngressServiceBackend)| {
+        let (name, sends) = (backend.name.as_str(), format!("{} sends requests to", cx.its(ingress, &rule)));
         let Some(service) = cx.get("Service", ingress.namespace(), name) else {
             return Vec::from_iter(
                 references::missing(cx, &sends, "Service", ingress.namespace(), name).map(|finding| finding.part(name)),
             );
         };
-        let (all, wanted) = (service.list("spec.ports"), &backend["port"]);
-        let port = all.iter().find(|port| {
-            if wanted["name"].is_string() { port["name"] == wanted["name"] } else { port["port"] == wanted["number"] }
-        });
+        let all = list!(service, Service.spec.ports);
+        let port_name = get!(backend.port.name);
+        let number = number!(backend.port.number);
+        let port = all
+            .iter()
+            .find(|port| if port_name.is_some() { port.name.as_ref() == port_name } else { i64::from(port.port) == number });
         let Some(port) = port else {
-            let named = |port: &Value| {
-                port["name"].as_str().map_or_else(|| port.scalar("port"), |name| format!("{} ({name})", port["port"]))
+            let named = |one: &v1::ServicePort| {
+                get!(one.name).map_or_else(|| one.port.to_string(), |name| format!("{} ({name})", one.port))
             };
-            let finding = problem!(
-                "{sends} port {}{} of {service}, which has only port {}",
-                wanted.scalar("number"),
-                wanted.text("name"),
-                listed(all.iter().map(named))
-            );
+            let wanted = port_name.cloned().unwrap_or_else(|| number.to_string());
+            let finding = problem!("{sends} port {wanted} of {service}, which has only port {}", listed(all.iter().map(named)));
             let finding = finding.part(name).remedy("name the Service's port, not the container's");
-            return if service.text("spec.type") == "ExternalName" { cx.findings(service) } else { vec![finding] };
+            return if text!(service, Service.spec.type_) == "ExternalName" { cx.findings(service) } else { vec![finding] };
         };
-        let proxies =
-            if is_built_in(cx, ingress) { cx.labelled("Pod", "kube-system", &json!({"app": PROXY})) } else { Vec::new() };
-        let blocked = proxies
-            .first()
-            .zip(ports::sample(cx, service).first())
-            .and_then(|(proxy, pod)| policies::between(cx, proxy, pod, ports::protocol(port), ports::target(port, pod)?));
-        let mut found = ports::findings_for(cx, service, port);
+        let labels = [("app".to_owned(), PROXY.to_owned())].into();
+        let proxies = if is_built_in(cx, ingress) { cx.labelled("Pod", "kube-system", &labels) } else { Vec::new() };
+        let blocked = proxies.first().zip(ports::sample(cx, service).first()).and_then(|(proxy, pod)| {
+            policies::between(cx, proxy, pod, ports::protocol(&port.protocol), ports::target(port, pod)?)
+        });
+        let mut found = ports::findings_for(cx, service, Some(port));
         found.extend(blocked.filter(|_| found.iter().all(|finding| finding.severity != Severity::Problem)));
         found.into_iter().map(|finding| Finding { explains_state: false, ..finding }).collect()
     };
-    all.filter(|(_, backend)| backend.is_object()).flat_map(of_backend).collect()
+    all.filter_map(|(rule, backend)| Some((rule, backend?))).flat_map(of_backend).collect()
 }
 
 /// What the controller said that it ignores, since the last change.
 fn ignored(cx: &Context, ingress: &Object) -> Option<Finding> {
     let changed = state::last_write(ingress);
-    let is_checked = |event: &Object| {
-        matches!(event.text("reason"), "IngressClassNotFound" | "DuplicateRule" | "BackendNotFound" | "InvalidCertificate")
+    let is_checked = |event: &v1::Event| {
+        matches!(text!(event.reason), "IngressClassNotFound" | "DuplicateRule" | "BackendNotFound" | "InvalidCertificate")
     };
     let event = cx
         .events(ingress)
         .into_iter()
-        .find(|event| event["type"] == "Warning" && event_time(event) >= changed && !is_checked(event))?;
-    Some(note!("{} warned {} ago: {}", cx.its(ingress, "controller"), cx.age(event_time(event)), message(event.text("message"))))
+        .find(|event| text!(event.type_) == "Warning" && event_time(event) >= changed && !is_checked(event))?;
+    Some(note!("{} warned {} ago: {}", cx.its(ingress, "controller"), cx.age(event_time(event)), message(text!(event.message))))
 }
 
 fn address(cx: &Context, ingress: &Object) -> Vec<Finding> {
-    if !ingress.list("status.loadBalancer.ingress").is_empty() || !is_built_in(cx, ingress) {
+    if !list!(ingress, Ingress.status.load_balancer.ingress).is_empty() || !is_built_in(cx, ingress) {
         return Vec::new();
     }
     let mut found = cx.get("Service", "kube-system", PROXY).map(|proxy| cx.obstacles(proxy)).unwrap_or_default();

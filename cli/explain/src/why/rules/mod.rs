@@ -22,6 +22,7 @@ use super::engine::Rule;
 
 /// In the order in which they run.
 pub const RULES: &[&[Rule]] = &[
+    &[generic::UNDECODABLE],
     deletion::RULES,
     scheduling::RULES,
     pod::RULES,

@@ -1,9 +1,6 @@
 //! Nodes.
 
-use balsa_api::owners::controller;
-use balsa_api::pod::is_ready_json;
-
-use crate::object::{Fields as _, Object};
+use crate::object::Object;
 use crate::why::engine::Check::{Many, One};
 use crate::why::engine::{Context, Rule, rule};
 use crate::why::finding::{Finding, Severity};
@@ -21,19 +18,19 @@ pub const RULES: &[Rule] = &[
 ];
 
 fn fault(cx: &Context, node: &Object) -> Option<Finding> {
-    (cx.is_thorough() || !is_ready_json(node)).then(|| control_plane::active_fault(cx, node, &cx.it(node)))?
+    (cx.is_thorough() || !node.is_ready()).then(|| control_plane::active_fault(cx, node, &cx.it(node)))?
 }
 
 fn not_ready(cx: &Context, node: &Object) -> Option<Finding> {
-    if is_ready_json(node) {
+    if node.is_ready() {
         return None;
     }
     let ready = node.condition("Ready");
     let it = cx.it(node);
-    let finding = if ready["status"] == "False" {
-        problem!("{it} reports that it is not ready: {}", message(ready.text("message")))
+    let finding = if ready.status == "False" {
+        problem!("{it} reports that it is not ready: {}", message(&ready.message))
     } else {
-        let renewed = cx.get("Lease", "kube-node-lease", node.name()).and_then(|lease| lease.time("spec.renewTime"));
+        let renewed = cx.get("Lease", "kube-node-lease", node.name()).and_then(|lease| time!(lease, Lease.spec.renew_time));
         let when = renewed.map_or_else(
             || "has never sent a heartbeat".to_owned(),
             |at| format!("stopped sending heartbeats {} ago", cx.age(at)),
@@ -53,7 +50,7 @@ fn pressure(cx: &Context, node: &Object) -> Vec<Finding> {
         .into_iter()
         .filter(|kind| node.has_condition(kind));
     let finding = |kind: &str| {
-        problem!("{} has the condition {kind}: {}", cx.it(node), message(node.condition(kind).text("message")))
+        problem!("{} has the condition {kind}: {}", cx.it(node), message(&node.condition(kind).message))
             .remedy("free that resource; until then the node takes no new pods, and may evict some")
             .part(kind)
     };
@@ -62,12 +59,11 @@ fn pressure(cx: &Context, node: &Object) -> Vec<Finding> {
 
 /// On a cordoned node, the pods that cannot be evicted.
 fn drain_blocked(cx: &Context, node: &Object) -> Vec<Finding> {
-    if node.at("spec.unschedulable") != true {
+    if !is_true!(node, Node.spec.unschedulable) {
         return Vec::new();
     }
-    let is_drained = |pod: &&Object| {
-        pod.text("spec.nodeName") == node.name() && controller(pod).is_none_or(|owner| owner["kind"] != "DaemonSet")
-    };
+    let is_drained =
+        |pod: &&Object| pod.node_name() == node.name() && pod.controller().is_none_or(|owner| owner.kind != "DaemonSet");
     let of_pod = |pod: &Object| {
         let refusal = budgets::overlap(cx, pod).or_else(|| budgets::exhausted(cx, budgets::covering(cx, pod).first()?))?;
         let cause = format!("{} is cordoned, and a drain cannot evict {pod}: {}", cx.it(node), refusal.cause);
@@ -79,20 +75,18 @@ fn drain_blocked(cx: &Context, node: &Object) -> Vec<Finding> {
 }
 
 fn cordoned(cx: &Context, node: &Object) -> Option<Finding> {
-    if node.at("spec.unschedulable") == true {
+    if is_true!(node, Node.spec.unschedulable) {
         let finding = note!("{} is cordoned, so no new pods are scheduled there", cx.it(node));
         return Some(
             finding
-                .since(change::named(cx, node, "spec.unschedulable", "cordoned it"))
+                .since(change::named(cx, node, path!(Node.spec.unschedulable), "cordoned it"))
                 .remedy(format!("`kubectl uncordon {}`", node.name())),
         );
     }
-    let taints = node
-        .list("spec.taints")
+    let taints = list!(node, Node.spec.taints)
         .iter()
-        .filter(|taint| taint["effect"] != "PreferNoSchedule" && !taint.text("key").starts_with("node.kubernetes.io/"));
-    let taints = Vec::from_iter(
-        taints.map(|taint| format!("{}={}:{}", taint.text("key"), taint.text("value"), taint.text("effect")).replace("=:", ":")),
-    );
+        .filter(|taint| taint.effect != "PreferNoSchedule" && !taint.key.starts_with("node.kubernetes.io/"));
+    let taints =
+        Vec::from_iter(taints.map(|taint| format!("{}={}:{}", taint.key, text!(taint.value), taint.effect).replace("=:", ":")));
     (!taints.is_empty()).then(|| note!("{} takes only pods that tolerate the {}", cx.it(node), named("taint", &taints)))
 }

@@ -3,14 +3,11 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 
-use balsa_api::owners::controller;
-use balsa_api::pod::is_ready_json;
-use base64::prelude::{BASE64_STANDARD, Engine as _};
-use serde_json::Value;
+use k8s_openapi::api::core::v1;
 
 use super::POD;
 use super::exit::SIGKILL;
-use crate::object::{Fields as _, Object};
+use crate::object::Object;
 use crate::upstream;
 use crate::why::container::{Container, Exit};
 use crate::why::engine::{Check, Rule, rule};
@@ -49,48 +46,53 @@ fn because(container: &Container, exit: &Exit, line: &str, reason: &str) -> Find
 }
 
 /// The mount below which a line of output names a path.
-fn mount<'a>(container: &Container<'a>, line: &str) -> Option<&'a Value> {
+fn mount<'a>(container: &Container<'a>, line: &str) -> Option<&'a v1::VolumeMount> {
     let paths: Vec<&str> = line.split(|c: char| c.is_whitespace() || "'\"`:,()".contains(c)).collect();
-    let is_named = |mount: &&Value| paths.iter().any(|path| Path::new(path).starts_with(mount.text("mountPath")));
-    container.spec.list("volumeMounts").iter().filter(is_named).max_by_key(|mount| mount.text("mountPath").len())
+    let is_named = |mount: &&v1::VolumeMount| paths.iter().any(|path| Path::new(path).starts_with(&mount.mount_path));
+    list!(container.spec.volume_mounts).iter().filter(is_named).max_by_key(|mount| mount.mount_path.len())
 }
 
-fn volume<'a>(container: &Container<'a>, mount: &Value) -> &'a Value {
-    container.pod.list("spec.volumes").iter().find(|volume| volume["name"] == mount["name"]).unwrap_or(&Value::Null)
+fn volume<'a>(container: &Container<'a>, mount: &v1::VolumeMount) -> Option<&'a v1::Volume> {
+    list!(container.pod, Pod.spec.volumes).iter().find(|volume| volume.name == mount.name)
 }
 
 fn read_only_file_system(container: &Container) -> Option<Finding> {
     let (exit, line) = said(container, upstream::is_read_only)?;
     let reason = match mount(container, &line) {
         Some(mount) => {
-            let (volume, path) = (volume(container, mount), mount.text("mountPath"));
-            match ["configMap", "secret", "projected", "downwardAPI"].into_iter().find(|source| volume[source].is_object()) {
+            let (volume, path) = (volume(container, mount), mount.mount_path.as_str());
+            let files = get!(volume.config_map).and(Some("configMap")).or_else(|| get!(volume.secret).and(Some("secret")));
+            let files = files.or_else(|| get!(volume.projected).and(Some("projected")));
+            match files.or_else(|| get!(volume.downward_api).and(Some("downwardAPI"))) {
                 Some(source) => format!("{path} is a {source} volume, which is always read-only"),
-                None if mount["readOnly"] == true || volume.at("persistentVolumeClaim.readOnly") == true => {
+                None if is_true!(mount.read_only) || is_true!(volume.persistent_volume_claim.read_only) => {
                     format!("{path} is mounted readOnly")
                 }
                 None => return None,
             }
         }
-        None if container.spec.at("securityContext.readOnlyRootFilesystem") == true => "readOnlyRootFilesystem is set".to_owned(),
+        None if is_true!(container.spec.security_context.read_only_root_filesystem) => "readOnlyRootFilesystem is set".to_owned(),
         None => return None,
     };
     Some(because(container, &exit, &line, &reason).remedy("write to an emptyDir volume instead"))
 }
 
+fn numbers(text: &str) -> impl Iterator<Item = i64> {
+    text.split(|c: char| !c.is_ascii_digit()).filter_map(|number| number.parse().ok())
+}
+
 fn port_conflict(container: &Container) -> Option<Finding> {
     let (exit, line) = said(container, upstream::is_address_in_use)?;
     let Container { cx, pod, .. } = container;
-    let is_other = |status: &&Value| status["name"] != container.name() && status.at("state.running").is_object();
-    let others: Vec<&str> = pod.container_statuses().filter(is_other).map(|status| status.text("name")).collect();
-    let reason = if pod.at("spec.hostNetwork") == true {
-        format!("with hostNetwork it shares its ports with everything on {}", pod.text("spec.nodeName"))
+    let is_other = |status: &&v1::ContainerStatus| status.name != container.name() && get!(status.state.running).is_some();
+    let others: Vec<&str> = pod.container_statuses().filter(is_other).map(|status| status.name.as_str()).collect();
+    let reason = if is_true!(pod, Pod.spec.host_network) {
+        format!("with hostNetwork it shares its ports with everything on {}", pod.node_name())
     } else {
         let mut taken = BTreeSet::from_iter(cx.sockets(pod)?.iter().map(|socket| socket.port));
-        let own = format!("{line} {} {}", container.spec["ports"], container.spec["command"]);
-        if let Some(port) =
-            own.split(|c: char| !c.is_ascii_digit()).filter_map(|number| number.parse().ok()).find(|port| taken.contains(port))
-        {
+        let declared = list!(container.spec.ports).iter().map(|port| port.container_port.into());
+        let in_command = list!(container.spec.command).iter().flat_map(|word| numbers(word));
+        if let Some(port) = numbers(&line).chain(declared).chain(in_command).find(|port| taken.contains(port)) {
             taken = BTreeSet::from([port]);
         }
         (!taken.is_empty() && !others.is_empty()).then_some(())?;
@@ -107,15 +109,15 @@ fn not_permitted(container: &Container) -> Option<Finding> {
     // A database's "permission denied" is about neither a file nor a port.
     let fits = |line: &str| upstream::is_permission_denied(line) && (line.contains('/') || line.contains("bind"));
     let (exit, line) = said(container, fits).filter(|(exit, _)| exit.code != 126)?;
-    let user =
-        [container.spec, container.pod.at("spec")].into_iter().find_map(|one| one.at("securityContext.runAsUser").as_i64());
-    let lacks_group = |mount: &&Value| {
+    let of_pod = get!(container.pod, Pod.spec.security_context);
+    let user = get!(container.spec.security_context.run_as_user).or_else(|| get!(of_pod.run_as_user)).copied();
+    let lacks_group = |mount: &&v1::VolumeMount| {
         let volume = volume(container, mount);
-        container.pod.at("spec.securityContext.fsGroup").is_null() && volume["emptyDir"].is_null() && volume["hostPath"].is_null()
+        get!(of_pod.fs_group).is_none() && get!(volume.empty_dir).is_none() && get!(volume.host_path).is_none()
     };
     let (reason, remedy) = match (user.filter(|user| *user != 0), mount(container, &line).filter(lacks_group)) {
         (Some(user), Some(mount)) => (
-            format!("it runs as user {user}, and without an fsGroup the volume at {} belongs to root", mount.text("mountPath")),
+            format!("it runs as user {user}, and without an fsGroup the volume at {} belongs to root", mount.mount_path),
             "set securityContext.fsGroup",
         ),
         (Some(user), _) if line.contains("bind") => (
@@ -125,7 +127,7 @@ fn not_permitted(container: &Container) -> Option<Finding> {
         (Some(user), _) => {
             (format!("it runs as the non-root user {user} (runAsUser)"), "give that user access, or write to a volume")
         }
-        _ if container.spec.list("securityContext.capabilities.drop").is_empty() => return None,
+        _ if list!(container.spec.security_context.capabilities.drop).is_empty() => return None,
         _ => ("its securityContext drops capabilities".to_owned(), "add the capability that it needs"),
     };
     Some(because(container, &exit, &line, &reason).remedy(remedy))
@@ -134,11 +136,12 @@ fn not_permitted(container: &Container) -> Option<Finding> {
 /// Each Service puts variables such as `REDIS_PORT=tcp://10.96.0.7:6379` into the pods of its namespace.
 fn service_links(container: &Container) -> Option<Finding> {
     let Container { cx, pod, .. } = container;
-    let (exit, line) = said(container, |line| line.contains("tcp://")).filter(|_| pod.at("spec.enableServiceLinks") != false)?;
+    let (exit, line) =
+        said(container, |line| line.contains("tcp://")).filter(|_| get!(pod, Pod.spec.enable_service_links) != Some(&false))?;
     let service = cx
         .list("Service", pod.namespace())
         .iter()
-        .find(|one| line.contains(&format!("tcp://{}:", one.text("spec.clusterIP"))))?;
+        .find(|one| line.contains(&format!("tcp://{}:", text!(one, Service.spec.cluster_ip))))?;
     let variable = format!("{}_PORT", service.name().to_uppercase().replace('-', "_"));
     let reason = format!("{service} sets the variable {variable} to a URL (a service link)");
     Some(
@@ -149,17 +152,16 @@ fn service_links(container: &Container) -> Option<Finding> {
 }
 
 /// The ConfigMap or Secret behind a mount.
-fn config<'a>(container: &Container<'a>, mount: &Value) -> Option<&'a Object> {
-    let config = references::of_volume(volume(container, mount)).into_iter().next()?;
+fn config<'a>(container: &Container<'a>, mount: &v1::VolumeMount) -> Option<&'a Object> {
+    let config = references::of_volume(volume(container, mount)?).into_iter().next()?;
     container.cx.get(config.kind, container.pod.namespace(), config.name)
 }
 
 fn script_line_ends(container: &Container) -> Option<Finding> {
     let exit = container.exit()?;
-    let command = [container.spec.texts("command"), container.spec.texts("args")].concat().join(" ");
+    let command = [texts!(container.spec.command), texts!(container.spec.args)].concat().join(" ");
     let script = config(container, mount(container, &command)?)?;
-    let is_run = |key: &str, text: &Value| command.contains(key) && text.as_str().is_some_and(|text| text.contains("\r\n"));
-    let (key, _) = script.at("data").as_object()?.iter().find(|(key, text)| is_run(key, text))?;
+    let (key, _) = map!(script, ConfigMap.data).iter().find(|(key, text)| command.contains(*key) && text.contains("\r\n"))?;
     let finding =
         problem!("{container} {}, probably because {key} in {script} has Windows line endings (CRLF)", container.failed(&exit));
     Some(container.exited(&exit, finding.likely().remedy("save the script with LF line endings, and recreate the ConfigMap")))
@@ -167,12 +169,13 @@ fn script_line_ends(container: &Container) -> Option<Finding> {
 
 fn sub_path(container: &Container) -> Option<Finding> {
     let exit = container.exit()?;
-    container.spec.list("volumeMounts").iter().find_map(|mount| {
-        let (key, config) = (mount["subPath"].as_str()?, config(container, mount)?);
+    list!(container.spec.volume_mounts).iter().find_map(|mount| {
+        let (key, config) = (mount.sub_path.as_deref()?, config(container, mount)?);
         let volume = volume(container, mount);
-        let is_renamed = ["configMap.items", "secret.items", "projected.sources"].iter().any(|path| !volume.list(path).is_empty());
-        let keys = config.at("data").as_object().filter(|keys| !keys.contains_key(key) && !is_renamed && config.at("binaryData")[key].is_null())?;
-        let (path, only) = (mount.text("mountPath"), named("key", keys.keys()));
+        let has_items = !list!(volume.config_map.items).is_empty() || !list!(volume.secret.items).is_empty();
+        let is_renamed = has_items || get!(volume.projected).is_some();
+        let keys = references::keys_of(config).filter(|keys| !keys.is_empty() && !keys.contains(&key) && !is_renamed)?;
+        let (path, only) = (&mount.mount_path, named("key", keys));
         let finding = problem!("{container} {}, probably because its subPath {key} is not in {config}, which has only the {only}, so {path} is an empty directory", container.failed(&exit));
         Some(container.exited(&exit, finding.likely().remedy("set subPath to one of the keys")))
     })
@@ -181,9 +184,9 @@ fn sub_path(container: &Container) -> Option<Finding> {
 fn no_token(container: &Container) -> Option<Finding> {
     const FOLDER: &str = "/run/secrets/kubernetes.io/serviceaccount";
     let (exit, line) = said(container, |line| line.contains(FOLDER) && upstream::is_missing_file(line))?;
-    let is_mounted = container.spec.list("volumeMounts").iter().any(|mount| mount.text("mountPath").contains(FOLDER));
-    let account = format!("serviceaccount {}", container.pod.text("spec.serviceAccountName"));
-    let setter = if container.pod.at("spec.automountServiceAccountToken") == false { "the pod" } else { &account };
+    let is_mounted = list!(container.spec.volume_mounts).iter().any(|mount| mount.mount_path.contains(FOLDER));
+    let account = format!("serviceaccount {}", text!(container.pod, Pod.spec.service_account_name));
+    let setter = if get!(container.pod, Pod.spec.automount_service_account_token) == Some(&false) { "the pod" } else { &account };
     let reason = format!("{setter} has automountServiceAccountToken: false, so no token is mounted");
     (!is_mounted).then(|| because(container, &exit, &line, &reason).remedy("set automountServiceAccountToken: true in the pod"))
 }
@@ -191,10 +194,11 @@ fn no_token(container: &Container) -> Option<Finding> {
 fn unexpanded_variable(container: &Container) -> Option<Finding> {
     let (exit, line) = said(container, |line| line.contains("$("))?;
     let variable = line.split_once("$(")?.1.split_once(')')?.0;
-    let (reference, all) = (format!("$({variable})"), container.spec.list("env"));
-    let user = all.iter().position(|one| one.text("value").contains(&reference))?;
-    let place = if all[user..].iter().any(|one| one["name"] == variable) { "is defined only after it" } else { "is not defined" };
-    let reason = format!("the variable {} refers to {reference}, which {place}, so it is not expanded", all[user].text("name"));
+    let (reference, all) = (format!("$({variable})"), list!(container.spec.env));
+    let user = all.iter().position(|one| text!(one.value).contains(&reference))?;
+    let place =
+        if all[user..].iter().any(|one| text!(one.name) == variable) { "is defined only after it" } else { "is not defined" };
+    let reason = format!("the variable {} refers to {reference}, which {place}, so it is not expanded", all[user].name);
     Some(because(container, &exit, &line, &reason).remedy(format!("define {variable} earlier in env")))
 }
 
@@ -204,10 +208,12 @@ fn calls_localhost(container: &Container) -> Option<Finding> {
         |line: &str| upstream::is_refused(line) && ["localhost", "127.0.0.1", "::1"].iter().any(|host| line.contains(host));
     let (exit, line) = said(container, is_local)?;
     let Container { cx, pod, spec, .. } = container;
-    let text = format!("{line} {} {} {}", spec["env"], spec["command"], spec["args"]);
-    let numbers: BTreeSet<i64> = text.split(|c: char| !c.is_ascii_digit()).filter_map(|number| number.parse().ok()).collect();
-    let is_other = |service: &&Object| !crate::facts::has_labels(pod.at("metadata.labels"), service.at("spec.selector"));
-    let has_port = |service: &&Object| service.list("spec.ports").iter().any(|port| numbers.contains(&port.number("port")));
+    let values = list!(spec.env).iter().flat_map(|variable| &variable.value);
+    let texts = values.chain(list!(spec.command)).chain(list!(spec.args)).chain([&line]);
+    let numbers: BTreeSet<i64> = texts.flat_map(|text| numbers(text)).collect();
+    let is_other = |service: &&Object| !crate::facts::has_labels(pod.labels(), map!(service, Service.spec.selector));
+    let has_port =
+        |service: &&Object| list!(service, Service.spec.ports).iter().any(|port| numbers.contains(&i64::from(port.port)));
     let service = cx.list("Service", pod.namespace()).iter().filter(is_other).find(has_port)?;
     let reason = format!("it calls localhost, which is its own pod, instead of {service}");
     Some(because(container, &exit, &line, &reason).remedy(format!("use the host name {}", service.name())))
@@ -218,16 +224,9 @@ fn secret_newline(container: &Container) -> Option<Finding> {
     let mut secrets = references::of_environment(container.spec).into_iter().filter(|config| config.kind == "Secret");
     let (key, secret) = secrets.find_map(|config| {
         let secret = container.cx.get(config.kind, container.pod.namespace(), config.name)?;
-        let has_newline = |value: &Value| {
-            let bytes = BASE64_STANDARD.decode(value.as_str().unwrap_or_default()).unwrap_or_default();
-            bytes.iter().position(|byte| *byte == b'\n').is_some_and(|at| at + 1 == bytes.len())
-        };
-        let mut data = secret
-            .at("data")
-            .as_object()?
-            .iter()
-            .filter(|(key, _)| config.keys.is_empty() || config.keys.contains(&key.as_str()));
-        data.find(|(_, value)| has_newline(value)).map(|(key, _)| (key, secret))
+        let has_newline = |bytes: &[u8]| bytes.iter().position(|byte| *byte == b'\n').is_some_and(|at| at + 1 == bytes.len());
+        let (key, _) = map!(secret, Secret.data).iter().find(|(key, value)| config.uses(key) && has_newline(&value.0))?;
+        Some((key, secret))
     })?;
     let reason = format!("the value of {key} in {secret} ends with a newline");
     Some(because(container, &exit, &line, &reason).remedy("encode it with `echo -n`, or use stringData"))
@@ -239,9 +238,9 @@ fn claim_locked(container: &Container) -> Option<Finding> {
     let Container { cx, pod, .. } = container;
     let (claim, holder) = pods::claims(pod).find_map(|name| {
         let claim = cx.get("PersistentVolumeClaim", pod.namespace(), &name)?;
-        Some((claim, pods::using(cx, claim).find(|other| other.uid() != pod.uid() && is_ready_json(other))?))
+        Some((claim, pods::using(cx, claim).find(|other| other.uid() != pod.uid() && other.is_ready())?))
     })?;
-    let is_rollout = cx.workload(holder).uid() == cx.workload(pod).uid() && controller(holder) != controller(pod);
+    let is_rollout = cx.workload(holder).uid() == cx.workload(pod).uid() && holder.controller() != pod.controller();
     let (old, why, remedy) = match is_rollout {
         true => ("the old ", ", and RollingUpdate keeps it until the new one is ready", "set strategy.type: Recreate"),
         false => ("", "", "give each pod a claim of its own, as a StatefulSet does"),
@@ -252,10 +251,12 @@ fn claim_locked(container: &Container) -> Option<Finding> {
 
 fn hidden_by_mount(container: &Container) -> Option<Finding> {
     let (exit, line) = said(container, upstream::is_missing_file)?;
-    let mount = mount(container, &line).filter(|mount| mount["subPath"].is_null())?;
-    let (name, path) = (mount.text("name"), mount.text("mountPath"));
-    let keys = config(container, mount)
-        .and_then(|config| Some(format!(", and {config} has only {}", listed(config.at("data").as_object()?.keys()))));
+    let mount = mount(container, &line).filter(|mount| mount.sub_path.is_none())?;
+    let (name, path) = (mount.name.as_str(), mount.mount_path.as_str());
+    let keys = config(container, mount).and_then(|config| {
+        let keys = references::keys_of(config).filter(|keys| !keys.is_empty())?;
+        Some(format!(", and {config} has only {}", listed(keys)))
+    });
     let reason = format!("the volume {name}, mounted at {path}, hides the image's files there{}", keys.unwrap_or_default());
     Some(because(container, &exit, &line, &reason).remedy("add the file to the volume, or mount single files with subPath"))
 }
@@ -285,7 +286,7 @@ fn exit_code(container: &Container) -> Option<Finding> {
         _ => ("", ""),
     };
     let Container { pod, .. } = container;
-    let previous = if container.status.at("state.terminated").is_object() { "" } else { " --previous" };
+    let previous = if get!(container.status.state.terminated).is_some() { "" } else { " --previous" };
     let log =
         format!("`kubectl logs {} -n {} -c {}{previous}` has its whole output", pod.name(), pod.namespace(), container.name());
     let finding = problem!("{container} {}{meaning}{said}", container.failed(&exit));

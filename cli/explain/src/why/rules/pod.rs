@@ -1,9 +1,10 @@
 //! What is wrong with a scheduled pod as a whole: its node, an eviction, its volumes.
 
-use balsa_api::pod::{is_ready_json, is_terminal_json};
+use k8s_openapi::api::core::v1;
 
 use super::POD;
-use crate::object::{Fields as _, Object};
+use crate::object::Object;
+use crate::stage::is_being_created;
 use crate::why::engine::Check::{Many, One};
 use crate::why::engine::{Context, Rule, rule};
 use crate::why::finding::{Finding, Severity};
@@ -19,10 +20,10 @@ pub const RULES: &[Rule] = &[
 ];
 
 fn node(cx: &Context, pod: &Object) -> Vec<Finding> {
-    let name = pod.text("spec.nodeName");
+    let name = pod.node_name();
     match cx.get("Node", "", name) {
-        _ if is_terminal_json(pod) => Vec::new(),
-        Some(node) if is_ready_json(node) => Vec::new(),
+        _ if pod.is_finished() => Vec::new(),
+        Some(node) if node.is_ready() => Vec::new(),
         Some(node) => {
             let stale = format!("the status of {pod} may be out of date");
             cx.obstacles(node).into_iter().map(|finding| finding.evidence([stale.clone()])).collect()
@@ -37,41 +38,38 @@ fn node(cx: &Context, pod: &Object) -> Vec<Finding> {
 }
 
 fn fault(cx: &Context, pod: &Object) -> Option<Finding> {
-    (pods::is_active(pod) && (cx.is_thorough() || !is_ready_json(pod))).then_some(())?;
+    (pods::is_active(pod) && (cx.is_thorough() || !pod.is_ready())).then_some(())?;
     control_plane::active_fault(cx, pod, &cx.it(pod))
 }
 
 /// The node has rejected, evicted or stopped the pod.
 fn stopped(cx: &Context, pod: &Object) -> Option<Finding> {
-    let (it, said) = (cx.it(pod), message(pod.text("status.message")));
-    Some(match pod.text("status.reason") {
+    let (it, said) = (cx.it(pod), message(text!(pod, Pod.status.message)));
+    Some(match text!(pod, Pod.status.reason) {
         "" => return None,
         "Evicted" => problem!("{it} was evicted by its node: {said}")
             .remedy("raise the limit or the request that the message names, or use less"),
         "DeadlineExceeded" => problem!(
             "{it} was stopped because it ran for more than {} s (activeDeadlineSeconds)",
-            pod.number("spec.activeDeadlineSeconds")
+            number!(pod, Pod.spec.active_deadline_seconds)
         )
         .remedy("raise or remove activeDeadlineSeconds"),
         reason @ ("Terminated" | "NodeShutdown" | "NodeLost" | "Preempting") => {
             problem!("{it} was stopped by its node ({reason}): {said}").external()
         }
-        reason => problem!("{} rejected {it} ({reason}): {said}", pod.text("spec.nodeName"))
+        reason => problem!("{} rejected {it} ({reason}): {said}", pod.node_name())
             .remedy("fix the error above; without spec.nodeName, the scheduler chooses a node that fits"),
     })
 }
 
 /// Whether no container has been created yet, or none can be restarted.
 fn is_preparing(pod: &Object) -> bool {
-    let is_waiting =
-        |status: &serde_json::Value| matches!(status.text("state.waiting.reason"), "ContainerCreating" | "PodInitializing");
-    !is_terminal_json(pod) && !is_ready_json(pod) && pod.container_statuses().all(is_waiting)
+    !pod.is_finished() && !pod.is_ready() && pod.container_statuses().all(is_being_created)
 }
 
 fn volume_source(cx: &Context, pod: &Object) -> Vec<Finding> {
-    let of_volume = |volume: &serde_json::Value| {
-        let user =
-            format!("volume {}{}", volume.text("name"), if cx.is_subject(pod) { String::new() } else { format!(" of {pod}") });
+    let of_volume = |volume: &v1::Volume| {
+        let user = format!("volume {}{}", volume.name, if cx.is_subject(pod) { String::new() } else { format!(" of {pod}") });
         let mut required = references::of_volume(volume).into_iter().filter(|config| !config.is_optional);
         required.find_map(|config| references::unresolved(cx, &user, pod.namespace(), &config))
     };
@@ -84,25 +82,16 @@ fn volume_source(cx: &Context, pod: &Object) -> Vec<Finding> {
 fn setup(cx: &Context, pod: &Object) -> Option<Finding> {
     is_preparing(pod).then_some(())?;
     let (events, it) = (cx.events(pod), cx.it(pod));
-    let scheduled = pod.condition("PodScheduled").time("lastTransitionTime").unwrap_or_else(|| pod.created_us());
+    let scheduled = pod.condition("PodScheduled").changed_us.unwrap_or_else(|| pod.created_us());
     let newest = events.iter().find(|event| {
-        !matches!(event.text("reason"), "FailedScheduling" | "Scheduled" | "SuccessfulAttachVolume" | "DNSConfigForming")
-    });
-    Some(match newest.map(|event| (event, event.text("reason"), message(event.text("message")))) {
-        Some((
-            _,
-            reason @ ("FailedMount" | "FailedAttachVolume" | "FailedMapVolume" | "FailedCreatePodSandBox" | "NetworkNotReady"),
-            said,
-        )) => {
-            let what = if matches!(reason, "FailedCreatePodSandBox" | "NetworkNotReady") {
-                "set up the sandbox"
-            } else {
-                "mount a volume"
-            };
-            problem!("{} cannot {what} for {it} ({reason}): {said}", pod.text("spec.nodeName"))
-                .remedy("fix the error above; the node retries")
-                .lowered(cx.seconds_since(scheduled) < 5, Severity::InProgress)
-        }
+        !matches!(text!(event.reason), "FailedScheduling" | "Scheduled" | "SuccessfulAttachVolume" | "DNSConfigForming")
+    })?;
+    let reason = text!(newest.reason);
+    let what = match reason {
+        "FailedCreatePodSandBox" | "NetworkNotReady" => "set up the sandbox",
+        "FailedMount" | "FailedAttachVolume" | "FailedMapVolume" => "mount a volume",
         _ => return None,
-    })
+    };
+    let finding = problem!("{} cannot {what} for {it} ({reason}): {}", pod.node_name(), message(text!(newest.message)));
+    Some(finding.remedy("fix the error above; the node retries").lowered(cx.seconds_since(scheduled) < 5, Severity::InProgress))
 }

@@ -1,16 +1,17 @@
 //! NetworkPolicies, PodDisruptionBudgets and ResourceQuotas. What they forbid is mostly intended, so most findings are notes; the
 //! object that suffers from it has the problem.
 
+use balsa_api::pod::selector_matches;
 use balsa_api::quantity::Quantity;
-use serde_json::Value;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector;
 
-use crate::facts::{WORKLOADS, template};
-use crate::object::{Fields as _, Object};
+use crate::facts::{WORKLOADS, template_labels};
+use crate::object::Object;
 use crate::why::engine::Check::{Many, One};
 use crate::why::engine::{Context, Rule, rule};
 use crate::why::finding::{Finding, Severity};
 use crate::why::{budgets, pods, policies};
-use crate::words::{counted, listed, message, selector};
+use crate::words::{amount, counted, listed, message, selector};
 
 pub const RULES: &[Rule] = &[
     rule("selects-nothing", &["NetworkPolicy", "PodDisruptionBudget"], "selector", One(selects_nothing)),
@@ -24,8 +25,8 @@ pub const RULES: &[Rule] = &[
     rule("quota-exhausted", &["ResourceQuota"], "usage, and workloads that it refuses", Many(quota_exhausted)),
 ];
 
-fn selector_of(object: &Object) -> &Value {
-    object.at(if object.kind() == "NetworkPolicy" { "spec.podSelector" } else { "spec.selector" })
+fn selector_of(object: &Object) -> Option<&LabelSelector> {
+    get!(object, NetworkPolicy.spec.pod_selector).or_else(|| get!(object, PodDisruptionBudget.spec.selector))
 }
 
 fn selected<'c>(cx: &'c Context, object: &Object) -> Vec<&'c Object> {
@@ -33,14 +34,14 @@ fn selected<'c>(cx: &'c Context, object: &Object) -> Vec<&'c Object> {
 }
 
 /// Whether a selector matches a pod, or would once a workload has pods.
-fn has_match(cx: &Context, namespace: &str, selector: &Value) -> bool {
+fn has_match(cx: &Context, namespace: &str, selector: Option<&LabelSelector>) -> bool {
     let mut workloads = WORKLOADS.iter().flat_map(|kind| cx.list(kind, namespace));
     !pods::selected(cx, namespace, selector).is_empty()
-        || workloads.any(|one| pods::matches(selector, template(one).at("metadata.labels")))
+        || workloads.any(|one| selector_matches(selector, Some(template_labels(one))))
 }
 
-fn hint(cx: &Context, namespace: &str, selector: &Value) -> String {
-    pods::nearest(cx, namespace, &selector["matchLabels"])
+fn hint(cx: &Context, namespace: &str, selector: Option<&LabelSelector>) -> String {
+    pods::nearest(cx, namespace, map!(selector.match_labels))
         .map(|pod| format!("; {pod} has {}", pods::own_labels(pod)))
         .unwrap_or_default()
 }
@@ -58,7 +59,7 @@ fn selects_nothing(cx: &Context, object: &Object) -> Option<Finding> {
 
 fn unused_rules(cx: &Context, policy: &Object) -> Option<Finding> {
     let is_unused = |direction: &&str| {
-        !policies::allowed(&[policy], direction).is_empty() && !policy.texts("spec.policyTypes").contains(direction)
+        !policies::rules(policy, direction).is_empty() && !texts!(policy, NetworkPolicy.spec.policy_types).contains(direction)
     };
     let direction = ["Ingress", "Egress"].into_iter().find(is_unused)?;
     let its = cx.its(policy, &format!("{} rules", direction.to_lowercase()));
@@ -71,13 +72,9 @@ fn unused_rules(cx: &Context, policy: &Object) -> Option<Finding> {
 /// Policies add up, so one that allows everything defeats the others.
 fn overridden(cx: &Context, policy: &Object) -> Option<Finding> {
     let pod = cx.is_subject(policy).then(|| selected(cx, policy).into_iter().next())??;
-    policy.texts("spec.policyTypes").into_iter().find_map(|direction| {
-        let allows_all = |other: &&Object| {
-            let applies = other.texts("spec.policyTypes").contains(&direction)
-                && pods::matches(selector_of(other), pod.at("metadata.labels"));
-            applies && policies::allowed(&[other], direction).contains(&String::new())
-        };
-        let other = cx.list("NetworkPolicy", policy.namespace()).iter().find(allows_all)?;
+    texts!(policy, NetworkPolicy.spec.policy_types).into_iter().find_map(|direction| {
+        let allows_all = |other: &&Object| policies::rules(other, direction).contains(&(&[], &[]));
+        let other = policies::isolating(cx, pod, direction).into_iter().find(allows_all)?;
         let (who, direction) = (cx.it(other), direction.to_lowercase());
         Some(
             note!("{who} has an empty rule that allows all {direction} for {pod}, and policies only add to each other")
@@ -87,21 +84,19 @@ fn overridden(cx: &Context, policy: &Object) -> Option<Finding> {
 }
 
 fn blocks_dns(cx: &Context, policy: &Object) -> Option<Finding> {
-    policy.texts("spec.policyTypes").contains(&"Egress").then_some(())?;
+    texts!(policy, NetworkPolicy.spec.policy_types).contains(&"Egress").then_some(())?;
     let groups = pods::groups(cx, &selected(cx, policy));
     Some(groups.iter().take(20).find_map(|group| policies::of_dns(cx, group[0]))?.severity(Severity::Note))
 }
 
 fn peer(cx: &Context, policy: &Object) -> Option<Finding> {
-    let rules = [("spec.ingress", "from"), ("spec.egress", "to")]
-        .into_iter()
-        .flat_map(|(rules, peers)| policy.list(rules).iter().map(move |rule| rule.list(peers)));
-    rules.flatten().find_map(|peer| {
-        let (pods, namespaces, one) =
-            (&peer["podSelector"], &peer["namespaceSelector"], format!("one of {}", cx.its(policy, "rules")));
-        if namespaces.is_object() {
-            let is_matched =
-                cx.list("Namespace", "").iter().any(|namespace| pods::matches(namespaces, namespace.at("metadata.labels")));
+    let rules = ["Ingress", "Egress"].into_iter().flat_map(|direction| policies::rules(policy, direction));
+    rules.flat_map(|(peers, _)| peers).find_map(|peer| {
+        let pods = peer.pod_selector.as_ref();
+        let namespaces = peer.namespace_selector.as_ref();
+        let one = format!("one of {}", cx.its(policy, "rules"));
+        if namespaces.is_some() {
+            let is_matched = cx.list("Namespace", "").iter().any(|one| selector_matches(namespaces, Some(one.labels())));
             let finding = note!("no namespace matches the namespaceSelector {} in {one}", selector(namespaces));
             return (!is_matched).then(|| finding.remedy("label the namespace, or select it by kubernetes.io/metadata.name"));
         }
@@ -118,8 +113,9 @@ fn peer(cx: &Context, policy: &Object) -> Option<Finding> {
 }
 
 fn denies_all(cx: &Context, policy: &Object) -> Option<Finding> {
-    let is_closed = |direction: &&str| policies::allowed(&[policy], direction).is_empty();
-    let closed: Vec<String> = policy.texts("spec.policyTypes").into_iter().filter(is_closed).map(str::to_lowercase).collect();
+    let is_closed = |direction: &&str| policies::rules(policy, direction).is_empty();
+    let closed: Vec<String> =
+        texts!(policy, NetworkPolicy.spec.policy_types).into_iter().filter(is_closed).map(str::to_lowercase).collect();
     (!closed.is_empty() && cx.is_subject(policy)).then(|| {
         note!(
             "it denies all {} for {}, except what other policies allow",
@@ -138,14 +134,10 @@ fn budget_overlap(cx: &Context, budget: &Object) -> Option<Finding> {
 
 fn budget_exhausted(cx: &Context, budget: &Object) -> Vec<Finding> {
     let failed = budget.condition("DisruptionAllowed");
-    if failed["reason"] == "SyncFailed" {
+    if failed.reason == "SyncFailed" {
         return vec![
-            problem!(
-                "{} cannot be computed, so it allows no evictions: {}",
-                cx.its(budget, "status"),
-                message(failed.text("message"))
-            )
-            .remedy("use an integer minAvailable, which needs no owner"),
+            problem!("{} cannot be computed, so it allows no evictions: {}", cx.its(budget, "status"), message(&failed.message))
+                .remedy("use an integer minAvailable, which needs no owner"),
         ];
     }
     let mut found = Vec::from_iter(budgets::exhausted(cx, budget).map(|finding| finding.severity(Severity::Note)));
@@ -158,10 +150,8 @@ fn budget_exhausted(cx: &Context, budget: &Object) -> Vec<Finding> {
 }
 
 fn quota_exhausted(cx: &Context, quota: &Object) -> Vec<Finding> {
-    let hard = quota.at("status.hard").as_object().into_iter().flatten();
-    let amounts = hard.map(|(name, hard)| {
-        (name, hard.as_str().unwrap_or_default(), quota["status"]["used"][name].as_str().unwrap_or_default())
-    });
+    let status = get!(quota, ResourceQuota.status);
+    let amounts = map!(status.hard).iter().map(|(name, hard)| (name, hard.0.as_str(), amount(get!(status.used), name)));
     let is_full = |(_, hard, used): &(&String, &str, &str)| {
         !Quantity::lenient(hard).is_zero() && Quantity::lenient(used).nanos() >= Quantity::lenient(hard).nanos()
     };

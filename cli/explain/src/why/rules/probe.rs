@@ -1,10 +1,9 @@
 //! Running containers and pods that are not ready.
 
-use balsa_api::pod::is_ready_json;
 use balsa_proto::steps::Stage;
 
 use super::POD;
-use crate::object::{Fields as _, Object};
+use crate::object::Object;
 use crate::upstream;
 use crate::why::container::{Container, Role};
 use crate::why::engine::{Check, Context, Rule, rule};
@@ -35,7 +34,7 @@ fn init_running(container: &Container) -> Option<Finding> {
         return Some(obstacle.lowered(cx.seconds_since(since) < STARTING / 3, Severity::InProgress));
     }
     let said = output.last().map(|line| format!("; its last output is {}", quoted(line))).unwrap_or_default();
-    let has_sidecars = container.pod.containers().any(|spec| spec["restartPolicy"] == "Always");
+    let has_sidecars = list!(container.pod, Pod.spec.init_containers).iter().any(balsa_api::pod::is_sidecar);
     let port = cx.sockets(container.pod).and_then(<[_]>::first).filter(|_| !has_sidecars).map(|socket| socket.port);
     let server = port.map(|port| format!("; it listens on port {port}, like a server")).unwrap_or_default();
     // A migration may take long; a server or a loop of failed calls never ends.
@@ -51,7 +50,7 @@ fn init_running(container: &Container) -> Option<Finding> {
 fn post_start_running(container: &Container) -> Option<Finding> {
     let is_held = matches!(container.waiting(), "ContainerCreating" | "PodInitializing")
         || container.running_since().is_some() && !container.is_ready();
-    (is_held && container.spec.at("lifecycle.postStart").is_object()).then_some(())?;
+    (is_held && get!(container.spec.lifecycle.post_start).is_some()).then_some(())?;
     let started = container.steps(Stage::Start).rfind(|step| !step.failed)?.began_us;
     container.steps(Stage::PostStart).all(|hook| hook.began_us < started).then(|| {
         problem!("the postStart hook of {container} has been running for {}, and the container does not count as started until it ends", container.cx.age(started))
@@ -62,11 +61,11 @@ fn post_start_running(container: &Container) -> Option<Finding> {
 
 fn probe_failing(container: &Container) -> Option<Finding> {
     let since = container.running_since().filter(|_| container.role != Role::Init && !container.is_ready())?;
-    let kind =
-        if container.status["started"] == false && container.spec["startupProbe"].is_object() { "startup" } else { "readiness" };
-    let (cx, probe) = (container.cx, &container.spec[format!("{kind}Probe")]);
-    probe.as_object()?;
-    let (seconds, delay) = (cx.seconds_since(since), probe.number("initialDelaySeconds"));
+    let awaits_startup = container.status.started == Some(false) && container.spec.startup_probe.is_some();
+    let kind = if awaits_startup { "startup" } else { "readiness" };
+    let cx = container.cx;
+    let probe = container.probe(kind)?;
+    let (seconds, delay) = (cx.seconds_since(since), number!(probe.initial_delay_seconds));
     if seconds < delay {
         return Some(in_progress!(
             "the {kind} probe of {container} begins only after {delay} s (initialDelaySeconds); {seconds} s have passed"
@@ -74,8 +73,7 @@ fn probe_failing(container: &Container) -> Option<Finding> {
     }
     let failure = probes::failure(container, kind);
     let has_failed = probes::last_result(container, kind).is_some();
-    let was_ready =
-        container.pod.condition("Ready").time("lastTransitionTime").is_some_and(|changed| changed > since + 2_000_000);
+    let was_ready = container.pod.condition("Ready").changed_us.is_some_and(|changed| changed > since + 2_000_000);
     let is_starting = !was_ready && seconds < probes::patience(probe).max(STARTING);
     if !has_failed && is_starting {
         return Some(in_progress!("the {kind} probe of {container} has not succeeded yet"));
@@ -83,8 +81,8 @@ fn probe_failing(container: &Container) -> Option<Finding> {
     let output = container.output(None);
     let state = format!("{container} {}", if kind == "startup" { "has not finished starting" } else { "is not ready" });
     let has_errors =
-        output.iter().map(String::as_str).chain(probes::last_result(container, kind).filter(|_| probe["exec"].is_object()));
-    let has_errors = has_errors.into_iter().any(upstream::is_network_error) || failure.may_be_slow || probe["exec"].is_object();
+        output.iter().map(String::as_str).chain(probes::last_result(container, kind).filter(|_| probe.exec.is_some()));
+    let has_errors = has_errors.into_iter().any(upstream::is_network_error) || failure.may_be_slow || probe.exec.is_some();
     let obstacle = has_errors.then(|| dependency::obstacle(container, &state, output.clone())).flatten();
     let own = || Finding { remedies: failure.remedies.clone(), output, ..problem!("{state} because its {}", failure.text) };
     Some(obstacle.unwrap_or_else(own).lowered(is_starting, Severity::InProgress))
@@ -108,8 +106,8 @@ fn probe_cannot_run(container: &Container) -> Option<Finding> {
 }
 
 fn readiness_gates(cx: &Context, pod: &Object) -> Option<Finding> {
-    (!is_ready_json(pod) && pod.has_condition("ContainersReady")).then_some(())?;
-    let gates = pod.list("spec.readinessGates").iter().map(|gate| gate.text("conditionType"));
+    (!pod.is_ready() && pod.has_condition("ContainersReady")).then_some(())?;
+    let gates = list!(pod, Pod.spec.readiness_gates).iter().map(|gate| gate.condition_type.as_str());
     let closed: Vec<&str> = gates.filter(|gate| !pod.has_condition(gate)).collect();
     closed.first()?;
     let finding = problem!(
@@ -117,7 +115,7 @@ fn readiness_gates(cx: &Context, pod: &Object) -> Option<Finding> {
         cx.its(pod, "containers"),
         named("readiness gate", closed)
     );
-    let since = pod.condition("ContainersReady").time("lastTransitionTime").unwrap_or(0);
+    let since = pod.condition("ContainersReady").changed_us.unwrap_or(0);
     Some(
         finding
             .remedy("start the controller that sets it, or remove the gate")

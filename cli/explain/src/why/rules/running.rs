@@ -1,10 +1,10 @@
 //! Pods that run, and still may not do what was meant.
 
-use balsa_api::pod::is_ready_json;
+use k8s_openapi::api::core::v1;
 
 use super::POD;
 use crate::facts::event_time;
-use crate::object::{Fields as _, Object};
+use crate::object::Object;
 use crate::upstream;
 use crate::why::container::{Container, Role};
 use crate::why::engine::{Check, Context, Rule, rule};
@@ -24,11 +24,11 @@ pub const RULES: &[Rule] = &[
 const USUAL: i64 = 60;
 
 fn sidecar_holds_job(cx: &Context, pod: &Object) -> Option<Finding> {
-    (pod.text("spec.restartPolicy") != "Always").then_some(())?;
-    let statuses = pod.list("status.containerStatuses");
-    let done = statuses.iter().find(|status| status.at("state.terminated.exitCode") == 0)?;
-    let other = statuses.iter().find(|status| status.at("state.running").is_object())?.text("name");
-    let (name, finished) = (done.text("name"), done.time("state.terminated.finishedAt")?);
+    (text!(pod, Pod.spec.restart_policy) != "Always").then_some(())?;
+    let statuses = list!(pod, Pod.status.container_statuses);
+    let done = statuses.iter().find(|status| get!(status.state.terminated.exit_code) == Some(&0))?;
+    let other = statuses.iter().find(|status| get!(status.state.running).is_some())?.name.as_str();
+    let (name, finished) = (done.name.as_str(), time!(done.state.terminated.finished_at)?);
     let whole = if cx.is_subject(pod) { "the pod".to_owned() } else { pod.to_string() };
     let finding = problem!(
         "container {name} finished {} ago while container {other} keeps running, so {whole} cannot complete",
@@ -51,10 +51,10 @@ fn calls_fail(container: &Container) -> Option<Finding> {
 fn stale_configuration(container: &Container) -> Option<Finding> {
     let Container { cx, pod, spec, .. } = *container;
     let started = container.running_since().filter(|_| cx.is_thorough())?;
-    let is_single = |volume: &&serde_json::Value| {
-        spec.list("volumeMounts").iter().any(|mount| mount["name"] == volume["name"] && mount["subPath"].is_string())
+    let is_single = |volume: &&v1::Volume| {
+        list!(spec.volume_mounts).iter().any(|mount| mount.name == volume.name && mount.sub_path.is_some())
     };
-    let files = pod.list("spec.volumes").iter().filter(is_single).flat_map(references::of_volume);
+    let files = list!(pod, Pod.spec.volumes).iter().filter(is_single).flat_map(references::of_volume);
     let variables = references::of_environment(spec)
         .into_iter()
         .map(|config| (config, "environment variables are read only when the container starts"));
@@ -74,10 +74,9 @@ fn stale_configuration(container: &Container) -> Option<Finding> {
 }
 
 fn resize(cx: &Context, pod: &Object) -> Option<Finding> {
-    let pending = Some(pod.condition("PodResizePending")).filter(|condition| condition["status"] == "True")?;
-    let finding =
-        problem!("{} is {}: {}", cx.its(pod, "resize"), pending.text("reason").to_lowercase(), message(pending.text("message")));
-    Some(finding.remedy(if pending["reason"] == "Infeasible" {
+    let pending = Some(pod.condition("PodResizePending")).filter(|condition| condition.status == "True")?;
+    let finding = problem!("{} is {}: {}", cx.its(pod, "resize"), pending.reason.to_lowercase(), message(&pending.message));
+    Some(finding.remedy(if pending.reason == "Infeasible" {
         "ask for less"
     } else {
         "ask for less, or free resources on the node"
@@ -86,16 +85,14 @@ fn resize(cx: &Context, pod: &Object) -> Option<Finding> {
 
 /// Between two steps of a start, or between an exit and the status that follows.
 fn starting(cx: &Context, pod: &Object) -> Option<Finding> {
-    (pods::is_active(pod) && !is_ready_json(pod)).then_some(())?;
+    (pods::is_active(pod) && !pod.is_ready()).then_some(())?;
     let times = pod
         .container_statuses()
-        .flat_map(|status| [status.time("state.running.startedAt"), status.time("state.terminated.finishedAt")]);
+        .flat_map(|status| [time!(status.state.running.started_at), time!(status.state.terminated.finished_at)]);
     let events = cx.events(pod);
-    if let Some(pull) = events.first().filter(|event| event["reason"] == "Pulling") {
+    if let Some(pull) = events.first().filter(|event| text!(event.reason) == "Pulling") {
         return Some(in_progress!("{} has been pulling an image for {}", cx.its(pod, "node"), cx.age(event_time(pull))));
     }
-    (cx.seconds_since(
-        times.flatten().chain(pod.condition("PodScheduled").time("lastTransitionTime")).chain([pod.created_us()]).max()?,
-    ) < USUAL)
+    (cx.seconds_since(times.flatten().chain(pod.condition("PodScheduled").changed_us).chain([pod.created_us()]).max()?) < USUAL)
         .then(|| in_progress!("{} is being started", cx.it(pod)))
 }

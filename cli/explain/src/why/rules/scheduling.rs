@@ -1,9 +1,7 @@
 //! Pods without a node.
 
-use balsa_api::owners::controller;
-
 use super::POD;
-use crate::object::{Fields as _, Object};
+use crate::object::Object;
 use crate::upstream;
 use crate::why::engine::Check::{Many, One};
 use crate::why::engine::{Context, Rule, rule};
@@ -23,11 +21,11 @@ pub const RULES: &[Rule] = &[
 const USUAL: i64 = 5;
 
 fn is_waiting(pod: &Object) -> bool {
-    pod.text("spec.nodeName").is_empty()
+    pod.node_name().is_empty()
 }
 
 fn gates(cx: &Context, pod: &Object) -> Option<Finding> {
-    let gates: Vec<&str> = pod.list("spec.schedulingGates").iter().map(|gate| gate.text("name")).collect();
+    let gates: Vec<&str> = list!(pod, Pod.spec.scheduling_gates).iter().map(|gate| gate.name.as_str()).collect();
     gates.first()?;
     let finding = problem!("{} is held back from scheduling by the {}", cx.it(pod), named("scheduling gate", gates));
     let finding = finding.remedy("check the controller that owns the gate, or remove it from spec.schedulingGates");
@@ -54,8 +52,8 @@ fn claims(cx: &Context, pod: &Object) -> Vec<Finding> {
 }
 
 fn preemption(cx: &Context, pod: &Object) -> Option<Finding> {
-    let node = pod.at("status.nominatedNodeName").as_str().filter(|_| is_waiting(pod))?;
-    let victim = cx.list("Pod", "").iter().find(|other| other.text("spec.nodeName") == node && other.is_terminating())?;
+    let node = get!(pod, Pod.status.nominated_node_name).filter(|_| is_waiting(pod))?;
+    let victim = cx.list("Pod", "").iter().find(|other| other.node_name() == node && other.is_terminating())?;
     let waiting = format!("{} is waiting for the preempted {victim} to terminate on {node}", cx.it(pod));
     let stuck = cx.findings(victim).into_iter().find(|finding| finding.severity == Severity::Problem);
     Some(stuck.map_or_else(|| in_progress!("{waiting}"), |finding| Finding { effect: Some(waiting.clone()), ..finding }))
@@ -63,8 +61,8 @@ fn preemption(cx: &Context, pod: &Object) -> Option<Finding> {
 
 fn unschedulable(cx: &Context, pod: &Object) -> Option<Finding> {
     let condition = pod.condition("PodScheduled");
-    (is_waiting(pod) && condition["status"] == "False").then_some(())?;
-    let said = message(upstream::unschedulable(condition.text("message")));
+    (is_waiting(pod) && condition.status == "False").then_some(())?;
+    let said = message(upstream::unschedulable(&condition.message));
     let answer = cx.verdicts(pod).filter(|answer| answer.node.is_empty());
     let summary = answer.map(verdicts::summary).filter(|summary| !summary.is_empty());
     let mut finding = problem!("{} cannot be scheduled: {}", cx.it(pod), summary.as_ref().unwrap_or(&said));
@@ -79,22 +77,21 @@ fn unschedulable(cx: &Context, pod: &Object) -> Option<Finding> {
         |one: &balsa_proto::scheduler::Rejection| matches!(one.plugin.as_str(), "TaintToleration" | "NodeUnschedulable");
     let closed = answer.iter().flat_map(|answer| &answer.nodes).filter(|node| node.rejections.iter().all(is_closed));
     let change = closed.take(3).filter_map(|verdict| cx.get("Node", "", &verdict.node)).find_map(|node| {
-        let (path, verb) =
-            if node.at("spec.unschedulable") == true { ("spec.unschedulable", "cordoned") } else { ("spec.taints", "tainted") };
-        change::named(cx, node, path, &format!("{verb} {}", node.name()))
+        if is_true!(node, Node.spec.unschedulable) {
+            return change::named(cx, node, path!(Node.spec.unschedulable), &format!("cordoned {}", node.name()));
+        }
+        change::named(cx, node, path!(Node.spec.taints), &format!("tainted {}", node.name()))
     });
-    finding.evidence.extend(
-        pod.at("spec.nodeSelector").is_object().then(|| format!("its nodeSelector is {}", labels(pod.at("spec.nodeSelector")))),
-    );
+    finding.evidence.extend(get!(pod, Pod.spec.node_selector).map(|own| format!("its nodeSelector is {}", labels(own))));
     // In a rollout, the old pod may have to make room first.
-    let siblings = controller(pod).map(|_| pods::of(cx, cx.workload(pod))).unwrap_or_default();
+    let siblings = pod.controller().map(|_| pods::of(cx, cx.workload(pod))).unwrap_or_default();
     let is_replacing = siblings.iter().any(|sibling| sibling.is_terminating()) && cx.seconds_since(pod.created_us()) < 24 * USUAL;
     Some(finding.since(change).lowered(is_replacing || cx.seconds_since(pod.created_us()) < USUAL, Severity::InProgress))
 }
 
 fn no_scheduler(cx: &Context, pod: &Object) -> Option<Finding> {
     is_waiting(pod).then_some(())?;
-    let (name, it) = (pod.text("spec.schedulerName"), cx.it(pod));
+    let (name, it) = (text!(pod, Pod.spec.scheduler_name), cx.it(pod));
     if cx.seconds_since(pod.created_us()) < USUAL {
         return Some(in_progress!("{it} is waiting for the scheduler"));
     }

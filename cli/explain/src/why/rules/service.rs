@@ -1,10 +1,10 @@
 //! Services.
 
-use balsa_api::pod::is_ready_json;
-use serde_json::Value;
+use k8s_openapi::api::core::v1;
 
-use crate::facts::{has_labels, template};
-use crate::object::{Fields as _, Object};
+use crate::content::Content;
+use crate::facts::{has_labels, template_labels};
+use crate::object::{Labels, Object};
 use crate::why::engine::Check::{Many, One};
 use crate::why::engine::{Context, Rule, rule};
 use crate::why::finding::{Finding, Severity};
@@ -35,13 +35,12 @@ fn is_new(cx: &Context, service: &Object) -> bool {
     cx.seconds_since(service.created_us()) < NEW
 }
 
-fn selector_of(service: &Object) -> Option<&Value> {
-    let has_one = service.at("spec.selector").as_object().is_some_and(|selector| !selector.is_empty());
-    (has_one && service.text("spec.type") != "ExternalName").then(|| service.at("spec.selector"))
+fn selector_of(service: &Object) -> Option<&Labels> {
+    get!(service, Service.spec.selector).filter(|own| !own.is_empty() && text!(service, Service.spec.type_) != "ExternalName")
 }
 
 fn external_name(cx: &Context, service: &Object) -> Vec<Finding> {
-    let host = service.text("spec.externalName");
+    let host = text!(service, Service.spec.external_name);
     let its = cx.its(service, &format!("externalName {host}"));
     if host.parse::<std::net::IpAddr>().is_ok() {
         let finding = problem!("{its} is an IP address, and DNS treats it as a host name, which does not resolve");
@@ -64,10 +63,11 @@ fn external_name(cx: &Context, service: &Object) -> Vec<Finding> {
 }
 
 fn manual_endpoints(cx: &Context, service: &Object) -> Option<Finding> {
-    let is_manual =
-        selector_of(service).is_none() && service.text("spec.type") != "ExternalName" && !state::is_built_in_dns(service);
+    let is_manual = selector_of(service).is_none()
+        && text!(service, Service.spec.type_) != "ExternalName"
+        && !state::is_built_in_dns(service);
     let (slices, it) = (is_manual.then(|| state::slices(cx, service))?, cx.it(service));
-    if slices.iter().all(|slice| slice.list("endpoints").is_empty()) {
+    if slices.iter().all(|slice| list!(slice, EndpointSlice.endpoints).is_empty()) {
         if (service.namespace(), service.name()) == ("default", "kubernetes") {
             return Some(note!("no API server advertises an address for {it}, as in `balsa dev`").explaining());
         }
@@ -79,13 +79,14 @@ fn manual_endpoints(cx: &Context, service: &Object) -> Option<Finding> {
             .remedy(format!("create an EndpointSlice with the label kubernetes.io/service-name={}", service.name()));
         return Some(finding.lowered(is_new(cx, service), Severity::InProgress));
     }
-    let names: Vec<&str> = slices.iter().flat_map(|slice| slice.list("ports")).map(|port| port.text("name")).collect();
-    let port = service.list("spec.ports").iter().find(|port| !names.contains(&port.text("name")))?;
+    let names: Vec<&str> =
+        slices.iter().flat_map(|slice| list!(slice, EndpointSlice.ports)).map(|port| text!(port.name)).collect();
+    let port = list!(service, Service.spec.ports).iter().find(|port| !names.contains(&text!(port.name)))?;
     let shown = |name: &str| if name.is_empty() { "unnamed".to_owned() } else { format!("named {name}") };
-    let (own, theirs) = (shown(port.text("name")), listed(names.iter().map(|name| shown(name))));
+    let (own, theirs) = (shown(text!(port.name)), listed(names.iter().map(|name| shown(name))));
     let finding = problem!(
         "{} is {own}, while the port of its EndpointSlice is {theirs}; ports are matched by name",
-        cx.its(service, &format!("port {}", port.number("port")))
+        cx.its(service, &format!("port {}", port.port))
     );
     Some(finding.remedy("give both ports the same name"))
 }
@@ -97,7 +98,8 @@ fn workload_without_pods(cx: &Context, service: &Object) -> Vec<Finding> {
     let of_workload = |workload: &Object| {
         let mut found = cx.obstacles(workload);
         if found.is_empty() {
-            let change = change::of_field(cx, workload, "spec.replicas", |_| true).filter(|_| workload.at("spec.replicas") == 0);
+            let change = change::of_field(cx, workload, path!(Deployment.spec.replicas), |_| true)
+                .filter(|_| workload.replicas() == Some(0));
             let idle = note!("{} selects the pods of {workload}, which {}", cx.it(service), state::of(cx, workload).text);
             found.push(idle.since(change).explaining());
         }
@@ -119,7 +121,7 @@ fn selector(cx: &Context, service: &Object) -> Option<Finding> {
     let elsewhere = || cx.labelled("Pod", "", selector).into_iter().find(|pod| pods::is_active(pod));
     let (hint, remedy) = match (workload, nearest) {
         (Some(workload), _) => {
-            let own = labels(template(workload).at("metadata.labels"));
+            let own = labels(template_labels(workload));
             (
                 format!("; {workload} has these labels itself, and its pod template has {own}"),
                 "select the labels of the pod template".to_owned(),
@@ -141,26 +143,26 @@ fn selector(cx: &Context, service: &Object) -> Option<Finding> {
         },
     };
     let matched =
-        |old: &Value| old.at("spec.selector").is_object() && !cx.labelled("Pod", namespace, old.at("spec.selector")).is_empty();
-    let relabelled = || change::of_field(cx, nearest?, "metadata.labels", |old| has_labels(old.at("metadata.labels"), selector));
-    let change = change::of_field(cx, service, "spec.selector", matched).or_else(relabelled);
+        |old: &Content| get!(old, Service.spec.selector).is_some_and(|old| !cx.labelled("Pod", namespace, old).is_empty());
+    let had_labels = |old: &Content| has_labels(map!(old, metadata.labels), selector);
+    let relabelled = || change::of_field(cx, nearest?, path!(Pod.metadata.labels), had_labels);
+    let change = change::of_field(cx, service, path!(Service.spec.selector), matched).or_else(relabelled);
     let finding = problem!("no pod matches {}{hint}", cx.its(service, &format!("selector {}", labels(selector)))).remedy(remedy);
     Some(finding.since(change).lowered(is_new(cx, service) && nearest.is_none(), Severity::InProgress))
 }
 
 fn target_port(cx: &Context, service: &Object) -> Vec<Finding> {
-    service.list("spec.ports").iter().filter_map(|port| ports::of_service(cx, service, port)).collect()
+    list!(service, Service.spec.ports).iter().filter_map(|port| ports::of_service(cx, service, port)).collect()
 }
 
 fn port_denied(cx: &Context, service: &Object) -> Vec<Finding> {
     let Some(pod) = ports::sample(cx, service).into_iter().next() else { return Vec::new() };
-    let isolating = policies::isolating(cx, pod);
-
-    let targets = service.list("spec.ports").iter().filter_map(|port| Some((port, ports::target(port, pod)?)));
+    let isolating = policies::isolating(cx, pod, "Ingress");
+    let targets = list!(service, Service.spec.ports).iter().filter_map(|port| Some((port, ports::target(port, pod)?)));
     let (open, denied): (Vec<_>, Vec<_>) =
-        targets.partition(|(port, target)| policies::admits_anyone(&isolating, pod, ports::protocol(port), *target));
+        targets.partition(|(port, target)| policies::admits_anyone(&isolating, pod, ports::protocol(&port.protocol), *target));
     let summary = policies::summary(&isolating, "Ingress");
-    let finding = |(port, target): (&Value, i64)| {
+    let finding = |(port, target): (&v1::ServicePort, i64)| {
         problem!("no client may connect to {} on {pod}: {summary}", cx.its(service, &format!("targetPort {target}")))
             .remedy(format!("add an ingress rule for port {target}; policies see the pod's port, not the Service's"))
             .since(change::of_policies(cx, &isolating))
@@ -171,12 +173,13 @@ fn port_denied(cx: &Context, service: &Object) -> Vec<Finding> {
 }
 
 fn load_balancer(cx: &Context, service: &Object) -> Option<Finding> {
-    (service.text("spec.type") == "LoadBalancer" && service.list("status.loadBalancer.ingress").is_empty()).then_some(())?;
+    (text!(service, Service.spec.type_) == "LoadBalancer" && list!(service, Service.status.load_balancer.ingress).is_empty())
+        .then_some(())?;
     let pending = format!("{} is pending", cx.its(service, "external IP"));
-    let finding = match (service.at("spec.loadBalancerClass").as_str(), cx.event(service, "SyncLoadBalancerFailed")) {
+    let finding = match (get!(service, Service.spec.load_balancer_class), cx.event(service, "SyncLoadBalancerFailed")) {
         (Some(class), _) => problem!("{pending}: no controller has handled its loadBalancerClass {class}")
             .remedy("remove the class to use the built-in load balancer"),
-        (None, Some(event)) => problem!("{pending}: {}", message(event.text("message"))).remedy("fix the error above"),
+        (None, Some(event)) => problem!("{pending}: {}", message(text!(event.message))).remedy("fix the error above"),
         (None, None) => {
             problem!("{pending}: no load balancer has given it an address").remedy("check the controllers with `balsa status`")
         }
@@ -198,7 +201,7 @@ fn mixed_workloads(cx: &Context, service: &Object) -> Option<Finding> {
     (workloads.len() > 1 && cx.is_thorough()).then(|| {
         note!(
             "{} matches the pods of {}, so requests go to all of them",
-            cx.its(service, &format!("selector {}", labels(service.at("spec.selector")))),
+            cx.its(service, &format!("selector {}", labels(map!(service, Service.spec.selector)))),
             listed(workloads)
         )
         .remedy("add a label to the selector that only one of them has")
@@ -206,16 +209,15 @@ fn mixed_workloads(cx: &Context, service: &Object) -> Option<Finding> {
 }
 
 fn local_traffic(cx: &Context, service: &Object) -> Option<Finding> {
-    let is_node_port = service.text("spec.type") == "NodePort";
-    let fields = [("internalTrafficPolicy", true), ("externalTrafficPolicy", is_node_port)];
-    let (field, _) = fields.into_iter().find(|(field, applies)| *applies && service["spec"][field] == "Local")?;
-    let ready: Vec<&Object> = pods::behind(cx, service).into_iter().filter(|pod| is_ready_json(pod)).collect();
-    let without: Vec<&str> = cx
-        .list("Node", "")
-        .iter()
-        .map(Object::name)
-        .filter(|node| ready.iter().all(|pod| pod.text("spec.nodeName") != *node))
-        .collect();
+    let spec = get!(service, Service.spec)?;
+    let field = match (text!(spec.internal_traffic_policy), text!(spec.external_traffic_policy)) {
+        ("Local", _) => "internalTrafficPolicy",
+        (_, "Local") if text!(spec.type_) == "NodePort" => "externalTrafficPolicy",
+        _ => return None,
+    };
+    let ready: Vec<&Object> = pods::behind(cx, service).into_iter().filter(|pod| pod.is_ready()).collect();
+    let without: Vec<&str> =
+        cx.list("Node", "").iter().map(Object::name).filter(|node| ready.iter().all(|pod| pod.node_name() != *node)).collect();
     (!ready.is_empty() && !without.is_empty()).then(|| {
         note!("{} is Local, so traffic is dropped on {}, where it has no ready pod", cx.its(service, field), listed(without))
             .remedy(format!("set {field}: Cluster, or run a pod on every node"))
@@ -223,8 +225,8 @@ fn local_traffic(cx: &Context, service: &Object) -> Option<Finding> {
 }
 
 fn endpoints_lag(cx: &Context, service: &Object) -> Option<Finding> {
-    let ready = pods::behind(cx, service).into_iter().filter(|pod| is_ready_json(pod));
-    let since = ready.filter_map(|pod| pod.condition("Ready").time("lastTransitionTime")).min()?.max(service.created_us());
+    let ready = pods::behind(cx, service).into_iter().filter(|pod| pod.is_ready());
+    let since = ready.filter_map(|pod| pod.condition("Ready").changed_us).min()?.max(service.created_us());
     (state::ready_endpoints(cx, service) == 0).then_some(())?;
     let lagging = (cx.seconds_since(since) < NEW).then(|| in_progress!("{} are being updated", cx.its(service, "endpoints")));
     lagging.or_else(|| crate::why::control_plane::leaderless(cx, "kube-controller-manager", "controller manager"))

@@ -1,7 +1,6 @@
 //! Containers that cannot be created or started.
 
 use super::POD;
-use crate::object::Fields as _;
 use crate::upstream;
 use crate::why::container::Container;
 use crate::why::engine::{Check, Rule, rule};
@@ -22,8 +21,8 @@ pub const RULES: &[Rule] = &[
 
 fn image_name(container: &Container) -> Option<Finding> {
     (container.waiting() == "InvalidImageName").then(|| {
-        problem!("{container} has an invalid image name, {}", quoted(container.spec.text("image")))
-            .evidence([message(container.status.text("state.waiting.message"))])
+        problem!("{container} has an invalid image name, {}", quoted(text!(container.spec.image)))
+            .evidence([message(text!(container.status.state.waiting.message))])
             .remedy("write it as [REGISTRY/]NAME[:TAG], with the name in lower case")
     })
 }
@@ -31,15 +30,15 @@ fn image_name(container: &Container) -> Option<Finding> {
 fn image_on_other_machine(container: &Container) -> Option<Finding> {
     let Container { cx, pod, spec, .. } = container;
     let is_missing = matches!(container.waiting(), "ErrImageNeverPull" | "ErrImagePull" | "ImagePullBackOff");
-    (is_missing && spec.text("imagePullPolicy") != "Always").then_some(())?;
-    let (image, node) = (spec.text("image"), cx.get("Node", "", pod.text("spec.nodeName"))?);
-    let address = node.labels()[balsa_api::machines::LABEL].as_str().filter(|_| cx.has_image(image))?;
+    (is_missing && text!(spec.image_pull_policy) != "Always").then_some(())?;
+    let (image, node) = (text!(spec.image), cx.get("Node", "", pod.node_name())?);
+    let address = node.labels().get(balsa_api::machines::LABEL).filter(|_| cx.has_image(image))?;
     let finding = problem!("the image {image} of {container} is on this machine's Docker Engine, but not on that of {node}");
     Some(finding.remedy(format!("`docker save {image} | ssh {address} docker load`")).remedy("push it to a registry"))
 }
 
 fn image_never_pulled(container: &Container) -> Option<Finding> {
-    let image = container.spec.text("image");
+    let image = text!(container.spec.image);
     (container.waiting() == "ErrImageNeverPull").then(|| {
         problem!("{container} has imagePullPolicy Never, and the image {image} is not present on its node")
             .remedy(format!("`docker build -t {image} .` or `docker pull {image}`, on the cluster's engine"))
@@ -50,10 +49,10 @@ fn image_never_pulled(container: &Container) -> Option<Finding> {
 fn image_pull(container: &Container) -> Option<Finding> {
     matches!(container.waiting(), "ErrImagePull" | "ImagePullBackOff").then_some(())?;
     let Container { cx, pod, spec, status, .. } = container;
-    let image = spec.text("image");
+    let image = text!(spec.image);
     let error = container.event("Failed", |_, said| upstream::pull_error(said));
-    let error = message(error.unwrap_or_else(|| status.text("state.waiting.message")));
-    if spec.text("imagePullPolicy") == "Always" && cx.has_image(image) {
+    let error = message(error.unwrap_or_else(|| text!(status.state.waiting.message)));
+    if text!(spec.image_pull_policy) == "Always" && cx.has_image(image) {
         let is_latest = image.rsplit('/').next().and_then(|name| name.split_once(':')).is_none_or(|(_, tag)| tag == "latest");
         let default = if is_latest { " (the default for the tag latest)" } else { "" };
         let finding = problem!(
@@ -62,17 +61,17 @@ fn image_pull(container: &Container) -> Option<Finding> {
         return Some(finding.evidence([error]).remedy("set imagePullPolicy: IfNotPresent"));
     }
     let user = format!("{container} cannot pull the image {image}, and imagePullSecrets names");
-    let secrets = pod.list("spec.imagePullSecrets").iter().filter(|_| !upstream::is_unknown_image(&error));
-    let mut secrets = secrets.map(|secret| secret.text("name"));
+    let secrets = list!(pod, Pod.spec.image_pull_secrets).iter().filter(|_| !upstream::is_unknown_image(&error));
+    let mut secrets = secrets.map(|secret| secret.name.as_str());
     if let Some(missing) = secrets.clone().find_map(|name| references::missing(cx, &user, "Secret", pod.namespace(), name)) {
         return Some(missing.likely().evidence([error.clone()]));
     }
     let is_unusable = |secret: &&crate::object::Object| {
-        !matches!(secret.text("type"), "" | "kubernetes.io/dockerconfigjson" | "kubernetes.io/dockercfg")
+        !matches!(text!(secret, Secret.type_), "" | "kubernetes.io/dockerconfigjson" | "kubernetes.io/dockercfg")
     };
     if let Some(secret) = secrets.find_map(|name| cx.get("Secret", pod.namespace(), name).filter(is_unusable)) {
-        let finding =
-            problem!("{user} {secret}, which has the type {} instead of kubernetes.io/dockerconfigjson", secret.text("type"));
+        let kind = text!(secret, Secret.type_);
+        let finding = problem!("{user} {secret}, which has the type {kind} instead of kubernetes.io/dockerconfigjson");
         return Some(finding.likely().evidence([error.clone()]).remedy("create it with `kubectl create secret docker-registry`"));
     }
     let finding = problem!("{container} cannot pull the image {image}: {error}")
@@ -88,7 +87,7 @@ fn environment_source(container: &Container) -> Option<Finding> {
 }
 
 fn runs_as_root(container: &Container) -> Option<Finding> {
-    let said = container.status.text("state.waiting.message");
+    let said = text!(container.status.state.waiting.message);
     (container.waiting() == "CreateContainerConfigError" && upstream::is_root_refused(said)).then(|| {
         problem!("{container} cannot start: {}", message(upstream::without_pod(said)))
             .remedy("set securityContext.runAsUser to a number other than 0")
@@ -100,7 +99,7 @@ fn runs_as_root(container: &Container) -> Option<Finding> {
 fn error<'a>(container: &Container<'a>) -> Option<&'a str> {
     match container.waiting() {
         "CreateContainerConfigError" | "CreateContainerError" | "RunContainerError" | "ImageInspectError" => {
-            Some(container.status.text("state.waiting.message"))
+            Some(text!(container.status.state.waiting.message))
         }
         _ => container
             .exit()
@@ -111,9 +110,9 @@ fn error<'a>(container: &Container<'a>) -> Option<&'a str> {
 
 fn program_missing(container: &Container) -> Option<Finding> {
     let program = upstream::missing_program(error(container)?)?;
-    let (image, has_command) = (container.spec.text("image"), !container.spec.list("command").is_empty());
+    let (image, has_command) = (text!(container.spec.image), !list!(container.spec.command).is_empty());
     let finding = problem!("{container} cannot start: the executable {} was not found in the image {image}", quoted(program));
-    let mounts = container.spec.list("volumeMounts").iter().map(|mount| mount.text("mountPath").trim_end_matches('/'));
+    let mounts = list!(container.spec.volume_mounts).iter().map(|mount| mount.mount_path.trim_end_matches('/'));
     let hiding: Vec<&str> = mounts.filter(|path| program.strip_prefix(path).is_some_and(|rest| rest.starts_with('/'))).collect();
     Some(if program.contains(' ') {
         let cause = format!("{}, because the whole command line is one string", finding.cause);

@@ -268,9 +268,7 @@ fn job_cells(object: &Value, now: Timestamp) -> Vec<Value> {
     let ended = crate::duration::timestamp(text(object, "status.completionTime"));
     let duration = started.map_or_else(String::new, |started| crate::duration::since(started, ended.unwrap_or(now)));
     let deleting = !text(object, "metadata.deletionTimestamp").is_empty();
-    let status = ["Complete", "Failed"]
-        .into_iter()
-        .find(|r#type| condition(object, r#type))
+    let status = crate::conditions::job_end(object)
         .or_else(|| deleting.then_some("Terminating"))
         .or_else(|| ["Suspended", "FailureTarget", "SuccessCriteriaMet"].into_iter().find(|one| condition(object, one)))
         .unwrap_or("Running");

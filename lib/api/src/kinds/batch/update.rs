@@ -3,6 +3,7 @@
 use serde_json::Value;
 
 use super::spec::{indexes, interval, invalid_whole, is_indexed};
+use crate::conditions::is_finished;
 use crate::cursor::{At, find, list, make_object, text};
 use crate::field::FieldError;
 use crate::validate::{IMMUTABLE, not_negative, unchanged};
@@ -102,10 +103,6 @@ fn has(object: &Value, r#type: &str, status: &str) -> bool {
 
 fn is_true(object: &Value, r#type: &str) -> bool {
     has(object, r#type, "True")
-}
-
-fn is_finished(object: &Value) -> bool {
-    is_true(object, "Complete") || is_true(object, "Failed")
 }
 
 /// Two states of a Job, and what of them differs.

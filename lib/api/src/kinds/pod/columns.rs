@@ -7,6 +7,7 @@ use crate::cursor::{find, list, text};
 use crate::duration::{age, timestamp};
 use crate::kind::Column;
 use crate::kinds::definition::{NAME, column, wide};
+use crate::pod::is_sidecar_policy;
 
 /// The columns.
 pub const COLUMNS: &[Column] = &[
@@ -68,9 +69,9 @@ fn restarts(status: &Value) -> i64 {
 pub fn summary(pod: &Value) -> Summary {
     let init_containers = list(pod, "spec.initContainers");
     let is_sidecar = |name: &str| {
-        init_containers.iter().any(|container| text(container, "name") == name && text(container, "restartPolicy") == "Always")
+        init_containers.iter().any(|container| text(container, "name") == name && is_sidecar_policy(text(container, "restartPolicy")))
     };
-    let sidecars = init_containers.iter().filter(|container| text(container, "restartPolicy") == "Always").count();
+    let sidecars = init_containers.iter().filter(|container| is_sidecar_policy(text(container, "restartPolicy"))).count();
     let mut status = match text(pod, "status.reason") {
         "" => text(pod, "status.phase").to_owned(),
         reason => reason.to_owned(),
@@ -143,7 +144,7 @@ pub fn summary(pod: &Value) -> Summary {
     if !text(pod, "metadata.deletionTimestamp").is_empty() {
         if text(pod, "status.reason") == "NodeLost" {
             "Unknown".clone_into(&mut status);
-        } else if !crate::pod::is_terminal_json(pod) {
+        } else if !crate::pod::is_terminal_phase(text(pod, "status.phase")) {
             "Terminating".clone_into(&mut status);
         }
     }

@@ -91,7 +91,7 @@ pub fn init(findings: &mut Findings, list: &At<'_>, regular: &At<'_>, context: &
             findings.push(name.duplicate());
         }
         host_ports(findings, std::iter::once(container.clone()));
-        if container.get("restartPolicy").str() == "Always" {
+        if crate::pod::is_sidecar_policy(container.get("restartPolicy").str()) {
             hooks_and_probes(findings, &container, context);
             continue;
         }

@@ -76,7 +76,7 @@ pub static POD: Definition = Definition {
 
 fn prepare_create(pod: &mut Value) {
     pod_level::default(pod);
-    pod["status"] = json!({ "phase": "Pending", "qosClass": crate::pod::qos_class_json(pod).as_str() });
+    pod["status"] = json!({ "phase": "Pending", "qosClass": crate::pod::qos_class(&pod["spec"]).as_str() });
     if !list(pod, "spec.schedulingGates").is_empty() {
         pod["status"]["conditions"] = json!([{
             "type": "PodScheduled",

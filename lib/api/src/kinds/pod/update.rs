@@ -3,7 +3,7 @@
 use serde_json::Value;
 
 use super::annotations::{self, MIRROR};
-use crate::pod::qos_class_json;
+use crate::pod::{is_sidecar_policy, qos_class};
 use super::{spec, status};
 use crate::cursor::{At, find, list, take_over, text};
 use crate::field::FieldError;
@@ -31,7 +31,7 @@ pub fn prepare(new: &mut Value, old: &Value, part: Part<'_>) {
             status::prepare(new, old);
             if text(new, "status.qosClass").is_empty() && new.get("status").is_some_and(Value::is_object) {
                 let class = match text(old, "status.qosClass") {
-                    "" => qos_class_json(new).as_str(),
+                    "" => qos_class(&new["spec"]).as_str(),
                     class => class,
                 };
                 new["status"]["qosClass"] = class.into();
@@ -286,10 +286,10 @@ fn resized(findings: &mut Findings, new: &Value, old: &Value) {
         return;
     }
     let before = match text(old, "status.qosClass") {
-        "" => qos_class_json(old).as_str(),
+        "" => qos_class(&old["spec"]).as_str(),
         class => class,
     };
-    if before != qos_class_json(new).as_str() {
+    if before != qos_class(&new["spec"]).as_str() {
         let detail = "Pod QOS Class may not change as a result of resizing";
         findings.push(FieldError::invalid("spec", text(new, "status.qosClass"), detail));
     }
@@ -331,7 +331,7 @@ fn resized(findings: &mut Findings, new: &Value, old: &Value) {
                 findings.push(FieldError::forbidden(at, detail));
             }
             let restarts = list(wanted, "resizePolicy").iter().any(|policy| text(policy, "restartPolicy") == "RestartContainer");
-            if field == "initContainers" && wanted != known && text(wanted, "restartPolicy") != "Always" && restarts {
+            if field == "initContainers" && wanted != known && !is_sidecar_policy(text(wanted, "restartPolicy")) && restarts {
                 let detail = "non-sidecar init containers with a resize policy of RestartContainer cannot be resized";
                 findings.push(FieldError::forbidden(path, detail));
             }
