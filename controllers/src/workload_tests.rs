@@ -140,7 +140,7 @@ async fn an_old_job_that_cannot_be_deleted_does_not_stop_the_schedule() {
         "spec": {"schedule": "* * * * *", "successfulJobsHistoryLimit": 0, "jobTemplate": {"spec": {"template": {}}}},
     })));
     let cron: CronJob = api.get("default", "tick").unwrap();
-    let owner = crate::cronjob::plan::owner(&cron.metadata).controller_reference();
+    let owner = crate::common::owners::Owner::of(&cron).controller_reference();
     api.put::<Job>(&typed(json!({
         "metadata": {"name": "old", "namespace": "default", "ownerReferences": [owner]},
         "status": {"conditions": [{"type": "Complete", "status": "True"}]},

@@ -104,7 +104,7 @@ impl Autoscaling {
         }
         decision.notes.iter().for_each(|note| self.context.note(hpa, note));
         if let Some(problem) = &decision.problem {
-            tracing::debug!(controller = Self::NAME, %key, problem);
+            tracing::debug!(problem);
         }
         if hpa.status.as_ref() == Some(&decision.status) {
             return Ok(());
@@ -132,7 +132,7 @@ impl Reconciler for Autoscaling {
         };
         if let Err(error) = self.look(key, &hpa).await {
             // At the period, whatever happened: the metrics are no fresher before.
-            tracing::warn!(controller = Self::NAME, %key, %error, "cannot update autoscaler status");
+            tracing::warn!(%error, "cannot update autoscaler status");
         }
         Ok(Some(self.settings.period()))
     }

@@ -22,6 +22,18 @@ pub struct Owner {
 }
 
 impl Owner {
+    /// An object as an owner.
+    pub fn of<K: k8s_openapi::Metadata<Ty = ObjectMeta>>(object: &K) -> Self {
+        let meta = object.metadata();
+        Self {
+            api_version: K::API_VERSION.to_owned(),
+            kind: K::KIND.to_owned(),
+            namespace: meta.namespace.clone().unwrap_or_default(),
+            name: meta.name.clone().unwrap_or_default(),
+            uid: meta.uid.clone().unwrap_or_default(),
+        }
+    }
+
     /// The reference that an object which is controlled by this owner carries.
     pub fn controller_reference(&self) -> OwnerReference {
         OwnerReference {

@@ -163,7 +163,7 @@ impl Reconciler for CronJobs {
         let mut status = plan.status.clone().or_else(|| cron.status.clone()).unwrap_or_default();
         let (mut changed, mut failed) = (plan.status.is_some(), None);
         for action in std::mem::take(&mut plan.actions) {
-            tracing::debug!(controller = Self::NAME, %key, %action);
+            tracing::debug!(%action);
             let done = match action {
                 Action::Delete { job, uid } => self.delete(&cron, &job, uid, &why).await,
                 // A failure is told as an event, and must not hold up the schedule.

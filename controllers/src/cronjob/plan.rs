@@ -74,17 +74,6 @@ impl fmt::Display for Action {
     }
 }
 
-/// The CronJob as its Jobs name it.
-pub fn owner(meta: &ObjectMeta) -> Owner {
-    Owner {
-        api_version: "batch/v1".to_owned(),
-        kind: "CronJob".to_owned(),
-        namespace: meta.namespace.clone().unwrap_or_default(),
-        name: meta.name.clone().unwrap_or_default(),
-        uid: meta.uid.clone().unwrap_or_default(),
-    }
-}
-
 fn name(job: &Job) -> &str {
     job.metadata.name.as_deref().unwrap_or_default()
 }
@@ -220,7 +209,7 @@ fn job(cron: &CronJob, spec: &CronJobSpec, zone: &TimeZone, at: Timestamp) -> Jo
             namespace: cron.metadata.namespace.clone(),
             labels: meta.labels,
             annotations: Some(annotations),
-            owner_references: Some(vec![owner(&cron.metadata).controller_reference()]),
+            owner_references: Some(vec![Owner::of(cron).controller_reference()]),
             ..ObjectMeta::default()
         },
         spec: spec.job_template.spec.clone(),

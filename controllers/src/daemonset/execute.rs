@@ -157,14 +157,7 @@ impl DaemonSets {
     }
 
     async fn write_status(&self, set: &DaemonSet, status: DaemonSetStatus, why: &Cause) -> Result<(), Error> {
-        match self.context.client.update_status(&DaemonSet { status: Some(status), ..set.clone() }, why).await {
-            Ok(written) => {
-                self.written.note(&written.metadata);
-                Ok(())
-            }
-            Err(error) if error.is_not_found() => Ok(()),
-            Err(error) => Err(error),
-        }
+        self.written.update_status(&self.context.client, &DaemonSet { status: Some(status), ..set.clone() }, why).await
     }
 }
 
@@ -184,7 +177,7 @@ impl Reconciler for DaemonSets {
         let why = cause(Self::NAME, &decision.plan.cause(), &set.metadata);
         let mut failed = None;
         for action in std::mem::take(&mut decision.plan.actions) {
-            tracing::debug!(controller = Self::NAME, %key, %action);
+            tracing::debug!(%action);
             match self.act(&set, action, &why).await {
                 Ok(Outcome::Done) => {}
                 Ok(Outcome::Collision) => {

@@ -10,7 +10,6 @@ use std::time::Duration;
 use balsa_api::pod::{Round, scaled_count};
 use k8s_openapi::api::apps::v1::{ControllerRevision, DaemonSet, DaemonSetSpec, DaemonSetStatus};
 use k8s_openapi::api::core::v1::{Node, Pod};
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use k8s_openapi::jiff::Timestamp;
 use serde_json::Value;
 
@@ -132,17 +131,6 @@ pub struct Site {
     pub wanted: bool,
     /// A pod that is there may stay.
     pub may_stay: bool,
-}
-
-/// The set as its pods name it.
-pub fn owner(meta: &ObjectMeta) -> Owner {
-    Owner {
-        api_version: "apps/v1".to_owned(),
-        kind: "DaemonSet".to_owned(),
-        namespace: meta.namespace.clone().unwrap_or_default(),
-        name: meta.name.clone().unwrap_or_default(),
-        uid: meta.uid.clone().unwrap_or_default(),
-    }
 }
 
 /// Those on a node before those that wait for it, then by age, then by name.
@@ -283,7 +271,7 @@ fn allows_surge(spec: &DaemonSetSpec) -> bool {
 
 /// The hash by which pods of the present template are known, and the writes that keep the history.
 fn revision(set: &DaemonSet, spec: &DaemonSetSpec, observed: &Observed, own: &[Arc<Pod>], actions: &mut Vec<Action>) -> String {
-    let owner = owner(&set.metadata);
+    let owner = Owner::of(set);
     let (revisions, adopted) = history::claim(&owner, false, &spec.selector, &observed.revisions);
     let stored = set.status.clone().unwrap_or_default();
     let new_hash = hash::of(&spec.template, stored.collision_count);
@@ -323,7 +311,7 @@ pub fn plan(set: &DaemonSet, observed: &Observed, now: Timestamp) -> Decision {
         plan.actions.push(Action::Note(Note::warning("SelectingAll", text)));
         return decision;
     }
-    let owner = owner(&set.metadata);
+    let owner = Owner::of(set);
     let own = claim(&owner, spec, observed, &mut plan.actions);
     let hash = revision(set, spec, observed, &own, &mut plan.actions);
     let generation = fit::generation(set);

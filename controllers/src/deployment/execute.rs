@@ -211,7 +211,7 @@ impl Reconciler for Deployments {
             std::mem::take(&mut plan.actions).into_iter().partition(|action| matches!(action, Action::SetRevision { .. }));
         let mut result = Ok(());
         for action in others {
-            tracing::debug!(controller = Self::NAME, %key, %action);
+            tracing::debug!(%action);
             result = self.act(&deployment, action, &why).await;
             if result.is_err() {
                 break;
@@ -227,7 +227,7 @@ impl Reconciler for Deployments {
         }
         result?;
         for action in own {
-            tracing::debug!(controller = Self::NAME, %key, %action);
+            tracing::debug!(%action);
             self.act(&deployment, action, &why).await?;
         }
         Ok(plan.requeue_after)

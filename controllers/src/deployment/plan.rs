@@ -104,7 +104,7 @@ type DeploymentPlan = Plan<Action, DeploymentStatus>;
 /// The sets that are ours, as copies to work on; adoption and release go into the plan.
 fn claim(deployment: &Deployment, observed: &Observed, plan: &mut DeploymentPlan) -> Vec<ReplicaSet> {
     let spec = &deployment.spec;
-    let owner = revision::owner(deployment);
+    let owner = owners::Owner::of(deployment);
     let deleting = deployment.metadata.deletion_timestamp.is_some();
     let mut own = Vec::new();
     for set in &observed.sets {

@@ -35,18 +35,6 @@ const NOT_COPIED: [&str; 6] = [
     "deprecated.deployment.rollback.to",
 ];
 
-/// The Deployment as its ReplicaSets name it.
-pub fn owner(deployment: &Deployment) -> Owner {
-    let meta = &deployment.metadata;
-    Owner {
-        api_version: "apps/v1".to_owned(),
-        kind: "Deployment".to_owned(),
-        namespace: meta.namespace.clone().unwrap_or_default(),
-        name: meta.name.clone().unwrap_or_default(),
-        uid: meta.uid.clone().unwrap_or_default(),
-    }
-}
-
 /// The template without the label that the controller adds.
 fn bare(template: &PodTemplateSpec) -> PodTemplateSpec {
     let mut template = template.clone();
@@ -137,7 +125,7 @@ pub fn new_set(deployment: &Deployment, revision: i64) -> ReplicaSet {
     let labels = labels.clone();
     let mut selector = spec.selector;
     selector.match_labels.get_or_insert_default().insert(TEMPLATE_HASH.to_owned(), hash.clone());
-    let owner = owner(deployment);
+    let owner = Owner::of(deployment);
     let prefix: String = owner.name.chars().take(NAME_LENGTH - 1 - hash.len()).collect();
     let mut set = ReplicaSet {
         metadata: ObjectMeta {

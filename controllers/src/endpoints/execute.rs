@@ -89,7 +89,7 @@ impl Reconciler for EndpointsController {
         let why = cause(Self::NAME, &plan.cause(), about);
         let client = &self.context.client;
         for action in plan.actions {
-            tracing::debug!(controller = Self::NAME, %key, %action);
+            tracing::debug!(%action);
             let done = match action {
                 Action::Create(endpoints) => client.create(&key.namespace, &*endpoints, &why).await.map(drop),
                 Action::Update(endpoints) => client.update(&*endpoints, &why).await.map(drop),

@@ -159,7 +159,7 @@ impl Reconciler for EndpointSlices {
         let plan = plan::plan(&observed);
         let why = cause(Self::NAME, &plan.cause(), &service.metadata);
         for action in plan.actions {
-            tracing::debug!(controller = Self::NAME, %key, %action);
+            tracing::debug!(%action);
             if let Some(made) = write(&self.context, &key.namespace, action, &why).await? {
                 let uid = service.metadata.uid.as_deref().unwrap_or_default();
                 self.flights.created(uid, &made.metadata, self.context.now());

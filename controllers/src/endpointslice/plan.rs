@@ -5,13 +5,14 @@ use std::sync::Arc;
 
 use k8s_openapi::api::core::v1::{Pod, Service};
 use k8s_openapi::api::discovery::v1::{Endpoint, EndpointConditions, EndpointHints, EndpointPort, EndpointSlice, ForNode, ForZone};
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, OwnerReference};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use k8s_openapi::jiff::Timestamp;
 
 use crate::common::endpoints::{
     HEADLESS, MANAGED_BY, SERVICE_NAME, SliceAction, addresses, belongs, delete, hostname, is_headless, port_key, ports,
     reference, reuse, spread,
 };
+use crate::common::owners::Owner;
 use crate::common::selector::Labels;
 use crate::common::{Plan, pods, trigger};
 
@@ -98,17 +99,6 @@ fn families(service: &Service) -> Vec<&'static str> {
     }
 }
 
-fn owner(service: &Service) -> OwnerReference {
-    OwnerReference {
-        api_version: "v1".to_owned(),
-        kind: "Service".to_owned(),
-        name: service.metadata.name.clone().unwrap_or_default(),
-        uid: service.metadata.uid.clone().unwrap_or_default(),
-        controller: Some(true),
-        block_owner_deletion: Some(true),
-    }
-}
-
 fn is_owned(slice: &EndpointSlice, service: &Service) -> bool {
     let uid = service.metadata.uid.as_deref().unwrap_or_default();
     slice.metadata.owner_references.iter().flatten().any(|owner| owner.uid == uid && owner.kind == "Service")
@@ -135,7 +125,7 @@ fn fresh(service: &Service, family: &str, ports: &[EndpointPort]) -> EndpointSli
             generate_name: service.metadata.name.as_ref().map(|name| format!("{name}-")),
             namespace: service.metadata.namespace.clone(),
             labels: Some(labels(service)),
-            owner_references: Some(vec![owner(service)]),
+            owner_references: Some(vec![Owner::of(service).controller_reference()]),
             ..ObjectMeta::default()
         },
         endpoints: Some(Vec::new()),

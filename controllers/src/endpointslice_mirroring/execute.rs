@@ -78,7 +78,7 @@ impl Reconciler for Mirroring {
         let why = cause(Self::NAME, &outcome.plan.cause(), observed.endpoints.as_ref().map_or(&nobody, |endpoints| &endpoints.metadata));
         let quiet = outcome.plan.is_quiet();
         for action in outcome.plan.actions {
-            tracing::debug!(controller = Self::NAME, %key, %action);
+            tracing::debug!(%action);
             if let Some(made) = write(&self.context, &key.namespace, action, &why).await? {
                 self.flights.created(&uid, &made.metadata, self.context.now());
                 let name = made.metadata.name.as_deref().unwrap_or_default();

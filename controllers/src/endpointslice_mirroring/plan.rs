@@ -6,9 +6,10 @@ use std::sync::Arc;
 
 use k8s_openapi::api::core::v1::{EndpointAddress, Endpoints, Service};
 use k8s_openapi::api::discovery::v1::{Endpoint, EndpointConditions, EndpointPort, EndpointSlice};
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, OwnerReference};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 
 use crate::common::endpoints::{MANAGED_BY, SERVICE_NAME, SliceAction, delete, port_key, reuse};
+use crate::common::owners::Owner;
 use crate::common::selector::Labels;
 use crate::common::{Note, Plan};
 
@@ -173,14 +174,7 @@ fn fresh(endpoints: &Endpoints, v6: bool, ports: &[EndpointPort]) -> EndpointSli
     labels.insert(MANAGED_BY.to_owned(), MANAGER.to_owned());
     let mut annotations = endpoints.metadata.annotations.clone().unwrap_or_default();
     annotations.retain(|key, _| key != LAST_CHANGE && key != LAST_APPLIED);
-    let owner = OwnerReference {
-        api_version: "v1".to_owned(),
-        kind: "Endpoints".to_owned(),
-        name: name.clone(),
-        uid: endpoints.metadata.uid.clone().unwrap_or_default(),
-        controller: Some(true),
-        block_owner_deletion: Some(true),
-    };
+    let owner = Owner::of(endpoints).controller_reference();
     EndpointSlice {
         address_type: if v6 { "IPv6" } else { "IPv4" }.to_owned(),
         ports: Some(ports.to_vec()),

@@ -5,8 +5,9 @@ use std::fmt;
 use std::sync::Arc;
 
 use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod};
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, OwnerReference};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 
+use crate::common::owners::Owner;
 use crate::common::{claims, pods};
 
 /// One claim.
@@ -53,14 +54,7 @@ pub fn plan(pod: &Pod, present: &BTreeMap<String, Arc<PersistentVolumeClaim>>) -
             None => {
                 let template = source.volume_claim_template.clone().unwrap_or_default();
                 let meta = template.metadata.unwrap_or_default();
-                let owner = OwnerReference {
-                    api_version: "v1".to_owned(),
-                    kind: "Pod".to_owned(),
-                    name: pods::name(pod).to_owned(),
-                    uid: pods::uid(pod).to_owned(),
-                    controller: Some(true),
-                    block_owner_deletion: Some(true),
-                };
+                let owner = Owner::of(pod).controller_reference();
                 let metadata = ObjectMeta {
                     name: Some(name),
                     namespace: pod.metadata.namespace.clone(),

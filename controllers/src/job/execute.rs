@@ -121,14 +121,14 @@ impl Jobs {
     }
 
     /// What is independent of each other goes out together.
-    async fn act_all(&self, key: &Key, job: &Job, actions: Vec<Action>, why: &Cause) -> Option<Error> {
+    async fn act_all(&self, job: &Job, actions: Vec<Action>, why: &Cause) -> Option<Error> {
         const AT_ONCE: usize = 16;
         let mut failed = None;
         let mut actions = actions.into_iter().peekable();
         while actions.peek().is_some() {
             let batch: Vec<Action> = actions.by_ref().take(AT_ONCE).collect();
             let acts = batch.into_iter().map(|action| {
-                tracing::debug!(controller = Self::NAME, %key, %action);
+                tracing::debug!(%action);
                 self.act(job, action, why)
             });
             failed = futures::future::join_all(acts).await.into_iter().fold(failed, |first, done| first.or(done.err()));
@@ -137,14 +137,7 @@ impl Jobs {
     }
 
     async fn write_status(&self, job: &Job, status: JobStatus, why: &Cause) -> Result<(), Error> {
-        match self.context.client.update_status(&Job { status: Some(status), ..job.clone() }, why).await {
-            Ok(written) => {
-                self.written.note(&written.metadata);
-                Ok(())
-            }
-            Err(error) if error.is_not_found() => Ok(()),
-            Err(error) => Err(error),
-        }
+        self.written.update_status(&self.context.client, &Job { status: Some(status), ..job.clone() }, why).await
     }
 }
 
@@ -169,7 +162,7 @@ impl Reconciler for Jobs {
         };
         let mut decision = plan::plan(&job, &observed, now);
         let why = cause(Self::NAME, &decision.plan.cause(), &job.metadata);
-        let failed = self.act_all(key, &job, std::mem::take(&mut decision.plan.actions), &why).await;
+        let failed = self.act_all(&job, std::mem::take(&mut decision.plan.actions), &why).await;
         if failed.is_some() {
             // The status tells what is, not what was tried.
             if let Some(observed) = observe(&self.control, &self.memories, &job, self.predecessors, now).await? {

@@ -9,7 +9,6 @@ use std::time::Duration;
 
 use k8s_openapi::api::batch::v1::{Job, JobSpec, JobStatus};
 use k8s_openapi::api::core::v1::Pod;
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use k8s_openapi::jiff::Timestamp;
 use serde_json::{Value, json};
 
@@ -118,17 +117,6 @@ pub struct Decision {
     pub notes: Vec<Note>,
 }
 
-/// The Job as its pods name it.
-pub fn owner(meta: &ObjectMeta) -> Owner {
-    Owner {
-        api_version: "batch/v1".to_owned(),
-        kind: "Job".to_owned(),
-        namespace: meta.namespace.clone().unwrap_or_default(),
-        name: meta.name.clone().unwrap_or_default(),
-        uid: meta.uid.clone().unwrap_or_default(),
-    }
-}
-
 /// Whether another controller takes care of the Job.
 pub fn is_managed_elsewhere(job: &Job) -> bool {
     job.spec.as_ref().and_then(|spec| spec.managed_by.as_deref()).is_some_and(|manager| manager != US)
@@ -136,7 +124,7 @@ pub fn is_managed_elsewhere(job: &Job) -> bool {
 
 /// The pods that are ours, and the writes that make it so.
 fn claim(job: &Job, spec: &JobSpec, observed: &Observed, actions: &mut Vec<Action>) -> Vec<Arc<Pod>> {
-    let (owner, deleting) = (owner(&job.metadata), job.metadata.deletion_timestamp.is_some());
+    let (owner, deleting) = (Owner::of(job), job.metadata.deletion_timestamp.is_some());
     let selector = spec.selector.clone().unwrap_or_default();
     let mut own = Vec::new();
     for pod in &observed.pods {
@@ -347,7 +335,7 @@ fn manage(job: &Job, view: &View<'_>, numbers: &Numbers, backoff: Backoff, now: 
     if missing == 0 {
         return moves;
     }
-    let (owner, spec) = (owner(&job.metadata), view.spec);
+    let (owner, spec) = (Owner::of(job), view.spec);
     let wait = if view.limit_per_index().is_some() { Duration::ZERO } else { backoff.remaining(now) };
     if !wait.is_zero() {
         plan.requeue_within(wait);

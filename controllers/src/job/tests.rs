@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 
 use super::TRACKING;
 use super::conditions::{holds, is_finished};
-use super::plan::{Action, Observed, owner, plan};
+use super::plan::{Action, Observed, plan};
 use super::template::INDEX;
 use super::view::has_finalizer;
 use crate::common::in_flight::InFlight;
@@ -460,7 +460,7 @@ fn never_twice_never_lost(spec: Value, ops: Vec<Op>) {
         let counted = status.succeeded.unwrap_or(0) + status.failed.unwrap_or(0);
         assert_eq!(counted, model.let_go, "{}", shown(&status));
     }
-    assert_eq!(owner(&model.truth.metadata).uid, "uid-work");
+    assert_eq!(crate::common::owners::Owner::of(&model.truth).uid, "uid-work");
 }
 
 proptest! {

@@ -3,7 +3,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use balsa_client::Object;
 use k8s_openapi::api::apps::v1::{ReplicaSet, ReplicaSetCondition, ReplicaSetStatus};
 use k8s_openapi::api::core::v1::{
     Pod, ReplicationController, ReplicationControllerCondition, ReplicationControllerStatus,
@@ -17,22 +16,11 @@ use crate::common::{pods, selector};
 use crate::runtime::context::{controlled_by, uncontrolled_in};
 use crate::runtime::{Context, PodControl};
 
-fn owner<K: Object>(object: &K) -> Owner {
-    let meta = object.metadata();
-    Owner {
-        api_version: K::API_VERSION.to_owned(),
-        kind: K::KIND.to_owned(),
-        namespace: meta.namespace.clone().unwrap_or_default(),
-        name: meta.name.clone().unwrap_or_default(),
-        uid: meta.uid.clone().unwrap_or_default(),
-    }
-}
-
 /// What a ReplicaSet asks for.
 pub fn replica_set(set: &ReplicaSet) -> Desired {
     let spec = set.spec.clone();
     Desired {
-        owner: owner(set),
+        owner: Owner::of(set),
         generation: set.metadata.generation,
         replicas: spec.replicas.unwrap_or(1),
         min_ready_seconds: spec.min_ready_seconds.unwrap_or(0),
@@ -57,7 +45,7 @@ pub fn replication_controller(controller: &ReplicationController) -> Desired {
     let template = spec.template.unwrap_or_default();
     let labels = template.metadata.as_ref().and_then(|meta| meta.labels.clone());
     Desired {
-        owner: owner(controller),
+        owner: Owner::of(controller),
         generation: controller.metadata.generation,
         replicas: spec.replicas.unwrap_or(1),
         min_ready_seconds: spec.min_ready_seconds.unwrap_or(0),

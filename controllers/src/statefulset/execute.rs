@@ -185,7 +185,7 @@ impl StatefulSets {
     }
 
     /// In order until one fails; what concerns the pods of a parallel set goes out together.
-    async fn act_all(&self, key: &Key, set: &StatefulSet, actions: Vec<Action>, why: &Cause) -> Result<Outcome, Error> {
+    async fn act_all(&self, set: &StatefulSet, actions: Vec<Action>, why: &Cause) -> Result<Outcome, Error> {
         let parallel = plan::is_parallel(&set.spec);
         let mut actions = actions.into_iter().peekable();
         while let Some(first) = actions.next() {
@@ -198,7 +198,7 @@ impl StatefulSets {
                 }
             }
             let acts = batch.into_iter().map(|action| {
-                tracing::debug!(controller = Self::NAME, %key, %action);
+                tracing::debug!(%action);
                 self.act(set, action, why)
             });
             for outcome in futures::future::join_all(acts).await {
@@ -211,14 +211,7 @@ impl StatefulSets {
     }
 
     async fn write_status(&self, set: &StatefulSet, status: StatefulSetStatus, why: &Cause) -> Result<(), Error> {
-        match self.context.client.update_status(&StatefulSet { status: Some(status), ..set.clone() }, why).await {
-            Ok(written) => {
-                self.written.note(&written.metadata);
-                Ok(())
-            }
-            Err(error) if error.is_not_found() => Ok(()),
-            Err(error) => Err(error),
-        }
+        self.written.update_status(&self.context.client, &StatefulSet { status: Some(status), ..set.clone() }, why).await
     }
 }
 
@@ -235,7 +228,7 @@ impl Reconciler for StatefulSets {
         let observed = observe(&self.control, &set, now).await?;
         let mut plan = plan::plan(&set, &observed, now);
         let why = cause(Self::NAME, &plan.cause(), &set.metadata);
-        let done = self.act_all(key, &set, std::mem::take(&mut plan.actions), &why).await;
+        let done = self.act_all(&set, std::mem::take(&mut plan.actions), &why).await;
         if let Ok(Outcome::Collision) = done {
             let mut status = set.status.clone().unwrap_or_default();
             status.collision_count = Some(status.collision_count.unwrap_or(0).saturating_add(1));

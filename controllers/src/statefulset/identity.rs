@@ -4,7 +4,6 @@ use std::ops::Range;
 
 use k8s_openapi::api::apps::v1::{StatefulSet, StatefulSetSpec};
 use k8s_openapi::api::core::v1::{PersistentVolumeClaim, PersistentVolumeClaimVolumeSource, Pod, PodTemplateSpec, Volume};
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 
 use crate::common::owners::Owner;
 use crate::common::pods;
@@ -16,17 +15,6 @@ pub const POD_NAME: &str = "statefulset.kubernetes.io/pod-name";
 pub const POD_INDEX: &str = "apps.kubernetes.io/pod-index";
 /// Label: name of the revision that the pod was made from.
 pub const REVISION: &str = "controller-revision-hash";
-
-/// The set as its pods name it.
-pub fn owner(meta: &ObjectMeta) -> Owner {
-    Owner {
-        api_version: "apps/v1".to_owned(),
-        kind: "StatefulSet".to_owned(),
-        namespace: meta.namespace.clone().unwrap_or_default(),
-        name: meta.name.clone().unwrap_or_default(),
-        uid: meta.uid.clone().unwrap_or_default(),
-    }
-}
 
 /// The ordinal that a name gives, if it is a name of this set's.
 pub fn ordinal(set: &str, pod: &str) -> Option<i32> {
@@ -84,7 +72,7 @@ fn volumes(set: &str, spec: &StatefulSetSpec, ordinal: i32) -> Vec<Volume> {
 
 /// A new pod of an ordinal.
 pub fn pod(set: &StatefulSet, spec: &StatefulSetSpec, template: &PodTemplateSpec, revision: &str, ordinal: i32) -> Pod {
-    let owner = owner(&set.metadata);
+    let owner = Owner::of(set);
     let name = format!("{}-{ordinal}", owner.name);
     let mut pod = pod_from_template(template, &owner);
     pod.metadata.generate_name = Some(format!("{}-", owner.name));

@@ -13,7 +13,7 @@ use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod, PodTemplateSpec};
 use k8s_openapi::jiff::Timestamp;
 use serde_json::{Value, json};
 
-use super::identity::{self, owner};
+use super::identity;
 use super::status::{self, is_available};
 use super::claims;
 use crate::common::history::{self, Write};
@@ -364,7 +364,7 @@ pub fn plan(set: &StatefulSet, observed: &Observed, now: Timestamp) -> Plan<Acti
     let mut plan = Plan::default();
     let spec = &set.spec;
     let std::ops::Range { start, end } = identity::wanted(spec);
-    let scene = Scene { set, spec, owner: owner(&set.metadata), observed, now, start, end };
+    let scene = Scene { set, spec, owner: Owner::of(set), observed, now, start, end };
     let revisions = revisions(&scene, &mut plan.actions);
     let own = claim_pods(&scene, &mut plan.actions);
     let pair = (revisions.current.as_str(), revisions.update.as_str());
