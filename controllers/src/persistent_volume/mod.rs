@@ -15,7 +15,6 @@
 //! Limits: volumes are not recycled; of volumes that nobody provisioned none is deleted (`VolumeFailedDelete`).
 
 pub mod execute;
-pub mod matching;
 pub mod newest;
 pub mod observe;
 pub mod plan;
@@ -23,6 +22,7 @@ pub mod provision;
 #[cfg(test)]
 mod tests;
 
+pub use balsa_api::volume_matching::{self as matching, annotation};
 pub use execute::PersistentVolumes;
 
 /// On a claim: its binding is complete.
@@ -40,8 +40,3 @@ pub const SELECTED_NODE: &str = "volume.kubernetes.io/selected-node";
 pub const SIZE_BEFORE: &str = "volume.alpha.kubernetes.io/pre-resize-capacity";
 /// Finalizer of a volume that we provisioned: its data is there.
 pub const DATA_FINALIZER: &str = "kubernetes.io/pv-controller";
-
-/// The value of an annotation, if it is there.
-pub fn annotation<'a>(meta: &'a k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta, key: &str) -> Option<&'a str> {
-    meta.annotations.as_ref()?.get(key).map(String::as_str)
-}

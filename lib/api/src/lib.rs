@@ -37,5 +37,6 @@ pub mod status;
 pub mod table;
 pub mod validate;
 pub mod version;
+pub mod volume_matching;
 
 pub use balsa_units::{cidr, quantity, time};

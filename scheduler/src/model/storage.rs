@@ -6,11 +6,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use balsa_api::quantity::Quantity;
+pub use balsa_api::volume_matching::{annotation, class_of_claim};
+use balsa_api::volume_matching::{capacity, class_of_volume};
 use balsa_client::revision_of;
 use k8s_openapi::api::core::v1::{PersistentVolume, PersistentVolumeClaim};
 use k8s_openapi::api::storage::v1::{CSIDriver, CSINode, CSIStorageCapacity, StorageClass, VolumeAttachment};
-use k8s_openapi::apimachinery::pkg::api::resource::Quantity as Text;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 
 use super::node::NodeInfo;
@@ -22,8 +22,6 @@ pub const SELECTED_NODE: &str = "volume.kubernetes.io/selected-node";
 pub const BIND_COMPLETED: &str = "pv.kubernetes.io/bind-completed";
 /// A volume was given to its claim by a controller, not by a person.
 pub const BOUND_BY_CONTROLLER: &str = "pv.kubernetes.io/bound-by-controller";
-/// The storage class, as it was written before it was a field.
-const CLASS_ANNOTATION: &str = "volume.beta.kubernetes.io/storage-class";
 
 /// (namespace, name)
 pub type Key = (String, String);
@@ -44,7 +42,7 @@ impl Volume {
         let spec = object.spec.as_ref();
         let affinity = spec.and_then(|spec| spec.node_affinity.as_ref()?.required.as_ref());
         let terms = affinity.map(|required| required.node_selector_terms.iter().filter_map(node_term).collect());
-        let capacity = amount(spec.and_then(|spec| spec.capacity.as_ref()));
+        let capacity = capacity(&object).nanos();
         Self { terms, capacity, object }
     }
 
@@ -55,28 +53,8 @@ impl Volume {
 
     /// Its storage class; empty for none.
     pub fn class(&self) -> &str {
-        let spec = self.object.spec.as_ref();
-        class_of(&self.object.metadata, spec.and_then(|spec| spec.storage_class_name.as_deref()))
+        class_of_volume(&self.object)
     }
-}
-
-fn class_of<'o>(meta: &'o ObjectMeta, field: Option<&'o str>) -> &'o str {
-    annotation(meta, CLASS_ANNOTATION).or(field).unwrap_or_default()
-}
-
-/// An annotation.
-pub fn annotation<'o>(meta: &'o ObjectMeta, key: &str) -> Option<&'o str> {
-    meta.annotations.as_ref()?.get(key).map(String::as_str)
-}
-
-/// The `storage` of a list of resources, in billionths of a byte.
-pub fn amount(list: Option<&BTreeMap<String, Text>>) -> i128 {
-    list.and_then(|list| list.get("storage")).map_or(0, |text| Quantity::lenient(&text.0).nanos())
-}
-
-/// The storage class that a claim asks for; empty for none.
-pub fn class_of_claim(claim: &PersistentVolumeClaim) -> &str {
-    class_of(&claim.metadata, claim.spec.as_ref().and_then(|spec| spec.storage_class_name.as_deref()))
 }
 
 /// The volume that a claim names; empty for none.

@@ -135,7 +135,7 @@ impl Filter for Reaching<'_> {
 /// The volume, given to the claim.
 fn given(volume: &PersistentVolume, claim: &PersistentVolumeClaim) -> PersistentVolume {
     let mut volume = volume.clone();
-    let by_person = find::is_given(&volume, claim);
+    let by_person = balsa_api::volume_matching::is_bound_to(&volume, claim);
     let spec = volume.spec.get_or_insert_default();
     spec.claim_ref = Some(ObjectReference {
         api_version: Some("v1".to_owned()),

@@ -3,11 +3,12 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use balsa_api::volume_matching::{attributes_differ, has_access_modes, is_bound_to, modes_differ, requested};
 use k8s_openapi::api::core::v1::{PersistentVolume, PersistentVolumeClaim};
 use k8s_openapi::api::storage::v1::StorageClass;
 
 use super::Claims;
-use crate::model::storage::{SELECTED_NODE, Storage, Volume, amount, annotation, class_of_claim, volume_of_claim};
+use crate::model::storage::{SELECTED_NODE, Storage, Volume, annotation, class_of_claim, volume_of_claim};
 use crate::model::{NodeInfo, Selector};
 use crate::plugins::reasons::{NO_SPACE, NO_VOLUME};
 
@@ -25,8 +26,7 @@ pub(super) struct Found<'s> {
 
 /// What a claim asks for, in billionths of a byte.
 pub(super) fn size(claim: &PersistentVolumeClaim) -> i128 {
-    let resources = claim.spec.as_ref().and_then(|spec| spec.resources.as_ref());
-    amount(resources.and_then(|resources| resources.requests.as_ref()))
+    requested(claim).nanos()
 }
 
 /// Finds the volumes on a node. The reasons are Kubernetes'.
@@ -74,14 +74,6 @@ pub(super) fn find<'s>(
     if reasons.is_empty() { Ok(found) } else { Err(reasons) }
 }
 
-/// Whether a volume is meant for a claim, by a person or by an earlier decision.
-pub(super) fn is_given(volume: &PersistentVolume, claim: &PersistentVolumeClaim) -> bool {
-    let Some(reference) = volume.spec.as_ref().and_then(|spec| spec.claim_ref.as_ref()) else { return false };
-    reference.name == claim.metadata.name
-        && reference.namespace == claim.metadata.namespace
-        && reference.uid.as_ref().is_none_or(|uid| uid.is_empty() || Some(uid) == claim.metadata.uid.as_ref())
-}
-
 /// The volume for a claim on a node: the one that is meant for it, or else the smallest that is large enough.
 fn matching<'s>(
     claim: &PersistentVolumeClaim,
@@ -95,18 +87,16 @@ fn matching<'s>(
         Some(selector) => Some(Selector::new(selector)?),
         None => None,
     };
-    let mode = |mode: &Option<String>| mode.clone().unwrap_or_else(|| "Filesystem".to_owned());
-    let attributes = |class: &Option<String>| class.clone().unwrap_or_default();
     let mut smallest: Option<&Volume> = None;
     for volume in storage.volumes_of(class_of_claim(claim)) {
         let object = &volume.object;
         let Some(spec) = object.spec.as_ref() else { continue };
-        let given = is_given(object, claim);
+        let given = is_bound_to(object, claim);
         let fits = (spec.claim_ref.is_none() || given)
             && object.metadata.name.as_deref().is_some_and(|name| !chosen.contains(name))
             && volume.capacity >= requested
-            && mode(&spec.volume_mode) == mode(&wanted.volume_mode)
-            && attributes(&spec.volume_attributes_class_name) == attributes(&wanted.volume_attributes_class_name)
+            && !modes_differ(claim, object)
+            && !attributes_differ(claim, object)
             && object.metadata.deletion_timestamp.is_none();
         if !fits {
             continue;
@@ -118,12 +108,10 @@ fn matching<'s>(
         }
         let available = object.status.as_ref().and_then(|status| status.phase.as_deref()) == Some("Available");
         let labels = object.metadata.labels.clone().unwrap_or_default();
-        let modes = |modes: &Option<Vec<String>>| modes.clone().unwrap_or_default();
-        let offered = modes(&spec.access_modes);
         let suits = available
             && selector.as_ref().is_none_or(|selector| selector.matches(&labels))
             && reaches
-            && modes(&wanted.access_modes).iter().all(|mode| offered.contains(mode));
+            && has_access_modes(claim, object);
         if suits && smallest.is_none_or(|smallest| volume.capacity < smallest.capacity) {
             smallest = Some(volume);
         }

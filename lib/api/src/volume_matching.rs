@@ -3,15 +3,18 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use balsa_api::quantity::Quantity;
 use k8s_openapi::api::core::v1::{PersistentVolume, PersistentVolumeClaim, PersistentVolumeClaimSpec, PersistentVolumeSpec};
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity as Text;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 
-use super::annotation;
-use crate::common::selector;
+use crate::pod::selector_matches;
+use crate::quantity::Quantity;
+use crate::quota::CLASS_ANNOTATION;
 
-/// The class of a claim or volume before there was a field for it.
-const OLD_CLASS: &str = "volume.beta.kubernetes.io/storage-class";
+/// The value of an annotation.
+pub fn annotation<'o>(meta: &'o ObjectMeta, key: &str) -> Option<&'o str> {
+    meta.annotations.as_ref()?.get(key).map(String::as_str)
+}
 
 fn spec_of(claim: &PersistentVolumeClaim) -> Option<&PersistentVolumeClaimSpec> {
     claim.spec.as_ref()
@@ -40,18 +43,18 @@ pub fn capacity(volume: &PersistentVolume) -> Quantity {
 /// The class that a claim asks for; empty for none.
 pub fn class_of_claim(claim: &PersistentVolumeClaim) -> &str {
     let spec = || spec_of(claim).and_then(|spec| spec.storage_class_name.as_deref());
-    annotation(&claim.metadata, OLD_CLASS).or_else(spec).unwrap_or_default()
+    annotation(&claim.metadata, CLASS_ANNOTATION).or_else(spec).unwrap_or_default()
 }
 
 /// Whether a claim says which class it wants, be it none.
 pub fn names_class(claim: &PersistentVolumeClaim) -> bool {
-    annotation(&claim.metadata, OLD_CLASS).is_some() || spec_of(claim).is_some_and(|spec| spec.storage_class_name.is_some())
+    annotation(&claim.metadata, CLASS_ANNOTATION).is_some() || spec_of(claim).is_some_and(|spec| spec.storage_class_name.is_some())
 }
 
 /// The class of a volume; empty for none.
 pub fn class_of_volume(volume: &PersistentVolume) -> &str {
     let spec = || volume_spec(volume).and_then(|spec| spec.storage_class_name.as_deref());
-    annotation(&volume.metadata, OLD_CLASS).or_else(spec).unwrap_or_default()
+    annotation(&volume.metadata, CLASS_ANNOTATION).or_else(spec).unwrap_or_default()
 }
 
 /// Whether the volume is reserved for the claim or bound to it.
@@ -74,12 +77,12 @@ fn access_modes(spec: Option<&Vec<String>>) -> &[String] {
     spec.map(Vec::as_slice).unwrap_or_default()
 }
 
-fn has_access_modes(claim: &PersistentVolumeClaim, volume: &PersistentVolume) -> bool {
+pub fn has_access_modes(claim: &PersistentVolumeClaim, volume: &PersistentVolume) -> bool {
     let there = access_modes(volume_spec(volume).and_then(|spec| spec.access_modes.as_ref()));
     access_modes(spec_of(claim).and_then(|spec| spec.access_modes.as_ref())).iter().all(|mode| there.contains(mode))
 }
 
-fn attributes_differ(claim: &PersistentVolumeClaim, volume: &PersistentVolume) -> bool {
+pub fn attributes_differ(claim: &PersistentVolumeClaim, volume: &PersistentVolume) -> bool {
     let wanted = spec_of(claim).and_then(|spec| spec.volume_attributes_class_name.as_deref()).unwrap_or_default();
     wanted != volume_spec(volume).and_then(|spec| spec.volume_attributes_class_name.as_deref()).unwrap_or_default()
 }
@@ -128,7 +131,7 @@ pub fn best<'a>(
         volume_spec(volume).is_some_and(|spec| spec.claim_ref.is_none())
             && volume.status.as_ref().and_then(|status| status.phase.as_deref()) == Some("Available")
             && class_of_volume(volume) == class
-            && selects.is_none_or(|wanted| selector::matches(wanted, volume.metadata.labels.as_ref()))
+            && selects.is_none_or(|wanted| selector_matches(Some(wanted), volume.metadata.labels.as_ref()))
     };
     let rank = |volume: &PersistentVolume| {
         let modes = access_modes(volume_spec(volume).and_then(|spec| spec.access_modes.as_ref())).len();
