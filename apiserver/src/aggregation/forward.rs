@@ -54,15 +54,7 @@ pub fn identify(headers: &mut HeaderMap, caller: &Caller) {
 
 /// A key as part of a header's name: what may not stand there is percent-encoded.
 fn escaped(key: &str) -> String {
-    let mut out = String::new();
-    for byte in key.to_lowercase().bytes() {
-        if byte.is_ascii_alphanumeric() || b"!#$&'*+-.^_`|~".contains(&byte) {
-            out.push(char::from(byte));
-        } else {
-            out.push_str(&format!("%{byte:02X}"));
-        }
-    }
-    out
+    balsa_process::query::percent_encoded(&key.to_lowercase(), b"!#$&'*+-.^_`|~")
 }
 
 fn plain(status: StatusCode, text: impl Into<String>) -> Response<Body> {

@@ -19,8 +19,7 @@ const MOST: usize = 64 << 20;
 
 /// Text as a URL's query holds it.
 fn encoded(text: &str) -> String {
-    let plain = |byte: u8| byte.is_ascii_alphanumeric() || b"-_.~".contains(&byte);
-    text.bytes().map(|byte| if plain(byte) { char::from(byte).to_string() } else { format!("%{byte:02X}") }).collect()
+    balsa_process::query::percent_encoded(text, b"-_.~")
 }
 
 /// The URL of a list.

@@ -38,6 +38,12 @@ impl Query {
     }
 }
 
+/// Encodes every byte but ASCII letters, digits and those in `plain`.
+pub fn percent_encoded(text: &str, plain: &[u8]) -> String {
+    let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || plain.contains(&byte);
+    text.bytes().map(|byte| if is_plain(byte) { char::from(byte).to_string() } else { format!("%{byte:02X}") }).collect()
+}
+
 /// Decodes a path segment or header name. Unlike in a query, `+` is not a space.
 pub fn percent_decoded(text: &str) -> String {
     percent_encoding::percent_decode_str(text).decode_utf8_lossy().into_owned()

@@ -133,15 +133,7 @@ fn message_of(body: &[u8]) -> String {
 
 /// Escapes a value for a path or query.
 pub fn escape(text: &str) -> String {
-    let mut escaped = String::with_capacity(text.len());
-    for byte in text.bytes() {
-        if byte.is_ascii_alphanumeric() || b"-_.~".contains(&byte) {
-            escaped.push(char::from(byte));
-        } else {
-            escaped.push_str(&format!("%{byte:02X}"));
-        }
-    }
-    escaped
+    balsa_process::query::percent_encoded(text, b"-_.~")
 }
 
 #[cfg(test)]

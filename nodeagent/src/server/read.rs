@@ -19,7 +19,7 @@ use super::log_query::{self, Source};
 use super::claims::Fills;
 use super::metrics::{self, Beside};
 use super::disks::Disks;
-use super::stats::{self, About, Look, Room, Stats};
+use super::stats::{self, About, Look, Stats};
 use crate::env::resources;
 use crate::runtime::{ContainerState, RuntimeResult, Stalls};
 use crate::view;
@@ -124,7 +124,7 @@ impl Reader {
             node: self.config.node_name.clone(),
             started: self.started,
             memory: self.config.machine.memory,
-            room: self.config.state_dir.as_deref().and_then(Room::of),
+            room: self.config.state_dir.as_deref().and_then(|path| crate::disk::space(path).ok()),
             processes: self.config.state_dir.as_ref().and_then(|_| processes()),
         }
     }

@@ -15,7 +15,7 @@ use serde_json::{Map, Value, json};
 
 use super::disks::Written;
 use crate::runtime::{
-    ContainerState, ContainerStatus, Occupied, PodRef, PodUsage, Runtime, RuntimeResult, Stall, Stalls, Traffic, Usage, Waited,
+    ContainerState, ContainerStatus, Occupied, PodRef, PodUsage, Runtime, RuntimeResult, Stall, Stalls, Traffic, Usage, Waited, Space,
 };
 
 /// Engine calls at one time.
@@ -201,36 +201,10 @@ fn rate(looks: &mut Looks, look: &mut Look) -> bool {
     all_known
 }
 
-/// Room in a file system.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub struct Room {
-    /// Bytes.
-    pub capacity: u64,
-    /// Bytes that may still be written.
-    pub available: u64,
-    /// Files that there can be.
-    pub inodes: u64,
-    /// Files that there can still be.
-    pub inodes_free: u64,
-}
-
-impl Room {
-    /// Of the file system that holds a path.
-    pub fn of(path: &std::path::Path) -> Option<Self> {
-        let stat = rustix::fs::statvfs(path).ok()?;
-        Some(Self {
-            capacity: stat.f_blocks.saturating_mul(stat.f_frsize),
-            available: stat.f_bavail.saturating_mul(stat.f_frsize),
-            inodes: stat.f_files,
-            inodes_free: stat.f_ffree,
-        })
-    }
-
-    fn to_json(self, at: Timestamp) -> Value {
-        json!({"time": at.to_string(), "availableBytes": self.available, "capacityBytes": self.capacity,
-            "usedBytes": self.capacity.saturating_sub(self.available), "inodesFree": self.inodes_free, "inodes": self.inodes,
-            "inodesUsed": self.inodes.saturating_sub(self.inodes_free)})
-    }
+fn room_json(room: Space, at: Timestamp) -> Value {
+    json!({"time": at.to_string(), "availableBytes": room.available, "capacityBytes": room.capacity,
+        "usedBytes": room.capacity.saturating_sub(room.available), "inodesFree": room.inodes_free, "inodes": room.inodes,
+        "inodesUsed": room.inodes.saturating_sub(room.inodes_free)})
 }
 
 /// What is said of the node beside its pods.
@@ -243,7 +217,7 @@ pub struct About {
     /// Bytes of memory that it has.
     pub memory: u64,
     /// The file system of its volumes.
-    pub room: Option<Room>,
+    pub room: Option<Space>,
     /// Most processes, and how many there are.
     pub processes: Option<(u64, u64)>,
     /// How long processes of the machine waited.
@@ -291,8 +265,8 @@ fn psi(stall: Stall) -> Value {
 }
 
 /// What somebody occupies of a file system.
-fn part(room: Option<Room>, occupied: Occupied, at: Timestamp) -> Value {
-    let mut part = room.map_or_else(|| json!({"time": at.to_string()}), |room| room.to_json(at));
+fn part(room: Option<Space>, occupied: Occupied, at: Timestamp) -> Value {
+    let mut part = room.map_or_else(|| json!({"time": at.to_string()}), |room| room_json(room, at));
     part["usedBytes"] = occupied.bytes.into();
     part["inodesUsed"] = occupied.inodes.into();
     part
@@ -371,8 +345,8 @@ pub fn summary(about: &About, look: &Look) -> Value {
     let rate = rate_of(look.pods.iter().flat_map(|pod| &pod.containers));
     write_usage(&Usage { stalls: about.stalls, ..look.usage() }, rate, limit, now, &mut node);
     if let Some(room) = about.room {
-        node.insert("fs".to_owned(), room.to_json(now));
-        node.insert("runtime".to_owned(), json!({"imageFs": room.to_json(now), "containerFs": room.to_json(now)}));
+        node.insert("fs".to_owned(), room_json(room, now));
+        node.insert("runtime".to_owned(), json!({"imageFs": room_json(room, now), "containerFs": room_json(room, now)}));
     }
     if let Some((most, now_there)) = about.processes {
         node.insert("rlimit".to_owned(), json!({"time": now.to_string(), "maxpid": most, "curproc": now_there}));
@@ -421,7 +395,7 @@ mod tests {
             containers: [("c-0".to_owned(), (occupied(100), occupied(20)))].into(),
             volumes: [("u1".to_owned(), [("data".to_owned(), occupied(3))].into())].into(),
         };
-        let room = Some(Room { capacity: 1000, available: 400, inodes: 9, inodes_free: 5 });
+        let room = Some(Space { capacity: 1000, available: 400, inodes: 9, inodes_free: 5 });
         let limits = [(("u1".to_owned(), "c".to_owned()), 5000)].into();
         let about = About { room, written: Arc::new(written), limits, ..About::default() };
         let summary = summary(&about, &look);

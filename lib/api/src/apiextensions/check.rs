@@ -203,7 +203,7 @@ fn check_enum(path: &str, schema: &Schema, value: &Value, out: &mut Outcome) {
     out.fail(FieldError::not_supported(field(path), value.clone(), &names));
 }
 
-fn below(path: &str, name: &str) -> String {
+pub(super) fn below(path: &str, name: &str) -> String {
     if path.is_empty() { name.to_owned() } else { format!("{path}.{name}") }
 }
 

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use serde_json::{Map, Value, json};
 
+use super::check::below;
 use super::schema::{Additional, ListType, Schema};
 use crate::field::FieldError;
 
@@ -14,10 +15,6 @@ pub fn validate(path: &str, schema: &Schema, value: &Value) -> Vec<FieldError> {
     findings
 }
 
-fn child(path: &str, name: &str) -> String {
-    if path.is_empty() { name.to_owned() } else { format!("{path}.{name}") }
-}
-
 fn walk(path: &str, schema: &Schema, value: &Value, findings: &mut Vec<FieldError>) {
     match value {
         Value::Object(map) => {
@@ -26,7 +23,7 @@ fn walk(path: &str, schema: &Schema, value: &Value, findings: &mut Vec<FieldErro
                     walk(&format!("{path}[{name}]"), schema, inner, findings);
                 }
                 if let Some(schema) = schema.properties.get(name) {
-                    walk(&child(path, name), schema, inner, findings);
+                    walk(&below(path, name), schema, inner, findings);
                 }
             }
         }

@@ -5,6 +5,7 @@
 
 use serde_json::Value;
 
+use super::check::below;
 use super::schema::{Additional, Schema};
 use crate::kind::TypeMismatch;
 use crate::schema::{check, schema};
@@ -122,17 +123,13 @@ pub fn coerce_metadata_of(value: &mut Value, schema: &Schema) -> Result<Vec<Stri
     Ok(unknown)
 }
 
-fn joined(path: &str, name: &str) -> String {
-    if path.is_empty() { name.to_owned() } else { format!("{path}.{name}") }
-}
-
 fn coerce(value: &mut Value, of: &Schema, resource: bool, path: String, unknown: &mut Vec<String>) -> Result<(), TypeMismatch> {
     match value {
         Value::Object(map) => {
             if resource {
                 for name in ["apiVersion", "kind"] {
                     if map.get(name).is_some_and(|value| !value.is_string()) {
-                        let place = joined(&path, name);
+                        let place = below(&path, name);
                         return Err(TypeMismatch(format!("{place}: Invalid value: must be a string")));
                     }
                 }
@@ -140,10 +137,10 @@ fn coerce(value: &mut Value, of: &Schema, resource: bool, path: String, unknown:
                     if metadata.is_null() {
                         map.remove("metadata");
                     } else {
-                        let place = joined(&path, "metadata");
+                        let place = below(&path, "metadata");
                         let found = check::check(metadata, message)
                             .map_err(|mismatch| TypeMismatch(mismatch.0.replace("Go struct field ObjectMeta.", "Go struct field ObjectMeta.metadata.")))?;
-                        unknown.extend(found.into_iter().map(|name| joined(&place, &name)));
+                        unknown.extend(found.into_iter().map(|name| below(&place, &name)));
                         // What Go's types write although nobody said it.
                         if let Value::Object(metadata) = metadata
                             && metadata.get("creationTimestamp").is_some_and(Value::is_null)
@@ -158,7 +155,7 @@ fn coerce(value: &mut Value, of: &Schema, resource: bool, path: String, unknown:
                     continue;
                 }
                 if let Some(inner) = of.member(name) {
-                    coerce(child, inner, inner.embedded, joined(&path, name), unknown)?;
+                    coerce(child, inner, inner.embedded, below(&path, name), unknown)?;
                 }
             }
             Ok(())

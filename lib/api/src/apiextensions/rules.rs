@@ -12,6 +12,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use serde_json::Value;
 
+use super::check::below;
 use super::schema::{Additional, ListType, Schema, Validation};
 use super::{cost, prune, structural};
 use crate::field::{FieldError, FieldErrorKind};
@@ -355,10 +356,6 @@ impl Rules {
 struct Run {
     findings: Vec<FieldError>,
     left: u64,
-}
-
-fn below(path: &str, name: &str) -> String {
-    if path.is_empty() { name.to_owned() } else { format!("{path}.{name}") }
 }
 
 fn field(path: &str) -> String {

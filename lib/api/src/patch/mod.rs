@@ -134,26 +134,8 @@ fn deeper_than(value: &Value, levels: usize) -> bool {
 /// Applies a merge patch (RFC 7386).
 pub fn merge(object: &Value, patch: &Value) -> Value {
     let mut out = object.clone();
-    merge_into(&mut out, patch);
+    json_patch::merge(&mut out, patch);
     out
-}
-
-fn merge_into(target: &mut Value, patch: &Value) {
-    let Value::Object(patch) = patch else {
-        patch.clone_into(target);
-        return;
-    };
-    if !target.is_object() {
-        *target = Value::Object(serde_json::Map::new());
-    }
-    let Value::Object(map) = target else { return };
-    for (key, value) in patch {
-        if value.is_null() {
-            map.remove(key);
-        } else {
-            merge_into(map.entry(key.clone()).or_insert(Value::Null), value);
-        }
-    }
 }
 
 #[cfg(test)]

@@ -1,25 +1,6 @@
-//! Patches, as far as tests need them: JSON merge, and strategic merge for the lists that components patch.
+//! Strategic merge patches, as far as tests need them: for the lists that components patch.
 
 use serde_json::Value;
-
-/// RFC 7386.
-pub(super) fn merge(target: &mut Value, patch: &Value) {
-    let Value::Object(patch) = patch else {
-        *target = patch.clone();
-        return;
-    };
-    if !target.is_object() {
-        *target = Value::Object(serde_json::Map::new());
-    }
-    let Value::Object(target) = target else { return };
-    for (name, value) in patch {
-        if value.is_null() {
-            target.remove(name);
-        } else {
-            merge(target.entry(name.clone()).or_insert(Value::Null), value);
-        }
-    }
-}
 
 /// By which member the elements of a list are told apart; `None`: the list is replaced.
 fn merge_key(list: &str) -> Option<&'static str> {

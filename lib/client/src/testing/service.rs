@@ -245,7 +245,7 @@ impl wire::api_server::Api for Service {
                 meta.remove("resourceVersion");
             }
             match kind {
-                wire::patch_request::Type::Merge => super::merge::merge(&mut new, &patch),
+                wire::patch_request::Type::Merge => new = balsa_api::patch::merge(&new, &patch),
                 wire::patch_request::Type::StrategicMerge | wire::patch_request::Type::Apply => {
                     super::merge::strategic(&mut new, &patch);
                 }

@@ -7,6 +7,7 @@ use crate::cursor::{find, list, text};
 use crate::duration::{age, timestamp};
 use crate::kind::Column;
 use crate::kinds::definition::{NAME, column, wide};
+use crate::kinds::show::or_none;
 use crate::pod::is_sidecar_policy;
 
 /// The columns.
@@ -150,10 +151,6 @@ pub fn summary(pod: &Value) -> Summary {
     }
     let total = list(pod, "spec.containers").len() + sidecars;
     Summary { status, ready, total, restarts: count, last_restart: last }
-}
-
-fn or_none(text: &str) -> Value {
-    if text.is_empty() { "<none>".into() } else { text.into() }
 }
 
 /// The cells.

@@ -172,7 +172,7 @@ fn common(findings: &mut Findings, container: &At<'_>, context: &Context<'_>) {
     security::container(findings, &container.get("securityContext"), context.host_users);
 }
 
-fn required_one_of(findings: &mut Findings, at: &At<'_>, known: &[&str]) {
+pub(super) fn required_one_of(findings: &mut Findings, at: &At<'_>, known: &[&str]) {
     if at.is_empty() {
         findings.push(at.required(""));
     } else {

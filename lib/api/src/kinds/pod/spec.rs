@@ -10,7 +10,7 @@ use super::{os, resources, security, volume};
 use crate::cursor::At;
 use crate::field::FieldError;
 use crate::validate::text::{ip_problems, label_problems, qualified_name_problems, subdomain_problems};
-use crate::validate::{each, labels, one_of};
+use crate::validate::{each, labels};
 
 type Findings = Vec<FieldError>;
 
@@ -38,8 +38,8 @@ pub fn validate(findings: &mut Findings, spec: &At<'_>, is_pod: bool) {
     container::ephemeral(findings, &spec.get("ephemeralContainers"), &[&regular, &init], &context);
     pod_resources(findings, spec, &context);
     host_network(findings, spec, is_pod);
-    policy(findings, &spec.get("restartPolicy"), &["Always", "OnFailure", "Never"]);
-    policy(findings, &spec.get("dnsPolicy"), &["ClusterFirstWithHostNet", "ClusterFirst", "Default", "None"]);
+    container::required_one_of(findings, &spec.get("restartPolicy"), &["Always", "OnFailure", "Never"]);
+    container::required_one_of(findings, &spec.get("dnsPolicy"), &["ClusterFirstWithHostNet", "ClusterFirst", "Default", "None"]);
     labels(findings, &spec.get("nodeSelector"));
     security::pod(findings, spec);
     affinity(findings, &spec.get("affinity"));
@@ -63,7 +63,7 @@ pub fn validate(findings: &mut Findings, spec: &At<'_>, is_pod: bool) {
     }
     let preemption = spec.get("preemptionPolicy");
     if preemption.is_set() {
-        policy(findings, &preemption, &["PreemptLowerPriority", "Never"]);
+        container::required_one_of(findings, &preemption, &["PreemptLowerPriority", "Never"]);
     }
     if spec.has("overhead") {
         // Checked as if it were a container's limits.
@@ -111,14 +111,6 @@ fn plain_names(findings: &mut Findings, spec: &At<'_>) {
     let deadline = spec.get("activeDeadlineSeconds");
     if deadline.int().is_some_and(|seconds| !(1..=i64::from(i32::MAX)).contains(&seconds)) {
         findings.push(deadline.invalid(&format!("must be between 1 and {}, inclusive", i32::MAX)));
-    }
-}
-
-fn policy(findings: &mut Findings, at: &At<'_>, known: &[&str]) {
-    if at.is_empty() {
-        findings.push(at.required(""));
-    } else {
-        one_of(findings, at, known);
     }
 }
 

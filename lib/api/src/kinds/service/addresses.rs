@@ -68,7 +68,7 @@ fn subset_port(findings: &mut Findings, at: &At<'_>, named: bool) {
 }
 
 /// An address that others can use: not one that means something else on each machine.
-fn reachable(findings: &mut Findings, at: &At<'_>) {
+pub(super) fn reachable(findings: &mut Findings, at: &At<'_>) {
     let Ok(address) = at.str().parse::<IpAddr>() else {
         findings.push(at.invalid("must be a valid IP address"));
         return;

@@ -201,24 +201,9 @@ pub fn families(object: &Value) -> Vec<FieldError> {
 }
 
 fn endpoint_address(findings: &mut Vec<FieldError>, at: &At<'_>) {
-    let Ok(address) = at.str().parse::<IpAddr>() else {
-        return each(findings, at, &ip_problems(at.str()));
-    };
-    let (link_local, link_multicast) = match address {
-        IpAddr::V4(address) => (address.is_link_local(), address.octets()[..3] == [224, 0, 0]),
-        IpAddr::V6(address) => (address.segments()[0] & 0xffc0 == 0xfe80, address.segments()[0] & 0xff0f == 0xff02),
-    };
-    if address.is_unspecified() {
-        findings.push(at.invalid(&format!("may not be unspecified ({address})")));
-    }
-    if address.is_loopback() {
-        findings.push(at.invalid("may not be in the loopback range (127.0.0.0/8, ::1/128)"));
-    }
-    if link_local {
-        findings.push(at.invalid("may not be in the link-local range (169.254.0.0/16, fe80::/10)"));
-    }
-    if link_multicast {
-        findings.push(at.invalid("may not be in the link-local multicast range (224.0.0.0/24, ff02::/10)"));
+    match at.str().parse::<IpAddr>() {
+        Ok(_) => super::addresses::reachable(findings, at),
+        Err(_) => each(findings, at, &ip_problems(at.str())),
     }
 }
 
