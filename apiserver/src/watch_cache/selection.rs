@@ -49,11 +49,6 @@ impl Selection {
         self.labels.is_empty() && self.fields.is_empty()
     }
 
-    /// The one name that is asked for, if it is one.
-    pub fn single_name(&self) -> Option<&str> {
-        self.fields.exact("metadata.name")
-    }
-
     /// What everything that is chosen has in common, and a watch can be woken by. `None`: nothing that is known of
     /// stored objects; of custom resources (`is_custom`) their fields are not, since versions may show others.
     pub fn key(&self, is_custom: bool) -> Option<Key> {

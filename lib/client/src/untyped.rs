@@ -5,8 +5,7 @@ use serde_json::Value;
 
 use crate::client::Client;
 use crate::error::Result;
-use crate::object::{Cause, DeleteOptions, Deleted, DynamicObject, ListOf, ListParams, Patch, WatchParams, decode_object, encode};
-use crate::watch::{self, WatchStream};
+use crate::object::{Cause, DeleteOptions, Deleted, DynamicObject, ListOf, ListParams, Patch, encode};
 
 impl Client {
     /// [`Client::get`] for any resource.
@@ -64,15 +63,5 @@ impl Client {
     ) -> Result<Deleted<Value>> {
         let deleted = self.delete_as::<DynamicObject>(resource, ns, name, options, cause).await?;
         Ok(Deleted { object: deleted.object.map(|object| object.value), gone: deleted.gone })
-    }
-
-    /// [`Client::watch`] for any resource.
-    pub async fn watch_raw(
-        &self,
-        resource: &GroupVersionResource,
-        ns: &str,
-        params: WatchParams,
-    ) -> Result<WatchStream<DynamicObject>> {
-        watch::open(self, resource, ns, &params, decode_object).await
     }
 }

@@ -133,23 +133,9 @@ impl FakeRuntime {
         self.world.lock().calls.clone()
     }
 
-    /// Puts an image into the cache.
-    pub fn add_image(&self, name: &str) {
-        self.world.lock().images.insert(name.to_owned(), image_info(name));
-    }
-
     /// Ends a container from outside.
     pub fn crash(&self, id: &str, exit_code: i32) {
         self.finish(id, exit_code, false);
-    }
-
-    /// Ends a sandbox's pause from outside: its containers run on.
-    pub fn kill_sandbox(&self, id: &str) {
-        let mut world = self.world.lock();
-        let Some(sandbox) = world.sandboxes.get_mut(id) else { return };
-        (sandbox.status.running, sandbox.status.ready) = (false, false);
-        let uid = sandbox.spec.pod.uid.clone();
-        world.tell(&uid, id, "die");
     }
 
     /// A container's limits now: CPU shares, CPU in thousandths, memory in bytes.

@@ -17,7 +17,6 @@ use std::ops::Range;
 
 use serde_json::Value;
 
-use crate::kind::TypeMismatch;
 use crate::status::ApiError;
 
 /// How deep lists and maps may be nested.
@@ -134,11 +133,6 @@ pub fn settle(kind: &str, version: &str, complaints: Vec<String>, mode: FieldVal
         FieldValidation::Strict if complaints.is_empty() => Ok(Vec::new()),
         FieldValidation::Strict => Err(cannot_be_handled(kind, version, &strict_error(&complaints))),
     }
-}
-
-/// The 400 for a body whose types are wrong.
-pub fn type_error(kind: &str, version: &str, mismatch: &TypeMismatch) -> ApiError {
-    cannot_be_handled(kind, version, &mismatch.0)
 }
 
 /// `Pod in version "v1" cannot be handled as a Pod: PROBLEM`
