@@ -56,7 +56,7 @@ enum Benchmark {
     Keys,
     /// Memory, disk and CPU over rounds of ordinary use. Needs a running cluster.
     Day,
-    /// The observer's cost and the accuracy of stories, on two clusters of its own.
+    /// The observer's cost, on two clusters of its own.
     Observer,
     /// Requests through the Ingress proxy, beside Traefik.
     Ingress,

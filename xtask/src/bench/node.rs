@@ -1,8 +1,7 @@
-//! One node of a running cluster: many pods at once beside the engine's own best, what its agent costs with many idle
-//! pods and with none, and how soon a container's exit is reported.
+//! One node of a running cluster: many pods at once beside the engine's own best, and what its agent costs with many idle
+//! pods and with none.
 
 use std::collections::BTreeMap;
-use std::process::{Child, Stdio};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, bail, ensure};
@@ -23,8 +22,6 @@ const IMAGE: &str = "balsa/busybox:1";
 const STARTS: usize = 4;
 /// How long the agent is looked at while nothing happens.
 const IDLE: Duration = Duration::from_secs(60);
-/// Containers whose death is timed.
-const DEATHS: usize = 20;
 const LIMIT: Duration = Duration::from_secs(600);
 
 /// Measures and prints; everything that was made is taken away again.
@@ -114,7 +111,6 @@ struct Seen {
     running: BTreeMap<String, Instant>,
     ended: BTreeMap<String, Instant>,
     gone: BTreeMap<String, Instant>,
-    containers: BTreeMap<String, String>,
 }
 
 impl Seen {
@@ -129,10 +125,6 @@ impl Seen {
             Some("Running") => drop(self.running.entry(name.to_owned()).or_insert(now)),
             Some(phase) if balsa_api::pod::is_terminal_phase(phase) => drop(self.ended.entry(name.to_owned()).or_insert(now)),
             _ => {}
-        }
-        let container = object["status"]["containerStatuses"][0]["containerID"].as_str();
-        if let Some((_, id)) = container.and_then(|id| id.split_once("://")) {
-            self.containers.insert(name.to_owned(), id.to_owned());
         }
     }
 }
@@ -195,51 +187,7 @@ impl Bench {
             "agent_cpu_us_per_pod": cpu / count.max(1) as u64, "load_average": super::cluster::load_average(),
         }));
         tokio::task::block_in_place(|| idle(self, "agent-with-pods", count));
-        self.deaths(lines, seen, round).await
-    }
-
-    /// Kills containers one after the other: from when the engine's own `docker wait` knows to when a watch of the API
-    /// does. Starting and ending that command is part of the first, so the second may well be sooner.
-    async fn deaths(&self, lines: &mut Lines, seen: &mut Seen, round: u32) -> Result<()> {
-        let mut after_kill = Vec::new();
-        let mut after_wait = Vec::new();
-        let victims: Vec<(String, String)> = seen.containers.clone().into_iter().take(DEATHS).collect();
-        for (name, id) in victims {
-            let waiting = engine::docker(&["wait", &id]).stdin(Stdio::null()).stdout(Stdio::null()).spawn()?;
-            let known = tokio::task::spawn_blocking(move || ended_at(waiting));
-            // So that it does wait.
-            tokio::time::sleep(Duration::from_millis(200)).await;
-            let killed = Instant::now();
-            let victim = id.clone();
-            let kill = tokio::task::spawn_blocking(move || run::output(&mut engine::docker(&["kill", &victim])));
-            until(lines, seen, "an exit is reported", |seen| seen.ended.contains_key(&name)).await?;
-            kill.await??;
-            let Some(told) = seen.ended.get(&name).copied() else { continue };
-            let known = known.await??;
-            after_kill.push((told - killed).as_secs_f64() * 1e3);
-            after_wait.push(signed_ms(known, told));
-        }
-        after_kill.sort_by(f64::total_cmp);
-        after_wait.sort_by(f64::total_cmp);
-        print_line(&json!({
-            "bench": "node", "what": "death-to-status", "round": round, "count": after_kill.len(),
-            "from_kill_p50_ms": percentile(&after_kill, 50.0), "from_kill_p99_ms": percentile(&after_kill, 99.0),
-            "from_docker_wait_p50_ms": percentile(&after_wait, 50.0), "from_docker_wait_p99_ms": percentile(&after_wait, 99.0),
-        }));
         Ok(())
-    }
-}
-
-fn ended_at(mut child: Child) -> Result<Instant> {
-    child.wait()?;
-    Ok(Instant::now())
-}
-
-/// Milliseconds from `from` to `to`, which may be before it.
-fn signed_ms(from: Instant, to: Instant) -> f64 {
-    match to.checked_duration_since(from) {
-        Some(after) => after.as_secs_f64() * 1e3,
-        None => -(from - to).as_secs_f64() * 1e3,
     }
 }
 
@@ -259,12 +207,9 @@ mod tests {
         seen.take(&event("Running"));
         let first = seen.running["a"];
         seen.take(&event("Running"));
-        assert_eq!((seen.running["a"], seen.containers["a"].as_str()), (first, "abc"));
+        assert_eq!(seen.running["a"], first);
         seen.take(&event("Failed"));
         seen.take(&json!({"type": "DELETED", "object": {"metadata": {"name": "a"}}}));
         assert!(seen.ended.contains_key("a") && seen.gone.contains_key("a"));
-        let now = Instant::now();
-        assert!((signed_ms(now, now + Duration::from_millis(5)) - 5.0).abs() < 1e-6);
-        assert!((signed_ms(now + Duration::from_millis(5), now) + 5.0).abs() < 1e-6);
     }
 }

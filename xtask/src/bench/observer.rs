@@ -1,7 +1,6 @@
-//! What the observer costs and how exact its stories are. Two clusters of its own take turns, one of them without an observer.
+//! What the observer costs. Two clusters of its own take turns, one of them without an observer.
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::process::Command;
+use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, ensure};
@@ -21,14 +20,7 @@ use super::memory;
 use crate::program;
 
 const PODS: &str = "/api/v1/namespaces/default/pods";
-const REPLICA_SETS: &str = "/apis/apps/v1/namespaces/default/replicasets";
 const EVENT_TIMEOUT: Duration = Duration::from_secs(120);
-/// Pods whose story is compared with a client's clock.
-const STORIES: usize = 15;
-/// One round with a paused observer for this many with a running one.
-const PAUSED_SHARE: u32 = 8;
-const RESTARTS: u64 = 100;
-const PAST_PODS: usize = 1000;
 
 /// Measures and prints; both clusters are removed again.
 pub fn measure(settings: &Settings, pods: usize, rounds: u32) -> Result<()> {
@@ -60,8 +52,6 @@ async fn compare([on, off]: &[Layout; 2], pods: usize, rounds: u32) -> Result<()
     for cluster in &mut clusters {
         cluster.burst("warm-up", 6).await?;
     }
-    clusters[0].stories().await?;
-    clusters[0].stories_of_replicas().await?;
     let services = [memory::processes(on)?, memory::processes(off)?];
     let services_cpu = || services.each_ref().map(|side| side.iter().map(|(_, pid)| cpu_micros(*pid)).sum::<u64>());
     let (observer_before, services_before, machine_before) = (cpu_micros(process), services_cpu(), machine_cpu_micros());
@@ -87,22 +77,13 @@ async fn compare([on, off]: &[Layout; 2], pods: usize, rounds: u32) -> Result<()
         "per_s_percent": difference(with.iter().map(rate).zip(without.iter().map(rate))),
         "p99_percent": difference(with.iter().map(p99).zip(without.iter().map(p99))),
     }));
-    let docker = |verb| run::output(&mut engine::docker(&[verb, &container]));
-    docker("pause")?;
-    let mut paused = Vec::new();
-    for round in 0..rounds.div_ceil(PAUSED_SHARE) {
-        paused.push(clusters[0].turn(&format!("paused-{round}"), pods).await);
-    }
-    docker("unpause")?;
-    let paused = paused.into_iter().collect::<Result<Vec<_>>>()?;
-    for (side, bursts) in [("on", with), ("off", without), ("paused", &paused)] {
+    for (side, bursts) in [("on", with), ("off", without)] {
         print_line(&json!({
             "bench": "observer", "what": "pods-at-once", "observer": side, "pods": pods, "rounds": bursts.len(),
             "per_s": spread(bursts.iter().map(rate)), "p99_ms": spread(bursts.iter().map(p99)),
         }));
     }
-    clusters[0].many_restarts().await?;
-    clusters[0].many_pods().await
+    Ok(())
 }
 
 /// CPU time of the whole machine so far: most of a pod's cost is in short-lived processes and the kernel.
@@ -143,17 +124,16 @@ fn millis(since: Instant) -> f64 {
     since.elapsed().as_secs_f64() * 1e3
 }
 
-struct Cluster<'a> {
-    layout: &'a Layout,
+struct Cluster {
     client: Client,
     watch: Lines,
 }
 
-impl<'a> Cluster<'a> {
-    async fn connect(layout: &'a Layout) -> Result<Self> {
+impl Cluster {
+    async fn connect(layout: &Layout) -> Result<Self> {
         let (identity, port) = (pki::admin(layout)?.1, layout.api_port_of(0));
         let watch = Lines::from_now(Client::connect(&identity, port).await?, PODS, "labelSelector=").await?;
-        Ok(Self { layout, client: Client::connect(&identity, port).await?, watch })
+        Ok(Self { client: Client::connect(&identity, port).await?, watch })
     }
 
     /// Milliseconds from `since` to the first matching watch event of each of `count` pods, ascending.
@@ -194,100 +174,6 @@ impl<'a> Cluster<'a> {
         let latencies = self.burst(prefix, count).await?;
         tokio::time::sleep(Duration::from_millis(500)).await;
         Ok(latencies)
-    }
-
-    /// Runs a `balsa` command once the observer has caught up; returns its output and its milliseconds.
-    async fn balsa(&self, verb: &str, arguments: &[&str]) -> Result<(String, f64)> {
-        tokio::time::sleep(Duration::from_millis(500)).await;
-        let mut command = Command::new(program::path()?);
-        command.args([verb, "--cluster", &self.layout.cluster, "--api-port", &self.layout.api_port.to_string(), "--state"]);
-        let started = Instant::now();
-        let output = run::output(command.arg(&self.layout.state).args(arguments))?;
-        Ok((output, millis(started)))
-    }
-
-    /// Of a pod's story: its milliseconds, the percentage in named steps, and how many processes those belong to.
-    async fn story(&self, pod: &str) -> Result<[f64; 3]> {
-        let story: Value = serde_json::from_str(&self.balsa("story", &[pod, "-o", "json"]).await?.0)?;
-        let mut by_process: BTreeMap<&str, f64> = BTreeMap::new();
-        for segment in story["segments"].as_array().into_iter().flatten() {
-            let took_ms = segment["took_us"].as_f64().unwrap_or_default() / 1e3;
-            *by_process.entry(segment["process"].as_str().unwrap_or_default()).or_default() += took_ms;
-        }
-        let total: f64 = by_process.values().sum();
-        let unnamed = by_process.remove("").unwrap_or_default();
-        Ok([total, 100.0 - 100.0 * unnamed / total, by_process.len() as f64])
-    }
-
-    /// Stories of pods that a controller creates, one at a time.
-    async fn stories_of_replicas(&mut self) -> Result<()> {
-        let labels = json!({"app": "story"});
-        let template = json!({"metadata": {"labels": labels}, "spec": pod("")["spec"]});
-        let spec = json!({"replicas": 0, "selector": {"matchLabels": labels}, "template": template});
-        self.client.done("POST", REPLICA_SETS, Some(json!({"metadata": {"name": "story"}, "spec": spec}).to_string())).await?;
-        let (set, mut figures) = (format!("{REPLICA_SETS}/story"), Vec::new());
-        for replicas in 1..=STORIES {
-            self.client.done("PATCH", &set, Some(json!({"spec": {"replicas": replicas}}).to_string())).await?;
-            self.await_pods(1, Instant::now(), is_ready).await?;
-        }
-        let list: Value = serde_json::from_slice(&self.client.done("GET", PODS, None).await?)?;
-        for pod in list["items"].as_array().into_iter().flatten() {
-            figures.push(self.story(balsa_api::cursor::text(pod, "metadata.name")).await?);
-        }
-        let column = |index: usize| spread(figures.iter().map(|row| row[index]));
-        print_line(&json!({
-            "bench": "observer", "what": "story-of-a-replica", "pods": STORIES, "in_named_steps_percent": column(1), "processes": column(2),
-        }));
-        self.client.done("DELETE", &set, None).await?;
-        self.await_pods(STORIES, Instant::now(), |event| event["type"] == "DELETED").await.map(drop)
-    }
-
-    /// The story of a pod's start beside what the client that created it measured.
-    async fn stories(&mut self) -> Result<()> {
-        let mut figures = Vec::new();
-        for number in 0..STORIES {
-            let client_ms: f64 = self.start_pods(&format!("story-{number}"), 1).await?.iter().sum();
-            let [total, named, processes] = self.story(&format!("story-{number}-0")).await?;
-            let error = 100.0 * (client_ms - total).abs() / client_ms;
-            figures.push([client_ms, error, named, processes]);
-        }
-        let column = |index: usize| spread(figures.iter().map(|row| row[index]));
-        print_line(&json!({
-            "bench": "observer", "what": "story-of-a-start", "pods": STORIES, "client_ms": column(0),
-            "difference_percent": column(1), "in_named_steps_percent": column(2), "processes": column(3),
-        }));
-        self.delete_pods(STORIES).await
-    }
-
-    async fn many_restarts(&mut self) -> Result<()> {
-        let mut crashing = pod("restarts");
-        let container = &mut crashing["spec"]["containers"][0];
-        container["command"] = json!(["false"]);
-        // This action restarts without back-off.
-        container["restartPolicy"] = json!("Never");
-        container["restartPolicyRules"] =
-            json!([{"action": "RestartAllContainers", "exitCodes": {"operator": "In", "values": [1]}}]);
-        self.client.done("POST", PODS, Some(crashing.to_string())).await?;
-        let restarts = |event: &Value| event["object"]["status"]["containerStatuses"][0]["restartCount"].as_u64();
-        self.await_pods(1, Instant::now(), |event| restarts(event) >= Some(RESTARTS)).await?;
-        self.delete_pods(1).await?;
-        let (_, took) = self.balsa("story", &["restarts"]).await?;
-        print_line(&json!({"bench": "observer", "what": "story-of-restarts", "restarts": RESTARTS, "ms": took}));
-        Ok(())
-    }
-
-    async fn many_pods(&mut self) -> Result<()> {
-        let mut last = Value::Null;
-        for number in 0..PAST_PODS {
-            let mut pending = pod(&format!("past-{number}"));
-            pending["spec"]["schedulerName"] = json!("none");
-            last = serde_json::from_slice(&self.client.done("POST", PODS, Some(pending.to_string())).await?)?;
-        }
-        self.delete_pods(PAST_PODS).await?;
-        let revision = format!("rev:{}", last["metadata"]["resourceVersion"].as_str().unwrap_or_default());
-        let (table, took) = self.balsa("at", &[&revision, "--", "kubectl", "get", "pods", "--no-headers"]).await?;
-        print_line(&json!({"bench": "observer", "what": "kubectl-in-the-past", "pods": table.lines().count(), "ms": took}));
-        Ok(())
     }
 }
 
