@@ -34,7 +34,7 @@ pub enum Verb {
     Leave(leave::Options),
     /// List the clusters of this machine.
     List,
-    /// Show the status of stores, API servers, leaders, nodes and pods; exit with 1 if the cluster is not sound.
+    /// Show the status of stores, API servers, leaders, nodes and pods; exit with 1 if the cluster is unhealthy.
     Status(status::Options),
     /// Open the cluster's web page in a browser, and print its link.
     Open(open::Options),
@@ -54,7 +54,7 @@ pub enum Verb {
     Kubeconfig(kubectl::Kubeconfig),
     /// Bring the cluster's ports to this machine's localhost until Ctrl-C, from an engine over ssh or TCP or outside this container.
     Forward(door::Options),
-    /// Inject faults for a minute under a recording workload, then check the cluster's promises: PASS, FAIL or UNKNOWN.
+    /// Inject faults for a minute under a test workload, then check the cluster's promises: PASS, FAIL or UNKNOWN.
     #[command(mut_args = chaos::layout_flag)]
     Chaos(chaos::Chaos),
     /// Inject one fault, which ends by itself: `fault pause store:leader --for 10s`.

@@ -97,7 +97,7 @@ pub struct Config {
     /// How --auto-compaction-retention is interpreted.
     #[arg(long, env = "BALSA_AUTO_COMPACTION_MODE", default_value = "periodic")]
     pub auto_compaction_mode: compaction::plan::Mode,
-    /// History that auto-compaction keeps: a duration (10m; a bare number is hours) or a number of revisions; 0 disables it.
+    /// Old revisions that auto-compaction keeps: a duration (10m; a bare number is hours) or a number of revisions; 0 disables it.
     #[arg(long, env = "BALSA_AUTO_COMPACTION_RETENTION", default_value = "0")]
     pub auto_compaction_retention: String,
     /// Compare data hashes with the peers before serving clients, and refuse to start on a mismatch.

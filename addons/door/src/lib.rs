@@ -22,7 +22,7 @@ use balsa_api::load_balancer::PortMapping;
 use balsa_process::tls::TlsFiles;
 use clap::Parser;
 
-/// Leads ports on localhost to Ingresses and Services.
+/// Forwards ports on localhost to Ingresses and Services.
 #[derive(Debug, Clone, Parser)]
 #[command(name = "balsa-door", version)]
 pub struct Config {
@@ -41,13 +41,13 @@ pub struct Config {
     /// Listen port for HTTPS to Ingresses.
     #[arg(long, default_value_t = 8443)]
     https_port: u16,
-    /// Lead a TCP port to a Service; comma-separated.
+    /// Forward a TCP port to a Service; comma-separated.
     #[arg(long, value_name = "LISTEN:[NAMESPACE/]SERVICE:PORT", value_delimiter = ',')]
     port: Vec<PortMapping>,
     /// Run in the network of a node that is a machine: listen on loopback, and leave routes and load balancers to the node.
     #[arg(long)]
     machine: bool,
-    /// Be a publisher: only lead these ports to fixed addresses; comma-separated.
+    /// Be a publisher: only forward these ports to fixed addresses; comma-separated.
     #[arg(long, value_name = "LISTEN/PROTOCOL=ADDRESS:PORT", value_delimiter = ',', conflicts_with = "apiservers")]
     relay: Vec<plan::Relay>,
     /// Identity; without one plaintext, loopback only.

@@ -42,19 +42,19 @@ pub struct Config {
     /// The identity towards the store.
     #[command(flatten)]
     pub store_tls: balsa_process::tls::StoreFiles,
-    /// Where the record is kept.
+    /// Where the history is kept.
     #[arg(long, env = "BALSA_DATA_DIR")]
     pub data_dir: PathBuf,
     /// Address for health checks and metrics.
     #[arg(long, env = "BALSA_LISTEN", default_value = "127.0.0.1:10262")]
     pub listen: SocketAddr,
-    /// Address of the gRPC API that serves the record and receives steps.
+    /// Address of the gRPC API that serves the history and receives steps.
     #[arg(long, env = "BALSA_LISTEN_GRPC", default_value = "127.0.0.1:10261")]
     pub listen_grpc: SocketAddr,
     /// Retention period in hours.
     #[arg(long, env = "BALSA_KEEP_HOURS", default_value_t = 24)]
     pub keep_hours: u32,
-    /// Disk limit in megabytes; beyond it the older half of the record is deleted.
+    /// Disk limit in megabytes; beyond it the older half of the history is deleted.
     #[arg(long, env = "BALSA_KEEP_MEGABYTES", default_value_t = 1024)]
     pub keep_megabytes: u32,
     /// Record the values of Secrets, not only hashes of them.

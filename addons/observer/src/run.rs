@@ -53,7 +53,7 @@ pub async fn run(config: Config, stop: CancellationToken) -> anyhow::Result<()> 
     let (state, following) = watch::channel(Err("the store was not reached yet".to_owned()));
     let mut registry = Registry::default();
     let size: Gauge = Gauge::default();
-    registry.register("balsa_observer_bytes", "Bytes that the record has on disk", size.clone());
+    registry.register("balsa_observer_bytes", "Bytes that the history has on disk", size.clone());
 
     let observed = health::bind(config.listen).await?;
     let answering = health::bind(config.listen_grpc).await?;

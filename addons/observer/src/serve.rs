@@ -160,11 +160,11 @@ impl Past {
         loop {
             request.to = self.on_disk(|own| Ok(own.archive.recorded()?)).await?.map_or(0, |position| position.revision);
             if request.from == request.to + 1 {
-                recorded.changed().await.map_err(|_| Status::unavailable("the record is closed"))?;
+                recorded.changed().await.map_err(|_| Status::unavailable("the history is closed"))?;
                 continue;
             }
             if request.from > request.to {
-                return Err(Status::out_of_range(format!("the record ends at revision {}", request.to)));
+                return Err(Status::out_of_range(format!("the history ends at revision {}", request.to)));
             }
             let wanted = request.clone();
             let page = self.on_disk(move |own| own.archive.changes(&wanted)).await?;

@@ -228,6 +228,6 @@ async fn report(State(server): Own, Path((id, signature, file)): Path<(i64, Stri
         return Err(missing("the other files of a report are only in the folder that `balsa chaos` has printed"));
     }
     let step = server.cluster.history().await?.steps(&report_of(id)).await?.pop();
-    let html = step.ok_or_else(|| missing("the record no longer has this report"))?.output;
+    let html = step.ok_or_else(|| missing("the history no longer has this report"))?.output;
     Ok(([(CONTENT_TYPE, "text/html; charset=utf-8"), (CONTENT_SECURITY_POLICY, REPORT_POLICY)], html).into_response())
 }

@@ -77,7 +77,7 @@ impl Follower<'_> {
     async fn run(mut self) -> Infallible {
         loop {
             let Err(error) = self.follow().await;
-            tracing::debug!(error = format!("{error:#}"), "cannot follow the record");
+            tracing::debug!(error = format!("{error:#}"), "cannot follow the history");
             tokio::time::sleep(RETRY).await;
         }
     }
@@ -86,7 +86,7 @@ impl Follower<'_> {
     async fn resume(&mut self, history: &History) -> Result<(Picture, i64)> {
         let end = history.end().await?.context("nothing is recorded yet")?.revision;
         if self.since.is_some_and(|since| since > end) {
-            ensure!(self.short_since.get_or_insert_with(Instant::now).elapsed() > CATCH_UP, "the record ends at {end}");
+            ensure!(self.short_since.get_or_insert_with(Instant::now).elapsed() > CATCH_UP, "the history ends at {end}");
         }
         self.short_since = None;
         if let Some(since) = self.since.filter(|since| (1.max(end - MAX_REPLAYED)..=end).contains(since))

@@ -57,7 +57,7 @@ pub struct Settings {
     /// Port of the web page on 127.0.0.1 [default: 10270, or a free one].
     #[arg(long)]
     pub page_port: Option<u16>,
-    /// Lead a TCP port on 127.0.0.1 to a Service: `5432:db:5432`. The list that is given replaces the cluster's.
+    /// Forward a TCP port on 127.0.0.1 to a Service: `5432:db:5432`. The list that is given replaces the cluster's.
     #[arg(long, value_name = "HOST:[NAMESPACE/]SERVICE:PORT", value_delimiter = ',')]
     pub port: Option<Vec<String>>,
     /// IPv4 range of pods. A cluster keeps it until its data is deleted [default: 10.244.0.0/16].

@@ -137,7 +137,7 @@ impl History {
 
     /// The same for a Unix time in milliseconds.
     pub async fn moment_at(&self, at_ms: i64) -> Result<Moment> {
-        self.find(Wanted::AtMs(at_ms)).await?.found.context("that time is not in the record")
+        self.find(Wanted::AtMs(at_ms)).await?.found.context("that time is not in the history")
     }
 
     /// The steps and the newest `versions` versions (0: all) of `pods/default/web`, up to a revision (0: the newest).

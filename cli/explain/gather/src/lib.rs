@@ -171,7 +171,7 @@ impl<'a> Sources<'a> {
             facts.insert(Need::History(named.resource.key(&named.namespace, &named.name)), Fact::History(Some(timeline.clone())));
         }
         let diagnosis = self.run(&mut facts, |facts| why::diagnose(facts, named)).await?;
-        Ok((diagnosis.context("its deletion fell into a gap of the record")?, facts.now))
+        Ok((diagnosis.context("its deletion fell into a gap of the history")?, facts.now))
     }
 
     /// Fails only for a list of a built-in kind: without it, objects would seem to be missing.
