@@ -8,12 +8,6 @@ use tonic::{Code, Status};
 #[error("{0}")]
 pub struct Fault(pub String);
 
-impl From<crate::disk::engine::Error> for Fault {
-    fn from(error: crate::disk::engine::Error) -> Self {
-        Self(format!("the database failed: {error}"))
-    }
-}
-
 impl From<Fault> for std::io::Error {
     fn from(fault: Fault) -> Self {
         Self::other(fault.0)

@@ -29,6 +29,7 @@ pub mod ledger;
 pub mod member;
 pub mod metrics;
 pub mod mvcc;
+mod peers;
 mod ping_ack;
 mod planted;
 pub mod raft;

@@ -8,8 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::config::{self, Config};
 use crate::disk;
-use crate::raft::Members;
-use crate::replica::Description;
+use crate::raft::{Description, Members};
 
 const FILE: &str = "MEMBER";
 

@@ -26,7 +26,7 @@ use crate::connections::{self, KEEP_ALIVE, MAX_STREAMS, WINDOW};
 use crate::grpc::Service;
 use crate::http;
 use crate::raft::network::MAX_MESSAGE;
-use crate::raft::server::{PeerService, Phase};
+use crate::peers::{PeerService, Phase};
 use crate::replica::Replica;
 use crate::gateway;
 

@@ -26,3 +26,9 @@ pub use files::real::{make_dir, replace_file, sync_dir};
 pub(crate) use rocksdb as engine;
 #[cfg(balsa_sim)]
 pub(crate) use crate::sim::engine;
+
+impl From<engine::Error> for crate::error::Fault {
+    fn from(error: engine::Error) -> Self {
+        Self(format!("the database failed: {error}"))
+    }
+}

@@ -18,9 +18,9 @@ use tonic::Status;
 use self::plan::{Answer, Answers, Decision, Newcomer};
 use crate::config::{ClusterState, Config};
 use crate::member::{self, Identity};
+use crate::peers::NO_DATA;
 use crate::raft::Peer;
 use crate::raft::network::{self, Network};
-use crate::raft::server::NO_DATA;
 
 /// The pause after an answer or a failure while the peers are expected to start.
 const QUICK_RETRY: Duration = Duration::from_millis(50);

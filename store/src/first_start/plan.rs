@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use crate::config::ClusterState;
 use crate::member::{self, Identity};
-use crate::replica::Description;
+use crate::raft::Description;
 use crate::replica::reconfigure::majority;
 
 /// How long every peer is waited for. After it a majority is enough.

@@ -19,7 +19,7 @@ mod transport;
 #[path = "../sim/transport.rs"]
 mod transport;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use openraft::impls::leader_id_std::LeaderId;
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de, ser};
@@ -71,6 +71,21 @@ impl std::fmt::Display for Peer {
 
 /// All members by id.
 pub type Members = BTreeMap<u64, Peer>;
+
+/// What a replica that is to join asks for.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct Description {
+    /// The cluster's id.
+    pub cluster_id: u64,
+    /// Its members.
+    pub members: Members,
+    /// The log index at which that was agreed on; 0 when it was not yet.
+    #[serde(default)]
+    pub agreed: u64,
+    /// The members that are known to have run; `None` from a version that does not tell.
+    #[serde(default)]
+    pub started: Option<BTreeSet<u64>>,
+}
 
 /// A term and an index as a log id.
 pub fn log_id(term: u64, index: u64) -> LogId {

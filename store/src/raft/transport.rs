@@ -23,10 +23,9 @@ use tonic::transport::{Channel, Endpoint};
 use tonic::{Code, Request, Status};
 
 use super::network::{CLUSTER_HEADER, Lane, MAX_MESSAGE, Rare, TARGET_HEADER, To};
-use super::{Members, codec};
+use super::{Description, Members, codec};
 use crate::disk::checkpoint::SnapshotDir;
 use crate::error::Fault;
-use crate::replica::Description;
 
 const SNAPSHOT_PIECE: usize = 512 << 10;
 

@@ -16,7 +16,6 @@ mod silence;
 mod timers;
 pub mod tokens;
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -48,7 +47,7 @@ use crate::ledger::Who;
 use crate::metrics::Metrics;
 use crate::raft::network::Network;
 use crate::raft::handle;
-use crate::raft::{Members, Raft};
+use crate::raft::{Description, Members, Raft};
 use crate::rt::{self, watch};
 use crate::watch::hub::Hub;
 
@@ -59,21 +58,6 @@ pub struct Leadership {
     pub leader: Option<u64>,
     /// The term.
     pub term: u64,
-}
-
-/// What a replica that is to join asks for.
-#[derive(Debug, Clone, serde::Serialize, serde::Deserialize)]
-pub struct Description {
-    /// The cluster's id.
-    pub cluster_id: u64,
-    /// Its members.
-    pub members: Members,
-    /// The log index at which that was agreed on; 0 when it was not yet.
-    #[serde(default)]
-    pub agreed: u64,
-    /// The members that are known to have run; `None` from a version that does not tell.
-    #[serde(default)]
-    pub started: Option<BTreeSet<u64>>,
 }
 
 /// A running replica.

@@ -126,7 +126,7 @@ impl Operator {
         }
         let until = Instant::now() + Duration::from_secs(8);
         while Instant::now() < until {
-            let handler: Handler<crate::replica::Description> =
+            let handler: Handler<crate::raft::Description> =
                 Arc::new(|replica| Box::pin(std::future::ready(replica.description())));
             let described = wire::call(DESK, cluster::somebody(), Duration::from_secs(2), handler).await;
             if let Some(identity) = described.ok().and_then(|described| member::found(described, &url).ok()) {

@@ -18,9 +18,10 @@ use tokio_util::sync::CancellationToken;
 use tonic::Status;
 
 use super::network::{Lane, Rare, To};
-use super::{Members, TypeConfig, codec, server};
+use super::{Description, Members, TypeConfig, codec, server};
 use crate::disk::checkpoint::SnapshotDir;
-use crate::replica::{Description, Replica};
+use crate::peers;
+use crate::replica::Replica;
 use crate::sim::{cluster, disk, node, wire, world};
 
 const NEVER_SENT: &str = "nobody listens";
@@ -112,7 +113,7 @@ impl Transport {
 /// Boxed, because a replica that serves a rare call may make one.
 fn serve_rare(replica: Arc<Replica>, call: Rare, data: Vec<u8>) -> BoxFuture<'static, Result<Vec<u8>, Status>> {
     Box::pin(async move {
-        let answer = server::rare(&replica, call, &data).await?;
+        let answer = peers::rare(&replica, call, &data).await?;
         let granted = call == Rare::Vote && codec::from_json::<VoteResponse<TypeConfig>>(&answer).is_ok_and(|answer| answer.vote_granted);
         if granted && let Some(node) = node::current() {
             world::granted(node.number);
@@ -151,7 +152,7 @@ async fn connect(me: usize, target: usize) -> Result<Ends, Status> {
 async fn serve(replica: Arc<Replica>, arriving: mpsc::Receiver<Bytes>, answers: mpsc::Sender<Bytes>) {
     let requests = ReceiverStream::new(arriving);
     let requests = tokio_stream::StreamExt::map_while(requests, |data| messages::AppendRequest::decode(data).ok());
-    let mut results = server::appends(&replica, requests);
+    let mut results = peers::appends(&replica, requests);
     while let Some(Ok(result)) = results.next().await {
         if answers.send(result.encode_to_vec().into()).await.is_err() {
             return;
