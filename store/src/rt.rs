@@ -39,7 +39,7 @@ pub async fn blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'stat
 
 /// A moment of this replica's clock.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Instant(tokio::time::Instant);
+pub struct Instant(pub(crate) tokio::time::Instant);
 
 impl Instant {
     /// Now.

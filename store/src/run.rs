@@ -203,10 +203,10 @@ async fn open_disk(root: PathBuf, sizes: Sizes, metrics: Metrics) -> anyhow::Res
     opened.await?
 }
 
-/// Saves an election timeout where no other member competes: for a single founder, and for the first by name of a new cluster.
+/// Saves a new cluster an election timeout: its first member by name campaigns at once. openraft does so for a single voter.
 pub(crate) async fn bootstrap(replica: Arc<Replica>, members: Members) -> anyhow::Result<()> {
     let first = members.values().map(|peer| peer.name.as_str()).min() == Some(replica.config().name.as_str());
-    if members.len() == 1 || first && handle::is_before_first_term(replica.raft()).await {
+    if members.len() > 1 && first && handle::is_before_first_term(replica.raft()).await {
         handle::elect(replica.raft()).await;
     }
     Ok(())

@@ -75,7 +75,7 @@ pub fn forbidden_arrows(root: &Path) -> Vec<String> {
     let allowed: BTreeMap<&str, &[&str]> = ARROWS.into_iter().collect();
     let manifests = sources(root).into_iter().filter(|path| path.ends_with("src/lib.rs") || path.ends_with("src/main.rs"));
     let crates = manifests.filter_map(|path| Some(path.parent()?.parent()?.to_str()?.to_owned()));
-    let is_outside = |name: &str| ["tests", "store/patches/", "xtask/features"].iter().any(|start| name.starts_with(start));
+    let is_outside = |name: &str| ["tests", "xtask/features"].iter().any(|start| name.starts_with(start));
     let unlisted = crates.filter(|name| root.join(name).join("Cargo.toml").exists() && !is_outside(name) && !allowed.contains_key(name.as_str()));
     let mut findings: Vec<String> = unlisted.map(|name| format!("{name} is missing in ARROWS")).collect();
     for (member, may) in allowed {

@@ -3,18 +3,18 @@
 
 use balsa_proto::raft::{self as wire, entry::Payload};
 use openraft::entry::RaftEntry as _;
-use openraft::raft::{AppendEntriesRequest, StreamAppendError};
+use openraft::raft::{AppendEntriesRequest, AppendError, VoteRequest};
 use openraft::vote::RaftVote as _;
 use openraft::{EntryPayload, Membership as Members};
-use serde::Serialize;
 use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
 
 use super::{Entry, LogId, Peer, TypeConfig, Vote, log_id};
 use crate::command::Encoded;
 use crate::error::Fault;
 
 /// What a follower answers to one append: how far its synced log matches, or why it does not.
-pub type AppendResult = Result<Option<LogId>, StreamAppendError<TypeConfig>>;
+pub type AppendResult = Result<Option<LogId>, AppendError<TypeConfig>>;
 
 /// A rare message.
 pub fn to_json(value: &impl Serialize) -> Result<Vec<u8>, Fault> {
@@ -43,6 +43,31 @@ fn wire_vote(vote: &Vote) -> wire::Vote {
 fn from_wire_vote(vote: wire::Vote) -> Vote {
     use openraft::vote::RaftLeaderId as _;
     Vote::from_leader_id(openraft::type_config::alias::LeaderIdOf::<TypeConfig>::new(vote.term, vote.node), vote.committed)
+}
+
+/// A request for a vote or a pre-vote on the wire. openraft's own JSON lacks `leadership_transfer`, without which members of
+/// Balsa 0.1 would wait for the old leader's lease in a failover.
+#[derive(Serialize, Deserialize)]
+pub struct WireVoteRequest {
+    vote: Vote,
+    last_log_id: Option<LogId>,
+    /// The candidate succeeds the leader of the previous term, so that leader's lease does not count.
+    #[serde(default)]
+    leadership_transfer: bool,
+}
+
+/// A request for a vote, for the wire.
+pub fn wire_vote_request(request: VoteRequest<TypeConfig>) -> WireVoteRequest {
+    let VoteRequest { vote, last_log_id, leadership_transfer_from } = request;
+    WireVoteRequest { vote, last_log_id, leadership_transfer: leadership_transfer_from.is_some() }
+}
+
+/// The inverse of [`wire_vote_request`]. openraft needs the vote of the leader that is succeeded. A term has one leader, so
+/// that is the receiver's `own` vote if it follows a leader in the previous term.
+pub fn from_wire_vote_request(request: WireVoteRequest, own: Option<Vote>) -> VoteRequest<TypeConfig> {
+    let WireVoteRequest { vote, last_log_id, leadership_transfer } = request;
+    let previous_leader = own.filter(|own| own.committed && vote.leader_id.term.checked_sub(1) == Some(own.leader_id.term));
+    VoteRequest { vote, last_log_id, leadership_transfer_from: previous_leader.filter(|_| leadership_transfer) }
 }
 
 /// An entry, for the log and the wire.
@@ -106,10 +131,10 @@ pub fn from_wire_append(request: wire::AppendRequest) -> Result<AppendEntriesReq
 pub fn wire_append_result(result: &AppendResult) -> wire::AppendResponse {
     match result {
         Ok(matched) => wire::AppendResponse { matched: matched.as_ref().map(wire_log_id), ..Default::default() },
-        Err(StreamAppendError::Conflict(at)) => {
+        Err(AppendError::Conflict { log_id: at, hint: _ }) => {
             wire::AppendResponse { conflict: Some(wire_log_id(at)), ..Default::default() }
         }
-        Err(StreamAppendError::HigherVote(vote)) => {
+        Err(AppendError::HigherVote(vote)) => {
             wire::AppendResponse { higher_vote: Some(wire_vote(vote)), ..Default::default() }
         }
     }
@@ -118,8 +143,8 @@ pub fn wire_append_result(result: &AppendResult) -> wire::AppendResponse {
 /// The inverse of [`wire_append_result`].
 pub fn from_wire_append_result(response: wire::AppendResponse) -> AppendResult {
     match (response.conflict, response.higher_vote) {
-        (_, Some(vote)) => Err(StreamAppendError::HigherVote(from_wire_vote(vote))),
-        (Some(at), None) => Err(StreamAppendError::Conflict(from_wire_log_id(at))),
+        (_, Some(vote)) => Err(AppendError::HigherVote(from_wire_vote(vote))),
+        (Some(at), None) => Err(AppendError::Conflict { log_id: from_wire_log_id(at), hint: None }),
         (None, None) => Ok(response.matched.map(from_wire_log_id)),
     }
 }

@@ -17,7 +17,7 @@ use balsa_proto::raft as wire;
 use futures::stream::{BoxStream, Stream, StreamExt as _, TryStreamExt as _, once};
 use openraft::RPCTypes::AppendEntries;
 use openraft::error::{RPCError, Timeout};
-use openraft::raft::{AppendEntriesRequest, StreamAppendResult};
+use openraft::raft::AppendEntriesRequest;
 use tokio::sync::mpsc::{self, OwnedPermit, Sender};
 use tokio::time::{Instant, sleep_until};
 use tokio_stream::wrappers::ReceiverStream;
@@ -37,7 +37,7 @@ const DEFER: Duration = Duration::from_millis(1);
 type Request = AppendEntriesRequest<TypeConfig>;
 type Requests = BoxStream<'static, Request>;
 /// What openraft is told of one request.
-pub type Appended = Result<StreamAppendResult<TypeConfig>, RPCError<TypeConfig>>;
+pub type Appended = Result<codec::AppendResult, RPCError<TypeConfig>>;
 
 /// Requests on their way to a peer, and its answers.
 pub struct Exchange {

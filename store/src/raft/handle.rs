@@ -147,11 +147,6 @@ pub async fn purge_log(raft: &Raft, index: u64) {
     let _stopped = raft.trigger().purge_log(index).await;
 }
 
-/// Switches openraft's periodic check of the heartbeat and election timers.
-pub fn set_ticking(raft: &Raft, on: bool) {
-    raft.runtime_config().tick(on);
-}
-
 /// Sends a heartbeat to every member, if this replica leads. Does nothing once consensus has stopped.
 pub async fn heartbeat(raft: &Raft) {
     let _stopped = raft.trigger().heartbeat().await;
@@ -162,9 +157,14 @@ pub async fn elect(raft: &Raft) {
     let _stopped = raft.trigger().elect(false).await;
 }
 
+/// This replica's vote. `None` once consensus has stopped.
+pub(super) async fn vote(raft: &Raft) -> Option<Vote> {
+    of_state(raft, |state| *state.vote_ref()).await
+}
+
 /// Whether this replica has never voted or heard of a leader.
 pub async fn is_before_first_term(raft: &Raft) -> bool {
-    of_state(raft, |state| state.vote_ref().leader_id.term == 0).await.unwrap_or(false)
+    vote(raft).await.is_some_and(|vote| vote.leader_id.term == 0)
 }
 
 /// How long a leader's message keeps a follower from voting and campaigning.

@@ -15,7 +15,7 @@ use openraft::OptionalSend;
 use openraft::error::{NetworkError, RPCError, ReplicationClosed, StreamingError, Unreachable};
 use openraft::network::{Backoff, RPCOption, RaftNetworkFactory, RaftNetworkV2};
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, TransferLeaderRequest,
+    AppendEntriesRequest, SnapshotResponse, TransferLeaderRequest,
     TransferLeaderResponse, VoteRequest, VoteResponse,
 };
 use parking_lot::Mutex;
@@ -100,7 +100,7 @@ impl Network {
         }
     }
 
-    /// Makes a rare call that openraft has not asked for. Takes no longer than `limit`.
+    /// Makes a rare call. Takes no longer than `limit`.
     pub async fn ask<A: DeserializeOwned>(&self, to: &To, call: Rare, message: &impl Serialize, limit: Duration) -> Result<A, Status> {
         let data = codec::to_json(message).map_err(|fault| Status::internal(fault.0))?;
         let answer = tokio::time::timeout(limit, self.transport.rare(to, call, data, limit)).await;
@@ -166,10 +166,8 @@ impl Link {
         message: &impl Serialize,
         option: &RPCOption,
     ) -> Result<A, RPCError<TypeConfig>> {
-        let data = codec::to_json(message).map_err(unreachable)?;
         let limit = option.soft_ttl().max(Duration::from_millis(250));
-        let answer = self.network.transport.rare(&self.to, call, data, limit).await.map_err(unreachable)?;
-        codec::from_json(&answer).map_err(unreachable)
+        self.network.ask(&self.to, call, message, limit).await.map_err(unreachable)
     }
 
     /// Appends, and their answers in the same order. The call is made with the first request: openraft paces the
@@ -217,31 +215,26 @@ impl Link {
 impl RaftNetworkV2<TypeConfig> for Link {
     type SnapshotData = Arc<SnapshotDir>;
 
-    async fn append_entries(
-        &mut self,
-        rpc: AppendEntriesRequest<TypeConfig>,
-        _option: RPCOption,
-    ) -> Result<AppendEntriesResponse<TypeConfig>, RPCError<TypeConfig>> {
-        let mut answers = self.append(futures::stream::iter([rpc]));
-        match answers.next().await {
-            Some(answer) => Ok(answer?.into()),
-            None => Err(closed()),
-        }
+    async fn append_entries(&mut self, rpc: AppendEntriesRequest<TypeConfig>, _option: RPCOption) -> Appended {
+        self.append(futures::stream::iter([rpc])).next().await.ok_or_else(closed)?
     }
 
     fn stream_append<'s, S>(
         &'s mut self,
         input: S,
-        _option: RPCOption,
+        option: RPCOption,
     ) -> BoxFuture<'s, Result<BoxStream<'s, Appended>, RPCError<TypeConfig>>>
     where
         S: Stream<Item = AppendEntriesRequest<TypeConfig>> + OptionalSend + Unpin + 'static,
     {
+        let limit = option.hard_ttl();
         let answers = match self.lane {
             Lane::Bulk => self.append(input),
-            Lane::Quick => futures::stream::unfold((self, input), |(link, mut input)| async move {
+            Lane::Quick => futures::stream::unfold((self, input), move |(link, mut input)| async move {
                 let request = input.next().await?;
-                Some((link.heartbeat(request).await, (link, input)))
+                // openraft cancels no call, and sends no further heartbeat while this one is pending.
+                let answer = tokio::time::timeout(limit, link.heartbeat(request)).await;
+                Some((answer.map_err(unreachable).flatten(), (link, input)))
             })
             .boxed(),
         };
@@ -253,7 +246,7 @@ impl RaftNetworkV2<TypeConfig> for Link {
         rpc: VoteRequest<TypeConfig>,
         option: RPCOption,
     ) -> Result<VoteResponse<TypeConfig>, RPCError<TypeConfig>> {
-        self.rare(Rare::Vote, &rpc, &option).await
+        self.rare(Rare::Vote, &codec::wire_vote_request(rpc), &option).await
     }
 
     async fn pre_vote(
@@ -261,7 +254,7 @@ impl RaftNetworkV2<TypeConfig> for Link {
         rpc: VoteRequest<TypeConfig>,
         option: RPCOption,
     ) -> Result<VoteResponse<TypeConfig>, RPCError<TypeConfig>> {
-        self.rare(Rare::PreVote, &rpc, &option).await
+        self.rare(Rare::PreVote, &codec::wire_vote_request(rpc), &option).await
     }
 
     async fn transfer_leader(

@@ -14,6 +14,14 @@ impl instant::Instant for Instant {
     fn now() -> Self {
         Instant::now()
     }
+
+    fn checked_add(&self, duration: Duration) -> Option<Self> {
+        self.0.checked_add(duration).map(Self)
+    }
+
+    fn checked_sub(&self, duration: Duration) -> Option<Self> {
+        self.0.checked_sub(duration).map(Self)
+    }
 }
 
 /// See the module.

@@ -8,7 +8,7 @@ use futures::stream::{BoxStream, Stream, StreamExt as _};
 use tokio::io::AsyncWriteExt as _;
 use tonic::Status;
 
-use super::{Raft, TypeConfig, Vote, codec};
+use super::{Raft, TypeConfig, Vote, codec, handle};
 use crate::disk::checkpoint::SnapshotDir;
 use crate::error::Fault;
 
@@ -48,12 +48,14 @@ pub fn appends(
 
 /// Answers a candidate.
 pub async fn vote(raft: &Raft, data: &[u8]) -> Result<Vec<u8>, Status> {
-    encoded(&raft.vote(codec::from_json(data).map_err(invalid)?).await.map_err(stopped)?)
+    let request = codec::from_wire_vote_request(codec::from_json(data).map_err(invalid)?, handle::vote(raft).await);
+    encoded(&raft.vote(request).await.map_err(stopped)?)
 }
 
 /// Answers whether a candidate would get this replica's vote.
 pub async fn pre_vote(raft: &Raft, data: &[u8]) -> Result<Vec<u8>, Status> {
-    encoded(&raft.pre_vote(codec::from_json(data).map_err(invalid)?).await.map_err(stopped)?)
+    let request = codec::from_wire_vote_request(codec::from_json(data).map_err(invalid)?, None);
+    encoded(&raft.pre_vote(request).await.map_err(stopped)?)
 }
 
 /// Takes part in a leadership transfer.

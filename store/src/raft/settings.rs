@@ -19,7 +19,9 @@ pub(crate) fn raft_config(config: &Config, cluster_id: u64) -> anyhow::Result<op
         max_payload_entries: 512,
         enable_pre_vote: Some(true),
         broadcast_submitted_on_append: Some(true),
-        // Followers may hold entries of ours that our own disk lost: in the same term they would be given out twice.
+        // `replica/timers.rs` triggers the heartbeats. The election timer does not depend on this.
+        enable_tick: false,
+        // A restarted leader would campaign without a pre-vote, and could disturb its successor.
         enable_leader_restore: Some(false),
         // A leader without a quorum pauses its heartbeats, or a follower that it still reaches would vote for no other.
         // The follower's lease and the longest election timeout take four; one more for the election itself.

@@ -212,7 +212,7 @@ impl Replica {
     }
 
     /// Waits until a member has answered a message sent after this call and has caught up; writes go on meanwhile. Once
-    /// openraft 0.10.0-alpha.37 has begun a transfer, it refuses writes until some member is elected.
+    /// openraft has begun a transfer, it refuses writes until some member is elected.
     async fn await_transferee(&self, target: u64) -> Result<(), Refusal> {
         let (asked, last) = (crate::rt::Instant::now(), self.log_indexes().1);
         handle::heartbeat(&self.raft).await;

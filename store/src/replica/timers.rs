@@ -1,7 +1,7 @@
-//! Heartbeats and the election timer, without periodic ticks while the cluster is healthy.
+//! The leader's heartbeats.
 //!
-//! openraft wakes every member five times per heartbeat interval to check both. Here the leader triggers a heartbeat only when a
-//! member has acknowledged nothing for a while, and a follower lets openraft tick only when its leader's lease has run out.
+//! openraft's timer would wake every member once per heartbeat interval. Here the leader triggers a heartbeat only when a
+//! member has acknowledged nothing for a while.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -19,13 +19,11 @@ struct Timers {
     heartbeat: Duration,
     /// Between heartbeats while every member answers: three fit into a lease.
     idle_heartbeat: Duration,
-    /// How long after a leader's message a follower starts no election.
-    lease: Duration,
 }
 
 impl Timers {
     fn new(heartbeat: Duration, lease: Duration) -> Self {
-        Self { heartbeat, idle_heartbeat: (lease / 3).min(MAX_IDLE_HEARTBEAT).max(heartbeat), lease }
+        Self { heartbeat, idle_heartbeat: (lease / 3).min(MAX_IDLE_HEARTBEAT).max(heartbeat) }
     }
 
     /// Whether the leader sends a heartbeat now, and when it checks again. `silence` is the age of the oldest acknowledgement.
@@ -35,15 +33,6 @@ impl Timers {
         }
         (true, if silence < self.idle_heartbeat * 3 / 2 { self.idle_heartbeat } else { self.heartbeat })
     }
-
-    /// Whether a follower needs openraft's ticks, and when it checks again. `silence` is the age of the leader's last message,
-    /// if one came since the previous check.
-    fn follow(&self, silence: Option<Duration>) -> (bool, Duration) {
-        match silence.and_then(|silence| self.lease.checked_sub(silence)) {
-            Some(rest) => (false, rest),
-            None => (true, self.lease / 2),
-        }
-    }
 }
 
 impl Replica {
@@ -51,29 +40,17 @@ impl Replica {
     pub(super) async fn run_timers(self: Arc<Self>) {
         let timers = Timers::new(Duration::from_millis(self.config.heartbeat_interval), handle::leader_lease(&self.raft));
         let mut leadership = self.leadership();
-        // When the leader was last heard, as of the previous check under the same leader.
-        let mut heard: Option<Instant> = None;
         loop {
-            let (wait, has_lease) = if self.leads() {
-                handle::set_ticking(&self.raft, false);
-                let (is_due, wait) = timers.lead(handle::look(&self.raft, |seen| seen.longest_silence(self.id)));
-                if is_due {
-                    handle::heartbeat(&self.raft).await;
-                }
-                (wait, false)
-            } else {
-                let before = std::mem::replace(&mut heard, handle::lease_renewed(&self.raft).await);
-                let renewed = heard.filter(|heard| before.is_some_and(|before| before < *heard));
-                let (ticks, wait) = timers.follow(renewed.map(|at| at.elapsed()));
-                handle::set_ticking(&self.raft, ticks);
-                (wait, !ticks)
-            };
+            let leads = self.leads();
+            let (is_due, wait) = timers.lead(handle::look(&self.raft, |seen| seen.longest_silence(self.id)));
+            if leads && is_due {
+                handle::heartbeat(&self.raft).await;
+            }
             tokio::select! {
                 biased;
                 () = self.stop.cancelled() => return,
-                _ = leadership.changed() => heard = None,
-                () = self.heard.sleep(wait, timers.lease), if has_lease => {}
-                () = rt::sleep_until(Instant::now() + wait), if !has_lease => {}
+                _ = leadership.changed() => {}
+                () = rt::sleep_until(Instant::now() + wait), if leads => {}
             }
         }
     }
@@ -97,13 +74,5 @@ mod tests {
         assert_eq!(timers.lead(Duration::MAX), (true, ms(150)));
         assert_eq!(Timers::new(ms(150), ms(60_000)).idle_heartbeat, MAX_IDLE_HEARTBEAT);
         assert_eq!(Timers::new(ms(2000), ms(60_000)).idle_heartbeat, ms(2000));
-    }
-
-    #[test]
-    fn a_follower_ticks_again_when_the_lease_ends() {
-        let timers = Timers::new(ms(150), ms(1500));
-        assert_eq!(timers.follow(Some(ms(200))), (false, ms(1300)));
-        assert!(timers.follow(Some(ms(1501))).0);
-        assert!(timers.follow(None).0);
     }
 }
