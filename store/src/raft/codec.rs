@@ -93,8 +93,8 @@ pub fn from_wire_entry(entry: wire::Entry) -> Result<Entry, Fault> {
     Ok(Entry { log_id: log_id(entry.term, entry.index), payload })
 }
 
-/// Refuses a commit of a later term than the sender's. openraft 0.10.0-alpha.37 builds such a request if leadership is lost
-/// and regained meanwhile; a follower still in the old term would commit entries that were replaced.
+/// Refuses a commit of a later term than the sender's. A peer on openraft 0.10.0-alpha.37 builds such a request if it loses and
+/// regains leadership meanwhile; a follower still in the old term would commit entries that were replaced.
 fn check_commit(request: &AppendEntriesRequest<TypeConfig>) -> Result<(), Fault> {
     let term = request.vote.leader_id.term;
     match request.leader_commit.as_ref().map(wire_log_id) {
@@ -105,7 +105,6 @@ fn check_commit(request: &AppendEntriesRequest<TypeConfig>) -> Result<(), Fault>
 
 /// An append request, for the wire.
 pub fn wire_append(request: AppendEntriesRequest<TypeConfig>) -> Result<wire::AppendRequest, Fault> {
-    check_commit(&request)?;
     Ok(wire::AppendRequest {
         vote: Some(wire_vote(&request.vote)),
         previous: request.prev_log_id.as_ref().map(wire_log_id),
@@ -155,7 +154,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_commit_of_a_later_term_is_neither_sent_nor_accepted() {
+    fn a_commit_of_a_later_term_is_not_accepted() {
         let request = |term| wire::AppendRequest {
             vote: Some(wire::Vote { term: 2, node: 1, committed: true }),
             leader_commit: Some(wire::LogId { term, index: 9 }),
@@ -165,8 +164,5 @@ mod tests {
             assert_eq!(wire_append(from_wire_append(request(term)).unwrap()).unwrap(), request(term));
         }
         assert!(from_wire_append(request(3)).is_err());
-        let mut stale = from_wire_append(request(2)).unwrap();
-        stale.leader_commit = Some(log_id(3, 9));
-        assert!(wire_append(stale).is_err());
     }
 }

@@ -1,16 +1,8 @@
 //! One stream of appends to a peer: openraft's requests go out, the peer's answers come back in the same order.
 //!
-//! A leader may serve a read when a majority has answered something that it asked after the read began. openraft
-//! 0.10.0-alpha.37 takes an answer to be one to every request that ends at the same entry, also to one that went out after
-//! the peer had answered: a leader that was stopped while another was elected, and wakes, would find itself confirmed by
-//! answers from before, and serve what is no longer true. Two things keep them apart. Requests are taken from openraft only
-//! while it waits for an answer, never while it looks at one; and an answer is held back while another request that ends
-//! at the same entry is on its way, whose own answer says the same. openraft 0.10.2 tells them apart by itself.
-//!
 //! openraft follows each commit with a request that carries only the commit index. While writes come back to back, that request
 //! is deferred for a moment, and the next append replaces it: half the messages.
 
-use std::collections::VecDeque;
 use std::time::Duration;
 
 use balsa_proto::raft as wire;
@@ -25,7 +17,7 @@ use tonic::Status;
 
 use super::network::{Lane, To, unreachable};
 use super::transport::Transport;
-use super::{LogId, TypeConfig, codec};
+use super::{TypeConfig, codec};
 
 /// How long a peer may leave an append unanswered; its disk may be slow.
 const PATIENCE: Duration = Duration::from_secs(3);
@@ -54,7 +46,6 @@ pub struct Exchange {
 /// A request that has room in the connection's queue.
 struct Taken {
     room: OwnedPermit<wire::AppendRequest>,
-    end: Option<LogId>,
     request: wire::AppendRequest,
 }
 
@@ -106,7 +97,7 @@ impl Exchange {
     pub fn new(transport: &Transport, me: u64, (to, lane): (&To, Lane), requests: Requests) -> Self {
         let (sender, receiver) = mpsc::channel(WAITING);
         let call = transport.append(to, lane, ReceiverStream::new(receiver).boxed());
-        let unanswered = Unanswered { ends: VecDeque::new(), since: Instant::now() };
+        let unanswered = Unanswered { count: 0, since: Instant::now() };
         let answers = once(call).try_flatten().boxed();
         Self { me, target: to.id, requests, sender: Some(sender), answers, unanswered, notices: Notices::default() }
     }
@@ -126,19 +117,16 @@ impl Exchange {
                         Ok(answer) => codec::from_wire_append_result(answer),
                         Err(status) => return Some((Err(unreachable(status)), None)),
                     };
-                    match &answer {
-                        Ok(matched) if self.unanswered.answered(matched) => return Some((Ok(answer), Some(self))),
-                        Ok(_) => {}
-                        Err(_) => return Some((Ok(answer), None)),
-                    }
+                    self.unanswered.answered();
+                    let rest = answer.is_ok().then_some(self);
+                    return Some((Ok(answer), rest));
                 }
                 taken = take(&mut self.requests, self.sender.clone()), if self.sender.is_some() => match taken {
                     Some(taken) => {
                         // This request is newer than the deferred one, so its answer stands for both.
-                        if self.notices.deferred.take().is_some() {
-                            self.unanswered.ends.pop_back();
+                        if self.notices.deferred.take().is_none() {
+                            self.unanswered.sent();
                         }
-                        self.unanswered.sent(taken.end);
                         self.notices.pass(taken);
                     }
                     None => {
@@ -157,40 +145,32 @@ impl Exchange {
 async fn take(requests: &mut Requests, sender: Option<Sender<wire::AppendRequest>>) -> Option<Taken> {
     let room = sender?.reserve_owned().await.ok()?;
     let request = requests.next().await?;
-    Some(Taken { room, end: end(&request), request: codec::wire_append(request).ok()? })
-}
-
-/// The entry that a follower's log ends with, or agrees up to, when it has taken the request.
-fn end(request: &Request) -> Option<LogId> {
-    request.entries.last().map_or(request.prev_log_id, |entry| Some(entry.log_id))
+    Some(Taken { room, request: codec::wire_append(request).ok()? })
 }
 
 /// The requests that are on their way.
 struct Unanswered {
-    /// Where each ends, the oldest first.
-    ends: VecDeque<Option<LogId>>,
+    count: usize,
     /// When the peer answered last, or had nothing to answer.
     since: Instant,
 }
 
 impl Unanswered {
-    fn sent(&mut self, end: Option<LogId>) {
-        if self.ends.is_empty() {
+    fn sent(&mut self) {
+        if self.count == 0 {
             self.since = Instant::now();
         }
-        self.ends.push_back(end);
+        self.count += 1;
     }
 
-    /// Takes in an answer by which the peer's log agrees up to `matched`; whether openraft may hear it now.
-    fn answered(&mut self, matched: &Option<LogId>) -> bool {
-        self.ends.pop_front();
+    fn answered(&mut self) {
+        self.count = self.count.saturating_sub(1);
         self.since = Instant::now();
-        self.ends.front().is_none_or(|next| next > matched)
     }
 
     /// Returns when the peer has left something unanswered for too long.
     async fn too_long(&self) {
-        if self.ends.is_empty() {
+        if self.count == 0 {
             std::future::pending().await
         }
         sleep_until(self.since + PATIENCE).await;
@@ -233,7 +213,7 @@ mod tests {
             requests: ReceiverStream::new(asked).boxed(),
             sender: Some(sender),
             answers: ReceiverStream::new(answers).boxed(),
-            unanswered: Unanswered { ends: VecDeque::new(), since: Instant::now() },
+            unanswered: Unanswered { count: 0, since: Instant::now() },
             notices: Notices::default(),
         };
         (exchange, ask, sent, answer)
@@ -262,7 +242,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn an_answer_is_never_taken_for_one_to_a_later_request_that_ends_at_the_same_entry() {
+    async fn each_answer_is_passed_on_in_order_until_the_peer_ends_the_stream() {
         let (exchange, ask, mut sent, answer) = exchange();
         let mut told = Box::pin(exchange.answers());
         let mut hear = || told.next().now_or_never().map(|answer| answer.unwrap().unwrap().unwrap().unwrap().index());
@@ -272,7 +252,7 @@ mod tests {
         assert_eq!(hear(), None);
         assert!(sent.try_recv().is_ok() && sent.try_recv().is_ok());
         answer.try_send(matched(5)).unwrap();
-        assert_eq!(hear(), None, "the second may not have arrived");
+        assert_eq!(hear(), Some(5));
         answer.try_send(matched(5)).unwrap();
         assert_eq!(hear(), Some(5));
         // An answer that is there comes before whatever openraft would ask next.

@@ -44,8 +44,6 @@ pub struct StateMachine {
     observer: Arc<dyn Observer>,
     position: Position,
     applied: Option<LogId>,
-    /// The last entry that openraft handed over. Behind `applied` only after a late snapshot.
-    delivered: Option<LogId>,
     membership: Membership,
     ledger: Arc<Ledger>,
     snapshot: Option<(SnapshotMeta, Arc<SnapshotDir>)>,
@@ -77,7 +75,6 @@ impl StateMachine {
             observer,
             position: Position::default(),
             applied: None,
-            delivered: None,
             membership: Membership::default(),
             ledger: Arc::default(),
             snapshot: None,
@@ -90,7 +87,6 @@ impl StateMachine {
     fn reload(&mut self) -> Result<(), Fault> {
         self.position = self.state.read(|view| view.position())?;
         self.applied = applied_of(&self.state)?;
-        self.delivered = self.applied;
         self.membership = membership_of(&self.state)?;
         self.ledger = Arc::new(self.state.ledger()?);
         let index = self.applied.map_or(0, |id| id.index());
@@ -114,15 +110,11 @@ impl StateMachine {
         let mut answers: Vec<(Responder, Outcome)> = Vec::with_capacity(batch.len());
         let mut membership = None;
         for (entry, responder) in batch {
-            let (index, expected) = (entry.log_id().index(), self.delivered.map_or(0, |id| id.index() + 1));
+            let (index, expected) = (entry.log_id().index(), self.applied.map_or(0, |id| id.index() + 1));
             if index != expected {
                 return Err(Fault(format!("log entry {index} is to be applied, but the next one is {expected}")));
             }
-            self.delivered = Some(entry.log_id());
-            if self.applied.is_some_and(|applied| index <= applied.index()) {
-                continue;
-            }
-            self.applied = self.delivered;
+            self.applied = Some(entry.log_id());
             let outcome = match entry.payload {
                 EntryPayload::Blank => Outcome::Nothing,
                 EntryPayload::Normal(command) => Command::decode(command.0)?.apply(&mut writer)?,
@@ -204,12 +196,8 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
     }
 
     async fn install_snapshot(&mut self, meta: &SnapshotMeta, snapshot: Arc<SnapshotDir>) -> io::Result<()> {
-        // openraft 0.10.0-alpha.37 may apply later entries while an accepted snapshot waits for the disk. Readers have seen
-        // them, so the state stays; openraft hands them over a second time, and they are skipped.
         if meta.last_log_id < self.applied {
-            self.delivered = meta.last_log_id;
-            self.snapshot = Some((meta.clone(), snapshot));
-            return Ok(());
+            return Err(io::Error::other("asked to install a snapshot that is older than the state"));
         }
         let state = self.state.clone();
         let number = self.snapshots_made.fetch_add(1, Ordering::Relaxed);
@@ -295,12 +283,8 @@ mod tests {
         let Snapshot { meta, snapshot } = leader.get_snapshot_builder().await.build_snapshot().await.unwrap();
         follower.apply_batch(puts(&[0, 1, 2, 3])).unwrap();
         let revision = follower.position.revision;
-        follower.install_snapshot(&meta, snapshot).await.unwrap();
+        assert!(follower.install_snapshot(&meta, snapshot).await.is_err());
         assert_eq!(follower.position.revision, revision);
-        assert_eq!(follower.get_current_snapshot().await.unwrap().unwrap().meta.last_log_id, meta.last_log_id);
-        // openraft goes on after the snapshot.
-        follower.apply_batch(puts(&[2])).unwrap();
-        follower.apply_batch(puts(&[3, 4])).unwrap();
-        assert_eq!((follower.position.revision, follower.applied), (revision + 1, Some(log_id(1, 4))));
+        assert_eq!(applied_of(&follower.state).unwrap(), Some(log_id(1, 3)));
     }
 }
