@@ -58,6 +58,7 @@ pub fn of(config: &Config, members: Members) -> Identity {
 
 /// Who a data directory with data belongs to; `None` for one without.
 pub fn of_data(config: &Config) -> anyhow::Result<Option<Identity>> {
+    disk::format::check(&config.data_dir)?;
     let known = read(&config.data_dir)?;
     if known.is_some() || !config.data_dir.join("STATE").exists() {
         return Ok(known);

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use super::engine::WriteBatch;
 use super::engine::checkpoint::Checkpoint;
 
-use super::{engine, files, keys};
+use super::{engine, files, format, keys};
 use super::state::{
     APPLIED, CLEANED, KEYS, LEDGER, MEMBERSHIP, META, POSITION, REVISIONS, State, encode_position, unlogged,
 };
@@ -73,7 +73,9 @@ pub fn create(state: &State, name: &str) -> Result<SnapshotDir, Fault> {
         return Ok(SnapshotDir::adopt(path));
     }
     Checkpoint::new(opened.db())?.create_checkpoint(&path)?;
-    Ok(SnapshotDir::adopt(path))
+    let dir = SnapshotDir::adopt(path);
+    format::mark_or_check(dir.path())?;
+    Ok(dir)
 }
 
 /// Bytes of table files that the state has replaced and that only snapshots keep on disk.

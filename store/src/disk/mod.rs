@@ -5,11 +5,13 @@
 //!   consistent moment, says itself which (the applied index is part of every write), and is brought up to date from
 //!   the Raft log. Therefore the log is purged only up to what the state has flushed.
 //! - `STATE`: the name of the state directory that counts, replaced atomically when a snapshot is installed.
+//! - `FORMAT`: the version of all this ([`mod@format`]).
 
 pub mod checkpoint;
 mod faults;
 pub mod counts;
 pub mod files;
+pub mod format;
 pub mod hash;
 pub mod keys;
 pub mod log;

@@ -10,7 +10,7 @@ use super::engine::{Cache, ColumnFamilyDescriptor, DB, FlushOptions, WriteBatch,
 use super::view::{DiskView, family};
 use super::counts::{self, COUNTS};
 use super::sizes::Sizes;
-use super::{files, keys, options};
+use super::{files, format, keys, options};
 use crate::error::Fault;
 use crate::ledger::Ledger;
 use crate::mvcc::Position;
@@ -127,6 +127,7 @@ impl State {
     pub fn open_with(root: &Path, sizes: Sizes) -> Result<Self, Fault> {
         let failed = |error: std::io::Error| Fault(format!("cannot use the data directory {}: {error}", root.display()));
         files::make_dir(root).map_err(failed)?;
+        format::mark_or_check(root)?;
         let pointer = root.join(POINTER);
         let name = match files::read(&pointer) {
             Ok(name) => name.trim().to_owned(),

@@ -108,6 +108,10 @@ pub async fn receive(
     if open.is_some() {
         return Err(Status::aborted("the snapshot ended in the middle of a file"));
     }
+    if let Err(fault) = crate::disk::format::check(dir) {
+        tracing::error!(%fault, "refusing a snapshot");
+        return Err(Status::failed_precondition(fault.0));
+    }
     crate::disk::files::sync_dir(dir)?;
     Ok(())
 }

@@ -7,6 +7,8 @@ use std::path::Path;
 use anyhow::{Context as _, ensure};
 use sha2::{Digest as _, Sha256};
 
+use crate::disk::checkpoint::SnapshotDir;
+use crate::disk::format;
 use crate::disk::state::State;
 
 /// Bytes of the hash at the end.
@@ -31,10 +33,22 @@ pub fn check(path: &Path) -> anyhow::Result<()> {
     Ok(())
 }
 
+/// Refuses a backup of a later format, before anything is unpacked.
+fn check_format(file: &File, path: &Path) -> anyhow::Result<()> {
+    for entry in tar::Archive::new(file).entries_with_seek().context("not a backup file")? {
+        let entry = entry.context("a damaged backup")?;
+        if entry.path()? == Path::new(format::FILE) {
+            format::check_text(&io::read_to_string(entry).context("a damaged backup")?, path)?;
+        }
+    }
+    Ok(())
+}
+
 /// Unpacks the files into `dir`, each synced.
 pub fn unpack(path: &Path, dir: &Path) -> anyhow::Result<()> {
     let mut file = File::open(path).with_context(|| format!("cannot open {}", path.display()))?;
     let size = file.metadata()?.len();
+    check_format(&file, path)?;
     file.seek(SeekFrom::Start(0))?;
     crate::disk::make_dir(dir).with_context(|| format!("cannot make {}", dir.display()))?;
     let mut archive = tar::Archive::new(file.take(size.saturating_sub(HASH)));
@@ -57,17 +71,7 @@ pub struct Source {
     pub state: State,
     /// Whether there is a log beside it.
     pub has_log: bool,
-    _unpacked: Option<Unpacked>,
-}
-
-struct Unpacked(std::path::PathBuf);
-
-impl Drop for Unpacked {
-    fn drop(&mut self) {
-        if let Err(error) = std::fs::remove_dir_all(&self.0) {
-            tracing::warn!(%error, dir = %self.0.display(), "cannot remove an unpacked backup");
-        }
-    }
+    _unpacked: Option<SnapshotDir>,
 }
 
 impl Source {
@@ -75,13 +79,14 @@ impl Source {
     pub fn open(path: &Path) -> anyhow::Result<Self> {
         let kind = std::fs::metadata(path).with_context(|| format!("cannot read {}", path.display()))?;
         if kind.is_dir() {
+            format::check(path)?;
             ensure!(path.join("STATE").exists(), "{} is no data directory of a store", path.display());
             let state = State::open(path).context("is the member still running?")?;
             return Ok(Self { state, has_log: true, _unpacked: None });
         }
         check(path)?;
         let root = path.with_extension(format!("unpacked-{}", std::process::id()));
-        let unpacked = Unpacked(root.clone());
+        let unpacked = SnapshotDir::adopt(root.clone());
         unpack(path, &root.join("state-0"))?;
         Ok(Self { state: State::open(&root)?, has_log: false, _unpacked: Some(unpacked) })
     }
