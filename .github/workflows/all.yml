@@ -78,6 +78,10 @@ jobs:
               git clone --depth 1 --branch v1.17.0 https://github.com/kubernetes-csi/csi-driver-host-path "$RUNNER_TEMP/csi"
               go -C "$RUNNER_TEMP/csi" build -o hostpathplugin ./cmd/hostpathplugin
               echo "BALSA_TEST_CSI_HOSTPATH=$RUNNER_TEMP/csi/hostpathplugin" >>"$GITHUB_ENV"
+              # The previous release, for the store's group of two versions.
+              cargo install --locked --debug --root "$RUNNER_TEMP/old" --git "$GITHUB_SERVER_URL/$GITHUB_REPOSITORY" \
+                --rev a0d7239dfb5e7e12519aebaa6cddac063f887ddb balsa
+              echo "BALSA_TEST_OLD_PROGRAM=$RUNNER_TEMP/old/bin/balsa" >>"$GITHUB_ENV"
               ;;
           esac
 
@@ -100,7 +104,7 @@ jobs:
       - name: Test
         # As root, for the tests that need network namespaces, nftables and mounts.
         run: |
-          as_root() { sudo --preserve-env=HOME,BALSA_TEST_CSI_HOSTPATH env PATH="$PATH" BALSA_TEST_ENGINE="$PWD/.balsa/dockerd.pid" "$@"; }
+          as_root() { sudo --preserve-env=HOME,BALSA_TEST_CSI_HOSTPATH,BALSA_TEST_OLD_PROGRAM env PATH="$PATH" BALSA_TEST_ENGINE="$PWD/.balsa/dockerd.pid" "$@"; }
           # The tests of the Docker runtime use the images that a cluster leaves.
           if [ "$PART" = unit ]; then as_root sh -c 'cargo balsa up && cargo balsa down'; fi
           as_root cargo balsa test all --part "$PART"

@@ -8,8 +8,10 @@ mod beside_etcd;
 mod cluster;
 mod counts;
 mod damage;
+mod encodings;
 mod faults;
 mod first_start;
+mod format;
 mod gateway;
 mod growth;
 mod http;
@@ -29,6 +31,7 @@ mod support;
 mod tokens;
 mod tools;
 mod unsynced;
+mod upgrade;
 mod upkeep;
 
 use balsa_checks::history;

@@ -27,6 +27,12 @@ impl Process {
         Self(Self::command(config).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap())
     }
 
+    /// A replica of another build of `balsa`.
+    pub fn start_program(balsa: &std::ffi::OsStr, config: &Config) -> Self {
+        let mut command = Command::new(balsa);
+        Self(command.arg("store").args(Self::command(config).get_args()).spawn().unwrap())
+    }
+
     fn command(config: &Config) -> Command {
         let mut command = Command::new(env!("CARGO_BIN_EXE_balsa-store"));
         command
@@ -36,6 +42,7 @@ impl Process {
             .args(["--listen-client", &config.listen_client.to_string()])
             .args(["--listen-peer", &config.listen_peer.to_string()])
             .args(["--listen-metrics", &config.listen_metrics.to_string()])
+            .args(["--election-timeout", &config.election_timeout.to_string()])
             .args(["--snapshot-count", "200", "--snapshot-catchup-entries", "50", "--request-timeout", "20000"]);
         if let Some(tls) = &config.tls {
             command.arg("--tls-ca").arg(&tls.ca).arg("--tls-cert").arg(&tls.cert).arg("--tls-key").arg(&tls.key);
@@ -88,7 +95,7 @@ pub fn start_three() -> (tempfile::TempDir, Vec<Config>, Vec<String>, Vec<Proces
 type Written = BTreeMap<String, i64>;
 
 #[derive(Default)]
-struct Load {
+pub struct Load {
     acknowledged: AtomicUsize,
     stop: AtomicBool,
 }
@@ -116,7 +123,7 @@ impl Load {
     }
 
     /// Waits until `count` more writes were acknowledged.
-    async fn goes_on(&self, count: usize) {
+    pub async fn goes_on(&self, count: usize) {
         let enough = self.acknowledged.load(Ordering::Relaxed) + count;
         eventually("writes go on", async || (self.acknowledged.load(Ordering::Relaxed) >= enough).then_some(())).await;
     }
@@ -165,9 +172,7 @@ pub async fn leader(urls: &[String]) -> usize {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn kill_9_of_leaders_and_of_all_under_load_loses_nothing_acknowledged_and_no_watcher_misses_anything() {
     let (_dir, configs, urls, mut processes) = start_three();
-    let load = Load::default();
-    let writers = futures::future::join_all((0..WRITERS).map(|writer| load.write(writer, &urls)));
-    let violence = async {
+    loses_nothing_under_load(&urls, async |load| {
         load.goes_on(100).await;
         for _ in 0..3 {
             let victim = leader(&urls).await;
@@ -179,6 +184,16 @@ async fn kill_9_of_leaders_and_of_all_under_load_loses_nothing_acknowledged_and_
         processes.iter_mut().for_each(Process::kill);
         processes = configs.iter().map(Process::start).collect();
         load.goes_on(100).await;
+    })
+    .await;
+}
+
+/// Writes and watches during `faults`. Then every replica has to hold each acknowledged write, and what the watcher received.
+pub async fn loses_nothing_under_load(urls: &[String], faults: impl AsyncFnOnce(&Load)) {
+    let load = Load::default();
+    let writers = futures::future::join_all((0..WRITERS).map(|writer| load.write(writer, urls)));
+    let violence = async {
+        faults(&load).await;
         load.stop.store(true, Ordering::Relaxed);
     };
     let story = async {
@@ -186,8 +201,8 @@ async fn kill_9_of_leaders_and_of_all_under_load_loses_nothing_acknowledged_and_
         let end = eventually("the end is written", async || Client::new(&urls[0]).put(END, "").await.ok()).await;
         (acknowledged, end)
     };
-    let ((acknowledged, end), heard) = tokio::join!(story, follow(&urls));
-    for url in &urls {
+    let ((acknowledged, end), heard) = tokio::join!(story, follow(urls));
+    for url in urls {
         let all = RangeRequest { key: "w".into(), range_end: "x".into(), revision: end, ..Default::default() };
         let held = eventually("a read is answered", async || Client::new(url).range(all.clone()).await.ok()).await;
         let text = |key: &[u8]| String::from_utf8(key.to_vec()).unwrap();

@@ -8,13 +8,13 @@ use balsa_store::Config;
 
 use crate::support::{Client, Cluster, configs, eventually, single};
 
-async fn tool(words: &[&str], paths: &[&Path]) -> Output {
+pub async fn tool(words: &[&str], paths: &[&Path]) -> Output {
     let mut command = Command::new(env!("CARGO_BIN_EXE_balsa-store"));
     command.args(words).args(paths);
     tokio::task::spawn_blocking(move || command.output().unwrap()).await.unwrap()
 }
 
-fn text(output: &Output) -> String {
+pub fn text(output: &Output) -> String {
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
     String::from_utf8(output.stdout.clone()).unwrap()
 }
