@@ -3,6 +3,7 @@
 use balsa_api::builtin_storage::is_builtin;
 use balsa_api::pod::selector_matches;
 use balsa_api::quantity::Quantity;
+use balsa_api::volume_matching::{capacity, has_access_modes, is_bound_to, modes_differ, requested};
 
 use crate::object::Object;
 use crate::why::engine::Check::{Many, One};
@@ -52,26 +53,25 @@ fn lost(cx: &Context, claim: &Object) -> Option<Finding> {
 
 /// Why a claim cannot bind to a volume; `None` if it can.
 fn mismatch(claim: &Object, volume: &Object) -> Option<String> {
-    let asked = get!(claim, PersistentVolumeClaim.spec);
-    let given = get!(volume, PersistentVolume.spec);
+    let typed_claim = get!(claim, PersistentVolumeClaim)?;
+    let typed_volume = get!(volume, PersistentVolume)?;
+    let asked = typed_claim.spec.as_ref();
+    let given = typed_volume.spec.as_ref();
     let wanted = amount(get!(asked.resources.requests), "storage");
     let size = amount(get!(given.capacity), "storage");
     let (modes, offered) = (list!(asked.access_modes), list!(given.access_modes));
     let owner = get!(given.claim_ref);
-    let is_own = text!(owner.name) == claim.name()
-        && text!(owner.namespace) == claim.namespace()
-        && ["", claim.uid()].contains(&text!(owner.uid));
     Some(if volume.phase() == "Released" {
         format!("is Released, and its claimRef still names the deleted claim {}", text!(owner.name))
-    } else if owner.is_some() && !is_own {
+    } else if owner.is_some() && !is_bound_to(typed_volume, typed_claim) {
         format!("is already bound to the claim {}/{}", text!(owner.namespace), text!(owner.name))
     } else if class_name(claim) != class_name(volume) {
         format!("has the storageClassName \"{}\", and the claim has \"{}\"", class_name(volume), class_name(claim))
-    } else if Quantity::lenient(size).nanos() < Quantity::lenient(wanted).nanos() {
+    } else if capacity(typed_volume) < requested(typed_claim) {
         format!("is too small: its capacity is {size}, and the claim requests {wanted}")
-    } else if modes.iter().any(|mode| !offered.contains(mode)) {
+    } else if !has_access_modes(typed_claim, typed_volume) {
         format!("has the access mode {}, and the claim requests {}", listed(offered), listed(modes))
-    } else if get!(asked.volume_mode) != get!(given.volume_mode) {
+    } else if modes_differ(typed_claim, typed_volume) {
         format!("has the volumeMode {}, and the claim requests {}", text!(given.volume_mode), text!(asked.volume_mode))
     } else if get!(asked.selector).is_some() && !selector_matches(get!(asked.selector), Some(volume.labels())) {
         let own = labels(volume.labels());
