@@ -19,8 +19,23 @@ const CRATES: [(&str, &[Import]); 9] = [
     ("xtask", &[]),
     ("apiserver", &[("aggregation", "rest"), ("proxy", "rest"), ("resource_metrics", "rest"), ("watch_cache", "apiextensions")]),
     ("nodeagent", &[("container", "config"), ("hollow", "run")]),
-    ("store", &[]),
+    (
+        "store",
+        &[
+            ("config", "compaction"),
+            ("config", "raft"),
+            ("corruption", "replica"),
+            ("lease", "replica"),
+            ("ledger", "command"),
+            ("metrics", "grpc"),
+            ("mvcc", "ledger"),
+            ("watch", "replica"),
+        ],
+    ),
 ];
+
+/// In this crate the rule also holds inside each folder.
+const FOLDERS_TOO: &str = "cli/cluster";
 
 /// Module names, each with the modules that it imports.
 type Graph = BTreeMap<String, BTreeSet<String>>;
@@ -63,9 +78,10 @@ fn module_path(file: &Path) -> PathBuf {
     file.with_extension("")
 }
 
-/// The child modules that a file declares for tests only.
+/// The child modules that a file declares only for tests, or for the store's simulation.
 fn test_modules(text: &str) -> impl Iterator<Item = &str> {
-    text.split("#[cfg(test)]\n").skip(1).filter_map(|item| item.lines().next()?.split_once("mod ")?.1.strip_suffix(';'))
+    let items = ["#[cfg(test)]\n", "#[cfg(balsa_sim)]\n"].into_iter().flat_map(|gate| text.split(gate).skip(1));
+    items.filter_map(|item| item.lines().next()?.split_once("mod ")?.1.strip_suffix(';'))
 }
 
 /// The imports of a crate, from the module path and the text of each file.
@@ -95,6 +111,15 @@ fn cyclic(mut graph: Graph) -> Vec<String> {
     }
 }
 
+/// The imports between the modules inside one folder, as if that were a crate.
+fn graph_inside(folder: &str, files: &[(PathBuf, String)]) -> Graph {
+    let inside = |(module, text): &(PathBuf, String)| {
+        let text = text.replace("crate::", "outside::").replace(&format!("outside::{folder}::"), "crate::");
+        Some((module.strip_prefix(folder).ok()?.to_owned(), text))
+    };
+    graph(&files.iter().filter_map(inside).collect::<Vec<_>>())
+}
+
 /// One finding per crate with a cycle, and one per listed import that is gone.
 pub fn findings(root: &Path) -> Vec<String> {
     let mut findings = Vec::new();
@@ -111,7 +136,12 @@ pub fn findings(root: &Path) -> Vec<String> {
                 findings.push(format!("{name}: {module} no longer imports {imported}: remove that from {}", file!()));
             }
         }
-        let cyclic = cyclic(graph);
+        let mut graphs = Vec::new();
+        if name == FOLDERS_TOO {
+            graphs.extend(graph.keys().map(|folder| graph_inside(folder, &files)));
+        }
+        graphs.push(graph);
+        let cyclic: Vec<String> = graphs.into_iter().flat_map(cyclic).collect();
         if !cyclic.is_empty() {
             findings.push(format!("{name}: these modules import each other: {}", cyclic.join(", ")));
         }
@@ -140,6 +170,13 @@ mod tests {
         for back in [("b.rs", "use super::a;"), ("b/c.rs", "use super::super::a;"), ("b/mod.rs", "use crate::{x::{y, z}, a};")] {
             assert_eq!(cycle(&[("a.rs", "use crate::b;"), back]), ["a", "b"], "{back:?}");
         }
+    }
+
+    #[test]
+    fn a_cycle_inside_a_folder_is_found() {
+        let files = [("f/a", "use crate::f::b; use crate::c;"), ("f/b", "use super::a;"), ("f/c", "use super::a;")];
+        let files = files.map(|(module, text)| (PathBuf::from(module), text.to_owned()));
+        assert_eq!(cyclic(graph_inside("f", &files)), ["a", "b"]);
     }
 
     #[test]
