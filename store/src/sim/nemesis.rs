@@ -208,6 +208,13 @@ async fn between_two() {
         if world::take_granted(middle) {
             cluster::crash(middle);
             sleep(millis(0, 40)).await;
+            if let Some(winner) = cluster::leader() {
+                // A restarted voter may refuse to vote for a whole lease. The winner must not reach it before the other side asks.
+                cut(&[middle], &[winner]);
+                restart(middle).await;
+                sleep(millis(3_000, 5_000)).await;
+                break;
+            }
             restart(middle).await;
         }
     }
