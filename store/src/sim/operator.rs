@@ -268,6 +268,9 @@ impl Operator {
         let until = Instant::now() + Duration::from_secs(60);
         // Calls whose answer was lost have ended by then.
         sleep(Duration::from_secs(8)).await;
+        if world::chance(300) {
+            leave_joint_membership().await;
+        }
         let members = loop {
             if let Some(number) = self.lost
                 && self.remove(number).await
@@ -308,6 +311,18 @@ impl Operator {
     pub fn waits_for_nobody(&self) -> bool {
         self.no_show
     }
+}
+
+/// Leaves a joint membership in the log, as a leader of Balsa 0.1 does that fails during a change. This version changes a voter
+/// with one entry, so no fault leads there. Both halves have the same voters, to keep the operator's records true.
+async fn leave_joint_membership() {
+    let Some(leader) = cluster::leader().and_then(world::running) else { return };
+    let raft = leader.replica.raft().clone();
+    let (members, voters) = crate::raft::handle::look(&raft, |seen| seen.newest_members());
+    let joint = openraft::Membership::new(vec![voters.into_iter().collect(); 2], members).expect("voters are members");
+    let append = leader.node.spawn(async move { raft.append_membership(joint, openraft::EntryPayload::Blank, []).await.is_ok() });
+    let is_appended = matches!(tokio::time::timeout(Duration::from_secs(5), append).await, Ok(Ok(true)));
+    world::note(format_args!("a joint membership is left in the log: {is_appended}"));
 }
 
 /// Nobody's identity.
