@@ -25,7 +25,8 @@ pub fn measure(store: &members::Store, keys: u64) -> Result<()> {
         let members = start()?;
         let leader = runtime.block_on(load::leader(&members.endpoints))?;
         let begun = Instant::now();
-        runtime.block_on(load::batches(&leader, 20, keys / BATCH, BATCH))?;
+        let key = |number| format!("k/{number:09}");
+        runtime.block_on(load::batches(&leader, 20, keys / BATCH, BATCH, key, b"sixteen bytes..."))?;
         let filled = begun.elapsed();
         let resident = members.resident();
         members.stop()?;

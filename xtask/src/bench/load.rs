@@ -12,16 +12,6 @@ use balsa_proto::etcd::etcdserverpb::{PutRequest, RangeRequest, RequestOp, Statu
 use bytes::Bytes;
 use tonic::transport::{Channel, Endpoint};
 
-/// What came of it.
-pub struct Outcome {
-    /// Puts that were acknowledged.
-    pub puts: u64,
-    /// How long it took.
-    pub elapsed: Duration,
-    /// Each put's time, milliseconds, sorted.
-    pub latencies_ms: Vec<f64>,
-}
-
 /// With a limit of ten seconds per call.
 pub async fn connect(endpoint: &str) -> Result<Channel> {
     Endpoint::from_shared(endpoint.to_owned())?
@@ -56,49 +46,15 @@ pub async fn leader(endpoints: &[String]) -> Result<String> {
     }
 }
 
-/// `clients` put 256-byte values under the keys that `key` gives for 0, 1, … at the leader, over at most ten connections.
-pub async fn puts(
+/// `clients` make `count` transactions of `size` puts each: `value` under the keys that `key` gives for 0, 1, …
+pub async fn batches(
     endpoint: &str,
     clients: usize,
-    total: u64,
-    key: impl Fn(u64) -> String + Copy + Send + 'static,
-) -> Result<Outcome> {
-    let mut channels = Vec::new();
-    for _ in 0..clients.min(10) {
-        channels.push(connect(endpoint).await?);
-    }
-    let next = Arc::new(AtomicU64::new(0));
-    let value = Bytes::from(vec![b'v'; 256]);
-    let started = Instant::now();
-    let mut tasks = tokio::task::JoinSet::new();
-    for client in 0..clients {
-        let mut kv = KvClient::new(channels[client % channels.len()].clone());
-        let (next, value) = (next.clone(), value.clone());
-        tasks.spawn(async move {
-            let mut latencies = Vec::new();
-            loop {
-                let number = next.fetch_add(1, Ordering::Relaxed);
-                if number >= total {
-                    return Ok::<_, tonic::Status>(latencies);
-                }
-                let key = Bytes::from(key(number));
-                let sent = Instant::now();
-                kv.put(PutRequest { key, value: value.clone(), ..PutRequest::default() }).await?;
-                latencies.push(sent.elapsed().as_secs_f64() * 1e3);
-            }
-        });
-    }
-    let mut latencies_ms = Vec::new();
-    while let Some(finished) = tasks.join_next().await {
-        latencies_ms.extend(finished.context("a client panicked")?.context("a put failed")?);
-    }
-    let elapsed = started.elapsed();
-    latencies_ms.sort_by(f64::total_cmp);
-    Ok(Outcome { puts: latencies_ms.len() as u64, elapsed, latencies_ms })
-}
-
-/// `clients` make `count` transactions of `size` puts each: small values under `k/000000000`, `k/000000001`, …
-pub async fn batches(endpoint: &str, clients: usize, count: u64, size: u64) -> Result<()> {
+    count: u64,
+    size: u64,
+    key: fn(u64) -> String,
+    value: &'static [u8],
+) -> Result<()> {
     let channel = connect(endpoint).await?;
     let next = Arc::new(AtomicU64::new(0));
     let mut tasks = tokio::task::JoinSet::new();
@@ -111,7 +67,8 @@ pub async fn batches(endpoint: &str, clients: usize, count: u64, size: u64) -> R
                     return Ok::<_, tonic::Status>(());
                 }
                 let put = |number: u64| {
-                    let (key, value) = (format!("k/{number:09}").into(), Bytes::from_static(b"sixteen bytes..."));
+                    let key = key(number).into();
+                    let value = Bytes::from_static(value);
                     RequestOp { request: Some(Operation::RequestPut(PutRequest { key, value, ..PutRequest::default() })) }
                 };
                 let success = (batch * size..(batch + 1) * size).map(put).collect();

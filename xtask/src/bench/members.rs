@@ -77,22 +77,33 @@ pub fn group(index: usize) -> Option<u32> {
     (has_all_ids && balsa_host::needs::is_root()).then(|| (1 << 30) + 8 * std::process::id() + index as u32)
 }
 
+/// A process, until this is dropped.
+pub struct Running(pub Child);
+
+impl Running {
+    /// Starts a measured service, with its output in `log`.
+    pub fn start(mut command: Command, arguments: &str, log: &Path) -> Result<Self> {
+        let log = fs::File::create(log)?;
+        command.args(arguments.split_whitespace()).envs(environment());
+        command.stdin(Stdio::null()).stdout(log.try_clone()?).stderr(log);
+        command.spawn().map(Self).with_context(|| format!("cannot start {}", command.get_program().display()))
+    }
+}
+
+impl Drop for Running {
+    fn drop(&mut self) {
+        // Already gone is as good.
+        self.0.kill().ok();
+        self.0.wait().ok();
+    }
+}
+
 /// Running members; they end with this value.
 pub struct Members {
-    children: Vec<Child>,
+    children: Vec<Running>,
     names: Vec<String>,
     /// Where clients go.
     pub endpoints: Vec<String>,
-}
-
-impl Drop for Members {
-    fn drop(&mut self) {
-        for child in &mut self.children {
-            // Already gone is as good.
-            child.kill().ok();
-            child.wait().ok();
-        }
-    }
 }
 
 impl Members {
@@ -108,9 +119,7 @@ impl Members {
             let name = format!("{system:?}-{index}");
             let data = folder.join(&name);
             fs::create_dir_all(&data).with_context(|| format!("{}", data.display()))?;
-            let log = fs::File::create(folder.join(format!("{name}.log")))?;
             let mut command = Command::new(program);
-            command.envs(environment());
             if let Some(group) = group(index.into()) {
                 command.gid(group);
             }
@@ -130,13 +139,7 @@ impl Members {
                     data.display()
                 ),
             };
-            command.args(arguments.split_whitespace());
-            let child = command
-                .stdin(Stdio::null())
-                .stdout(log.try_clone()?)
-                .stderr(log)
-                .spawn()
-                .with_context(|| format!("cannot start {}", program.display()))?;
+            let child = Running::start(command, &arguments, &folder.join(format!("{name}.log")))?;
             members.children.push(child);
             members.names.push(name);
             members.endpoints.push(format!("http://127.0.0.1:{client}"));
@@ -147,26 +150,26 @@ impl Members {
     /// Ends all members as an administrator would and waits until they are gone.
     pub fn stop(mut self) -> Result<()> {
         for child in &mut self.children {
-            run::output(Command::new("kill").arg(child.id().to_string()))?;
+            run::output(Command::new("kill").arg(child.0.id().to_string()))?;
         }
         for child in &mut self.children {
-            child.wait()?;
+            child.0.wait()?;
         }
         Ok(())
     }
 
     /// Each member's name, which is also that of its data directory, and its process id.
     pub fn processes(&self) -> impl Iterator<Item = (String, u32)> {
-        self.names.iter().cloned().zip(self.children.iter().map(Child::id))
+        self.names.iter().cloned().zip(self.children.iter().map(|child| child.0.id()))
     }
 
     /// Resident memory of all members, bytes.
     pub fn resident(&self) -> u64 {
-        self.children.iter().map(|child| super::memory::resident(child.id())).sum()
+        self.children.iter().map(|child| super::memory::resident(child.0.id())).sum()
     }
 
     /// CPU time of all members so far, microseconds.
     pub fn cpu_micros(&self) -> u64 {
-        self.children.iter().map(|child| cpu_micros(child.id())).sum()
+        self.children.iter().map(|child| cpu_micros(child.0.id())).sum()
     }
 }

@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 use std::path::Path;
-use std::process::{Child, Command, Stdio};
+use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, ensure};
@@ -15,6 +15,7 @@ use serde_json::{Value, json};
 
 use super::api::client::Client;
 use super::figures::{percentile, print_line};
+use super::members::Running;
 use crate::build::{self, Profile};
 use crate::program::isolate;
 
@@ -34,16 +35,6 @@ const QUESTIONS: [&str; 6] = [
     "story deployment/app-0",
     "why",
 ];
-
-/// A process, until this is dropped.
-struct Running(Child);
-
-impl Drop for Running {
-    fn drop(&mut self) {
-        self.0.kill().ok();
-        self.0.wait().ok();
-    }
-}
 
 fn application(number: usize) -> [Value; 2] {
     let name = format!("app-{number}");

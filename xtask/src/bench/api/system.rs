@@ -2,7 +2,7 @@
 
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
+use std::process::Command;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, bail};
@@ -15,7 +15,7 @@ use serde_json::json;
 
 use super::client::Client;
 use crate::bench::figures::cpu_micros;
-use crate::bench::members::{self, Members};
+use crate::bench::members::{self, Members, Running};
 use crate::bench::memory;
 use crate::{build, peers};
 
@@ -70,8 +70,8 @@ fn free_ports() -> Result<u16> {
 
 /// A running system; it ends with this value.
 pub struct System {
+    apiserver: Running,
     pub stores: Members,
-    apiserver: Child,
     admin: TlsIdentity,
     authority: Authority,
     folder: PathBuf,
@@ -79,14 +79,6 @@ pub struct System {
     pub port: u16,
     /// From the start of the API server's process until it is ready.
     pub ready_ms: f64,
-}
-
-impl Drop for System {
-    fn drop(&mut self) {
-        // Already gone is as good.
-        self.apiserver.kill().ok();
-        self.apiserver.wait().ok();
-    }
 }
 
 impl System {
@@ -126,24 +118,16 @@ impl System {
                 key.display()
             ),
         };
-        let log = fs::File::create(folder.join("apiserver.log"))?;
         let started = Instant::now();
-        let apiserver = Command::new(&programs.apiserver)
-            .args(arguments.split_whitespace())
-            .envs(crate::bench::members::environment())
-            .stdin(Stdio::null())
-            .stdout(log.try_clone()?)
-            .stderr(log)
-            .spawn()
-            .with_context(|| format!("cannot start {}", programs.apiserver.display()))?;
+        let apiserver = Running::start(Command::new(&programs.apiserver), &arguments, &folder.join("apiserver.log"))?;
         let folder = folder.to_owned();
-        let mut system = Self { stores, apiserver, admin, authority, folder, port, ready_ms: 0.0 };
+        let mut system = Self { apiserver, stores, admin, authority, folder, port, ready_ms: 0.0 };
         loop {
             if system.is_ready().await {
                 system.ready_ms = started.elapsed().as_secs_f64() * 1e3;
                 return Ok(system);
             }
-            if let Some(ended) = system.apiserver.try_wait()? {
+            if let Some(ended) = system.apiserver.0.try_wait()? {
                 bail!("{} ended with {ended}; see apiserver.log in {}", programs.name, system.folder.display());
             }
             if started.elapsed() > READY {
@@ -175,7 +159,7 @@ impl System {
 
     /// Names and process ids of the stores and the API server.
     pub fn processes(&self) -> impl Iterator<Item = (String, u32)> {
-        self.stores.processes().chain([("apiserver".to_owned(), self.apiserver.id())])
+        self.stores.processes().chain([("apiserver".to_owned(), self.apiserver.0.id())])
     }
 
     /// Where its files are.
@@ -205,12 +189,12 @@ impl System {
 
     /// CPU time of the API server and of all its stores so far, microseconds.
     pub fn cpu_micros(&self) -> (u64, u64) {
-        (cpu_micros(self.apiserver.id()), self.stores.cpu_micros())
+        (cpu_micros(self.apiserver.0.id()), self.stores.cpu_micros())
     }
 
     /// Resident memory of the API server, MiB.
     pub fn resident_mib(&self) -> u64 {
-        memory::resident(self.apiserver.id()) >> 20
+        memory::resident(self.apiserver.0.id()) >> 20
     }
 
     /// Resident memory of all its stores, MiB.

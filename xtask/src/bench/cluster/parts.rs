@@ -1,14 +1,14 @@
 //! Scheduler, controllers and hollow nodes of either side, as processes of their own.
 
-use std::fs;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
+use std::process::Command;
 
 use anyhow::{Context as _, Result, bail};
 use balsa_process::identity::names;
 use balsa_process::tls::TlsFiles;
 
 use crate::bench::api::system::{Programs, System};
+use crate::bench::members::Running;
 
 /// One of the two systems that are compared.
 pub struct Side {
@@ -43,39 +43,23 @@ pub struct Part {
     pub name: &'static str,
     /// Where it serves `/metrics`.
     pub port: u16,
-    child: Child,
-}
-
-impl Drop for Part {
-    fn drop(&mut self) {
-        // Already gone is as good.
-        self.child.kill().ok();
-        self.child.wait().ok();
-    }
+    child: Running,
 }
 
 impl Part {
     fn start(name: &'static str, port: u16, program: &Path, folder: &Path, arguments: &str) -> Result<Self> {
-        let log = fs::File::create(folder.join(format!("{name}.log")))?;
-        let child = Command::new(program)
-            .args(arguments.split_whitespace())
-            .envs(crate::bench::members::environment())
-            .stdin(Stdio::null())
-            .stdout(log.try_clone()?)
-            .stderr(log)
-            .spawn()
-            .with_context(|| format!("cannot start {}", program.display()))?;
+        let child = Running::start(Command::new(program), arguments, &folder.join(format!("{name}.log")))?;
         Ok(Self { name, port, child })
     }
 
     /// Its process.
     pub fn id(&self) -> u32 {
-        self.child.id()
+        self.child.0.id()
     }
 
     /// Fails where it has ended.
     pub fn check(&mut self) -> Result<()> {
-        match self.child.try_wait()? {
+        match self.child.0.try_wait()? {
             Some(status) => bail!("the {} ended with {status}; see its log in target/bench-cluster", self.name),
             None => Ok(()),
         }
