@@ -132,10 +132,7 @@ pub fn bump_generation(object: &mut Value) {
 /// Sets apiVersion and kind.
 pub fn set_type(object: &mut Value, kind: &dyn Kind) {
     let gvk = kind.gvk();
-    if let Some(map) = object.as_object_mut() {
-        map.insert("apiVersion".to_owned(), json!(gvk.api_version()));
-        map.insert("kind".to_owned(), json!(gvk.kind));
-    }
+    set_type_to(object, &gvk.api_version(), &gvk.kind);
 }
 
 /// Sets apiVersion and kind by name.

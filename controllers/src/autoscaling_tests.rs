@@ -13,7 +13,7 @@ use k8s_openapi::jiff::Timestamp;
 use serde_json::{Value, json};
 
 use crate::certificates::plan::KUBELET_CLIENT;
-use crate::certificates::signing::{key_from_pem, request_pem};
+use crate::certificates::signing::request_pem;
 use crate::cluster_tests::{Leading, namespace, typed};
 use crate::common::pods;
 
@@ -86,7 +86,7 @@ async fn a_node_agent_gets_its_certificate() {
     let api = FakeApi::start().await;
     let flags = ["--cluster-signing-cert-file", &certificate, "--cluster-signing-key-file", &key];
     let leading = Leading::start_with(&api, &flags);
-    let own = key_from_pem(&signing_key_pem().unwrap()).unwrap();
+    let own = rcgen::KeyPair::from_pem(&signing_key_pem().unwrap()).unwrap();
     let ask = |name: &str, user: &str, signer: &str, groups: &[&str], status: Value| {
         let request = request_pem(&own, "system:node:n1", groups, &[]).unwrap();
         let mut object: CertificateSigningRequest = typed(json!({"metadata": {"name": name}, "status": status, "spec": {"request": "",

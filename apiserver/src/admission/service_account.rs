@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use balsa_api::cursor::{list, text};
+use balsa_api::kinds::pod::update::is_mirror;
 use balsa_api::names;
 use balsa_api::status::{ApiError, ApiResult};
 use serde_json::{Value, json};
@@ -26,7 +27,7 @@ const ENFORCE_SECRETS: &str = "kubernetes.io/enforce-mountable-secrets";
 /// Fills in account, token volume and pull secrets.
 pub async fn admit(cx: &Context<'_>, review: &Review<'_>, pod: &mut Value) -> ApiResult<()> {
     // Mirror pods of static pods have no account.
-    if pod.pointer("/metadata/annotations/kubernetes.io~1config.mirror").is_some() {
+    if is_mirror(pod) {
         return Ok(());
     }
     if value::text(pod, "/spec/serviceAccountName").is_empty() {

@@ -13,7 +13,7 @@ pub fn admit(review: &Review<'_>, object: &mut Value) {
     }
     let names = review.target.kind.names();
     let finalizer = if review.is("persistentvolumeclaims") {
-        "kubernetes.io/pvc-protection"
+        balsa_api::volume_matching::CLAIM_PROTECTION
     } else if review.is("persistentvolumes") {
         "kubernetes.io/pv-protection"
     } else if (names.group, names.plural) == ("storage.k8s.io", "volumeattributesclasses") {

@@ -22,7 +22,7 @@ use super::plan::{self, Action};
 use crate::common::{Key, claims, pods};
 use crate::persistent_volume::newest::Newest;
 use crate::runtime::context::{cause, on_node, uses_claim};
-use crate::runtime::{Context, Reconciler, Workers};
+use crate::runtime::{Context, Reconciler, Workers, synced};
 
 /// Events that were told are remembered up to this many.
 const MOST_TOLD: usize = 10_000;
@@ -65,16 +65,8 @@ fn matters(change: &Change<Node>) -> bool {
 impl AttachDetach {
     /// Runs until `stop`.
     pub async fn run(context: Context, stop: CancellationToken) {
-        tokio::select! {
-            () = stop.cancelled() => return,
-            () = async {
-                context.pods.synced().await;
-                context.nodes.synced().await;
-                context.volume_claims.synced().await;
-                context.volumes.synced().await;
-                context.csi_drivers.synced().await;
-                context.volume_attachments.synced().await;
-            } => {}
+        if !synced!(context, stop, [pods, nodes, volume_claims, volumes, csi_drivers, volume_attachments]).await {
+            return;
         }
         let controller = Arc::new(Self {
             context: context.clone(),

@@ -17,7 +17,7 @@ use super::plan::{self, Decision};
 use super::Settings;
 use crate::common::{Key, Note};
 use crate::runtime::context::cause;
-use crate::runtime::{Context, Reconciler, Workers};
+use crate::runtime::{Context, Reconciler, Workers, synced};
 
 /// How often a scale that somebody else wrote is tried again.
 const TRIES: usize = 5;
@@ -33,13 +33,8 @@ pub struct Autoscaling {
 impl Autoscaling {
     /// Runs until `stop`.
     pub async fn run(context: Context, settings: Settings, stop: CancellationToken) {
-        tokio::select! {
-            () = stop.cancelled() => return,
-            () = async {
-                context.autoscalers.synced().await;
-                context.pods.synced().await;
-                context.definitions.synced().await;
-            } => {}
+        if !synced!(context, stop, [autoscalers, pods, definitions]).await {
+            return;
         }
         let controller =
             Arc::new(Self { context: context.clone(), settings, memories: Mutex::default(), selectors: Mutex::default() });

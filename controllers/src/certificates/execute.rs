@@ -16,7 +16,7 @@ use super::plan::{self, Approval};
 use super::signing::{Signer, SigningRequest};
 use crate::common::time;
 use crate::runtime::context::cause;
-use crate::runtime::{Context, Reconciler, Workers};
+use crate::runtime::{Context, Reconciler, Workers, synced};
 
 /// How often old requests are looked for.
 const CLEANING: Duration = Duration::from_secs(300);
@@ -37,9 +37,8 @@ impl Requests {
             tracing::info!("certificate signing is disabled: --cluster-signing-cert-file is not set");
             return stop.cancelled().await;
         };
-        tokio::select! {
-            () = stop.cancelled() => return,
-            _ = futures::future::join(context.signing_requests.synced(), context.nodes.synced()) => {}
+        if !synced!(context, stop, [signing_requests, nodes]).await {
+            return;
         }
         let controller = Arc::new(Self { context: context.clone(), authority, longest: settings.longest() });
         let mut workers = Workers::default();
@@ -157,9 +156,8 @@ pub struct Cleaner {
 impl Cleaner {
     /// Runs until `stop`.
     pub async fn run(context: Context, stop: CancellationToken) {
-        tokio::select! {
-            () = stop.cancelled() => return,
-            () = context.signing_requests.synced() => {}
+        if !synced!(context, stop, [signing_requests]).await {
+            return;
         }
         let controller = Arc::new(Self { context: context.clone() });
         let mut workers = Workers::default();

@@ -334,12 +334,6 @@ impl Signer {
     }
 }
 
-/// A key from PKCS#8, PEM.
-#[cfg(test)]
-pub fn key_from_pem(pem: &str) -> Result<KeyPair, SigningError> {
-    KeyPair::from_pem(pem).map_err(|error| SigningError::Authority(error.to_string()))
-}
-
 /// A signing request for `key`, PEM, as a node agent makes one.
 #[cfg(test)]
 pub fn request_pem(key: &KeyPair, common_name: &str, organizations: &[&str], hosts: &[String]) -> Result<String, SigningError> {

@@ -11,7 +11,7 @@ use tokio_util::sync::CancellationToken;
 use super::plan::{self, Action};
 use super::observe;
 use crate::runtime::context::cause;
-use crate::runtime::{Context, Reconciler, Workers};
+use crate::runtime::{Context, Reconciler, Workers, synced};
 
 /// Whom the rules of sums belong to in managedFields.
 const MANAGER: &str = "clusterrole-aggregation-controller";
@@ -25,9 +25,8 @@ pub struct ClusterRoles {
 impl ClusterRoles {
     /// Runs until `stop`.
     pub async fn run(context: Context, stop: CancellationToken) {
-        tokio::select! {
-            () = stop.cancelled() => return,
-            () = context.cluster_roles.synced() => {}
+        if !synced!(context, stop, [cluster_roles]).await {
+            return;
         }
         let client = context.client.clone().with_component(MANAGER);
         let controller = Arc::new(Self { context: context.clone(), client });

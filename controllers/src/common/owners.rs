@@ -62,7 +62,7 @@ pub enum Claim {
 
 /// Decides about one object. `owner_deleting`: an owner that is going neither adopts nor releases.
 pub fn claim(owner: &Owner, owner_deleting: bool, wanted: &LabelSelector, meta: &ObjectMeta) -> Claim {
-    let matching = !selector::is_empty(wanted) && selector::matches(wanted, meta.labels.as_ref());
+    let matching = selector::adopts(wanted, meta.labels.as_ref());
     match controller_of(meta) {
         Some(reference) if reference.uid != owner.uid => Claim::Ignore,
         Some(_) if matching => Claim::Keep,

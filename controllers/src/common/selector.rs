@@ -21,6 +21,11 @@ pub fn matches(selector: &LabelSelector, labels: Option<&Labels>) -> bool {
     balsa_api::pod::selector_matches(Some(selector), labels)
 }
 
+/// Whether an owner with this selector wants an object with these labels. An empty selector wants none.
+pub fn adopts(selector: &LabelSelector, labels: Option<&Labels>) -> bool {
+    !is_empty(selector) && matches(selector, labels)
+}
+
 /// As Go prints a selector in the messages of some events.
 pub fn as_go(selector: Option<&LabelSelector>) -> String {
     let Some(selector) = selector else { return "nil".to_owned() };

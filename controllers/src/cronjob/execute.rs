@@ -14,7 +14,7 @@ use tokio_util::sync::CancellationToken;
 use super::plan::{self, Action, Observed};
 use crate::common::{Key, Note, owners, time};
 use crate::runtime::context::cause;
-use crate::runtime::{Context, Reconciler, Workers, Written};
+use crate::runtime::{Context, Reconciler, Workers, Written, synced};
 
 const WORKERS: usize = 4;
 
@@ -42,9 +42,8 @@ fn wait_after(change: &Change<CronJob>, now: Timestamp) -> Option<Duration> {
 impl CronJobs {
     /// Runs until `stop`.
     pub async fn run(context: Context, stop: CancellationToken) {
-        tokio::select! {
-            () = stop.cancelled() => return,
-            () = async { context.cron_jobs.synced().await; context.jobs.synced().await } => {}
+        if !synced!(context, stop, [cron_jobs, jobs]).await {
+            return;
         }
         let controller = Arc::new(Self { context: context.clone(), written: Written::default() });
         let mut workers = Workers::<Key>::default();

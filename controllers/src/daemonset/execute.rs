@@ -9,17 +9,17 @@ use balsa_client::informer::Change;
 use balsa_client::{Cause, Error, Patch};
 use balsa_process::lock::Mutex;
 use k8s_openapi::api::apps::v1::{DaemonSet, DaemonSetStatus};
-use k8s_openapi::api::core::v1::{Node, Pod};
+use k8s_openapi::api::core::v1::Node;
 use k8s_openapi::jiff::Timestamp;
 use tokio_util::sync::CancellationToken;
 
 use super::plan::{self, Action, Observed, Retry};
-use crate::common::{Key, owners, pods, selector};
-use crate::runtime::context::{cause, controlled_by, uncontrolled_in};
+use crate::common::{Key, owners, selector};
+use crate::runtime::context::cause;
 use crate::runtime::pod_control::owners_of;
 use crate::runtime::revision_control::{self, Outcome};
 use crate::runtime::slow_start::slow_start;
-use crate::runtime::{Context, PodControl, Reconciler, Workers, Written};
+use crate::runtime::{Context, PodControl, Reconciler, Workers, Written, synced};
 
 const WORKERS: usize = 4;
 
@@ -33,11 +33,7 @@ pub struct DaemonSets {
 }
 
 fn matching(sets: &[Arc<DaemonSet>], labels: Option<&selector::Labels>) -> Vec<Key> {
-    let wants = |set: &&Arc<DaemonSet>| {
-        let wanted = &set.spec.selector;
-        !selector::is_empty(wanted) && selector::matches(wanted, labels)
-    };
-    sets.iter().filter(wants).map(|set| Key::of(&set.metadata)).collect()
+    sets.iter().filter(|set| selector::adopts(&set.spec.selector, labels)).map(|set| Key::of(&set.metadata)).collect()
 }
 
 /// Whether a change of a node can make a difference to which pods it should have: not its heartbeat.
@@ -49,14 +45,8 @@ fn concerns_placement(change: &Change<Node>) -> bool {
 impl DaemonSets {
     /// Runs until `stop`.
     pub async fn run(context: Context, stop: CancellationToken) {
-        tokio::select! {
-            () = stop.cancelled() => return,
-            () = async {
-                context.daemon_sets.synced().await;
-                context.pods.synced().await;
-                context.nodes.synced().await;
-                context.controller_revisions.synced().await;
-            } => {}
+        if !synced!(context, stop, [daemon_sets, pods, nodes, controller_revisions]).await {
+            return;
         }
         let controller = Arc::new(Self {
             context: context.clone(),
@@ -91,16 +81,7 @@ impl DaemonSets {
         });
         let sets = context.daemon_sets.cache();
         workers.feed(&context.controller_revisions, move |change| {
-            let Some(revision) = change.object() else { return Vec::new() };
-            let namespace = revision.metadata.namespace.as_deref().unwrap_or_default();
-            match owners::controller_of(&revision.metadata) {
-                // One that comes or changes is our own doing, or tells nothing new until the set changes.
-                Some(reference) if reference.kind == "DaemonSet" && change.new.is_none() => {
-                    vec![Key::new(namespace, &reference.name)]
-                }
-                Some(_) => Vec::new(),
-                None => matching(&sets.by_namespace(namespace), revision.metadata.labels.as_ref()),
-            }
+            revision_control::owners_of(change, "DaemonSet", |namespace, labels| matching(&sets.by_namespace(namespace), labels))
         });
         workers.run(controller, WORKERS, &context.metrics, &stop).await;
     }
@@ -109,17 +90,7 @@ impl DaemonSets {
         let uid = set.metadata.uid.as_deref().unwrap_or_default();
         let namespace = set.metadata.namespace.as_deref().unwrap_or_default();
         let wanted = set.spec.selector.clone();
-        self.control.look_at_doubtful(namespace, uid, now).await?;
-        let (created, deletes_in_flight) = self.control.flights.of(uid, now);
-        let cache = self.context.pods.cache();
-        let mut own: Vec<Arc<Pod>> = cache.by_index(&controlled_by(uid));
-        for pod in &own {
-            self.control.flights.seen(&pod.metadata, false);
-        }
-        let creates_in_flight = created.iter().filter(|uid| !own.iter().any(|pod| pods::uid(pod) == uid.as_str())).count();
-        let orphans = cache.by_index(&uncontrolled_in(namespace));
-        own.extend(orphans.into_iter().filter(|pod| selector::matches(&wanted, pod.metadata.labels.as_ref())));
-        own.sort_by(|a, b| pods::name(a).cmp(pods::name(b)));
+        let (own, creates_in_flight, deletes_in_flight) = self.control.observe(namespace, uid, &wanted, now).await?;
         let mut revisions = self.context.controller_revisions.cache().by_namespace(namespace);
         revisions.retain(|revision| match owners::controller_of(&revision.metadata) {
             Some(reference) => reference.uid == uid,

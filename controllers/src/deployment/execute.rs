@@ -14,7 +14,7 @@ use super::plan::{self, Action, CreateFailure};
 use super::{observe, progress, revision, scale};
 use crate::common::{Key, Note, owners, selector};
 use crate::runtime::context::cause;
-use crate::runtime::{Context, Flights, Reconciler, Workers, Written};
+use crate::runtime::{Context, Flights, Reconciler, Workers, Written, synced};
 
 const WORKERS: usize = 8;
 
@@ -30,13 +30,8 @@ pub struct Deployments {
 impl Deployments {
     /// Runs until `stop`.
     pub async fn run(context: Context, stop: CancellationToken) {
-        tokio::select! {
-            () = stop.cancelled() => return,
-            () = async {
-                context.deployments.synced().await;
-                context.replica_sets.synced().await;
-                context.pods.synced().await;
-            } => {}
+        if !synced!(context, stop, [deployments, replica_sets, pods]).await {
+            return;
         }
         let controller = Arc::new(Self {
             context: context.clone(),
@@ -186,7 +181,7 @@ impl Deployments {
 fn matching(deployments: &[Arc<Deployment>], set: &ReplicaSet) -> Vec<Key> {
     let matches = |deployment: &&Arc<Deployment>| {
         let wanted = &deployment.spec.selector;
-        !selector::is_empty(wanted) && selector::matches(wanted, set.metadata.labels.as_ref())
+        selector::adopts(wanted, set.metadata.labels.as_ref())
     };
     deployments.iter().filter(matches).map(|deployment| Key::of(&deployment.metadata)).collect()
 }

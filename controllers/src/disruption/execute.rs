@@ -11,7 +11,7 @@ use tokio_util::sync::CancellationToken;
 use super::{observe, plan};
 use crate::common::{Key, Note, owners, pods};
 use crate::runtime::context::cause;
-use crate::runtime::{Context, Reconciler, Workers};
+use crate::runtime::{Context, Reconciler, Workers, synced};
 
 /// The disruption controller.
 pub struct Disruption {
@@ -21,16 +21,8 @@ pub struct Disruption {
 impl Disruption {
     /// Runs until `stop`.
     pub async fn run(context: Context, stop: CancellationToken) {
-        tokio::select! {
-            () = stop.cancelled() => return,
-            () = async {
-                context.disruption_budgets.synced().await;
-                context.pods.synced().await;
-                context.replica_sets.synced().await;
-                context.replication_controllers.synced().await;
-                context.deployments.synced().await;
-                context.definitions.synced().await;
-            } => {}
+        if !synced!(context, stop, [disruption_budgets, pods, replica_sets, replication_controllers, deployments, definitions]).await {
+            return;
         }
         let controller = Arc::new(Self { context: context.clone() });
         let mut workers = Workers::default();

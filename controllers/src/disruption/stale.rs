@@ -13,7 +13,7 @@ use tokio_util::sync::CancellationToken;
 use super::plan::DELETION_TIMEOUT;
 use crate::common::{Key, pods, time};
 use crate::runtime::context::cause;
-use crate::runtime::{Context, Reconciler, Workers};
+use crate::runtime::{Context, Reconciler, Workers, synced};
 
 const TARGET: &str = "DisruptionTarget";
 
@@ -36,9 +36,8 @@ pub struct StaleDisruption {
 impl StaleDisruption {
     /// Runs until `stop`.
     pub async fn run(context: Context, stop: CancellationToken) {
-        tokio::select! {
-            () = stop.cancelled() => return,
-            () = context.pods.synced() => {}
+        if !synced!(context, stop, [pods]).await {
+            return;
         }
         let mut workers = Workers::default();
         workers.feed(&context.pods, |change| {

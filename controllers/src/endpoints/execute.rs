@@ -14,7 +14,7 @@ use super::plan::{self, Action, Observed};
 use crate::common::{Key, selector, trigger};
 use crate::endpointslice::execute::services_of_change;
 use crate::runtime::context::cause;
-use crate::runtime::{Context, Reconciler, Workers};
+use crate::runtime::{Context, Reconciler, Workers, synced};
 
 /// Services that are worked on at a time.
 const WORKERS: usize = 5;
@@ -28,13 +28,8 @@ pub struct EndpointsController {
 impl EndpointsController {
     /// Runs until `stop`.
     pub async fn run(context: Context, stop: CancellationToken) {
-        tokio::select! {
-            () = stop.cancelled() => return,
-            () = async {
-                context.services.synced().await;
-                context.pods.synced().await;
-                context.endpoints.synced().await;
-            } => {}
+        if !synced!(context, stop, [services, pods, endpoints]).await {
+            return;
         }
         let controller = Arc::new(Self { context: context.clone(), seen: Mutex::default() });
         let mut workers = Workers::default();

@@ -15,7 +15,7 @@ use super::{observe, plan};
 use crate::common::endpoints::{SERVICE_NAME, SliceAction};
 use crate::common::{Key, pods, trigger};
 use crate::runtime::context::cause;
-use crate::runtime::{Context, Flights, Reconciler, Workers};
+use crate::runtime::{Context, Flights, Reconciler, Workers, synced};
 
 /// Services that are worked on at a time.
 const WORKERS: usize = 5;
@@ -65,14 +65,8 @@ pub(crate) fn service_of(slice: &EndpointSlice) -> Option<Key> {
 impl EndpointSlices {
     /// Runs until `stop`.
     pub async fn run(context: Context, stop: CancellationToken) {
-        tokio::select! {
-            () = stop.cancelled() => return,
-            () = async {
-                context.services.synced().await;
-                context.pods.synced().await;
-                context.nodes.synced().await;
-                context.endpoint_slices.synced().await;
-            } => {}
+        if !synced!(context, stop, [services, pods, nodes, endpoint_slices]).await {
+            return;
         }
         let controller = Arc::new(Self { context: context.clone(), flights: Flights::default(), seen: Mutex::default() });
         let mut workers = Workers::default();

@@ -12,7 +12,7 @@ use crate::common::Key;
 use crate::common::endpoints::{MANAGED_BY, SERVICE_NAME};
 use crate::endpointslice::execute::{service_of, write};
 use crate::runtime::context::cause;
-use crate::runtime::{Context, Flights, Reconciler, Workers};
+use crate::runtime::{Context, Flights, Reconciler, Workers, synced};
 
 /// How soon it is looked again at Endpoints whose new slices the cache does not show yet.
 const SOON: Duration = Duration::from_millis(50);
@@ -26,13 +26,8 @@ pub struct Mirroring {
 impl Mirroring {
     /// Runs until `stop`.
     pub async fn run(context: Context, stop: CancellationToken) {
-        tokio::select! {
-            () = stop.cancelled() => return,
-            () = async {
-                context.services.synced().await;
-                context.endpoints.synced().await;
-                context.endpoint_slices.synced().await;
-            } => {}
+        if !synced!(context, stop, [services, endpoints, endpoint_slices]).await {
+            return;
         }
         let controller = Arc::new(Self { context: context.clone(), flights: Flights::default() });
         let mut workers = Workers::default();

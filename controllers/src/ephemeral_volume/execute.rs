@@ -11,7 +11,7 @@ use tokio_util::sync::CancellationToken;
 use super::plan::{self, Action};
 use crate::common::{Key, Note, claims};
 use crate::runtime::context::{cause, uses_claim};
-use crate::runtime::{Context, Reconciler, Workers};
+use crate::runtime::{Context, Reconciler, Workers, synced};
 
 /// The controller of generic ephemeral volumes.
 pub struct EphemeralVolumes {
@@ -25,9 +25,8 @@ fn has_ephemeral(pod: &Pod) -> bool {
 impl EphemeralVolumes {
     /// Runs until `stop`.
     pub async fn run(context: Context, stop: CancellationToken) {
-        tokio::select! {
-            () = stop.cancelled() => return,
-            () = async { context.pods.synced().await; context.volume_claims.synced().await } => {}
+        if !synced!(context, stop, [pods, volume_claims]).await {
+            return;
         }
         let controller = Arc::new(Self { context: context.clone() });
         let mut workers = Workers::default();

@@ -17,7 +17,7 @@ use crate::common::{Key, selector};
 use crate::runtime::context::cause;
 use crate::runtime::pod_control::owners_of;
 use crate::runtime::slow_start::slow_start;
-use crate::runtime::{Context, PodControl, Reconciler, Workers, Written};
+use crate::runtime::{Context, PodControl, Reconciler, Workers, Written, synced};
 
 const WORKERS: usize = 8;
 
@@ -41,9 +41,8 @@ pub struct Jobs {
 impl Jobs {
     /// Runs until `stop`.
     pub async fn run(context: Context, stop: CancellationToken) {
-        tokio::select! {
-            () = stop.cancelled() => return,
-            () = async { context.jobs.synced().await; context.pods.synced().await } => {}
+        if !synced!(context, stop, [jobs, pods]).await {
+            return;
         }
         let controller = Arc::new(Self {
             context: context.clone(),
@@ -70,7 +69,7 @@ impl Jobs {
                 let wants = |job: &Arc<Job>| {
                     let wanted = job.spec.as_ref().and_then(|spec| spec.selector.as_ref());
                     wanted.is_some_and(|wanted| {
-                        !selector::is_empty(wanted) && selector::matches(wanted, pod.metadata.labels.as_ref())
+                        selector::adopts(wanted, pod.metadata.labels.as_ref())
                     })
                 };
                 jobs.by_namespace(namespace).iter().filter(|job| wants(job)).map(|job| Key::of(&job.metadata)).collect()

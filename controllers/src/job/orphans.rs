@@ -13,7 +13,7 @@ use super::view::has_finalizer;
 use super::{conditions, plan};
 use crate::common::{Key, owners, pods};
 use crate::runtime::context::{cause, controlled_by};
-use crate::runtime::{Context, PodControl, Reconciler, Workers};
+use crate::runtime::{Context, PodControl, Reconciler, Workers, synced};
 
 /// The reconciler of such pods.
 pub struct JobOrphans {
@@ -38,9 +38,8 @@ pub fn is_left_behind(pod: &Pod, job: Option<&Job>) -> bool {
 impl JobOrphans {
     /// Runs until `stop`.
     pub async fn run(context: Context, stop: CancellationToken) {
-        tokio::select! {
-            () = stop.cancelled() => return,
-            () = async { context.jobs.synced().await; context.pods.synced().await } => {}
+        if !synced!(context, stop, [jobs, pods]).await {
+            return;
         }
         let controller = Arc::new(Self { control: PodControl::new(&context) });
         let mut workers = Workers::default();

@@ -11,7 +11,7 @@ use tokio_util::sync::CancellationToken;
 use super::conditions;
 use crate::common::{Key, time};
 use crate::runtime::context::cause;
-use crate::runtime::{Context, Reconciler, Workers};
+use crate::runtime::{Context, Reconciler, Workers, synced};
 
 /// The reconciler of finished Jobs.
 pub struct FinishedJobs {
@@ -33,9 +33,8 @@ pub fn time_left(job: &Job, now: Timestamp) -> Option<Duration> {
 impl FinishedJobs {
     /// Runs until `stop`.
     pub async fn run(context: Context, stop: CancellationToken) {
-        tokio::select! {
-            () = stop.cancelled() => return,
-            () = context.jobs.synced() => {}
+        if !synced!(context, stop, [jobs]).await {
+            return;
         }
         let mut workers = Workers::default();
         workers.feed(&context.jobs, |change| {

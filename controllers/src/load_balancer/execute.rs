@@ -14,12 +14,11 @@ use tokio_util::sync::CancellationToken;
 
 use super::plan::{self, Action, Observed, Place, Port};
 use super::pool;
+use crate::common::endpoints::SERVICE_NAME;
 use crate::common::{Key, pods};
 use crate::runtime::context::{cause, on_node};
-use crate::runtime::{Context, Reconciler, Workers};
+use crate::runtime::{Context, Reconciler, Workers, synced};
 
-/// Ties a slice to its Service.
-const SERVICE_NAME: &str = "kubernetes.io/service-name";
 /// All Services are planned together: they share the nodes' ports.
 const ALL: &str = "services";
 
@@ -33,17 +32,8 @@ pub struct LoadBalancers {
 impl LoadBalancers {
     /// Runs until `stop`.
     pub async fn run(context: Context, stop: CancellationToken) {
-        let complete = async {
-            tokio::join!(
-                context.services.synced(),
-                context.nodes.synced(),
-                context.endpoint_slices.synced(),
-                context.pods.synced()
-            )
-        };
-        tokio::select! {
-            () = stop.cancelled() => return,
-            _ = complete => {}
+        if !synced!(context, stop, [services, nodes, endpoint_slices, pods]).await {
+            return;
         }
         let follows_endpoints = Arc::new(AtomicBool::new(true));
         let follows = follows_endpoints.clone();

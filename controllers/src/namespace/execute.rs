@@ -10,7 +10,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::{observe, plan};
 use crate::runtime::context::cause;
-use crate::runtime::{Context, Reconciler, Workers};
+use crate::runtime::{Context, Reconciler, Workers, synced};
 
 /// Deletions in flight per namespace.
 const AT_A_TIME: usize = 16;
@@ -23,9 +23,8 @@ pub struct Namespaces {
 impl Namespaces {
     /// Runs until `stop`.
     pub async fn run(context: Context, stop: CancellationToken) {
-        tokio::select! {
-            () = stop.cancelled() => return,
-            () = context.namespaces.synced() => {}
+        if !synced!(context, stop, [namespaces]).await {
+            return;
         }
         let controller = Arc::new(Self { context: context.clone() });
         let mut workers = Workers::default();

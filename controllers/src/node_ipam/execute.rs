@@ -12,7 +12,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::observe;
 use super::plan::{self, Action, Given};
-use crate::runtime::{Context, Reconciler, Workers};
+use crate::runtime::{Context, Reconciler, Workers, synced};
 
 /// The address controller.
 pub struct NodeIpam {
@@ -24,9 +24,8 @@ pub struct NodeIpam {
 impl NodeIpam {
     /// Runs until `stop`.
     pub async fn run(context: Context, cluster: Cidrs, stop: CancellationToken) {
-        tokio::select! {
-            () = stop.cancelled() => return,
-            () = context.nodes.synced() => {}
+        if !synced!(context, stop, [nodes]).await {
+            return;
         }
         let controller = Arc::new(Self { context: context.clone(), cluster, in_flight: tokio::sync::Mutex::default() });
         let mut workers = Workers::default();

@@ -17,7 +17,7 @@ use super::{Settings, observe};
 use super::plan::{self, Action, Grace, Health, Observed, readiness};
 use crate::common::{Key, Note, pods, time};
 use crate::runtime::context::cause;
-use crate::runtime::{Context, Reconciler, Workers};
+use crate::runtime::{Context, Reconciler, Workers, synced};
 
 /// How often all nodes are looked at.
 const PERIOD: Duration = Duration::from_secs(5);
@@ -42,13 +42,8 @@ struct Memory {
 impl NodeLifecycle {
     /// Runs until `stop`. `grace`: how long a node that has been heard of may be silent.
     pub async fn run(context: Context, settings: Settings, stop: CancellationToken) {
-        tokio::select! {
-            () = stop.cancelled() => return,
-            () = async {
-                context.nodes.synced().await;
-                context.pods.synced().await;
-                context.node_leases.synced().await;
-            } => {}
+        if !synced!(context, stop, [nodes, pods, node_leases]).await {
+            return;
         }
         let grace = Grace { running: settings.node_monitor_grace_period, starting: settings.node_startup_grace_period };
         let controller = Arc::new(Self { context: context.clone(), settings, grace, memory: Mutex::default() });
@@ -200,9 +195,8 @@ struct EvictionMemory {
 impl TaintEviction {
     /// Runs until `stop`.
     pub async fn run(context: Context, stop: CancellationToken) {
-        tokio::select! {
-            () = stop.cancelled() => return,
-            () = async { context.nodes.synced().await; context.pods.synced().await } => {}
+        if !synced!(context, stop, [nodes, pods]).await {
+            return;
         }
         let controller = Arc::new(Self { context: context.clone(), memory: Mutex::default() });
         let mut workers = Workers::default();

@@ -20,7 +20,7 @@ use super::plan::{self, Action, phase, volume_name};
 use super::{matching, provision};
 use crate::common::Key as Name;
 use crate::runtime::context::{cause, open_claims, reserved_for};
-use crate::runtime::{Context, Reconciler, Workers};
+use crate::runtime::{Context, Reconciler, Workers, synced};
 
 /// Writes for one key before others have their turn.
 const MOST_STEPS: usize = 10;
@@ -62,16 +62,8 @@ fn volume_key(volume: &PersistentVolume) -> Key {
 impl PersistentVolumes {
     /// Runs until `stop`.
     pub async fn run(context: Context, stop: CancellationToken) {
-        tokio::select! {
-            () = stop.cancelled() => return,
-            () = async {
-                context.volumes.synced().await;
-                context.volume_claims.synced().await;
-                context.storage_classes.synced().await;
-                context.csi_nodes.synced().await;
-                context.nodes.synced().await;
-                context.pods.synced().await;
-            } => {}
+        if !synced!(context, stop, [volumes, volume_claims, storage_classes, csi_nodes, nodes, pods]).await {
+            return;
         }
         let writes = Arc::new(Writes::default());
         let mut workers = Workers::default();

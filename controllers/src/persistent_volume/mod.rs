@@ -22,20 +22,14 @@ pub mod provision;
 #[cfg(test)]
 mod tests;
 
-pub use balsa_api::volume_matching::{self as matching, annotation};
+pub use balsa_api::volume_matching::{self as matching, BIND_COMPLETED, BOUND_BY_CONTROLLER, SELECTED_NODE, annotation};
 pub use execute::PersistentVolumes;
 
-/// On a claim: its binding is complete.
-pub const BIND_COMPLETED: &str = "pv.kubernetes.io/bind-completed";
-/// On a claim or volume: we made the binding, not the user.
-pub const BOUND_BY_CONTROLLER: &str = "pv.kubernetes.io/bound-by-controller";
 /// On a volume: who provisioned it.
 pub const PROVISIONED_BY: &str = "pv.kubernetes.io/provisioned-by";
 /// On a claim: who is to provision it.
 pub const PROVISIONER: [&str; 2] =
     ["volume.kubernetes.io/storage-provisioner", "volume.beta.kubernetes.io/storage-provisioner"];
-/// On a claim: the node that the scheduler has in mind.
-pub const SELECTED_NODE: &str = "volume.kubernetes.io/selected-node";
 /// On a volume: its size before it was expanded.
 pub const SIZE_BEFORE: &str = "volume.alpha.kubernetes.io/pre-resize-capacity";
 /// Finalizer of a volume that we provisioned: its data is there.

@@ -9,6 +9,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use balsa_api::builtin_storage::is_builtin;
+pub use balsa_api::volume_matching::volume_of_claim as volume_name;
 use k8s_openapi::api::core::v1::{Node, PersistentVolume, PersistentVolumeClaim, PersistentVolumeClaimStatus};
 use k8s_openapi::api::storage::v1::StorageClass;
 
@@ -137,11 +138,6 @@ pub fn phase(volume: &PersistentVolume) -> &str {
 /// The phase of a claim.
 pub fn claim_phase(claim: &PersistentVolumeClaim) -> &str {
     claim.status.as_ref().and_then(|status| status.phase.as_deref()).unwrap_or("Pending")
-}
-
-/// The volume that a claim names; empty for none.
-pub fn volume_name(claim: &PersistentVolumeClaim) -> &str {
-    claim.spec.as_ref().and_then(|spec| spec.volume_name.as_deref()).unwrap_or_default()
 }
 
 fn one(action: Action, why: String) -> Plan<Action> {
@@ -333,7 +329,7 @@ fn bind(volume: &PersistentVolume, claim: &PersistentVolumeClaim) -> Plan<Action
     let reference = volume.spec.as_ref().and_then(|spec| spec.claim_ref.as_ref());
     if !reserved || reference.and_then(|reference| reference.uid.as_ref()) != claim.metadata.uid.as_ref() {
         let mut wanted = volume.clone();
-        wanted.spec.get_or_insert_default().claim_ref = Some(provision::reference(claim));
+        wanted.spec.get_or_insert_default().claim_ref = Some(super::matching::reference(claim));
         if !reserved {
             let annotations = wanted.metadata.annotations.get_or_insert_default();
             annotations.entry(BOUND_BY_CONTROLLER.to_owned()).or_insert_with(|| "yes".to_owned());

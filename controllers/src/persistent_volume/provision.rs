@@ -4,12 +4,13 @@ use std::collections::BTreeMap;
 
 use balsa_api::builtin_storage::{NODE_ATTRIBUTE, NODE_LOCAL, SHARED};
 use k8s_openapi::api::core::v1::{
-    CSIPersistentVolumeSource, Node, NodeSelector, NodeSelectorRequirement, NodeSelectorTerm, ObjectReference, PersistentVolume,
+    CSIPersistentVolumeSource, Node, NodeSelector, NodeSelectorRequirement, NodeSelectorTerm, PersistentVolume,
     PersistentVolumeClaim, PersistentVolumeSpec, VolumeNodeAffinity,
 };
 use k8s_openapi::api::storage::v1::StorageClass;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 
+use super::matching::reference;
 use super::{BOUND_BY_CONTROLLER, DATA_FINALIZER, PROVISIONED_BY, SELECTED_NODE, annotation, matching};
 
 const HOSTNAME: &str = "kubernetes.io/hostname";
@@ -17,19 +18,6 @@ const HOSTNAME: &str = "kubernetes.io/hostname";
 /// The name of the volume that is provisioned for a claim.
 pub fn name(claim: &PersistentVolumeClaim) -> String {
     format!("pvc-{}", claim.metadata.uid.as_deref().unwrap_or_default())
-}
-
-/// What a volume says of its claim.
-pub fn reference(claim: &PersistentVolumeClaim) -> ObjectReference {
-    ObjectReference {
-        api_version: Some("v1".to_owned()),
-        kind: Some("PersistentVolumeClaim".to_owned()),
-        namespace: claim.metadata.namespace.clone(),
-        name: claim.metadata.name.clone(),
-        uid: claim.metadata.uid.clone(),
-        resource_version: claim.metadata.resource_version.clone(),
-        ..ObjectReference::default()
-    }
 }
 
 /// The volume for a claim of a built-in class. `node`: the one that the scheduler named, if it exists. An `Err` says what

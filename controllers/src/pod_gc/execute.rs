@@ -11,7 +11,7 @@ use serde_json::json;
 use tokio_util::sync::CancellationToken;
 
 use super::{observe, plan};
-use crate::runtime::{Context, Reconciler, Workers};
+use crate::runtime::{Context, Reconciler, Workers, synced};
 
 const PERIOD: Duration = Duration::from_secs(20);
 
@@ -29,9 +29,8 @@ impl PodGc {
 
     /// Runs until `stop`. `threshold`: so many finished pods are kept; 0 for all.
     pub async fn run(context: Context, threshold: usize, stop: CancellationToken) {
-        tokio::select! {
-            () = stop.cancelled() => return,
-            () = async { context.nodes.synced().await; context.pods.synced().await } => {}
+        if !synced!(context, stop, [nodes, pods]).await {
+            return;
         }
         let controller = Arc::new(Self::new(context.clone(), threshold));
         let mut workers = Workers::default();

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use k8s_openapi::api::apps::v1::{ReplicaSet, ReplicaSetCondition, ReplicaSetStatus};
 use k8s_openapi::api::core::v1::{
-    Pod, ReplicationController, ReplicationControllerCondition, ReplicationControllerStatus,
+    ReplicationController, ReplicationControllerCondition, ReplicationControllerStatus,
 };
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use k8s_openapi::jiff::Timestamp;
@@ -13,7 +13,7 @@ use k8s_openapi::jiff::Timestamp;
 use super::plan::{Desired, Failure, Observed};
 use crate::common::owners::{self, Owner};
 use crate::common::{pods, selector};
-use crate::runtime::context::{controlled_by, uncontrolled_in};
+use crate::runtime::context::controlled_by;
 use crate::runtime::{Context, PodControl};
 
 /// What a ReplicaSet asks for.
@@ -111,19 +111,8 @@ pub async fn observe(
     now: Timestamp,
 ) -> Result<Observed, balsa_client::Error> {
     let owner = &desired.owner;
-    let (context, flights) = (&control.context, &control.flights);
-    control.look_at_doubtful(&owner.namespace, &owner.uid, now).await?;
-    let (created, deletes_in_flight) = flights.of(&owner.uid, now);
-    let cache = context.pods.cache();
-    let mut own: Vec<Arc<Pod>> = cache.by_index(&controlled_by(&owner.uid));
-    for pod in &own {
-        flights.seen(&pod.metadata, false);
-    }
-    let creates_in_flight = created.iter().filter(|uid| !own.iter().any(|pod| pods::uid(pod) == uid.as_str())).count();
-    let orphans = cache.by_index(&uncontrolled_in(&owner.namespace));
-    own.extend(orphans.into_iter().filter(|pod| selector::matches(&desired.selector, pod.metadata.labels.as_ref())));
-    own.sort_by(|a, b| pods::name(a).cmp(pods::name(b)));
-    let related_per_node = related_per_node(context, meta);
+    let (own, creates_in_flight, deletes_in_flight) = control.observe(&owner.namespace, &owner.uid, &desired.selector, now).await?;
+    let related_per_node = related_per_node(&control.context, meta);
     Ok(Observed { pods: own, creates_in_flight, deletes_in_flight, related_per_node, failure })
 }
 

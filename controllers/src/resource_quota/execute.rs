@@ -16,7 +16,7 @@ use super::plan::{self, Kind, Observed};
 use super::recounts::Recounts;
 use crate::common::{Key, pods};
 use crate::runtime::context::cause;
-use crate::runtime::{Context, Reconciler, Workers};
+use crate::runtime::{Context, Reconciler, Workers, synced};
 
 /// How often everything is counted even if nothing changed.
 const FULL: Duration = Duration::from_secs(300);
@@ -46,9 +46,8 @@ fn is_creation<K>(change: &Change<K>) -> bool {
 impl ResourceQuotas {
     /// Runs until `stop`.
     pub async fn run(context: Context, stop: CancellationToken) {
-        tokio::select! {
-            () = stop.cancelled() => return,
-            () = async { context.resource_quotas.synced().await; context.pods.synced().await } => {}
+        if !synced!(context, stop, [resource_quotas, pods]).await {
+            return;
         }
         let mut workers = Workers::default();
         let recounts = Recounts::new(workers.queue.clone(), context.resource_quotas.clone());
@@ -116,7 +115,7 @@ impl ResourceQuotas {
             None => {}
         }
         let resource = resource?;
-        let informer = Informer::start_dynamic(self.context.client.clone(), resource.clone(), Scope::all(), self.stop.clone());
+        let informer = Informer::<DynamicObject>::start_as(self.context.client.clone(), resource.clone(), Scope::all(), self.stop.clone());
         let (mut changes, recounts, own) = (informer.subscribe(), self.recounts.clone(), kind.clone());
         let context = self.context.clone();
         while watched.feeders.try_join_next().is_some() {}

@@ -85,6 +85,14 @@ fn placed(pod: &Pod) -> Vec<String> {
     if node.is_empty() { vec![owner] } else { vec![owner, on_node(node)] }
 }
 
+/// Waits until the named informers of a [`Context`] have listed their objects. False if `stop` comes first.
+macro_rules! synced {
+    ($context:ident, $stop:ident, [$($informer:ident),+]) => {
+        async { $stop.run_until_cancelled(async { $($context.$informer.synced().await;)+ }).await.is_some() }
+    };
+}
+pub(crate) use synced;
+
 /// Shared by all controllers; cheap to clone.
 #[derive(Clone)]
 pub struct Context {

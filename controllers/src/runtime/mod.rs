@@ -10,6 +10,7 @@ pub mod slow_start;
 pub mod written;
 
 pub use context::Context;
+pub(crate) use context::synced;
 pub use flights::Flights;
 pub use pod_control::PodControl;
 pub use reconcile::{Reconciler, Workers};

@@ -1,15 +1,18 @@
 //! Writes of pods on behalf of an owner: each is remembered until the cache shows it, and told as an event. No policy.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use balsa_client::informer::Change;
 use balsa_client::{Cause, DeleteOptions, Error, Object, Patch};
 use k8s_openapi::api::core::v1::Pod;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector;
 use k8s_openapi::jiff::Timestamp;
 use serde_json::Value;
 
+use super::context::{controlled_by, uncontrolled_in};
 use super::{Context, Flights};
-use crate::common::{Key, Note, owners, pods};
+use crate::common::{Key, Note, owners, pods, selector};
 
 /// The hands of one controller.
 #[derive(Clone)]
@@ -93,6 +96,29 @@ impl PodControl {
             return Ok(());
         }
         self.patch(namespace, pod, Patch::Merge(patch), why).await
+    }
+
+    /// The pods of an owner and the orphans that it selects, by name; the number of its unconfirmed creations; and the UIDs of
+    /// its unconfirmed deletions.
+    pub async fn observe(
+        &self,
+        namespace: &str,
+        owner_uid: &str,
+        wanted: &LabelSelector,
+        now: Timestamp,
+    ) -> Result<(Vec<Arc<Pod>>, usize, BTreeSet<String>), Error> {
+        self.look_at_doubtful(namespace, owner_uid, now).await?;
+        let (created, deletes_in_flight) = self.flights.of(owner_uid, now);
+        let cache = self.context.pods.cache();
+        let mut own: Vec<Arc<Pod>> = cache.by_index(&controlled_by(owner_uid));
+        for pod in &own {
+            self.flights.seen(&pod.metadata, false);
+        }
+        let creates_in_flight = created.iter().filter(|uid| !own.iter().any(|pod| pods::uid(pod) == uid.as_str())).count();
+        let orphans = cache.by_index(&uncontrolled_in(namespace));
+        own.extend(orphans.into_iter().filter(|pod| selector::matches(wanted, pod.metadata.labels.as_ref())));
+        own.sort_by(|a, b| pods::name(a).cmp(pods::name(b)));
+        Ok((own, creates_in_flight, deletes_in_flight))
     }
 
     /// Looks live at creations that stay unconfirmed for long.

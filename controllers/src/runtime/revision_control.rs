@@ -1,10 +1,13 @@
 //! Writes of ControllerRevisions on behalf of an owner. No policy.
 
+use balsa_client::informer::Change;
 use balsa_client::{Cause, DeleteOptions, Error, Object, Patch};
 use k8s_openapi::api::apps::v1::ControllerRevision;
 
 use super::Context;
 use crate::common::history::{Write, name};
+use crate::common::selector::Labels;
+use crate::common::{Key, owners};
 
 /// What became of a write.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -43,4 +46,16 @@ pub async fn write<K: Object>(context: &Context, owner: &K, write: &Write, why: 
         }
     }
     Ok(Outcome::Done)
+}
+
+/// The owners of `kind` that a change of a revision concerns. `matching` finds those that may adopt it, by namespace and labels.
+pub fn owners_of(change: &Change<ControllerRevision>, kind: &str, matching: impl Fn(&str, Option<&Labels>) -> Vec<Key>) -> Vec<Key> {
+    let Some(revision) = change.object() else { return Vec::new() };
+    let namespace = revision.metadata.namespace.as_deref().unwrap_or_default();
+    match owners::controller_of(&revision.metadata) {
+        // One that comes or changes is our own doing, or tells nothing new until the set changes.
+        Some(reference) if reference.kind == kind && change.new.is_none() => vec![Key::new(namespace, &reference.name)],
+        Some(_) => Vec::new(),
+        None => matching(namespace, revision.metadata.labels.as_ref()),
+    }
 }

@@ -9,7 +9,7 @@ use tokio_util::sync::CancellationToken;
 use super::observe;
 use super::plan::{self, Action};
 use crate::runtime::context::cause;
-use crate::runtime::{Context, Reconciler, Workers};
+use crate::runtime::{Context, Reconciler, Workers, synced};
 
 /// The controller of `default` ServiceAccounts and `kube-root-ca.crt` ConfigMaps.
 pub struct NamespaceDefaults {
@@ -20,13 +20,8 @@ pub struct NamespaceDefaults {
 impl NamespaceDefaults {
     /// Runs until `stop`. `root_ca`: PEM text.
     pub async fn run(context: Context, root_ca: String, stop: CancellationToken) {
-        tokio::select! {
-            () = stop.cancelled() => return,
-            () = async {
-                context.namespaces.synced().await;
-                context.default_accounts.synced().await;
-                context.root_cas.synced().await;
-            } => {}
+        if !synced!(context, stop, [namespaces, default_accounts, root_cas]).await {
+            return;
         }
         let controller = Arc::new(Self { context: context.clone(), root_ca });
         let mut workers = Workers::default();

@@ -10,11 +10,11 @@ use tokio_util::sync::CancellationToken;
 
 use super::observe::observe;
 use super::plan::{self, Action};
-use crate::common::{Key, Note, owners, pods, selector};
+use crate::common::{Key, Note, pods, selector};
 use crate::runtime::context::cause;
 use crate::runtime::pod_control::owners_of;
 use crate::runtime::revision_control::{self, Outcome};
-use crate::runtime::{Context, PodControl, Reconciler, Workers, Written};
+use crate::runtime::{Context, PodControl, Reconciler, Workers, Written, synced};
 
 const WORKERS: usize = 8;
 
@@ -30,24 +30,14 @@ pub struct StatefulSets {
 
 /// Sets of a namespace that may want an object of nobody's with these labels.
 fn matching(sets: &[Arc<StatefulSet>], labels: Option<&selector::Labels>) -> Vec<Key> {
-    let wants = |set: &&Arc<StatefulSet>| {
-        let wanted = &set.spec.selector;
-        !selector::is_empty(wanted) && selector::matches(wanted, labels)
-    };
-    sets.iter().filter(wants).map(|set| Key::of(&set.metadata)).collect()
+    sets.iter().filter(|set| selector::adopts(&set.spec.selector, labels)).map(|set| Key::of(&set.metadata)).collect()
 }
 
 impl StatefulSets {
     /// Runs until `stop`.
     pub async fn run(context: Context, stop: CancellationToken) {
-        tokio::select! {
-            () = stop.cancelled() => return,
-            () = async {
-                context.stateful_sets.synced().await;
-                context.pods.synced().await;
-                context.controller_revisions.synced().await;
-                context.volume_claims.synced().await;
-            } => {}
+        if !synced!(context, stop, [stateful_sets, pods, controller_revisions, volume_claims]).await {
+            return;
         }
         let controller =
             Arc::new(Self { context: context.clone(), control: PodControl::new(&context), written: Written::default() });
@@ -68,16 +58,7 @@ impl StatefulSets {
         });
         let sets = context.stateful_sets.cache();
         workers.feed(&context.controller_revisions, move |change| {
-            let Some(revision) = change.object() else { return Vec::new() };
-            let namespace = revision.metadata.namespace.as_deref().unwrap_or_default();
-            match owners::controller_of(&revision.metadata) {
-                // One that comes or changes is our own doing, or tells nothing new until the set changes.
-                Some(reference) if reference.kind == "StatefulSet" && change.new.is_none() => {
-                    vec![Key::new(namespace, &reference.name)]
-                }
-                Some(_) => Vec::new(),
-                None => matching(&sets.by_namespace(namespace), revision.metadata.labels.as_ref()),
-            }
+            revision_control::owners_of(change, "StatefulSet", |namespace, labels| matching(&sets.by_namespace(namespace), labels))
         });
         // A claim that is gone lets the pod of its ordinal be made.
         let sets = context.stateful_sets.cache();

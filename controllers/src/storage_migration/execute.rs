@@ -13,7 +13,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::plan::{self, Outcome};
 use crate::common::time;
-use crate::runtime::{Context, Reconciler, Workers, definitions};
+use crate::runtime::{Context, Reconciler, Workers, definitions, synced};
 
 const PAGE: u64 = 200;
 /// A migration waits this long for its resource to be defined.
@@ -33,7 +33,7 @@ impl Migrations {
     /// Runs until `stop`.
     pub async fn run(context: Context, stop: CancellationToken) {
         let all: Informer<StorageVersionMigration> = Informer::start(context.client.clone(), Scope::all(), stop.clone());
-        if stop.run_until_cancelled(context.definitions.synced()).await.is_none() {
+        if !synced!(context, stop, [definitions]).await {
             return;
         }
         let mut workers = Workers::default();

@@ -16,7 +16,7 @@ use serde_json::{Value, json};
 
 use super::world::{State, Story, config, list, play, text, upsets};
 use crate::certificates::plan::{CLIENT, KUBELET_CLIENT};
-use crate::certificates::signing::{key_from_pem, request_pem};
+use crate::certificates::signing::request_pem;
 use crate::cluster_tests::typed;
 use crate::common::time;
 
@@ -45,7 +45,7 @@ impl Requests {
         let number = COUNT.fetch_add(1, Ordering::Relaxed);
         let pki = std::env::temp_dir().join(format!("balsa-signing-story-{}-{number}", std::process::id()));
         Authority::open_or_create(&pki).unwrap();
-        let key = key_from_pem(&signing_key_pem().unwrap()).unwrap();
+        let key = rcgen::KeyPair::from_pem(&signing_key_pem().unwrap()).unwrap();
         let of = |node: bool| {
             let (name, groups) = if node { ("system:node:n1", ["system:nodes"]) } else { ("jane", ["people"]) };
             request_pem(&key, name, &groups, &[]).unwrap()

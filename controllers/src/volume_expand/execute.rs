@@ -12,7 +12,7 @@ use crate::common::Key;
 use crate::persistent_volume::matching;
 use crate::persistent_volume::plan::volume_name;
 use crate::runtime::context::cause;
-use crate::runtime::{Context, Reconciler, Workers};
+use crate::runtime::{Context, Reconciler, Workers, synced};
 
 /// The controller of claims that grow.
 pub struct VolumeExpand {
@@ -28,9 +28,8 @@ fn grows(claim: &PersistentVolumeClaim) -> bool {
 impl VolumeExpand {
     /// Runs until `stop`.
     pub async fn run(context: Context, stop: CancellationToken) {
-        tokio::select! {
-            () = stop.cancelled() => return,
-            () = async { context.volumes.synced().await; context.volume_claims.synced().await } => {}
+        if !synced!(context, stop, [volumes, volume_claims]).await {
+            return;
         }
         let controller = Arc::new(Self { context: context.clone() });
         let mut workers = Workers::default();

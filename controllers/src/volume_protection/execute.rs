@@ -14,7 +14,7 @@ use super::plan::{self, Step};
 use crate::common::{Key as Name, claims};
 use crate::persistent_volume::plan::phase;
 use crate::runtime::context::{cause, uses_claim};
-use crate::runtime::{Context, Reconciler, Workers};
+use crate::runtime::{Context, Reconciler, Workers, synced};
 
 /// What is looked at.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -45,14 +45,8 @@ pub struct VolumeProtection {
 impl VolumeProtection {
     /// Runs until `stop`.
     pub async fn run(context: Context, stop: CancellationToken) {
-        tokio::select! {
-            () = stop.cancelled() => return,
-            () = async {
-                context.pods.synced().await;
-                context.volume_claims.synced().await;
-                context.volumes.synced().await;
-                context.attributes_classes.synced().await;
-            } => {}
+        if !synced!(context, stop, [pods, volume_claims, volumes, attributes_classes]).await {
+            return;
         }
         let controller = Arc::new(Self { context: context.clone() });
         let mut workers = Workers::default();

@@ -6,7 +6,7 @@ use k8s_openapi::api::core::v1::{PersistentVolume, PersistentVolumeClaim};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 
 /// Finalizer of claims.
-pub const CLAIM: &str = "kubernetes.io/pvc-protection";
+pub const CLAIM: &str = balsa_api::volume_matching::CLAIM_PROTECTION;
 /// Finalizer of volumes.
 pub const VOLUME: &str = "kubernetes.io/pv-protection";
 /// Finalizer of VolumeAttributesClasses.

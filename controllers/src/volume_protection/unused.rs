@@ -11,7 +11,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::common::{Key, claims, pods, time};
 use crate::runtime::context::{cause, uses_claim};
-use crate::runtime::{Context, Reconciler, Workers};
+use crate::runtime::{Context, Reconciler, Workers, synced};
 
 /// The controller.
 pub struct UnusedClaims {
@@ -37,7 +37,7 @@ fn condition(claim: &PersistentVolumeClaim, users: &[Arc<Pod>], now: Timestamp) 
 impl UnusedClaims {
     /// Runs until `stop`.
     pub async fn run(context: Context, stop: CancellationToken) {
-        if stop.run_until_cancelled(context.pods.synced()).await.is_none() {
+        if !synced!(context, stop, [pods]).await {
             return;
         }
         let mut workers = Workers::default();

@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-pub use balsa_api::volume_matching::{annotation, class_of_claim};
+pub use balsa_api::volume_matching::{BIND_COMPLETED, BOUND_BY_CONTROLLER, SELECTED_NODE, annotation, class_of_claim, volume_of_claim};
 use balsa_api::volume_matching::{capacity, class_of_volume};
 use balsa_client::revision_of;
 use k8s_openapi::api::core::v1::{PersistentVolume, PersistentVolumeClaim};
@@ -15,13 +15,6 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 
 use super::node::NodeInfo;
 use super::{NodeTerm, PodInfo, node_term};
-
-/// The node that a claim's volume is to be provisioned for.
-pub const SELECTED_NODE: &str = "volume.kubernetes.io/selected-node";
-/// The binding of claim and volume is complete.
-pub const BIND_COMPLETED: &str = "pv.kubernetes.io/bind-completed";
-/// A volume was given to its claim by a controller, not by a person.
-pub const BOUND_BY_CONTROLLER: &str = "pv.kubernetes.io/bound-by-controller";
 
 /// (namespace, name)
 pub type Key = (String, String);
@@ -55,11 +48,6 @@ impl Volume {
     pub fn class(&self) -> &str {
         class_of_volume(&self.object)
     }
-}
-
-/// The volume that a claim names; empty for none.
-pub fn volume_of_claim(claim: &PersistentVolumeClaim) -> &str {
-    claim.spec.as_ref().and_then(|spec| spec.volume_name.as_deref()).unwrap_or_default()
 }
 
 /// Whether a claim has its volume for good.

@@ -10,7 +10,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use k8s_openapi::api::core::v1::{ObjectReference, PersistentVolume, PersistentVolumeClaim};
+use k8s_openapi::api::core::v1::{PersistentVolume, PersistentVolumeClaim};
 
 use self::find::{Found, find};
 use super::reasons::UNBOUND_CLAIM;
@@ -137,15 +137,7 @@ fn given(volume: &PersistentVolume, claim: &PersistentVolumeClaim) -> Persistent
     let mut volume = volume.clone();
     let by_person = balsa_api::volume_matching::is_bound_to(&volume, claim);
     let spec = volume.spec.get_or_insert_default();
-    spec.claim_ref = Some(ObjectReference {
-        api_version: Some("v1".to_owned()),
-        kind: Some("PersistentVolumeClaim".to_owned()),
-        namespace: claim.metadata.namespace.clone(),
-        name: claim.metadata.name.clone(),
-        uid: claim.metadata.uid.clone(),
-        resource_version: claim.metadata.resource_version.clone(),
-        field_path: None,
-    });
+    spec.claim_ref = Some(balsa_api::volume_matching::reference(claim));
     if !by_person {
         let annotations = volume.metadata.annotations.get_or_insert_default();
         annotations.entry(BOUND_BY_CONTROLLER.to_owned()).or_insert_with(|| "yes".to_owned());

@@ -5,6 +5,7 @@
 
 use std::collections::BTreeSet;
 
+pub use balsa_api::kinds::pod::update::is_mirror;
 use serde_json::Value;
 
 use crate::value;
@@ -44,11 +45,6 @@ const VOLUME_SECRETS: [&str; 11] = [
 
 fn items<'a>(object: &'a Value, pointer: &str) -> impl Iterator<Item = &'a Value> + use<'a> {
     object.pointer(pointer).and_then(Value::as_array).into_iter().flatten()
-}
-
-/// Whether the pod only mirrors one of the node's own.
-pub fn is_mirror(pod: &Value) -> bool {
-    pod.pointer("/metadata/annotations/kubernetes.io~1config.mirror").is_some()
 }
 
 /// What a pod names.

@@ -9,7 +9,8 @@ use super::{format, structural};
 use crate::cursor::{At, find, list, set_default, text};
 use crate::field::FieldError;
 use crate::kind::Part;
-use crate::validate::text::{dns1035_problems, port_problems, subdomain_problems};
+use crate::kinds::admission::webhook;
+use crate::validate::text::{dns1035_problems, subdomain_problems};
 use crate::validate::unchanged;
 
 /// Set when a definition is deleted: its objects go first.
@@ -446,7 +447,7 @@ fn conversion(findings: &mut Vec<FieldError>, at: &At<'_>) {
         return;
     }
     if config.is_set() {
-        client_config(findings, &config);
+        webhook::client(findings, &config);
     } else {
         findings.push(config.required("required when strategy is set to Webhook"));
     }
@@ -454,81 +455,7 @@ fn conversion(findings: &mut Vec<FieldError>, at: &At<'_>) {
         findings.push(versions.required(""));
         return;
     }
-    let mut seen = std::collections::BTreeSet::new();
-    for version in versions.items() {
-        if !seen.insert(version.str()) {
-            findings.push(version.invalid("duplicate version"));
-            continue;
-        }
-        crate::validate::each(findings, &version, &dns1035_problems(version.str()));
-    }
-    if !seen.contains("v1") && !seen.contains("v1beta1") {
-        findings.push(versions.invalid("must include at least one of v1, v1beta1"));
-    }
-}
-
-fn client_config(findings: &mut Vec<FieldError>, config: &At<'_>) {
-    let (url, service) = (config.get("url"), config.get("service"));
-    if url.is_set() == service.is_set() {
-        findings.push(config.required("exactly one of url or service is required"));
-    } else if url.is_set() {
-        webhook_url(findings, &url);
-    } else {
-        webhook_service(findings, &service);
-    }
-}
-
-fn webhook_url(findings: &mut Vec<FieldError>, at: &At<'_>) {
-    const FORM: &str = "; desired format: https://host[/path]";
-    let (scheme, rest) = at.str().split_once("://").unwrap_or(("", at.str()));
-    if scheme != "https" {
-        let detail = format!("'https' is the only allowed URL scheme{FORM}");
-        findings.push(FieldError::invalid(at.path.clone(), scheme, &detail));
-    }
-    let authority = if scheme.is_empty() { "" } else { rest.split(['/', '?', '#']).next().unwrap_or_default() };
-    let (user, host) = authority.rsplit_once('@').map_or((None, authority), |(user, host)| (Some(user), host));
-    if host.is_empty() {
-        findings.push(FieldError::invalid(at.path.clone(), host, &format!("host must be specified{FORM}")));
-    }
-    if let Some(user) = user {
-        findings.push(FieldError::invalid(at.path.clone(), user, "user information is not permitted in the URL"));
-    }
-    if let Some((_, fragment)) = rest.split_once('#') {
-        findings.push(FieldError::invalid(at.path.clone(), fragment, "fragments are not permitted in the URL"));
-    }
-    if let Some((_, query)) = rest.split('#').next().and_then(|rest| rest.split_once('?')) {
-        findings.push(FieldError::invalid(at.path.clone(), query, "query parameters are not permitted in the URL"));
-    }
-}
-
-fn webhook_service(findings: &mut Vec<FieldError>, at: &At<'_>) {
-    for key in ["name", "namespace"] {
-        if at.get(key).is_empty() {
-            findings.push(at.get(key).required(""));
-        }
-    }
-    let port = at.get("port");
-    let wrong = port_problems(port.int().unwrap_or(443));
-    if !wrong.is_empty() {
-        findings.push(port.invalid(&format!("port is not valid: {}", wrong.join(", "))));
-    }
-    let path = at.get("path");
-    if matches!(path.str(), "" | "/") {
-        return;
-    }
-    let Some(inner) = path.str().strip_prefix('/') else {
-        findings.push(path.invalid("must start with a '/'"));
-        return;
-    };
-    for (index, step) in inner.strip_suffix('/').unwrap_or(inner).split('/').enumerate() {
-        if step.is_empty() {
-            findings.push(path.invalid(&format!("segment[{index}] may not be empty")));
-            continue;
-        }
-        for problem in subdomain_problems(step) {
-            findings.push(path.invalid(&format!("segment[{index}]: {problem}")));
-        }
-    }
+    webhook::review_versions(findings, &versions);
 }
 
 /// Formats that nobody knows are no error, but probably a mistake.

@@ -96,11 +96,7 @@ fn plain_cells(object: &Value, _now: Timestamp) -> Vec<Value> {
 
 /// The field at the path; numbers and flags as text.
 pub fn selectable_path(object: &Value, field: &str) -> String {
-    match find(object, field) {
-        Value::String(text) => text.clone(),
-        Value::Null => String::new(),
-        other => other.to_string(),
-    }
+    super::show::int_or_string(find(object, field))
 }
 
 fn nothing(_: &mut Value) {}

@@ -11,10 +11,10 @@ use crate::cursor::{At, find, items_mut, list, make_object, object_mut, set_defa
 use crate::field::FieldError;
 use crate::kind::Part;
 use crate::validate::text::{
-    ip_problems, label_problems, network_problems, path_segment_problems, pattern, port_name_problems, port_problems,
+    ip_problems, label_problems, network_problems, path_segment_problems, port_name_problems, port_problems,
     subdomain_problems, wildcard_problems,
 };
-use crate::validate::{each, label_selector, one_of, unchanged};
+use crate::validate::{domain_and_path, each, label_selector, one_of, unchanged};
 
 type Findings = Vec<FieldError>;
 
@@ -361,25 +361,6 @@ fn entrances(object: &Value) -> Findings {
         }
     }
     findings
-}
-
-/// `acme.io/foo`
-fn domain_and_path(findings: &mut Findings, at: &At<'_>) {
-    const PATH: &str = "[A-Za-z0-9/\\-._~%!$&'()*+,;=:]+";
-    if at.is_empty() {
-        findings.push(at.required(""));
-        return;
-    }
-    let Some((domain, path)) = at.str().split_once('/').filter(|(domain, path)| !domain.is_empty() && !path.is_empty()) else {
-        findings.push(at.invalid("must be a domain-prefixed path (such as \"acme.io/foo\")"));
-        return;
-    };
-    for problem in subdomain_problems(domain) {
-        findings.push(FieldError::invalid(at.path.clone(), domain, &problem));
-    }
-    if !path.chars().all(|c| c.is_ascii_alphanumeric() || "/-._~%!$&'()*+,;=:".contains(c)) {
-        findings.push(FieldError::invalid(at.path.clone(), path, &pattern("Invalid path", PATH, &[])));
-    }
 }
 
 fn class(spec: &At<'_>) -> Findings {

@@ -5,7 +5,7 @@ use serde_json::Value;
 use super::definition::{CREATE_ONLY, Definition, PLAIN, names};
 use crate::cursor::{At, make_object, set_default, text};
 use crate::field::FieldError;
-use crate::validate::each;
+use crate::validate::{each, operator_values};
 use crate::validate::meta::NameRule;
 use crate::validate::text::{label_value_problems, qualified_name_problems};
 
@@ -132,15 +132,7 @@ fn selector(findings: &mut Vec<FieldError>, at: &At<'_>) {
     }
     for one in requirements.items() {
         let (key, values) = (one.get("key"), one.get("values"));
-        match one.get("operator").str() {
-            "In" | "NotIn" if values.len() == 0 => {
-                findings.push(values.required("must be specified when `operator` is 'In' or 'NotIn'"));
-            }
-            "Exists" | "DoesNotExist" if values.len() > 0 => {
-                findings.push(values.forbidden("may not be specified when `operator` is 'Exists' or 'DoesNotExist'"));
-            }
-            _ => {}
-        }
+        operator_values(findings, &one);
         if at.path.ends_with("fieldSelector") {
             if key.is_empty() {
                 findings.push(key.required("must be specified"));

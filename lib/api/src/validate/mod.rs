@@ -1,7 +1,8 @@
 //! Rules that many kinds share: names, labels, metadata, selectors, numbers.
 
 pub mod meta;
-pub mod text;
+
+pub use balsa_units::text;
 
 use crate::cursor::At;
 use crate::field::FieldError;
@@ -81,13 +82,8 @@ pub fn label_selector(findings: &mut Vec<FieldError>, at: &At<'_>) {
     labels(findings, &at.get("matchLabels"));
     for expression in at.get("matchExpressions").items() {
         let values = expression.get("values");
+        operator_values(findings, &expression);
         match expression.get("operator").str() {
-            "In" | "NotIn" if values.len() == 0 => {
-                findings.push(values.required("must be specified when `operator` is 'In' or 'NotIn'"));
-            }
-            "Exists" | "DoesNotExist" if values.len() > 0 => {
-                findings.push(values.forbidden("may not be specified when `operator` is 'Exists' or 'DoesNotExist'"));
-            }
             "In" | "NotIn" | "Exists" | "DoesNotExist" => {}
             _ => findings.push(expression.get("operator").invalid("not a valid selector operator")),
         }
@@ -135,4 +131,37 @@ pub fn conditions(findings: &mut Vec<FieldError>, at: &At<'_>) {
 fn is_reason(text: &str) -> bool {
     let word = |c: char| c.is_ascii_alphanumeric() || c == '_';
     text.starts_with(|c: char| c.is_ascii_alphabetic()) && text.ends_with(word) && text.chars().all(|c| word(c) || ",:".contains(c))
+}
+
+/// `acme.io/foo`
+pub fn domain_and_path(findings: &mut Vec<FieldError>, at: &At<'_>) {
+    const PATH: &str = "[A-Za-z0-9/\\-._~%!$&'()*+,;=:]+";
+    if at.is_empty() {
+        findings.push(at.required(""));
+        return;
+    }
+    let Some((domain, path)) = at.str().split_once('/').filter(|(domain, path)| !domain.is_empty() && !path.is_empty()) else {
+        findings.push(at.invalid("must be a domain-prefixed path (such as \"acme.io/foo\")"));
+        return;
+    };
+    for problem in text::subdomain_problems(domain) {
+        findings.push(FieldError::invalid(at.path.clone(), domain, &problem));
+    }
+    if !path.chars().all(|c| c.is_ascii_alphanumeric() || "/-._~%!$&'()*+,;=:".contains(c)) {
+        findings.push(FieldError::invalid(at.path.clone(), path, &text::pattern("Invalid path", PATH, &[])));
+    }
+}
+
+/// A requirement of a selector has values for `In` and `NotIn`, and none for `Exists` and `DoesNotExist`.
+pub fn operator_values(findings: &mut Vec<FieldError>, requirement: &At<'_>) {
+    let values = requirement.get("values");
+    match requirement.get("operator").str() {
+        "In" | "NotIn" if values.len() == 0 => {
+            findings.push(values.required("must be specified when `operator` is 'In' or 'NotIn'"));
+        }
+        "Exists" | "DoesNotExist" if values.len() > 0 => {
+            findings.push(values.forbidden("may not be specified when `operator` is 'Exists' or 'DoesNotExist'"));
+        }
+        _ => {}
+    }
 }

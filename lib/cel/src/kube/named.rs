@@ -1,5 +1,6 @@
 //! `format.dns1123Label().validate(text)`: Kubernetes' named string formats and what they say of a bad string.
 
+use balsa_units::text::{dns1035_problems, label_problems, label_value_problems, qualified_name_problems, subdomain_problems};
 use base64::Engine;
 
 use crate::error::EvalError;
@@ -70,22 +71,6 @@ fn validate(args: &mut Args<'_>) -> Result<Value, EvalError> {
     Ok(if found.is_empty() { Value::none() } else { Value::some(Value::strings(found)) })
 }
 
-const LABEL: &str = "a lowercase RFC 1123 label must consist of lower case alphanumeric characters or '-', and must \
-                     start and end with an alphanumeric character (e.g. 'my-name',  or '123-abc', regex used for \
-                     validation is '[a-z0-9]([-a-z0-9]*[a-z0-9])?')";
-const SUBDOMAIN: &str = "a lowercase RFC 1123 subdomain must consist of lower case alphanumeric characters, '-' or \
-                         '.', and must start and end with an alphanumeric character (e.g. 'example.com', regex used \
-                         for validation is '[a-z0-9]([-a-z0-9]*[a-z0-9])?(\\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*')";
-const OLD_LABEL: &str = "a DNS-1035 label must consist of lower case alphanumeric characters or '-', start with an \
-                         alphabetic character, and end with an alphanumeric character (e.g. 'my-name',  or \
-                         'abc-123', regex used for validation is '[a-z]([-a-z0-9]*[a-z0-9])?')";
-const QUALIFIED: &str = "name part must consist of alphanumeric characters, '-', '_' or '.', and must start and end \
-                         with an alphanumeric character (e.g. 'MyName',  or 'my.name',  or '123-abc', regex used for \
-                         validation is '([A-Za-z0-9][-A-Za-z0-9_.]*)?[A-Za-z0-9]')";
-const VALUE: &str = "a valid label must be an empty string or consist of alphanumeric characters, '-', '_' or '.', \
-                     and must start and end with an alphanumeric character (e.g. 'MyValue',  or 'my_value',  or \
-                     '12345', regex used for validation is '(([A-Za-z0-9][-A-Za-z0-9_.]*)?[A-Za-z0-9])?')";
-
 impl Format {
     /// Its name.
     pub fn name(self) -> &'static str {
@@ -96,14 +81,14 @@ impl Format {
     pub fn problems(self, text: &str) -> Vec<String> {
         let one = |fits: bool, message: &str| if fits { Vec::new() } else { vec![message.to_owned()] };
         match self {
-            Self::Label => dns(text, 63, LABEL, label),
-            Self::LabelPrefix => dns(&masked(text), 63, LABEL, label),
-            Self::Subdomain => dns(text, 253, SUBDOMAIN, subdomain),
-            Self::SubdomainPrefix => dns(&masked(text), 253, SUBDOMAIN, subdomain),
-            Self::OldLabel => dns(text, 63, OLD_LABEL, old_label),
-            Self::OldLabelPrefix => dns(&masked(text), 63, OLD_LABEL, old_label),
-            Self::QualifiedName => qualified(text),
-            Self::LabelValue => dns(text, 63, VALUE, |text| text.is_empty() || word(text)),
+            Self::Label => label_problems(text),
+            Self::LabelPrefix => label_problems(&masked(text)),
+            Self::Subdomain => subdomain_problems(text),
+            Self::SubdomainPrefix => subdomain_problems(&masked(text)),
+            Self::OldLabel => dns1035_problems(text),
+            Self::OldLabelPrefix => dns1035_problems(&masked(text)),
+            Self::QualifiedName => qualified_name_problems(text),
+            Self::LabelValue => label_value_problems(text),
             Self::Uri => Url::parse(text).err().into_iter().collect(),
             Self::Uuid => one(uuid(text), "does not match the UUID format"),
             Self::Byte => one(
@@ -122,70 +107,6 @@ fn masked(text: &str) -> String {
         Some(rest) if !rest.is_empty() => format!("{rest}a"),
         _ => text.to_owned(),
     }
-}
-
-fn dns(text: &str, longest: usize, message: &str, fits: fn(&str) -> bool) -> Vec<String> {
-    let mut found = Vec::new();
-    if text.len() > longest {
-        found.push(format!("must be no more than {longest} bytes"));
-    }
-    if !fits(text) {
-        found.push(message.to_owned());
-    }
-    found
-}
-
-fn label(text: &str) -> bool {
-    let edge = |c: u8| c.is_ascii_lowercase() || c.is_ascii_digit();
-    let bytes = text.as_bytes();
-    bytes.iter().all(|c| edge(*c) || *c == b'-')
-        && bytes.first().is_some_and(|c| edge(*c))
-        && bytes.last().is_some_and(|c| edge(*c))
-}
-
-fn old_label(text: &str) -> bool {
-    label(text) && !text.starts_with(|c: char| c.is_ascii_digit())
-}
-
-fn subdomain(text: &str) -> bool {
-    text.split('.').all(label)
-}
-
-fn word(text: &str) -> bool {
-    let bytes = text.as_bytes();
-    bytes.iter().all(|c| c.is_ascii_alphanumeric() || matches!(c, b'-' | b'_' | b'.'))
-        && bytes.first().is_some_and(u8::is_ascii_alphanumeric)
-        && bytes.last().is_some_and(u8::is_ascii_alphanumeric)
-}
-
-fn qualified(text: &str) -> Vec<String> {
-    let (prefix, name) = match text.split_once('/') {
-        Some((prefix, name)) if !name.contains('/') => (Some(prefix), name),
-        Some(_) => {
-            let with_prefix = QUALIFIED.replacen("name part", "a qualified name", 1);
-            return vec![format!(
-                "{with_prefix} with an optional DNS subdomain prefix and '/' (e.g. 'example.com/MyName')"
-            )];
-        }
-        None => (None, text),
-    };
-    let mut found = Vec::new();
-    match prefix {
-        Some("") => found.push("prefix part must be non-empty".to_owned()),
-        Some(prefix) => {
-            found.extend(dns(prefix, 253, SUBDOMAIN, subdomain).iter().map(|p| format!("prefix part {p}")))
-        }
-        None => {}
-    }
-    if name.is_empty() {
-        found.push("name part must be non-empty".to_owned());
-    } else if name.len() > 63 {
-        found.push("name part must be no more than 63 bytes".to_owned());
-    }
-    if !word(name) {
-        found.push(QUALIFIED.to_owned());
-    }
-    found
 }
 
 fn uuid(text: &str) -> bool {

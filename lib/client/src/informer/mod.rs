@@ -96,13 +96,6 @@ impl<K: Object> Informer<K> {
     }
 }
 
-impl Informer<crate::DynamicObject> {
-    /// Follows the objects of any resource.
-    pub fn start_dynamic(client: Client, resource: GroupVersionResource, scope: Scope, stop: CancellationToken) -> Self {
-        Self::start_with(client, resource, scope, None, stop)
-    }
-}
-
 impl<K: Decode> Informer<K> {
     /// Follows the objects of any resource as whatever `K` makes of their bodies (only their metadata, say).
     pub fn start_as(client: Client, resource: GroupVersionResource, scope: Scope, stop: CancellationToken) -> Self {

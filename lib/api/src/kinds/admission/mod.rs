@@ -5,7 +5,7 @@ mod policy;
 mod rules;
 #[cfg(test)]
 mod tests;
-mod webhook;
+pub(crate) mod webhook;
 
 use serde_json::{Value, json};
 

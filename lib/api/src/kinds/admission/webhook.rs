@@ -68,7 +68,8 @@ fn qualified_name(findings: &mut Vec<FieldError>, at: &At<'_>) {
     }
 }
 
-fn review_versions(findings: &mut Vec<FieldError>, at: &At<'_>) {
+/// The versions of the review that a webhook accepts.
+pub fn review_versions(findings: &mut Vec<FieldError>, at: &At<'_>) {
     if at.len() == 0 {
         findings.push(at.required("must specify one of v1, v1beta1"));
         return;
@@ -86,7 +87,8 @@ fn review_versions(findings: &mut Vec<FieldError>, at: &At<'_>) {
     }
 }
 
-fn client(findings: &mut Vec<FieldError>, at: &At<'_>) {
+/// The URL or Service of a webhook, for admission or for conversion.
+pub fn client(findings: &mut Vec<FieldError>, at: &At<'_>) {
     let (url, service) = (at.get("url"), at.get("service"));
     match (url.is_set(), service.is_set()) {
         (true, false) => check_url(findings, &url),

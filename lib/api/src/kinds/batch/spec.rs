@@ -8,7 +8,7 @@ use serde_json::Value;
 use crate::cursor::At;
 use crate::field::{FieldError, FieldErrorKind};
 use crate::kinds::pod;
-use crate::validate::{at_most, each, label_selector, not_negative, text};
+use crate::validate::{at_most, domain_and_path, each, label_selector, not_negative, text};
 
 /// Pods of an indexed Job at a time, failed indexes of one: else the status would grow without end.
 const MAX_INDEXED: i64 = 100_000;
@@ -139,19 +139,7 @@ fn managed_by(findings: &mut Vec<FieldError>, at: &At<'_>) {
     if !at.is_set() {
         return;
     }
-    match at.str().split_once('/') {
-        _ if at.str().is_empty() => findings.push(at.required("")),
-        Some((host, path)) if !host.is_empty() && !path.is_empty() => {
-            for problem in text::subdomain_problems(host) {
-                findings.push(FieldError::invalid(at.path.clone(), host, &problem));
-            }
-            if !path.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"/%-._~$&'()*+,;=:".contains(&byte)) {
-                let problem = text::pattern("Invalid path", "[A-Za-z0-9/\\-._~%!$&'()*+,;=:]+", &[]);
-                findings.push(FieldError::invalid(at.path.clone(), path, &problem));
-            }
-        }
-        _ => findings.push(at.invalid("must be a domain-prefixed path (such as \"acme.io/foo\")")),
-    }
+    domain_and_path(findings, at);
     if at.str().len() > MAX_MANAGER {
         findings.push(FieldError::too_long(at.path.clone(), MAX_MANAGER));
     }

@@ -2,26 +2,15 @@
 
 use crate::cursor::At;
 use crate::field::FieldError;
+pub use crate::kinds::csi::driver_name as driver;
 use crate::validate::text::{label_problems, label_value_problems, qualified_name_problems, subdomain_problems};
 use crate::validate::{at_most, each, needed, one_of, unique};
 
 type Findings = Vec<FieldError>;
 
-const MAX_DOMAIN: usize = 63;
 const MAX_ID: usize = 32;
 const MAX_BINDING_CONDITIONS: usize = 4;
 const EFFECTS: &[&str] = &["NoExecute", "NoSchedule", "None"];
-
-/// The name of a driver.
-pub fn driver(findings: &mut Findings, at: &At<'_>) {
-    if !needed(findings, at) {
-        return;
-    }
-    if at.str().len() > MAX_DOMAIN {
-        findings.push(FieldError::too_long(at.path.clone(), MAX_DOMAIN));
-    }
-    each(findings, at, &subdomain_problems(&at.str().to_lowercase()));
-}
 
 /// A DNS label.
 pub fn label(findings: &mut Findings, at: &At<'_>) {

@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use crate::cursor::{At, find, items_mut, list, object_mut};
 use crate::field::FieldError;
 use crate::validate::text::{label_problems, label_value_problems, qualified_name_problems, subdomain_problems};
-use crate::validate::{each, label_selector, one_of};
+use crate::validate::{each, label_selector, one_of, operator_values};
 
 type Findings = Vec<FieldError>;
 
@@ -114,13 +114,8 @@ fn node_term(findings: &mut Findings, term: &At<'_>, strict: bool) {
 
 fn requirement(findings: &mut Findings, at: &At<'_>, strict: bool) {
     let (key, operator, values) = (at.get("key"), at.get("operator"), at.get("values"));
+    operator_values(findings, at);
     match operator.str() {
-        "In" | "NotIn" if values.len() == 0 => {
-            findings.push(values.required("must be specified when `operator` is 'In' or 'NotIn'"));
-        }
-        "Exists" | "DoesNotExist" if values.len() > 0 => {
-            findings.push(values.forbidden("may not be specified when `operator` is 'Exists' or 'DoesNotExist'"));
-        }
         "Gt" | "Lt" if values.len() != 1 => {
             findings.push(values.required("must be specified single value when `operator` is 'Lt' or 'Gt'"));
         }

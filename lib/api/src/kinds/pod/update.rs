@@ -249,7 +249,8 @@ fn gated(findings: &mut Findings, munged: &mut Value, spec: &At<'_>, before: &At
     }
 }
 
-fn is_mirror(pod: &Value) -> bool {
+/// [`crate::pod::is_mirror`] for the API server, which holds pods as JSON.
+pub fn is_mirror(pod: &Value) -> bool {
     find(pod, "metadata.annotations").get(MIRROR).is_some()
 }
 

@@ -8,6 +8,7 @@ use crate::field::FieldError;
 use crate::kind::Part;
 use crate::kinds::pod::{self, resources};
 use crate::quantity::Quantity;
+use crate::quota::CLASS_ANNOTATION;
 use crate::validate::text::qualified_name_problems;
 use crate::validate::{IMMUTABLE, unchanged};
 
@@ -75,14 +76,13 @@ fn same_amounts(spec: &mut Value, before: &Value) {
 /// Whether a claim without a class may have got the one that it has now: any, but for that of an old annotation, which
 /// stays as it is until the field has taken its place.
 fn class_given_later(findings: &mut Findings, new: &Value, old: &Value) -> bool {
-    const ANNOTATION: &str = "volume.beta.kubernetes.io/storage-class";
-    let annotation = |claim: &Value| find(claim, "metadata.annotations").get(ANNOTATION)?.as_str().map(str::to_owned);
+    let annotation = |claim: &Value| find(claim, "metadata.annotations").get(CLASS_ANNOTATION)?.as_str().map(str::to_owned);
     let (now, was) = (annotation(new), annotation(old));
     let class = |claim: &Value| find(claim, "spec.storageClassName").as_str().map(str::to_owned);
     let may = class(old).is_none() && (was.is_none() || class(new) == was);
     let replaced = may && was.is_some() && now.is_none();
     if now.as_deref().unwrap_or_default() != was.as_deref().unwrap_or_default() && !replaced {
-        findings.push(At::root(new).at("metadata.annotations").get(ANNOTATION).invalid(IMMUTABLE));
+        findings.push(At::root(new).at("metadata.annotations").get(CLASS_ANNOTATION).invalid(IMMUTABLE));
     }
     may
 }
