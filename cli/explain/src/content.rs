@@ -11,10 +11,11 @@ use balsa_api::duration::timestamp;
 use balsa_api::meta::split_api_version;
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1;
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, OwnerReference};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ManagedFieldsEntry, ObjectMeta, OwnerReference};
 use k8s_openapi::kube_aggregator::pkg::apis;
 use k8s_openapi::{Resource as _, api};
 use serde::Deserialize;
+use serde::de::IgnoredAny;
 use serde_json::Value;
 
 macro_rules! kinds {
@@ -98,9 +99,14 @@ pub struct Condition {
 }
 
 fn condition(json: &Value) -> Condition {
-    let [type_, status, reason, message] = ["type", "status", "reason", "message"].map(|field| text(json, field).to_owned());
-    let changed_us = text(json, "lastTransitionTime").parse().ok().map(Timestamp::as_microsecond);
-    Condition { type_, status, reason, message, changed_us }
+    let field = |name: &str| json[name].as_str().unwrap_or_default();
+    Condition {
+        type_: field("type").to_owned(),
+        status: field("status").to_owned(),
+        reason: field("reason").to_owned(),
+        message: field("message").to_owned(),
+        changed_us: field("lastTransitionTime").parse().ok().map(Timestamp::as_microsecond),
+    }
 }
 
 /// The API accepts times up to the end of the year 9999, and the types end a day earlier.
@@ -111,6 +117,24 @@ fn without_far_times(json: &Value) -> Value {
         Value::String(text) if timestamp(text) == Some(Timestamp::MAX) => Timestamp::MAX.to_string().into(),
         other => other.clone(),
     }
+}
+
+/// The JSON with the field sets of `managedFields` emptied. They are a third of a pod, and skipping is much cheaper than parsing.
+fn without_field_sets(json: &[u8]) -> Vec<u8> {
+    // As the API server writes it; JSON in another layout is left whole. It cannot occur in a string, where quotes are escaped.
+    const START: &str = r#""fieldsType":"FieldsV1","fieldsV1":{"#;
+    let Ok(mut rest) = str::from_utf8(json) else { return json.to_vec() };
+    let mut kept = String::with_capacity(json.len());
+    while let Some(position) = rest.find(START) {
+        let (before, set) = rest.split_at(position + START.len() - "{".len());
+        let mut values = serde_json::Deserializer::from_str(set).into_iter::<IgnoredAny>();
+        let Some(Ok(_)) = values.next() else { break };
+        kept.push_str(before);
+        kept.push_str("{}");
+        rest = &set[values.byte_offset()..];
+    }
+    kept.push_str(rest);
+    kept.into_bytes()
 }
 
 #[derive(Debug, Clone)]
@@ -162,18 +186,17 @@ impl Content {
             if let Some(json) = self.json.get() {
                 return decode(json);
             }
-            let mut json = stored::read(&self.unparsed).unwrap_or_default();
-            // The field sets are much of an object, and are read only to find the manager of a finalizer.
-            if json["metadata"]["finalizers"].is_null() {
-                let entries = json.pointer_mut("/metadata/managedFields").and_then(Value::as_array_mut).into_iter().flatten();
-                entries.filter_map(|entry| entry.get_mut("fieldsV1")).for_each(|set| *set = Value::Null);
-            }
-            decode(&json)
+            decode(&stored::read(&without_field_sets(&self.unparsed)).unwrap_or_default())
         })
     }
 
     pub fn typed(&self) -> &Typed {
         &self.decoded().typed
+    }
+
+    /// The managed fields with their field sets, which [`Self::typed`] may lack.
+    pub fn field_sets(&self) -> Vec<ManagedFieldsEntry> {
+        Vec::deserialize(&self.json()["metadata"]["managedFields"]).unwrap_or_default()
     }
 
     /// Why it does not decode.
@@ -256,5 +279,24 @@ impl Content {
     pub fn mounted_volumes(&self) -> Vec<&v1::Volume> {
         let mounts = Vec::from_iter(self.containers().flat_map(|container| list!(container.volume_mounts)));
         list!(self, Pod.spec.volumes).iter().filter(|volume| mounts.iter().any(|mount| mount.name == volume.name)).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn field_sets_are_parsed_only_on_request_and_text_that_looks_like_one_is_kept() {
+        let entry = json!({"fieldsType": "FieldsV1", "fieldsV1": {"f:data": {"f:}": {}}}, "manager": "kubectl"});
+        let data = json!({"copy": entry.to_string(), "fieldsType": "FieldsV1", "fieldsV1": "{}"});
+        let object = json!({"metadata": {"managedFields": [entry, entry]}, "data": data});
+        let content = Content::unparsed("ConfigMap", object.to_string().as_bytes());
+        let emptied = json!({"fieldsType": "FieldsV1", "fieldsV1": {}, "manager": "kubectl"});
+        assert_eq!(json!(list!(content, metadata.managed_fields)), json!([emptied, emptied]));
+        assert_eq!(json!(map!(content, ConfigMap.data)), data);
+        assert_eq!(json!(content.field_sets()), json!([entry, entry]));
     }
 }

@@ -5,9 +5,9 @@ use std::fmt;
 use std::ops::Deref;
 use std::sync::{Arc, OnceLock};
 
+use serde::de::{Error as _, IgnoredAny};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
-use serde_json::value::RawValue;
 
 use crate::content::Content;
 use crate::name::Resource;
@@ -99,13 +99,19 @@ impl Object {
 
     /// The items of an API server's list.
     pub fn parse_list(resource: &Arc<Resource>, list: &str) -> serde_json::Result<Vec<Self>> {
-        #[derive(Deserialize)]
-        struct List<'a> {
-            #[serde(borrow)]
-            items: Option<Vec<&'a RawValue>>,
+        // Serde gives an item's text or its fields, but not both in one pass. So this steps through the array itself.
+        let items = list.split_once(r#""items":"#).and_then(|(_, rest)| rest.trim_start().strip_prefix('['));
+        let Some(mut rest) = items else { return serde_json::from_str(list).map(|IgnoredAny| Vec::new()) };
+        let mut objects = Vec::new();
+        while !rest.trim_start().starts_with(']') {
+            let mut heads = serde_json::Deserializer::from_str(rest).into_iter();
+            let head = heads.next().ok_or_else(|| serde_json::Error::custom("the list is cut off"))??;
+            let (item, after) = rest.split_at(heads.byte_offset());
+            let content = Content::unparsed(&resource.id, item.as_bytes());
+            objects.push(Self { resource: resource.clone(), is_deleted: false, head, content });
+            rest = after.trim_start().trim_start_matches(',');
         }
-        let items = serde_json::from_str::<List<'_>>(list)?.items.into_iter().flatten();
-        items.map(|item| Self::parse(resource.clone(), item.get().as_bytes())).collect()
+        Ok(objects)
     }
 
     /// The last state of an object that no longer exists.
@@ -151,5 +157,32 @@ impl Object {
     /// The arguments that name it for kubectl: `pod web -n shop`.
     pub fn arguments(&self) -> String {
         if self.resource.is_namespaced { format!("{self} -n {}", self.namespace()) } else { self.to_string() }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+    use crate::name::Catalog;
+
+    #[test]
+    fn a_list_gives_its_items_and_one_that_is_cut_off_is_an_error() {
+        let catalog = Catalog::new(&[]);
+        let parse = |list: &str| Object::parse_list(catalog.by_id("ConfigMap").expect("a kind"), list);
+        let item = |name| json!({"metadata": {"name": name}, "data": {"items": "],"}});
+        let list = json!({"apiVersion": "v1", "items": [item("a"), item("b")], "kind": "ConfigMapList"});
+        for text in [format!("{list}"), format!("{list:#}")] {
+            let objects = parse(&text).expect("a list");
+            assert_eq!(Vec::from_iter(objects.iter().map(Object::name)), ["a", "b"]);
+            assert_eq!(*objects[1].json(), item("b"));
+            for end in 0..=text.rfind(']').expect("an array") {
+                assert!(parse(&text[..end]).is_err(), "{}", &text[..end]);
+            }
+        }
+        for empty in ["{}", r#"{"items":null}"#, r#"{"items": [ ]}"#] {
+            assert!(parse(empty).expect("a list").is_empty());
+        }
     }
 }

@@ -146,8 +146,9 @@ fn finalizer(cx: &Context, object: &Object) -> Option<Finding> {
     let finalizers = texts!(object, metadata.finalizers);
     let first = finalizers.first().filter(|_| state::deletion_us(object).is_some())?;
     let key = format!("v:\"{first}\"");
-    let mut entries = list!(object, metadata.managed_fields).iter();
-    let added = entries.find(|entry| entry.fields_v1.iter().any(|set| set.0["f:metadata"]["f:finalizers"].get(&key).is_some()));
+    let entries = object.field_sets();
+    let added =
+        entries.iter().find(|entry| entry.fields_v1.iter().any(|set| set.0["f:metadata"]["f:finalizers"].get(&key).is_some()));
     let patch = r#"--type=merge -p '{"metadata":{"finalizers":null}}'"#;
     let finding =
         problem!("{} is held by the {}, which no controller has removed", cx.it(object), named("finalizer", &finalizers))
