@@ -8,6 +8,43 @@ use tonic::{Code, Status};
 #[error("{0}")]
 pub struct Fault(pub String);
 
+/// Why a member cannot go on, for programs that read its last error.
+///
+/// It is a code in the error's text, because only the text passes through openraft.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Cause {
+    /// Files are corrupt or missing.
+    DamagedData,
+    /// The data may be sound.
+    DiskFull,
+    /// The data may be sound, and needs a newer program.
+    LaterVersion,
+}
+
+impl Cause {
+    /// Stable: docs/reference/STORE-API.md lists them.
+    pub fn code(self) -> &'static str {
+        match self {
+            Self::DamagedData => "[cause=damaged-data]",
+            Self::DiskFull => "[cause=disk-full]",
+            Self::LaterVersion => "[cause=later-version]",
+        }
+    }
+
+    /// A fault with this cause.
+    pub fn fault(self, message: impl std::fmt::Display) -> Fault {
+        Fault(format!("{message} {}", self.code()))
+    }
+
+    /// The cause in an error's text. Any write can meet a full disk, so that is known by the C library's words.
+    pub fn of(text: &str) -> Option<Self> {
+        if text.contains("No space left on device") {
+            return Some(Self::DiskFull);
+        }
+        [Self::LaterVersion, Self::DamagedData].into_iter().find(|cause| text.contains(cause.code()))
+    }
+}
+
 impl From<Fault> for std::io::Error {
     fn from(fault: Fault) -> Self {
         Self::other(fault.0)

@@ -52,6 +52,8 @@ use std::ffi::OsString;
 use balsa_process::{service, telemetry};
 use clap::Parser as _;
 
+use crate::error::Cause;
+
 /// One replica of the store as a process, or one of its tools; `arguments` begin with the program's name.
 ///
 /// # Errors
@@ -64,5 +66,9 @@ pub fn main(arguments: Vec<OsString>) -> anyhow::Result<()> {
         return service::until_signal(|_| tools::run(tool));
     }
     let config = Config::parse_from(arguments);
-    service::until_signal_with_workers(config.memory.profile.workers(), |stop| run(config, stop))
+    let ended = service::until_signal_with_workers(config.memory.profile.workers(), |stop| run(config, stop));
+    ended.map_err(|error| match Cause::of(&format!("{error:#}")) {
+        Some(Cause::DiskFull) => Cause::DiskFull.fault(format!("{error:#}")).into(),
+        _ => error,
+    })
 }

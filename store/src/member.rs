@@ -8,9 +8,10 @@ use serde::{Deserialize, Serialize};
 
 use crate::config::{self, Config};
 use crate::disk;
+use crate::error::Cause;
 use crate::raft::{Description, Members};
 
-const FILE: &str = "MEMBER";
+pub(crate) const FILE: &str = "MEMBER";
 
 /// Who a replica is.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -30,7 +31,8 @@ pub fn read(root: &Path) -> anyhow::Result<Option<Identity>> {
     let path = root.join(FILE);
     match std::fs::read(&path) {
         Ok(stored) => {
-            Ok(Some(serde_json::from_slice(&stored).with_context(|| format!("{} is malformed", path.display()))?))
+            let malformed = |error| Cause::DamagedData.fault(format!("{} is malformed: {error}", path.display()));
+            Ok(Some(serde_json::from_slice(&stored).map_err(malformed)?))
         }
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => Ok(None),
         Err(error) => Err(error).with_context(|| format!("cannot read {}", path.display())),

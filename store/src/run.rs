@@ -28,7 +28,7 @@ use crate::raft::log_store::LogStore;
 use crate::raft::network::Network;
 use crate::raft::settings::raft_config;
 use crate::raft::state_machine::{self, StateMachine};
-use crate::raft::{Members, Raft, founding};
+use crate::raft::{Members, Raft, founding, replay};
 use crate::replica::applied::flag;
 use crate::replica::{Applied, Parts, Replica};
 use crate::server::{serve_clients, serve_peers};
@@ -198,6 +198,7 @@ async fn open_disk(root: PathBuf, sizes: Sizes, metrics: Metrics) -> anyhow::Res
             metrics.fsync.observe(synced.took.as_secs_f64());
             metrics.group.observe(synced.requests as f64);
         })?;
+        replay::check_fit(&state, &log)?;
         Ok::<_, anyhow::Error>((state, log))
     });
     opened.await?

@@ -6,7 +6,7 @@ use std::io::ErrorKind;
 use std::path::Path;
 
 use super::files;
-use crate::error::Fault;
+use crate::error::{Cause, Fault};
 
 /// The file's name.
 pub const FILE: &str = "FORMAT";
@@ -19,10 +19,13 @@ pub fn check_text(text: &str, source: &Path) -> Result<(), Fault> {
     let source = source.display();
     match text.trim().parse() {
         Ok(VERSION) => Ok(()),
-        Ok(later) if later > VERSION => Err(Fault(format!(
+        Ok(later) if later > VERSION => Err(Cause::LaterVersion.fault(format!(
             "{source} has data format {later}, but this version of Balsa reads only format {VERSION}: use a newer version"
         ))),
-        _ => Err(Fault(format!("the file {FILE} in {source} is damaged: it holds no format version"))),
+        _ => Err(Cause::DamagedData.fault(format!(
+            "the file {FILE} in {source} is damaged: it holds no format version. If no newer version of Balsa has used this \
+             data, write {VERSION} into that file; otherwise replace the member, or restore another backup"
+        ))),
     }
 }
 
@@ -32,6 +35,7 @@ pub fn check(dir: &Path) -> Result<(), Fault> {
     match files::read(&path) {
         Ok(text) => check_text(&text, dir),
         Err(error) if error.kind() == ErrorKind::NotFound => Ok(()),
+        Err(error) if error.kind() == ErrorKind::InvalidData => check_text("", dir),
         Err(error) => Err(Fault(format!("cannot read {}: {error}", path.display()))),
     }
 }

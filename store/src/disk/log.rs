@@ -12,11 +12,11 @@ use parking_lot::Mutex;
 use super::engine::{ColumnFamilyDescriptor, DB, WriteBatch, WriteOptions};
 use tokio::sync::{mpsc, oneshot};
 
-use super::{engine, files, options, torn};
+use super::{engine, failure, files, options, torn};
 use super::log_size::LogSize;
 use super::sizes::Sizes;
 use super::view::family;
-use crate::error::Fault;
+use crate::error::{Cause, Fault};
 
 const ENTRIES: &str = "entries";
 const VOTE: &[u8] = b"vote";
@@ -83,10 +83,11 @@ impl LogDisk {
         let dir = root.join("log");
         files::make_dir(&dir)
             .map_err(|error| Fault(format!("cannot make the directory {}: {error}", dir.display())))?;
+        failure::check_current(&dir)?;
         // What cannot be read is the database's to complain about.
         if let Ok(Some(damaged)) = torn::hiding(&dir) {
             let path = damaged.display();
-            return Err(Fault(format!("cannot open the raft log: Corruption: a record's length in {path} is damaged, records are behind it")));
+            return Err(Cause::DamagedData.fault(format!("cannot open the raft log: Corruption: a record's length in {path} is damaged, records are behind it")));
         }
         let open = || {
             let families = [ColumnFamilyDescriptor::new(ENTRIES, options::log_family(sizes))];
@@ -104,7 +105,7 @@ impl LogDisk {
             opened => opened,
         };
         let db = opened.map_err(|error| {
-            Fault(format!("cannot open the raft log in {}: {error} (a torn tail would have been cut)", dir.display()))
+            failure::of(&error, format!("cannot open the raft log in {}: {error} (a torn tail would have been cut)", dir.display()))
         })?;
         let db = Arc::new(db);
         let (requests, queue) = mpsc::channel(QUEUE);
@@ -121,6 +122,14 @@ impl LogDisk {
             tracing::info!(first, last, "raft log opened");
         }
         Ok(log)
+    }
+
+    /// The log under `root` as it is now, also of a running member. Writes to it fail.
+    #[cfg(not(balsa_sim))]
+    pub fn open_read_only(root: &Path) -> Option<Self> {
+        let db = Arc::new(options::open_read_only(&root.join("log"), &[ENTRIES])?);
+        let (requests, _closed) = mpsc::channel(1);
+        Some(Self { db, requests, committed: Arc::default(), size: Arc::default(), _writing: Arc::new(Writing(None)) })
     }
 
     async fn send(&self, request: Request) -> Result<(), Fault> {
@@ -230,7 +239,7 @@ fn decode_index(key: &[u8]) -> Result<u64, Fault> {
 }
 
 fn verify(index: u64, stored: &[u8]) -> Result<Bytes, Fault> {
-    let damaged = || Fault(format!("entry {index} of the raft log is damaged (checksum mismatch)"));
+    let damaged = || Cause::DamagedData.fault(format!("entry {index} of the raft log is damaged (checksum mismatch)"));
     let (crc, entry) = stored.split_first_chunk::<4>().ok_or_else(damaged)?;
     if crate::planted::planted!(SkipTornCheck) {
         return Ok(Bytes::copy_from_slice(entry));

@@ -8,6 +8,7 @@
 //! - `FORMAT`: the version of all this ([`mod@format`]).
 
 pub mod checkpoint;
+mod failure;
 mod faults;
 pub mod counts;
 pub mod files;
@@ -31,6 +32,6 @@ pub(crate) use crate::sim::engine;
 
 impl From<engine::Error> for crate::error::Fault {
     fn from(error: engine::Error) -> Self {
-        Self(format!("the database failed: {error}"))
+        failure::of(&error, format!("the database failed: {error}"))
     }
 }

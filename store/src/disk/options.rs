@@ -56,6 +56,17 @@ pub fn state(sizes: Sizes) -> Options {
     options
 }
 
+/// Opens a database without its lock, and writes nothing.
+#[cfg(not(balsa_sim))]
+pub fn open_read_only(dir: &std::path::Path, families: &[&str]) -> Option<rocksdb::DB> {
+    // The binding would create it.
+    if !dir.is_dir() {
+        return None;
+    }
+    // By default all table files are opened at once, so a running member cannot delete them too early.
+    rocksdb::DB::open_cf_for_read_only(&Options::default(), dir, families, false).ok()
+}
+
 /// A column family of the state's database.
 pub fn state_family(cache: &Cache, sizes: Sizes) -> Options {
     let mut table = BlockBasedOptions::default();

@@ -10,8 +10,8 @@ use super::engine::{Cache, ColumnFamilyDescriptor, DB, FlushOptions, WriteBatch,
 use super::view::{DiskView, family};
 use super::counts::{self, COUNTS};
 use super::sizes::Sizes;
-use super::{files, format, keys, options};
-use crate::error::Fault;
+use super::{failure, files, format, keys, options};
+use crate::error::{Cause, Fault};
 use crate::ledger::Ledger;
 use crate::mvcc::Position;
 use crate::mvcc::writer::Changes;
@@ -39,7 +39,10 @@ pub const LEDGER: &[u8] = b"ledger";
 pub const CLEANED: &[u8] = b"cleaned";
 
 const FAMILIES: [&str; 6] = [KEYS, REVISIONS, LEASES, ATTACHED, META, COUNTS];
-const POINTER: &str = "STATE";
+/// The file with the name of the current state directory.
+pub const POINTER: &str = "STATE";
+/// That name before the first snapshot is installed.
+pub const FIRST: &str = "state-0";
 
 /// One opened state directory.
 pub struct Opened {
@@ -98,11 +101,33 @@ pub fn decode_position(stored: &[u8]) -> Result<Position, Fault> {
 
 /// Opens a state directory; also what checks a received snapshot.
 pub fn open(dir: &Path, cache: &Cache, sizes: Sizes) -> Result<Opened, Fault> {
+    failure::check_current(dir)?;
     let families = FAMILIES.iter().map(|name| ColumnFamilyDescriptor::new(*name, options::state_family(cache, sizes)));
     let db = DB::open_cf_descriptors(&options::state(sizes), dir, families)
-        .map_err(|error| Fault(format!("cannot open the state in {}: {error}", dir.display())))?;
+        .map_err(|error| failure::of(&error, format!("cannot open the state in {}: {error}", dir.display())))?;
     counts::prepare(&db)?;
     Ok(Opened { db: Some(db), dir: dir.to_owned(), doomed: AtomicBool::new(false) })
+}
+
+fn generation_of(name: &str) -> Option<u64> {
+    name.strip_prefix("state-")?.parse().ok()
+}
+
+/// The name of the current state directory under `root`, if there is one.
+pub fn current_name(root: &Path) -> Result<Option<String>, Fault> {
+    let pointer = root.join(POINTER);
+    match files::read(&pointer) {
+        Ok(name) if generation_of(name.trim()).is_some() => Ok(Some(name.trim().to_owned())),
+        Err(error) if error.kind() == std::io::ErrorKind::NotFound => Ok(None),
+        Err(error) if error.kind() != std::io::ErrorKind::InvalidData => Err(Fault(format!("cannot read {}: {error}", pointer.display()))),
+        _ => Err(Cause::DamagedData.fault(format!("{} names no state", pointer.display()))),
+    }
+}
+
+/// The flushed state under `root`, also of a running member.
+#[cfg(not(balsa_sim))]
+pub fn open_read_only(root: &Path) -> Option<DB> {
+    options::open_read_only(&root.join(current_name(root).ok()??), &FAMILIES)
 }
 
 /// What one write to the state consists of.
@@ -128,19 +153,14 @@ impl State {
         let failed = |error: std::io::Error| Fault(format!("cannot use the data directory {}: {error}", root.display()));
         files::make_dir(root).map_err(failed)?;
         format::mark_or_check(root)?;
-        let pointer = root.join(POINTER);
-        let name = match files::read(&pointer) {
-            Ok(name) => name.trim().to_owned(),
-            Err(error) if error.kind() == std::io::ErrorKind::NotFound => {
-                files::replace_file(&pointer, b"state-0").map_err(failed)?;
-                "state-0".to_owned()
+        let name = match current_name(root)? {
+            Some(name) => name,
+            None => {
+                files::replace_file(&root.join(POINTER), FIRST.as_bytes()).map_err(failed)?;
+                FIRST.to_owned()
             }
-            Err(error) => return Err(failed(error)),
         };
-        let generation: u64 = name
-            .strip_prefix("state-")
-            .and_then(|number| number.parse().ok())
-            .ok_or_else(|| Fault(format!("{} names no state: {name:?}", pointer.display())))?;
+        let generation = generation_of(&name).unwrap_or_default();
         for file in files::list(root).map_err(failed)? {
             let leftover = file.starts_with("snapshot-")
                 || file.starts_with("incoming-")

@@ -73,6 +73,12 @@ impl Ledger {
         }
     }
 
+    /// Drops the members' names, URLs and alarms, for a new cluster with this data.
+    pub fn forget_members(&mut self) {
+        self.members.clear();
+        self.alarms.clear();
+    }
+
     /// As etcd shows it.
     pub fn downgrade_info(&self) -> DowngradeInfo {
         DowngradeInfo { enabled: self.downgrade.is_some(), target_version: self.downgrade.clone().unwrap_or_default() }

@@ -20,7 +20,7 @@ use prost::Message as _;
 use super::{Entry, LogId, TypeConfig, Vote, codec};
 use crate::disk::log::LogDisk;
 use crate::disk::state::State;
-use crate::error::Fault;
+use crate::error::{Cause, Fault};
 
 /// Entries that are kept in memory after they are synced.
 const KEPT_ENTRIES: usize = 8_192;
@@ -86,7 +86,7 @@ impl LogStore {
         if let Some((first, newest)) = disk.bounds()? {
             let hole = purged.map_or(first > 0, |id| first > id.index() + 1);
             if hole {
-                return Err(Fault(format!("the raft log begins at {first} but was purged only up to {purged:?}")));
+                return Err(Cause::DamagedData.fault(format!("the raft log begins at {first} but was purged only up to {purged:?}")));
             }
             if let Some(entry) = disk.read(newest, newest + 1)?.pop() {
                 last = Some(decode_entry(entry)?.log_id());
@@ -110,7 +110,7 @@ fn encode_log_id(id: &LogId) -> Vec<u8> {
     codec::wire_log_id(id).encode_to_vec()
 }
 
-fn decode_log_id(stored: &[u8]) -> Result<LogId, Fault> {
+pub(super) fn decode_log_id(stored: &[u8]) -> Result<LogId, Fault> {
     let id = wire::LogId::decode(stored).map_err(|error| Fault(format!("a malformed log id: {error}")))?;
     Ok(codec::from_wire_log_id(id))
 }
@@ -119,7 +119,7 @@ fn encode_entry(entry: &Entry) -> Result<Bytes, Fault> {
     Ok(codec::wire_entry(entry)?.encode_to_vec().into())
 }
 
-fn decode_entry(stored: Bytes) -> Result<Entry, Fault> {
+pub(super) fn decode_entry(stored: Bytes) -> Result<Entry, Fault> {
     let entry = wire::Entry::decode(stored).map_err(|error| Fault(format!("a malformed log entry: {error}")))?;
     codec::from_wire_entry(entry)
 }

@@ -9,6 +9,7 @@ pub mod founding;
 pub mod handle;
 pub mod log_store;
 pub mod network;
+pub mod replay;
 pub mod runtime;
 pub mod server;
 pub mod settings;

@@ -38,6 +38,14 @@ pub trait Observer: Send + Sync + 'static {
     fn replaced(&self, position: Position, index: u64, ledger: &Arc<Ledger>);
 }
 
+/// For a state machine outside a running replica.
+pub(super) struct Unobserved;
+
+impl Observer for Unobserved {
+    fn applied(&self, _: &mut crate::mvcc::writer::Changes, _: Position, _: u64) {}
+    fn replaced(&self, _: Position, _: u64, _: &Arc<Ledger>) {}
+}
+
 /// The replica's state machine.
 pub struct StateMachine {
     state: State,
@@ -57,7 +65,7 @@ pub fn applied_of(state: &State) -> Result<Option<LogId>, Fault> {
     Ok(Some(codec::from_wire_log_id(id)))
 }
 
-fn membership_of(state: &State) -> Result<Membership, Fault> {
+pub(super) fn membership_of(state: &State) -> Result<Membership, Fault> {
     Ok(state.meta(MEMBERSHIP)?.map(|stored| codec::from_json(&stored)).transpose()?.unwrap_or_default())
 }
 
@@ -103,7 +111,7 @@ impl StateMachine {
         made.await?
     }
 
-    fn apply_batch(&mut self, batch: Vec<EntryResponder<TypeConfig>>) -> Result<(), Fault> {
+    pub(super) fn apply_batch(&mut self, batch: Vec<EntryResponder<TypeConfig>>) -> Result<(), Fault> {
         let opened = self.state.current();
         let view = DiskView::newest_of(opened.db());
         let mut writer = Writer::with_ledger(&view, self.position, self.ledger.clone());
@@ -246,13 +254,6 @@ mod tests {
     use super::*;
     use crate::command::Encoded;
     use crate::raft::{Entry, log_id};
-
-    struct Unobserved;
-
-    impl Observer for Unobserved {
-        fn applied(&self, _: &mut crate::mvcc::writer::Changes, _: Position, _: u64) {}
-        fn replaced(&self, _: Position, _: u64, _: &Arc<Ledger>) {}
-    }
 
     fn machine(dir: &tempfile::TempDir, name: &str) -> StateMachine {
         let state = State::open(&dir.path().join(name)).unwrap();

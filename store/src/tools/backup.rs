@@ -1,18 +1,23 @@
 //! `backup`: a running member's Snapshot stream to a file, whole or not at all.
 
-use std::io::Write as _;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anyhow::{Context as _, ensure};
 use balsa_process::tls::TlsFiles;
 use balsa_proto::etcd::etcdserverpb::auth_client::AuthClient;
+use balsa_proto::etcd::etcdserverpb::cluster_client::ClusterClient;
 use balsa_proto::etcd::etcdserverpb::maintenance_client::MaintenanceClient;
-use balsa_proto::etcd::etcdserverpb::{AuthenticateRequest, SnapshotRequest};
+use balsa_proto::etcd::etcdserverpb::{AuthenticateRequest, MemberListRequest, SnapshotRequest};
+use tokio::time::timeout;
 use tonic::Request;
+use tonic::metadata::AsciiMetadataValue;
 use tonic::transport::{Channel, Endpoint};
 
-use super::file;
+use super::file::Unfinished;
+
+/// How long a member may send nothing in the middle of a backup.
+const SILENCE: Duration = Duration::from_secs(60);
 
 /// Flags of `backup`.
 #[derive(Debug, clap::Args)]
@@ -36,35 +41,72 @@ pub struct Backup {
 impl Backup {
     /// Does it.
     pub async fn run(self) -> anyhow::Result<()> {
-        ensure!(!self.file.exists(), "{} exists already", self.file.display());
+        self.check_file()?;
         let mut endpoint = Endpoint::from_shared(self.endpoint.clone())?.connect_timeout(Duration::from_secs(5));
         if let Some(files) = &self.tls {
             endpoint = endpoint.tls_config(files.load()?.tonic_client())?;
         }
         let channel = endpoint.connect().await.with_context(|| format!("cannot connect to {}", self.endpoint))?;
-        let mut request = Request::new(SnapshotRequest {});
-        if let Some(token) = self.token(&channel).await? {
-            request.metadata_mut().insert("token", token.parse().context("invalid auth token")?);
-        }
-        let mut pieces = MaintenanceClient::new(channel).snapshot(request).await?.into_inner();
-        let part = self.file.with_extension("part");
-        let mut to = std::fs::File::create(&part).with_context(|| format!("cannot write {}", part.display()))?;
-        while let Some(piece) = pieces.message().await? {
-            to.write_all(&piece.blob)?;
-        }
-        to.sync_all()?;
-        file::check(&part)?;
-        std::fs::rename(&part, &self.file)?;
-        if let Some(dir) = self.file.parent().filter(|dir| !dir.as_os_str().is_empty()) {
-            crate::disk::sync_dir(dir)?;
-        }
-        println!("saved {} bytes to {}", std::fs::metadata(&self.file)?.len(), self.file.display());
+        self.save(&self.log_in(channel).await?).await
+    }
+
+    /// Refuses to overwrite a file.
+    pub fn check_file(&self) -> anyhow::Result<()> {
+        ensure!(!self.file.exists(), "{} exists already", self.file.display());
         Ok(())
     }
 
-    async fn token(&self, channel: &Channel) -> anyhow::Result<Option<String>> {
-        let Some(name) = self.user.clone() else { return Ok(None) };
+    /// Authenticates as `--user`, if that is given.
+    pub async fn log_in(&self, channel: Channel) -> anyhow::Result<Connection> {
+        let Some(name) = self.user.clone() else { return Ok(Connection::anonymous(channel)) };
         let request = AuthenticateRequest { name, password: self.password.clone() };
-        Ok(Some(AuthClient::new(channel.clone()).authenticate(request).await?.into_inner().token))
+        let token = AuthClient::new(channel.clone()).authenticate(request).await?.into_inner().token;
+        Ok(Connection { channel, token: Some(token.parse().context("invalid auth token")?) })
+    }
+
+    /// Writes the file, and prints its size.
+    pub async fn save(&self, connection: &Connection) -> anyhow::Result<()> {
+        connection.save(&self.file, || ()).await?;
+        println!("saved {} bytes to {}", std::fs::metadata(&self.file)?.len(), self.file.display());
+        Ok(())
+    }
+}
+
+/// A connection to one member.
+pub struct Connection {
+    channel: Channel,
+    token: Option<AsciiMetadataValue>,
+}
+
+impl Connection {
+    pub(super) fn anonymous(channel: Channel) -> Self {
+        Self { channel, token: None }
+    }
+
+    fn request<T>(&self, message: T) -> Request<T> {
+        let mut request = Request::new(message);
+        if let Some(token) = &self.token {
+            request.metadata_mut().insert("token", token.clone());
+        }
+        request
+    }
+
+    /// Waits until the member has applied every acknowledged write. Returns the cluster id.
+    pub async fn catch_up(&self) -> anyhow::Result<u64> {
+        let request = self.request(MemberListRequest { linearizable: true });
+        let listed = ClusterClient::new(self.channel.clone()).member_list(request).await;
+        let listed = listed.map_err(|status| anyhow::anyhow!("no quorum of the stores confirms the newest write: {}", status.message()))?;
+        Ok(listed.into_inner().header.context("the store's answer has no header")?.cluster_id)
+    }
+
+    pub(super) async fn save(&self, file: &Path, taken: impl FnOnce()) -> anyhow::Result<()> {
+        let mut pieces = MaintenanceClient::new(self.channel.clone()).snapshot(self.request(SnapshotRequest {})).await?.into_inner();
+        // A member answers once it has made its checkpoint.
+        taken();
+        let mut backup = Unfinished::create(file)?;
+        while let Some(piece) = timeout(SILENCE, pieces.message()).await.context("the store has stopped sending")?? {
+            backup.append(&piece.blob)?;
+        }
+        tokio::task::spawn_blocking(move || backup.finish()).await?
     }
 }

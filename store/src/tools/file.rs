@@ -1,15 +1,16 @@
 //! A backup's file: the tar file that a Snapshot stream carries, and its SHA-256 as the last 32 bytes.
 
 use std::fs::File;
-use std::io::{self, Read, Seek as _, SeekFrom};
-use std::path::Path;
+use std::io::{self, Read, Seek as _, SeekFrom, Write as _};
+use std::os::unix::fs::OpenOptionsExt as _;
+use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, ensure};
 use sha2::{Digest as _, Sha256};
 
-use crate::disk::checkpoint::SnapshotDir;
+use super::scratch::{self, Scratch};
 use crate::disk::format;
-use crate::disk::state::State;
+use crate::disk::state::{self, State};
 
 /// Bytes of the hash at the end.
 pub const HASH: u64 = 32;
@@ -35,10 +36,10 @@ pub fn check(path: &Path) -> anyhow::Result<()> {
 
 /// Refuses a backup of a later format, before anything is unpacked.
 fn check_format(file: &File, path: &Path) -> anyhow::Result<()> {
-    for entry in tar::Archive::new(file).entries_with_seek().context("not a backup file")? {
+    for entry in tar::Archive::new(file).entries_with_seek().context("not a backup file")?.raw(true) {
         let entry = entry.context("a damaged backup")?;
         if entry.path()? == Path::new(format::FILE) {
-            format::check_text(&io::read_to_string(entry).context("a damaged backup")?, path)?;
+            format::check_text(&io::read_to_string(entry.take(BLOCK)).context("a damaged backup")?, path)?;
         }
     }
     Ok(())
@@ -52,7 +53,8 @@ pub fn unpack(path: &Path, dir: &Path) -> anyhow::Result<()> {
     file.seek(SeekFrom::Start(0))?;
     crate::disk::make_dir(dir).with_context(|| format!("cannot make {}", dir.display()))?;
     let mut archive = tar::Archive::new(file.take(size.saturating_sub(HASH)));
-    for entry in archive.entries().context("not a backup file")? {
+    // Raw: extension headers, which would be read into memory whole, are refused like links.
+    for entry in archive.entries().context("not a backup file")?.raw(true) {
         let mut entry = entry.context("a damaged backup")?;
         let name = entry.path()?.display().to_string();
         let plain = name.chars().all(|c| c.is_ascii_alphanumeric() || matches!(c, '.' | '-' | '_'));
@@ -62,7 +64,48 @@ pub fn unpack(path: &Path, dir: &Path) -> anyhow::Result<()> {
         io::copy(&mut entry, &mut to)?;
         to.sync_all()?;
     }
+    // Without this file RocksDB would start an empty database.
+    ensure!(dir.join("CURRENT").exists(), "{} holds no database of a store", path.display());
     Ok(crate::disk::sync_dir(dir)?)
+}
+
+/// A backup that is being written. Only its owner can read it, because it holds all Secrets.
+pub(super) struct Unfinished {
+    file: File,
+    target: PathBuf,
+    scratch: Scratch,
+}
+
+impl Unfinished {
+    const NAME: &str = "backup";
+
+    pub fn create(target: &Path) -> anyhow::Result<Self> {
+        let scratch = Scratch::beside(target)?;
+        let file = File::options().read(true).write(true).create_new(true).mode(0o600).open(scratch.join(Self::NAME))?;
+        Ok(Self { file, target: target.to_owned(), scratch })
+    }
+
+    pub fn append(&mut self, bytes: &[u8]) -> anyhow::Result<()> {
+        self.file.write_all(bytes).with_context(|| format!("cannot write {}", self.target.display()))
+    }
+
+    /// Writes the files of a state, and their hash.
+    pub fn pack(&mut self, dir: &Path) -> anyhow::Result<()> {
+        crate::grpc::snapshot::write(dir, &self.file).with_context(|| format!("cannot write {}", self.target.display()))?;
+        self.file.rewind()?;
+        let mut hasher = Sha256::new();
+        io::copy(&mut self.file, &mut hasher)?;
+        self.append(&hasher.finalize())
+    }
+
+    /// Checks the hash, and gives the file its name.
+    pub fn finish(self) -> anyhow::Result<()> {
+        let part = self.scratch.join(Self::NAME);
+        self.file.sync_all()?;
+        check(&part)?;
+        std::fs::rename(&part, &self.target).with_context(|| format!("cannot write {}", self.target.display()))?;
+        Ok(crate::disk::sync_dir(scratch::parent(&self.target))?)
+    }
 }
 
 /// What a tool reads: a backup (unpacked for as long as this lives), or a data directory.
@@ -71,7 +114,7 @@ pub struct Source {
     pub state: State,
     /// Whether there is a log beside it.
     pub has_log: bool,
-    _unpacked: Option<SnapshotDir>,
+    _unpacked: Option<Scratch>,
 }
 
 impl Source {
@@ -84,10 +127,15 @@ impl Source {
             let state = State::open(path).context("is the member still running?")?;
             return Ok(Self { state, has_log: true, _unpacked: None });
         }
+        Self::of_backup(path)
+    }
+
+    /// Opens a backup.
+    pub fn of_backup(path: &Path) -> anyhow::Result<Self> {
         check(path)?;
-        let root = path.with_extension(format!("unpacked-{}", std::process::id()));
-        let unpacked = SnapshotDir::adopt(root.clone());
-        unpack(path, &root.join("state-0"))?;
+        let unpacked = Scratch::beside(path)?;
+        let root = unpacked.join("unpacked");
+        unpack(path, &root.join(state::FIRST))?;
         Ok(Self { state: State::open(&root)?, has_log: false, _unpacked: Some(unpacked) })
     }
 }

@@ -3,7 +3,13 @@
 pub mod backup;
 pub mod dump;
 pub mod file;
+mod new_group;
+pub mod offline;
 pub mod restore;
+#[cfg(not(balsa_sim))]
+pub mod scan;
+mod scratch;
+mod stopped;
 pub mod verify;
 
 use clap::{Parser, Subcommand};
@@ -22,7 +28,7 @@ pub struct Tools {
 pub enum Tool {
     /// Save a running member's state to a file.
     Backup(backup::Backup),
-    /// Create a member's data directory for a new cluster from a backup; run once per member with the same file.
+    /// Create a member's data directory for a new cluster from a backup or a stopped member; run once per member with the same source.
     Restore(restore::Restore),
     /// Check the integrity of a backup or of a stopped member's data directory.
     Verify(verify::Verify),

@@ -1,26 +1,21 @@
-//! `restore`: a data directory for a member of a new cluster, from a backup.
+//! `restore`: a data directory for a member of a new cluster, from a backup or a stopped member.
 //!
 //! The keys, their history and leases stay; the cluster is a new one (other ids, other members), so that members of
-//! the old one are refused. Each member is restored by itself from the same file: all then hold the same state, and
-//! say that it was made by the first entry of a log that is cut behind it.
+//! the old one are refused. Each member is restored by itself from the same source.
 
 use std::path::PathBuf;
 
-use anyhow::{Context as _, ensure};
 use clap::Parser as _;
 
-use super::{file, verify};
+use super::file;
+use super::new_group::{self, Rewrite};
 use crate::config::Config;
-use crate::disk::log::LogDisk;
-use crate::disk::state::State;
 use crate::member;
-use crate::mvcc::Position;
-use crate::raft::founding::Founding;
 
 /// Flags of `restore`.
 #[derive(Debug, clap::Args)]
 pub struct Restore {
-    /// The backup.
+    /// The backup, or a stopped member's data directory, which is not changed.
     pub file: PathBuf,
     /// Data directory to create; must be absent or empty.
     #[arg(long)]
@@ -54,25 +49,16 @@ pub struct Restore {
 impl Restore {
     /// Does it.
     pub async fn run(self) -> anyhow::Result<()> {
-        let root = &self.data_dir;
-        let empty = !root.exists() || std::fs::read_dir(root)?.next().is_none();
-        ensure!(empty, "{} is not empty; a restored member needs a directory of its own", root.display());
-        if !self.skip_hash_check {
+        if !self.skip_hash_check && !self.file.is_dir() {
             file::check(&self.file)?;
         }
         let identity = self.identity()?;
-        file::unpack(&self.file, &root.join("state-0"))?;
-        crate::disk::replace_file(&root.join("STATE"), b"state-0")?;
-        let state = State::open(root)?;
-        let found = verify::state(&state).context("the backup is inconsistent")?;
-        let founding = Founding::of(&identity.members)?;
-        let position = self.rewrite(&state, &founding)?;
-        LogDisk::open(root, |_| ())?.purge(Founding::INDEX, founding.log_id).await?;
-        // Last: without it the directory is not a member's yet.
-        member::write(root, &identity)?;
+        let members = [(self.data_dir.clone(), identity.clone())];
+        let rewrite = Rewrite { add_to_revision: self.bump_revision, mark_compacted: self.mark_compacted, ..Rewrite::default() };
+        let made = tokio::task::spawn_blocking(move || new_group::make(&self.file, &members, rewrite)).await??;
         println!(
             "restored {} keys at revision {} as member {:x} of cluster {:x} to {}",
-            found.keys, position.revision, identity.id, identity.cluster_id, root.display()
+            made.keys, made.revision, identity.id, identity.cluster_id, self.data_dir.display()
         );
         Ok(())
     }
@@ -85,20 +71,5 @@ impl Restore {
         config.advertise_peer.clone_from(&self.advertise_peer);
         let members = config.members_by(if self.tls { "https" } else { "http" })?;
         Ok(member::of(&config, members))
-    }
-
-    /// Makes the state the new cluster's.
-    fn rewrite(&self, state: &State, founding: &Founding) -> anyhow::Result<Position> {
-        let mut position = state.read(|view| view.position())?;
-        position.revision += i64::from(self.bump_revision);
-        if self.mark_compacted {
-            position.compacted = position.revision;
-        }
-        let mut ledger = state.ledger()?;
-        // The old members' names and URLs; the new ones publish theirs.
-        ledger.members.clear();
-        state.refound(position, &founding.log_id, &founding.membership, &ledger)?;
-        state.flush(Founding::INDEX)?;
-        Ok(position)
     }
 }

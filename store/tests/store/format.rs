@@ -17,7 +17,7 @@ use crate::tools::{text, tool};
 const LATER: &str = "has data format 2, but this version of Balsa reads only format 1";
 
 /// Everything below a directory, with the content of the files.
-fn tree(dir: &Path) -> BTreeMap<PathBuf, Option<Vec<u8>>> {
+pub fn tree(dir: &Path) -> BTreeMap<PathBuf, Option<Vec<u8>>> {
     let mut found = BTreeMap::new();
     for entry in fs::read_dir(dir).unwrap() {
         let path = entry.unwrap().path();
@@ -41,7 +41,7 @@ async fn a_directory_of_an_unknown_format_is_refused_and_not_changed() {
     drop(State::open(dir.path()).unwrap());
     // A start would remove it as a leftover.
     fs::create_dir(dir.path().join("snapshot-1")).unwrap();
-    for (version, reason) in [("2\n", LATER), ("", "damaged"), ("0", "damaged"), ("one", "damaged")] {
+    for (version, reason) in [("2\n", LATER), ("", "damaged"), ("0", "damaged"), ("one", "write 1 into that file")] {
         fs::write(dir.path().join("FORMAT"), version).unwrap();
         let before = tree(dir.path());
         let error = balsa_store::start(Config::single(dir.path()), CancellationToken::new()).await.err().unwrap();

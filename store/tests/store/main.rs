@@ -5,6 +5,7 @@
 
 mod auth;
 mod beside_etcd;
+mod causes;
 mod cluster;
 mod counts;
 mod damage;
@@ -21,6 +22,7 @@ mod lossy;
 mod maintenance;
 mod membership;
 mod model;
+mod offline;
 mod partitions;
 mod process;
 mod properties;
