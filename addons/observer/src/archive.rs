@@ -1,9 +1,9 @@
 //! Every revision on disk: the store's own key space as a library, and a journal of times beside it.
 //!
-//! The key space is written without a log. After a crash it is some earlier moment and says which; the store is asked
-//! for the rest.
+//! The key space is written without RocksDB's log. After a crash it is some earlier moment and says which; the rest comes from
+//! the file of recent events, and then from the store.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::fs::{self, File, OpenOptions};
 use std::io::Write as _;
 use std::path::{Path, PathBuf};
@@ -24,6 +24,7 @@ use parking_lot::Mutex;
 use tokio::sync::watch;
 use tonic::Status;
 
+use crate::recent::Recent;
 use crate::times::{Gap, Line, Moment, Times};
 
 /// Lines of the journal that are worth writing it anew without them.
@@ -31,10 +32,13 @@ const STALE_LINES: usize = 10_000;
 /// Revisions in one page of changes.
 const PAGE_REVISIONS: i64 = 1000;
 
+const RECENT: &str = "the file of recent events";
+
 /// Everything that was recorded. Calls may wait for the disk.
 pub struct Archive {
     root: PathBuf,
     state: State,
+    recent: Recent,
     /// Also the write lock.
     journal: Mutex<Journal>,
     /// Changes when revisions are recorded.
@@ -95,9 +99,10 @@ impl Archive {
     pub fn open(root: &Path) -> Result<Self> {
         let state = State::open(root).map_err(|fault| anyhow::anyhow!("{fault}"))?;
         let path = journal(root);
-        let text = match fs::read_to_string(&path) {
+        let text = match fs::read(&path) {
             Err(error) if error.kind() == std::io::ErrorKind::NotFound => String::new(),
-            read => read.with_context(|| format!("{}", path.display()))?,
+            // A damaged line is skipped, like a torn one.
+            read => String::from_utf8_lossy(&read.with_context(|| format!("{}", path.display()))?).into_owned(),
         };
         let mut times = Times::default();
         text.lines().filter_map(Line::parse).for_each(|line| times.add(line));
@@ -106,7 +111,21 @@ impl Archive {
             file.write_all(b"\n").with_context(|| format!("{}", path.display()))?;
         }
         let journal = Mutex::new(Journal { times, file, stale: 0, living: 0 });
-        Ok(Self { root: root.to_owned(), state, journal, written: watch::Sender::new(()) })
+        let recent = Recent::open(root).context(RECENT)?;
+        let archive = Self { root: root.to_owned(), state, recent, journal, written: watch::Sender::new(()) };
+        archive.replay()?;
+        Ok(archive)
+    }
+
+    /// Takes in the events that an earlier process had not flushed.
+    fn replay(&self) -> Result<()> {
+        let mut journal = self.journal.lock();
+        let at = self.recent.written_at().context(RECENT)?;
+        let cluster = self.cluster()?.unwrap_or_default();
+        for events in self.recent.entries() {
+            self.apply(&mut journal, events, at, cluster)?;
+        }
+        self.make_durable(&mut journal)
     }
 
     /// Tells when more is recorded.
@@ -137,6 +156,7 @@ impl Archive {
     /// The disk's.
     pub fn begin_again(&self) -> Result<()> {
         let mut journal = self.journal.lock();
+        self.recent.clear().context(RECENT)?;
         let fresh = self.root.join("incoming-fresh");
         drop(State::open(&fresh).map_err(|fault| anyhow::anyhow!("{fault}"))?);
         self.state.replace(&fresh.join("state-0")).map_err(|fault| anyhow::anyhow!("{fault}"))?;
@@ -183,21 +203,23 @@ impl Archive {
         let mut journal = self.journal.lock();
         let known = self.recorded()?;
         let newest = known.map_or(0, |position| position.revision);
-        let mut gone: BTreeSet<Bytes> = BTreeSet::new();
+        let mut gone: BTreeMap<Bytes, i64> = BTreeMap::new();
         self.state.read(|view: &DiskView<'_>| {
             let everything = KeyRange::new(&Bytes::from_static(&[0]), &Bytes::from_static(&[0]));
-            view.scan(&everything, i64::MAX, true, &mut |key, _| {
-                gone.insert(key);
+            view.scan(&everything, i64::MAX, true, &mut |key, recorded| {
+                gone.insert(key, recorded.main);
                 std::ops::ControlFlow::Continue(())
             })
         })?;
-        for kv in &keys {
-            gone.remove(&kv.key);
+        let mut versions = Vec::new();
+        for kv in keys {
+            if gone.remove(&kv.key) != Some(kv.mod_revision) {
+                // A restore can bring back a version that is older than the record's. That counts as a change of this moment.
+                let main = if kv.mod_revision > newest { kv.mod_revision } else { now.revision };
+                versions.push((kv.key.clone(), Version { main, ..version(&kv, 0) }));
+            }
         }
-        let changed = keys.into_iter().filter(|kv| kv.mod_revision > newest);
-        let changed = changed.map(|kv| (kv.key.clone(), version(&kv, 0)));
-        let gone = gone.into_iter().map(|key| (key, tombstone(now.revision, 0)));
-        let versions = changed.chain(gone).collect();
+        versions.extend(gone.into_keys().map(|key| (key, tombstone(now.revision, 0))));
         let compacted = known.map_or(now.revision, |position| position.compacted);
         self.write(versions, Position { revision: now.revision, compacted }, cluster)?;
         let mut lines = Vec::new();
@@ -207,7 +229,9 @@ impl Archive {
             lines.push(gap);
         }
         lines.extend(journal.times.note(now));
-        journal.write(lines)
+        journal.write(lines)?;
+        // Later events can be replayed only on top of these keys.
+        self.make_durable(&mut journal)
     }
 
     /// Takes in what a watch told. What is known already is skipped.
@@ -216,6 +240,11 @@ impl Archive {
     /// The disk's.
     pub fn record(&self, events: Vec<Event>, at: i64, cluster: u64) -> Result<()> {
         let mut journal = self.journal.lock();
+        self.recent.append(&events).context(RECENT)?;
+        self.apply(&mut journal, events, at, cluster)
+    }
+
+    fn apply(&self, journal: &mut Journal, events: Vec<Event>, at: i64, cluster: u64) -> Result<()> {
         let Some(known) = self.recorded()? else { return Ok(()) };
         let told = |event: Event| {
             let deleted = event.r#type() == EventType::Delete;
@@ -258,7 +287,10 @@ impl Archive {
         }
         if is_changed {
             self.state.flush(0)?;
-            self.state.squeeze()?;
+            // Otherwise RocksDB may only move a file with an old value to the last level.
+            let mut options = rocksdb::CompactOptions::default();
+            options.set_bottommost_level_compaction(rocksdb::BottommostLevelCompaction::Force);
+            db.compact_range_cf_opt(versions, None::<&[u8]>, None::<&[u8]>, &options);
         }
         Ok(())
     }
@@ -357,10 +389,14 @@ impl Archive {
     /// # Errors
     /// The disk's.
     pub fn flush(&self) -> Result<()> {
-        let mut journal = self.journal.lock();
+        self.make_durable(&mut self.journal.lock())
+    }
+
+    fn make_durable(&self, journal: &mut Journal) -> Result<()> {
         let lines = journal.times.settle();
         journal.write(lines)?;
-        self.state.flush(0).map_err(|fault| anyhow::anyhow!("{fault}"))
+        self.state.flush(0).map_err(|fault| anyhow::anyhow!("{fault}"))?;
+        self.recent.clear().context(RECENT)
     }
 
     /// Forgets what was over before a time; and where the rest has more bytes than it may, its older half.
@@ -373,7 +409,7 @@ impl Archive {
         let mut from = journal.times.at(before).map_or(known.compacted, |moment| moment.revision);
         let is_large = self.size() > most.max(journal.living);
         if is_large {
-            from = from.max(known.compacted + (known.revision - known.compacted) / 2);
+            from = from.max(journal.times.middle(known.compacted, known.revision));
         }
         if from <= known.compacted {
             return Ok(());
@@ -395,174 +431,5 @@ impl Archive {
 }
 
 #[cfg(test)]
-mod tests {
-    use balsa_store::mvcc::memory::Memory;
-    use balsa_store::mvcc::writer::Writer;
-    use proptest::prelude::*;
-
-    use super::*;
-
-    /// Reads everything at a revision.
-    fn everything(revision: i64) -> RangeRequest {
-        RangeRequest { key: vec![0].into(), range_end: vec![0].into(), revision, ..RangeRequest::default() }
-    }
-
-    /// What a store told, and its naive truth.
-    #[derive(Default)]
-    struct Truth {
-        memory: Memory,
-        position: Position,
-    }
-
-    impl Truth {
-        /// One transaction: keys to put, and to delete where there is no value.
-        fn write(&mut self, writes: &[(u8, Option<u8>)]) -> Vec<Event> {
-            let mut writer = Writer::new(&self.memory, self.position);
-            for (key, value) in writes {
-                let key = Bytes::copy_from_slice(&[*key]);
-                match value {
-                    Some(value) => drop(writer.put(key, vec![*value].into(), 0).expect("put")),
-                    None => drop(writer.delete(&KeyRange::new(&key, &Bytes::new())).expect("deleted")),
-                }
-            }
-            writer.finish_command();
-            let (changes, position) = writer.into_changes();
-            let events = changes.changes.iter().map(|change| change.event(false)).collect();
-            self.memory.write(changes);
-            self.position = position;
-            events
-        }
-
-        fn at(&self, revision: i64) -> RangeResponse {
-            range::range(&self.memory, &everything(revision), self.position).expect("a read")
-        }
-    }
-
-    fn writes() -> impl Strategy<Value = Vec<Vec<(u8, Option<u8>)>>> {
-        let one = (1u8..6, proptest::option::weighted(0.7, any::<u8>()));
-        // etcd refuses a transaction that writes one key twice.
-        let transaction = proptest::collection::btree_map(1u8..6, proptest::option::weighted(0.7, any::<u8>()), 1..4);
-        let transaction = transaction.prop_map(|writes| writes.into_iter().collect::<Vec<_>>());
-        let single = one.prop_map(|write| vec![write]);
-        proptest::collection::vec(prop_oneof![single, transaction], 2..40)
-    }
-
-    proptest! {
-        #![proptest_config(ProptestConfig::with_cases(32))]
-        #[test]
-        fn the_past_is_what_it_was(writes in writes(), begins in 0usize..10, gap in 0usize..40, restarts in 0usize..40) {
-            let folder = tempfile::tempdir().expect("a folder");
-            let mut archive = Archive::open(folder.path()).expect("an archive");
-            let mut truth = Truth::default();
-            let (mut first, mut missing) = (0, 0..0);
-            for (number, writes) in writes.iter().enumerate() {
-                let events = truth.write(writes);
-                let now = Moment { revision: truth.position.revision, at: number as i64 * 1000 };
-                if number == begins.min(writes.len()) || (first > 0 && number == gap + 1) {
-                    let known = archive.recorded().expect("a position").map(|known| known.revision);
-                    missing = known.map_or(0..0, |known| known + 1..now.revision);
-                    archive.load(truth.at(0).kvs, now, 7).expect("loaded");
-                    first = if first == 0 { now.revision } else { first };
-                } else if number != gap {
-                    // Told twice, as after a reconnect.
-                    archive.record(events.clone(), now.at, 7).expect("recorded");
-                    archive.record(events, now.at, 7).expect("recorded");
-                }
-                if number == restarts {
-                    archive.flush().expect("flushed");
-                    drop(archive);
-                    archive = Archive::open(folder.path()).expect("the same archive");
-                }
-            }
-            let last = archive.recorded().expect("a position").map_or(0, |known| known.revision);
-            // Revision 0 is the newest one, and that of an archive that was never begun.
-            for revision in first.max(1)..=last {
-                let changes = archive.changes(&ChangesRequest { from: revision, to: last, prefixes: vec![String::new()] });
-                prop_assert_eq!(changes.is_ok(), revision > first && (missing.is_empty() || revision >= missing.end));
-                if let Ok(page) = changes {
-                    let mut revisions: Vec<i64> = page.changes.into_iter().filter_map(|change| Some(change.version?.revision)).collect();
-                    revisions.dedup();
-                    // What changed and changed back during a gap leaves nothing at its end.
-                    revisions.retain(|changed| *changed != missing.end);
-                    prop_assert_eq!(revisions, (revision..=last).filter(|changed| *changed != missing.end).collect::<Vec<_>>());
-                }
-                match archive.range(&everything(revision)) {
-                    Ok(past) => {
-                        prop_assert!(!missing.contains(&revision));
-                        prop_assert_eq!(past.kvs, truth.at(revision).kvs, "at {}", revision);
-                    }
-                    Err(status) => prop_assert!(missing.contains(&revision), "{} at {}", status, revision),
-                }
-            }
-            prop_assert!(first <= 1 || archive.range(&everything(first - 1)).is_err());
-        }
-    }
-
-    #[test]
-    fn what_is_old_goes_and_another_store_begins_anew() {
-        let folder = tempfile::tempdir().expect("a folder");
-        let archive = Archive::open(folder.path()).expect("an archive");
-        let mut truth = Truth::default();
-        truth.write(&[(1, Some(0))]);
-        archive.load(truth.at(0).kvs, Moment { revision: 2, at: 0 }, 7).expect("loaded");
-        for second in 1..=10 {
-            let events = truth.write(&[(1, Some(second))]);
-            archive.record(events, i64::from(second) * 1000, 7).expect("recorded");
-        }
-        archive.trim(5500, u64::MAX).expect("trimmed");
-        assert_eq!(
-            archive.ends().expect("ends").map(|ends| ends.map(|end| (end.revision, end.at))),
-            Some([(7, 5000), (12, 10_000)])
-        );
-        assert!(archive.range(&everything(6)).is_err());
-        assert_eq!(archive.range(&everything(7)).expect("the past").kvs, truth.at(7).kvs);
-        assert_eq!((archive.of(6).expect("read"), archive.at(6999).map(|moment| moment.revision)), (None, Some(8)));
-        archive.trim(0, 0).expect("trimmed");
-        assert_eq!(archive.recorded().expect("a position").map(|known| known.compacted), Some(9), "half of what is too much");
-        archive.begin_again().expect("emptied");
-        assert_eq!((archive.recorded().expect("a position"), archive.at(i64::MAX)), (None, None));
-        archive.load(truth.at(0).kvs, Moment { revision: 12, at: 20_000 }, 8).expect("loaded");
-        assert_eq!(
-            (archive.cluster().expect("read"), archive.range(&everything(12)).expect("the past").kvs),
-            (Some(8), truth.at(12).kvs)
-        );
-    }
-
-    #[test]
-    fn secrets_in_an_older_record_are_redacted_on_disk() {
-        use crate::redact::tests::{KEY, UNKEYED_HASH, secret};
-        const CLEAR: &str = "Zq8!xW3#vK7@";
-        let folder = tempfile::tempdir().expect("a folder");
-        let is_on_disk = || {
-            let files = fs::read_dir(folder.path().join("state-0")).expect("the state").flatten();
-            files.filter_map(|file| fs::read(file.path()).ok()).any(|bytes| String::from_utf8_lossy(&bytes).contains(CLEAR))
-        };
-        let archive = Archive::open(folder.path()).expect("an archive");
-        let kv = |key: &'static [u8], value| KeyValue {
-            key: key.into(),
-            value,
-            mod_revision: 2,
-            create_revision: 2,
-            version: 1,
-            lease: 0,
-        };
-        let other = kv(b"/registry/services/ns/s", "kept".into());
-        archive
-            .load(vec![kv(KEY, secret(UNKEYED_HASH, CLEAR)), other.clone()], Moment { revision: 2, at: 0 }, 7)
-            .expect("loaded");
-        let deleted = KeyValue { key: KEY.into(), mod_revision: 3, ..KeyValue::default() };
-        archive
-            .record(vec![Event { r#type: EventType::Delete.into(), kv: Some(deleted), prev_kv: None }], 1, 7)
-            .expect("recorded");
-        archive.flush().expect("flushed");
-        assert!(is_on_disk());
-        let redactor = crate::redact::Redactor::new(b"key");
-        for _ in 0..2 {
-            archive.replace_values(crate::redact::SECRETS, |key, value| redactor.recorded(key, value)).expect("replaced");
-            let redacted = kv(KEY, redactor.stored(KEY, &secret("hunter2", CLEAR)));
-            assert_eq!(archive.range(&everything(2)).expect("the past").kvs, [redacted, other.clone()]);
-            assert_eq!(archive.range(&everything(3)).expect("the past").kvs, std::slice::from_ref(&other));
-        }
-        assert!(!is_on_disk());
-    }
-}
+#[path = "archive_tests.rs"]
+mod tests;

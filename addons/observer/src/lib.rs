@@ -18,6 +18,7 @@
 
 mod archive;
 mod follow;
+mod recent;
 mod redact;
 mod run;
 mod serve;

@@ -122,6 +122,16 @@ impl Times {
         self.gaps.iter().find(|gap| (gap.from..=gap.to).contains(&revision)).copied()
     }
 
+    /// The revision that halves those recorded from `first` to `last`. Gaps do not count: a restore skips billions.
+    pub fn middle(&self, first: i64, last: i64) -> i64 {
+        let gaps = || self.gaps.iter().filter(|gap| first < gap.from && gap.to < last);
+        let length = |gap: &Gap| gap.to - gap.from + 1;
+        let recorded = last - first - gaps().map(length).sum::<i64>();
+        gaps()
+            .fold(first + recorded.max(0) / 2, |middle, gap| if gap.from <= middle { middle + length(gap) } else { middle })
+            .min(last)
+    }
+
     /// Forgets what was before a revision, but the moment that holds there. Returns how many lines went.
     pub fn forget(&mut self, before: i64) -> usize {
         let lines = self.moments.len() + self.gaps.len();
