@@ -8,7 +8,7 @@ use k8s_openapi::jiff::Timestamp;
 
 use crate::common::{pods, time};
 
-/// Since when each taint without `timeAdded` has been seen, by `key=value:effect`.
+/// Since when each taint has been seen, by `key=value:effect`.
 pub type FirstSeen = BTreeMap<String, Timestamp>;
 
 /// How a taint is called in [`FirstSeen`].
@@ -43,8 +43,13 @@ pub fn verdict(pod: &Pod, taints: &[Taint], first_seen: &FirstSeen, now: Timesta
             Some(None) => continue,
             Some(Some(seconds)) => {
                 let added = taint.time_added.as_ref().map(|time| time.0);
-                let since = added.or_else(|| first_seen.get(&taint_name(taint)).copied()).unwrap_or(now);
-                time::after_seconds(since.max(arrived), seconds)
+                let seen = first_seen.get(&taint_name(taint)).copied();
+                let due = time::after_seconds(added.or(seen).unwrap_or(now).max(arrived), seconds);
+                match seen {
+                    // The time ran out while no controller ran, as in a snapshot: the node had no chance to recover.
+                    Some(seen) if due < seen => time::after_seconds(seen, seconds),
+                    _ => due,
+                }
             }
         };
         leave_at = Some(leave_at.map_or(at, |present| present.min(at)));

@@ -186,7 +186,7 @@ pub struct TaintEviction {
 
 #[derive(Default)]
 struct EvictionMemory {
-    /// Since when taints without a time of their own are seen, by node.
+    /// Since when taints are seen, by node.
     first_seen: BTreeMap<String, FirstSeen>,
     /// Pods (UID) that are waiting for their time.
     waiting: BTreeSet<String>,

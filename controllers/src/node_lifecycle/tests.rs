@@ -163,6 +163,7 @@ fn pods_leave_when_their_shortest_toleration_ends() {
     };
     let none = FirstSeen::new();
     let seen: FirstSeen = BTreeMap::from([("k=:NoExecute".to_owned(), at(40))]);
+    let restored: FirstSeen = BTreeMap::from([("k=:NoExecute".to_owned(), at(604_800))]);
     let plain = pod("p").on("n1").arc();
     let five_minutes = pod("p").on("n1").tolerates(toleration("k", Some(300))).arc();
     let shorter = pod("p").on("n1").tolerates(toleration("k", Some(300))).tolerates(toleration("", Some(20))).arc();
@@ -177,6 +178,8 @@ fn pods_leave_when_their_shortest_toleration_ends() {
         ("the shortest", &shorter, vec![taint("k", Some(50)), taint("other", Some(50))], &none, Verdict::LeaveAt(at(70))),
         ("for good", &forever, vec![taint("k", Some(50))], &none, Verdict::Stay),
         ("no time on it", &five_minutes, vec![taint("k", None)], &seen, Verdict::LeaveAt(at(340))),
+        ("a new leader", &five_minutes, vec![taint("k", Some(10))], &seen, Verdict::LeaveAt(at(310))),
+        ("a week later", &five_minutes, vec![taint("k", Some(50))], &restored, Verdict::LeaveAt(at(605_100))),
         ("came later", &late, vec![taint("k", Some(50))], &none, Verdict::LeaveAt(at(100))),
     ] {
         assert_eq!(verdict(pod, &taints, seen, at(100)), expected, "{what}");
