@@ -95,12 +95,19 @@ pub struct RealApi {
     client: Client,
     events: EventRecorder,
     services: Cache<Service>,
+    /// PEM text; empty without TLS.
+    own_ca: String,
 }
 
 impl RealApi {
     /// Over a client; services come from an informer's cache.
     pub fn new(client: Client, events: EventRecorder, services: Cache<Service>) -> Self {
-        Self { client, events, services }
+        Self { client, events, services, own_ca: String::new() }
+    }
+
+    /// With the CA that the agent trusts, which pods then trust too.
+    pub fn with_ca(self, own_ca: String) -> Self {
+        Self { own_ca, ..self }
     }
 }
 
@@ -134,7 +141,9 @@ impl PodApi for RealApi {
     }
 
     async fn config_map(&self, namespace: &str, name: &str) -> ApiResult<ConfigMap> {
-        missing("configmap", name, self.client.get(namespace, name).await)
+        let mut map = missing("configmap", name, self.client.get(namespace, name).await)?;
+        crate::root_ca::complete(&mut map, &self.own_ca);
+        Ok(map)
     }
 
     async fn secret(&self, namespace: &str, name: &str) -> ApiResult<Secret> {

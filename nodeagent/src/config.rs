@@ -60,7 +60,7 @@ pub struct Config {
     #[arg(long, env = "BALSA_LOG_DIR")]
     pub log_dir: Option<PathBuf>,
     /// Cluster name, set as a label on all Docker objects.
-    #[arg(long, env = "BALSA_CLUSTER", default_value = "balsa")]
+    #[arg(long, env = "BALSA_CLUSTER", default_value = crate::docker::names::DEFAULT_CLUSTER)]
     pub cluster: String,
     /// Container that owns the node's network namespace; empty for the host's network.
     #[arg(long, env = "BALSA_HOLDER", default_value = "")]

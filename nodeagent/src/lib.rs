@@ -40,6 +40,7 @@ pub mod config;
 pub mod container;
 pub mod hollow;
 mod machine;
+mod root_ca;
 mod run;
 mod timed_runtime;
 

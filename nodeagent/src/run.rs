@@ -122,7 +122,8 @@ pub async fn run(config: Config, asked: CancellationToken) -> anyhow::Result<()>
     let port = listener.local_addr().context("cannot read the listen address")?.port();
 
     let machine = machine(&config);
-    let api = Arc::new(RealApi::new(client.clone(), events.clone(), services.cache()));
+    let ca = config.tls.as_ref().map(|tls| std::fs::read_to_string(&tls.ca)).transpose().context("cannot read the CA")?;
+    let api = Arc::new(RealApi::new(client.clone(), events.clone(), services.cache()).with_ca(ca.unwrap_or_default()));
     let api = Arc::new(MirrorApi::new(api, pods.cache()));
     let servers = network.as_ref().map(|_| name_servers(&config)).unwrap_or_default();
     let traffic = network.clone().map(|network| Traffic {

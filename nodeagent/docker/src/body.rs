@@ -11,7 +11,7 @@ use bollard::models::{
     MountBindOptions, MountBindOptionsPropagationEnum, MountType, MountVolumeOptions, ResourcesUlimits,
 };
 
-use super::names;
+use super::names::{self, Naming};
 
 /// The engine refuses less memory than this.
 const MIN_MEMORY: u64 = 6 * 1024 * 1024;
@@ -72,6 +72,8 @@ pub struct Owner<'a> {
     pub cluster: &'a str,
     /// Node label.
     pub node: &'a str,
+    /// How the pod's memory volumes are named.
+    pub naming: Naming<'a>,
 }
 
 /// The pause container of a sandbox. `node_network` is what a host-network pod joins: `container:NAME` or `host`.
@@ -86,7 +88,7 @@ pub fn sandbox(
     let volumes = spec
         .memory_volumes
         .keys()
-        .map(|name| volume_mount(names::volume_name(&spec.pod, name), names::pause_volume_path(name), false));
+        .map(|name| volume_mount(owner.naming.volume(&spec.pod, name), names::pause_volume_path(name), false));
     let host = HostConfig {
         // A sandbox that the engine knows no network for skips its set-up hook: half the start time.
         network_mode: Some(if spec.host_network { node_network.to_owned() } else { "none".to_owned() }),
@@ -136,7 +138,7 @@ pub fn container(
         ipc_mode: Some(if joined.host_ipc { "host".to_owned() } else { join.clone() }),
         pid_mode,
         cgroup_parent: Some(cgroup_parent.to_owned()),
-        mounts: Some(uncovered(&spec.mounts).into_iter().map(|mount| engine_mount(spec, mount)).collect()),
+        mounts: Some(uncovered(&spec.mounts).into_iter().map(|mount| engine_mount(spec, owner.naming, mount)).collect()),
         cpu_shares: Some(cpu_shares(spec.cpu_shares)),
         cpu_period: spec.cpu_limit_milli.map(|_| CPU_PERIOD),
         cpu_quota: spec.cpu_limit_milli.map(cpu_quota),
@@ -239,9 +241,9 @@ fn uncovered(mounts: &[Mount]) -> Vec<&Mount> {
     kept
 }
 
-fn engine_mount(spec: &ContainerSpec, mount: &Mount) -> EngineMount {
+fn engine_mount(spec: &ContainerSpec, naming: Naming<'_>, mount: &Mount) -> EngineMount {
     match &mount.source {
-        MountSource::Memory(name) => volume_mount(names::volume_name(&spec.pod, name), mount.target.clone(), mount.read_only),
+        MountSource::Memory(name) => volume_mount(naming.volume(&spec.pod, name), mount.target.clone(), mount.read_only),
         MountSource::Host(path) => host_mount(path, mount),
         MountSource::Propagated(path, way) => {
             let way = match way {

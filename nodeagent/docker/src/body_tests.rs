@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 
 use super::*;
 
-const OWNER: Owner<'static> = Owner { cluster: "c", node: "n" };
+const OWNER: Owner<'static> = Owner { cluster: "c", node: "n", naming: crate::names::Naming::Plain };
 const FULL: Machine = Machine { sys_resource: true, selinux: false, open_files: None };
 const POOR: Machine = Machine { sys_resource: false, selinux: false, open_files: None };
 

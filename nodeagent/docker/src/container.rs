@@ -27,8 +27,9 @@ impl Docker {
             host_ipc: state::is_labelled(&pause, names::HOST_IPC),
         };
         let sandbox = pause.id.as_deref().unwrap_or(sandbox);
-        let body = body::container(spec, self.owner(), self.machine(), sandbox, joined, &parent, &self.inner.config.logs);
-        let name = names::container_name(&spec.pod, &spec.name, spec.attempt);
+        let naming = names::Naming::of_container(&self.inner.config.cluster, pause.name.as_deref().unwrap_or_default());
+        let body = body::container(spec, self.owner(naming), self.machine(), sandbox, joined, &parent, &self.inner.config.logs);
+        let name = naming.container(&spec.pod, &spec.name, spec.attempt);
         for _ in 0..2 {
             let api = &self.engine().await?.api;
             let options = CreateContainerOptionsBuilder::new().name(&name).build();

@@ -6,7 +6,7 @@ use super::*;
 #[test]
 fn a_volume_that_cannot_be_removed_hides_no_pod() {
     let Some(node) = Node::start("left") else { return };
-    let volume = names::volume_name(&pod("gone"), "m");
+    let volume = names::Naming::WithCluster(CLUSTER).volume(&pod("gone"), "m");
     let labels = names::pod_labels(CLUSTER, &node.name, &pod("gone"))
         .into_iter()
         .flat_map(|(key, value)| ["--label".to_owned(), format!("{key}={value}")]);

@@ -310,8 +310,8 @@ impl Docker {
         Err(result)
     }
 
-    fn owner(&self) -> Owner<'_> {
-        Owner { cluster: &self.inner.config.cluster, node: &self.inner.config.node }
+    fn owner<'a>(&'a self, naming: names::Naming<'a>) -> Owner<'a> {
+        Owner { cluster: &self.inner.config.cluster, node: &self.inner.config.node, naming }
     }
 
     fn machine(&self) -> Machine {

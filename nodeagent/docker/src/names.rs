@@ -60,14 +60,51 @@ impl Identity {
     }
 }
 
-/// `k8s_<container>_<pod>_<namespace>_<uid>_<attempt>`, the form that people know from Docker nodes.
-pub fn container_name(pod: &PodRef, container: &str, attempt: u32) -> String {
-    format!("k8s_{container}_{}_{}_{}_{attempt}", pod.name, pod.namespace, pod.uid)
+/// The cluster that a node belongs to unless it is given another.
+pub const DEFAULT_CLUSTER: &str = "balsa";
+
+/// How the containers and memory volumes of one pod are named. A clone of a cluster has the pod UIDs of its source, on the same
+/// engine, so at most one cluster can leave its name out.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Naming<'a> {
+    /// Without the cluster: in the default cluster, and for every pod that version 0.1 started.
+    Plain,
+    /// With `_<cluster>` at the end.
+    WithCluster(&'a str),
 }
 
-/// The engine's volume behind a memory emptyDir. It is the pod's, so a second sandbox of the pod finds the same.
-pub fn volume_name(pod: &PodRef, volume: &str) -> String {
-    format!("{VOLUMES}{}_{volume}", pod.uid)
+impl<'a> Naming<'a> {
+    /// The naming that an existing container of `cluster` has.
+    pub fn of_container(cluster: &'a str, name: &str) -> Self {
+        // Kubernetes' names have no underscore, so a plain name has exactly six parts.
+        if name.split('_').count() == 6 { Self::Plain } else { Self::WithCluster(cluster) }
+    }
+
+    /// The naming for a pod of `cluster`. `existing` has the cluster and name of each container with its UID on the engine.
+    pub fn choose(cluster: &'a str, existing: &[(&str, &str)]) -> Self {
+        if let Some((_, name)) = existing.iter().find(|(owner, _)| *owner == cluster) {
+            return Self::of_container(cluster, name);
+        }
+        let is_plain_taken = existing.iter().any(|(owner, name)| Naming::of_container(owner, name) == Naming::Plain);
+        if cluster == DEFAULT_CLUSTER && !is_plain_taken { Self::Plain } else { Self::WithCluster(cluster) }
+    }
+
+    /// Begins with `k8s_<container>_<pod>_<namespace>_<uid>_<attempt>`, the form that people know from Docker nodes.
+    pub fn container(self, pod: &PodRef, container: &str, attempt: u32) -> String {
+        self.completed(format!("k8s_{container}_{}_{}_{}_{attempt}", pod.name, pod.namespace, pod.uid))
+    }
+
+    /// The engine's volume behind a memory emptyDir. It is the pod's, so a second sandbox of the pod finds the same.
+    pub fn volume(self, pod: &PodRef, volume: &str) -> String {
+        self.completed(format!("{VOLUMES}{}_{volume}", pod.uid))
+    }
+
+    fn completed(self, plain: String) -> String {
+        match self {
+            Self::Plain => plain,
+            Self::WithCluster(cluster) => format!("{plain}_{cluster}"),
+        }
+    }
 }
 
 /// How names of memory volumes begin.
@@ -155,9 +192,9 @@ mod tests {
 
     #[test]
     fn names_are_those_of_docker_nodes() {
-        assert_eq!(container_name(&pod(), "nginx", 3), "k8s_nginx_web-0_default_u-1_3");
-        assert_eq!(container_name(&pod(), PAUSE, 0), "k8s_POD_web-0_default_u-1_0");
-        assert_eq!(pod_of_volume(&volume_name(&pod(), "a_b")), Some("u-1"));
+        assert_eq!(Naming::Plain.container(&pod(), "nginx", 3), "k8s_nginx_web-0_default_u-1_3");
+        assert_eq!(Naming::Plain.container(&pod(), PAUSE, 0), "k8s_POD_web-0_default_u-1_0");
+        assert_eq!(pod_of_volume(&Naming::Plain.volume(&pod(), "a_b")), Some("u-1"));
         assert_eq!(pod_of_volume("balsa_other"), None);
     }
 
@@ -178,5 +215,24 @@ mod tests {
     fn a_memory_volume_has_the_mode_of_a_plain_tmpfs() {
         assert_eq!(tmpfs_options(None, None)["o"], "mode=1777");
         assert_eq!(tmpfs_options(Some(4096), Some(2000))["o"], "size=4096,mode=3777,gid=2000");
+    }
+
+    #[test]
+    fn a_clone_shares_no_name_with_its_source() {
+        let clone = Naming::WithCluster("b");
+        assert_eq!(clone.container(&pod(), "nginx", 3), "k8s_nginx_web-0_default_u-1_3_b");
+        assert_eq!(clone.volume(&pod(), "m"), "balsa_u-1_m_b");
+        let plain = "/k8s_POD_web-0_default_u-1_0";
+        for (case, cluster, existing, expected) in [
+            ("the default cluster", "balsa", vec![], Naming::Plain),
+            ("another cluster", "b", vec![], clone),
+            ("a pod from before an upgrade", "b", vec![("b", plain)], Naming::Plain),
+            ("a clone of the default cluster", "b", vec![("balsa", plain)], clone),
+            ("beside its clone", "balsa", vec![("b", "/k8s_POD_web-0_default_u-1_0_b")], Naming::Plain),
+            ("a clone of an upgraded cluster", "balsa", vec![("b", plain)], Naming::WithCluster("balsa")),
+            ("its source is gone", "balsa", vec![("balsa", "/k8s_POD_web-0_default_u-1_0_balsa")], Naming::WithCluster("balsa")),
+        ] {
+            assert_eq!(Naming::choose(cluster, &existing), expected, "{case}");
+        }
     }
 }

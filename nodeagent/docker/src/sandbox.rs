@@ -25,10 +25,17 @@ impl Docker {
             // The engine makes the group itself; what is lost are the pod's limits as a whole.
             tracing::warn!(pod = %spec.pod.name, %parent, %error, "cannot set pod cgroup limits");
         }
-        self.make_volumes(spec).await?;
-        let body =
-            body::sandbox(spec, self.owner(), self.machine(), &self.inner.config.pause_image, &parent, &self.node_network());
-        let name = names::container_name(&spec.pod, names::PAUSE, spec.attempt);
+        let naming = self.naming(&spec.pod.uid).await?;
+        self.make_volumes(spec, naming).await?;
+        let body = body::sandbox(
+            spec,
+            self.owner(naming),
+            self.machine(),
+            &self.inner.config.pause_image,
+            &parent,
+            &self.node_network(),
+        );
+        let name = naming.container(&spec.pod, names::PAUSE, spec.attempt);
         let id = self.create_or_adopt_pause(&name, body).await?;
         self.start_pause(&id).await?;
         if let Err(error) = engine.cgroups.limit_huge_pages(&parent, &spec.huge_pages) {
@@ -41,6 +48,19 @@ impl Docker {
         }
         let ips = self.inner.network.attach(&attachment(&id, pid, spec)).await?;
         Ok(state::pause(&found)?.with_addresses(Some(ips)))
+    }
+
+    /// How a pod's containers and memory volumes are named, which depends on those that any cluster has with its UID.
+    pub(super) async fn naming(&self, uid: &str) -> RuntimeResult<names::Naming<'_>> {
+        let api = &self.engine().await?.api;
+        let filter = names::label_filter([(names::POD_UID, uid)]);
+        let options = ListContainersOptionsBuilder::new().all(true).filters(&filter).build();
+        let listed = self.call(Op::Other, SHORT, api.list_containers(Some(options))).await?;
+        let existing = listed.iter().filter_map(|found| {
+            let cluster = found.labels.as_ref()?.get(names::CLUSTER)?;
+            Some((cluster.as_str(), found.names.as_ref()?.first()?.as_str()))
+        });
+        Ok(names::Naming::choose(&self.inner.config.cluster, &Vec::from_iter(existing)))
     }
 
     /// What a pod in the node's network joins.

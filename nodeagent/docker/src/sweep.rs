@@ -7,6 +7,7 @@ use std::collections::{BTreeSet, HashMap};
 use std::time::{Duration, Instant};
 
 use balsa_nodeagent_runtime::{RuntimeResult, Tier};
+use bollard::models::Volume;
 use bollard::query_parameters::ListContainersOptionsBuilder;
 
 use super::error::Op;
@@ -81,18 +82,27 @@ impl Docker {
         let (cluster, node) = (&self.inner.config.cluster, &self.inner.config.node);
         let cgroups = &self.engine().await?.cgroups;
         let (groups, volumes) = (cgroups.pods(cluster, node), self.pod_volumes().await?);
-        let owners = self.pods_with_containers().await?;
-        let volumes = volumes.into_iter().filter(|(uid, _)| !owners.contains(uid)).map(|(_, name)| name).collect();
+        let pods = self.pods_with_containers().await?;
+        // A clone has the UIDs of its source, so the containers of another cluster keep nothing of this one in use.
+        let owners: BTreeSet<String> = pods.iter().filter(|(of, _)| of == cluster).map(|(_, uid)| uid.clone()).collect();
+        let is_idle = |volume: &Volume| match names::pod_of_volume(&volume.name) {
+            // A volume that has lost its labels may be of any cluster.
+            Some(uid) if volume.labels.is_empty() => pods.iter().all(|(_, other)| other != uid),
+            Some(uid) => !owners.contains(uid),
+            None => false,
+        };
+        let volumes = volumes.into_iter().filter(is_idle).map(|volume| volume.name).collect();
         Ok(Idle { groups: unowned(cgroups, (cluster, node), groups, &owners), volumes })
     }
 
-    /// Of the whole engine: a volume that has lost its labels may be another node's.
-    async fn pods_with_containers(&self) -> RuntimeResult<BTreeSet<String>> {
+    /// The cluster and UID of each, on the whole engine.
+    async fn pods_with_containers(&self) -> RuntimeResult<BTreeSet<(String, String)>> {
         let api = &self.engine().await?.api;
         let labelled = HashMap::from([("label".to_owned(), vec![names::POD_UID.to_owned()])]);
         let options = ListContainersOptionsBuilder::new().all(true).filters(&labelled).build();
         let containers = self.call(Op::Other, SHORT, api.list_containers(Some(options))).await?;
-        Ok(containers.into_iter().filter_map(|found| found.labels?.remove(names::POD_UID)).collect())
+        let labels = containers.into_iter().filter_map(|found| found.labels);
+        Ok(labels.filter_map(|mut labels| Some((labels.remove(names::CLUSTER)?, labels.remove(names::POD_UID)?))).collect())
     }
 }
 

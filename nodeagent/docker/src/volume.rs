@@ -9,7 +9,7 @@ use std::os::unix::fs::MetadataExt as _;
 use std::path::PathBuf;
 
 use balsa_nodeagent_runtime::{PodRef, RuntimeError, RuntimeResult, SandboxSpec, host};
-use bollard::models::VolumeCreateRequest;
+use bollard::models::{Volume, VolumeCreateRequest};
 use bollard::query_parameters::{ListVolumesOptionsBuilder, RemoveVolumeOptions};
 
 use super::error::Op;
@@ -19,11 +19,11 @@ use super::{Docker, SHORT, names};
 const KEPT: usize = 4096;
 
 impl Docker {
-    pub(super) async fn make_volumes(&self, spec: &SandboxSpec) -> RuntimeResult<()> {
+    pub(super) async fn make_volumes(&self, spec: &SandboxSpec, naming: names::Naming<'_>) -> RuntimeResult<()> {
         let api = &self.engine().await?.api;
         for (name, size) in &spec.memory_volumes {
             let request = VolumeCreateRequest {
-                name: Some(names::volume_name(&spec.pod, name)),
+                name: Some(naming.volume(&spec.pod, name)),
                 driver: Some("local".to_owned()),
                 driver_opts: Some(names::tmpfs_options(*size, spec.fs_group).into_iter().collect()),
                 labels: Some(names::pod_labels(&self.inner.config.cluster, &self.inner.config.node, &spec.pod)),
@@ -37,7 +37,8 @@ impl Docker {
     /// Where the engine has mounted it.
     pub(super) async fn folder_of_volume(&self, pod: &PodRef, name: &str) -> RuntimeResult<PathBuf> {
         let api = &self.engine().await?.api;
-        let volume = self.call(Op::Other, SHORT, api.inspect_volume(&names::volume_name(pod, name))).await?;
+        let name = self.naming(&pod.uid).await?.volume(pod, name);
+        let volume = self.call(Op::Other, SHORT, api.inspect_volume(&name)).await?;
         let folder = PathBuf::from(volume.mountpoint);
         // An engine in a mount namespace of its own hides the mount, and the agent would see the empty folder below it.
         let device = |path: &std::path::Path| std::fs::metadata(host::on_host(path)).ok().map(|meta| meta.dev());
@@ -86,8 +87,8 @@ impl Docker {
         }
     }
 
-    /// Volumes of pods, each with its pod's uid: this node's, and those that have lost their labels.
-    pub(super) async fn pod_volumes(&self) -> RuntimeResult<Vec<(String, String)>> {
+    /// Volumes of pods: this node's, and those that have lost their labels.
+    pub(super) async fn pod_volumes(&self) -> RuntimeResult<Vec<Volume>> {
         let api = &self.engine().await?.api;
         let named = HashMap::from([("name".to_owned(), vec![names::VOLUMES.to_owned()])]);
         let options = ListVolumesOptionsBuilder::new().filters(&named).build();
@@ -98,7 +99,7 @@ impl Docker {
         };
         let found =
             listed.volumes.unwrap_or_default().into_iter().filter(|volume| volume.labels.is_empty() || ours(&volume.labels));
-        Ok(found.filter_map(|volume| Some((names::pod_of_volume(&volume.name)?.to_owned(), volume.name))).collect())
+        Ok(found.collect())
     }
 
     async fn volumes_of(&self, uid: &str) -> RuntimeResult<Vec<String>> {

@@ -54,6 +54,7 @@ pub mod tables;
 mod kernel_tests;
 #[cfg(test)]
 mod reload_tests;
+mod relocate;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr};
@@ -243,6 +244,7 @@ impl Network {
     async fn apply_routes(&self) -> RuntimeResult<()> {
         let (mut wanted, mut tunnel) = (self.wanted_routes(), None);
         if let Some(uplink) = self.config.machine {
+            uplink.check().await.map_err(RuntimeError::Network)?;
             let connected = machine::vxlan::connect(uplink, self.pod_cidr()?.v4, &uplink.reroute(&mut wanted)).await;
             tunnel = connected.map_err(|error| RuntimeError::Network(format!("{error:#}")))?;
         }

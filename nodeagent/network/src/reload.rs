@@ -63,6 +63,7 @@ impl Network {
     }
 
     fn plugins(&self, list: ConfigList) -> Plugins {
+        let list = super::relocate::with_leases_in(list, &self.config.state_dir.join("cni"));
         Plugins { bin: self.config.cni_bin.clone(), cache: self.config.state_dir.join("cni-cache"), list }
     }
 

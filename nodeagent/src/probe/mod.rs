@@ -5,6 +5,7 @@
 
 pub mod check;
 pub mod counts;
+mod freeze;
 pub mod http;
 pub mod prober;
 pub mod schedule;

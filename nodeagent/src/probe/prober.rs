@@ -8,7 +8,7 @@ use k8s_openapi::api::core::v1::{Container, Probe};
 use tokio::sync::mpsc;
 
 use super::schedule::Schedule;
-use super::{Answer, check};
+use super::{Answer, check, freeze};
 use crate::probe::ProbeKey;
 use crate::runtime::Runtime;
 use crate::view::since;
@@ -73,6 +73,6 @@ impl Prober {
     }
 
     async fn ask(&self, runtime: &Arc<dyn Runtime>) -> Answer {
-        check::check(runtime, &self.key.id, &self.container, &self.probe, &self.pod_ip).await
+        freeze::repeat_if_frozen(|| check::check(runtime, &self.key.id, &self.container, &self.probe, &self.pod_ip)).await
     }
 }

@@ -19,6 +19,10 @@ const MOUNT_POINT: u32 = 0o1644;
 /// Makes `directory` hold `files` and nothing else; whether anything had to change. It gets `mode`, and `group` owns all of it.
 pub fn write(directory: &Path, mode: u32, files: &Files, group: Option<u32>, stamp: &str) -> io::Result<bool> {
     let set_gid = if group.is_some() { 0o2000 } else { 0 };
+    // Content without a version is from an interrupted first write or an imported snapshot, and its links may lead anywhere.
+    if directory.exists() && !directory.join(DATA).is_symlink() {
+        fs::remove_dir_all(directory)?;
+    }
     fs::create_dir_all(directory)?;
     set_mode(directory, mode | set_gid)?;
     chown(directory, None, group)?;
@@ -255,5 +259,19 @@ mod tests {
         write(&root, 0o1777, &files(&[("d/b", "2", 0o440)]), Some(group), "one").unwrap();
         let modes = ["", "..data", "d"].map(|below| root.join(below).metadata().unwrap().mode() & 0o7777);
         assert_eq!(modes, [0o3777, 0o2755, 0o2755]);
+    }
+
+    #[test]
+    fn links_from_before_the_first_version_are_removed_and_not_followed() {
+        let directory = tempfile::tempdir().unwrap();
+        let root = directory.path().join("v");
+        let outside = directory.path().join("outside");
+        fs::write(&outside, "kept").unwrap();
+        fs::create_dir(&root).unwrap();
+        symlink(&outside, root.join("a")).unwrap();
+        symlink(directory.path(), root.join("d")).unwrap();
+        write(&root, 0o777, &files(&[("a", "1", 0o644), ("d/outside", "2", 0o644)]), None, "one").unwrap();
+        let read = [root.join("a"), root.join("d/outside"), outside].map(|path| fs::read_to_string(path).unwrap());
+        assert_eq!(read, ["1", "2", "kept"]);
     }
 }
