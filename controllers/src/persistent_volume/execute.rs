@@ -106,6 +106,14 @@ impl PersistentVolumes {
             let held = |node: &Option<Arc<CSINode>>| node.as_ref().map(|node| observe::handles(node, HELD)).unwrap_or_default();
             held(&change.old).difference(&held(&change.new)).cloned().map(Key::Volume).collect()
         });
+        let caches = context.clone();
+        let to_mark = move |node: Option<&str>| -> Vec<Key> {
+            observe::to_mark(&caches, node.unwrap_or_default()).iter().map(|volume| volume_key(volume)).collect()
+        };
+        let on_report = to_mark.clone();
+        workers.feed(&context.csi_nodes, move |change| on_report(change.object().and_then(|node| node.metadata.name.as_deref())));
+        // A report counts only once its node is ready.
+        workers.feed(&context.nodes, move |change| to_mark(change.object().and_then(|node| node.metadata.name.as_deref())));
         workers.run(controller, 1, &context.metrics, &stop).await;
     }
 

@@ -15,6 +15,7 @@
 //! Limits: volumes are not recycled; of volumes that nobody provisioned none is deleted (`VolumeFailedDelete`).
 
 pub mod execute;
+pub mod initialized;
 pub mod newest;
 pub mod observe;
 pub mod plan;

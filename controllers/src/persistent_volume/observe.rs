@@ -5,12 +5,13 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use balsa_api::classes::{DEFAULT_STORAGE, is_default, preferred};
-use balsa_api::builtin_storage::{self, HELD, NODE_ATTRIBUTE, NODE_LOCAL};
+use balsa_api::builtin_storage::{self, HELD, NODE_ATTRIBUTE, NODE_LOCAL, PRESENT};
 use balsa_client::informer::key_of;
 use balsa_client::{Error, ListParams};
 use k8s_openapi::api::core::v1::{PersistentVolume, PersistentVolumeClaim};
 use k8s_openapi::api::storage::v1::{CSINode, StorageClass};
 
+use super::initialized::{self, Reports};
 use super::newest::Newest;
 use super::plan::{ClaimView, VolumeView, phase, volume_name};
 use super::{BIND_COMPLETED, PROVISIONED_BY, SELECTED_NODE, annotation, matching};
@@ -90,7 +91,31 @@ pub async fn of_volume(context: &Context, writes: &Writes, volume: Arc<Persisten
     let mut used_by: Vec<String> =
         users.iter().filter(|pod| !pods::is_finished(pod)).map(|pod| format!("{namespace}/{}", pods::name(pod))).collect();
     used_by.sort();
-    Ok(VolumeView { volume, claim, holders, used_by })
+    let reports = reports(context, &volume);
+    Ok(VolumeView { volume, claim, holders, used_by, reports })
+}
+
+fn reports(context: &Context, volume: &PersistentVolume) -> Reports {
+    let mut reports = Reports::default();
+    let Some(handle) = initialized::unmarked(volume) else { return reports };
+    let home = volume.spec.as_ref().and_then(|spec| spec.csi.as_ref()?.volume_attributes.as_ref()?.get(NODE_ATTRIBUTE));
+    for node in context.csi_nodes.cache().list() {
+        let name = node.metadata.name.as_deref().unwrap_or_default();
+        if home.is_none_or(|home| home == name) {
+            let is_ready = context.nodes.cache().get("", name).is_some_and(|node| balsa_api::pod::is_node_ready(&node));
+            reports.is_held |= handles(&node, HELD).contains(handle);
+            reports.is_present |= is_ready && handles(&node, PRESENT).contains(handle);
+        }
+    }
+    reports
+}
+
+/// The built-in volumes that are not marked as initialized although a node finds their directories.
+pub fn to_mark(context: &Context, node: &str) -> Vec<Arc<PersistentVolume>> {
+    let present = context.csi_nodes.cache().get("", node).map(|node| handles(&node, PRESENT)).unwrap_or_default();
+    let mut volumes = if present.is_empty() { Vec::new() } else { context.volumes.cache().list() };
+    volumes.retain(|volume| initialized::unmarked(volume).is_some_and(|handle| present.contains(handle)));
+    volumes
 }
 
 async fn live_claim(context: &Context, namespace: &str, name: &str) -> Result<Option<PersistentVolumeClaim>, Error> {

@@ -13,6 +13,7 @@ pub use balsa_api::volume_matching::volume_of_claim as volume_name;
 use k8s_openapi::api::core::v1::{Node, PersistentVolume, PersistentVolumeClaim, PersistentVolumeClaimStatus};
 use k8s_openapi::api::storage::v1::StorageClass;
 
+use super::initialized::{self, Reports};
 use super::{
     BIND_COMPLETED, BOUND_BY_CONTROLLER, DATA_FINALIZER, PROVISIONED_BY, PROVISIONER, SELECTED_NODE, SIZE_BEFORE, annotation,
     matching, provision,
@@ -54,6 +55,8 @@ pub struct VolumeView {
     pub holders: Vec<String>,
     /// Pods that use the claim of that name: `namespace/name`.
     pub used_by: Vec<String>,
+    /// What the nodes report of a built-in volume that is not marked as initialized.
+    pub reports: Reports,
 }
 
 /// One step.
@@ -413,6 +416,9 @@ pub fn plan_volume(seen: &VolumeView) -> Plan<Action> {
     let volume = &*seen.volume;
     if let Some(step) = finalizer(volume) {
         return step;
+    }
+    if let Some(next) = initialized::marked(volume, seen.reports) {
+        return one(Action::UpdateVolume(Box::new(next)), "recording whether the volume has had a directory".to_owned());
     }
     let reference = volume.spec.as_ref().and_then(|spec| spec.claim_ref.as_ref());
     let Some(reference) = reference.filter(|reference| reference.uid.as_ref().is_some_and(|uid| !uid.is_empty())) else {

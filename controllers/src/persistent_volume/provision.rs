@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use balsa_api::builtin_storage::{NODE_ATTRIBUTE, NODE_LOCAL, SHARED};
+use balsa_api::builtin_storage::{INITIALIZED, NODE_ATTRIBUTE, NODE_LOCAL, SHARED};
 use k8s_openapi::api::core::v1::{
     CSIPersistentVolumeSource, Node, NodeSelector, NodeSelectorRequirement, NodeSelectorTerm, PersistentVolume,
     PersistentVolumeClaim, PersistentVolumeSpec, VolumeNodeAffinity,
@@ -47,6 +47,7 @@ pub fn volume(claim: &PersistentVolumeClaim, class: &StorageClass, node: Option<
     let mut annotations = BTreeMap::new();
     annotations.insert(BOUND_BY_CONTROLLER.to_owned(), "yes".to_owned());
     annotations.insert(PROVISIONED_BY.to_owned(), class.provisioner.clone());
+    annotations.insert(INITIALIZED.to_owned(), false.to_string());
     let policy = class.reclaim_policy.clone().unwrap_or_else(|| "Delete".to_owned());
     let finalizers = (policy == "Delete").then(|| vec![DATA_FINALIZER.to_owned()]);
     let size = spec.resources.and_then(|resources| resources.requests?.remove("storage")).unwrap_or_default();

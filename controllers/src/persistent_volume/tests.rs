@@ -86,7 +86,7 @@ impl Objects {
         let live = || truth.claims.get(&key).cloned().map(Arc::new).filter(|_| !settled);
         let claim = known.filter(|claim| is_it(claim)).or_else(|| live().filter(|claim| is_it(claim)));
         let holders = truth.holders.get(name).cloned().unwrap_or_default().into_iter().collect();
-        Some(VolumeView { volume, claim, holders, used_by: Vec::new() })
+        Some(VolumeView { volume, claim, holders, used_by: Vec::new(), reports: Default::default() })
     }
 }
 

@@ -21,6 +21,21 @@ pub const HELD: &str = "volumes.balsa.io/held";
 /// Annotation of a CSINode, written by the controllers: handles of volumes whose data is to be removed there.
 pub const REMOVE: &str = "volumes.balsa.io/remove";
 
+/// Annotation of a CSINode, written by its agent: handles of the local and shared directories that it last found on disk.
+pub const PRESENT: &str = "volumes.balsa.io/present";
+
+/// Annotation of a PersistentVolume, written by the controllers: `true` once its directory has existed, `false` before.
+/// While it is `true`, no agent creates the directory. A user sets it to `false` to start again with an empty one.
+pub const INITIALIZED: &str = "volumes.balsa.io/initialized";
+
+/// What a user can do when the directory of the PersistentVolume `volume` is missing.
+pub fn missing_data_remedy(volume: &str) -> String {
+    format!(
+        "restore a snapshot (`balsa snapshot list`), put the directory back, or start empty with \
+         `kubectl annotate pv {volume} {INITIALIZED}=false --overwrite`"
+    )
+}
+
 /// Whether a driver or provisioner is built in.
 pub fn is_builtin(driver: &str) -> bool {
     driver == NODE_LOCAL || driver == SHARED

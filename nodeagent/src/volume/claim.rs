@@ -2,7 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
-use balsa_api::builtin_storage::{NODE_ATTRIBUTE, is_builtin};
+use balsa_api::builtin_storage::{INITIALIZED, NODE_ATTRIBUTE, SHARED, is_builtin, missing_data_remedy};
 use k8s_openapi::api::core::v1::{
     CSIPersistentVolumeSource, HostPathVolumeSource, PersistentVolume, PersistentVolumeClaim, Pod,
 };
@@ -10,6 +10,7 @@ use k8s_openapi::api::core::v1::{
 use super::csi::mount::Source;
 use super::directories::Directories;
 use super::host::{host_path, on_host};
+use super::keeper::Directory;
 use super::mount::{self, Place, PodVolumes};
 use super::ownership;
 use crate::view;
@@ -82,6 +83,7 @@ impl PodVolumes {
             }
             return Ok(place);
         }
+        let initialized = volume.metadata.annotations.as_ref().and_then(|annotations| annotations.get(INITIALIZED)?.parse().ok());
         let spec = volume.spec.unwrap_or_default();
         if let Some(host) = spec.host_path {
             return self.host_place(&host, read_only).await;
@@ -94,7 +96,7 @@ impl PodVolumes {
             return Ok(Place::Host { path, read_only });
         }
         match spec.csi {
-            Some(csi) => self.builtin(pod, &csi, read_only).await,
+            Some(csi) => self.builtin(pod, &named, &csi, initialized, read_only).await,
             None => Err(format!(
                 "persistentvolume {named:?} is of a kind that this node cannot mount: hostPath, local, csi and the built-in classes work"
             )),
@@ -115,7 +117,14 @@ impl PodVolumes {
         Ok(Place::Host { path, read_only: source.read_only })
     }
 
-    async fn builtin(&self, pod: &Pod, csi: &CSIPersistentVolumeSource, read_only: bool) -> Result<Place, String> {
+    async fn builtin(
+        &self,
+        pod: &Pod,
+        volume: &str,
+        csi: &CSIPersistentVolumeSource,
+        initialized: Option<bool>,
+        read_only: bool,
+    ) -> Result<Place, String> {
         let handle = &csi.volume_handle;
         let home = csi.volume_attributes.as_ref().and_then(|attributes| attributes.get(NODE_ATTRIBUTE));
         if let Some(home) = home.filter(|home| **home != self.storage.node) {
@@ -124,10 +133,17 @@ impl PodVolumes {
         let path = self.storage.directories.path(&csi.driver, handle)?;
         if let Some(keeper) = &self.storage.keeper {
             keeper.used(view::uid(pod), Some(handle));
-            keeper.hold(handle).await?;
+            // A hand-written local volume that names no node has a directory on each node, and may still be new on this one.
+            let is_one_directory = home.is_some() || csi.driver == SHARED;
+            let initialized = initialized.filter(|initialized| is_one_directory || !initialized);
+            if keeper.provide(handle, &path, initialized).await? == Directory::Missing {
+                let remedy = missing_data_remedy(volume);
+                return Err(format!("the volume's data is missing, because the directory {} is gone: {remedy}", path.display()));
+            }
+        } else {
+            let made = path.clone();
+            self.disk(move || Directories::make(&made)).await?;
         }
-        let made = path.clone();
-        self.disk(move || Directories::make(&made)).await?;
         let read_only = read_only || csi.read_only == Some(true);
         self.give_to_group(pod, path.clone(), read_only).await?;
         Ok(Place::Host { path, read_only })

@@ -9,6 +9,7 @@ use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 
 use balsa_api::builtin_storage::{NODE_LOCAL, SHARED, is_handle};
+use rustix::fs::{CWD, RenameFlags, renameat_with};
 
 /// Where what is being removed lies.
 const ASIDE: &str = ".removing";
@@ -23,6 +24,20 @@ pub struct Directories {
 fn at(path: &Path) -> impl Fn(std::io::Error) -> String {
     let shown = path.display().to_string();
     move |error| format!("{shown}: {error}")
+}
+
+/// A plain rename would replace an empty directory, which a pod on another node may have mounted already.
+fn rename_if_free(from: &Path, to: &Path) -> std::io::Result<()> {
+    match renameat_with(CWD, from, CWD, to, RenameFlags::NOREPLACE) {
+        // Some file systems, such as NFS, do not have the flag.
+        Err(rustix::io::Errno::INVAL) if !to.exists() => std::fs::rename(from, to),
+        renamed => Ok(renamed?),
+    }
+}
+
+fn handles_in(root: &Path) -> impl Iterator<Item = String> {
+    let entries = std::fs::read_dir(root).into_iter().flatten().flatten();
+    entries.map(|entry| entry.file_name().to_string_lossy().into_owned()).filter(|name| is_handle(name))
 }
 
 impl Directories {
@@ -73,7 +88,7 @@ impl Directories {
         let _ = std::fs::remove_dir(&fresh);
         std::fs::create_dir(&fresh).map_err(at(&fresh))?;
         std::fs::set_permissions(&fresh, std::fs::Permissions::from_mode(0o777)).map_err(at(&fresh))?;
-        match std::fs::rename(&fresh, path) {
+        match rename_if_free(&fresh, path) {
             // Another node has made it meanwhile, and may have written to it.
             Err(_) if path.is_dir() => std::fs::remove_dir(&fresh).map_err(at(&fresh)),
             made => made.map_err(at(path)),
@@ -82,8 +97,12 @@ impl Directories {
 
     /// The node's own volumes that have data.
     pub fn local_handles(&self) -> BTreeSet<String> {
-        let entries = std::fs::read_dir(&self.local).into_iter().flatten().flatten();
-        entries.map(|entry| entry.file_name().to_string_lossy().into_owned()).filter(|name| is_handle(name)).collect()
+        handles_in(&self.local).collect()
+    }
+
+    /// The local and shared volumes that have a directory.
+    pub fn present(&self) -> BTreeSet<String> {
+        self.roots().into_iter().flat_map(|root| handles_in(root).filter(move |handle| root.join(handle).is_dir())).collect()
     }
 
     /// Removes a volume's data. What is not there is removed.
@@ -142,5 +161,12 @@ mod tests {
         assert!(!own.exists() && !shared.exists() && all.local_handles().is_empty());
         assert!(all.remove("../pvc").is_err() && all.path(NODE_LOCAL, "..").is_err());
         assert!(Directories::new(base.path(), None).path(SHARED, "pvc-2").unwrap_err().contains("--shared-dir"));
+    }
+
+    #[test]
+    fn the_empty_directory_of_a_faster_node_is_not_replaced() {
+        let ours = tempfile::tempdir().unwrap();
+        let theirs = tempfile::tempdir().unwrap();
+        assert!(rename_if_free(ours.path(), theirs.path()).is_err());
     }
 }

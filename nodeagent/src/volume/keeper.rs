@@ -5,11 +5,12 @@
 //! object and finds a volume missing knows that no data of it is here, whenever this process was killed.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use balsa_api::builtin_storage::{self, HELD, REMOVE};
+use balsa_api::builtin_storage::{self, HELD, PRESENT, REMOVE};
 use balsa_client::{Cause, Client, Patch};
 use balsa_process::lock::Mutex;
 use k8s_openapi::api::storage::v1::{CSINode, CSINodeDriver, CSINodeSpec};
@@ -84,6 +85,15 @@ fn handles(object: &CSINode, key: &str) -> BTreeSet<String> {
     builtin_storage::handles(value.map(String::as_str).unwrap_or_default())
 }
 
+/// Whether a volume can be mounted.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Directory {
+    /// It was there, or the volume is new.
+    Present,
+    /// The volume has had a directory, which is gone.
+    Missing,
+}
+
 /// The keeper of one node's volumes.
 pub struct Keeper {
     objects: Arc<dyn CsiNodes>,
@@ -149,25 +159,37 @@ impl Keeper {
         }
     }
 
-    /// Writes that data of the volume is here, before it is.
-    pub async fn hold(&self, handle: &str) -> Result<(), String> {
+    /// Writes that data of the volume is here, then makes its directory, unless the volume has had one before.
+    ///
+    /// `initialized` is what the PersistentVolume says of that. Where it says nothing, as in version 0.1, a volume that this node
+    /// holds has had one.
+    pub async fn provide(&self, handle: &str, path: &Path, initialized: Option<bool>) -> Result<Directory, String> {
+        // Locked to the end, so that a second pod does not find a new volume held and still without its directory.
         let mut told = self.told.lock().await;
-        if told.as_ref().is_some_and(|told| told.contains(handle)) {
-            return Ok(());
-        }
-        let object = self.object().await.map_err(|error| error.to_string())?;
-        let mut held = handles(&object, HELD);
-        held.insert(handle.to_owned());
-        self.tell(&held).await.map_err(|error| format!("this node's CSINode cannot be written: {error}"))?;
-        *told = Some(held);
-        drop(told);
+        let mut held = match told.as_ref().filter(|told| told.contains(handle)) {
+            Some(told) => told.clone(),
+            None => handles(&self.object().await.map_err(|error| error.to_string())?, HELD),
+        };
+        // The next step reports what is on disk after this.
         self.changed.notify_one();
-        Ok(())
+        let may_create = !initialized.unwrap_or_else(|| held.contains(handle));
+        if !may_create && !tokio::fs::metadata(path).await.is_ok_and(|found| found.is_dir()) {
+            return Ok(Directory::Missing);
+        }
+        if held.insert(handle.to_owned()) {
+            let written = self.tell(json!({HELD: builtin_storage::text(&held)})).await;
+            written.map_err(|error| format!("this node's CSINode cannot be written: {error}"))?;
+        }
+        *told = Some(held);
+        if may_create {
+            let path = path.to_owned();
+            tokio::task::spawn_blocking(move || Directories::make(&path)).await.map_err(|error| error.to_string())??;
+        }
+        Ok(Directory::Present)
     }
 
-    async fn tell(&self, held: &BTreeSet<String>) -> ApiResult<()> {
-        let patch = json!({"metadata": {"annotations": {HELD: builtin_storage::text(held)}}});
-        self.objects.patch(patch).await.map(drop)
+    async fn tell(&self, annotations: Value) -> ApiResult<()> {
+        self.objects.patch(json!({"metadata": {"annotations": annotations}})).await.map(drop)
     }
 
     /// The object as the API has it, made where there is none, its drivers put right.
@@ -206,7 +228,7 @@ impl Keeper {
         let directories = self.directories.clone();
         let asked = handles(&object, REMOVE);
         let known = before.clone();
-        let (plan, problems) = tokio::task::spawn_blocking(move || {
+        let (plan, present, problems) = tokio::task::spawn_blocking(move || {
             let mut problems = directories.sweep().err().map(|problem| vec![problem]).unwrap_or_default();
             let mut plan = plan(&known, &asked, &directories.local_handles(), &used);
             for handle in plan.remove.clone() {
@@ -215,17 +237,18 @@ impl Keeper {
                     plan.held.insert(handle);
                 }
             }
-            (plan, problems)
+            (plan, builtin_storage::text(&directories.present()), problems)
         })
         .await
         .map_err(|error| error.to_string())?;
         if !plan.remove.is_empty() {
             tracing::info!(volumes = builtin_storage::text(&plan.remove), "volume data removed");
         }
-        if plan.held != before {
-            self.tell(&plan.held).await.map_err(|error| error.to_string())?;
+        let reported = object.metadata.annotations.as_ref().and_then(|annotations| annotations.get(PRESENT));
+        if plan.held != before || reported != Some(&present) {
+            self.tell(json!({HELD: builtin_storage::text(&plan.held), PRESENT: present})).await.map_err(|error| error.to_string())?;
         }
-        let busy = !plan.held.is_empty();
+        let busy = !plan.held.is_empty() || !present.is_empty();
         *told = Some(plan.held);
         if problems.is_empty() { Ok(busy) } else { Err(problems.join("; ")) }
     }
@@ -306,12 +329,13 @@ mod tests {
         let fake = Arc::new(Fake::default());
         let keeper = Keeper::new(fake.clone(), directories.clone(), "n1");
         keeper.own("uid-n1");
-        keeper.hold("pvc-1").await.unwrap();
+        let path = |handle| directories.path("node-local.balsa.io", handle).unwrap();
+        keeper.provide("pvc-1", &path("pvc-1"), None).await.unwrap();
         let held = |fake: &Fake| handles(fake.0.lock().as_ref().unwrap(), HELD).into_iter().collect::<Vec<_>>();
         assert_eq!(held(&fake), ["pvc-1"]);
         assert_eq!(fake.0.lock().as_ref().unwrap().spec.drivers[0].name, "node-local.balsa.io");
         *fake.1.lock() = true;
-        assert!(keeper.hold("pvc-2").await.is_err(), "no data without a record");
+        assert!(keeper.provide("pvc-2", &path("pvc-2"), None).await.is_err() && !path("pvc-2").exists(), "no data without a record");
         *fake.1.lock() = false;
         for handle in ["pvc-1", "pvc-9"] {
             Directories::make(&directories.path("node-local.balsa.io", handle).unwrap()).unwrap();
@@ -326,5 +350,27 @@ mod tests {
         keeper.step().await.unwrap();
         assert_eq!(held(&fake), ["pvc-9"]);
         assert_eq!(directories.local_handles().into_iter().collect::<Vec<_>>(), ["pvc-9"]);
+    }
+
+    #[tokio::test]
+    async fn a_directory_that_has_existed_is_not_made_again() {
+        let base = tempfile::tempdir().unwrap();
+        let fake = Arc::new(Fake::default());
+        let keeper = Keeper::new(fake.clone(), Directories::new(base.path(), Some(&base.path().join("shared"))), "n1");
+        let path = base.path().join("shared/v");
+        let provide = async |initialized| keeper.provide("v", &path, initialized).await.unwrap();
+        let is_reported = async || {
+            keeper.step().await.unwrap();
+            handles(fake.0.lock().as_ref().unwrap(), PRESENT).contains("v")
+        };
+        assert_eq!(provide(Some(true)).await, Directory::Missing, "another node has made it");
+        assert_eq!(tokio::join!(provide(None), provide(None)), (Directory::Present, Directory::Present));
+        assert_eq!(provide(Some(true)).await, Directory::Present);
+        assert!(is_reported().await);
+        std::fs::remove_dir(&path).unwrap();
+        assert_eq!(provide(None).await, Directory::Missing, "a volume of version 0.1");
+        assert!(!is_reported().await);
+        assert_eq!(provide(Some(false)).await, Directory::Present);
+        assert!(path.is_dir());
     }
 }

@@ -107,13 +107,21 @@ impl PodVolumes {
         self.mount_each(pod, used.collect(), around).await
     }
 
-    /// Mounts the volumes of an ephemeral container that no container used before it.
+    /// Mounts the volumes of an ephemeral container that no container used before it, and those that have lost their directory.
     pub async fn mount_missing(&self, pod: &Pod, container: &Container, around: &Surroundings) -> Result<(), String> {
         let spec = view::spec(pod);
         let volumes = spec.volumes.iter().flatten().filter(|volume| uses(container, volume));
-        let missing = volumes.filter(|volume| !self.places.lock().contains_key(&volume.name)).collect();
+        let missing = volumes.filter(|volume| !self.is_mounted(&volume.name)).collect();
         let failure = self.mount_each(pod, missing, around).await.err().and_then(|failures| failures.into_iter().next());
         failure.map_or(Ok(()), |failure| Err(format!("cannot mount volume \"{}\": {}", failure.volume, failure.message)))
+    }
+
+    fn is_mounted(&self, volume: &str) -> bool {
+        let place = self.places.lock().get(volume).cloned();
+        match place {
+            Some(Place::Host { path, .. }) if !self.hollow && self.storage.directories.owns(&path) => path.exists(),
+            place => place.is_some(),
+        }
     }
 
     async fn mount_each(&self, pod: &Pod, volumes: Vec<&Volume>, around: &Surroundings) -> Result<(), Vec<MountFailure>> {

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use balsa_api::builtin_storage::INITIALIZED;
 use k8s_openapi::api::core::v1::{PersistentVolume, PersistentVolumeClaim};
 use serde_json::json;
 
@@ -25,7 +26,7 @@ fn view(policy: &str, phase: &str, claim: Claim, is_deleted: bool, has_finalizer
         _ => json!({"namespace": "default", "name": "c", "uid": "u"}),
     };
     let volume: PersistentVolume = serde_json::from_value(json!({
-        "metadata": {"name": "v", "uid": "v", "annotations": {PROVISIONED_BY: "node-local.balsa.io"},
+        "metadata": {"name": "v", "uid": "v", "annotations": {PROVISIONED_BY: "node-local.balsa.io", INITIALIZED: "true"},
             "deletionTimestamp": is_deleted.then_some("2026-01-01T00:00:00Z"),
             "finalizers": if has_finalizer { json!([DATA_FINALIZER]) } else { json!([]) }},
         "spec": {"persistentVolumeReclaimPolicy": policy, "claimRef": reference,
@@ -42,6 +43,7 @@ fn view(policy: &str, phase: &str, claim: Claim, is_deleted: bool, has_finalizer
         claim: matches!(claim, Claim::Bound | Claim::BoundElsewhere).then(|| Arc::new(living)),
         holders: vec!["n1".to_owned()],
         used_by: Vec::new(),
+        reports: Default::default(),
     }
 }
 

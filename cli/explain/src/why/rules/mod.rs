@@ -16,6 +16,7 @@ mod scheduling;
 mod service;
 mod start;
 mod volume;
+mod volume_data;
 mod workload;
 
 use super::engine::Rule;
@@ -25,6 +26,7 @@ pub const RULES: &[&[Rule]] = &[
     &[generic::UNDECODABLE],
     deletion::RULES,
     scheduling::RULES,
+    volume_data::RULES,
     pod::RULES,
     start::RULES,
     exit::RULES,
