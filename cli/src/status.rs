@@ -13,7 +13,9 @@ use balsa_cluster::state::select::{self, Flags};
 use balsa_cluster::support::runtime;
 use balsa_explain::content::Content;
 use balsa_explain::status::{self, Machine};
+use balsa_explain::why::Survey;
 use balsa_explain_gather::history::{History, shown};
+use balsa_explain_gather::processes::Processes;
 use balsa_explain_gather::{Objects, Sources};
 use balsa_rest::Client;
 use clap::Args;
@@ -39,13 +41,14 @@ pub struct Options {
 /// Prints the screen. Parts that do not answer are shown as such, and make it fail.
 pub fn status(options: &Options) -> Result<()> {
     let layout = &options.cluster.find()?;
+    balsa_cluster::lifecycle::machines::address::check(layout)?;
     let access = &Access::open(layout)?;
     let runtime = runtime::new()?;
     if let Some(when) = &options.at {
         let past = past::open(layout, access, &runtime, when)?;
         let mut out = String::new();
         runtime.block_on(write_objects(&mut out, &Client::new([past.access.api(past.layout.api_port)])));
-        out += &runtime.block_on(diagnosis(layout, access, Some(when)));
+        out += &brief(layout, runtime.block_on(survey(layout, access, Some(when))), &Processes::default());
         return print(out.trim_start());
     }
     let seen = Engine::connect().and_then(|engine| Ok((present::containers(&engine)?, engine.info)));
@@ -54,10 +57,23 @@ pub fn status(options: &Options) -> Result<()> {
         memory: info.mem_total.unwrap_or(0).unsigned_abs(),
         free: engine::free_memory(info),
     });
-    let (text, mut problems) = runtime.block_on(screen(layout, access, machine.as_ref()));
+    let both = async { tokio::join!(screen(layout, access, machine.as_ref()), Processes::check(layout, access)) };
+    let ((text, mut problems), processes) = runtime.block_on(both);
+    problems.extend(processes.findings.iter().map(|finding| finding.cause.clone()));
     print(&text)?;
     print(&door::text(layout, seen.as_ref().map_or(&[], |(containers, _)| containers)))?;
-    print(&runtime.block_on(diagnosis(layout, access, None)))?;
+    print(&processes.text())?;
+    if let Some(reason) = &processes.not_checked {
+        print(&format!("\nprocesses: not checked: {reason}\n"))?;
+    }
+    let survey = runtime.block_on(survey(layout, access, None));
+    // A timeout alone proves nothing: the survey of a large cluster takes long.
+    if let Some(Err(error)) = &survey
+        && problems.is_empty()
+    {
+        problems.push(format!("the API does not list all objects: {error:#}"));
+    }
+    print(&brief(layout, survey, &processes))?;
     if std::fs::read(&access.files.cert).is_ok_and(|pem| balsa_process::pki::is_due_for_renewal(&pem, Timestamp::now())) {
         println!("the certificates expire within a year: `{}` renews them", select::hint(layout, "up"));
     }
@@ -66,25 +82,23 @@ pub fn status(options: &Options) -> Result<()> {
         Err(_) if problems.is_empty() => {}
         Err(error) => bail!("the cluster is not sound: {error:#}, then `{up}`"),
         Ok(containers) if containers.is_empty() => bail!("the cluster's containers are not running: `{up}` starts them"),
-        Ok(containers) => {
-            // Stores and API servers have been asked, and Compose may run without the page.
-            let is_other = |name: &String| !["store", "apiserver", "page"].iter().any(|role| name.starts_with(role));
-            let others = layout.services().into_iter().filter(is_other);
-            let stopped = others.filter(|name| !containers.iter().any(|container| container.runs && container.service() == name));
-            problems.extend(stopped.map(|name| format!("{name} is not running")));
-        }
+        Ok(_) => {}
     }
     ensure!(problems.is_empty(), "the cluster is not sound: {}", problems.join("; "));
     Ok(())
 }
 
-/// The first problems of the cluster's objects. They are the user's, so they do not make the cluster unsound.
-async fn diagnosis(layout: &Layout, access: &Access, at: Option<&str>) -> String {
+/// The problems of the cluster's objects; `None` after a timeout. They are the user's, so they do not make the cluster unsound.
+async fn survey(layout: &Layout, access: &Access, at: Option<&str>) -> Option<Result<Survey>> {
     let survey = async { Sources::open(layout, access, at, Objects::Api).await?.survey("").await };
-    match tokio::time::timeout(DIAGNOSIS, survey).await {
-        Ok(Ok(survey)) => format!("\n{}", survey.brief(&select::hint(layout, "why"))),
-        _ => "\nproblems: not checked, because the API did not answer\n".to_owned(),
-    }
+    tokio::time::timeout(DIAGNOSIS, survey).await.ok()
+}
+
+/// The first lines of `why`.
+fn brief(layout: &Layout, survey: Option<Result<Survey>>, processes: &Processes) -> String {
+    let Some(Ok(mut survey)) = survey else { return "\nproblems: not checked, because the API did not answer\n".to_owned() };
+    processes.add_to_survey(&mut survey);
+    format!("\n{}", survey.brief(&select::hint(layout, "why")))
 }
 
 /// What is wrong with the stores.

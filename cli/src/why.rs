@@ -4,14 +4,17 @@ use std::process::ExitCode;
 
 use anyhow::{Result, anyhow, bail};
 use balsa_cluster::connect::access::Access;
+use balsa_cluster::connect::failures::Failure;
 use balsa_cluster::definition::layout::Layout;
 use balsa_cluster::state::select::Flags;
 use balsa_cluster::support::runtime;
 use balsa_explain::name::Named;
-use balsa_explain::why::{self, Diagnosis, Verdict};
+use balsa_explain::why::{self, Diagnosis, Survey, Verdict};
 use balsa_explain_gather::history::shown;
+use balsa_explain_gather::processes::Processes;
 use balsa_explain_gather::{Objects, Sources};
 use clap::Args;
+use serde::Serialize;
 
 use crate::output::Output;
 
@@ -91,19 +94,55 @@ async fn diagnose(options: &Options, sources: &Sources<'_>) -> Result<(Named, Di
     Ok((named, diagnosis))
 }
 
+/// `-o json`
+#[derive(Serialize)]
+struct Answer<'a, T> {
+    #[serde(flatten)]
+    about_objects: &'a T,
+    failing_processes: &'a [Failure],
+}
+
+/// Returns whether it has a problem.
+fn print_survey(options: &Options, mut survey: Survey, processes: &Processes) -> Result<bool> {
+    processes.add_to_survey(&mut survey);
+    let answer = Answer { about_objects: &survey, failing_processes: &processes.failures };
+    options.output.print(&answer, |_| survey.text(options.notes) + &processes.text())?;
+    Ok(survey.problems().next().is_some())
+}
+
+/// Fails with `error`, after printing the processes that may be its cause.
+fn fail(options: &Options, error: anyhow::Error, processes: &Processes) -> Result<bool> {
+    if !processes.findings.is_empty() {
+        let not_checked = vec![format!("objects ({error})")];
+        let empty = Survey { namespace: String::new(), findings: Vec::new(), checked: Default::default(), not_checked };
+        print_survey(options, empty, processes)?;
+    } else if let Some(reason) = &processes.not_checked {
+        bail!("{error:#}; the processes were not checked: {reason}");
+    }
+    Err(error)
+}
+
 /// Whether the exit code is to say that there is a problem.
 async fn run(options: &Options, layout: &Layout, access: &Access) -> Result<bool> {
     let sources = Sources::open(layout, access, options.at.as_deref(), Objects::Api).await?;
     if let Some(moment) = sources.moment() {
         eprintln!("{} as it was at {}", layout.cluster, shown(&moment));
     }
+    // The history has no record of processes.
+    let processes = async { if options.at.is_some() { Processes::default() } else { Processes::check(layout, access).await } };
     if options.object.is_empty() {
-        let survey = sources.survey(options.namespace.as_deref().unwrap_or_default()).await?;
-        options.output.print(&survey, |survey| survey.text(options.notes))?;
-        return Ok(survey.problems().next().is_some());
+        return match tokio::join!(sources.survey(options.namespace.as_deref().unwrap_or_default()), processes) {
+            (Ok(survey), processes) => print_survey(options, survey, &processes),
+            (Err(error), processes) => fail(options, error, &processes),
+        };
     }
-    let (named, diagnosis) = diagnose(options, &sources).await?;
-    options.output.print(&diagnosis, Diagnosis::text)?;
+    let (diagnosed, processes) = tokio::join!(diagnose(options, &sources), processes);
+    let (named, mut diagnosis) = match diagnosed {
+        Ok(diagnosed) => diagnosed,
+        Err(error) => return fail(options, error, &processes),
+    };
+    processes.add_to_diagnosis(&mut diagnosis);
+    options.output.print(&Answer { about_objects: &diagnosis, failing_processes: &processes.failures }, |_| diagnosis.text())?;
     if diagnosis.verdict == Verdict::NotFound {
         let story = format!("{} story {} {}", balsa_cluster::command(), diagnosis.object.kind, named.path());
         bail!("{}; `{story}` shows its history", not_found(&named));

@@ -135,6 +135,7 @@ fn limits_are_cgroups() {
 #[test]
 fn removed_containers_run_again_only_if_the_restart_policy_says_so() {
     let cluster = Cluster::under_test();
+    let _nodes = crate::nodes();
     let namespace = cluster.namespace("removed");
     let ns = namespace.name.as_str();
     for (name, restart) in [("once", "Never"), ("again", "Always")] {

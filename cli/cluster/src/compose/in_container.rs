@@ -20,9 +20,10 @@ use crate::docker::endpoint::Endpoint;
 use crate::docker::engine::Engine;
 use crate::docker::images;
 use crate::plan::{self, Step};
+use crate::state::interrupted;
 use crate::state::select::{self, Flags};
+use crate::support::runtime;
 use crate::support::shell::COMPOSE;
-use crate::support::{files, runtime};
 
 /// Where Compose kept a cluster before there were volumes.
 const FORMER_STATE: &str = "/var/lib/balsa";
@@ -65,6 +66,7 @@ pub fn certificates(options: &Certificates, problem: impl FnOnce() -> Option<Str
     if let Some(problem) = options.source.as_ref().and_then(|_| problem()) {
         bail!("{problem}");
     }
+    interrupted::finish_in(&layout.state)?;
     let facts = select::facts(None, layout.cluster.clone(), layout.state.clone(), true)?;
     if layout.in_volume && !facts.content.is_cluster() {
         keep_former_folder(layout)?;
@@ -83,11 +85,7 @@ pub fn certificates(options: &Certificates, problem: impl FnOnce() -> Option<Str
         println!("The engine does not see the clone: `docker compose run --rm -T balsa kubeconfig` prints the kubeconfig.");
         return Ok(());
     }
-    let folder = options.kubeconfig.parent().context("the kubeconfig path has no parent")?;
-    files::create_folder(folder).with_context(|| format!("{}", folder.display()))?;
-    kubeconfig::write_to(&options.kubeconfig, layout, &admin)?;
-    files::own_like_folder(&options.kubeconfig);
-    Ok(())
+    kubeconfig::write_to(&options.kubeconfig, layout, &admin)
 }
 
 /// A cluster that an earlier version's file made keeps its folder. Compose has read its variables by now, so it has to run again.
@@ -103,7 +101,6 @@ fn keep_former_folder(layout: &Layout) -> Result<()> {
         &path,
         &compose::environment(&Layout { state: FORMER_STATE.into(), in_volume: false, ..layout.clone() }),
     )?;
-    files::own_like_folder(&path);
     bail!("{FORMER_STATE} holds a cluster, and deploy/.env now names that folder: run `docker compose up` once more")
 }
 
@@ -111,7 +108,9 @@ fn keep_former_folder(layout: &Layout) -> Result<()> {
 pub fn await_ready() -> Result<()> {
     let recorded = Layout::new(Settings::read(&Path::new(MOUNT).join(folder::RECORD))?);
     let layout = Layout { state: MOUNT.into(), apiservers: 1, api_port: 6443, ..recorded };
-    let (access, runtime, started) = (Access::direct(&layout)?, runtime::new()?, Instant::now());
+    let access = Access::inside(&layout, pki::admin(&layout)?.0)?;
+    let runtime = runtime::new()?;
+    let started = Instant::now();
     let mut reported = (String::new(), started);
     while let Some(missing) = runtime.block_on(health::what_is_missing(&layout, layout.nodes, &access)) {
         ensure!(started.elapsed() < READY_TIMEOUT, "not ready after five minutes: {missing}. See `docker compose logs`");

@@ -3,20 +3,26 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use anyhow::{Context as _, Result};
+use anyhow::{Context as _, Result, ensure};
 use balsa_api::machines::LABEL;
 use balsa_proto::etcd::etcdserverpb::cluster_client::ClusterClient;
 use balsa_proto::etcd::etcdserverpb::maintenance_client::MaintenanceClient;
 use balsa_proto::etcd::etcdserverpb::{Member, MemberListRequest, StatusRequest, StatusResponse};
 use balsa_rest::{Client, Request, Server};
-use futures::future::join_all;
+use futures::future::{join_all, select_ok};
 use k8s_openapi::api::core::v1::ServiceAccount;
 use serde_json::Value;
 use tonic::transport::Channel;
 
 use crate::connect::access::Access;
 use crate::definition::layout::{Layout, number_of};
+use crate::definition::machine::AGENT;
 use crate::plan::split_message;
+
+/// How long a process has to answer.
+const PATIENCE: Duration = Duration::from_secs(4);
+/// When it is asked, milliseconds. Attempts overlap: an earlier one may hang at the address that a node had before it restarted.
+const ATTEMPTS: [u64; 8] = [0, 200, 400, 700, 1000, 1500, 2000, 3000];
 
 /// One store's answer to a status request.
 pub struct Reply {
@@ -107,6 +113,90 @@ pub fn unready_machines(list: &Value) -> BTreeSet<String> {
     unready.filter_map(|node| node["metadata"]["name"].as_str().map(str::to_owned)).collect()
 }
 
+/// A process that can be asked whether it works now.
+pub enum Process {
+    Store(u8),
+    /// With its published port.
+    Apiserver(String, u16),
+    /// A scheduler or the observer, with its published port.
+    Listener(String, u16),
+    /// Of the node with this name.
+    Agent(String),
+}
+
+impl Process {
+    /// Those of all machines. The controllers have no port that a command can reach.
+    pub fn control_plane(layout: &Layout) -> Vec<Self> {
+        let mut all: Vec<Self> = layout.store_numbers().into_iter().map(Self::Store).collect();
+        all.extend(layout.apiserver_ports().into_iter().map(|(name, port)| Self::Apiserver(name, port)));
+        let machine = layout.machine.as_ref();
+        let numbers = machine.map_or_else(|| vec![1, 2], |own| own.membership.control_planes.keys().copied().collect());
+        let schedulers = numbers.into_iter().zip(layout.scheduler_ports());
+        all.extend(schedulers.map(|(number, port)| Self::Listener(format!("scheduler{number}"), port)));
+        if !layout.no_observer && machine.is_none_or(|own| own.founder().is_some()) {
+            all.push(Self::Listener("observer".to_owned(), layout.observer_port()));
+        }
+        all
+    }
+
+    /// Its name in [`Layout::services`], if it runs on this engine.
+    pub fn service(&self, layout: &Layout) -> String {
+        match self {
+            Self::Store(number) => format!("store{number}"),
+            Self::Agent(node) if layout.machine.as_ref().is_some_and(|own| own.node == *node) => AGENT.to_owned(),
+            Self::Apiserver(name, _) | Self::Listener(name, _) | Self::Agent(name) => name.clone(),
+        }
+    }
+
+    /// Returns at its first good answer, or after up to 4 s with the reason why there was none.
+    pub async fn answers(&self, layout: &Layout, access: &Access) -> Result<(), String> {
+        let attempts = ATTEMPTS.map(|delay| {
+            Box::pin(async move {
+                tokio::time::sleep(Duration::from_millis(delay)).await;
+                self.ask(layout, access).await
+            })
+        });
+        match tokio::time::timeout(PATIENCE, select_ok(attempts)).await {
+            Ok(answer) => answer.map(drop).map_err(|error| error.root_cause().to_string()),
+            Err(_) => Err(format!("no answer within {} s", PATIENCE.as_secs())),
+        }
+    }
+
+    async fn ask(&self, layout: &Layout, access: &Access) -> Result<()> {
+        match self {
+            Self::Store(number) => {
+                let status = MaintenanceClient::new(connect(layout, access, *number).await?).status(StatusRequest {}).await?;
+                ensure!(status.get_ref().leader != 0, "it has no leader");
+            }
+            Self::Apiserver(_, port) => apiserver(&access.api(*port)).await.map_err(anyhow::Error::msg)?,
+            // A frozen process does not complete the TLS handshake.
+            Self::Listener(_, port) => drop(access.channel(*port).await?),
+            Self::Agent(node) => {
+                access.client(layout).send(Request::get(format!("/api/v1/nodes/{node}/proxy/healthz"))).await?.success()?;
+            }
+        }
+        Ok(())
+    }
+}
+
+/// The agents of the cluster's own nodes that are Ready according to the API; none if that does not answer.
+pub async fn ready_agents(layout: &Layout, access: &Access) -> Vec<Process> {
+    let list: Value = access.client(layout).read("/api/v1/nodes").await.unwrap_or_default();
+    let mut agents = Vec::new();
+    for node in list["items"].as_array().into_iter().flatten() {
+        let name = node["metadata"]["name"].as_str().unwrap_or_default().to_owned();
+        let is_own = if layout.machine.is_some() {
+            node["metadata"]["labels"][LABEL].is_string()
+        } else {
+            layout.node_names().contains(&name)
+        };
+        if is_own && balsa_api::pod::is_ready(node) {
+            agents.push(Process::Agent(name));
+        }
+    }
+    agents
+}
+
 /// One thing that the cluster still lacks.
 pub async fn what_is_missing(layout: &Layout, nodes: u8, access: &Access) -> Option<String> {
     for (index, name) in layout.apiserver_names().iter().enumerate() {
@@ -119,13 +209,22 @@ pub async fn what_is_missing(layout: &Layout, nodes: u8, access: &Access) -> Opt
     if api.get::<ServiceAccount>("default", "default").await.is_err() {
         return Some("the ServiceAccount default".to_owned());
     }
-    match api.read("/api/v1/nodes").await {
-        Err(error) => Some(format!("the node list ({error:#})")),
-        Ok(list) => {
-            let missing = unready_nodes(&list, nodes);
-            (!missing.is_empty()).then(|| format!("nodes that are not Ready: {}", Vec::from_iter(missing).join(", ")))
-        }
+    let unready = match api.read("/api/v1/nodes").await {
+        Ok(list) => unready_nodes(&list, nodes),
+        Err(error) => return Some(format!("the node list ({error:#})")),
+    };
+    if !unready.is_empty() {
+        return Some(format!("nodes that are not Ready: {}", Vec::from_iter(unready).join(", ")));
     }
+    // A Ready condition may be left from before a `down` or a restore, and the API is ready without a minority of the stores.
+    let agents = (1..=nodes).map(|number| Process::Agent(format!("node{number}")));
+    let is_here = |number: &u8| layout.machine.as_ref().is_none_or(|own| own.number() == Some(*number));
+    let stores = layout.store_numbers().into_iter().filter(is_here).map(Process::Store);
+    let ask = async |process: Process| {
+        let cause = process.answers(layout, access).await.err()?;
+        Some(format!("{} ({cause})", process.service(layout)))
+    };
+    join_all(stores.chain(agents).map(ask)).await.into_iter().flatten().next()
 }
 
 #[cfg(test)]

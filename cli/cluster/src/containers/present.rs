@@ -15,7 +15,8 @@ use crate::definition::owner::{self, Container, Network, STATE};
 use crate::docker::engine::Engine;
 use crate::support::files::resolve;
 
-fn container(found: ContainerSummary) -> Option<Container> {
+/// An entry of the engine's list.
+pub(crate) fn container(found: ContainerSummary) -> Option<Container> {
     let runs = is_running(&found);
     let has_exited = matches!(found.state, Some(State::EXITED | State::DEAD | State::REMOVING));
     // Only volumes have a name.

@@ -3,6 +3,7 @@
 #![forbid(unsafe_code)]
 
 pub mod history;
+pub mod processes;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
