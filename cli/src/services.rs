@@ -15,7 +15,7 @@ pub struct Service {
 }
 
 pub const SERVICES: [Service; 9] = [
-    Service { word: "store", main: balsa_store::main, command: balsa_store::Config::command },
+    Service { word: "store", main: crate::store_backup::main, command: balsa_store::Config::command },
     Service { word: "apiserver", main: balsa_apiserver::main, command: balsa_apiserver::Config::command },
     Service { word: "scheduler", main: balsa_scheduler::main, command: balsa_scheduler::Config::command },
     Service { word: "controllers", main: balsa_controllers::main, command: balsa_controllers::Config::command },

@@ -24,6 +24,11 @@ fn clone_with_crlf(bed: &Bed) {
     assert!(said.success, "{}", said.err);
 }
 
+/// The image of the service `balsa`, from those that a cluster has left.
+pub fn make_cli_image(bed: &Bed) {
+    bed.type_in("docker create --name cli balsa/nodeagent:1 && docker cp bin/kubectl cli:/bin && docker commit cli balsa/cli:1 && docker rm cli");
+}
+
 #[test]
 fn compose_alone_starts_uses_and_stops_a_cluster() {
     if std::env::var_os("BALSA_TEST_COMPOSE").is_none() {
@@ -38,7 +43,7 @@ fn compose_alone_starts_uses_and_stops_a_cluster() {
         ));
     } else {
         crate::remote::use_and_wipe_a_cluster(&bed);
-        bed.type_in("docker create --name cli balsa/nodeagent:1 && docker cp bin/kubectl cli:/bin && docker commit cli balsa/cli:1 && docker rm cli");
+        make_cli_image(&bed);
     }
     let _ports = bed.relay_ports();
     // Rancher Desktop has this port. The second API server stays at its own, and the observer moves by itself.
@@ -61,6 +66,7 @@ fn compose_alone_starts_uses_and_stops_a_cluster() {
     bed.until(&format!("{balsa} why deployment/web"), "web");
     bed.until(&format!("{balsa} at now -- kubectl get deployments"), "web");
     bed.until(&format!("{balsa} lab list"), "1");
+    bed.type_in(&format!("{balsa} status && {balsa} store backup backup && balsa store verify $CLONE/backup"));
     bed.refused(&format!("{balsa} down"), "run `docker compose down`");
     let page = Page::find(&bed.type_in(&format!("{COMPOSE} logs ready")));
     assert_eq!(Page::find(&bed.type_in(&format!("{balsa} open"))).0, page.0);

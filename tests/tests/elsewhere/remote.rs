@@ -31,7 +31,10 @@ pub fn use_and_wipe_a_cluster(bed: &Bed) {
     bed.refused(&format!("{} {up}", over_tcp(bed, 1 << 20)), "was lost. Repeat the command");
     bed.refused(&format!("{up} --state own"), "the engine does not see");
     let (tcp, taken) = (over_tcp(bed, u64::MAX), bed.occupy("127.0.0.1:8080"));
-    bed.refused(&format!("{tcp} {up}"), "cannot publish port 8080: stop what uses it there, or choose another --http-port");
+    bed.refused(
+        &format!("{tcp} {up} --http-port 8080"),
+        "cannot publish port 8080: stop what uses it there, or choose another --http-port",
+    );
     drop(taken);
 
     // It stands for ssh and sshd: what follows the host is the command on the other side.
@@ -42,6 +45,8 @@ pub fn use_and_wipe_a_cluster(bed: &Bed) {
     bed.type_in(&format!("{tcp} balsa kubectl run p --image=balsa/busybox:1 -- sleep 999"));
     let seen = bed.until(&format!("{tcp} balsa kubectl exec p -- sh -c 'hostname -i; nslookup kubernetes'"), "10.60.0.1 ");
     assert!(seen.starts_with("10.50.0."), "{seen}");
+    bed.type_in(&format!("{tcp} balsa store backup backup && balsa store verify backup"));
+    bed.until(&format!("{tcp} balsa why"), "No problems found");
 
     let forward = Background::start(&mut bed.shell(&format!("{tcp} exec balsa forward >/dev/null")));
     bed.until("kubectl get nodes -o wide", "10.70.0.");
