@@ -9,6 +9,7 @@ use balsa_client::{Client, ClientConfig, ListParams};
 use balsa_cluster::connect::access::is_free;
 use balsa_cluster::definition::layout::observer_port;
 use balsa_cluster::disk::folder::Content;
+use balsa_cluster::support::files;
 use balsa_process::identity::names;
 use balsa_process::ports::{free_address, free_ports, reserve};
 use balsa_process::tls::TlsFiles;
@@ -67,12 +68,20 @@ pub fn dev(options: &Options) -> Result<()> {
             bail!("{} holds a cluster of `up`: choose another folder with --state", state.display())
         }
     }
-    fs::create_dir_all(&state).with_context(|| format!("{}", state.display()))?;
+    files::create_folder(&state).with_context(|| format!("{}", state.display()))?;
     let result = service::until_signal(|stop| cluster(options, &state, started, stop));
+    give_to_owner(&state);
     if options.state.is_none() {
         fs::remove_dir_all(&own).ok();
     }
     result
+}
+
+/// What the services have written as root goes to the folder's owner. The files of pods keep their owners.
+fn give_to_owner(state: &Path) {
+    for name in ["pki", "kubeconfig", "store", "observer"] {
+        files::own_tree_like_folder(&state.join(name));
+    }
 }
 
 async fn cluster(options: &Options, state: &Path, started: Instant, stop: CancellationToken) -> Result<()> {
@@ -86,6 +95,7 @@ async fn cluster(options: &Options, state: &Path, started: Instant, stop: Cancel
     // Last, so that the services start while its RSA key is made. `story`, `at` and `diff` look for it there too.
     let admin = balsa_cluster::disk::pki::issue_admin(&services.authority, &state.join("pki"))?;
     let kubeconfig = write_kubeconfig(state, &admin, ports.rest)?;
+    give_to_owner(state);
     let announced = announce(admin, ports, options.clone(), kubeconfig, started, stop.clone());
     services.spawn("wait for the nodes", async move {
         announced.await?;

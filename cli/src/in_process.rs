@@ -1,10 +1,10 @@
 //! Services as tasks of this process, each the same library as in its own process, talking over the same wires on loopback.
 
-use std::fs;
 use std::future::Future;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, Result};
+use balsa_cluster::support::files;
 use balsa_process::identity::{Actor, names};
 use balsa_process::pki::Authority;
 use balsa_process::ports::free_ports;
@@ -33,7 +33,7 @@ pub fn config<C: Parser>(words: &str, paths: &[(&str, &Path)], files: &TlsFiles)
 }
 
 fn create(folder: PathBuf) -> Result<PathBuf> {
-    fs::create_dir_all(&folder).with_context(|| format!("{}", folder.display()))?;
+    files::create_folder(&folder).with_context(|| format!("{}", folder.display()))?;
     Ok(folder)
 }
 

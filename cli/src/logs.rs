@@ -10,6 +10,7 @@ use balsa_cluster::definition::layout::Layout;
 use balsa_cluster::docker::engine::Engine;
 use balsa_cluster::state::select::Flags;
 use balsa_cluster::support::archive::{Builder, gzip};
+use balsa_cluster::support::files;
 use balsa_cluster::support::runtime;
 use clap::Args;
 use serde_json::{Value, json};
@@ -73,6 +74,7 @@ fn create(path: &Path, content: &[u8]) -> Result<()> {
     let mut file = tempfile::NamedTempFile::new_in(path.parent().unwrap_or(&path))?;
     file.write_all(content)?;
     file.persist_noclobber(&path)?;
+    files::own_like_folder(&path);
     Ok(())
 }
 

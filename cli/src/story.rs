@@ -7,6 +7,7 @@ use anyhow::{Context as _, Result, bail, ensure};
 use balsa_cluster::connect::access::Access;
 use balsa_cluster::definition::layout::Layout;
 use balsa_cluster::state::select::Flags;
+use balsa_cluster::support::files;
 use balsa_cluster::support::runtime;
 use balsa_explain::name::Named;
 use balsa_explain::story::{Filter, Story};
@@ -87,7 +88,9 @@ impl<'a> Subject<'a> {
 }
 
 fn save(story: &Story, page: &Path) -> Result<()> {
-    std::fs::write(page, story.html()?).with_context(|| format!("{}", page.display()))
+    std::fs::write(page, story.html()?).with_context(|| format!("{}", page.display()))?;
+    files::own_tree_like_folder(page);
+    Ok(())
 }
 
 /// Writes the story of a pod (`namespace/name`) as a page.

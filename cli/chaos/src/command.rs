@@ -1,11 +1,12 @@
 //! The command lines of `chaos` and `fault`.
 
-use std::fs::{self, File};
+use std::fs::File;
 use std::path::Path;
 use std::process::ExitCode;
 
 use anyhow::{Context as _, Result, anyhow, bail, ensure};
 use balsa_checks::Verdict;
+use balsa_cluster::support::files;
 use clap::{Args, Subcommand};
 use tokio::runtime::Runtime;
 
@@ -116,14 +117,15 @@ pub struct Explainer<'a> {
 /// Held for as long as experiments run.
 fn lock(cluster: &Cluster) -> Result<File> {
     let path = cluster.folder().join("lock");
-    let file = fs::create_dir_all(cluster.folder()).and_then(|()| File::create(&path));
+    let file = files::create_folder(&cluster.folder()).and_then(|()| File::create(&path));
     let file = file.with_context(|| format!("cannot create {}", path.display()))?;
+    files::own_like_folder(&path);
     ensure!(file.try_lock().is_ok(), "another chaos run is using cluster {:?}: wait for its end", cluster.site.name);
     Ok(file)
 }
 
 fn check_room(folder: &Path) -> Result<()> {
-    fs::create_dir_all(folder).with_context(|| format!("cannot create {}", folder.display()))?;
+    files::create_folder(folder).with_context(|| format!("cannot create {}", folder.display()))?;
     let disk = nix::sys::statvfs::statvfs(folder)?;
     let free = disk.blocks_available() * disk.fragment_size();
     ensure!(

@@ -10,6 +10,7 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, Result, anyhow};
 use balsa_cluster::shell_word;
+use balsa_cluster::support::files;
 use balsa_process::ports::free_ports;
 use balsa_process::tls::TlsFiles;
 use balsa_process::{service, telemetry};
@@ -90,7 +91,7 @@ fn script(folder: &Path, name: &str, command: &str) -> Result<()> {
         if fs::read_to_string(folder.join(name)).is_ok_and(|found| found == text) {
             return Ok(());
         }
-        fs::create_dir_all(folder)?;
+        files::create_folder(folder)?;
         let mut file = tempfile::Builder::new().permissions(Permissions::from_mode(0o755)).tempfile_in(folder)?;
         file.write_all(text.as_bytes())?;
         Ok(file.into_temp_path().persist(folder.join(name))?)

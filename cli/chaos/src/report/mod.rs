@@ -15,6 +15,7 @@ use anyhow::{Context as _, Result};
 use balsa_checks::history::export;
 use balsa_checks::record::{Micros, Record};
 use balsa_checks::{Counterexample, Finding, Problem, Verdict, seconds};
+use balsa_cluster::support::files;
 use bollard::models::SystemInfo;
 use serde::Serialize;
 
@@ -178,7 +179,7 @@ impl Report {
 
     /// Writes all files; returns the page's path.
     pub fn save(&mut self, folder: &Path, source: &str, story: impl Fn(&str, &Path) -> Result<()>) -> Result<PathBuf> {
-        std::fs::create_dir_all(folder).with_context(|| format!("cannot create {}", folder.display()))?;
+        files::create_folder(folder).with_context(|| format!("cannot create {}", folder.display()))?;
         for pod in self.pods_concerned() {
             let file = format!("story-{}.html", pod.replace('/', "_"));
             match story(&pod, &folder.join(&file)) {
@@ -228,7 +229,9 @@ impl Report {
 }
 
 pub fn write(path: &Path, content: &str) -> Result<()> {
-    std::fs::write(path, content).with_context(|| format!("cannot write {}", path.display()))
+    std::fs::write(path, content).with_context(|| format!("cannot write {}", path.display()))?;
+    files::own_tree_like_folder(path);
+    Ok(())
 }
 
 /// Text for HTML and XML, in content and in attributes with double quotes.

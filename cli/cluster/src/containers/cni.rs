@@ -11,6 +11,7 @@ use anyhow::{Context as _, Result, anyhow};
 
 use crate::definition::layout::{Layout, STATE};
 use crate::support::archive::Builder;
+use crate::support::files;
 
 const CONF: &str = "/etc/cni/net.d";
 /// In the agent's container this holds the image's plugins, so the node's copy is not mounted over it.
@@ -49,7 +50,7 @@ pub fn install(layout: &Layout) -> Result<()> {
     let state = &layout.state;
     for node in layout.node_names() {
         for folder in MOUNTED.iter().chain([&BIN]).map(|path| state.join(own(&node, path))) {
-            fs::create_dir_all(&folder).with_context(|| format!("{}", folder.display()))?;
+            files::create_folder(&folder).with_context(|| format!("{}", folder.display()))?;
         }
         for (from, to) in [(dir.join("bin"), BIN), (dir.clone(), CONF)] {
             mirror(&from, &state.join(own(&node, to))).with_context(|| format!("copying {} to {node}", from.display()))?;
@@ -73,7 +74,7 @@ pub fn archive(dir: &Path, path: &str) -> Result<Vec<u8>> {
 
 /// Sorted: the first by name is the one in force, and no other may be there before it.
 fn files_in(dir: &Path) -> Result<Vec<PathBuf>> {
-    Ok(crate::support::files::names(dir)?.into_iter().map(PathBuf::from).filter(|name| dir.join(name).is_file()).collect())
+    Ok(files::names(dir)?.into_iter().map(PathBuf::from).filter(|name| dir.join(name).is_file()).collect())
 }
 
 /// Copies the files of `from`, each in one step because an agent may be reading, and removes earlier copies that it lacks.
@@ -90,7 +91,7 @@ fn mirror(from: &Path, to: &Path) -> Result<()> {
             fs::remove_file(to.join(name))?;
         }
     }
-    Ok(fs::write(to.join(COPIED), serde_json::to_vec(&names)?)?)
+    files::replace(&to.join(COPIED), &serde_json::to_string(&names)?, 0o644)
 }
 
 #[cfg(test)]

@@ -15,6 +15,7 @@ use balsa_process::tls::{TlsFiles, TlsIdentity};
 
 use crate::definition::layout::Layout;
 use crate::definition::machine::AGENT;
+use crate::support::files;
 
 fn actor(user: impl Into<String>, groups: &[&str]) -> Actor {
     Actor { user: user.into(), groups: groups.iter().map(|&group| group.to_owned()).collect() }
@@ -68,7 +69,9 @@ pub fn make(layout: &Layout) -> Result<TlsFiles> {
         }
     }
     crate::disk::page_link::make_token(layout)?;
-    issue_admin(&authority, &folder)
+    let admin = issue_admin(&authority, &folder);
+    files::own_tree_like_folder(&folder);
+    admin
 }
 
 pub(crate) fn read(path: &Path) -> Result<String> {
@@ -77,11 +80,7 @@ pub(crate) fn read(path: &Path) -> Result<String> {
 
 /// Writes keys and certificates that come from elsewhere, by their paths below `pki`.
 pub fn write_keys(state: &Path, files: &BTreeMap<String, String>) -> Result<()> {
-    files.iter().try_for_each(|(name, text)| {
-        let path = state.join("pki").join(name);
-        fs::create_dir_all(path.parent().unwrap_or(state))?;
-        Ok(write_private(&path, text)?)
-    })
+    files.iter().try_for_each(|(name, text)| files::replace(&state.join("pki").join(name), text, 0o600))
 }
 
 /// The addresses that the engine may give to an API server, and so to the endpoints of the Service `kubernetes`, which Prometheus

@@ -8,12 +8,13 @@ use anyhow::{Context as _, Result, anyhow, bail, ensure};
 use nix::sys::statvfs::statvfs;
 
 /// Free space that a new cluster needs, bytes.
-const ROOM: u64 = 1 << 30;
+pub const ROOM: u64 = 1 << 30;
 
 /// Makes the folder and refuses one that would fail later, with the reason.
 pub fn check(folder: &Path) -> Result<()> {
     let shown = folder.display();
-    fs::create_dir_all(folder).with_context(|| format!("cannot create {shown}: choose another folder with --state"))?;
+    crate::support::files::create_folder(folder)
+        .with_context(|| format!("cannot create {shown}: choose another folder with --state"))?;
     let probe = folder.join(format!(".probe-{}", std::process::id()));
     let mode = write_private(&probe);
     fs::remove_file(&probe).ok();
@@ -24,10 +25,15 @@ pub fn check(folder: &Path) -> Result<()> {
     check_room(folder).map_err(|error| anyhow!("{error:#} at {shown}: free space, or choose another folder with --state"))
 }
 
+/// The free space of a folder's file system.
+pub fn free_bytes(folder: &Path) -> Result<u64> {
+    let space = statvfs(folder)?;
+    Ok(space.blocks_available().saturating_mul(space.fragment_size()))
+}
+
 /// Refuses a file system that is too full.
 pub fn check_room(folder: &Path) -> Result<()> {
-    let space = statvfs(folder)?;
-    let free = space.blocks_available().saturating_mul(space.fragment_size());
+    let free = free_bytes(folder)?;
     ensure!(free >= ROOM, "a cluster needs {} MB, and only {} are free", ROOM >> 20, free >> 20);
     Ok(())
 }

@@ -8,7 +8,7 @@ use std::io::Read as _;
 use std::path::{Component, Path};
 
 use anyhow::{Context as _, Result, ensure};
-use balsa_process::pki::{is_in_last_third, write_private};
+use balsa_process::pki::is_in_last_third;
 use bollard::errors::Error as EngineError;
 use bollard::models::{HostConfig, Volume, VolumeCreateRequest};
 use bollard::query_parameters::{DownloadFromContainerOptionsBuilder, ListVolumesOptionsBuilder, RemoveVolumeOptions};
@@ -157,8 +157,7 @@ fn unpack(archive: &[u8], local: &Path) -> Result<()> {
             let (path, mut text) = (local.join(name), String::new());
             entry.read_to_string(&mut text)?;
             if fs::read_to_string(&path).ok().as_ref() != Some(&text) {
-                fs::create_dir_all(path.parent().unwrap_or(local))?;
-                write_private(&path, &text)?;
+                files::replace(&path, &text, 0o600)?;
             }
         }
     }

@@ -5,6 +5,9 @@ use std::io::{ErrorKind, Result};
 use std::os::unix::fs::{MetadataExt as _, lchown};
 use std::path::{Component, Path, PathBuf};
 
+use anyhow::Context as _;
+use balsa_process::pki::replace_file;
+
 /// An absolute path without links, `.` and `..`. Its end need not exist.
 pub fn resolve(path: &Path) -> PathBuf {
     let mut resolved = PathBuf::new();
@@ -32,9 +35,30 @@ pub fn names(folder: &Path) -> Result<Vec<String>> {
 
 /// Gives a new file to the owner of its folder, so that `sudo -E` leaves nothing of root's in a user's home. Only root can.
 pub fn own_like_folder(path: &Path) {
-    if let Some(folder) = path.parent().and_then(|folder| fs::metadata(folder).ok()) {
+    if let Some(folder) = std::path::absolute(path).ok().and_then(|path| fs::metadata(path.parent()?).ok()) {
         lchown(path, Some(folder.uid()), Some(folder.gid())).ok();
     }
+}
+
+/// [`own_like_folder`] for all that root has written at or below a path. It must hold no files of pods.
+pub fn own_tree_like_folder(path: &Path) {
+    let Ok(found) = fs::symlink_metadata(path) else { return };
+    // A file with a second name may be one of root's own.
+    if found.uid() == 0 && (found.is_dir() || (found.is_file() && found.nlink() == 1)) {
+        own_like_folder(path);
+    }
+    if found.is_dir() {
+        names(path).unwrap_or_default().iter().for_each(|name| own_tree_like_folder(&path.join(name)));
+    }
+}
+
+/// Writes a file whole or not at all. It and any new folders above it are owned like the folder that holds them.
+pub fn replace(path: &Path, text: &str, mode: u32) -> anyhow::Result<()> {
+    let folder = path.parent().unwrap_or(path);
+    create_folder(folder).with_context(|| format!("cannot create {}", folder.display()))?;
+    replace_file(path, text, mode)?;
+    own_like_folder(path);
+    Ok(())
 }
 
 /// Makes a folder and those above it, each owned like the one that holds it.
