@@ -11,13 +11,14 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, anyhow, bail, ensure};
 use balsa_api::decode::{to_yaml, yaml};
-use balsa_process::pki::{is_issued_by_balsa, write_private};
+use balsa_process::pki::is_issued_by_balsa;
 use balsa_process::tls::TlsFiles;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use serde_json::{Value, json};
 
 use crate::definition::layout::Layout;
+use crate::definition::settings::MAX_APISERVERS;
 use crate::support::files;
 
 /// The lists of a kubeconfig, each with the key of an entry's content.
@@ -123,27 +124,68 @@ fn take_out(config: &mut Value, name: &str) {
 
 /// Writes a kubeconfig with a context per apiserver, the first one current.
 pub fn write_to(path: &Path, layout: &Layout, admin: &TlsFiles) -> Result<()> {
-    Ok(write_private(path, &text(layout, admin)?)?)
+    files::replace(path, &text(layout, admin)?, 0o600)
+}
+
+/// The names of a cluster's contexts in its own kubeconfig, by API server.
+fn own_names(cluster: &str) -> impl Iterator<Item = String> {
+    std::iter::once(cluster.to_owned()).chain((2..=MAX_APISERVERS).map(move |number| format!("{cluster}-{number}")))
+}
+
+/// The name and the entries of each of these contexts.
+fn own_contexts(layout: &Layout, admin: &TlsFiles) -> Result<Vec<(String, [Value; 3])>> {
+    let all = own_names(&layout.cluster).zip(servers(layout));
+    all.map(|(name, server)| Ok((name.clone(), contents(&name, &server, admin)?))).collect()
 }
 
 /// What [`write_to`] writes.
 pub fn text(layout: &Layout, admin: &TlsFiles) -> Result<String> {
     let mut config = empty();
-    for (index, server) in servers(layout).iter().enumerate() {
-        let name = if index == 0 { layout.cluster.clone() } else { format!("{}-{}", layout.cluster, index + 1) };
-        put(&mut config, &name, contents(&name, server, admin)?);
+    for (name, contents) in own_contexts(layout, admin)? {
+        put(&mut config, &name, contents);
     }
     select(&mut config, &layout.cluster);
     to_yaml(&config).context("cannot write YAML")
 }
 
-/// Writes the cluster's own kubeconfig. If the user has added entries to it, they stay.
+/// Writes the cluster's own kubeconfig. Entries that the user or another cluster's `up` has added to it stay.
 pub fn write_own(layout: &Layout, admin: &TlsFiles) -> Result<()> {
-    let path = layout.kubeconfig();
-    if read(&path).is_ok_and(|config| config != empty()) && !is_generated(&path) {
-        return merge_into(&[path], layout, admin).map(drop);
+    if let Err(error) = follow_authority(&users_files(), layout, admin) {
+        eprintln!("the context {:?} in your kubeconfig still has the cluster's former keys: {error:#}", layout.cluster);
     }
-    write_to(&path, layout, admin)
+    let path = layout.kubeconfig();
+    if !read(&path).is_ok_and(|config| config != empty()) || is_generated(&path, &layout.cluster) {
+        return write_to(&path, layout, admin);
+    }
+    let contexts = own_contexts(layout, admin)?;
+    let update = |config: &mut Value| {
+        if named(config, &layout.cluster)[2].is_none() {
+            select(config, &layout.cluster);
+        }
+        for (name, contents) in contexts {
+            if may_replace(config, &name) {
+                put(config, &name, contents);
+            }
+        }
+    };
+    edit(&path, update).with_context(|| path.display().to_string())
+}
+
+/// If the cluster has another CA than its own kubeconfig, as after a restore, updates its contexts in `paths` that have the former.
+fn follow_authority(paths: &[PathBuf], layout: &Layout, admin: &TlsFiles) -> Result<()> {
+    let name = &layout.cluster;
+    let authority_in = |path: &Path| Some(named(&read(path).ok()?, name)[0]?["certificate-authority-data"].as_str()?.to_owned());
+    let former = authority_in(&layout.kubeconfig());
+    if former.is_none() || former == authority(&layout.state) {
+        return Ok(());
+    }
+    let contents = contents(name, servers(layout).first().context("the cluster has no API server")?, admin)?;
+    for path in paths {
+        if authority_in(path) == former && read(path).is_ok_and(|config| may_replace(&config, name)) {
+            edit(path, |config| put(config, name, contents.clone())).with_context(|| path.display().to_string())?;
+        }
+    }
+    Ok(())
 }
 
 /// The cluster's own kubeconfig, and the user's. The cluster is up whatever becomes of that, so a failure there is only noted.
@@ -159,11 +201,12 @@ pub fn write_all(layout: &Layout, no_merge: bool) -> Result<String> {
     })
 }
 
-/// Whether a file has nothing but entries of Balsa clusters.
-pub fn is_generated(path: &Path) -> bool {
+/// Whether a file has nothing but the entries of the cluster with this name.
+pub fn is_generated(path: &Path, cluster: &str) -> bool {
     read(path).is_ok_and(|config| {
         let mut names = LISTS.iter().flat_map(|(list, _)| entries(&config, list)).filter_map(|entry| entry["name"].as_str());
-        !entries(&config, "clusters").is_empty() && names.all(|name| may_replace(&config, name))
+        !entries(&config, "clusters").is_empty()
+            && names.all(|name| own_names(cluster).any(|own| own == name) && may_replace(&config, name))
     })
 }
 
@@ -276,7 +319,7 @@ pub fn remove_from(paths: &[PathBuf], layout: &Layout) -> Result<()> {
     let is_this = |entry: &Value| {
         (entry["name"] == *name || is_misspelled(entry, name)) && entry["cluster"]["certificate-authority-data"] == authority
     };
-    for path in paths.iter().filter(|path| files::resolve(path) != layout.kubeconfig() || !is_generated(path)) {
+    for path in paths.iter().filter(|path| files::resolve(path) != layout.kubeconfig() || !is_generated(path, name)) {
         if read(path).is_ok_and(|config| entries(&config, "clusters").iter().any(is_this) && may_replace(&config, name)) {
             edit(path, |config| take_out(config, name)).with_context(|| path.display().to_string())?;
         }

@@ -110,3 +110,48 @@ fn kubectls_lock_is_respected_and_one_that_we_left_behind_is_not() {
     scene.merge(&paths).unwrap();
     assert!(!lock.exists());
 }
+
+#[test]
+fn a_clone_and_its_source_leave_each_others_entries() {
+    let source = Scene::new("a");
+    let clone = Layout { cluster: "b".into(), state: source.home.path().join("clone"), api_port: 6543, ..Layout::default() };
+    fs::create_dir(&clone.state).unwrap();
+    symlink("../state/pki", clone.state.join("pki")).unwrap();
+    write_own(&source.layout, &source.admin).unwrap();
+    // The second is in use after the `export` that `up` suggests.
+    for paths in [source.file("config", USERS), [source.layout.kubeconfig()]] {
+        let entries_of = |layout: &Layout| json!(named(&read(&paths[0]).unwrap(), &layout.cluster));
+        for (stays, goes) in [(&source.layout, &clone), (&clone, &source.layout)] {
+            merge_into(&paths, stays, &source.admin).unwrap();
+            let before = entries_of(stays);
+            write_own(goes, &source.admin).unwrap();
+            merge_into(&paths, goes, &source.admin).unwrap();
+            remove_from(&paths, goes).unwrap();
+            assert_eq!(entries_of(stays), before);
+            assert_eq!(entries_of(goes), json!([null, null, null]));
+            assert!(!is_generated(&paths[0], &goes.cluster), "a wipe would delete the file");
+        }
+    }
+}
+
+#[test]
+fn a_merged_context_follows_a_changed_ca() {
+    let scene = Scene::new("balsa");
+    let paths = ["merged", "namesake", "without"].map(|name| scene.file(name, USERS)).concat();
+    write_own(&scene.layout, &scene.admin).unwrap();
+    scene.merge(&paths[..1]).unwrap();
+    edit(&paths[0], |config| select(config, "work")).unwrap();
+    Scene::new("balsa").merge(&paths[1..2]).unwrap();
+    let others = || [1, 2].map(|index| fs::read(&paths[index]).unwrap());
+    let before = others();
+
+    fs::remove_dir_all(scene.layout.state.join("pki")).unwrap();
+    fs::rename(Scene::new("balsa").layout.state.join("pki"), scene.layout.state.join("pki")).unwrap();
+    follow_authority(&paths, &scene.layout, &scene.admin).unwrap();
+    let config = read(&paths[0]).unwrap();
+    let [cluster, user, _] = named(&config, "balsa").map(Option::unwrap);
+    assert_eq!(cluster["certificate-authority-data"], encoded(&scene.admin.ca).unwrap());
+    assert_eq!(user["client-key-data"], encoded(&scene.admin.key).unwrap());
+    assert_eq!(config["current-context"], "work");
+    assert_eq!(others(), before);
+}
