@@ -65,6 +65,10 @@ pub fn of_data(config: &Config) -> anyhow::Result<Option<Identity>> {
     if known.is_some() || !config.data_dir.join("STATE").exists() {
         return Ok(known);
     }
+    // The flags of a member that has joined give neither its id nor the cluster's.
+    if config.initial_cluster_state == config::ClusterState::Existing && config.data_dir.join(disk::format::FILE).exists() {
+        return Err(Cause::DamagedData.fault(format!("{} is missing", config.data_dir.join(FILE).display())).into());
+    }
     // With data, but from before this file was written: it is a founding member.
     let identity = of_flags(config)?;
     write(&config.data_dir, &identity)?;

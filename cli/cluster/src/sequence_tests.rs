@@ -1,7 +1,10 @@
-//! Random sequences of `up`, `down`, `down --wipe` and Compose, with kills, run by the real plans on a model of a machine.
+//! Random sequences of `up`, `down`, `down --wipe`, `snapshot` and Compose, with kills, damage and recovery,
+//! run by the real plans on a model of a machine.
 //!
 //! The model's stores are naive: an empty one bootstraps or joins as it is told, without asking its peers. So the plans alone
 //! have to keep every cluster in one Raft group, with all its writes and volumes, and leave the user's things alone.
+
+mod snapshot_tests;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
@@ -14,12 +17,14 @@ use crate::definition::layout::{Layout, number_of};
 use crate::definition::owner::{CLUSTER, Container, PROJECT, SERVICE, STATE};
 use crate::definition::settings::Settings;
 use crate::disk::folder::{Content, Saved, Store};
+use crate::disk::stores::Source;
 use crate::plan::folder_choice::{Known, locate};
+use crate::plan::repair::Repair;
 use crate::plan::store_members::{self, Change, Member, Observed};
 use crate::plan::{self, Facts, Step, Stores};
 
 const SEQUENCES: u64 = 10_000;
-const COMMANDS: usize = 14;
+const COMMANDS: usize = 18;
 const USERS_FOLDER: &str = "/project";
 const USERS_PORT: u16 = 6543;
 
@@ -38,16 +43,27 @@ struct Folder {
     voters: Option<u8>,
     /// By store: the group of its data, and how many writes it has.
     data: BTreeMap<u8, (u64, u32)>,
+    /// The stores that cannot start from their data.
+    damaged: BTreeSet<u8>,
+    /// The writes of a new group that has yet to replace the stores.
+    recovered: Option<u32>,
+    /// Whether most stores were lost, so that a plain `up` has to refuse.
+    needs_recovery: bool,
     groups: BTreeMap<u64, Group>,
     volumes: BTreeSet<u8>,
     cordoned: BTreeSet<u8>,
     /// What clients were told is written; unlike the above, no step can see it.
     acknowledged: u32,
+    /// The state that a killed restore was switching to.
+    switching: Option<Box<Folder>>,
+    /// What `snapshot undo` brings back.
+    previous: Option<Box<Folder>>,
 }
 
 struct Machine {
     folders: BTreeMap<PathBuf, Folder>,
     containers: Vec<Container>,
+    snapshots: BTreeMap<u8, Folder>,
     /// Effects until the running command is killed.
     fuel: usize,
     rng: StdRng,
@@ -93,6 +109,15 @@ impl Machine {
             has_record: true,
             stores: folder.data.iter().map(|(number, (id, _))| (*number, store(*id))).collect(),
             voters: folder.voters,
+            damaged: folder.damaged.iter().map(|number| (*number, String::new())).collect(),
+            revisions: folder
+                .data
+                .iter()
+                .filter(|(number, _)| !folder.damaged.contains(number))
+                .map(|(number, (_, writes))| (*number, i64::from(*writes) + 1))
+                .collect(),
+            is_interrupted: folder.switching.is_some(),
+            is_recovering: folder.recovered.is_some(),
             volumes: folder.volumes.iter().map(|node| (*node, PathBuf::from("volume"))).collect(),
             ..Saved::default()
         }))
@@ -175,6 +200,10 @@ impl Machine {
         self.containers.retain(|container| container.name != name);
         self.containers.push(Container { name, labels, ports, runs: true, ..Container::default() });
         let folder = self.folder(layout);
+        assert!(
+            store.is_none_or(|number| !folder.damaged.contains(&number) && folder.recovered.is_none()),
+            "{service} starts on bad data"
+        );
         let Some(number) = store.filter(|number| !folder.data.contains_key(number)) else { return Ok(()) };
         let id = if bootstraps { u64::from(layout.stores) } else { *folder.groups.keys().next().expect("a group to join") };
         let members = (1..=layout.stores).map(|number| (number, (false, false))).collect();
@@ -245,6 +274,45 @@ impl Machine {
         self.seen.insert(kind);
     }
 
+    fn set_aside(&mut self, layout: &Layout, number: u8) -> Result<(), Killed> {
+        self.effect()?;
+        assert!(!self.running_stores(layout).contains(&number), "the data of a running store is moved");
+        let folder = self.folder(layout);
+        folder.data.remove(&number);
+        folder.damaged.remove(&number);
+        Ok(())
+    }
+
+    /// The model's survivors and backups have every write, so a recovery must lose none either.
+    fn found(&mut self, layout: &Layout, source: &Source) {
+        assert!(self.running_stores(layout).is_empty(), "stores run during a recovery");
+        let folder = self.folder(layout);
+        let (writes, kind) = match source {
+            Source::Store(number) => {
+                assert!(
+                    folder.needs_recovery && !folder.damaged.contains(number),
+                    "a needless recovery, or one from damaged data"
+                );
+                (folder.data[number].1, "recover")
+            }
+            Source::Backup(_) => (folder.acknowledged, "restore store"),
+        };
+        folder.recovered = Some(writes);
+        folder.needs_recovery = false;
+        self.seen.insert(kind);
+    }
+
+    fn switch_stores(&mut self, layout: &Layout) -> Result<(), Killed> {
+        (1..=5).try_for_each(|number| self.set_aside(layout, number))?;
+        self.folder(layout).voters = Some(1);
+        self.effect()?;
+        let id = self.rng.random();
+        let folder = self.folder(layout);
+        folder.data.insert(1, (id, folder.recovered.take().expect("a new group")));
+        folder.groups = [(id, Group { members: [(1, (false, false))].into(), founders: 1, leader: 1 })].into();
+        Ok(())
+    }
+
     fn wipe(&mut self, layout: &Layout) -> Result<(), Killed> {
         *self.folder(layout) = Folder { deleting: Some(layout.cluster.clone()), ..Folder::default() };
         self.effect()?;
@@ -271,6 +339,14 @@ impl Machine {
                 Step::Stop => self.remove_containers(layout, |_| true)?,
                 Step::RemoveLeftovers => self.containers.retain(|container| container.folder().as_ref() != Some(&layout.state)),
                 Step::SetAside(_) => panic!("a cluster is split"),
+                Step::SetDamagedAside(stores) => {
+                    assert!(self.leading_group(layout).is_some(), "data is set aside without a quorum");
+                    stores.iter().try_for_each(|number| self.set_aside(layout, *number))?;
+                    self.seen.insert("rebuild");
+                }
+                Step::SetHistoryAside => panic!("a sound history is set aside"),
+                Step::Found(source) => self.found(layout, source),
+                Step::SwitchStores => self.switch_stores(layout)?,
                 Step::Wipe => self.wipe(layout)?,
             }
         }
@@ -281,9 +357,9 @@ impl Machine {
         self.rng.random_bool(0.4).then(|| values.choose(&mut self.rng).unwrap().clone())
     }
 
-    fn up(&mut self, facts: &Facts, flags: &Settings) -> Result<(), String> {
+    fn up(&mut self, facts: &Facts, flags: &Settings, repair: Option<&Repair>) -> Result<(), String> {
         let is_free = |port| !facts.containers.iter().any(|container| container.ports.contains(&port));
-        let up = plan::up(facts, flags, None, &is_free).map_err(|refusal| refusal.to_string())?;
+        let up = plan::up(facts, flags, repair, &is_free).map_err(|refusal| refusal.to_string())?;
         if facts.content.is_cluster() {
             assert_eq!(
                 up.layout,
@@ -313,17 +389,28 @@ impl Machine {
         self.log(format_args!("  killed: {}", started.is_err()));
     }
 
-    /// Deletes the folder of one store of a stopped cluster that is sound and has several.
-    fn lose_a_store(&mut self, layout: &Layout) {
-        let lost = self.rng.random_range(1..=3);
+    /// Deletes or damages the data of some stores, but not all, of a stopped cluster that is sound.
+    fn lose_stores(&mut self, layout: &Layout) {
         let is_stopped = self.running_stores(layout).is_empty();
         let Some(folder) = self.folders.get_mut(&layout.state).filter(|_| is_stopped) else { return };
         let has_learners = folder.groups.values().flat_map(|group| group.members.values()).any(|(learner, _)| *learner);
-        let is_settled = !has_learners && folder.groups.values().all(|group| group.members.keys().eq(folder.data.keys()));
+        let is_settled = !has_learners
+            && folder.damaged.is_empty()
+            && folder.recovered.is_none()
+            && folder.groups.values().all(|group| group.members.keys().eq(folder.data.keys()));
         let is_current = folder.data.values().all(|(_, writes)| *writes == folder.acknowledged);
         if is_settled && is_current && folder.voters.is_some_and(|voters| voters >= 3 && folder.data.len() == usize::from(voters))
         {
-            folder.data.remove(&lost);
+            let all = Vec::from_iter(folder.data.keys().copied());
+            let count = self.rng.random_range(1..all.len());
+            for lost in all.sample(&mut self.rng, count) {
+                if self.rng.random() {
+                    folder.data.remove(lost);
+                } else {
+                    folder.damaged.insert(*lost);
+                }
+            }
+            folder.needs_recovery = count > all.len() / 2;
             self.seen.insert("lost store");
         }
     }
@@ -332,18 +419,24 @@ impl Machine {
         let name = self.maybe(&["shop", "2026"]).unwrap_or("balsa");
         let state = self.maybe(&["/a", "/a", "/home/balsa", USERS_FOLDER].map(PathBuf::from)).filter(|_| self.rng.random());
         self.fuel = if self.rng.random_bool(0.4) { self.rng.random_range(0..45) } else { usize::MAX };
-        let (verb, before) = (self.rng.random_range(0..20), self.folders.clone());
+        let (verb, before) = (self.rng.random_range(0..28), self.folders.clone());
         self.log(format_args!("verb {verb} of {name} in {state:?}, fuel {}", self.fuel));
         let Some(facts) = self.facts(name, state.as_ref(), verb == 0) else { return };
+        if verb > 8 && facts.saved().is_some_and(|saved| saved.is_interrupted) {
+            assert!(plan::up(&facts, &Settings::default(), None, &|_| true).is_err(), "a cluster starts on half a state");
+            self.seen.insert("finish switch");
+            return self.finish_switch(&facts.folder);
+        }
         let layout = facts.layout();
         match verb {
+            20.. => self.snapshot_command(&facts),
             0..=4 => drop(plan::down(&facts, verb == 0).map(|steps| self.run(&layout, &steps).is_ok())),
             5 | 6 => self.compose(&Layout {
                 in_volume: false,
                 state: state.unwrap_or_else(|| "/home/balsa".into()),
                 ..crate::compose::default_layout()
             }),
-            7 | 8 => self.lose_a_store(&layout),
+            7 | 8 => self.lose_stores(&layout),
             _ => {
                 let flags = Settings {
                     stores: self.maybe(&[1, 3, 5]),
@@ -354,13 +447,17 @@ impl Machine {
                     dual_stack: self.maybe(&[true, false]).filter(|_| self.rng.random_bool(0.2)),
                     ..Settings::default()
                 };
-                let result = self.up(&facts, &flags);
+                let source = self.maybe(&[Source::Store(1), Source::Store(2), Source::Store(3), Source::Backup("file".into())]);
+                let repair = source.filter(|_| self.rng.random()).map(Repair::Recover);
+                let result = self.up(&facts, &flags, repair.as_ref());
                 self.log(format_args!("  {result:?}"));
             }
         }
         for (path, old) in before.iter().filter(|(path, old)| old.acknowledged > 0 && !(verb == 0 && **path == facts.folder)) {
             let now = self.folders.get(path).expect("a cluster is deleted without its own `down --wipe`");
-            assert!(now.acknowledged >= old.acknowledged && now.volumes == old.volumes);
+            let is_kept = |now: &Folder| now.acknowledged >= old.acknowledged && now.volumes == old.volumes;
+            let can_be_undone = now.switching.as_deref().unwrap_or(now).previous.as_deref().is_some_and(is_kept);
+            assert!(is_kept(now) || (verb >= 20 && *path == facts.folder && can_be_undone));
         }
     }
 
@@ -379,13 +476,20 @@ impl Machine {
         }
     }
 
-    /// Whatever happened, `down` and a plain `up` bring every cluster back, and the next write finds all earlier ones.
+    /// Whatever happened, `down` and `up`, with the flag that a refusal names, bring every cluster back with all its writes.
     fn recover(&mut self) {
         self.fuel = usize::MAX;
         for layout in self.folders.values().filter_map(|folder| folder.record.clone()).collect::<Vec<_>>() {
             self.containers = vec![users_container()];
+            self.finish_switch(&layout.state);
             let facts = self.facts(&layout.cluster, Some(&layout.state), false).unwrap();
-            self.up(&facts, &Settings::default()).unwrap();
+            let plain = self.up(&facts, &Settings::default(), None);
+            assert_eq!(plain.is_err(), self.folder(&layout).needs_recovery, "{plain:?}");
+            if let Err(refusal) = plain {
+                let named =
+                    (1..=5).find(|number| refusal.contains(&format!("--recover-from store{number}"))).expect("a survivor");
+                self.up(&facts, &Settings::default(), Some(&Repair::Recover(Source::Store(named)))).unwrap();
+            }
             self.work(&layout);
         }
     }
@@ -394,7 +498,7 @@ impl Machine {
 /// Returns what has happened in it.
 fn sequence(seed: u64, prints: bool) -> BTreeSet<&'static str> {
     let (folders, containers, rng) = (BTreeMap::new(), vec![users_container()], StdRng::seed_from_u64(seed));
-    let mut machine = Machine { folders, containers, fuel: 0, rng, prints, seen: BTreeSet::new() };
+    let mut machine = Machine { folders, containers, snapshots: BTreeMap::new(), fuel: 0, rng, prints, seen: BTreeSet::new() };
     for _ in 0..COMMANDS {
         machine.command();
         machine.check_and_use();
@@ -413,5 +517,25 @@ fn no_sequence_of_commands_loses_anything() {
             sequence(seed, true)
         }));
     }
-    assert_eq!(seen, ["add", "compose", "drain", "lost store", "move leader", "promote", "remove", "wipe"].into());
+    assert_eq!(
+        seen,
+        [
+            "add",
+            "compose",
+            "drain",
+            "lost store",
+            "move leader",
+            "promote",
+            "rebuild",
+            "recover",
+            "remove",
+            "restore store",
+            "wipe",
+            "restore",
+            "clone",
+            "undo",
+            "finish switch"
+        ]
+        .into()
+    );
 }

@@ -17,6 +17,7 @@ use std::cell::Cell;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, anyhow};
+use balsa_api::cidr::Cidr;
 use bollard::errors::Error as EngineError;
 use bollard::models::{Ipam, IpamConfig, NetworkCreateRequest};
 use bollard::query_parameters::{CreateContainerOptionsBuilder, StopContainerOptionsBuilder};
@@ -39,6 +40,24 @@ const MTU: &str = "com.docker.network.driver.mtu";
 /// Seconds that a process gets to end by itself.
 const GRACE: i32 = 10;
 
+/// An error: the engine cannot give the cluster something that seemed free.
+#[derive(Debug)]
+pub enum Taken {
+    Port { flag: &'static str, port: u16, message: String },
+    Subnet { range: Cidr, message: String },
+}
+
+impl std::fmt::Display for Taken {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        match self {
+            Self::Port { flag, port, message } => {
+                write!(f, "the engine cannot publish port {port}: stop what uses it there, or choose another {flag} ({message})")
+            }
+            Self::Subnet { range, message } => write!(f, "another network has {range}: choose another --node-cidr ({message})"),
+        }
+    }
+}
+
 /// Makes and starts what is missing, replaces what has changed. Returns how many containers were made.
 pub fn start(engine: &Engine, layout: &Layout, stores: &Stores) -> Result<usize> {
     converge(engine, layout, Some(stores), |_| true)
@@ -50,7 +69,7 @@ pub fn set_service(engine: &Engine, layout: &Layout, stores: Option<&Stores>, se
 }
 
 /// The engine finishes the calls of a command that was killed. Where those are in the way, it is looked at again.
-pub(crate) fn retrying<T>(attempt: impl Fn() -> Result<T>) -> Result<T> {
+pub fn retrying<T>(attempt: impl Fn() -> Result<T>) -> Result<T> {
     let deadline = Instant::now() + Duration::from_secs(20);
     let is_conflict = |error: &anyhow::Error| {
         matches!(error.downcast_ref(), Some(EngineError::DockerResponseServerError { status_code: 403 | 404 | 409, .. }))
@@ -83,7 +102,7 @@ fn converge(engine: &Engine, layout: &Layout, stores: Option<&Stores>, includes:
         let mut present = as_present(present::processes(engine, layout)?);
         present.retain(|container| includes(&container.name));
         if layout.machine.is_none() {
-            make_network(engine, layout)?;
+            make_network(engine, layout).map_err(|error| explain_subnet(engine, layout, error))?;
         }
         apply(engine, &wanted, &present)
     })
@@ -97,10 +116,20 @@ fn explain_port(layout: &Layout, error: anyhow::Error) -> anyhow::Error {
         message.split("127.0.0.1:").skip(1).find_map(|rest| rest.split(|c: char| !c.is_ascii_digit()).next()?.parse().ok());
     match layout.flagged_ports().into_iter().find(|(_, port)| Some(*port) == named) {
         Some((flag, port)) => {
-            anyhow!("the engine cannot publish port {port}: stop what uses it there, or choose another {flag} ({message})")
+            anyhow!(Taken::Port { flag, port, message: message.clone() })
         }
         None => error,
     }
+}
+
+/// Another command may have created a network since the subnet was chosen.
+fn explain_subnet(engine: &Engine, layout: &Layout, error: anyhow::Error) -> anyhow::Error {
+    let Some(range) = layout.node_cidr.as_ref().and_then(|text| text.parse().ok()) else { return error };
+    let networks = present::subnets(engine).unwrap_or_default();
+    if networks.iter().any(|(name, other)| *name != layout.network() && other.overlaps(range)) {
+        return anyhow!(Taken::Subnet { range, message: format!("{error:#}") });
+    }
+    error
 }
 
 fn apply(engine: &Engine, wanted: &[Wanted], present: &[Present]) -> Result<usize> {
@@ -219,7 +248,7 @@ async fn stop_and_remove(api: &bollard::Docker, id: &str) -> Result<(), EngineEr
     force_remove(api, id).await
 }
 
-fn as_present(containers: Vec<Container>) -> Vec<Present> {
+pub fn as_present(containers: Vec<Container>) -> Vec<Present> {
     let present =
         |found: Container| Present { config: found.label(CONFIG).to_owned(), id: found.id, name: found.name, runs: found.runs };
     containers.into_iter().map(present).collect()

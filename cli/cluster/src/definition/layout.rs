@@ -126,9 +126,7 @@ impl Layout {
                 address,
                 node: settings.node_name.unwrap_or_default(),
                 store_endpoints: list(settings.store_endpoints),
-                membership: settings
-                    .membership
-                    .unwrap_or_else(|| Membership { number: Some(FOUNDER), control_planes: [(FOUNDER, address)].into() }),
+                membership: settings.membership.unwrap_or_else(|| Membership::new(Some(FOUNDER), [(FOUNDER, address)].into())),
             }),
         }
     }
@@ -171,7 +169,7 @@ impl Layout {
 
     /// This machine; an error in a cluster on one engine.
     pub fn joined(&self) -> Result<&Machine> {
-        let hint = || format!("`{}` and `{}` create one that is", self.hint("down --wipe"), self.hint("up --advertise ADDRESS"));
+        let hint = || format!("`{}` creates one that is", Self::default().hint("up --advertise ADDRESS --cluster NAME"));
         self.machine.as_ref().ok_or_else(|| anyhow!("the cluster {:?} is not open to other machines: {}", self.cluster, hint()))
     }
 

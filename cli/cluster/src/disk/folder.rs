@@ -5,14 +5,15 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, Result, ensure};
-use balsa_process::pki::{is_issued_by_balsa, replace_file};
+use balsa_process::pki::is_issued_by_balsa;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use crate::definition::adopt::{self, Services};
 use crate::definition::layout::{Layout, number_of};
 use crate::definition::settings::{MAX_STORES, Settings};
-use crate::support::files::names;
+use crate::disk::switch;
+use crate::support::files::{self, names};
 
 /// The record.
 pub const RECORD: &str = "cluster.yaml";
@@ -28,6 +29,8 @@ pub const SHARED_MARK: &str = "shared/.balsa";
 pub const COPY_MARK: &str = ".in-volume";
 /// In a volume: what `docker compose run balsa` writes where the engine does not see the clone.
 pub const FILES: &str = "balsa-files";
+/// The extension of a store's folder that is complete, and has yet to replace the data of all stores.
+pub const RECOVERED: &str = "recovered";
 /// How every Compose file of ours begins.
 pub const COMPOSE_HEAD: &str = "# A Balsa cluster on one machine";
 
@@ -56,6 +59,16 @@ pub struct Saved {
     pub needs: Vec<String>,
     /// The stores that have data, by number.
     pub stores: BTreeMap<u8, Store>,
+    /// What is wrong with each store that has damaged data. [`inspect`] looks only at the file MEMBER; `up` adds the rest.
+    pub damaged: BTreeMap<u8, String>,
+    /// The newest revision of each store that can be read, once `up` has examined them.
+    pub revisions: BTreeMap<u8, i64>,
+    /// Whether the cluster was started before, and even the folders of its stores are gone.
+    pub has_lost_stores: bool,
+    /// See [`RECOVERED`].
+    pub is_recovering: bool,
+    /// Whether the restore of a snapshot has replaced only a part of the state. Then only `settings` is read.
+    pub is_interrupted: bool,
     /// See [`VOTERS`].
     pub voters: Option<u8>,
     /// One folder with a volume's data for each node that has any, by the node's number.
@@ -71,6 +84,16 @@ pub struct Store {
 }
 
 impl Saved {
+    /// Whether any store has data, sound or not.
+    pub fn has_data(&self) -> bool {
+        !self.stores.is_empty() || !self.damaged.is_empty() || self.is_recovering
+    }
+
+    /// Whether the stores' Raft group is known to have had a leader.
+    pub fn is_founded(&self) -> bool {
+        self.voters.is_some() || self.revisions.values().any(|revision| *revision > 1)
+    }
+
     /// Whether this flag is among [`Self::needs`].
     pub fn needs(&self, flag: &str) -> bool {
         self.needs.iter().any(|needed| needed == flag)
@@ -96,6 +119,7 @@ impl Content {
 /// What may be in a folder before its record is written.
 fn is_preliminary(name: &str) -> bool {
     ["lost+found", "dockerd.log", "dockerd.pid", "cluster.yaml.partial", ".deleting.partial", COPY_MARK, FILES].contains(&name)
+        || name == switch::FOLDER
         || name.starts_with(".probe-")
 }
 
@@ -109,6 +133,12 @@ pub fn inspect(folder: &Path, running: impl FnOnce() -> Result<Services>) -> Res
     let entries = names(folder).with_context(|| format!("cannot read {}", folder.display()))?;
     if let Ok(name) = fs::read_to_string(folder.join(DELETING)) {
         return Ok(Content::Deleting(name.trim().to_owned()));
+    }
+    if switch::is_interrupted(folder) {
+        let record = read_record(folder).ok();
+        let has_record = record.is_some();
+        let settings = Settings { state: Some(folder.to_owned()), ..record.unwrap_or_default() };
+        return Ok(Content::Cluster(Box::new(Saved { settings, has_record, is_interrupted: true, ..Saved::default() })));
     }
     let has_authority = fs::read(folder.join("pki/ca.crt")).is_ok_and(|pem| is_issued_by_balsa(&pem));
     let has_members = (1..=MAX_STORES).any(|number| store(folder, number, false).is_ok_and(|store| store.is_some()));
@@ -132,7 +162,16 @@ pub fn inspect(folder: &Path, running: impl FnOnce() -> Result<Services>) -> Res
         let is_other_kind = saved.stores.is_empty() && !stores(folder, !of_etcd)?.is_empty();
         ensure!(!is_other_kind, "{}: the line `etcd` does not fit the stores' data: restore it", folder.join(RECORD).display());
     }
-    if !saved.stores.is_empty() {
+    if saved.settings.etcd.is_none() && !saved.needs("--etcd") {
+        let has_files =
+            |number: &u8| ["MEMBER", "STATE", "log"].iter().any(|name| store_folder(folder, *number).join(name).exists());
+        // Read again, because a store may have started meanwhile. It writes MEMBER first.
+        let unnamed = (1..=MAX_STORES).filter(has_files).filter(|number| matches!(store(folder, *number, false), Ok(None)));
+        saved.damaged = unnamed.map(|number| (number, "its file MEMBER is missing or malformed".to_owned())).collect();
+    }
+    saved.is_recovering = recovered(folder).is_some();
+    saved.has_lost_stores = has_authority && !(1..=MAX_STORES).any(|number| store_folder(folder, number).exists());
+    if saved.has_data() {
         saved.settings.dual_stack = Some(folder.join(DUAL_STACK).exists());
     }
     saved.voters = fs::read_to_string(folder.join(VOTERS)).ok().map(|text| text.trim().parse().unwrap_or(1));
@@ -189,10 +228,16 @@ fn without_record(folder: &Path, running: Services) -> Result<Saved> {
 }
 
 /// The folder that is mounted into a store.
-fn store_folder(folder: &Path, number: u8) -> PathBuf {
+pub fn store_folder(folder: &Path, number: u8) -> PathBuf {
     folder.join(format!("data/store{number}"))
 }
 
+/// The number of the store that has a folder with the extension [`RECOVERED`].
+pub fn recovered(folder: &Path) -> Option<u8> {
+    (1..=MAX_STORES).find(|number| store_folder(folder, *number).with_extension(RECOVERED).exists())
+}
+
+/// `None` also if its file MEMBER is malformed.
 fn store(folder: &Path, number: u8, of_etcd: bool) -> Result<Option<Store>> {
     let own = store_folder(folder, number);
     if of_etcd {
@@ -202,15 +247,12 @@ fn store(folder: &Path, number: u8, of_etcd: bool) -> Result<Option<Store>> {
     if !path.try_exists().with_context(|| format!("cannot read {}", path.display()))? {
         return Ok(None);
     }
-    let read = || {
-        let member: Value = serde_json::from_slice(&fs::read(&path)?)?;
-        let founders = member["members"].as_object().filter(|_| member["begins"] == true).map_or(0, |members| members.len());
-        let cluster_id = member["cluster_id"].as_u64().context("no cluster_id")?;
-        anyhow::Ok(Some(Store { cluster_id, founders: founders.min(usize::from(MAX_STORES)) as u8 }))
-    };
-    read().with_context(|| {
-        format!("cannot read {}: restore it, or move its folder away so that `up` replaces this store", path.display())
-    })
+    let text = fs::read(&path).with_context(|| format!("cannot read {}", path.display()))?;
+    let member: Value = serde_json::from_slice(&text).unwrap_or_default();
+    let founders = member["members"].as_object().filter(|_| member["begins"] == true).map_or(0, |members| members.len());
+    Ok(member["cluster_id"]
+        .as_u64()
+        .map(|cluster_id| Store { cluster_id, founders: founders.min(usize::from(MAX_STORES)) as u8 }))
 }
 
 fn stores(folder: &Path, of_etcd: bool) -> Result<BTreeMap<u8, Store>> {
@@ -233,14 +275,17 @@ pub fn volumes(folder: &Path) -> Result<BTreeMap<u8, PathBuf>> {
     Ok(found)
 }
 
+/// The control-plane machines that a machine's node agent saw last; none if it has not run.
+pub fn control_planes(folder: &Path) -> balsa_api::machines::ControlPlanes {
+    serde_json::from_slice(&fs::read(folder.join("nodes/node1/control-planes.json")).unwrap_or_default()).unwrap_or_default()
+}
+
 /// Writes a file whole or not at all, unless it has this text already.
 pub fn write(path: &Path, text: &str) -> Result<()> {
     if fs::read_to_string(path).is_ok_and(|there| there == text) {
         return Ok(());
     }
-    let folder = path.parent().unwrap_or(path);
-    fs::create_dir_all(folder).with_context(|| format!("cannot create {}", folder.display()))?;
-    Ok(replace_file(path, text, 0o644)?)
+    files::replace(path, text, 0o644)
 }
 
 /// Writes the record and nothing else.
@@ -262,7 +307,7 @@ pub fn write_record(layout: &Layout) -> Result<()> {
     let nodes = layout.node_names().into_iter().map(|name| state.join("nodes").join(name));
     let stores = (1..=layout.stores).map(|number| store_folder(state, number));
     for folder in nodes.chain(stores).chain([state.join("data/observer")]) {
-        fs::create_dir_all(&folder).with_context(|| format!("cannot create {}", folder.display()))?;
+        files::create_folder(&folder).with_context(|| format!("cannot create {}", folder.display()))?;
     }
     let marker = state.join(DUAL_STACK);
     match (layout.dual_stack, marker.exists()) {
@@ -284,7 +329,9 @@ pub fn set_aside(data: &Path) -> Result<Option<PathBuf>> {
     }
     let aside = (1..).map(|number| data.with_extension(format!("removed-{number}"))).find(|path| !path.exists());
     let aside = aside.context("no free name")?;
-    fs::rename(data, &aside).and_then(|()| fs::create_dir(data)).with_context(|| format!("cannot rename {}", data.display()))?;
+    fs::rename(data, &aside)
+        .and_then(|()| files::create_folder(data))
+        .with_context(|| format!("cannot rename {}", data.display()))?;
     Ok(Some(aside))
 }
 

@@ -5,5 +5,7 @@ pub mod index;
 pub mod kubeconfig;
 pub mod page_link;
 pub mod pki;
-pub(crate) mod preflight;
+pub mod preflight;
+pub mod stores;
+pub mod switch;
 pub mod wipe;

@@ -2,7 +2,7 @@
 
 use std::fs;
 use std::io::ErrorKind;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, Result};
 
@@ -10,6 +10,9 @@ use crate::definition::layout::number_of;
 use crate::definition::machine::{AGENT, STORE_CLIENT};
 use crate::disk::folder::{COMPOSE_HEAD, COPY_MARK, DELETING, RECORD, SHARED_MARK, write};
 use crate::support::files::names;
+
+/// The folders of a state.
+pub const SUBFOLDERS: [&str; 4] = ["data", "nodes", "shared", "pki"];
 
 /// Whether a file is a Compose file or an `.env` that `up` wrote.
 pub fn is_generated(path: &Path) -> bool {
@@ -23,6 +26,7 @@ pub fn is_generated(path: &Path) -> bool {
 /// Whether Balsa makes an entry with this name in this subfolder.
 fn is_ours(subfolder: &str, name: &str) -> bool {
     let name = name.strip_suffix(".partial").unwrap_or(name);
+    let name = name.strip_suffix(".recovered").unwrap_or(name);
     let name = name.split_once(".removed-").map_or(name, |(name, _)| name);
     let is_process = |roles: &[&str]| roles.iter().any(|role| number_of(name, role).is_some());
     match subfolder {
@@ -38,12 +42,28 @@ fn is_ours(subfolder: &str, name: &str) -> bool {
     }
 }
 
-fn remove(path: &Path) -> Result<()> {
+/// Deletes a file or a folder, if it is there.
+pub fn remove(path: &Path) -> Result<()> {
     let removed = if path.is_dir() && !path.is_symlink() { fs::remove_dir_all(path) } else { fs::remove_file(path) };
     match removed {
         Err(error) if error.kind() == ErrorKind::NotFound => Ok(()),
         other => other.with_context(|| format!("cannot delete {}", path.display())),
     }
+}
+
+/// What Balsa has made in the [`SUBFOLDERS`], as paths relative to the state.
+pub fn own_entries(state: &Path) -> Result<Vec<PathBuf>> {
+    let owns_shared = state.join(SHARED_MARK).exists();
+    let mut own = Vec::new();
+    for subfolder in SUBFOLDERS {
+        // In reverse, so that the mark goes after the volumes.
+        for entry in names(&state.join(subfolder))?.iter().rev() {
+            if is_ours(subfolder, entry) || (owns_shared && subfolder == "shared") {
+                own.push(Path::new(subfolder).join(entry));
+            }
+        }
+    }
+    Ok(own)
 }
 
 /// Deletes the files of the cluster `name`, and its folder if nothing else is in it. If interrupted, it can be repeated.
@@ -52,19 +72,18 @@ pub fn wipe(state: &Path, name: &str) -> Result<()> {
         return Ok(());
     }
     write(&state.join(DELETING), name)?;
-    let owns_shared = state.join(SHARED_MARK).exists();
-    for subfolder in ["data", "nodes", "shared", "pki"] {
-        let folder = state.join(subfolder);
-        // In reverse, so that the mark goes after the volumes.
-        for entry in names(&folder)?.iter().rev() {
-            if is_ours(subfolder, entry) || (owns_shared && subfolder == "shared") {
-                remove(&folder.join(entry))?;
-            }
-        }
-        fs::remove_dir(folder).ok();
+    remove(&state.join(crate::disk::switch::FOLDER))?;
+    for entry in own_entries(state)? {
+        remove(&state.join(entry))?;
+    }
+    for subfolder in SUBFOLDERS {
+        fs::remove_dir(state.join(subfolder)).ok();
+    }
+    for entry in names(state)?.iter().filter(|entry| entry.starts_with("pki.removed-")) {
+        remove(&state.join(entry))?;
     }
     let generated = ["compose.yaml", ".env"].into_iter().filter(|name| is_generated(&state.join(name)));
-    let has_own_kubeconfig = crate::disk::kubeconfig::is_generated(&state.join("kubeconfig"));
+    let has_own_kubeconfig = crate::disk::kubeconfig::is_generated(&state.join("kubeconfig"), name);
     for name in generated.chain(has_own_kubeconfig.then_some("kubeconfig")).chain(["chaos-runs", RECORD]) {
         remove(&state.join(name))?;
     }

@@ -36,6 +36,15 @@ enum Trouble {
     Forbidden,
 }
 
+/// What making the images has done.
+#[derive(Debug, Clone, Default)]
+pub struct Made {
+    /// For the progress line.
+    pub note: String,
+    /// Identifiers of this installation's earlier images.
+    pub replaced: Vec<String>,
+}
+
 /// A connection to an engine.
 pub struct Engine {
     api: Docker,
@@ -46,6 +55,8 @@ pub struct Engine {
     pub info: SystemInfo,
     /// Whether its containers have to mount `/`, once the probe has found out.
     pub(crate) needs_root_mount: OnceLock<bool>,
+    /// Set once this connection has made the images, which takes a hash of the whole program.
+    pub(crate) images: OnceLock<Made>,
 }
 
 fn look(socket: &Path) -> std::result::Result<(), Trouble> {
@@ -92,7 +103,7 @@ impl Engine {
         let runtime = crate::support::runtime::new()?;
         let api = runtime.block_on(endpoint.connect())?;
         let info = runtime.block_on(api.info()).map_err(|error| failed(&endpoint, "asking the engine", error))?;
-        Ok(Self { api, runtime, endpoint, info, needs_root_mount: OnceLock::new() })
+        Ok(Self { api, runtime, endpoint, info, needs_root_mount: OnceLock::new(), images: OnceLock::new() })
     }
 
     /// Runs work with the engine's API to its end.
@@ -287,7 +298,7 @@ fn start(socket: &Path, log_dir: &Path, say: &dyn Fn(&str)) -> Result<Option<u32
         return Ok(None);
     }
     let program = run::find("dockerd").context("Docker is not running and dockerd is not installed")?;
-    fs::create_dir_all(log_dir).with_context(|| format!("{}", log_dir.display()))?;
+    crate::support::files::create_folder(log_dir).with_context(|| format!("{}", log_dir.display()))?;
     let log_path: PathBuf = log_dir.join("dockerd.log");
     let log = fs::File::create(&log_path).with_context(|| format!("{}", log_path.display()))?;
     // A session of its own, so that Ctrl-C here does not end it. Containers outlive this engine.

@@ -1,16 +1,39 @@
 //! What the steps of `up` share, and how they wait.
 
 use std::cell::OnceCell;
+use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use anyhow::{Result, anyhow};
 use balsa_host::duration;
 
 use crate::connect::access::Access;
+use crate::connect::failures::{self, Cause, Failure};
 use crate::containers;
 use crate::definition::layout::Layout;
 use crate::docker::engine::Engine;
-use crate::state::{State, select};
+use crate::state::{Request, State, select};
+
+/// After so many restarts without a known cause, which take the engine about 25 s, a process is not just waiting for another.
+const MAX_RESTARTS: u64 = 8;
+
+/// An error: these processes fail, and waiting does not help.
+#[derive(Debug)]
+pub struct Failing {
+    pub failures: Vec<Failure>,
+    description: String,
+}
+
+impl std::fmt::Display for Failing {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "the cluster is not sound:{}", self.description)
+    }
+}
+
+fn is_lasting(failure: &Failure) -> bool {
+    let has_lasting_cause = matches!(failure.cause, Cause::DamagedData | Cause::DiskFull | Cause::LaterVersion);
+    failure.state == failures::State::Restarting && (has_lasting_cause || failure.restarts >= MAX_RESTARTS)
+}
 
 /// What the steps of a plan work with.
 pub struct Run<'a> {
@@ -31,20 +54,41 @@ impl Run<'_> {
         Ok(self.access.get_or_init(|| known))
     }
 
-    /// Repeats `attempt` until it names nothing more to wait for, for up to `--wait` seconds.
+    /// Sets the data of these stopped processes aside. Returns where it is now.
+    pub fn set_aside(&self, services: impl IntoIterator<Item = String>) -> Result<String> {
+        let mut moved = Vec::new();
+        for service in services {
+            let aside: Option<PathBuf> = self.state.call(Request::SetAside(service))?;
+            moved.extend(aside.map(|path| path.display().to_string()));
+        }
+        Ok(moved.join(", "))
+    }
+
+    /// An indented line for each.
+    fn describe(&self, failures: &[Failure]) -> String {
+        failures.iter().flat_map(|failure| ["\n  ".to_owned(), failure.describe(self.layout)]).collect()
+    }
+
+    /// Repeats `attempt` until it names nothing more to wait for, for up to `--wait` seconds. Ends early with [`Failing`].
     pub fn wait(&self, say: &dyn Fn(&str), mut attempt: impl FnMut() -> Result<Option<String>>) -> Result<()> {
         let (started, mut revived) = (Instant::now(), Instant::now());
         while let Some(missing) = attempt()? {
             if started.elapsed() > self.limit {
                 return Err(anyhow!(
-                    "not ready after {}: {missing}. See `{}` and the containers' logs; `{}` is safe to retry",
+                    "not ready after {}: {missing}. See `{}` and the containers' logs; `{}` is safe to retry{}",
                     duration(self.limit),
                     select::hint(self.layout, "status"),
                     select::hint(self.layout, "up"),
+                    self.describe(&failures::of(self.engine, self.layout).unwrap_or_default()),
                 ));
             }
             say(&format!("waiting for {missing}"));
             if revived.elapsed() > Duration::from_secs(3) {
+                let mut failures = failures::of(self.engine, self.layout)?;
+                failures.retain(is_lasting);
+                if !failures.is_empty() {
+                    return Err(anyhow!(Failing { description: self.describe(&failures), failures }));
+                }
                 containers::revive(self.engine, self.layout)?;
                 revived = Instant::now();
             }

@@ -48,6 +48,10 @@ fn observe(run: &Run<'_>) -> Result<Result<Group>> {
     }))
 }
 
+fn no_quorum(cause: &anyhow::Error) -> String {
+    format!("a quorum ({cause:#}; if most stores are lost, see --recover-from)")
+}
+
 /// Waits until a new Raft group has a leader, and all its founders have started.
 pub fn await_founding(run: &Run<'_>, say: &dyn Fn(&str)) -> Result<String> {
     run.wait(say, || {
@@ -61,13 +65,24 @@ pub fn await_founding(run: &Run<'_>, say: &dyn Fn(&str)) -> Result<String> {
     Ok("a new Raft group".to_owned())
 }
 
+/// Sets the data of these stopped stores aside, once the others have answered with a quorum. [`change`] then rebuilds them.
+pub fn set_damaged_aside(run: &Run<'_>, damaged: &[u8], say: &dyn Fn(&str)) -> Result<String> {
+    run.wait(say, || Ok(observe(run)?.err().map(|cause| no_quorum(&cause))))?;
+    run.set_aside(damaged.iter().map(|number| format!("store{number}")))
+}
+
+/// The URL at which the other stores on this engine reach one.
+pub fn peer_url(number: u8) -> String {
+    format!("https://store{number}:2380")
+}
+
 /// Changes the membership until it has `wanted` voters. Returns what was done, for the user.
 pub fn change(run: &Run<'_>, wanted: u8, say: &dyn Fn(&str)) -> Result<String> {
     let mut notes = Vec::new();
     run.wait(say, || {
         let group = match observe(run)? {
             Ok(group) => group,
-            Err(cause) => return Ok(Some(format!("a quorum ({cause:#})"))),
+            Err(cause) => return Ok(Some(no_quorum(&cause))),
         };
         let Some(change) = store_members::next(wanted, &group.seen) else { return Ok(None) };
         match change {
@@ -98,7 +113,7 @@ async fn request(Group { leader, ids, .. }: &Group, change: Change) -> Result<()
     let mut cluster = ClusterClient::new(leader.clone());
     let answer = match change {
         Change::AddLearner(number) => {
-            let peer_ur_ls = vec![format!("https://store{number}:2380")];
+            let peer_ur_ls = vec![peer_url(number)];
             cluster.member_add(MemberAddRequest { peer_ur_ls, is_learner: true }).await.map(drop)
         }
         Change::Promote(number) => cluster.member_promote(MemberPromoteRequest { id: id(number)? }).await.map(drop),

@@ -2,7 +2,7 @@
 //!
 //! Every step can be repeated: what is there already is left alone.
 
-use std::cell::OnceCell;
+use std::cell::{OnceCell, RefCell};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -12,22 +12,26 @@ use clap::Args;
 
 use crate::compose;
 use crate::connect::access::{self, Access};
-use crate::connect::health;
-use crate::containers::{self, pods, present};
+use crate::connect::{failures, health};
+use crate::containers::{self, Taken, pods, present};
 use crate::definition::layout::{Layout, number_of};
 use crate::definition::settings::Settings;
-use crate::disk::folder::Content;
-use crate::disk::kubeconfig;
-use crate::docker::engine::{self, Engine};
-use crate::docker::images::{self, Made};
+use crate::disk::folder::{Content, Saved};
+use crate::disk::stores::Source;
+use crate::disk::{kubeconfig, preflight};
+use crate::docker::engine::{self, Engine, Made};
+use crate::docker::images;
 use crate::docker::probe;
-use crate::lifecycle::context::Run;
-use crate::lifecycle::{drain, machines, resize_store};
+use crate::lifecycle::attempts::Attempts;
+use crate::lifecycle::context::{Failing, Run};
+use crate::lifecycle::{drain, machines, recover, resize_store, soundness};
+use crate::plan::repair::Repair;
 use crate::plan::{self, Facts, Step, Stores, Up};
 use crate::state::select::{self, Flags};
-use crate::state::{Request, State, volume};
+use crate::state::{Request, State, interrupted, vanished, volume};
+use crate::support::lock::{self, Lock};
 use crate::support::progress::Progress;
-use crate::support::{lock, runtime};
+use crate::support::runtime;
 
 /// Flags of `up`.
 #[derive(Args, Debug, Clone)]
@@ -41,11 +45,48 @@ pub struct Options {
     #[arg(long, default_value_t = 180)]
     pub wait: u64,
     /// Repair a split cluster: keep the Raft group of this store, and set the other stores' data aside.
-    #[arg(long, value_name = "STORE", value_parser = |name: &str| number_of(name, "store").ok_or("use a name such as store1"))]
+    #[arg(long, value_name = "STORE", value_parser = store_number)]
     pub keep_side: Option<u8>,
+    /// When most stores are lost: go on from this store's data. Writes that it had not received are lost.
+    #[arg(long, value_name = "STORE", value_parser = store_number, conflicts_with = "keep_side")]
+    pub recover_from: Option<u8>,
+    /// Replace the stores' data by this file from `store backup`, and set the old data aside.
+    #[arg(long, value_name = "FILE", conflicts_with_all = ["keep_side", "recover_from"])]
+    pub restore_store: Option<PathBuf>,
+    /// On a machine that has joined: follow the control-plane machine at this address, after it has moved or restored the store.
+    #[arg(long, value_name = "ADDRESS", conflicts_with_all = ["keep_side", "recover_from", "restore_store"])]
+    pub server: Option<std::net::Ipv4Addr>,
     /// For --store-endpoints. The files are copied into the cluster's volume.
     #[command(flatten)]
     pub store_tls: balsa_process::tls::StoreFiles,
+}
+
+impl Options {
+    /// An `up` without a repair flag.
+    pub fn of(cluster: Flags, no_merge: bool, wait: u64) -> Self {
+        Self {
+            cluster,
+            no_merge,
+            wait,
+            keep_side: None,
+            recover_from: None,
+            restore_store: None,
+            server: None,
+            store_tls: Default::default(),
+        }
+    }
+
+    fn source(&self) -> Option<Source> {
+        self.recover_from.map(Source::Store).or_else(|| self.restore_store.clone().map(Source::Backup))
+    }
+
+    fn repair(&self) -> Option<Repair> {
+        self.source().map(Repair::Recover).or_else(|| self.keep_side.map(Repair::KeepSide))
+    }
+}
+
+fn store_number(name: &str) -> Result<u8, &'static str> {
+    number_of(name, "store").ok_or("use a name such as store1")
 }
 
 /// Checks the network configurations in a folder, as a node agent will read them.
@@ -55,12 +96,16 @@ pub type CheckCni = fn(&Path) -> Result<(), String>;
 pub fn up(options: &Options, check_cni: CheckCni) -> Result<(Layout, Duration)> {
     let settings = options.cluster.settings()?;
     let progress = Progress::start();
+    options.restore_store.as_deref().map(recover::check_backup).transpose()?;
     let running = Engine::connect().ok();
     let containers = running.as_ref().map(present::containers).transpose()?.unwrap_or_default();
     let (name, state) = select::select(&settings, &containers, false)?;
     if running.is_none() && !volume::is_copy(&state) && settings.advertise.is_none() {
         // An engine that has to be started writes its log to the cluster's folder.
-        plan::up(&select::facts(None, name.clone(), state.clone(), true)?, &settings, options.keep_side, &|_| true)?;
+        let facts = select::facts(None, name.clone(), state.clone(), true)?;
+        if facts.saved().is_none() {
+            plan::up(&facts, &settings, options.repair().as_ref(), &|_| true)?;
+        }
     }
     let engine = progress.run("Docker Engine", |say| {
         let (engine, _) = engine::ensure(&state, say)?;
@@ -69,77 +114,235 @@ pub fn up(options: &Options, check_cni: CheckCni) -> Result<(Layout, Duration)> 
         Ok((engine, note))
     })?;
     let _lock = lock::cluster(&name)?;
-    let mut claims = Some(lock::claims()?);
-    let settings = Settings { cluster: Some(name), ..settings };
-    let (name, folder) = select::select(&settings, &present::containers(&engine)?, false)?;
-    let mut facts = select::facts(Some(&engine), name, folder, settings.state.is_some())?;
-    let state = State::new(&engine, facts.layout());
-    let make_images = |etcd: Option<&Path>| {
-        progress.run("images", |say| images::make(&engine, etcd, say).map(|Made { replaced, note }| (replaced, note)))
-    };
-    let mut replaced = None;
-    if facts.in_volume && facts.content.is_cluster() && facts.check_name().is_ok() {
-        // Only a container can read the volume.
-        replaced = Some(make_images(facts.layout().etcd.as_deref().filter(|etcd| etcd.exists()))?);
-        read_volume(&engine, &state, &mut facts)?;
+    // A cluster with a record has its folder and ports, and need not wait for the start of others.
+    let facts = select::facts(Some(&engine), name.clone(), state, settings.state.is_some())?;
+    let claims = if facts.saved().is_some_and(|saved| saved.has_record) { None } else { Some(lock::claims()?) };
+    let options = Options { cluster: Settings { cluster: Some(name), ..settings }.into(), ..options.clone() };
+    let layout = up_locked(&options, check_cni, &engine, claims, &progress)?;
+    Ok((layout, progress.total()))
+}
+
+/// The layout that `up` would give a cluster, with its ports and subnet, or the reason why `up` would refuse.
+pub fn layout_for(engine: &Engine, facts: &Facts, settings: &Settings, check_cni: CheckCni) -> Result<Layout> {
+    Ok(decide(engine, &mut facts.clone(), settings, None, check_cni)?.layout)
+}
+
+/// [`up`] for a caller that holds [`lock::cluster`], and [`lock::claims`] if the cluster has never had ports.
+pub fn up_locked(
+    options: &Options,
+    check_cni: CheckCni,
+    engine: &Engine,
+    claims: Option<Lock>,
+    progress: &Progress,
+) -> Result<Layout> {
+    let settings = options.cluster.settings()?;
+    let (name, folder) = select::select(&settings, &present::containers(engine)?, false)?;
+    let images = Images { engine, progress, replaced: RefCell::default() };
+    let look = || select::facts(Some(engine), name.clone(), folder.clone(), settings.state.is_some());
+    let mut facts = look()?;
+    let mut state = State::new(engine, facts.layout());
+    read_volume(&images, &state, &mut facts)?;
+    if facts.saved().is_some_and(|saved| saved.is_interrupted) {
+        facts.check_name()?;
+        images.make(None)?;
+        // The restore needs the name of the state's container.
+        state = State::new(engine, facts.layout());
+        progress.run("finishing an interrupted snapshot command", |_| {
+            Ok((interrupted::finish(engine, &facts.layout())?, String::new()))
+        })?;
+        facts = look()?;
+        read_volume(&images, &state, &mut facts)?;
     }
     let limit = Duration::from_secs(options.wait);
+    let has_joined = facts.layout().machine.is_some();
+    anyhow::ensure!(
+        has_joined || options.server.is_none(),
+        "--server is for a machine that has joined a cluster: use `join` first"
+    );
     if machines::plan::applies(&facts, &settings) {
         let layout = machines::plan::up(&facts, &settings, engine.info.name.as_deref().unwrap_or_default(), &access::is_free)?;
         drop(claims);
-        let replaced = replaced.map_or_else(|| make_images(None), Ok)?;
-        let run =
-            Run { engine: &engine, layout: &layout, state: &state, access: OnceCell::new(), runtime: runtime::new()?, limit };
-        machines::start::up(&run, &facts, options.store_tls.files(), &progress)?;
-        engine.remove_images(&replaced);
+        images.make(None)?;
+        vanished::warn(&facts)?;
+        let run = Run { engine, layout: &layout, state: &state, access: OnceCell::new(), runtime: runtime::new()?, limit };
+        let flags = machines::start::Flags {
+            advertises: settings.advertise.is_some(),
+            server: options.server,
+            source: options.source(),
+            store_files: options.store_tls.files(),
+        };
+        let layout = machines::start::up(run, &mut facts, &flags, progress)?;
+        images.remove_replaced();
         if !layout.is_worker() {
             progress.run("kubeconfig", |_| Ok(((), kubeconfig::write_all(&layout, options.no_merge)?)))?;
         }
-        return Ok((layout.clone(), progress.total()));
+        return Ok(layout);
     }
     if options.store_tls.files().is_some() {
         eprintln!("--store-ca, --store-cert and --store-key are ignored without --advertise and --store-endpoints");
     }
-    let Up { layout, steps: planned } = decide(&engine, &mut facts, &settings, options.keep_side, check_cni)?;
-    eprintln!(
-        "Balsa {:?}: {} stores, {} apiservers, 2 schedulers, 2 controllers, {} nodes, in {}",
-        layout.cluster,
-        layout.stores,
-        layout.apiservers,
-        layout.nodes,
-        layout.place()
-    );
-    if replaced.is_none() || layout.etcd.is_some() {
-        replaced.get_or_insert_default().extend(make_images(layout.etcd.as_deref())?);
-    }
-    if !facts.own().any(|container| container.runs && container.service() == "node1") {
-        progress.run("probe", |_| Ok((probe::probe(&engine, &layout)?, String::new())))?;
-    }
-    let run = Run { engine: &engine, layout: &layout, state: &state, access: OnceCell::new(), runtime: runtime::new()?, limit };
-    for step in &planned {
-        if let Step::Containers(first, stores) = step
-            && let Some(claims) = claims.take()
-        {
-            // The record is written, and the first containers are due.
-            prepare(&state, first, stores, facts.subnets.own, &progress)?;
-            drop(claims);
+    // A clone has its record already, with ports that were chosen under the same lock.
+    let is_clone = claims.is_some() && facts.saved().is_some_and(|saved| saved.has_record);
+    let is_new = facts.content == Content::Empty || is_clone;
+    let mut command = OnOneEngine {
+        options,
+        settings: &settings,
+        check_cni,
+        images: &images,
+        state: &state,
+        claims,
+        attempts: Attempts::default(),
+        repair: options.repair(),
+    };
+    let layout = loop {
+        match command.attempt(&mut facts) {
+            Ok(layout) => break layout,
+            Err(error) => command.prepare_retry(error, &facts.layout(), is_new)?,
         }
-        carry_out(&run, step, &progress)?;
-    }
-    engine.remove_images(&replaced.unwrap_or_default());
-    containers::revive(&engine, &layout)?;
+        facts = look()?;
+        read_volume(&images, &state, &mut facts)?;
+    };
+    images.remove_replaced();
+    containers::revive(engine, &layout)?;
     if layout.in_volume {
-        volume::note_current(&engine, &layout, &Vec::from_iter(&present::processes(&engine, &layout)?))?;
+        volume::note_current(engine, &layout, &Vec::from_iter(&present::processes(engine, &layout)?))?;
     }
-    compose::place(&layout, probe::needs_root_mount(&engine, &[])?)?;
+    compose::place(&layout, probe::needs_root_mount(engine, &[])?)?;
     progress.run("kubeconfig", |_| Ok(((), kubeconfig::write_all(&layout, options.no_merge)?)))?;
-    drop(run);
-    drop(state);
-    Ok((layout, progress.total()))
+    Ok(layout)
+}
+
+/// This program's images, which are made when they are first needed.
+struct Images<'a> {
+    engine: &'a Engine,
+    progress: &'a Progress,
+    /// Once they are made: the images that have lost their names to them.
+    replaced: RefCell<Option<Vec<String>>>,
+}
+
+impl Images<'_> {
+    fn make(&self, etcd: Option<&Path>) -> Result<()> {
+        if self.replaced.borrow().is_some() && etcd.is_none() {
+            return Ok(());
+        }
+        self.progress.run("images", |say| {
+            let Made { replaced, note } = images::make(self.engine, etcd, say)?;
+            self.replaced.borrow_mut().get_or_insert_default().extend(replaced);
+            Ok(((), note))
+        })
+    }
+
+    fn remove_replaced(&self) {
+        self.engine.remove_images(&self.replaced.take().unwrap_or_default());
+    }
+}
+
+/// `up` of a cluster on one engine. It plans again when a start has shown damaged data, or a port or subnet that is taken.
+struct OnOneEngine<'a> {
+    options: &'a Options,
+    settings: &'a Settings,
+    check_cni: CheckCni,
+    images: &'a Images<'a>,
+    state: &'a State<'a>,
+    claims: Option<Lock>,
+    attempts: Attempts,
+    /// Until it is carried out.
+    repair: Option<Repair>,
+}
+
+impl OnOneEngine<'_> {
+    /// Adds what is known about damage to the facts. Returns the processes that fail now.
+    fn examine(&self, facts: &mut Facts) -> Result<Vec<failures::Failure>> {
+        facts.check_folder()?;
+        let current = facts.layout();
+        let failing = if facts.has_containers() { failures::of(self.images.engine, &current)? } else { Vec::new() };
+        if facts.saved().is_some_and(Saved::has_data) && current.etcd.is_none() {
+            if !facts.in_volume {
+                current.check()?;
+                preflight::check(&facts.folder)?;
+            }
+            self.images.make(None)?;
+            soundness::examine(self.state, facts)?;
+        }
+        soundness::note_damage(facts, &self.attempts.damage);
+        // A plain `up` starts these processes first, because their data may have been put back.
+        if let Some(Repair::Recover(Source::Store(_))) = self.repair {
+            soundness::note_damage(facts, &failing);
+            facts.is_leaderless = soundness::is_leaderless(&current, &failing)?;
+        }
+        Ok(failing)
+    }
+
+    fn attempt(&mut self, facts: &mut Facts) -> Result<Layout> {
+        let Images { engine, progress, .. } = *self.images;
+        let failing = self.examine(facts)?;
+        self.attempts.choose_again(facts);
+        let Up { layout, steps } = decide(engine, facts, self.settings, self.repair.as_ref(), self.check_cni)?;
+        eprintln!(
+            "Balsa {:?}: {} stores, {} apiservers, 2 schedulers, 2 controllers, {} nodes, in {}",
+            layout.cluster,
+            layout.stores,
+            layout.apiservers,
+            layout.nodes,
+            layout.place()
+        );
+        for (number, damage) in facts.saved().iter().flat_map(|saved| &saved.damaged) {
+            eprintln!("The data of store{number} is damaged: {damage}");
+        }
+        vanished::warn(facts)?;
+        self.images.make(layout.etcd.as_deref())?;
+        if !facts.own().any(|container| container.runs && container.service() == "node1") {
+            progress.run("probe", |_| Ok((probe::probe(engine, &layout)?, String::new())))?;
+        }
+        soundness::reset(engine, &layout, &failing);
+        let limit = Duration::from_secs(self.options.wait);
+        let run = Run { engine, layout: &layout, state: self.state, access: OnceCell::new(), runtime: runtime::new()?, limit };
+        let mut is_prepared = false;
+        for step in &steps {
+            if let Step::Containers(first, stores) = step
+                && !is_prepared
+            {
+                // The record is written, and the first containers are due.
+                prepare(self.state, first, stores, facts.subnets.own, progress)?;
+                is_prepared = true;
+            }
+            carry_out(&run, step, progress)?;
+            match step {
+                Step::Containers(..) => self.claims = None,
+                Step::SwitchStores => self.repair = None,
+                Step::SetDamagedAside(_) => self.attempts.damage.clear(),
+                Step::SetHistoryAside => self.attempts.damage.retain(|failure| failure.service != "observer"),
+                _ => {}
+            }
+        }
+        progress.run("processes", |say| Ok((soundness::await_sound(&run, !failing.is_empty(), say)?, String::new())))?;
+        Ok(layout)
+    }
+
+    /// Returns the error unless another attempt can get past it.
+    fn prepare_retry(&mut self, error: anyhow::Error, place: &Layout, is_new: bool) -> Result<()> {
+        if error.downcast_ref().is_some_and(|failing: &Failing| self.attempts.add_failures(&failing.failures)) {
+            return Ok(());
+        }
+        if !is_new || !error.downcast_ref().is_some_and(|taken: &Taken| self.attempts.add_taken(taken, self.settings)) {
+            return Err(error);
+        }
+        eprintln!("A port or the subnet is taken on the engine's machine: choosing again.");
+        containers::stop(self.images.engine, place, 0)?;
+        // Another command may be choosing again too.
+        std::thread::sleep(Duration::from_millis(rand::random_range(0..3000)));
+        Ok(())
+    }
 }
 
 /// Replaces what the user's copy tells by what the volume has.
-fn read_volume(engine: &Engine, state: &State<'_>, facts: &mut Facts) -> Result<()> {
+fn read_volume(images: &Images<'_>, state: &State<'_>, facts: &mut Facts) -> Result<()> {
+    if !facts.in_volume || !facts.content.is_cluster() || facts.check_name().is_err() {
+        return Ok(());
+    }
+    // Only a container can read the volume.
+    images.make(facts.layout().etcd.as_deref().filter(|etcd| etcd.exists()))?;
+    let engine = images.engine;
     facts.content = state.call(Request::Inspect(present::services(engine, facts.own().filter(|own| facts.is_here(own)))?))?;
     if let Content::Cluster(saved) = &mut facts.content {
         (saved.settings.state, saved.settings.cluster) = (Some(facts.folder.clone()), Some(facts.name.clone()));
@@ -148,13 +351,13 @@ fn read_volume(engine: &Engine, state: &State<'_>, facts: &mut Facts) -> Result<
 }
 
 /// The plan for what exists now. All refusals that need no running cluster come from here, before anything is changed.
-fn decide(engine: &Engine, facts: &mut Facts, settings: &Settings, keep_side: Option<u8>, check_cni: CheckCni) -> Result<Up> {
+fn decide(engine: &Engine, facts: &mut Facts, settings: &Settings, repair: Option<&Repair>, check_cni: CheckCni) -> Result<Up> {
     read_groups_of_etcd(facts)?;
-    let up = plan::up(facts, settings, keep_side, &|port| is_available(engine, facts, port))?;
+    let up = plan::up(facts, settings, repair, &|port| is_available(engine, facts, port))?;
     containers::cni::check(&up.layout, check_cni)?;
     up.layout.etcd.as_deref().map(images::check_etcd).transpose()?;
     if !up.layout.in_volume {
-        crate::disk::preflight::check(&up.layout.state)?;
+        preflight::check(&up.layout.state)?;
     }
     Ok(up)
 }
@@ -221,9 +424,19 @@ fn carry_out(run: &Run<'_>, step: &Step, progress: &Progress) -> Result<()> {
         Step::SetAside(stores) => progress.run("setting data aside", |_| {
             // The observer first: while the stores are split, a repeated `up` comes here again.
             let names = std::iter::once("observer".to_owned()).chain(stores.iter().map(|number| format!("store{number}")));
-            let moved: Vec<Option<PathBuf>> = names.map(|name| state.call(Request::SetAside(name))).collect::<Result<_>>()?;
-            Ok(((), moved.iter().flatten().map(|path| path.display().to_string()).collect::<Vec<_>>().join(", ")))
+            Ok(((), run.set_aside(names)?))
         }),
+        Step::SetDamagedAside(stores) => {
+            progress.run("setting damaged data aside", |say| Ok(((), resize_store::set_damaged_aside(run, stores, say)?)))
+        }
+        Step::SetHistoryAside => progress.run("setting the damaged history aside", |_| {
+            containers::set_service(engine, layout, None, "observer")?;
+            Ok(((), run.set_aside(["observer".to_owned()])?))
+        }),
+        Step::Found(source) => {
+            progress.run("new Raft group", |_| Ok(((), recover::found(state, source, 1, &resize_store::peer_url(1))?)))
+        }
+        Step::SwitchStores => progress.run("setting data aside", |_| Ok(((), recover::switch(state)?))),
         Step::RemoveLeftovers | Step::Wipe => unreachable!("these are steps of `down`"),
     }
 }

@@ -3,6 +3,8 @@
 //! A plan is a list of steps. The command may be killed after any of them, and any command may follow.
 
 pub mod folder_choice;
+pub mod repair;
+pub mod restore;
 pub mod store_members;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -16,6 +18,8 @@ use crate::definition::owner::{Container, Network, POD_CLUSTER};
 use crate::definition::settings::{MAX_APISERVERS, MAX_STORES, Settings};
 use crate::definition::subnet::{self, Subnets};
 use crate::disk::folder::{Content, Saved};
+use crate::disk::stores::Source;
+use repair::{Repair, Start};
 
 /// What exists.
 #[derive(Debug, Clone, Default)]
@@ -34,6 +38,10 @@ pub struct Facts {
     /// The ports of other clusters, stopped ones too.
     pub reserved: BTreeSet<u16>,
     pub subnets: Subnets,
+    /// Whether stores are damaged or missing, and the others run but elect no leader.
+    pub is_leaderless: bool,
+    /// Whether the observer has failed on damaged data.
+    pub is_history_damaged: bool,
 }
 
 /// How the stores are started.
@@ -70,6 +78,14 @@ pub enum Step {
     RemoveLeftovers,
     /// Set the data of these stores aside, and the observer's.
     SetAside(Vec<u8>),
+    /// Set the data of these stopped stores aside, once the others have a quorum.
+    SetDamagedAside(Vec<u8>),
+    /// Remove the observer's container, and set its data aside.
+    SetHistoryAside,
+    /// Make the data of store1 as the only member of a new Raft group, beside that of the stopped stores.
+    Found(Source),
+    /// Set the data of all stores aside, and put that in its place.
+    SwitchStores,
     /// Delete the cluster's files and its entries in the user's kubeconfig.
     Wipe,
 }
@@ -137,6 +153,13 @@ impl Facts {
         }
     }
 
+    /// Refuses a state that is a mixture of two.
+    fn check_not_interrupted(&self) -> Result<()> {
+        let is_interrupted = self.saved().is_some_and(|saved| saved.is_interrupted);
+        ensure!(!is_interrupted, "the restore of a snapshot was interrupted: `{}` completes it", self.layout().hint("up"));
+        Ok(())
+    }
+
     /// Refuses a folder that a cluster cannot start from.
     pub fn check_folder(&self) -> Result<()> {
         self.check_name()?;
@@ -170,7 +193,8 @@ impl Saved {
     /// The least number of voters of the Raft group; `None` if it was never founded.
     fn least_voters(&self) -> Option<u8> {
         let founders = self.settings.stores?;
-        self.voters.or_else(|| (self.stores.len() >= majority(founders)).then_some(founders))
+        let may_have_writes = self.is_founded() || !self.damaged.is_empty() || self.stores.len() >= majority(founders);
+        self.voters.or_else(|| may_have_writes.then_some(founders))
     }
 }
 
@@ -192,8 +216,9 @@ pub fn split_message(layout: &Layout, sides: &[Vec<u8>]) -> String {
 }
 
 /// Plans `up` with the flags `wanted`. `is_free` tells whether a port can be listened on.
-pub fn up(facts: &Facts, wanted: &Settings, keep_side: Option<u8>, is_free: &dyn Fn(u16) -> bool) -> Result<Up> {
+pub fn up(facts: &Facts, wanted: &Settings, repair: Option<&Repair>, is_free: &dyn Fn(u16) -> bool) -> Result<Up> {
     facts.check_folder()?;
+    facts.check_not_interrupted()?;
     let saved = facts.saved().cloned().unwrap_or_default();
     let current = facts.layout();
     ensure!(
@@ -203,7 +228,7 @@ pub fn up(facts: &Facts, wanted: &Settings, keep_side: Option<u8>, is_free: &dyn
         current.exact_hint("down")
     );
     // A store that is starting may write its data at any moment.
-    let has_begun = !saved.stores.is_empty() || (saved.has_record && facts.has_containers());
+    let has_begun = saved.has_data() || (saved.has_record && facts.has_containers());
     let settings = wanted.clone().or(saved.settings.clone());
     let mut layout = facts.with(settings.clone());
     let node_memory = layout.node_memory.clone();
@@ -224,7 +249,7 @@ pub fn up(facts: &Facts, wanted: &Settings, keep_side: Option<u8>, is_free: &dyn
 
     // Until they are drained, the nodes that go stay in the record.
     let started = facts.own().filter_map(|container| number_of(container.service(), "node")).max();
-    let nodes = if saved.stores.is_empty() { None } else { saved.settings.nodes.max(started) };
+    let nodes = if saved.has_data() || saved.is_founded() { saved.settings.nodes.max(started) } else { None };
     let interim = match nodes.filter(|nodes| *nodes > layout.nodes) {
         Some(nodes) => Layout { nodes, node_memory, ..layout.clone() },
         None => layout.clone(),
@@ -233,15 +258,15 @@ pub fn up(facts: &Facts, wanted: &Settings, keep_side: Option<u8>, is_free: &dyn
     check_volumes(&saved.volumes, &leaving)?;
     check_engine(facts, &interim, is_free)?;
 
-    let (mut steps, with_data, voters) = choose_side(&saved, &current, keep_side)?;
+    let Start { mut steps, sound, damaged, voters } = repair::choose(facts, &saved, &interim, repair)?;
+    steps.extend(facts.is_history_damaged.then_some(Step::SetHistoryAside));
     if let Some(voters) = voters {
-        check_quorum(&current, &with_data, voters)?;
-        steps.extend([
-            Step::Voters(voters.min(layout.stores)),
-            Step::Record(interim.clone()),
-            Step::Containers(interim.clone(), Stores::Existing(with_data)),
-            Step::Members(layout.stores),
-        ]);
+        steps.extend([Step::Voters(voters.min(layout.stores)), Step::Record(interim.clone())]);
+        steps.push(Step::Containers(interim.clone(), Stores::Existing(sound)));
+        if !damaged.is_empty() {
+            steps.push(Step::SetDamagedAside(damaged));
+        }
+        steps.push(Step::Members(layout.stores));
     } else {
         ensure!(
             !has_begun || layout.stores == current.stores,
@@ -258,34 +283,6 @@ pub fn up(facts: &Facts, wanted: &Settings, keep_side: Option<u8>, is_free: &dyn
     }
     steps.push(Step::FinishDrain);
     Ok(Up { layout, steps })
-}
-
-/// The steps that end a split, the stores that then have data, and their least number of voters.
-fn choose_side(saved: &Saved, current: &Layout, keep: Option<u8>) -> Result<(Vec<Step>, BTreeSet<u8>, Option<u8>)> {
-    let sides = saved.sides();
-    if sides.len() < 2 {
-        return Ok((Vec::new(), saved.stores.keys().copied().collect(), saved.least_voters()));
-    }
-    let Some(keep) = keep else { bail!("{}", split_message(current, &sides)) };
-    let kept = sides.iter().find(|side| side.contains(&keep)).with_context(|| format!("--keep-side: store{keep} has no data"))?;
-    let founders = kept.iter().map(|number| saved.stores[number].founders).max().unwrap_or(1).max(1);
-    let voters = if kept.len() < majority(founders) { saved.voters.unwrap_or(founders).min(founders) } else { founders };
-    ensure!(kept.len() >= majority(voters), "--keep-side: the side of store{keep} has no quorum and cannot start: keep another");
-    let others = saved.stores.keys().copied().filter(|number| !kept.contains(number)).collect();
-    Ok((vec![Step::Stop, Step::Voters(voters), Step::SetAside(others)], kept.iter().copied().collect(), Some(voters)))
-}
-
-fn check_quorum(current: &Layout, with_data: &BTreeSet<u8>, voters: u8) -> Result<()> {
-    ensure!(
-        with_data.len() >= majority(voters),
-        "the data of {} is missing from {}, so the stores have no quorum: put it back, restore a backup (`{} store restore`), \
-         or delete the cluster with `{}`",
-        store_list((1..=voters).filter(|number| !with_data.contains(number))),
-        current.place(),
-        crate::support::shell::command(),
-        current.hint("down --wipe")
-    );
-    Ok(())
 }
 
 /// Refuses to remove nodes that hold volumes.
@@ -318,17 +315,14 @@ fn check_changes(saved: &Saved, has_begun: bool, current: &Layout, layout: &Layo
         ];
         let moved = ranges.into_iter().filter(|(_, was, is)| was != is).map(|(flag, was, _)| format!("with {flag} {was}"));
         if let Some(how) = switched.chain(moved).next() {
-            bail!(
-                "this cluster was created {how}, which cannot change: delete it first with `{}`, or start another with --cluster",
-                current.hint("down --wipe")
-            );
+            bail!("this cluster was created {how}, which cannot change: start another beside it with --cluster NAME");
         }
     }
     Ok(())
 }
 
 /// Refuses where the names that the cluster needs are taken.
-pub(crate) fn check_names(facts: &Facts, layout: &Layout) -> Result<()> {
+pub fn check_names(facts: &Facts, layout: &Layout) -> Result<()> {
     if let Some(other) = facts.namesake() {
         let hint =
             other.folder().map_or_else(|| layout.hint("down"), |state| Layout { state, ..layout.clone() }.exact_hint("down"));
@@ -429,6 +423,7 @@ pub fn down(facts: &Facts, wipe: bool) -> Result<Vec<Step>> {
 /// Plans what comes before `docker compose up` starts the containers of `file`. Compose cannot change a cluster's shape.
 pub fn compose(facts: &Facts, file: &Layout) -> Result<Vec<Step>> {
     facts.check_folder()?;
+    facts.check_not_interrupted()?;
     let Some(saved) = facts.saved() else { return Ok(vec![Step::Record(file.clone())]) };
     // These change nothing in the cluster's data.
     let Layout { api_port, store_port, moved_ports, http_port, https_port, page_port, node_cidr, .. } = file.clone();
@@ -450,8 +445,8 @@ pub fn compose(facts: &Facts, file: &Layout) -> Result<Vec<Step>> {
     );
     let is_whole = saved.voters.is_none_or(|voters| voters == file.stores && saved.stores.keys().copied().eq(1..=voters));
     ensure!(
-        is_whole,
-        "a store has lost its data, or a change of --stores was interrupted: `{}` repairs that",
+        is_whole && saved.damaged.is_empty() && !saved.is_recovering,
+        "a store's data is lost or damaged, or a recovery or a change of --stores was interrupted: `{}` repairs that",
         current.hint("up")
     );
     Ok(vec![Step::Record(file.clone())])

@@ -3,8 +3,10 @@
 //! For a volume the same requests go to a container that has it mounted. That container's name is also the lock between commands
 //! on different machines.
 
+pub mod interrupted;
 pub mod leftovers;
 pub mod select;
+pub mod vanished;
 pub mod volume;
 
 use std::cell::RefCell;
@@ -14,23 +16,26 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, anyhow, ensure};
 use bollard::errors::Error as EngineError;
-use bollard::models::HostConfig;
+use bollard::models::{ContainerCreateBody, HostConfig};
 use bollard::query_parameters::UploadToContainerOptionsBuilder;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
-use tokio::io::AsyncWriteExt as _;
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use tokio_util::io::ReaderStream;
 
 use crate::containers::cni;
 use crate::definition::adopt::Services;
 use crate::definition::layout::{Layout, MOUNT};
 use crate::definition::settings::Settings;
 use crate::disk::index::Index;
+use crate::disk::stores::{self, Source, Tools};
 use crate::disk::{folder, pki, preflight};
 use crate::docker::engine::{self, Engine, force_remove};
 use crate::docker::images;
 use crate::docker::session::{NO_LABELS, Session, helper};
 use crate::plan;
+use crate::support::archive;
 
 /// The longest wait for another command.
 const TIMEOUT: Duration = Duration::from_secs(600);
@@ -40,7 +45,7 @@ const POLL: Duration = Duration::from_millis(100);
 /// Where the container gets a copy of `--cni-conf`.
 const CNI: &str = "/tmp/cni";
 
-/// One read or change. Each has the function of that name in [`folder`], [`pki`] or [`cni`].
+/// One read or change. Each has the function of that name in [`folder`], [`pki`], [`stores`] or [`cni`].
 #[derive(Debug, Serialize, Deserialize)]
 pub enum Request {
     Inspect(Services),
@@ -50,12 +55,22 @@ pub enum Request {
     SetAside(String),
     StoresWithData(Settings),
     Volumes,
+    ControlPlanes,
     MakeCertificates(Settings),
     WriteKeys(std::collections::BTreeMap<String, String>),
     InstallCni(Settings),
+    ExamineStores,
+    StageStore {
+        source: Source,
+        number: u8,
+        peer_url: String,
+    },
+    CommitStore(u8),
+    SwitchStores,
 }
 
-fn execute(state: &Path, request: Request) -> Result<Value> {
+fn execute(state: &Path, request: Request, tools: Option<&Tools>) -> Result<Value> {
+    let tools = || tools.context("only a container reads the stores' data");
     let here = |settings| Layout { state: state.to_owned(), ..Layout::new(settings) };
     Ok(match request {
         Request::Inspect(running) => json!(folder::inspect(state, || Ok(running))?),
@@ -63,6 +78,11 @@ fn execute(state: &Path, request: Request) -> Result<Value> {
         Request::WriteVoters(voters) => json!(folder::write_voters(state, voters)?),
         Request::SetAside(name) => json!(folder::set_aside(&state.join("data").join(name))?),
         Request::StoresWithData(settings) => json!(folder::stores_with_data(&here(settings))?),
+        Request::ControlPlanes => json!(folder::control_planes(state)),
+        Request::ExamineStores => json!(stores::examine(state, tools()?)),
+        Request::StageStore { source, number, peer_url } => json!(stores::stage(state, source, number, peer_url, tools()?)?),
+        Request::CommitStore(number) => json!(stores::commit(state, number)?),
+        Request::SwitchStores => json!(stores::switch(state)?),
         Request::Volumes => json!(folder::volumes(state)?),
         Request::MakeCertificates(settings) => json!(pki::make(&here(settings)).map(drop)?),
         Request::WriteKeys(files) => json!(pki::write_keys(state, &files)?),
@@ -71,10 +91,10 @@ fn execute(state: &Path, request: Request) -> Result<Value> {
 }
 
 /// The verb `state`: the container's end.
-pub fn serve() -> Result<()> {
+pub fn serve(tools: &Tools) -> Result<()> {
     preflight::check_room(Path::new(MOUNT)).context("the Docker Engine's disk is full: free space there")?;
     for line in std::io::stdin().lock().lines() {
-        let answer = execute(Path::new(MOUNT), serde_json::from_str(&line?)?).map_err(|error| format!("{error:#}"));
+        let answer = execute(Path::new(MOUNT), serde_json::from_str(&line?)?, Some(tools)).map_err(|error| format!("{error:#}"));
         writeln!(std::io::stdout(), "{}", json!(answer))?;
     }
     Ok(())
@@ -83,6 +103,46 @@ pub fn serve() -> Result<()> {
 /// The name of that container.
 pub fn container(layout: &Layout) -> String {
     layout.container("state")
+}
+
+/// Returns when no container has the name. Removes one that a killed command has left.
+fn await_name(engine: &Engine, name: &str, started: Instant) -> Result<()> {
+    let mut announced = false;
+    while let Ok(holder) = engine.block_on(async |api| api.inspect_container(name, None).await) {
+        ensure!(holder.path.as_deref() == Some("/balsa"), plan::name_is_taken(name));
+        ensure!(started.elapsed() < TIMEOUT, "the container {name} has held the cluster for ten minutes: remove it");
+        if started.elapsed() > ABANDONED && holder.state.and_then(|state| state.running) == Some(false) {
+            let id = holder.id.unwrap_or_default();
+            engine.call("removing an abandoned container", async |api| force_remove(api, &id).await)?;
+        } else if started.elapsed() > 2 * ABANDONED && !std::mem::replace(&mut announced, true) {
+            eprintln!("waiting for another `up` (container {name}); if there is none, remove that container");
+        }
+        std::thread::sleep(POLL);
+    }
+    Ok(())
+}
+
+/// Starts `body` under the name of [`container`], once no other command has that name. Creates the volume of a cluster that is in one.
+pub fn exclusive_session(engine: &Engine, place: &Layout, body: ContainerCreateBody) -> Result<Session> {
+    let name = container(place);
+    let started = Instant::now();
+    loop {
+        await_name(engine, &name, started)?;
+        if place.in_volume {
+            volume::create(engine, place)?;
+        }
+        let session = engine.call("opening the cluster's state", async |api| {
+            match Session::start(api, Some(name.clone()), body.clone()).await {
+                // Another command was quicker.
+                Err(EngineError::DockerResponseServerError { status_code: 409, .. }) if started.elapsed() < TIMEOUT => Ok(None),
+                other => other.map(Some),
+            }
+        })?;
+        match session {
+            Some(session) => return Ok(session),
+            None => std::thread::sleep(POLL),
+        }
+    }
 }
 
 /// A cluster's state. For a volume, the first request creates it and needs this program's images.
@@ -98,45 +158,11 @@ impl<'e> State<'e> {
         Self { engine, place, session: RefCell::default() }
     }
 
-    /// Returns when no container has the name. Removes one that a killed command has left.
-    fn await_name(&self, name: &str, started: Instant) -> Result<()> {
-        let mut announced = false;
-        while let Ok(holder) = self.engine.block_on(async |api| api.inspect_container(name, None).await) {
-            ensure!(holder.path.as_deref() == Some("/balsa"), plan::name_is_taken(name));
-            ensure!(started.elapsed() < TIMEOUT, "the container {name} has held the cluster for ten minutes: remove it");
-            if started.elapsed() > ABANDONED && holder.state.and_then(|state| state.running) == Some(false) {
-                let id = holder.id.unwrap_or_default();
-                self.engine.call("removing an abandoned container", async |api| force_remove(api, &id).await)?;
-            } else if started.elapsed() > 2 * ABANDONED && !std::mem::replace(&mut announced, true) {
-                eprintln!("waiting for another `up` (container {name}); if there is none, remove that container");
-            }
-            std::thread::sleep(POLL);
-        }
-        Ok(())
-    }
-
     fn start(&self) -> Result<Session> {
-        let binds = Some(vec![format!("{}:{MOUNT}", self.place.volume())]);
+        let source = if self.place.in_volume { self.place.volume() } else { self.place.state.display().to_string() };
+        let binds = Some(vec![format!("{source}:{MOUNT}")]);
         let host = HostConfig { binds, security_opt: Some(vec![NO_LABELS.to_owned()]), ..HostConfig::default() };
-        let (name, body) = (container(&self.place), helper(&images::helper_image(), &["state"], &[], host));
-        let started = Instant::now();
-        loop {
-            self.await_name(&name, started)?;
-            volume::create(self.engine, &self.place)?;
-            let session = self.engine.call("opening the cluster's volume", async |api| {
-                match Session::start(api, Some(name.clone()), body.clone()).await {
-                    // Another command was quicker.
-                    Err(EngineError::DockerResponseServerError { status_code: 409, .. }) if started.elapsed() < TIMEOUT => {
-                        Ok(None)
-                    }
-                    other => other.map(Some),
-                }
-            })?;
-            match session {
-                Some(session) => return Ok(session),
-                None => std::thread::sleep(POLL),
-            }
-        }
+        exclusive_session(self.engine, &self.place, helper(&images::helper_image(), &["state"], &[], host))
     }
 
     fn with_session<T>(&self, work: impl FnOnce(&mut Session) -> Result<T>) -> Result<T> {
@@ -147,8 +173,10 @@ impl<'e> State<'e> {
 
     /// Carries a request out. Not for async callers.
     pub fn call<T: DeserializeOwned>(&self, request: Request) -> Result<T> {
-        if !self.place.in_volume {
-            return Ok(serde_json::from_value(execute(&self.place.state, request)?)?);
+        // In a folder too, the stores' files belong to root.
+        let opens_stores = matches!(request, Request::ExamineStores | Request::StageStore { .. });
+        if !self.place.in_volume && !opens_stores {
+            return Ok(serde_json::from_value(execute(&self.place.state, request, None)?)?);
         }
         let answer: Option<Result<T, String>> = self.with_session(|session| {
             self.engine.block_on(async |_| {
@@ -159,7 +187,7 @@ impl<'e> State<'e> {
         })?;
         answer
             .with_context(|| engine::lost(&self.engine.endpoint))?
-            .map_err(|cause| anyhow!("in the volume {}: {cause}", self.place.volume()))
+            .map_err(|cause| anyhow!("in {}: {cause}", self.place.place()))
     }
 
     /// Writes the record, and what leads this user to it.
@@ -180,6 +208,24 @@ impl<'e> State<'e> {
             self.with_session(|session| volume::copy(self.engine, &self.place, &session.id))?;
         }
         Ok(())
+    }
+
+    /// Copies a file of any size to `path` in the state's container.
+    pub fn upload(&self, file: &Path, path: &str) -> Result<()> {
+        let content = std::fs::File::open(file).with_context(|| format!("cannot read {}", file.display()))?;
+        let size = content.metadata()?.len();
+        let mut header = archive::Builder::header(tar::EntryType::Regular, 0o600, size);
+        header.set_path(path.trim_start_matches('/'))?;
+        header.set_cksum();
+        // A tar archive fills its last block, and ends with two empty ones.
+        let end = tokio::io::repeat(0).take(size.next_multiple_of(512) - size + 1024);
+        let tar = std::io::Cursor::new(*header.as_bytes()).chain(tokio::fs::File::from_std(content).take(size)).chain(end);
+        let body = bollard::body_try_stream(ReaderStream::with_capacity(tar, 1 << 20));
+        let options = UploadToContainerOptionsBuilder::default().path("/").build();
+        self.with_session(|session| {
+            self.engine
+                .call("copying a file to the engine", async |api| api.upload_to_container(&session.id, Some(options), body).await)
+        })
     }
 
     /// Gives each node the files of `--cni-conf`.

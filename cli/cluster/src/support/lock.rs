@@ -22,7 +22,7 @@ pub fn cluster(name: &str) -> Result<Lock> {
     take(&format!("the cluster {name:?}"))
 }
 
-/// The right to claim a folder and ports, until the record is written.
+/// The right to claim a folder and ports, until the engine has published the ports: other users do not see the record.
 pub fn claims() -> Result<Lock> {
     take("the choice of folders and ports")
 }

@@ -1,0 +1,11 @@
+//! Damaged and lost data: what `up`, `status` and `why` say, and the repairs.
+//!
+//! Each test starts its own cluster.
+
+mod backup;
+mod claims;
+mod damage;
+mod diagnosis;
+mod recovery;
+mod users;
+mod vanished;
