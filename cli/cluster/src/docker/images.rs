@@ -14,7 +14,7 @@ use bytes::Bytes;
 use serde_json::{Value, json};
 use sha2::{Digest as _, Sha256};
 
-use crate::docker::engine::Engine;
+use crate::docker::engine::{Engine, Made};
 use crate::docker::tools::{self, Tools, is_static, libraries_of, own_program};
 use crate::support::archive::{Builder, hex};
 
@@ -223,17 +223,11 @@ pub fn share_released(engine: &Engine, repository: &str) -> Result<()> {
     Ok(())
 }
 
-/// What making the images has done.
-#[derive(Debug, Default)]
-pub struct Made {
-    /// For the progress line.
-    pub note: String,
-    /// Identifiers of this installation's earlier images.
-    pub replaced: Vec<String>,
-}
-
 /// Makes every image whose content has changed. `real_etcd` is the program to run in place of our store, if any.
 pub fn make(engine: &Engine, real_etcd: Option<&Path>, say: &dyn Fn(&str)) -> Result<Made> {
+    if let Some(made) = engine.images.get().filter(|_| real_etcd.is_none()) {
+        return Ok(made.clone());
+    }
     say("reading this program");
     let tools = tools::tools(say)?;
     let Layers { program, on_node, userland, pause } = Layers::of(&tools)?;
@@ -269,7 +263,9 @@ pub fn make(engine: &Engine, real_etcd: Option<&Path>, say: &dyn Fn(&str)) -> Re
     for Image { name, .. } in &images {
         share(engine, name, name.split(':').next().unwrap_or(name), &replaced)?;
     }
-    Ok(Made { note, replaced })
+    let made = Made { note, replaced };
+    engine.images.get_or_init(|| made.clone());
+    Ok(made)
 }
 
 /// Moves the shared tag of `repository` to one of our images. An image of another version that would be left without a name gets `kept-ID`.

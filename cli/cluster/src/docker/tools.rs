@@ -215,21 +215,24 @@ const NOTICES: &str = "/usr/share/doc/third-party/";
 
 /// The licence of each Debian package that one of these files comes from, with the version of its source.
 fn licences<'p>(files: impl Iterator<Item = &'p Path>) -> Vec<File> {
-    let package_of = |path: &Path| {
+    // One call for all files: each call reads the whole database.
+    let mut search = Command::new("dpkg-query");
+    search.arg("-S");
+    for path in files {
         // Packages name files below /usr by either path where /bin and /lib are links.
         let merged = Path::new("/usr").join(path.strip_prefix("/").unwrap_or(path));
         let real = std::fs::canonicalize(path).unwrap_or_else(|_| path.to_owned());
         let unmerged = real.strip_prefix("/usr").map(|rest| Path::new("/").join(rest)).unwrap_or_else(|_| real.clone());
-        let found = [path.to_owned(), merged, real, unmerged]
-            .into_iter()
-            .find_map(|path| run::output(Command::new("dpkg-query").arg("-S").arg(path)).ok())?;
-        Some(found.split(':').next()?.to_owned())
-    };
-    let packages: BTreeSet<String> = files.filter_map(package_of).collect();
-    let notice = |package: &String| {
+        search.args([path.to_owned(), merged, real, unmerged]);
+    }
+    // It exits with 1 because some of these paths are in no package.
+    let found = search.output().map(|output| String::from_utf8_lossy(&output.stdout).into_owned()).unwrap_or_default();
+    let packages: BTreeSet<&str> = found.lines().filter_map(|line| line.split(':').next()).collect();
+    let format = "-f=${Package} ${source:Package} ${source:Version}\n";
+    let sources = run::output(Command::new("dpkg-query").args(["-W", format])).unwrap_or_default();
+    let notice = |package: &&str| {
         let copyright = std::fs::read_to_string(format!("/usr/share/doc/{package}/copyright")).ok()?;
-        let format = "-f=${source:Package} ${source:Version}";
-        let source = run::output(Command::new("dpkg-query").args(["-W", format, package])).unwrap_or_default();
+        let source = sources.lines().find_map(|line| line.strip_prefix(package)?.strip_prefix(' ')).unwrap_or_default();
         let text = format!("Source: Debian's source package {source} (https://snapshot.debian.org)\n\n{copyright}");
         Some(File { path: format!("{NOTICES}{package}"), content: text.into_bytes(), mode: 0o644 })
     };
