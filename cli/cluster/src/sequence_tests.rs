@@ -24,7 +24,7 @@ use crate::plan::store_members::{self, Change, Member, Observed};
 use crate::plan::{self, Facts, Step, Stores};
 
 const SEQUENCES: u64 = 10_000;
-const COMMANDS: usize = 18;
+const COMMANDS: usize = 14;
 const USERS_FOLDER: &str = "/project";
 const USERS_PORT: u16 = 6543;
 

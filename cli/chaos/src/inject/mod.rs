@@ -3,7 +3,6 @@
 //! Every change to the machine is a value that undoes it when dropped.
 
 mod api;
-mod cgroup;
 mod delay;
 mod dns;
 mod drain;

@@ -5,10 +5,10 @@ use std::fs;
 
 use anyhow::{Context as _, Result};
 use balsa_checks::counted;
+use balsa_cluster::docker::cgroup::Freezer;
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 
-use super::cgroup::Freezer;
 use super::process::{self, Pids};
 use super::{Held, Proof};
 use crate::cluster::Process;

@@ -7,13 +7,14 @@ use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, bail, ensure};
+use balsa_cluster::docker::cgroup;
 use balsa_checks::counted;
 use nix::sched::{CloneFlags, setns};
 use nix::unistd::Pid;
 
 use super::host::on_own_thread;
 use super::process::{self, Pids};
-use super::{Held, Injector, PROOF_TIMEOUT, Proof, cgroup};
+use super::{Held, Injector, PROOF_TIMEOUT, Proof};
 use crate::cluster::Process;
 use crate::order::{Action, Order, Sides, Stress};
 

@@ -33,7 +33,7 @@ const HEAD: &str = "\
 /// Where containers have the clone.
 pub const CLONE: &str = "/clone";
 /// Checks the cluster's state against this file, and makes certificates and the kubeconfig, before anything else starts.
-const CERTIFICATES: &str = "certificates";
+pub const CERTIFICATES: &str = "certificates";
 /// Exits when the nodes are Ready.
 const READY: &str = "ready";
 /// Runs the user's verbs.

@@ -5,12 +5,10 @@
 
 use std::io::Read as _;
 use std::path::{Path, PathBuf};
-use std::process::Command;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result};
 use balsa_host::machine::{MOUNTED_ROOT, engine_socket, machine_root, own_container};
-use balsa_host::run;
 use clap::Args;
 
 use crate::containers::{POD_STOPPER, STANDBY, pods, present};
@@ -19,6 +17,7 @@ use crate::definition::owner::{self, Container};
 use crate::docker::endpoint::Endpoint;
 use crate::docker::engine::{Engine, force_remove};
 use crate::docker::session::{Session, helper, like_an_agent};
+use crate::state::leftovers;
 use crate::support::runtime;
 
 /// How often the standby looks at the agents once it has taken over.
@@ -50,7 +49,8 @@ fn is_standbys_turn(processes: &[Container]) -> bool {
     has_stopped(processes) && !processes.iter().any(|container| container.service() == POD_STOPPER && container.runs)
 }
 
-fn own_endpoint() -> Result<Endpoint> {
+/// The engine that runs this container.
+pub fn own_endpoint() -> Result<Endpoint> {
     Ok(Endpoint::unix(engine_socket(false, Duration::ZERO).map_err(anyhow::Error::msg)?))
 }
 
@@ -129,11 +129,7 @@ fn stand_by(layout: &Layout, state: &Path) -> Result<()> {
 /// Removes the pods' containers, cgroups and mounts.
 fn end_pods(engine: &Engine, layout: &Layout, state: Option<&Path>, grace: u16) -> Result<()> {
     pods::remove_all(engine, layout, None, grace)?;
-    // It enters the machine's file system, which a process with threads cannot.
-    let mut clean_up = Command::new(std::env::current_exe()?);
-    clean_up.args(["clean-up", "--in-container", "--cluster", &layout.cluster]);
-    clean_up.args(state.map(|state| format!("--unmount={}", state.display())));
-    Ok(run::inherit(&mut clean_up)?)
+    leftovers::clean_up_machine(&layout.cluster, state)
 }
 
 #[cfg(test)]

@@ -1,6 +1,7 @@
 //! The Docker Engine: finding it, checking that it can run nodes, and giving it the images.
 
 mod busybox;
+pub mod cgroup;
 pub mod endpoint;
 pub mod engine;
 pub mod host_network;

@@ -46,6 +46,14 @@ pub struct Options {
 pub fn remove_leftovers(engine: Option<&Engine>, layout: &Layout, stopped: bool, wipe: bool) -> Result<()> {
     let mut options =
         Options { cluster: layout.cluster.clone(), wipe: None, unmount: None, data_only: !stopped, in_container: false };
+    if let Some(engine) = engine.filter(|_| wipe && (stopped || layout.in_volume)) {
+        // An `up` that was killed may have left it.
+        let name = state::container(layout);
+        engine.call("removing a container", async |api| match api.inspect_container(&name, None).await {
+            Ok(found) if found.path.as_deref() == Some("/balsa") => force_remove(api, &name).await,
+            _ => Ok(()),
+        })?;
+    }
     let Some(engine) = engine.filter(|_| layout.in_volume) else {
         options.wipe = wipe.then(|| layout.state.clone());
         return engine.filter(|_| !is_root()).map_or_else(|| clean_up(&options), |engine| in_container(engine, &options));
@@ -54,12 +62,6 @@ pub fn remove_leftovers(engine: Option<&Engine>, layout: &Layout, stopped: bool,
     options.unmount = found.map(|found| found.mountpoint.into());
     in_container(engine, &options)?;
     if options.unmount.is_some() {
-        // An `up` that was killed may have left it.
-        let name = state::container(layout);
-        engine.call("removing a container", async |api| match api.inspect_container(&name, None).await {
-            Ok(found) if found.path.as_deref() == Some("/balsa") => force_remove(api, &name).await,
-            _ => Ok(()),
-        })?;
         crate::containers::retrying(|| volume::remove(engine, layout))?;
     }
     if wipe { crate::disk::wipe::wipe(&layout.state, &layout.cluster) } else { Ok(()) }
@@ -81,6 +83,15 @@ fn in_container(engine: &Engine, options: &Options) -> Result<()> {
     // The container cannot remove a folder that is mounted into it.
     options.wipe.iter().for_each(|state| drop(fs::remove_dir(state)));
     Ok(())
+}
+
+/// From a container with a node agent's rights: removes the cgroups, and the mounts in `state`, a path of the engine's machine.
+pub fn clean_up_machine(cluster: &str, state: Option<&Path>) -> Result<()> {
+    // It enters the machine's file system, which a process with threads cannot.
+    let mut clean_up = Command::new(std::env::current_exe()?);
+    clean_up.args(["clean-up", "--in-container", "--cluster", cluster]);
+    clean_up.args(state.map(|state| format!("--unmount={}", state.display())));
+    Ok(run::inherit(&mut clean_up)?)
 }
 
 /// The verb `clean-up`.
@@ -150,7 +161,7 @@ fn unmount_below(folder: &Path) -> Result<()> {
 }
 
 /// Mount points below a folder, the innermost first.
-fn mounts_below(mountinfo: &str, folder: &Path) -> Vec<String> {
+pub fn mounts_below(mountinfo: &str, folder: &Path) -> Vec<String> {
     let points = mountinfo.lines().filter_map(|line| line.split(' ').nth(4)).map(|point| point.replace("\\040", " "));
     let mut below: Vec<String> = points.filter(|point| Path::new(point).starts_with(folder)).collect();
     below.reverse();

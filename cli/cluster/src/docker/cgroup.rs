@@ -41,6 +41,22 @@ impl Freezer {
         folder(pid, "freezer").map(Self)
     }
 
+    /// Those of the containers with these ids that have processes, in the same order.
+    pub fn of_containers<'c>(containers: &[&'c str]) -> Vec<(&'c str, Self)> {
+        let mut found = std::collections::BTreeMap::new();
+        let entries = fs::read_dir("/proc").into_iter().flatten().flatten();
+        for pid in entries.filter_map(|entry| entry.file_name().to_str()?.parse().ok()) {
+            let table = fs::read_to_string(format!("/proc/{pid}/cgroup")).unwrap_or_default();
+            let Some((_, path)) = place(&table, "freezer") else { continue };
+            let Some(index) = containers.iter().position(|id| path.contains(id)) else { continue };
+            let Some(folder) = folder(Pid::from_raw(pid), "freezer") else { continue };
+            // A container may have made cgroups below its own.
+            let own = folder.ancestors().filter(|above| above.to_string_lossy().contains(containers[index])).last();
+            found.extend(own.map(|own| (index, Self(own.to_owned()))));
+        }
+        found.into_iter().map(|(index, freezer)| (containers[index], freezer)).collect()
+    }
+
     pub fn set(&self, frozen: bool) -> std::io::Result<()> {
         let (unified, states) = (self.0.join("cgroup.freeze"), ["THAWED", "FROZEN"]);
         if unified.exists() {
@@ -56,6 +72,10 @@ impl Freezer {
             fs::read_to_string(self.0.join(file)).is_ok_and(|text| text.lines().any(|found| found == line))
         };
         has("cgroup.events", "frozen 1") || has("freezer.state", "FROZEN")
+    }
+
+    pub fn exists(&self) -> bool {
+        self.0.exists()
     }
 
     pub fn processes(&self) -> usize {
