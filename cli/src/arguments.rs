@@ -8,7 +8,7 @@ use balsa_cluster::state::leftovers;
 use clap::{CommandFactory as _, Parser, Subcommand};
 
 use crate::services::SERVICES;
-use crate::{at, chaos, dev, diff, door, envtest, kubectl, logs, open, status, story, toolbox, up, why};
+use crate::{at, chaos, dev, diff, door, envtest, kubectl, logs, open, snapshot, status, story, toolbox, up, why};
 
 /// A light Kubernetes on a Raft: start, inspect, fault-test and stop a cluster on a Docker Engine.
 #[derive(Parser)]
@@ -24,6 +24,9 @@ pub enum Verb {
     Up(up::Options),
     /// Stop the cluster; its data is kept unless --wipe is given.
     Down(down::Options),
+    /// Save a whole cluster, restore it, or move it as a file; `up --from` makes a clone.
+    #[command(subcommand)]
+    Snapshot(snapshot::Verb),
     /// Print the command with which another machine joins a cluster from `up --advertise`.
     #[command(mut_args = chaos::layout_flag)]
     Token(token::Options),
@@ -98,6 +101,12 @@ pub enum Verb {
     /// Read and change a cluster's volume. Started by `up`.
     #[command(hide = true)]
     State,
+    /// Copy a cluster's state. Started by `snapshot`.
+    #[command(hide = true)]
+    SnapshotWorker,
+    /// Finish what a killed `snapshot` has left. Started by `snapshot` and `up`.
+    #[command(hide = true)]
+    FinishSnapshot,
     /// Connect a command to the cluster's network. Started by that command.
     #[command(hide = true)]
     Tunnel,

@@ -25,7 +25,10 @@ mod output;
 mod past;
 mod probe;
 mod services;
+mod snapshot;
 mod status;
+mod store_backup;
+mod store_tools;
 mod story;
 mod toolbox;
 mod up;
@@ -37,7 +40,7 @@ use balsa_cluster::command;
 use balsa_cluster::compose::in_container;
 use balsa_cluster::connect::tunnel;
 use balsa_cluster::lifecycle::down;
-use balsa_cluster::lifecycle::machines::{leave, token};
+use balsa_cluster::lifecycle::machines::{before_wipe, leave, token};
 use balsa_cluster::state::{self, leftovers};
 use clap::{CommandFactory as _, FromArgMatches as _};
 
@@ -69,7 +72,8 @@ fn main() -> ExitCode {
     let arguments = Arguments::from_arg_matches(&matches).unwrap_or_else(|error| error.exit());
     let result = match arguments.verb {
         Verb::Up(options) => up::up(&options),
-        Verb::Down(options) => down::down(&options),
+        Verb::Down(options) => down::down(&options, before_wipe::leave_store),
+        Verb::Snapshot(verb) => snapshot::snapshot(verb),
         Verb::Token(options) => token::token(&options).and_then(|command| output::print(&format!("{command}\n"))),
         Verb::Join(options) => machines::join(&options),
         Verb::Leave(options) => leave::leave(&options),
@@ -101,7 +105,9 @@ fn main() -> ExitCode {
         Verb::ImageFiles { folder } => balsa_cluster::docker::images::write_files(&folder),
         Verb::Toolbox(options) => toolbox::toolbox(&options),
         Verb::Probe(options) => output::print(&format!("{}\n", serde_json::json!(probe::problem(&options)))),
-        Verb::State => state::serve(),
+        Verb::State => state::serve(&store_tools::TOOLS),
+        Verb::SnapshotWorker => balsa_snapshot::worker::serve(),
+        Verb::FinishSnapshot => state::interrupted::serve(),
         Verb::Tunnel => tunnel::serve(),
         Verb::CleanUp(options) => leftovers::clean_up(&options),
     };

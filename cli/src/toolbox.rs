@@ -43,7 +43,13 @@ async fn relay(listener: UnixListener, engine: PathBuf) {
 /// Ends this process with the verb's exit code.
 pub fn toolbox(Options { source, words }: &Options) -> Result<()> {
     let verb = words.first().and_then(|word| word.to_str()).unwrap_or_default();
-    ensure!(!["up", "down"].contains(&verb), "this cluster is Compose's: run `docker compose {verb}`");
+    ensure!(verb != "down", "this cluster is Compose's: run `docker compose down`");
+    ensure!(
+        verb != "up",
+        "this cluster is Compose's: run `docker compose up`. To repair its stores, run `balsa up` of an installed Balsa, or \
+         `cargo balsa up`, with the same flags. Without either, `{} snapshot restore NAME` replaces all stores",
+        balsa_cluster::COMPOSE
+    );
     let engine = engine_socket(false, Duration::ZERO).map_err(anyhow::Error::msg)?;
     let mut command = Command::new(std::env::current_exe()?);
     command.args(words).env("DOCKER_HOST", format!("unix://{SOCKET}")).env("HOME", "/tmp");
@@ -64,7 +70,7 @@ pub fn toolbox(Options { source, words }: &Options) -> Result<()> {
             let files = Path::new(MOUNT).join(FILES);
             fs::create_dir_all(&files)?;
             command.current_dir(&files).env("XDG_DATA_HOME", &files);
-            if ["chaos", "lab", "logs"].contains(&verb) {
+            if ["chaos", "lab", "logs", "store"].contains(&verb) {
                 eprintln!(
                     "The engine does not see the clone: `docker compose cp store1:{} .` fetches what this writes.",
                     files.display()

@@ -8,6 +8,7 @@ use balsa_cluster::shell_word;
 use balsa_cluster::state::select;
 use balsa_host::{duration, run};
 use balsa_nodeagent::network::cni_config;
+use balsa_snapshot::command::restore::{Action, restore};
 use clap::Args;
 
 use crate::door;
@@ -18,14 +19,24 @@ use crate::door;
 pub struct Options {
     #[command(flatten)]
     up: up::Options,
+    /// Create the cluster as a clone of this snapshot, on ports of its own.
+    #[arg(long, value_name = "SNAPSHOT", conflicts_with_all = ["keep_side", "recover_from", "restore_store"])]
+    from: Option<String>,
     /// Build profile (in a checkout).
     // `cargo balsa` has read it.
     #[arg(long, default_value = "dev", value_parser = ["dev", "release", "dist"])]
     profile: String,
 }
 
+pub fn check_cni(folder: &std::path::Path) -> Result<(), String> {
+    cni_config::first_in(folder).map(drop)
+}
+
 pub fn up(options: &Options) -> Result<()> {
-    let (layout, took) = up::up(&options.up, |folder| cni_config::first_in(folder).map(drop))?;
+    let (layout, took) = match &options.from {
+        Some(snapshot) => restore(Action::Clone(snapshot), &options.up, check_cni).map(|clone| (clone.layout, clone.took))?,
+        None => up::up(&options.up, check_cni)?,
+    };
     if layout.is_worker() {
         eprintln!("\nUp in {}.", duration(took));
         return Ok(());

@@ -7,7 +7,7 @@ use std::process::Command;
 
 /// Which of our own crates each crate may use. An arrow that is not here is a mistake or a decision for
 /// ARCHITECTURE.md. `features` has no code and is used by all.
-pub const ARROWS: [(&str, &[&str]); 34] = [
+pub const ARROWS: [(&str, &[&str]); 35] = [
     ("proto", &[]),
     ("lib/units", &[]),
     ("lib/api", &["cel", "units"]),
@@ -35,8 +35,9 @@ pub const ARROWS: [(&str, &[&str]); 34] = [
     ("cli/chaos", &["api", "checks", "cluster", "host", "keys", "process", "proto", "rest"]),
     ("cli/explain", &["api", "proto"]),
     ("cli/explain/gather", &["cluster", "explain", "keys", "proto", "rest"]),
+    ("cli/snapshot", &["api", "cluster", "explain", "host", "keys", "process", "store"]),
     ("addons/web", &["api", "chaos", "cluster", "explain", "explain-gather", "host", "keys", "process", "proto", "rest"]),
-    ("cli", &["api", "apiserver", "chaos", "client", "cluster", "controllers", "door", "explain", "explain-gather", "host", "ingress", "keys", "labs", "nodeagent", "observer", "process", "proto", "rest", "scheduler", "store", "web"]),
+    ("cli", &["api", "apiserver", "chaos", "client", "cluster", "controllers", "door", "explain", "explain-gather", "host", "ingress", "keys", "labs", "nodeagent", "observer", "process", "proto", "rest", "scheduler", "snapshot", "store", "web"]),
     ("xtask", &["api", "cluster", "host", "process", "proto", "rest", "skip", "start", "tests"]),
     ("xtask/skip", &[]),
     ("xtask/start", &["host"]),

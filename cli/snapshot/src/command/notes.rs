@@ -1,0 +1,36 @@
+//! Telling the user what a snapshot does not hold.
+
+use balsa_cluster::docker::engine::Engine;
+use balsa_explain::terminal::line;
+
+use crate::manifest::Manifest;
+use crate::objects::{Survey, some_of};
+
+/// `None` stands for objects that could not be read, as on etcd.
+pub fn print_omissions(survey: Option<&Survey>) {
+    eprintln!("Not in a snapshot: images, host paths, CSI volumes, and containers' own files, logs and memory.");
+    let Some(survey) = survey else {
+        eprintln!(
+            "The stores' data is copied as it is: pods and images are not checked, and watchers need a restart after a restore."
+        );
+        return;
+    };
+    if !survey.outside.is_empty() {
+        eprintln!("Used by this cluster and not saved: {}.", some_of(&survey.outside));
+    }
+    if !survey.not_restarted.is_empty() {
+        eprintln!("Pods with restartPolicy Never, which are Failed after a restore: {}.", some_of(&survey.not_restarted));
+    }
+}
+
+/// Names the images that this engine does not have as they were at the save.
+pub fn print_images(engine: &Engine, manifest: &Manifest) {
+    for (name, saved) in &manifest.images {
+        let shown = line(name);
+        match engine.image_id(name) {
+            Some(present) if present == *saved => {}
+            Some(_) => eprintln!("The image {shown} has changed since the save, when it was {}.", line(saved)),
+            None => eprintln!("The image {shown} is gone from this engine: build or load it, unless it can be pulled."),
+        }
+    }
+}

@@ -1,0 +1,277 @@
+//! `restore`, `undo` and `up --from`: stage a state, stop the cluster, switch, and start it.
+//!
+//! Everything that can refuse or run out of space comes before the cluster is stopped.
+
+use std::collections::BTreeSet;
+use std::time::{Duration, Instant};
+
+use anyhow::{Context as _, Result, bail, ensure};
+use balsa_cluster::compose::default_layout;
+use balsa_cluster::connect::access::Access;
+use balsa_cluster::connect::health;
+use balsa_cluster::containers::{self, present};
+use balsa_cluster::definition::layout::Layout;
+use balsa_cluster::definition::settings::Settings;
+use balsa_cluster::disk::folder::Content;
+use balsa_cluster::disk::index::Index;
+use balsa_cluster::disk::preflight;
+use balsa_cluster::docker::engine::{self, Engine};
+use balsa_cluster::lifecycle::up::{self, CheckCni};
+use balsa_cluster::plan::{Facts, restore as plan};
+use balsa_cluster::state::{select, volume};
+use balsa_cluster::support::lock::{self, Lock};
+use balsa_cluster::support::progress::Progress;
+use balsa_explain::words::counted;
+use k8s_openapi::api::core::v1::Pod;
+
+use super::client::{Worker, is_in_toolbox};
+use super::{compose, notes};
+use crate::manifest::{Manifest, check_name};
+use crate::objects::{Survey, some_of, statuses};
+use crate::protocol::{Request, Source};
+
+const POLL: Duration = Duration::from_millis(100);
+
+/// What is asked for, with the snapshot's name.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Action<'a> {
+    Restore(&'a str),
+    Clone(&'a str),
+    Undo,
+}
+
+/// What came of it.
+pub struct Restored {
+    pub layout: Layout,
+    pub took: Duration,
+    /// Whether there was a state before, which `undo` brings back.
+    pub has_replaced: bool,
+    /// A cluster of Compose that was down stays so.
+    pub is_running: bool,
+}
+
+/// A state that is in place, and has not been started.
+struct Switched {
+    record: Layout,
+    survey: Option<Survey>,
+    is_of_compose: bool,
+    /// For a new cluster: held until `up` has its ports.
+    claims: Option<Lock>,
+}
+
+struct Job<'a> {
+    engine: &'a Engine,
+    action: Action<'a>,
+    /// The user's flags.
+    flags: Settings,
+    check_cni: CheckCni,
+    progress: &'a Progress,
+    facts: Facts,
+}
+
+pub fn restore(action: Action<'_>, options: &up::Options, check_cni: CheckCni) -> Result<Restored> {
+    if let Action::Restore(name) | Action::Clone(name) = action {
+        check_name(name)?;
+    }
+    let progress = &Progress::start();
+    let flags = options.cluster.settings()?;
+    let engine = &match Engine::connect() {
+        Ok(engine) => engine,
+        Err(_) => engine::ensure(&select::select(&flags, &[], false)?.1, &|_| {})?.0,
+    };
+    let (name, folder) = select::select(&flags, &present::containers(engine)?, false)?;
+    let _lock = lock::cluster(&name)?;
+    let facts = select::facts(Some(engine), name, folder, flags.state.is_some())?;
+    let mut job = Job { engine, action, flags, check_cni, progress, facts };
+    let Switched { record, survey, is_of_compose, claims } = job.replace_state()?;
+    let has_replaced = job.facts.content.is_cluster();
+    let is_running = !is_of_compose || compose::is_running(job.facts.own());
+
+    let limit = Duration::from_secs(options.wait);
+    let start = || {
+        if !is_running {
+            return Ok(record.clone());
+        }
+        let layout = if is_of_compose {
+            progress.run("containers", |_| Ok((compose::start(engine, &record)?, String::new())))?;
+            options.cluster.find()?
+        } else {
+            up::up_locked(options, check_cni, engine, claims, progress)?
+        };
+        progress.run("pods", |say| Ok(((), await_pods(engine, &layout, survey.as_ref(), limit, say)?)))?;
+        anyhow::Ok(layout)
+    };
+    let started = start();
+    notes::print_omissions(survey.as_ref());
+    let layout = started.context("the state is restored, but the cluster is not ready")?;
+    Ok(Restored { layout, took: progress.total(), has_replaced, is_running })
+}
+
+impl Job<'_> {
+    /// If it fails for a cluster that did not exist, nothing of that cluster is left.
+    fn replace_state(&mut self) -> Result<Switched> {
+        let place = self.facts.layout();
+        self.facts.check_folder()?;
+        plan::check_one_engine(&place)?;
+        plan::check_one_engine(&Layout::new(self.flags.clone()))?;
+        // The toolbox knows a folder by another path than the other containers do.
+        if !is_in_toolbox() {
+            balsa_cluster::plan::check_names(&self.facts, &place)?;
+        }
+        if !place.in_volume && !self.facts.content.is_cluster() {
+            place.check()?;
+            preflight::check(&place.state)?;
+        }
+        let mut worker = Worker::for_restore(self.engine, &place)?;
+        // The volume decides, not the user's copy of its record. But a state that cannot be read is a reason to restore.
+        if let Ok(content) = worker.ask::<Content>(&Request::Inspect)
+            && (place.in_volume || content.is_cluster())
+        {
+            self.facts.content = content;
+        }
+        let switched = match self.prepare(&mut worker) {
+            Ok(switched) => switched,
+            Err(error) => {
+                drop(worker);
+                if place.in_volume && self.facts.content == Content::Empty && !is_in_toolbox() {
+                    containers::retrying(|| volume::remove(self.engine, &place)).ok();
+                }
+                return Err(error);
+            }
+        };
+        self.progress.run("switching", |_| {
+            if !switched.is_of_compose {
+                containers::stop(self.engine, &place, 0)?;
+            } else {
+                compose::stop(self.engine, &place)?;
+            }
+            // These lead the next command to the new state, also if this one is killed.
+            if !place.in_volume {
+                Index::of_user().inspect(|index| drop(index.add(&place.cluster, &place.state)));
+            } else if volume::is_copy(&place.state) {
+                volume::note_current(self.engine, &place, &[])?;
+            }
+            Ok((worker.ask::<()>(&Request::Switch(place.cluster.clone()))?, String::new()))
+        })?;
+        Ok(switched)
+    }
+
+    /// Makes the new state whole, beside the old one.
+    fn prepare(&self, worker: &mut Worker<'_>) -> Result<Switched> {
+        let source = match self.action {
+            Action::Restore(name) | Action::Clone(name) => Source::Snapshot(name.to_owned()),
+            Action::Undo => Source::Previous,
+        };
+        let manifest: Manifest = worker.ask(&Request::Describe(source.clone()))?;
+        self.check_target(&manifest)?;
+        let of_compose = self.record_for_compose(&manifest)?;
+        let is_of_compose = of_compose.is_some();
+        let mut record = of_compose.map_or_else(|| self.record(&manifest), Ok)?;
+        notes::print_images(self.engine, &manifest);
+        self.progress.run("copying", |say| {
+            let survey = worker.call(&Request::Stage(source), say)?;
+            let mut claims = None;
+            if !is_of_compose && !self.facts.content.is_cluster() {
+                // The ports are chosen again: other clusters were not kept waiting during the copy.
+                claims = Some(lock::claims()?);
+                record = self.record(&manifest)?;
+            }
+            worker.ask::<()>(&Request::Complete(Box::new(record.settings())))?;
+            Ok((Switched { record, survey, is_of_compose, claims }, String::new()))
+        })
+    }
+
+    fn check_target(&self, manifest: &Manifest) -> Result<()> {
+        let target = &self.facts.name;
+        let origin = &manifest.summary.cluster;
+        let is_named = self.flags.cluster.is_some() || self.flags.state.is_some();
+        match self.action {
+            Action::Clone(name) if self.facts.content.is_cluster() => bail!(
+                "the cluster {target:?} exists already: choose another --cluster, start it with `{}`, or replace its state with \
+                 `{} snapshot restore {name} --cluster {target}`",
+                self.facts.layout().hint("up"),
+                balsa_cluster::command()
+            ),
+            Action::Restore(name) if !is_named && origin != target => {
+                bail!(
+                    "the snapshot {name:?} is of the cluster {origin:?}, not of {target:?}: name the one to restore with --cluster"
+                )
+            }
+            _ => Ok(()),
+        }
+    }
+
+    /// The record of the restored cluster, with ports that are free now.
+    fn record(&self, manifest: &Manifest) -> Result<Layout> {
+        let Facts { name, folder, content, .. } = self.facts.clone();
+        let now = Facts { content, ..select::facts(Some(self.engine), name, folder, self.flags.state.is_some())? };
+        let saved = manifest.settings()?;
+        let after = plan::facts_after(&now, &saved, &manifest.needs)?;
+        Ok(plan::record(&saved, &up::layout_for(self.engine, &after, &self.flags, self.check_cni)?))
+    }
+
+    /// The same if the cluster is Compose's, and can stay so.
+    fn record_for_compose(&self, manifest: &Manifest) -> Result<Option<Layout>> {
+        if !is_in_toolbox() && !compose::is_running(self.facts.own()) {
+            return Ok(None);
+        }
+        let file =
+            self.facts.with(self.facts.saved().map_or_else(|| default_layout().settings(), |saved| saved.settings.clone()));
+        let saved = manifest.settings()?;
+        if plan::record(&saved, &file) == file && saved.cni_conf.is_none() && manifest.needs.is_empty() {
+            return Ok(Some(file));
+        }
+        ensure!(
+            !is_in_toolbox(),
+            "the snapshot's cluster has other settings than this Compose file, such as the number of nodes: restore it with the \
+             program `balsa`"
+        );
+        Ok(None)
+    }
+}
+
+/// Whether waiting longer is unlikely to help.
+fn lacks_image(pod: &Pod) -> bool {
+    let initial = pod.status.iter().flat_map(|status| status.init_container_statuses.iter().flatten());
+    let mut reasons =
+        statuses(pod).chain(initial).filter_map(|status| status.state.as_ref()?.waiting.as_ref()?.reason.as_deref());
+    reasons.any(|reason| ["ErrImageNeverPull", "ImagePullBackOff"].contains(&reason))
+}
+
+/// Waits until the cluster, and the pods that were Ready in the snapshot, are ready again. Returns a note for the user.
+fn await_pods(engine: &Engine, layout: &Layout, survey: Option<&Survey>, limit: Duration, say: &dyn Fn(&str)) -> Result<String> {
+    let access = Access::open(layout)?;
+    let started = Instant::now();
+    let pause = |missing: &str, is_hopeless: bool| {
+        ensure!(
+            started.elapsed() < limit && !is_hopeless,
+            "not ready: {missing}. `{}` names the cause",
+            select::hint(layout, "why")
+        );
+        say(&format!("waiting for {missing}"));
+        std::thread::sleep(POLL);
+        Ok(())
+    };
+    while let Some(missing) = engine.block_on(async |_| health::what_is_missing(layout, layout.nodes, &access).await) {
+        pause(&missing, false)?;
+    }
+    let Some(survey) = survey else { return Ok("not checked".to_owned()) };
+    let api = access.client(layout);
+    loop {
+        let pods = match engine.block_on(async |_| api.list::<Pod>("").await) {
+            Ok(pods) => pods,
+            Err(error) => {
+                pause(&format!("the list of pods ({error:#})"), false)?;
+                continue;
+            }
+        };
+        let awaited = Vec::from_iter(pods.iter().filter(|pod| survey.awaits(pod)));
+        if awaited.is_empty() {
+            let is_back = |pod: &&Pod| pod.metadata.uid.as_ref().is_some_and(|uid| survey.ready.contains_key(uid));
+            let ready = pods.iter().filter(is_back).filter(|pod| balsa_api::pod::is_ready(*pod)).count();
+            return Ok(format!("{ready} of {} Ready again", counted(survey.ready.len(), "pod")));
+        }
+        let names = BTreeSet::from_iter(awaited.iter().filter_map(|pod| pod.metadata.name.clone()));
+        pause(&some_of(&names), awaited.into_iter().all(lacks_image))?;
+    }
+}

@@ -1,0 +1,224 @@
+//! What the objects of a snapshot tell, and how a restore changes them. Pure.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use balsa_api::builtin_storage::is_builtin;
+use balsa_api::cursor::text;
+use balsa_cluster::definition::layout::number_of;
+use balsa_keys::{envelope, split_key};
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use k8s_openapi::api::core::v1::{ContainerStatus, Pod};
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+
+/// Capabilities that do not reach beyond a pod: the engine's default ones, and those for a pod's own network and memory.
+const CONFINED_CAPABILITIES: &str = "AUDIT_WRITE CHOWN DAC_OVERRIDE FOWNER FSETID KILL MKNOD NET_BIND_SERVICE NET_RAW SETFCAP \
+    SETGID SETPCAP SETUID SYS_CHROOT NET_ADMIN IPC_LOCK SYS_NICE SYS_RESOURCE";
+
+/// A key, and its new value or `None` to delete it.
+pub type Edit = (Vec<u8>, Option<Vec<u8>>);
+
+/// What the user has to know about a snapshot's objects.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+pub struct Survey {
+    /// Data that pods use, and that is not in the cluster's state.
+    pub outside: BTreeSet<String>,
+    /// Objects that reach the engine's machine, or that make pods which do.
+    pub host_access: BTreeSet<String>,
+    /// Running pods that do not restart.
+    pub not_restarted: BTreeSet<String>,
+    /// The pods that were Ready and will restart, by UID, with the ids of their containers.
+    pub ready: BTreeMap<String, Vec<String>>,
+    /// The images of pods and templates, each with a container that ran it, if any did.
+    pub images: BTreeMap<String, Option<String>>,
+}
+
+/// The first ten names, as one line of a message.
+pub fn some_of(names: &BTreeSet<String>) -> String {
+    const SHOWN: usize = 10;
+    let first = Vec::from_iter(names.iter().take(SHOWN).map(|name| balsa_explain::terminal::line(name))).join(", ");
+    if names.len() > SHOWN { format!("{first} and {} more", names.len() - SHOWN) } else { first }
+}
+
+pub fn statuses(pod: &Pod) -> impl Iterator<Item = &ContainerStatus> {
+    pod.status.iter().flat_map(|status| status.container_statuses.iter().flatten())
+}
+
+impl Survey {
+    /// Takes in a key of the store.
+    pub fn add(&mut self, key: &[u8], value: &[u8]) {
+        let key = String::from_utf8_lossy(key);
+        let Some((resource, place)) = split_key(&key) else { return };
+        // A schema has the names of a pod's fields without being one.
+        if resource == "customresourcedefinitions.apiextensions.k8s.io" {
+            return;
+        }
+        let Ok(object) = envelope::decode(value.to_vec().into(), 0) else { return };
+        let name = format!("{} {place}", text(&object, "kind"));
+        self.search(&name, &object["spec"], resource == "pods");
+        match resource {
+            "persistentvolumes" => self.add_volume(&name, &object["spec"], true),
+            "pods" => Pod::deserialize(&object).iter().for_each(|pod| self.add_pod(place, pod)),
+            _ => {}
+        }
+    }
+
+    /// Finds the fields of pods at any depth, because custom resources have templates too.
+    fn search(&mut self, name: &str, value: &Value, is_in_use: bool) {
+        let list = |field: &str| value[field].as_array().into_iter().flatten();
+        for volume in list("volumes") {
+            self.add_volume(name, volume, is_in_use);
+        }
+        for image in list("containers").chain(list("initContainers")).filter_map(|container| container["image"].as_str()) {
+            self.images.entry(image.to_owned()).or_default();
+        }
+        for field in ["privileged", "hostPID", "hostIPC"].into_iter().filter(|field| value[field] == true) {
+            self.host_access.insert(format!("{name} ({field})"));
+        }
+        for added in value["capabilities"]["add"].as_array().into_iter().flatten().filter_map(Value::as_str) {
+            if !CONFINED_CAPABILITIES.split(' ').any(|known| known == added.trim_start_matches("CAP_")) {
+                self.host_access.insert(format!("{name} (capability {added})"));
+            }
+        }
+        let fields = value.as_object().into_iter().flat_map(|fields| fields.values());
+        for inner in fields.chain(value.as_array().into_iter().flatten()) {
+            self.search(name, inner, is_in_use);
+        }
+    }
+
+    /// `source` is a volume of a pod, or the spec of a PersistentVolume.
+    fn add_volume(&mut self, name: &str, source: &Value, is_in_use: bool) {
+        let path = source["hostPath"]["path"].as_str().or_else(|| source["local"]["path"].as_str());
+        let driver = source["csi"]["driver"].as_str().filter(|driver| !is_builtin(driver));
+        self.host_access.extend(path.map(|path| format!("{name} (host path {path})")));
+        if is_in_use {
+            self.outside.extend(path.map(|path| format!("host path {path}")));
+            self.outside.extend(driver.map(|driver| format!("volumes of the CSI driver {driver}")));
+            if source["emptyDir"]["medium"] == "Memory" {
+                self.outside.insert("emptyDir volumes in memory".to_owned());
+            }
+        }
+    }
+
+    fn add_pod(&mut self, place: &str, pod: &Pod) {
+        let Some(spec) = &pod.spec else { return };
+        let is_on_own_node = spec.node_name.as_ref().is_some_and(|node| number_of(node, "node").is_some());
+        if !is_on_own_node || has_ended(pod) {
+            return;
+        }
+        let mut ids = Vec::new();
+        for container in &spec.containers {
+            let status = statuses(pod).find(|status| status.name == container.name);
+            if let Some(id) = status.and_then(|status| status.container_id.clone()) {
+                self.images.insert(container.image.clone().unwrap_or_default(), Some(id.clone()));
+                ids.push(id);
+            }
+        }
+        if spec.restart_policy.as_deref() == Some("Never") && !ids.is_empty() {
+            self.not_restarted.insert(place.to_owned());
+        } else if balsa_api::pod::is_ready(pod) {
+            self.ready.insert(pod.metadata.uid.clone().unwrap_or_default(), ids);
+        }
+    }
+
+    /// Whether a pod was Ready in the snapshot, and is not yet Ready with new containers. Its saved status proves nothing.
+    pub fn awaits(&self, pod: &Pod) -> bool {
+        let Some(saved) = pod.metadata.uid.as_ref().and_then(|uid| self.ready.get(uid)) else { return false };
+        let is_stale = statuses(pod).filter_map(|status| status.container_id.as_ref()).any(|id| saved.contains(id));
+        !has_ended(pod) && (is_stale || !balsa_api::pod::is_ready(pod))
+    }
+}
+
+fn has_ended(pod: &Pod) -> bool {
+    balsa_api::pod::is_terminal(pod) || pod.metadata.deletion_timestamp.is_some()
+}
+
+/// The change of one key before a restored cluster starts. `new_ca` is its CA, if its keys are not the snapshot's.
+pub fn edit(key: &[u8], value: &[u8], new_ca: Option<&str>) -> Option<Edit> {
+    let (resource, place) = split_key(std::str::from_utf8(key).ok()?)?;
+    let (namespace, name) = place.split_once('/')?;
+    let fields: &[&str] = match (resource, namespace, name) {
+        // Their holders are gone, and new leaders would wait until they expire.
+        ("leases.coordination.k8s.io", "kube-system", "kube-scheduler" | "kube-controller-manager") => {
+            return Some((key.to_vec(), None));
+        }
+        // The control plane would correct these too, but only after the first pods have read them.
+        ("configmaps", _, "kube-root-ca.crt") | ("secrets", _, _) => &["ca.crt"],
+        ("configmaps", "kube-system", "extension-apiserver-authentication") => {
+            &["client-ca-file", "requestheader-client-ca-file"]
+        }
+        _ => return None,
+    };
+    let mut ca = new_ca?.to_owned();
+    let mut object = envelope::decode(value.to_vec().into(), 0).ok()?;
+    let is_token = object["type"] == "kubernetes.io/service-account-token";
+    let data = object.get_mut("data")?.as_object_mut()?;
+    if is_token {
+        // The API server issues a new one.
+        data.remove("token");
+        ca = STANDARD.encode(ca);
+    } else if resource == "secrets" {
+        return None;
+    }
+    data.extend(fields.iter().map(|field| ((*field).to_owned(), ca.clone().into())));
+    Some((key.to_vec(), Some(envelope::encode("", "v1", text(&object, "kind"), namespace, name, &object).to_vec())))
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    fn stored(object: &Value) -> Vec<u8> {
+        envelope::encode("", "v1", "", "", "", object).to_vec()
+    }
+
+    fn survey(resource: &str, object: &Value) -> Survey {
+        let mut survey = Survey::default();
+        survey.add(format!("/registry/{resource}/ns/a").as_bytes(), &stored(object));
+        survey
+    }
+
+    #[test]
+    fn access_to_the_host_is_found_in_templates_and_volumes() {
+        let reaches = |spec: Value| {
+            let object = json!({"spec": {"jobTemplate": {"spec": {"template": {"spec": spec}}}}});
+            !survey("cronjobs.batch", &object).host_access.is_empty()
+        };
+        let with = |context: Value| json!({"initContainers": [{"securityContext": context}]});
+        assert!(reaches(json!({"volumes": [{"hostPath": {"path": "/"}}]})) && reaches(json!({"hostPID": true})));
+        assert!(reaches(with(json!({"privileged": true}))) && reaches(with(json!({"capabilities": {"add": ["ALL"]}}))));
+        assert!(!reaches(with(json!({"privileged": false, "capabilities": {"add": ["SETGID"], "drop": ["ALL"]}}))));
+        let outside = |spec: Value| Vec::from_iter(survey("persistentvolumes", &json!({"spec": spec})).outside);
+        assert_eq!(outside(json!({"local": {"path": "/mnt"}})), ["host path /mnt"]);
+        assert_eq!(outside(json!({"csi": {"driver": "nfs"}})), ["volumes of the CSI driver nfs"]);
+        assert!(outside(json!({"csi": {"driver": "shared.balsa.io"}})).is_empty());
+    }
+
+    #[test]
+    fn a_saved_status_does_not_count_as_ready() {
+        let pod = |id: &str, ready: &str| {
+            json!({"metadata": {"uid": "u"}, "spec": {"nodeName": "node1", "containers": [{"name": "c"}]}, "status": {
+                "conditions": [{"type": "Ready", "status": ready}], "containerStatuses": [{"name": "c", "containerID": id}],
+            }})
+        };
+        let saved = survey("pods", &pod("old", "True"));
+        let awaits = |id, ready| saved.awaits(&serde_json::from_value(pod(id, ready)).unwrap());
+        assert_eq!([awaits("old", "True"), awaits("new", "False"), awaits("new", "True")], [true, true, false]);
+        assert!(survey("pods", &pod("old", "False")).ready.is_empty());
+    }
+
+    #[test]
+    fn new_keys_replace_tokens_and_leave_other_secrets_alone() {
+        let edited = |kind: &str, ca| {
+            let secret = stored(&json!({"type": kind, "data": {"token": "dA==", "ca.crt": "b2xk"}}));
+            let (_, value) = edit(b"/registry/secrets/ns/a", &secret, ca)?;
+            Some(envelope::decode(value?.into(), 0).unwrap()["data"].take())
+        };
+        assert_eq!(edited("kubernetes.io/service-account-token", Some("new")), Some(json!({"ca.crt": "bmV3"})));
+        assert_eq!(edited("kubernetes.io/service-account-token", None), None);
+        assert_eq!(edited("kubernetes.io/tls", Some("new")), None);
+    }
+}
