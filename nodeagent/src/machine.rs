@@ -36,7 +36,7 @@ pub fn spawn(config: &Config, client: &Client, tasks: &mut Tasks, stop: &Cancell
     });
 }
 
-/// The file serves an agent that starts while all of `--apiservers` are gone.
+/// The file serves an agent that starts while all of `--apiservers` are gone. `up` and `down` read it too.
 async fn follow(client: Client, rosters: Informer<ConfigMap>, file: PathBuf) {
     let mut known: ControlPlanes = serde_json::from_slice(&fs::read(&file).unwrap_or_default()).unwrap_or_default();
     let mut changes = rosters.subscribe();
@@ -56,7 +56,7 @@ fn use_and_save(client: &Client, known: &ControlPlanes, file: &Path) -> Result<(
 
 async fn until_renewed(config: &Config, client: &Client) {
     loop {
-        firewall::allow_forwarding(config.cluster_cidr.v4).await;
+        firewall::allow_pods(config.cluster_cidr.v4, config.service_cidr.map(|ranges| ranges.v4)).await;
         let is_due = |files: &&TlsFiles| fs::read(&files.cert).is_ok_and(|pem| pki::is_in_last_third(&pem, crate::clock::now()));
         if let Some(files) = config.tls.as_ref().filter(is_due) {
             match timeout(PERIOD, renew(client, &config.node_name, files)).await.context("the request is not approved").flatten()

@@ -24,12 +24,15 @@ pub struct Uplink {
     pub mtu: u32,
 }
 
+fn lost(address: Ipv4Addr) -> String {
+    format!("the machine no longer has the address {address}: run `balsa up --advertise ADDRESS` on it with its new one")
+}
+
 impl Uplink {
     pub async fn find(address: Ipv4Addr) -> Result<Self> {
         let handle = routes::connect().map_err(|error| anyhow!(error))?;
         let found: Vec<_> = handle.address().get().set_address_filter(address.into()).execute().try_collect().await?;
-        let header =
-            &found.first().with_context(|| format!("no interface of the engine's machine has the address {address}"))?.header;
+        let header = &found.first().with_context(|| lost(address))?.header;
         let links: Vec<_> = handle.link().get().match_index(header.index).execute().try_collect().await?;
         let mut attributes = links.iter().flat_map(|link| &link.attributes);
         let mtu = attributes.find_map(|attribute| if let LinkAttribute::Mtu(mtu) = attribute { Some(*mtu) } else { None });
@@ -37,6 +40,12 @@ impl Uplink {
         let has_neighbours = links.iter().all(|link| link.header.link_layer_type == LinkLayerType::Ether);
         let subnet = Cidr::new(address.into(), if has_neighbours { header.prefix_len } else { 32 });
         Ok(Self { address, subnet: subnet.context("its prefix is invalid")?, mtu: mtu.context("its interface has no MTU")? })
+    }
+
+    /// Fails if the address has gone, as after a new DHCP lease. The agent may still reach the API, but no other node reaches its pods.
+    pub(crate) async fn check(self) -> Result<(), String> {
+        let own = routes::own_addresses(&routes::connect()?).await?;
+        if own.contains(&self.address.into()) { Ok(()) } else { Err(lost(self.address)) }
     }
 
     /// It leaves room for VXLAN on every node, because a machine in another subnet may join at any time.
@@ -62,7 +71,7 @@ pub async fn remove(pods: Cidr, services: Cidr) -> Result<(), String> {
     }
     routes::apply(&[]).await?;
     routes::remove_link(vxlan::DEVICE).await?;
-    firewall::stop_forwarding(pods).await;
+    firewall::remove_rules(pods, services).await;
     let own = routes::own_addresses(&routes::connect()?).await?.into_iter().filter(|own| services.contains(*own));
     routes::release(&Vec::from_iter(own.filter_map(|dns| if let IpAddr::V4(dns) = dns { Some(dns) } else { None }))).await
 }

@@ -6,8 +6,10 @@ use std::net::IpAddr;
 use anyhow::{Context as _, Result, anyhow};
 use balsa_api::cidr::Cidr;
 use balsa_api::machines::VXLAN_PORT;
-use rtnetlink::LinkVxlan;
+use futures::TryStreamExt as _;
+use rtnetlink::packet_route::link::LinkAttribute;
 use rtnetlink::packet_route::neighbour::NeighbourFlags;
+use rtnetlink::{Handle, LinkVxlan};
 
 use super::Uplink;
 use crate::{Peer, routes};
@@ -23,13 +25,21 @@ fn mac(node: IpAddr) -> Vec<u8> {
     [&[0x02, 0x62][..], &octets].concat()
 }
 
+/// Whether the device exists and was made for this address of the node.
+async fn is_current(handle: &Handle, uplink: Uplink) -> bool {
+    let mut links = Box::pin(handle.link().get().match_name(DEVICE.to_owned()).execute());
+    let link = links.try_next().await.ok().flatten();
+    link.is_some_and(|link| link.attributes.contains(&LinkAttribute::Address(mac(uplink.address.into()))))
+}
+
 /// Makes the device if there are `peers`, and points their ends of it at their nodes. Returns its index.
 pub async fn connect(uplink: Uplink, own: Cidr, peers: &[Peer]) -> Result<Option<u32>> {
     if peers.is_empty() {
         return Ok(None);
     }
     let handle = routes::connect().map_err(|error| anyhow!(error))?;
-    if routes::link_index(&handle, DEVICE).await.is_none() {
+    if !is_current(&handle, uplink).await {
+        routes::remove_link(DEVICE).await.map_err(|error| anyhow!(error))?;
         let device = LinkVxlan::new(DEVICE, NETWORK_ID).local(uplink.address).port(VXLAN_PORT).learning(false);
         let device = device.address(mac(uplink.address.into())).mtu(uplink.pod_mtu()).up();
         handle.link().add(device.build()).execute().await.context("cannot create a VXLAN device")?;
