@@ -36,6 +36,8 @@ jobs:
           - etcd
           - released
           - lifecycle
+          - repair
+          - snapshots
           - elsewhere
           - applications
           - situations
@@ -72,6 +74,8 @@ jobs:
           install() { sudo apt-get install -y --no-install-recommends "$@"; }
           case $PART in
             applications) install redis-server etcd-server ;;
+            snapshots) install python3-pytest ;;
+            software) install redis-server etcd-server etcd-client postgresql ;;
             compose-build | machine | machines-long | plain-user) install debootstrap debian-archive-keyring ;;
             ports) install wine wine64 gcc-mingw-w64-x86-64-win32 ;;
             ignored)
@@ -85,10 +89,10 @@ jobs:
               ;;
           esac
 
-      - name: Install micromamba, Tilt, ko and Helm
+      - name: Install micromamba, Tilt, ko, Helm and Argo CD
         if: matrix.part == 'recipes' || matrix.part == 'ports' || matrix.part == 'software'
         run: |
-          "$CONDA/bin/conda" create --yes --quiet --override-channels --channel conda-forge --prefix "$RUNNER_TEMP/conda" micromamba tilt ko kubernetes-helm
+          "$CONDA/bin/conda" create --yes --quiet --override-channels --channel conda-forge --prefix "$RUNNER_TEMP/conda" micromamba tilt ko kubernetes-helm argocd-cli
           echo "$RUNNER_TEMP/conda/bin" >>"$GITHUB_PATH"
 
       - name: Start a Docker Engine that the tests may kill

@@ -26,13 +26,15 @@ pub const GROUPS: &[(&str, &str)] = &[
     ("etcd", "e2e on real etcd members"),
     ("released", "Data written by released versions"),
     ("lifecycle", "up and down with changing flags, beside a user's own things"),
+    ("repair", "Damaged and lost data: the diagnosis, the repairs of up, and backups"),
+    ("snapshots", "Save, restore, clone, export and import, with bad files and kills; pytest and Go have to be on PATH"),
     ("elsewhere", "up, the verbs and Compose on an engine that shares nothing with the command; a cluster of three such engines"),
     ("applications", "`balsa chaos` on the examples of docs/chaos; redis-server and etcd have to be on PATH"),
     ("situations", "`why` and `story` on broken and on healthy applications"),
     ("tutorial", "The commands of docs/tutorial.md, in an empty folder"),
     ("recipes", "The recipes for Tilt and ko, which have to be on PATH"),
-    ("software", "A Spark job and Argo CD's chart; java and helm have to be on PATH"),
-    ("sequences", "30 random sequences of up, down and Compose, with kills"),
+    ("software", "Spark, Argo CD, and databases across snapshots; CONTRIBUTING.md lists the programs that it needs"),
+    ("sequences", "30 random sequences of up, down, Compose and the snapshot commands, with kills"),
     ("scenarios", "A pod's way from admission to eviction, compared with the outcomes that were recorded on Kubernetes"),
     ("conformance", "Kubernetes' conformance suite"),
     ("peers", "Comparisons with Kubernetes' API server; controller-runtime's suites; Kubernetes on the store"),
@@ -137,6 +139,8 @@ const LONG_IN_CHAOS: &[&str] = &[
     "pods::a_kill_waits_for",
 ];
 
+const LONG_IN_SNAPSHOTS: &[&str] = &["clones::", "files::", "full_disk::", "kills::", "recipe::", "restore::"];
+
 const LONG_ON_MACHINES: &str = "machines::long";
 
 const README: Suite = suite(QUICK, Cluster::Usual, &[("e2e", CORE_OF_E2E), ("chaos", &["leader::"])]);
@@ -155,8 +159,20 @@ pub const SUITES: &[Suite] = &[
     suite("released", Cluster::Released("a0d7239"), &[("released", WITHOUT_SPECIFICATIONS)]).extended(),
     suite("released", Cluster::None, &[("released_history", EVERY)]).extended(),
     suite("lifecycle", Cluster::None, &[("lifecycle", EVERY)]).extended(),
+    suite("repair", Cluster::None, &[("repair", EVERY)]).extended_but(&[
+        "backup::",
+        "claims::",
+        "damage::every",
+        "damage::other",
+        "diagnosis::a_re",
+        "diagnosis::no_",
+        "recovery::",
+        "users::",
+        "vanished::",
+    ]),
+    suite("snapshots", Cluster::None, &[("snapshots", EVERY)]).extended_but(LONG_IN_SNAPSHOTS),
     Suite { except: &[LONG_ON_MACHINES], ..suite("elsewhere", Cluster::None, &[("elsewhere", EVERY)]) }
-        .extended_but(&["machines::"]),
+        .extended_but(&["machines::", "snapshots::"]),
     suite("page", Cluster::Usual, &[("page", EVERY)]).extended_but(&["in_a_browser", "long_in_a_browser"]),
     suite("e2e", Cluster::Usual, &[("e2e", EVERY)]).extended_but(&["rust_client::"]),
     Suite {

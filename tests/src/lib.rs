@@ -18,6 +18,7 @@ pub mod laptop;
 pub mod module_cycles;
 pub mod page;
 pub mod rules_once;
+pub mod snapshot;
 pub mod tidy;
 pub mod tour;
 pub mod transcript;

@@ -8,6 +8,7 @@ mod machines;
 mod page;
 mod remote;
 mod root_mount;
+mod snapshots;
 
 use std::fs;
 use std::time::Duration;
