@@ -19,14 +19,14 @@ const VERSION: &str = "10.1.1";
 const NAMESPACE: &str = "argocd";
 const DEFINITIONS: [&str; 3] = ["applications.argoproj.io", "applicationsets.argoproj.io", "appprojects.argoproj.io"];
 
-fn helm(home: &Path) -> Command {
+pub fn helm(home: &Path) -> Command {
     let mut command = Command::new("helm");
     command.envs(["HELM_CACHE_HOME", "HELM_CONFIG_HOME", "HELM_DATA_HOME"].map(|variable| (variable, home.join(variable))));
     command
 }
 
 /// The chart's folder; `None` if the test has to be skipped.
-fn chart(home: &Path) -> Option<PathBuf> {
+pub fn chart(home: &Path) -> Option<PathBuf> {
     if let Some(folder) = std::env::var_os("BALSA_TEST_ARGO_CD_CHART") {
         return Some(folder.into());
     }

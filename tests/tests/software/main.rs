@@ -1,11 +1,17 @@
 //! Large programs that people run on Kubernetes, unchanged.
 
 mod argo_cd;
+#[expect(dead_code, reason = "the suite `elsewhere` uses the rest")]
+#[path = "../elsewhere/bed.rs"]
+mod bed;
+mod databases;
+mod gitops;
+mod image;
 mod spark;
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-/// The tests take turns: Spark's load would be in the times that the other test prints.
+/// The tests take turns: the load of one would be in the times that another prints.
 fn alone() -> MutexGuard<'static, ()> {
     static TURN: Mutex<()> = Mutex::new(());
     TURN.lock().unwrap_or_else(PoisonError::into_inner)
