@@ -19,6 +19,7 @@ mod observer;
 mod page;
 mod pods;
 mod scheduler;
+mod snapshot;
 mod store;
 mod why;
 mod workloads;
@@ -64,6 +65,8 @@ enum Benchmark {
     Why,
     /// The web page with 1,000 pods on 100 hollow nodes, beside a watch, on a cluster of its own.
     Page,
+    /// A save's freeze, a restore beside `down` and `up`, and time and memory with 1 GB, on a cluster of its own.
+    Snapshot,
 }
 
 /// Flags of `bench`.
@@ -77,7 +80,7 @@ pub struct Options {
     /// Build profile of the measured programs.
     #[arg(long, value_enum, default_value_t = Profile::Release)]
     profile: Profile,
-    /// The store to measure, in place of one that is built for it; for `store`, `failover`, `keys` and `api`.
+    /// The store to measure, in place of one that is built for it; for `store`, `failover`, `keys` and `api`. For `snapshot`, `balsa`.
     #[arg(long, value_name = "PROGRAM")]
     program: Option<PathBuf>,
     /// The apiserver to measure, in place of one that is built for it; for `api` and `failover`.
@@ -95,7 +98,7 @@ pub struct Options {
     /// `day` kills and restarts one service in every Nth round; 0 for never.
     #[arg(long, value_name = "N", default_value_t = 3)]
     kill_every: u32,
-    /// Only the workloads of `store`, `failover` or `scheduler` with this name prefix, or `create-pod` of `api`; default: all.
+    /// Only the workloads of `store`, `failover`, `scheduler` or `snapshot` with this name prefix, or `create-pod` of `api`; default: all.
     #[arg(long, value_name = "NAME")]
     only: Vec<String>,
     /// Keys for `keys`.
@@ -179,6 +182,10 @@ pub fn bench(options: &Options) -> Result<()> {
     }
     if wants(Benchmark::Page) {
         page::measure(options.pods.unwrap_or(1000))?;
+    }
+    if wants(Benchmark::Snapshot) {
+        let program = options.program.clone().map_or_else(|| crate::build::program(options.profile), Ok)?;
+        snapshot::measure(program, options.rounds(), &options.only)?;
     }
     clusters(options)?;
     if wants(Benchmark::Node) {
