@@ -17,8 +17,8 @@ use balsa_explain::why::{Diagnosis, Finding, Severity, Survey, Verdict};
 use futures::FutureExt as _;
 use futures::future::join_all;
 
-/// Includes the time for which a restarting process is watched.
-const ENGINE_TIMEOUT: Duration = Duration::from_secs(10);
+/// The engine does not answer about a container while it starts that one, which takes long on a busy machine.
+const ENGINE_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// What is wrong with a cluster's processes now.
 #[derive(Default)]
