@@ -20,6 +20,15 @@ pub struct Membership {
     pub number: Option<u8>,
     /// As this machine saw them last.
     pub control_planes: ControlPlanes,
+    /// During a change of address: the earlier ones, which the roster and the stores may still have.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub former_addresses: Vec<Ipv4Addr>,
+}
+
+impl Membership {
+    pub fn new(number: Option<u8>, control_planes: ControlPlanes) -> Self {
+        Self { number, control_planes, former_addresses: Vec::new() }
+    }
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -42,7 +51,19 @@ impl Machine {
 
     /// That of the control-plane machine with this address.
     pub fn number_at(&self, address: Ipv4Addr) -> Option<u8> {
-        self.membership.control_planes.iter().find(|(_, own)| **own == address).map(|(number, _)| *number)
+        let listed = self.membership.control_planes.iter().find(|(_, own)| **own == address).map(|(number, _)| *number);
+        let is_moving = !self.membership.former_addresses.is_empty();
+        listed.or_else(|| self.number().filter(|_| is_moving && self.has_had(address)))
+    }
+
+    /// Whether this is its address, or one that it is moving from.
+    pub fn has_had(&self, address: Ipv4Addr) -> bool {
+        address == self.address || self.membership.former_addresses.contains(&address)
+    }
+
+    /// Its number, if it runs a member of Balsa's store.
+    pub fn store_number(&self) -> Option<u8> {
+        self.number().filter(|_| self.has_store())
     }
 
     pub fn is_founder(&self) -> bool {

@@ -28,6 +28,9 @@ pub struct Options {
     /// TCP ports that have to be free.
     #[arg(long)]
     port: Vec<u16>,
+    /// Check only that the machine has the address.
+    #[arg(long)]
+    address_only: bool,
 }
 
 fn run(engine: &Engine, layout: &Layout, flags: &[String]) -> Result<String> {
@@ -44,6 +47,20 @@ pub fn check(engine: &Engine, layout: &Layout, machine: &Machine) -> Result<()> 
     Ok(())
 }
 
+/// The message for an address that the engine's machine does not have.
+pub fn missing_address(engine: &Engine, layout: &Layout, address: Ipv4Addr) -> Result<Option<String>> {
+    // The command usually runs on that machine, and then needs no container.
+    if is_local(address) {
+        return Ok(None);
+    }
+    let problem = run(engine, layout, &[format!("--check={address}"), "--address-only".to_owned()])?;
+    Ok(Some(problem.trim().to_owned()).filter(|problem| !problem.is_empty()))
+}
+
+fn is_local(address: Ipv4Addr) -> bool {
+    UdpSocket::bind((address, 0)).is_ok()
+}
+
 pub fn clean(engine: &Engine, layout: &Layout) -> Result<()> {
     images::make(engine, None, &|_| {})?;
     run(engine, layout, &[]).map(drop).context("cannot remove the node's routes and rules")
@@ -52,9 +69,12 @@ pub fn clean(engine: &Engine, layout: &Layout) -> Result<()> {
 /// The container's end of [`check`].
 pub fn examine(options: &Options, address: Ipv4Addr) -> Result<()> {
     ensure!(
-        UdpSocket::bind((address, 0)).is_ok(),
+        is_local(address),
         "the engine's machine does not have the address {address}: give --advertise one from `ip address`, on a Linux machine with its own engine"
     );
+    if options.address_only {
+        return Ok(());
+    }
     if let Some(port) = options.port.iter().find(|port| TcpListener::bind((Ipv4Addr::UNSPECIFIED, **port)).is_err()) {
         bail!("TCP port {port} is in use on this machine: stop the program or the other cluster that has it");
     }

@@ -26,13 +26,16 @@ pub struct Options {
     /// Also delete the cluster's data, certificates and kubeconfig.
     #[arg(long)]
     pub wipe: bool,
+    /// With --wipe on a control-plane machine: do not leave the store's Raft group first, even if the others lose their quorum.
+    #[arg(long, requires = "wipe")]
+    pub force: bool,
     /// Seconds that a pod gets after its stop signal, unless its own grace period is shorter; 0 kills pods at once.
     #[arg(long, value_name = "SECONDS", default_value_t = pods::GRACE, value_parser = clap::value_parser!(u16).range(..=240))]
     pub grace: u16,
 }
 
-/// Takes the cluster down.
-pub fn down(options: &Options) -> Result<()> {
+/// Takes the cluster down. `before_wipe` runs while nothing has been changed, and may refuse.
+pub fn down(options: &Options, before_wipe: fn(&Engine, &Facts) -> Result<()>) -> Result<()> {
     let settings = options.cluster.settings()?;
     let (engine, unreachable) = match Engine::connect() {
         Ok(engine) => (Some(engine), None),
@@ -56,6 +59,9 @@ pub fn down(options: &Options) -> Result<()> {
         return remove_remains(engine.as_ref(), &facts, &select::absent(&facts, &settings), options, steps.contains(&Step::Stop));
     }
     let (stops, wipes) = (steps.contains(&Step::Stop), steps.contains(&Step::Wipe));
+    if let Some(engine) = engine.as_ref().filter(|_| wipes && !options.force) {
+        before_wipe(engine, &facts)?;
+    }
     if let Some(engine) = engine.as_ref().filter(|_| stops) {
         containers::stop(engine, layout, options.grace)?;
         // Another cluster of machines may have the network by now.

@@ -66,7 +66,7 @@ fn a_failed_join_leaves_nothing_and_a_killed_one_goes_on() {
     // A lost member is removed from another machine.
     b.type_in(&member.replace("name c", "name b"));
     b.type_in("balsa down --grace 0 && balsa up");
-    c.type_in("balsa down --wipe --grace 0");
+    c.type_in("balsa down --wipe --force --grace 0");
     b.until("balsa leave --node c", "");
     assert!(!a.until("balsa status", "store3").contains("store2"));
 }

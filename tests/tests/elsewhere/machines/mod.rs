@@ -2,6 +2,7 @@
 
 mod long;
 mod network;
+mod repair;
 
 use std::fs;
 use std::time::Duration;

@@ -41,6 +41,31 @@ pub fn plug(bed: &Bed, index: usize) {
     as_root(bed, "iptables -w -P FORWARD DROP; echo 1 >/proc/sys/net/ipv4/conf/all/rp_filter");
 }
 
+/// Gives a machine another address, `10.201.SUBNET.HOST`, as DHCP would.
+pub fn change_address(bed: &Bed, name: &str, subnet: u8, host: u8) {
+    on_router(&format!("ip link set to-{name} master subnet{subnet}"));
+    let network = format!("10.201.{subnet}");
+    as_root(
+        bed,
+        &format!("ip -4 address flush eth0; ip address add {network}.{host}/24 dev eth0; ip route add default via {network}.1"),
+    );
+}
+
+/// Drops incoming packets as ufw does, but for the guide's ports from other machines.
+pub fn close_firewall(bed: &Bed) {
+    for accepted in [
+        "-i lo",
+        "-m conntrack --ctstate ESTABLISHED,RELATED",
+        "-p icmp",
+        "-i eth0 -p udp --dport 8472",
+        "-i eth0 -p tcp --dport 6443:6444",
+        "-i eth0 -p tcp --dport 10250:10261",
+    ] {
+        as_root(bed, &format!("iptables -w -A INPUT {accepted} -j ACCEPT"));
+    }
+    as_root(bed, "iptables -w -P INPUT DROP");
+}
+
 /// The first `N` machines. `None` where the test is skipped.
 pub fn machines<const N: usize>(test: &str) -> Option<[Bed; N]> {
     isolate()?;
@@ -65,5 +90,8 @@ pub fn dropping(packets: &str, work: impl FnOnce()) {
 
 /// Its links, addresses, routes and rules, without Docker's.
 pub fn configuration(bed: &Bed) -> String {
-    as_root(bed, "{ ip -4 -brief address; ip route; nft list tables; iptables -w -S FORWARD; } | grep -iv docker")
+    as_root(
+        bed,
+        "{ ip -4 -brief address; ip route; nft list tables; iptables -w -S FORWARD; iptables -w -S INPUT; } | grep -iv docker",
+    )
 }

@@ -37,6 +37,9 @@ use crate::support::{lock, runtime};
 /// On a node that `join` has cordoned.
 const JOINING: &str = "balsa.dev/joining";
 
+/// The network check tries at most this many other nodes.
+const PEERS: usize = 20;
+
 /// Flags of `join`.
 #[derive(Args, Debug, Clone)]
 pub struct Options {
@@ -156,18 +159,20 @@ fn describe(
     let address = options.advertise.or(earlier.advertise).map_or_else(|| discover::own_address(server), Ok)?;
     let node_name = options.node_name.clone().or(earlier.node_name).or_else(|| Some(plan::node_name(host_name)));
     let number = options.control_plane.then(|| plan::number(&control_planes, address)).transpose()?;
-    let membership = Some(Membership { number, control_planes });
+    let membership = Some(Membership::new(number, control_planes));
     let layout = facts.with(Settings { advertise: Some(address), node_name, membership, ..shared });
     let is_of_other = pki::own(&current).is_ok_and(|own| own.ca_pem() != found.authority.as_bytes());
     ensure!(
         facts.saved().is_none() || (current.machine.is_some() && !is_of_other),
-        "this machine has another cluster called {:?}: delete it first with `{}`",
+        "this machine has another cluster called {:?}: delete it first with `{}`, or create the new one with another --cluster",
         facts.name,
         current.hint("down --wipe")
     );
     if let (Some(was), is) = (&current.machine, layout.joined()?) {
         ensure!(!was.is_founder(), "this machine has created the cluster: run the command on another");
-        let is_same = (was.address, &was.node, was.number().is_some()) == (is.address, &is.node, is.number().is_some());
+        let move_node = current.hint(&format!("up --advertise {}", is.address));
+        ensure!(was.address == is.address, "this machine has joined at {}: `{move_node}` changes its address", was.address);
+        let is_same = was.node == is.node && was.number().is_some() == is.number().is_some();
         ensure!(is_same, "this machine has joined as {} with other flags: run `{}` first", was.node, current.hint("leave"));
     }
     Ok(layout)
@@ -215,7 +220,7 @@ impl Join<'_> {
                 Ok(())
             }))?;
             let number = Some(plan::number(&roster.control_planes, machine.address)?);
-            machine.membership = Membership { number, control_planes: roster.control_planes };
+            machine.membership = Membership::new(number, roster.control_planes);
             self.layout.machine = Some(machine);
         }
         Ok(())
@@ -223,7 +228,7 @@ impl Join<'_> {
 
     fn change_store(&self, goal: Goal) -> Result<()> {
         let machine = self.layout.joined()?;
-        let Some(number) = machine.number().filter(|_| machine.has_store()) else { return Ok(()) };
+        let Some(number) = machine.store_number() else { return Ok(()) };
         wait(self.limit, || self.runtime.block_on(stores::reach(&self.layout, number, machine.address, goal)))
     }
 
@@ -241,8 +246,10 @@ impl Join<'_> {
         progress.run("containers", |_| Ok(((), format!("{} created", containers::start(engine, layout, &stores)?))))?;
         // Its log is deleted with it.
         let show_log = |_: &anyhow::Error| eprintln!("{}", engine.logs(&layout.container(AGENT), 5).unwrap_or_default());
-        progress.run("ready", |_| Ok((start::await_node(rest, layout, limit).inspect_err(show_log)?, machine.node.clone())))?;
-        progress.run("pod network", |_| Ok(((), network_check::run(engine, rest, layout, limit)?)))?;
+        progress.run("ready", |_| {
+            Ok((wait(limit, || start::check_node(rest, layout)).inspect_err(show_log)?, machine.node.clone()))
+        })?;
+        progress.run("pod network", |_| Ok(((), network_check::run(engine, rest, layout, PEERS, limit)?)))?;
         if machine.number().is_some() {
             progress.run("control plane", |_| {
                 let hint = || format!("the store does not catch up; is TCP port {PEER_PORT} of {} open?", machine.address);

@@ -61,7 +61,11 @@ pub fn leave(options: &Options) -> Result<()> {
             runtime: runtime::new()?,
             limit,
         };
-        let hint = || format!("cannot leave; if the cluster is gone, run `{}`", layout.hint("down --wipe"));
+        let hint = || {
+            let follow = layout.hint("up --server ADDRESS");
+            let wipe = layout.hint("down --wipe --force");
+            format!("cannot leave; if the control plane has moved, run `{follow}` first, and if it is gone for good, `{wipe}`")
+        };
         let rest = Rest::ready(&run.runtime, layout, Some(machine.address)).with_context(hint)?;
         let is_others =
             |node: &Node| node.metadata.name.as_ref() == Some(&machine.node) && machines::address(node) != Some(machine.address);
@@ -104,11 +108,15 @@ fn leave_control_plane(rest: &Rest<'_>, layout: &Layout, address: Ipv4Addr, limi
         let removed = wait(limit, || rest.runtime.block_on(stores::reach(layout, number, address, Goal::Gone)));
         removed.with_context(|| format!("cannot remove store{number}"))?;
     }
+    wait(limit, || remove_from_roster(rest, address))
+}
+
+pub(super) fn remove_from_roster(rest: &Rest<'_>, address: Ipv4Addr) -> Result<()> {
     let remove = |roster: &mut machines::Roster| {
         roster.control_planes.retain(|_, other| *other != address);
         Ok(())
     };
-    wait(limit, || rest.runtime.block_on(machine_roster::update(&rest.api, remove))).map(drop)
+    rest.runtime.block_on(machine_roster::update(&rest.api, remove)).map(drop)
 }
 
 /// Removes this machine from the cluster. Its store runs until it is no member, and its agent stops before it could register again.
@@ -122,5 +130,5 @@ pub(super) fn withdraw(engine: &Engine, rest: &Rest<'_>, layout: &Layout, limit:
 pub(super) fn wipe(layout: &Layout) -> Result<()> {
     let state = Some(layout.state.clone()).filter(|folder| crate::state::volume::is_copy(folder));
     let cluster = Settings { cluster: Some(layout.cluster.clone()), state, ..Settings::default() }.into();
-    down::down(&down::Options { cluster, wipe: true, grace: pods::GRACE })
+    down::down(&down::Options { cluster, wipe: true, force: true, grace: pods::GRACE }, |_, _| Ok(()))
 }

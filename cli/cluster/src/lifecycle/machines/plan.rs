@@ -54,14 +54,24 @@ pub fn up(facts: &Facts, wanted: &Settings, host_name: &str, is_free: &dyn Fn(u1
         layout.machine.clone().context("--node-name and --store-endpoints need --advertise with this machine's address")?;
     if let Some(saved) = saved {
         let (was, is) = (saved.fields(), layout.settings().fields());
-        // The members of the user's etcd may change.
+        // The machine's address and the members of the user's etcd may change.
         let differs = |flag: &&str| match *flag {
-            "store-endpoints" => was[*flag].is_null() != is[*flag].is_null(),
+            "advertise" | "store-endpoints" => was[*flag].is_null() != is[*flag].is_null(),
             _ => was[*flag] != is[*flag],
         };
         if let Some(flag) = ["advertise", "node-name"].into_iter().chain(SHARED).find(differs) {
-            bail!("--{flag} cannot change on an existing cluster: delete it first with `{}`", current.hint("down --wipe"));
+            let remedy = match &current.machine {
+                None => "create another cluster with --cluster".to_owned(),
+                Some(own) if own.is_founder() => format!("delete the cluster with `{}`", current.hint("down --wipe")),
+                Some(_) => format!("run `{}` and join again", current.hint("leave")),
+            };
+            bail!("--{flag} cannot change on an existing cluster: leave the flag out, or {remedy}");
         }
+    }
+    if let (Some(was), Some(is)) = (&current.machine, &mut layout.machine)
+        && was.address != is.address
+    {
+        is.membership.former_addresses.push(was.address);
     }
     if machine.is_founder() {
         choose_local_ports(&mut layout, is_free)?;
@@ -83,6 +93,79 @@ pub fn check(facts: &Facts, layout: &Layout, Machine { address, node, store_endp
     }
     layout.check()?;
     check_names(facts, layout)
+}
+
+/// A list of the control-plane machines, by its source.
+pub enum Known {
+    /// No API server answers.
+    Remembered(ControlPlanes),
+    Current(ControlPlanes),
+    /// From the machine that `--server` names.
+    Named(ControlPlanes),
+}
+
+impl Known {
+    pub fn into_list(self) -> ControlPlanes {
+        let (Self::Remembered(list) | Self::Current(list) | Self::Named(list)) = self;
+        list
+    }
+}
+
+/// The layout with this list of control-plane machines.
+pub fn with_list(layout: &Layout, list: ControlPlanes) -> Layout {
+    let mut layout = layout.clone();
+    if let Some(machine) = &mut layout.machine {
+        machine.membership.control_planes = list;
+    }
+    layout
+}
+
+/// The same, with this machine at its address. A control-plane machine that is missing from the list gets a place again only with `--server`.
+pub fn place(layout: &Layout, known: Known) -> Result<Layout> {
+    let mut machine = layout.joined()?.clone();
+    if let Some(own) = machine.number() {
+        let is_listed = |list: &ControlPlanes| list.get(&own).is_some_and(|address| machine.has_had(*address));
+        match &known {
+            Known::Current(list) if !is_listed(list) => bail!(left_out(layout, list.values().next())),
+            Known::Named(list) if !is_listed(list) && list.contains_key(&own) => {
+                machine.membership.number = Some(number(list, machine.address)?);
+            }
+            _ => {}
+        }
+    }
+    let mut list = known.into_list();
+    if let Some(own) = machine.number() {
+        list.remove(&own);
+        enter(&mut list, &machine)?;
+    }
+    machine.membership.control_planes = list;
+    Ok(Layout { machine: Some(machine), ..layout.clone() })
+}
+
+/// Lists a control-plane machine at its address.
+pub fn enter(list: &mut ControlPlanes, machine: &Machine) -> Result<()> {
+    let Some(own) = machine.number() else { return Ok(()) };
+    for (number, address) in list.iter() {
+        if *number == own {
+            ensure!(machine.has_had(*address), "the machine at {address} has taken the number {own}: run `up` with --server");
+        } else {
+            ensure!(
+                *address != machine.address,
+                "the control-plane machine {number} is listed at {address}: run `up --advertise` there first, or remove it with `leave --node`"
+            );
+        }
+    }
+    list.insert(own, machine.address);
+    Ok(())
+}
+
+/// The refusal for a machine that was removed, or that was down while the store was restored.
+pub fn left_out(layout: &Layout, server: Option<&Ipv4Addr>) -> String {
+    let server = server.map_or_else(|| "ADDRESS".to_owned(), Ipv4Addr::to_string);
+    format!(
+        "the control plane has gone on without this machine: `{}` adds it again, keeps its volumes, and sets its store's data aside",
+        layout.hint(&format!("up --server {server}"))
+    )
 }
 
 pub fn roster(layout: &Layout, control_planes: ControlPlanes) -> Roster {
@@ -191,6 +274,34 @@ mod tests {
         assert_eq!((settings.pod_cidr.as_deref(), settings.advertise, settings.page_port), (Some("10.7.0.0/16"), None, None));
         assert!(admit(&roster, -11).unwrap_err().to_string().contains("11 s behind"));
         assert!(admit(&Roster { version: "v0".into(), ..roster }, 0).unwrap_err().to_string().contains("the cluster runs v0"));
+    }
+
+    #[test]
+    fn an_interrupted_change_of_address_goes_on() {
+        let founded = planned(None, "--advertise=192.0.2.1").unwrap();
+        let interrupted = planned(Some(&founded), "--advertise=192.0.2.2").unwrap();
+        let moved = planned(Some(&interrupted), "--advertise=192.0.2.3").unwrap();
+        for host in 1..=3 {
+            let listed = Ipv4Addr::new(192, 0, 2, host);
+            let machine = place(&moved, Known::Current([(1, listed)].into())).unwrap().machine.unwrap();
+            assert_eq!(machine.founder(), Some(machine.address));
+            assert_eq!(machine.number_at(listed), Some(1));
+        }
+        let taken = [(1, [192, 0, 2, 1].into()), (2, [192, 0, 2, 3].into())];
+        assert!(
+            place(&moved, Known::Current(taken.into())).unwrap_err().to_string().contains("machine 2 is listed at 192.0.2.3")
+        );
+    }
+
+    #[test]
+    fn a_machine_that_was_left_out_comes_back_only_on_request() {
+        let mut layout = planned(None, "--advertise=192.0.2.1").unwrap();
+        layout.machine.as_mut().unwrap().membership.number = Some(3);
+        let list = |taken: &[u8]| taken.iter().map(|one| (*one, [*one; 4].into())).collect();
+        assert!(place(&layout, Known::Current(list(&[1]))).unwrap_err().to_string().contains("up --server 1.1.1.1"));
+        let number = |taken| place(&layout, Known::Named(list(taken))).unwrap().machine.unwrap().number();
+        assert_eq!(number(&[1]), Some(3));
+        assert_eq!(number(&[1, 3]), Some(2));
     }
 
     #[test]
