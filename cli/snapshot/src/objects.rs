@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use balsa_api::builtin_storage::is_builtin;
+use balsa_api::builtin_storage::{is_builtin, is_handle};
 use balsa_api::cursor::text;
 use balsa_cluster::definition::layout::number_of;
 use balsa_keys::{envelope, split_key};
@@ -61,6 +61,17 @@ impl Survey {
             "persistentvolumes" => self.add_volume(&name, &object["spec"], true),
             "pods" => Pod::deserialize(&object).iter().for_each(|pod| self.add_pod(place, pod)),
             _ => {}
+        }
+    }
+
+    /// [`Self::add`] for a file. Its objects may never have passed an API server, and agents make paths from their fields.
+    pub fn add_untrusted(&mut self, key: &[u8], value: &[u8]) {
+        self.add(key, value);
+        let key = String::from_utf8_lossy(key);
+        if let Some((resource @ ("pods" | "configmaps" | "secrets" | "persistentvolumes"), place)) = split_key(&key)
+            && let Some(problem) = invalid_part(resource, value)
+        {
+            self.host_access.insert(format!("{resource} {place} (invalid: {problem})"));
         }
     }
 
@@ -130,6 +141,26 @@ impl Survey {
     }
 }
 
+/// What the API server would refuse in a stored object of a core resource.
+fn invalid_part(resource: &str, value: &[u8]) -> Option<String> {
+    let kind = balsa_api::kinds::find("", "v1", resource)?;
+    let Ok(mut object) = envelope::decode(value.to_vec().into(), 0) else { return Some("its encoding".to_owned()) };
+    if !is_handle(text(&object, "metadata.uid")) {
+        return Some("metadata.uid".to_owned());
+    }
+    if let Err(mismatch) = kind.check(&mut object) {
+        return Some(mismatch.0);
+    }
+    // A new pod cannot have ephemeral containers, so they are checked as ordinary ones.
+    if let Some(Value::Array(added)) = object.pointer_mut("/spec/ephemeralContainers").map(Value::take)
+        && let Some(Value::Array(containers)) = object.pointer_mut("/spec/containers")
+    {
+        containers.extend(added);
+    }
+    kind.default(&mut object);
+    kind.validate_create(&object).first().map(ToString::to_string)
+}
+
 fn has_ended(pod: &Pod) -> bool {
     balsa_api::pod::is_terminal(pod) || pod.metadata.deletion_timestamp.is_some()
 }
@@ -195,6 +226,23 @@ mod tests {
         assert_eq!(outside(json!({"local": {"path": "/mnt"}})), ["host path /mnt"]);
         assert_eq!(outside(json!({"csi": {"driver": "nfs"}})), ["volumes of the CSI driver nfs"]);
         assert!(outside(json!({"csi": {"driver": "shared.balsa.io"}})).is_empty());
+    }
+
+    #[test]
+    fn names_that_an_agent_would_take_as_paths_are_found() {
+        let pod = json!({"metadata": {"name": "a", "namespace": "ns", "uid": "1-2"}, "spec": {
+            "containers": [{"name": "c", "image": "i"}],
+            "ephemeralContainers": [{"name": "debug", "image": "i", "targetContainerName": "c"}],
+            "volumes": [{"name": "v", "configMap": {"name": "m", "items": [{"key": "k", "path": "p"}]}}],
+        }});
+        assert_eq!(invalid_part("pods", &stored(&pod)), None);
+        let of_spec = ["containers/0/name", "ephemeralContainers/0/name", "volumes/0/name", "volumes/0/configMap/items/0/path"];
+        let of_metadata = ["uid", "name", "namespace"].map(|field| format!("/metadata/{field}"));
+        for pointer in of_spec.map(|field| format!("/spec/{field}")).iter().chain(&of_metadata) {
+            let mut altered = pod.clone();
+            *altered.pointer_mut(pointer).unwrap() = "../../etc".into();
+            assert!(invalid_part("pods", &stored(&altered)).is_some(), "{pointer}");
+        }
     }
 
     #[test]

@@ -75,11 +75,11 @@ fn import(library: &Library, name: Option<&str>, allow_host_access: bool) -> Res
     };
     let manifest = file::read(&mut link::Import::default(), draft.path(), &accept, &mut link::progress(Some(draft.path())))?;
     let mut survey = Survey::default();
-    offline::read_backup(&draft.path().join(BACKUP), &mut |key, value| survey.add(key, value))
+    offline::read_backup(&draft.path().join(BACKUP), &mut |key, value| survey.add_untrusted(key, value))
         .context("the file's objects cannot be read: export it again")?;
     ensure!(
         allow_host_access || survey.host_access.is_empty(),
-        "pods of this snapshot would have access to the engine's machine: {}. If you trust the file, add --allow-host-access",
+        "pods of this snapshot could have access to the engine's machine: {}. If you trust the file, add --allow-host-access",
         crate::objects::some_of(&survey.host_access)
     );
     library.publish(draft, &manifest)?;
