@@ -7,6 +7,7 @@
 //! Each installation of the program has its own tag, which its clusters run from. The tag `1`, which pods and Compose use, follows
 //! the last `up`; an image that loses it keeps a name.
 
+use std::io::Read as _;
 use std::path::Path;
 
 use anyhow::{Context as _, Result, bail};
@@ -24,6 +25,8 @@ pub const SERVICES: [&str; 9] =
 
 /// The label that holds the fingerprint.
 const FINGERPRINT: &str = "balsa.fingerprint";
+/// The label of the helpers' image that holds the program's [`build_id`].
+const BUILD: &str = "balsa.build";
 /// The search path in containers, for `docker exec`.
 const PATH: &str = "PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
 /// mimalloc would touch two huge pages before `main` can switch them off, which is most of a small service's memory.
@@ -45,6 +48,23 @@ pub fn helper_image() -> String {
     format!("balsa/nodeagent:{}", own_tag())
 }
 
+/// The hash that the linker has given this program, if it has one of the usual size near its start.
+fn build_id() -> Option<String> {
+    /// An ELF note of the type NT_GNU_BUILD_ID with 20 bytes.
+    const NOTE: &[u8] = b"\x04\0\0\0\x14\0\0\0\x03\0\0\0GNU\0";
+    let mut start = [0; 4096];
+    std::fs::File::open(std::env::current_exe().ok()?).ok()?.read_exact(&mut start).ok()?;
+    start.windows(NOTE.len() + 20).find_map(|window| window.strip_prefix(NOTE)).map(hex)
+}
+
+/// Makes the images unless [`helper_image`] has this program. That is quicker than [`make`], which reads and hashes all of it.
+pub fn ensure_helper(engine: &Engine) -> Result<()> {
+    if build_id().is_some_and(|own| engine.image_label(&helper_image(), BUILD) == Some(own)) {
+        return Ok(());
+    }
+    make(engine, None, &|_| {}).map(drop)
+}
+
 /// Files as a layer of images.
 struct Layer {
     tar: Bytes,
@@ -54,7 +74,8 @@ struct Layer {
 impl Layer {
     fn of(files: Builder) -> Result<Self> {
         let tar = files.finish()?;
-        let digest = hex(&Sha256::digest(&tar));
+        // On processors without SHA instructions, ring is several times as fast as sha2.
+        let digest = hex(ring::digest::digest(&ring::digest::SHA256, &tar).as_ref());
         Ok(Self { tar: tar.into(), digest })
     }
 }
@@ -72,7 +93,7 @@ impl Image<'_> {
         let digests: Vec<String> = self.layers.iter().map(|layer| format!("sha256:{}", layer.digest)).collect();
         let fingerprint = hex(&Sha256::digest(format!("{} {}", self.run, digests.join(" "))));
         let mut run = self.run.clone();
-        run["Labels"] = json!({ FINGERPRINT: fingerprint });
+        run["Labels"][FINGERPRINT] = json!(fingerprint);
         let history: Vec<Value> = digests.iter().map(|_| json!({"created": EPOCH, "created_by": "balsa"})).collect();
         let config = json!({
             "architecture": architecture(), "os": "linux", "created": EPOCH, "config": run,
@@ -236,10 +257,11 @@ pub fn make(engine: &Engine, real_etcd: Option<&Path>, say: &dyn Fn(&str)) -> Re
     let tag = own_tag();
     let image = |name: &str, run: Value, layers: Vec<_>| Image { name: format!("balsa/{name}:{tag}"), run, layers };
     for service in SERVICES {
-        let run = json!({"Entrypoint": [format!("/balsa-{service}")], "Env": [PATH, NO_HUGE_PAGES]});
+        let mut run = json!({"Entrypoint": [format!("/balsa-{service}")], "Env": [PATH, NO_HUGE_PAGES]});
         let mut layers = vec![&program];
         if service == "nodeagent" {
             layers.push(&on_node);
+            run["Labels"][BUILD] = json!(build_id().unwrap_or_default());
         }
         images.push(image(service, run, layers));
     }

@@ -6,6 +6,7 @@
 
 use std::collections::BTreeSet;
 use std::io::Read as _;
+use std::os::unix::fs::FileExt as _;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
@@ -140,6 +141,13 @@ fn embedded(program: &[u8]) -> Result<Option<Tools>> {
 /// Those that this program carries, else this machine's, which are installed where they are missing and this user may.
 pub fn tools(say: &dyn Fn(&str)) -> Result<Tools> {
     let path = std::env::current_exe().context("cannot locate this program")?;
+    let file = std::fs::File::open(&path).with_context(|| format!("{}", path.display()))?;
+    let mut end = [0; MARK.len()];
+    file.read_exact_at(&mut end, file.metadata()?.len().saturating_sub(MARK.len() as u64))?;
+    // This saves reading all of a program that carries nothing.
+    if end != *MARK {
+        return Tools::of_machine(say);
+    }
     let own = std::fs::read(&path).with_context(|| format!("{}", path.display()))?;
     match embedded(&own).context("cannot read the embedded tools")? {
         Some(tools) => Ok(tools),

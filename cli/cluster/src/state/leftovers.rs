@@ -69,7 +69,7 @@ pub fn remove_leftovers(engine: Option<&Engine>, layout: &Layout, stopped: bool,
 
 fn in_container(engine: &Engine, options: &Options) -> Result<()> {
     // The images may have been removed since `up`.
-    images::make(engine, None, &|_| {})?;
+    images::ensure_helper(engine)?;
     let mut words = vec!["clean-up".to_owned(), format!("--cluster={}", options.cluster), "--in-container".to_owned()];
     words.extend(options.wipe.iter().map(|state| format!("--wipe={}", state.display())));
     words.extend(options.unmount.iter().map(|state| format!("--unmount={}", state.display())));

@@ -28,6 +28,8 @@ impl Builder {
 
     /// A file with this content.
     pub fn file(&mut self, path: &str, content: &[u8], mode: u32) -> Result<()> {
+        // Room for the small entries that follow too, so that a large file is not moved as the archive grows.
+        self.0.get_mut().reserve(content.len() + (1 << 20));
         let mut header = Self::header(tar::EntryType::Regular, mode, content.len() as u64);
         Ok(self.0.append_data(&mut header, path.trim_start_matches('/'), content)?)
     }

@@ -49,7 +49,7 @@ fn image(engine: &Engine) -> Result<String> {
         return toolbox(engine)?.image.context("this container has no image");
     }
     probe::check_platform(engine)?;
-    images::make(engine, None, &|_| {})?;
+    images::ensure_helper(engine)?;
     Ok(images::helper_image())
 }
 
