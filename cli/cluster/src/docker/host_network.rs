@@ -62,7 +62,7 @@ fn is_local(address: Ipv4Addr) -> bool {
 }
 
 pub fn clean(engine: &Engine, layout: &Layout) -> Result<()> {
-    images::make(engine, None, &|_| {})?;
+    images::ensure_helper(engine)?;
     run(engine, layout, &[]).map(drop).context("cannot remove the node's routes and rules")
 }
 

@@ -30,7 +30,7 @@ pub fn leave_store(engine: &Engine, facts: &Facts) -> Result<()> {
     }
     let state = State::new(engine, layout.clone());
     // A wipe has to work on a full disk too, where only the user's copy can be read.
-    images::make(engine, None, &|_| {}).ok();
+    images::ensure_helper(engine).ok();
     if let Ok(Content::Cluster(saved)) = state.call(Request::Inspect(Default::default())) {
         layout = facts.with(saved.settings);
     }
