@@ -58,6 +58,8 @@ const EXTENDED_UNIT_TESTS: &[(&str, &str)] = &[
     ("balsa-store", "beside_etcd::"),
     // They need root, and the images that a cluster leaves.
     ("balsa-nodeagent-docker", "engine_tests::"),
+    // It needs root.
+    ("balsa-snapshot", "file::tests::a_saved_file"),
     // It keeps the cores busy for long.
     ("balsa-store-sim", ""),
 ];

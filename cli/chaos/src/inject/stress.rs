@@ -7,8 +7,8 @@ use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, bail, ensure};
-use balsa_cluster::docker::cgroup;
 use balsa_checks::counted;
+use balsa_cluster::docker::cgroup;
 use nix::sched::{CloneFlags, setns};
 use nix::unistd::Pid;
 

@@ -12,7 +12,7 @@ use serde_json::Value;
 use crate::definition::adopt::{self, Services};
 use crate::definition::layout::{Layout, number_of};
 use crate::definition::settings::{MAX_STORES, Settings};
-use crate::disk::switch;
+use crate::disk::snapshot_paths;
 use crate::support::files::{self, names};
 
 /// The record.
@@ -119,7 +119,7 @@ impl Content {
 /// What may be in a folder before its record is written.
 fn is_preliminary(name: &str) -> bool {
     ["lost+found", "dockerd.log", "dockerd.pid", "cluster.yaml.partial", ".deleting.partial", COPY_MARK, FILES].contains(&name)
-        || name == switch::FOLDER
+        || name == snapshot_paths::FOLDER
         || name.starts_with(".probe-")
 }
 
@@ -134,7 +134,7 @@ pub fn inspect(folder: &Path, running: impl FnOnce() -> Result<Services>) -> Res
     if let Ok(name) = fs::read_to_string(folder.join(DELETING)) {
         return Ok(Content::Deleting(name.trim().to_owned()));
     }
-    if switch::is_interrupted(folder) {
+    if snapshot_paths::is_interrupted(folder) {
         let record = read_record(folder).ok();
         let has_record = record.is_some();
         let settings = Settings { state: Some(folder.to_owned()), ..record.unwrap_or_default() };

@@ -6,6 +6,7 @@ pub mod kubeconfig;
 pub mod page_link;
 pub mod pki;
 pub mod preflight;
+pub mod snapshot_paths;
 pub mod stores;
 pub mod switch;
 pub mod wipe;

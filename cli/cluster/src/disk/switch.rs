@@ -1,13 +1,4 @@
 //! Replacing a stopped cluster's state by one that lies beside it, by renames that can be continued after a kill.
-//!
-//! The work folder has `new` and `old`, and its own name says how far the switch has got:
-//!
-//! | name | meaning |
-//! |---|---|
-//! | `staged` | The new state is being written. The cluster has not been touched |
-//! | `leaving` | The switch is decided, and the cluster's files are moving to `old` |
-//! | `entering` | The files of `new` are moving into the cluster |
-//! | `undo` | It is done |
 
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
@@ -15,42 +6,9 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context as _, Result};
 
 use crate::disk::folder::RECORD;
+use crate::disk::snapshot_paths::{DISCARDED, ENTERING, FOLDER, LEAVING, STAGED, UNDO, phase};
 use crate::disk::wipe::{self, remove};
 use crate::support::files;
-
-/// In a cluster's state: what the snapshot commands keep there.
-pub const FOLDER: &str = ".snapshot";
-
-const STAGED: &str = "staged";
-const LEAVING: &str = "leaving";
-const ENTERING: &str = "entering";
-const UNDO: &str = "undo";
-/// What `undo` held before the last switch.
-const DISCARDED: &str = "discarded";
-
-fn phase(state: &Path, name: &str) -> PathBuf {
-    state.join(FOLDER).join(name)
-}
-
-/// Where the new state is written.
-pub fn staged(state: &Path) -> PathBuf {
-    phase(state, STAGED).join("new")
-}
-
-/// The state before the last switch.
-pub fn previous(state: &Path) -> PathBuf {
-    phase(state, UNDO).join("old")
-}
-
-/// The file that lists the containers that a save has frozen.
-pub fn frozen(state: &Path) -> PathBuf {
-    phase(state, "frozen")
-}
-
-/// Whether a save or a switch has begun and not ended.
-pub fn is_interrupted(state: &Path) -> bool {
-    frozen(state).exists() || phase(state, LEAVING).exists() || phase(state, ENTERING).exists()
-}
 
 /// The files and folders that make up a state besides its record, as relative paths. What a repair has set aside stays where it is.
 pub fn parts(state: &Path) -> Result<Vec<PathBuf>> {
@@ -128,6 +86,7 @@ pub fn finish(state: &Path) -> Result<()> {
 mod tests {
     use super::*;
     use crate::disk::folder::{SHARED_MARK, write};
+    use crate::disk::snapshot_paths::{is_interrupted, previous, staged};
 
     const FILES: [&str; 6] = [RECORD, "pki/ca.key", "data/store1/MEMBER", "nodes/node1/a", "shared/by-hand/a", SHARED_MARK];
     const NOT_SWITCHED: [&str; 2] = ["data/thesis.tex", "data/store2.removed-1/MEMBER"];

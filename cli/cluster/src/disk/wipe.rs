@@ -72,7 +72,7 @@ pub fn wipe(state: &Path, name: &str) -> Result<()> {
         return Ok(());
     }
     write(&state.join(DELETING), name)?;
-    remove(&state.join(crate::disk::switch::FOLDER))?;
+    remove(&state.join(crate::disk::snapshot_paths::FOLDER))?;
     for entry in own_entries(state)? {
         remove(&state.join(entry))?;
     }

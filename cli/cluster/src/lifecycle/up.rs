@@ -76,12 +76,12 @@ impl Options {
         }
     }
 
-    fn source(&self) -> Option<Source> {
+    fn recovery_source(&self) -> Option<Source> {
         self.recover_from.map(Source::Store).or_else(|| self.restore_store.clone().map(Source::Backup))
     }
 
     fn repair(&self) -> Option<Repair> {
-        self.source().map(Repair::Recover).or_else(|| self.keep_side.map(Repair::KeepSide))
+        self.recovery_source().map(Repair::Recover).or_else(|| self.keep_side.map(Repair::KeepSide))
     }
 }
 
@@ -168,7 +168,7 @@ pub fn up_locked(
         let flags = machines::start::Flags {
             advertises: settings.advertise.is_some(),
             server: options.server,
-            source: options.source(),
+            source: options.recovery_source(),
             store_files: options.store_tls.files(),
         };
         let layout = machines::start::up(run, &mut facts, &flags, progress)?;

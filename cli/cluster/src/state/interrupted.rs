@@ -9,7 +9,7 @@ use bollard::models::ContainerCreateBody;
 
 use crate::definition::layout::{Layout, MOUNT};
 use crate::definition::owner::PROJECT;
-use crate::disk::{switch, wipe};
+use crate::disk::{snapshot_paths, switch, wipe};
 use crate::docker::cgroup::Freezer;
 use crate::docker::engine::Engine;
 use crate::docker::session::{helper, like_an_agent};
@@ -45,7 +45,7 @@ pub fn serve() -> Result<()> {
 
 /// Waits for a snapshot command that is at work, and finishes what it has left.
 pub fn finish_in(state: &Path) -> Result<()> {
-    if state.join(switch::FOLDER).exists() { take_over(state).map(drop) } else { Ok(()) }
+    if state.join(snapshot_paths::FOLDER).exists() { take_over(state).map(drop) } else { Ok(()) }
 }
 
 /// The same for a snapshot command, which keeps the lock for as long as the returned file is open.
@@ -58,7 +58,7 @@ pub fn take_over(state: &Path) -> Result<File> {
 
 /// Lets the containers that a save has frozen continue.
 pub fn thaw(state: &Path) -> Result<()> {
-    let path = switch::frozen(state);
+    let path = snapshot_paths::frozen(state);
     let Ok(list) = fs::read_to_string(&path) else { return Ok(()) };
     // In reverse, so that pods answer when their agent continues its probes.
     let containers = Vec::from_iter(list.lines().rev());

@@ -133,3 +133,20 @@ fn a_full_disk_is_not_blamed_on_the_file() {
     let error = read(&mut &sample().1[..], tempdir().unwrap().path(), &Ok, &mut |_| anyhow::bail!("full")).unwrap_err();
     assert_eq!(format!("{error:#}"), "full");
 }
+
+#[test]
+fn a_saved_file_of_version_1_opens_whole() {
+    let root = tempdir().unwrap();
+    let mut file = &include_bytes!("../../testdata/version-1.tar.gz")[..];
+    if !nix::unistd::geteuid().is_root() {
+        return balsa_skip::skip("its files belong to root");
+    }
+    let manifest = read(&mut file, root.path(), &Manifest::portable, &mut |_| Ok(())).unwrap();
+    let mut survey = crate::objects::Survey::default();
+    balsa_store::tools::offline::read_backup(&root.path().join(BACKUP), &mut |key, value| survey.add_untrusted(key, value))
+        .unwrap();
+    assert_eq!(manifest.settings().unwrap().nodes, Some(1));
+    assert!(survey.ready.len() == 1 && survey.host_access.is_empty(), "{survey:?}");
+    let log = root.path().join("state/nodes/node1/local-volumes/pvc-e393a5c3-2a88-4075-8395-4a500b90190f/x/log");
+    assert_eq!(fs::read(log).unwrap().len(), 609);
+}

@@ -12,7 +12,7 @@ use anyhow::{Context as _, Result, ensure};
 use balsa_cluster::containers::present;
 use balsa_cluster::definition::layout::number_of;
 use balsa_cluster::definition::owner::{Container, POD_CLUSTER};
-use balsa_cluster::disk::switch;
+use balsa_cluster::disk::snapshot_paths;
 use balsa_cluster::docker::cgroup::Freezer;
 use balsa_cluster::docker::engine::Engine;
 
@@ -70,8 +70,8 @@ impl<'a> Freeze<'a> {
         let found = Freezer::of_containers(&running);
         // A container without a cgroup has just exited, and the next list will say so. If not, this freeze is never whole.
         self.seen.retain(|(id, runs)| !runs || found.iter().any(|(known, _)| known == id));
-        fs::create_dir_all(self.state.join(switch::FOLDER))?;
-        let mut list = fs::File::options().create(true).append(true).open(switch::frozen(self.state))?;
+        fs::create_dir_all(self.state.join(snapshot_paths::FOLDER))?;
+        let mut list = fs::File::options().create(true).append(true).open(snapshot_paths::frozen(self.state))?;
         for (id, freezer) in found {
             if freezer.is_frozen() {
                 self.paused.push(freezer);
@@ -114,6 +114,6 @@ impl Drop for Freeze<'_> {
             // This fails for a container that has been removed.
             freezer.set(false).ok();
         }
-        fs::remove_file(switch::frozen(self.state)).ok();
+        fs::remove_file(snapshot_paths::frozen(self.state)).ok();
     }
 }

@@ -10,7 +10,7 @@ use balsa_cluster::containers::present;
 use balsa_cluster::definition::layout::Layout;
 use balsa_cluster::definition::settings::Settings;
 use balsa_cluster::disk::folder::{self, RECORD, SHARED_MARK};
-use balsa_cluster::disk::{pki, switch};
+use balsa_cluster::disk::{pki, snapshot_paths, switch};
 use balsa_cluster::docker::engine::Engine;
 use balsa_cluster::state::leftovers;
 use balsa_cluster::support::{files, runtime};
@@ -29,7 +29,7 @@ pub fn describe(state: &Path, library: &Library, source: &Source) -> Result<Mani
     if let Source::Snapshot(name) = source {
         return Ok(library.get(name)?.manifest);
     }
-    let record = switch::previous(state).join(RECORD);
+    let record = snapshot_paths::previous(state).join(RECORD);
     ensure!(record.exists(), "there is nothing to undo: no restore has replaced a state of this cluster");
     Ok(Manifest { record: fs::read_to_string(record)?, ..Manifest::default() })
 }
@@ -42,7 +42,7 @@ fn copy_state(from: &Path, to: &Path) -> Result<()> {
 }
 
 pub fn stage(state: &Path, library: &Library, source: &Source) -> Result<Option<Survey>> {
-    let staged = &switch::staged(state);
+    let staged = &snapshot_paths::staged(state);
     link::check_room(state, 0)?;
     fs::create_dir_all(staged)?;
     let mut manifest = describe(state, library, source)?;
@@ -57,7 +57,7 @@ pub fn stage(state: &Path, library: &Library, source: &Source) -> Result<Option<
             found_stores(state, library, &snapshot.folder.join(BACKUP), &manifest).map(Some)
         }
         Source::Previous => {
-            copy_state(&switch::previous(state), staged)?;
+            copy_state(&snapshot_paths::previous(state), staged)?;
             let backup = staged.join(BACKUP);
             // etcd's data, and stores without a quorum, come back as they were.
             let Ok(id) = save::consolidate(staged, &backup) else { return Ok(None) };
@@ -82,7 +82,7 @@ fn provide_keys(state: &Path, staged: &Path) -> Result<Option<String>> {
 
 /// Makes the stores' folders from a backup, at a revision that no client has seen.
 fn found_stores(state: &Path, library: &Library, backup: &Path, manifest: &Manifest) -> Result<Survey> {
-    let staged = &switch::staged(state);
+    let staged = &snapshot_paths::staged(state);
     let layout = Layout::new(manifest.settings()?);
     let new_ca = provide_keys(state, staged)?;
     let mut survey = Survey::default();
@@ -120,7 +120,7 @@ fn give(path: &Path, depth: usize, owner: &fs::Metadata) -> Result<()> {
 }
 
 pub fn complete(state: &Path, record: Settings) -> Result<()> {
-    let staged = &switch::staged(state);
+    let staged = &snapshot_paths::staged(state);
     let layout = Layout { state: staged.clone(), ..Layout::new(record) };
     folder::write_record(&layout)?;
     pki::make(&layout)?;
