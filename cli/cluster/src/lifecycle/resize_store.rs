@@ -26,14 +26,14 @@ struct Group {
 
 /// The outer error ends `up`; the inner one is a reason to wait.
 fn observe(run: &Run<'_>) -> Result<Result<Group>> {
-    let (access, with_data) = (run.access()?, run.state.call(Request::StoresWithData(run.layout.settings()))?);
+    let access = run.access()?;
     let processes = present::processes(run.engine, run.layout)?;
     let with_container: BTreeSet<u8> = processes.iter().filter_map(|container| number_of(container.service(), "store")).collect();
     let replies = run.runtime.block_on(health::stores(run.layout, access, with_container.iter().copied()));
     if let Some(message) = health::split(run.layout, &replies) {
         bail!("{message}");
     }
-    Ok(run.runtime.block_on(async {
+    let mut group = run.runtime.block_on(async {
         let number = health::leader(&replies).map_err(|problem| anyhow!(problem))?;
         let leader = health::connect(run.layout, access, number).await?;
         let listed = health::members(run.layout, &leader).await?;
@@ -43,9 +43,14 @@ fn observe(run: &Run<'_>) -> Result<Result<Group>> {
             has_started: !member.name.is_empty(),
             is_leader: *own == number,
         });
-        let seen = Observed { members: members.collect(), with_data, with_container };
+        let seen = Observed { members: members.collect(), with_data: BTreeSet::new(), with_container };
         Ok(Group { leader, ids: listed.iter().map(|(number, member)| (*number, member.id)).collect(), seen })
-    }))
+    });
+    if let Ok(group) = &mut group {
+        // After the members: a learner that started in between would seem to have lost its data.
+        group.seen.with_data = run.state.call(Request::StoresWithData(run.layout.settings()))?;
+    }
+    Ok(group)
 }
 
 fn no_quorum(cause: &anyhow::Error) -> String {
