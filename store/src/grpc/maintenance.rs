@@ -56,6 +56,9 @@ impl Service {
         let ledger = self.replica.applied().ledger();
         let no_leader = leader.is_none().then(|| Refusal::NoLeader.to_string());
         let alarms = ledger.alarms(AlarmType::None);
+        // Writes to deleted files still succeed, and are lost at the next start.
+        let is_deleted = matches!(crate::disk::state::current_name(self.replica.state().root()), Ok(None));
+        let deleted = is_deleted.then(|| "a deleted data directory".to_owned());
         StatusResponse {
             header: Some(self.replica.header_now()),
             version: VERSION.to_owned(),
@@ -65,7 +68,7 @@ impl Service {
             raft_index: index,
             raft_term: term,
             raft_applied_index: self.replica.hub().applied().borrow().index,
-            errors: no_leader.into_iter().chain(alarms.iter().map(shown)).collect(),
+            errors: no_leader.into_iter().chain(alarms.iter().map(shown)).chain(deleted).collect(),
             is_learner: self.learns(),
             storage_version: VERSION.to_owned(),
             db_size_quota: self.replica.config().quota().map_or(-1, size),

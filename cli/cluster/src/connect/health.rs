@@ -167,6 +167,7 @@ impl Process {
             Self::Store(number) => {
                 let status = MaintenanceClient::new(connect(layout, access, *number).await?).status(StatusRequest {}).await?;
                 ensure!(status.get_ref().leader != 0, "it has no leader");
+                ensure!(status.get_ref().errors.is_empty(), "it reports {}", status.get_ref().errors.join(", "));
             }
             Self::Apiserver(_, port) => apiserver(&access.api(*port)).await.map_err(anyhow::Error::msg)?,
             // A frozen process does not complete the TLS handshake.
