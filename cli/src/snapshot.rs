@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use anyhow::{Result, ensure};
 use balsa_cluster::lifecycle::up;
-use balsa_cluster::state::select::{self, Flags};
+use balsa_cluster::state::select::Flags;
 use balsa_cluster::{COMPOSE, command};
 use balsa_explain::terminal::{line, table};
 use balsa_host::duration;
@@ -111,14 +111,11 @@ fn saved(Summary { name, bytes, files, frozen_seconds, .. }: &Summary) -> String
 }
 
 fn restore(action: Action<'_>, Target { cluster, no_merge, wait }: Target) -> Result<()> {
-    let options = up::Options::of(cluster, no_merge, wait);
-    let Restored { layout, took, has_replaced, is_running } = restore::restore(action, &options, crate::up::check_cni)?;
+    let options = up::Options::of_restore(cluster, no_merge, wait);
+    let Restored { layout, took, is_running } = restore::restore(action, &options, crate::up::check_cni)?;
     eprintln!("Balsa {:?} is restored, in {}.", layout.cluster, duration(took));
     if !is_running {
         eprintln!("`docker compose up` starts it.");
-    }
-    if has_replaced {
-        eprintln!("`{}` brings back the state that it had before.", select::hint(&layout, "snapshot undo"));
     }
     Ok(())
 }

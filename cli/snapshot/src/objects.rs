@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use balsa_api::builtin_storage::{is_builtin, is_handle};
+use balsa_api::builtin_storage::{INITIALIZED, is_builtin, is_handle};
 use balsa_api::cursor::text;
 use balsa_cluster::definition::layout::number_of;
 use balsa_keys::{envelope, split_key};
@@ -26,6 +26,10 @@ pub struct Survey {
     pub outside: BTreeSet<String>,
     /// Objects that reach the engine's machine, or that make pods which do.
     pub host_access: BTreeSet<String>,
+    /// The claims of the built-in volumes that have had a directory, by its name.
+    pub claims: BTreeMap<String, String>,
+    /// Those of the claims that have no directory in the snapshot.
+    pub without_data: BTreeSet<String>,
     /// Running pods that do not restart.
     pub not_restarted: BTreeSet<String>,
     /// The pods that were Ready and will restart, by UID, with the ids of their containers.
@@ -58,7 +62,13 @@ impl Survey {
         let name = format!("{} {place}", text(&object, "kind"));
         self.search(&name, &object["spec"], resource == "pods");
         match resource {
-            "persistentvolumes" => self.add_volume(&name, &object["spec"], true),
+            "persistentvolumes" => {
+                self.add_volume(&name, &object["spec"], true);
+                if object["metadata"]["annotations"][INITIALIZED] == "true" && text(&object, "status.phase") == "Bound" {
+                    let claim = balsa_keys::place(text(&object, "spec.claimRef.namespace"), text(&object, "spec.claimRef.name"));
+                    self.claims.insert(text(&object, "spec.csi.volumeHandle").to_owned(), claim);
+                }
+            }
             "pods" => Pod::deserialize(&object).iter().for_each(|pod| self.add_pod(place, pod)),
             _ => {}
         }

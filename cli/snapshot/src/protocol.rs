@@ -42,7 +42,11 @@ pub enum Request {
     /// Gives the staged state its record and certificates.
     Complete(Box<Settings>),
     /// Replaces the state of the stopped cluster with this name.
-    Switch(String),
+    Switch(String, Source),
+    /// Whether the last switch was to this source, by a command that did not finish.
+    IsUnfinished(Source),
+    /// Notes that the command has finished.
+    Accept,
 }
 
 /// The answer to `Save` and `Import`.

@@ -186,3 +186,20 @@ fn a_kill_during_a_restore_leaves_the_old_state_or_the_new_one() {
     laptop.snapshot(&["undo"]);
     assert_eq!(laptop.mark(), "changed");
 }
+
+#[test]
+fn repeating_a_killed_restore_or_undo_has_the_effect_of_one() {
+    if !is_root() {
+        return;
+    }
+    let laptop = marked_cluster("kill-repeat");
+    let snapshot = Snapshot::save(&laptop, "a");
+    laptop.set_mark("changed");
+    for (words, expected) in [(&["restore", &snapshot.name][..], "saved"), (&["undo"], "changed")] {
+        let old = process_of_service(&laptop, "store1").unwrap();
+        let has_switched = || !exists(old) && process_of_service(&laptop, "store1").is_some_and(|new| new != old);
+        assert!(kill_during(&laptop, words, Victim::Command, has_switched));
+        laptop.snapshot(words);
+        assert_eq!(laptop.mark(), expected);
+    }
+}

@@ -145,3 +145,22 @@ fn host_paths_and_images_that_have_changed_or_gone_are_named() {
     laptop.snapshot(&["import", "file", &imported.name, "--allow-host-access"]);
     assert!(laptop.listed(&imported.name).is_some());
 }
+
+#[test]
+fn a_pod_that_fails_at_its_start_and_lost_data_are_reported() {
+    let laptop = marked_cluster("not-green");
+    let starts_once = format!("mkdir /v/started || {{ sleep 0.5; exit 1; }}; {}", balsa_tests::snapshot::IDLE);
+    laptop.deploy("once", &balsa_tests::snapshot::pod_with_claim(&starts_once, "mark"));
+    let snapshot = Snapshot::save(&laptop, "a");
+    laptop.snapshot_refused(&["restore", &snapshot.name, "--wait=30"], "not ready: once-");
+
+    assert!(laptop.in_volume("rm -r nodes/node1/local-volumes/pvc-*"));
+    let lacking = Snapshot::reserve(&laptop, "b");
+    assert!(laptop.snapshot(&["save", &lacking.name]).contains("default/mark"));
+
+    assert!(laptop.in_volume("rm -r data/store1"));
+    for verb in ["status", "why"] {
+        let said = balsa_tests::run(&mut laptop.command(verb, &[]));
+        assert!(!said.success && (said.out + &said.err).contains("deleted data directory"), "{verb}");
+    }
+}

@@ -8,6 +8,7 @@
 //! | `leaving` | The switch is decided, and the cluster's files are moving to `old` |
 //! | `entering` | The files of `new` are moving into the cluster |
 //! | `undo` | It is done |
+//! | `interim` | It is done, and has repeated an unfinished command. The `undo` of that command stays |
 
 use std::path::{Path, PathBuf};
 
@@ -18,7 +19,8 @@ pub(super) const STAGED: &str = "staged";
 pub(super) const LEAVING: &str = "leaving";
 pub(super) const ENTERING: &str = "entering";
 pub(super) const UNDO: &str = "undo";
-/// What `undo` held before the last switch.
+pub(super) const INTERIM: &str = "interim";
+/// What `undo` or `interim` held before the last switch.
 pub(super) const DISCARDED: &str = "discarded";
 
 pub(super) fn phase(state: &Path, name: &str) -> PathBuf {

@@ -5,10 +5,25 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, Result};
 
-use crate::disk::folder::RECORD;
-use crate::disk::snapshot_paths::{DISCARDED, ENTERING, FOLDER, LEAVING, STAGED, UNDO, phase};
+use crate::disk::folder::{RECORD, write};
+use crate::disk::snapshot_paths::{DISCARDED, ENTERING, FOLDER, INTERIM, LEAVING, STAGED, UNDO, phase};
 use crate::disk::wipe::{self, remove};
 use crate::support::files;
+
+/// In the folder of a switch: names its command, until the new state has been started.
+const UNFINISHED: &str = "unfinished";
+/// Is in the folder of a switch that repeats an unfinished command.
+const REPEATS: &str = "repeats";
+
+/// Whether the last switch was made by this command, which then failed or was killed.
+pub fn is_unfinished(state: &Path, command: &str) -> bool {
+    fs::read_to_string(phase(state, UNDO).join(UNFINISHED)).is_ok_and(|last| last == command)
+}
+
+/// Notes that the state has been started, so that the next switch makes it the one to go back to.
+pub fn accept(state: &Path) -> Result<()> {
+    remove(&phase(state, UNDO).join(UNFINISHED))
+}
 
 /// The files and folders that make up a state besides its record, as relative paths. What a repair has set aside stays where it is.
 pub fn parts(state: &Path) -> Result<Vec<PathBuf>> {
@@ -33,9 +48,16 @@ fn advance(state: &Path, from: &str, to: &str) -> Result<()> {
 }
 
 /// Decides for the staged state, which has to be on the disk. From here on [`finish`] leads to it.
-pub fn commit(state: &Path) -> Result<()> {
+///
+/// If it repeats an unfinished `command`, the state to go back to stays the one from before the first attempt.
+pub fn commit(state: &Path, command: &str) -> Result<()> {
     let old = phase(state, STAGED).join("old");
     fs::create_dir_all(&old)?;
+    // In a folder, `up` accepts the state as a user who need not be root.
+    files::own_like_folder(&state.join(FOLDER));
+    files::own_like_folder(&phase(state, STAGED));
+    let mark = if is_unfinished(state, command) { REPEATS } else { UNFINISHED };
+    write(&phase(state, STAGED).join(mark), command)?;
     // The record is replaced and never absent: without it, commands would not take the folder for a cluster's.
     if state.join(RECORD).exists() {
         fs::copy(state.join(RECORD), old.join(RECORD))?;
@@ -61,16 +83,17 @@ fn step(state: &Path) -> Result<bool> {
         return Ok(false);
     }
     let new = entering.join("new");
+    let last = if entering.join(REPEATS).exists() { INTERIM } else { UNDO };
     if new.join(RECORD).exists() {
         rename(&new.join(RECORD), &state.join(RECORD))?;
     } else if let Some(part) = parts(&new)?.first() {
         remove(&state.join(part))?;
         rename(&new.join(part), &state.join(part))?;
-    } else if phase(state, UNDO).exists() {
+    } else if let Some(earlier) = [INTERIM, last].into_iter().find(|name| phase(state, name).exists()) {
         remove(&phase(state, DISCARDED))?;
-        rename(&phase(state, UNDO), &phase(state, DISCARDED))?;
+        rename(&phase(state, earlier), &phase(state, DISCARDED))?;
     } else {
-        advance(state, ENTERING, UNDO)?;
+        advance(state, ENTERING, last)?;
     }
     Ok(true)
 }
@@ -85,7 +108,7 @@ pub fn finish(state: &Path) -> Result<()> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::disk::folder::{SHARED_MARK, write};
+    use crate::disk::folder::SHARED_MARK;
     use crate::disk::snapshot_paths::{is_interrupted, previous, staged};
 
     const FILES: [&str; 6] = [RECORD, "pki/ca.key", "data/store1/MEMBER", "nodes/node1/a", "shared/by-hand/a", SHARED_MARK];
@@ -109,7 +132,7 @@ mod tests {
             fill(state, &["nodes/node2/a"], "old");
             fill(state, &NOT_SWITCHED, "stays");
             fill(&staged(state), &FILES, "new");
-            commit(state).unwrap();
+            commit(state, "restore").unwrap();
             let was_killed = (0..steps).all(|_| step(state).unwrap());
             assert!(state.join(RECORD).exists());
             assert!(is_interrupted(state) || has(state, &FILES, "new"));
@@ -123,6 +146,23 @@ mod tests {
                 break;
             }
         }
+    }
+
+    #[test]
+    fn repeating_an_unfinished_command_keeps_the_state_to_go_back_to() {
+        let folder = tempfile::tempdir().unwrap();
+        let state = folder.path();
+        let restore = |text| {
+            fill(&staged(state), &FILES, text);
+            commit(state, "restore").and_then(|()| finish(state)).unwrap();
+        };
+        fill(state, &FILES, "precious");
+        ["first", "second", "third"].into_iter().for_each(restore);
+        assert!(has(state, &FILES, "third") && has(&previous(state), &FILES, "precious"));
+        assert!(has(&phase(state, INTERIM).join("old"), &FILES, "second"));
+        accept(state).unwrap();
+        restore("fourth");
+        assert!(has(&previous(state), &FILES, "third") && !phase(state, INTERIM).exists());
     }
 
     #[test]

@@ -43,7 +43,7 @@ pub fn found(state: &State<'_>, source: &Source, number: u8, peer_url: &str) -> 
     // A request of its own: the container of a killed command finishes the one that it has.
     state.call::<()>(Request::CommitStore(number))?;
     Ok(format!(
-        "from {name} at revision {revision}. Any later writes are lost, even acknowledged ones. The files in volumes stay as they are"
+        "from {name} at revision {revision}. Any later writes are lost, even acknowledged ones. Claims keep their present files; `why` names those that have none"
     ))
 }
 

@@ -56,14 +56,17 @@ pub struct Options {
     /// On a machine that has joined: follow the control-plane machine at this address, after it has moved or restored the store.
     #[arg(long, value_name = "ADDRESS", conflicts_with_all = ["keep_side", "recover_from", "restore_store"])]
     pub server: Option<std::net::Ipv4Addr>,
+    /// A restore is not finished when `up` is: it still waits for the pods.
+    #[arg(skip)]
+    pub is_part_of_restore: bool,
     /// For --store-endpoints. The files are copied into the cluster's volume.
     #[command(flatten)]
     pub store_tls: balsa_process::tls::StoreFiles,
 }
 
 impl Options {
-    /// An `up` without a repair flag.
-    pub fn of(cluster: Flags, no_merge: bool, wait: u64) -> Self {
+    /// The `up` that starts a restored state.
+    pub fn of_restore(cluster: Flags, no_merge: bool, wait: u64) -> Self {
         Self {
             cluster,
             no_merge,
@@ -72,6 +75,7 @@ impl Options {
             recover_from: None,
             restore_store: None,
             server: None,
+            is_part_of_restore: true,
             store_tls: Default::default(),
         }
     }
@@ -202,6 +206,9 @@ pub fn up_locked(
         facts = look()?;
         read_volume(&images, &state, &mut facts)?;
     };
+    if !options.is_part_of_restore {
+        state.call::<()>(Request::AcceptSwitch)?;
+    }
     images.remove_replaced();
     containers::revive(engine, &layout)?;
     if layout.in_volume {

@@ -67,6 +67,8 @@ pub enum Request {
     },
     CommitStore(u8),
     SwitchStores,
+    /// See [`crate::disk::switch::accept`].
+    AcceptSwitch,
 }
 
 fn execute(state: &Path, request: Request, tools: Option<&Tools>) -> Result<Value> {
@@ -83,6 +85,7 @@ fn execute(state: &Path, request: Request, tools: Option<&Tools>) -> Result<Valu
         Request::StageStore { source, number, peer_url } => json!(stores::stage(state, source, number, peer_url, tools()?)?),
         Request::CommitStore(number) => json!(stores::commit(state, number)?),
         Request::SwitchStores => json!(stores::switch(state)?),
+        Request::AcceptSwitch => json!(crate::disk::switch::accept(state)?),
         Request::Volumes => json!(folder::volumes(state)?),
         Request::MakeCertificates(settings) => json!(pki::make(&here(settings)).map(drop)?),
         Request::WriteKeys(files) => json!(pki::write_keys(state, &files)?),

@@ -15,6 +15,9 @@ pub fn print_omissions(survey: Option<&Survey>) {
         );
         return;
     };
+    if !survey.without_data.is_empty() {
+        eprintln!("Warning: these claims had lost their data before the save: {}.", some_of(&survey.without_data));
+    }
     if !survey.outside.is_empty() {
         eprintln!("Used by this cluster and not saved: {}.", some_of(&survey.outside));
     }

@@ -2,7 +2,7 @@
 //!
 //! Everything that can refuse or run out of space comes before the cluster is stopped.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, bail, ensure};
@@ -31,6 +31,8 @@ use crate::objects::{Survey, some_of, statuses};
 use crate::protocol::{Request, Source};
 
 const POLL: Duration = Duration::from_millis(100);
+/// How long the pods have to stay Ready. Without a probe, a container that fails at its start is Ready for a moment.
+const STEADY: Duration = Duration::from_secs(2);
 
 /// What is asked for, with the snapshot's name.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -40,12 +42,19 @@ pub enum Action<'a> {
     Undo,
 }
 
+impl Action<'_> {
+    fn source_state(self) -> Source {
+        match self {
+            Self::Restore(name) | Self::Clone(name) => Source::Snapshot(name.to_owned()),
+            Self::Undo => Source::Previous,
+        }
+    }
+}
+
 /// What came of it.
 pub struct Restored {
     pub layout: Layout,
     pub took: Duration,
-    /// Whether there was a state before, which `undo` brings back.
-    pub has_replaced: bool,
     /// A cluster of Compose that was down stays so.
     pub is_running: bool,
 }
@@ -103,8 +112,15 @@ pub fn restore(action: Action<'_>, options: &up::Options, check_cni: CheckCni) -
     };
     let started = start();
     notes::print_omissions(survey.as_ref());
+    // An undo may bring back a state that cannot start, and the next one has to leave it again.
+    if action == Action::Undo || (started.is_ok() && matches!(action, Action::Restore(_))) {
+        Worker::for_restore(engine, &record)?.ask::<()>(&Request::Accept)?;
+    }
+    if has_replaced {
+        eprintln!("`{}` brings back the state from before this command.", select::hint(&record, "snapshot undo"));
+    }
     let layout = started.context("the state is restored, but the cluster is not ready")?;
-    Ok(Restored { layout, took: progress.total(), has_replaced, is_running })
+    Ok(Restored { layout, took: progress.total(), is_running })
 }
 
 impl Job<'_> {
@@ -129,6 +145,14 @@ impl Job<'_> {
         {
             self.facts.content = content;
         }
+        let is_repeated: bool = worker.ask(&Request::IsUnfinished(self.action.source_state()))?;
+        if is_repeated && self.action == Action::Undo {
+            eprintln!("The last undo was interrupted after it had brought the state back: starting that state.");
+            return Ok(Switched { record: self.facts.layout(), survey: None, is_of_compose: self.is_of_compose(), claims: None });
+        }
+        if is_repeated && matches!(self.action, Action::Restore(_)) {
+            eprintln!("The last restore of this snapshot did not finish: `undo` still leads to the state from before it.");
+        }
         let switched = match self.prepare(&mut worker) {
             Ok(switched) => switched,
             Err(error) => {
@@ -140,10 +164,10 @@ impl Job<'_> {
             }
         };
         self.progress.run("switching", |_| {
-            if !switched.is_of_compose {
-                containers::stop(self.engine, &place, 0)?;
-            } else {
+            if switched.is_of_compose {
                 compose::stop(self.engine, &place)?;
+            } else {
+                containers::stop(self.engine, &place, 0)?;
             }
             // These lead the next command to the new state, also if this one is killed.
             if !place.in_volume {
@@ -151,17 +175,14 @@ impl Job<'_> {
             } else if volume::is_copy(&place.state) {
                 volume::note_current(self.engine, &place, &[])?;
             }
-            Ok((worker.ask::<()>(&Request::Switch(place.cluster.clone()))?, String::new()))
+            Ok((worker.ask::<()>(&Request::Switch(place.cluster.clone(), self.action.source_state()))?, String::new()))
         })?;
         Ok(switched)
     }
 
     /// Makes the new state whole, beside the old one.
     fn prepare(&self, worker: &mut Worker<'_>) -> Result<Switched> {
-        let source = match self.action {
-            Action::Restore(name) | Action::Clone(name) => Source::Snapshot(name.to_owned()),
-            Action::Undo => Source::Previous,
-        };
+        let source = self.action.source_state();
         let manifest: Manifest = worker.ask(&Request::Describe(source.clone()))?;
         self.check_target(&manifest)?;
         let of_compose = self.record_for_compose(&manifest)?;
@@ -179,6 +200,10 @@ impl Job<'_> {
             worker.ask::<()>(&Request::Complete(Box::new(record.settings())))?;
             Ok((Switched { record, survey, is_of_compose, claims }, String::new()))
         })
+    }
+
+    fn is_of_compose(&self) -> bool {
+        is_in_toolbox() || compose::is_running(self.facts.own())
     }
 
     fn check_target(&self, manifest: &Manifest) -> Result<()> {
@@ -212,7 +237,7 @@ impl Job<'_> {
 
     /// The same if the cluster is Compose's, and can stay so.
     fn record_for_compose(&self, manifest: &Manifest) -> Result<Option<Layout>> {
-        if !is_in_toolbox() && !compose::is_running(self.facts.own()) {
+        if !self.is_of_compose() {
             return Ok(None);
         }
         let file =
@@ -257,6 +282,7 @@ fn await_pods(engine: &Engine, layout: &Layout, survey: Option<&Survey>, limit: 
     }
     let Some(survey) = survey else { return Ok("not checked".to_owned()) };
     let api = access.client(layout);
+    let mut ready_since = BTreeMap::new();
     loop {
         let pods = match engine.block_on(async |_| api.list::<Pod>("").await) {
             Ok(pods) => pods,
@@ -266,12 +292,18 @@ fn await_pods(engine: &Engine, layout: &Layout, survey: Option<&Survey>, limit: 
             }
         };
         let awaited = Vec::from_iter(pods.iter().filter(|pod| survey.awaits(pod)));
-        if awaited.is_empty() {
-            let is_back = |pod: &&Pod| pod.metadata.uid.as_ref().is_some_and(|uid| survey.ready.contains_key(uid));
-            let ready = pods.iter().filter(is_back).filter(|pod| balsa_api::pod::is_ready(*pod)).count();
-            return Ok(format!("{ready} of {} Ready again", counted(survey.ready.len(), "pod")));
+        let is_back = |pod: &&Pod| pod.metadata.uid.as_ref().is_some_and(|uid| survey.ready.contains_key(uid));
+        let ready = Vec::from_iter(pods.iter().filter(is_back).filter(|pod| balsa_api::pod::is_ready(*pod)));
+        let mut names = BTreeSet::from_iter(awaited.iter().filter_map(|pod| pod.metadata.name.clone()));
+        for pod in &ready {
+            let containers = Vec::from_iter(statuses(pod).map(|status| status.container_id.clone()));
+            if ready_since.entry(containers).or_insert_with(Instant::now).elapsed() < STEADY {
+                names.extend(pod.metadata.name.clone());
+            }
         }
-        let names = BTreeSet::from_iter(awaited.iter().filter_map(|pod| pod.metadata.name.clone()));
-        pause(&some_of(&names), awaited.into_iter().all(lacks_image))?;
+        if names.is_empty() {
+            return Ok(format!("{} of {} Ready again", ready.len(), counted(survey.ready.len(), "pod")));
+        }
+        pause(&some_of(&names), names.len() == awaited.len() && awaited.into_iter().all(lacks_image))?;
     }
 }

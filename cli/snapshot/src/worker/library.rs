@@ -71,7 +71,7 @@ impl Library {
     pub fn check_free(&self, name: &str) -> Result<()> {
         check_name(name)?;
         let hint = format!("{} snapshot delete {name}", command());
-        ensure!(!self.0.join(name).exists(), "the snapshot {name:?} exists already: choose another name, or run `{hint}` first");
+        ensure!(!self.0.join(name).exists(), "the snapshot {name:?} exists already: give another NAME, or run `{hint}` first");
         Ok(())
     }
 

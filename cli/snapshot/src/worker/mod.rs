@@ -54,7 +54,9 @@ fn execute(request: Request, state: &Path, library: &Library) -> Result<Value> {
         Request::Describe(source) => json!(stage::describe(state, library, &source)?),
         Request::Stage(source) => json!(stage::stage(state, library, &source)?),
         Request::Complete(record) => json!(stage::complete(state, *record)?),
-        Request::Switch(cluster) => json!(stage::switch(state, &cluster)?),
+        Request::Switch(cluster, source) => json!(stage::switch(state, &cluster, &json!(source).to_string())?),
+        Request::IsUnfinished(source) => json!(switch::is_unfinished(state, &json!(source).to_string())),
+        Request::Accept => json!(switch::accept(state)?),
     })
 }
 

@@ -20,6 +20,7 @@ use balsa_cluster::disk::{pki, switch};
 use balsa_cluster::docker::engine::Engine;
 use balsa_cluster::plan::restore::check_one_engine;
 use balsa_cluster::state::select;
+use balsa_cluster::support::files::names;
 use balsa_store::tools::offline;
 
 use super::freeze::Freeze;
@@ -52,6 +53,19 @@ pub fn consolidate(copy: &Path, backup: &Path) -> Result<u64> {
     let id = balsa_cluster::support::runtime::new()?.block_on(offline::backup_of_stopped(&members, backup))?;
     members.iter().try_for_each(fs::remove_dir_all)?;
     Ok(id)
+}
+
+/// Finds the volumes that have had a directory, and have none in a copy of a state.
+pub fn note_missing_data(copy: &Path, survey: &mut Survey) -> Result<()> {
+    let nodes = copy.join("nodes");
+    let mut folders = Vec::from_iter(names(&nodes)?.iter().map(|node| nodes.join(node).join("local-volumes")));
+    folders.push(copy.join("shared"));
+    for (handle, claim) in &survey.claims {
+        if !folders.iter().any(|folder| folder.join(handle).is_dir()) {
+            survey.without_data.insert(claim.clone());
+        }
+    }
+    Ok(())
 }
 
 fn layout_of(state: &Path) -> Result<Layout> {
@@ -148,12 +162,14 @@ pub fn save(state: &Path, library: &Library, name: &str) -> Result<Created> {
             if has_own_store { consolidate(&copied, &backup) } else { Ok(0) }
         }
     };
-    let store_id = store_id.with_context(|| format!("cannot save the objects (`{}` repairs the stores)", layout.hint("up")))?;
+    let store_id =
+        store_id.with_context(|| format!("cannot save the objects (`{}` repairs the stores, or says how)", layout.hint("up")))?;
 
     let mut survey = None;
     if has_own_store {
         let survey = survey.insert(Survey::default());
         offline::read_backup(&backup, &mut |key, value| survey.add(key, value))?;
+        note_missing_data(&copied, survey)?;
         summary.bytes += fs::metadata(&backup)?.len();
     }
     let images = survey.as_ref().map(|survey| image_ids(engine, survey)).unwrap_or_default();

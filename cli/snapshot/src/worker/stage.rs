@@ -92,6 +92,7 @@ fn found_stores(state: &Path, library: &Library, backup: &Path, manifest: &Manif
         edits.extend(objects::edit(key, value, new_ca.as_deref()));
     });
     let saved = saved.context("the snapshot's objects cannot be read: use another snapshot")?;
+    save::note_missing_data(staged, &mut survey)?;
     let present = save::stores(state)?.iter().find_map(|member| offline::revision_of(member)).unwrap_or(0);
     let member =
         |name: String| NewMember { peer_url: format!("https://{name}:2380"), data_dir: staged.join("data").join(&name), name };
@@ -141,7 +142,7 @@ pub fn complete(state: &Path, record: Settings) -> Result<()> {
     rustix::fs::syncfs(File::open(staged)?).context("cannot write the new state to the disk")
 }
 
-pub fn switch(state: &Path, cluster: &str) -> Result<()> {
+pub fn switch(state: &Path, cluster: &str, command: &str) -> Result<()> {
     let containers = present::containers(&Engine::at(own_endpoint()?)?)?;
     let id = own_container();
     let own = containers
@@ -149,6 +150,6 @@ pub fn switch(state: &Path, cluster: &str) -> Result<()> {
         .find(|container| Some(&container.id) == id.as_ref())
         .context("the worker finds no container of its own")?;
     leftovers::clean_up_machine(cluster, own.state.as_deref())?;
-    switch::commit(state)?;
+    switch::commit(state, command)?;
     switch::finish(state)
 }
