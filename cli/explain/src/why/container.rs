@@ -163,7 +163,9 @@ impl<'a> Container<'a> {
     fn has_recovered(&self, exit: &Exit) -> bool {
         let Some(since) = self.running_since() else { return false };
         let has_outlasted = self.cx.seconds_since(since) >= (2 * exit.seconds()).clamp(RECOVERED, LONG_RUN);
-        has_outlasted || self.is_ready() && (self.status.restart_count < 2 || exit.seconds() > RECENT)
+        // Each `down` and each restore removes the container, which is no crash.
+        let was_removed = exit.reason == "ContainerStatusUnknown";
+        has_outlasted || self.is_ready() && (was_removed || self.status.restart_count < 2 || exit.seconds() > RECENT)
     }
 
     /// `failed with exit code 1`, in the tense that fits.
