@@ -1,7 +1,7 @@
 //! Whether a cluster is sound: the status of its stores, API servers and nodes, and what is wrong with that. For `up` and `status`.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, ensure};
 use balsa_api::machines::LABEL;
@@ -21,6 +21,11 @@ use crate::plan::split_message;
 
 /// How long a process has to answer.
 const PATIENCE: Duration = Duration::from_secs(4);
+/// In a diagnosis: how long a process may give no answer at all.
+const SILENCE: Duration = Duration::from_secs(15);
+/// A request that fails sooner has not timed out.
+const REFUSAL: Duration = Duration::from_secs(1);
+const RETRY: Duration = Duration::from_millis(300);
 /// When it is asked, milliseconds. Attempts overlap: an earlier one may hang at the address that a node had before it restarted.
 const ATTEMPTS: [u64; 8] = [0, 200, 400, 700, 1000, 1500, 2000, 3000];
 
@@ -160,6 +165,24 @@ impl Process {
             Ok(answer) => answer.map(drop).map_err(|error| error.root_cause().to_string()),
             Err(_) => Err(format!("no answer within {} s", PATIENCE.as_secs())),
         }
+    }
+
+    /// [`Self::answers`] for a diagnosis, which must not blame a process for a busy machine. It sends one request at a time, and
+    /// repeats those that time out for longer than those that are refused.
+    pub async fn serves(&self, layout: &Layout, access: &Access) -> Result<(), String> {
+        let started = Instant::now();
+        let attempts = async {
+            loop {
+                let asked = Instant::now();
+                let Err(error) = self.ask(layout, access).await else { return Ok(()) };
+                if asked.elapsed() < REFUSAL && started.elapsed() > PATIENCE {
+                    return Err(error.root_cause().to_string());
+                }
+                tokio::time::sleep(RETRY).await;
+            }
+        };
+        let answer = tokio::time::timeout(SILENCE, attempts).await;
+        answer.unwrap_or_else(|_| Err(format!("no answer within {} s", SILENCE.as_secs())))
     }
 
     async fn ask(&self, layout: &Layout, access: &Access) -> Result<()> {

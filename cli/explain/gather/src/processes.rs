@@ -78,7 +78,7 @@ impl Processes {
             // A process that the engine reports is not waited for.
             let error = tokio::select! {
                 true = is_explained.clone() => return None,
-                answer = process.answers(layout, access) => answer.err()?,
+                answer = process.serves(layout, access) => answer.err()?,
             };
             if is_explained.await { None } else { Some(silent(layout, &process, error)) }
         };
