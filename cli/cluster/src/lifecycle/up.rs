@@ -186,7 +186,7 @@ pub fn up_locked(
         eprintln!("--store-ca, --store-cert and --store-key are ignored without --advertise and --store-endpoints");
     }
     // A clone has its record already, with ports that were chosen under the same lock.
-    let is_clone = claims.is_some() && facts.saved().is_some_and(|saved| saved.has_record);
+    let is_clone = claims.is_some() && options.is_part_of_restore;
     let is_new = facts.content == Content::Empty || is_clone;
     let mut command = OnOneEngine {
         options,

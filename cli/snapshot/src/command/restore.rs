@@ -82,6 +82,7 @@ pub fn restore(action: Action<'_>, options: &up::Options, check_cni: CheckCni) -
     if let Action::Restore(name) | Action::Clone(name) = action {
         check_name(name)?;
     }
+    let options = &up::Options { is_part_of_restore: true, ..options.clone() };
     let progress = &Progress::start();
     let flags = options.cluster.settings()?;
     let engine = &match Engine::connect() {
@@ -113,7 +114,7 @@ pub fn restore(action: Action<'_>, options: &up::Options, check_cni: CheckCni) -
     let started = start();
     notes::print_omissions(survey.as_ref());
     // An undo may bring back a state that cannot start, and the next one has to leave it again.
-    if action == Action::Undo || (started.is_ok() && matches!(action, Action::Restore(_))) {
+    if action == Action::Undo || started.is_ok() {
         Worker::for_restore(engine, &record)?.ask::<()>(&Request::Accept)?;
     }
     if has_replaced {
