@@ -30,8 +30,9 @@ pub fn marked(volume: &PersistentVolume, reports: Reports) -> Option<PersistentV
     let is_initialized = match annotation(&volume.metadata, INITIALIZED) {
         _ if reports.is_present => true,
         Some("false") => return None,
-        // Written by hand, or by version 0.1, in which agents reported only what they held.
-        _ => reports.is_held,
+        // Of version 0.1, in which agents reported only what they held. Without a mark, its agent warns if it is gone.
+        _ if reports.is_held => return None,
+        _ => false,
     };
     let mut next = volume.clone();
     next.metadata.annotations.get_or_insert_default().insert(INITIALIZED.to_owned(), is_initialized.to_string());
@@ -51,7 +52,8 @@ mod tests {
             ("being made", SHARED, Some("false"), true, false, None),
             ("made", SHARED, Some("false"), true, true, Some("true")),
             ("lost", SHARED, Some("true"), false, false, None),
-            ("used before an upgrade", SHARED, None, true, false, Some("true")),
+            ("used before an upgrade", SHARED, None, true, true, Some("true")),
+            ("lost before an upgrade", SHARED, None, true, false, None),
             ("never used", SHARED, None, false, false, Some("false")),
             ("of a CSI driver", "example.com", None, true, true, None),
         ] {

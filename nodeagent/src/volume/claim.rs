@@ -135,8 +135,16 @@ impl PodVolumes {
             keeper.used(view::uid(pod), Some(handle));
             // A hand-written local volume that names no node has a directory on each node, and may still be new on this one.
             let is_one_directory = home.is_some() || csi.driver == SHARED;
+            let is_marked = initialized.is_some();
             let initialized = initialized.filter(|initialized| is_one_directory || !initialized);
-            if keeper.provide(handle, &path, initialized).await? == Directory::Missing {
+            let mut directory = keeper.provide(handle, &path, initialized).await?;
+            if directory == Directory::Missing && !is_marked {
+                // Version 0.1 ran such a pod, and its states have to go on running.
+                let text = format!("the data of volume {volume} was gone before Balsa was upgraded: the volume starts empty");
+                self.api.event(pod, "", true, "VolumeDataMissing", &text);
+                directory = keeper.provide(handle, &path, Some(false)).await?;
+            }
+            if directory == Directory::Missing {
                 let remedy = missing_data_remedy(volume);
                 return Err(format!("the volume's data is missing, because the directory {} is gone: {remedy}", path.display()));
             }

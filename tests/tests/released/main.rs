@@ -82,6 +82,11 @@ fn pods_run_again() {
     // The first sample has no volumes.
     if version() != "40bd97f" {
         await_note(&cluster, "reader");
+    } else {
+        wait_for("the warning about the empty volume", Duration::from_secs(60), || {
+            let events = cluster.kubectl_ok(&["get", "events", "-n", "saved", "--field-selector=type=Warning"]);
+            if events.contains("VolumeDataMissing") { Ok(()) } else { Err(events) }
+        });
     }
 }
 

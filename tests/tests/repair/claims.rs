@@ -61,8 +61,6 @@ fn a_claim_without_its_data_does_not_start_empty() {
     let laptop = start("node-claims");
     let local = write_note(&laptop, "node-local");
     let shared = write_note(&laptop, "shared");
-    // As version 0.1 wrote it.
-    laptop.until(&["annotate", "pv", &local, &format!("{INITIALIZED}-")], "");
     laptop.ok("down", &["--grace", "0"]);
     let folder = "nodes/node1/local-volumes";
     assert!(laptop.in_volume(&format!("mv {folder}/{local} {folder}/pvc-later && mv shared/{shared} shared/pvc-other")));
