@@ -14,6 +14,7 @@
 #![cfg_attr(test, allow(clippy::unwrap_used, reason = "tests"))]
 
 mod attributes;
+mod comeback;
 pub mod command;
 mod copy;
 mod file;

@@ -8,9 +8,11 @@ use balsa_cluster::definition::layout::number_of;
 use balsa_keys::{envelope, split_key};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use k8s_openapi::api::core::v1::{ContainerStatus, Pod};
+use k8s_openapi::api::core::v1::Pod;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
+
+use crate::comeback::{Saved, has_ended, statuses};
 
 /// Capabilities that do not reach beyond a pod: the engine's default ones, and those for a pod's own network and memory.
 const CONFINED_CAPABILITIES: &str = "AUDIT_WRITE CHOWN DAC_OVERRIDE FOWNER FSETID KILL MKNOD NET_BIND_SERVICE NET_RAW SETFCAP \
@@ -32,8 +34,8 @@ pub struct Survey {
     pub without_data: BTreeSet<String>,
     /// Running pods that do not restart.
     pub not_restarted: BTreeSet<String>,
-    /// The pods that were Ready and will restart, by UID, with the ids of their containers.
-    pub ready: BTreeMap<String, Vec<String>>,
+    /// The pods that were Ready and will restart, by UID.
+    pub ready: BTreeMap<String, Saved>,
     /// The images of pods and templates, each with a container that ran it, if any did.
     pub images: BTreeMap<String, Option<String>>,
 }
@@ -43,10 +45,6 @@ pub fn some_of(names: &BTreeSet<String>) -> String {
     const SHOWN: usize = 10;
     let first = Vec::from_iter(names.iter().take(SHOWN).map(|name| balsa_explain::terminal::line(name))).join(", ");
     if names.len() > SHOWN { format!("{first} and {} more", names.len() - SHOWN) } else { first }
-}
-
-pub fn statuses(pod: &Pod) -> impl Iterator<Item = &ContainerStatus> {
-    pod.status.iter().flat_map(|status| status.container_statuses.iter().flatten())
 }
 
 impl Survey {
@@ -128,26 +126,19 @@ impl Survey {
         if !is_on_own_node || has_ended(pod) {
             return;
         }
-        let mut ids = Vec::new();
+        let mut has_started = false;
         for container in &spec.containers {
             let status = statuses(pod).find(|status| status.name == container.name);
             if let Some(id) = status.and_then(|status| status.container_id.clone()) {
-                self.images.insert(container.image.clone().unwrap_or_default(), Some(id.clone()));
-                ids.push(id);
+                self.images.insert(container.image.clone().unwrap_or_default(), Some(id));
+                has_started = true;
             }
         }
-        if spec.restart_policy.as_deref() == Some("Never") && !ids.is_empty() {
+        if spec.restart_policy.as_deref() == Some("Never") && has_started {
             self.not_restarted.insert(place.to_owned());
         } else if balsa_api::pod::is_ready(pod) {
-            self.ready.insert(pod.metadata.uid.clone().unwrap_or_default(), ids);
+            self.ready.insert(pod.metadata.uid.clone().unwrap_or_default(), Saved::new(pod));
         }
-    }
-
-    /// Whether a pod was Ready in the snapshot, and is not yet Ready with new containers. Its saved status proves nothing.
-    pub fn awaits(&self, pod: &Pod) -> bool {
-        let Some(saved) = pod.metadata.uid.as_ref().and_then(|uid| self.ready.get(uid)) else { return false };
-        let is_stale = statuses(pod).filter_map(|status| status.container_id.as_ref()).any(|id| saved.contains(id));
-        !has_ended(pod) && (is_stale || !balsa_api::pod::is_ready(pod))
     }
 }
 
@@ -169,10 +160,6 @@ fn invalid_part(resource: &str, value: &[u8]) -> Option<String> {
     }
     kind.default(&mut object);
     kind.validate_create(&object).first().map(ToString::to_string)
-}
-
-fn has_ended(pod: &Pod) -> bool {
-    balsa_api::pod::is_terminal(pod) || pod.metadata.deletion_timestamp.is_some()
 }
 
 /// The change of one key before a restored cluster starts. `new_ca` is its CA, if its keys are not the snapshot's.
@@ -256,16 +243,12 @@ mod tests {
     }
 
     #[test]
-    fn a_saved_status_does_not_count_as_ready() {
-        let pod = |id: &str, ready: &str| {
-            json!({"metadata": {"uid": "u"}, "spec": {"nodeName": "node1", "containers": [{"name": "c"}]}, "status": {
-                "conditions": [{"type": "Ready", "status": ready}], "containerStatuses": [{"name": "c", "containerID": id}],
-            }})
+    fn only_pods_that_were_ready_are_expected_back() {
+        let expected = |ready: &str| {
+            let status = json!({"conditions": [{"type": "Ready", "status": ready}]});
+            survey("pods", &json!({"spec": {"nodeName": "node1", "containers": []}, "status": status})).ready.len()
         };
-        let saved = survey("pods", &pod("old", "True"));
-        let awaits = |id, ready| saved.awaits(&serde_json::from_value(pod(id, ready)).unwrap());
-        assert_eq!([awaits("old", "True"), awaits("new", "False"), awaits("new", "True")], [true, true, false]);
-        assert!(survey("pods", &pod("old", "False")).ready.is_empty());
+        assert_eq!(["True", "False"].map(expected), [1, 0]);
     }
 
     #[test]

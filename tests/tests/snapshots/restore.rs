@@ -164,3 +164,16 @@ fn a_pod_that_fails_at_its_start_and_lost_data_are_reported() {
         assert!(!said.success && (said.out + &said.err).contains("deleted data directory"), "{verb}");
     }
 }
+
+#[test]
+fn a_pod_that_has_failed_for_good_is_reported() {
+    let laptop = marked_cluster("failed-pod");
+    // At its second start it exceeds the limit of its volume, and is evicted.
+    let script = format!("if mkdir /v/started; then touch /ready; else head -c 3000000 /dev/zero >/v/big; fi; {IDLE}");
+    let mut spec = pod_with_volume(&script, json!({"emptyDir": {"sizeLimit": "1Mi"}}));
+    spec["containers"][0]["readinessProbe"] = json!({"exec": {"command": ["cat", "/ready"]}, "periodSeconds": 1});
+    laptop.apply(&json!({"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "grows"}, "spec": spec}));
+    laptop.until(&["wait", "--for=condition=Ready", "pod/grows", "--timeout=15s"], "");
+    let snapshot = Snapshot::save(&laptop, "a");
+    laptop.snapshot_refused(&["restore", &snapshot.name], "not ready: grows (failed)");
+}

@@ -2,7 +2,7 @@
 //!
 //! Everything that can refuse or run out of space comes before the cluster is stopped.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, bail, ensure};
@@ -26,8 +26,9 @@ use k8s_openapi::api::core::v1::Pod;
 
 use super::client::{Worker, is_in_toolbox};
 use super::{compose, notes};
+use crate::comeback::Comeback;
 use crate::manifest::{Manifest, check_name};
-use crate::objects::{Survey, some_of, statuses};
+use crate::objects::{Survey, some_of};
 use crate::protocol::{Request, Source};
 
 const POLL: Duration = Duration::from_millis(100);
@@ -256,14 +257,6 @@ impl Job<'_> {
     }
 }
 
-/// Whether waiting longer is unlikely to help.
-fn lacks_image(pod: &Pod) -> bool {
-    let initial = pod.status.iter().flat_map(|status| status.init_container_statuses.iter().flatten());
-    let mut reasons =
-        statuses(pod).chain(initial).filter_map(|status| status.state.as_ref()?.waiting.as_ref()?.reason.as_deref());
-    reasons.any(|reason| ["ErrImageNeverPull", "ImagePullBackOff"].contains(&reason))
-}
-
 /// Waits until the cluster, and the pods that were Ready in the snapshot, are ready again. Returns a note for the user.
 fn await_pods(engine: &Engine, layout: &Layout, survey: Option<&Survey>, limit: Duration, say: &dyn Fn(&str)) -> Result<String> {
     let access = Access::open(layout)?;
@@ -283,7 +276,7 @@ fn await_pods(engine: &Engine, layout: &Layout, survey: Option<&Survey>, limit: 
     }
     let Some(survey) = survey else { return Ok("not checked".to_owned()) };
     let api = access.client(layout);
-    let mut ready_since = BTreeMap::new();
+    let mut first_seen = BTreeMap::new();
     loop {
         let pods = match engine.block_on(async |_| api.list::<Pod>("").await) {
             Ok(pods) => pods,
@@ -292,19 +285,17 @@ fn await_pods(engine: &Engine, layout: &Layout, survey: Option<&Survey>, limit: 
                 continue;
             }
         };
-        let awaited = Vec::from_iter(pods.iter().filter(|pod| survey.awaits(pod)));
-        let is_back = |pod: &&Pod| pod.metadata.uid.as_ref().is_some_and(|uid| survey.ready.contains_key(uid));
-        let ready = Vec::from_iter(pods.iter().filter(is_back).filter(|pod| balsa_api::pod::is_ready(*pod)));
-        let mut names = BTreeSet::from_iter(awaited.iter().filter_map(|pod| pod.metadata.name.clone()));
-        for pod in &ready {
-            let containers = Vec::from_iter(statuses(pod).map(|status| status.container_id.clone()));
-            if ready_since.entry(containers).or_insert_with(Instant::now).elapsed() < STEADY {
-                names.extend(pod.metadata.name.clone());
+        let Comeback { ready, mut awaited, failed, ended } = Comeback::of(&survey.ready, &pods);
+        // A deleted pod gets the same time for its replacement to appear.
+        for state in ready.iter().cloned().chain(ended.iter().map(|name| (name.clone(), Vec::new()))) {
+            if first_seen.entry(state.clone()).or_insert_with(Instant::now).elapsed() < STEADY {
+                awaited.insert(state.0);
             }
         }
-        if names.is_empty() {
-            return Ok(format!("{} of {} Ready again", ready.len(), counted(survey.ready.len(), "pod")));
+        if awaited.is_empty() && failed.is_empty() {
+            let note = format!("{} of {} Ready again", ready.len(), counted(survey.ready.len(), "pod"));
+            return Ok(if ended.is_empty() { note } else { format!("{note}; completed or deleted since: {}", some_of(&ended)) });
         }
-        pause(&some_of(&names), names.len() == awaited.len() && awaited.into_iter().all(lacks_image))?;
+        pause(&some_of(&(&awaited | &failed)), awaited.is_empty())?;
     }
 }
