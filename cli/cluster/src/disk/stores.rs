@@ -17,6 +17,16 @@ use crate::support::files;
 /// A restored group begins at a multiple of this revision: more writes than a cluster makes between two restores.
 pub const REVISION_STEP: i64 = 1_000_000_000;
 
+/// The first revision of a restored group. It leaves half a step of room, since `known` may be of a cluster that still writes.
+pub fn revision_after(known: i64) -> i64 {
+    (known.saturating_add(REVISION_STEP / 2) / REVISION_STEP + 1).saturating_mul(REVISION_STEP)
+}
+
+/// The URL at which the other stores on the same engine reach one.
+pub fn peer_url(number: u8) -> String {
+    format!("https://store{number}:2380")
+}
+
 /// The functions that need the store's code, which this crate does not link.
 pub struct Tools {
     pub damage_of: fn(&Path) -> Option<String>,
@@ -78,7 +88,7 @@ pub fn stage(state: &Path, source: Source, number: u8, peer_url: String, tools: 
     let of_source = (tools.revision_of)(&source).with_context(|| format!("cannot read the data of {}", source.display()))?;
     // Clients may have seen any of these revisions.
     let highest = (1..=MAX_STORES).filter_map(|other| (tools.revision_of)(&store_folder(state, other))).fold(of_source, i64::max);
-    let revision = (highest / REVISION_STEP + 1).saturating_mul(REVISION_STEP);
+    let revision = revision_after(highest);
     let cluster_id = rand::random_range(1..=u64::MAX);
     (tools.found)(&source, Founder { name: format!("store{number}"), peer_url, data_dir, cluster_id, revision })?;
     Ok(of_source)

@@ -12,6 +12,7 @@ use tonic::transport::Channel;
 use crate::connect::health;
 use crate::containers::{self, present};
 use crate::definition::layout::number_of;
+use crate::disk::stores::peer_url;
 use crate::lifecycle::context::Run;
 use crate::plan::Stores;
 use crate::plan::store_members::{self, Change, Member, Observed};
@@ -74,11 +75,6 @@ pub fn await_founding(run: &Run<'_>, say: &dyn Fn(&str)) -> Result<String> {
 pub fn set_damaged_aside(run: &Run<'_>, damaged: &[u8], say: &dyn Fn(&str)) -> Result<String> {
     run.wait(say, || Ok(observe(run)?.err().map(|cause| no_quorum(&cause))))?;
     run.set_aside(damaged.iter().map(|number| format!("store{number}")))
-}
-
-/// The URL at which the other stores on this engine reach one.
-pub fn peer_url(number: u8) -> String {
-    format!("https://store{number}:2380")
 }
 
 /// Changes the membership until it has `wanted` voters. Returns what was done, for the user.

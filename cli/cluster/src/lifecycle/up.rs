@@ -17,7 +17,7 @@ use crate::containers::{self, Taken, pods, present};
 use crate::definition::layout::{Layout, number_of};
 use crate::definition::settings::Settings;
 use crate::disk::folder::{Content, Saved};
-use crate::disk::stores::Source;
+use crate::disk::stores::{Source, peer_url};
 use crate::disk::{kubeconfig, preflight};
 use crate::docker::engine::{self, Engine, Made};
 use crate::docker::images;
@@ -440,9 +440,7 @@ fn carry_out(run: &Run<'_>, step: &Step, progress: &Progress) -> Result<()> {
             containers::set_service(engine, layout, None, "observer")?;
             Ok(((), run.set_aside(["observer".to_owned()])?))
         }),
-        Step::Found(source) => {
-            progress.run("new Raft group", |_| Ok(((), recover::found(state, source, 1, &resize_store::peer_url(1))?)))
-        }
+        Step::Found(source) => progress.run("new Raft group", |_| Ok(((), recover::found(state, source, 1, &peer_url(1))?))),
         Step::SwitchStores => progress.run("setting data aside", |_| Ok(((), recover::switch(state)?))),
         Step::RemoveLeftovers | Step::Wipe => unreachable!("these are steps of `down`"),
     }

@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context as _, Result, ensure};
 use balsa_cluster::command;
 use balsa_cluster::disk::folder;
-use balsa_cluster::disk::stores::REVISION_STEP;
+use balsa_cluster::disk::stores::revision_after;
 use balsa_cluster::support::files::names;
 use tempfile::TempDir;
 
@@ -123,8 +123,7 @@ impl Library {
         let _lock = locked(&self.0)?;
         let path = self.0.join(REVISION);
         let last = fs::read_to_string(&path).ok().and_then(|text| text.parse().ok()).unwrap_or(0);
-        // Half a step of room: `known` is of a cluster that may still be writing.
-        let next = ((known.max(last) + REVISION_STEP / 2) / REVISION_STEP + 1) * REVISION_STEP;
+        let next = revision_after(known.max(last));
         folder::write(&path, &next.to_string())?;
         Ok(next)
     }
@@ -132,6 +131,8 @@ impl Library {
 
 #[cfg(test)]
 mod tests {
+    use balsa_cluster::disk::stores::REVISION_STEP;
+
     use super::*;
     use crate::manifest::VERSION;
 

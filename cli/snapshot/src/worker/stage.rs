@@ -10,7 +10,7 @@ use balsa_cluster::containers::present;
 use balsa_cluster::definition::layout::Layout;
 use balsa_cluster::definition::settings::Settings;
 use balsa_cluster::disk::folder::{self, RECORD, SHARED_MARK};
-use balsa_cluster::disk::{pki, snapshot_paths, switch};
+use balsa_cluster::disk::{pki, snapshot_paths, stores, switch};
 use balsa_cluster::docker::engine::Engine;
 use balsa_cluster::state::leftovers;
 use balsa_cluster::support::{files, runtime};
@@ -94,11 +94,13 @@ fn found_stores(state: &Path, library: &Library, backup: &Path, manifest: &Manif
     let saved = saved.context("the snapshot's objects cannot be read: use another snapshot")?;
     save::note_missing_data(staged, &mut survey)?;
     let present = save::stores(state)?.iter().find_map(|member| offline::revision_of(member)).unwrap_or(0);
-    let member =
-        |name: String| NewMember { peer_url: format!("https://{name}:2380"), data_dir: staged.join("data").join(&name), name };
+    let member = |number: u8| {
+        let name = format!("store{number}");
+        NewMember { peer_url: stores::peer_url(number), data_dir: staged.join("data").join(&name), name }
+    };
     let group = NewGroup {
         cluster_id: manifest.store_id,
-        members: layout.store_names().into_iter().map(member).collect(),
+        members: layout.store_numbers().into_iter().map(member).collect(),
         revision: library.next_revision(saved.max(present))?,
         edits,
     };
