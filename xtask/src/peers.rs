@@ -20,7 +20,8 @@ pub fn etcd() -> Result<PathBuf> {
 
 /// Its command-line client.
 pub fn etcdctl() -> Result<PathBuf> {
-    program("etcdctl", |_| true)
+    // The tests go through its whole help, which differs between versions and distributions.
+    program("etcdctl", |_| false)
 }
 
 /// Its benchmark program, if it was built: no package carries it.
