@@ -84,6 +84,7 @@ impl Sequence {
             ("SCHEDULER", 3817),
             ("SCHEDULER2", 13_817),
             ("OBSERVER", 3818),
+            ("PAGE", 102),
             ("STORE", 50),
             ("STORE2", 20_050),
             ("STORE3", 30_050),
