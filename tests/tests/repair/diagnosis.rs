@@ -42,6 +42,12 @@ fn await_restarts(laptop: &Laptop, service: &str, count: u32, status: &str) {
     });
 }
 
+/// Makes more events than the engine keeps: one for each update, here to the default value.
+fn push_out_events(container: &str) {
+    let said = docker(&[&["update", "--cpu-shares=1024"][..], &[container; 260]].concat());
+    assert!(said.success, "{}", said.err);
+}
+
 /// Changes a store's files with a shell command, and waits until it fails again and again.
 fn break_store(laptop: &Laptop, store: &str, line: &str) {
     container(laptop, "stop", store);
@@ -101,17 +107,29 @@ fn a_restart_loop_is_unsound_while_the_process_runs_and_one_restart_is_not() {
     signal(&laptop, "controllers2", "-KILL");
     await_restarts(&laptop, "controllers2", 1, "running");
     laptop.ok("status", &[]);
-    for (count, verb) in [(2, None), (3, None), (4, Some("status")), (5, Some("why"))] {
+    let end_run = |count| {
         // The length of a run in this loop.
-        std::thread::sleep(Duration::from_secs(6));
+        std::thread::sleep(Duration::from_secs(5));
         signal(&laptop, "controllers2", "-KILL");
         await_restarts(&laptop, "controllers2", count, "running");
-        // Each command gets a run of its own, because the loop is over soon after the last kill.
-        if let Some(verb) = verb {
-            let said = run(&mut laptop.command(verb, &[]));
-            let expected = format!("controllers2 keeps restarting ({count} restarts)");
-            assert!(!said.success && said.out.contains(&expected), "{verb}: {}{}", said.out, said.err);
+    };
+    let mut count = 3;
+    (2..=count).for_each(end_run);
+    for (verb, is_engine_busy) in [("status", true), ("why", false)] {
+        let mut command = laptop.command(verb, &[]);
+        let idle = format!("{}-door", laptop.name);
+        let asking = std::thread::spawn(move || {
+            if is_engine_busy {
+                push_out_events(&idle);
+            }
+            run(&mut command)
+        });
+        while !asking.is_finished() {
+            count += 1;
+            end_run(count);
         }
+        let said = asking.join().unwrap();
+        assert!(!said.success && said.out.contains("controllers2 keeps restarting ("), "{verb}: {}{}", said.out, said.err);
     }
     laptop.has_stores(3);
 }

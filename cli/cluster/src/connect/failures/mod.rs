@@ -122,7 +122,7 @@ impl Failure {
     }
 }
 
-/// The failing processes, in the order of [`Layout::services`]. Takes up to 3 s if one is just restarting.
+/// The failing processes, in the order of [`Layout::services`]. Takes up to 10 s if one is just restarting.
 pub fn of(engine: &Engine, layout: &Layout) -> Result<Vec<Failure>> {
     engine.call("checking the cluster's processes", async |api| ask(api, layout).await)
 }
@@ -159,6 +159,8 @@ fn is_suspicious(listed: &ContainerSummary) -> bool {
 
 async fn examine(api: &Docker, service: &str, id: &str) -> Result<Option<Failure>, EngineError> {
     let deadline = Instant::now() + SETTLE;
+    // The count of restarts at which the events could not tell.
+    let mut watched = None;
     loop {
         let found = match api.inspect_container(id, None).await {
             Err(EngineError::DockerResponseServerError { status_code: 404, .. }) => {
@@ -168,9 +170,18 @@ async fn examine(api: &Docker, service: &str, id: &str) -> Result<Option<Failure
         };
         let restarts = found.restart_count.unwrap_or(0).unsigned_abs();
         let process = found.state.unwrap_or_default();
+        let has_ended_again = watched.is_some_and(|count| restarts > count);
         let state = match process.status {
             Some(Status::RUNNING) if restarts < restart_loop::EXITS as u64 => return Ok(None),
-            Some(Status::RUNNING) if !recent_restarts(api, id, &process).await?.is_loop() => return Ok(None),
+            Some(Status::RUNNING) if !has_ended_again => match recent_restarts(api, id, &process).await?.is_loop() {
+                Some(true) => State::Restarting,
+                Some(false) => return Ok(None),
+                None => {
+                    watched = Some(restarts);
+                    tokio::time::sleep(POLL).await;
+                    continue;
+                }
+            },
             Some(Status::RUNNING | Status::RESTARTING) => State::Restarting,
             Some(Status::PAUSED) => return Ok(Some(Failure { restarts, ..Failure::new(service, State::Paused) })),
             _ => State::Stopped,

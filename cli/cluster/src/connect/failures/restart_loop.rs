@@ -29,8 +29,8 @@ pub struct Restarts {
 }
 
 impl Restarts {
-    /// True if the last runs were short, and this one has not clearly outlasted them yet.
-    pub fn is_loop(&self) -> bool {
+    /// True if the last runs were short, and this one has not clearly outlasted them yet. `None` if only watching it can tell.
+    pub fn is_loop(&self) -> Option<bool> {
         let lengths = self.events.windows(2).rev().filter_map(|pair| match pair {
             [Event::Started(start), Event::Ended(end)] => Some(end.duration_since(*start)),
             _ => None,
@@ -38,13 +38,16 @@ impl Restarts {
         let lengths: Vec<SignedDuration> = lengths.take(EXITS).collect();
         let longest = lengths.iter().copied().max().unwrap_or_default();
         if longest >= LONG_RUN {
-            return false;
+            return Some(false);
         }
         // A busy engine has dropped the older runs. Two are still more than one kill.
         if lengths.len() < EXITS - 1 {
-            return self.last_delay >= LONG_DELAY && self.uptime < ENGINES_SHORT_RUN;
+            if self.uptime >= ENGINES_SHORT_RUN {
+                return Some(false);
+            }
+            return if self.last_delay >= LONG_DELAY { Some(true) } else { None };
         }
-        self.uptime < LONG_RUN.min(longest * 2 + MARGIN)
+        Some(self.uptime < LONG_RUN.min(longest * 2 + MARGIN))
     }
 }
 
@@ -55,14 +58,15 @@ mod tests {
     #[test]
     fn only_short_runs_that_go_on_are_a_loop() {
         for (case, runs, delay, uptime, is_loop) in [
-            ("ends at once", &[0, 0, 0][..], 1, 0, true),
-            ("ends at each retried request", &[900, 12, 15, 12], 0, 14, true),
-            ("the engine has dropped the events", &[], 60, 1, true),
-            ("the engine has dropped some events", &[12, 12], 0, 1, true),
-            ("retries at the start", &[0, 0, 0, 0], 1, 2, false),
-            ("one kill after such retries", &[0, 0, 0, 40], 0, 0, false),
-            ("one kill, and the start was long ago", &[], 0, 0, false),
-            ("has recovered", &[25, 25, 25], 0, 30, false),
+            ("ends at once", &[0, 0, 0][..], 1, 0, Some(true)),
+            ("ends at each retried request", &[900, 12, 15, 12], 0, 14, Some(true)),
+            ("the engine has dropped the events", &[], 60, 1, Some(true)),
+            ("the engine has dropped some events", &[12, 12], 0, 1, Some(true)),
+            ("retries at the start", &[0, 0, 0, 0], 1, 2, Some(false)),
+            ("one kill after such retries", &[0, 0, 0, 40], 0, 0, Some(false)),
+            ("one kill or a loop, without events", &[], 0, 0, None),
+            ("it was one kill", &[], 0, 10, Some(false)),
+            ("has recovered", &[25, 25, 25], 0, 30, Some(false)),
         ] {
             let mut events = Vec::new();
             let mut now = Timestamp::UNIX_EPOCH;
