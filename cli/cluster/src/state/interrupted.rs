@@ -5,7 +5,7 @@ use std::io::Read as _;
 use std::path::Path;
 
 use anyhow::{Context as _, Result};
-use bollard::models::ContainerCreateBody;
+use bollard::models::{ContainerCreateBody, HostConfigCgroupnsModeEnum};
 
 use crate::definition::layout::{Layout, MOUNT};
 use crate::definition::owner::PROJECT;
@@ -22,6 +22,8 @@ pub const VERB: &str = "finish-snapshot";
 pub fn container(image: &str, verb: &str, source: &str, mounts_root: bool) -> ContainerCreateBody {
     let mut host = like_an_agent(mounts_root);
     host.binds.get_or_insert_default().push(format!("{source}:{MOUNT}"));
+    // Under cgroup v2 the default is a private namespace, in which the paths of other containers' cgroups are relative.
+    host.cgroupns_mode = Some(HostConfigCgroupnsModeEnum::HOST);
     // An image that Compose has built carries the project's label.
     helper(image, &[verb], &[(PROJECT, "")], host)
 }
