@@ -292,6 +292,13 @@ fn await_pods(engine: &Engine, layout: &Layout, survey: Option<&Survey>, limit: 
                 awaited.insert(state.0);
             }
         }
+        if awaited.is_empty() {
+            // On a busy machine a pod stays Ready for seconds after its container has exited.
+            let mut exited = present::containers(engine)?;
+            exited.retain(|container| !container.runs);
+            let has_exited = |id: &String| exited.iter().any(|container| id.ends_with(&container.id));
+            awaited.extend(ready.iter().filter(|(_, ids)| ids.iter().any(has_exited)).map(|(name, _)| name.clone()));
+        }
         if awaited.is_empty() && failed.is_empty() {
             let note = format!("{} of {} Ready again", ready.len(), counted(survey.ready.len(), "pod"));
             return Ok(if ended.is_empty() { note } else { format!("{note}; completed or deleted since: {}", some_of(&ended)) });
