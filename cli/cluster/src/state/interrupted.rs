@@ -5,7 +5,9 @@ use std::io::Read as _;
 use std::path::Path;
 
 use anyhow::{Context as _, Result};
+use balsa_host::machine::machine_process;
 use bollard::models::{ContainerCreateBody, HostConfigCgroupnsModeEnum};
+use nix::sched::{CloneFlags, setns};
 
 use crate::definition::layout::{Layout, MOUNT};
 use crate::definition::owner::PROJECT;
@@ -62,6 +64,10 @@ pub fn take_over(state: &Path) -> Result<File> {
 pub fn thaw(state: &Path) -> Result<()> {
     let path = snapshot_paths::frozen(state);
     let Ok(list) = fs::read_to_string(&path) else { return Ok(()) };
+    // Compose's container may have a private cgroup namespace. The others need no change, so a refusal does not matter.
+    if let Ok(namespace) = File::open(machine_process().join("ns/cgroup")) {
+        setns(namespace, CloneFlags::CLONE_NEWCGROUP).ok();
+    }
     // In reverse, so that pods answer when their agent continues its probes.
     let containers = Vec::from_iter(list.lines().rev());
     for (_, freezer) in Freezer::of_containers(&containers) {
