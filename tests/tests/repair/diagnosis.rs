@@ -116,6 +116,7 @@ fn a_restart_loop_is_unsound_while_the_process_runs_and_one_restart_is_not() {
     let mut count = 3;
     (2..=count).for_each(end_run);
     for (verb, is_engine_busy) in [("status", true), ("why", false)] {
+        let before = count;
         let mut command = laptop.command(verb, &[]);
         let idle = format!("{}-door", laptop.name);
         let asking = std::thread::spawn(move || {
@@ -129,7 +130,9 @@ fn a_restart_loop_is_unsound_while_the_process_runs_and_one_restart_is_not() {
             end_run(count);
         }
         let said = asking.join().unwrap();
-        assert!(!said.success && said.out.contains("controllers2 keeps restarting ("), "{verb}: {}{}", said.out, said.err);
+        let has_count =
+            (before..=count).any(|seen| said.out.contains(&format!("controllers2 keeps restarting ({seen} restarts)")));
+        assert!(!said.success && has_count, "{verb}: {}{}", said.out, said.err);
     }
     laptop.has_stores(3);
 }
