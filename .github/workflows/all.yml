@@ -40,6 +40,7 @@ jobs:
           - snapshots
           - elsewhere
           - applications
+          - verdicts
           - situations
           - tutorial
           - recipes

@@ -30,6 +30,7 @@ pub const GROUPS: &[(&str, &str)] = &[
     ("snapshots", "Save, restore, clone, export and import, with bad files and kills; pytest and Go have to be on PATH"),
     ("elsewhere", "up, the verbs and Compose on an engine that shares nothing with the command; a cluster of three such engines"),
     ("applications", "`balsa chaos` on the examples of docs/chaos; redis-server and etcd have to be on PATH"),
+    ("verdicts", "`balsa chaos` fails broken systems and passes sound ones"),
     ("situations", "`why` and `story` on broken and on healthy applications"),
     ("tutorial", "The commands of docs/tutorial.md, in an empty folder"),
     ("recipes", "The recipes for Tilt and ko, which have to be on PATH"),
@@ -183,6 +184,7 @@ pub const SUITES: &[Suite] = &[
         ..suite("etcd", Cluster::Etcd, &[("e2e", EVERY)])
     },
     suite("applications", Cluster::Usual, &[("applications", EVERY)]),
+    suite("verdicts", Cluster::Small, &[("verdicts", EVERY)]),
     suite("situations", Cluster::Usual, &[("situations", EVERY)]),
     suite("tutorial", Cluster::None, &[("tutorial", EVERY)]),
     suite("recipes", Cluster::Small, &[("recipes", EVERY)]),

@@ -1,11 +1,73 @@
 //! Runs `balsa chaos` and reads its result.
 
 use std::path::{Path, PathBuf};
+use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use serde_json::Value;
 use tempfile::TempDir;
 
-use crate::{Cluster, Said};
+use crate::{Cluster, Namespace, Said, repository};
+
+/// A file of `docs/chaos`.
+pub fn example(path: &str) -> PathBuf {
+    repository().join("docs/chaos").join(path)
+}
+
+/// A namespace for one test. It also keeps other tests waiting, since a cluster has one chaos run at a time.
+pub struct Bench {
+    pub cluster: Cluster,
+    pub namespace: Namespace,
+    _alone: MutexGuard<'static, ()>,
+}
+
+impl Bench {
+    pub fn new(name: &str) -> Self {
+        static ONE: Mutex<()> = Mutex::new(());
+        let _alone = ONE.lock().unwrap_or_else(PoisonError::into_inner);
+        let cluster = Cluster::under_test();
+        Self { namespace: cluster.namespace(name), cluster, _alone }
+    }
+
+    /// Runs kubectl in the namespace, with words that are separated by spaces.
+    pub fn kubectl(&self, words: &str) -> String {
+        self.cluster.kubectl_ok(&[vec!["-n", &self.namespace.name], words.split(' ').collect()].concat())
+    }
+
+    /// Runs a shell line in a pod.
+    pub fn shell(&self, pod: &str, line: &str) -> String {
+        self.cluster.kubectl_ok(&["-n", &self.namespace.name, "exec", pod, "--", "sh", "-c", line])
+    }
+
+    pub fn apply(&self, manifest: &str) {
+        let said = self.cluster.kubectl_with_input(&["apply", "-n", &self.namespace.name], manifest);
+        assert!(said.success, "{}", said.err);
+    }
+
+    /// Applies a manifest and waits for a workload of it, such as `deployment/web`.
+    pub fn deploy(&self, manifest: &str, workload: &str) {
+        self.apply(manifest);
+        self.kubectl(&format!("rollout status {workload} --timeout=180s"));
+    }
+
+    /// Deploys an [`example`].
+    pub fn install(&self, file: &str, workload: &str) {
+        self.deploy(&std::fs::read_to_string(example(file)).expect("the example"), workload);
+    }
+
+    /// `balsa chaos WORDS` in the namespace.
+    pub fn chaos(&self, words: &[&str]) -> Run {
+        Run::of(&self.cluster, &[words, &["-n", &self.namespace.name]].concat())
+    }
+
+    /// Runs an [`example`].
+    pub fn run(&self, file: &str) -> Run {
+        Run::of_file(&self.cluster, &example(file), &["-n", &self.namespace.name])
+    }
+
+    pub fn run_text(&self, experiment: &str) -> Run {
+        Run::of_text(&self.cluster, experiment, &["-n", &self.namespace.name])
+    }
+}
 
 /// A run of one experiment.
 pub struct Run {
@@ -39,6 +101,12 @@ impl Run {
         let folder = tempfile::tempdir().expect("a folder");
         std::fs::write(folder.path().join("own.yaml"), experiment).expect("the experiment");
         Self::of_file(cluster, &folder.path().join("own.yaml"), flags)
+    }
+
+    /// A file of the report.
+    #[track_caller]
+    pub fn file(&self, name: &str) -> String {
+        std::fs::read_to_string(self.folder.join(name)).unwrap_or_else(|error| panic!("the report's {name}: {error}"))
     }
 
     /// Expects an exit code, and these texts in the output.

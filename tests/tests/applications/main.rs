@@ -5,54 +5,11 @@ mod data;
 mod finale;
 mod image;
 
-use std::path::PathBuf;
 use std::process::Command;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use balsa_tests::chaos::Run;
-use balsa_tests::{Cluster, Namespace, repository, run, wait_for};
-
-/// A namespace for one test; a cluster has one chaos run at a time.
-struct Bench {
-    cluster: Cluster,
-    namespace: Namespace,
-    _alone: MutexGuard<'static, ()>,
-}
-
-fn example(path: &str) -> PathBuf {
-    repository().join("docs/chaos").join(path)
-}
-
-impl Bench {
-    fn new(name: &str) -> Self {
-        static ONE: Mutex<()> = Mutex::new(());
-        let (_alone, cluster) = (ONE.lock().unwrap_or_else(PoisonError::into_inner), Cluster::under_test());
-        Self { namespace: cluster.namespace(name), cluster, _alone }
-    }
-
-    fn kubectl(&self, words: &str) -> String {
-        self.cluster.kubectl_ok(&[vec!["-n", &self.namespace.name], words.split(' ').collect()].concat())
-    }
-
-    fn apply(&self, manifest: &str) {
-        let said = self.cluster.kubectl_with_input(&["apply", "-n", &self.namespace.name], manifest);
-        assert!(said.success, "{}", said.err);
-    }
-
-    fn install(&self, file: &str, workload: &str) {
-        self.apply(&std::fs::read_to_string(example(file)).expect("the example"));
-        self.kubectl(&format!("rollout status {workload} --timeout=180s"));
-    }
-
-    fn run(&self, file: &str) -> Run {
-        Run::of_file(&self.cluster, &example(file), &["-n", &self.namespace.name])
-    }
-
-    fn run_text(&self, experiment: &str) -> Run {
-        Run::of_text(&self.cluster, experiment, &["-n", &self.namespace.name])
-    }
-}
+use balsa_tests::chaos::{Bench, Run, example};
+use balsa_tests::{repository, run, wait_for};
 
 #[test]
 fn a_web_server_fails_with_one_replica_and_passes_with_the_printed_remedies() {
