@@ -23,7 +23,7 @@ use crate::experiment::{self, Experiment};
 use crate::fault::{Fault, Kind};
 use crate::injectors::{self, Injector};
 use crate::nemesis::{Disturbed, Injection, Nemesis};
-use crate::order::{Action, Order};
+use crate::order::{Action, Effect, Order};
 use crate::report::{self, Evidence, Report};
 use crate::target::Target;
 use crate::terminal::{announce, progress};
@@ -64,7 +64,7 @@ pub struct EngineOptions {
 /// Refuses faults that have no target. Without a namespace, those of the workload's pods are left out.
 async fn check_targets(cluster: &Cluster, experiment: &Experiment, namespace: Option<&str>) -> Result<()> {
     for (index, fault) in experiment.faults.iter().enumerate() {
-        if namespace.is_some() || !fault.target.iter().chain(&fault.from).any(Target::lacks_namespace) {
+        if namespace.is_some() || !fault.lacks_namespace() {
             let checked = Victims::check(cluster, namespace.unwrap_or_default(), fault).await;
             checked.map_err(|invalid| experiment.refuse(&invalid.within(format_args!("faults[{index}]"))))?;
         }
@@ -114,26 +114,50 @@ async fn plant<'a>(cluster: &'a Cluster, bug: &str) -> Result<Injector<'a>> {
     Ok(injector)
 }
 
-/// Injects each fault at its time; returns when all are healed and the experiment's time is over.
-async fn inject_all(nemesis: &Nemesis<'_>, experiment: &Experiment, seed: u64) -> Vec<Injection> {
-    let (start, mut rng) = (tokio::time::Instant::from(nemesis.clock.start), Xoshiro256PlusPlus::seed_from_u64(seed));
-    let inject = async |fault: &Fault, draw: u16| {
-        sleep_until(start + fault.at.0).await;
-        let waited = nemesis.clock.now().saturating_sub(micros(fault.at.0));
+/// Injects each fault at its time; returns when all are healed and the experiment's time is over. A fault with `afterRecovery`
+/// waits for the application, and everything after it is put off by as much.
+async fn inject_all(nemesis: &Nemesis<'_>, application: &Application<'_>, experiment: &Experiment, seed: u64) -> Vec<Injection> {
+    let clock = nemesis.clock;
+    let start = tokio::time::Instant::from(clock.start);
+    let mut rng = Xoshiro256PlusPlus::seed_from_u64(seed);
+    let inject = async |fault: &Fault, delay: Duration, draw: u16| {
+        sleep_until(start + delay + fault.at.0).await;
+        let waited = clock.now().saturating_sub(micros(delay + fault.at.0));
         let injections = nemesis.inject(fault, draw.into()).await.into_iter();
         injections.map(|injection| Injection { late: injection.late + waited, ..injection }).collect::<Vec<_>>()
     };
-    let faults: Vec<_> = experiment.faults.iter().map(|fault| inject(fault, rng.random())).collect();
     let all = async {
         let mut injections = Vec::new();
-        if experiment.is_in_turn {
-            for fault in faults {
-                injections.extend(fault.await);
+        let mut delay = Duration::ZERO;
+        let mut has_recovered = true;
+        for together in experiment.faults.chunk_by(|_, next| !next.after_recovery && !experiment.is_in_turn) {
+            let first = &together[0];
+            let healed = healed(&injections);
+            if first.after_recovery && has_recovered {
+                sleep_until(start + delay + first.at.0).await;
+                let notice = async {
+                    tokio::time::sleep(Duration::from_secs(3)).await;
+                    announce(clock, format_args!("{first} waits for the application to recover"));
+                    std::future::pending().await
+                };
+                has_recovered = tokio::select! {
+                    has_recovered = application.recovers_between_faults(clock, healed) => has_recovered,
+                    never = notice => never,
+                };
+                delay = start.elapsed().saturating_sub(first.at.0);
             }
-        } else {
-            injections = join_all(faults).await.concat();
+            if has_recovered {
+                injections.extend(join_all(together.iter().map(|fault| inject(fault, delay, rng.random()))).await.concat());
+            } else {
+                // A further fault could replace the broken pod. The checks' limits keep counting from the last one that ran.
+                let effect = Effect::Skipped("the application had not recovered from the fault before".to_owned());
+                injections
+                    .extend(together.iter().map(|fault| Injection { effect: effect.clone(), ..Injection::new(fault, healed) }));
+            }
         }
-        sleep_until(start + experiment.duration.0).await;
+        if has_recovered {
+            sleep_until(start + delay + experiment.duration.0).await;
+        }
         injections.sort_by_key(|injection| injection.from);
         injections
     };
@@ -189,11 +213,12 @@ pub async fn run(cluster: &Cluster, experiment: &Experiment, options: &RunOption
                 "{}: {:?} of faults, seed {seed}, namespace {namespace}",
                 experiment.name, experiment.duration.0
             ));
-            let application = Application::start(cluster, experiment, &disturbed).await?;
+            let application = Application::start(cluster, experiment, &disturbed, seed).await?;
             let (clock, shared_engine) = (Clock::start(), options.engine.shared_engine);
-            let nemesis = Nemesis { cluster, clock, namespace, shared_engine, disturbed: &disturbed };
+            let nemesis =
+                Nemesis { cluster, clock, namespace, shared_engine, disturbed: &disturbed, timetable: Default::default() };
             let phases = async {
-                let injections = inject_all(&nemesis, experiment, seed).await;
+                let injections = inject_all(&nemesis, &application, experiment, seed).await;
                 announce(clock, format_args!("all faults are healed; waiting for the application to recover"));
                 application.recover(clock, healed(&injections)).await;
                 injections
@@ -234,7 +259,7 @@ async fn with_workload(
     ));
     let start = workload::revision(&cluster.stores[0].1).await?;
     prepare(cluster, namespace, experiment, settings).await?;
-    let application = Application::start(cluster, experiment, disturbed).await?;
+    let application = Application::start(cluster, experiment, disturbed, seed).await?;
     let restart_counts = if settings.audit { Some(audit::restart_counts(cluster).await?) } else { None };
     let planted = if let Some(bug) = &options.plant { Some(plant(cluster, bug).await?) } else { None };
 
@@ -243,14 +268,15 @@ async fn with_workload(
     let proxy = Proxy::new(clock, options.lie);
     let workload = Workload { cluster, settings, namespace, seed, clock, proxy, record, terms: Mutex::default() };
     let (namespace, shared_engine) = (experiment.namespace().unwrap_or(namespace), options.engine.shared_engine);
-    let nemesis = Nemesis { cluster, clock, namespace, shared_engine, disturbed };
+    let nemesis = Nemesis { cluster, clock, namespace, shared_engine, disturbed, timetable: Default::default() };
     let phases = async {
         if settings.pods {
             pods::first_changes(&workload).await?;
         }
         let injections = tokio::select! {
-            injections = inject_all(&nemesis, experiment, seed) => injections,
+            injections = inject_all(&nemesis, &application, experiment, seed) => injections,
             never = pods::churn(&workload), if settings.pods => match never {},
+            never = workload::extended::churn(&workload), if settings.extended => match never {},
         };
         drop(planted);
         announce(clock, format_args!("all faults are healed; waiting for the cluster to settle"));

@@ -15,6 +15,7 @@ use crate::experiment::Advice;
 use crate::fault::Kind;
 use crate::nemesis::Injection;
 use crate::pods::By;
+use crate::request::{Protocol, Request};
 use crate::target::Target;
 use crate::values::{shell_word, word};
 
@@ -33,8 +34,41 @@ pub struct Route {
     pub namespace: String,
     pub service: String,
     pub target_port: IntOrString,
-    /// Of an HTTP check. Advice gets it only if a probe would accept its answers.
-    pub path: Option<String>,
+    pub request: Request,
+    /// Whether a probe would accept the answers that the check accepts.
+    pub suits_probe: bool,
+}
+
+impl Route {
+    /// The field and value of a probe that needs an answer from the program, and so notices when it hangs.
+    fn handler(&self, container: &Container) -> Option<(&'static str, Value)> {
+        match &self.request.protocol {
+            Protocol::Http { path, headers } if self.suits_probe => {
+                let mut get = json!({"path": path, "port": self.target_port});
+                if self.request.tls {
+                    get["scheme"] = json!("HTTPS");
+                }
+                if !headers.is_empty() {
+                    get["httpHeaders"] = headers.iter().map(|(name, value)| json!({"name": name, "value": value})).collect();
+                }
+                Some(("httpGet", get))
+            }
+            Protocol::Grpc { health: Some(service) } if !self.request.tls => {
+                Some(("grpc", json!({"port": number(container, &self.target_port)?, "service": service})))
+            }
+            _ => None,
+        }
+    }
+
+    /// The remedy without such a probe at hand.
+    fn needed_probe(&self) -> String {
+        let probe = match self.request.protocol {
+            Protocol::Http { .. } => "httpGet on a path that answers with 200, such as /healthz",
+            Protocol::Grpc { .. } => "grpc, for which the server needs the standard health service",
+            Protocol::Tcp => "exec and a command that asks the server",
+        };
+        format!("use a readinessProbe with {probe}; a frozen pod passes a tcpSocket probe")
+    }
 }
 
 pub fn target_port(port: &ServicePort) -> IntOrString {
@@ -162,19 +196,29 @@ pub fn of(workload: &Workload, route: &Route, samples: &[Sample], injections: &[
 
     let (replaced, hung) = (failures(&[Kind::Delete, Kind::Kill]).count(), failures(&[Kind::Pause]).count());
     let quick = json!({"periodSeconds": 1, "failureThreshold": 2});
+    let new_probe = |finding: String| {
+        let connects = Some(("tcpSocket", json!({"port": route.target_port}))).filter(|_| hung == 0);
+        let Some((field, handler)) = route.handler(container).or(connects) else {
+            return workload.advice(finding, route.needed_probe());
+        };
+        let mut probe = quick.clone();
+        if container.readiness_probe.is_some() {
+            probe["tcpSocket"] = Value::Null;
+        }
+        probe[field] = handler;
+        patch(finding, "readinessProbe", probe)
+    };
     match &container.readiness_probe {
         None if replaced + hung > 0 => {
-            let mut probe = quick;
-            match &route.path {
-                Some(path) => probe["httpGet"] = json!({"path": path, "port": route.target_port}),
-                None => probe["tcpSocket"] = json!({"port": route.target_port}),
-            }
             let parts =
                 [(replaced, "pods were replaced or restarted"), (hung, "a pod hung")].into_iter().filter(|(count, _)| *count > 0);
             let parts: Vec<String> =
                 parts.map(|(count, when)| format!("{} failed while {when}", counted(count, "request"))).collect();
             let finding = format!("no readiness probe: {}", parts.join(", and "));
-            advice.push(patch(finding, "readinessProbe", probe));
+            advice.push(new_probe(finding));
+        }
+        Some(probe) if hung > 0 && probe.tcp_socket.is_some() => {
+            advice.push(new_probe(format!("a tcpSocket probe does not notice a hung pod: {} failed", counted(hung, "request"))));
         }
         Some(probe) if hung > 0 => {
             let time = probe.period_seconds.unwrap_or(10).saturating_mul(probe.failure_threshold.unwrap_or(3));
@@ -205,7 +249,14 @@ mod tests {
 
     /// A deletion at 1 s and a pause from 5 to 8 s; each mark is the request of one second.
     fn advice(workload: &Workload, target: &str, marks: &str) -> Vec<Advice> {
-        let route = Route { namespace: "a".into(), service: "web".into(), target_port: IntOrString::Int(80), path: None };
+        advice_if(true, workload, target, marks)
+    }
+
+    fn advice_if(suits_probe: bool, workload: &Workload, target: &str, marks: &str) -> Vec<Advice> {
+        let request =
+            Request { protocol: Protocol::Http { path: "/".into(), headers: [].into() }, tls: false, host: "web".into() };
+        let route =
+            Route { namespace: "a".into(), service: "web".into(), target_port: IntOrString::Int(80), request, suits_probe };
         let sample = |(at, mark): (u64, char)| Sample { at: at * SECOND, took: 1, error: (mark == 'x').then(String::new) };
         let injections = [(Kind::Delete, 1, 1), (Kind::Pause, 5, 8)].map(|(kind, from, to)| {
             let fault = Fault { kind, target: target.parse().ok(), ..Fault::default() };
@@ -224,6 +275,18 @@ mod tests {
     fn remedies(workload: &Workload) -> [String; 3] {
         let all = advice(workload, &workload.owner.to_string(), ".xx..xxx..");
         all.into_iter().map(|advice| advice.remedy).collect::<Vec<_>>().try_into().unwrap()
+    }
+
+    #[test]
+    fn the_remedy_for_a_hung_pod_is_never_a_tcp_probe() {
+        let remedy = |suits_probe, probe: Value| {
+            let containers = json!({"containers": [{"name": "a", "readinessProbe": probe}]});
+            let workload = with_volume("deployment", json!({"emptyDir": {}}), pod(containers));
+            advice_if(suits_probe, &workload, "deployment/db", ".....xxx..").pop().unwrap().remedy
+        };
+        assert!(remedy(false, Value::Null).starts_with("use a readinessProbe with httpGet on a path"));
+        let replaced = remedy(true, json!({"tcpSocket": {"port": 80}}));
+        assert!(replaced.contains(r#""tcpSocket":null"#) && replaced.contains("httpGet"), "{replaced}");
     }
 
     #[test]

@@ -1,28 +1,36 @@
 //! The checks of a user's application: each is confirmed before the first fault, watched during the run, and judged at its end.
 
 pub mod advice;
-mod client;
 mod command;
 pub mod discover;
-mod exec;
+pub mod exec;
 pub mod harm;
-mod log;
+mod history;
+pub mod lanes;
+mod load;
+mod ports;
 mod ready;
+mod recovery;
+pub mod replicas;
 mod requests;
-mod storage;
-mod workloads;
+pub mod storage;
+mod tracker;
+pub mod workloads;
 
 use std::convert::Infallible;
+use std::rc::Rc;
 use std::time::Duration;
 
 use anyhow::Result;
 use async_trait::async_trait;
 use balsa_checks::application::History;
-use balsa_checks::application::availability::{self, Limits, Sample, Summary};
+use balsa_checks::application::availability::{self, Sample, Summary};
+use balsa_checks::application::figures::ClientError;
 use balsa_checks::record::Micros;
-use balsa_checks::{Checked, Finding};
-use futures::future::{join_all, try_join_all};
+use balsa_checks::{Checked, Finding, Problem};
+use futures::future::{LocalBoxFuture, join_all, try_join_all};
 use serde::Serialize;
+use tokio::sync::Mutex;
 
 use crate::clock::Clock;
 use crate::cluster::Cluster;
@@ -32,6 +40,9 @@ use crate::experiment::check::Check;
 use crate::nemesis::{Disturbed, Injection};
 use crate::yaml::Invalid;
 pub use exec::stop_commands;
+use lanes::Lane;
+use recovery::{Judgement, Recovered};
+use tracker::Tracker;
 
 /// How long a check gets to hold before the first fault.
 const STEADY: Duration = Duration::from_secs(15);
@@ -58,6 +69,15 @@ pub struct Observed {
     pub measured: String,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub requests: Option<Summary>,
+    /// The evidence that it held again after the last fault.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub recovered: Option<Recovered>,
+    /// The most frequent errors of a history's clients.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub errors: Vec<ClientError>,
+    /// Whether a history has missed a time limit.
+    #[serde(skip)]
+    pub is_late: bool,
     pub advice: Vec<Advice>,
     /// What its verdict does not cover.
     #[serde(skip)]
@@ -69,11 +89,34 @@ pub struct Observed {
 }
 
 impl Observed {
-    fn of_samples(samples: Vec<Sample>, limits: Limits, lane: &str) -> (Self, Checked) {
-        let (summary, checked) = (availability::summary(&samples), availability::check(&samples, limits, lane));
-        let (measured, cases, trace) = (summary.to_string(), samples.len(), Trace::Samples(samples));
-        (Self { measured, cases, trace, requests: Some(summary), ..Self::default() }, checked)
+    fn of_requests(samples: Vec<Sample>) -> Self {
+        let summary = availability::summary(&samples);
+        let cases = samples.len();
+        Self { measured: summary.to_string(), cases, trace: Trace::Samples(samples), requests: Some(summary), ..Self::default() }
     }
+
+    /// The verdict from a check's own limits and from its recovery, in which `what` happened.
+    fn with_recovery(mut self, limits: Checked, recovery: Result<Recovered, Problem>, what: &str) -> (Self, Checked) {
+        let checked = match (limits, recovery) {
+            (limits, Ok(recovered)) => {
+                let separator = if self.measured.is_empty() { "" } else { "; " };
+                self.measured += &format!("{separator}{what} {recovered}");
+                self.recovered = Some(recovered);
+                limits
+            }
+            (Err(violation @ Problem::Violated(_)), Err(Problem::Undecided(_))) => Err(violation),
+            (_, Err(problem)) => Err(problem),
+        };
+        (self, checked)
+    }
+}
+
+/// The caveat if a check made no attempt while a fault lasted, as when its own pod was the victim.
+fn unobserved(what: &str, samples: &[Sample], injections: &[Injection]) -> Option<String> {
+    let mut lasting = injections.iter().filter(|fault| fault.is_measured() && fault.to > fault.from + AFTERMATH);
+    let missed =
+        lasting.find(|fault| samples.iter().all(|sample| sample.at > fault.to || sample.at + sample.took < fault.from))?;
+    Some(format!("{what} during {}, in which the check made no attempt", missed.label))
 }
 
 #[derive(Clone, Copy)]
@@ -81,6 +124,7 @@ struct Context<'a> {
     cluster: &'a Cluster,
     namespace: &'a str,
     disturbed: &'a Disturbed,
+    seed: u64,
 }
 
 /// A check that has held before the first fault. `healed` is the end of the last one.
@@ -94,62 +138,121 @@ trait Monitor {
         await_recovery(clock, healed, 0, || true).await;
     }
 
+    /// What it would say now about the recovery. The run goes on until that is final for all checks at once.
+    fn recovery(&self, _clock: Clock, _healed: Micros, _is_between_faults: bool) -> Option<Judgement> {
+        None
+    }
+
     async fn finish(&self, clock: Clock, healed: Micros, injections: &[Injection]) -> (Observed, Checked);
 }
 
 pub struct Application<'a> {
     monitors: Vec<(String, Box<dyn Monitor + 'a>)>,
+    tracker: Rc<Tracker<'a>>,
+    /// The tracker's work, which goes on while the checks finish.
+    tracking: Mutex<Option<LocalBoxFuture<'a, ()>>>,
 }
 
-async fn start<'a>(context: Context<'a>, check: &'a Check) -> Result<Box<dyn Monitor + 'a>> {
+/// What the checks have found, and what happened to the pods.
+#[derive(Default)]
+pub struct Outcome {
+    pub checks: Vec<(Observed, Finding)>,
+    pub pods: Vec<Lane>,
+}
+
+async fn start<'a>(
+    context: Context<'a>,
+    tracker: Rc<Tracker<'a>>,
+    check: &'a Check,
+    all: &[Check],
+) -> Result<Box<dyn Monitor + 'a>> {
     Ok(match check {
-        Check { http: Some(wanted), .. } | Check { tcp: Some(wanted), .. } => {
-            Box::new(requests::start(context, check, wanted).await?)
+        Check { http: Some(wanted), .. } | Check { tcp: Some(wanted), .. } | Check { grpc: Some(wanted), .. } => {
+            Box::new(requests::start(context, tracker, check, wanted).await?)
         }
-        Check { ready: Some(owner), .. } => Box::new(ready::start(context, check, owner).await?),
-        Check { exec: Some(program), .. } => Box::new(command::start(context, check, program).await?),
-        Check { history: Some(program), .. } if program.command.is_empty() => Box::new(log::start(context, program).await?),
-        Check { history: Some(program), .. } => Box::new(client::start(context, program).await?),
+        Check { ready: Some(owner), .. } => Box::new(ready::start(context, tracker, check, owner).await?),
+        Check { exec: Some(program), .. } => Box::new(command::start(context, tracker, check, program, all).await?),
+        Check { history: Some(client), .. } => history::start(context, tracker, check, client).await?,
         _ => anyhow::bail!("it is empty"),
     })
 }
 
 impl<'a> Application<'a> {
     /// Fails unless every check holds.
-    pub async fn start(cluster: &'a Cluster, experiment: &'a Experiment, disturbed: &'a Disturbed) -> Result<Self> {
-        let context = Context { cluster, namespace: experiment.namespace().unwrap_or_default(), disturbed };
+    pub async fn start(cluster: &'a Cluster, experiment: &'a Experiment, disturbed: &'a Disturbed, seed: u64) -> Result<Self> {
+        let context = Context { cluster, namespace: experiment.namespace().unwrap_or_default(), disturbed, seed };
+        let tracker = &Rc::new(Tracker::new(cluster, experiment).await?);
         let started = experiment.checks.iter().enumerate().map(|(index, check)| async move {
             let refuse = |error: anyhow::Error| {
                 let message = format!("{:?} does not hold before the first fault: {error:#}", check.name());
                 experiment.refuse(&Invalid::new(&format!("checks[{index}]"), message))
             };
-            anyhow::Ok((check.name(), start(context, check).await.map_err(refuse)?))
+            anyhow::Ok((check.name(), start(context, tracker.clone(), check, &experiment.checks).await.map_err(refuse)?))
         });
-        Ok(Self { monitors: try_join_all(started).await? })
+        let gauge = async { if experiment.checks.is_empty() { Ok(()) } else { tracker.start().await } };
+        let (monitors, gauge) = tokio::join!(try_join_all(started), gauge);
+        gauge?;
+        Ok(Self { monitors: monitors?, tracker: tracker.clone(), tracking: Mutex::default() })
+    }
+
+    /// Continues where an earlier call was dropped.
+    async fn track(&self, clock: Clock) -> Infallible {
+        let tracker = self.tracker.clone();
+        let work = async move {
+            tracker.run(clock).await;
+            std::future::pending().await
+        };
+        self.tracking.lock().await.get_or_insert_with(|| Box::pin(work)).await;
+        std::future::pending().await
     }
 
     pub async fn observe(&self, clock: Clock) -> Infallible {
-        join_all(self.monitors.iter().map(|(_, monitor)| monitor.observe(clock))).await;
-        std::future::pending().await
+        tokio::join!(self.track(clock), join_all(self.monitors.iter().map(|(_, monitor)| monitor.observe(clock)))).0
+    }
+
+    /// Whether all checks have seen a recovery, once they can tell.
+    async fn await_judgements(&self, clock: Clock, healed: Micros, is_between_faults: bool) -> bool {
+        loop {
+            let all = self.monitors.iter().filter_map(|(_, monitor)| monitor.recovery(clock, healed, is_between_faults));
+            let all: Vec<Judgement> = all.collect();
+            if all.iter().all(|judgement| judgement.is_final) {
+                return all.iter().all(|judgement| judgement.result.is_ok());
+            }
+            tokio::time::sleep(POLL).await;
+        }
     }
 
     pub async fn recover(&self, clock: Clock, healed: Micros) {
         join_all(self.monitors.iter().map(|(_, monitor)| monitor.recover(clock, healed))).await;
+        self.await_judgements(clock, healed, false).await;
     }
 
-    pub async fn finish(self, clock: Clock, healed: Micros, injections: &[Injection]) -> Vec<(Observed, Finding)> {
+    /// Waits before a fault with `afterRecovery`; false if the application has not recovered in its time.
+    pub async fn recovers_between_faults(&self, clock: Clock, healed: Micros) -> bool {
+        let others = self.monitors.iter().filter(|(_, monitor)| monitor.recovery(clock, healed, true).is_none());
+        join_all(others.map(|(_, monitor)| monitor.recover(clock, healed))).await;
+        self.await_judgements(clock, healed, true).await
+    }
+
+    pub async fn finish(self, clock: Clock, healed: Micros, injections: &[Injection]) -> Outcome {
         let finished = self.monitors.iter().map(async |(name, monitor)| {
             let (observed, checked) = monitor.finish(clock, healed, injections).await;
             let finding = Finding { promise: None, check: name.clone(), cases: observed.cases, problem: checked.err() };
             (Observed { check: name.clone(), ..observed }, finding)
         });
-        let (mut all, mut advised) = (join_all(finished).await, Vec::new());
-        // Of two checks of one workload, the first gives the advice.
-        for (Observed { advice, .. }, _) in &mut all {
+        let mut checks = tokio::select! {
+            checks = join_all(finished) => checks,
+            never = self.track(clock) => match never {},
+        };
+        // Of two checks of one workload, the one with more failures gives the advice.
+        let mut observed: Vec<&mut Observed> = checks.iter_mut().map(|(observed, _)| observed).collect();
+        observed.sort_by_key(|observed| std::cmp::Reverse(observed.requests.map(|summary| summary.failed)));
+        let mut advised = Vec::new();
+        for Observed { advice, .. } in observed {
             advice.retain(|advice| !advised.contains(&advice.workload));
             advised.extend(advice.iter().map(|advice| advice.workload.clone()));
         }
-        all
+        Outcome { checks, pods: self.tracker.take_lanes() }
     }
 }
 

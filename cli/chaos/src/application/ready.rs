@@ -1,130 +1,92 @@
-//! `ready`: a workload has all its pods ready again within a time after the last fault.
+//! `ready`: a workload has all its pods ready again within a time after the last fault, and they stay ready without restarts.
 
 use std::cell::RefCell;
-use std::time::Duration;
+use std::rc::Rc;
 
 use anyhow::{Result, ensure};
 use async_trait::async_trait;
 use balsa_api::pod::is_ready;
-use balsa_checks::counted;
-use balsa_checks::record::{Micros, SECOND};
-use balsa_checks::{Checked, Operation, Problem, seconds};
+use balsa_checks::record::Micros;
+use balsa_checks::{Checked, counted};
+use k8s_openapi::api::core::v1::Pod;
 
-use super::{Context, Monitor, Observed, POLL, STEADY, Trace, await_recovery};
+use super::recovery::{Judgement, Recovery};
+use super::replicas::{Replicas, time_to_recover};
+use super::tracker::Tracker;
+use super::{Context, Monitor, Observed, POLL, STEADY, Trace};
 use crate::clock::Clock;
 use crate::cluster::retry;
 use crate::experiment::check::Check;
 use crate::nemesis::Injection;
 use crate::pods::{By, Owner, Pods};
-use crate::values::micros;
-
-/// When a look began, and the numbers of ready and wanted pods.
-type Look = (Micros, [usize; 2]);
 
 pub struct Ready<'a> {
     context: Context<'a>,
+    tracker: Rc<Tracker<'a>>,
     owner: &'a Owner,
-    within: Micros,
-    looks: RefCell<Vec<Look>>,
-    /// The pods that were not ready at the last look.
-    unready: RefCell<Vec<String>>,
+    /// When each look began, and the numbers of ready and wanted pods.
+    looks: RefCell<Vec<(Micros, [usize; 2])>>,
+    recovery: RefCell<Recovery>,
 }
 
-fn is_whole((_, [ready, wanted]): &Look) -> bool {
-    ready >= wanted
+/// Its pods, and how many it should have. A workload that has been scaled to 0 does not count as ready.
+async fn look(Context { cluster, namespace, .. }: Context<'_>, owner: &Owner) -> Result<(Vec<Pod>, usize)> {
+    let object = owner.get(cluster, namespace).await?;
+    let wanted = object["spec"]["replicas"].as_u64().or_else(|| object["status"]["desiredNumberScheduled"].as_u64());
+    let pods = Pods::all(By::Owner(owner.clone())).select(cluster, namespace).await?;
+    Ok((pods, usize::try_from(wanted.unwrap_or(1))?.max(1)))
 }
 
-pub(super) async fn start<'a>(context: Context<'a>, check: &Check, owner: &'a Owner) -> Result<Ready<'a>> {
-    let within = micros(check.expect.within.map_or(Duration::from_secs(60), |span| span.0));
-    let monitor = Ready { context, owner, within, looks: RefCell::default(), unready: RefCell::default() };
-    monitor.look().await?;
+pub(super) async fn start<'a>(
+    context: Context<'a>,
+    tracker: Rc<Tracker<'a>>,
+    check: &Check,
+    owner: &'a Owner,
+) -> Result<Ready<'a>> {
+    look(context, owner).await?;
     let steady = async || {
-        let [ready, wanted] = monitor.look().await?;
-        ensure!(ready >= wanted && wanted > 0, "{ready} of {wanted} pods are ready");
-        Ok(())
+        let (pods, wanted) = look(context, owner).await?;
+        let ready = pods.iter().filter(is_ready).count();
+        ensure!(ready >= wanted, "{ready} of {wanted} pods are ready");
+        Ok(pods)
     };
-    retry(STEADY, steady).await?;
-    Ok(monitor)
+    let recovery = Recovery::new(&check.expect, time_to_recover(&retry(STEADY, steady).await?));
+    Ok(Ready { context, tracker, owner, looks: RefCell::default(), recovery: recovery.into() })
 }
 
 impl Ready<'_> {
-    async fn look(&self) -> Result<[usize; 2]> {
-        let Context { cluster, namespace, .. } = self.context;
-        let object = self.owner.get(cluster, namespace).await?;
-        let wanted = object["spec"]["replicas"].as_u64().or_else(|| object["status"]["desiredNumberScheduled"].as_u64());
-        let pods = Pods::all(By::Owner(self.owner.clone())).select(cluster, namespace).await?;
-        let unready = pods.iter().filter(|pod| !is_ready(pod)).flat_map(|pod| &pod.metadata.name);
-        *self.unready.borrow_mut() = unready.map(|name| format!("{namespace}/{name}")).collect();
-        Ok([pods.iter().filter(is_ready).count(), usize::try_from(wanted.unwrap_or(1))?])
-    }
-}
-
-/// The sentence and the verdict. Pure.
-fn judge(looks: &[Look], healed: Micros, within: Micros, lane: &str) -> (String, Checked) {
-    let after = |at: Micros| seconds(at.saturating_sub(healed));
-    let bad = looks.iter().rposition(|look| !is_whole(look));
-    let whole = looks.get(bad.map_or(0, |bad| bad + 1)..).unwrap_or_default();
-    if let Some((at, [ready, wanted])) = bad.map(|bad| looks[bad]).filter(|(at, _)| *at > healed + within) {
-        let text = format!("{ready} of {wanted} pods were ready {} after the last fault", after(at));
-        let operations = [
-            Operation::at(healed, "chaos", "the last fault ends"),
-            Operation::at(at, lane, format!("{ready} of {wanted} ready")),
-        ];
-        return (text.clone(), Err(Problem::violated(format!("{text}, and the limit is {}", seconds(within)), operations)));
-    }
-    match whole.iter().find(|(at, _)| *at >= healed) {
-        Some((at, [ready, _])) if *at <= healed + within => {
-            (format!("{} ready {} after the last fault", counted(ready, "pod"), after(*at)), Ok(()))
-        }
-        _ => (
-            String::new(),
-            Err(Problem::Undecided(format!(
-                "the API did not tell whether it was ready {} after the last fault",
-                seconds(within)
-            ))),
-        ),
+    fn judge(&self, clock: Clock, healed: Micros, is_between_faults: bool) -> Judgement {
+        self.tracker.judge(&self.recovery.borrow(), clock, healed, is_between_faults, &self.owner.to_string())
     }
 }
 
 #[async_trait(?Send)]
 impl Monitor for Ready<'_> {
     async fn observe(&self, clock: Clock) {
+        let mut replicas = Replicas::default();
         loop {
-            let began = clock.now();
-            let look = self.look().await.ok();
-            self.looks.borrow_mut().extend(look.map(|counts| (began, counts)));
+            let at = clock.now();
+            if let Ok((pods, wanted)) = look(self.context, self.owner).await {
+                self.looks.borrow_mut().push((at, [pods.iter().filter(is_ready).count(), wanted]));
+                match replicas.look(at, &pods, wanted, self.tracker.is_ready_except(&pods)) {
+                    Some(trouble) => self.recovery.borrow_mut().failed(trouble),
+                    None if self.tracker.is_stale(&pods) => {}
+                    None => self.recovery.borrow_mut().succeeded(at),
+                }
+            }
             tokio::time::sleep(2 * POLL).await;
         }
     }
 
-    async fn recover(&self, clock: Clock, healed: Micros) {
-        let is_decided =
-            || self.looks.borrow().last().is_some_and(|look| look.0 > healed + if is_whole(look) { 0 } else { self.within });
-        await_recovery(clock, healed, self.within + 5 * SECOND, is_decided).await;
+    fn recovery(&self, clock: Clock, healed: Micros, is_between_faults: bool) -> Option<Judgement> {
+        Some(self.judge(clock, healed, is_between_faults))
     }
 
-    async fn finish(&self, _: Clock, healed: Micros, _: &[Injection]) -> (Observed, Checked) {
+    async fn finish(&self, clock: Clock, healed: Micros, _: &[Injection]) -> (Observed, Checked) {
         let looks = self.looks.take();
-        let (measured, mut checked) = judge(&looks, healed, self.within, &self.owner.to_string());
-        if let Err(Problem::Violated(example)) = &mut checked {
-            example.pods = self.unready.take().into_iter().take(3).collect();
-        }
-        (Observed { measured, cases: 1, trace: Trace::Ready(looks), ..Observed::default() }, checked)
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn only_a_look_beyond_the_limit_fails_and_only_one_within_it_passes() {
-        let verdict = |looks: &[(Micros, usize)]| {
-            let looks: Vec<Look> = looks.iter().map(|(at, ready)| (*at, [*ready, 2])).collect();
-            judge(&looks, 10, 5, "").1.map_err(|problem| matches!(problem, Problem::Violated(_)))
-        };
-        assert_eq!(verdict(&[(9, 2), (11, 1), (15, 2)]), Ok(()));
-        assert_eq!(verdict(&[(11, 2), (16, 1), (17, 2)]), Err(true));
-        assert_eq!([verdict(&[(14, 1), (16, 2)]), verdict(&[(9, 2)])], [Err(false); 2]);
+        let ready = looks.last().map_or(0, |(_, [ready, _])| *ready);
+        let observed = Observed { cases: 1, trace: Trace::Ready(looks), ..Observed::default() };
+        let what = format!("{} ready without a restart", counted(ready, "pod"));
+        observed.with_recovery(Ok(()), self.judge(clock, healed, false).result, &what)
     }
 }

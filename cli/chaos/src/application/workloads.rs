@@ -3,10 +3,12 @@
 use std::collections::BTreeMap;
 
 use anyhow::Result;
+use balsa_checks::record::Micros;
 use k8s_openapi::api::autoscaling::v2::HorizontalPodAutoscaler;
 use k8s_openapi::api::core::v1::{Container, PersistentVolumeClaim, Pod, PodSpec, PodTemplateSpec};
 use serde_json::Value;
 
+use super::replicas::time_to_recover;
 use super::storage::Storage;
 use crate::cluster::{Cluster, collection};
 use crate::pods::{Name, Owner};
@@ -23,6 +25,8 @@ pub struct Workload {
     /// Whether its template or one of its pods has a grace period of 0.
     pub has_no_grace: bool,
     pub autoscaler: Option<HorizontalPodAutoscaler>,
+    /// The time to allow for the replacement of one of its pods.
+    pub time_to_recover: Micros,
 }
 
 impl Workload {
@@ -55,6 +59,7 @@ impl Workload {
             storage: storage.unwrap_or_default(),
             has_no_grace,
             autoscaler: autoscaler.cloned(),
+            time_to_recover: time_to_recover(pods),
         })
     }
 

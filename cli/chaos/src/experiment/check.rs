@@ -1,20 +1,21 @@
 //! A check of the user's application as an experiment writes it: its fields, defaults and limits. Pure.
 
+use std::collections::BTreeMap;
 use std::str::FromStr;
 use std::time::Duration;
 
-use balsa_checks::application::Model;
 use balsa_checks::application::availability::Limits;
 use serde::Deserialize;
 
+use super::history::Client;
 use crate::pods::{Fields, Labels, Name, Owner, Pods};
+use crate::request::{Protocol, Request};
 use crate::target::Target;
 use crate::values::{Share, Span, micros};
 use crate::yaml::{Invalid, from_text, require};
 
 /// The most requests of one check that may be unanswered at a time.
 const MAX_IN_FLIGHT: u32 = 200;
-const MAX_CLIENTS: u8 = 10;
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Deserialize)]
 #[serde(default, deny_unknown_fields)]
@@ -22,9 +23,10 @@ pub struct Check {
     name: Option<String>,
     pub http: Option<Requests>,
     pub tcp: Option<Requests>,
+    pub grpc: Option<Requests>,
     pub ready: Option<Owner>,
     pub exec: Option<Program>,
-    pub history: Option<Program>,
+    pub history: Option<Client>,
     /// Of `exec`.
     pub when: Option<When>,
     pub expect: Expect,
@@ -44,10 +46,11 @@ pub struct Expect {
     longest_outage: Option<Span>,
     latency: Option<Span>,
     pub within: Option<Span>,
+    pub stable_for: Option<Span>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
-#[serde(deny_unknown_fields)]
+#[serde(deny_unknown_fields, rename_all = "camelCase")]
 pub struct Requests {
     pub service: Name,
     /// Default: the Service's first.
@@ -55,13 +58,24 @@ pub struct Requests {
     pub path: Option<String>,
     pub host: Option<Name>,
     pub status: Option<Statuses>,
+    headers: Option<BTreeMap<String, String>>,
+    /// A text that the body must contain.
+    body: Option<String>,
+    /// A regular expression that it must match.
+    body_matches: Option<String>,
+    /// The service that a gRPC health check asks about.
+    health: Option<String>,
+    #[serde(default)]
+    tls: bool,
+    #[serde(default)]
+    pub keep_alive: bool,
     /// The pod that sends them. Default: a node that no fault is about.
     pub from: Option<Target>,
     every: Option<Span>,
     timeout: Option<Span>,
 }
 
-/// A command in one of the user's pods; for a history without one, that pod's log.
+/// A command in one of the user's pods.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct Program {
@@ -72,9 +86,6 @@ pub struct Program {
     pub command: Vec<String>,
     pub every: Option<Span>,
     pub timeout: Option<Span>,
-    pub model: Option<Model>,
-    /// How many copies of the command run in each pod.
-    pub clients: Option<u8>,
 }
 
 /// `200` or `200-399`
@@ -96,10 +107,14 @@ impl FromStr for Statuses {
 }
 
 impl Expect {
+    pub fn given_limits(&self) -> Limits {
+        let [outage, latency] = [self.longest_outage, self.latency].map(|span| span.map(|span| micros(span.0)));
+        Limits { success: self.success.map(|share| share.0), outage, latency }
+    }
+
     /// Without any limit, everything must succeed.
     pub fn limits(&self) -> Limits {
-        let [outage, latency] = [self.longest_outage, self.latency].map(|span| span.map(|span| micros(span.0)));
-        let limits = Limits { success: self.success.map(|share| share.0), outage, latency };
+        let limits = self.given_limits();
         if limits == Limits::default() { Limits { success: Some(1_000_000), ..limits } } else { limits }
     }
 }
@@ -113,10 +128,48 @@ impl Requests {
         self.timeout.map_or(Duration::from_secs(1), |span| span.0)
     }
 
-    fn validate(&self, is_http: bool) -> Result<(), Invalid> {
-        for (field, is_given) in [("path", self.path.is_some()), ("host", self.host.is_some()), ("status", self.status.is_some())]
-        {
-            require(is_http || !is_given, field, "it applies only to `http`")?;
+    /// `check` is the one that it belongs to.
+    pub fn request(&self, check: &Check) -> Request {
+        let protocol = if check.http.is_some() {
+            let path = self.path.clone().unwrap_or_else(|| "/".to_owned());
+            Protocol::Http { path, headers: self.headers.clone().unwrap_or_default() }
+        } else if check.grpc.is_some() {
+            Protocol::Grpc { health: self.health.clone() }
+        } else {
+            Protocol::Tcp
+        };
+        Request { protocol, tls: self.tls, host: self.host.as_ref().unwrap_or(&self.service).to_string() }
+    }
+
+    /// `body` and `bodyMatches` as regular expressions.
+    pub fn body_patterns(&self) -> Vec<String> {
+        self.body.as_deref().map(regex::escape).into_iter().chain(self.body_matches.clone()).collect()
+    }
+
+    fn validate(&self, kind: &str) -> Result<(), Invalid> {
+        let is_http = kind == "http";
+        let options = [
+            ("path", self.path.is_some(), is_http),
+            ("status", self.status.is_some(), is_http),
+            ("headers", self.headers.is_some(), is_http),
+            ("body", self.body.is_some(), is_http),
+            ("bodyMatches", self.body_matches.is_some(), is_http),
+            ("health", self.health.is_some(), kind == "grpc"),
+            ("host", self.host.is_some(), kind != "tcp" || self.tls),
+            ("keepAlive", self.keep_alive, kind != "tcp"),
+        ];
+        for (field, is_given, applies) in options {
+            require(applies || !is_given, field, format_args!("it does not apply to `{kind}`"))?;
+        }
+        for (field, text) in [("body", &self.body), ("bodyMatches", &self.body_matches)] {
+            require(text.as_ref().is_none_or(|text| (1..=4096).contains(&text.len())), field, "must have from 1 to 4096 bytes")?;
+        }
+        if let Some(Err(error)) = self.body_matches.as_deref().map(regex::Regex::new) {
+            return Err(Invalid::new("bodyMatches", error.to_string()));
+        }
+        for (name, value) in self.headers.iter().flatten() {
+            let is_valid = name.parse::<http::HeaderName>().is_ok() && value.parse::<http::HeaderValue>().is_ok();
+            require(is_valid, "headers", format_args!("{name:?}: {value:?} is not an HTTP header"))?;
         }
         let is_path = |path: &String| path.starts_with('/') && path.parse::<http::uri::PathAndQuery>().is_ok();
         require(self.path.as_ref().is_none_or(is_path), "path", "must be like /index.html?a=b, with %20 for a space")?;
@@ -137,35 +190,29 @@ impl Program {
         Fields { pod, pods, owner, container, ..Fields::default() }.try_into().map_err(|message| Invalid::new("", message))
     }
 
-    fn validate(&self, is_history: bool) -> Result<(), Invalid> {
+    fn validate(&self) -> Result<(), Invalid> {
         self.pods()?;
         for (field, span) in [("every", self.every), ("timeout", self.timeout)] {
             require(span.is_none_or(|span| span.0.as_millis() >= 10), field, "must be at least 10ms")?;
-            require(span.is_none() || !self.command.is_empty(), field, "it needs a `command`")?;
         }
-        if is_history {
-            require(self.model.is_some(), "", "it needs a `model`: register, set or list")?;
-            require(self.clients.is_none() || !self.command.is_empty(), "clients", "it needs a `command`")?;
-            return require(
-                (1..=MAX_CLIENTS).contains(&self.clients.unwrap_or(1)),
-                "clients",
-                format_args!("must be from 1 to {MAX_CLIENTS}"),
-            );
-        }
-        require(self.model.is_none(), "model", "it applies only to `history`")?;
-        require(self.clients.is_none(), "clients", "it applies only to `history`")?;
         require(!self.command.is_empty(), "", "it needs a `command`")
     }
 }
 
 impl Check {
+    /// Those of `http`, `tcp` or `grpc`.
+    pub fn requests(&self) -> Option<&Requests> {
+        [&self.http, &self.tcp, &self.grpc].into_iter().flatten().next()
+    }
+
     /// Its own, else one that says what it does.
     pub fn name(&self) -> String {
-        let pods = |program: &Program| program.pods().map(|pods| pods.to_string()).unwrap_or_default();
+        let pods = |client: &Client| client.pods().map(|pods| pods.to_string()).unwrap_or_default();
         let names = [
             self.name.clone(),
             self.http.as_ref().map(|http| format!("{}{} answers", http.service, http.path.as_deref().unwrap_or_default())),
             self.tcp.as_ref().map(|tcp| format!("{} accepts connections", tcp.service)),
+            self.grpc.as_ref().map(|grpc| format!("{} is serving", grpc.service)),
             self.ready.as_ref().map(|owner| format!("{owner} is ready again")),
             self.exec.as_ref().map(|exec| format!("{:.60} succeeds", exec.command.join(" "))),
             self.history.as_ref().map(|history| format!("the history of {} is correct", pods(history))),
@@ -175,26 +222,28 @@ impl Check {
 
     pub fn validate(&self) -> Result<(), Invalid> {
         let results = [
-            ("http", self.http.as_ref().map(|http| http.validate(true))),
-            ("tcp", self.tcp.as_ref().map(|tcp| tcp.validate(false))),
+            ("http", self.http.as_ref().map(|http| http.validate("http"))),
+            ("tcp", self.tcp.as_ref().map(|tcp| tcp.validate("tcp"))),
+            ("grpc", self.grpc.as_ref().map(|grpc| grpc.validate("grpc"))),
             ("ready", self.ready.as_ref().map(|_| Ok(()))),
-            ("exec", self.exec.as_ref().map(|exec| exec.validate(false))),
-            ("history", self.history.as_ref().map(|history| history.validate(true))),
+            ("exec", self.exec.as_ref().map(|exec| exec.validate())),
+            ("history", self.history.as_ref().map(|history| history.validate())),
         ];
         let mut given = results.into_iter().filter_map(|(field, result)| Some((field, result?)));
         let (Some((kind, result)), None) = (given.next(), given.next()) else {
-            return Err(Invalid::new("", "a check needs one of `http`, `tcp`, `ready`, `exec` and `history`"));
+            return Err(Invalid::new("", "a check needs one of `http`, `tcp`, `grpc`, `ready`, `exec` and `history`"));
         };
         result.map_err(|invalid| invalid.within(kind))?;
-        let (is_during, Expect { success, longest_outage, latency, within }) = (self.when == Some(When::During), &self.expect);
-        let is_repeated = matches!(kind, "http" | "tcp") || is_during;
+        let (is_during, Expect { success, longest_outage, latency, stable_for, .. }) =
+            (self.when == Some(When::During), &self.expect);
+        let is_repeated = matches!(kind, "http" | "tcp" | "grpc" | "history") || is_during;
         let options = [
             ("when", self.when.is_some(), kind == "exec"),
             ("exec.every", self.exec.as_ref().is_some_and(|exec| exec.every.is_some()), is_during),
             ("expect.success", success.is_some(), is_repeated),
             ("expect.longestOutage", longest_outage.is_some(), is_repeated),
+            ("expect.stableFor", stable_for.is_some(), kind != "history"),
             ("expect.latency", latency.is_some(), is_repeated),
-            ("expect.within", within.is_some(), kind == "ready" || kind == "exec" && !is_during),
         ];
         let when = if kind == "exec" && is_during {
             " with `when: during`"

@@ -9,6 +9,8 @@ use balsa_checks::history::Outcome;
 use balsa_checks::record::{Micros, Object, Record};
 
 use super::{Report, escaped, recovery};
+use crate::application::lanes::{Lane, State};
+use crate::application::replicas::short_name;
 use crate::application::{Observed, Trace};
 use crate::nemesis::Injection;
 use crate::target::Target;
@@ -22,6 +24,9 @@ const MAX_CLIENTS: usize = 6;
 /// The width of a character, roughly.
 const CHARACTER: f64 = 7.2;
 const BOLD: f64 = 8.0;
+/// The most lines of labels above a pod's lane, and the most characters of its name.
+const POD_LINES: usize = 3;
+const POD_NAME: usize = 23;
 
 struct Chart {
     from: Micros,
@@ -171,6 +176,53 @@ impl Chart {
         }
     }
 
+    /// A pod's states as a bar, with the faults that hit it and its events above.
+    fn pod(&mut self, report: &Report, lane: &Lane) {
+        let hits = report.hits(lane).map(|fault| ("fault", [fault.from, fault.to], word(&fault.kind)));
+        let mut marks: Vec<_> =
+            hits.chain(lane.events.iter().map(|(at, text)| ("event", [*at; 2], format!("{text:.40}")))).collect();
+        marks.sort_by_key(|(_, span, _)| *span);
+        let mut line_ends = [0.0; POD_LINES];
+        for (class, [from, _], label) in &marks {
+            let width = label.chars().count() as f64 * CHARACTER;
+            let start = self.x(*from).min(LEFT + WIDTH - width);
+            // The table of pods has the labels for which there is no room.
+            if let Some(line) = line_ends.iter().position(|end| *end <= start) {
+                line_ends[line] = start + width;
+                self.text(&format!("small {class}"), start, self.y + 14.0 + 13.0 * line as f64, label);
+            }
+        }
+        let top = self.y + 11.0 + 13.0 * line_ends.iter().filter(|end| **end > 0.0).count() as f64;
+        let ends = lane.states.iter().skip(1).map(|(at, _)| *at).chain([self.to]);
+        for ((from, state), to) in lane.states.iter().zip(ends) {
+            let class = match state {
+                State::Ready => "ok",
+                State::NotReady => "bad",
+                State::Terminating => "none",
+                State::Gone => continue,
+            };
+            self.rect(class, [self.x(*from), self.x(to)], top, 9.0);
+        }
+        for (class, span, _) in marks {
+            self.rect(class, span.map(|at| self.x(at)), top - 6.0, if class == "fault" { 5.0 } else { 17.0 });
+        }
+        // Pods of one workload differ at the end of their names.
+        let name = short_name(&lane.pod);
+        let end = name.len().checked_sub(POD_NAME).filter(|cut| *cut > 0).and_then(|cut| name.get(cut + 1..));
+        self.text("small", 0.0, top + 8.0, &end.map_or_else(|| name.to_owned(), |end| format!("…{end}")));
+        self.end_row("", top + 16.0 - self.y);
+    }
+
+    fn pods(&mut self, report: &Report) {
+        let lanes = report.shown_pods();
+        if !lanes.is_empty() {
+            self.text("title", 0.0, self.y + 17.0, "pods");
+            self.text("dim", LEFT, self.y + 17.0, "blue: ready · red: not ready · grey: terminating · brown: hit by a fault");
+            self.y += 22.0;
+        }
+        lanes.into_iter().for_each(|lane| self.pod(report, lane));
+    }
+
     fn bucket(&self, at: Micros) -> usize {
         (((self.x(at) - LEFT) / WIDTH * BUCKETS as f64) as usize).min(BUCKETS - 1)
     }
@@ -241,6 +293,7 @@ pub fn timeline(report: &Report) -> String {
     chart.bars("violations", violations);
     chart.faults(report);
     report.application.iter().for_each(|observed| chart.application(observed));
+    chart.pods(report);
     if !report.has_workload() {
         return chart.finish(report, "The run in time");
     }

@@ -8,6 +8,7 @@ use super::Report;
 use crate::application::advice::during;
 use crate::application::{Observed, Trace};
 use crate::experiment::Experiment;
+use crate::fault::Kind;
 use crate::nemesis::Injection;
 
 const CONTROL_PLANE: &str = "Balsa's control plane";
@@ -38,19 +39,41 @@ pub fn not_checked(experiment: &Experiment, application: &[Observed], namespaces
             .map(|first| format!("your pods in namespace {}; `chaos namespace/{first}` checks them", listed(&names)));
         return own.into_iter().collect();
     }
-    let has_clients = checks.iter().any(|check| check.http.is_some() || check.tcp.is_some());
+    let has_clients = checks.iter().any(|check| check.requests().is_some());
     let gaps = [
         (!has_clients, "whether its Services answer (no http or tcp check)"),
         (checks.iter().all(|check| check.history.is_none() && check.exec.is_none()), "its data (no history or exec check)"),
         (experiment.workload().is_none(), CONTROL_PLANE),
     ];
     let gaps = gaps.into_iter().filter(|(is_gap, _)| *is_gap).map(|(_, what)| what.to_owned());
-    application.iter().filter_map(|observed| observed.caveat.clone()).chain(gaps).collect()
+    let mut caveats: Vec<String> = application.iter().filter_map(|observed| observed.caveat.clone()).collect();
+    caveats.dedup();
+    caveats.into_iter().chain(experiment.unchecked.iter().cloned()).chain(gaps).collect()
+}
+
+/// The kinds of fault about which a run says nothing. Power loss has an entry of its own, since a kill is easily taken for it.
+pub fn faults_not_tried(experiment: &Experiment, injections: &[Injection]) -> Vec<String> {
+    let lacks = |kinds: &[Kind]| !injections.iter().any(|fault| fault.is_measured() && kinds.contains(&fault.kind));
+    let mut gaps = Vec::new();
+    if lacks(&[Kind::PowerLoss]) {
+        gaps.push("power loss (writes that were not synced survive a kill, but not the fault power-loss)".to_owned());
+    }
+    let families: [(&str, &[Kind]); 4] = [
+        ("crashes", &[Kind::Kill, Kind::KillAfterWrite, Kind::PowerLoss]),
+        ("network faults", &[Kind::Partition, Kind::PartitionOneWay, Kind::Delay, Kind::Loss, Kind::NodeLost]),
+        ("disk faults", &[Kind::DiskFull, Kind::SlowDisk, Kind::IoError, Kind::DamageFile, Kind::TruncateFile]),
+        ("clock skew", &[Kind::ClockSkew]),
+    ];
+    let others: Vec<&str> = families.into_iter().filter(|(_, kinds)| lacks(kinds)).map(|(name, _)| name).collect();
+    if !others.is_empty() && !experiment.checks.is_empty() {
+        gaps.push(others.join(", "));
+    }
+    gaps
 }
 
 impl Report {
     /// The sentence after the verdict.
-    pub(super) fn headline(&self) -> String {
+    pub fn headline(&self) -> String {
         let (count, subject) = (self.findings.len(), &self.subject);
         let Some((finding, problem)) = self.decisive() else {
             if !self.has_workload() {
@@ -97,7 +120,7 @@ impl Report {
     /// The machine's load, if the verdict rests on a time limit.
     pub(super) fn load_note(&self) -> Option<&str> {
         let is_timed = |finding: &Finding| match self.observed(finding) {
-            Some(observed) => !matches!(observed.trace, Trace::History(_)),
+            Some(observed) => observed.is_late || !matches!(observed.trace, Trace::History(_)),
             None => matches!(finding.promise.and_then(promise_name), None | Some("convergence" | "cleanup" | "exclusion")),
         };
         let missed = self.findings.iter().any(|finding| finding.verdict() != Verdict::Pass && is_timed(finding));
@@ -125,6 +148,17 @@ impl Report {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_a_power_loss_that_happened_counts_as_tried() {
+        use crate::order::Effect;
+        let is_admitted = |kind, effect: fn(String) -> Effect| {
+            let injection = Injection { kind, effect: effect(String::new()), ..Injection::new(&Default::default(), 0) };
+            faults_not_tried(&Experiment::default(), &[injection]).concat().starts_with("power loss")
+        };
+        assert!(is_admitted(Kind::Kill, Effect::Measured) && is_admitted(Kind::PowerLoss, Effect::Skipped));
+        assert!(!is_admitted(Kind::PowerLoss, Effect::Measured));
+    }
 
     #[test]
     fn only_http_and_tcp_checks_cover_the_services() {

@@ -1,9 +1,12 @@
 //! The result of an experiment, its files, and the countdown of active faults.
 
 mod chart;
+mod cycle;
 mod headline;
+pub mod history;
 mod html;
 pub mod junit;
+mod pods;
 mod recovery;
 pub mod text;
 
@@ -19,7 +22,9 @@ use balsa_cluster::support::files;
 use bollard::models::SystemInfo;
 use serde::Serialize;
 
-use crate::application::{Observed, Trace};
+use crate::application::lanes::Lane;
+use crate::application::{Observed, Outcome, Trace};
+use crate::as_written::faults_worked;
 use crate::clock::Clock;
 use crate::cluster::Cluster;
 use crate::experiment::{Advice, Experiment, NotTried};
@@ -35,7 +40,7 @@ pub struct Evidence {
     pub record: Record,
     pub injections: Vec<Injection>,
     pub terms: Vec<Term>,
-    pub application: Vec<(Observed, Finding)>,
+    pub application: Outcome,
 }
 
 #[derive(Debug, Serialize)]
@@ -61,6 +66,8 @@ pub struct Report {
     /// Those of the application come first.
     pub findings: Vec<Finding>,
     pub application: Vec<Observed>,
+    /// The application's.
+    pub pods: Vec<Lane>,
     pub faults: Vec<Recovery>,
     pub terms: Vec<Term>,
     pub environment: Vec<(&'static str, String)>,
@@ -77,14 +84,6 @@ pub struct Report {
 
 fn condition(check: &str, cases: usize, undecided: Option<String>) -> Finding {
     Finding { promise: None, check: check.to_owned(), cases, problem: undecided.map(Problem::Undecided) }
-}
-
-/// A run proves nothing about a fault that failed, and nothing at all without a fault that took effect.
-pub fn faults_worked(injections: &[Injection]) -> Finding {
-    let measured = injections.iter().filter(|injection| injection.is_measured()).count();
-    let spoiler = injections.iter().find(|injection| measured == 0 || matches!(injection.effect, Effect::Failed(_)));
-    let reason = spoiler.map(|injection| format!("{} {}", injection.label, injection.effect));
-    condition("the faults took effect", measured, reason.or_else(|| injections.is_empty().then(|| "there was none".to_owned())))
 }
 
 /// The faults that were due and did not happen, for the list of what was not checked.
@@ -111,6 +110,7 @@ impl Report {
             seconds: 0.0,
             judged_in_seconds: 0.0,
             findings,
+            pods: Vec::new(),
             faults: Vec::new(),
             terms: Vec::new(),
             environment: Vec::new(),
@@ -128,7 +128,8 @@ impl Report {
     /// `namespaces` are those with a user's pods.
     pub fn judge(experiment: &Experiment, evidence: Evidence, namespaces: &[String]) -> Self {
         let (Evidence { record, injections, terms, application }, began) = (evidence, Instant::now());
-        let (application, mut findings): (Vec<Observed>, Vec<Finding>) = application.into_iter().unzip();
+        let pods = application.pods;
+        let (application, mut findings): (Vec<Observed>, Vec<Finding>) = application.checks.into_iter().unzip();
         findings.extend(balsa_checks::judge(&record, &experiment.promises()));
         let writes = recovery::Writes::of(&record);
         if record.history.len() < MAX_OPERATIONS {
@@ -143,9 +144,20 @@ impl Report {
         let faults = writes.recoveries(&injections);
         let mut not_checked = headline::not_checked(experiment, &application, namespaces);
         not_checked.extend(faults_not_run(&injections));
+        not_checked.extend(headline::faults_not_tried(experiment, &injections));
         let judged_in_seconds = began.elapsed().as_secs_f64();
         let namespaces = namespaces.iter().chain([&record.namespace]).filter(|name| !name.is_empty()).cloned().collect();
-        Self { namespaces, judged_in_seconds, faults, terms, record, application, not_checked, ..Self::new(experiment, findings) }
+        Self {
+            namespaces,
+            judged_in_seconds,
+            faults,
+            terms,
+            record,
+            application,
+            pods,
+            not_checked,
+            ..Self::new(experiment, findings)
+        }
     }
 
     /// Whether Balsa's own workload ran.
@@ -167,27 +179,32 @@ impl Report {
     }
 
     /// The faults that took effect.
-    fn injections(&self) -> impl DoubleEndedIterator<Item = &Injection> {
+    pub fn injections(&self) -> impl DoubleEndedIterator<Item = &Injection> {
         self.faults.iter().map(|fault| &fault.injection).filter(|injection| injection.is_measured())
     }
 
-    /// The pods of the counterexamples, and those that did not settle.
+    /// The pods of the counterexamples, those that did not settle, and those to which something happened.
     fn pods_concerned(&self) -> std::collections::BTreeSet<String> {
         let unsettled = self.record.end.unsettled_pods.iter().map(|name| format!("{}/{name}", self.record.namespace));
-        self.counterexamples().flat_map(|(_, example)| example.pods.clone()).chain(unsettled).collect()
+        self.counterexamples()
+            .flat_map(|(_, example)| example.pods.clone())
+            .chain(unsettled)
+            .chain(self.involved_pods())
+            .collect()
     }
 
     /// Writes all files; returns the page's path.
     pub fn save(&mut self, folder: &Path, source: &str, story: impl Fn(&str, &Path) -> Result<()>) -> Result<PathBuf> {
         files::create_folder(folder).with_context(|| format!("cannot create {}", folder.display()))?;
         for pod in self.pods_concerned() {
-            let file = format!("story-{}.html", pod.replace('/', "_"));
+            let file = pods::story_file(&pod);
             match story(&pod, &folder.join(&file)) {
                 Ok(()) => self.files.push(file),
                 Err(error) => progress(format_args!("cannot write the story of {pod}: {error:#}")),
             }
         }
         let mut data = Vec::new();
+        data.extend(self.pods.iter().map(|lane| (pods::log_file(&lane.pod), without_controls(&pods::log(lane, usize::MAX)))));
         for (number, observed) in (1..).zip(&self.application) {
             if let Trace::History(history) = &observed.trace {
                 data.push((format!("check{number}-history.edn"), export::edn(history.for_jepsen())));
@@ -320,20 +337,6 @@ mod tests {
         let record = Record { namespace: "a".into(), end, ..Record::default() };
         let report = Report { record, ..Report::new(&Experiment::default(), Vec::new()) };
         assert_eq!(Vec::from_iter(report.pods_concerned()), ["a/db-0"]);
-    }
-
-    #[test]
-    fn a_fault_without_effect_makes_the_verdict_unknown() {
-        let verdict = |effects: &[fn(String) -> Effect]| {
-            let injection = |effect: &fn(String) -> Effect| Injection {
-                effect: effect(String::new()),
-                ..Injection::new(&Fault::default(), 0)
-            };
-            faults_worked(&effects.iter().map(injection).collect::<Vec<_>>()).verdict()
-        };
-        assert_eq!(verdict(&[Effect::Measured, Effect::Skipped]), Verdict::Pass);
-        assert_eq!(verdict(&[Effect::Measured, Effect::Failed]), Verdict::Unknown);
-        assert_eq!([verdict(&[Effect::Skipped]), verdict(&[])], [Verdict::Unknown; 2]);
     }
 
     #[test]

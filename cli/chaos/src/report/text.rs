@@ -2,7 +2,7 @@
 
 use balsa_checks::{Counterexample, Verdict, promise_name};
 
-use super::{Report, precise, seconds};
+use super::{Report, cycle, history, precise, seconds};
 use crate::nemesis::Injection;
 use crate::terminal::without_controls;
 
@@ -10,7 +10,10 @@ pub fn counterexample(example: &Counterexample) -> String {
     format!("  {}\n{}", example.reason, operations(example))
 }
 
-fn operations(example: &Counterexample) -> String {
+pub(super) fn operations(example: &Counterexample) -> String {
+    if !example.cycle.is_empty() {
+        return cycle::text(example);
+    }
     let width = example.operations.iter().map(|operation| operation.lane.len()).max().unwrap_or(0);
     let mut out = String::new();
     for (number, operation) in (1..).zip(&example.operations) {
@@ -49,9 +52,13 @@ pub fn render(report: &Report) -> String {
             finding.problem.as_ref().filter(|_| finding.verdict() == Verdict::Unknown).map(|problem| problem.reason());
         let detail = undecided
             .or_else(|| Some(&report.observed(finding)?.measured))
+            .filter(|detail| !detail.is_empty())
             .map(|detail| format!(": {detail}"))
             .unwrap_or_default();
         out += &format!("  {:<7}  {promise:width$}{:>6}  {}{detail}\n", finding.verdict(), finding.cases, finding.check);
+    }
+    for observed in &report.application {
+        out += &history::errors(&format!("errors of the clients of {:?}", observed.check), &observed.errors);
     }
     if !report.problems.is_empty() {
         out += &format!("\nproblems after the run:\n  {}\n", report.problems.join("\n  "));
@@ -63,7 +70,7 @@ pub fn render(report: &Report) -> String {
 }
 
 /// A line for each experiment, and the totals.
-pub fn summary(reports: &[Report]) -> String {
+pub fn summary(reports: &[&Report]) -> String {
     let lines = reports.iter().map(|report| format!("{:<7}  {:>4.0} s  {}\n", report.verdict, report.seconds, report.name));
     let passed = reports.iter().filter(|report| report.verdict == Verdict::Pass).count();
     let seconds: f64 = reports.iter().map(|report| report.seconds).sum();
