@@ -35,7 +35,7 @@ for bug; do
     experiment=$(experiment_of "$bug")
     case $experiment in planted/*) experiment="$here/experiments/$experiment.yaml" ;; esac
     cluster down --wipe
-    cluster up --no-merge
+    if grep -qs power-loss "$experiment"; then cluster up --no-merge --chaos-disks; else cluster up --no-merge; fi
     clean=$(verdict "$bug.clean" "$experiment")
     planted=$(verdict "$bug" "$experiment" --plant "$bug")
     for store in 1 2 3; do docker logs "planted-store$store" >"$out/$bug.store$store.log" 2>&1 || true; done

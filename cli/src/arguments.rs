@@ -61,7 +61,7 @@ pub enum Verb {
     #[command(mut_args = chaos::layout_flag)]
     Chaos(chaos::Chaos),
     /// Inject one fault, which ends by itself: `fault pause store:leader --for 10s`.
-    #[command(mut_args = chaos::layout_flag)]
+    #[command(mut_args = chaos::fault_flag)]
     Fault(chaos::Fault),
     /// Run a whole cluster in one process, with fake pods by default.
     Dev(dev::Options),
@@ -113,6 +113,9 @@ pub enum Verb {
     /// Remove what a cluster leaves on the machine. Called by `down`, as root.
     #[command(hide = true)]
     CleanUp(leftovers::Options),
+    /// Mount a volume of the class `chaos`. Started by node agents.
+    #[command(hide = true)]
+    MountDisk(crate::chaos_disks::Options),
     /// Hold one fault and heal it. Started by `chaos` and `fault`.
     #[command(hide = true)]
     Inject(balsa_chaos::inject::Options),

@@ -7,6 +7,7 @@
 mod arguments;
 mod at;
 mod chaos;
+mod chaos_disks;
 mod checkout;
 mod child;
 mod dev;
@@ -55,6 +56,7 @@ static ALLOCATOR: balsa_process::allocator::Allocator = balsa_process::allocator
 
 fn main() -> ExitCode {
     if let Some((service, arguments)) = services::called(std::env::args_os().collect()) {
+        balsa_process::hold::wait_for_self();
         return match (service.main)(arguments) {
             Ok(()) => ExitCode::SUCCESS,
             Err(error) => {
@@ -70,6 +72,7 @@ fn main() -> ExitCode {
     let more = format!("{}{}", services::HELP, checkout::help());
     let matches = Arguments::command().name(command()).bin_name(command()).after_help(more).get_matches();
     let arguments = Arguments::from_arg_matches(&matches).unwrap_or_else(|error| error.exit());
+    chaos::warn_of_layout_flags(&matches);
     let result = match arguments.verb {
         Verb::Up(options) => up::up(&options),
         Verb::Down(options) => down::down(&options, before_wipe::leave_store),
@@ -109,6 +112,7 @@ fn main() -> ExitCode {
         Verb::SnapshotWorker => balsa_snapshot::worker::serve(),
         Verb::FinishSnapshot => state::interrupted::serve(),
         Verb::Tunnel => tunnel::serve(),
+        Verb::MountDisk(options) => chaos_disks::mount_volume(&options),
         Verb::CleanUp(options) => leftovers::clean_up(&options),
     };
     match result {

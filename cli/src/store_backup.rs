@@ -7,6 +7,7 @@ use std::path::PathBuf;
 use anyhow::{Context as _, Result, anyhow, ensure};
 use balsa_cluster::connect::access::Access;
 use balsa_cluster::connect::health::{self, Reply};
+use balsa_cluster::containers::spec::ON_CHAOS_DISK;
 use balsa_cluster::definition::layout::Layout;
 use balsa_cluster::definition::settings::Settings;
 use balsa_cluster::state::select::{self, Flags};
@@ -34,7 +35,11 @@ pub fn tools() -> Command {
 }
 
 /// `balsa store …`; the arguments begin with the program's name.
-pub fn main(arguments: Vec<OsString>) -> Result<()> {
+pub fn main(mut arguments: Vec<OsString>) -> Result<()> {
+    if arguments.get(1).is_some_and(|word| word == ON_CHAOS_DISK) {
+        arguments.remove(1);
+        crate::chaos_disks::mount_store(&mut arguments)?;
+    }
     if arguments.get(1).is_none_or(|word| word != VERB) {
         return balsa_store::main(arguments);
     }

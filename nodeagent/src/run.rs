@@ -53,6 +53,7 @@ use crate::timed_runtime::TimedRuntime;
 use crate::upkeep::agent::NodeAgent;
 use crate::upkeep::{self, Upkeep};
 use crate::volume::Layout;
+use crate::volume::chaos_disks::ChaosDisks;
 use crate::volume::csi;
 use crate::volume::csi::mount::Csi;
 use crate::volume::csi::objects::RealCsiApi;
@@ -142,6 +143,7 @@ pub async fn run(config: Config, asked: CancellationToken) -> anyhow::Result<()>
     let logs = (!hollow).then(|| config.log_dir.clone().unwrap_or_else(|| config.state_dir.join("log")));
     let storage = Storage::new(&config.node_name, directories, keeper.clone()).with_csi(csi.clone()).with_logs(logs.clone());
     let storage = storage.with_own_paths(&config.own_host_paths, &config.state_dir.join("host"));
+    let storage = storage.with_disks((!hollow).then(|| ChaosDisks::new(&config)));
     let shared = Shared::new(runtime.clone(), api, Layout::new(&config.state_dir), hollow, facts).with_storage(storage);
     let shared = Arc::new(if hollow { shared } else { shared.with_pulls(settings.parallel_pulls) });
     let agent = Arc::new(NodeAgent {

@@ -34,7 +34,7 @@ pub const GROUPS: &[(&str, &str)] = &[
     ("situations", "`why` and `story` on broken and on healthy applications"),
     ("tutorial", "The commands of docs/tutorial.md, in an empty folder"),
     ("recipes", "The recipes for Tilt and ko, which have to be on PATH"),
-    ("software", "Spark, Argo CD, and databases across snapshots; CONTRIBUTING.md lists the programs that it needs"),
+    ("software", "Spark, Argo CD, and databases across snapshots and under faults; CONTRIBUTING.md lists what it needs"),
     ("sequences", "30 random sequences of up, down, Compose and the snapshot commands, with kills"),
     ("scenarios", "A pod's way from admission to eviction, compared with the outcomes that were recorded on Kubernetes"),
     ("conformance", "Kubernetes' conformance suite"),
@@ -59,7 +59,8 @@ const EXTENDED_UNIT_TESTS: &[(&str, &str)] = &[
     ("balsa-store", "beside_etcd::"),
     // They need root, and the images that a cluster leaves.
     ("balsa-nodeagent-docker", "engine_tests::"),
-    // It needs root.
+    // They need root.
+    ("balsa-disk", ""),
     ("balsa-snapshot", "file::tests::a_saved_file"),
     // It keeps the cores busy for long.
     ("balsa-store-sim", ""),

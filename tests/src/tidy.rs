@@ -7,13 +7,14 @@ use std::process::Command;
 
 /// Which of our own crates each crate may use. An arrow that is not here is a mistake or a decision for
 /// ARCHITECTURE.md. `features` has no code and is used by all.
-pub const ARROWS: [(&str, &[&str]); 35] = [
+pub const ARROWS: [(&str, &[&str]); 36] = [
     ("proto", &[]),
     ("lib/units", &[]),
     ("lib/api", &["cel", "units"]),
     ("lib/cel", &["units"]),
     ("lib/process", &["proto"]),
     ("lib/client", &["api", "process", "proto"]),
+    ("lib/disk", &["host"]),
     ("lib/keys", &["api", "proto"]),
     ("lib/rest", &["api", "process"]),
     ("store", &["process", "proto", "units"]),
@@ -21,7 +22,7 @@ pub const ARROWS: [(&str, &[&str]); 35] = [
     ("apiserver", &["api", "cel", "keys", "process", "proto"]),
     ("scheduler", &["api", "client", "process", "proto"]),
     ("controllers", &["api", "client", "ingress", "process", "proto"]),
-    ("nodeagent", &["api", "client", "nodeagent-dns", "nodeagent-docker", "nodeagent-network", "nodeagent-runtime", "process", "proto"]),
+    ("nodeagent", &["api", "client", "disk", "nodeagent-dns", "nodeagent-docker", "nodeagent-network", "nodeagent-runtime", "process", "proto"]),
     ("nodeagent/runtime", &["host"]),
     ("nodeagent/network", &["api", "nodeagent-runtime"]),
     ("nodeagent/dns", &["api", "nodeagent-network"]),
@@ -31,13 +32,13 @@ pub const ARROWS: [(&str, &[&str]); 35] = [
     ("addons/observer", &["process", "proto", "store"]),
     ("lib/checks", &["api", "checks-list", "proto"]),
     ("lib/checks/list", &[]),
-    ("cli/cluster", &["api", "host", "process", "proto", "rest"]),
-    ("cli/chaos", &["api", "checks", "cluster", "host", "keys", "process", "proto", "rest"]),
+    ("cli/cluster", &["api", "disk", "host", "process", "proto", "rest"]),
+    ("cli/chaos", &["api", "checks", "cluster", "disk", "host", "keys", "process", "proto", "rest"]),
     ("cli/explain", &["api", "proto"]),
     ("cli/explain/gather", &["cluster", "explain", "keys", "proto", "rest"]),
-    ("cli/snapshot", &["api", "cluster", "explain", "host", "keys", "process", "store"]),
+    ("cli/snapshot", &["api", "cluster", "disk", "explain", "host", "keys", "process", "store"]),
     ("addons/web", &["api", "chaos", "cluster", "explain", "explain-gather", "host", "keys", "process", "proto", "rest"]),
-    ("cli", &["api", "apiserver", "chaos", "client", "cluster", "controllers", "door", "explain", "explain-gather", "host", "ingress", "keys", "labs", "nodeagent", "observer", "process", "proto", "rest", "scheduler", "snapshot", "store", "web"]),
+    ("cli", &["api", "apiserver", "chaos", "client", "cluster", "controllers", "disk", "door", "explain", "explain-gather", "host", "ingress", "keys", "labs", "nodeagent", "observer", "process", "proto", "rest", "scheduler", "snapshot", "store", "web"]),
     ("xtask", &["api", "cluster", "host", "process", "proto", "rest", "skip", "start", "tests"]),
     ("xtask/skip", &[]),
     ("xtask/start", &["host"]),

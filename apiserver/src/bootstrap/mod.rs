@@ -91,6 +91,11 @@ async fn ensure_services_and_classes(api: &Api) -> Result<(), ApiError> {
             ensure(api, "", &class).await?;
         }
     }
+    // A cluster of an earlier version has only the other built-in classes.
+    let default = api.caches.resource("storage.k8s.io", "storageclasses").and_then(|cache| cache.get("", storage::DEFAULT_CLASS));
+    if default.is_some() && api.settings.addons {
+        ensure(api, "", &storage::chaos_class()).await?;
+    }
     Ok(())
 }
 

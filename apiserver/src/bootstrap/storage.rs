@@ -1,10 +1,12 @@
 //! The storage classes of a new cluster, and how their drivers want to be treated. Pure.
 //!
 //! `node-local`, the default, is a directory on the node of the first pod that uses the claim; `shared` one that all
-//! nodes see.
+//! nodes see; `chaos` is like the default, on a disk that faults can act on.
 
-use balsa_api::builtin_storage::{NODE_LOCAL, SHARED};
+use balsa_api::builtin_storage::{CHAOS_CLASS, CHAOS_DISK, NODE_LOCAL, SHARED};
 use serde_json::{Value, json};
+
+pub const DEFAULT_CLASS: &str = "node-local";
 
 /// Drivers that are part of the node agents: nothing is attached, and the pod's group always gets the volume.
 pub fn drivers() -> Vec<Value> {
@@ -26,7 +28,14 @@ pub fn classes() -> Vec<Value> {
         class
     };
     vec![
-        class("node-local", NODE_LOCAL, "WaitForFirstConsumer", true),
+        class(DEFAULT_CLASS, NODE_LOCAL, "WaitForFirstConsumer", true),
         class("shared", SHARED, "Immediate", false),
+        chaos_class(),
     ]
+}
+
+/// Its disks cannot grow.
+pub fn chaos_class() -> Value {
+    json!({"apiVersion": "storage.k8s.io/v1", "kind": "StorageClass", "metadata": {"name": CHAOS_CLASS}, "provisioner": NODE_LOCAL,
+        "parameters": {CHAOS_DISK: "true"}, "reclaimPolicy": "Delete", "volumeBindingMode": "WaitForFirstConsumer"})
 }

@@ -25,6 +25,9 @@ const SLACK_SECONDS: i64 = 1;
 /// Gets the number of bytes since its last call. An error ends the work.
 pub type Tick<'a> = &'a mut dyn FnMut(u64) -> Result<()>;
 
+/// Folders that are read from another path, or with `None` are left out.
+pub type Detours = HashMap<PathBuf, Option<PathBuf>>;
+
 /// What a pass has found.
 #[derive(Default)]
 pub struct Pass {
@@ -32,6 +35,7 @@ pub struct Pass {
     pub bytes: u64,
     /// Paths that were removed or replaced while they were read.
     pub missed: HashSet<PathBuf>,
+    pub detours: Detours,
     /// Unix time, less the slack.
     began: i64,
     parts: Vec<PathBuf>,
@@ -71,7 +75,11 @@ impl Pass {
 
 /// Copies parts of a folder that does not change.
 pub fn once(from: &Path, parts: &[PathBuf], to: &Path, tick: Tick<'_>) -> Result<()> {
-    let pass = Pass::default().run(&Pass::default(), from, parts, to, tick)?;
+    once_with(Detours::new(), from, parts, to, tick)
+}
+
+pub fn once_with(detours: Detours, from: &Path, parts: &[PathBuf], to: &Path, tick: Tick<'_>) -> Result<()> {
+    let pass = Pass { detours, ..Pass::default() }.run(&Pass::default(), from, parts, to, tick)?;
     match pass.missed.iter().next() {
         Some(path) => anyhow::bail!("{} is missing or has changed while it was copied", path.display()),
         None => Ok(()),
@@ -111,6 +119,12 @@ struct Copier<'a> {
 impl Copier<'_> {
     /// `is_new` says that no earlier pass has made the target. Returns whether the target was replaced.
     fn entry(&mut self, source: &Path, metadata: io::Result<Metadata>, target: &Path, is_new: bool) -> Result<bool> {
+        match self.pass.detours.get(source).cloned() {
+            Some(Some(other)) => return self.entry(&other, fs::symlink_metadata(&other), target, is_new),
+            // An earlier pass may have copied it.
+            Some(None) => return remove(target).map(|()| true),
+            None => {}
+        }
         let copied = match metadata {
             Ok(metadata) if metadata.is_dir() => self.folder(source, &metadata, target, is_new),
             Ok(metadata) => self.file(source, &metadata, target, is_new),

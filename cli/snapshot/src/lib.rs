@@ -17,6 +17,7 @@ mod attributes;
 mod comeback;
 pub mod command;
 mod copy;
+mod disks;
 mod file;
 pub mod manifest;
 mod objects;
@@ -24,3 +25,5 @@ mod protocol;
 #[cfg(test)]
 mod testing;
 pub mod worker;
+
+pub use disks::fill_disk;

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use balsa_api::builtin_storage::{INITIALIZED, NODE_ATTRIBUTE, NODE_LOCAL, SHARED};
+use balsa_api::builtin_storage::{CHAOS_DISK, INITIALIZED, NODE_ATTRIBUTE, NODE_LOCAL, SHARED};
 use k8s_openapi::api::core::v1::{
     CSIPersistentVolumeSource, Node, NodeSelector, NodeSelectorRequirement, NodeSelectorTerm, PersistentVolume,
     PersistentVolumeClaim, PersistentVolumeSpec, VolumeNodeAffinity,
@@ -39,11 +39,20 @@ pub fn volume(claim: &PersistentVolumeClaim, class: &StorageClass, node: Option<
     }
     let modes = spec.access_modes.unwrap_or_default();
     let name = name(claim);
-    let (attributes, affinity) = match class.provisioner.as_str() {
+    let (mut attributes, affinity) = match class.provisioner.as_str() {
         NODE_LOCAL => on_node(claim, &modes, node)?,
         SHARED => (BTreeMap::new(), None),
         other => return Err(format!("no volume plugin matched name: {other}")),
     };
+    if let Some(value) = class.parameters.as_ref().and_then(|parameters| parameters.get(CHAOS_DISK)) {
+        if class.provisioner != NODE_LOCAL || value.parse::<bool>().is_err() {
+            return Err(format!("the parameter {CHAOS_DISK} is true or false, and only for {NODE_LOCAL}"));
+        }
+        if class.allow_volume_expansion == Some(true) && value == "true" {
+            return Err("a chaos disk cannot grow: remove allowVolumeExpansion from the class".to_owned());
+        }
+        attributes.insert(CHAOS_DISK.to_owned(), value.clone());
+    }
     let mut annotations = BTreeMap::new();
     annotations.insert(BOUND_BY_CONTROLLER.to_owned(), "yes".to_owned());
     annotations.insert(PROVISIONED_BY.to_owned(), class.provisioner.clone());

@@ -15,6 +15,12 @@ pub const SHARED: &str = "shared.balsa.io";
 /// Volume attribute: the node that has a node-local volume.
 pub const NODE_ATTRIBUTE: &str = "balsa.io/node";
 
+/// Parameter of a node-local class, and attribute of its volumes: with `true`, each has a disk that faults can act on.
+pub const CHAOS_DISK: &str = "balsa.io/chaos-disk";
+
+/// The built-in class with that parameter.
+pub const CHAOS_CLASS: &str = "chaos";
+
 /// Annotation of a CSINode, written by its agent: handles of volumes that have data there, with commas between.
 pub const HELD: &str = "volumes.balsa.io/held";
 

@@ -25,7 +25,7 @@ pub static SLOW_DISK: Failpoint = Failpoint::new("slow-disk");
 pub static PLANTED_BUG: Failpoint = Failpoint::new("planted-bug");
 
 /// The store's planted bugs. `Mutation` in store/src/sim/mod.rs describes each.
-pub const PLANTED_BUGS: [&str; 18] = [
+pub const PLANTED_BUGS: [&str; 19] = [
     "SkipReadIndex",
     "DropWatchEvent",
     "ExpireEarly",
@@ -44,6 +44,7 @@ pub const PLANTED_BUGS: [&str; 18] = [
     "JoinWithoutCatchUp",
     "LeaveJoint",
     "TellUncommitted",
+    "SkipSync",
 ];
 
 static ALL: [&Failpoint; 4] = [&CLOCK_SKEW, &DISK_FULL, &SLOW_DISK, &PLANTED_BUG];

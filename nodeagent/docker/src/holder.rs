@@ -155,7 +155,7 @@ async fn running(socket: &Path, name: &str) -> anyhow::Result<Holder> {
     }
 }
 
-async fn engine(socket: &Path) -> Result<Docker, String> {
+pub(crate) async fn engine(socket: &Path) -> Result<Docker, String> {
     let engine = Docker::connect_with_unix(&socket.to_string_lossy(), 10, bollard::API_DEFAULT_VERSION);
     engine.map_err(|error| error.to_string())?.negotiate_version().await.map_err(|error| error.to_string())
 }

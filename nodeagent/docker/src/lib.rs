@@ -48,6 +48,7 @@ mod events;
 mod exec;
 mod follow;
 pub mod frames;
+pub mod helper;
 pub mod holder;
 mod image;
 mod logs;

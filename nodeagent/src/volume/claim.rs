@@ -7,6 +7,7 @@ use k8s_openapi::api::core::v1::{
     CSIPersistentVolumeSource, HostPathVolumeSource, PersistentVolume, PersistentVolumeClaim, Pod,
 };
 
+use super::chaos_disks::{self, Request};
 use super::csi::mount::Source;
 use super::directories::Directories;
 use super::host::{host_path, on_host};
@@ -96,7 +97,16 @@ impl PodVolumes {
             return Ok(Place::Host { path, read_only });
         }
         match spec.csi {
-            Some(csi) => self.builtin(pod, &named, &csi, initialized, read_only).await,
+            Some(csi) => {
+                let read_only = read_only || csi.read_only == Some(true);
+                let path = self.builtin(pod, &named, &csi, initialized).await?;
+                if chaos_disks::has_disk(&csi) && !self.hollow {
+                    let size = crate::quantity::whole_of(spec.capacity.as_ref(), "storage").unwrap_or_default();
+                    return self.on_disk(pod, known_as, Request { handle: csi.volume_handle, size }, read_only).await;
+                }
+                self.give_to_group(pod, path.clone(), read_only).await?;
+                Ok(Place::Host { path, read_only })
+            }
             None => Err(format!(
                 "persistentvolume {named:?} is of a kind that this node cannot mount: hostPath, local, csi and the built-in classes work"
             )),
@@ -117,14 +127,32 @@ impl PodVolumes {
         Ok(Place::Host { path, read_only: source.read_only })
     }
 
+    async fn on_disk(&self, pod: &Pod, known_as: &str, request: Request, read_only: bool) -> Result<Place, String> {
+        let path = self.provide_disk(&request).await?;
+        self.disks.lock().insert(known_as.to_owned(), request);
+        let files = on_host(&path);
+        self.give_to_group(pod, files.clone(), read_only).await?;
+        if mount::fs_group(pod).is_some() {
+            // Or a loss of power would take the volume from the group again.
+            let sync = move || std::fs::File::open(files)?.sync_all();
+            self.disk(move || sync().map_err(|error| format!("cannot sync the volume: {error}"))).await?;
+        }
+        Ok(Place::Host { path, read_only })
+    }
+
+    pub(super) async fn provide_disk(&self, request: &Request) -> Result<PathBuf, String> {
+        let disks = self.storage.disks.as_ref().ok_or("this node has no chaos disks")?;
+        disks.provide(request).await.map_err(|error| format!("{error:#}"))
+    }
+
+    /// The directory of a built-in volume.
     async fn builtin(
         &self,
         pod: &Pod,
         volume: &str,
         csi: &CSIPersistentVolumeSource,
         initialized: Option<bool>,
-        read_only: bool,
-    ) -> Result<Place, String> {
+    ) -> Result<PathBuf, String> {
         let handle = &csi.volume_handle;
         let home = csi.volume_attributes.as_ref().and_then(|attributes| attributes.get(NODE_ATTRIBUTE));
         if let Some(home) = home.filter(|home| **home != self.storage.node) {
@@ -152,9 +180,7 @@ impl PodVolumes {
             let made = path.clone();
             self.disk(move || Directories::make(&made)).await?;
         }
-        let read_only = read_only || csi.read_only == Some(true);
-        self.give_to_group(pod, path.clone(), read_only).await?;
-        Ok(Place::Host { path, read_only })
+        Ok(path)
     }
 
     /// Gives what lies below `root` to the pod's `fsGroup`, if it has one and may write.

@@ -110,6 +110,9 @@ impl Directories {
         if !is_handle(handle) {
             return Err(format!("{handle:?} is no volume handle"));
         }
+        if let Some(state) = self.local.parent() {
+            balsa_disk::Disk::of_volume(state, handle).remove().map_err(|error| format!("{error:#}"))?;
+        }
         for root in self.roots() {
             let (path, aside) = (root.join(handle), root.join(ASIDE));
             std::fs::create_dir_all(&aside).map_err(at(&aside))?;

@@ -100,7 +100,7 @@ impl Ledger {
         let entry = entries.entry((view::uid(pod).to_owned(), volume.to_owned())).or_default();
         entry.plugin = plugin;
         entry.claim = (plugin != HOST_PATH).then(|| (view::namespace(pod).to_owned(), claim.to_owned()));
-        entry.is_builtin = spec.csi.as_ref().is_some_and(|csi| is_builtin(&csi.driver));
+        entry.is_builtin = spec.csi.as_ref().is_some_and(|csi| is_builtin(&csi.driver) && !super::chaos_disks::has_disk(csi));
     }
 
     /// An attempt to mount; `place` is `None` where it failed. A claim that is not bound yet is left out.

@@ -7,6 +7,7 @@
 //! STATE/pods/UID/etc/{hosts,hostname,resolv.conf}
 //! STATE/pods/UID/containers/NAME/ATTEMPT  the termination message file
 //! STATE/local-volumes/HANDLE/             the node's built-in volumes, see [`directories`]
+//! STATE/disks/HANDLE/                     the images of those of the class `chaos`, see [`chaos_disks`]
 //! ```
 //!
 //! [`content`] says what is in projected volumes (pure), [`atomic`] writes it so that readers see all of it or
@@ -14,6 +15,7 @@
 //! without being led out, [`ownership`] gives a volume to a pod's group. [`keeper`] tells the API what is held here.
 
 pub mod atomic;
+pub mod chaos_disks;
 pub mod claim;
 pub mod content;
 pub mod csi;

@@ -18,7 +18,7 @@ use super::csi::mount::Source;
 use super::host::{host_path, machine_root, on_host};
 use super::pod_certificate::Credential;
 use super::storage::Storage;
-use super::{Layout, atomic, nested, propagation, subpath, trust_bundle};
+use super::{Layout, atomic, chaos_disks, nested, propagation, subpath, trust_bundle};
 use crate::api::{ApiFailure, PodApi, Token};
 use crate::clock;
 use crate::env::fields::Surroundings;
@@ -54,6 +54,8 @@ pub struct PodVolumes {
     pub(super) hollow: bool,
     places: Mutex<BTreeMap<String, Place>>,
     pub(super) groups: Mutex<BTreeSet<i64>>,
+    /// The volumes on chaos disks, by their names in the pod.
+    pub(super) disks: Mutex<BTreeMap<String, chaos_disks::Request>>,
     tokens: Mutex<BTreeMap<String, (Token, Timestamp)>>,
     /// By volume and position among its sources.
     credentials: tokio::sync::Mutex<BTreeMap<(String, usize), Credential>>,
@@ -84,6 +86,7 @@ impl PodVolumes {
             hollow,
             places: Mutex::default(),
             groups: Mutex::default(),
+            disks: Mutex::default(),
             tokens: Mutex::default(),
             credentials: tokio::sync::Mutex::default(),
             writing: Arc::default(),
@@ -111,6 +114,11 @@ impl PodVolumes {
     pub async fn mount_missing(&self, pod: &Pod, container: &Container, around: &Surroundings) -> Result<(), String> {
         let spec = view::spec(pod);
         let volumes = spec.volumes.iter().flatten().filter(|volume| uses(container, volume));
+        // A chaos disk may have lost power since it was mounted.
+        for mount in container.volume_mounts.iter().flatten() {
+            let Some(request) = self.disks.lock().get(&mount.name).cloned() else { continue };
+            self.provide_disk(&request).await.map_err(|message| format!("cannot mount volume \"{}\": {message}", mount.name))?;
+        }
         let missing = volumes.filter(|volume| !self.is_mounted(&volume.name)).collect();
         let failure = self.mount_each(pod, missing, around).await.err().and_then(|failures| failures.into_iter().next());
         failure.map_or(Ok(()), |failure| Err(format!("cannot mount volume \"{}\": {}", failure.volume, failure.message)))

@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 use balsa_process::lock::Mutex;
 
+use super::chaos_disks::ChaosDisks;
 use super::csi::mount::Csi;
 use super::directories::Directories;
 use super::keeper::Keeper;
@@ -24,6 +25,8 @@ pub struct Storage {
     pub keeper: Option<Arc<Keeper>>,
     /// Volumes of CSI drivers; `None` for a node without them.
     pub csi: Option<Arc<Csi>>,
+    /// `None` for a node without real containers.
+    pub disks: Option<ChaosDisks>,
     /// What is mounted, for the metrics.
     pub ledger: Ledger,
     /// Paths of which the node has a copy of its own, and where that is.
@@ -36,12 +39,18 @@ impl Storage {
     /// Nothing is mounted yet.
     pub fn new(node: &str, directories: Directories, keeper: Option<Arc<Keeper>>) -> Self {
         let (ledger, alone) = (Ledger::default(), Mutex::default());
-        Self { node: node.to_owned(), directories, keeper, csi: None, ledger, own_paths: Vec::new(), alone }
+        Self { node: node.to_owned(), directories, keeper, csi: None, disks: None, ledger, own_paths: Vec::new(), alone }
     }
 
     /// With volumes of CSI drivers.
     pub fn with_csi(mut self, csi: Option<Arc<Csi>>) -> Self {
         self.csi = csi;
+        self
+    }
+
+    /// With volumes of the class `chaos`.
+    pub fn with_disks(mut self, disks: Option<ChaosDisks>) -> Self {
+        self.disks = disks;
         self
     }
 

@@ -307,7 +307,9 @@ impl Writer {
                 let (batch, done, prepared) = group;
                 let result = prepared.and_then(|()| self.write(batch, done.len()));
                 crate::sim::disk::sync().await;
-                self.db.synced();
+                if !crate::planted::planted!(SkipSync) {
+                    self.db.synced();
+                }
                 self.confirm(done, &result);
             }
         });
@@ -386,7 +388,7 @@ impl Writer {
             batch.put(COMMITTED, committed);
         }
         let mut options = WriteOptions::default();
-        options.set_sync(true);
+        options.set_sync(!crate::planted::planted!(SkipSync));
         let started = Instant::now();
         super::faults::inject()?;
         self.db.write_opt(batch, &options)?;

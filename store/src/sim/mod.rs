@@ -72,11 +72,13 @@ pub enum Mutation {
     LeaveJoint,
     /// A change of the membership that is not committed is told as one that is.
     TellUncommitted,
+    /// The log is written without a sync.
+    SkipSync,
 }
 
 impl Mutation {
     /// All of them.
-    pub const ALL: [Self; 18] = [
+    pub const ALL: [Self; 19] = [
         Self::AckBeforeSync,
         Self::SkipReadIndex,
         Self::LoseVote,
@@ -95,6 +97,7 @@ impl Mutation {
         Self::JoinWithoutCatchUp,
         Self::LeaveJoint,
         Self::TellUncommitted,
+        Self::SkipSync,
     ];
 
     /// What it is found by at the latest: a broken promise, or, where nobody is told anything wrong, by a store that
@@ -102,6 +105,7 @@ impl Mutation {
     pub fn shows_as(self) -> Option<Kind> {
         match self {
             Self::ApplyTwice | Self::PurgeUnflushed | Self::SkipTornCheck | Self::JoinWithoutCatchUp | Self::LeaveJoint => None,
+            Self::SkipSync => None,
             _ => Some(Kind::Promise),
         }
     }

@@ -79,6 +79,7 @@ fn body(container: &Container, layout: &Layout, placed: impl Fn(&String) -> Stri
         extra_hosts: some_if_any(container.hosts.iter().map(|&line| line.to_owned()).collect()),
         binds: some_if_any(container.volumes.iter().map(&placed).collect()),
         cap_add: some_if_any(container.capabilities.iter().map(|&name| name.to_owned()).collect()),
+        device_cgroup_rules: some_if_any(container.devices.iter().map(|&rule| rule.to_owned()).collect()),
         security_opt: some_if_any(container.security.iter().map(|&option| option.to_owned()).collect()),
         sysctls: Some(sysctls).filter(|sysctls| !sysctls.is_empty()),
         pid_mode: container.host_processes.then(|| "host".to_owned()),

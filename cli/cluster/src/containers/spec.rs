@@ -17,6 +17,9 @@ const ETCD_TLS: &str = "--client-cert-auth --trusted-ca-file=/pki/ca.crt --cert-
 const LAPTOP: &str = "--eviction-hard=memory.available<100Mi,nodefs.available<1Gi,nodefs.inodesFree<1%,imagefs.available<1Gi,\
     imagefs.inodesFree<1% --image-gc-high-threshold=100 --shutdown-grace-period=30s --shutdown-grace-period-critical-pods=10s";
 
+/// The first argument of a store that mounts its chaos disk before it starts.
+pub const ON_CHAOS_DISK: &str = "--on-chaos-disk";
+
 const TLS: &str = "--tls-ca=/pki/ca.crt --tls-cert=/pki/tls.crt --tls-key=/pki/tls.key";
 
 /// Where a container's network is.
@@ -51,6 +54,8 @@ pub struct Container {
     pub volumes: Vec<String>,
     /// Linux capabilities besides the engine's own choice.
     pub capabilities: Vec<&'static str>,
+    /// Devices that it may open, as rules of its cgroup.
+    pub devices: Vec<&'static str>,
     /// Kernel settings of its network.
     pub sysctls: Vec<(&'static str, &'static str)>,
     /// Sees the machine's processes.
@@ -73,6 +78,7 @@ impl Container {
             hosts: Vec::new(),
             volumes: vec![format!("{STATE}/pki/{service}:/pki:ro")],
             capabilities: Vec::new(),
+            devices: Vec::new(),
             sysctls: Vec::new(),
             host_processes: false,
             root: None,
@@ -150,7 +156,14 @@ fn store(layout: &Layout, name: &str, initial: &str) -> Container {
         "--data-dir=/data --listen-client=0.0.0.0:2379 --listen-peer=0.0.0.0:2380 --listen-metrics=0.0.0.0:2381 \
          --advertise-client=https://{name}:2379 --advertise-peer=https://{name}:2380 --initial-cluster={initial}"
     );
-    Container::control(layout, name, "store", &arguments)
+    let mut container = Container::control(layout, name, "store", &arguments);
+    if layout.chaos_disks {
+        container.command.insert(0, ON_CHAOS_DISK.to_owned());
+        container.capabilities.push("SYS_ADMIN");
+        container.devices.extend(balsa_disk::DEVICE_RULES);
+        container.security.push(UNCONFINED);
+    }
+    container
 }
 
 fn control_plane(layout: &Layout, started: &Stores) -> Vec<Container> {

@@ -58,6 +58,7 @@ pub struct Layout {
     pub no_observer: bool,
     pub no_page: bool,
     pub keep_secrets: bool,
+    pub chaos_disks: bool,
     pub otlp_endpoint: Option<String>,
     pub etcd: Option<PathBuf>,
     /// Set in a cluster of several machines.
@@ -120,6 +121,7 @@ impl Layout {
             no_observer: settings.no_observer.unwrap_or_default(),
             no_page: settings.no_page.unwrap_or_default(),
             keep_secrets: settings.keep_secrets.unwrap_or_default(),
+            chaos_disks: settings.chaos_disks.unwrap_or_default(),
             otlp_endpoint: text(settings.otlp_endpoint),
             etcd: path(settings.etcd),
             machine: settings.advertise.map(|address| Machine {
@@ -158,6 +160,8 @@ impl Layout {
             no_observer: Some(self.no_observer),
             no_page: Some(self.no_page),
             keep_secrets: Some(self.keep_secrets),
+            // Earlier versions refuse a record with this field.
+            chaos_disks: self.chaos_disks.then_some(true),
             otlp_endpoint: self.otlp_endpoint.clone(),
             etcd: self.etcd.clone(),
             advertise: machine.map(|own| own.address),
@@ -384,6 +388,10 @@ impl Layout {
             (1..=MAX_APISERVERS).contains(&self.apiservers),
             "--apiservers {}: must be 1 to {MAX_APISERVERS}",
             self.apiservers
+        );
+        ensure!(
+            !self.chaos_disks || (self.etcd.is_none() && self.machine.is_none()),
+            "--chaos-disks is for Balsa's own stores on one engine: it cannot be used with --etcd or --advertise"
         );
         let mountable = self.state.to_str().is_some_and(|path| !path.contains(|c: char| c == ':' || c.is_control()));
         ensure!(

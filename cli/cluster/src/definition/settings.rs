@@ -95,6 +95,9 @@ pub struct Settings {
     /// Let the observer record the values of Secrets in clear text, which `at -- helm list` needs.
     #[arg(long, num_args = 0..=1, require_equals = true, default_missing_value = "true")]
     pub keep_secrets: Option<bool>,
+    /// Put the stores on disks that `fault power-loss` can cut. A cluster keeps them until its data is deleted.
+    #[arg(long, num_args = 0..=1, require_equals = true, default_missing_value = "true")]
+    pub chaos_disks: Option<bool>,
     /// Send traces of pods by OTLP over gRPC to this address, which has to be reachable from containers: http://HOST:4317.
     #[arg(long, value_name = "URL")]
     pub otlp_endpoint: Option<String>,
@@ -154,6 +157,7 @@ impl Settings {
             no_observer: self.no_observer.or(other.no_observer),
             no_page: self.no_page.or(other.no_page),
             keep_secrets: self.keep_secrets.or(other.keep_secrets),
+            chaos_disks: self.chaos_disks.or(other.chaos_disks),
             otlp_endpoint: self.otlp_endpoint.or(other.otlp_endpoint),
             etcd: self.etcd.or(other.etcd),
             advertise: self.advertise.or(other.advertise),

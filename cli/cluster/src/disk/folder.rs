@@ -5,6 +5,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, Result, ensure};
+use balsa_disk::Disk;
 use balsa_process::pki::is_issued_by_balsa;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -65,6 +66,8 @@ pub struct Saved {
     pub revisions: BTreeMap<u8, i64>,
     /// Whether the cluster was started before, and even the folders of its stores are gone.
     pub has_lost_stores: bool,
+    /// Whether the data of a store is on a chaos disk.
+    pub has_chaos_disks: bool,
     /// See [`RECOVERED`].
     pub is_recovering: bool,
     /// Whether the restore of a snapshot has replaced only a part of the state. Then only `settings` is read.
@@ -168,6 +171,10 @@ pub fn inspect(folder: &Path, running: impl FnOnce() -> Result<Services>) -> Res
         // Read again, because a store may have started meanwhile. It writes MEMBER first.
         let unnamed = (1..=MAX_STORES).filter(has_files).filter(|number| matches!(store(folder, *number, false), Ok(None)));
         saved.damaged = unnamed.map(|number| (number, "its file MEMBER is missing or malformed".to_owned())).collect();
+    }
+    saved.has_chaos_disks = (1..=MAX_STORES).any(|number| Disk::of_store(&store_folder(folder, number)).exists());
+    if saved.has_chaos_disks {
+        saved.settings.chaos_disks = Some(true);
     }
     saved.is_recovering = recovered(folder).is_some();
     saved.has_lost_stores = has_authority && !(1..=MAX_STORES).any(|number| store_folder(folder, number).exists());

@@ -59,6 +59,12 @@ pub fn like_an_agent(mounts_root: bool) -> HostConfig {
     }
 }
 
+/// Lets a container with a node agent's rights mount chaos disks.
+pub fn with_loop_devices(mut host: HostConfig) -> HostConfig {
+    host.device_cgroup_rules.get_or_insert_default().extend(balsa_disk::DEVICE_RULES.map(str::to_owned));
+    host
+}
+
 /// The standard streams of a running container.
 pub struct Session {
     pub id: String,

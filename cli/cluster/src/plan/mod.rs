@@ -302,6 +302,10 @@ fn check_changes(saved: &Saved, has_begun: bool, current: &Layout, layout: &Layo
         let is_missing = saved.needs(flag) && given.is_none();
         ensure!(!is_missing, "this cluster was started with {flag}: give that flag once more, and it is remembered");
     }
+    ensure!(
+        layout.chaos_disks || !saved.has_chaos_disks,
+        "the stores' data is on chaos disks, and stays there: start another cluster beside it with --cluster NAME"
+    );
     if has_begun {
         let fixed = [
             ("--dual-stack", current.dual_stack, layout.dual_stack),

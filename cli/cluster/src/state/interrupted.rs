@@ -12,7 +12,7 @@ use crate::definition::owner::PROJECT;
 use crate::disk::{snapshot_paths, switch, wipe};
 use crate::docker::cgroup::Freezer;
 use crate::docker::engine::Engine;
-use crate::docker::session::{helper, like_an_agent};
+use crate::docker::session::{helper, like_an_agent, with_loop_devices};
 use crate::docker::{images, probe};
 
 /// The hidden verb that runs [`serve`].
@@ -20,7 +20,7 @@ pub const VERB: &str = "finish-snapshot";
 
 /// A container that runs `balsa VERB` with a node agent's rights. `source` is the volume or the folder with the cluster's state.
 pub fn container(image: &str, verb: &str, source: &str, mounts_root: bool) -> ContainerCreateBody {
-    let mut host = like_an_agent(mounts_root);
+    let mut host = with_loop_devices(like_an_agent(mounts_root));
     host.binds.get_or_insert_default().push(format!("{source}:{MOUNT}"));
     // An image that Compose has built carries the project's label.
     helper(image, &[verb], &[(PROJECT, "")], host)

@@ -107,6 +107,7 @@ pub fn clean_up(options: &Options) -> Result<()> {
     if !options.data_only {
         remove_slices(&options.cluster);
         remove_cgroups(&options.cluster);
+        balsa_disk::machine::unmount_all(&options.cluster)?;
     }
     options.wipe.iter().chain(&options.unmount).try_for_each(|state| unmount_below(&state.join("nodes")))?;
     options.wipe.iter().try_for_each(|state| crate::disk::wipe::wipe(state, &options.cluster))

@@ -33,7 +33,7 @@ use crate::disk::stores::{self, Source, Tools};
 use crate::disk::{folder, pki, preflight};
 use crate::docker::engine::{self, Engine, force_remove};
 use crate::docker::images;
-use crate::docker::session::{NO_LABELS, Session, helper};
+use crate::docker::session::{NO_LABELS, Session, helper, like_an_agent, with_loop_devices};
 use crate::plan;
 use crate::support::archive;
 
@@ -164,7 +164,11 @@ impl<'e> State<'e> {
     fn start(&self) -> Result<Session> {
         let source = if self.place.in_volume { self.place.volume() } else { self.place.state.display().to_string() };
         let binds = Some(vec![format!("{source}:{MOUNT}")]);
-        let host = HostConfig { binds, security_opt: Some(vec![NO_LABELS.to_owned()]), ..HostConfig::default() };
+        let host = if self.place.chaos_disks {
+            HostConfig { binds, ..with_loop_devices(like_an_agent(false)) }
+        } else {
+            HostConfig { binds, security_opt: Some(vec![NO_LABELS.to_owned()]), ..HostConfig::default() }
+        };
         exclusive_session(self.engine, &self.place, helper(&images::helper_image(), &["state"], &[], host))
     }
 

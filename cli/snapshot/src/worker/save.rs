@@ -27,6 +27,7 @@ use super::freeze::Freeze;
 use super::library::Library;
 use super::link;
 use crate::copy::Pass;
+use crate::disks::Disks;
 use crate::manifest::{BACKUP, Manifest, STATE, Summary, VERSION};
 use crate::objects::Survey;
 use crate::protocol::Created;
@@ -96,7 +97,9 @@ fn leader(engine: &Engine, layout: &Layout) -> Result<Option<(Access, u8)>> {
 fn copy(state: &Path, to: &Path, with_stores: bool, freeze: &mut Freeze<'_>) -> Result<(Pass, Instant)> {
     fs::create_dir(to)?;
     let mut tick = link::progress(Some(to));
-    let mut run = |next: Pass, previous: &Pass| {
+    let mut disks = Disks::default();
+    let mut run = |mut next: Pass, previous: &Pass, disks: &mut Disks| {
+        next.detours = disks.detours(state, with_stores)?;
         let mut parts = switch::parts(state)?;
         parts.retain(|part| with_stores || !is_store(part));
         next.run(previous, state, &parts, to, &mut tick)
@@ -105,7 +108,7 @@ fn copy(state: &Path, to: &Path, with_stores: bool, freeze: &mut Freeze<'_>) -> 
     for _ in 0..MAX_PASSES {
         let next = Pass::preliminary();
         let started = Instant::now();
-        pass = run(next, &pass)?;
+        pass = run(next, &pass, &mut disks)?;
         if started.elapsed() < QUICK {
             break;
         }
@@ -114,8 +117,8 @@ fn copy(state: &Path, to: &Path, with_stores: bool, freeze: &mut Freeze<'_>) -> 
     for _ in 0..MAX_FROZEN_PASSES {
         link::check_command()?;
         freeze.extend()?;
-        pass = run(pass.successor(), &pass)?;
-        if pass.missed.is_empty() && freeze.is_whole()? {
+        pass = run(pass.successor(), &pass, &mut disks)?;
+        if pass.missed.is_empty() && freeze.is_whole()? && disks.are_unchanged(state, with_stores)? {
             return Ok((pass, frozen));
         }
         std::thread::sleep(Duration::from_millis(50));

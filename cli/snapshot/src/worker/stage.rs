@@ -14,6 +14,7 @@ use balsa_cluster::disk::{pki, snapshot_paths, stores, switch};
 use balsa_cluster::docker::engine::Engine;
 use balsa_cluster::state::leftovers;
 use balsa_cluster::support::{files, runtime};
+use balsa_disk::Disk;
 use balsa_host::machine::own_container;
 use balsa_process::pki::Authority;
 use balsa_store::tools::offline::{self, NewGroup, NewMember};
@@ -21,6 +22,7 @@ use balsa_store::tools::offline::{self, NewGroup, NewMember};
 use super::library::Library;
 use super::{link, save};
 use crate::copy;
+use crate::disks::Disks;
 use crate::manifest::{BACKUP, Manifest, STATE};
 use crate::objects::{self, Survey};
 use crate::protocol::Source;
@@ -38,7 +40,8 @@ pub fn describe(state: &Path, library: &Library, source: &Source) -> Result<Mani
 fn copy_state(from: &Path, to: &Path) -> Result<()> {
     let mut parts = Vec::from_iter(files::names(from)?.into_iter().map(PathBuf::from));
     parts.retain(|part| part != Path::new(RECORD));
-    copy::once(from, &parts, to, &mut link::progress(Some(to)))
+    let mut disks = Disks::default();
+    copy::once_with(disks.detours(from, true)?, from, &parts, to, &mut link::progress(Some(to)))
 }
 
 pub fn stage(state: &Path, library: &Library, source: &Source) -> Result<Option<Survey>> {
@@ -93,7 +96,8 @@ fn found_stores(state: &Path, library: &Library, backup: &Path, manifest: &Manif
     });
     let saved = saved.context("the snapshot's objects cannot be read: use another snapshot")?;
     save::note_missing_data(staged, &mut survey)?;
-    let present = save::stores(state)?.iter().find_map(|member| offline::revision_of(member)).unwrap_or(0);
+    let present =
+        save::stores(state)?.iter().find_map(|member| Disk::of_store(member).with_files(offline::revision_of).ok()?).unwrap_or(0);
     let member = |number: u8| {
         let name = format!("store{number}");
         NewMember { peer_url: stores::peer_url(number), data_dir: staged.join("data").join(&name), name }
