@@ -51,9 +51,15 @@ impl Observed {
         let process = |(name, runs): (&String, &bool)| {
             let is_stopped = |fault: &Active| ["pause", "node-lost"].contains(&&*fault.kind) && fault.targets.contains(name);
             let is_silent = self.answers.get(name) == Some(&false) || self.faults.iter().any(is_stopped);
+            // The container of a process that is held down runs, and waits.
+            let holds_down = |fault: &Active| {
+                ["kill", "kill-all", "power-loss"].contains(&&*fault.kind)
+                    && fault.until > fault.from
+                    && fault.targets.contains(name)
+            };
             Process::new(
                 name,
-                if !runs {
+                if !runs || self.faults.iter().any(holds_down) {
                     Health::Down
                 } else if is_silent {
                     Health::Unresponsive

@@ -9,7 +9,8 @@ use serde::{Deserialize, Serialize};
 use crate::cluster::Role;
 use crate::pods::By;
 use crate::target::{Choice, Target};
-use crate::values::{Amount, MAX_DURATION, Offset, Percent, Span, word};
+use crate::traffic::{Address, Ports};
+use crate::values::{Amount, MAX_DURATION, Offset, Percent, Span, Words, word};
 use crate::yaml::{Invalid, require};
 
 /// The errors that `api-error` can give.
@@ -18,7 +19,7 @@ const API_ERRORS: [u16; 4] = [409, 429, 500, 503];
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, ValueEnum, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Kind {
-    /// SIGKILL; the process or container is started again.
+    /// SIGKILL; the process or container is started again, with --for only after that time.
     #[default]
     Kill,
     /// SIGKILL to all processes at once.
@@ -33,11 +34,11 @@ pub enum Kind {
     Delay,
     /// Drop a share of the packets from its peers to the target.
     Loss,
-    /// Writes of a store's Raft log fail.
+    /// Writes of a store's Raft log fail, or the volumes of pods are full.
     DiskFull,
-    /// Syncs of a store's Raft log take longer.
+    /// Syncs of a store's Raft log, or on the volumes of pods, take longer.
     SlowDisk,
-    /// Shift the wall clock of a process.
+    /// Shift the wall clock of a process or of pods.
     ClockSkew,
     /// Stop a node's agent and cut its network; its containers keep running.
     NodeLost,
@@ -65,6 +66,16 @@ pub enum Kind {
     BrokenWatch,
     /// Kill the pods of a ServiceAccount after one of their writes, before they get the answer.
     KillAfterWrite,
+    /// Kill the target, and drop what it has not synced to its volumes; with --for it stays down.
+    PowerLoss,
+    /// Reads and writes on the target's volumes fail.
+    IoError,
+    /// Change bytes of a file on the target's volumes.
+    DamageFile,
+    /// Cut the end off a file on the target's volumes.
+    TruncateFile,
+    /// Run a command in pods, and another at the end that undoes it.
+    Exec,
 }
 
 impl Kind {
@@ -78,14 +89,38 @@ impl Kind {
         matches!(self, ApiError | ApiDelay | LostAnswer | StaleWatch | BrokenWatch | KillAfterWrite)
     }
 
-    /// Whether it is meant for a user's application, and so needs a target that the user names.
-    pub fn needs_target(self) -> bool {
-        self.is_api() || matches!(self, Self::Delete | Self::DnsError | Self::Stress | Self::Drain)
+    /// Whether it changes a file on a volume.
+    pub fn is_file(self) -> bool {
+        matches!(self, Self::DamageFile | Self::TruncateFile)
     }
 
-    /// Whether it has no duration of its own.
+    /// Whether it is meant for a user's application or can destroy data, and so needs a target that the user names.
+    pub fn needs_target(self) -> bool {
+        use Kind::{Delete, DnsError, Drain, Exec, IoError, PowerLoss, Stress};
+        self.is_api() || self.is_file() || matches!(self, Delete | DnsError | Stress | Drain | PowerLoss | IoError | Exec)
+    }
+
+    /// Whether it can act on one container of a pod.
+    pub fn is_for_containers(self) -> bool {
+        matches!(self, Self::Kill | Self::Pause | Self::Stress | Self::KillAfterWrite | Self::Exec | Self::ClockSkew)
+    }
+
+    /// Whether `for` can keep its victims down.
+    pub fn can_hold_down(self) -> bool {
+        matches!(self, Self::Kill | Self::KillAll | Self::PowerLoss)
+    }
+
+    /// Whether it has no duration of its own. Options can give it one: see [`Fault::is_instant`].
     pub fn is_instant(self) -> bool {
-        matches!(self, Self::Kill | Self::KillAll | Self::EngineRestart | Self::HuntLeader | Self::Delete)
+        self.can_hold_down()
+            || self.is_file()
+            || matches!(self, Self::EngineRestart | Self::HuntLeader | Self::Delete | Self::Exec)
+    }
+
+    /// Whether a random run without `--search` may draw it for this target. A seed's schedule depends on the answer.
+    pub fn is_drawn_for(self, target: &Target) -> bool {
+        let is_for_processes = matches!(self, Self::DiskFull | Self::SlowDisk | Self::ClockSkew);
+        self.accepts(target) && !(is_for_processes && target.pods().is_some())
     }
 
     pub fn accepts(self, target: &Target) -> bool {
@@ -94,11 +129,17 @@ impl Kind {
             Self::Kill | Self::Pause | Self::Partition | Self::PartitionOneWay | Self::Delay | Self::Loss => true,
             Self::KillAll => matches!(target, Target::Chosen(_, Choice::All)),
             Self::HuntLeader => matches!(target, Target::Chosen(_, Choice::Leader)),
-            Self::DiskFull | Self::SlowDisk => target.role() == Some(Role::Store),
+            Self::DiskFull | Self::SlowDisk | Self::IoError | Self::DamageFile | Self::TruncateFile => {
+                pods.is_some() || target.role() == Some(Role::Store)
+            }
+            Self::PowerLoss => {
+                let is_everything = *target == Target::Chosen(None, Choice::All);
+                pods.is_some() || is_everything || matches!(target.role(), Some(Role::Store | Role::Node))
+            }
             Self::NodeLost | Self::Drain => target.role() == Some(Role::Node),
             Self::EngineRestart => false,
-            Self::ClockSkew => pods.is_none() && target.role() != Some(Role::Observer),
-            Self::Delete | Self::DnsError | Self::Stress => pods.is_some(),
+            Self::ClockSkew => target.role() != Some(Role::Observer),
+            Self::Delete | Self::DnsError | Self::Stress | Self::Exec => pods.is_some(),
             _ => pods.is_some_and(|pods| matches!(pods.by, By::ServiceAccount(_))),
         }
     }
@@ -116,7 +157,9 @@ impl Kind {
     fn example_target(self) -> String {
         match self {
             _ if self.is_api() => "serviceaccount/NAME".to_owned(),
-            Self::Delete | Self::DnsError | Self::Stress => "deployment/NAME or pods:LABEL=VALUE".to_owned(),
+            Self::Delete | Self::DnsError | Self::Stress | Self::Exec => "deployment/NAME or pods:LABEL=VALUE".to_owned(),
+            Self::PowerLoss => "statefulset/NAME, node1, store:all or all".to_owned(),
+            Self::IoError | Self::DamageFile | Self::TruncateFile => "pod:NAME or store1".to_owned(),
             _ => self.default_target().to_string(),
         }
     }
@@ -130,12 +173,16 @@ pub struct Fault {
     #[arg(skip)]
     #[serde(default)]
     pub at: Span,
+    /// In an experiment: it waits until the faults above it have ended and the checks hold again.
+    #[arg(skip)]
+    #[serde(default, rename = "afterRecovery")]
+    pub after_recovery: bool,
     #[arg(value_name = "FAULT")]
     #[serde(rename = "fault")]
     pub kind: Kind,
     /// store1, store:leader, node:all, node-of:POD, pod:POD, pods:app=web, deployment/web, service/db, serviceaccount/operator, … [default: a process at random].
     pub target: Option<Target>,
-    /// How long it lasts; for kill and delete, how long --every repeats them [default: 10s].
+    /// How long it lasts [default: 10s]; how long the victims of kill and power-loss stay down; with --every and without --times, how long it is repeated.
     #[arg(long = "for", value_name = "DURATION")]
     #[serde(rename = "for")]
     pub duration: Option<Span>,
@@ -169,6 +216,28 @@ pub struct Fault {
     /// After which write kill-after-write kills [default: 1].
     #[arg(long, value_name = "NUMBER")]
     pub writes: Option<u32>,
+    /// The TCP and UDP ports of a network fault. It shares its flag with the `--port` of `up`.
+    #[arg(skip)]
+    pub port: Option<Ports>,
+    /// The peers in a network fault of pods, as an address or a range: 10.1.2.3, 192.168.0.0/16.
+    #[arg(long, value_name = "ADDRESS")]
+    pub address: Option<Address>,
+    /// The files for damage-file and truncate-file, as a glob within the volume: 'wal/*'.
+    #[arg(long, value_name = "GLOB")]
+    pub path: Option<String>,
+    /// How many bytes damage-file changes, or truncate-file cuts off: 1, 4Ki.
+    #[arg(long, value_name = "AMOUNT")]
+    pub bytes: Option<Amount>,
+    /// What exec runs in each pod, with `sh -c`.
+    #[arg(long, value_name = "COMMAND")]
+    pub command: Option<Words>,
+    /// What exec runs in each pod at the end of --for, with `sh -c`.
+    #[arg(long, value_name = "COMMAND")]
+    pub undo: Option<Words>,
+    /// Balsa has drawn it, and the user has not asked for its kind. It is left out if the cluster lacks the means for it.
+    #[arg(skip)]
+    #[serde(skip)]
+    pub is_optional: bool,
 }
 
 impl Fault {
@@ -176,17 +245,39 @@ impl Fault {
         self.target.clone().unwrap_or_else(|| self.kind.default_target())
     }
 
+    /// Whether one of its sides is about pods and does not name their namespace.
+    pub fn lacks_namespace(&self) -> bool {
+        self.target.iter().chain(&self.from).any(Target::lacks_namespace)
+    }
+
     fn period(&self) -> Duration {
         self.duration.map_or(Duration::from_secs(10), |span| span.0)
     }
 
+    /// Whether an injection leaves nothing to heal.
+    pub fn is_instant(&self) -> bool {
+        // With `every` and without `times`, `for` is the length of the series.
+        let has_length = self.duration.is_some() && (self.every.is_none() || self.times.is_some());
+        let lasts = self.undo.is_some() || (self.kind.can_hold_down() && has_length);
+        self.kind.is_instant() && !lasts
+    }
+
     /// Of one injection.
     pub fn duration(&self) -> Duration {
-        if self.kind.is_instant() { Duration::ZERO } else { self.period() }
+        if self.is_instant() { Duration::ZERO } else { self.period() }
     }
 
     pub fn every(&self) -> Option<Duration> {
         self.every.map(|span| span.0).or_else(|| (self.kind == Kind::HuntLeader).then_some(Duration::from_secs(5)))
+    }
+
+    /// How often it is injected.
+    pub fn repetitions(&self) -> u32 {
+        match (self.every(), self.times) {
+            (None, _) => 1,
+            (Some(_), Some(times)) => times.into(),
+            (Some(every), None) => self.period().as_millis().div_ceil(every.as_millis().max(1)) as u32,
+        }
     }
 
     /// From the start of the first injection to the end of the last.
@@ -227,6 +318,12 @@ impl Fault {
             ("code", self.code.is_some(), kind == Kind::ApiError),
             ("resource", self.resource.is_some(), kind.is_api()),
             ("writes", self.writes.is_some(), kind == Kind::KillAfterWrite),
+            ("port", self.port.is_some(), kind.is_network()),
+            ("address", self.address.is_some(), kind.is_network()),
+            ("path", self.path.is_some(), kind.is_file()),
+            ("bytes", self.bytes.is_some(), kind.is_file()),
+            ("command", self.command.is_some(), kind == Kind::Exec),
+            ("undo", self.undo.is_some(), kind == Kind::Exec),
         ];
         for (option, is_given, applies) in options {
             require(applies || !is_given, option, format_args!("`{option}` does not apply to {name}"))?;
@@ -246,6 +343,14 @@ impl Fault {
             format_args!("`code` must be one of {API_ERRORS:?}"),
         )?;
         require(self.writes != Some(0), "writes", "`writes` must be at least 1")?;
+        require(!kind.is_file() || self.path.is_some(), "", format_args!("{name} needs `path`"))?;
+        self.path.as_deref().map(crate::volume_path::pattern).transpose().map_err(|error| Invalid::new("path", error))?;
+        require(self.bytes.is_none_or(|bytes| bytes.0 % 1000 == 0), "bytes", "`bytes` must be a whole number")?;
+        require(kind != Kind::Exec || self.command.is_some(), "", "exec needs `command`")?;
+        if self.address.is_some() {
+            require(self.from.is_none(), "address", "give either `from` or `address`")?;
+            require(self.target().pods().is_some(), "address", "`address` needs pods as the target")?;
+        }
         self.validate_times()
     }
 
@@ -257,9 +362,14 @@ impl Fault {
             require(kind != Kind::EngineRestart, field, format_args!("{name} takes no target"))?;
             require(kind.accepts(target), field, format_args!("{name} cannot target {target}: use one like {example}"))?;
             let names_container = target.pods().is_some_and(|pods| pods.container.is_some());
-            let is_for_containers = matches!(kind, Kind::Kill | Kind::Pause | Kind::Stress | Kind::KillAfterWrite);
+            let has_condition = target.pods().is_some_and(|pods| pods.condition.is_some());
             require(
-                is_for_containers || !names_container,
+                !kind.is_api() || !has_condition,
+                field,
+                format_args!("{name} acts on a whole ServiceAccount: leave `where` out"),
+            )?;
+            require(
+                kind.is_for_containers() || has_condition || !names_container,
                 field,
                 format_args!("{name} acts on whole pods: leave `container` out"),
             )?;
@@ -273,10 +383,24 @@ impl Fault {
         for (field, span) in [("for", self.duration), ("every", self.every)] {
             require(span.is_none_or(|span| span.0.as_secs() >= 1), field, format_args!("`{field}` must be at least 1s"))?;
         }
+        if self.is_instant() && self.every().is_none() {
+            let needed = match self.kind {
+                Kind::Exec => " without `undo` or `every`",
+                Kind::EngineRestart => "",
+                _ => " without `every`",
+            };
+            require(self.duration.is_none(), "for", format_args!("`for` does not apply to {}{needed}", word(&self.kind)))?;
+        }
         let Some(every) = self.every() else { return require(self.times.is_none(), "times", "`times` needs `every`") };
         require(self.times != Some(0), "times", "`times` must be at least 1")?;
-        if self.kind.is_instant() {
+        if self.is_instant() {
             require(self.times.is_none() || self.duration.is_none(), "times", "give either `times` or `for`")?;
+            let is_bounded = self.every.is_none() || self.times.is_some() || self.duration.is_some();
+            require(
+                is_bounded || self.repetitions() > 1,
+                "every",
+                "nothing is repeated within the default of 10s: add `times` or `for`",
+            )?;
         } else {
             require(self.times.is_some(), "every", "`every` needs `times` here, since `for` is the length of each fault")?;
             require(every >= self.duration(), "every", "`every` must be at least as long as `for`")?;
@@ -288,6 +412,52 @@ impl Fault {
 impl fmt::Display for Fault {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&word(&self.kind))?;
-        self.target.iter().try_for_each(|target| write!(f, " {target}"))
+        self.target.iter().try_for_each(|target| write!(f, " {target}"))?;
+        self.address.iter().try_for_each(|address| write!(f, " from {address}"))?;
+        self.port.iter().try_for_each(|port| write!(f, " on port {port}"))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn fault(fields: &str) -> Fault {
+        serde_yaml_ng::from_str(&format!("{{target: 'pod:a', fault: {fields}}}")).unwrap()
+    }
+
+    #[test]
+    fn for_is_the_length_of_one_injection_or_of_a_series() {
+        let cases = [
+            ("kill", 0, 1),
+            ("kill, for: 30s", 30, 1),
+            ("kill, for: 30s, every: 10s", 0, 3),
+            ("kill, for: 16s, every: 5s", 0, 4),
+            ("kill, for: 5s, every: 20s, times: 2", 5, 2),
+            ("exec, command: [a]", 0, 1),
+            ("exec, command: [a], undo: [b]", 10, 1),
+        ];
+        for (fields, seconds, repetitions) in cases {
+            let fault = fault(fields);
+            assert_eq!(fault.validate(), Ok(()), "{fields}");
+            assert_eq!((fault.duration().as_secs(), fault.repetitions()), (seconds, repetitions), "{fields}");
+        }
+    }
+
+    #[test]
+    fn an_option_without_effect_is_refused() {
+        let cases = [
+            ("delete, for: 30s", "for"),
+            ("delete, every: 30s", "every"),
+            ("exec, command: [a], for: 5s", "for"),
+            ("kill, port: 80", "port"),
+            ("pause, undo: [a]", "undo"),
+            ("dns-error, address: 10.0.0.1", "address"),
+            ("partition, address: 10.0.0.1, from: 'pod:b'", "address"),
+            ("kill, path: a", "path"),
+        ];
+        for (fields, field) in cases {
+            assert_eq!(fault(fields).validate().unwrap_err().field, field, "{fields}");
+        }
     }
 }

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context as _, Result, bail, ensure};
 use balsa_cluster::definition::layout::MOUNT;
 use balsa_cluster::docker::engine::force_remove;
-use balsa_cluster::docker::session::{Session, helper, like_an_agent};
+use balsa_cluster::docker::session::{Session, helper, like_an_agent, with_loop_devices};
 use balsa_rest::drain::Drain;
 use bollard::errors::Error::DockerResponseServerError;
 use bollard::models::{ContainerSummary, ContainerSummaryStateEnum, HostConfig, HostConfigCgroupnsModeEnum};
@@ -61,7 +61,7 @@ impl<'a> Injector<'a> {
             ..like_an_agent(of_agent.get(balsa_cluster::definition::owner::ROOT).is_some_and(|source| source == "/"))
         };
         let labels = [INJECTOR, (POD_CLUSTER, &site.name), (ORDER, &text)];
-        let body = helper(&agent.image.unwrap_or_default(), &["inject", &text], &labels, host);
+        let body = helper(&agent.image.unwrap_or_default(), &["inject", &text], &labels, with_loop_devices(host));
         Ok(Session::start(docker, Some(format!("{}-fault-{}", site.name, order.id)), body).await?)
     }
 

@@ -98,7 +98,14 @@ impl Accepted {
     /// Returns when it is healed, and fails if it did not take effect.
     pub async fn inject(self) -> Result<()> {
         let (Self(cluster, fault), disturbed) = (&self, &Default::default());
-        let nemesis = Nemesis { cluster, clock: Clock::start(), namespace: "default", shared_engine: false, disturbed };
+        let nemesis = Nemesis {
+            cluster,
+            clock: Clock::start(),
+            namespace: "default",
+            shared_engine: false,
+            disturbed,
+            timetable: Default::default(),
+        };
         match nemesis.inject(fault, 0).await.into_iter().find(|injection| !injection.is_measured()) {
             Some(injection) => bail!("{}: {}", injection.label, injection.effect),
             None => Ok(()),

@@ -9,26 +9,27 @@ use std::net::IpAddr;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use balsa_checks::application::availability::Sample;
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
 use crate::cluster::Process;
 use crate::fault::Kind;
-use crate::unsupported::Unsupported;
+use crate::request::{Question, Requests, Sent, Surveyed};
+use crate::traffic::Traffic;
+use crate::unsupported::{Missing, Unsupported};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Action {
     Fault(Kind),
     /// Switch on the planted bug with the number `amount`.
     Plant,
-    /// Only be listed as active until the end.
+    /// Only be listed as active until the input is closed.
     Wait,
     /// Undo what an injector that was killed has left.
     Heal,
     /// List the pods' cgroups and folders on the engine's machine.
     List,
-    /// Send requests from the network of the first target.
+    /// Send requests from the network of the first target, or measure the load.
     Probe,
     /// Be the process that `stress` starts in the first target.
     Burn,
@@ -40,7 +41,8 @@ pub enum Action {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Sides {
     pub targets: Vec<Process>,
-    /// The other side of a network fault; the API servers for a drain and for faults in the API.
+    /// The other side of a network fault; the API servers for a drain and for faults in the API; the node agents for
+    /// pods that are held down.
     pub peers: Vec<Process>,
 }
 
@@ -60,13 +62,52 @@ pub enum Details {
     None,
     /// A network fault between pods and every address. The peers only send and receive its probes.
     Everything,
+    /// A network fault on some ports, or with an address as its peer.
+    Traffic(Traffic),
+    /// A kill that lasts.
+    Down,
     /// The cluster's DNS server.
     Dns(IpAddr),
     Stress(Stress),
+    /// `clock-skew` for pods, or for one container of each.
+    PodClocks {
+        whole_pods: bool,
+    },
     Api(ApiFault),
+    File(FileFault),
+    /// All containers of pods that lose power.
+    PowerLoss(Vec<PodContainer>),
     Requests(Requests),
+    Survey(Vec<Question>),
+    /// Measure how busy the machine is.
+    Demand,
     /// Containers, each with a process in it.
     Commands(Vec<(String, i64)>),
+}
+
+impl Details {
+    /// Of a network fault.
+    pub fn traffic(&self) -> Traffic {
+        match self {
+            Self::Traffic(traffic) => traffic.clone(),
+            other => Traffic { is_with_everything: matches!(other, Self::Everything), ..Traffic::default() },
+        }
+    }
+}
+
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct PodContainer {
+    /// `NAMESPACE/NAME`
+    pub pod: String,
+    pub id: String,
+}
+
+/// For `damage-file` and `truncate-file`.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct FileFault {
+    /// A glob within the volume.
+    pub path: String,
+    pub bytes: Option<u64>,
 }
 
 /// Per container.
@@ -83,26 +124,6 @@ pub struct ApiFault {
     pub code: u16,
     pub percent: u8,
     pub writes: u32,
-}
-
-#[derive(Debug, Clone, Serialize, Deserialize)]
-pub struct Requests {
-    pub dns: IpAddr,
-    /// The Service's full name.
-    pub name: String,
-    pub port: u16,
-    /// Without it, only a connection is opened.
-    pub http: Option<Http>,
-    pub every: Duration,
-    pub timeout: Duration,
-}
-
-#[derive(Debug, Clone, Serialize, Deserialize)]
-pub struct Http {
-    pub host: String,
-    pub path: String,
-    /// The lowest and highest that count as success.
-    pub status: [u16; 2],
 }
 
 /// What an injector is to do.
@@ -146,14 +167,18 @@ impl Order {
 #[serde(rename_all = "camelCase")]
 pub enum Effect {
     Measured(String),
-    /// This machine or cluster cannot do it.
+    /// This machine or cluster cannot do it, or its target did not run.
     Skipped(String),
     Failed(String),
 }
 
 impl From<anyhow::Error> for Effect {
     fn from(error: anyhow::Error) -> Self {
-        if error.is::<Unsupported>() { Self::Skipped(format!("{error:#}")) } else { Self::Failed(format!("{error:#}")) }
+        if error.is::<Unsupported>() || error.is::<Missing>() {
+            Self::Skipped(format!("{error:#}"))
+        } else {
+            Self::Failed(format!("{error:#}"))
+        }
     }
 }
 
@@ -170,13 +195,25 @@ impl std::fmt::Display for Effect {
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub enum Reply {
     Started,
+    /// A fault that lasts is on all its targets; its time counts from here.
+    InPlace,
+    /// A target has exited since it was chosen. The fault can be tried again.
+    Missed(String),
+    /// How the fault fell short of its order.
+    Shortfall(String),
+    /// Pods that it has hit besides its targets.
+    Victims(Vec<String>),
     Effect(Effect),
     /// What was measured over the fault's whole time.
     Summary(String),
     /// The load average of the engine's machine.
     Load(f64),
-    /// A request of [`Action::Probe`], timed from `Started`, with its HTTP status if it succeeded.
-    Sample(Sample, Option<u16>),
+    /// A request of [`Action::Probe`].
+    Sample(Sent),
+    /// The answer to [`Details::Survey`].
+    Surveyed(Vec<Surveyed>),
+    /// The threads per CPU that wanted to run in the last second.
+    Demand(f64),
     /// The answer to [`Action::List`].
     Folders(Vec<PathBuf>),
     Healed,

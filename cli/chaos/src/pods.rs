@@ -20,8 +20,8 @@ use serde::de::DeserializeOwned;
 use serde_json::Value;
 
 use crate::cluster::{Cluster, Process, collection, is_running, is_sandbox, label};
-use crate::unsupported::Unsupported;
-use crate::values::Percent;
+use crate::unsupported::Missing;
+use crate::values::{Percent, Words};
 use crate::yaml::from_text;
 
 from_text!(Name, Labels, Owner, Pick);
@@ -194,6 +194,8 @@ pub struct Pods {
     pub pick: Option<Pick>,
     /// Default: all.
     pub container: Option<Name>,
+    /// `where`: only the pods in which this command exits with 0 when the fault starts.
+    pub condition: Option<Words>,
 }
 
 /// [`Pods`] as a map in an experiment.
@@ -208,13 +210,15 @@ pub struct Fields {
     pub namespace: Option<Name>,
     pub pick: Option<Pick>,
     pub container: Option<Name>,
+    #[serde(rename = "where")]
+    pub condition: Option<Words>,
 }
 
 impl TryFrom<Fields> for Pods {
     type Error = &'static str;
 
     fn try_from(fields: Fields) -> Result<Self, &'static str> {
-        let Fields { pod, pods, owner, service, service_account: account, namespace, pick, container } = fields;
+        let Fields { pod, pods, owner, service, service_account: account, namespace, pick, container, condition } = fields;
         let all = [
             pod.map(By::Name),
             pods.map(By::Labels),
@@ -224,7 +228,7 @@ impl TryFrom<Fields> for Pods {
         ];
         let mut given = all.into_iter().flatten();
         match (given.next(), given.next()) {
-            (Some(by), None) => Ok(Self { by, namespace, pick, container }),
+            (Some(by), None) => Ok(Self { by, namespace, pick, container, condition }),
             _ => Err("name the pods in one way, such as `pod: db-0`, `pods: app=web` or `owner: deployment/web`"),
         }
     }
@@ -255,7 +259,7 @@ pub enum Part {
 
 impl Pods {
     pub fn all(by: By) -> Self {
-        Self { by, namespace: None, pick: None, container: None }
+        Self { by, namespace: None, pick: None, container: None, condition: None }
     }
 
     /// `pod:NAMESPACE/POD`, `pods:app=web`, `deployment/web`, … `None` if the text is none of these.
@@ -283,8 +287,12 @@ impl Pods {
 
     /// The pods that it selects, without those that are terminating or have finished.
     pub async fn select(&self, cluster: &Cluster, default: &str) -> Result<Vec<Pod>> {
+        self.select_among(cluster, default, cluster.list(self.namespace(default)).await?).await
+    }
+
+    /// [`Self::select`] from a list of the namespace's pods.
+    pub async fn select_among(&self, cluster: &Cluster, default: &str, mut pods: Vec<Pod>) -> Result<Vec<Pod>> {
         let namespace = self.namespace(default);
-        let mut pods = cluster.list::<Pod>(namespace).await?;
         pods.retain(|pod| pod.metadata.deletion_timestamp.is_none() && !is_terminal(pod));
         match &self.by {
             By::Name(name) => pods.retain(|pod| pod.metadata.name.as_ref() == Some(&name.0)),
@@ -351,8 +359,7 @@ impl Pods {
     pub async fn find(&self, cluster: &Cluster, default: &str, part: Part) -> Result<Vec<Process>> {
         let found = self.running(cluster, default, &self.names(cluster, default).await?, part).await?;
         let here = if cluster.site.machines.is_some() { " on this machine" } else { "" };
-        // A fault is then skipped, not failed: an earlier one may have sent the pods into back-off.
-        ensure!(!found.is_empty(), Unsupported(format!("namespace {} has no running {self}{here}", self.namespace(default))));
+        ensure!(!found.is_empty(), Missing(format!("namespace {} has no running {self}{here}", self.namespace(default))));
         Ok(found)
     }
 

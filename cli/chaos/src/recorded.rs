@@ -51,6 +51,7 @@ fn step(stage: Stage, began: Timestamp, took: Duration) -> Step {
 /// A fault that began.
 pub struct Recorded {
     kind: Kind,
+    is_instant: bool,
     label: String,
     began: Timestamp,
     /// The pods and nodes that it hits, as the observer names them: `pods/default/web`.
@@ -60,9 +61,17 @@ pub struct Recorded {
 }
 
 impl Recorded {
-    pub fn new(kind: Kind, label: &str) -> Self {
+    pub fn new(kind: Kind, label: &str, duration: Duration) -> Self {
         let (objects, targets, cut_from) = Default::default();
-        Self { kind, label: label.to_owned(), began: Timestamp::now(), objects, targets, cut_from }
+        Self {
+            kind,
+            is_instant: duration.is_zero(),
+            label: label.to_owned(),
+            began: Timestamp::now(),
+            objects,
+            targets,
+            cut_from,
+        }
     }
 
     /// Whether any of the targets is new.
@@ -86,7 +95,7 @@ impl Recorded {
             while !send(cluster, self.steps(took), TIMEOUT).await && ended.elapsed() < RESTART {
                 tokio::time::sleep(Duration::from_millis(100)).await;
             }
-        } else if !self.kind.is_instant() {
+        } else if !self.is_instant {
             self.report(cluster, took).await;
         }
     }
@@ -99,7 +108,7 @@ impl Recorded {
     }
 
     fn steps(&self, duration: Duration) -> Vec<Step> {
-        let took = if self.kind.is_instant() { Duration::ZERO } else { duration };
+        let took = if self.is_instant { Duration::ZERO } else { duration };
         let fault =
             Step { reason: word(&self.kind), message: self.label.clone(), failed: true, ..step(Stage::Fault, self.began, took) };
         let (targets, cut_from) = (self.targets.iter().cloned().collect(), self.cut_from.clone());

@@ -32,10 +32,11 @@ const TARGETS: [(Role, Choice); 7] = [
 pub fn draw(seed: u64, duration: Duration, only: &[Kind], targets: &[Target]) -> Result<Vec<Fault>> {
     ensure!(duration.as_secs() >= 5, "--for must be at least 5s");
     let mut rng = Xoshiro256PlusPlus::seed_from_u64(seed);
-    let fits = |kind: &Kind| targets.is_empty() || targets.iter().any(|target| kind.accepts(target));
+    let fits = |kind: &Kind| targets.is_empty() || targets.iter().any(|target| kind.is_drawn_for(target));
     for kind in only {
         ensure!(!kind.needs_target() || !targets.is_empty(), "{} needs --target", word(kind));
         ensure!(*kind != Kind::Stress, "stress needs its amounts: use `fault stress` or an experiment");
+        ensure!(*kind != Kind::Exec && !kind.is_file(), "{0} needs its options: use `fault {0}` or an experiment", word(kind));
         ensure!(fits(kind) || *kind == Kind::EngineRestart, "{} cannot target any of --target", word(kind));
     }
     let mut kinds = only.to_vec();
@@ -50,14 +51,17 @@ pub fn draw(seed: u64, duration: Duration, only: &[Kind], targets: &[Target]) ->
     let targets = if targets.is_empty() { &usual } else { targets };
     let slots = (duration.as_secs() / SLOT.as_secs()).max(1) as u32;
     let fault = |(slot, &kind): (u32, &Kind)| {
-        let candidates: Vec<&Target> = targets.iter().filter(|target| kind.accepts(target)).collect();
+        let candidates: Vec<&Target> = targets.iter().filter(|target| kind.is_drawn_for(target)).collect();
         Fault {
             at: Span(Duration::from_secs(1) + SLOT * slot),
             target: candidates.choose(&mut rng).map(|target| (*target).clone()),
-            duration: Some(Span(Duration::from_secs(rng.random_range(3..=5).min(duration.as_secs() - 1)))),
+            // It is drawn also for the kinds that get none, so that a seed keeps its schedule.
+            duration: Some(Span(Duration::from_secs(rng.random_range(3..=5).min(duration.as_secs() - 1))))
+                .filter(|_| !kind.is_instant() || kind == Kind::HuntLeader),
             by: (kind == Kind::ClockSkew).then(|| Offset(if rng.random() { 30_000 } else { -30_000 })),
             every: (kind == Kind::HuntLeader).then_some(Span(Duration::from_secs(2))),
             kind,
+            is_optional: only.is_empty(),
             ..Fault::default()
         }
     };

@@ -12,6 +12,7 @@ use serde::{Deserialize, Deserializer};
 
 use crate::cluster::{Cluster, Process, Role, retry};
 use crate::pods::{By, Fields, Name, Part, Pods};
+use crate::unsupported::Missing;
 use crate::values::word;
 
 /// How long a fault waits for its target to be elected or scheduled.
@@ -139,7 +140,10 @@ impl Target {
                 let pods = retry(WAIT, async || cluster.list::<Pod>(namespace).await).await?;
                 let node =
                     pods.into_iter().find(|pod| pod.metadata.name.as_deref() == Some(name)).and_then(|pod| pod.spec?.node_name);
-                vec![named(cluster, &node.with_context(|| format!("pod {namespace}/{name} does not exist or has no node"))?)?]
+                vec![named(
+                    cluster,
+                    &node.ok_or_else(|| Missing(format!("pod {namespace}/{name} does not exist or has no node")))?,
+                )?]
             }
             Self::Pods(pods) => {
                 let mut found = pods.find(cluster, namespace, part).await?;

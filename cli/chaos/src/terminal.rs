@@ -16,6 +16,11 @@ pub fn announce(clock: Clock, line: std::fmt::Arguments<'_>) {
     progress(format_args!("{:>7}  {line}", seconds(clock.now())));
 }
 
+/// For an option that is accepted although it changes nothing.
+pub fn warn_of_no_effect(option: &str, reason: &str) {
+    progress(format_args!("warning: {option} has no effect: {reason}"));
+}
+
 pub fn without_controls(text: &str) -> String {
     text.replace(|c: char| c.is_control() && !"\n\t".contains(c), "\u{fffd}")
 }

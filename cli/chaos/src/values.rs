@@ -95,3 +95,24 @@ impl FromStr for Amount {
         millis.filter(|millis| *millis > 0).map(Self).ok_or_else(|| format!("{text:?} is not an amount like 1, 500m or 200Mi"))
     }
 }
+
+/// A program and its arguments. A file has them as a list; a flag has one text, which `sh` runs.
+#[derive(Debug, Clone, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
+#[serde(try_from = "Vec<String>")]
+pub struct Words(pub Vec<String>);
+
+impl TryFrom<Vec<String>> for Words {
+    type Error = &'static str;
+
+    fn try_from(words: Vec<String>) -> Result<Self, &'static str> {
+        if words.first().is_none_or(String::is_empty) { Err("the command is empty") } else { Ok(Self(words)) }
+    }
+}
+
+impl FromStr for Words {
+    type Err = &'static str;
+
+    fn from_str(text: &str) -> Result<Self, &'static str> {
+        if text.trim().is_empty() { Err("the command is empty") } else { Ok(Self(["sh", "-c", text].map(str::to_owned).into())) }
+    }
+}

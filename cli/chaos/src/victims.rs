@@ -1,7 +1,6 @@
 //! The processes and pods of one injection, and the order for its injector.
 
 use std::collections::BTreeSet;
-use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
 use balsa_checks::counted;
@@ -10,42 +9,16 @@ use k8s_openapi::api::core::v1::ServiceAccount;
 
 use crate::cluster::{Cluster, ON_MACHINES, Process, Role};
 use crate::fault::{Fault, Kind};
-use crate::order::{Action, ApiFault, Details, Order, Sides, Stress};
+use crate::order::{Action, ApiFault, Details, FileFault, Order, Sides, Stress};
 use crate::pods::{By, Part, Pick, Pods, object};
+use crate::side::{Scope, Side, takes_new_pods};
 use crate::target::{Choice, Target, names};
+use crate::traffic::Traffic;
+use crate::unsupported::Missing;
 use crate::yaml::{Invalid, require};
 
-/// One side of a fault.
-#[derive(Default)]
-struct Side {
-    processes: Vec<Process>,
-    /// For pods: their target, and the names of those that were chosen.
-    pods: Option<(Pods, BTreeSet<String>)>,
-}
-
-impl Side {
-    fn new(target: &Target, processes: Vec<Process>) -> Self {
-        let names = processes.iter().map(|process| process.short_name().to_owned()).collect();
-        Self { pods: target.pods().map(|pods| (pods.clone(), names)), processes }
-    }
-
-    /// A picked pod is followed by its name; without a pick, new pods are added. While the API is down, the known ones stay.
-    async fn refresh(&mut self, cluster: &Cluster, namespace: &str, part: Part) {
-        let Some((pods, names)) = &mut self.pods else { return };
-        if matches!(pods.pick, None | Some(Pick::All)) {
-            let selected = tokio::time::timeout(Duration::from_secs(1), pods.names(cluster, namespace)).await;
-            names.extend(selected.into_iter().flatten().flatten());
-        }
-        if let Ok(running) = pods.running(cluster, namespace, names, part).await {
-            self.processes = running;
-        }
-    }
-}
-
 pub struct Victims<'a> {
-    cluster: &'a Cluster,
-    namespace: &'a str,
-    part: Part,
+    scope: Scope<'a>,
     targets: Side,
     peers: Side,
 }
@@ -58,11 +31,24 @@ fn part(kind: Kind) -> Part {
     }
 }
 
+fn scope<'a>(cluster: &'a Cluster, namespace: &'a str, kind: Kind) -> Scope<'a> {
+    Scope { cluster, namespace, part: part(kind), is_for_containers: kind.is_for_containers() }
+}
+
+/// Refuses a `pick` of more pods than there are.
+async fn check_pick(scope: Scope<'_>, pods: &Pods) -> Result<()> {
+    let Some(Pick::Number(number)) = pods.pick else { return Ok(()) };
+    let expected = scope.expected(pods, pods.names(scope.cluster, scope.namespace).await?.len()).await;
+    ensure!(number <= expected, "`pick` is {number}, and {pods} has only {}", counted(expected, "pod"));
+    Ok(())
+}
+
 /// The peers of a fault without `from`. A store is cut from the other stores only, so that clients can ask it for stale data.
 fn usual_peers(cluster: &Cluster, kind: Kind, targets: &[Process]) -> Option<Target> {
     let some_stores = targets.len() < cluster.stores.len() && targets.iter().all(|target| target.role() == Some(Role::Store));
     let role = match kind {
         _ if kind.is_api() || kind == Kind::Drain => Some(Role::Apiserver),
+        _ if kind.can_hold_down() && cluster.site.machines.is_none() && targets.iter().any(Process::is_pod) => Some(Role::Node),
         _ if !kind.is_network() && kind != Kind::NodeLost => return None,
         _ if targets.iter().any(Process::is_pod) => Some(Role::Node),
         _ => some_stores.then_some(Role::Store),
@@ -77,18 +63,25 @@ fn stress(fault: &Fault) -> Stress {
 impl<'a> Victims<'a> {
     pub async fn choose(cluster: &'a Cluster, namespace: &'a str, fault: &Fault, draw: usize) -> Result<Self> {
         let target = match fault.target() {
-            Target::Pods(pods) if fault.kind == Kind::Stress => Target::Pods(pods.with_one_container(cluster, namespace).await?),
+            Target::Pods(pods) if matches!(fault.kind, Kind::Stress | Kind::Exec) => {
+                let pods = pods.with_one_container(cluster, namespace).await?;
+                ensure!(pods.container.is_some(), Missing(format!("there is no {pods}")));
+                Target::Pods(pods)
+            }
             target => target,
         };
-        let part = part(fault.kind);
-        let targets = match target.resolve(cluster, namespace, part, draw).await {
+        let scope = scope(cluster, namespace, fault.kind);
+        let targets = match Side::choose(scope, &target, draw).await {
             // An operator may be restarting, or run outside the cluster.
-            Err(_) if fault.kind.is_api() => Vec::new(),
+            Err(_) if fault.kind.is_api() => Side::empty(&target),
             result => result?,
         };
-        let mut victims = Self { cluster, namespace, part, targets: Side::new(&target, targets), peers: Side::default() };
+        let mut victims = Self { scope, targets, peers: Side::default() };
         if let Some(from) = fault.from.clone().or_else(|| usual_peers(cluster, fault.kind, &victims.targets.processes)) {
-            victims.peers = Side::new(&from, from.resolve(cluster, namespace, part, draw / 64).await?);
+            victims.peers = Side::choose(scope, &from, draw / 64).await?;
+            if let Some(lack) = &victims.peers.lack {
+                ensure!(!victims.sides().peers.is_empty(), Missing(format!("of its peers, {lack}")));
+            }
             ensure!(!victims.sides().peers.is_empty(), "the target and its peers are the same");
         }
         Ok(victims)
@@ -98,6 +91,8 @@ impl<'a> Victims<'a> {
     pub async fn check(cluster: &Cluster, namespace: &str, fault: &Fault) -> Result<(), Invalid> {
         let on_machines = cluster.site.machines.is_some();
         require(!on_machines || matches!(fault.kind, Kind::Kill | Kind::Pause | Kind::Delete), "kind", ON_MACHINES)?;
+        let stays_down = fault.kind.can_hold_down() && !fault.is_instant();
+        require(!on_machines || !stays_down, "for", "in a cluster of machines, a kill cannot last: leave `for` out")?;
         let mut count = 0;
         for (field, target) in [("from", &fault.from), ("target", &fault.target)] {
             let found = match target {
@@ -111,6 +106,10 @@ impl<'a> Victims<'a> {
             };
             let found = found.map_err(|error| if on_machines { anyhow::anyhow!("{error}: {ON_MACHINES}") } else { error });
             let found = found.map_err(|error| Invalid::new(field, error))?;
+            if let Some(pods) = target.as_ref().and_then(Target::pods) {
+                check_pick(scope(cluster, namespace, fault.kind), pods).await.map_err(|error| Invalid::new(field, error))?;
+            }
+            crate::disks::check(cluster, fault, &found).await.map_err(|error| Invalid::new(field, error))?;
             count = found.iter().map(|process| &process.name).collect::<BTreeSet<_>>().len() as u64;
         }
         if fault.kind != Kind::Stress {
@@ -125,6 +124,19 @@ impl<'a> Victims<'a> {
         require(mib <= memory >> 21, "memory", message)
     }
 
+    /// Why the fault would not reach all that its target stands for. One in the API needs no pod.
+    pub fn lack(&self, kind: Kind) -> Option<&str> {
+        // Other peers join when they start.
+        let has_fixed_peers = self.peers.pods.as_ref().is_some_and(|pods| !takes_new_pods(pods));
+        let of_peers = self.peers.lack.as_deref().filter(|_| has_fixed_peers);
+        self.targets.lack.as_deref().or(of_peers).filter(|_| !kind.is_api())
+    }
+
+    /// The container of the target's pods, if the fault is limited to one.
+    pub fn container(&self) -> Option<String> {
+        Some(self.targets.pods.as_ref()?.container.as_ref()?.0.clone())
+    }
+
     /// A pod or process that is on both sides is a target.
     pub fn sides(&self) -> Sides {
         let targets = self.targets.processes.clone();
@@ -135,7 +147,7 @@ impl<'a> Victims<'a> {
     /// The sides as they are now.
     pub async fn refresh(&mut self) -> Sides {
         for side in [&mut self.targets, &mut self.peers] {
-            side.refresh(self.cluster, self.namespace, self.part).await;
+            side.refresh(self.scope).await;
         }
         self.sides()
     }
@@ -152,16 +164,28 @@ impl<'a> Victims<'a> {
     }
 
     pub async fn order(&mut self, fault: &Fault, label: String) -> Result<Order> {
-        let (cluster, has_pods) = (self.cluster, self.targets.pods.is_some());
+        let (cluster, has_pods) = (self.scope.cluster, self.targets.pods.is_some());
         let details = match (fault.kind, fault.target().pods()) {
             (Kind::DnsError, _) => Details::Dns(cluster.service_address("kube-system", "kube-dns").await?),
+            (kind, _) if kind.is_file() => Details::File(FileFault {
+                path: fault.path.clone().unwrap_or_default(),
+                bytes: fault.bytes.map(|bytes| bytes.0 / 1000),
+            }),
+            (Kind::Kill | Kind::KillAll, _) if !fault.is_instant() => Details::Down,
+            (Kind::ClockSkew, Some(pods)) => Details::PodClocks { whole_pods: pods.container.is_none() },
+            (Kind::PowerLoss, _) => Details::PowerLoss(crate::disks::powered_with(cluster, &self.targets.processes).await?),
             (Kind::Stress, _) => Details::Stress(stress(fault)),
             (kind, Some(pods @ Pods { by: By::ServiceAccount(name), .. })) if kind.is_api() => Details::Api(ApiFault {
-                user: format!("{SERVICE_ACCOUNT}{}:{name}", pods.namespace(self.namespace)),
+                user: format!("{SERVICE_ACCOUNT}{}:{name}", pods.namespace(self.scope.namespace)),
                 resource: fault.resource.clone(),
                 code: fault.code.unwrap_or(500),
                 percent: fault.percent(),
                 writes: fault.writes.unwrap_or(1),
+            }),
+            (_, pods) if fault.port.is_some() || fault.address.is_some() => Details::Traffic(Traffic {
+                ports: fault.port.clone(),
+                address: fault.address,
+                is_with_everything: pods.is_some() && fault.from.is_none(),
             }),
             (kind, Some(_)) if kind.is_network() && fault.from.is_none() => Details::Everything,
             _ => Details::None,

@@ -15,6 +15,7 @@ pub mod cork;
 pub mod errors;
 pub mod failpoint;
 pub mod health;
+pub mod hold;
 pub mod hop_by_hop;
 pub mod identity;
 pub mod lock;

@@ -226,6 +226,7 @@ impl Executor {
             instance: None,
         };
         let silent = || Ok(Outcome::Failed("container engine unavailable".to_owned()));
+        balsa_process::hold::wait_for_pod(view::namespace(&self.pod), self.pod.metadata.name.as_deref().unwrap_or_default()).await;
         let asked = unit.container.image.clone().unwrap_or_default();
         let begun = Begun::now();
         let image = self.image(&unit, &asked, unit.container.image_pull_policy.as_deref()).await;

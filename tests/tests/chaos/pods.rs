@@ -155,8 +155,11 @@ fn a_client_sees_each_fault_until_the_tool_is_killed() {
         let mut command = shop.cluster.balsa_command("fault", &shop.fault(fault));
         let mut tool = Background::start(command.args(["--for", "1m"]).stderr(Stdio::piped()));
         until(fault, true, is_seen);
-        let line =
-            BufReader::new(tool.0.stderr.as_mut().expect("piped")).lines().map_while(Result::ok).next().unwrap_or_default();
+        let line = BufReader::new(tool.0.stderr.as_mut().expect("piped"))
+            .lines()
+            .map_while(Result::ok)
+            .find(|line| !line.starts_with("warning:"))
+            .unwrap_or_default();
         eprintln!("{line}");
         assert!(line.contains("measured:"), "{line}");
         drop(tool);

@@ -2,3 +2,11 @@
 //! starts with a [`balsa_tests::chaos::Bench`].
 
 mod checks;
+mod disks;
+mod clock;
+mod faults;
+mod histories;
+#[allow(dead_code, reason = "the suite `software` uses the rest")]
+#[path = "../software/image.rs"]
+mod image;
+mod search;

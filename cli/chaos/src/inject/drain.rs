@@ -14,7 +14,7 @@ use balsa_rest::{Client, Server};
 use super::host::Hosts;
 use super::{Held, Proof};
 use crate::cluster::{Process, TIMEOUT};
-use crate::order::{Order, Sides};
+use crate::order::{Order, Reply, Sides};
 
 /// Inside an API server's container.
 const API_PORT: u16 = 6443;
@@ -72,7 +72,7 @@ impl Draining {
             }
             Ok(Drain::Fault.evict(api, &self.nodes, &mut self.evicted).await?)
         })?;
-        Ok(())
+        super::reply(&Reply::Victims(self.remaining.terminating.clone()))
     }
 }
 
@@ -84,6 +84,20 @@ impl Held for Draining {
             self.next = Instant::now() + INTERVAL;
         }
         Ok(())
+    }
+
+    fn is_in_place(&self) -> bool {
+        self.error.is_none()
+    }
+
+    fn shortfall(&self) -> Option<String> {
+        if !self.evicted.is_empty() {
+            return None;
+        }
+        Some(match self.remaining.refused.first() {
+            Some((pod, cause)) => format!("it evicted no pod; the eviction of {pod} was refused: {cause}"),
+            None => "it evicted no pod".to_owned(),
+        })
     }
 
     fn proof(&self) -> Result<Proof> {

@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use anyhow::{Result, bail};
-use balsa_process::failpoint::Failpoint;
+use balsa_process::failpoint::{Failpoint, LEASE};
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 
@@ -72,6 +72,9 @@ impl Drop for Switch {
 pub struct Switches {
     switches: Vec<Switch>,
     value: i64,
+    renewed: Instant,
+    /// For how long the switches were off, since they were renewed too late.
+    lapsed: Duration,
 }
 
 impl Switches {
@@ -86,7 +89,7 @@ impl Switches {
             failpoint.remove_files(&root_of(pid));
             switches.push(Switch { failpoint, target: target.clone(), pid, proof: None, reports: 0 });
         }
-        Ok(Self { switches, value: injector.order.amount })
+        Ok(Self { switches, value: injector.order.amount, renewed: Instant::now(), lapsed: Duration::ZERO })
     }
 }
 
@@ -95,7 +98,17 @@ impl Held for Switches {
         for switch in &mut self.switches {
             switch.renew(self.value);
         }
+        self.lapsed += self.renewed.elapsed().saturating_sub(LEASE);
+        self.renewed = Instant::now();
         Ok(())
+    }
+
+    fn shortfall(&self) -> Option<String> {
+        if !self.lapsed.is_zero() {
+            return Some(format!("it was off for {:.1} s, since the injector got no CPU time", self.lapsed.as_secs_f64()));
+        }
+        let silent = self.switches.iter().find(|switch| switch.proof.is_none())?;
+        Some(format!("{} reported no effect", silent.target.name))
     }
 
     fn proof(&self) -> Result<Proof> {

@@ -10,13 +10,15 @@ use balsa_checks::counted;
 use super::delay::{self, Line};
 use super::flows::{self, End, Flow, Placement};
 use super::host::{Host, Hosts};
-use super::{PROOF_TIMEOUT, process};
+use super::process;
 use crate::cluster::{Process, Role};
 use crate::fault::Kind;
 use crate::order::Order;
+use crate::traffic::Ports;
 use crate::unsupported::Unsupported;
 
 const TABLE_PREFIX: &str = "balsa_fault_";
+const RENEWAL: Duration = Duration::from_secs(flows::LEASE_SECONDS / 6);
 
 /// The table in one namespace.
 struct Filter {
@@ -24,9 +26,23 @@ struct Filter {
     table: String,
     flows: Vec<Flow>,
     line: Option<Line>,
+    armed: Instant,
 }
 
 impl Filter {
+    /// Keeps its rules from expiring.
+    fn renew(&mut self) -> Result<()> {
+        if self.armed.elapsed() < RENEWAL {
+            return Ok(());
+        }
+        self.armed = Instant::now();
+        let set = format!("{} armed", self.table.trim_start_matches("table "));
+        match self.host.run("nft", &[&format!("flush set {set}; add element {set} {}", flows::armed_elements())]) {
+            Err(error) if process::is_alive(self.host.pid) => Err(error),
+            _ => Ok(()),
+        }
+    }
+
     /// The packets that its rules have matched.
     fn hits(&self) -> u64 {
         let listed = self.host.run("nft", &[&format!("list {}", self.table)]).unwrap_or_default();
@@ -44,7 +60,7 @@ pub struct Filters {
     kind: Kind,
     amount: i64,
     table: String,
-    expiry: Instant,
+    ports: Option<Ports>,
     pub hosts: Hosts,
     filters: BTreeMap<String, Filter>,
     /// How often the rules had to follow a restart or a new pod.
@@ -53,9 +69,9 @@ pub struct Filters {
 
 impl Filters {
     pub fn new(order: &Order, kind: Kind) -> Self {
-        let (table, expiry) = (format!("table inet {TABLE_PREFIX}{}", order.id), order.duration.max(PROOF_TIMEOUT));
-        let expiry = Instant::now() + expiry + Duration::from_secs(5);
-        Self { kind, amount: order.amount, table, expiry, hosts: Hosts::default(), filters: BTreeMap::new(), changes: 0 }
+        let table = format!("table inet {TABLE_PREFIX}{}", order.id);
+        let ports = order.details.traffic().ports;
+        Self { kind, amount: order.amount, table, ports, hosts: Hosts::default(), filters: BTreeMap::new(), changes: 0 }
     }
 
     /// Those of the processes that have a network now.
@@ -88,19 +104,23 @@ impl Filters {
             }
         }
         self.changes += usize::from(has_added && !is_first);
-        Ok(())
+        self.filters.values_mut().try_for_each(Filter::renew)
     }
 
     fn install(&mut self, namespace: String, host: Arc<Host>, flows: Vec<Flow>) -> Result<()> {
         let table = &self.table;
-        let filter =
-            self.filters.entry(namespace).or_insert_with(|| Filter { host, table: table.clone(), flows: vec![], line: None });
+        let filter = self.filters.entry(namespace).or_insert_with(|| Filter {
+            host,
+            table: table.clone(),
+            flows: vec![],
+            line: None,
+            armed: Instant::now(),
+        });
         if self.kind == Kind::Delay && filter.line.is_none() {
             filter.line = Some(Line::open(filter.host.clone(), Duration::from_millis(self.amount.unsigned_abs()))?);
         }
         let slot = filter.line.as_ref().map(|line| line.slot).unwrap_or_default();
-        let seconds = self.expiry.saturating_duration_since(Instant::now()).as_secs() + 1;
-        let body = flows::table(self.kind, self.amount, slot, &flows, seconds);
+        let body = flows::table(self.kind, self.amount, slot, &flows, self.ports.as_ref());
         // One transaction replaces the old rules.
         let replaced = filter.host.run("nft", &[&format!("add {table}; delete {table}; {table} {{\n{body}}}")]);
         replaced.context(Unsupported("this kernel refuses the nftables rules".to_owned()))?;

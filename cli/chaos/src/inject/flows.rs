@@ -6,6 +6,12 @@
 use std::collections::BTreeMap;
 
 use crate::fault::Kind;
+use crate::traffic::{Address, Ports};
+
+/// The number of a probe that is sent during the fault. It is in bytes 8 to 15 of the datagram.
+pub const PROBE: u64 = u64::MAX;
+/// The rules stop matching this long after they were last armed.
+pub const LEASE_SECONDS: u64 = 60;
 
 /// A process or a pod that runs. Namespaces are named by their containers.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -89,6 +95,16 @@ pub fn place(kind: Kind, targets: &[End], peers: Option<&[End]>) -> Placement {
     placement
 }
 
+/// The rules for an address are in the pods themselves, where a packet has the address that the pod uses, also that of a Service.
+pub fn place_for_address(kind: Kind, targets: &[End], address: Address) -> Placement {
+    let peer = Some(vec![address.to_string()]);
+    let flows = |end: &End| {
+        let own = addresses([end]);
+        directions(kind, &own, &peer).into_iter().map(|(from, to)| Flow { from: from.clone(), to: to.clone() }).collect()
+    };
+    targets.iter().map(|end| (end.namespace.clone(), flows(end))).collect()
+}
+
 impl Flow {
     /// An nftables match for each address family that both sides have.
     fn matches(&self) -> impl Iterator<Item = String> {
@@ -127,21 +143,28 @@ impl Slot {
     }
 }
 
+/// The elements of a table's set `armed`.
+pub fn armed_elements() -> String {
+    format!("{{ ipv4 timeout {LEASE_SECONDS}s, ipv6 timeout {LEASE_SECONDS}s }}")
+}
+
 /// The body of a table. Its rules match through set elements with a timeout, so the kernel ends the fault even if the injector is
 /// killed.
-pub fn table(kind: Kind, percent: i64, slot: Slot, flows: &[Flow], seconds: u64) -> String {
+pub fn table(kind: Kind, percent: i64, slot: Slot, flows: &[Flow], ports: Option<&Ports>) -> String {
     let chain = |name: &str, hook: &str, rules: &str| format!("chain {name} {{ type {hook};\n{rules}}}\n");
     let armed = |rule: &str| format!("meta nfproto @armed {rule};\n");
-    let rules = |condition: &str, verdict: &str| {
-        flows
-            .iter()
-            .flat_map(Flow::matches)
-            .map(|flow| armed(&format!("{flow}{condition} counter {verdict}")))
-            .collect::<String>()
+    let by_port = match ports {
+        Some(ports) => ["dport", "sport"].map(|side| format!("meta l4proto {{ tcp, udp }} th {side} {{ {ports} }} ")).to_vec(),
+        None => vec![String::new()],
     };
-    // After the translation of Service addresses, which has priority -100.
-    let both = |output: &str, first: &str, rules: &str| {
-        chain("incoming", "filter hook prerouting priority -90", &format!("iifname lo accept; {first}{rules}"))
+    let matches = flows.iter().flat_map(Flow::matches);
+    let rules: String =
+        matches.flat_map(|flow| by_port.iter().map(move |port| armed(&format!("{flow}{port}goto hit")))).collect();
+    // After the translation of Service addresses, which has priority -100. The counter leaves the probes out.
+    let both = |output: &str, first: &str, action: &str| {
+        format!(
+            "chain tally {{ meta l4proto udp @th,128,64 {PROBE:#x} return; counter; }}\nchain hit {{ jump tally; {action}; }}\n"
+        ) + &chain("incoming", "filter hook prerouting priority -90", &format!("iifname lo accept; {first}{rules}"))
             + &chain("outgoing", &format!("{output} hook output priority -90"), &format!("oifname lo accept; {first}{rules}"))
     };
     let chains = match kind {
@@ -155,19 +178,17 @@ pub fn table(kind: Kind, percent: i64, slot: Slot, flows: &[Flow], seconds: u64)
         Kind::Delay => {
             let (passed, wanted) = (slot.passed(), slot.wanted());
             let first = format!("icmpv6 type != {{ echo-request, echo-reply }} accept; meta mark and {passed:#x} != 0 accept;\n");
-            both("route", &first, &rules("", &format!("meta mark set meta mark or {wanted:#x} accept")))
+            both("route", &first, &format!("meta mark set meta mark or {wanted:#x} accept"))
                 // Its addresses are translated already.
                 + &chain("delayed", "filter hook output priority -300", &format!("meta mark and {passed:#x} != 0 notrack;\n"))
         }
         Kind::Loss if percent < 100 => {
             let first = format!("meta mark and {:#x} != 0 accept;\n", Slot(0).passed());
-            both("filter", &first, &rules(&format!("meta random < {}", (percent << 32) / 100), "drop"))
+            both("filter", &first, &format!("meta random < {} drop", (percent << 32) / 100))
         }
-        _ => both("filter", "", &rules("", "drop")),
+        _ => both("filter", "", "drop"),
     };
-    format!(
-        "set armed {{ type nf_proto; flags timeout; elements = {{ ipv4 timeout {seconds}s, ipv6 timeout {seconds}s }}; }}\n{chains}"
-    )
+    format!("set armed {{ type nf_proto; flags timeout; elements = {}; }}\n{chains}", armed_elements())
 }
 
 #[cfg(test)]

@@ -3,8 +3,12 @@
 //! Every change to the machine is a value that undoes it when dropped.
 
 mod api;
+mod clock;
 mod delay;
+mod demand;
+mod disk;
 mod dns;
+mod down;
 mod drain;
 pub(crate) mod engine;
 mod failpoint;
@@ -32,9 +36,12 @@ use parking_lot::Mutex;
 
 use crate::fault::Kind;
 use crate::order::{Action, Details, Effect, Order, Reply, Sides};
+use crate::unsupported::Missing;
 
 /// How long a fault gets to show its effect, even if it is to be shorter. An idle cluster writes every two seconds.
 const PROOF_TIMEOUT: Duration = Duration::from_secs(12);
+/// How long it may take to put a fault on all its targets.
+const PLACING_TIMEOUT: Duration = Duration::from_secs(30);
 const TICK: Duration = Duration::from_millis(50);
 
 /// Flags of `inject`.
@@ -51,6 +58,16 @@ trait Held {
 
     /// What was measured since the start. An error if that contradicts the fault.
     fn proof(&self) -> Result<Proof>;
+
+    /// Whether [`Self::apply`] has put it on all targets. Its time counts from then. Until then its proof has to be pending.
+    fn is_in_place(&self) -> bool {
+        true
+    }
+
+    /// At its end: how it fell short of its order, although it was measured.
+    fn shortfall(&self) -> Option<String> {
+        None
+    }
 }
 
 enum Proof {
@@ -67,6 +84,14 @@ enum Proof {
 impl<A: Held, B: Held> Held for (A, B) {
     fn apply(&mut self, sides: &Sides) -> Result<()> {
         self.0.apply(sides).and_then(|()| self.1.apply(sides))
+    }
+
+    fn is_in_place(&self) -> bool {
+        self.0.is_in_place() && self.1.is_in_place()
+    }
+
+    fn shortfall(&self) -> Option<String> {
+        self.0.shortfall().or_else(|| self.1.shortfall())
     }
 
     fn proof(&self) -> Result<Proof> {
@@ -92,7 +117,12 @@ impl Injector {
     /// Whether the fault is still wanted: its tool is alive, and neither `fault heal` nor `docker stop` has ended it.
     fn is_wanted(&self) -> bool {
         if self.terminate.read_signal().is_ok_and(|signal| signal.is_some()) {
-            self.is_terminated.set(true);
+            let is_first = !self.is_terminated.replace(true);
+            let lasted = self.started.elapsed();
+            if is_first && lasted < self.order.duration {
+                let text = format!("it was healed after {:.1} s of {:?}", lasted.as_secs_f64(), self.order.duration);
+                reply(&Reply::Shortfall(text)).ok();
+            }
         }
         !self.is_terminated.get() && !self.input.is_finished()
     }
@@ -128,16 +158,26 @@ impl Injector {
     /// Keeps a fault in place until it is time to heal. Reports the first measurement, and the one over the whole time.
     fn hold(&mut self, mut fault: impl Held) -> Result<()> {
         self.start()?;
+        let mut is_in_place = false;
         let mut is_proven = false;
         loop {
             let sides = self.sides.lock().clone();
             fault.apply(&sides)?;
+            if !is_in_place && fault.is_in_place() {
+                is_in_place = true;
+                self.started = Instant::now();
+                reply(&Reply::InPlace)?;
+            }
+            let patience = if is_in_place { PROOF_TIMEOUT } else { PLACING_TIMEOUT };
             let goes_on = self.tick();
             match fault.proof()? {
                 Proof::Done(text) => return self.prove(text),
                 Proof::Measured(text) if !std::mem::replace(&mut is_proven, true) => self.prove(text)?,
-                Proof::Measured(text) if !goes_on => return reply(&Reply::Summary(text)),
-                Proof::Pending(_) if self.is_wanted() && self.started.elapsed() < PROOF_TIMEOUT => {}
+                Proof::Measured(text) if !goes_on => {
+                    reply(&Reply::Summary(text))?;
+                    return fault.shortfall().map_or(Ok(()), |text| reply(&Reply::Shortfall(text)));
+                }
+                Proof::Pending(_) if self.is_wanted() && self.started.elapsed() < patience => {}
                 Proof::Idle(_) | Proof::Measured(_) if goes_on => {}
                 Proof::Pending(reason) | Proof::Idle(reason) | Proof::Measured(reason) => bail!(reason),
             }
@@ -151,8 +191,16 @@ impl Injector {
             let mut processes = order.sides.targets.iter().filter(|target| !target.is_pod());
             processes.try_for_each(|target| process::await_pid(self, target).map(drop))?;
         }
+        if let Action::Fault(kind) = order.action {
+            require_pods(kind, &order.sides)?;
+        }
         match (order.action, &order.details) {
+            (Action::Fault(kind), _) if crate::disks::is_on_disk(kind, &order.sides.targets) => disk::run(self, kind),
             (Action::Fault(Kind::Pause), _) => self.hold(pause::Pause::default()),
+            (Action::Fault(Kind::Kill | Kind::KillAll), Details::Down) => {
+                self.start()?;
+                self.hold(down::Down::new(&order)?)
+            }
             (Action::Fault(Kind::NodeLost), _) => {
                 self.hold((network::Network::new(&order, Kind::NodeLost), pause::Pause::default()))
             }
@@ -163,6 +211,9 @@ impl Injector {
             (Action::Fault(kind), Details::Api(fault)) => self.hold(api::Api::new(&order, kind, fault, self.sides.clone())),
             (Action::Fault(Kind::DiskFull), _) => self.hold(failpoint::Switches::new(self, &DISK_FULL)?),
             (Action::Fault(Kind::SlowDisk), _) => self.hold(failpoint::Switches::new(self, &SLOW_DISK)?),
+            (Action::Fault(Kind::ClockSkew), Details::PodClocks { whole_pods }) => {
+                self.hold(clock::Skew::new(&order, *whole_pods)?)
+            }
             (Action::Fault(Kind::ClockSkew), _) => self.hold(failpoint::Switches::new(self, &CLOCK_SKEW)?),
             (Action::Plant, _) => self.hold(failpoint::Switches::new(self, &PLANTED_BUG)?),
             _ => self.start().and_then(|()| self.act()),
@@ -176,13 +227,18 @@ impl Injector {
             (Action::Fault(Kind::Kill | Kind::KillAll | Kind::HuntLeader), _) => self.prove(process::kill(&sides.targets)?),
             (Action::Fault(Kind::EngineRestart), _) => self.prove(engine::restart(folder)?),
             (Action::Probe, Details::Requests(requests)) => requests::send(self, requests),
+            (Action::Probe, Details::Survey(questions)) => requests::survey::run(sides, questions),
+            (Action::Probe, Details::Demand) => demand::report(self),
             (Action::Burn, Details::Stress(amounts)) => stress::burn(self, *amounts),
             (Action::Stop, Details::Commands(commands)) => {
                 commands.iter().for_each(|(container, pid)| process::kill_group(container, *pid));
                 self.prove(String::new())
             }
-            (Action::Wait, _) => {
-                while self.tick() {}
+            // The tool runs the commands of `exec`, and keeps its time.
+            (Action::Wait | Action::Fault(Kind::Exec), _) => {
+                while self.is_wanted() {
+                    std::thread::sleep(TICK);
+                }
                 Ok(())
             }
             (Action::List, _) => reply(&Reply::Folders(folders::of_pods(folder)?)),
@@ -191,12 +247,31 @@ impl Injector {
                 let pods = self.wait_for("the pods", || Some(self.sides.lock().clone()).filter(|update| update != sides))?;
                 let targets = [sides.targets.clone(), pods.targets].concat();
                 let resumed = targets.iter().filter(|target| pause::resume(target)).count();
+                let resumed = resumed + sides.targets.iter().filter(|target| down::release(target)).count();
                 let tables = targets.iter().map(filters::remove_all).sum::<Result<usize>>()?;
-                self.prove(format!("{resumed} stopped processes and {tables} packet filters were left"))
+                let clocks = match clock::heal(&targets)? {
+                    0 => String::new(),
+                    count => format!("; {} had a shifted clock", balsa_checks::counted(count, "process")),
+                };
+                let disks = disk::heal(&self.order, &targets)?;
+                self.prove(format!("{resumed} stopped processes and {tables} packet filters were left{clocks}{disks}"))
             }
             _ => bail!("the order is not of this version"),
         }
     }
+}
+
+/// A container may have exited since the tool chose it, and a new sandbox may have no address yet.
+fn require_pods(kind: Kind, sides: &Sides) -> Result<()> {
+    for pod in sides.targets.iter().filter(|target| target.is_pod() && !kind.is_api()) {
+        let runs = if kind.is_network() || kind == Kind::DnsError {
+            host::Hosts::default().of(&pod.network).is_some()
+        } else {
+            process::main_pid(&pod.container).is_some()
+        };
+        ensure!(runs, Missing(format!("{} does not keep running", pod.name)));
+    }
+    Ok(())
 }
 
 /// The verb `inject`.
@@ -212,8 +287,10 @@ pub fn inject(options: &Options) -> Result<()> {
         lines.filter_map(|line| serde_json::from_str(&line).ok()).for_each(|sides| *updated.lock() = sides);
     });
     let mut injector = Injector { input, is_terminated: false.into(), order, sides, terminate, started: Instant::now() };
-    if let Err(error) = injector.run() {
-        reply(&Reply::Effect(error.into()))?;
+    match injector.run() {
+        Err(error) if error.is::<Missing>() => reply(&Reply::Missed(format!("{error:#}")))?,
+        Err(error) => reply(&Reply::Effect(error.into()))?,
+        Ok(()) => {}
     }
     load_average().map_or(Ok(()), |load| reply(&Reply::Load(load)))?;
     reply(&Reply::Healed)

@@ -10,7 +10,8 @@ use super::flows::{self, End};
 use super::probes::{Pair, Probes};
 use super::{Held, Proof};
 use crate::fault::Kind;
-use crate::order::{Details, Order, Sides};
+use crate::order::{Order, Sides};
+use crate::traffic::Traffic;
 
 /// The most pairs that are measured in one direction.
 const MAX_PAIRS: usize = 32;
@@ -22,10 +23,10 @@ const LOSS_PROBES: u64 = 500;
 pub struct Network {
     kind: Kind,
     amount: i64,
-    is_with_everything: bool,
+    traffic: Traffic,
     filters: Filters,
     probes: Probes,
-    /// Where probes cannot measure: the packets that the rules have matched, and when they were counted.
+    /// Where probes are not enough: the other packets that the rules have matched, and when they were counted.
     hits: (u64, Instant),
 }
 
@@ -44,8 +45,11 @@ impl Network {
     pub fn new(order: &Order, kind: Kind) -> Self {
         let mut filters = Filters::new(order, kind);
         let pairs = pairs(kind, &filters.ends(&order.sides.targets), &filters.ends(&order.sides.peers));
-        let (probes, is_with_everything) = (Probes::new(&filters.hosts, &pairs), matches!(order.details, Details::Everything));
-        Self { kind, amount: order.amount, is_with_everything, filters, probes, hits: (0, Instant::now()) }
+        let traffic = order.details.traffic();
+        let port = traffic.ports.as_ref().and_then(|ports| ports.0.first()).map(|range| *range.start());
+        // Nothing is sent to a user's address.
+        let probes = Probes::new(&filters.hosts, if traffic.address.is_some() { &[] } else { &pairs }, port);
+        Self { kind, amount: order.amount, traffic, filters, probes, hits: (0, Instant::now()) }
     }
 
     fn by_probes(&self) -> Result<Option<String>> {
@@ -75,7 +79,10 @@ impl Network {
 impl Held for Network {
     fn apply(&mut self, sides: &Sides) -> Result<()> {
         let (targets, peers) = (self.filters.ends(&sides.targets), self.filters.ends(&sides.peers));
-        self.filters.apply(flows::place(self.kind, &targets, (!self.is_with_everything).then_some(&peers)))?;
+        self.filters.apply(match self.traffic.address {
+            Some(address) => flows::place_for_address(self.kind, &targets, address),
+            None => flows::place(self.kind, &targets, (!self.traffic.is_with_everything).then_some(&peers)),
+        })?;
         let count = match self.kind {
             Kind::Loss if self.probes.sent < LOSS_PROBES => BURST,
             _ if self.probes.sent == 0 => 2 * MAX_PAIRS,
@@ -83,14 +90,30 @@ impl Held for Network {
             _ => 1,
         };
         self.probes.send(&self.filters.hosts, pairs(self.kind, &targets, &peers), count);
-        if !self.probes.can_measure() && self.hits.1.elapsed() > Duration::from_secs(1) {
+        let counts = !self.probes.can_measure() || self.traffic.ports.is_some();
+        if counts && self.hits.1.elapsed() > Duration::from_secs(1) {
             self.hits = (self.hits.0.max(self.filters.hits()), Instant::now());
         }
         Ok(())
     }
 
+    /// The probes pass any port, also one that the application does not use.
+    fn shortfall(&self) -> Option<String> {
+        let ports = self.traffic.ports.as_ref().filter(|_| self.hits.0 == 0 && self.filters.hits() == 0)?;
+        Some(format!("no packet but its own probes used port {ports}: a container's port can differ from its Service's"))
+    }
+
     fn proof(&self) -> Result<Proof> {
+        if let Some(address) = self.traffic.address {
+            return Ok(match self.hits.0 {
+                0 => Proof::Idle(format!("no packet that it could hit went between the pods and {address}")),
+                hits => Proof::Measured(format!("its rules matched {}", counted(hits, "packet"))),
+            });
+        }
         Ok(match (self.by_probes()?, self.probes.can_measure(), self.hits.0) {
+            (Some(text), _, hits @ 1..) => {
+                Proof::Measured(self.filters.with_changes(format!("{text}; its rules matched {}", counted(hits, "other packet"))))
+            }
             (Some(text), ..) => Proof::Measured(self.filters.with_changes(text)),
             (None, true, _) => Proof::Pending("no probe arrived".to_owned()),
             (None, false, 0) => Proof::Idle("no packet went that way, and probes do not pass even without the fault".to_owned()),

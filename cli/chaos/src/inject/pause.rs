@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::fs;
 
-use anyhow::{Context as _, Result};
+use anyhow::{Context as _, Result, ensure};
 use balsa_checks::counted;
 use balsa_cluster::docker::cgroup::Freezer;
 use nix::sys::signal::{Signal, kill};
@@ -13,6 +13,7 @@ use super::process::{self, Pids};
 use super::{Held, Proof};
 use crate::cluster::Process;
 use crate::order::Sides;
+use crate::unsupported::Missing;
 
 /// The main process of a container, and the way to stop it.
 struct Brake {
@@ -57,8 +58,11 @@ pub struct Pause {
 impl Held for Pause {
     fn apply(&mut self, sides: &Sides) -> Result<()> {
         self.brakes.retain(|pid, _| process::is_alive(*pid));
+        ensure!(!sides.targets.is_empty() || self.stopped.is_some(), Missing("its pods do not keep running".to_owned()));
         for target in &sides.targets {
-            let pid = self.pids.of(&target.container).filter(|pid| !self.brakes.contains_key(pid));
+            let pid = self.pids.of(&target.container);
+            ensure!(pid.is_some() || self.stopped.is_some(), Missing(format!("{} does not keep running", target.name)));
+            let pid = pid.filter(|pid| !self.brakes.contains_key(pid));
             if let Some(brake) = pid.and_then(|pid| Brake::of(target, pid)) {
                 self.later += usize::from(self.stopped.is_some());
                 self.brakes.insert(brake.pid, brake);
@@ -71,7 +75,7 @@ impl Held for Pause {
                 brake.set(on).or_else(|error| if process::is_alive(brake.pid) { Err(error) } else { Ok(()) })?;
             }
         }
-        if self.stopped.is_none() && !self.brakes.is_empty() && self.brakes.values().all(Brake::is_on) {
+        if self.stopped.is_none() && self.brakes.len() >= sides.targets.len() && self.brakes.values().all(Brake::is_on) {
             let frozen: usize = self.brakes.values().flat_map(|brake| &brake.freezer).map(Freezer::processes).sum();
             self.stopped = Some(match frozen {
                 0 => format!("{} stopped", process::describe(&self.brakes.keys().copied().collect::<Vec<_>>())),
@@ -79,6 +83,10 @@ impl Held for Pause {
             });
         }
         Ok(())
+    }
+
+    fn is_in_place(&self) -> bool {
+        self.stopped.is_some()
     }
 
     fn proof(&self) -> Result<Proof> {

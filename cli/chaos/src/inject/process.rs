@@ -10,7 +10,7 @@ use nix::unistd::Pid;
 
 use super::{Injector, TICK};
 use crate::cluster::Process;
-use crate::unsupported::Unsupported;
+use crate::unsupported::Missing;
 
 /// The fields of `/proc/PID/stat` that are needed.
 pub struct Stat {
@@ -91,7 +91,7 @@ pub fn describe(pids: &[Pid]) -> String {
 pub fn kill(targets: &[Process]) -> Result<String> {
     let mut pids: Vec<Pid> = targets.iter().filter_map(|target| main_pid(&target.container)).collect();
     pids.retain(|pid| signal::kill(*pid, Signal::SIGKILL).is_ok());
-    ensure!(!pids.is_empty(), Unsupported("it had exited already".to_owned()));
+    ensure!(!pids.is_empty(), Missing("it had exited already".to_owned()));
     let deadline = Instant::now() + Duration::from_secs(30);
     while pids.iter().copied().any(is_alive) {
         ensure!(Instant::now() < deadline, "timed out waiting for the processes to exit");

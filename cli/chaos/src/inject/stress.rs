@@ -14,7 +14,7 @@ use nix::unistd::Pid;
 
 use super::host::on_own_thread;
 use super::process::{self, Pids};
-use super::{Held, Injector, PROOF_TIMEOUT, Proof};
+use super::{Held, Injector, PLACING_TIMEOUT, PROOF_TIMEOUT, Proof};
 use crate::cluster::Process;
 use crate::order::{Action, Order, Sides, Stress};
 
@@ -78,7 +78,7 @@ impl Stressed {
         let free = kib("/proc/meminfo", "MemAvailable:");
         let (wanted, free) = ((stress.bytes * order.sides.targets.len() as u64) >> 20, free.unwrap_or(u64::MAX) >> 10);
         ensure!(wanted <= free * 3 / 4, "it would take {wanted} MiB, and the machine has only {free} MiB free");
-        let order = Order { action: Action::Burn, duration: order.duration + PROOF_TIMEOUT, ..order.clone() };
+        let order = Order { action: Action::Burn, duration: order.duration + PLACING_TIMEOUT + PROOF_TIMEOUT, ..order.clone() };
         let (pids, burners) = Default::default();
         Ok(Self { order, stress, started: Instant::now(), pids, burners, ticks: 0, peak_bytes: 0, killed: 0 })
     }
@@ -122,6 +122,12 @@ impl Held for Stressed {
         Ok(())
     }
 
+    fn is_in_place(&self) -> bool {
+        let containers = self.order.sides.targets.len() as u64;
+        let uses_cpu = self.stress.millicores == 0 || self.ticks > 2 * containers;
+        (uses_cpu && self.peak_bytes >= self.stress.bytes * containers) || self.killed > 0
+    }
+
     fn proof(&self) -> Result<Proof> {
         let (Stress { millicores, bytes }, elapsed) = (self.stress, self.started.elapsed());
         let parts = [
@@ -131,11 +137,6 @@ impl Held for Stressed {
                 .then(|| format!("killed {}, by the memory limit or with its container", counted(self.killed, "time"))),
         ];
         let text = parts.into_iter().flatten().collect::<Vec<_>>().join(", ");
-        let has_worked = (millicores == 0 || self.ticks > 2) && self.peak_bytes >= bytes;
-        Ok(if elapsed >= SETTLE && (has_worked || self.killed > 0) {
-            Proof::Measured(text)
-        } else {
-            Proof::Pending(format!("only {text}"))
-        })
+        Ok(if elapsed >= SETTLE && self.is_in_place() { Proof::Measured(text) } else { Proof::Pending(format!("only {text}")) })
     }
 }

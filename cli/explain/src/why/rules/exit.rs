@@ -23,14 +23,16 @@ pub const SIGKILL: i64 = 137;
 fn killed_by_fault(container: &Container) -> Option<Finding> {
     let exit = container.exit().filter(|exit| exit.code == SIGKILL)?;
     let is_cause = |fault: &&balsa_proto::observer::Step| match fault.reason.as_str() {
-        "kill" => (fault.began_us - exit.finished_us).abs() < 3_000_000,
-        "kill-after-write" | "stress" | "pause" => {
+        "kill" | "power-loss" => {
+            (fault.began_us - 3_000_000..crate::timeline::end(fault) + 3_000_000).contains(&exit.finished_us)
+        }
+        "kill-after-write" | "stress" | "pause" | "exec" => {
             (fault.began_us..crate::timeline::end(fault) + 3_000_000).contains(&(exit.finished_us + 1_000_000))
         }
         _ => false,
     };
     let fault = control_plane::faults(container.cx, container.pod).find(is_cause)?;
-    let how = if fault.reason.starts_with("kill") { "by" } else { "during" };
+    let how = if fault.reason.starts_with("kill") || fault.reason == "power-loss" { "by" } else { "during" };
     Some(container.exited(&exit, problem!("{container} was killed {how} the injected fault \"{}\"", fault.message).external()))
 }
 

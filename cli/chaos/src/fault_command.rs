@@ -1,0 +1,142 @@
+//! The command line of `fault`.
+
+use std::time::Duration;
+
+use anyhow::{Context as _, Result, anyhow, bail, ensure};
+use clap::{Args, Subcommand};
+
+use crate::clock::Clock;
+use crate::cluster::{Cluster, Site};
+use crate::fault::{Fault, Kind};
+use crate::nemesis::{Injection, Nemesis};
+use crate::order::Effect;
+use crate::pods::{Name, Pick, Pods};
+use crate::run::EngineOptions;
+use crate::target::Target;
+use crate::terminal::{announce, warn_of_no_effect};
+use crate::values::Words;
+use crate::victims::Victims;
+use crate::{application, injectors, report, user_command, workload};
+
+/// How long `heal` waits for another command to run its `undo`.
+const UNDO_PATIENCE: Duration = Duration::from_secs(30);
+
+/// Flags of `fault`.
+#[derive(Args, Debug, Clone)]
+#[command(subcommand_negates_reqs = true)]
+pub struct FaultOptions {
+    #[command(subcommand)]
+    verb: Option<FaultVerb>,
+    #[command(flatten)]
+    fault: Option<Fault>,
+    /// The namespace of pods that are targets [default: default].
+    #[arg(long, short)]
+    namespace: Option<Name>,
+    /// How many of the target's pods, chosen at random: 1, 50% [default: all].
+    #[arg(long)]
+    pick: Option<Pick>,
+    /// The one container of each pod that gets the fault or runs --where [default: all; for stress, exec and --where the first].
+    #[arg(long, short)]
+    container: Option<Name>,
+    /// Only the target's pods in which this command, run with `sh -c`, exits with 0 when the fault starts.
+    #[arg(long = "where", value_name = "COMMAND")]
+    condition: Option<Words>,
+    #[command(flatten)]
+    engine: EngineOptions,
+}
+
+#[derive(Subcommand, Debug, Clone)]
+enum FaultVerb {
+    /// List the active faults with the time that is left.
+    List,
+    /// End all faults now, and remove the workload of a run that was killed or kept.
+    Heal,
+}
+
+impl FaultOptions {
+    /// The fault with the flags that a file has in other places; `None` for `list` and `heal`.
+    fn whole_fault(&self, ports: &[String]) -> Result<Option<Fault>> {
+        let has_pod_flags = self.pick.is_some() || self.container.is_some() || self.condition.is_some();
+        let Some(mut fault) = self.fault.clone().filter(|_| self.verb.is_none()) else {
+            let has_options = self.fault.is_some() || has_pod_flags || !ports.is_empty();
+            ensure!(!has_options, "`list` and `heal` are about all faults, and take no fault and none of its options");
+            return Ok(None);
+        };
+        if !ports.is_empty() {
+            fault.port = Some(ports.join(",").parse().map_err(|problem| anyhow!("--port: {problem}"))?);
+        }
+        match &mut fault.target {
+            Some(Target::Pods(pods)) => {
+                *pods = Pods {
+                    pick: self.pick,
+                    container: self.container.clone(),
+                    condition: self.condition.clone(),
+                    ..pods.clone()
+                };
+            }
+            _ if has_pod_flags => bail!("--pick, --container and --where need pods as the target, such as deployment/web"),
+            _ => {}
+        }
+        fault.validate().map_err(|invalid| anyhow!(invalid.message))?;
+        Ok(Some(fault))
+    }
+}
+
+async fn heal(cluster: &Cluster) -> Result<()> {
+    println!("{}", injectors::heal(cluster).await?);
+    let undone = user_command::undo_left(cluster, UNDO_PATIENCE).await;
+    if let Ok(count @ 1..) = undone {
+        println!("ran the `undo` of {}", balsa_checks::counted(count, "fault"));
+    }
+    if let Ok(_lock) = crate::session::lock(cluster) {
+        crate::clones::remove_left(cluster)?;
+        workload::remove(cluster).await.context("cannot look for the workload of an earlier run")?;
+    }
+    undone.map(drop)
+}
+
+async fn inject(cluster: &Cluster, fault: &Fault, options: &FaultOptions) -> Result<()> {
+    let namespace = options.namespace.as_ref().map_or("default", |name| &name.0);
+    Victims::check(cluster, namespace, fault).await.map_err(|invalid| anyhow!(invalid.message))?;
+    let clock = Clock::start();
+    let shared_engine = options.engine.shared_engine;
+    let nemesis =
+        Nemesis { cluster, clock, namespace, shared_engine, disturbed: &Default::default(), timetable: Default::default() };
+    // The other faults need no handler: their injectors heal when this process is gone.
+    let interrupt = if fault.kind == Kind::Exec { balsa_process::shutdown::on_signal()? } else { Default::default() };
+    let injections = tokio::select! {
+        injections = interrupt.run_until_cancelled(nemesis.inject(fault, rand::random::<u16>().into())) => injections,
+        never = report::countdown(cluster) => match never {},
+    };
+    application::stop_commands(cluster).await?;
+    let Some(injections) = injections else {
+        user_command::undo_left(cluster, Duration::ZERO).await?;
+        bail!("interrupted");
+    };
+    // There is no verdict here, so a fault that fell short, as after `fault heal`, is no error.
+    let has_failed = injections.iter().any(|injection| matches!(injection.effect, Effect::Failed(_)));
+    ensure!(!has_failed && injections.iter().any(Injection::is_measured), "{fault} did not take effect");
+    announce(clock, format_args!("{}", if fault.is_instant() { "done" } else { "healed" }));
+    Ok(())
+}
+
+/// The verb `fault`. `ports` are the values of `--port` that are meant for the fault.
+pub async fn fault(options: &FaultOptions, ports: &[String], site: Site) -> Result<()> {
+    let fault = options.whole_fault(ports)?;
+    if options.namespace.is_some() && !fault.as_ref().is_some_and(Fault::lacks_namespace) {
+        warn_of_no_effect("--namespace", "no target needs a namespace");
+    }
+    if options.engine.shared_engine && fault.as_ref().is_none_or(|fault| fault.kind != Kind::EngineRestart) {
+        warn_of_no_effect("--shared-engine", "it is for engine-restart");
+    }
+    let cluster = &Cluster::discover(site).await?;
+    match (&options.verb, &fault) {
+        (Some(FaultVerb::Heal), _) => heal(cluster).await?,
+        (_, Some(fault)) => inject(cluster, fault, options).await?,
+        _ => match report::active_faults(cluster).await?.as_slice() {
+            [] => println!("no fault is active; `{} fault --help` lists the kinds", cluster.site.program),
+            active => println!("{}", active.join("\n")),
+        },
+    }
+    Ok(())
+}
