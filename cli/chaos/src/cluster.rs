@@ -9,9 +9,11 @@ use anyhow::{Context as _, Result, ensure};
 pub use balsa_api::meta::collection;
 use balsa_cluster::connect::access::Access;
 pub use balsa_cluster::containers::summary::{POD_CLUSTER, is_running, is_sandbox, label};
+use balsa_cluster::definition::layout::Layout;
 use balsa_cluster::definition::owner::Container;
 pub use balsa_cluster::definition::owner::{PROJECT, SERVICE};
 use balsa_cluster::docker::endpoint::Endpoint;
+use balsa_cluster::docker::engine::Engine;
 use balsa_process::tls;
 use balsa_proto::etcd::etcdserverpb::maintenance_client::MaintenanceClient;
 use balsa_proto::etcd::etcdserverpb::{MoveLeaderRequest, StatusRequest, StatusResponse};
@@ -43,7 +45,20 @@ pub struct Site {
     /// What the user types for this program: `balsa` or `cargo balsa`.
     pub program: String,
     /// Set if it has several machines.
-    pub machines: Option<balsa_cluster::definition::layout::Layout>,
+    pub machines: Option<Layout>,
+}
+
+impl Site {
+    pub fn of(layout: &Layout) -> Result<Self> {
+        Ok(Self {
+            name: layout.cluster.clone(),
+            state: layout.state.clone(),
+            access: Access::open(layout)?,
+            endpoint: Engine::connect()?.endpoint,
+            program: balsa_cluster::command().to_owned(),
+            machines: layout.machine.as_ref().map(|_| layout.clone()),
+        })
+    }
 }
 
 /// Its processes share the machine's network, and the injectors run on one engine.

@@ -1,36 +1,34 @@
-//! The command lines of `chaos` and `fault`.
+//! The command line of `chaos`.
 
-use std::fs::File;
-use std::path::Path;
 use std::process::ExitCode;
+use std::time::Duration;
 
-use anyhow::{Context as _, Result, anyhow, bail, ensure};
+use anyhow::{Context as _, Result, ensure};
 use balsa_checks::Verdict;
-use balsa_cluster::support::files;
+use balsa_cluster::definition::layout::Layout;
+use balsa_cluster::state::select::Flags;
 use clap::{Args, Subcommand};
 use tokio::runtime::Runtime;
 
-use crate::application;
 use crate::application::discover::{self, Subject};
 use crate::application::harm::CONSENT;
-use crate::clock::Clock;
+use crate::clones::{self, Clones};
 use crate::cluster::{Cluster, Site};
 use crate::experiment::Experiment;
-use crate::fault::{Fault, Kind};
-use crate::nemesis::Nemesis;
-use crate::pods::{Name, Pick, Pods};
-use crate::recorded::RecordedRun;
-use crate::report::{self, Report};
-use crate::run::{self, EngineOptions, RunOptions};
+use crate::fault::Kind;
+use crate::history_file::{self, CheckOptions};
+use crate::pods::{By, Name, Pods};
+use crate::run::{self, RunOptions};
+use crate::search::{self, Search, replay};
+pub use crate::session::Explainer;
+use crate::session::{self, Done, Session};
 use crate::target::Target;
-use crate::terminal::{announce, progress};
-use crate::values::{Span, shell_word};
-use crate::victims::Victims;
-use crate::{injectors, schedule, workload};
+use crate::terminal::{progress, warn_of_no_effect};
+use crate::values::Span;
+use crate::{no_effect, report, schedule, workload};
 
 /// The exit code of UNKNOWN, and of a run that could not take place.
 pub const UNKNOWN: u8 = 2;
-const MIN_FREE_BYTES: u64 = 256 << 20;
 
 /// Flags of `chaos`.
 #[derive(Args, Debug, Clone)]
@@ -39,25 +37,40 @@ pub struct ChaosOptions {
     #[command(subcommand)]
     verb: Option<ChaosVerb>,
     /// Test your application: deployment/NAME, statefulset/NAME, daemonset/NAME or namespace/NAME [default: Balsa's control plane].
-    #[arg(value_name = "APPLICATION", conflicts_with_all = ["duration", "only", "target"])]
+    #[arg(value_name = "APPLICATION")]
     subject: Option<Subject>,
-    /// Print the application's experiment, and change nothing.
-    #[arg(long)]
+    /// Draw long faults that overlap, in rounds, until a check fails. With `run`, the file needs only checks.
+    #[arg(long, global = true)]
+    search: bool,
+    /// For --search: the application's longest timeout, which the faults outlast [default: 30s].
+    #[arg(long, global = true, value_name = "DURATION")]
+    outlast: Option<Span>,
+    /// After a failure, replay it with fewer faults on clones, and print the shortest experiment that failed.
+    #[arg(long, global = true)]
+    shrink: bool,
+    /// Run on a clone of the cluster, which is removed afterwards.
+    #[arg(long, global = true)]
+    clone: bool,
+    /// Allow --clone and --shrink although the clone writes to the same host paths or outside volumes. This can destroy their data.
+    #[arg(long, global = true)]
+    allow_shared_volumes: bool,
+    /// Print the application's experiment or the rounds of a search, and change nothing.
+    #[arg(long, global = true)]
     dry_run: bool,
     /// Also delete a pod that shares a writable volume with its replacement. This can destroy the volume's data.
-    #[arg(long)]
+    #[arg(long, global = true)]
     allow_two_writers: bool,
     /// The namespace of the application, or of an experiment's checks and targets [default: the experiment's, else default].
     #[arg(long, short, global = true, value_name = "NAME")]
     namespace: Option<Name>,
-    /// How long faults are injected [default: 60s].
-    #[arg(long = "for", value_name = "DURATION")]
+    /// How long faults are injected [default: 60s; with --search 10m].
+    #[arg(long = "for", global = true, value_name = "DURATION")]
     duration: Option<Span>,
     /// Only these kinds of fault [default: those for Balsa's processes, but engine-restart].
-    #[arg(long, value_name = "FAULT", value_delimiter = ',')]
+    #[arg(long, global = true, value_name = "FAULT", value_delimiter = ',')]
     only: Vec<Kind>,
     /// Only these targets: store:leader, node2, pod:NAMESPACE/POD, deployment/web, ….
-    #[arg(long, value_delimiter = ',')]
+    #[arg(long, global = true, value_delimiter = ',')]
     target: Vec<Target>,
     #[command(flatten)]
     run: RunOptions,
@@ -72,92 +85,98 @@ enum ChaosVerb {
     },
     /// List the ready-made experiments.
     List,
+    /// Check an operation history from a file. Needs no cluster.
+    Check(CheckOptions),
 }
 
-/// Flags of `fault`.
-#[derive(Args, Debug, Clone)]
-#[command(subcommand_negates_reqs = true)]
-pub struct FaultOptions {
-    #[command(subcommand)]
-    verb: Option<FaultVerb>,
-    #[command(flatten)]
-    fault: Option<Fault>,
-    /// The namespace of pods that are targets.
-    #[arg(long, short, default_value = "default")]
-    namespace: Name,
-    /// How many of the target's pods, chosen at random: 1, 50% [default: all].
-    #[arg(long)]
-    pick: Option<Pick>,
-    /// The one container of each pod to kill, pause or stress [default: all; for stress the first].
-    #[arg(long, short)]
-    container: Option<Name>,
-    #[command(flatten)]
-    engine: EngineOptions,
+impl ChaosOptions {
+    fn restricts_faults(&self) -> bool {
+        !self.only.is_empty() || !self.target.is_empty()
+    }
+
+    /// Refuses flags that would have no effect.
+    fn validate(&self) -> Result<()> {
+        let runs_files = matches!(self.verb, Some(ChaosVerb::Run { .. }));
+        let draws_faults = self.duration.is_some() || self.restricts_faults();
+        let needs_clones = self.clone || self.shrink;
+        if self.verb.is_some() && !runs_files {
+            ensure!(
+                !(self.search || needs_clones || draws_faults),
+                "--search, --shrink, --clone, --for, --only and --target apply only to a run"
+            );
+        }
+        if matches!(self.verb, Some(ChaosVerb::Check(_))) {
+            let RunOptions { seed, keep, lie, plant, engine, .. } = &self.run;
+            let is_for_run = seed.is_some() || *keep || lie.is_some() || plant.is_some() || engine.shared_engine;
+            let is_for_cluster = self.subject.is_some() || self.namespace.is_some();
+            ensure!(!is_for_run && !is_for_cluster, "`check` takes only a file, --model, --isolation and --report");
+        }
+        ensure!(self.subject.is_none() || !runs_files, "name either an application or `run`");
+        ensure!(needs_clones || !self.allow_shared_volumes, "--allow-shared-volumes needs --clone or --shrink");
+        ensure!(!(self.clone && self.shrink && self.run.keep), "--keep cannot keep a clone that --shrink replaces");
+        if self.search {
+            return Ok(());
+        }
+        ensure!(self.outlast.is_none(), "--outlast needs --search");
+        let needs_subject = self.dry_run || self.allow_two_writers;
+        ensure!(
+            self.subject.is_some() || !needs_subject,
+            "--dry-run and {CONSENT} need an application, such as deployment/web, or --search"
+        );
+        ensure!(
+            !draws_faults || (self.subject.is_none() && !runs_files),
+            "--for, --only and --target do not apply to `run` or an application without --search: an experiment has its own faults"
+        );
+        Ok(())
+    }
+
+    /// Warns of the flags that are accepted and have nothing to act on. `list` has no experiments.
+    fn warn(&self, experiments: &[Experiment]) {
+        let mut unused = if experiments.is_empty() || self.dry_run {
+            no_effect::without_run(&self.run, self.search)
+        } else {
+            no_effect::in_run(&self.run, experiments, self.clone)
+        };
+        match experiments {
+            [] => {
+                unused.extend(self.namespace.iter().map(|_| ("--namespace".to_owned(), "nothing is run")));
+                unused.extend(self.subject.iter().map(|_| ("the application".to_owned(), "nothing is run")));
+            }
+            [random] if !self.search => unused.extend(no_effect::not_drawn(&self.only, &self.target, &random.faults)),
+            _ => {}
+        }
+        for (option, reason) in unused {
+            warn_of_no_effect(&option, reason);
+        }
+    }
+
+    fn for_search(&self, seed: u64) -> search::Options<'_> {
+        let targets = match &self.subject {
+            Some(Subject::Workload(owner)) if self.target.is_empty() => vec![Target::Pods(Pods::all(By::Owner(owner.clone())))],
+            _ => self.target.clone(),
+        };
+        search::Options {
+            seed,
+            duration: self.duration,
+            outlast: self.outlast,
+            only: &self.only,
+            targets,
+            runs_own_faults: !self.restricts_faults(),
+            allows_two_writers: self.allow_two_writers,
+        }
+    }
 }
 
-#[derive(Subcommand, Debug, Clone)]
-enum FaultVerb {
-    /// List the active faults with the time that is left.
-    List,
-    /// End all faults now, and remove the workload of a run that was killed or kept.
-    Heal,
-}
-
-/// Writes the story of a pod (`namespace/name`) as a page.
-type StoryWriter<'a> = &'a dyn Fn(&Site, &str, &Path) -> Result<()>;
-/// A line for each problem that `balsa why` finds in these namespaces.
-type Diagnosis<'a> = &'a dyn Fn(&Site, &[String]) -> Result<Vec<String>>;
-
-/// What a report takes from `story` and `why`.
-pub struct Explainer<'a> {
-    pub story: StoryWriter<'a>,
-    pub problems: Diagnosis<'a>,
-}
-
-/// Held for as long as experiments run.
-fn lock(cluster: &Cluster) -> Result<File> {
-    let path = cluster.folder().join("lock");
-    let file = files::create_folder(&cluster.folder()).and_then(|()| File::create(&path));
-    let file = file.with_context(|| format!("cannot create {}", path.display()))?;
-    files::own_like_folder(&path);
-    ensure!(file.try_lock().is_ok(), "another chaos run is using cluster {:?}: wait for its end", cluster.site.name);
-    Ok(file)
-}
-
-fn check_room(folder: &Path) -> Result<()> {
-    files::create_folder(folder).with_context(|| format!("cannot create {}", folder.display()))?;
-    let disk = nix::sys::statvfs::statvfs(folder)?;
-    let free = disk.blocks_available() * disk.fragment_size();
-    ensure!(
-        free >= MIN_FREE_BYTES,
-        "{} has {} MiB free, and a run needs {} MiB",
-        folder.display(),
-        free >> 20,
-        MIN_FREE_BYTES >> 20
-    );
-    Ok(())
-}
-
-/// The command as it was typed, with the seed.
-fn repeat_command(program: &str, options: &RunOptions, seed: u64) -> String {
-    let words = std::env::args_os().skip(1).map(|word| shell_word(&word.to_string_lossy()));
-    let words = words.chain(options.seed.is_none().then(|| format!("--seed {seed}")));
-    format!("{program} {}", words.collect::<Vec<_>>().join(" "))
-}
-
-/// The verb `chaos`. `site` is called once the input is known to be valid.
-pub fn chaos(
-    options: &ChaosOptions,
-    runtime: &Runtime,
-    site: impl FnOnce() -> Result<Site>,
-    explainer: &Explainer<'_>,
-) -> Result<ExitCode> {
+/// The verb `chaos`. The cluster is looked up once the input is known to be valid.
+pub fn chaos(options: &ChaosOptions, runtime: &Runtime, flags: &Flags, explainer: &Explainer<'_>) -> Result<ExitCode> {
     let seed = options.run.seed.unwrap_or_else(|| rand::random_range(1..1_000_000));
-    let needs_subject = options.dry_run || options.allow_two_writers;
-    ensure!(options.subject.is_some() || !needs_subject, "--dry-run and {CONSENT} need an application, such as deployment/web");
+    options.validate()?;
     let mut experiments = match &options.verb {
         Some(ChaosVerb::List) => {
-            for Experiment { name, description, duration, .. } in Experiment::load("all")? {
+            options.warn(&[]);
+            for Experiment { name, description, duration, .. } in
+                [Experiment::load("all")?, Experiment::load(crate::experiment::POWER_LOSS)?].concat()
+            {
                 println!(
                     "{name:<23}{:>3} s  {}",
                     duration.0.as_secs(),
@@ -166,143 +185,157 @@ pub fn chaos(
             }
             return Ok(ExitCode::SUCCESS);
         }
+        Some(ChaosVerb::Check(check)) => return history_file::check(check, options.run.report.as_deref()).map(exit_code),
         Some(ChaosVerb::Run { experiments }) => {
-            let draws_faults = options.duration.is_some() || !options.only.is_empty() || !options.target.is_empty();
-            ensure!(!draws_faults, "--for, --only and --target do not apply to `run`: an experiment has its own faults");
-            experiments.iter().map(|name| Experiment::load(name)).collect::<Result<Vec<_>>>()?.concat()
+            let parse = if options.search { Experiment::parse_for_search } else { Experiment::parse };
+            experiments.iter().map(|name| Experiment::load_with(name, parse)).collect::<Result<Vec<_>>>()?.concat()
         }
         None if options.subject.is_some() => Vec::new(),
+        None if options.search => vec![Experiment::default()],
         None => {
-            let duration = options.duration.unwrap_or(Span(std::time::Duration::from_secs(60)));
+            let duration = options.duration.unwrap_or(Span(Duration::from_secs(60)));
             let faults = schedule::draw(seed, duration.0, &options.only, &options.target)?;
             vec![Experiment { name: "random".to_owned(), duration, faults, is_in_turn: true, ..Experiment::default() }]
         }
     };
-    let cluster = runtime.block_on(Cluster::discover(site()?))?;
+    ensure!(!options.search || experiments.len() <= 1, "--search takes one experiment");
+    let layout = &flags.find()?;
+    let cluster = &runtime.block_on(Cluster::discover(Site::of(layout)?))?;
     ensure!(cluster.site.machines.is_none(), "{}", crate::cluster::ON_MACHINES);
     for experiment in experiments.iter_mut().filter(|_| options.namespace.is_some()) {
         experiment.namespace.clone_from(&options.namespace);
     }
     if let Some(subject) = &options.subject {
-        ensure!(experiments.is_empty(), "name either an application or `run`");
         let namespace = options.namespace.as_ref();
-        let experiment = runtime.block_on(discover::experiment(&cluster, subject, namespace, options.allow_two_writers))?;
-        println!(
-            "# Save this as a file, edit it, and run it with `{} chaos run FILE`.\n{}",
-            cluster.site.program, experiment.source
-        );
-        if options.dry_run {
-            return Ok(ExitCode::SUCCESS);
+        let experiment = runtime.block_on(discover::experiment(cluster, subject, namespace, options.allow_two_writers))?;
+        if !options.search {
+            let program = &cluster.site.program;
+            println!("# Save this as a file, edit it, and run it with `{program} chaos run FILE`.\n{}", experiment.source);
         }
         experiments.push(experiment);
     }
-    Ok(ExitCode::from(match run_all(runtime, &cluster, &experiments, &options.run, seed, explainer)? {
+    let mut search = None;
+    if options.search {
+        let planned = runtime.block_on(Search::plan(cluster, layout, experiments.remove(0), &options.for_search(seed)))?;
+        experiments.push(planned.experiment(0, &[])?);
+        search = Some(planned);
+    }
+    options.warn(&experiments);
+    if options.dry_run {
+        search.iter().try_for_each(Search::print)?;
+        return Ok(ExitCode::SUCCESS);
+    }
+    let job = Job { options, cluster, layout, experiments, search, seed };
+    job.run(runtime, explainer).map(exit_code)
+}
+
+fn exit_code(verdict: Verdict) -> ExitCode {
+    ExitCode::from(match verdict {
         Verdict::Pass => 0,
         Verdict::Fail => 1,
         Verdict::Unknown => UNKNOWN,
-    }))
+    })
 }
 
-fn run_all(
-    runtime: &Runtime,
-    cluster: &Cluster,
-    experiments: &[Experiment],
-    options: &RunOptions,
+/// What a command is about to run.
+struct Job<'a> {
+    options: &'a ChaosOptions,
+    /// The user's own.
+    cluster: &'a Cluster,
+    layout: &'a Layout,
+    /// Of a search, only the first round.
+    experiments: Vec<Experiment>,
+    search: Option<Search>,
     seed: u64,
-    explainer: &Explainer<'_>,
-) -> Result<Verdict> {
-    let _lock = lock(cluster)?;
-    check_room(&cluster.folder())?;
-    runtime.block_on(run::check_health(cluster))?;
-    for (index, experiment) in experiments.iter().enumerate() {
-        let name = &experiment.name;
-        ensure!(experiments[..index].iter().all(|earlier| earlier.name != *name), "two experiments have the name {name:?}");
-        runtime.block_on(run::check_fit(cluster, experiment)).with_context(|| format!("cannot run {name}"))?;
+}
+
+impl Job<'_> {
+    fn needs_clones(&self) -> bool {
+        self.options.clone || self.options.shrink
     }
-    let folder =
-        options.report.clone().unwrap_or_else(|| cluster.folder().join(jiff::Zoned::now().strftime("%Y%m%d-%H%M%S").to_string()));
-    check_room(&folder)?;
-    let interrupt = runtime.block_on(async { balsa_process::shutdown::on_signal() })?;
-    let mut reports = Vec::new();
-    for experiment in experiments {
-        let recorded = runtime.block_on(RecordedRun::begin(cluster, experiment));
-        let result = runtime.block_on(interrupt.run_until_cancelled(async {
-            run::check_health(cluster).await?;
-            workload::remove(cluster).await?;
-            run::run(cluster, experiment, options, seed).await
-        }));
-        if let Err(error) = runtime.block_on(application::stop_commands(cluster)) {
-            progress(format_args!("commands of the checks may still run in their pods: {error:#}"));
+
+    /// Refuses what cannot work. Changes nothing.
+    async fn check(&self) -> Result<()> {
+        let Self { options, cluster, experiments, .. } = self;
+        run::check_health(cluster).await?;
+        for (index, experiment) in experiments.iter().enumerate() {
+            let name = &experiment.name;
+            ensure!(experiments[..index].iter().all(|earlier| earlier.name != *name), "two experiments have the name {name:?}");
+            let restarts_engine = experiment.faults.iter().any(|fault| fault.kind == Kind::EngineRestart);
+            ensure!(!(restarts_engine && self.needs_clones()), "cannot run {name} on a clone: engine-restart hits every cluster");
+            run::check_fit(cluster, experiment).await.with_context(|| format!("cannot run {name}"))?;
+            if options.shrink {
+                replay::check(experiment)?;
+            }
         }
-        let mut report = match result.unwrap_or_else(|| Err(anyhow!("interrupted"))) {
-            Ok(report) => Report { command: repeat_command(&cluster.site.program, options, seed), ..report },
-            Err(error) => Report::not_run(experiment, &error),
+        if self.needs_clones() && !options.allow_shared_volumes {
+            clones::check_volumes(cluster).await?;
+        }
+        Ok(())
+    }
+
+    fn run(&self, runtime: &Runtime, explainer: &Explainer<'_>) -> Result<Verdict> {
+        let Self { options, cluster, .. } = self;
+        let _lock = session::lock(cluster)?;
+        clones::remove_left(cluster)?;
+        runtime.block_on(self.check())?;
+        let verdict = self.run_and_shrink(&Session::open(runtime, cluster, &options.run, self.seed, explainer)?);
+        let heal = self.layout.hint("fault heal");
+        if options.clone && options.run.keep {
+            progress(format_args!("the clone stays until the next run or `{heal}`"));
+        } else if let Err(error) = clones::remove(cluster) {
+            progress(format_args!("cannot remove the clone ({error:#}); `{heal}` does it later"));
+        }
+        verdict
+    }
+
+    fn run_and_shrink(&self, session: &Session<'_>) -> Result<Verdict> {
+        let clones = if self.needs_clones() { Some(Clones::save(self.cluster, self.layout)?) } else { None };
+        let all = match &clones {
+            Some(clones) if self.options.clone => self.run_on(session, &clones.fresh(session.runtime)?)?,
+            _ => self.run_on(session, self.cluster)?,
         };
-        if report.verdict != Verdict::Pass && !report.namespaces.is_empty() {
-            let unknown = |error| vec![format!("not checked: {error:#}")];
-            report.problems = (explainer.problems)(&cluster.site, &report.namespaces).unwrap_or_else(unknown);
-        }
-        let page = report
-            .save(&folder.join(&experiment.name), &experiment.source, |pod, page| (explainer.story)(&cluster.site, pod, page))?;
-        runtime.block_on(recorded.end(cluster, report.verdict, &page));
-        println!("\n{}report: {}\n", report::text::render(&report), page.display());
-        reports.push(Report { record: Default::default(), ..report });
-        if interrupt.is_cancelled() {
-            break;
-        }
-    }
-    if !options.keep
-        && let Err(error) = runtime.block_on(workload::remove(cluster))
-    {
-        progress(format_args!("cannot remove the workload ({error:#}); `{} fault heal` does it later", cluster.site.program));
-    }
-    report::write(&folder.join("junit.xml"), &report::junit::render(&reports))?;
-    if reports.len() > 1 {
-        print!("{}", report::text::summary(&reports));
-    }
-    Ok(reports.iter().map(|report| report.verdict).max().unwrap_or(Verdict::Unknown))
-}
-
-impl FaultOptions {
-    fn with_pod_flags(&self, fault: &Fault) -> Result<Fault> {
-        let (pick, container) = (self.pick, self.container.clone());
-        match fault.target.clone() {
-            Some(Target::Pods(pods)) => {
-                Ok(Fault { target: Some(Target::Pods(Pods { pick, container, ..pods })), ..fault.clone() })
-            }
-            _ if pick.is_none() && container.is_none() => Ok(fault.clone()),
-            _ => bail!("--pick and --container need pods as the target, such as deployment/web"),
-        }
-    }
-}
-
-/// The verb `fault`. Ctrl-C needs no handler: the injector heals when this process is gone.
-pub async fn fault(options: &FaultOptions, site: Site) -> Result<()> {
-    let cluster = &Cluster::discover(site).await?;
-    match (&options.verb, &options.fault) {
-        (Some(FaultVerb::Heal), _) => {
-            println!("{}", injectors::heal(cluster).await?);
-            if let Ok(_lock) = lock(cluster) {
-                workload::remove(cluster).await.context("cannot look for the workload of an earlier run")?;
+        if let Some(clones) = clones.filter(|_| self.options.shrink) {
+            let groups = self.search.as_ref().map_or(&[][..], |search| &search.groups);
+            for failed in all.iter().filter(|done| done.report.verdict == Verdict::Fail) {
+                // The verdict stays FAIL.
+                if let Err(error) = replay::shrink(session, &clones, groups, failed) {
+                    progress(format_args!("cannot shrink {}: {error:#}", failed.experiment.name));
+                }
             }
         }
-        (None, Some(fault)) => {
-            let (fault, namespace) = (&options.with_pod_flags(fault)?, &options.namespace.0);
-            fault.validate().map_err(|invalid| anyhow!(invalid.message))?;
-            Victims::check(cluster, namespace, fault).await.map_err(|invalid| anyhow!(invalid.message))?;
-            let (clock, shared_engine) = (Clock::start(), options.engine.shared_engine);
-            let nemesis = Nemesis { cluster, clock, namespace, shared_engine, disturbed: &Default::default() };
-            let injections = tokio::select! {
-                injections = nemesis.inject(fault, rand::random::<u16>().into()) => injections,
-                never = report::countdown(cluster) => match never {},
-            };
-            ensure!(report::faults_worked(&injections).problem.is_none(), "{fault} did not take effect");
-            announce(clock, format_args!("{}", if fault.kind.is_instant() { "done" } else { "healed" }));
-        }
-        _ => match report::active_faults(cluster).await?.as_slice() {
-            [] => println!("no fault is active; `{} fault --help` lists the kinds", cluster.site.program),
-            active => println!("{}", active.join("\n")),
-        },
+        Ok(all.iter().map(|done| done.report.verdict).max().unwrap_or(Verdict::Unknown))
     }
-    Ok(())
+
+    fn run_on(&self, session: &Session<'_>, cluster: &Cluster) -> Result<Vec<Done>> {
+        let all = match &self.search {
+            Some(search) => search.run(session, cluster)?,
+            None => self.run_experiments(session, cluster)?,
+        };
+        if !self.options.run.keep
+            && let Err(error) = session.runtime.block_on(workload::remove(cluster))
+        {
+            progress(format_args!("cannot remove the workload ({error:#}); `{} fault heal` does it later", cluster.site.program));
+        }
+        report::write(&session.folder.join("junit.xml"), &report::junit::render(all.iter().map(|done| &done.report)))?;
+        Ok(all)
+    }
+
+    fn run_experiments(&self, session: &Session<'_>, cluster: &Cluster) -> Result<Vec<Done>> {
+        let mut all = Vec::new();
+        for experiment in &self.experiments {
+            let done = session.run(cluster, experiment.clone(), self.seed)?;
+            println!("{}", done.text);
+            // If it has passed, the next one is reported as interrupted, so that the verdict is not PASS.
+            let is_last = session.is_interrupted() && done.report.verdict != Verdict::Pass;
+            all.push(done);
+            if is_last {
+                break;
+            }
+        }
+        if all.len() > 1 {
+            print!("{}", report::text::summary(&Vec::from_iter(all.iter().map(|done| &done.report))));
+        }
+        Ok(all)
+    }
 }

@@ -25,7 +25,6 @@ use crate::injectors::{self, Injector};
 use crate::nemesis::{Disturbed, Injection, Nemesis};
 use crate::order::{Action, Effect, Order};
 use crate::report::{self, Evidence, Report};
-use crate::target::Target;
 use crate::terminal::{announce, progress};
 use crate::values::{MAX_DURATION, micros, word};
 use crate::victims::Victims;

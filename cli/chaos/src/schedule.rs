@@ -108,6 +108,46 @@ mod tests {
         }
     }
 
+    /// The faults, with their lengths in seconds, that the released version draws.
+    #[test]
+    fn seeds_keep_their_schedules() {
+        let released = [
+            (
+                1,
+                "",
+                "partition-one-way apiserver:random 5, clock-skew controllers:leader 3, slow-disk store:random 4, kill-all 0, \
+                 loss store:leader 5, kill store:random 0, partition store:random 3, disk-full store:leader 4",
+            ),
+            (
+                7,
+                "",
+                "partition-one-way apiserver:random 5, delay store:random 5, partition apiserver:random 5, clock-skew \
+                 store:random 5, kill store:leader 0, disk-full store:random 3, pause apiserver:random 3, node-lost \
+                 node:random 3",
+            ),
+            (
+                3,
+                "pod:a",
+                "kill pod:a 0, pause pod:a 3, delay pod:a 4, loss pod:a 3, partition pod:a 3, partition-one-way pod:a 4, kill \
+                 pod:a 0, pause pod:a 5",
+            ),
+            (
+                4,
+                "pod:a store:leader",
+                "clock-skew store:leader 3, partition-one-way pod:a 5, slow-disk store:leader 5, pause pod:a 3, disk-full \
+                 store:leader 5, delay store:leader 5, kill pod:a 0, hunt-leader store:leader 5",
+            ),
+        ];
+        for (seed, targets, expected) in released {
+            let targets = Vec::from_iter(targets.split_whitespace().map(|target| target.parse().unwrap()));
+            let faults = draw(seed, Duration::from_secs(60), &[], &targets).unwrap();
+            assert_eq!(
+                Vec::from_iter(faults.iter().map(|fault| format!("{fault} {}", fault.span().as_secs()))).join(", "),
+                expected
+            );
+        }
+    }
+
     #[test]
     fn only_named_targets_are_hit() {
         let (minute, node) = (Duration::from_secs(60), [Target::Named("node2".into())]);

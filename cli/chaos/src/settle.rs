@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use anyhow::{Result, ensure};
+use anyhow::Result;
 use balsa_api::pod::{is_ready, is_terminal};
 use balsa_checks::record::{End, Micros, PODS, Record};
 use balsa_rest::Request;
@@ -15,11 +15,11 @@ use k8s_openapi::api::core::v1::{Node, Pod};
 use k8s_openapi::api::policy::v1::PodDisruptionBudget;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 
-use crate::cluster::{Cluster, Role, TIMEOUT, collection, is_running};
+use crate::cluster::{Cluster, Role, TIMEOUT, is_running};
 use crate::target::leader_lease;
 use crate::values::micros;
 use crate::workload::pods::{CALLER, DB, UNREADY, WEB, app, is_complete};
-use crate::workload::{self, Workload};
+use crate::workload::{self, Workload, extended};
 
 /// How many of the last calls of the Service must have reached a ready pod.
 const CALLS: usize = 6;
@@ -148,13 +148,6 @@ fn lagging_watchers(record: &Record, pods: &[Pod], healthy: i64) -> Vec<String> 
     lagging.filter(|_| record.history.len() < workload::MAX_OPERATIONS).collect()
 }
 
-async fn log(workload: &Workload<'_>, pod: &str) -> Result<String> {
-    let request = Request::get(collection("v1", workload.namespace, &format!("pods/{pod}/log")));
-    let answer = workload.cluster.api.clone().with_limit(TIMEOUT).send(request).await?;
-    ensure!(answer.code == 200, "cannot read the log of pod {pod}: {}", answer.text());
-    Ok(answer.text().into_owned())
-}
-
 /// One look at what has to converge. `healthy` keeps the revision at which the processes were first found healthy.
 async fn look(workload: &Workload<'_>, since: Timestamp, healthy: &mut Option<i64>) -> Result<(Health, Vec<Pod>)> {
     let Workload { cluster, namespace, .. } = workload;
@@ -163,7 +156,10 @@ async fn look(workload: &Workload<'_>, since: Timestamp, healthy: &mut Option<i6
         return Ok((found, Vec::new()));
     }
     let healthy = *healthy.get_or_insert(workload::revision(&cluster.stores[0].1).await?);
-    let (pods, problems) = pod_problems(cluster, namespace).await?;
+    let (pods, mut problems) = pod_problems(cluster, namespace).await?;
+    if workload.settings.extended && problems.is_empty() {
+        problems = extended::problems(workload, since).await?;
+    }
     let problems = [problems, lagging_watchers(&workload.record.lock(), &pods, healthy)].concat();
     Ok((Health { problems, ..found }, pods))
 }
@@ -177,11 +173,14 @@ async fn final_reads(workload: &Workload<'_>, pods: &[Pod]) -> Result<End> {
     let names =
         |wanted| pods.iter().filter(move |pod| app(pod) == wanted && is_ready(pod)).map(|pod| name(&pod.metadata).to_owned());
     end.ready_backends = names(WEB).collect();
-    let calls = log(workload, CALLER).await?;
+    let calls = workload.log(CALLER).await?;
     let answers = calls.lines().rev().take(CALLS).chain(calls.lines().find(|answer| *answer == UNREADY));
     end.service_answers = answers.map(str::to_owned).collect();
     for pod in names(DB) {
-        end.logs.insert(format!("{namespace}/{pod}"), log(workload, &pod).await?);
+        end.logs.insert(format!("{namespace}/{pod}"), workload.log(&pod).await?);
+    }
+    if workload.settings.extended {
+        extended::final_reads(workload).await?;
     }
     end.leftovers = crate::leftovers::find(workload, pods).await?;
     Ok(end)

@@ -41,6 +41,7 @@ pub struct Record {
     pub restarts: Option<Restarts>,
     pub member: Option<AbsentMember>,
     pub api_writes: Option<Vec<ApiWrite>>,
+    pub extended: Option<Extended>,
 }
 
 impl Record {
@@ -163,6 +164,27 @@ pub struct End {
     pub ready_backends: Vec<String>,
     /// The pod that answered each call of the Service after the cluster had settled, or the error.
     pub service_answers: Vec<String>,
+}
+
+/// The name of the workload's CronJob.
+pub const CRON: &str = "cron";
+
+/// What was seen of the workload's claims and its DaemonSet.
+#[derive(Debug, Clone, Default)]
+pub struct Extended {
+    /// In the order of time.
+    pub readings: Vec<VolumeReading>,
+    /// For each node without a taint: the DaemonSet's containers that ran once the cluster had settled.
+    pub daemons: BTreeMap<String, usize>,
+}
+
+/// What a pod of a StatefulSet found in its claim.
+#[derive(Debug, Clone)]
+pub struct VolumeReading {
+    pub at: Micros,
+    pub pod: String,
+    /// `POD:TOKEN` for each container that has started on the claim.
+    pub marks: Vec<String>,
 }
 
 /// A store reported itself as the leader of a Raft term.

@@ -1,6 +1,7 @@
 //! Experiments: the YAML format, its validation, and the ready-made ones.
 
 pub mod check;
+pub mod history;
 
 use std::collections::BTreeSet;
 use std::io::Read as _;
@@ -10,6 +11,7 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result, bail, ensure};
 use balsa_checks::PROMISES;
+use serde::de::IgnoredAny;
 use serde::{Deserialize, Deserializer, Serialize};
 
 use crate::fault::{Fault, Kind};
@@ -21,13 +23,19 @@ use check::Check;
 const MAX_BYTES: usize = 64 << 10;
 const MAX_FAULTS: usize = 300;
 pub const MAX_CHECKS: usize = 20;
+/// The least time for `workload.extended`: its CronJob must be due once.
+pub const EXTENDED_SECONDS: u64 = 60;
 const MAX_LOAD_KIB: u64 = 64 << 10;
 
 macro_rules! built_in {
     ($($name:literal),* $(,)?) => { [$(($name, include_str!(concat!("../../experiments/", $name, ".yaml")))),*] };
 }
 
-const BUILT_IN: [(&str, &str); 21] = built_in![
+/// The ready-made experiment that `all` leaves out, since it needs `up --chaos-disks`.
+pub const POWER_LOSS: &str = "power-loss";
+
+const BUILT_IN: [(&str, &str); 22] = built_in![
+    "power-loss",
     "leader-hunted",
     "leader-isolated",
     "leader-paused",
@@ -69,10 +77,13 @@ pub struct Experiment {
     /// Of a generated experiment: the faults that were left out.
     #[serde(skip)]
     pub not_tried: Vec<NotTried>,
+    /// Of a generated experiment: the ports and paths that got no check.
+    #[serde(skip)]
+    pub unchecked: Vec<String>,
     #[serde(default)]
     pub description: String,
     /// How long the workload runs before the cluster is left to settle.
-    #[serde(rename = "for")]
+    #[serde(default, rename = "for")]
     pub duration: Span,
     #[serde(default)]
     pub steady_state: SteadyState,
@@ -82,11 +93,21 @@ pub struct Experiment {
     pub workload: Option<MaybeWorkload>,
     #[serde(default)]
     pub checks: Vec<Check>,
+    #[serde(default)]
     pub faults: Vec<Fault>,
     /// Default: all that the workload allows.
     pub promises: Option<Vec<Promise>>,
     #[serde(default)]
     pub thresholds: Thresholds,
+}
+
+/// The fields that only a file for a search may leave out.
+#[derive(Deserialize)]
+struct Schedule {
+    #[serde(rename = "for")]
+    _duration: IgnoredAny,
+    #[serde(rename = "faults")]
+    _faults: IgnoredAny,
 }
 
 /// A gap in a workload's specification.
@@ -170,6 +191,8 @@ pub struct SteadyState {
 pub struct Workload {
     /// Run Deployments, a StatefulSet, Jobs, a Service and evictions besides the key-value clients.
     pub pods: bool,
+    /// Also claims, a DaemonSet and a CronJob; and pods leave an unreachable node after seconds.
+    pub extended: bool,
     /// Create, patch, apply and delete objects at all apiservers. Default: as `pods`.
     pub api_writes: Option<bool>,
     /// The pause between two operations of a store client.
@@ -212,6 +235,7 @@ impl Default for Workload {
     fn default() -> Self {
         Self {
             pods: true,
+            extended: false,
             api_writes: None,
             interval: Span(Duration::from_millis(30)),
             pinned: false,
@@ -241,26 +265,45 @@ impl Default for Thresholds {
 impl Experiment {
     /// A ready-made experiment, a file, or with `all` every ready-made one.
     pub fn load(name: &str) -> Result<Vec<Self>> {
-        let mut ready = BUILT_IN.iter().filter(|(known, _)| name == "all" || name == *known).peekable();
+        Self::load_with(name, Self::parse)
+    }
+
+    pub fn load_with(name: &str, parse: fn(&str, &[u8]) -> Result<Self>) -> Result<Vec<Self>> {
+        let mut ready = BUILT_IN.iter().filter(|(known, _)| (name == "all" && *known != POWER_LOSS) || name == *known).peekable();
         if ready.peek().is_some() {
-            return ready.map(|(name, text)| Self::parse(name, text.as_bytes())).collect();
+            return ready.map(|(name, text)| parse(name, text.as_bytes())).collect();
         }
         let (path, mut bytes) = (Path::new(name), Vec::new());
         std::fs::File::open(path)
             .and_then(|file| file.take(MAX_BYTES as u64 + 1).read_to_end(&mut bytes))
             .with_context(|| format!("{name:?} is neither an experiment of `chaos list` nor a readable file"))?;
-        Ok(vec![Self::parse(&path.file_stem().unwrap_or_default().to_string_lossy(), &bytes).with_context(|| name.to_owned())?])
+        Ok(vec![parse(&path.file_stem().unwrap_or_default().to_string_lossy(), &bytes).with_context(|| name.to_owned())?])
     }
 
     pub fn parse(name: &str, bytes: &[u8]) -> Result<Self> {
+        let experiment = Self::read(name, bytes)?;
+        if let Err(error) = serde_yaml_ng::from_str::<Schedule>(&experiment.source) {
+            bail!("{error}: only with --search may a file leave out `for` and `faults`");
+        }
+        experiment.validate().map_err(|invalid| experiment.refuse(&invalid))?;
+        Ok(experiment)
+    }
+
+    /// A file for a search. Without faults it needs no `for`, and its duration is then zero.
+    pub fn parse_for_search(name: &str, bytes: &[u8]) -> Result<Self> {
+        let experiment = Self::read(name, bytes)?;
+        let duration = if experiment.faults.is_empty() { Span(crate::values::MAX_DURATION) } else { experiment.duration };
+        Self { duration, ..experiment.clone() }.validate().map_err(|invalid| experiment.refuse(&invalid))?;
+        Ok(experiment)
+    }
+
+    fn read(name: &str, bytes: &[u8]) -> Result<Self> {
         ensure!(bytes.len() <= MAX_BYTES, "the file is larger than the limit of 64 KiB");
         let Some(text) = str::from_utf8(bytes).ok().filter(|text| !text.contains('\0')) else {
             bail!("the file is not UTF-8 text: save it with that encoding")
         };
         let source = text.trim_start_matches('\u{feff}').replace("\r\n", "\n");
-        let experiment = Self { name: name.to_owned(), source: source.clone(), ..serde_yaml_ng::from_str(&source)? };
-        experiment.validate().map_err(|invalid| invalid.located(&source))?;
-        Ok(experiment)
+        Ok(Self { name: name.to_owned(), source: source.clone(), ..serde_yaml_ng::from_str(&source)? })
     }
 
     /// The workload that tests the control plane, if it has one.
@@ -285,6 +328,14 @@ impl Experiment {
         for (index, fault) in self.faults.iter().enumerate() {
             let field = format!("faults[{index}]");
             fault.validate().map_err(|invalid| invalid.within(&field))?;
+            if fault.after_recovery {
+                let field = format!("{field}.afterRecovery");
+                require(!self.checks.is_empty(), &field, "it needs `checks`, which tell when the application has recovered")?;
+                require(fault.every().is_none(), &field, "it does not apply to repetitions: list each fault")?;
+                let is_in_order = self.faults[..index].iter().all(|above| above.at.0 <= fault.at.0)
+                    && self.faults[index..].iter().all(|below| below.at.0 >= fault.at.0);
+                require(is_in_order, &field, "list the faults in the order of `at`")?;
+            }
             let (end, duration) = (fault.at.0 + fault.span(), self.duration.0);
             require(end <= duration, &field, format_args!("it ends at {end:?}, after the experiment (for: {duration:?})"))?;
         }
@@ -294,6 +345,9 @@ impl Experiment {
             require(self.promises.is_none(), "promises", needs_one)?;
             return require(self.thresholds == Thresholds::default(), "thresholds", needs_one);
         };
+        let can_extend = workload.pods && self.duration.0.as_secs() >= EXTENDED_SECONDS;
+        let needs = format!("needs `pods`, and an experiment of at least {EXTENDED_SECONDS}s");
+        require(can_extend || !workload.extended, "workload.extended", needs)?;
         self.validate_workload(&workload).map_err(|invalid| invalid.within("workload"))?;
         let (wanted, possible) = (self.promises(), balsa_checks::promises(workload.pods));
         let names: Vec<&str> = possible.iter().copied().filter_map(balsa_checks::promise_name).collect();
@@ -405,6 +459,13 @@ mod tests {
             ("faults: [{fault: api-error, target: deployment/a}]", "use one like serviceaccount/NAME"),
             ("faults: [{fault: pause, for: 1s, every: 2s}]", "`every` needs `times`"),
             ("faults: [{fault: pause, for: 3s, every: 9s, times: 3}]", "it ends at 21s"),
+            ("checks: [{ready: sts/a}]", "missing field `faults`"),
+            ("faults: []\nworkload: {extended: true}", "at least 60s"),
+            ("faults: [{fault: kill, afterRecovery: true}]", "faults[0].afterRecovery (line 2): it needs `checks`"),
+            ("faults: []\nchecks: [{http: {service: a, bodyMatches: '('}}]", "checks[0].http.bodyMatches"),
+            ("faults: []\nchecks: [{http: {service: a, headers: {'a b': c}}}]", "checks[0].http.headers"),
+            ("faults: []\nchecks: [{grpc: {service: a, body: ok}}]", "checks[0].grpc.body"),
+            ("faults: []\nchecks: [{tcp: {service: a, keepAlive: true}}]", "checks[0].tcp.keepAlive"),
             ("faults: []\nworkload: none", "needs `checks`"),
             ("faults: []\nchecks: [{name: a}]", "checks[0] (line 3): a check needs one of"),
             ("faults: []\nchecks: [{ready: sts/a}]\nthresholds: {converge: 1s}", "needs a `workload`"),

@@ -60,11 +60,15 @@ pub async fn restart_counts(cluster: &Cluster) -> Result<Vec<(String, usize)>> {
 
 /// The restarts since the counts `before`; `None` after a fault that explains any number of them.
 pub async fn restarts(cluster: &Cluster, before: &[(String, usize)], injections: &[Injection]) -> Result<Option<Restarts>> {
-    if injections.iter().any(|fault| fault.kind.is_file() || matches!(fault.kind, Kind::DiskFull | Kind::IoError | Kind::EngineRestart)) {
+    if injections
+        .iter()
+        .any(|fault| fault.kind.is_file() || matches!(fault.kind, Kind::DiskFull | Kind::IoError | Kind::EngineRestart))
+    {
         return Ok(None);
     }
     let counts = restart_counts(cluster).await?.into_iter().zip(before);
-    let kills = injections.iter().filter(|fault| matches!(fault.kind, Kind::Kill | Kind::KillAll | Kind::HuntLeader | Kind::PowerLoss));
+    let kills =
+        injections.iter().filter(|fault| matches!(fault.kind, Kind::Kill | Kind::KillAll | Kind::HuntLeader | Kind::PowerLoss));
     Ok(Some(Restarts {
         counts: counts.map(|((store, now), (_, before))| (store, now.saturating_sub(*before))).collect(),
         kills: kills.map(|fault| Operation::at(fault.from, "chaos", &fault.label)).collect(),

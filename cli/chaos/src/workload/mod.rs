@@ -2,6 +2,7 @@
 
 mod api;
 pub mod audit;
+pub mod extended;
 mod load;
 mod member;
 mod monitor;
@@ -12,11 +13,11 @@ pub mod writes;
 
 use std::time::Duration;
 
-use anyhow::{Context as _, Result};
+use anyhow::{Context as _, Result, ensure};
 use balsa_checks::history::{Call, Event, Op, Outcome};
 use balsa_checks::record::{Micros, Record, Watch, WatchEvent};
 use balsa_keys::{place, resource_prefix};
-use balsa_rest::Tolerate as _;
+use balsa_rest::{Request, Tolerate as _};
 use futures::FutureExt as _;
 use futures::future::join_all;
 use k8s_openapi::api::core::v1::Namespace;
@@ -25,7 +26,7 @@ use serde::Serialize;
 use serde_json::{Value, json};
 
 use crate::clock::Clock;
-use crate::cluster::{Cluster, retry};
+use crate::cluster::{Cluster, TIMEOUT, collection, retry};
 use crate::experiment;
 use proxy::Proxy;
 pub use store::revision;
@@ -81,7 +82,11 @@ pub async fn install(cluster: &Cluster, namespace: &str, settings: &experiment::
     if settings.has_api_writes() {
         retry(Duration::from_secs(30), async || create(cluster, namespace, &writes::contended()).await).await?;
     }
-    for object in pods::objects().iter().filter(|_| settings.pods) {
+    let mut objects = pods::objects();
+    if settings.extended {
+        extended::extend(&mut objects, &extended::claim(cluster).await?);
+    }
+    for object in objects.iter().filter(|_| settings.pods) {
         retry(Duration::from_secs(30), async || create(cluster, namespace, object).await).await?;
     }
     Ok(())
@@ -122,6 +127,14 @@ impl Workload<'_> {
     /// The prefix in the store of a resource in the workload's namespace.
     pub fn registry_prefix(&self, resource: &str) -> String {
         resource_prefix("", resource) + &place(self.namespace, "")
+    }
+
+    /// The log of one of its pods.
+    pub async fn log(&self, pod: &str) -> Result<String> {
+        let request = Request::get(collection("v1", self.namespace, &format!("pods/{pod}/log")));
+        let answer = self.cluster.api.clone().with_limit(TIMEOUT).send(request).await?;
+        ensure!(answer.code == 200, "cannot read the log of pod {pod}: {}", answer.text());
+        Ok(answer.text().into_owned())
     }
 
     /// Runs the clients, watchers and monitors until it is dropped. Watches begin after the revision `start`.

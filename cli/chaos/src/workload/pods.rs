@@ -10,7 +10,7 @@ use k8s_openapi::api::batch::v1::Job;
 use k8s_openapi::api::core::v1::{Node, Pod};
 use serde_json::{Value, json};
 
-use super::{Workload, create};
+use super::{Workload, create, extended};
 use crate::cluster::TIMEOUT;
 
 /// The app behind the Service.
@@ -32,15 +32,20 @@ pub fn app(pod: &Pod) -> &str {
     pod.metadata.labels.as_ref().and_then(|labels| labels.get("app")).map_or("", String::as_str)
 }
 
-fn template(app: &str, script: &str) -> Value {
+pub(super) fn template(app: &str, script: &str) -> Value {
     let container = json!({"name": "c", "image": "balsa/busybox:1", "imagePullPolicy": "Never", "command": ["sh", "-c", script],
         "resources": {"requests": {"cpu": "5m"}}, "volumeMounts": [{"name": "www", "mountPath": "/www"}]});
     json!({"metadata": {"labels": {"app": app}}, "spec": {"terminationGracePeriodSeconds": 1, "automountServiceAccountToken": false,
         "containers": [container], "volumes": [{"name": "www", "emptyDir": {}}]}})
 }
 
-fn object(api_version: &str, kind: &str, name: &str, spec: Value) -> Value {
+pub(super) fn object(api_version: &str, kind: &str, name: &str, spec: Value) -> Value {
     json!({"apiVersion": api_version, "kind": kind, "metadata": {"name": name}, "spec": spec})
+}
+
+/// The patch that replaces all pods of a workload.
+pub(super) fn rollout(turn: usize) -> Value {
+    json!({"spec": {"template": {"metadata": {"annotations": {"turn": turn.to_string()}}}}})
 }
 
 /// What exists from the start.
@@ -77,6 +82,9 @@ pub fn objects() -> Vec<Value> {
 
 /// Makes each kind of change once, so that the first fault meets all of them in progress.
 pub async fn first_changes(workload: &Workload<'_>) -> Result<()> {
+    if workload.settings.extended {
+        extended::first_changes(workload).await?;
+    }
     futures::future::try_join_all((0..4).map(|turn| change(workload, turn))).await.map(drop)
 }
 
@@ -95,10 +103,7 @@ async fn change(workload: &Workload<'_>, turn: usize) -> Result<()> {
     match turn % 4 {
         0 => evict_all(workload).await,
         1 => Ok(cluster.writer().delete::<Pod>(namespace, &format!("{DB}-{}", 1 - turn / 4 % 2), None).await?),
-        2 => {
-            let rollout = json!({"spec": {"template": {"metadata": {"annotations": {"turn": turn.to_string()}}}}});
-            Ok(cluster.writer().patch::<Deployment>(namespace, WEB, &rollout).await?)
-        }
+        2 => Ok(cluster.writer().patch::<Deployment>(namespace, WEB, &rollout(turn)).await?),
         _ => replace_job(workload, turn).await,
     }
 }
@@ -122,7 +127,8 @@ pub fn is_complete(job: &Job) -> bool {
 /// Starts the next Job once the last is complete. Its pods compete for one node, which has room for one at a time.
 async fn replace_job(workload: &Workload<'_>, turn: usize) -> Result<()> {
     let Workload { cluster, namespace, .. } = workload;
-    for job in cluster.list::<Job>(namespace).await? {
+    // Those with an owner are the CronJob's.
+    for job in cluster.list::<Job>(namespace).await?.into_iter().filter(|job| job.metadata.owner_references.is_none()) {
         if !is_complete(&job) {
             return Ok(());
         }
@@ -136,6 +142,11 @@ async fn replace_job(workload: &Workload<'_>, turn: usize) -> Result<()> {
     template["spec"]["nodeSelector"] = json!({"kubernetes.io/hostname": node});
     let share = Quantity::lenient(&storage.0).units() / 100 * 51;
     template["spec"]["containers"][0]["resources"]["requests"]["ephemeral-storage"] = json!(share.to_string());
+    if workload.settings.extended {
+        // So volumes are provisioned and deleted during the faults.
+        let ephemeral = json!({"volumeClaimTemplate": {"spec": extended::claim(cluster).await?}});
+        template["spec"]["volumes"] = json!([{"name": "www", "ephemeral": ephemeral}]);
+    }
     let spec = json!({"completions": 2, "parallelism": 2, "template": template});
     create(cluster, namespace, &object("batch/v1", "Job", &format!("job-{turn}"), spec)).await
 }

@@ -1,0 +1,147 @@
+//! What all runs of one command share: the cluster's lock, the folder of reports, and Ctrl-C.
+
+use std::fs::File;
+use std::path::{Path, PathBuf};
+
+use anyhow::{Context as _, Result, anyhow, ensure};
+use balsa_checks::Verdict;
+use balsa_cluster::support::files;
+use tokio::runtime::Runtime;
+use tokio_util::sync::CancellationToken;
+
+use crate::cluster::{Cluster, Site};
+use crate::experiment::Experiment;
+use crate::recorded::RecordedRun;
+use crate::report::{self, Report};
+use crate::run::{self, RunOptions};
+use crate::terminal::progress;
+use crate::values::shell_word;
+use crate::{application, workload};
+
+const MIN_FREE_BYTES: u64 = 256 << 20;
+
+/// Writes the story of a pod (`namespace/name`) as a page.
+type StoryWriter<'a> = &'a dyn Fn(&Site, &str, &Path) -> Result<()>;
+/// A line for each problem that `balsa why` finds in these namespaces.
+type Diagnosis<'a> = &'a dyn Fn(&Site, &[String]) -> Result<Vec<String>>;
+
+/// What a report takes from `story` and `why`.
+pub struct Explainer<'a> {
+    pub story: StoryWriter<'a>,
+    pub problems: Diagnosis<'a>,
+}
+
+/// Held for as long as experiments run.
+pub fn lock(cluster: &Cluster) -> Result<File> {
+    let path = cluster.folder().join("lock");
+    let file = files::create_folder(&cluster.folder()).and_then(|()| File::create(&path));
+    let file = file.with_context(|| format!("cannot create {}", path.display()))?;
+    files::own_like_folder(&path);
+    ensure!(file.try_lock().is_ok(), "another chaos run is using cluster {:?}: wait for its end", cluster.site.name);
+    Ok(file)
+}
+
+fn check_room(folder: &Path) -> Result<()> {
+    files::create_folder(folder).with_context(|| format!("cannot create {}", folder.display()))?;
+    let disk = nix::sys::statvfs::statvfs(folder)?;
+    let free = disk.blocks_available() * disk.fragment_size();
+    ensure!(
+        free >= MIN_FREE_BYTES,
+        "{} has {} MiB free, and a run needs {} MiB",
+        folder.display(),
+        free >> 20,
+        MIN_FREE_BYTES >> 20
+    );
+    Ok(())
+}
+
+/// The command as it was typed, with the seed.
+fn repeat_command(program: &str, options: &RunOptions, seed: u64) -> String {
+    let words = std::env::args_os().skip(1).map(|word| shell_word(&word.to_string_lossy()));
+    let words = words.chain(options.seed.is_none().then(|| format!("--seed {seed}")));
+    format!("{program} {}", words.collect::<Vec<_>>().join(" "))
+}
+
+pub struct Session<'a> {
+    pub runtime: &'a Runtime,
+    pub folder: PathBuf,
+    options: &'a RunOptions,
+    explainer: &'a Explainer<'a>,
+    /// The command that repeats it.
+    command: String,
+    interrupt: CancellationToken,
+}
+
+/// An experiment that has been judged.
+pub struct Done {
+    pub experiment: Experiment,
+    pub seed: u64,
+    /// Without the workload's record, which is large.
+    pub report: Report,
+    pub headline: String,
+    /// The report for the terminal.
+    pub text: String,
+    pub page: PathBuf,
+}
+
+impl<'a> Session<'a> {
+    /// `cluster` is the user's own, also if the runs are on a clone.
+    pub fn open(
+        runtime: &'a Runtime,
+        cluster: &Cluster,
+        options: &'a RunOptions,
+        seed: u64,
+        explainer: &'a Explainer<'a>,
+    ) -> Result<Self> {
+        check_room(&cluster.folder())?;
+        let time = jiff::Zoned::now().strftime("%Y%m%d-%H%M%S").to_string();
+        let folder = options.report.clone().unwrap_or_else(|| cluster.folder().join(time));
+        check_room(&folder)?;
+        let interrupt = runtime.block_on(async { balsa_process::shutdown::on_signal() })?;
+        Ok(Self { runtime, folder, options, explainer, command: repeat_command(&cluster.site.program, options, seed), interrupt })
+    }
+
+    pub fn is_interrupted(&self) -> bool {
+        // The task that takes the signal runs only while the runtime does.
+        self.runtime.block_on(async { tokio::time::sleep(std::time::Duration::from_millis(1)).await });
+        self.interrupt.is_cancelled()
+    }
+
+    /// Runs an experiment and saves its report. An experiment that cannot run gets the verdict UNKNOWN.
+    pub fn run(&self, cluster: &Cluster, experiment: Experiment, seed: u64) -> Result<Done> {
+        let Self { runtime, explainer, .. } = self;
+        let recorded = runtime.block_on(RecordedRun::begin(cluster, &experiment));
+        let result = runtime.block_on(self.interrupt.run_until_cancelled(async {
+            run::check_health(cluster).await?;
+            workload::remove(cluster).await?;
+            crate::user_command::undo_left(cluster, std::time::Duration::ZERO).await?;
+            run::run(cluster, &experiment, self.options, seed).await
+        }));
+        if let Err(error) = runtime.block_on(application::stop_commands(cluster)) {
+            progress(format_args!("commands of the checks may still run in their pods: {error:#}"));
+        }
+        if let Err(error) = runtime.block_on(crate::user_command::undo_left(cluster, std::time::Duration::ZERO)) {
+            progress(format_args!("an interrupted `exec` may still be in effect: {error:#}"));
+        }
+        let mut report = match result.unwrap_or_else(|| Err(anyhow!("interrupted"))) {
+            Ok(report) => Report { command: self.command.clone(), ..report },
+            Err(error) => Report::not_run(&experiment, &error),
+        };
+        if report.verdict != Verdict::Pass && !report.namespaces.is_empty() {
+            let unknown = |error| vec![format!("not checked: {error:#}")];
+            report.problems = (explainer.problems)(&cluster.site, &report.namespaces).unwrap_or_else(unknown);
+        }
+        let folder = self.folder.join(&experiment.name);
+        let page = report.save(&folder, &experiment.source, |pod, page| (explainer.story)(&cluster.site, pod, page))?;
+        runtime.block_on(recorded.end(cluster, report.verdict, &page));
+        let text = format!("\n{}report: {}\n", report::text::render(&report), page.display());
+        Ok(Done {
+            experiment,
+            seed,
+            headline: report.headline(),
+            text,
+            page,
+            report: Report { record: Default::default(), ..report },
+        })
+    }
+}
