@@ -5,6 +5,7 @@
 mod api_writes;
 pub mod application;
 mod containers;
+mod controllers;
 pub mod history;
 mod leases;
 mod pods;
@@ -84,8 +85,16 @@ impl Operation {
     }
 }
 
-/// Operations that cannot all have happened.
+/// Why one transaction of a cycle has to come before the next.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+pub struct Dependency {
+    /// `ww`, `wr`, `rw`, `process` or `realtime`; `…` for the rest of a long cycle.
+    pub kind: &'static str,
+    pub because: String,
+}
+
+/// Operations that cannot all have happened.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize)]
 pub struct Counterexample {
     pub reason: String,
     /// The last one is impossible after the others.
@@ -95,6 +104,12 @@ pub struct Counterexample {
     /// When the harm was done, if that was before the last operation showed it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub began: Option<Micros>,
+    /// Of transactions: the standard names of the anomalies that were found. The operations show the first.
+    #[serde(skip_serializing_if = "<[_]>::is_empty")]
+    pub anomalies: Box<[String]>,
+    /// If the operations form a cycle: what leads from each to the next, and from the last to the first.
+    #[serde(skip_serializing_if = "<[_]>::is_empty")]
+    pub cycle: Box<[Dependency]>,
 }
 
 /// Why a check did not pass.
@@ -110,7 +125,7 @@ impl Problem {
     pub fn violated(reason: impl Into<String>, operations: impl IntoIterator<Item = Operation>) -> Self {
         let mut operations: Vec<Operation> = operations.into_iter().collect();
         operations.drain(..operations.len().saturating_sub(MAX_OPERATIONS));
-        Self::Violated(Counterexample { reason: reason.into(), operations, pods: Vec::new(), began: None })
+        Self::Violated(Counterexample { reason: reason.into(), operations, ..Counterexample::default() })
     }
 
     /// Sets [`Counterexample::began`].
@@ -188,13 +203,16 @@ const POD_CHECKS: [(u8, &str, Checker); 11] = [
 
 /// The checks of evidence that only some experiments collect.
 fn optional_checks(record: &Record) -> impl Iterator<Item = (u8, &'static str, Checker)> {
-    let checks: [(bool, u8, &str, Checker); 7] = [
+    let checks: [(bool, u8, &str, Checker); 10] = [
         (record.api_writes.is_some(), 1, "an API write is applied at most once", api_writes::at_most_once),
         (record.api_writes.is_some(), 1, "an API write's answer tells whether it was applied", api_writes::answered_truly),
         (record.api_writes.is_some(), 1, "concurrent applies of a new object merge", api_writes::applies_merge),
         (record.claims.is_some(), 1, "a Raft term has one leader", stores::one_leader),
         (record.digests.is_some(), 1, "the stores hold the same data", stores::same_data),
         (record.member.is_some(), 1, "a listed membership change is committed", stores::members_committed),
+        (record.extended.is_some(), 1, "a claim keeps its data from pod to pod", controllers::claims_keep_data),
+        (record.extended.is_some(), 3, "a DaemonSet keeps one pod on each node", controllers::one_daemon_per_node),
+        (record.extended.is_some(), 6, "a CronJob starts one Job per scheduled time", controllers::one_job_per_time),
         (record.restarts.is_some(), 10, "a store exits only when it is killed", stores::no_crash),
     ];
     checks.into_iter().filter_map(|(is_collected, promise, check, checker)| is_collected.then_some((promise, check, checker)))

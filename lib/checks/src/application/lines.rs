@@ -1,127 +1,216 @@
-//! The JSON lines of a user's client (docs/reference/EXPERIMENTS.md): answers to requests, or a log of its own operations.
+//! The lines of a user's client (docs/reference/HISTORIES.md): answers to requests, or a log of its own operations.
 
 use std::collections::{HashMap, HashSet};
 
 use serde::Deserialize;
 use serde_json::Value;
 
-use super::{Access, Completion, Function, History, Model};
+use super::transactions::Step;
+use super::{Access, Completion, Function, History, Model, short};
 use crate::record::Micros;
 
 /// The most operations of one history.
 pub const MAX_ACCESSES: usize = 200_000;
+/// How many characters of an error are kept.
+const MAX_ERROR: usize = 200;
 
-#[derive(Deserialize)]
+#[derive(Deserialize, PartialEq, Eq)]
 #[serde(rename_all = "lowercase")]
-enum Type {
+pub(super) enum Type {
     Invoke,
     Ok,
     Fail,
     Info,
 }
 
-/// Other fields, such as `error`, are ignored.
+/// Other fields are ignored.
 #[derive(Deserialize)]
-struct Line {
+pub(super) struct Line {
     #[serde(rename = "type")]
-    kind: Type,
-    f: Option<Function>,
+    pub kind: Type,
+    pub f: Option<Function>,
     #[serde(default)]
     process: Value,
     #[serde(default)]
-    key: Value,
+    node: Value,
     #[serde(default)]
-    value: Value,
+    pub key: Value,
+    #[serde(default)]
+    pub value: Value,
+    #[serde(default)]
+    error: Value,
+}
+
+/// An error or a name on one line, and not too long.
+pub fn one_line(text: &str) -> String {
+    format!("{:.MAX_ERROR$}", text.split_whitespace().collect::<Vec<_>>().join(" "))
+}
+
+fn as_text(value: &Value) -> Option<String> {
+    match value {
+        Value::Null => None,
+        Value::String(text) => Some(one_line(text)).filter(|text| !text.is_empty()),
+        other => Some(one_line(&other.to_string())),
+    }
+}
+
+/// Databases return as text what they were given as a number.
+fn as_numbers(value: Value) -> Value {
+    match value {
+        Value::String(text) => text.parse::<i64>().map_or_else(|_| text.into(), Value::from),
+        Value::Array(items) => items.into_iter().map(as_numbers).collect(),
+        other => other,
+    }
+}
+
+fn steps(value: &Value) -> Result<Vec<Step<'_>>, &'static str> {
+    let steps = value.as_array().and_then(|steps| steps.iter().map(Step::parse).collect());
+    steps.ok_or(r#"the `value` of a txn must be a list of ["append", KEY, ELEMENT] and ["r", KEY, LIST]"#)
 }
 
 impl Line {
     fn parse(text: &str) -> Result<Self, String> {
-        let value: Value = serde_json::from_str(text.trim_start_matches('\u{feff}')).map_err(|_| "it is not JSON")?;
-        if !value.is_object() {
-            return Err("it is not a JSON object".to_owned());
-        }
-        Self::deserialize(value).map_err(|error| error.to_string())
+        Self::of(serde_json::from_str(text.trim_start_matches('\u{feff}')).map_err(|_| "it is not JSON")?)
     }
 
-    /// Ends an operation.
+    pub fn of(mut fields: Value) -> Result<Self, String> {
+        // Deserializing would build the value, which can be long, a second time.
+        let value = fields.as_object_mut().ok_or("it is not a JSON object")?.remove("value").unwrap_or_default();
+        Ok(Self { value, ..Self::deserialize(fields).map_err(|error| error.to_string())? })
+    }
+
+    /// Ends an operation. After an error it is unchanged.
     fn complete(self, model: Model, access: &mut Access) -> Result<(), String> {
-        access.completion = match self.kind {
+        let completion = match self.kind {
             Type::Invoke => return Err("`type` must be ok, fail or info".to_owned()),
             Type::Ok => Completion::Ok,
             Type::Fail => Completion::Fail,
             Type::Info => Completion::Info,
         };
-        if access.function == Function::Read && access.completion == Completion::Ok {
-            if model != Model::Register && !self.value.is_array() {
+        if completion != Completion::Ok {
+            access.error = as_text(&self.error);
+        } else if access.is_read() {
+            if model == Model::ListAppend {
+                let answered = steps(&self.value)?.into_iter().map(Step::without_answer);
+                if !answered.eq(access.steps().map(Step::without_answer)) {
+                    return Err("the `value` must have the steps of the request, in their order".to_owned());
+                }
+            } else if model != Model::Register && !self.value.is_array() {
                 return Err("the `value` of this model's read must be a list".to_owned());
             }
             access.value = self.value;
         }
+        access.completion = completion;
         Ok(())
+    }
+
+    /// The function that it invokes, if the line fits the model.
+    fn function(&self, model: Model) -> Result<Function, String> {
+        let function = match (self.f, model.functions()) {
+            (None, [only]) => *only,
+            (Some(function), allowed) if allowed.contains(&function) => function,
+            (_, allowed) => {
+                let names: Vec<&str> = allowed.iter().map(|function| function.name()).collect();
+                return Err(format!("`f` must be {}", names.join(" or ")));
+            }
+        };
+        if model != Model::Register && !self.key.is_null() {
+            return Err("only a register has a `key`".to_owned());
+        }
+        if function == Function::Cas && self.value.as_array().is_none_or(|pair| pair.len() != 2) {
+            return Err("the `value` of a cas must be [OLD, NEW]".to_owned());
+        }
+        if function == Function::Txn {
+            steps(&self.value)?;
+        }
+        Ok(function)
     }
 }
 
 /// Ends an operation with the client's answer.
 pub fn answer(model: Model, text: &str, access: &mut Access) -> Result<(), String> {
-    Line::parse(text)?.complete(model, access)
+    let line = Line::parse(text)?;
+    Line { value: as_numbers(line.value), ..line }.complete(model, access)
 }
 
 /// Reads the log of a client that chooses its own operations. The order of the lines counts; their times only place them in the run.
 pub struct Log {
     model: Model,
     pub history: History,
-    /// By `process`: the client's number, and its operation that has not ended.
-    processes: HashMap<String, (usize, Option<usize>)>,
-    written: HashSet<String>,
+    /// The clients' numbers, by `process` and `node`.
+    clients: HashMap<(Value, Value), usize>,
+    /// By `process`: its operation that has not ended.
+    open: HashMap<Value, usize>,
+    written: HashSet<(Value, Value)>,
     now: Micros,
 }
 
 impl Log {
     pub fn new(model: Model) -> Self {
-        Self { model, history: History::default(), processes: HashMap::new(), written: HashSet::new(), now: 0 }
+        let history = History::default();
+        Self { model, history, clients: HashMap::new(), open: HashMap::new(), written: HashSet::new(), now: 0 }
     }
 
     pub fn push(&mut self, at: Micros, text: &str) -> Result<(), String> {
         if text.trim().is_empty() {
             return Ok(());
         }
-        let (line, history) = (Line::parse(text)?, &mut self.history);
+        self.add(at, Line::parse(text)?, None)
+    }
+
+    /// The client has exited, so its open operations get no answer. The next lines are those of its successor.
+    pub fn restart(&mut self) {
+        self.now += 1;
+        self.clients.clear();
+        for (_, index) in self.open.drain() {
+            let access = &mut self.history.accesses[index];
+            access.returned = self.now;
+            access.error = Some("the client exited".to_owned());
+        }
+    }
+
+    /// `number` is that of the line, if it is from a file.
+    pub(super) fn add(&mut self, at: Micros, line: Line, number: Option<usize>) -> Result<(), String> {
         self.now = at.max(self.now + 1);
-        let (client, open) = self.processes.entry(line.process.to_string()).or_insert_with_key(|name| {
-            history.clients.push(if line.process.is_null() { "client".to_owned() } else { format!("process {name:.30}") });
-            (history.clients.len() - 1, None)
-        });
-        if !matches!(line.kind, Type::Invoke) {
-            let access =
-                open.take().and_then(|index| history.accesses.get_mut(index)).ok_or("its process has invoked nothing")?;
+        if line.kind != Type::Invoke {
+            let index = self.open.remove(&line.process).ok_or("its process has invoked nothing")?;
+            let access = &mut self.history.accesses[index];
             access.returned = self.now;
             return line.complete(self.model, access);
         }
-        let update = self.model.update();
-        let function = line.f.filter(|f| [Function::Read, update].contains(f));
-        let function = function.ok_or_else(|| format!("`f` must be read or {}", update.name()))?;
-        if open.replace(history.accesses.len()).is_some() {
+        let function = line.function(self.model)?;
+        if self.open.contains_key(&line.process) {
             return Err("its process has not completed its last operation".to_owned());
         }
-        if self.model != Model::Register && !line.key.is_null() {
-            return Err("only a register has a `key`".to_owned());
-        }
-        if function == update && (line.value.is_null() || !self.written.insert(format!("{} {}", line.key, line.value))) {
-            return Err(format!("each {} needs a `value` of its own", update.name()));
-        }
-        if history.accesses.len() >= MAX_ACCESSES {
+        if self.history.accesses.len() >= MAX_ACCESSES {
             return Err(format!("more than the limit of {MAX_ACCESSES} operations"));
         }
-        let (Line { key, value, .. }, called) = (line, self.now);
-        history.accesses.push(Access {
-            client: *client,
-            function,
-            key,
-            value,
-            called,
-            returned: called,
-            completion: Completion::Info,
-        });
+        let client = self.client(&line);
+        let access = Access { key: line.key, line: number, ..Access::new(client, function, line.value, self.now) };
+        // Jepsen's tests of registers use a few values again and again.
+        let may_repeat = number.is_some() && self.model == Model::Register;
+        for (key, value) in access.steps().filter_map(Step::written).filter(|_| !may_repeat) {
+            if value.is_null() || !self.written.insert((key.clone(), value.clone())) {
+                let name = if function == Function::Txn { "append to a key" } else { function.name() };
+                return Err(format!("each {name} needs a `value` of its own"));
+            }
+        }
+        self.open.insert(line.process, self.history.accesses.len());
+        self.history.accesses.push(access);
         Ok(())
+    }
+
+    fn client(&mut self, line: &Line) -> usize {
+        let history = &mut self.history;
+        *self.clients.entry((line.process.clone(), line.node.clone())).or_insert_with(|| {
+            let number = history.clients.len();
+            let mut name = if line.process.is_null() { "client".to_owned() } else { format!("process {}", short(&line.process)) };
+            if let Some(node) = as_text(&line.node) {
+                name += &format!(" on {node:.30}");
+                history.replicas.insert(number, node);
+            }
+            history.clients.push(name);
+            number
+        })
     }
 }

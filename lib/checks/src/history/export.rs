@@ -26,6 +26,9 @@ pub struct Exported {
     /// Ignored with [`Completion::Info`].
     pub returned: u64,
     pub completion: Completion,
+    /// The replica that the client used.
+    pub node: Option<String>,
+    pub error: Option<String>,
 }
 
 fn to_edn(value: &Value) -> String {
@@ -44,6 +47,12 @@ fn to_edn(value: &Value) -> String {
     }
 }
 
+/// Elle needs the names of a transaction's steps as keywords: `[[:append 1 2] [:r 1 nil]]`.
+fn steps_to_edn(steps: &[Value]) -> String {
+    let step = |step: &Value| format!("[:{} {} {}]", step[0].as_str().unwrap_or_default(), to_edn(&step[1]), to_edn(&step[2]));
+    format!("[{}]", steps.iter().map(step).collect::<Vec<_>>().join(" "))
+}
+
 /// `{:index 7, :time 1200000, :process 1, :type :invoke, :f :txn, :value {…}}`, in the order of `:time`, which is in nanoseconds.
 /// As Jepsen requires, a client goes on as a new process after an `:info`.
 pub fn edn(operations: impl IntoIterator<Item = impl Into<Exported>>) -> String {
@@ -51,19 +60,25 @@ pub fn edn(operations: impl IntoIterator<Item = impl Into<Exported>>) -> String 
     operations.sort_by_key(|operation| operation.called);
     let clients = operations.iter().map(|operation| operation.client + 1).max().unwrap_or(0);
     let (mut processes, mut entries) = (HashMap::new(), Vec::new());
-    for Exported { client, function, input, output, called, returned, completion } in &operations {
+    for operation @ Exported { client, input, output, called, returned, completion, .. } in &operations {
         let process = processes.entry(client).or_insert(*client);
-        entries.push((*called, *process, "invoke", function, input));
+        entries.push((*called, *process, "invoke", operation, input));
         entries.push(match completion {
-            Completion::Ok => (*returned, *process, "ok", function, output),
-            Completion::Fail => (*returned, *process, "fail", function, input),
-            Completion::Info => (*called, std::mem::replace(process, *process + clients), "info", function, input),
+            Completion::Ok => (*returned, *process, "ok", operation, output),
+            Completion::Fail => (*returned, *process, "fail", operation, input),
+            Completion::Info => (*called, std::mem::replace(process, *process + clients), "info", operation, input),
         });
     }
     entries.sort_by_key(|(at, ..)| *at);
-    let line = |(index, (at, process, kind, function, value)): (usize, (u64, usize, &str, &&str, &Value))| {
-        let (time, value) = (at.saturating_mul(1000), to_edn(value));
-        format!("{{:index {index}, :time {time}, :process {process}, :type :{kind}, :f :{function}, :value {value}}}\n")
+    let line = |(index, (at, process, kind, operation, value)): (usize, (u64, usize, &str, &Exported, &Value))| {
+        let time = at.saturating_mul(1000);
+        let function = operation.function;
+        let value = value.as_array().filter(|_| function == "txn").map_or_else(|| to_edn(value), |steps| steps_to_edn(steps));
+        let mut line =
+            format!("{{:index {index}, :time {time}, :process {process}, :type :{kind}, :f :{function}, :value {value}");
+        line.extend(operation.node.iter().map(|node| format!(", :node {}", json!(node))));
+        line.extend(operation.error.iter().filter(|_| kind != "invoke").map(|error| format!(", :error {}", json!(error))));
+        line + "}\n"
     };
     entries.into_iter().enumerate().map(line).collect()
 }
@@ -91,7 +106,17 @@ impl From<&Event> for Exported {
             Outcome::Refused => (Completion::Fail, json!({"refused": true})),
             Outcome::Unknown => (Completion::Info, Value::Null),
         };
-        Self { client: event.client, function, input, output, called: event.called, returned: event.returned, completion }
+        Self {
+            client: event.client,
+            function,
+            input,
+            output,
+            called: event.called,
+            returned: event.returned,
+            completion,
+            node: None,
+            error: None,
+        }
     }
 }
 

@@ -1,0 +1,89 @@
+//! A history from a file: JSON or EDN, as one entry after the other or as one list of them.
+
+use serde_json::{Deserializer, Value};
+
+use super::edn::Reader;
+use super::lines::{Line, Log, MAX_ACCESSES, Type};
+use super::{Function, History, Model};
+use crate::record::Micros;
+
+struct Entry {
+    /// The line on which it begins.
+    number: usize,
+    at: Micros,
+    line: Line,
+}
+
+/// The keys of JSON's objects are strings, and those of Jepsen's maps are keywords.
+fn next_value(reader: &mut Reader) -> Result<Value, String> {
+    if !reader.rest.strip_prefix('{').is_some_and(|rest| rest.trim_start().starts_with('"')) {
+        return reader.value();
+    }
+    let mut values = Deserializer::from_str(reader.rest).into_iter();
+    let value = values.next().and_then(Result::ok).ok_or("it is not JSON")?;
+    reader.rest = &reader.rest[values.byte_offset()..];
+    Ok(value)
+}
+
+/// `None` for the record of a fault.
+fn next_entry(reader: &mut Reader, number: usize) -> Result<Option<Entry>, String> {
+    let value = next_value(reader)?;
+    if !value.is_object() {
+        return Err("it is neither a JSON object nor an EDN map".to_owned());
+    }
+    if value.get("ClientId").is_some() {
+        return Err("this is porcupine's format, which lacks the failed operations: use the .edn file beside it".to_owned());
+    }
+    if value["process"] == "nemesis" {
+        return Ok(None);
+    }
+    let at = value["time"].as_u64().unwrap_or(0) / 1000;
+    Ok(Some(Entry { number, at, line: Line::of(value)? }))
+}
+
+fn entries(text: &str) -> Result<Vec<Entry>, String> {
+    let mut reader = Reader { rest: text };
+    let closing = [("[", "]"), ("(", ")")].into_iter().find(|(opening, _)| reader.take(opening)).map(|(_, closing)| closing);
+    let mut entries = Vec::new();
+    let mut number = 1;
+    let mut counted = 0;
+    while reader.peek().is_some() {
+        let offset = text.len() - reader.rest.len();
+        number += text[counted..offset].matches('\n').count();
+        counted = offset;
+        if closing.is_some_and(|closing| reader.take(closing)) {
+            return if reader.peek().is_none() {
+                Ok(entries)
+            } else {
+                Err(format!("line {number}: text follows the list's end"))
+            };
+        }
+        entries.extend(next_entry(&mut reader, number).map_err(|cause| format!("line {number}: {cause:.200}"))?);
+        if entries.len() > 2 * MAX_ACCESSES {
+            return Err(format!("line {number}: more than the limit of {MAX_ACCESSES} operations"));
+        }
+    }
+    closing.map_or(Ok(entries), |closing| Err(format!("the file ends without the list's `{closing}`")))
+}
+
+/// With several registers, Jepsen writes each value as `[key value]`. The call of a read shows that, since it has no value.
+fn has_key(Entry { line, .. }: &Entry) -> bool {
+    let is_pair = matches!(line.value.as_array().map(Vec::as_slice), Some([_, Value::Null]));
+    line.kind == Type::Invoke && line.f == Some(Function::Read) && is_pair
+}
+
+/// The order of the entries counts; their times are only shown.
+pub fn parse(model: Model, text: &str) -> Result<History, String> {
+    let entries = entries(text.trim_start_matches('\u{feff}'))?;
+    let has_keys = entries.iter().any(has_key);
+    let mut log = Log::new(model);
+    log.history.origin = entries.first().map_or(0, |first| first.at.saturating_sub(1));
+    for Entry { number, at, mut line } in entries {
+        if has_keys && let Some([key, value]) = line.value.as_array_mut().map(Vec::as_mut_slice) {
+            line.key = key.take();
+            line.value = value.take();
+        }
+        log.add(at, line, Some(number)).map_err(|cause| format!("line {number}: {cause}"))?;
+    }
+    Ok(log.history)
+}
