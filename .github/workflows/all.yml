@@ -75,6 +75,7 @@ jobs:
           install() { sudo apt-get install -y --no-install-recommends "$@"; }
           case $PART in
             applications) install redis-server etcd-server ;;
+            verdicts) install etcd-server ;;
             snapshots) install python3-pytest ;;
             software) install redis-server etcd-server etcd-client postgresql ;;
             compose-build | machine | machines-long | plain-user) install debootstrap debian-archive-keyring ;;
@@ -95,6 +96,15 @@ jobs:
         run: |
           "$CONDA/bin/conda" create --yes --quiet --override-channels --channel conda-forge --prefix "$RUNNER_TEMP/conda" micromamba tilt ko kubernetes-helm argocd-cli
           echo "$RUNNER_TEMP/conda/bin" >>"$GITHUB_PATH"
+
+      - name: Install NATS, MongoDB and Patroni
+        if: matrix.part == 'software'
+        run: |
+          tools=$RUNNER_TEMP/databases
+          CGO_ENABLED=0 GOBIN="$tools/bin" go install github.com/nats-io/nats-server/v2@v2.12.1
+          micromamba create --yes --quiet --channel conda-forge --prefix "$tools/mongodb" mongodb=8.3
+          /usr/bin/python3 -m pip install --target "$tools/patroni" 'patroni==4.1.*' psycopg2-binary pymongo
+          printf '%s\n' "$tools/bin" "$tools/mongodb/bin" "$tools/patroni/bin" >>"$GITHUB_PATH"
 
       - name: Start a Docker Engine that the tests may kill
         # A chaos test kills the engine named in BALSA_TEST_ENGINE. Under systemd `balsa up` would only start the service

@@ -9,11 +9,9 @@ use balsa_tests::snapshot::{Snapshot, claim, pod_with_claim};
 use balsa_tests::{repository, wait_for};
 use serde_json::json;
 
-use crate::image::Image;
+use crate::image::{Image, Postgres};
 
 const IMAGE: &str = "balsa-test-databases:1";
-/// Debian and Ubuntu have a folder for each version here.
-const POSTGRES_VERSIONS: &str = "/usr/lib/postgresql";
 /// New commits that each database has before a save.
 const COMMITS: usize = 20;
 
@@ -50,18 +48,9 @@ const DATABASES: [Database; 2] = [
 
 /// `None` if the test has to be skipped.
 fn image() -> Option<Image> {
-    let mut versions = fs::read_dir(POSTGRES_VERSIONS).into_iter().flatten().flatten().map(|entry| entry.path());
-    let Some(home) = versions.find(|home| home.join("bin/postgres").exists()) else {
-        balsa_skip::skip(format!("PostgreSQL is not installed in {POSTGRES_VERSIONS}"));
-        return None;
-    };
-    let home = home.to_str().unwrap();
-    let files = ["bin/postgres", "bin/initdb", "bin/psql", "bin/pg_isready", "lib/plpgsql.so", "lib/dict_snowball.so"];
-    let files = files.map(|file| format!("{home}/{file}"));
-    let share = home.replace("/lib/", "/share/");
-    let mut content = vec!["etcd", "etcdctl", "/usr/share/zoneinfo/UTC", &share];
-    content.extend(files.iter().map(String::as_str));
-    Some(Image::build(IMAGE, &content, &format!("ENV PATH={home}/bin:/usr/local/bin:/bin PGCONNECT_TIMEOUT=3\nUSER 65534")))
+    let postgres = Postgres::find()?;
+    let content: Vec<&str> = postgres.files.iter().map(String::as_str).chain(["etcd", "etcdctl"]).collect();
+    Some(Image::build(IMAGE, &content, &format!("ENV PATH={} PGCONNECT_TIMEOUT=3\nUSER 65534", postgres.path)))
 }
 
 fn install(laptop: &Laptop) {
@@ -127,7 +116,7 @@ fn every_commit_from_before_a_save_is_there_after_the_restore() {
     laptop.ok("up", &["--stores=1", "--apiservers=1", "--nodes=2"]);
     install(&laptop);
 
-    let rounds: u32 = std::env::var("BALSA_TEST_ROUNDS").map_or(20, |rounds| rounds.parse().unwrap());
+    let rounds = crate::rounds(20);
     let mut required = [BTreeSet::new(), BTreeSet::new()];
     for round in 1..=rounds {
         let snapshot = Snapshot::reserve(&laptop, "round");

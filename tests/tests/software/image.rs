@@ -4,6 +4,11 @@ use std::process::Command;
 
 use balsa_tests::{docker, run};
 
+/// Debian and Ubuntu have a folder for each version here.
+const POSTGRES_VERSIONS: &str = "/usr/lib/postgresql";
+/// As content, the distribution's Python with its library.
+pub const PYTHON: &str = "/usr/bin/python3";
+
 /// Each file, folder and library keeps its path, which programs rely on.
 const BUILD: &str = r#"
 set -e
@@ -12,29 +17,60 @@ trap 'rm -rf "$root"' EXIT
 mkdir -p "$root/usr/local/bin"
 for name; do
   case $name in
+    /usr/bin/python3)
+      path=$("$name" -c 'import os; print(os.path.dirname(os.__file__))')
+      cp -rL --parents "$name" "$path" "$root"
+      ln -s "$name" "$root/usr/local/bin" ;;
+    /*:/*) path=${name%:*}; cp -rL "$path" "$root${name##*:}" ;;
     /*) path=$name; cp -rL --parents "$path" "$root" ;;
     *) path=$(command -v "$name"); cp "$path" "$root/usr/local/bin" ;;
   esac
-  ldd "$path" 2>/dev/null | grep -o '/[^ ]* (' | tr -d '(' | xargs -r cp --parents -t "$root"
+  find -L "$path" -name '*.so' -print0 | xargs -0 ldd "$name" "$path" 2>/dev/null |
+    grep -o '/[^ ]* (' | tr -d '(' | sort -u | xargs -r cp --parents -t "$root"
 done
 printf 'FROM balsa/busybox:1\nCOPY . /\n%s\n' "$INSTRUCTIONS" >"$root/Dockerfile"
 docker build --quiet --network none --tag "$0" "$root"
 "#;
 
 /// Removed when dropped.
-pub struct Image(&'static str);
+pub struct Image(String);
 
 impl Image {
-    /// `content` has names of programs, which go to /usr/local/bin, and absolute paths. `instructions` end the Dockerfile.
-    pub fn build(tag: &'static str, content: &[&str], instructions: &str) -> Self {
+    /// `content` has names of programs, which go to /usr/local/bin, absolute paths, and pairs as in `/here:/there`.
+    /// `instructions` end the Dockerfile.
+    pub fn build(tag: &str, content: &[&str], instructions: &str) -> Self {
         let said = run(Command::new("sh").args(["-c", BUILD, tag]).args(content).env("INSTRUCTIONS", instructions));
         assert!(said.success, "{}", said.err);
-        Self(tag)
+        Self(tag.to_owned())
     }
 }
 
 impl Drop for Image {
     fn drop(&mut self) {
-        docker(&["rmi", self.0]);
+        docker(&["rmi", &self.0]);
+    }
+}
+
+/// This machine's PostgreSQL, as content of an image.
+pub struct Postgres {
+    pub files: Vec<String>,
+    /// The image's PATH.
+    pub path: String,
+}
+
+impl Postgres {
+    /// `None` if the test has to be skipped.
+    pub fn find() -> Option<Self> {
+        let mut versions = std::fs::read_dir(POSTGRES_VERSIONS).into_iter().flatten().flatten().map(|entry| entry.path());
+        let Some(home) = versions.find(|home| home.join("bin/postgres").exists()) else {
+            balsa_skip::skip(format!("PostgreSQL is not installed in {POSTGRES_VERSIONS}"));
+            return None;
+        };
+        let home = home.display().to_string();
+        // The two programs bring the libraries of all. The whole of lib/ would bring LLVM.
+        let files = ["bin", "bin/postgres", "bin/psql", "lib/plpgsql.so", "lib/dict_snowball.so", "lib/libpqwalreceiver.so"];
+        let mut files = Vec::from(files.map(|file| format!("{home}/{file}")));
+        files.extend([home.replace("/lib/", "/share/"), "/usr/share/zoneinfo/UTC".to_owned()]);
+        Some(Self { files, path: format!("{home}/bin:/usr/local/bin:/bin") })
     }
 }

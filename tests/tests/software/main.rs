@@ -7,6 +7,8 @@ mod bed;
 mod databases;
 mod gitops;
 mod image;
+mod isolation;
+mod lost_writes;
 mod spark;
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -15,6 +17,11 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 fn alone() -> MutexGuard<'static, ()> {
     static TURN: Mutex<()> = Mutex::new(());
     TURN.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+/// How often a test repeats its work.
+fn rounds(default: u32) -> u32 {
+    std::env::var("BALSA_TEST_ROUNDS").map_or(default, |rounds| rounds.parse().expect("BALSA_TEST_ROUNDS is a number"))
 }
 
 /// Skips the calling test if one of these programs is missing.

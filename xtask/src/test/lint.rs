@@ -17,9 +17,12 @@ use crate::{build, front_end};
 const EXEMPT: &str = "xtask/lint-exempt.txt";
 
 /// Files and folders of Python that is typed. mypy reads each by itself, because their modules have the same names.
-const PYTHON: [&str; 9] = [
+const PYTHON: [&str; 12] = [
     "docs/chaos/etcd",
+    "docs/chaos/mongodb",
+    "docs/chaos/nats",
     "docs/chaos/operator",
+    "docs/chaos/postgres",
     "docs/chaos/redis",
     "labs/kit/finale",
     "labs/kit/raft",

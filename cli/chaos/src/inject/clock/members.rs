@@ -20,7 +20,7 @@ pub struct Members {
 impl Members {
     /// Adds the container of a process. With `whole_pod` also the later containers of its pod, before their programs run.
     pub fn add(&mut self, target: &Process, pid: Pid, whole_pod: bool) {
-        if self.containers.contains(&target.container) {
+        if self.contains(target) {
             return;
         }
         let Some(folder) = cgroup::folder(pid, "freezer") else { return };
@@ -32,6 +32,10 @@ impl Members {
             // The present ones are the sandbox, and containers that are added by themselves.
             self.groups.entry(pod.to_owned()).or_insert_with(|| children(pod).collect());
         }
+    }
+
+    pub fn contains(&self, target: &Process) -> bool {
+        self.containers.contains(&target.container)
     }
 
     pub fn processes(&self) -> BTreeSet<Pid> {

@@ -10,6 +10,7 @@ mod tests;
 mod tracer;
 mod vdso;
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::JoinHandle;
@@ -24,12 +25,12 @@ use self::shifter::{Measurement, Shifter};
 use self::vdso::{Patch, Shift};
 use super::host::on_own_thread;
 use super::process::{Pids, main_pid};
-use super::{Held, Proof};
+use super::{Held, PLACING_TIMEOUT, Proof};
 use crate::cluster::Process;
 use crate::order::{Order, Sides};
 
 /// How long a patch outlasts its fault if the injector is killed. It covers a slow start of the fault.
-const EXPIRY_MARGIN: Duration = Duration::from_secs(60);
+const EXPIRY_MARGIN: Duration = PLACING_TIMEOUT.saturating_mul(2);
 
 #[derive(Default)]
 struct Shared {
@@ -41,6 +42,10 @@ struct Shared {
 pub struct Skew {
     pids: Pids,
     whole_pods: bool,
+    /// The pods of the order in which no container was found so far.
+    missed: BTreeSet<String>,
+    /// As of the last tick.
+    measurement: Measurement,
     shared: Arc<Shared>,
     thread: Option<JoinHandle<Result<()>>>,
 }
@@ -53,7 +58,8 @@ impl Skew {
         let shared = Arc::new(Shared::default());
         let for_thread = shared.clone();
         let thread = std::thread::spawn(move || keep_shifted(&for_thread, patch, shift));
-        Ok(Self { pids: Pids::default(), whole_pods, shared, thread: Some(thread) })
+        let missed = order.sides.targets.iter().map(|target| target.name.clone()).collect();
+        Ok(Self { pids: Pids::default(), whole_pods, missed, measurement: Measurement::default(), shared, thread: Some(thread) })
     }
 }
 
@@ -78,12 +84,24 @@ impl Held for Skew {
         let mut members = self.shared.members.lock();
         for (target, pid) in running {
             members.add(target, pid, self.whole_pods);
+            if members.contains(target) {
+                self.missed.remove(&target.name);
+            }
         }
+        self.measurement = *self.shared.measurement.lock();
         Ok(())
     }
 
+    fn is_in_place(&self) -> bool {
+        self.measurement.was_complete
+    }
+
+    fn shortfall(&self) -> Option<String> {
+        self.missed.first().map(|pod| format!("it found no process of {pod}"))
+    }
+
     fn proof(&self) -> Result<Proof> {
-        let Measurement { was_complete, processes, offset } = *self.shared.measurement.lock();
+        let Measurement { was_complete, processes, offset } = self.measurement;
         if !was_complete {
             return Ok(Proof::Pending("the clock was not shifted in all processes".to_owned()));
         }
