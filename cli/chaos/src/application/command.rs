@@ -14,7 +14,7 @@ use tokio::time::{sleep, timeout};
 
 use super::exec::{self, Exec};
 use super::load::too_busy;
-use super::recovery::{AFTER_START, Judgement, MAX_STRETCH, Recovery, Trouble, WITHIN, about};
+use super::recovery::{AFTER_START, Judgement, MAX_STRETCH, Recovery, Trouble, WITHIN, about, counting};
 use super::replicas::{Replicas, is_serving, short_name};
 use super::tracker::Tracker;
 use super::{AFTERMATH, Context, Monitor, Observed, POLL, STEADY, await_recovery, unobserved};
@@ -43,6 +43,8 @@ pub struct Command<'a> {
     /// Set while a recovery is awaited, which a long `every` must not delay.
     is_awaited: Cell<bool>,
     samples: RefCell<Vec<Sample>>,
+    /// When the experiment's own time was over.
+    end: Cell<Micros>,
     recovery: RefCell<Recovery>,
 }
 
@@ -97,6 +99,7 @@ pub(super) async fn start<'a>(
         early: RefCell::default(),
         is_awaited: Cell::default(),
         samples: RefCell::default(),
+        end: Cell::default(),
         recovery: Recovery::new(&expect, needed).allowing_relapses().into(),
     };
     exec::containers(context, &command.pods).await?;
@@ -170,6 +173,11 @@ impl Command<'_> {
                 Ok(runs) => runs,
                 Err(error) => return (Observed::default(), Err(Problem::Undecided(format!("{error:#}")))),
             };
+            // A pod that is not back yet has the same time as the others.
+            if runs.len() < self.passed_before && from < healed + within {
+                sleep(Duration::from_secs(1)).await;
+                continue;
+            }
             let passed = runs.iter().filter(|run| run.failure.is_none()).count();
             let failed = runs.iter().find(|run| run.failure.is_some()).filter(|_| passed < self.passed_before);
             let line = failed.or_else(|| runs.first()).and_then(|run| run.output.lines().next_back()).unwrap_or("no output");
@@ -251,12 +259,13 @@ impl Command<'_> {
 
     async fn finish_during(&self, clock: Clock, healed: Micros, injections: &[Injection]) -> (Observed, Checked) {
         let samples = self.samples.take();
-        let mut checked = self.tracker.load().check(&samples, self.check.expect.limits(), &self.lane(), |_| false);
+        let mut checked =
+            self.tracker.load().check(counting(&samples, self.end.get()), self.check.expect.limits(), &self.lane(), |_| false);
         if checked.is_ok() && self.passed_before > 1 {
             checked = self.at_end(clock, healed, self.within().unwrap_or(WITHIN)).await.1;
         }
         let caveat = unobserved(&format!("{:?}", self.check.name()), &samples, injections);
-        (Observed { caveat, ..Observed::of_requests(samples) }, checked)
+        (Observed { caveat, ..Observed::of_requests(samples, self.end.get()) }, checked)
     }
 }
 
@@ -267,6 +276,7 @@ impl Monitor for Command<'_> {
     }
 
     async fn recover(&self, clock: Clock, healed: Micros) {
+        self.end.set(clock.now().max(healed + AFTERMATH));
         match self.within() {
             _ if self.is_during() => {}
             Some(within) if self.may_run_early => {

@@ -89,9 +89,9 @@ pub struct Observed {
 }
 
 impl Observed {
-    fn of_requests(samples: Vec<Sample>) -> Self {
-        let summary = availability::summary(&samples);
-        let cases = samples.len();
+    fn of_requests(samples: Vec<Sample>, end: Micros) -> Self {
+        let summary = availability::summary(recovery::counting(&samples, end));
+        let cases = summary.requests;
         Self { measured: summary.to_string(), cases, trace: Trace::Samples(samples), requests: Some(summary), ..Self::default() }
     }
 

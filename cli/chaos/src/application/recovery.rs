@@ -214,6 +214,13 @@ impl Recovery {
     }
 }
 
+/// The attempts that count for a check's limits: those until the experiment's `end`, or until the first success after all failures.
+/// The later ones only show that the recovery lasts, and must not improve the share of successes.
+pub fn counting(samples: &[Sample], end: Micros) -> &[Sample] {
+    let recovered = samples.iter().rposition(|sample| sample.error.is_some()).map_or(0, |last| last + 2);
+    &samples[..samples.partition_point(|sample| sample.at <= end).max(recovered).min(samples.len())]
+}
+
 /// Names the pods of a violation.
 pub fn about(mut problem: Problem, pods: &[String]) -> Problem {
     if let Problem::Violated(example) = &mut problem {
@@ -282,6 +289,12 @@ mod tests {
         }
         assert_eq!(verdict("{}", 20.0, 0, down_until(1000)), Unknown);
         assert_eq!(verdict("{within: 5s}", 2.0, 0, |second| Some(second != 10 && second != 24)), Unknown);
+    }
+
+    #[test]
+    fn the_wait_for_a_lasting_recovery_does_not_improve_the_share() {
+        let samples: Vec<Sample> = (0..30).map(|at| Sample { at, took: 1, error: (at == 9).then(String::new) }).collect();
+        assert_eq!([5, 19, 99].map(|end| counting(&samples, end).len()), [11, 20, 30]);
     }
 
     #[test]

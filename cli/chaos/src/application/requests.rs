@@ -19,11 +19,11 @@ use tokio::sync::Mutex;
 use tokio::time::sleep;
 
 use super::advice::{self, Route};
-use super::recovery::{Judgement, Recovery, Trouble};
+use super::recovery::{Judgement, Recovery, Trouble, counting};
 use super::replicas::{Replicas, full_name, is_serving, short_name, time_to_recover};
 use super::tracker::Tracker;
 use super::workloads::{self, Workload};
-use super::{Context, Monitor, Observed, POLL, STEADY, unobserved};
+use super::{AFTERMATH, Context, Monitor, Observed, POLL, STEADY, unobserved};
 use crate::clock::Clock;
 use crate::cluster::{Process, Role};
 use crate::experiment::check::{self, Check};
@@ -59,6 +59,8 @@ pub struct Requests<'a> {
     samples: RefCell<Vec<Sample>>,
     /// The requests to each pod, by `namespace/name`.
     direct: RefCell<BTreeMap<String, Direct>>,
+    /// When the experiment's own time was over.
+    end: Cell<Micros>,
     recovery: RefCell<Recovery>,
     highest_status: Cell<Option<u16>>,
     error: RefCell<Option<String>>,
@@ -152,6 +154,7 @@ pub(super) async fn start<'a>(
         origin: Instant::now(),
         samples: RefCell::default(),
         direct: RefCell::default(),
+        end: Cell::default(),
         recovery: Recovery::new(&check.expect, needed).allowing_relapses().into(),
         highest_status: Cell::default(),
         error: RefCell::default(),
@@ -341,6 +344,10 @@ impl Monitor for Requests<'_> {
         }
     }
 
+    async fn recover(&self, clock: Clock, healed: Micros) {
+        self.end.set(clock.now().max(healed + AFTERMATH));
+    }
+
     fn recovery(&self, clock: Clock, healed: Micros, is_between_faults: bool) -> Option<Judgement> {
         Some(self.judge(clock, healed, is_between_faults))
     }
@@ -358,9 +365,13 @@ impl Monitor for Requests<'_> {
             |sample: &Sample| stops.iter().any(|fault| (fault.from..fault.to + QUICKEST_RESTART).contains(&sample.at));
         // A share of the requests of half a run says nothing.
         let is_complete = self.error.borrow().is_none();
-        let checked =
-            if is_complete { self.tracker.load().check(&samples, self.limits, &self.lane(), is_forced) } else { Ok(()) };
-        let observed = Observed { advice, caveat: self.caveat(&samples, injections), ..Observed::of_requests(samples) };
+        let checked = if is_complete {
+            self.tracker.load().check(counting(&samples, self.end.get()), self.limits, &self.lane(), is_forced)
+        } else {
+            Ok(())
+        };
+        let observed =
+            Observed { advice, caveat: self.caveat(&samples, injections), ..Observed::of_requests(samples, self.end.get()) };
         let what = format!("the Service and {} answered", counted(self.backends().len(), "pod"));
         observed.with_recovery(checked, self.judge(clock, healed, false).result, &what)
     }
