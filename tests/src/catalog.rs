@@ -145,6 +145,8 @@ const LONG_IN_CHAOS: &[&str] = &[
 
 const LONG_IN_SNAPSHOTS: &[&str] = &["clones::", "files::", "full_disk::", "kills::", "recipe::", "restore::"];
 
+const SHORT_IN_VERDICTS: &[&str] = &["histories::old_rows"];
+
 const LONG_ON_MACHINES: &str = "machines::long";
 
 const README: Suite = suite(QUICK, Cluster::Usual, &[("e2e", CORE_OF_E2E), ("chaos", &["leader::"])]);
@@ -185,7 +187,8 @@ pub const SUITES: &[Suite] = &[
         ..suite("etcd", Cluster::Etcd, &[("e2e", EVERY)])
     },
     suite("applications", Cluster::Usual, &[("applications", EVERY)]),
-    suite("verdicts", Cluster::Small, &[("verdicts", EVERY)]),
+    suite("verdicts", Cluster::Small, &[("verdicts", SHORT_IN_VERDICTS)]).extended(),
+    Suite { except: SHORT_IN_VERDICTS, ..suite("verdicts", Cluster::Small, &[("verdicts", EVERY)]) },
     suite("situations", Cluster::Usual, &[("situations", EVERY)]),
     suite("tutorial", Cluster::None, &[("tutorial", EVERY)]),
     suite("recipes", Cluster::Small, &[("recipes", EVERY)]),

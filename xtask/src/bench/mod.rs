@@ -21,6 +21,7 @@ mod pods;
 mod scheduler;
 mod snapshot;
 mod store;
+mod transactions;
 mod why;
 mod workloads;
 
@@ -67,6 +68,8 @@ enum Benchmark {
     Page,
     /// A save's freeze, a restore beside `down` and `up`, and time and memory with 1 GB, on a cluster of its own.
     Snapshot,
+    /// `chaos check` of 10,000 and 100,000 transactions, valid and with many anomalies.
+    Transactions,
 }
 
 /// Flags of `bench`.
@@ -80,7 +83,7 @@ pub struct Options {
     /// Build profile of the measured programs.
     #[arg(long, value_enum, default_value_t = Profile::Release)]
     profile: Profile,
-    /// The store to measure, in place of one that is built for it; for `store`, `failover`, `keys` and `api`. For `snapshot`, `balsa`.
+    /// The store to measure, in place of one that is built for it; for `store`, `failover`, `keys` and `api`. For `snapshot` and `transactions`, `balsa`.
     #[arg(long, value_name = "PROGRAM")]
     program: Option<PathBuf>,
     /// The apiserver to measure, in place of one that is built for it; for `api` and `failover`.
@@ -183,9 +186,12 @@ pub fn bench(options: &Options) -> Result<()> {
     if wants(Benchmark::Page) {
         page::measure(options.pods.unwrap_or(1000))?;
     }
+    let program = || options.program.clone().map_or_else(|| crate::build::program(options.profile), Ok);
+    if wants(Benchmark::Transactions) {
+        transactions::measure(&program()?, options.rounds())?;
+    }
     if wants(Benchmark::Snapshot) {
-        let program = options.program.clone().map_or_else(|| crate::build::program(options.profile), Ok)?;
-        snapshot::measure(program, options.rounds(), &options.only)?;
+        snapshot::measure(program()?, options.rounds(), &options.only)?;
     }
     clusters(options)?;
     if wants(Benchmark::Node) {

@@ -153,6 +153,7 @@ fn a_register_is_linearizable() {
         ("write 1 ok; cas [1,2] info; cas [1,3] fail; cas [2,4] ok; read 4 ok", "PASS"),
         ("write 1 ok; cas [1,2] ok; cas [1,3] ok", "two compare-and-swaps both replaced 1"),
         ("write 1 ok; write 2 ok; cas [1,3] ok", "stale compare-and-swap: it found 1, but 2 had replaced"),
+        ("write 1 ok; read 7 ok", "FAIL: 7 was read after 1, but no client wrote it"),
         ("cas 1 ok", "must be [OLD, NEW]"),
         ("write 1 ok; write 1 ok", "each write needs a `value` of its own"),
         ("write 1 done", "unknown variant `done`"),
@@ -269,6 +270,8 @@ fn files_are_read_in_each_form_and_refused_with_their_line() {
         assert_eq!(judged(&format!("\u{feff}{}\r\n", text.replace('\n', "\r\n"))).unwrap(), "PASS");
     }
     assert_eq!(judged("").unwrap(), "UNKNOWN: no write was acknowledged");
+    let late = format!("{JSON} {{:type :invoke :f :add :value 2}} {{:type :ok}}");
+    assert_eq!(file::parse(Model::Set, &late).unwrap().caveat(Rules::Set).unwrap(), "1 write after the last read");
     let refusals = [
         (&JSON[..JSON.len() - 1], "line 4: it is not JSON"),
         (&EDN[..EDN.len() - 1], "ends without the list's `)`"),

@@ -238,6 +238,11 @@ impl History {
                 }
                 (!unread.is_empty()).then(|| format!("{} without a read after the last fault", counted(unread.len(), "register")))
             }
+            Rules::Set | Rules::List if self.ending.is_none() => {
+                let last_read = self.reads().next_back()?.called;
+                let unread = self.successes().filter(|access| access.is_write() && access.returned >= last_read).count();
+                (unread > 0).then(|| format!("{} after the last read", counted(unread, "write")))
+            }
             Rules::ListAppend(_) if self.accesses.windows(2).all(|pair| pair[0].returned < pair[1].called) => {
                 Some("concurrent transactions (no two overlapped)".to_owned())
             }

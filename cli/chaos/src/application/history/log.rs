@@ -34,6 +34,8 @@ pub struct Logged<'a> {
     /// The container that is being read, and how many of its lines are in `log`.
     container: RefCell<Process>,
     lines: Cell<usize>,
+    /// The time of its first line.
+    first_line: Cell<Micros>,
     /// The UID of that container's pod, and its restart count.
     attempt: RefCell<(String, u32)>,
     log: RefCell<Log>,
@@ -63,6 +65,7 @@ pub(super) async fn start<'a>(context: Context<'a>, pods: Pods, demands: Demands
         replicas,
         container: RefCell::new(container),
         lines: Cell::new(0),
+        first_line: Cell::new(0),
         attempt: RefCell::new(attempt),
         log: RefCell::new(Log::new(demands.rules.model())),
         demands,
@@ -107,6 +110,10 @@ impl Logged<'_> {
                 continue;
             }
             number += 1;
+            if number == 1 {
+                let is_same = self.first_line.replace(at) == at;
+                ensure!(is_same || self.lines.get() == 0, "the log of pod {pod} was rotated during the run");
+            }
             if number > self.lines.get() {
                 self.lines.set(number);
                 let text = String::from_utf8_lossy(&line);

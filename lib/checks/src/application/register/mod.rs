@@ -68,10 +68,14 @@ fn check_chains<'a>(placed: &[Placed<'a>]) -> Result<(), Anomaly<'a>> {
             first_ended.entry(one.chain).or_insert(Some(one.access));
             keep_latest(&mut latest, last_begun[&one.chain]);
         }
-        last_begun.insert(own.chain, own);
+        let is_new = last_begun.insert(own.chain, own).is_none();
         let Some(&first) = first_ended.get(&own.chain) else { continue };
         let rival = latest.iter().find(|other| other.chain != own.chain);
         if let Some(rival) = rival.filter(|rival| first.is_none_or(|first| first.returned < rival.access.called)) {
+            if let Some(value) = observed(own.access).filter(|_| is_new) {
+                let reason = format!("{} was read after {}, but no client wrote it", short(value), short(rival.access.result()));
+                return Err((reason, first_ended[&rival.chain].into_iter().chain([own.access]).collect()));
+            }
             let shown = [own.write, first, rival.write, first_ended[&rival.chain], Some(rival.access)];
             return Err(stale(own.access, rival.access, &shown));
         }

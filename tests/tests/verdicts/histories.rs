@@ -1,0 +1,95 @@
+//! `history` checks on tiny databases, each sound or broken in one way.
+
+use balsa_tests::chaos::{Bench, Run};
+
+const DATABASES: &str = include_str!("histories.yaml");
+const ONE: &str = "pod: db-0";
+const ALL: &str = "owner: statefulset/db";
+const CRASH: &str = "{at: 2s, fault: kill, target: {pod: db-0, container: db}}";
+/// Spares the wait for a system that never recovers.
+const SOON: &str = ", expect: {within: 15s}";
+
+/// Each logger is a further container.
+fn deploy(name: &str, loggers: &[&str]) -> Bench {
+    let container = |name| {
+        format!(
+            "        - {{name: {name}, image: 'balsa/busybox:1', command: [sh, /clients/logger, {name}], volumeMounts: *mounts}}\n"
+        )
+    };
+    let bench = Bench::new(name);
+    bench.deploy(&format!("{DATABASES}{}", loggers.iter().map(container).collect::<String>()), "statefulset/db");
+    bench
+}
+
+fn client(pods: &str, model: &str, behaviour: &str) -> String {
+    let script = if model.starts_with("register") { "register" } else { "set" };
+    format!("name: {behaviour}, history: {{{pods}, model: {model}, every: 200ms, command: [sh, /clients/{script}, {behaviour}]}}")
+}
+
+fn logger(behaviour: &str) -> String {
+    format!("name: {behaviour} log, history: {{pod: db-0, container: {behaviour}, model: set}}")
+}
+
+/// Each check comes with a part of the reason for which it must fail, or with `PASS`.
+fn judge(bench: &Bench, seconds: u32, faults: &str, checks: &[(String, &str)]) -> Run {
+    let lines: String = checks.iter().map(|(check, _)| format!("  - {{{check}}}\n")).collect();
+    let run = bench.run_text(&format!("for: {seconds}s\nfaults: [{faults}]\nchecks:\n{lines}"));
+    for (index, (check, expected)) in checks.iter().enumerate() {
+        let problem = run.result["findings"][index].get("problem").expect("a finding for each check");
+        let found = if problem.is_null() { "PASS" } else { problem["violated"]["reason"].as_str().unwrap_or("UNKNOWN") };
+        assert!(found.contains(expected), "{check}: {problem}");
+    }
+    run
+}
+
+#[test]
+fn old_rows_have_to_survive_a_crash() {
+    let bench = deploy("old-rows", &[]);
+    bench.shell("db-0", "seq 5 | tee /data/sound >/data/forgetful");
+    let checks = [(client(ONE, "set", "forgetful"), "had been read were lost: 1 to 5"), (client(ALL, "set", "sound"), "PASS")];
+    judge(&bench, 5, CRASH, &checks).expect(1, &["last read from db-0, db-1"]);
+}
+
+#[test]
+fn every_replica_has_to_work_and_agree_after_a_crash() {
+    let bench = deploy("replicas", &["full", "behind"]);
+    let checks = [
+        (client(ALL, "set", "behind") + SOON, "db-0 differs"),
+        (client(ALL, "set", "dead") + SOON, "no read on db-0 succeeded"),
+        (client(ONE, "set", "full") + SOON, "no write succeeded"),
+        (client(ALL, "list", "full-list") + SOON, "no write on db-0 succeeded"),
+        (client(ONE, "register", "volatile"), "stale read: it returned null"),
+        (logger("full") + SOON, "failed: no room"),
+        (logger("behind") + SOON, "b differs"),
+    ];
+    let run = judge(&bench, 5, CRASH, &checks);
+    run.expect(1, &["×  the <disk> is full"]);
+    assert!(run.file("check3-history.edn").contains(r#":error "the <disk> is full""#));
+    assert!(!run.file("report.html").contains("<disk>"));
+}
+
+#[test]
+fn killed_clients_and_lagging_replicas_pass() {
+    let bench = deploy("killed-clients", &["sound"]);
+    let checks = [
+        (client(&format!("{ONE}, clients: 4"), "set", "sound"), "PASS"),
+        (client(ONE, "set", "cut"), "PASS"),
+        (client(ALL, "set", "lagging"), "PASS"),
+        (logger("sound"), "PASS"),
+    ];
+    let faults = "{at: 2s, fault: kill, target: {pod: db-0}}, {at: 15s, fault: delete, target: {pod: db-0}}";
+    judge(&bench, 16, faults, &checks).expect(0, &["did not start, or was killed"]);
+}
+
+#[test]
+fn swaps_and_outages_are_judged() {
+    let bench = deploy("swaps", &[]);
+    let checks = [
+        (client("pod: db-1", "register, cas: true", "sound"), "PASS"),
+        (client("pod: db-1", "register, cas: true", "blind"), "replaced"),
+        (client(ONE, "set", "alone") + ", expect: {longestOutage: 500ms}", "and the limit is 0.5 s"),
+        (client(ALL, "set", "together") + ", expect: {longestOutage: 9s}", "PASS"),
+    ];
+    let run = judge(&bench, 13, "{at: 1s, fault: pause, target: {pod: db-0}, for: 12s}", &checks);
+    assert!(run.result["application"][2]["requests"]["longestOutage"].as_u64() >= Some(11_000_000));
+}
