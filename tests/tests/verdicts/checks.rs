@@ -141,9 +141,12 @@ fn a_frozen_server_fails_over_https_grpc_and_kept_connections() {
     }
     let _image = Image::build("verdicts-protocols:1", &["etcd"], "");
     let bench = Bench::new("protocols");
-    let script = "/usr/local/bin/etcd --data-dir /s/data --auto-tls --advertise-client-urls http://localhost:8080 \
+    let script = "echo \"$PEM\" >/s/pem
+        /usr/local/bin/etcd --data-dir /s/data --cert-file /s/pem --key-file /s/pem --advertise-client-urls http://localhost:8080 \
         --listen-client-urls http://0.0.0.0:8080,https://0.0.0.0:8443,https://0.0.0.0:9443 & wait";
     let mut fields = probe("httpGet", json!({"port": 8443, "path": "/version", "scheme": "HTTPS"}));
+    let identity = rcgen::generate_simple_self_signed(["etcd".to_owned()]).expect("a certificate");
+    fields["env"] = json!([{"name": "PEM", "value": identity.cert.pem() + &identity.signing_key.serialize_pem()}]);
     fields["image"] = json!("verdicts-protocols:1");
     fields["readinessProbe"]["failureThreshold"] = json!(30);
     let ports =

@@ -2,8 +2,8 @@
 //! starts with a [`balsa_tests::chaos::Bench`].
 
 mod checks;
-mod disks;
 mod clock;
+mod disks;
 mod faults;
 mod histories;
 #[allow(dead_code, reason = "the suite `software` uses the rest")]

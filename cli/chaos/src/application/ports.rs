@@ -168,7 +168,9 @@ impl Planned {
             return Err("only some pods listen there");
         }
         let mut fields = vec![format!("service: {}", self.service), format!("port: {}", self.port)];
-        let request = found.answered.as_ref().or_else(|| self.question.candidates.first().filter(|_| self.is_declared));
+        // A server may use a kind of key that the TLS library lacks, such as P-521.
+        let declared = self.question.candidates.first().filter(|request| self.is_declared && !(request.tls && found.open > 0));
+        let request = found.answered.as_ref().or(declared);
         if request.is_some_and(|request| request.tls) {
             fields.push("tls: true".to_owned());
         }

@@ -78,7 +78,7 @@ pub struct Moment<'a> {
     pub now: Micros,
     /// The end of the last fault.
     pub healed: Micros,
-    /// Until when a container that a fault had killed waited for its restart.
+    /// Until when a container that ended during the faults waited for its restart.
     pub back_off: Micros,
     /// Another fault follows.
     pub is_between_faults: bool,
@@ -173,7 +173,7 @@ impl Recovery {
         let reason = format!("{}, {after} after the last fault, and the limit is {}", trouble.text, seconds(self.limit));
         if trouble.at <= start + self.limit {
             let waited = seconds(start - healed);
-            return Some(Problem::Undecided(format!("{reason}; but a killed container waited {waited} in its restart back-off")));
+            return Some(Problem::Undecided(format!("{reason}; but a container waited {waited} in its restart back-off")));
         }
         // Load can slow a recovery down, and it can cause new trouble after one.
         for from in [start, start.max(self.failing_since)] {

@@ -10,7 +10,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use super::recovery::{AFTER_START, Trouble};
 
 /// The exit code after SIGKILL.
-pub const KILLED: i32 = 137;
+const KILLED: i32 = 137;
 /// A pod that became ready later than this after its start had probably been ready before.
 const LONGEST_START: Micros = 300 * SECOND;
 /// A container that ran for longer is not taken to be in a crash loop.

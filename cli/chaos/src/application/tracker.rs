@@ -16,7 +16,7 @@ use super::POLL;
 use super::lanes::{self, Lane, Log};
 use super::load::Load;
 use super::recovery::{Judgement, Moment, Recovery};
-use super::replicas::{KILLED, containers, full_name, is_serving, last_exit, time_to_recover, waiting_reason};
+use super::replicas::{containers, full_name, is_serving, last_exit, time_to_recover, waiting_reason};
 use crate::clock::Clock;
 use crate::cluster::Cluster;
 use crate::experiment::Experiment;
@@ -45,7 +45,7 @@ pub struct Tracker<'a> {
     followed: RefCell<BTreeSet<String>>,
     /// Containers that the engine has reported as ended.
     ended: RefCell<BTreeSet<String>>,
-    /// By the time at which containers were killed, the last time that one of them was seen in its restart back-off.
+    /// By the time at which containers ended, the last time that one of them was seen in its restart back-off.
     back_offs: RefCell<BTreeMap<Micros, Micros>>,
     load: RefCell<Load>,
     gauge: RefCell<Option<Injector<'a>>>,
@@ -139,12 +139,10 @@ impl<'a> Tracker<'a> {
                     new.push((id.to_owned(), lane.pod.clone(), lane.logs.len()));
                     lane.logs.push(Log::new(format!("container {}, restart count {}", container.name, container.restart_count)));
                 }
-                let kill =
-                    last_exit(container).filter(|exit| exit.exit_code == KILLED && exit.reason.as_deref() != Some("OOMKilled"));
-                if let Some(killed) = kill.and_then(|exit| exit.finished_at.as_ref())
+                if let Some(ended) = last_exit(container).and_then(|exit| exit.finished_at.as_ref())
                     && waiting_reason(container) == Some("CrashLoopBackOff")
                 {
-                    self.back_offs.borrow_mut().insert(clock.of_wall(killed.0.as_millisecond()), at);
+                    self.back_offs.borrow_mut().insert(clock.of_wall(ended.0.as_millisecond()), at);
                 }
             }
         }
@@ -214,7 +212,7 @@ impl<'a> Tracker<'a> {
         self.load.borrow()
     }
 
-    /// Until when a container that was killed during the faults waited for its restart.
+    /// Until when a container that ended during the faults waited for its restart.
     pub fn back_off(&self, healed: Micros) -> Micros {
         self.back_offs.borrow().range(..=healed + SECOND).map(|(_, seen)| *seen).max().unwrap_or(0)
     }

@@ -170,7 +170,7 @@ impl Chart {
                     ready[self.bucket(*at)..].fill(*found as f64);
                     missing[self.bucket(*at)..].fill(wanted.saturating_sub(*found) as f64);
                 }
-                self.stacks(check, "blue: pods ready\nbrown: not ready", &[("ok", ready), ("fault", missing)]);
+                self.stacks(check, "blue: pods ready\nred: not ready", &[("ok", ready), ("bad", missing)]);
             }
             Trace::History(history) => self.history(check, history, &history.lost()),
         }

@@ -32,13 +32,13 @@ impl Report {
         lane.has_changed() || self.hits(lane).next().is_some()
     }
 
-    /// By name. If there are too many, those of counterexamples are kept first, then those to which something happened.
+    /// In the order of their appearance. Of too many, those of counterexamples are kept, then those to which something happened.
     pub(super) fn shown_pods(&self) -> Vec<&Lane> {
         let blamed = |lane: &Lane| self.counterexamples().any(|(_, example)| example.pods.contains(&lane.pod));
         let mut lanes: Vec<&Lane> = self.pods.iter().collect();
         lanes.sort_by_key(|lane| (!blamed(lane), !self.is_involved(lane)));
         lanes.truncate(MAX_SHOWN);
-        lanes.sort_by_key(|lane| &lane.pod);
+        lanes.sort_by_key(|lane| (lane.states.first().map(|(at, _)| *at), &lane.pod));
         lanes
     }
 

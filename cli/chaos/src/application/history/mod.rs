@@ -98,7 +98,7 @@ impl Demands<'_> {
         let back_off = self.tracker.back_off(healed).saturating_sub(healed);
         let times = check(1.0, 0).map_err(|problem| match load.slowdown(0, now) {
             _ if check(1.0, back_off).is_ok() => {
-                Problem::Undecided(format!("{}; but a killed container waited in its restart back-off", problem.reason()))
+                Problem::Undecided(format!("{}; but a container waited in its restart back-off", problem.reason()))
             }
             Some(slowdown) if check(slowdown, back_off).is_ok() => too_busy(problem.reason(), slowdown),
             _ => problem,
