@@ -145,7 +145,7 @@ const LONG_IN_CHAOS: &[&str] = &[
 
 const LONG_IN_SNAPSHOTS: &[&str] = &["clones::", "files::", "full_disk::", "kills::", "recipe::", "restore::"];
 
-const SHORT_IN_VERDICTS: &[&str] = &["histories::old_rows"];
+const SHORT_IN_VERDICTS: &[&str] = &["disks::a_pod_that", "histories::old_rows"];
 
 const LONG_ON_MACHINES: &str = "machines::long";
 

@@ -30,6 +30,12 @@ pub fn stat(pid: Pid) -> Option<Stat> {
     (state != 'Z').then_some(Stat { command: command.to_owned(), state, started: number(19)?, ticks })
 }
 
+/// The time since its start.
+pub fn age(pid: Pid) -> Option<Duration> {
+    let uptime = Duration::from_secs_f64(fs::read_to_string("/proc/uptime").ok()?.split(' ').next()?.parse().ok()?);
+    Some(uptime.saturating_sub(Duration::from_millis(10 * stat(pid)?.started)))
+}
+
 pub fn is_alive(pid: Pid) -> bool {
     stat(pid).is_some()
 }

@@ -21,6 +21,11 @@ use crate::inject::{Held, Injector, Proof, process, reply};
 use crate::order::{PodContainer, Reply, Sides};
 use crate::unsupported::Missing;
 
+/// A store that is younger than this has written nothing yet, so the cut waits until it is [`SETTLED`].
+const JUST_STARTED: Duration = Duration::from_secs(2);
+/// The engine doubles its delay before each restart, until a container has run for 10 s.
+const SETTLED: Duration = Duration::from_secs(11);
+
 /// Returns whether the condition came true in time.
 fn await_for(seconds: u64, mut condition: impl FnMut() -> bool) -> bool {
     let deadline = Instant::now() + Duration::from_secs(seconds);
@@ -126,12 +131,14 @@ pub(super) fn cut(injector: &mut Injector, finder: &mut Finder, pods: &[PodConta
     order.sides.targets.extend(pods.iter().map(as_process));
     let victims = &order.sides.targets;
     let mut stores_have_disks = true;
+    let mut due = Instant::now();
     for store in victims.iter().filter(|victim| victim.role() == Some(Role::Store)) {
-        let disks = finder.of(store)?;
-        stores_have_disks &= !disks.is_empty();
-        // It may be starting after an earlier cut. One that another fault holds down is cut all the same.
-        await_for(5, || disks.iter().all(|disk| disk.device().is_some()));
+        stores_have_disks &= !finder.of(store)?.is_empty();
+        if let Some(age) = process::main_pid(&store.container).and_then(process::age).filter(|age| *age < JUST_STARTED) {
+            due = due.max(Instant::now() + SETTLED - age);
+        }
     }
+    injector.wait_for("the stores to settle", || Instant::now().checked_duration_since(due))?;
     let disks = finder.of_all(victims)?.iter().map(Disk::lock).collect::<Result<Vec<_>>>()?;
     // An overlapping cut had the locks, and its victims are not back yet.
     for target in &injector.order.sides.targets {

@@ -49,8 +49,8 @@ pub fn is_in(groups: &str, container: &str) -> bool {
 /// The processes of pods, and of the stores among `containers`, that have the device mounted.
 pub fn of_device(device: u64, containers: &[Process]) -> Vec<Pid> {
     let stores = Vec::from_iter(containers.iter().filter(|process| process.role() == Some(Role::Store)));
-    let is_of_pod = |line: &str| line.split_once("/balsa").is_some_and(|(_, below)| below.contains("pod"));
-    let mut all = processes(|groups| groups.lines().any(is_of_pod) || stores.iter().any(|store| is_in(groups, &store.container)));
+    let is_of_pod = |groups: &str| groups.contains("/balsa/") || groups.contains("/balsa.slice/");
+    let mut all = processes(|groups| is_of_pod(groups) || stores.iter().any(|store| is_in(groups, &store.container)));
     all.retain(|pid| has_mounted(*pid, device));
     all
 }
