@@ -9,7 +9,7 @@ const BOX: usize = 50;
 const ROW: usize = 104;
 
 fn title(number: usize, transaction: &Operation) -> String {
-    format!("T{number}  {}, at {}", transaction.lane, precise(transaction.from))
+    format!("T{number} ({}, at {})", transaction.lane, precise(transaction.from))
 }
 
 pub fn text(example: &Counterexample) -> String {
@@ -68,10 +68,10 @@ mod tests {
         let cycle = ["rw", "wr"].map(|kind| Dependency { kind, because: "<why>".to_owned() }).into();
         let example = Counterexample { operations, cycle, ..Counterexample::default() };
         let expected = [
-            "  ┌─▶ T1  <a>, at 0.000 s: read",
+            "  ┌─▶ T1 (<a>, at 0.000 s): read",
             "  │   │ rw: <why>",
             "  │   ▼",
-            "  │   T2  b, at 0.001 s: <append>",
+            "  │   T2 (b, at 0.001 s): <append>",
             "  │   │ wr: <why>",
             "  └───┘",
         ];

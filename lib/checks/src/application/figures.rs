@@ -1,6 +1,6 @@
 //! The availability that the clients of a history saw during a run, and their errors.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde::Serialize;
 
@@ -54,14 +54,26 @@ fn longest_outage(history: &History) -> Option<Outage<'_>> {
     accesses.sort_by_key(|access| access.returned);
     // A client that cannot read or start does not get as far as a write.
     let writes: Vec<&Access> = accesses.iter().copied().filter(|access| access.is_write() || !access.is_ok()).collect();
-    let reads: Vec<&Access> =
-        accesses.iter().copied().filter(|access| !access.is_write() || access.is_ok() && access.is_read()).collect();
+    let mut reads = Vec::new();
+    let mut unreadable = BTreeSet::new();
+    for access in accesses {
+        let replica = history.replica(access);
+        if access.is_ok() && access.is_read() {
+            unreadable.remove(replica);
+        } else if !access.is_write() {
+            unreadable.insert(replica);
+        }
+        // Reads can be rare, so a write stands in for one on a replica whose last read succeeded.
+        if !access.is_write() || access.is_ok() && !unreadable.contains(replica) {
+            reads.push(access);
+        }
+    }
     let mut outages = Vec::new();
     for (kind, accesses) in [("read", reads), ("write", writes)] {
         let mut last_success = 0;
         for run in accesses.split_inclusive(|access| access.is_ok()) {
             let end = run[run.len() - 1];
-            // Reads can be rare, so the wait for the next one is no part of an outage.
+            // The wait for the next read is no part of an outage.
             let last = if kind == "read" { run.iter().copied().rfind(|access| !access.is_ok()).unwrap_or(end) } else { end };
             let first = run.iter().copied().min_by_key(|access| access.called).unwrap_or(end);
             let from = first.called.max(last_success);

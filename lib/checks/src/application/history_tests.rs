@@ -211,6 +211,26 @@ fn reads_do_not_end_an_outage_of_writes() {
 }
 
 #[test]
+fn writes_that_stop_again_are_no_recovery() {
+    let run = |failures| {
+        format!(
+            "add 1 ok; heal; add 2 ok; {}read [1,2] ok",
+            String::from_iter((3..).take(failures).map(|value| format!("add {value} fail; ")))
+        )
+    };
+    expect(Rules::Set, &[(&run(3), "PASS"), (&run(20), "FAIL: no write succeeded later than 1.0 s after the last fault")]);
+}
+
+#[test]
+fn reads_have_an_outage_only_if_no_replica_can_answer() {
+    let outage = |writer| {
+        let text = format!("read [] ok b; read 0 fail a; add 1 ok {writer}; read 0 fail a; add 2 ok {writer}; read 0 fail a");
+        verdict(figures::check_outage(&history(Rules::Set, &text).unwrap(), 3 * SECOND))
+    };
+    assert_eq!([outage("b"), outage("a")], ["PASS", "FAIL: no read succeeded for 4.0 s, and the limit is 3.0 s"]);
+}
+
+#[test]
 fn an_answer_with_other_steps_is_refused() {
     let answer = |steps: &str| {
         let mut access = Access::new(0, Function::Txn, json!([["append", 1, 2], ["r", 1, null]]), 0);

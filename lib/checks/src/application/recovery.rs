@@ -4,8 +4,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::{Access, Ending, Function, History, Rules, undecided, worst};
-use crate::record::Micros;
+use crate::record::{Micros, SECOND};
 use crate::{Checked, Operation, Problem, counted, seconds};
+
+/// Writes have stopped again if the last so many have failed, over at least this time.
+const RELAPSE_ATTEMPTS: usize = 5;
+const RELAPSE: Micros = 15 * SECOND;
 
 /// A kind of operation that has to succeed.
 #[derive(Clone, Copy)]
@@ -30,6 +34,16 @@ impl Need<'_> {
         later.iter().find(|access| access.is_ok() && self.covers(history, access))
     }
 
+    /// Whether it has succeeded after a time, and has not stopped again while other checks prolonged the run.
+    fn is_met(&self, history: &History, since: Micros) -> bool {
+        let latest = history.accesses.iter().rev().filter(|access| self.covers(history, access));
+        let failures: Vec<&Access> = latest.take_while(|access| !access.is_ok()).collect();
+        let has_relapsed = self.function == Function::Write
+            && failures.len() >= RELAPSE_ATTEMPTS
+            && failures[0].returned >= failures[failures.len() - 1].called + RELAPSE;
+        !has_relapsed && self.first_success(history, since).is_some()
+    }
+
     /// `write on db-0`
     fn name(&self) -> String {
         format!("{}{}", self.function.name(), self.replica.map(|replica| format!(" on {replica}")).unwrap_or_default())
@@ -38,7 +52,7 @@ impl Need<'_> {
     fn check(&self, history: &History, ending: &Ending) -> Checked {
         let is_read = self.function == Function::Read;
         let since = if is_read { ending.cutoff } else { ending.since };
-        if self.first_success(history, since).is_some() {
+        if self.is_met(history, since) {
             return Ok(());
         }
         let name = self.name();
@@ -101,7 +115,7 @@ pub(super) fn check(history: &History, rules: Rules) -> Checked {
 
 /// Whether every needed kind of operation has succeeded since [`Ending::since`].
 pub fn works(history: &History, rules: Rules) -> bool {
-    let is_met = |ending: &Ending| needs(ending, rules).iter().all(|need| need.first_success(history, ending.since).is_some());
+    let is_met = |ending: &Ending| needs(ending, rules).iter().all(|need| need.is_met(history, ending.since));
     history.ending.as_ref().is_some_and(is_met)
 }
 

@@ -37,8 +37,6 @@ const START: Duration = Duration::from_secs(10);
 const STUCK: Micros = 5 * SECOND;
 /// How many rounds of last reads have to be complete.
 const ROUNDS: usize = 5;
-/// Among so many operations of a client, a sound system lets each kind succeed.
-const RECENT_OPERATIONS: u32 = 50;
 /// The pause after a first or last operation.
 const SHORT_PAUSE: Duration = Duration::from_millis(20);
 
@@ -302,10 +300,9 @@ impl Monitor for Clients<'_> {
     }
 
     async fn recover(&self, clock: Clock, healed: Micros) {
-        let began = clock.now();
-        let has_recovered = async || {
+        let has_recovered = async |earliest| {
             self.replicas.refresh().await;
-            let since = proof_time(&self.history.borrow(), healed, began);
+            let since = proof_time(&self.history.borrow(), healed, earliest);
             self.phase.set(Phase::Recovery(since));
             self.set_ending(healed, since);
             self.has_defect() || recovery::works(&self.history.borrow(), self.demands.rules)
@@ -317,12 +314,7 @@ impl Monitor for Clients<'_> {
     async fn finish(&self, clock: Clock, healed: Micros, _: &[Injection]) -> (Observed, Checked) {
         self.phase.set(Phase::Quiet);
         let began = self.now();
-        // Other checks may have prolonged the run since the recovery. Writes must not have stopped in that time.
-        let lately = began.saturating_sub(micros(START + self.client.timeout() + self.client.every() * RECENT_OPERATIONS));
         let mut catch_up = self.demands.catch_up(&self.history.borrow(), ROUNDS, clock.now());
-        if let Some(ending) = &mut self.history.borrow_mut().ending {
-            ending.since = ending.since.max(lately);
-        }
         let deadline = self.history.borrow().origin + catch_up.deadline;
         let mut sessions = BTreeMap::new();
         while !self.has_defect() {

@@ -195,13 +195,13 @@ impl Monitor for Logged<'_> {
 
     async fn recover(&self, clock: Clock, healed: Micros) {
         let began = clock.now();
-        let has_recovered = async || {
+        let has_recovered = async |earliest| {
             let history = &mut self.log.borrow_mut().history;
             let origin = history.origin;
             // A process that has been silent for half of the time allowed is taken to have ended.
             let active_since = origin + clock.now() - self.demands.patience(began, clock.now()) / 2;
             let readers = recovery::readers_of_log(history, origin + healed, active_since);
-            let since = proof_time(history, healed, began);
+            let since = proof_time(history, healed, earliest);
             history.ending = Some(Ending { healed: origin + healed, since, cutoff: since, readers, ..Ending::default() });
             self.defect.borrow().is_some() || recovery::works(history, self.demands.rules)
         };

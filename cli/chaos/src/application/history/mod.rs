@@ -70,11 +70,22 @@ impl Demands<'_> {
     }
 
     /// Waits until a condition holds or the system has had its time, which begins after the back-off of killed containers.
-    async fn wait(&self, clock: Clock, healed: Micros, is_done: impl AsyncFn() -> bool) {
+    /// A pod that comes back can still do harm, so `is_done` gets the time of the run before which successes do not count.
+    async fn wait(&self, clock: Clock, healed: Micros, is_done: impl AsyncFn(Micros) -> bool) {
         let began = clock.now();
-        // A system that recovers just in time still has to show that it keeps working.
-        let deadline = || began.max(self.tracker.back_off(healed)) + self.patience(began, clock.now()) + 2 * AFTERMATH;
-        while !is_done().await && clock.now() < deadline() {
+        let mut pods_back = None;
+        loop {
+            let now = clock.now();
+            // The API needs a moment to show what the last fault has done.
+            if pods_back.is_none() && now >= healed + SECOND && self.tracker.is_ready_except(&[]) {
+                pods_back = Some(now + AFTERMATH);
+            }
+            // A system that recovers just in time still has to show that it keeps working.
+            let deadline = began.max(self.tracker.back_off(healed)) + self.patience(began, now) + 2 * AFTERMATH;
+            let is_over = now >= deadline.max(pods_back.map_or(0, |back| back + 2 * SHORT_WAIT));
+            if is_done(pods_back.unwrap_or(began)).await && pods_back.is_some() || is_over {
+                return;
+            }
             tokio::time::sleep(2 * POLL).await;
         }
     }

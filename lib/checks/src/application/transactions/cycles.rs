@@ -8,8 +8,9 @@ use std::collections::{BTreeMap, HashMap, VecDeque};
 use super::graph::{Edge, Graph, Kind};
 use super::{Anomaly, Order, Shape};
 
-/// How many edges the search for shorter examples may follow in one view: a fixed number, and one more for each node.
+/// How many edges the search for shorter examples may follow in one view: a fixed number, and some more for each node.
 const EXAMPLE_STEPS: usize = 20_000;
+const STEPS_PER_NODE: usize = 4;
 const UNSET: usize = usize::MAX;
 
 /// The graph with only the paths that cycles up to a shape can take. Each node has two states: `2 * node`, and `2 * node + 1`
@@ -111,19 +112,26 @@ impl View<'_> {
         };
         let component = self.components();
         let mut steps = 0;
-        for state in 0..component.len() {
-            for (next, edge) in
-                self.successors(state).filter(|(next, edge)| component[*next] == component[state] && is_start(edge.kind))
-            {
-                let walk = [vec![*edge], self.shortest_path(next, state, &component, &mut steps)].concat();
-                let cycle = self.with_strongest_edges(without_loops(without_junctions(walk)));
-                let anomaly = classify(&cycle);
-                if found.get(&anomaly).is_none_or(|known| cycle.len() < known.len()) {
-                    found.insert(anomaly, cycle);
+        let edges = (0..component.len()).flat_map(|state| self.successors(state).map(move |(next, edge)| (state, *edge, next)));
+        let mut starts = edges.filter(|(state, edge, next)| component[*state] == component[*next] && is_start(edge.kind));
+        // One wrong read puts many sound edges on long cycles. So the other edges of the best cycle are tried first.
+        let mut suspects = Vec::new();
+        while let Some((mut state, edge, next)) = suspects.pop().or_else(|| starts.next()) {
+            let walk = [vec![edge], self.shortest_path(next, state, &component, &mut steps)].concat();
+            let cycle = self.with_strongest_edges(without_loops(without_junctions(&walk)));
+            let anomaly = classify(&cycle);
+            if found.get(&anomaly).is_none_or(|known| cycle.len() < known.len()) {
+                found.insert(anomaly, cycle);
+                for edge in walk {
+                    let Some(next) = self.follow(state, &edge) else { break };
+                    if is_start(edge.kind) {
+                        suspects.push((state, edge, next));
+                    }
+                    state = next;
                 }
-                if steps > EXAMPLE_STEPS + self.graph.edges.len() {
-                    return;
-                }
+            }
+            if steps > EXAMPLE_STEPS + STEPS_PER_NODE * self.graph.edges.len() {
+                return;
             }
         }
     }
@@ -139,9 +147,9 @@ impl View<'_> {
 }
 
 /// Also joins a client's transactions in a row into one edge.
-fn without_junctions(walk: Vec<Edge>) -> Vec<Edge> {
+fn without_junctions(walk: &[Edge]) -> Vec<Edge> {
     let mut edges: Vec<Edge> = Vec::new();
-    for edge in walk {
+    for &edge in walk {
         match edges.last_mut() {
             Some(last) if edge.kind == Kind::Onward || edge.kind == Kind::Process && last.kind == Kind::Process => {
                 last.to = edge.to;
