@@ -89,7 +89,7 @@ pub async fn check_fit(cluster: &Cluster, experiment: &Experiment) -> Result<()>
 pub async fn check_health(cluster: &Cluster) -> Result<()> {
     let program = &cluster.site.program;
     // The injector of a fault that has just been healed may still be exiting.
-    retry(Duration::from_secs(2), async || match injectors::active(cluster).await?.first() {
+    retry(Duration::from_secs(15), async || match injectors::active(cluster).await?.first() {
         Some(order) => anyhow::bail!("a fault is active ({}): wait for its end, or run `{program} fault heal`", order.label),
         None => Ok(()),
     })
