@@ -16,11 +16,17 @@ use crate::values::{Offset, word};
 
 /// By this second, all faults of a round have ended.
 pub const ROUND_SECONDS: u64 = 100;
+/// Faults start and end on a grid of this many seconds. A shorter overlap would be missed whenever a fault is a little late, and
+/// the round could then not pass.
+const STEP: u64 = 8;
+/// The first second of that grid.
+const START: u64 = 2;
 /// A leader's Lease lasts 15 s, and a lease of the workload 8 s.
-const PAST_A_LEASE: RangeInclusive<u64> = 20..=40;
+const PAST_A_LEASE: RangeInclusive<u64> = 24..=40;
 /// A node is unreachable after 50 s, and the workload's pods leave it 5 s later.
 const PAST_A_GRACE_PERIOD: RangeInclusive<u64> = 72..=88;
-const SHORT: RangeInclusive<u64> = 4..=12;
+const SHORT: RangeInclusive<u64> = 8..=16;
+const OUTAGE: RangeInclusive<u64> = 24..=56;
 
 /// The roles that a round hits, and whether the whole API is down for a part of it. A new leader of the controllers gives each
 /// node a new grace period, so one round leaves them alone.
@@ -72,9 +78,9 @@ impl Shape {
     fn outages(self) -> Vec<Entry> {
         let majority = if self.stores < 3 { Choice::All } else { Choice::Followers };
         let crash = if self.has_chaos_disks { Kind::PowerLoss } else { Kind::Kill };
-        let stores = entries(Role::Store, majority, &[Kind::Pause, Kind::Kill], 20..=60);
-        let apiservers = entries(Role::Apiserver, Choice::All, &[Kind::Pause, Kind::Kill], 20..=60);
-        [stores, apiservers, entries(Role::Store, Choice::All, &[crash], 20..=60)].concat()
+        let stores = entries(Role::Store, majority, &[Kind::Pause, Kind::Kill], OUTAGE);
+        let apiservers = entries(Role::Apiserver, Choice::All, &[Kind::Pause, Kind::Kill], OUTAGE);
+        [stores, apiservers, entries(Role::Store, Choice::All, &[crash], OUTAGE)].concat()
     }
 }
 
@@ -85,28 +91,33 @@ struct Planner {
 }
 
 impl Planner {
+    /// A multiple of [`STEP`] in a range that starts with one.
+    fn seconds(&mut self, range: RangeInclusive<u64>) -> u64 {
+        STEP * self.rng.random_range(range.start() / STEP..=range.end() / STEP)
+    }
+
     /// `None` if no entry is allowed and ends within the round.
     fn choose(&mut self, menu: &[Entry], at: u64) -> Option<Fault> {
-        let left = ROUND_SECONDS.saturating_sub(at);
+        let left = ROUND_SECONDS.saturating_sub(at) / STEP * STEP;
         let fitting =
             Vec::from_iter(menu.iter().filter(|(kind, _, length)| self.kinds.contains(kind) && *length.start() <= left));
         let (kind, target, length) = (*fitting.choose(&mut self.rng)?).clone();
         let by = (kind == Kind::ClockSkew).then(|| Offset(if self.rng.random() { 30_000 } else { -30_000 }));
-        Some(Fault { by, ..fault(at, kind, target, self.rng.random_range(length).min(left)) })
+        Some(Fault { by, ..fault(at, kind, target, self.seconds(length).min(left)) })
     }
 
     /// The faults on one role, of which the first is a long one. None starts within `outage`, when leaders cannot be looked up.
     fn lane(&mut self, role: Role, outage: &Range<u64>) -> Vec<Fault> {
         let [long, short] = self.shape.menus(role);
         let mut faults = Vec::new();
-        let mut at = self.rng.random_range(2..=12);
+        let mut at = START + self.seconds(0..=8);
         loop {
             if outage.contains(&at) {
                 at = outage.end;
             }
             let menus = if faults.is_empty() || self.rng.random() { [&long, &short] } else { [&short, &long] };
             let Some(next) = menus.into_iter().find_map(|menu| self.choose(menu, at)) else { return faults };
-            at += next.span().as_secs() + self.rng.random_range(8..=20);
+            at += next.span().as_secs() + self.seconds(8..=16);
             faults.push(next);
         }
     }
@@ -114,10 +125,10 @@ impl Planner {
     fn round(&mut self, roles: &[Role], has_outage: bool) -> Round {
         let mut faults = Vec::new();
         let mut outage = 0..0;
-        let at = self.rng.random_range(24..=40);
+        let at = START + self.seconds(24..=40);
         if has_outage && let Some(fault) = self.choose(&self.shape.outages(), at) {
             // Faults may start late, and the elections afterwards take a while.
-            outage = at - 10..at + fault.span().as_secs() + 25;
+            outage = at - STEP..at + fault.span().as_secs() + 3 * STEP;
             faults.push(fault);
         }
         for role in roles {
@@ -163,6 +174,7 @@ mod tests {
             }
             for Round { faults, .. } in rounds {
                 assert!(faults[1].at.0 < round::end(&faults[..1]) && round::end(&faults).as_secs() <= ROUND_SECONDS);
+                assert!(faults.iter().all(|fault| fault.at.0.as_secs() % STEP == START && fault.span().as_secs() % STEP == 0));
                 faults.iter().try_for_each(Fault::validate).unwrap();
             }
         }
