@@ -546,8 +546,22 @@ impl Observed {
         self.memory.retries.insert(op.clone(), Retry { failures, at: after(now, wait), message });
     }
 
+    /// `status`, unless that run is known to have ended: a slow listing can arrive after the event of a later exit.
+    pub fn latest(&self, status: ContainerStatus) -> ContainerStatus {
+        let ContainerState::Running { started_at: listed } = status.state else { return status };
+        // The end of a restored instance was only inferred from its absence.
+        if self.memory.restored.contains_key(&status.id) {
+            return status;
+        }
+        let has_ended = |known: &&ContainerStatus| {
+            known.id == status.id && matches!(known.state, ContainerState::Exited { started_at, .. } if started_at == listed)
+        };
+        self.containers.iter().find(has_ended).cloned().unwrap_or(status)
+    }
+
     /// Takes in what the engine says of one instance now.
     pub fn put(&mut self, status: ContainerStatus) {
+        let status = self.latest(status);
         match self.containers.iter_mut().find(|container| container.id == status.id) {
             Some(old) => *old = status,
             None => self.containers.insert(0, status),

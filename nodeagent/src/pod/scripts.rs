@@ -317,6 +317,15 @@ impl World {
                 let code = args.next_pos().ok_or("which code?")?.parse()?;
                 self.end(&id, code, args.next_pos().is_some());
             }
+            "old-listing" => {
+                let mut listed = self.seen.containers.clone();
+                for one in &mut listed {
+                    if let ContainerState::Exited { started_at, .. } = one.state {
+                        one.state = ContainerState::Running { started_at };
+                    }
+                }
+                listed.into_iter().for_each(|one| self.seen.put(one));
+            }
             "fail" => {
                 let mut next = || args.next_pos().map(str::to_owned).unwrap_or_default();
                 self.fail.push((next(), next(), next()));

@@ -271,7 +271,7 @@ impl Worker {
         }
         if self.running.is_empty() {
             self.seen.sandboxes.clone_from(&snapshot.sandboxes);
-            self.seen.containers.clone_from(&snapshot.containers);
+            self.seen.containers = snapshot.containers.iter().map(|listed| self.seen.latest(listed.clone())).collect();
             return;
         }
         self.shared.ask_again(view::uid(&self.pod));
