@@ -75,7 +75,13 @@ fn main() -> ExitCode {
     chaos::warn_of_layout_flags(&matches);
     let result = match arguments.verb {
         Verb::Up(options) => up::up(&options),
-        Verb::Down(options) => down::down(&options, before_wipe::leave_store),
+        Verb::Down(options) => down::down(&options, |engine, facts| {
+            before_wipe::leave_store(engine, facts)?;
+            if let Err(error) = balsa_chaos::remove_clone(&facts.name, &facts.folder) {
+                eprintln!("warning: {error:#}");
+            }
+            Ok(())
+        }),
         Verb::Snapshot(verb) => snapshot::snapshot(verb),
         Verb::Token(options) => token::token(&options).and_then(|command| output::print(&format!("{command}\n"))),
         Verb::Join(options) => machines::join(&options),

@@ -3,7 +3,7 @@
 //! They are made by this program's own commands. Their name is noted in the user's cluster first, so that a later command can
 //! remove what a killed one has left.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
 use anyhow::{Context as _, Result, ensure};
@@ -19,7 +19,7 @@ use serde_json::Value;
 use tokio::runtime::Runtime;
 
 use crate::application::storage::{Sharing, Storage};
-use crate::cluster::{Cluster, Site};
+use crate::cluster::{Cluster, RUNS, Site};
 use crate::terminal::progress;
 
 /// One snapshot, and at most one clone at a time. Both have the same name.
@@ -46,13 +46,13 @@ fn wipe(name: &str) -> Result<()> {
 }
 
 /// The file with the number in the name. Whatever it holds, it cannot lead to a name of another form.
-fn note(source: &Cluster) -> PathBuf {
-    source.folder().join("clone")
+fn note(state: &Path) -> PathBuf {
+    state.join(RUNS).join("clone")
 }
 
 /// A cluster's name has at most 40 characters.
-fn name(source: &Cluster, number: u32) -> String {
-    format!("{:.25}-chaos-{number:08x}", source.site.name)
+fn name(source: &str, number: u32) -> String {
+    format!("{source:.25}-chaos-{number:08x}")
 }
 
 /// The volumes that a pod writes to and that a snapshot does not hold. Pure.
@@ -90,12 +90,10 @@ pub async fn check_volumes(cluster: &Cluster) -> Result<()> {
     Ok(())
 }
 
-/// Removes the clone and the snapshot of this or an earlier run, and returns their name. The caller holds the lock of runs.
-pub fn remove(source: &Cluster) -> Result<Option<String>> {
-    let Some(number) = std::fs::read_to_string(note(source)).ok().and_then(|text| text.parse().ok()) else { return Ok(None) };
+/// Removes the clone and the snapshot of this or an earlier run, and returns their name.
+pub fn remove(source: &str, state: &Path) -> Result<Option<String>> {
+    let Some(number) = std::fs::read_to_string(note(state)).ok().and_then(|text| text.parse().ok()) else { return Ok(None) };
     let name = name(source, number);
-    // The `save` of a killed run may still be going on.
-    drop(lock::cluster(&source.site.name)?);
     wipe(&name)?;
     // It exits with 1 if any snapshot is damaged, and still lists the others.
     let listed = program(&["snapshot", "list", "--output", "json"])?.output()?.stdout;
@@ -103,14 +101,24 @@ pub fn remove(source: &Cluster) -> Result<Option<String>> {
     if snapshots.iter().any(|snapshot| snapshot["name"] == name) {
         run(&["snapshot", "delete", &name])?;
     }
-    std::fs::remove_file(note(source))?;
+    std::fs::remove_file(note(state))?;
     Ok(Some(name))
 }
 
-/// [`remove`] for what an earlier run has left.
+/// [`remove`] for what an earlier run has left. The caller holds the lock of runs.
 pub fn remove_left(source: &Cluster) -> Result<()> {
-    if let Some(name) = remove(source).context("cannot remove the clone of an earlier run")? {
-        progress(format_args!("removed {name}, the clone and snapshot of an earlier run"));
+    let Site { name, state, .. } = &source.site;
+    if note(state).exists() {
+        // The `save` of a killed run may still be going on.
+        drop(lock::cluster(name)?);
+    }
+    remove_and_tell(name, state)
+}
+
+/// Also for `down --wipe`, which is about to delete the note.
+pub fn remove_and_tell(source: &str, state: &Path) -> Result<()> {
+    if let Some(name) = remove(source, state).context("cannot remove the clone of an earlier chaos run")? {
+        progress(format_args!("removed {name}, the clone and snapshot of an earlier chaos run"));
     }
     Ok(())
 }
@@ -119,8 +127,8 @@ impl<'a> Clones<'a> {
     pub fn save(cluster: &Cluster, source: &'a Layout) -> Result<Self> {
         ensure!(cluster.site.program != balsa_cluster::COMPOSE, "Compose cannot start a clone: use the program `balsa`");
         let number = rand::random();
-        let name = name(cluster, number);
-        files::replace(&note(cluster), &number.to_string(), 0o644)?;
+        let name = name(&source.cluster, number);
+        files::replace(&note(&source.state), &number.to_string(), 0o644)?;
         progress(format_args!("saving the snapshot {name}"));
         run(&["snapshot", "save", &name, "--cluster", &source.cluster, "--state", &source.state.to_string_lossy()])?;
         Ok(Self { source, name })

@@ -34,6 +34,9 @@ use tonic::transport::Channel;
 /// The deadline of one request.
 pub const TIMEOUT: Duration = Duration::from_secs(3);
 
+/// The folder of chaos runs within a cluster's folder.
+pub const RUNS: &str = "chaos-runs";
+
 /// Where a cluster is.
 #[derive(Clone)]
 pub struct Site {
@@ -244,7 +247,7 @@ impl Cluster {
 
     /// The folder of the lock and the reports.
     pub fn folder(&self) -> PathBuf {
-        self.site.state.join("chaos-runs")
+        self.site.state.join(RUNS)
     }
 
     pub fn with_role(&self, role: Role) -> impl Iterator<Item = &Process> {

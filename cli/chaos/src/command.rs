@@ -23,7 +23,7 @@ use crate::search::{self, Search, replay};
 pub use crate::session::Explainer;
 use crate::session::{self, Done, Session};
 use crate::target::Target;
-use crate::terminal::{progress, warn_of_no_effect};
+use crate::terminal::{print, progress, warn_of_no_effect};
 use crate::values::Span;
 use crate::{no_effect, report, schedule, workload};
 
@@ -283,7 +283,7 @@ impl Job<'_> {
         let heal = self.layout.hint("fault heal");
         if options.clone && options.run.keep {
             progress(format_args!("the clone stays until the next run or `{heal}`"));
-        } else if let Err(error) = clones::remove(cluster) {
+        } else if let Err(error) = clones::remove(&cluster.site.name, &cluster.site.state) {
             progress(format_args!("cannot remove the clone ({error:#}); `{heal}` does it later"));
         }
         verdict
@@ -325,7 +325,7 @@ impl Job<'_> {
         let mut all = Vec::new();
         for experiment in &self.experiments {
             let done = session.run(cluster, experiment.clone(), self.seed)?;
-            println!("{}", done.text);
+            print(&done.text);
             // If it has passed, the next one is reported as interrupted, so that the verdict is not PASS.
             let is_last = session.is_interrupted() && done.report.verdict != Verdict::Pass;
             all.push(done);

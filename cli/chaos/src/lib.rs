@@ -48,4 +48,5 @@ mod volume_path;
 mod workload;
 mod yaml;
 
+pub use clones::remove_and_tell as remove_clone;
 pub use cluster::Site;

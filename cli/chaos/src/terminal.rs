@@ -1,6 +1,6 @@
 //! Progress lines on the terminal.
 
-use std::io::IsTerminal as _;
+use std::io::{IsTerminal as _, Write as _};
 
 use balsa_checks::seconds;
 
@@ -8,7 +8,13 @@ use crate::clock::Clock;
 
 /// Prints a line in place of the countdown.
 pub fn progress(line: std::fmt::Arguments<'_>) {
-    eprintln!("{}{}", if std::io::stderr().is_terminal() { "\r\x1b[K" } else { "" }, without_controls(&line.to_string()));
+    let clear = if std::io::stderr().is_terminal() { "\r\x1b[K" } else { "" };
+    writeln!(std::io::stderr(), "{clear}{}", without_controls(&line.to_string())).ok();
+}
+
+/// Prints a result. Ctrl-C also ends the reader of a pipe, and `println!` would then panic before the run has cleaned up.
+pub fn print(text: &str) {
+    writeln!(std::io::stdout(), "{}", without_controls(text)).ok();
 }
 
 /// [`progress`] with the run's present time.

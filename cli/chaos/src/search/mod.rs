@@ -27,7 +27,7 @@ use crate::fault::Kind;
 use crate::report::Report;
 use crate::session::{Done, Session};
 use crate::target::Target;
-use crate::terminal::{progress, without_controls};
+use crate::terminal::{print, progress};
 use crate::values::{Span, word};
 use document::{Document, span};
 use groups::Group;
@@ -134,7 +134,7 @@ impl Search {
         let mut planned = Duration::ZERO;
         for index in 0..self.rounds.len() {
             let Experiment { name, source, duration, .. } = self.experiment(index, &[])?;
-            println!("--- # {name}, --seed {}\n{}", self.seed_of(index), without_controls(&source));
+            print(&format!("--- # {name}, --seed {}\n{source}", self.seed_of(index)));
             planned += duration.0;
             if planned >= self.duration {
                 break;
@@ -162,7 +162,7 @@ impl Search {
             if done.report.verdict == Verdict::Pass {
                 progress(format_args!("{} passed", done.experiment.name));
             } else {
-                println!("{}", done.text);
+                print(&done.text);
             }
             let is_last = done.report.verdict == Verdict::Fail || done.report.faults.is_empty();
             all.push(done);
@@ -171,7 +171,7 @@ impl Search {
                 break;
             }
         }
-        println!("\n{}reports: {}", without_controls(&self.summary(&all)), session.folder.display());
+        print(&format!("\n{}reports: {}", self.summary(&all), session.folder.display()));
         Ok(all)
     }
 

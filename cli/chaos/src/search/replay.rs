@@ -11,7 +11,7 @@ use crate::clones::Clones;
 use crate::experiment::Experiment;
 use crate::report::{self, Report};
 use crate::session::{Done, Session};
-use crate::terminal::{progress, without_controls};
+use crate::terminal::{print, progress};
 use crate::values::shell_word;
 
 /// How often the shortest experiment is tried in all.
@@ -123,11 +123,25 @@ pub fn shrink(session: &Session<'_>, clones: &Clones<'_>, groups: &[Group], orig
     let mut replayer = Replayer { session, clones, groups, original, failure, replays: 0 };
     let whole = Document::of(experiment)?;
     let mut best = whole.clone();
+    let mut later = Vec::new();
+    let mut repeats = false;
+    while !repeats
+        && later.len() + 1 < TRIES
+        && let Some(outcome) = replayer.attempt_or_stop(&whole)
+    {
+        repeats = matches!(outcome, Outcome::Failed(..));
+        later.push(outcome);
+    }
     let mut undecided = 0;
     let (kept, is_complete) = shrink::reduce(experiment.faults.len(), |kept| {
+        // If the whole does not fail on a clone, its subsets would only take time.
+        if !repeats {
+            return None;
+        }
         match replayer.attempt_or_stop(&shrink::subset(&whole, experiment, kept))? {
             Outcome::Failed(document, _) => {
                 best = document;
+                later.clear();
                 return Some(true);
             }
             Outcome::Passed => {}
@@ -135,7 +149,7 @@ pub fn shrink(session: &Session<'_>, clones: &Clones<'_>, groups: &[Group], orig
         }
         Some(false)
     });
-    let later = Vec::from_iter((1..TRIES).map_while(|_| replayer.attempt_or_stop(&best)));
+    later.extend((later.len() + 1..TRIES).map_while(|_| replayer.attempt_or_stop(&best)));
 
     let faults = counted(experiment.faults.len(), "fault");
     let mut lines =
@@ -148,7 +162,7 @@ pub fn shrink(session: &Session<'_>, clones: &Clones<'_>, groups: &[Group], orig
     let file = page.with_file_name("shortest.yaml");
     report::write(&file, &text)?;
     let command = clones.source.hint(&format!("chaos run {} --seed {seed} --clone", shell_word(&file.to_string_lossy())));
-    println!("{}\nrepeat: {command}", without_controls(&text));
+    print(&format!("{text}\nrepeat: {command}"));
     Ok(())
 }
 
