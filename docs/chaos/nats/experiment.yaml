@@ -6,4 +6,4 @@ checks:
 faults:
   # The new stream is put on the disk first, so that only orders are at stake.
   - {at: 0s, fault: exec, target: statefulset/nats, command: [sync, -f, /data]}
-  - {at: 5s, fault: power-loss, target: statefulset/nats}
+  - {at: 5s, fault: power-loss, target: statefulset/nats, afterRecovery: true}

@@ -6,4 +6,4 @@ checks:
 faults:
   # The new table is put on the disk first, so that only orders are at stake.
   - {at: 0s, fault: exec, target: statefulset/postgres, command: [sync, -f, /data]}
-  - {at: 5s, fault: power-loss, target: statefulset/postgres}
+  - {at: 5s, fault: power-loss, target: statefulset/postgres, afterRecovery: true}

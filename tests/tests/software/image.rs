@@ -9,7 +9,7 @@ const POSTGRES_VERSIONS: &str = "/usr/lib/postgresql";
 /// As content, the distribution's Python with its library.
 pub const PYTHON: &str = "/usr/bin/python3";
 
-/// Each file, folder and library keeps its path, which programs rely on.
+/// Each file, folder and library keeps its path, which programs rely on. With new times, Python would compile its modules again.
 const BUILD: &str = r#"
 set -e
 root=$(mktemp -d)
@@ -19,10 +19,10 @@ for name; do
   case $name in
     /usr/bin/python3)
       path=$("$name" -c 'import os; print(os.path.dirname(os.__file__))')
-      cp -rL --parents "$name" "$path" "$root"
+      cp -rL --preserve=timestamps --parents "$name" "$path" "$root"
       ln -s "$name" "$root/usr/local/bin" ;;
     /*:/*) path=${name%:*}; cp -rL "$path" "$root${name##*:}" ;;
-    /*) path=$name; cp -rL --parents "$path" "$root" ;;
+    /*) path=$name; cp -rL --preserve=timestamps --parents "$path" "$root" ;;
     *) path=$(command -v "$name"); cp "$path" "$root/usr/local/bin" ;;
   esac
   find -L "$path" -name '*.so' -print0 | xargs -0 ldd "$name" "$path" 2>/dev/null |
