@@ -61,12 +61,12 @@ pub fn faults_not_tried(experiment: &Experiment, injections: &[Injection]) -> Ve
     let families: [(&str, &[Kind]); 4] = [
         ("crashes", &[Kind::Kill, Kind::KillAfterWrite, Kind::PowerLoss]),
         ("network faults", &[Kind::Partition, Kind::PartitionOneWay, Kind::Delay, Kind::Loss, Kind::NodeLost]),
-        ("disk faults", &[Kind::DiskFull, Kind::SlowDisk, Kind::IoError, Kind::DamageFile, Kind::TruncateFile]),
+        ("full, slow or damaged disks", &[Kind::DiskFull, Kind::SlowDisk, Kind::IoError, Kind::DamageFile, Kind::TruncateFile]),
         ("clock skew", &[Kind::ClockSkew]),
     ];
     let others: Vec<&str> = families.into_iter().filter(|(_, kinds)| lacks(kinds)).map(|(name, _)| name).collect();
-    if !others.is_empty() && !experiment.checks.is_empty() {
-        gaps.push(others.join(", "));
+    if !experiment.checks.is_empty() {
+        gaps.extend(others.into_iter().map(str::to_owned));
     }
     gaps
 }
@@ -141,7 +141,11 @@ impl Report {
             _ if is_at_end => format!(", after all {} faults", self.injections().count()),
             last => last.map(|fault| format!(", after {}", fault.label)).unwrap_or_default(),
         };
-        format!("at {}{fault}", seconds(at))
+        // A write may be lost in a fault that comes after it.
+        let shown = example.operations.last().map_or(at, |last| last.to);
+        let next = self.injections().find(|fault| active.is_empty() && (at..shown).contains(&fault.from));
+        let next = next.map(|fault| format!(", before {}", fault.label)).unwrap_or_default();
+        format!("at {}{fault}{next}", seconds(at))
     }
 }
 
