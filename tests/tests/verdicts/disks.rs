@@ -59,7 +59,9 @@ impl Database {
 
 fn kill_injectors(prefix: &str) {
     let found = docker(&["ps", "-q", "--filter", &format!("name=^{prefix}-")]).out;
-    assert!(docker(&Vec::from_iter(["kill"].into_iter().chain(found.lines()))).success);
+    assert!(!found.is_empty(), "no injector runs");
+    // On a busy engine the command can fail although the container has died.
+    docker(&Vec::from_iter(["kill"].into_iter().chain(found.lines())));
 }
 
 #[test]
