@@ -5,7 +5,7 @@ use balsa_checks::{Problem, Verdict};
 
 use super::{Report, escaped, text};
 
-pub fn render(reports: &[Report]) -> String {
+pub fn render<'a>(reports: impl IntoIterator<Item = &'a Report>) -> String {
     let mut out = String::from("<?xml version=\"1.0\" encoding=\"UTF-8\"?>\n<testsuites>\n");
     for report in reports {
         let count = |verdict| report.findings.iter().filter(|finding| finding.verdict() == verdict).count();
