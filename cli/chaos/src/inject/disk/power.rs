@@ -21,10 +21,9 @@ use crate::inject::{Held, Injector, Proof, process, reply};
 use crate::order::{PodContainer, Reply, Sides};
 use crate::unsupported::Missing;
 
-/// A store that is younger than this has written nothing yet, so the cut waits until it is [`SETTLED`].
-const JUST_STARTED: Duration = Duration::from_secs(2);
-/// The engine doubles its delay before each restart, until a container has run for 10 s.
-const SETTLED: Duration = Duration::from_secs(11);
+/// A cut waits until the stores have this age. The engine doubles its delay before each restart, until a container has run for 10 s;
+/// on a busy machine it starts counting late.
+const SETTLED: Duration = Duration::from_secs(15);
 
 /// Returns whether the condition came true in time.
 fn await_for(seconds: u64, mut condition: impl FnMut() -> bool) -> bool {
@@ -134,7 +133,7 @@ pub(super) fn cut(injector: &mut Injector, finder: &mut Finder, pods: &[PodConta
     let mut due = Instant::now();
     for store in victims.iter().filter(|victim| victim.role() == Some(Role::Store)) {
         stores_have_disks &= !finder.of(store)?.is_empty();
-        if let Some(age) = process::main_pid(&store.container).and_then(process::age).filter(|age| *age < JUST_STARTED) {
+        if let Some(age) = process::main_pid(&store.container).and_then(process::age).filter(|age| *age < SETTLED) {
             due = due.max(Instant::now() + SETTLED - age);
         }
     }
