@@ -30,10 +30,11 @@ pub const GROUPS: &[(&str, &str)] = &[
     ("snapshots", "Save, restore, clone, export and import, with bad files and kills; pytest and Go have to be on PATH"),
     ("elsewhere", "up, the verbs and Compose on an engine that shares nothing with the command; a cluster of three such engines"),
     ("applications", "`balsa chaos` on the examples of docs/chaos; redis-server and etcd have to be on PATH"),
+    ("verdicts", "`balsa chaos` fails broken systems and passes sound ones"),
     ("situations", "`why` and `story` on broken and on healthy applications"),
     ("tutorial", "The commands of docs/tutorial.md, in an empty folder"),
     ("recipes", "The recipes for Tilt and ko, which have to be on PATH"),
-    ("software", "Spark, Argo CD, and databases across snapshots; CONTRIBUTING.md lists the programs that it needs"),
+    ("software", "Spark, Argo CD, and databases across snapshots and under faults; CONTRIBUTING.md lists what it needs"),
     ("sequences", "30 random sequences of up, down, Compose and the snapshot commands, with kills"),
     ("scenarios", "A pod's way from admission to eviction, compared with the outcomes that were recorded on Kubernetes"),
     ("conformance", "Kubernetes' conformance suite"),
@@ -58,7 +59,8 @@ const EXTENDED_UNIT_TESTS: &[(&str, &str)] = &[
     ("balsa-store", "beside_etcd::"),
     // They need root, and the images that a cluster leaves.
     ("balsa-nodeagent-docker", "engine_tests::"),
-    // It needs root.
+    // They need root.
+    ("balsa-disk", ""),
     ("balsa-snapshot", "file::tests::a_saved_file"),
     // It keeps the cores busy for long.
     ("balsa-store-sim", ""),
@@ -143,6 +145,8 @@ const LONG_IN_CHAOS: &[&str] = &[
 
 const LONG_IN_SNAPSHOTS: &[&str] = &["clones::", "files::", "full_disk::", "kills::", "recipe::", "restore::"];
 
+const SHORT_IN_VERDICTS: &[&str] = &["disks::a_pod_that", "histories::old_rows"];
+
 const LONG_ON_MACHINES: &str = "machines::long";
 
 const README: Suite = suite(QUICK, Cluster::Usual, &[("e2e", CORE_OF_E2E), ("chaos", &["leader::"])]);
@@ -183,6 +187,8 @@ pub const SUITES: &[Suite] = &[
         ..suite("etcd", Cluster::Etcd, &[("e2e", EVERY)])
     },
     suite("applications", Cluster::Usual, &[("applications", EVERY)]),
+    suite("verdicts", Cluster::Small, &[("verdicts", SHORT_IN_VERDICTS)]).extended(),
+    Suite { except: SHORT_IN_VERDICTS, ..suite("verdicts", Cluster::Small, &[("verdicts", EVERY)]) },
     suite("situations", Cluster::Usual, &[("situations", EVERY)]),
     suite("tutorial", Cluster::None, &[("tutorial", EVERY)]),
     suite("recipes", Cluster::Small, &[("recipes", EVERY)]),

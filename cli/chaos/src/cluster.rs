@@ -9,9 +9,11 @@ use anyhow::{Context as _, Result, ensure};
 pub use balsa_api::meta::collection;
 use balsa_cluster::connect::access::Access;
 pub use balsa_cluster::containers::summary::{POD_CLUSTER, is_running, is_sandbox, label};
+use balsa_cluster::definition::layout::Layout;
 use balsa_cluster::definition::owner::Container;
 pub use balsa_cluster::definition::owner::{PROJECT, SERVICE};
 use balsa_cluster::docker::endpoint::Endpoint;
+use balsa_cluster::docker::engine::Engine;
 use balsa_process::tls;
 use balsa_proto::etcd::etcdserverpb::maintenance_client::MaintenanceClient;
 use balsa_proto::etcd::etcdserverpb::{MoveLeaderRequest, StatusRequest, StatusResponse};
@@ -32,6 +34,9 @@ use tonic::transport::Channel;
 /// The deadline of one request.
 pub const TIMEOUT: Duration = Duration::from_secs(3);
 
+/// The folder of chaos runs within a cluster's folder.
+pub const RUNS: &str = "chaos-runs";
+
 /// Where a cluster is.
 #[derive(Clone)]
 pub struct Site {
@@ -43,7 +48,20 @@ pub struct Site {
     /// What the user types for this program: `balsa` or `cargo balsa`.
     pub program: String,
     /// Set if it has several machines.
-    pub machines: Option<balsa_cluster::definition::layout::Layout>,
+    pub machines: Option<Layout>,
+}
+
+impl Site {
+    pub fn of(layout: &Layout) -> Result<Self> {
+        Ok(Self {
+            name: layout.cluster.clone(),
+            state: layout.state.clone(),
+            access: Access::open(layout)?,
+            endpoint: Engine::connect()?.endpoint,
+            program: balsa_cluster::command().to_owned(),
+            machines: layout.machine.as_ref().map(|_| layout.clone()),
+        })
+    }
 }
 
 /// Its processes share the machine's network, and the injectors run on one engine.
@@ -229,7 +247,7 @@ impl Cluster {
 
     /// The folder of the lock and the reports.
     pub fn folder(&self) -> PathBuf {
-        self.site.state.join("chaos-runs")
+        self.site.state.join(RUNS)
     }
 
     pub fn with_role(&self, role: Role) -> impl Iterator<Item = &Process> {

@@ -32,10 +32,11 @@ const TARGETS: [(Role, Choice); 7] = [
 pub fn draw(seed: u64, duration: Duration, only: &[Kind], targets: &[Target]) -> Result<Vec<Fault>> {
     ensure!(duration.as_secs() >= 5, "--for must be at least 5s");
     let mut rng = Xoshiro256PlusPlus::seed_from_u64(seed);
-    let fits = |kind: &Kind| targets.is_empty() || targets.iter().any(|target| kind.accepts(target));
+    let fits = |kind: &Kind| targets.is_empty() || targets.iter().any(|target| kind.is_drawn_for(target));
     for kind in only {
         ensure!(!kind.needs_target() || !targets.is_empty(), "{} needs --target", word(kind));
         ensure!(*kind != Kind::Stress, "stress needs its amounts: use `fault stress` or an experiment");
+        ensure!(*kind != Kind::Exec && !kind.is_file(), "{0} needs its options: use `fault {0}` or an experiment", word(kind));
         ensure!(fits(kind) || *kind == Kind::EngineRestart, "{} cannot target any of --target", word(kind));
     }
     let mut kinds = only.to_vec();
@@ -50,14 +51,17 @@ pub fn draw(seed: u64, duration: Duration, only: &[Kind], targets: &[Target]) ->
     let targets = if targets.is_empty() { &usual } else { targets };
     let slots = (duration.as_secs() / SLOT.as_secs()).max(1) as u32;
     let fault = |(slot, &kind): (u32, &Kind)| {
-        let candidates: Vec<&Target> = targets.iter().filter(|target| kind.accepts(target)).collect();
+        let candidates: Vec<&Target> = targets.iter().filter(|target| kind.is_drawn_for(target)).collect();
         Fault {
             at: Span(Duration::from_secs(1) + SLOT * slot),
             target: candidates.choose(&mut rng).map(|target| (*target).clone()),
-            duration: Some(Span(Duration::from_secs(rng.random_range(3..=5).min(duration.as_secs() - 1)))),
+            // It is drawn also for the kinds that get none, so that a seed keeps its schedule.
+            duration: Some(Span(Duration::from_secs(rng.random_range(3..=5).min(duration.as_secs() - 1))))
+                .filter(|_| !kind.is_instant() || kind == Kind::HuntLeader),
             by: (kind == Kind::ClockSkew).then(|| Offset(if rng.random() { 30_000 } else { -30_000 })),
             every: (kind == Kind::HuntLeader).then_some(Span(Duration::from_secs(2))),
             kind,
+            is_optional: only.is_empty(),
             ..Fault::default()
         }
     };
@@ -101,6 +105,46 @@ mod tests {
         for seed in 0..20 {
             let first = draw(seed, Duration::from_secs(60), &[], &[]).unwrap().remove(0);
             assert_eq!(Fault { at: Span::default(), ..first }, late_answers());
+        }
+    }
+
+    /// The faults, with their lengths in seconds, that the released version draws.
+    #[test]
+    fn seeds_keep_their_schedules() {
+        let released = [
+            (
+                1,
+                "",
+                "partition-one-way apiserver:random 5, clock-skew controllers:leader 3, slow-disk store:random 4, kill-all 0, \
+                 loss store:leader 5, kill store:random 0, partition store:random 3, disk-full store:leader 4",
+            ),
+            (
+                7,
+                "",
+                "partition-one-way apiserver:random 5, delay store:random 5, partition apiserver:random 5, clock-skew \
+                 store:random 5, kill store:leader 0, disk-full store:random 3, pause apiserver:random 3, node-lost \
+                 node:random 3",
+            ),
+            (
+                3,
+                "pod:a",
+                "kill pod:a 0, pause pod:a 3, delay pod:a 4, loss pod:a 3, partition pod:a 3, partition-one-way pod:a 4, kill \
+                 pod:a 0, pause pod:a 5",
+            ),
+            (
+                4,
+                "pod:a store:leader",
+                "clock-skew store:leader 3, partition-one-way pod:a 5, slow-disk store:leader 5, pause pod:a 3, disk-full \
+                 store:leader 5, delay store:leader 5, kill pod:a 0, hunt-leader store:leader 5",
+            ),
+        ];
+        for (seed, targets, expected) in released {
+            let targets = Vec::from_iter(targets.split_whitespace().map(|target| target.parse().unwrap()));
+            let faults = draw(seed, Duration::from_secs(60), &[], &targets).unwrap();
+            assert_eq!(
+                Vec::from_iter(faults.iter().map(|fault| format!("{fault} {}", fault.span().as_secs()))).join(", "),
+                expected
+            );
         }
     }
 

@@ -10,7 +10,7 @@ use nix::unistd::Pid;
 
 use super::{Injector, TICK};
 use crate::cluster::Process;
-use crate::unsupported::Unsupported;
+use crate::unsupported::Missing;
 
 /// The fields of `/proc/PID/stat` that are needed.
 pub struct Stat {
@@ -28,6 +28,12 @@ pub fn stat(pid: Pid) -> Option<Stat> {
     let number = |index| rest.split(' ').nth(index)?.parse::<u64>().ok();
     let (state, ticks) = (rest.chars().next()?, number(11)? + number(12)?);
     (state != 'Z').then_some(Stat { command: command.to_owned(), state, started: number(19)?, ticks })
+}
+
+/// The time since its start.
+pub fn age(pid: Pid) -> Option<Duration> {
+    let uptime = Duration::from_secs_f64(fs::read_to_string("/proc/uptime").ok()?.split(' ').next()?.parse().ok()?);
+    Some(uptime.saturating_sub(Duration::from_millis(10 * stat(pid)?.started)))
 }
 
 pub fn is_alive(pid: Pid) -> bool {
@@ -91,7 +97,7 @@ pub fn describe(pids: &[Pid]) -> String {
 pub fn kill(targets: &[Process]) -> Result<String> {
     let mut pids: Vec<Pid> = targets.iter().filter_map(|target| main_pid(&target.container)).collect();
     pids.retain(|pid| signal::kill(*pid, Signal::SIGKILL).is_ok());
-    ensure!(!pids.is_empty(), Unsupported("it had exited already".to_owned()));
+    ensure!(!pids.is_empty(), Missing("it had exited already".to_owned()));
     let deadline = Instant::now() + Duration::from_secs(30);
     while pids.iter().copied().any(is_alive) {
         ensure!(Instant::now() < deadline, "timed out waiting for the processes to exit");
