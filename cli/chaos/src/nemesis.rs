@@ -286,11 +286,13 @@ impl Nemesis<'_> {
                 injection.add_targets(&order.sides);
                 injection.add_targets(&victims.sides());
             }
-            if let Some(recorded) = recorded.as_mut().filter(|_| injection.is_measured())
+            if let Some(recorded) = recorded.as_mut().filter(|_| injection.is_measured()) {
                 // A pod that is held down is only in the order.
- && (recorded.add(&order.sides) | recorded.add(&victims.sides()))
-            {
-                recorded.report(self.cluster, order.duration).await;
+                let has_first_victims = recorded.add(&order.sides);
+                let has_later_victims = recorded.add(&victims.sides());
+                if has_first_victims || has_later_victims {
+                    recorded.report(self.cluster, order.duration).await;
+                }
             }
         }
         if let Some(recorded) = recorded {

@@ -1,5 +1,6 @@
 //! One experiment from the preflight checks to the findings.
 
+use std::cell::Cell;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
@@ -198,13 +199,20 @@ async fn user_namespaces(cluster: &Cluster) -> Result<Vec<String>> {
     Ok(all)
 }
 
-/// Runs an experiment. The workload's objects stay for the caller to remove.
-pub async fn run(cluster: &Cluster, experiment: &Experiment, options: &RunOptions, seed: u64) -> Result<Report> {
-    let (began, engine, disturbed) = (Instant::now(), cluster.docker.info().await?, Disturbed::default());
+/// Runs an experiment. The workload's objects stay for the caller to remove. `has_begun` is set before the first fault.
+pub async fn run(
+    cluster: &Cluster,
+    experiment: &Experiment,
+    options: &RunOptions,
+    seed: u64,
+    has_begun: &Cell<bool>,
+) -> Result<Report> {
+    let began = Instant::now();
+    let engine = cluster.docker.info().await?;
     let namespaces = user_namespaces(cluster).await?;
     move_leader(cluster, experiment).await?;
     let (clock, evidence) = match experiment.workload() {
-        Some(settings) => with_workload(cluster, &engine, experiment, &settings, options, seed, &disturbed).await?,
+        Some(settings) => with_workload(cluster, &engine, experiment, &settings, options, seed, has_begun).await?,
         None => {
             ensure!(options.lie.is_none() && options.plant.is_none(), "--lie and --plant need an experiment with a workload");
             let namespace = experiment.namespace().unwrap_or_default();
@@ -212,7 +220,9 @@ pub async fn run(cluster: &Cluster, experiment: &Experiment, options: &RunOption
                 "{}: {:?} of faults, seed {seed}, namespace {namespace}",
                 experiment.name, experiment.duration.0
             ));
+            let disturbed = Disturbed::default();
             let application = Application::start(cluster, experiment, &disturbed, seed).await?;
+            has_begun.set(true);
             let (clock, shared_engine) = (Clock::start(), options.engine.shared_engine);
             let nemesis =
                 Nemesis { cluster, clock, namespace, shared_engine, disturbed: &disturbed, timetable: Default::default() };
@@ -247,7 +257,7 @@ async fn with_workload(
     settings: &experiment::Workload,
     options: &RunOptions,
     seed: u64,
-    disturbed: &Disturbed,
+    has_begun: &Cell<bool>,
 ) -> Result<(Clock, Evidence)> {
     let observer =
         cluster.observer.as_ref().context("the checkers need the observer: start the cluster without --no-observer")?;
@@ -258,10 +268,12 @@ async fn with_workload(
     ));
     let start = workload::revision(&cluster.stores[0].1).await?;
     prepare(cluster, namespace, experiment, settings).await?;
+    let disturbed = &Disturbed::default();
     let application = Application::start(cluster, experiment, disturbed, seed).await?;
     let restart_counts = if settings.audit { Some(audit::restart_counts(cluster).await?) } else { None };
     let planted = if let Some(bug) = &options.plant { Some(plant(cluster, bug).await?) } else { None };
 
+    has_begun.set(true);
     let clock = Clock::start();
     let record = Mutex::new(Record { namespace: namespace.clone(), has_pods: settings.pods, ..Record::default() });
     let proxy = Proxy::new(clock, options.lie);

@@ -1,5 +1,6 @@
 //! What all runs of one command share: the cluster's lock, the folder of reports, and Ctrl-C.
 
+use std::cell::Cell;
 use std::fs::File;
 use std::path::{Path, PathBuf};
 
@@ -19,6 +20,7 @@ use crate::values::shell_word;
 use crate::{application, workload};
 
 const MIN_FREE_BYTES: u64 = 256 << 20;
+const START_RETRIES: usize = 2;
 
 /// Writes the story of a pod (`namespace/name`) as a page.
 type StoryWriter<'a> = &'a dyn Fn(&Site, &str, &Path) -> Result<()>;
@@ -82,6 +84,8 @@ pub struct Done {
     /// The report for the terminal.
     pub text: String,
     pub page: PathBuf,
+    /// Whether it got as far as its faults.
+    has_begun: bool,
 }
 
 impl<'a> Session<'a> {
@@ -107,15 +111,28 @@ impl<'a> Session<'a> {
         self.interrupt.is_cancelled()
     }
 
+    /// For an experiment that follows other faults or the start of a clone: the system may need more time before it can begin.
+    pub fn run_with_retries(&self, cluster: &Cluster, experiment: Experiment, seed: u64) -> Result<Done> {
+        for _ in 0..START_RETRIES {
+            let done = self.run(cluster, experiment.clone(), seed)?;
+            if done.has_begun || self.is_interrupted() {
+                return Ok(done);
+            }
+            progress(format_args!("{} did not start, and is tried again: {}", experiment.name, done.headline));
+        }
+        self.run(cluster, experiment, seed)
+    }
+
     /// Runs an experiment and saves its report. An experiment that cannot run gets the verdict UNKNOWN.
     pub fn run(&self, cluster: &Cluster, experiment: Experiment, seed: u64) -> Result<Done> {
         let Self { runtime, explainer, .. } = self;
         let recorded = runtime.block_on(RecordedRun::begin(cluster, &experiment));
+        let has_begun = Cell::new(false);
         let result = runtime.block_on(self.interrupt.run_until_cancelled(async {
             run::check_health(cluster).await?;
             workload::remove(cluster).await?;
             crate::user_command::undo_left(cluster, std::time::Duration::ZERO).await?;
-            run::run(cluster, &experiment, self.options, seed).await
+            run::run(cluster, &experiment, self.options, seed, &has_begun).await
         }));
         if let Err(error) = runtime.block_on(application::stop_commands(cluster)) {
             progress(format_args!("commands of the checks may still run in their pods: {error:#}"));
@@ -141,6 +158,7 @@ impl<'a> Session<'a> {
             headline: report.headline(),
             text,
             page,
+            has_begun: has_begun.get(),
             report: Report { record: Default::default(), ..report },
         })
     }

@@ -158,6 +158,7 @@ impl Side {
         };
         members.admit(&listing);
         let mut expected = scope.expected(pods, members.names.len()).await;
+        let existing = expected;
         if let Some(condition) = &pods.condition {
             members.names = scope.matching(pods, &members.names, condition).await?;
             expected = members.names.len();
@@ -169,7 +170,7 @@ impl Side {
         ensure!(!processes.is_empty(), Missing(format!("namespace {} has no running {pods}", pods.namespace(namespace))));
         let started = &names_of(&processes) - &starting;
         let needed = match pods.pick.unwrap_or(Pick::All) {
-            Pick::Number(number) => number,
+            Pick::Number(number) => number.min(existing),
             // The pods of other machines cannot be reached.
             pick if cluster.site.machines.is_some() => pick.count(names_of(&processes).len()),
             pick => pick.count(expected),

@@ -13,6 +13,7 @@ use crate::order::{Action, ApiFault, Details, FileFault, Order, Sides, Stress};
 use crate::pods::{By, Part, Pick, Pods, object};
 use crate::side::{Scope, Side, takes_new_pods};
 use crate::target::{Choice, Target, names};
+use crate::terminal::warn_of_no_effect;
 use crate::traffic::Traffic;
 use crate::unsupported::Missing;
 use crate::yaml::{Invalid, require};
@@ -35,11 +36,13 @@ fn scope<'a>(cluster: &'a Cluster, namespace: &'a str, kind: Kind) -> Scope<'a> 
     Scope { cluster, namespace, part: part(kind), is_for_containers: kind.is_for_containers() }
 }
 
-/// Refuses a `pick` of more pods than there are.
+/// A `pick` of more pods than there are takes them all.
 async fn check_pick(scope: Scope<'_>, pods: &Pods) -> Result<()> {
     let Some(Pick::Number(number)) = pods.pick else { return Ok(()) };
     let expected = scope.expected(pods, pods.names(scope.cluster, scope.namespace).await?.len()).await;
-    ensure!(number <= expected, "`pick` is {number}, and {pods} has only {}", counted(expected, "pod"));
+    if number > expected {
+        warn_of_no_effect(&format!("a `pick` of {number}"), &format!("{pods} has only {}", counted(expected, "pod")));
+    }
     Ok(())
 }
 

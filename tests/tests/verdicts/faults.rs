@@ -264,7 +264,7 @@ fn no_option_is_silently_ignored() {
     let cases = [
         ("fault kill pod:db-0 --port 80", false, "`port` does not apply to kill"),
         ("fault delete pod:db-0 --for 30s", false, "`for` does not apply to delete"),
-        ("fault kill statefulset/db --pick 3 -n faults-options", false, "has only 2 pods"),
+        ("fault pause statefulset/db --pick 3 --for 1s -n faults-options", true, "has only 2 pods"),
         ("fault kill store1 --where true", false, "need pods as the target"),
         ("fault --pick 1 heal", false, "are about all faults"),
         ("fault list --port 5432:db:5432", true, "--port"),

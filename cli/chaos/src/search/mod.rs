@@ -158,7 +158,7 @@ impl Search {
             for risk in &experiment.risks {
                 progress(format_args!("Warning: {}: {}.", risk.workload, risk.finding));
             }
-            let done = session.run(cluster, experiment, self.seed_of(index))?;
+            let done = session.run_with_retries(cluster, experiment, self.seed_of(index))?;
             if done.report.verdict == Verdict::Pass {
                 progress(format_args!("{} passed", done.experiment.name));
             } else {

@@ -70,7 +70,7 @@ impl Replayer<'_> {
             self.replays += 1;
             let experiment = document.experiment(&format!("{}/replay-{}", self.original.experiment.name, self.replays))?;
             let faults = counted(experiment.faults.len(), "fault");
-            let Done { report, headline, .. } = self.session.run(&cluster, experiment, self.original.seed)?;
+            let Done { report, headline, .. } = self.session.run_with_retries(&cluster, experiment, self.original.seed)?;
             ensure!(!self.session.is_interrupted(), "interrupted");
             progress(format_args!("replay {} with {faults}: {}: {headline}\n", self.replays, report.verdict));
             if failures(&report).any(|failure| failure == self.failure) {
