@@ -17,7 +17,7 @@ use super::load::too_busy;
 use super::recovery::{AFTER_START, Judgement, MAX_STRETCH, Recovery, Trouble, WITHIN, about, counting};
 use super::replicas::{Replicas, is_serving, short_name};
 use super::tracker::Tracker;
-use super::{AFTERMATH, Context, Monitor, Observed, POLL, STEADY, await_recovery, unobserved};
+use super::{AFTERMATH, Context, Monitor, Observed, POLL, STEADY, Trace, await_recovery, unobserved};
 use crate::clock::Clock;
 use crate::cluster::{Process, retry};
 use crate::experiment::check::{Check, Program, When};
@@ -298,7 +298,7 @@ impl Monitor for Command<'_> {
     }
 
     async fn finish(&self, clock: Clock, healed: Micros, injections: &[Injection]) -> (Observed, Checked) {
-        let recovered = self.judge(clock, healed, false).result;
+        let mut recovered = self.judge(clock, healed, false).result;
         let within = self.within().unwrap_or(0);
         // An early run in no pod at all has found nothing.
         let (mut observed, checked) = match self.early.take().filter(|(observed, _)| observed.cases > 0) {
@@ -315,6 +315,11 @@ impl Monitor for Command<'_> {
             let pods =
                 format!("{:?} in {}, where it failed before the first fault", self.check.name(), self.failed_before.join(", "));
             observed.caveat = Some(observed.caveat.take().into_iter().chain([pods]).collect::<Vec<_>>().join("; "));
+        }
+        if let Trace::Samples(samples) = &observed.trace
+            && self.is_during()
+        {
+            recovered = recovered.and_then(|recovered| self.tracker.confirm(recovered, samples, injections, healed));
         }
         observed.with_recovery(checked, recovered, if self.is_during() { "it succeeded" } else { "its pods ran" })
     }

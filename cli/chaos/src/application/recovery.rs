@@ -2,6 +2,7 @@
 //! [`Recovered`] as its evidence. Pure.
 
 use std::fmt;
+use std::ops::Range;
 
 use balsa_checks::application::availability::{Limits, Sample};
 use balsa_checks::record::{Micros, SECOND};
@@ -22,6 +23,8 @@ const AFTER_FAULT: Micros = 5 * SECOND;
 const BETWEEN_FAULTS: Micros = 3 * SECOND;
 /// On a busy machine, a limit is awaited at most this many times.
 pub const MAX_STRETCH: u64 = 3;
+/// This many failed attempts say nothing about a recovery.
+const STRAY_ERRORS: usize = 2;
 
 /// A moment at which the application did not work.
 #[derive(Debug, Clone, Default)]
@@ -48,7 +51,7 @@ impl Trouble {
     pub fn of_latest(latest: &[Sample], limits: Limits) -> Option<Self> {
         let failed: Vec<&Sample> = latest.iter().filter(|sample| sample.error.is_some()).collect();
         let allowed = 1_000_000 - limits.success.unwrap_or(1_000_000) as usize;
-        let tolerated = (2 * latest.len() * allowed / 1_000_000).max(2).min(latest.len() / 3);
+        let tolerated = (2 * latest.len() * allowed / 1_000_000).max(STRAY_ERRORS).min(latest.len() / 3);
         let last = failed.iter().max_by_key(|sample| sample.at).filter(|_| failed.len() > tolerated)?;
         Some(Self::of_request(last, &format!("{} of the last {} attempts failed", failed.len(), latest.len())))
     }
@@ -221,6 +224,31 @@ pub fn counting(samples: &[Sample], end: Micros) -> &[Sample] {
     &samples[..samples.partition_point(|sample| sample.at <= end).max(recovered).min(samples.len())]
 }
 
+/// Refuses a recovery during which attempts kept failing, if none did before the first fault. They were too few to break a limit,
+/// and the time before the fault is too short to prove that they are new, so that is undecided.
+pub fn without_new_errors(
+    recovered: Recovered,
+    samples: &[Sample],
+    faults: Range<Micros>,
+    load: &Load,
+) -> Result<Recovered, Problem> {
+    let before = Vec::from_iter(samples.iter().filter(|sample| sample.at + sample.took < faults.start));
+    let after = Vec::from_iter(samples.iter().filter(|sample| sample.at > faults.end + recovered.after + SECOND));
+    // A busy machine causes timeouts, but no quick errors.
+    let is_excused = |sample: &Sample| sample.took > SECOND / 2 && load.slowdown(sample.at, sample.at + sample.took).is_some();
+    let errors = Vec::from_iter(after.iter().filter(|sample| !is_excused(sample)).filter_map(|sample| sample.error.as_ref()));
+    if errors.len() <= STRAY_ERRORS || before.iter().any(|sample| sample.error.is_some()) {
+        return Ok(recovered);
+    }
+    Err(Problem::Undecided(format!(
+        "{} of the last {} attempts still failed ({}), and none of the {} before the first fault had",
+        errors.len(),
+        after.len(),
+        errors[0],
+        before.len()
+    )))
+}
+
 /// Names the pods of a violation.
 pub fn about(mut problem: Problem, pods: &[String]) -> Problem {
     if let Problem::Violated(example) = &mut problem {
@@ -295,6 +323,21 @@ mod tests {
     fn the_wait_for_a_lasting_recovery_does_not_improve_the_share() {
         let samples: Vec<Sample> = (0..30).map(|at| Sample { at, took: 1, error: (at == 9).then(String::new) }).collect();
         assert_eq!([5, 19, 99].map(|end| counting(&samples, end).len()), [11, 20, 30]);
+    }
+
+    #[test]
+    fn rare_errors_that_began_with_the_faults_are_no_recovery() {
+        let passes = |fails: fn(u64) -> bool, took, demand| {
+            let sample = |second| Sample { at: second * SECOND, took, error: fails(second).then(String::new) };
+            let recovered = Recovered { after: 5 * SECOND, lasted: 75 * SECOND, observations: 75 };
+            let samples = Vec::from_iter((0..100).map(sample));
+            without_new_errors(recovered, &samples, 10 * SECOND..20 * SECOND, &constant(demand)).is_ok()
+        };
+        let since_the_fault = |second| second % 20 == 15;
+        assert!(!passes(since_the_fault, 1, 9.0) && !passes(since_the_fault, SECOND, 1.0));
+        assert!(passes(since_the_fault, SECOND, 9.0), "timeouts on a busy machine");
+        assert!(passes(|second| second % 20 == 5, 1, 1.0), "it always had errors");
+        assert!(passes(|second| (10..25).contains(&second) || second == 50, 1, 1.0));
     }
 
     #[test]

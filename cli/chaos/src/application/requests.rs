@@ -370,9 +370,11 @@ impl Monitor for Requests<'_> {
         } else {
             Ok(())
         };
+        let recovered = self.judge(clock, healed, false).result;
+        let recovered = recovered.and_then(|recovered| self.tracker.confirm(recovered, &samples, injections, healed));
         let observed =
             Observed { advice, caveat: self.caveat(&samples, injections), ..Observed::of_requests(samples, self.end.get()) };
         let what = format!("the Service and {} answered", counted(self.backends().len(), "pod"));
-        observed.with_recovery(checked, self.judge(clock, healed, false).result, &what)
+        observed.with_recovery(checked, recovered, &what)
     }
 }

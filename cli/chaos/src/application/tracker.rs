@@ -6,6 +6,8 @@ use std::rc::Rc;
 
 use anyhow::Result;
 use balsa_api::pod::{controller_of, is_terminal};
+use balsa_checks::Problem;
+use balsa_checks::application::availability::Sample;
 use balsa_checks::record::{Micros, SECOND};
 use bollard::query_parameters::LogsOptionsBuilder;
 use futures::StreamExt as _;
@@ -15,12 +17,13 @@ use k8s_openapi::api::core::v1::Pod;
 use super::POLL;
 use super::lanes::{self, Lane, Log};
 use super::load::Load;
-use super::recovery::{Judgement, Moment, Recovery};
+use super::recovery::{Judgement, Moment, Recovered, Recovery, without_new_errors};
 use super::replicas::{containers, full_name, is_serving, last_exit, time_to_recover, waiting_reason};
 use crate::clock::Clock;
 use crate::cluster::Cluster;
 use crate::experiment::Experiment;
 use crate::injectors::Injector;
+use crate::nemesis::Injection;
 use crate::order::{Action, Details, Order, Reply};
 use crate::values::MAX_DURATION;
 
@@ -220,6 +223,18 @@ impl<'a> Tracker<'a> {
     pub fn judge(&self, recovery: &Recovery, clock: Clock, healed: Micros, is_between_faults: bool, lane: &str) -> Judgement {
         let moment = Moment { now: clock.now(), healed, back_off: self.back_off(healed), is_between_faults, load: &self.load() };
         recovery.judge(moment, lane)
+    }
+
+    /// The last word on a recovery, once all attempts of a check are known.
+    pub fn confirm(
+        &self,
+        recovered: Recovered,
+        samples: &[Sample],
+        injections: &[Injection],
+        healed: Micros,
+    ) -> Result<Recovered, Problem> {
+        let first = injections.iter().map(|fault| fault.from).min().unwrap_or(healed);
+        without_new_errors(recovered, samples, first..healed, &self.load())
     }
 
     pub fn take_lanes(&self) -> Vec<Lane> {
