@@ -123,8 +123,13 @@ async fn inject_all(nemesis: &Nemesis<'_>, application: &Application<'_>, experi
     let inject = async |fault: &Fault, delay: Duration, draw: u16| {
         sleep_until(start + delay + fault.at.0).await;
         let waited = clock.now().saturating_sub(micros(delay + fault.at.0));
-        let injections = nemesis.inject(fault, draw.into()).await.into_iter();
-        injections.map(|injection| Injection { late: injection.late + waited, ..injection }).collect::<Vec<_>>()
+        let mut injections = nemesis.inject(fault, draw.into()).await;
+        // The nemesis counts from its call, which may have come late itself.
+        for injection in &mut injections {
+            injection.late += waited;
+            injection.planned = injection.planned.take().map(|planned| planned.start - waited..planned.end - waited);
+        }
+        injections
     };
     let all = async {
         let mut injections = Vec::new();
