@@ -143,7 +143,8 @@ pub async fn run(config: Config, asked: CancellationToken) -> anyhow::Result<()>
     let logs = (!hollow).then(|| config.log_dir.clone().unwrap_or_else(|| config.state_dir.join("log")));
     let storage = Storage::new(&config.node_name, directories, keeper.clone()).with_csi(csi.clone()).with_logs(logs.clone());
     let storage = storage.with_own_paths(&config.own_host_paths, &config.state_dir.join("host"));
-    let storage = storage.with_disks((!hollow).then(|| ChaosDisks::new(&config)));
+    let disks = ChaosDisks::new(&config.cluster, &config.node_name, &config.state_dir, &config.docker_socket);
+    let storage = storage.with_disks((!hollow).then_some(disks));
     let shared = Shared::new(runtime.clone(), api, Layout::new(&config.state_dir), hollow, facts).with_storage(storage);
     let shared = Arc::new(if hollow { shared } else { shared.with_pulls(settings.parallel_pulls) });
     let agent = Arc::new(NodeAgent {

@@ -16,7 +16,7 @@ use crate::target::Target;
 use crate::terminal::{announce, warn_of_no_effect};
 use crate::values::Words;
 use crate::victims::Victims;
-use crate::{application, injectors, report, user_command, workload};
+use crate::{exec, injectors, report, user_command, workload};
 
 /// How long `heal` waits for another command to run its `undo`.
 const UNDO_PATIENCE: Duration = Duration::from_secs(30);
@@ -108,7 +108,7 @@ async fn inject(cluster: &Cluster, fault: &Fault, options: &FaultOptions) -> Res
         injections = interrupt.run_until_cancelled(nemesis.inject(fault, rand::random::<u16>().into())) => injections,
         never = report::countdown(cluster) => match never {},
     };
-    application::stop_commands(cluster).await?;
+    exec::stop_commands(cluster).await?;
     let Some(injections) = injections else {
         user_command::undo_left(cluster, Duration::ZERO).await?;
         bail!("interrupted");

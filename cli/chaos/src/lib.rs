@@ -15,6 +15,7 @@ mod clones;
 mod cluster;
 pub mod command;
 mod disks;
+mod exec;
 mod experiment;
 mod fault;
 pub mod fault_command;

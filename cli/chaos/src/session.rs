@@ -17,7 +17,7 @@ use crate::report::{self, Report};
 use crate::run::{self, RunOptions};
 use crate::terminal::progress;
 use crate::values::shell_word;
-use crate::{application, workload};
+use crate::{exec, workload};
 
 const MIN_FREE_BYTES: u64 = 256 << 20;
 const START_RETRIES: usize = 2;
@@ -134,7 +134,7 @@ impl<'a> Session<'a> {
             crate::user_command::undo_left(cluster, std::time::Duration::ZERO).await?;
             run::run(cluster, &experiment, self.options, seed, &has_begun).await
         }));
-        if let Err(error) = runtime.block_on(application::stop_commands(cluster)) {
+        if let Err(error) = runtime.block_on(exec::stop_commands(cluster)) {
             progress(format_args!("commands of the checks may still run in their pods: {error:#}"));
         }
         if let Err(error) = runtime.block_on(crate::user_command::undo_left(cluster, std::time::Duration::ZERO)) {

@@ -12,8 +12,8 @@ use futures::future::join_all;
 use serde::{Deserialize, Serialize};
 use tokio::time::timeout;
 
-use crate::application::exec::Exec;
 use crate::cluster::{Cluster, Process, retry};
+use crate::exec::Exec;
 use crate::pods::{By, Name, Part, Pods};
 use crate::values::Words;
 

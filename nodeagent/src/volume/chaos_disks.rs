@@ -1,6 +1,6 @@
 //! The volumes of the class `chaos`: each is a disk of `balsa_disk`, which stays mounted until it is deleted or the cluster stops.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
@@ -8,7 +8,6 @@ use balsa_api::builtin_storage::{CHAOS_DISK, NODE_LOCAL};
 use balsa_disk::{DEVICE_RULES, Disk, FILES, machine};
 use k8s_openapi::api::core::v1::CSIPersistentVolumeSource;
 
-use crate::config::Config;
 use crate::docker::helper;
 
 /// Between two looks at a disk that a fault has.
@@ -38,12 +37,13 @@ pub struct ChaosDisks {
 }
 
 impl ChaosDisks {
-    pub fn new(config: &Config) -> Self {
+    /// `state` is the node's folder, and `socket` the engine's.
+    pub fn new(cluster: &str, node: &str, state: &Path, socket: &Path) -> Self {
         Self {
-            state: config.state_dir.clone(),
-            mounts: machine::mounts_of(&config.cluster, &config.node_name),
-            cluster: config.cluster.clone(),
-            socket: config.docker_socket.clone(),
+            state: state.to_owned(),
+            mounts: machine::mounts_of(cluster, node),
+            cluster: cluster.to_owned(),
+            socket: socket.to_owned(),
         }
     }
 

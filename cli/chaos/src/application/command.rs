@@ -12,7 +12,6 @@ use balsa_checks::record::{Micros, SECOND};
 use balsa_checks::{Checked, MAX_OPERATIONS, Operation, Problem, counted, seconds};
 use tokio::time::{sleep, timeout};
 
-use super::exec::{self, Exec};
 use super::load::too_busy;
 use super::recovery::{AFTER_START, Judgement, MAX_STRETCH, Recovery, Trouble, WITHIN, about, counting};
 use super::replicas::{Replicas, is_serving, short_name};
@@ -20,9 +19,10 @@ use super::tracker::Tracker;
 use super::{AFTERMATH, Context, Monitor, Observed, POLL, STEADY, Trace, await_recovery, unobserved};
 use crate::clock::Clock;
 use crate::cluster::{Process, retry};
+use crate::exec::Exec;
 use crate::experiment::check::{Check, Program, When};
 use crate::nemesis::Injection;
-use crate::pods::Pods;
+use crate::pods::{Part, Pods};
 use crate::values::micros;
 
 const EVERY: Duration = Duration::from_secs(2);
@@ -75,6 +75,16 @@ impl Run {
     }
 }
 
+/// The container of each pod that a program is for: without `container`, the first.
+async fn pods_of(context: Context<'_>, program: &Program) -> Result<Pods> {
+    let pods = program.pods().map_err(|invalid| anyhow::anyhow!(invalid.message))?;
+    pods.with_one_container(context.cluster, context.namespace).await
+}
+
+async fn containers_of(context: Context<'_>, pods: &Pods) -> Result<Vec<Process>> {
+    pods.find(context.cluster, context.namespace, Part::Containers).await
+}
+
 pub(super) async fn start<'a>(
     context: Context<'a>,
     tracker: Rc<Tracker<'a>>,
@@ -92,7 +102,7 @@ pub(super) async fn start<'a>(
         tracker,
         check,
         program,
-        pods: exec::pods(context, program).await?,
+        pods: pods_of(context, program).await?,
         passed_before: 0,
         failed_before: Vec::new(),
         may_run_early: all.iter().all(|other| other.history.is_none() && other.when != Some(When::During)),
@@ -102,7 +112,7 @@ pub(super) async fn start<'a>(
         end: Cell::default(),
         recovery: Recovery::new(&expect, needed).allowing_relapses().into(),
     };
-    exec::containers(context, &command.pods).await?;
+    containers_of(context, &command.pods).await?;
     let steady = async || {
         let runs = command.run_in_all(1.0).await?;
         match runs.first().and_then(Run::error) {
@@ -139,14 +149,14 @@ impl Command<'_> {
     /// One after the other, since the command may not expect a second copy.
     async fn run_in_all(&self, stretch: f64) -> Result<Vec<Run>> {
         let mut runs = Vec::new();
-        for container in exec::containers(self.context, &self.pods).await? {
+        for container in containers_of(self.context, &self.pods).await? {
             runs.push(self.run(&container, stretch).await?);
         }
         Ok(runs)
     }
 
     async fn run_in_first(&self) -> Result<Run> {
-        self.run(exec::containers(self.context, &self.pods).await?.first().context("no pod runs")?, 1.0).await
+        self.run(containers_of(self.context, &self.pods).await?.first().context("no pod runs")?, 1.0).await
     }
 
     fn lane(&self) -> String {

@@ -3,7 +3,6 @@
 pub mod advice;
 mod command;
 pub mod discover;
-pub mod exec;
 pub mod harm;
 mod history;
 pub mod lanes;
@@ -39,7 +38,6 @@ use crate::experiment::Experiment;
 use crate::experiment::check::Check;
 use crate::nemesis::{Disturbed, Injection};
 use crate::yaml::Invalid;
-pub use exec::stop_commands;
 use lanes::Lane;
 use recovery::{Judgement, Recovered};
 use tracker::Tracker;

@@ -16,10 +16,10 @@ use tokio::time::sleep;
 use super::catch_up::Next;
 use super::replicas::Replicas;
 use super::{Demands, proof_time};
-use crate::application::exec::MAX_LINE;
 use crate::application::{Context, Monitor, Observed, POLL, STEADY};
 use crate::clock::Clock;
 use crate::cluster::{Process, retry};
+use crate::exec::MAX_LINE;
 use crate::nemesis::Injection;
 use crate::pods::Pods;
 

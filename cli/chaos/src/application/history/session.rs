@@ -5,8 +5,8 @@ use std::time::Duration;
 use balsa_checks::application::{Access, Model, lines};
 use tokio::time::timeout;
 
-use crate::application::exec::Exec;
 use crate::cluster::Cluster;
+use crate::exec::Exec;
 
 /// How long a command gets to show that it has ended, after a line that is no answer.
 const EXIT: Duration = Duration::from_secs(10);

@@ -16,29 +16,18 @@ use tokio::io::{AsyncWrite, AsyncWriteExt as _};
 use tokio_util::codec::{FramedRead, LinesCodec};
 use tokio_util::io::StreamReader;
 
-use super::Context;
-use crate::cluster::{Cluster, Process, retry};
-use crate::experiment::check::Program;
+use crate::cluster::{Cluster, retry};
 use crate::injectors::Injector;
 use crate::order::{Action, Details, Order};
-use crate::pods::{Part, Pods};
 
 /// The longest line of a client, such as the read of a set.
 pub const MAX_LINE: usize = 4 << 20;
 /// How much of the other output is kept.
 const TAIL: usize = 2000;
+/// The engine may learn the exit code only after the output has ended.
+const EXIT_CODE_TIMEOUT: Duration = Duration::from_secs(15);
 
 type Output = Pin<Box<dyn Stream<Item = io::Result<Bytes>>>>;
-
-/// The container of each pod that a program is for: without `container`, the first.
-pub(super) async fn pods(context: Context<'_>, program: &Program) -> Result<Pods> {
-    let pods = program.pods().map_err(|invalid| anyhow::anyhow!(invalid.message))?;
-    pods.with_one_container(context.cluster, context.namespace).await
-}
-
-pub(super) async fn containers(context: Context<'_>, pods: &Pods) -> Result<Vec<Process>> {
-    pods.find(context.cluster, context.namespace, Part::Containers).await
-}
 
 /// Dropping it closes the command's input.
 pub struct Exec {
@@ -100,7 +89,7 @@ impl Exec {
     pub async fn wait(&mut self, cluster: &Cluster) -> Result<i64> {
         while self.line().await.is_some() {}
         let exited = async || cluster.docker.inspect_exec(&self.id).await?.exit_code.context("the engine reports no exit code");
-        let code = retry(super::STEADY, exited).await?;
+        let code = retry(EXIT_CODE_TIMEOUT, exited).await?;
         cluster.execs.lock().remove(&self.id);
         Ok(code)
     }
