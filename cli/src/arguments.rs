@@ -62,7 +62,7 @@ pub enum Verb {
     Chaos(chaos::Chaos),
     /// Inject one fault, which ends by itself: `fault pause store:leader --for 10s`.
     #[command(mut_args = chaos::fault_flag)]
-    Fault(chaos::Fault),
+    Fault(Box<chaos::Fault>),
     /// Run a whole cluster in one process, with fake pods by default.
     Dev(dev::Options),
     /// Print a folder with etcd and kube-apiserver for the tests of Go operators: `export KUBEBUILDER_ASSETS=$(balsa envtest)`.

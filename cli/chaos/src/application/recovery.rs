@@ -118,7 +118,7 @@ impl Recovery {
     /// `needed` is what the pods' own start time suggests as the limit.
     pub fn new(expect: &Expect, needed: Micros) -> Self {
         Self {
-            limit: expect.within.map_or(needed.max(WITHIN), |span| micros(span.0)),
+            limit: expect.within.map_or_else(|| needed.max(WITHIN), |span| micros(span.0)),
             is_given: expect.within.is_some(),
             stable_for: expect.stable_for.map(|span| micros(span.0)),
             ..Self::default()

@@ -70,7 +70,9 @@ fn keep_shifted(shared: &Shared, patch: Patch, shift: Shift) -> Result<()> {
     while result.is_ok() && !shared.is_over.load(Ordering::Relaxed) {
         result = shifter.advance(&processes(), shift).map(|measurement| *shared.measurement.lock() = measurement);
     }
-    result.and(shifter.finish(processes).map(drop))
+    // The patches are removed after an error too.
+    let finished = shifter.finish(processes).map(drop);
+    result.and(finished)
 }
 
 impl Held for Skew {

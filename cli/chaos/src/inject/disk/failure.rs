@@ -72,7 +72,8 @@ pub(super) fn hold(injector: &mut Injector, finder: Finder) -> Result<()> {
     let mut failing = Failing { finder, disks: BTreeMap::new(), error: None };
     let mut result = injector.hold(&mut failing);
     for locked in failing.disks.values() {
-        result = result.and(remount(locked, &injector.order.sides.targets).map(drop));
+        let mounted = remount(locked, &injector.order.sides.targets).map(drop);
+        result = result.and(mounted);
     }
     result
 }
