@@ -1,6 +1,6 @@
 //! Does the last read of every replica have all that was acknowledged, and all that was once read?
 //!
-//! This is for the models whose replicas may lag. For the others it follows from linearizability.
+//! This is for the models that allow lagging replicas. For the others it follows from linearizability.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 

@@ -63,7 +63,7 @@ fn longest_outage(history: &History) -> Option<Outage<'_>> {
         } else if !access.is_write() {
             unreadable.insert(replica);
         }
-        // Reads can be rare, so a write stands in for one on a replica whose last read succeeded.
+        // Reads can be rare, so a write counts as one if the last read on its replica succeeded.
         if !access.is_write() || access.is_ok() && !unreadable.contains(replica) {
             reads.push(access);
         }

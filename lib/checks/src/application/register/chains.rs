@@ -24,7 +24,7 @@ pub struct Placed<'a> {
 /// The chain of the value from before the history.
 pub const OLD: usize = 0;
 
-/// The successful operations, and those of unknown outcome whose value was seen, in the order of their calls.
+/// The successful operations, and those with an unknown outcome and an observed value, in the order of their calls.
 fn effective<'a>(accesses: &[&'a Access], writes: &HashMap<&Value, &'a Access>) -> Result<Vec<&'a Access>, Anomaly<'a>> {
     let mut found: Vec<&Access> = accesses.iter().copied().filter(|access| access.is_ok()).collect();
     let mut unseen = writes.clone();

@@ -1,7 +1,7 @@
-//! Linearizability of a register whose values repeat. The problem is NP-complete, so the search has a limit.
+//! Linearizability of a register with repeated values. The problem is NP-complete, so the search has a limit.
 //!
 //! It goes through the answers in their order, and keeps every state that the register can be in. An operation takes effect as
-//! late as possible: when its answer comes, or just before another whose answer comes.
+//! late as possible: when it returns, or just before another that returns.
 
 use std::collections::{BTreeMap, HashMap, HashSet, VecDeque};
 
@@ -27,7 +27,7 @@ struct Effect {
 #[derive(Clone)]
 struct State {
     value: usize,
-    /// The operations that have taken effect and whose answer is still to come. Sorted.
+    /// The operations that have taken effect and have not returned yet. Sorted.
     early: Vec<usize>,
     /// What operations of unknown outcome have done. Sorted.
     used: Vec<Effect>,

@@ -199,7 +199,7 @@ impl<'a> Step<'a> {
     }
 }
 
-/// `append 3 to 7; read 8 → [1, 2]`. Of a long transaction, only steps whose key matters are shown.
+/// `append 3 to 7; read 8 → [1, 2]`. Of a long transaction, only steps on the relevant keys are shown.
 pub(super) fn text(transaction: &Access, matters: impl Fn(&Value) -> bool) -> String {
     let is_long = transaction.elements().len() > SHOWN;
     let shown = transaction.steps().filter(|step| !is_long || matters(step.key())).take(SHOWN);
