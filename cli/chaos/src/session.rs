@@ -84,6 +84,8 @@ pub struct Done {
     /// The report for the terminal.
     pub text: String,
     pub page: PathBuf,
+    /// Why an earlier try did not get as far as its faults.
+    pub failed_start: Option<String>,
     /// Whether it got as far as its faults.
     has_begun: bool,
 }
@@ -113,14 +115,15 @@ impl<'a> Session<'a> {
 
     /// For an experiment that follows other faults or the start of a clone: the system may need more time before it can begin.
     pub fn run_with_retries(&self, cluster: &Cluster, experiment: Experiment, seed: u64) -> Result<Done> {
+        let mut done = self.run(cluster, experiment.clone(), seed)?;
         for _ in 0..START_RETRIES {
-            let done = self.run(cluster, experiment.clone(), seed)?;
             if done.has_begun || self.is_interrupted() {
-                return Ok(done);
+                break;
             }
             progress(format_args!("{} did not start, and is tried again: {}", experiment.name, done.headline));
+            done = Done { failed_start: Some(done.headline), ..self.run(cluster, experiment.clone(), seed)? };
         }
-        self.run(cluster, experiment, seed)
+        Ok(done)
     }
 
     /// Runs an experiment and saves its report. An experiment that cannot run gets the verdict UNKNOWN.
@@ -158,6 +161,7 @@ impl<'a> Session<'a> {
             headline: report.headline(),
             text,
             page,
+            failed_start: None,
             has_begun: has_begun.get(),
             report: Report { record: Default::default(), ..report },
         })

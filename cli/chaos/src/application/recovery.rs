@@ -230,13 +230,10 @@ pub fn without_new_errors(
     recovered: Recovered,
     samples: &[Sample],
     faults: Range<Micros>,
-    load: &Load,
 ) -> Result<Recovered, Problem> {
     let before = Vec::from_iter(samples.iter().filter(|sample| sample.at + sample.took < faults.start));
     let after = Vec::from_iter(samples.iter().filter(|sample| sample.at > faults.end + recovered.after + SECOND));
-    // A busy machine causes timeouts, but no quick errors.
-    let is_excused = |sample: &Sample| sample.took > SECOND / 2 && load.slowdown(sample.at, sample.at + sample.took).is_some();
-    let errors = Vec::from_iter(after.iter().filter(|sample| !is_excused(sample)).filter_map(|sample| sample.error.as_ref()));
+    let errors = Vec::from_iter(after.iter().filter_map(|sample| sample.error.as_ref()));
     if errors.len() <= STRAY_ERRORS || before.iter().any(|sample| sample.error.is_some()) {
         return Ok(recovered);
     }
@@ -327,17 +324,16 @@ mod tests {
 
     #[test]
     fn rare_errors_that_began_with_the_faults_are_no_recovery() {
-        let passes = |fails: fn(u64) -> bool, took, demand| {
+        let passes = |fails: fn(u64) -> bool, took| {
             let sample = |second| Sample { at: second * SECOND, took, error: fails(second).then(String::new) };
             let recovered = Recovered { after: 5 * SECOND, lasted: 75 * SECOND, observations: 75 };
             let samples = Vec::from_iter((0..100).map(sample));
-            without_new_errors(recovered, &samples, 10 * SECOND..20 * SECOND, &constant(demand)).is_ok()
+            without_new_errors(recovered, &samples, 10 * SECOND..20 * SECOND).is_ok()
         };
         let since_the_fault = |second| second % 20 == 15;
-        assert!(!passes(since_the_fault, 1, 9.0) && !passes(since_the_fault, SECOND, 1.0));
-        assert!(passes(since_the_fault, SECOND, 9.0), "timeouts on a busy machine");
-        assert!(passes(|second| second % 20 == 5, 1, 1.0), "it always had errors");
-        assert!(passes(|second| (10..25).contains(&second) || second == 50, 1, 1.0));
+        assert!(!passes(since_the_fault, 1) && !passes(since_the_fault, SECOND));
+        assert!(passes(|second| second % 20 == 5, 1), "it always had errors");
+        assert!(passes(|second| (10..25).contains(&second) || second == 50, 1));
     }
 
     #[test]

@@ -61,6 +61,12 @@ pub struct Search {
     duration: Duration,
 }
 
+/// Why a round that passed leaves the search undecided: the system did not work at its start, which an earlier round may have caused.
+fn relapse(index: usize, verdict: Verdict, failed_start: Option<&str>) -> Option<String> {
+    let cause = failed_start.filter(|_| index > 0 && verdict == Verdict::Pass)?;
+    Some(format!("the checks passed, but only after a failed start: {cause}"))
+}
+
 impl Search {
     /// Draws the rounds. Only reads.
     pub async fn plan(cluster: &Cluster, layout: &Layout, base: Experiment, options: &Options<'_>) -> Result<Self> {
@@ -158,8 +164,12 @@ impl Search {
             for risk in &experiment.risks {
                 progress(format_args!("Warning: {}: {}.", risk.workload, risk.finding));
             }
-            let done = session.run_with_retries(cluster, experiment, self.seed_of(index))?;
-            if done.report.verdict == Verdict::Pass {
+            let mut done = session.run_with_retries(cluster, experiment, self.seed_of(index))?;
+            if let Some(reason) = relapse(index, done.report.verdict, done.failed_start.as_deref()) {
+                progress(format_args!("{} is undecided: {reason}", done.experiment.name));
+                done.report.verdict = Verdict::Unknown;
+                done.headline = reason;
+            } else if done.report.verdict == Verdict::Pass {
                 progress(format_args!("{} passed", done.experiment.name));
             } else {
                 print(&done.text);
@@ -231,5 +241,18 @@ impl Search {
             text += &format!("  {verdict:<7}  {seconds:>4.0} s  {name}  {description}\n");
         }
         text
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_failed_start_after_an_earlier_round_is_no_pass() {
+        assert!(relapse(1, Verdict::Pass, Some("db-0 is not ready")).unwrap().ends_with("db-0 is not ready"));
+        assert_eq!(relapse(0, Verdict::Pass, Some("db-0 is not ready")), None);
+        assert_eq!(relapse(1, Verdict::Fail, Some("db-0 is not ready")), None);
+        assert_eq!(relapse(1, Verdict::Pass, None), None);
     }
 }
