@@ -52,11 +52,7 @@ impl Observed {
             let is_stopped = |fault: &Active| ["pause", "node-lost"].contains(&&*fault.kind) && fault.targets.contains(name);
             let is_silent = self.answers.get(name) == Some(&false) || self.faults.iter().any(is_stopped);
             // The container of a process that is held down runs, and waits.
-            let holds_down = |fault: &Active| {
-                ["kill", "kill-all", "power-loss"].contains(&&*fault.kind)
-                    && fault.until > fault.from
-                    && fault.targets.contains(name)
-            };
+            let holds_down = |fault: &Active| fault.holds_down(name);
             Process::new(
                 name,
                 if !runs || self.faults.iter().any(holds_down) {

@@ -124,8 +124,12 @@ impl Process {
 
     /// Without a pod's namespace.
     pub fn short_name(&self) -> &str {
-        self.name.rsplit('/').next().unwrap_or_default()
+        short_name(&self.name)
     }
+}
+
+pub fn short_name(full_name: &str) -> &str {
+    full_name.rsplit('/').next().unwrap_or_default()
 }
 
 pub struct Cluster {

@@ -105,7 +105,7 @@ async fn inject(cluster: &Cluster, fault: &Fault, options: &FaultOptions) -> Res
     // The other faults need no handler: their injectors heal when this process is gone.
     let interrupt = if fault.kind == Kind::Exec { balsa_process::shutdown::on_signal()? } else { Default::default() };
     let injections = tokio::select! {
-        injections = interrupt.run_until_cancelled(nemesis.inject(fault, rand::random::<u16>().into())) => injections,
+        injections = interrupt.run_until_cancelled(nemesis.inject(fault, rand::random::<u16>().into(), 0)) => injections,
         never = report::countdown(cluster) => match never {},
     };
     exec::stop_commands(cluster).await?;

@@ -106,7 +106,7 @@ impl Accepted {
             disturbed,
             timetable: Default::default(),
         };
-        match nemesis.inject(fault, 0).await.into_iter().find(|injection| !injection.is_measured()) {
+        match nemesis.inject(fault, 0, 0).await.into_iter().find(|injection| !injection.is_measured()) {
             Some(injection) => bail!("{}: {}", injection.label, injection.effect),
             None => Ok(()),
         }
@@ -131,6 +131,12 @@ pub struct Active {
 }
 
 impl Active {
+    /// Whether it keeps this process from starting again.
+    pub fn holds_down(&self, process: &String) -> bool {
+        let kind = serde_json::from_value(self.kind.as_str().into());
+        kind.is_ok_and(Kind::can_hold_down) && self.until > self.from && self.targets.contains(process)
+    }
+
     fn of(order: Order) -> Option<Self> {
         let Action::Fault(kind) = order.action else { return None };
         let ([targets, cut_from], from) = (order.sides.names(kind), order.issued.as_millisecond());

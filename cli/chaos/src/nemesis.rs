@@ -15,7 +15,7 @@ use serde::Serialize;
 use tokio::time::{sleep, sleep_until};
 
 use crate::clock::Clock;
-use crate::cluster::{Cluster, POD_CLUSTER, PROJECT, Role, is_running, label, retry};
+use crate::cluster::{Cluster, POD_CLUSTER, PROJECT, Role, is_running, label, retry, short_name};
 use crate::fault::{Fault, Kind};
 use crate::inject::engine;
 use crate::injectors::{GRACE, Injector};
@@ -97,7 +97,7 @@ impl Injection {
                 if is_later && self.victims.len() == MAX_IN_LABEL {
                     self.label += " + …";
                 } else if is_later && self.victims.len() < MAX_IN_LABEL {
-                    self.label += &format!(" + {}", name.rsplit('/').next().unwrap_or_default());
+                    self.label += &format!(" + {}", short_name(&name));
                 }
                 self.victims.push(name);
             }
@@ -128,9 +128,8 @@ pub struct Nemesis<'a> {
 }
 
 impl Nemesis<'_> {
-    /// Injects a fault, as often as it says, and returns when it is healed. `draw` decides random targets.
-    pub async fn inject(&self, fault: &Fault, draw: usize) -> Vec<Injection> {
-        let start = self.clock.now();
+    /// Injects a fault, as often as it says, and returns when it is healed. `draw` decides random targets. `start` is when it was due.
+    pub async fn inject(&self, fault: &Fault, draw: usize, start: Micros) -> Vec<Injection> {
         let Some(every) = fault.every() else { return vec![self.inject_once(fault, draw, start, 0).await] };
         // Each repetition has its own injector; this one lets `fault list` and `fault heal` reach the series between them.
         let order = Order { duration: fault.span() + every, ..Order::new(fault.to_string(), Action::Wait, Vec::new()) };

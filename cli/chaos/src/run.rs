@@ -122,14 +122,7 @@ async fn inject_all(nemesis: &Nemesis<'_>, application: &Application<'_>, experi
     let mut rng = Xoshiro256PlusPlus::seed_from_u64(seed);
     let inject = async |fault: &Fault, delay: Duration, draw: u16| {
         sleep_until(start + delay + fault.at.0).await;
-        let waited = clock.now().saturating_sub(micros(delay + fault.at.0));
-        let mut injections = nemesis.inject(fault, draw.into()).await;
-        // The nemesis counts from its call, which may have come late itself.
-        for injection in &mut injections {
-            injection.late += waited;
-            injection.planned = injection.planned.take().map(|planned| planned.start - waited..planned.end - waited);
-        }
-        injections
+        nemesis.inject(fault, draw.into(), micros(delay + fault.at.0)).await
     };
     let all = async {
         let mut injections = Vec::new();

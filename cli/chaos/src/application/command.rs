@@ -14,11 +14,11 @@ use tokio::time::{sleep, timeout};
 
 use super::load::too_busy;
 use super::recovery::{AFTER_START, Judgement, MAX_STRETCH, Recovery, Trouble, WITHIN, about, counting};
-use super::replicas::{Replicas, is_serving, short_name};
+use super::replicas::{Replicas, is_serving};
 use super::tracker::Tracker;
 use super::{AFTERMATH, Context, Monitor, Observed, POLL, STEADY, Trace, await_recovery, unobserved};
 use crate::clock::Clock;
-use crate::cluster::{Process, retry};
+use crate::cluster::{Process, retry, short_name};
 use crate::exec::Exec;
 use crate::experiment::check::{Check, Program, When};
 use crate::nemesis::Injection;

@@ -21,10 +21,6 @@ pub fn full_name(pod: &Pod) -> String {
     format!("{}/{}", pod.metadata.namespace.as_deref().unwrap_or_default(), pod.metadata.name.as_deref().unwrap_or_default())
 }
 
-pub fn short_name(full_name: &str) -> &str {
-    full_name.rsplit('/').next().unwrap_or_default()
-}
-
 /// Ready, and not terminating.
 pub fn is_serving(pod: &Pod) -> bool {
     is_ready(pod) && pod.metadata.deletion_timestamp.is_none()

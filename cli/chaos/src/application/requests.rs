@@ -20,12 +20,12 @@ use tokio::time::sleep;
 
 use super::advice::{self, Route};
 use super::recovery::{Judgement, Recovery, Trouble, counting};
-use super::replicas::{Replicas, full_name, is_serving, short_name, time_to_recover};
+use super::replicas::{Replicas, full_name, is_serving, time_to_recover};
 use super::tracker::Tracker;
 use super::workloads::{self, Workload};
 use super::{AFTERMATH, Context, Monitor, Observed, POLL, STEADY, unobserved};
 use crate::clock::Clock;
-use crate::cluster::{Process, Role};
+use crate::cluster::{Process, Role, short_name};
 use crate::experiment::check::{self, Check};
 use crate::fault::Kind;
 use crate::injectors::Injector;

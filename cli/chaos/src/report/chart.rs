@@ -10,8 +10,8 @@ use balsa_checks::record::{Micros, Object, Record};
 
 use super::{Report, escaped, recovery};
 use crate::application::lanes::{Lane, State};
-use crate::application::replicas::short_name;
 use crate::application::{Observed, Trace};
+use crate::cluster::short_name;
 use crate::nemesis::Injection;
 use crate::target::Target;
 use crate::values::word;

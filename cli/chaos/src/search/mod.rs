@@ -21,7 +21,7 @@ use balsa_cluster::definition::layout::Layout;
 use k8s_openapi::api::core::v1::Pod;
 
 use crate::application::harm::CONSENT;
-use crate::cluster::Cluster;
+use crate::cluster::{Cluster, short_name};
 use crate::experiment::Experiment;
 use crate::fault::Kind;
 use crate::report::Report;
@@ -190,7 +190,7 @@ impl Search {
         let mut gaps = all.first().map(|first| first.report.not_checked.clone()).unwrap_or_default();
         gaps.retain(|gap| all.iter().all(|done| done.report.not_checked.contains(gap)));
         let injections = || all.iter().flat_map(|done| done.report.injections());
-        let hit = BTreeSet::from_iter(injections().flat_map(|fault| &fault.victims).filter_map(|name| name.rsplit('/').next()));
+        let hit = BTreeSet::from_iter(injections().flat_map(|fault| &fault.victims).map(|name| short_name(name)));
         let pods = self.groups.iter().flat_map(|group| &group.pods).map(String::as_str);
         let spared = Vec::from_iter(pods.filter(|pod| !hit.contains(pod)));
         if !spared.is_empty() {
