@@ -16,7 +16,7 @@ use tokio::io::AsyncWriteExt as _;
 use tokio::time::timeout_at;
 
 use crate::cluster::{Cluster, POD_CLUSTER, Process, Role, is_running, is_sandbox, label, retry};
-use crate::order::{Action, Effect, Order, Reply, Sides};
+use crate::order::{Action, Effect, Order, Reply, Sides, Update};
 use crate::unsupported::Unsupported;
 
 /// The label of injectors' containers.
@@ -33,13 +33,14 @@ pub struct Injector<'a> {
     sides: Sides,
     deadline: Instant,
     has_reported: bool,
+    is_prolonged: bool,
 }
 
 impl<'a> Injector<'a> {
     pub async fn start(cluster: &'a Cluster, order: &Order) -> Result<Self> {
         let session = Self::start_container(cluster, order).await.context("cannot start the injector's container")?;
         let deadline = Instant::now() + order.duration + GRACE;
-        Ok(Self { cluster, session, sides: order.sides.clone(), deadline, has_reported: false })
+        Ok(Self { cluster, session, sides: order.sides.clone(), deadline, has_reported: false, is_prolonged: false })
     }
 
     async fn start_container(cluster: &Cluster, order: &Order) -> Result<Session> {
@@ -69,10 +70,22 @@ impl<'a> Injector<'a> {
     pub async fn update(&mut self, sides: &Sides) {
         if self.sides != *sides {
             self.sides = sides.clone();
-            // If it has exited, its replies say why.
-            self.session.input.write_all(format!("{}\n", serde_json::json!(sides)).as_bytes()).await.ok();
-            self.session.input.flush().await.ok();
+            self.send(&Update::Sides(sides.clone())).await;
         }
+    }
+
+    /// Tells it whether to keep its fault when the time is over.
+    pub async fn prolong(&mut self, is_prolonged: bool) {
+        if self.is_prolonged != is_prolonged {
+            self.is_prolonged = is_prolonged;
+            self.send(&Update::Prolonged(is_prolonged)).await;
+        }
+    }
+
+    async fn send(&mut self, update: &Update) {
+        // If it has exited, its replies say why.
+        self.session.input.write_all(format!("{}\n", serde_json::json!(update)).as_bytes()).await.ok();
+        self.session.input.flush().await.ok();
     }
 
     pub async fn has_exited(&self) -> bool {

@@ -278,7 +278,10 @@ impl Nemesis<'_> {
                     Reply::Folders(_) | Reply::Sample(..) | Reply::Surveyed(_) | Reply::Demand(_) => {}
                     Reply::Healed => break,
                 },
-                sides = looked_up, if !order.duration.is_zero() => injector.update(&sides).await,
+                sides = looked_up, if !order.duration.is_zero() => {
+                    injector.update(&sides).await;
+                    injector.prolong(self.timetable.prolongs(entry, self.clock.now())).await;
+                }
             }
             if let Some(time) = injection.in_place {
                 self.timetable.reach(entry.start, time);

@@ -192,6 +192,14 @@ impl std::fmt::Display for Effect {
     }
 }
 
+/// A line from the tool to a running injector.
+#[derive(Serialize, Deserialize)]
+#[serde(untagged)]
+pub enum Update {
+    Sides(Sides),
+    Prolonged(bool),
+}
+
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub enum Reply {
     Started,

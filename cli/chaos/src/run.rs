@@ -27,6 +27,7 @@ use crate::nemesis::{Disturbed, Injection, Nemesis};
 use crate::order::{Action, Effect, Order};
 use crate::report::{self, Evidence, Report};
 use crate::terminal::{announce, progress};
+use crate::timetable::Timetable;
 use crate::values::{MAX_DURATION, micros, word};
 use crate::victims::Victims;
 use crate::workload::proxy::{Lie, Proxy};
@@ -222,8 +223,14 @@ pub async fn run(
             let application = Application::start(cluster, experiment, &disturbed, seed).await?;
             has_begun.set(true);
             let (clock, shared_engine) = (Clock::start(), options.engine.shared_engine);
-            let nemesis =
-                Nemesis { cluster, clock, namespace, shared_engine, disturbed: &disturbed, timetable: Default::default() };
+            let nemesis = Nemesis {
+                cluster,
+                clock,
+                namespace,
+                shared_engine,
+                disturbed: &disturbed,
+                timetable: Timetable::new(experiment.keep_overlaps),
+            };
             let phases = async {
                 let injections = inject_all(&nemesis, &application, experiment, seed).await;
                 announce(clock, format_args!("all faults are healed; waiting for the application to recover"));
@@ -277,7 +284,8 @@ async fn with_workload(
     let proxy = Proxy::new(clock, options.lie);
     let workload = Workload { cluster, settings, namespace, seed, clock, proxy, record, terms: Mutex::default() };
     let (namespace, shared_engine) = (experiment.namespace().unwrap_or(namespace), options.engine.shared_engine);
-    let nemesis = Nemesis { cluster, clock, namespace, shared_engine, disturbed, timetable: Default::default() };
+    let nemesis =
+        Nemesis { cluster, clock, namespace, shared_engine, disturbed, timetable: Timetable::new(experiment.keep_overlaps) };
     let phases = async {
         if settings.pods {
             pods::first_changes(&workload).await?;

@@ -17,6 +17,14 @@ struct Event {
     /// Faults that are planned from this time on come after it.
     planned: Micros,
     actual: Option<Micros>,
+    is_start: bool,
+}
+
+impl Event {
+    /// Whether it happened long enough ago for something that is planned for `at`.
+    fn allows(&self, at: Micros, now: Micros) -> bool {
+        self.planned > at || self.actual.is_some_and(|actual| now + SLACK >= actual + (at - self.planned))
+    }
 }
 
 /// The events of one injection.
@@ -30,16 +38,21 @@ pub struct Entry {
 pub struct Timetable {
     events: RefCell<Vec<Event>>,
     has_waited_in_vain: Cell<bool>,
+    keeps_overlaps: bool,
 }
 
 impl Timetable {
+    pub fn new(keeps_overlaps: bool) -> Self {
+        Self { keeps_overlaps, ..Self::default() }
+    }
+
     pub fn enter(&self, at: Micros, duration: Micros) -> Entry {
         let mut events = self.events.borrow_mut();
         let start = events.len();
         // Faults with the same time do not wait for each other.
-        events.push(Event { planned: at + 1, actual: None });
+        events.push(Event { planned: at + 1, actual: None, is_start: true });
         if duration > 0 {
-            events.push(Event { planned: at + duration, actual: None });
+            events.push(Event { planned: at + duration, actual: None, is_start: false });
         }
         Entry { start, end: events.len() - 1 }
     }
@@ -51,8 +64,14 @@ impl Timetable {
 
     /// Whether a fault that is planned for `at` may start.
     pub fn allows(&self, at: Micros, now: Micros) -> bool {
-        let is_past = |event: &Event| event.actual.is_some_and(|actual| now + SLACK >= actual + (at - event.planned));
-        self.events.borrow().iter().filter(|event| event.planned <= at).all(is_past)
+        self.events.borrow().iter().all(|event| event.allows(at, now))
+    }
+
+    /// Whether a fault has to stay, even past its time, so that it overlaps with a late one as planned.
+    pub fn prolongs(&self, entry: Entry, now: Micros) -> bool {
+        let events = self.events.borrow();
+        let end = events[entry.end].planned;
+        self.keeps_overlaps && events.iter().any(|event| event.is_start && !event.allows(end, now))
     }
 
     pub fn patience(&self) -> Duration {
@@ -80,5 +99,20 @@ mod tests {
         assert!(!allows(5, 22) && allows(5, 23) && !allows(11, 99));
         timetable.reach(pause.end, 31 * SECOND);
         assert!(allows(11, 31) && !allows(20, 37) && allows(20, 38));
+    }
+
+    #[test]
+    fn a_fault_waits_for_its_overlap_with_a_late_one_only_on_request() {
+        for keeps_overlaps in [true, false] {
+            let timetable = Timetable::new(keeps_overlaps);
+            let pause = timetable.enter(2 * SECOND, 40 * SECOND);
+            timetable.reach(pause.start, 3 * SECOND);
+            let partition = timetable.enter(34 * SECOND, 24 * SECOND);
+            timetable.enter(42 * SECOND, 8 * SECOND);
+            assert_eq!(timetable.prolongs(pause, 43 * SECOND), keeps_overlaps);
+            timetable.reach(partition.start, 44 * SECOND);
+            assert_eq!(timetable.prolongs(pause, 49 * SECOND), keeps_overlaps);
+            assert!(!timetable.prolongs(pause, 50 * SECOND));
+        }
     }
 }

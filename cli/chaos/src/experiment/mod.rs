@@ -95,6 +95,9 @@ pub struct Experiment {
     pub checks: Vec<Check>,
     #[serde(default)]
     pub faults: Vec<Fault>,
+    /// A fault may last longer than written, so that it still overlaps with one that starts late.
+    #[serde(default)]
+    pub keep_overlaps: bool,
     /// Default: all that the workload allows.
     pub promises: Option<Vec<Promise>>,
     #[serde(default)]

@@ -25,6 +25,7 @@ mod stress;
 
 use std::io::Write as _;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
@@ -35,13 +36,15 @@ use nix::sys::signalfd::{SfdFlags, SignalFd};
 use parking_lot::Mutex;
 
 use crate::fault::Kind;
-use crate::order::{Action, Details, Effect, Order, Reply, Sides};
+use crate::order::{Action, Details, Effect, Order, Reply, Sides, Update};
 use crate::unsupported::Missing;
 
 /// How long a fault gets to show its effect, even if it is to be shorter. An idle cluster writes every two seconds.
 const PROOF_TIMEOUT: Duration = Duration::from_secs(12);
 /// How long it may take to put a fault on all its targets.
 const PLACING_TIMEOUT: Duration = Duration::from_secs(30);
+/// How much longer than its time the tool may keep a fault. The late fault that it waits for may be waiting for this one's end.
+const MAX_PROLONGING: Duration = Duration::from_secs(30);
 const TICK: Duration = Duration::from_millis(50);
 
 /// Flags of `inject`.
@@ -109,6 +112,7 @@ struct Injector {
     order: Order,
     /// As the tool has last named them.
     sides: Arc<Mutex<Sides>>,
+    is_prolonged: Arc<AtomicBool>,
     terminate: SignalFd,
     started: Instant,
 }
@@ -130,7 +134,8 @@ impl Injector {
     /// Waits a moment; false when it is time to heal.
     fn tick(&self) -> bool {
         std::thread::sleep(TICK);
-        self.is_wanted() && self.started.elapsed() < self.order.duration
+        let extra = if self.is_prolonged.load(Ordering::Relaxed) { MAX_PROLONGING } else { Duration::ZERO };
+        self.is_wanted() && self.started.elapsed() < self.order.duration + extra
     }
 
     /// Polls for a condition with a deadline.
@@ -282,11 +287,19 @@ pub fn inject(options: &Options) -> Result<()> {
     let order: Order = serde_json::from_str(&options.order).context("the order is not of this version")?;
     let sides = Arc::new(Mutex::new(order.sides.clone()));
     let updated = sides.clone();
+    let is_prolonged = Arc::new(AtomicBool::new(false));
+    let prolonged = is_prolonged.clone();
     let input = std::thread::spawn(move || {
         let lines = std::io::stdin().lines().map_while(Result::ok);
-        lines.filter_map(|line| serde_json::from_str(&line).ok()).for_each(|sides| *updated.lock() = sides);
+        for update in lines.filter_map(|line| serde_json::from_str(&line).ok()) {
+            match update {
+                Update::Sides(sides) => *updated.lock() = sides,
+                Update::Prolonged(value) => prolonged.store(value, Ordering::Relaxed),
+            }
+        }
     });
-    let mut injector = Injector { input, is_terminated: false.into(), order, sides, terminate, started: Instant::now() };
+    let mut injector =
+        Injector { input, is_terminated: false.into(), order, sides, is_prolonged, terminate, started: Instant::now() };
     match injector.run() {
         Err(error) if error.is::<Missing>() => reply(&Reply::Missed(format!("{error:#}")))?,
         Err(error) => reply(&Reply::Effect(error.into()))?,

@@ -119,6 +119,9 @@ impl Search {
             if fields["thresholds"]["converge"].is_null() {
                 fields["thresholds"]["converge"] = span(CONVERGE);
             }
+            if fields["keepOverlaps"].is_null() {
+                fields["keepOverlaps"] = true.into();
+            }
             // Drawn faults may take the stores' majority away.
             if let Some(thresholds) = fields["thresholds"].as_mapping_mut() {
                 thresholds.remove("writeOutage");
