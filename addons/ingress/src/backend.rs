@@ -10,13 +10,15 @@ use balsa_process::errors::error_chain;
 use bytes::Bytes;
 use http::uri::{Authority, PathAndQuery, Scheme};
 use http::{Request, Response, Uri, Version};
-use hyper::body::{Body, Frame, Incoming, SizeHint};
+use hyper::body::{Body as HttpBody, Incoming, SizeHint};
 use hyper::client::conn::http2;
 use hyper_util::client::legacy::Client;
 use hyper_util::client::legacy::connect::HttpConnector;
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use parking_lot::Mutex;
 use tokio::net::TcpStream;
+
+use crate::body::{Body, Polled};
 
 /// How long a backend may take to accept a connection.
 const CONNECT: Duration = Duration::from_secs(5);
@@ -26,13 +28,13 @@ const PING: Duration = Duration::from_secs(60);
 /// A client's body. It stays available for another attempt until a backend has read from it.
 #[derive(Clone)]
 pub struct Unread {
-    body: Arc<Mutex<Option<Incoming>>>,
+    body: Arc<Mutex<Option<Body>>>,
     size: SizeHint,
     is_empty: bool,
 }
 
 impl Unread {
-    pub fn new(body: Incoming) -> Self {
+    pub fn new(body: Body) -> Self {
         Self { size: body.size_hint(), is_empty: body.is_end_stream(), body: Arc::new(Mutex::new(Some(body))) }
     }
 
@@ -47,27 +49,27 @@ impl Unread {
 /// The body of one attempt.
 pub struct Outgoing {
     pub unread: Unread,
-    reading: Option<Incoming>,
+    reading: Option<Body>,
 }
 
-impl Body for Outgoing {
+impl HttpBody for Outgoing {
     type Data = Bytes;
-    type Error = hyper::Error;
+    type Error = std::io::Error;
 
-    fn poll_frame(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Option<Result<Frame<Bytes>, hyper::Error>>> {
+    fn poll_frame(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Polled {
         if self.reading.is_none() && !self.unread.is_empty {
             let body = self.unread.body.lock().take();
             self.reading = body;
         }
-        self.reading.as_mut().map_or(Poll::Ready(None), |body| Pin::new(body).poll_frame(context))
+        self.reading.as_mut().map_or(Poll::Ready(None), |body| Pin::new(body).poll_frame(context).map_err(std::io::Error::other))
     }
 
     fn is_end_stream(&self) -> bool {
-        self.reading.as_ref().map_or(self.unread.is_empty, Body::is_end_stream)
+        self.reading.as_ref().map_or(self.unread.is_empty, HttpBody::is_end_stream)
     }
 
     fn size_hint(&self) -> SizeHint {
-        self.reading.as_ref().map_or_else(|| self.unread.size, Body::size_hint)
+        self.reading.as_ref().map_or_else(|| self.unread.size, HttpBody::size_hint)
     }
 }
 
@@ -88,8 +90,8 @@ pub struct Backends {
     http2: Mutex<HashMap<Authority, http2::SendRequest<Outgoing>>>,
 }
 
-impl Backends {
-    pub fn new() -> Self {
+impl Default for Backends {
+    fn default() -> Self {
         let mut connector = HttpConnector::new();
         connector.set_connect_timeout(Some(CONNECT));
         connector.set_nodelay(true);
@@ -97,7 +99,9 @@ impl Backends {
         let http1 = Client::builder(TokioExecutor::new()).pool_timer(TokioTimer::new()).build(connector);
         Self { http1, http2: Mutex::default() }
     }
+}
 
+impl Backends {
     /// Sends a request to `HOST:PORT`. With `h2c_host` it goes by HTTP/2, for that host.
     pub async fn send(
         &self,

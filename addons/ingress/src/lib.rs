@@ -1,12 +1,14 @@
-//! The proxy that leads HTTP requests from outside to the pods of Services, as Ingress objects say.
+//! The proxy that leads HTTP requests from outside to the pods of Services, as Ingresses and Gateways say.
 //!
-//! `balsa-controllers` makes a [`Table`](table::Table) of all Ingress objects and puts it into a Secret. The proxy watches that
+//! `balsa-controllers` makes a [`Table`](table::Table) of all of them and puts it into a Secret. The proxy watches that
 //! Secret and the EndpointSlices. Its pod also mounts the Secret, so it starts and goes on while the API is away.
 //!
 //! | what | where |
 //! |---|---|
 //! | hosts, paths, backends, certificates | `table.rs` |
 //! | which route a request takes (pure) | `route.rs` |
+//! | listeners, matches and filters of Gateways | `gateway/` |
+//! | which of several proxies gets a request from localhost (pure) | `sites.rs` |
 //! | which pod gets it (pure) | `endpoints.rs` |
 //! | its headers (pure) | `headers.rs` |
 //! | the certificate for a name | `tls.rs` |
@@ -15,12 +17,15 @@
 #![forbid(unsafe_code)]
 
 mod backend;
+mod body;
 pub mod endpoints;
 mod escape;
+pub mod gateway;
 mod headers;
 pub mod route;
 mod run;
 mod serve;
+pub mod sites;
 pub mod table;
 #[cfg(test)]
 mod tests;
@@ -33,7 +38,8 @@ use std::path::PathBuf;
 use clap::Parser;
 
 pub use run::run;
-pub use tls::check_certificate;
+pub use serve::Proxy;
+pub use tls::{check_certificate, read_server_name};
 
 /// Routes HTTP requests to Services according to Ingress objects.
 #[derive(Debug, Clone, Parser)]

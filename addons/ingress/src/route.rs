@@ -29,11 +29,12 @@ pub fn holders(host: &str) -> impl Iterator<Item = String> {
 }
 
 fn fits(route: &Route, path: &str) -> bool {
-    if route.exact {
-        return route.path == path;
-    }
-    let prefix = route.path.trim_end_matches('/');
-    path.strip_prefix(prefix).is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
+    if route.exact { route.path == path } else { has_prefix(path, &route.path) }
+}
+
+/// Whether a path begins with all elements of a prefix.
+pub fn has_prefix(path: &str, prefix: &str) -> bool {
+    path.strip_prefix(prefix.trim_end_matches('/')).is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
 }
 
 impl Routes {

@@ -15,8 +15,9 @@ use tokio_util::sync::CancellationToken;
 
 use crate::Config;
 use crate::endpoints::Endpoints;
+use crate::gateway::ports::Ports;
 use crate::route::Routes;
-use crate::serve::{Proxy, listen};
+use crate::serve::{Entrance, Proxy, listen};
 use crate::table::{FILE, Table};
 use crate::tls::{Certificates, server};
 use crate::watch::{Change, watch};
@@ -43,7 +44,7 @@ async fn reload(path: &Path, before: &mut Option<Vec<u8>>) -> Result<Option<Tabl
 /// # Errors
 /// A port cannot be bound.
 pub async fn run(config: Config, stop: CancellationToken) -> Result<()> {
-    let proxy = Arc::new(Proxy::new());
+    let proxy = Arc::new(Proxy::default());
     let certificates = Arc::new(Certificates::new()?);
     let acceptor = TlsAcceptor::from(server(certificates.clone())?);
     let plain = TcpListener::bind(config.http).await.with_context(|| format!("cannot listen on {}", config.http))?;
@@ -51,15 +52,17 @@ pub async fn run(config: Config, stop: CancellationToken) -> Result<()> {
     tracing::info!(http = %plain.local_addr()?, https = %secure.local_addr()?, "ingress is up");
     let stop = stop.child_token();
     let mut tasks = Tasks::new(&stop);
-    tasks.spawn("http-server", listen(proxy.clone(), plain, None, stop.clone()));
-    tasks.spawn("https-server", listen(proxy.clone(), secure, Some(acceptor), stop.clone()));
+    tasks.spawn("http-server", listen(proxy.clone(), plain, None, Entrance::Ingresses, stop.clone()));
+    tasks.spawn("https-server", listen(proxy.clone(), secure, Some(acceptor), Entrance::Ingresses, stop.clone()));
     let apply = {
         let proxy = proxy.clone();
+        let ports = Ports::new(proxy.clone(), config.http.ip());
         move |loaded: Result<Option<Table>>| match loaded {
             Ok(Some(table)) => {
                 tracing::info!(routes = table.routes.len(), certificates = table.certificates.len(), "routes loaded");
                 certificates.set(&table);
                 *proxy.routes.write() = Arc::new(Routes::new(&table));
+                ports.set(table.gateways);
             }
             Ok(None) => {}
             Err(error) => tracing::warn!(error = format!("{error:#}"), "cannot load routes, keeping the previous ones"),

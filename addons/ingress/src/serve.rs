@@ -6,10 +6,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use balsa_process::hop_by_hop;
-use bytes::Bytes;
 use http::header::{CONTENT_TYPE, HOST, HeaderValue};
 use http::{Request, Response, StatusCode};
-use http_body_util::{Either, Full};
+use http_body_util::Either;
 use hyper::body::Incoming;
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioExecutor, TokioIo};
@@ -21,10 +20,13 @@ use tokio_rustls::TlsAcceptor;
 use tokio_util::sync::CancellationToken;
 
 use crate::backend::{Backends, Failure, Unread};
+use crate::body::{self, Body};
 use crate::endpoints::Endpoints;
 use crate::escape::Escaped;
+use crate::gateway::matching::Router;
 use crate::headers::{self, Client};
 use crate::route::Routes;
+use crate::sites::{self, Sites, Target};
 use crate::table::Route;
 
 /// How long a client may take for its TLS handshake.
@@ -34,36 +36,42 @@ const ATTEMPTS: usize = 3;
 /// The limit of a request's headers in HTTP/2, bytes: about hyper's for HTTP/1.1.
 const MAX_HEADERS: u32 = 400 << 10;
 
-type Body = Either<Incoming, Full<Bytes>>;
+/// Which rules apply to the requests of a connection.
+#[derive(Debug, Clone, Copy)]
+pub enum Entrance {
+    Ingresses,
+    /// Those of the Gateway that has this port of the proxy.
+    Gateway(u16),
+    /// In the door: requests go on to the proxy of their site.
+    Sites,
+}
 
 /// The routes, the endpoints and the connections to them.
+#[derive(Default)]
 pub struct Proxy {
-    pub routes: RwLock<Arc<Routes>>,
+    pub(crate) routes: RwLock<Arc<Routes>>,
+    pub(crate) gateways: RwLock<Arc<Router>>,
+    pub sites: RwLock<Sites>,
     /// `None` until the EndpointSlices have been listed.
     pub endpoints: RwLock<Option<Endpoints>>,
     backends: Backends,
 }
 
 /// A response of the proxy's own.
-fn text(status: StatusCode, text: &str) -> Response<Body> {
-    let mut response = Response::new(Either::Right(Full::new(Bytes::from(format!("{text}\n")))));
+pub fn text(status: StatusCode, text: &str) -> Response<Body> {
+    let mut response = Response::new(body::full(format!("{text}\n")));
     *response.status_mut() = status;
     response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static("text/plain; charset=utf-8"));
     response
 }
 
 impl Proxy {
-    /// A proxy without routes.
-    pub fn new() -> Self {
-        Self { routes: RwLock::default(), endpoints: RwLock::default(), backends: Backends::new() }
-    }
-
     /// Sends a request to the route's next endpoint. If that fails and a repeat is safe, others are tried.
-    async fn forward(
+    pub(crate) async fn forward(
         &self,
         route: &Route,
         host: &str,
-        request: Request<Incoming>,
+        request: Request<Body>,
     ) -> Result<Response<Incoming>, (StatusCode, String)> {
         let (head, body) = request.into_parts();
         let name = route.service.as_ref().map_or(&route.backend, |service| &service.name);
@@ -91,19 +99,48 @@ impl Proxy {
         Err(last.unwrap_or_else(|| (StatusCode::SERVICE_UNAVAILABLE, format!("the Service {name} has no ready endpoints"))))
     }
 
-    async fn answer(&self, mut request: Request<Incoming>, client: Client) -> Response<Body> {
+    async fn answer(
+        self: &Arc<Self>,
+        request: Request<Incoming>,
+        client: Client,
+        entrance: Entrance,
+        server_name: Option<&str>,
+    ) -> Response<Body> {
+        let mut request = request.map(Either::Left);
         let named = request.headers().get(HOST).and_then(|host| host.to_str().ok());
         let host = named.or_else(|| request.uri().authority().map(|authority| authority.as_str())).unwrap_or_default().to_owned();
+        // Boxed, so that the future of an Ingress's request stays small.
+        match entrance {
+            Entrance::Gateway(port) => return Box::pin(self.answer_gateway(port, server_name, &host, request, client)).await,
+            Entrance::Sites => return Box::pin(self.answer_site(&host, request, client)).await,
+            Entrance::Ingresses => {}
+        }
         let routes = self.routes.read().clone();
         let Some(route) = routes.find(&host, request.uri().path()) else {
-            return text(StatusCode::NOT_FOUND, &format!("no Ingress has a rule for {host}{}", request.uri().path()));
+            return Box::pin(self.answer_any_gateway(&host, request, client)).await;
         };
         if let Some(problem) = &route.problem {
             return text(StatusCode::SERVICE_UNAVAILABLE, problem);
         }
-        let ours = hop_by_hop::upgrade(request.headers()).map(|_| hyper::upgrade::on(&mut request));
         headers::rewrite(request.headers_mut(), &host, client, route.h2c);
-        let mut response = match self.forward(route, &host, request).await {
+        self.pass(route, &host, request).await
+    }
+
+    async fn answer_site(&self, host: &str, mut request: Request<Body>, client: Client) -> Response<Body> {
+        let h2c = request.version() == http::Version::HTTP_2;
+        let route = match sites::find(&self.sites.read().http, host, Some(request.uri().path())) {
+            Some(Target::Endpoints(port)) => Route { service: Some(port.clone()), h2c, ..Route::default() },
+            Some(Target::Address(address)) => Route { backend: address.to_string(), h2c, ..Route::default() },
+            None => return text(StatusCode::SERVICE_UNAVAILABLE, "the cluster has no Ingress or Gateway with an address"),
+        };
+        headers::rewrite(request.headers_mut(), host, client, h2c);
+        self.pass(&route, host, request).await
+    }
+
+    /// Passes a request to a backend and returns the response. After an upgrade it joins the two connections.
+    pub(crate) async fn pass(&self, route: &Route, host: &str, mut request: Request<Body>) -> Response<Body> {
+        let ours = hop_by_hop::upgrade(request.headers()).map(|_| hyper::upgrade::on(&mut request));
+        let mut response = match self.forward(route, host, request).await {
             Ok(response) => response,
             Err((status, cause)) => return text(status, &cause),
         };
@@ -120,10 +157,23 @@ impl Proxy {
         response.map(Either::Left)
     }
 
-    async fn serve(self: Arc<Self>, stream: impl AsyncRead + AsyncWrite + Send + Unpin + 'static, client: Client) {
+    /// Serves a connection without TLS by [`Self::sites`].
+    pub async fn serve_sites(self: Arc<Self>, stream: TcpStream) {
+        let Ok(peer) = stream.peer_addr() else { return };
+        self.serve(stream, Client { address: peer.ip(), is_secure: false }, Entrance::Sites, None).await;
+    }
+
+    async fn serve(
+        self: Arc<Self>,
+        stream: impl AsyncRead + AsyncWrite + Send + Unpin + 'static,
+        client: Client,
+        entrance: Entrance,
+        server_name: Option<Arc<str>>,
+    ) {
         let service = service_fn(move |request| {
             let proxy = self.clone();
-            async move { Ok::<_, Infallible>(proxy.answer(request, client).await) }
+            let server_name = server_name.clone();
+            async move { Ok::<_, Infallible>(proxy.answer(request, client, entrance, server_name.as_deref()).await) }
         });
         let mut server = auto::Builder::new(TokioExecutor::new());
         server.http2().max_header_list_size(MAX_HEADERS);
@@ -147,15 +197,22 @@ async fn accept(listener: &TcpListener) -> (TcpStream, SocketAddr) {
 }
 
 /// Serves the connections of one port, with TLS if there is an `acceptor`, until `stop`.
-pub async fn listen(proxy: Arc<Proxy>, listener: TcpListener, acceptor: Option<TlsAcceptor>, stop: CancellationToken) {
+pub async fn listen(
+    proxy: Arc<Proxy>,
+    listener: TcpListener,
+    acceptor: Option<TlsAcceptor>,
+    entrance: Entrance,
+    stop: CancellationToken,
+) {
     while let Some((stream, peer)) = stop.run_until_cancelled(accept(&listener)).await {
         let (proxy, acceptor) = (proxy.clone(), acceptor.clone());
         let client = Client { address: peer.ip(), is_secure: acceptor.is_some() };
         stream.set_nodelay(true).ok();
         tokio::spawn(async move {
-            let Some(acceptor) = acceptor else { return proxy.serve(stream, client).await };
+            let Some(acceptor) = acceptor else { return proxy.serve(stream, client, entrance, None).await };
             if let Ok(Ok(stream)) = tokio::time::timeout(HANDSHAKE, acceptor.accept(stream)).await {
-                proxy.serve(stream, client).await;
+                let server_name = stream.get_ref().1.server_name().map(Arc::from);
+                proxy.serve(stream, client, entrance, server_name).await;
             }
         });
     }

@@ -2,6 +2,8 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::gateway::table::Gateways;
+
 /// Name of the table's Secret, and of the proxy's other objects.
 pub const NAME: &str = "balsa-ingress";
 /// Where they are.
@@ -9,7 +11,7 @@ pub const NAMESPACE: &str = "kube-system";
 /// The table's key in its Secret.
 pub const FILE: &str = "table.json";
 
-/// All Ingress objects together.
+/// All Ingresses and Gateways together.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Table {
     /// The routes. Of two that say the same the first counts.
@@ -18,6 +20,9 @@ pub struct Table {
     pub default: Option<String>,
     /// Certificates.
     pub certificates: Vec<Certificate>,
+    /// The fields above are about Ingresses.
+    #[serde(default)]
+    pub gateways: Gateways,
 }
 
 /// Which requests go to a backend.

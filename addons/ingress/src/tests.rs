@@ -13,6 +13,7 @@ use hyper::client::conn::http2;
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioExecutor, TokioIo};
 use hyper_util::server::conn::auto;
+use serde_json::{Value, json};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpStream};
 use tokio_util::sync::CancellationToken;
@@ -20,8 +21,10 @@ use tokio_util::sync::CancellationToken;
 use crate::Config;
 use crate::endpoints::Endpoints;
 use crate::endpoints::tests::{slice, web};
+use crate::gateway::matching::Router;
 use crate::route::Routes;
-use crate::serve::{Proxy, listen};
+use crate::serve::{Entrance, Proxy, listen};
+use crate::sites::{Site, Target};
 use crate::table::{Route, Table};
 
 async fn listener() -> (TcpListener, SocketAddr) {
@@ -68,10 +71,14 @@ struct Bed {
 
 impl Bed {
     async fn new(h2c: bool, pods: &[SocketAddr]) -> Self {
-        let (proxy, (listener, address)) = (Arc::new(Proxy::new()), listener().await);
+        Self::at(Entrance::Ingresses, h2c, pods).await
+    }
+
+    async fn at(entrance: Entrance, h2c: bool, pods: &[SocketAddr]) -> Self {
+        let (proxy, (listener, address)) = (Arc::new(Proxy::default()), listener().await);
         let routes = vec![Route { service: Some(web()), h2c, ..Route::default() }];
         *proxy.routes.write() = Arc::new(Routes::new(&Table { routes, ..Table::default() }));
-        tokio::spawn(listen(proxy.clone(), listener, None, CancellationToken::new()));
+        tokio::spawn(listen(proxy.clone(), listener, None, entrance, CancellationToken::new()));
         let stream = TokioIo::new(TcpStream::connect(address).await.unwrap());
         let mut builder = http2::Builder::new(TokioExecutor::new());
         let (client, connection) = builder.max_header_list_size(1 << 20).handshake(stream).await.unwrap();
@@ -87,14 +94,14 @@ impl Bed {
         *self.proxy.endpoints.write() = Some(endpoints);
     }
 
-    /// `STATUS BODY TRAILERS`
+    /// `STATUS BODY TRAILERS HEADERS`
     async fn ask(&mut self, method: &str, headers: &[(&str, &str)], body: &'static str) -> String {
         let request = Request::builder().method(method).uri("http://web.localhost:8080/x?y=1");
         let request = headers.iter().fold(request, |request, (name, value)| request.header(*name, *value));
         let (head, body) = self.client.send_request(request.body(body.into()).unwrap()).await.unwrap().into_parts();
         let body = body.collect().await.unwrap();
         let trailers = body.trailers().cloned().unwrap_or_default();
-        format!("{} {} {trailers:?}", head.status.as_u16(), String::from_utf8_lossy(&body.to_bytes()))
+        format!("{} {} {trailers:?} {:?}", head.status.as_u16(), String::from_utf8_lossy(&body.to_bytes()), head.headers)
     }
 }
 
@@ -208,4 +215,75 @@ async fn a_table_of_version_0_1_is_loaded_from_its_file_and_upgrades_pass() {
     assert_eq!(stream.read_u8().await.unwrap(), b'!');
     stop.cancel();
     served.await.unwrap().unwrap();
+}
+
+impl Bed {
+    /// Gives the proxy's port 1 a Gateway with one rule, for the prefix `/x`.
+    fn set_rule(&self, mut rule: Value) {
+        rule["matches"] = json!([{"path": {"value": "/x"}}]);
+        let elsewhere = Route { problem: Some("no weight".to_owned()), ..Route::default() };
+        rule["backends"] = json!([{"weight": 0, "route": elsewhere}, {"weight": 1, "route": Route { service: Some(web()), ..Route::default() }}]);
+        let listener = json!({"hostname": "*.localhost", "certificates": [], "routes": {"0": [""]}});
+        let port = json!({"gateway": "ns/gw", "number": 80, "is_secure": false, "listeners": [listener]});
+        let table = json!({"ports": {"1": port}, "routes": [[rule]], "certificates": {}});
+        *self.proxy.gateways.write() = Arc::new(Router::new(serde_json::from_str(&table.to_string()).unwrap()));
+    }
+}
+
+#[tokio::test]
+async fn the_filters_of_a_gateway_change_requests_and_responses() {
+    let mut bed = Bed::at(Entrance::Gateway(1), false, &[pod("pod").await]).await;
+    for (filter, expected) in [
+        (json!({"Rewrite": {"path": {"replacePrefixMatch": "/"}}}), "uri: /?y=1,"),
+        (json!({"Rewrite": {"hostname": "inner"}}), r#""host": "inner""#),
+        (json!({"Rewrite": {"path": {"replaceFullPath": "/a b"}}}), "500 a filter of the route makes an invalid URL"),
+        (json!({"RequestHeaders": {"add": [{"name": "Origin", "value": "2"}]}}), r#""origin": "http://a.test", "origin": "2""#),
+        (json!({"Redirect": {"hostname": "new"}}), r#""location": "http://new:8080/x?y=1""#),
+        (json!({"Redirect": {"scheme": "https"}}), r#""location": "https://web.localhost/x?y=1""#),
+        (json!({"Cors": {"allowOrigins": ["http://*.test:80"]}}), r#""access-control-allow-origin": "http://a.test""#),
+        (json!({"Fail": "unknown filter"}), "500 unknown filter"),
+    ] {
+        bed.set_rule(json!({"filters": [filter]}));
+        let answer = bed.ask("GET", &[("origin", "http://a.test")], "").await;
+        assert!(answer.contains(expected), "{expected}: {answer}");
+    }
+}
+
+#[tokio::test]
+async fn a_silent_server_gets_the_body_as_a_mirror_and_times_out_as_a_backend() {
+    let (silent, address) = listener().await;
+    let mut bed = Bed::at(Entrance::Gateway(1), false, &[pod("pod").await]).await;
+    let route = Route { backend: address.to_string(), ..Route::default() };
+    bed.set_rule(json!({"filters": [{"Mirror": {"route": route, "numerator": 1, "denominator": 1}}]}));
+    assert!(bed.ask("POST", &[], "order").await.contains("b\"order\""));
+    let copy = async {
+        let mut stream = silent.accept().await.unwrap().0;
+        let mut read = Vec::new();
+        while !read.ends_with(b"order") {
+            read.push(stream.read_u8().await.unwrap());
+        }
+    };
+    tokio::time::timeout(Duration::from_secs(30), copy).await.unwrap();
+    bed.set(&[address]);
+    bed.set_rule(json!({"timeout": Duration::from_millis(10)}));
+    assert!(bed.ask("GET", &[], "").await.starts_with("504"));
+}
+
+#[tokio::test]
+async fn a_request_that_fits_no_ingress_may_fit_a_gateway() {
+    let mut bed = Bed::new(false, &[pod("pod").await]).await;
+    *bed.proxy.routes.write() = Arc::default();
+    assert!(bed.ask("GET", &[], "").await.starts_with("404"));
+    bed.set_rule(json!({}));
+    assert!(bed.ask("GET", &[], "").await.starts_with("200 pod"));
+}
+
+#[tokio::test]
+async fn the_requests_of_one_connection_go_to_their_own_sites() {
+    let mut bed = Bed::at(Entrance::Sites, false, &[]).await;
+    for name in ["blue", "green"] {
+        let site = Site { target: Target::Address(pod(name).await), rules: [(name.to_owned(), String::new())].into() };
+        bed.proxy.sites.write().http.push(site);
+        assert!(bed.ask("GET", &[("host", name)], "").await.starts_with(&format!("200 {name}")));
+    }
 }

@@ -8,9 +8,10 @@ use parking_lot::RwLock;
 use rustls::crypto::ring;
 use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
-use rustls::server::{ClientHello, ResolvesServerCert};
+use rustls::server::{Acceptor, ClientHello, ResolvesServerCert};
 use rustls::sign::CertifiedKey;
 use rustls::{Error, InconsistentKeys, ServerConfig};
+use tokio::io::{AsyncRead, AsyncReadExt as _};
 
 use crate::route::holders;
 use crate::table::{Certificate, Table};
@@ -23,7 +24,7 @@ pub struct Certificates {
     own: Arc<CertifiedKey>,
 }
 
-fn certified(chain: &str, key: &str) -> Result<Arc<CertifiedKey>> {
+pub fn certified(chain: &str, key: &str) -> Result<Arc<CertifiedKey>> {
     let chain: Vec<CertificateDer<'static>> = CertificateDer::pem_slice_iter(chain.as_bytes()).collect::<Result<_, _>>()?;
     let key = PrivateKeyDer::from_pem_slice(key.as_bytes()).context("no private key")?;
     let certified = CertifiedKey::new(chain, ring::sign::any_supported_type(&key)?);
@@ -53,7 +54,13 @@ impl Certificates {
     /// Takes over a table's certificates. Those that are none are said and left out.
     pub fn set(&self, table: &Table) {
         let mut by_host = BTreeMap::new();
-        for Certificate { hosts, chain, key } in &table.certificates {
+        // Requests that fit no Ingress go on to the Gateways.
+        let listeners = table.gateways.ports.values().flat_map(|port| &port.listeners);
+        let of_gateways = Vec::from_iter(listeners.filter_map(|listener| {
+            let first = table.gateways.certificates.get(listener.certificates.first()?)?;
+            Some(Certificate { hosts: vec![listener.hostname.clone()], ..first.clone() })
+        }));
+        for Certificate { hosts, chain, key } in table.certificates.iter().chain(&of_gateways) {
             match certified(chain, key) {
                 Ok(certified) if hosts.is_empty() => drop(by_host.entry(String::new()).or_insert(certified)),
                 Ok(certified) => {
@@ -80,13 +87,29 @@ impl ResolvesServerCert for Certificates {
 }
 
 /// How HTTPS is served.
-pub fn server(certificates: Arc<Certificates>) -> Result<Arc<ServerConfig>> {
+pub fn server(certificates: Arc<dyn ResolvesServerCert>) -> Result<Arc<ServerConfig>> {
     let mut config = ServerConfig::builder_with_provider(Arc::new(ring::default_provider()))
         .with_safe_default_protocol_versions()?
         .with_no_client_auth()
         .with_cert_resolver(certificates);
     config.alpn_protocols = vec![b"h2".to_vec(), b"http/1.1".to_vec()];
     Ok(Arc::new(config))
+}
+
+/// Reads a TLS client's first message into `read`. Returns the name that it asks for, if there is one.
+pub async fn read_server_name(client: &mut (impl AsyncRead + Unpin), read: &mut Vec<u8>) -> Option<String> {
+    let mut acceptor = Acceptor::default();
+    let mut parsed = 0;
+    loop {
+        if parsed == read.len() && client.read_buf(read).await.ok()? == 0 {
+            return None;
+        }
+        // rustls limits the message's size.
+        parsed += acceptor.read_tls(&mut &read[parsed..]).ok().filter(|count| *count > 0)?;
+        if let Some(accepted) = acceptor.accept().ok()? {
+            return accepted.client_hello().server_name().map(str::to_owned);
+        }
+    }
 }
 
 #[cfg(test)]

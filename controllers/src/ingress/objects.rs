@@ -89,7 +89,8 @@ fn deployment() -> Value {
         "spec": {
             "selector": {"matchLabels": {"app": NAME}},
             "template": {
-                "metadata": {"labels": {"app": NAME}},
+                // A new number replaces the pod of an earlier version, which would ignore parts of the table.
+                "metadata": {"labels": {"app": NAME}, "annotations": {"balsa.dev/table-version": "2"}},
                 "spec": {
                     "containers": [container], "volumes": [{"name": "table", "secret": {"secretName": NAME}}],
                     "serviceAccountName": NAME, "automountServiceAccountToken": true, "priorityClassName": "system-cluster-critical",

@@ -7,14 +7,14 @@ pub use balsa_api::classes::{DEFAULT_INGRESS as DEFAULT_CLASS, INGRESS_CONTROLLE
 use balsa_api::classes::{applies, named_by};
 use balsa_ingress::table::{Certificate, Route, ServicePort, Table};
 use k8s_openapi::api::core::v1::{Secret, Service};
-use k8s_openapi::api::networking::v1::{HTTPIngressPath, Ingress, IngressBackend, IngressClass, IngressRule};
+use k8s_openapi::api::networking::v1::{HTTPIngressPath, Ingress, IngressBackend, IngressClass, IngressRule, ServiceBackendPort};
 
 use crate::common::{Key, Note};
 
 /// Domains of the annotations that configure other ingress controllers.
 const FOREIGN: [&str; 6] = ["ingress.kubernetes.io", "nginx.org", "nginx.com", "haproxy.org", "konghq.com", "projectcontour.io"];
 /// The limit of the table's JSON, bytes: a Secret holds 1 MiB.
-const MAX_TABLE: usize = 1_000_000;
+pub const MAX_TABLE: usize = 1_000_000;
 
 /// Warnings, each with its Ingress.
 pub type Notes = Vec<(Key, Note)>;
@@ -51,11 +51,13 @@ pub fn secrets(ingresses: &[Arc<Ingress>]) -> BTreeSet<Key> {
 /// A route to a backend, without host and path; or why there is none.
 fn route_to(backend: &IngressBackend, namespace: &str, services: &BTreeMap<Key, Arc<Service>>) -> Result<Route, String> {
     let named = backend.service.as_ref().ok_or("a backend that is a resource is not supported: name a Service")?;
-    let key = Key::new(namespace, &named.name);
-    let spec =
-        services.get(&key).and_then(|service| service.spec.as_ref()).ok_or_else(|| format!("there is no Service {key}"))?;
-    let wanted = named.port.clone().unwrap_or_default();
-    let mut ports = spec.ports.iter().flatten().filter(|port| port.protocol.as_deref().is_none_or(|protocol| protocol == "TCP"));
+    route_to_service(&Key::new(namespace, &named.name), &named.port.clone().unwrap_or_default(), services)
+}
+
+/// The same for a port of a Service.
+pub fn route_to_service(key: &Key, wanted: &ServiceBackendPort, services: &BTreeMap<Key, Arc<Service>>) -> Result<Route, String> {
+    let spec = services.get(key).and_then(|service| service.spec.as_ref()).ok_or_else(|| format!("there is no Service {key}"))?;
+    let mut ports = spec.ports.iter().flatten().filter(|port| is_tcp(port.protocol.as_deref()));
     let port = ports.find(|port| if wanted.name.is_some() { port.name == wanted.name } else { Some(port.port) == wanted.number });
     let external = spec.external_name.as_ref().filter(|_| spec.type_.as_deref() == Some("ExternalName"));
     let number = port.map(|port| port.port).or_else(|| external.and(wanted.number)).ok_or_else(|| {
@@ -64,7 +66,7 @@ fn route_to(backend: &IngressBackend, namespace: &str, services: &BTreeMap<Key, 
     })?;
     let host = match (external, spec.cluster_ip.as_deref()) {
         (Some(name), _) => name.clone(),
-        (None, None | Some("" | "None")) => format!("{}.{namespace}.svc", named.name),
+        (None, None | Some("" | "None")) => format!("{}.{}.svc", key.name, key.namespace),
         (None, Some(address)) if address.contains(':') => format!("[{address}]"),
         (None, Some(address)) => address.to_owned(),
     };
@@ -83,7 +85,22 @@ fn route_to(backend: &IngressBackend, namespace: &str, services: &BTreeMap<Key, 
     })
 }
 
-fn certificate(secret: Option<&Arc<Secret>>) -> Result<Certificate, String> {
+pub fn is_tcp(protocol: Option<&str>) -> bool {
+    protocol.is_none_or(|protocol| protocol == "TCP")
+}
+
+/// Whether a path looks like a regular expression.
+pub fn is_pattern(path: &str) -> bool {
+    path.contains(['*', '(', '[', '^', '$', '|', '?', '\\'])
+}
+
+/// The bytes that an entry takes in a JSON list.
+pub fn json_size(entry: &impl serde::Serialize) -> usize {
+    serde_json::to_vec(entry).map_or(0, |text| text.len() + 1)
+}
+
+/// The certificate of a Secret, or what is wrong with the Secret.
+pub fn certificate(secret: Option<&Arc<Secret>>) -> Result<Certificate, String> {
     let data = secret.ok_or("does not exist")?.data.clone().unwrap_or_default();
     let text = |name: &str| {
         data.get(name).map(|bytes| String::from_utf8_lossy(&bytes.0).into_owned()).ok_or_else(|| format!("has no {name}"))
@@ -116,7 +133,7 @@ impl Builder<'_> {
     }
 
     fn fits(&mut self, ingress: &Key, entry: &impl serde::Serialize) -> bool {
-        let size = self.size + serde_json::to_vec(entry).map_or(0, |text| text.len() + 1);
+        let size = self.size + json_size(entry);
         if size > MAX_TABLE {
             let text = "routes or certificates are left out: those of all Ingresses together are limited to 1 MB".to_owned();
             self.warn(ingress, "TableFull", text);
@@ -140,7 +157,7 @@ impl Builder<'_> {
 
     fn add_path(&mut self, ingress: &Key, host: &str, rule: &HTTPIngressPath) {
         let (path, exact) = (rule.path.as_deref().filter(|path| !path.is_empty()).unwrap_or("/"), rule.path_type == "Exact");
-        if path.contains(['*', '(', '[', '^', '$', '|', '?', '\\']) {
+        if is_pattern(path) {
             let text = format!("the path {path:?} is matched literally: patterns are not supported, use the pathType Prefix");
             self.warn(ingress, "UnsupportedPath", text);
         }
@@ -190,7 +207,7 @@ impl Builder<'_> {
     }
 }
 
-fn rules(ingress: &Ingress) -> &[IngressRule] {
+pub fn rules(ingress: &Ingress) -> &[IngressRule] {
     ingress.spec.as_ref().and_then(|spec| spec.rules.as_deref()).unwrap_or_default()
 }
 

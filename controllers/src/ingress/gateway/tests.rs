@@ -1,0 +1,184 @@
+//! From Gateway API objects to statuses, to the backend of a request, and to sites. `tests/peers/gateway` runs the conformance suite.
+
+use std::sync::Arc;
+
+use balsa_api::cursor::{list, text};
+use balsa_client::DynamicObject;
+use balsa_ingress::gateway::matching::Router;
+use balsa_ingress::sites::{self, Target};
+use jiff::Timestamp;
+use k8s_openapi::api::core::v1::Service;
+use serde_json::{Value, json};
+
+use super::api::{CONTROLLER, GROUP, Observed};
+use super::plan::{Plan, plan, without_class};
+use crate::common::Key;
+
+fn object(kind: &str, name: &str, spec: Value) -> Value {
+    let (namespace, name) = name.split_once('/').unwrap_or(("ns", name));
+    json!({"kind": kind, "metadata": {"namespace": namespace, "name": name, "uid": name, "generation": 1}, "spec": spec})
+}
+
+fn typed<T: serde::de::DeserializeOwned>(value: &Value) -> Arc<T> {
+    Arc::new(serde_json::from_str(&value.to_string()).unwrap())
+}
+
+fn gateway(class: &str, port: u16) -> Value {
+    let listener = json!({"name": "http", "port": port, "protocol": "HTTP", "hostname": "*.test"});
+    let mut gateway = object("Gateway", "gw", json!({"gatewayClassName": class, "listeners": [listener]}));
+    gateway["apiVersion"] = json!(format!("{GROUP}/v1"));
+    gateway
+}
+
+fn route(kind: &str, name: &str, rule: Value) -> Value {
+    let parent = json!({"group": GROUP, "kind": "Gateway", "namespace": "ns", "name": "gw"});
+    object(kind, name, json!({"parentRefs": [parent], "rules": [rule]}))
+}
+
+fn service(name: &str, address: &str) -> Value {
+    object("Service", name, json!({"clusterIPs": [address], "ports": [{"port": 80}]}))
+}
+
+fn to(namespace: &str, name: &str) -> Value {
+    json!({"backendRefs": [{"kind": "Service", "namespace": namespace, "name": name, "port": 80}]})
+}
+
+fn observed(objects: &[Value]) -> Observed {
+    let class = |name, controller| object("GatewayClass", name, json!({"controllerName": controller}));
+    let all = [objects, &[class("balsa", CONTROLLER), class("traefik", "traefik.io/gateway")]].concat();
+    let mut observed = Observed::new(all.into_iter().map(|value| Arc::new(DynamicObject::from_value(value).unwrap())).collect());
+    let services = objects.iter().filter(|own| own["kind"] == "Service").map(typed::<Service>);
+    observed.services = services.map(|own| (Key::of(&own.metadata), own)).collect();
+    observed
+}
+
+fn planned(objects: &[Value]) -> Plan {
+    plan(&observed(objects), &[Default::default()], 10_000, Timestamp::UNIX_EPOCH)
+}
+
+fn status<'a>(plan: &'a Plan, name: &str) -> &'a Value {
+    plan.statuses.iter().find(|(own, _)| own.metadata.name.as_deref() == Some(name)).map_or(&Value::Null, |(_, status)| status)
+}
+
+fn reasons(status: &Value) -> String {
+    Vec::from_iter(list(status, "conditions").iter().map(|condition| text(condition, "reason"))).join(" ")
+}
+
+#[test]
+fn a_gateway_is_programmed_once_it_has_an_address_and_then_nothing_is_written() {
+    let mut all = vec![gateway("balsa", 80), route("HTTPRoute", "r", json!({}))];
+    let first = planned(&all);
+    assert_eq!(reasons(status(&first, "gw")), "Accepted AddressNotAssigned");
+    all.push(first.objects[0].clone());
+    all[2]["status"] = json!({"loadBalancer": {"ingress": [{"ip": "192.0.2.1"}]}});
+    let second = planned(&all);
+    assert_eq!(reasons(status(&second, "gw")), "Accepted Programmed");
+    all[0]["status"] = status(&second, "gw").clone();
+    all[1]["status"] = status(&second, "r").clone();
+    let later = plan(&observed(&all), &[Default::default()], 10_000, Timestamp::from_second(9).unwrap());
+    assert!(status(&later, "gw").is_null() && status(&later, "r").is_null());
+    assert_eq!(later.objects, first.objects);
+}
+
+#[test]
+fn what_belongs_to_others_is_left_alone() {
+    let theirs = json!({"controllerName": "traefik.io/gateway"});
+    let mut moved = route("HTTPRoute", "r", json!({}));
+    moved["status"] = json!({"parents": [{"controllerName": CONTROLLER}, theirs]});
+    let plan = planned(&[gateway("traefik", 80), moved]);
+    assert!(plan.table.ports.is_empty() && status(&plan, "gw").is_null() && status(&plan, "traefik").is_null());
+    assert_eq!(status(&plan, "r")["parents"], json!([theirs]));
+    let plan = planned(&[gateway("balsa", 80), service("balsa-gateway-gw", "")]);
+    assert!(plan.objects.is_empty() && reasons(status(&plan, "gw")) == "Accepted NoResources");
+    assert_eq!(["traefik", "istio"].map(|class| without_class(&observed(&[gateway(class, 80)])).len()), [0, 1]);
+}
+
+#[test]
+fn a_status_names_what_does_not_take_effect() {
+    let grant =
+        json!({"from": [{"group": GROUP, "kind": "HTTPRoute", "namespace": "ns"}], "to": [{"kind": "Service", "name": "open"}]});
+    let policy = object("BackendTLSPolicy", "p", json!({"targetRefs": [{"kind": "Service", "name": "tls"}]}));
+    let base =
+        [gateway("balsa", 80), service("far/open", ""), service("tls", ""), object("ReferenceGrant", "far/g", grant), policy];
+    for (name, rule, expected) in [
+        ("r", to("far", "open"), "Accepted ResolvedRefs"),
+        ("far/r", to("far", "open"), "NotAllowedByListeners ResolvedRefs"),
+        ("r", to("far", "closed"), "Accepted RefNotPermitted"),
+        ("r", to("ns", "gone"), "Accepted BackendNotFound"),
+        ("r", to("ns", "tls"), "Accepted UnsupportedProtocol"),
+        ("r", json!({"filters": [{"type": "ExternalAuth"}]}), "Accepted InvalidKind"),
+        ("r", json!({"retry": {}}), "UnsupportedValue ResolvedRefs"),
+        ("r", json!({"matches": [{"path": {"type": "RegularExpression", "value": "("}}]}), "UnsupportedValue ResolvedRefs"),
+        ("r", json!({"matches": [{"path": {"value": "/x".repeat(6000)}}]}), "TableFull ResolvedRefs"),
+    ] {
+        let plan = planned(&[&base[..], &[route("HTTPRoute", name, rule)]].concat());
+        assert_eq!(reasons(&status(&plan, "r")["parents"][0]), expected);
+    }
+    let mut mutual = gateway("balsa", 80);
+    mutual["spec"]["tls"] = json!({"frontend": {}});
+    let plan = planned(&[mutual]);
+    assert!(plan.table.ports.is_empty() && reasons(status(&plan, "gw")) == "Invalid Invalid");
+}
+
+#[test]
+fn the_most_specific_match_gets_a_request() {
+    let cases = [
+        ("HTTPRoute", json!({"path": {"value": "/"}}), "/apiary"),
+        ("HTTPRoute", json!({"path": {"value": "/api"}}), "/api/7x"),
+        (
+            "HTTPRoute",
+            json!({"path": {"value": "/api"}, "queryParams": [{"type": "Exact", "name": "q", "value": "a b"}]}),
+            "/api?q=a%20b",
+        ),
+        ("HTTPRoute", json!({"path": {"type": "RegularExpression", "value": "/api/[0-9]+"}}), "/api/7"),
+        ("HTTPRoute", json!({"path": {"type": "Exact", "value": "/api/1"}}), "/api/1"),
+        ("GRPCRoute", json!({"method": {"method": "Get"}}), "/Blog/Get"),
+        ("GRPCRoute", json!({"method": {"service": "Shop"}}), "/Shop/Get"),
+        ("GRPCRoute", json!({"method": {"type": "RegularExpression", "method": "^Put.*"}}), "/Blog/PutAll"),
+    ];
+    let routes =
+        cases.iter().enumerate().map(|(index, (kind, own, _))| route(kind, &index.to_string(), json!({"matches": [own]})));
+    let router = Router::new(planned(&Vec::from_iter(routes.chain([gateway("balsa", 80)]))).table);
+    let listener = router.table.ports.values().next().unwrap().listener("a.b.test").unwrap();
+    for (index, (_, _, target)) in cases.into_iter().enumerate() {
+        let (request, ()) = tonic::codegen::http::Request::get(target).body(()).unwrap().into_parts();
+        assert_eq!(router.find(listener, "a.b.test", &request).unwrap().0, &router.table.routes[index][0], "{target}");
+    }
+}
+
+#[test]
+fn localhost_leads_to_the_proxy_of_each_controller() {
+    let ingress = |host: &str, point: Value| {
+        let paths = json!([{"path": "/app", "pathType": "Prefix", "backend": {}}]);
+        let mut ingress = object("Ingress", host, json!({"rules": [{"host": host, "http": {"paths": paths}}]}));
+        ingress["status"] = json!({"loadBalancer": {"ingress": [point]}});
+        typed(&ingress)
+    };
+    let mut traefik = gateway("traefik", 8000);
+    traefik["status"] = json!({"addresses": [{"value": "10.96.0.9"}]});
+    let mut nginx =
+        object("Pod", "nginx", json!({"containers": [{"name": "c", "ports": [{"containerPort": 80, "hostPort": 80}]}]}));
+    nginx["status"] = json!({"hostIP": "192.0.2.2", "conditions": [{"type": "Ready", "status": "True"}]});
+    let all = [
+        service("kube-system/balsa-ingress", "10.96.0.8"),
+        service("traefik", "10.96.0.9"),
+        traefik,
+        route("HTTPRoute", "r", json!({})),
+    ];
+    let ours = [ingress("own.test", json!({}))];
+    let others = [ingress("kind.test", json!({"hostname": "localhost"})), ingress("ip.test", json!({"ip": "192.0.2.3"}))];
+    assert_eq!(crate::ingress::sites::plan(&observed(&all[..2]), &ours, &[], &[]), Default::default());
+    let found = crate::ingress::sites::plan(&observed(&all), &ours, &others, &[typed(&nginx)]);
+    for (host, path, expected) in [
+        ("own.test:8080", "/app", "kube-system/balsa-ingress"),
+        ("own.test", "/other", "ns/traefik"),
+        ("kind.test", "/app/x", "192.0.2.2:80"),
+        ("ip.test", "/app", "192.0.2.3:80"),
+        ("unknown", "/", "kube-system/balsa-ingress"),
+    ] {
+        match sites::find(&found.http, host, Some(path)).unwrap() {
+            Target::Endpoints(port) => assert_eq!(port.name, expected),
+            Target::Address(address) => assert_eq!(address.to_string(), expected),
+        }
+    }
+}
