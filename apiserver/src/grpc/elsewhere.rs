@@ -22,13 +22,15 @@ fn encoded(text: &str) -> String {
     balsa_process::query::percent_encoded(text, b"-_.~")
 }
 
-/// The URL of a list.
+/// The URL of a list. A custom metric is a path such as `pods/*/requests`, and has a selector of series in place of one of fields.
 fn path(resource: &Resource, request: &ListRequest) -> String {
     let within = if request.namespace.is_empty() { String::new() } else { format!("namespaces/{}/", encoded(&request.namespace)) };
-    let [group, version, plural] = [&resource.group, &resource.version, &resource.resource].map(|part| encoded(part));
+    let [group, version] = [&resource.group, &resource.version].map(|part| encoded(part));
+    let is_custom_metric = group == "custom.metrics.k8s.io";
+    let plural = if is_custom_metric { resource.resource.split('/').map(encoded).collect::<Vec<_>>().join("/") } else { encoded(&resource.resource) };
     let given = [
         ("labelSelector", request.label_selector.clone()),
-        ("fieldSelector", request.field_selector.clone()),
+        (if is_custom_metric { "metricLabelSelector" } else { "fieldSelector" }, request.field_selector.clone()),
         ("limit", if request.limit == 0 { String::new() } else { request.limit.to_string() }),
         ("continue", request.continue_token.clone()),
         ("resourceVersion", request.resource_version.clone()),
@@ -39,6 +41,11 @@ fn path(resource: &Resource, request: &ListRequest) -> String {
 }
 
 fn object(resource: &Resource, kind: &str, item: &Value) -> Object {
+    // Clients expect metadata, which the values of metrics lack.
+    let mut body = item.clone();
+    if let Some(fields) = body.as_object_mut() {
+        fields.entry("metadata").or_insert_with(|| json!({}));
+    }
     Object {
         group: resource.group.clone(),
         version: resource.version.clone(),
@@ -46,7 +53,7 @@ fn object(resource: &Resource, kind: &str, item: &Value) -> Object {
         namespace: text(item, "metadata.namespace").to_owned(),
         name: text(item, "metadata.name").to_owned(),
         revision: text(item, "metadata.resourceVersion").parse().unwrap_or(0),
-        body: item.to_string().into(),
+        body: body.to_string().into(),
     }
 }
 
@@ -83,7 +90,7 @@ impl Elsewhere<'_> {
             // A path that is not served at all is answered in plain text.
             let bare = || match code.as_u16() {
                 404 => ApiError::no_such_path(),
-                _ => ApiError::unavailable("the aggregated API server returned an error without a Status"),
+                _ => ApiError::unavailable(format!("the aggregated API answered {code}: {:.300}", String::from_utf8_lossy(&body).trim())),
             };
             return Err(ApiError::from_json(&body).unwrap_or_else(bare));
         }
@@ -97,7 +104,11 @@ impl Elsewhere<'_> {
             let path = format!("/apis/{}/{}", encoded(&resource.group), encoded(&resource.version));
             return Ok(resources(&resource, &self.ask(Method::GET, &path).await?));
         }
-        let found = self.ask(Method::GET, &path(&resource, request)).await?;
+        let found = self.ask(Method::GET, &path(&resource, request)).await.map_err(|error| match error.code {
+            // A client would take 503 for a failure of this API server, and try the others until its deadline.
+            503 if resource.group.ends_with("metrics.k8s.io") => ApiError { code: 502, ..error },
+            _ => error,
+        })?;
         let kind = text(&found, "kind").trim_end_matches("List").to_owned();
         Ok(ListResponse {
             items: list(&found, "items").iter().map(|item| object(&resource, &kind, item)).collect(),

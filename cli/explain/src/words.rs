@@ -56,6 +56,17 @@ pub fn message(text: &str) -> String {
     clipped(lines.join(" ").trim_end_matches(['.', ':', ' ']), QUOTED)
 }
 
+/// Like [`message`], but keeps the end, where a chain of errors has its cause.
+pub fn message_end(text: &str) -> String {
+    let mut rest = text;
+    while rest.len() >= QUOTED
+        && let Some((_, cause)) = rest.split_once(": ")
+    {
+        rest = cause;
+    }
+    if rest == text { message(text) } else { format!("… {}", message(rest)) }
+}
+
 /// Text in quotation marks, bounded.
 pub fn quoted(text: &str) -> String {
     format!("\"{}\"", clipped(text.trim(), QUOTED))

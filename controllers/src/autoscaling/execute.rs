@@ -83,7 +83,7 @@ impl Autoscaling {
         let mut target = None;
         match found {
             Ok(found) => {
-                observed = Ok(observe::observe(&self.context, key, observe::scale(&found.scale), &self.selectors).await);
+                observed = Ok(observe::observe(&self.context, hpa, observe::scale(&found.scale), &self.selectors).await);
                 target = Some(found);
             }
             Err(problem) => observed = observed.map_err(|_| problem),
@@ -105,7 +105,11 @@ impl Autoscaling {
             return Ok(());
         }
         let why = cause(Self::NAME, "status", &hpa.metadata);
-        let written = HorizontalPodAutoscaler { status: Some(decision.status), ..hpa.clone() };
+        let mut written = HorizontalPodAutoscaler { status: Some(decision.status), ..hpa.clone() };
+        if decision.rescale.is_some_and(|rescale| rescale.to == 0) {
+            // A conflict would lose the condition ScaledToZero, and the target would stay at zero.
+            written.metadata.resource_version = None;
+        }
         match self.context.client.update_status(&written, &why).await {
             Err(error) if !error.is_not_found() => {
                 self.context.note(hpa, &Note::warning("FailedUpdateStatus", error.to_string()));

@@ -1,13 +1,14 @@
-//! HorizontalPodAutoscaler: as many replicas of a target as its pods' use of CPU and memory asks for.
+//! HorizontalPodAutoscaler: as many replicas of a target as its metrics ask for.
 //!
 //! Every 15 s per autoscaler `observe` reads the target's scale and the metrics API, `plan` decides (`replicas.rs`: what
 //! one metric asks for; `behavior.rs`: how fast that is followed), `execute` writes the scale and the status. What was
 //! recommended lately is kept in memory alone, as in Kubernetes: a new leader begins anew.
 //!
-//! Limits: metrics of types Pods, Object and External are answered with the error of a cluster without an adapter for
-//! them, because nothing here serves `custom.metrics.k8s.io` or `external.metrics.k8s.io`.
+//! Metrics of the types Pods, Object and External are read in `adapter.rs` and applied in `custom.rs`.
 
+mod adapter;
 pub mod behavior;
+pub mod custom;
 pub mod execute;
 pub mod observe;
 pub mod plan;

@@ -12,7 +12,8 @@ use k8s_openapi::api::core::v1::Pod;
 use k8s_openapi::jiff::Timestamp;
 use serde_json::Value;
 
-use super::plan::{Observed, Scale, Usage};
+use super::adapter;
+use super::plan::{Observed, Scale, Usage, is_disabled};
 use crate::common::Key;
 use crate::runtime::Context;
 
@@ -24,8 +25,8 @@ pub struct Found {
     pub scale: Value,
 }
 
-/// Which resources have this kind and a scale, as `apiVersion` and `kind` name it: any version will do.
-fn resources(context: &Context, api_version: &str, kind: &str) -> Result<Vec<GroupVersionResource>, String> {
+/// Which resources have this kind, as `apiVersion` and `kind` name it: any version will do. Never empty.
+pub(super) fn resources(context: &Context, api_version: &str, kind: &str) -> Result<Vec<GroupVersionResource>, String> {
     if api_version.matches('/').count() > 1 {
         return Err(format!("unexpected GroupVersion string: {api_version}"));
     }
@@ -54,8 +55,8 @@ pub async fn target(context: &Context, hpa: &HorizontalPodAutoscaler) -> Result<
 
 /// The scale as the planner needs it.
 pub fn scale(found: &Value) -> Scale {
-    let replicas = find(found, "spec.replicas").as_i64().unwrap_or(0);
-    Scale { replicas: i32::try_from(replicas).unwrap_or(i32::MAX), selector: text(found, "status.selector").to_owned() }
+    let count = |path| i32::try_from(find(found, path).as_i64().unwrap_or(0)).unwrap_or(i32::MAX);
+    Scale { replicas: count("spec.replicas"), present: count("status.replicas"), selector: text(found, "status.selector").to_owned() }
 }
 
 /// One item of the metrics API. One without a time is none.
@@ -88,13 +89,20 @@ fn selects(selector: &LabelSelector, pod: &Pod) -> bool {
 }
 
 /// Looks at everything. `selectors`: of all autoscalers' targets, as last seen; this one's is put among them.
-pub async fn observe(context: &Context, key: &Key, scale: Scale, selectors: &balsa_process::lock::Mutex<BTreeMap<Key, LabelSelector>>) -> Observed {
-    let nothing = Observed { scale, selector_problem: None, pods: Vec::new(), claimants: Vec::new(), usage: Ok(Vec::new()) };
+pub async fn observe(
+    context: &Context,
+    hpa: &HorizontalPodAutoscaler,
+    scale: Scale,
+    selectors: &balsa_process::lock::Mutex<BTreeMap<Key, LabelSelector>>,
+) -> Observed {
+    let key = Key::of(&hpa.metadata);
+    let nothing =
+        Observed { scale, selector_problem: None, pods: Vec::new(), claimants: Vec::new(), usage: Ok(Vec::new()), values: Vec::new() };
     let selector = match LabelSelector::parse(&nothing.scale.selector) {
         Ok(selector) => selector,
         Err(error) => return Observed { selector_problem: Some(error.message.clone()), ..nothing },
     };
-    if selector.is_empty() || nothing.scale.replicas == 0 {
+    if selector.is_empty() || is_disabled(hpa, &nothing.scale) {
         return nothing;
     }
     let mut pods = context.pods.cache().by_namespace(&key.namespace);
@@ -105,8 +113,14 @@ pub async fn observe(context: &Context, key: &Key, scale: Scale, selectors: &bal
         let here = selectors.iter().filter(|(other, _)| other.namespace == key.namespace);
         here.filter(|(_, selector)| pods.iter().any(|pod| selects(selector, pod))).map(|(other, _)| other.clone()).collect()
     };
-    let usage = metrics(context, &key.namespace, &nothing.scale.selector).await;
-    Observed { pods, claimants, usage, ..nothing }
+    let specs = hpa.spec.metrics.as_deref().unwrap_or_default();
+    let needs_usage = specs.iter().any(|spec| spec.resource.is_some() || spec.container_resource.is_some());
+    let usage = if needs_usage { metrics(context, &key.namespace, &nothing.scale.selector).await } else { Ok(Vec::new()) };
+    let mut values = Vec::new();
+    for spec in specs {
+        values.push(adapter::read(context, &key.namespace, &nothing.scale.selector, spec).await);
+    }
+    Observed { pods, claimants, usage, values, ..nothing }
 }
 
 #[cfg(test)]

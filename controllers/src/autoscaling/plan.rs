@@ -16,6 +16,7 @@ use k8s_openapi::jiff::Timestamp;
 
 use super::Settings;
 use super::behavior::{Bounds, Memory, Word};
+use super::custom::{Reading, Values};
 use super::replicas::{Question, Sample, Samples, Target, Tolerance, replicas};
 use crate::common::{Key, Note, time};
 
@@ -37,6 +38,8 @@ pub struct Usage {
 pub struct Scale {
     /// What it is asked for.
     pub replicas: i32,
+    /// How many pods it has.
+    pub present: i32,
     /// `app=web`
     pub selector: String,
 }
@@ -54,6 +57,8 @@ pub struct Observed {
     pub claimants: Vec<Key>,
     /// What these pods use; the error in words.
     pub usage: Result<Vec<Usage>, String>,
+    /// The adapters' answers, one for each metric of the autoscaler.
+    pub values: Vec<Result<Values, String>>,
 }
 
 /// A change of the target.
@@ -80,13 +85,13 @@ pub struct Decision {
     pub problem: Option<String>,
 }
 
-struct MetricAnswer {
-    replicas: i32,
-    name: String,
-    status: MetricStatus,
+pub(super) struct MetricAnswer {
+    pub replicas: i32,
+    pub name: String,
+    pub status: MetricStatus,
 }
 
-struct MetricProblem {
+pub(super) struct MetricProblem {
     reason: &'static str,
     /// As the event says it.
     inner: String,
@@ -195,7 +200,7 @@ fn resource_metric(
     Ok((answer.replicas, name, current))
 }
 
-fn problem(reason: &'static str, before: &str, inner: String) -> MetricProblem {
+pub(super) fn problem(reason: &'static str, before: &str, inner: String) -> MetricProblem {
     MetricProblem { reason, outer: format!("{before}: {inner}"), inner }
 }
 
@@ -205,8 +210,18 @@ fn metric(
     observed: &Observed,
     settings: &Settings,
     spec: &MetricSpec,
+    values: &Result<Values, String>,
     now: Timestamp,
 ) -> Result<MetricAnswer, MetricProblem> {
+    let namespace = hpa.metadata.namespace.as_deref().unwrap_or_default();
+    let reading = Reading { namespace, observed, values, tolerance: tolerance(&hpa.spec, settings) };
+    if let Some(source) = &spec.pods {
+        return reading.pods(source, settings.youth(), now);
+    } else if let Some(source) = &spec.object {
+        return reading.object(source);
+    } else if let Some(source) = &spec.external {
+        return reading.external(source);
+    }
     let plain = MetricStatus { type_: spec.type_.clone(), ..MetricStatus::default() };
     match (&spec.resource, &spec.container_resource) {
         (Some(source), _) if spec.type_ == "Resource" => {
@@ -224,30 +239,17 @@ fn metric(
             let status = ContainerResourceMetricStatus { container: source.container.clone(), name: source.name.clone(), current };
             Ok(MetricAnswer { replicas, name, status: MetricStatus { container_resource: Some(status), ..plain } })
         }
-        _ => Err(not_served(hpa, spec)),
+        _ => {
+            let inner = format!("unknown metric source type {:?}", spec.type_);
+            Err(MetricProblem { reason: "InvalidMetricSourceType", outer: inner.clone(), inner })
+        }
     }
 }
 
-/// Metrics that only an adapter could tell.
-fn not_served(hpa: &HorizontalPodAutoscaler, spec: &MetricSpec) -> MetricProblem {
-    let custom = "unable to fetch metrics from custom metrics API: no custom metrics API (custom.metrics.k8s.io) registered";
-    let external = "unable to fetch metrics from external metrics API: no external metrics API (external.metrics.k8s.io) registered";
-    let namespace = hpa.metadata.namespace.as_deref().unwrap_or_default();
-    if let Some(source) = &spec.pods {
-        let inner = format!("unable to get metric {}: {custom}", source.metric.name);
-        problem("FailedGetPodsMetric", "failed to get pods metric value", inner)
-    } else if let Some(source) = &spec.object {
-        let about = &source.described_object;
-        let inner = format!("unable to get metric {}: {} on {namespace} {}/{custom}", source.metric.name, about.kind, about.name);
-        problem("FailedGetObjectMetric", "failed to get object metric value", inner)
-    } else if let Some(source) = &spec.external {
-        let name = &source.metric.name;
-        let inner = format!("failed to get {name} external metric: unable to get external metric {namespace}/{name}: {external}");
-        problem("FailedGetExternalMetric", &format!("failed to get {name} external metric value"), inner)
-    } else {
-        let inner = format!("unknown metric source type {:?}", spec.type_);
-        MetricProblem { reason: "InvalidMetricSourceType", outer: inner.clone(), inner }
-    }
+/// A target without replicas is left alone, unless the autoscaler itself has scaled it to zero.
+pub fn is_disabled(hpa: &HorizontalPodAutoscaler, scale: &Scale) -> bool {
+    let mut conditions = hpa.status.iter().flat_map(|status| status.conditions.iter().flatten());
+    scale.replicas == 0 && !conditions.any(|condition| condition.type_ == "ScaledToZero" && condition.status == "True")
 }
 
 /// A decision in the making.
@@ -325,8 +327,8 @@ impl Draft<'_> {
         self.selector(observed).map_err(|problem| (Vec::new(), problem))?;
         let specs = self.hpa.spec.metrics.clone().unwrap_or_default();
         let (mut best, mut name, mut statuses, mut first, mut invalid) = (0, String::new(), Vec::new(), None, 0usize);
-        for spec in &specs {
-            match metric(self.hpa, observed, settings, spec, self.now) {
+        for (spec, values) in specs.iter().zip(&observed.values) {
+            match metric(self.hpa, observed, settings, spec, values, self.now) {
                 Ok(answer) => {
                     statuses.push(answer.status);
                     if best == 0 || answer.replicas > best {
@@ -385,7 +387,7 @@ pub fn plan(
     let bounds = Bounds { least: spec.min_replicas.unwrap_or(1), most: spec.max_replicas, current };
     memory.begin(current, now);
     let (mut statuses, mut reason) = (Vec::new(), String::new());
-    let desired = if current == 0 {
+    let desired = if is_disabled(hpa, &observed.scale) {
         draft.set("ScalingActive", false, "ScalingDisabled", "scaling is disabled since the replica count of the target is zero");
         0
     } else if current > bounds.most {
@@ -440,6 +442,11 @@ pub fn rescaled(
         Ok(()) => {
             let text = format!("the HPA controller was able to update the target scale to {to}");
             set(&mut decision.status, "AbleToScale", true, "SucceededRescale", &text, now);
+            let (zero, text) = match to {
+                0 => ("ScaledToZero", "the HPA controller scaled the workload to zero"),
+                _ => ("NotScaledToZero", "the HPA controller did not scale the workload to zero"),
+            };
+            set(&mut decision.status, "ScaledToZero", to == 0, zero, text, now);
             decision.notes.push(Note::normal("SuccessfulRescale", format!("New size: {to}; reason: {reason}")));
             decision.status.last_scale_time = time::api(now);
             memory.scaled(hpa.spec.behavior.as_ref(), from, to, now);

@@ -15,6 +15,8 @@ use k8s_openapi::jiff::Timestamp;
 
 use crate::common::{pods, time};
 
+pub(super) const NO_PODS: &str = "no pods returned by selector while calculating replica count";
+
 /// What a pod used of a resource, thousandths.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Sample {
@@ -39,7 +41,7 @@ pub struct Tolerance {
 }
 
 impl Tolerance {
-    fn covers(&self, ratio: f64) -> bool {
+    pub(super) fn covers(&self, ratio: f64) -> bool {
         (1.0 - self.down) <= ratio && ratio <= (1.0 + self.up)
     }
 }
@@ -182,14 +184,14 @@ fn ratio(values: &BTreeMap<String, i64>, requests: &BTreeMap<String, i64>, targe
 }
 
 #[expect(clippy::cast_possible_truncation, reason = "the cast saturates, which is what is wanted")]
-fn ceil(replicas: f64) -> i32 {
+pub(super) fn ceil(replicas: f64) -> i32 {
     replicas.ceil() as i32
 }
 
 /// Counts. `all`: the pods of the target's selector; `samples`: what the metrics API says of them.
 pub fn replicas(question: &Question<'_>, all: &[Arc<Pod>], samples: &Samples, now: Timestamp) -> Result<Answer, String> {
     if all.is_empty() {
-        return Err("no pods returned by selector while calculating replica count".to_owned());
+        return Err(NO_PODS.to_owned());
     }
     let groups = group(all, samples, question, now);
     let counted = |name: &String| !groups.ignored.contains(name) && !groups.unready.contains(name);

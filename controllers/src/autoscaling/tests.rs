@@ -108,9 +108,9 @@ fn observed(replicas: i32, millis: i64) -> Observed {
         window: Duration::from_secs(30),
         containers: vec![("main".to_owned(), BTreeMap::from([("cpu".to_owned(), millis)]))],
     };
-    let scale = Scale { replicas, selector: "app=web".to_owned() };
+    let scale = Scale { replicas, present: replicas, selector: "app=web".to_owned() };
     let usage = Ok(pods.iter().map(usage).collect());
-    Observed { scale, selector_problem: None, claimants: vec![Key::new("default", "web")], usage, pods }
+    Observed { scale, selector_problem: None, claimants: vec![Key::new("default", "web")], usage, pods, values: vec![Ok(Vec::new())] }
 }
 
 fn condition(decision: &Decision, kind: &str) -> String {
@@ -184,6 +184,58 @@ fn what_goes_wrong_is_said() {
     let failed = rescaled(&hpa, failed, Err("no".to_owned()), &mut memory, at(10_000));
     assert_eq!(condition(&failed, "AbleToScale"), "False FailedUpdateScale");
     assert_eq!(failed.notes[0].message, "New size: 6; reason: cpu resource utilization (percentage of request) above target; error: no");
+}
+
+fn on_adapter(kind: &str, target: &str) -> HorizontalPodAutoscaler {
+    let field = if target == "Value" { "value" } else { "averageValue" };
+    let source = json!({"metric": {"name": "hits"}, "describedObject": {"kind": "Service", "name": "web"}, "target": {"type": target, field: "10"}});
+    autoscaler(json!({"minReplicas": 0, "metrics": [{"type": kind, kind.to_lowercase(): source}]}), Value::Null)
+}
+
+/// The decision on these values of an adapter, long after the last recommendation.
+fn decide_on(hpa: &HorizontalPodAutoscaler, states: &str, units: &[i64]) -> Decision {
+    let values = units.iter().enumerate().map(|(number, units)| (format!("p{number}"), units.saturating_mul(1000)));
+    let replicas = i32::try_from(states.len()).unwrap();
+    let mut memory = Memory::default();
+    memory.begin(replicas, at(0));
+    decide(hpa, Observed { pods: world(states), values: vec![Ok(values.collect())], ..observed(replicas, 0) }, &mut memory, at(10_000))
+}
+
+#[test]
+fn metrics_of_adapters_follow_kubernetes_arithmetic() {
+    for (kind, target, states, units, wanted, shown) in [
+        ("Pods", "AverageValue", "rr", &[10, 30][..], 4, "20"),
+        ("Pods", "AverageValue", "rrrr", &[1, 1, 1], 2, "1"),
+        ("Pods", "AverageValue", "ru", &[10, 30], 4, "20"),
+        ("Object", "Value", "rru", &[20], 4, "20"),
+        ("Object", "Value", "rru", &[10], 3, "10"),
+        ("Object", "AverageValue", "rru", &[20], 2, "6667m"),
+        ("External", "AverageValue", "r", &[10, 20], 3, "30"),
+        ("External", "AverageValue", "rrrr", &[42], 4, "10500m"),
+        ("External", "Value", "rrrr", &[2, 3], 2, "5"),
+        ("External", "Value", "rr", &[-5], 0, "-5"),
+        ("External", "Value", "rr", &[i64::MAX, i64::MAX], 4, "9223372036854775807m"),
+    ] {
+        let status = decide_on(&on_adapter(kind, target), states, units).status;
+        let field = if target == "Value" { "value" } else { "averageValue" };
+        assert_eq!(status.desired_replicas, wanted, "{kind} {target} {states} {units:?}");
+        assert_eq!(json!(status.current_metrics)[0][kind.to_lowercase()]["current"][field], shown);
+    }
+}
+
+#[test]
+fn only_a_target_that_the_autoscaler_scaled_to_zero_comes_back() {
+    for target in ["Value", "AverageValue"] {
+        let mut hpa = on_adapter("External", target);
+        assert_eq!(condition(&decide_on(&hpa, "", &[30]), "ScalingActive"), "False ScalingDisabled");
+        hpa.status = Some(decide_on(&hpa, "r", &[0]).status);
+        assert_eq!(decide_on(&hpa, "", &[0]).rescale, None);
+        let back = decide_on(&hpa, "", &[30]);
+        assert_eq!(back.status.desired_replicas, 3);
+        assert_eq!(condition(&back, "ScaledToZero"), "False NotScaledToZero");
+        hpa.spec.min_replicas = Some(2);
+        assert_eq!(decide_on(&hpa, "", &[0]).status.desired_replicas, 2);
+    }
 }
 
 fn behavior(up: Value, down: Value) -> HorizontalPodAutoscalerBehavior {

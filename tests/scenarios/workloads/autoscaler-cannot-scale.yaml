@@ -51,21 +51,9 @@ outcomes:
 ---
 known: Autoscaling
 outcomes:
-  7 show horizontalpodautoscaler/x:
-    conditions:
-    - 'AbleToScale=True SucceededGetScale: the HPA controller was able to get the target''s current scale'
-    - 'ScalingActive=False FailedGetExternalMetric: the HPA was unable to compute the replica count: failed to get queue external metric: unable to get external metric autoscaler-cannot-scale/queue: unable to fetch metrics from external metrics API: no external metrics API (external.metrics.k8s.io) registered'
-    currentMetrics:
-    - type: ''
-    currentReplicas: 2
-    desiredReplicas: 0
-    observedGeneration: 1
   8 show horizontalpodautoscaler/lost:
     conditions:
     - 'AbleToScale=False FailedGetScale: the HPA controller was unable to get the target''s current scale: deployments.apps "lost" not found'
     currentMetrics: null
     desiredReplicas: 0
     observedGeneration: 1
-  9 events horizontalpodautoscaler/x:
-  - 'Warning FailedComputeMetricsReplicas: invalid metrics (1 invalid out of 1), first error is: failed to get queue external metric value: failed to get queue external metric: unable to get external metric autoscaler-cannot-scale/queue: unable to fetch metrics from external metrics API: no external metrics API (external.metrics.k8s.io) registered'
-  - 'Warning FailedGetExternalMetric: failed to get queue external metric: unable to get external metric autoscaler-cannot-scale/queue: unable to fetch metrics from external metrics API: no external metrics API (external.metrics.k8s.io) registered'

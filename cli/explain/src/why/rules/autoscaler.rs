@@ -8,7 +8,7 @@ use crate::why::engine::Check::{Many, One};
 use crate::why::engine::{Context, Rule, rule};
 use crate::why::finding::{Finding, Severity};
 use crate::why::{pods, references};
-use crate::words::{counted, listed, message};
+use crate::words::{counted, listed, message_end};
 
 const AUTOSCALER: &[&str] = &["HorizontalPodAutoscaler"];
 
@@ -23,6 +23,8 @@ pub const RULES: &[Rule] = &[
 
 /// Seconds within which new pods have metrics.
 const USUAL: i64 = 90;
+/// The API server serves this group itself, unless an APIService routes it elsewhere.
+const BUILT_IN: &str = "metrics.k8s.io";
 
 /// The controller finds a target by its kind and its group, so a wrong group is a cause too.
 fn target<'c>(cx: &'c Context, scaler: &Object) -> Option<&'c Object> {
@@ -93,6 +95,9 @@ fn requests(cx: &Context, scaler: &Object) -> Option<Finding> {
 
 fn disabled(cx: &Context, scaler: &Object) -> Option<Finding> {
     let target = target(cx, scaler).filter(|target| target.replicas() == Some(0))?;
+    if scaler.has_condition("ScaledToZero") {
+        return Some(note!("{} has scaled {target} to zero, until a metric rises", cx.it(scaler)));
+    }
     let finding = note!("{target} is scaled to zero, which disables autoscaling").explaining();
     Some(finding.remedy(format!("`kubectl scale {} --replicas=1`", target.arguments())))
 }
@@ -105,24 +110,40 @@ fn inactive(cx: &Context, scaler: &Object) -> Vec<Finding> {
         found.retain(|finding| finding.severity == Severity::Problem);
         return found;
     };
-    let api = list!(scaler, HorizontalPodAutoscaler.spec.metrics).iter().find_map(|metric| {
-        let (name, group) = match metric.type_.as_str() {
-            "Pods" => (text!(metric.pods.metric.name), "custom.metrics.k8s.io"),
-            "Object" => (text!(metric.object.metric.name), "custom.metrics.k8s.io"),
-            "External" => (text!(metric.external.metric.name), "external.metrics.k8s.io"),
-            _ => return None,
-        };
-        cx.list("APIService", "").iter().all(|api| text!(api, APIService.spec.group) != group).then_some((name, group))
-    });
-    if let Some((metric, group)) = api {
-        let finding =
-            problem!("{} is unavailable, because no adapter serves the API {group}", cx.its(scaler, &format!("metric {metric}")));
-        return vec![finding.remedy("install a metrics adapter, such as prometheus-adapter or KEDA")];
+    let of_adapter = adapter(cx, scaler, &failed.reason);
+    if !of_adapter.is_empty() {
+        return of_adapter;
     }
     let is_new = cx.seconds_since(failed.changed_us.unwrap_or(0)) < USUAL;
-    let own = problem!("{} reports {}: {}", cx.it(scaler), failed.reason, message(&failed.message));
+    let own = problem!("{} reports {}: {}", cx.it(scaler), failed.reason, message_end(&failed.message));
     found.extend(found.is_empty().then(|| own.lowered(is_new, Severity::InProgress)));
     found
+}
+
+/// What is wrong with the API that serves the failed metric. `reason` is that of the condition.
+fn adapter(cx: &Context, scaler: &Object, reason: &str) -> Vec<Finding> {
+    let failed = list!(scaler, HorizontalPodAutoscaler.spec.metrics).iter().find_map(|metric| match reason {
+        "FailedGetPodsMetric" => Some((get!(metric.pods.metric.name)?, "custom.metrics.k8s.io")),
+        "FailedGetObjectMetric" => Some((get!(metric.object.metric.name)?, "custom.metrics.k8s.io")),
+        "FailedGetExternalMetric" => Some((get!(metric.external.metric.name)?, "external.metrics.k8s.io")),
+        "FailedGetResourceMetric" => Some((get!(metric.resource.name)?, BUILT_IN)),
+        "FailedGetContainerResourceMetric" => Some((get!(metric.container_resource.name)?, BUILT_IN)),
+        _ => None,
+    });
+    let Some((metric, group)) = failed else { return Vec::new() };
+    let its = cx.its(scaler, &format!("metric {metric}"));
+    let apis: Vec<&Object> = cx.list("APIService", "").iter().filter(|api| text!(api, APIService.spec.group) == group).collect();
+    match apis.first() {
+        None if group != BUILT_IN => {
+            let finding = problem!("{its} is unavailable, because no adapter serves the API {group}");
+            vec![finding.remedy("install a metrics adapter, such as prometheus-adapter or KEDA")]
+        }
+        Some(api) if !apis.iter().any(|api| api.has_condition("Available")) => {
+            let evidence = format!("{its} comes from {api}, which is not Available");
+            cx.obstacles(api).into_iter().map(|finding| finding.evidence([evidence.clone()])).collect()
+        }
+        _ => Vec::new(),
+    }
 }
 
 fn limited(cx: &Context, scaler: &Object) -> Option<Finding> {
