@@ -256,7 +256,8 @@ pub fn resource(look: &Look) -> String {
             }
         }
     }
-    let node = look.usage();
+    // metrics-server takes a zero for a failed measurement, and would show a node without pods as unknown.
+    let node = Usage { cpu_nanos: look.node.cpu_nanos.max(1000), memory_bytes: look.node.memory_bytes.max(1), ..look.node.clone() };
     text.family("node_cpu_usage_seconds_total", "counter", "[STABLE] Cumulative cpu time consumed by the node in core-seconds");
     text.line("node_cpu_usage_seconds_total", &[], &seconds(node.cpu_nanos), Some(look.at));
     text.family("node_memory_working_set_bytes", "gauge", "[STABLE] Current working set of the node in bytes");
@@ -384,7 +385,7 @@ mod tests {
         let io = [(container.id.clone(), vec![DiskIo { device: "/dev/sda".to_owned(), written_bytes: 7, ..DiskIo::default() }])];
         let beside = Beside { node: Some(Usage { memory_bytes: 9, ..Usage::default() }), io: io.into() };
         let (pod, sample) = (container.pod.clone(), Sample { container, started_at: at, at, usage: Usage::default(), rate: None });
-        let text = cadvisor(&Look { at, pods: vec![PodSample { pod, containers: vec![sample], whole: None }] }, &beside, &Machine::default());
+        let text = cadvisor(&Look { at, node: Usage::default(), pods: vec![PodSample { pod, containers: vec![sample], whole: None }] }, &beside, &Machine::default());
         let value = |start: &str| text.lines().find(|line| line.starts_with(start))?.split_whitespace().nth(1);
         assert_eq!(value("container_memory_working_set_bytes{container=\"\",id=\"/\","), Some("9"), "{text}");
         assert_eq!(value("container_fs_writes_bytes_total{container=\"c\",device=\"/dev/sda\","), Some("7"), "{text}");
@@ -398,7 +399,7 @@ mod tests {
             let at = Timestamp::UNIX_EPOCH;
             let containers = vec![Sample { container: container.clone(), started_at: at, at, usage, rate: None }];
             let pods = vec![PodSample { pod: container.pod.clone(), containers, whole: None }];
-            cadvisor(&Look { at, pods }, &Beside::default(), &Machine::default())
+            cadvisor(&Look { at, pods, node: Usage::default() }, &Beside::default(), &Machine::default())
         };
         let stall = Stall { some: Waited { total: 2_500_000, ..Waited::default() }, full: Waited::default() };
         let text = sample([9, 3, 1_000_000_000], Some(stall));

@@ -29,6 +29,14 @@ const OLD: Duration = Duration::from_secs(60);
 pub struct Stats {
     runtime: Arc<dyn Runtime>,
     looks: Mutex<Looks>,
+    last: Mutex<Counted>,
+}
+
+/// What was reported last, of the node and by pod.
+#[derive(Default)]
+struct Counted {
+    node: Usage,
+    pods: BTreeMap<PodRef, Usage>,
 }
 
 /// Container id → when, CPU nanoseconds then, and the rate that was computed last.
@@ -87,13 +95,30 @@ pub struct Look {
     pub at: Timestamp,
     /// By pod.
     pub pods: Vec<PodSample>,
+    /// What all pods use together. Its counters include the pods that have ended.
+    pub node: Usage,
 }
 
-impl Look {
-    /// What all pods use together.
-    pub fn usage(&self) -> Usage {
-        let each: Vec<Usage> = self.pods.iter().map(PodSample::usage).collect();
-        sum(each.iter())
+impl Counted {
+    /// Completes a look. A control group keeps counting what has ended in it, so counters come from `group`, that of all
+    /// pods, and from each pod's. Without one they are sums, which are kept from falling.
+    fn look(&mut self, mut pods: Vec<PodSample>, group: Option<Usage>, at: Timestamp) -> Look {
+        for pod in pods.iter_mut().filter(|pod| pod.whole.is_none()) {
+            pod.whole = self.pods.get(&pod.pod).map(|last| PodUsage { usage: at_least(pod.usage(), last), traffic: Vec::new() });
+        }
+        self.pods = pods.iter().map(|pod| (pod.pod.clone(), pod.usage())).collect();
+        self.node = at_least(sum(self.pods.values()), group.as_ref().unwrap_or(&self.node));
+        Look { at, pods, node: self.node.clone() }
+    }
+}
+
+/// Raises the counters of `usage` to those of `least`.
+fn at_least(usage: Usage, least: &Usage) -> Usage {
+    Usage {
+        cpu_nanos: usage.cpu_nanos.max(least.cpu_nanos),
+        page_faults: usage.page_faults.max(least.page_faults),
+        major_page_faults: usage.major_page_faults.max(least.major_page_faults),
+        ..usage
     }
 }
 
@@ -125,7 +150,7 @@ fn rate_of<'a>(samples: impl Iterator<Item = &'a Sample>) -> Option<Rate> {
 impl Stats {
     /// Over an engine.
     pub fn new(runtime: Arc<dyn Runtime>) -> Self {
-        Self { runtime, looks: Mutex::default() }
+        Self { runtime, looks: Mutex::default(), last: Mutex::default() }
     }
 
     /// Measures all that runs, without rates.
@@ -159,7 +184,8 @@ impl Stats {
         }
         let mut pods: Vec<PodSample> = pods.into_values().collect();
         pods.iter_mut().for_each(|pod| pod.containers.sort_by(|a, b| a.container.name.cmp(&b.container.name)));
-        Ok(Look { at: Timestamp::now(), pods })
+        let group = self.runtime.node_usage().await.ok();
+        Ok(self.last.lock().look(pods, group, Timestamp::now()))
     }
 
     /// Measures all that runs, and how fast it uses CPU.
@@ -342,8 +368,9 @@ pub fn summary(about: &About, look: &Look) -> Value {
     node.insert("nodeName".to_owned(), about.node.clone().into());
     node.insert("startTime".to_owned(), about.started.to_string().into());
     let limit = Some(about.memory).filter(|memory| *memory > 0);
-    let rate = rate_of(look.pods.iter().flat_map(|pod| &pod.containers));
-    write_usage(&Usage { stalls: about.stalls, ..look.usage() }, rate, limit, now, &mut node);
+    let idle = Rate { nano_cores: 0, window: 1_000_000_000 };
+    let rate = if look.pods.is_empty() { Some(idle) } else { rate_of(look.pods.iter().flat_map(|pod| &pod.containers)) };
+    write_usage(&Usage { stalls: about.stalls, ..look.node.clone() }, rate, limit, now, &mut node);
     if let Some(room) = about.room {
         node.insert("fs".to_owned(), room_json(room, now));
         node.insert("runtime".to_owned(), json!({"imageFs": room_json(room, now), "containerFs": room_json(room, now)}));
@@ -365,7 +392,20 @@ mod tests {
         let usage = Usage { cpu_nanos, memory_bytes: 4096, pids: 2, ..Usage::default() };
         let pod = container.pod.clone();
         let sample = Sample { container, started_at: Timestamp::UNIX_EPOCH, at, usage, rate: None };
-        Look { at, pods: vec![PodSample { pod, containers: vec![sample], whole: None }] }
+        Counted::default().look(vec![PodSample { pod, containers: vec![sample], whole: None }], None, at)
+    }
+
+    #[test]
+    fn counters_do_not_fall_when_containers_and_pods_end() {
+        let at = Timestamp::UNIX_EPOCH;
+        let mut counted = Counted::default();
+        counted.look(look(0, 50).pods, None, at);
+        assert_eq!(counted.look(look(0, 1).pods, None, at).pods[0].usage().cpu_nanos, 50);
+        assert_eq!(counted.look(Vec::new(), None, at).node.cpu_nanos, 50);
+        let empty = counted.look(Vec::new(), Some(Usage { cpu_nanos: 70, ..Usage::default() }), at);
+        let cpu = &summary(&About::default(), &empty)["node"]["cpu"];
+        assert_eq!(cpu["usageCoreNanoSeconds"], 70);
+        assert_eq!(cpu["usageNanoCores"], 0);
     }
 
     #[test]
@@ -414,7 +454,7 @@ mod tests {
         let traffic = vec![Traffic { interface: "eth0".to_owned(), received: [1, 2, 3, 4], sent: [5, 6, 7, 8] }];
         let usage = Usage { memory_bytes: 9000, pids: 3, ..Usage::default() };
         look.pods[0].whole = Some(PodUsage { usage, traffic });
-        let summary = summary(&About::default(), &look);
+        let summary = summary(&About::default(), &Counted::default().look(look.pods, None, look.at));
         assert_eq!(summary["pods"][0]["memory"]["workingSetBytes"], 9000);
         assert_eq!(summary["pods"][0]["process_stats"]["process_count"], 3);
         assert_eq!(summary["pods"][0]["network"]["txErrors"], 7);

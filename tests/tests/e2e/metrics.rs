@@ -114,8 +114,7 @@ fn a_pod_scrapes_the_metrics_of_the_usual_dashboards() {
         let scrapes = ["apiserver_request_total{", r#"subresource="/metrics""#, r#"verb="GET""#];
         scrape(&cluster, &format!("https://{address}:6443/metrics"), &OF_API_SERVER, &scrapes);
     }
-    // The default jobs do not verify a node's certificate.
-    let node = format!("--insecure https://{}:10250", field(&["pod", "scraper", "-n", "metrics"], ".status.hostIP").trim());
+    let node = format!("https://{}:10250", field(&["pod", "scraper", "-n", "metrics"], ".status.hostIP").trim());
     let claim = [r#"kubelet_volume_stats_used_bytes{namespace="metrics",persistentvolumeclaim="data"}"#];
     scrape(&cluster, &format!("{node}/metrics"), &OF_KUBELET, &claim);
     scrape(&cluster, &format!("{node}/metrics/cadvisor"), &[], &["container_cpu_usage_seconds_total{", r#"id="/""#]);

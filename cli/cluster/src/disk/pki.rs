@@ -34,7 +34,8 @@ pub fn make(layout: &Layout) -> Result<TlsFiles> {
         "kubernetes.default.svc.cluster.local",
         &address,
     ];
-    let api_hosts = [api_names.map(str::to_owned).to_vec(), container_addresses(layout)].concat();
+    let given = Vec::from_iter(layout.api_names.iter().cloned().chain(layout.api_address.map(|address| address.to_string())));
+    let api_hosts = [api_names.map(str::to_owned).to_vec(), given.clone(), container_addresses(layout)].concat();
     let machine = layout.machine.as_ref();
     if !folder.join("sa.key").exists() {
         write_private(&folder.join("sa.key"), &signing_key_pem()?)?;
@@ -57,8 +58,18 @@ pub fn make(layout: &Layout) -> Result<TlsFiles> {
         };
         let mut hosts = vec![if role == AGENT { node.clone() } else { name.clone() }];
         hosts.extend(api_hosts.iter().filter(|_| role == "apiserver").cloned().chain(machine.map(|own| own.address.to_string())));
+        if role == "node" {
+            hosts.extend(container_addresses(layout));
+        }
+        if role == "apiserver" {
+            let domains = layout.set.iter().filter(|setting| setting.flag == "cluster-domain");
+            hosts.extend(domains.filter_map(|domain| Some(format!("kubernetes.default.svc.{}", domain.text()?))));
+        }
         let own = folder.join(&name);
         fs::create_dir_all(&own).with_context(|| format!("{}", own.display()))?;
+        if role == "apiserver" {
+            note_names(&own, &given.join("\n"))?;
+        }
         let files = authority.issue_files(&own, "tls", &actor, &hosts)?;
         if let Some(key) = key {
             write_private(&own.join(key), &read(&folder.join(key))?)?;
@@ -69,9 +80,21 @@ pub fn make(layout: &Layout) -> Result<TlsFiles> {
         }
     }
     crate::disk::page_link::make_token(layout)?;
+    crate::disk::logins::distribute(&layout.state)?;
     let admin = issue_admin(&authority, &folder);
     files::own_tree_like_folder(&folder);
     admin
+}
+
+/// Removes a certificate if the user's names for it have changed: one with a name too many would count as current.
+fn note_names(folder: &Path, names: &str) -> Result<()> {
+    let note = folder.join("names");
+    if read(&note).unwrap_or_default() == names {
+        return Ok(());
+    }
+    // A new cluster has none.
+    fs::remove_file(folder.join("tls.crt")).ok();
+    files::replace(&note, names, 0o644)
 }
 
 pub(crate) fn read(path: &Path) -> Result<String> {
@@ -83,8 +106,8 @@ pub fn write_keys(state: &Path, files: &BTreeMap<String, String>) -> Result<()> 
     files.iter().try_for_each(|(name, text)| files::replace(&state.join("pki").join(name), text, 0o600))
 }
 
-/// The addresses that the engine may give to an API server, and so to the endpoints of the Service `kubernetes`, which Prometheus
-/// verifies. A container gets another at any start; in a subnet larger than a /24 Docker still takes the lowest that is free.
+/// The addresses that the engine may give to an API server or a node, which Prometheus and metrics-server verify.
+/// A container gets another at any start; in a subnet larger than a /24 Docker still takes the lowest that is free.
 fn container_addresses(layout: &Layout) -> Vec<String> {
     let Some(subnet) = layout.node_cidr.as_ref().and_then(|text| text.parse::<Cidr>().ok()) else { return Vec::new() };
     (1..=254).filter_map(|offset| subnet.at(offset)).map(|address| address.to_string()).collect()
@@ -142,7 +165,7 @@ mod tests {
     }
 
     #[test]
-    fn an_api_servers_certificate_follows_the_subnet() {
+    fn certificates_of_api_servers_and_nodes_follow_the_subnet() {
         let folder = tempfile::tempdir().expect("temp dir");
         let certificate = |subnet: Option<&str>, process: &str| {
             let layout = Layout { state: folder.path().into(), node_cidr: subnet.map(str::to_owned), ..Layout::default() };
@@ -150,7 +173,7 @@ mod tests {
             fs::read(folder.path().join("pki").join(process).join("tls.crt")).expect("a certificate")
         };
         let of_an_older_release = certificate(None, "apiserver1");
-        let node = certificate(None, "node1");
+        let store = certificate(None, "store1");
         for (subnet, addresses) in [("172.16.9.0/24", ["172.16.9.2", "172.16.9.254"]), ("10.7.0.0/16", ["10.7.0.2", "10.7.0.70"])]
         {
             let hosts = [addresses[0], addresses[1], "10.96.0.1", "kubernetes.default.svc", "127.0.0.1"].map(str::to_owned);
@@ -158,7 +181,8 @@ mod tests {
             let renewed = certificate(Some(subnet), "apiserver1");
             assert!(is_valid_for(&renewed, &hosts), "{subnet}");
             assert_eq!(certificate(Some(subnet), "apiserver1"), renewed, "a new certificate replaces the container");
-            assert_eq!(certificate(Some(subnet), "node1"), node);
+            assert!(is_valid_for(&certificate(Some(subnet), "node1"), &hosts[..2]));
+            assert_eq!(certificate(Some(subnet), "store1"), store);
         }
     }
 }
