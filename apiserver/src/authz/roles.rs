@@ -52,6 +52,17 @@ ClusterRole balsa:node-proxier
 ClusterRoleBinding balsa:node-proxier
   role ClusterRole/balsa:node-proxier
   subject Group system:nodes
+Role kube-system/balsa:dns
+  get,list,watch core configmaps balsa-ingress-hosts,coredns,coredns-custom
+RoleBinding kube-system/balsa:dns
+  role Role/balsa:dns
+  subject Group system:nodes
+Role kube-system/balsa:door
+  list,watch core configmaps balsa-sites
+  create,patch core configmaps balsa-ingress-hosts
+RoleBinding kube-system/balsa:door
+  role Role/balsa:door
+  subject User balsa:door
 ";
 
 fn own_words(list: &str) -> Vec<Value> {

@@ -73,6 +73,11 @@ async fn ensure_services_and_classes(api: &Api) -> Result<(), ApiError> {
     ensure(api, "default", &kubernetes_service(&api.settings.service_cidr.primary)).await?;
     if let Some(service) = dns_service(&api.settings.service_cidr.primary).filter(|_| api.settings.addons) {
         ensure_dns(api, &service).await?;
+        match ensure_corefile(api).await.and(remove_coredns_labels(api).await) {
+            // In an upgraded cluster a webhook or quota may refuse these, which must not keep the API server from starting.
+            Err(error) if error.code != 503 => tracing::warn!(%error, "cannot update the objects of the cluster DNS"),
+            done => done?,
+        }
     }
     for (name, level, description) in [
         ("system-cluster-critical", 2_000_000_000, "Used for system critical pods that must run in the cluster, but can be moved to another node if necessary."),
@@ -87,7 +92,7 @@ async fn ensure_services_and_classes(api: &Api) -> Result<(), ApiError> {
     // Whoever has classes of their own, or took ours away for others, keeps it so.
     let known = api.caches.resource("storage.k8s.io", "storageclasses").map(|cache| cache.list("").len());
     if known == Some(0) && api.settings.addons {
-        for class in storage::classes() {
+        for class in storage::classes(api.settings.standard_storage_class) {
             ensure(api, "", &class).await?;
         }
     }
@@ -95,6 +100,9 @@ async fn ensure_services_and_classes(api: &Api) -> Result<(), ApiError> {
     let default = api.caches.resource("storage.k8s.io", "storageclasses").and_then(|cache| cache.get("", storage::DEFAULT_CLASS));
     if default.is_some() && api.settings.addons {
         ensure(api, "", &storage::chaos_class()).await?;
+        if api.settings.standard_storage_class {
+            ensure(api, "", &storage::standard_class(false)).await?;
+        }
     }
     Ok(())
 }
@@ -176,7 +184,7 @@ fn kubernetes_service(network: &Network) -> Value {
 /// without a tenth address.
 fn dns_service(network: &Network) -> Option<Value> {
     let address = network.at(10)?.to_string();
-    let labels = json!({"k8s-app": "kube-dns", "kubernetes.io/cluster-service": "true", "kubernetes.io/name": "CoreDNS"});
+    let labels = json!({"k8s-app": "kube-dns"});
     Some(json!({"apiVersion": "v1", "kind": "Service", "metadata": {"name": "kube-dns", "namespace": "kube-system", "labels": labels},
         "spec": {"type": "ClusterIP", "clusterIP": address, "clusterIPs": [address], "ipFamilies": ["IPv4"], "ipFamilyPolicy": "SingleStack",
             "sessionAffinity": "None", "internalTrafficPolicy": "Cluster",
@@ -193,6 +201,27 @@ async fn ensure_dns(api: &Api, service: &Value) -> Result<(), ApiError> {
         }
         done => done,
     }
+}
+
+/// The usual Corefile, since scripts insert their lines by its words and line numbers.
+async fn ensure_corefile(api: &Api) -> Result<(), ApiError> {
+    let data = json!({"data": {"Corefile": include_str!("../../data/Corefile")}});
+    ensure(api, "kube-system", &object("v1", "ConfigMap", "coredns", data)).await
+}
+
+/// Earlier releases set labels by which `kubectl cluster-info` reports a running CoreDNS. With a selector there is one.
+async fn remove_coredns_labels(api: &Api) -> Result<(), ApiError> {
+    let kind = balsa_api::kinds::find("", "v1", "services").ok_or_else(ApiError::no_such_path)?;
+    let target = Target { kind, namespace: "kube-system", name: "kube-dns" };
+    let Some(mut service) = api.lookup(target).await?.map(|found| found.value) else { return Ok(()) };
+    if service.pointer("/spec/selector").is_none()
+        && let Some(labels) = service["metadata"]["labels"].as_object_mut()
+        && labels.remove("kubernetes.io/name").is_some_and(|name| name == "CoreDNS")
+    {
+        labels.remove("kubernetes.io/cluster-service");
+        api.replace(&Call::internal("bootstrap"), target, Part::Main, service.into()).await?;
+    }
+    Ok(())
 }
 
 /// Creates the object unless one of its name is there. A kind that is not served is left out.

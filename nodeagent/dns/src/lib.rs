@@ -6,6 +6,7 @@
 //! ```
 //!
 //! - [`zone`]: resolves names from a snapshot of Services, EndpointSlices and namespaces.
+//! - [`corefile`], [`rules`]: the user's hosts, rewrites and forwarders, and the hosts of Ingresses.
 //! - [`wire`]: accepted queries, EDNS sizes and truncation; hickory-proto parses and encodes.
 //! - [`server`]: sockets, external CNAMEs and forwarding.
 //!
@@ -17,6 +18,8 @@
 
 #![cfg_attr(test, allow(clippy::unwrap_used, reason = "tests"))]
 
+pub mod corefile;
+pub mod rules;
 pub mod server;
 pub mod wire;
 pub mod zone;

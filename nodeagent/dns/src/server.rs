@@ -15,11 +15,14 @@ use tokio::net::{TcpListener, TcpStream, UdpSocket};
 use tokio::sync::Semaphore;
 use tokio_util::sync::CancellationToken;
 
+use super::rules::{Lookup, Rules, Upstream};
 use super::wire::{self, Query, Reply};
 use super::zone::{Answer, Zone};
 
 /// Timeout per upstream resolver.
 const TIMEOUT: Duration = Duration::from_secs(2);
+/// How long the host of an Ingress waits for an address from outside: enough for a second attempt, and less than clients wait.
+const FALLBACK_AFTER: Duration = Duration::from_secs(3);
 /// Attempts per resolver.
 const ROUNDS: usize = 2;
 /// Maximum concurrent upstream queries; more are dropped, and their clients retry.
@@ -44,7 +47,9 @@ enum Transport {
 #[derive(Debug)]
 pub struct Server {
     zone: RwLock<Arc<Zone>>,
-    resolvers: Vec<SocketAddr>,
+    rules: RwLock<Rules>,
+    /// The node's resolvers.
+    upstream: Upstream,
     turn: AtomicUsize,
     waiting: Arc<Semaphore>,
     connections: Arc<Semaphore>,
@@ -62,7 +67,8 @@ impl Server {
     pub fn new(zone: Zone, resolvers: Vec<SocketAddr>) -> Arc<Self> {
         Arc::new(Self {
             zone: RwLock::new(Arc::new(zone)),
-            resolvers,
+            rules: RwLock::default(),
+            upstream: Upstream { resolvers, force_tcp: false },
             turn: AtomicUsize::new(0),
             waiting: Arc::new(Semaphore::new(WAITING)),
             connections: Arc::new(Semaphore::new(CONNECTIONS)),
@@ -72,6 +78,16 @@ impl Server {
     /// Replaces the zone.
     pub fn set_zone(&self, zone: Zone) {
         *self.zone.write() = Arc::new(zone);
+    }
+
+    /// Replaces the rules.
+    pub fn set_rules(&self, rules: Rules) {
+        *self.rules.write() = rules;
+    }
+
+    /// The node's resolvers.
+    pub fn resolvers(&self) -> &[SocketAddr] {
+        &self.upstream.resolvers
     }
 
     /// Listens until `stop`; an address that is not there yet, or is taken, is tried again.
@@ -115,11 +131,11 @@ impl Server {
             match self.at_once(message, Transport::Udp) {
                 Quick::Say(answer) => drop(socket.send_to(&answer, from).await),
                 Quick::Nothing => {}
-                Quick::Ask(query, follow) => {
+                Quick::Ask(query, lookup) => {
                     let Ok(permit) = self.waiting.clone().try_acquire_owned() else { continue };
                     let (server, socket, message) = (self.clone(), socket.clone(), message.to_vec());
                     tokio::spawn(async move {
-                        let answer = server.ask_on(&query, &message, follow, Transport::Udp).await;
+                        let answer = server.ask_on(&query, &message, *lookup, Transport::Udp).await;
                         drop(socket.send_to(&answer, from).await);
                         drop(permit);
                     });
@@ -155,7 +171,7 @@ impl Server {
             let answer = match self.at_once(&message, Transport::Tcp) {
                 Quick::Say(answer) => answer,
                 Quick::Nothing => return Ok(()),
-                Quick::Ask(query, follow) => self.ask_on(&query, &message, follow, Transport::Tcp).await,
+                Quick::Ask(query, lookup) => self.ask_on(&query, &message, *lookup, Transport::Tcp).await,
             };
             tokio::time::timeout(SILENCE, write_message(&mut stream, &answer)).await??;
         }
@@ -171,48 +187,79 @@ impl Server {
         if query.question.query_class != DNSClass::IN {
             return Quick::Say(encode(&query, &Reply { code: ResponseCode::Refused, ..Reply::default() }, transport));
         }
-        match self.zone.read().answer(&query.question.name, query.question.query_type, self.turn()) {
-            Answer::Known(reply) => Quick::Say(encode(&query, &reply, transport)),
-            Answer::Alias(reply, target) => Quick::Ask(Box::new(query), Some((reply, target))),
-            Answer::Outside => Quick::Ask(Box::new(query), None),
+        let name = &query.question.name;
+        let lookup = self.by_rules(name, query.question.query_type);
+        if lookup.is_logged {
+            tracing::info!(%name, kind = %query.question.query_type, "DNS query");
+        }
+        match &lookup.answer {
+            Answer::Known(reply) if lookup.name == *name => Quick::Say(encode(&query, reply, transport)),
+            _ => Quick::Ask(Box::new(query), Box::new(lookup)),
         }
     }
 
-    fn turn(&self) -> usize {
-        self.turn.fetch_add(1, Ordering::Relaxed)
+    fn by_rules(&self, name: &Name, kind: RecordType) -> Lookup {
+        self.rules.read().look_up(&self.zone.read(), name, kind, self.turn.fetch_add(1, Ordering::Relaxed))
     }
 
-    async fn ask_on(&self, query: &Query, message: &[u8], follow: Option<(Reply, Name)>, transport: Transport) -> Vec<u8> {
-        match follow {
-            None => match self.forward(query, message, transport).await {
-                Some(answer) => answer,
-                None => encode(query, &Reply { code: ResponseCode::ServFail, ..Reply::default() }, transport),
-            },
-            Some((reply, target)) => encode(query, &self.follow(query.question.query_type, reply, target).await, transport),
+    async fn ask_on(&self, query: &Query, message: &[u8], lookup: Lookup, transport: Transport) -> Vec<u8> {
+        if lookup.answer != Answer::Outside || lookup.name != query.question.name || lookup.fallback.is_some() {
+            return encode(query, &self.follow(query, lookup).await, transport);
         }
-    }
-
-    /// Follows an alias to its end.
-    async fn follow(&self, asked: RecordType, mut reply: Reply, mut target: Name) -> Reply {
-        for _ in 0..MAX_ALIASES {
-            let answer = self.zone.read().clone().answer(&target, asked, self.turn());
-            match answer {
-                Answer::Known(end) => {
-                    reply.answers.extend(end.answers);
-                    return Reply { code: end.code, authority: end.authority, ..reply };
-                }
-                Answer::Alias(more, next) => {
-                    reply.answers.extend(more.answers);
-                    target = next;
-                }
-                Answer::Outside => {
-                    let (code, answers) = self.look_up(&target, asked).await.unwrap_or((ResponseCode::ServFail, Vec::new()));
-                    reply.answers.extend(answers);
-                    return Reply { code, authoritative: false, ..reply };
-                }
+        let upstream = lookup.upstream.as_ref().unwrap_or(&self.upstream);
+        let is_forced = upstream.force_tcp && transport == Transport::Udp;
+        let answer = upstream.forward(query, message, transport).await;
+        match answer {
+            // With force_tcp the answer may be too long for the client.
+            Some(answer) if is_forced && answer.len() > wire::udp_limit(query) => {
+                encode(query, &self.follow(query, lookup).await, transport)
             }
+            Some(answer) => answer,
+            None => encode(query, &Reply { code: ResponseCode::ServFail, ..Reply::default() }, transport),
         }
-        Reply { code: ResponseCode::ServFail, ..reply }
+    }
+
+    /// Follows rewrites and aliases to their end.
+    async fn follow(&self, query: &Query, mut lookup: Lookup) -> Reply {
+        let kind = query.question.query_type;
+        let mut name = query.question.name.clone();
+        let mut answers = Vec::new();
+        for _ in 0..=MAX_ALIASES {
+            let upstream = lookup.upstream.as_ref().unwrap_or(&self.upstream);
+            let (mut reply, next) = match lookup.answer {
+                Answer::Known(reply) => (reply, None),
+                Answer::Alias(reply, next) => (reply, Some(next)),
+                Answer::Outside => (upstream.resolve(&lookup.name, kind, lookup.fallback).await, None),
+            };
+            // Clients discard records about a name that they did not ask for.
+            for record in reply.answers.iter_mut().filter(|record| record.name == lookup.name) {
+                record.name = name.clone();
+            }
+            answers.append(&mut reply.answers);
+            let Some(next) = next else { return Reply { answers, ..reply } };
+            lookup = self.by_rules(&next, kind);
+            name = next;
+        }
+        Reply { code: ResponseCode::ServFail, answers, ..Reply::default() }
+    }
+}
+
+impl Upstream {
+    /// The resolvers' reply, or `fallback` if they know no address for the name.
+    async fn resolve(&self, name: &Name, kind: RecordType, fallback: Option<Reply>) -> Reply {
+        if let Some(fallback) = fallback
+            && tokio::join!(self.has_address(name, RecordType::A), self.has_address(name, RecordType::AAAA)) == (false, false)
+        {
+            return fallback;
+        }
+        let (code, answers) = self.look_up(name, kind).await.unwrap_or((ResponseCode::ServFail, Vec::new()));
+        Reply { code, answers, ..Reply::default() }
+    }
+
+    /// Loopback does not count: it means the user's computer, and would lead a pod to itself.
+    async fn has_address(&self, name: &Name, kind: RecordType) -> bool {
+        let Ok(Some((_, records))) = tokio::time::timeout(FALLBACK_AFTER, self.look_up(name, kind)).await else { return false };
+        records.iter().filter_map(|record| record.data.ip_addr()).any(|address| !address.is_loopback())
     }
 
     async fn look_up(&self, name: &Name, asked: RecordType) -> Option<(ResponseCode, Vec<Record>)> {
@@ -235,8 +282,8 @@ impl Server {
                 let asked = wire::with_id(message.to_vec(), id);
                 let answer = tokio::time::timeout(TIMEOUT, async {
                     match transport {
-                        Transport::Udp => ask_udp(*resolver, &asked, id, query).await,
-                        Transport::Tcp => ask_tcp(*resolver, &asked).await,
+                        Transport::Udp if !self.force_tcp => ask_udp(*resolver, &asked, id, query).await,
+                        Transport::Udp | Transport::Tcp => ask_tcp(*resolver, &asked).await,
                     }
                 })
                 .await;
@@ -255,7 +302,7 @@ impl Server {
 /// What is to be done with a message.
 enum Quick {
     Say(Vec<u8>),
-    Ask(Box<Query>, Option<(Reply, Name)>),
+    Ask(Box<Query>, Box<Lookup>),
     Nothing,
 }
 

@@ -12,6 +12,8 @@ use proptest::prelude::*;
 use serde_json::{Value, json};
 use tokio::net::{TcpListener, TcpStream, UdpSocket};
 
+use super::corefile;
+use super::rules::Rules;
 use super::server::{Server, resolvers};
 use super::wire::{self, Reply, parse_name};
 use super::zone::{Answer, NEGATIVE_TTL, Settings, TTL, Zone};
@@ -400,4 +402,117 @@ async fn without_a_resolver_that_answers_a_question_fails() {
     );
     let alias = udp(at, &question("out.ns.svc.cluster.local", RecordType::A, None)).await;
     assert_eq!(answers(&alias), (ResponseCode::ServFail, "foo.example.com.".to_owned()));
+}
+
+const DEFAULT_COREFILE: &str = include_str!("../../../apiserver/data/Corefile");
+
+/// A server with these files of a ConfigMap, which must be understood completely.
+async fn start_configured(files: &[(&str, &str)], ingress_hosts: &str, resolvers: Vec<SocketAddr>) -> SocketAddr {
+    let files = files.iter().map(|(name, text)| ((*name).to_owned(), (*text).to_owned())).collect();
+    let (blocks, warnings) = corefile::read(&files, &settings(), &resolvers).unwrap();
+    assert_eq!(warnings, []);
+    let server = Server::new(zone(), resolvers);
+    server.set_rules(Rules { blocks, ingress_hosts: corefile::ingress_hosts(ingress_hosts) });
+    let socket = UdpSocket::bind("127.0.0.1:0").await.unwrap();
+    let address = socket.local_addr().unwrap();
+    tokio::spawn(server.serve_udp(socket));
+    address
+}
+
+/// The records, or else the response code.
+async fn resolved(server: SocketAddr, name: &str, kind: RecordType) -> String {
+    let (code, records) = wire::read_answers(&udp(server, &question(name, kind, None)).await).unwrap();
+    let Some(first) = records.first() else { return format!("{code:?}") };
+    assert_eq!(first.name, parse_name(name).unwrap());
+    shown(&records)
+}
+
+#[tokio::test]
+async fn a_corefile_sets_hosts_rewrites_and_forwarders() {
+    let office = start_configured(&[("Corefile", ". { hosts { 192.0.2.9 a.corp x.corp a.lab } }")], "", Vec::new()).await;
+    let added = r#"
+        rewrite name Login.test web.ns.svc.cluster.local # exact
+        rewrite continue name prefix old- new-
+        rewrite name substring new-web.test web.ns.svc.cluster.local
+        rewrite name suffix .short .ns.svc.cluster.local answer auto
+        rewrite stop {
+            name regex "^(\w{3})\.mirror\.$" {1}.example.com
+            answer name (.*)\.example\.com {1}.mirror
+        }
+        hosts /etc/coredns/NodeHosts {
+            192.0.2.5 db.test
+            fallthrough
+        }"#;
+    let corefile = format!("\u{feff}{}", DEFAULT_COREFILE.replace("ready", added).replace('\n', "\r\n"));
+    let server = format!("corp:53 {{\n forward . {office} {{\n except x.corp\n }}\n}}\nloop {{ forward . 127.0.0.1 }}");
+    let forward = format!("forward lab {office}");
+    let files = [("Corefile", &*corefile), ("NodeHosts", "192.0.2.6 file.test"), ("a.server", &server), ("a.override", &forward)];
+    let at = start_configured(&files, "", vec![start_resolver().await]).await;
+    for (name, expected) in [
+        ("web.ns.svc.cluster.local", "10.96.0.7"),
+        ("foo.example.com", "192.0.2.1"),
+        ("login.test", "10.96.0.7"),
+        ("a.login.test", "NXDomain"),
+        ("old-web.test", "10.96.0.7"),
+        ("out.short", "foo.example.com., 192.0.2.1"),
+        ("foo.mirror", "192.0.2.1"),
+        ("db.test", "192.0.2.5"),
+        ("file.test", "192.0.2.6"),
+        ("a.corp", "192.0.2.9"),
+        ("b.corp", "ServFail"),
+        ("x.corp", "ServFail"),
+        ("a.lab", "192.0.2.9"),
+        ("a.loop", "NXDomain"),
+    ] {
+        assert_eq!(resolved(at, name, RecordType::A).await, expected, "{name}");
+    }
+    assert_eq!(resolved(at, "db.test", RecordType::AAAA).await, "NoError");
+    assert_eq!(resolved(at, "5.2.0.192.in-addr.arpa", RecordType::PTR).await, "db.test.");
+}
+
+#[tokio::test]
+async fn an_ingress_host_resolves_unless_it_has_an_address_outside() {
+    let public = ". { hosts {\n192.0.2.1 public.test web.localhost\n2001:db8::1 six.test\n127.0.0.1 local.test\n} }";
+    let outside = start_configured(&[("Corefile", public)], "", Vec::new()).await;
+    let hosts = "172.16.0.9 web.localhost\n172.16.0.9 *.test\n172.16.0.9 web.ns.svc.cluster.local";
+    let at = start_configured(&[], hosts, vec![outside]).await;
+    for (name, expected) in [
+        ("web.localhost", "172.16.0.9"),
+        ("other.localhost", "ServFail"),
+        ("a.new.test", "172.16.0.9"),
+        ("local.test", "172.16.0.9"),
+        ("public.test", "192.0.2.1"),
+        ("six.test", "NoError"),
+        ("test", "ServFail"),
+        ("web.ns.svc.cluster.local", "10.96.0.7"),
+    ] {
+        assert_eq!(resolved(at, name, RecordType::A).await, expected, "{name}");
+    }
+    assert_eq!(resolved(at, "new.test", RecordType::AAAA).await, "NoError");
+}
+
+#[test]
+fn what_a_corefile_cannot_do_is_named_with_its_line() {
+    for (line, expected) in [
+        ("template IN A test { rcode NXDOMAIN }", "Corefile, line 6: `template IN A test` is ignored: only hosts"),
+        ("rewrite type AAAA A", "the supported form is"),
+        ("rewrite name regex ( a", "unclosed group"),
+        ("rewrite name *.test a", "*.test is not a domain name"),
+        ("forward . tls://192.0.2.1", "is not ADDRESS"),
+        ("forward a 192.0.2.1 { policy random }", "`policy random` is ignored"),
+        ("hosts { 192.0.2 a }", "192.0.2 is not an IP address"),
+        ("hosts /etc/hosts", "it has no entries"),
+        ("kubernetes other.local", "the cluster's domain is cluster.local"),
+        ("kubernetes { ttl 5 }", "`ttl 5` is ignored"),
+        ("}\n.:5353 {", "port 53"),
+        ("}\n. {", "an earlier block"),
+        ("hosts {", "line 1: { is not closed"),
+        ("}", "line 20: unexpected }"),
+        (&"a { ".repeat(100_000), "line 6: unexpected {"),
+        (&"rewrite name a b\n".repeat(501), "the limit is 500"),
+    ] {
+        let files = [("Corefile".to_owned(), DEFAULT_COREFILE.replace("ready", line))].into();
+        let warnings = corefile::read(&files, &settings(), &[]).map_or_else(|error| vec![error], |(_, warnings)| warnings);
+        assert!(warnings.first().is_some_and(|warning| warning.message.contains(expected)), "{line:.80}: {warnings:?}");
+    }
 }

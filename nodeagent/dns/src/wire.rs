@@ -96,10 +96,11 @@ pub fn is_truncated(bytes: &[u8]) -> bool {
 
 /// The code of an upstream response and its answers that are addresses, names or text; `None` if malformed.
 pub fn read_answers(bytes: &[u8]) -> Option<(ResponseCode, Vec<Record>)> {
-    use RecordType::{A, AAAA, CNAME, NS, PTR, TXT};
+    use RecordType::{A, AAAA, CNAME, MX, NS, PTR, SRV, TXT};
     let (header, _, mut decoder) = read_response(bytes)?;
     let (mut answers, ..) = Message::read_records(&mut decoder, header.counts.answers.into(), false, OpCode::Query).ok()?;
-    answers.retain(|one| one.dns_class == DNSClass::IN && matches!(one.record_type(), A | AAAA | CNAME | NS | PTR | TXT));
+    answers
+        .retain(|one| one.dns_class == DNSClass::IN && matches!(one.record_type(), A | AAAA | CNAME | MX | NS | PTR | SRV | TXT));
     Some((header.response_code, answers))
 }
 

@@ -345,7 +345,7 @@ fn ascii_labels(name: &Name) -> Option<Vec<&str>> {
     name.iter().map(|label| std::str::from_utf8(label).ok().filter(|label| label.is_ascii())).collect()
 }
 
-fn found(records: impl IntoIterator<Item = Record>) -> Reply {
+pub(crate) fn found(records: impl IntoIterator<Item = Record>) -> Reply {
     Reply { authoritative: true, answers: records.into_iter().collect(), ..Reply::default() }
 }
 

@@ -3,6 +3,7 @@
 pub(crate) mod addresses;
 pub mod admission;
 pub mod allocatable;
+pub mod dns_rules;
 pub mod facts;
 pub mod fake_addresses;
 pub mod features;
@@ -10,3 +11,4 @@ pub mod preemption;
 mod proxy_health;
 pub mod status;
 pub mod traffic;
+pub mod web_ports;
