@@ -10,6 +10,7 @@ use crate::admission::switches::PlugIn;
 use crate::allocation::range::{Networks, PortRange};
 use crate::audit::AuditFlags;
 use crate::authn::front_proxy::FrontProxyFlags;
+use crate::authn::oidc::OidcFlags;
 use crate::flow::config::Limits;
 use crate::storage::etcd::Timeouts;
 
@@ -60,6 +61,9 @@ pub struct Config {
     /// Accept requests without credentials as system:anonymous.
     #[arg(long, env = "BALSA_ANONYMOUS_AUTH", action = clap::ArgAction::Set, num_args = 0..=1, default_value_t = false, default_missing_value = "true")]
     pub anonymous_auth: bool,
+    /// Login by OpenID Connect.
+    #[command(flatten)]
+    pub oidc: OidcFlags,
     /// Proxies in front.
     #[command(flatten)]
     pub requestheader: FrontProxyFlags,
@@ -91,6 +95,9 @@ pub struct Config {
     /// Create the Service kube-dns and the storage classes, which Balsa's nodes serve.
     #[arg(long, env = "BALSA_ADDONS", default_value_t = true, action = clap::ArgAction::Set, value_name = "BOOL")]
     pub addons: bool,
+    /// Add the storage class `standard`, which is like `node-local`. In a new cluster it is the default, as on kind.
+    #[arg(long, env = "BALSA_STANDARD_STORAGE_CLASS")]
+    pub standard_storage_class: bool,
     /// IP range for the cluster IPs of Services; for dual-stack an IPv4 and an IPv6 range, comma-separated.
     #[arg(long, env = "BALSA_SERVICE_CIDR", default_value = "10.96.0.0/16")]
     pub service_cidr: Networks,

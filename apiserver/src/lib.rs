@@ -63,7 +63,7 @@ mod startup_tests;
 mod tests;
 
 pub use config::Config;
-pub use run::run;
+pub use run::{check, run};
 
 /// This service as a process; `arguments` begin with the program's name.
 ///

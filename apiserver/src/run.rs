@@ -15,6 +15,7 @@ use tonic::transport::server::TcpIncoming;
 
 use crate::audit::Auditor;
 use crate::authn::front_proxy::FrontProxy;
+use crate::authn::oidc::Oidc;
 use crate::authn::settings::Tokens;
 use crate::authn::static_tokens::StaticTokens;
 use crate::authn::token::Signer;
@@ -42,6 +43,15 @@ const MAX_STREAMS: u32 = 1000;
 
 /// How long watches get to deliver their 410 before the process exits.
 const WATCH_DRAIN: std::time::Duration = std::time::Duration::from_secs(1);
+
+/// Refuses flags and configuration files that [`run`] would refuse. It does not read the server's own keys.
+pub fn check(config: &Config) -> anyhow::Result<()> {
+    config.check(config.tls.is_some())?;
+    config.audit.read_policy()?;
+    FrontProxy::load(&config.requestheader)?;
+    encryption(config)?;
+    tokens(config).map(drop)
+}
 
 /// Runs an apiserver until `stop`.
 pub async fn run(config: Config, stop: CancellationToken) -> anyhow::Result<()> {
@@ -130,6 +140,7 @@ fn api(config: &Config, store: Arc<dyn Store>) -> anyhow::Result<Api> {
             node_ports: config.service_node_port_range,
             plug_ins: admission::switches::enabled(&config.enable_admission_plugins, &config.disable_admission_plugins),
             addons: config.addons,
+            standard_storage_class: config.standard_storage_class,
         },
         hooks: admission::hooks::Hooks::default(),
     })
@@ -160,11 +171,16 @@ fn store(config: &Config, etcd: Arc<EtcdStore>) -> anyhow::Result<Arc<dyn Store>
 
 /// The store, with encryption where it is configured.
 fn encrypted(config: &Config, store: Arc<dyn Store>) -> anyhow::Result<Arc<dyn Store>> {
-    let Some(path) = &config.encryption_provider_config else { return Ok(store) };
+    let Some(encryption) = encryption(config)? else { return Ok(store) };
+    Ok(Arc::new(EncryptedStore::new(store, encryption)))
+}
+
+fn encryption(config: &Config) -> anyhow::Result<Option<Encryption>> {
+    let Some(path) = &config.encryption_provider_config else { return Ok(None) };
     let text = std::fs::read(path).with_context(|| format!("cannot read {}", path.display()))?;
     let encryption = Encryption::parse(&text)
         .map_err(|problem| anyhow::anyhow!("--encryption-provider-config {}: {problem}", path.display()))?;
-    Ok(Arc::new(EncryptedStore::new(store, encryption)))
+    Ok(Some(encryption))
 }
 
 /// The signer and verifier of ServiceAccount tokens.
@@ -189,7 +205,8 @@ fn tokens(config: &Config) -> anyhow::Result<Tokens> {
         }
         None => StaticTokens::default(),
     };
-    Ok(Tokens { fixed, bootstrap: config.enable_bootstrap_token_auth, audiences: config.api_audiences.clone() })
+    let oidc = Oidc::load(&config.oidc)?.map(Arc::new);
+    Ok(Tokens { fixed, oidc, bootstrap: config.enable_bootstrap_token_auth, audiences: config.api_audiences.clone() })
 }
 
 async fn serve_grpc(

@@ -165,7 +165,7 @@ impl Server {
 /// `ann` of the group `dev` has the token `ann-s`; bootstrap tokens are taken.
 pub(crate) fn tokens() -> Tokens {
     let fixed = StaticTokens::parse("ann-s,ann,u1,\"dev\"").unwrap();
-    Tokens { fixed, bootstrap: true, audiences: Vec::new() }
+    Tokens { fixed, bootstrap: true, oidc: None, audiences: Vec::new() }
 }
 
 /// The bytes of an answer that has not ended.

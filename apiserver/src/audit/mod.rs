@@ -45,6 +45,19 @@ pub struct AuditFlags {
     /// Number of rotated audit logs to keep; 0: all.
     #[arg(long = "audit-log-maxbackup", env = "BALSA_AUDIT_LOG_MAXBACKUP", default_value_t = 0)]
     pub max_backups: usize,
+    /// Age in days at which a rotation deletes earlier audit logs; 0: never.
+    #[arg(long = "audit-log-maxage", env = "BALSA_AUDIT_LOG_MAXAGE", default_value_t = 0)]
+    pub max_days: u64,
+}
+
+impl AuditFlags {
+    /// The policy, if there is a file.
+    pub fn read_policy(&self) -> anyhow::Result<Option<Policy>> {
+        let Some(file) = &self.policy else { return Ok(None) };
+        let text = std::fs::read(file).map_err(|error| anyhow::anyhow!("cannot read {}: {error}", file.display()))?;
+        let policy = Policy::parse(&text).map_err(|problem| anyhow::anyhow!("--audit-policy-file {}: {problem}", file.display()))?;
+        Ok(Some(policy))
+    }
 }
 
 /// The stages of a request.
@@ -99,10 +112,8 @@ impl Auditor {
 
     /// From the flags; the log's task ends with `stop`, after what waits was written.
     pub fn start(flags: &AuditFlags, tasks: &mut Tasks, stop: tokio_util::sync::CancellationToken) -> anyhow::Result<Self> {
-        let (Some(file), Some(path)) = (&flags.policy, &flags.path) else { return Ok(Self::default()) };
-        let text = std::fs::read(file).map_err(|error| anyhow::anyhow!("cannot read {}: {error}", file.display()))?;
-        let policy = Policy::parse(&text).map_err(|problem| anyhow::anyhow!("--audit-policy-file {}: {problem}", file.display()))?;
-        Ok(Self::new(policy, Sink::start(path, flags.max_megabytes, flags.max_backups, tasks, stop)?))
+        let (Some(policy), Some(path)) = (flags.read_policy()?, &flags.path) else { return Ok(Self::default()) };
+        Ok(Self::new(policy, Sink::start(path, flags.max_megabytes, flags.max_backups, flags.max_days, tasks, stop)?))
     }
 
     /// Begins the trail of a request.
@@ -180,14 +191,16 @@ impl Trail {
 
     /// The object or patch that was sent.
     pub fn request(&self, decode: impl FnOnce() -> Option<Value>) {
-        let Some(record) = self.0.as_ref().filter(|_| self.level() >= Level::Request) else { return };
+        let Some(record) = &self.0 else { return };
         let Some(mut object) = decode() else { return };
         let mut record = record.lock();
         if record.treatment.omit_managed_fields {
             event::drop_managed_fields(&mut object);
         }
         record.facts.complete_reference(&object);
-        record.facts.request = Some(object);
+        if record.treatment.level >= Level::Request {
+            record.facts.request = Some(object);
+        }
     }
 
     /// What is answered: the status code, and the object where there is one.

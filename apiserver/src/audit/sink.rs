@@ -35,6 +35,7 @@ struct LogFile {
     size: u64,
     max_bytes: u64,
     max_backups: usize,
+    max_days: u64,
 }
 
 impl Sink {
@@ -43,12 +44,13 @@ impl Sink {
         path: &str,
         max_megabytes: u64,
         max_backups: usize,
+        max_days: u64,
         tasks: &mut Tasks,
         stop: CancellationToken,
     ) -> anyhow::Result<Self> {
         let target = match path {
             "-" => Target::Stdout,
-            path => Target::File(LogFile::open(Path::new(path), max_megabytes.saturating_mul(1 << 20), max_backups)?),
+            path => Target::File(LogFile::open(Path::new(path), max_megabytes.saturating_mul(1 << 20), max_backups, max_days)?),
         };
         let (lines, receiver) = mpsc::channel(QUEUE);
         let dropped = Arc::new(AtomicU64::new(0));
@@ -124,10 +126,11 @@ fn open(path: &Path) -> std::io::Result<std::fs::File> {
 }
 
 impl LogFile {
-    fn open(path: &Path, max_bytes: u64, max_backups: usize) -> anyhow::Result<Self> {
-        let file = open(path).with_context(|| format!("--audit-log-path {}", path.display()))?;
+    fn open(path: &Path, max_bytes: u64, max_backups: usize, max_days: u64) -> anyhow::Result<Self> {
+        let folder = path.parent().map_or(Ok(()), std::fs::create_dir_all);
+        let file = folder.and_then(|()| open(path)).with_context(|| format!("--audit-log-path {}", path.display()))?;
         let size = file.metadata().map_or(0, |facts| facts.len());
-        Ok(Self { path: path.to_owned(), file, size, max_bytes, max_backups })
+        Ok(Self { path: path.to_owned(), file, size, max_bytes, max_backups, max_days })
     }
 
     fn write(&mut self, bytes: &[u8]) -> std::io::Result<()> {
@@ -150,7 +153,7 @@ impl LogFile {
     }
 
     fn forget_oldest(&self, prefix: &str, suffix: &str) -> std::io::Result<()> {
-        let Some(folder) = self.path.parent().filter(|_| self.max_backups > 0) else { return Ok(()) };
+        let Some(folder) = self.path.parent() else { return Ok(()) };
         let folder = if folder.as_os_str().is_empty() { Path::new(".") } else { folder };
         let mut aside: Vec<PathBuf> = std::fs::read_dir(folder)?
             .flatten()
@@ -163,8 +166,10 @@ impl LogFile {
             })
             .collect();
         aside.sort();
-        let surplus = aside.len().saturating_sub(self.max_backups);
-        aside.iter().take(surplus).try_for_each(std::fs::remove_file)
+        let surplus = if self.max_backups == 0 { 0 } else { aside.len().saturating_sub(self.max_backups) };
+        let days = |path: &Path| Some(path.metadata().ok()?.modified().ok()?.elapsed().ok()?.as_secs() / 86_400);
+        let expired = aside.iter().skip(surplus).filter(|path| self.max_days > 0 && days(path) >= Some(self.max_days));
+        aside.iter().take(surplus).chain(expired).try_for_each(std::fs::remove_file)
     }
 }
 
@@ -176,11 +181,21 @@ mod tests {
     fn a_file_that_has_grown_is_set_aside() {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("audit.log");
-        let mut log = LogFile::open(&path, 10, 2).unwrap();
+        let mut log = LogFile::open(&path, 10, 2, 0).unwrap();
         for line in ["12345\n", "67890\n", "abcde\n", "fghij\n", "klmno\n"] {
             log.write(line.as_bytes()).unwrap();
         }
         assert_eq!(std::fs::read_to_string(&path).unwrap(), "klmno\n");
         assert_eq!(std::fs::read_dir(folder.path()).unwrap().count(), 3, "two are kept besides");
+    }
+
+    #[test]
+    fn a_rotation_deletes_old_files() {
+        let folder = tempfile::tempdir().unwrap();
+        let old = folder.path().join("audit-1970-01-01T00-00-00.000000.log");
+        open(&old).unwrap().set_modified(std::time::UNIX_EPOCH).unwrap();
+        LogFile::open(&folder.path().join("audit.log"), 10, 0, 1).unwrap().set_aside().unwrap();
+        assert!(!old.exists());
+        assert_eq!(std::fs::read_dir(folder.path()).unwrap().count(), 2);
     }
 }

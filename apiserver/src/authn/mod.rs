@@ -2,6 +2,7 @@
 
 pub mod bootstrap_token;
 pub mod front_proxy;
+pub mod oidc;
 pub mod settings;
 pub mod static_tokens;
 #[cfg(test)]

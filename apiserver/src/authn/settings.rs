@@ -1,5 +1,8 @@
 //! Which bearer tokens are accepted.
 
+use std::sync::Arc;
+
+use super::oidc::Oidc;
 use super::static_tokens::StaticTokens;
 
 /// Accepted tokens besides ServiceAccount tokens, and the audiences of all tokens.
@@ -9,6 +12,8 @@ pub struct Tokens {
     pub fixed: StaticTokens,
     /// Whether Secrets of kube-system are looked at for bootstrap tokens.
     pub bootstrap: bool,
+    /// From `--oidc-issuer-url`.
+    pub oidc: Option<Arc<Oidc>>,
     /// Audiences of this API; the issuer where none is named.
     pub audiences: Vec<String>,
 }

@@ -41,7 +41,17 @@ impl Api {
             let caller = self.verify_bootstrap(id, secret, now).await?;
             return meant(caller, own(), audiences);
         }
-        let claims = self.signer.claims(token)?;
+        let claims = self.signer.claims(token);
+        if claims.is_err()
+            && let Some(oidc) = &self.tokens.oidc
+            && let Some(token) = oidc.recognize(token)
+        {
+            let dial = self.hooks.dial().and_then(std::sync::Weak::upgrade);
+            // Boxed, so that the future of every other request stays small.
+            let caller = Box::pin(oidc.verify(&token, dial.as_deref(), now.as_second())).await;
+            return meant(caller.map_err(|reason| format!("oidc: {reason}"))?, own(), audiences);
+        }
+        let claims = claims?;
         if claims["iss"] == legacy_token::ISSUER {
             return meant(self.verify_legacy(token, &claims, now).await?, own(), audiences);
         }

@@ -113,7 +113,9 @@ impl Rest {
         let impersonated = self.impersonated(&caller, &parts.headers).await;
         let acting = impersonated.as_ref().ok().and_then(Option::as_ref);
         let trail = self.audit.begin(origin, &caller, acting, &asked);
-        let captures = trail.level() >= Level::Request && !is_long;
+        // The name of a new object is only in the body.
+        let needs_reference = trail.level() == Level::Metadata && matches!(asked.verb.as_str(), "create" | "update");
+        let captures = (trail.level() >= Level::Request || needs_reference) && !is_long;
         if captures {
             // The audit log needs uncompressed responses.
             parts.headers.remove(header::ACCEPT_ENCODING);
