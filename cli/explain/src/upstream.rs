@@ -100,6 +100,32 @@ pub fn is_unknown_image(message: &str) -> bool {
     has_any(message, &["manifest unknown", "not found"])
 }
 
+/// Why a pull failed, other than for a wrong name.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum PullFailure {
+    RateLimit,
+    Platform,
+    DiskFull,
+    Certificate,
+    PlainHttp,
+    Login,
+    Unreachable,
+}
+
+/// From the words of registries and engines.
+pub fn pull_failure(message: &str) -> Option<PullFailure> {
+    let signs: [(PullFailure, &[&str]); 7] = [
+        (PullFailure::RateLimit, &["toomanyrequests", "Too Many Requests"]),
+        (PullFailure::Platform, &["no matching manifest", "no match for platform"]),
+        (PullFailure::DiskFull, &["no space left on device"]),
+        (PullFailure::Certificate, &["x509:"]),
+        (PullFailure::PlainHttp, &["server gave HTTP response"]),
+        (PullFailure::Login, &["unauthorized", "Unauthorized", "no basic auth credentials", "denied", "403 Forbidden"]),
+        (PullFailure::Unreachable, &["dial tcp", "no such host", "Client.Timeout", "handshake timeout", "Service Unavailable"]),
+    ];
+    signs.into_iter().find(|(_, words)| has_any(message, words)).map(|(failure, _)| failure)
+}
+
 /// The program that the runtime could not start.
 pub fn missing_program(message: &str) -> Option<&str> {
     quoted_after(message, "exec: ").filter(|_| has_any(message, &["executable file not found", "no such file or directory"]))
@@ -151,6 +177,11 @@ pub fn is_refused_login(message: &str) -> bool {
 
 pub fn is_locked(message: &str) -> bool {
     has_any(&format!(" {message}"), &[" lock", "/lock", ".lock", "temporarily unavailable", "resource busy"])
+}
+
+/// In a node's Ready condition, as container runtimes word it.
+pub fn lacks_cni_config(message: &str) -> bool {
+    message.contains("cni config uninitialized")
 }
 
 pub fn is_timeout(message: &str) -> bool {

@@ -2,6 +2,7 @@
 
 use super::POD;
 use crate::upstream;
+use crate::upstream::PullFailure;
 use crate::why::container::Container;
 use crate::why::engine::{Check, Rule, rule};
 use crate::why::finding::Finding;
@@ -51,7 +52,9 @@ fn image_pull(container: &Container) -> Option<Finding> {
     let Container { cx, pod, spec, status, .. } = container;
     let image = text!(spec.image);
     let error = container.event("Failed", |_, said| upstream::pull_error(said));
-    let error = message(error.unwrap_or_else(|| text!(status.state.waiting.message)));
+    let error = error.unwrap_or_else(|| text!(status.state.waiting.message));
+    let failure = upstream::pull_failure(error);
+    let error = message(error);
     if text!(spec.image_pull_policy) == "Always" && cx.has_image(image) {
         let is_latest = image.rsplit('/').next().and_then(|name| name.split_once(':')).is_none_or(|(_, tag)| tag == "latest");
         let default = if is_latest { " (the default for the tag latest)" } else { "" };
@@ -61,7 +64,9 @@ fn image_pull(container: &Container) -> Option<Finding> {
         return Some(finding.evidence([error]).remedy("set imagePullPolicy: IfNotPresent"));
     }
     let user = format!("{container} cannot pull the image {image}, and imagePullSecrets names");
-    let secrets = list!(pod, Pod.spec.image_pull_secrets).iter().filter(|_| !upstream::is_unknown_image(&error));
+    let may_need_login =
+        !upstream::is_unknown_image(&error) && !matches!(failure, Some(PullFailure::Platform | PullFailure::DiskFull));
+    let secrets = list!(pod, Pod.spec.image_pull_secrets).iter().filter(|_| may_need_login);
     let mut secrets = secrets.map(|secret| secret.name.as_str());
     if let Some(missing) = secrets.clone().find_map(|name| references::missing(cx, &user, "Secret", pod.namespace(), name)) {
         return Some(missing.likely().evidence([error.clone()]));
@@ -74,10 +79,34 @@ fn image_pull(container: &Container) -> Option<Finding> {
         let finding = problem!("{user} {secret}, which has the type {kind} instead of kubernetes.io/dockerconfigjson");
         return Some(finding.likely().evidence([error.clone()]).remedy("create it with `kubectl create secret docker-registry`"));
     }
-    let finding = problem!("{container} cannot pull the image {image}: {error}")
-        .remedy("check the name and the tag; a private registry needs spec.imagePullSecrets")
-        .remedy(format!("for an image of your own: `docker build -t {image} .` on the cluster's engine"));
-    Some(finding)
+    let finding = problem!("{container} cannot pull the image {image}: {error}");
+    Some(with_pull_remedies(finding, image, failure))
+}
+
+fn with_pull_remedies(finding: Finding, image: &str, failure: Option<PullFailure>) -> Finding {
+    let host = image.split_once('/').map(|(first, _)| first).filter(|first| first.contains(['.', ':']) || *first == "localhost");
+    let registry = host.unwrap_or("docker.io");
+    let login = format!("give all nodes your login: `docker login {registry}`, then `balsa registry login {registry}`");
+    let build = format!("for an image of your own: `docker build -t {image} .` on the cluster's engine");
+    let pull = |flag: &str| format!("`docker pull {flag}{image}` on the cluster's engine, with imagePullPolicy: IfNotPresent");
+    let name = "check the name and the tag; a private registry needs spec.imagePullSecrets";
+    match failure {
+        Some(PullFailure::RateLimit) => finding.remedy(login).remedy(pull("")).remedy("wait until the registry's limit is reset"),
+        Some(PullFailure::Platform) => finding
+            .remedy(format!("use an image for the node's processor; `docker manifest inspect {image}` lists the platforms of this one"))
+            .remedy(format!("if the engine emulates other processors: {}", pull("--platform PLATFORM "))),
+        Some(PullFailure::DiskFull) => finding.remedy("free space on the engine's disk; `docker system df` shows what uses it"),
+        Some(PullFailure::Certificate) => finding
+            .remedy(format!("put the registry's CA into /etc/docker/certs.d/{registry}/ca.crt on the engine's machine"))
+            .remedy("give the registry a valid certificate for its name"),
+        Some(PullFailure::PlainHttp) => finding.remedy(format!("add {registry} to insecure-registries in the engine's daemon.json")),
+        // Registries answer so for a repository that does not exist, too.
+        Some(PullFailure::Login) => finding.remedy(name).remedy(login).remedy(build),
+        Some(PullFailure::Unreachable) => finding
+            .remedy(format!("check the name {registry}, and that the engine's machine reaches it; a registry in a container needs a published port"))
+            .remedy(build),
+        None => finding.remedy(name).remedy(build),
+    }
 }
 
 fn environment_source(container: &Container) -> Option<Finding> {
