@@ -8,7 +8,7 @@ use balsa_cluster::state::leftovers;
 use clap::{CommandFactory as _, Parser, Subcommand};
 
 use crate::services::SERVICES;
-use crate::{at, chaos, dev, diff, door, envtest, kubectl, logs, open, snapshot, status, story, toolbox, up, why};
+use crate::{at, chaos, dev, diff, door, envtest, kubectl, logs, open, registry, snapshot, status, story, toolbox, up, why};
 
 /// A light Kubernetes on a Raft: start, inspect, fault-test and stop a cluster on a Docker Engine.
 #[derive(Parser)]
@@ -27,6 +27,9 @@ pub enum Verb {
     /// Save a whole cluster, restore it, or move it as a file; `up --from` makes a clone.
     #[command(subcommand)]
     Snapshot(snapshot::Verb),
+    /// Give all nodes a login for an image registry, or remove it.
+    #[command(subcommand)]
+    Registry(registry::Verb),
     /// Print the command with which another machine joins a cluster from `up --advertise`.
     #[command(mut_args = chaos::layout_flag)]
     Token(token::Options),

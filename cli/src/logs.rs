@@ -1,11 +1,12 @@
 //! `logs`: one archive with what a bug report needs. It never reads keys, kubeconfigs, Secrets, ConfigMaps or pods' logs.
+//! With `--audit` it prints the audit log instead.
 
 use std::io::Write as _;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, Result, ensure};
 use balsa_cluster::connect::access::Access;
-use balsa_cluster::containers::present;
+use balsa_cluster::containers::{audit, present};
 use balsa_cluster::definition::layout::Layout;
 use balsa_cluster::docker::engine::Engine;
 use balsa_cluster::state::select::Flags;
@@ -15,7 +16,7 @@ use balsa_cluster::support::runtime;
 use clap::Args;
 use serde_json::{Value, json};
 
-use crate::status;
+use crate::{output, status};
 
 /// The objects in the archive: file name and API path.
 const LISTS: [(&str, &str); 3] =
@@ -30,6 +31,9 @@ pub struct Options {
     /// Lines to keep from the end of each process's log.
     #[arg(long, value_name = "LINES", default_value_t = 10_000)]
     tail: u32,
+    /// Make no archive, and print the audit log of all API servers as lines of JSON, the oldest first.
+    #[arg(long, conflicts_with_all = ["output", "tail"])]
+    audit: bool,
     #[command(flatten)]
     cluster: Flags,
 }
@@ -40,6 +44,10 @@ type Files = Vec<(String, Result<String>)>;
 /// A cluster that is broken or down is the usual case: what cannot be collected is listed in `errors.txt`.
 pub fn logs(options: &Options) -> Result<()> {
     let layout = &options.cluster.find()?;
+    if options.audit {
+        let events = audit::events(&Engine::connect()?, layout)?;
+        return output::print(&String::from_iter(events.into_iter().map(|line| line + "\n")));
+    }
     let folder = format!("{}-logs-{}", layout.cluster, jiff::Zoned::now().strftime("%Y%m%d-%H%M%S"));
     let path = options.output.clone().unwrap_or_else(|| format!("{folder}.tar.gz").into());
     ensure!(!path.exists(), "{} exists: remove it, or name another file with --output", path.display());
@@ -90,8 +98,14 @@ fn from_engine(layout: &Layout, tail: u32) -> Result<Files> {
     });
     // The standby keeps no log.
     let logging = containers.iter().filter(|container| container.service() != balsa_cluster::containers::STANDBY);
-    let logs = logging.map(|container| (format!("logs/{}.log", container.name), engine.logs(&container.id, tail)));
+    let log = |id: &str| engine.logs(id, tail).map(|text| without_audit_events(&text));
+    let logs = logging.map(|container| (format!("logs/{}.log", container.name), log(&container.id)));
     Ok([("engine.json".to_owned(), Ok(format!("{summary:#}\n")))].into_iter().chain(logs).collect())
+}
+
+/// With `--audit-log-path=-` they are in an API server's log, and they may hold Secrets.
+fn without_audit_events(log: &str) -> String {
+    log.split_inclusive('\n').filter(|line| !line.contains(r#""stageTimestamp":"#)).collect()
 }
 
 fn from_api(layout: &Layout) -> Result<Files> {

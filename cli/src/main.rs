@@ -25,6 +25,8 @@ mod open;
 mod output;
 mod past;
 mod probe;
+mod registry;
+mod service_flags;
 mod services;
 mod snapshot;
 mod status;
@@ -69,6 +71,7 @@ fn main() -> ExitCode {
         eprintln!("{}: {error:#}", command());
         return ExitCode::FAILURE;
     }
+    balsa_cluster::definition::components::translate::PARSERS.get_or_init(|| service_flags::PARSERS);
     let more = format!("{}{}", services::HELP, checkout::help());
     let matches = Arguments::command().name(command()).bin_name(command()).after_help(more).get_matches();
     let arguments = Arguments::from_arg_matches(&matches).unwrap_or_else(|error| error.exit());
@@ -83,6 +86,7 @@ fn main() -> ExitCode {
             Ok(())
         }),
         Verb::Snapshot(verb) => snapshot::snapshot(verb),
+        Verb::Registry(verb) => registry::registry(verb),
         Verb::Token(options) => token::token(&options).and_then(|command| output::print(&format!("{command}\n"))),
         Verb::Join(options) => machines::join(&options),
         Verb::Leave(options) => leave::leave(&options),

@@ -4,7 +4,9 @@ use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::path::PathBuf;
 
 use balsa_api::cidr::Cidrs;
+use balsa_api::pod::parse_taint;
 use balsa_process::tls::TlsFiles;
+use k8s_openapi::api::core::v1::Taint;
 
 use crate::quantity;
 use crate::settings::Settings;
@@ -94,6 +96,20 @@ pub struct Config {
     /// directory. For nodes that share a machine.
     #[arg(long, env = "BALSA_OWN_HOST_PATHS", value_delimiter = ',')]
     pub own_host_paths: Vec<PathBuf>,
+    /// Give the node a file tree of its own, `host` in the state directory, for hostPath and local volumes, CNI plugins, and logs in
+    /// CRI's format.
+    #[arg(long, env = "BALSA_PRIVATE_FILES", conflicts_with_all = ["kubelet_dir", "log_dir"])]
+    pub private_files: bool,
+    /// Put a file or folder of the Docker host into that tree; may be repeated. The options are `ro`, `rslave` and `rshared`.
+    #[arg(long, env = "BALSA_MOUNT", value_name = "HOST_PATH:NODE_PATH[:OPTION]...", requires = "private_files")]
+    pub mount: Vec<crate::files::table::Entry>,
+    /// Disable the built-in pod network: the node is NotReady, and runs only hostNetwork pods, until it has a CNI configuration in
+    /// --cni-conf, or else in its /etc/cni/net.d.
+    #[arg(long, env = "BALSA_NO_POD_NETWORK")]
+    pub no_pod_network: bool,
+    /// Disable the Service proxy, to use another. DNS, hostPorts and network policies stay.
+    #[arg(long, env = "BALSA_NO_SERVICE_PROXY")]
+    pub no_service_proxy: bool,
     /// Pod address range of the cluster; for dual-stack an IPv4 and an IPv6 range, comma-separated.
     #[arg(long, env = "BALSA_CLUSTER_CIDR", default_value = "10.244.0.0/16")]
     pub cluster_cidr: Cidrs,
@@ -107,6 +123,9 @@ pub struct Config {
     /// Disable the built-in DNS server; a Service provides --cluster-dns instead.
     #[arg(long, env = "BALSA_DNS_ELSEWHERE")]
     pub dns_elsewhere: bool,
+    /// DNS search domains that pods get in place of the machine's, comma-separated; `.` for none.
+    #[arg(long, env = "BALSA_DNS_SEARCH", value_delimiter = ',')]
+    pub dns_search: Vec<String>,
     /// DNS domain of the cluster.
     #[arg(long, env = "BALSA_CLUSTER_DOMAIN", default_value = "cluster.local")]
     pub cluster_domain: String,
@@ -119,12 +138,21 @@ pub struct Config {
     /// CPU capacity to report instead of the machine's, for hollow nodes.
     #[arg(long, env = "BALSA_CPUS")]
     pub cpus: Option<u64>,
+    /// CPU capacity to report instead of the machine's, such as `2` or `500m`; enforced across all pods.
+    #[arg(long, env = "BALSA_CPU_LIMIT", value_parser = millicores, conflicts_with_all = ["cpus", "hollow"])]
+    pub cpu_limit: Option<u64>,
     /// Memory capacity to report instead of the machine's, such as `1Gi`; enforced across all pods.
     #[arg(long, env = "BALSA_MEMORY", value_parser = bytes)]
     pub memory: Option<u64>,
     /// Labels for the Node object, `key=value`, comma-separated.
     #[arg(long, env = "BALSA_NODE_LABELS", value_delimiter = ',')]
     pub node_labels: Vec<String>,
+    /// Taints for a new Node object, `key=value:Effect`, comma-separated.
+    #[arg(long, env = "BALSA_REGISTER_WITH_TAINTS", value_delimiter = ',', value_parser = parse_taint, conflicts_with = "hollow")]
+    pub register_with_taints: Vec<Taint>,
+    /// A Service in kube-system that answers on the node's ports 80 and 443 while no pod has them as hostPorts.
+    #[arg(long, env = "BALSA_INGRESS_SERVICE", value_name = "NAME")]
+    pub ingress_service: Option<String>,
     /// Simulate this many nodes, NODE_NAME-0 and up, on the fake runtime, for benchmarks. Needs an identity that is authorized
     /// for all of them, such as the administrator's.
     #[arg(long, env = "BALSA_HOLLOW", value_name = "N", value_parser = clap::value_parser!(u32).range(1..=65_536))]
@@ -141,6 +169,10 @@ pub struct Config {
     /// Maximum number of parallel image pulls [default: 4].
     #[arg(long, env = "BALSA_MAX_PARALLEL_IMAGE_PULLS")]
     pub max_parallel_image_pulls: Option<i64>,
+    /// Mirrors to try before a registry, comma-separated: `docker.io=localhost:5001`. The registry `*` is any. A mirror that is a
+    /// container, such as `kind-registry:5000`, is reached at the port that it publishes.
+    #[arg(long, env = "BALSA_REGISTRY_MIRRORS", value_name = "REGISTRY=MIRROR", value_delimiter = ',')]
+    pub registry_mirrors: Vec<crate::docker::mirror::Mirror>,
     /// Unsafe sysctls that pods may set, comma-separated; a trailing `*` matches a prefix.
     #[arg(long, env = "BALSA_ALLOWED_UNSAFE_SYSCTLS", value_delimiter = ',')]
     pub allowed_unsafe_sysctls: Vec<String>,
@@ -167,6 +199,12 @@ pub struct Config {
 /// Address ranges; none for the empty text.
 fn optional_ranges(text: &str) -> Result<Option<Cidrs>, String> {
     (!text.is_empty()).then(|| text.parse()).transpose()
+}
+
+/// A quantity in thousandths. The kernel takes no quota below a hundredth of a CPU.
+fn millicores(text: &str) -> Result<u64, String> {
+    let amount = quantity::milli(text).and_then(|amount| u64::try_from(amount).ok()).filter(|amount| *amount >= 10);
+    amount.ok_or_else(|| format!("{text:?} is not a number of CPUs of 10m or more"))
 }
 
 /// A quantity in bytes.

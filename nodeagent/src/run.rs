@@ -23,6 +23,7 @@ use tokio_util::sync::CancellationToken;
 use crate::api::RealApi;
 use crate::config::{Config, Engine};
 use crate::container::HOST_NAMES;
+use crate::cri_logs;
 use crate::dns;
 use crate::docker::body::LogLimits;
 use crate::docker::holder;
@@ -37,6 +38,7 @@ use crate::node::facts::Machine;
 use crate::node::fake_addresses;
 use crate::node::features::{Policy, machine_has_apparmor};
 use crate::node::traffic::Traffic;
+use crate::node::web_ports::WebPorts;
 use crate::pod::manager::Manager;
 use crate::pod::observed::NodeFacts;
 use crate::pod::orphans;
@@ -130,10 +132,12 @@ pub async fn run(config: Config, asked: CancellationToken) -> anyhow::Result<()>
     let traffic = network.clone().map(|network| Traffic {
         client: client.clone(),
         network,
+        web_ports: config.ingress_service.clone().map(|service| WebPorts { service, pods: pods.clone() }),
         services: services.clone(),
         nodes: nodes.clone(),
         name: config.node_name.clone(),
         dns: servers.clone(),
+        proxies: !config.no_service_proxy,
     });
     let facts = first_facts(&config, &settings, &machine, network.is_some());
     let directories = Directories::new(&config.state_dir, config.shared_dir.as_deref());
@@ -144,8 +148,9 @@ pub async fn run(config: Config, asked: CancellationToken) -> anyhow::Result<()>
     let storage = Storage::new(&config.node_name, directories, keeper.clone()).with_csi(csi.clone()).with_logs(logs.clone());
     let storage = storage.with_own_paths(&config.own_host_paths, &config.state_dir.join("host"));
     let disks = ChaosDisks::new(&config.cluster, &config.node_name, &config.state_dir, &config.docker_socket);
-    let storage = storage.with_disks((!hollow).then_some(disks));
-    let shared = Shared::new(runtime.clone(), api, Layout::new(&config.state_dir), hollow, facts).with_storage(storage);
+    let storage = storage.with_disks((!hollow).then_some(disks)).with_files(config.place.files.clone());
+    let mut shared = Shared::new(runtime.clone(), api, Layout::new(&config.state_dir), hollow, facts).with_storage(storage);
+    shared.logins = config.tls.as_ref().map(|tls| tls.cert.with_file_name(crate::env::registry_auth::LOGINS_FILE));
     let shared = Arc::new(if hollow { shared } else { shared.with_pulls(settings.parallel_pulls) });
     let agent = Arc::new(NodeAgent {
         shared: shared.clone(),
@@ -159,6 +164,7 @@ pub async fn run(config: Config, asked: CancellationToken) -> anyhow::Result<()>
         settings: settings.clone(),
         machine: machine.clone(),
         labels: labels(&config.node_labels),
+        taints: config.register_with_taints.clone(),
         changed: Notify::new(),
         network_problem: Mutex::new(network.as_ref().map(|_| "node has no podCIDR yet".to_owned())),
     });
@@ -171,6 +177,7 @@ pub async fn run(config: Config, asked: CancellationToken) -> anyhow::Result<()>
         identity,
         machine: agent.machine.clone(),
         state_dir: (!hollow).then(|| config.state_dir.clone()),
+        root: config.place.files.as_ref().map(|files| files.root()),
         settings: configz(&config, &settings),
         client: Some(agent.client.clone()),
         registry: Arc::new(with_own_metrics(metrics, &agent)),
@@ -182,7 +189,13 @@ pub async fn run(config: Config, asked: CancellationToken) -> anyhow::Result<()>
     }
     let links = logs.map(|logs| {
         let (links, wanted) = watch::channel(None);
-        tasks.spawn("log-links", log_files::run(wanted, logs, stop.clone()));
+        if let Some(files) = config.place.files.clone() {
+            let writer =
+                cri_logs::Writer { files, positions: config.state_dir.join("log-positions"), limits: log_limits(&settings) };
+            tasks.spawn("cri-logs", writer.run(wanted, stop.clone()));
+        } else {
+            tasks.spawn("log-links", log_files::run(wanted, logs, stop.clone()));
+        }
         links
     });
     if let Some(csi) = csi {
@@ -198,6 +211,10 @@ pub async fn run(config: Config, asked: CancellationToken) -> anyhow::Result<()>
     tasks.spawn("pod-manager", manage_pods(manager, PodSource::own(pods), fake, agent.clone(), stop.clone()));
     if let Some(traffic) = traffic {
         tasks.spawn_finite("service-proxy", traffic.run(stop.clone()));
+    }
+    if let Some((server, settings)) = servers.clone() {
+        let rules = crate::node::dns_rules::follow(agent.client.clone(), agent.events.clone(), server, settings, stop.clone());
+        tasks.spawn("dns-rules", rules);
     }
     for address in config.own_name_servers() {
         if let Some((server, _)) = servers.clone() {
@@ -326,6 +343,7 @@ fn docker(
     let mut network = NetworkConfig::new(config.state_dir.join("network"));
     network.cni_bin.clone_from(&config.cni_bin);
     network.cni_conf.clone_from(&config.cni_conf);
+    network.has_built_in = !config.no_pod_network;
     network.cluster_cidr = config.cluster_cidr;
     network.service_cidr = config.service_cidr;
     network.dns = config.own_name_servers();
@@ -348,11 +366,16 @@ fn docker(
     docker.cgroup_root.clone_from(&config.cgroup_root);
     docker.holder = holder;
     docker.pod_pids_limit = settings.pod_pids_limit;
+    docker.mirrors.clone_from(&config.registry_mirrors);
     docker.own_engine = config.node.own_engine;
     docker.pulled = Some(config.state_dir.join("fetched-images"));
-    docker.logs = LogLimits { max_bytes: settings.log_bytes, max_files: settings.log_files };
+    docker.logs = log_limits(settings);
     docker.cgroup_durations.register(metrics, "kubelet_cgroup_manager_duration_seconds", "Duration of changes of control groups");
     (Arc::new(Docker::new(docker, network.clone())), Some(network))
+}
+
+fn log_limits(settings: &Settings) -> LogLimits {
+    LogLimits { max_bytes: settings.log_bytes, max_files: settings.log_files }
 }
 
 /// Volumes of CSI drivers.
@@ -376,8 +399,12 @@ fn given_addresses(config: &Config) -> Vec<std::net::IpAddr> {
 }
 
 fn machine(config: &Config) -> Machine {
-    let machine = Machine::read(&config.state_dir);
-    Machine { cpus: config.cpus.unwrap_or(machine.cpus), memory: config.memory.unwrap_or(machine.memory), ..machine }
+    let mut machine = Machine::read(&config.state_dir);
+    if let Some(files) = &config.place.files {
+        machine.machine_id = std::fs::read_to_string(files.path("/etc/machine-id")).unwrap_or_default().trim().to_owned();
+    }
+    let cpus = config.cpu_limit.map(|milli| milli.div_ceil(1000)).or(config.cpus).unwrap_or(machine.cpus);
+    Machine { cpus, cpu_limit_milli: config.cpu_limit, memory: config.memory.unwrap_or(machine.memory), ..machine }
 }
 
 /// The cluster's DNS on this node; `None` if pods use another DNS server.
@@ -408,6 +435,7 @@ fn node_resolver() -> String {
 pub(crate) fn first_facts(config: &Config, settings: &Settings, machine: &Machine, networked: bool) -> Facts {
     let cluster: Vec<String> = config.name_servers().iter().map(ToString::to_string).collect();
     let own = config.own_name_servers();
+    let resolver = files::with_searches(&node_resolver(), &config.dns_search);
     Facts {
         node: NodeFacts {
             name: config.node_name.clone(),
@@ -420,7 +448,7 @@ pub(crate) fn first_facts(config: &Config, settings: &Settings, machine: &Machin
         dns: Dns {
             cluster,
             domain: config.cluster_domain.clone(),
-            node: files::for_pods(&node_resolver(), own.first().map(ToString::to_string).as_deref()),
+            node: files::for_pods(&resolver, own.first().map(ToString::to_string).as_deref()),
         },
         memory_bytes: i64::try_from(machine.memory).unwrap_or(i64::MAX),
         ..Facts::default()

@@ -51,6 +51,15 @@ pub struct Config {
     pub tls: Option<TlsFiles>,
 }
 
+impl Config {
+    /// Reads `--config`.
+    pub fn settings(&self) -> anyhow::Result<Settings> {
+        let Some(path) = &self.config else { return Ok(Settings::default()) };
+        let text = std::fs::read_to_string(path).with_context(|| format!("{}", path.display()))?;
+        Settings::parse(&text).with_context(|| format!("{}", path.display()))
+    }
+}
+
 /// Runs until `stop`.
 pub async fn run(config: Config, stop: CancellationToken) -> anyhow::Result<()> {
     let stop = stop.child_token();
@@ -70,13 +79,7 @@ pub async fn run(config: Config, stop: CancellationToken) -> anyhow::Result<()> 
         identity: tls.clone(),
         component: "kube-scheduler".to_owned(),
     })?;
-    let settings = match &config.config {
-        Some(path) => {
-            let text = std::fs::read_to_string(path).with_context(|| format!("{}", path.display()))?;
-            Settings::parse(&text).with_context(|| format!("{}", path.display()))?
-        }
-        None => Settings::default(),
-    };
+    let settings = config.settings()?;
     let mut registry = Registry::default();
     let metrics = Metrics::new(&mut registry);
     client.register(&mut registry);

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use anyhow::{Context as _, Result, ensure};
+use balsa_cluster::definition::components::ENCRYPTION;
 use balsa_cluster::definition::layout::Layout;
 use balsa_cluster::definition::settings::Settings;
 use jiff::Timestamp;
@@ -83,13 +84,21 @@ impl Manifest {
 
     /// For another machine: without the settings that name files, programs or addresses.
     pub fn portable(mut self) -> Result<Self> {
-        let all = self.settings()?;
+        let mut all = self.settings()?;
         ensure!(
             all.etcd.is_none(),
             "a snapshot of a cluster on --etcd cannot be a file, because Balsa cannot give etcd's data new keys"
         );
+        ensure!(
+            all.set.iter().flatten().all(|setting| setting.flag != ENCRYPTION),
+            "a snapshot of a cluster with encryption at rest cannot be a file, because a file holds no keys"
+        );
         if all.cni_conf.is_some() {
             self.needs = vec!["--cni-conf".to_owned()];
+        }
+        for (_, node) in all.node_shapes.iter_mut().flatten() {
+            node.mounts.clear();
+            node.ports.clear();
         }
         // A list of what stays, so that a future setting is not taken from a stranger's file by oversight.
         let shape = Settings {
@@ -100,6 +109,9 @@ impl Manifest {
             pod_cidr: all.pod_cidr,
             service_cidr: all.service_cidr,
             node_memory: all.node_memory,
+            node_shapes: all.node_shapes,
+            private_files: all.private_files,
+            no_pod_network: all.no_pod_network,
             no_load_balancer: all.no_load_balancer,
             no_ingress: all.no_ingress,
             dual_stack: all.dual_stack,
@@ -128,6 +140,9 @@ mod tests {
         let manifest = of("nodes: 2\nstate: /home\ncni-conf: /etc\notlp-endpoint: http://a:1\nadvertise: 192.0.2.1").unwrap();
         assert_eq!(manifest.settings().unwrap(), Settings { nodes: Some(2), ..Settings::default() });
         assert_eq!(manifest.needs, ["--cni-conf"]);
+        let node = "zone: a, mounts: [{host-path: /etc, node-path: /a}], ports: [{host-port: 1, node-port: 1}]";
+        let shaped = of(&format!("api-address: 0.0.0.0\nnode-shapes: {{node1: {{{node}}}}}")).unwrap();
+        assert_eq!(shaped.settings().unwrap(), Settings::parse(b"version: 1\nnode-shapes: {node1: {zone: a}}").unwrap());
         assert!(of("etcd: /bin/sh").is_err() && of("nodes: 200").is_err());
     }
 

@@ -3,6 +3,7 @@
 use std::path::PathBuf;
 
 use anyhow::{Context as _, Result, bail, ensure};
+use balsa_cluster::definition::components::translate::PLUG_INS_ALWAYS_ON;
 
 /// Flags that change nothing that a test can see, or ask for what Balsa always does.
 const IGNORED: [&str; 19] = [
@@ -25,22 +26,6 @@ const IGNORED: [&str; 19] = [
     "v",
     "vmodule",
     "watch-cache",
-];
-
-/// Admission plug-ins that are always on.
-const ALWAYS_ON: [&str; 12] = [
-    "CertificateApproval",
-    "CertificateSigning",
-    "CertificateSubjectRestriction",
-    "DefaultIngressClass",
-    "DefaultStorageClass",
-    "MutatingAdmissionPolicy",
-    "MutatingAdmissionWebhook",
-    "NodeRestriction",
-    "PersistentVolumeClaimResize",
-    "PodTopologyLabels",
-    "ValidatingAdmissionPolicy",
-    "ValidatingAdmissionWebhook",
 ];
 
 /// Names and values of `--name=value`, `--name value` and `--name`.
@@ -105,7 +90,9 @@ pub fn apiserver(words: &[String]) -> Result<ApiServer> {
             "etcd-servers" => pass("store-endpoints", value),
             "service-cluster-ip-range" => pass("service-cidr", value),
             "service-account-signing-key-file" => pass("service-account-key", value),
-            "enable-admission-plugins" => items.filter(|item| !ALWAYS_ON.contains(item)).for_each(|item| pass(name, item)),
+            "enable-admission-plugins" => {
+                items.filter(|item| !PLUG_INS_ALWAYS_ON.contains(item)).for_each(|item| pass(name, item))
+            }
             "disable-admission-plugins" => items.for_each(|item| pass(name, item)),
             "authorization-mode" if items.clone().all(|mode| ["RBAC", "Node"].contains(&mode)) => {}
             "authorization-mode" => bail!("--{name}={value} is not supported: Balsa always authorizes by Node and RBAC"),

@@ -10,7 +10,7 @@ use jiff::Timestamp;
 
 use super::error::Op;
 use super::sandbox::is_name_conflict;
-use super::{Docker, SHORT, START, body, names, state};
+use super::{Docker, SHORT, START, body, names, quotas, state};
 
 /// How much longer than its grace a stop may take: the kill and the engine's own work.
 const STOP_MARGIN: Duration = Duration::from_secs(30);
@@ -21,6 +21,8 @@ impl Docker {
     pub(super) async fn make_container(&self, sandbox: &str, spec: &ContainerSpec) -> RuntimeResult<String> {
         let pause = self.inspect(sandbox).await?;
         let parent = pause.host_config.as_ref().and_then(|host| host.cgroup_parent.clone()).unwrap_or_default();
+        let group = self.engine().await?.cgroups.dir("cpu", &parent);
+        let spec = &ContainerSpec { cpu_limit_milli: quotas::capped(&group, spec.cpu_limit_milli), ..spec.clone() };
         let joined = body::Joined {
             share_processes: state::is_labelled(&pause, names::SHARE_PROCESSES),
             host_pid: state::is_labelled(&pause, names::HOST_PID),
@@ -28,7 +30,9 @@ impl Docker {
         };
         let sandbox = pause.id.as_deref().unwrap_or(sandbox);
         let naming = names::Naming::of_container(&self.inner.config.cluster, pause.name.as_deref().unwrap_or_default());
-        let body = body::container(spec, self.owner(naming), self.machine(), sandbox, joined, &parent, &self.inner.config.logs);
+        let mut body =
+            body::container(spec, self.owner(naming), self.machine(), sandbox, joined, &parent, &self.inner.config.logs);
+        body.image = Some(self.stored_name(&spec.image).await?);
         let name = naming.container(&spec.pod, &spec.name, spec.attempt);
         for _ in 0..2 {
             let api = &self.engine().await?.api;
@@ -68,6 +72,22 @@ impl Docker {
         if let Err(error) = engine.cgroups.set_oom_group(parent, id) {
             tracing::debug!(id, %error, "cannot set memory.oom.group");
         }
+    }
+
+    pub(super) async fn resize_app(
+        &self,
+        id: &str,
+        shares: u64,
+        cpu_milli: Option<u64>,
+        memory: Option<u64>,
+    ) -> RuntimeResult<()> {
+        let engine = self.engine().await?;
+        let (parent, ..) = self.place(id).await?;
+        let body = body::update(shares, quotas::capped(&engine.cgroups.dir("cpu", &parent), cpu_milli), memory);
+        self.call(Op::Other, SHORT, engine.api.update_container(id, body)).await?;
+        // systemd resets it when it applies new limits.
+        self.set_oom_group(&self.inspect(id).await?).await;
+        Ok(())
     }
 
     pub(super) async fn stop_app(&self, id: &str, grace: Duration) -> RuntimeResult<()> {

@@ -52,9 +52,11 @@ pub mod helper;
 pub mod holder;
 mod image;
 mod logs;
+pub mod mirror;
 pub mod names;
 mod node;
 pub mod pulled;
+mod quotas;
 mod sandbox;
 mod seen;
 mod slices;
@@ -123,6 +125,8 @@ pub struct DockerConfig {
     pub pod_pids_limit: Option<u64>,
     /// Docker is dedicated to this node.
     pub own_engine: bool,
+    /// Tried before an image's own registry.
+    pub mirrors: Vec<mirror::Mirror>,
     /// File that records the images this node pulled; `None`: not persisted.
     pub pulled: Option<PathBuf>,
     /// How much of their logs containers keep.
@@ -144,6 +148,7 @@ impl DockerConfig {
             start_limit: 4,
             pod_pids_limit: None,
             own_engine: false,
+            mirrors: Vec::new(),
             pulled: None,
             logs: body::LogLimits::default(),
             cgroup_durations: Default::default(),
@@ -451,12 +456,7 @@ impl Runtime for Docker {
         cpu_limit_milli: Option<u64>,
         memory_limit: Option<u64>,
     ) -> RuntimeResult<()> {
-        let api = &self.engine().await?.api;
-        let body = body::update(cpu_shares, cpu_limit_milli, memory_limit);
-        self.call(Op::Other, SHORT, api.update_container(id, body)).await?;
-        // systemd resets it when it applies new limits.
-        self.set_oom_group(&self.inspect(id).await?).await;
-        Ok(())
+        self.resize_app(id, cpu_shares, cpu_limit_milli, memory_limit).await
     }
 
     async fn list_sandboxes(&self) -> RuntimeResult<Vec<SandboxStatus>> {
@@ -480,7 +480,7 @@ impl Runtime for Docker {
     }
 
     async fn image(&self, name: &str) -> RuntimeResult<Option<ImageInfo>> {
-        self.find_image(name).await
+        self.find_image(&self.stored_name(name).await?).await
     }
 
     async fn pull_image(
@@ -489,7 +489,7 @@ impl Runtime for Docker {
         auth: Option<&RegistryAuth>,
         progress: &(dyn Fn(String) + Send + Sync),
     ) -> RuntimeResult<ImageInfo> {
-        let image = self.pull(name, auth, progress).await?;
+        let image = self.pull_with_mirrors(name, auth, progress).await?;
         self.inner.pulled.note(&image.id);
         Ok(image)
     }

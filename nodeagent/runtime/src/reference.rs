@@ -34,6 +34,20 @@ pub fn split_reference(name: &str) -> RuntimeResult<(String, String)> {
     }
 }
 
+/// `docker.io/library/busybox` for `busybox:1`: host and path, without tag and digest.
+pub fn repository(image: &str) -> String {
+    let name = image.split('@').next().unwrap_or(image);
+    let slash = name.rfind('/').map_or(0, |at| at + 1);
+    let name = name[slash..].find(':').map_or(name, |colon| &name[..slash + colon]);
+    match name.split_once('/') {
+        Some(("docker.io" | "index.docker.io", rest)) if !rest.contains('/') => format!("docker.io/library/{rest}"),
+        Some(("index.docker.io", rest)) => format!("docker.io/{rest}"),
+        Some((first, _)) if first.contains(['.', ':']) || first == "localhost" => name.to_owned(),
+        Some(_) => format!("docker.io/{name}"),
+        None => format!("docker.io/library/{name}"),
+    }
+}
+
 /// Validates an image reference.
 pub fn check_reference(name: &str) -> RuntimeResult<()> {
     split_reference(name).map(|_| ())

@@ -17,6 +17,10 @@ use serde_json::{Map, Value};
 use sha2::{Digest as _, Sha256};
 
 use crate::runtime::RegistryAuth;
+pub use crate::runtime::reference::repository;
+
+/// Beside the node's certificate: the logins of `balsa registry login`.
+pub const LOGINS_FILE: &str = "registries.json";
 
 /// Docker Hub, as entries of Docker's own configuration name it.
 const DEFAULT_REGISTRY: &str = "index.docker.io";
@@ -103,6 +107,8 @@ pub fn of_node(image: &str, text: &str) -> Result<Vec<RegistryAuth>, String> {
         if !username.is_empty() {
             let server = target.split('/').next().unwrap_or_default().to_owned();
             ring.entry(key_of(&name)).or_default().push(RegistryAuth { server, username, password });
+        } else {
+            tracing::warn!(registry = name, "skipping a login without a user: credential helpers are not run; use `balsa registry login`");
         }
     }
     Ok(fitting(ring, &target))
@@ -175,20 +181,6 @@ fn key_of(server: &str) -> String {
     let (host, path) = bare.find('/').map_or((bare, ""), |at| bare.split_at(at));
     let path = if path.starts_with("/v1/") || path.starts_with("/v2/") { &path[3..] } else { path };
     if path == "/" { host.to_owned() } else { format!("{host}{path}") }
-}
-
-/// `docker.io/library/busybox` for `busybox:1`: host and path, without tag and digest.
-pub fn repository(image: &str) -> String {
-    let name = image.split('@').next().unwrap_or(image);
-    let slash = name.rfind('/').map_or(0, |at| at + 1);
-    let name = name[slash..].find(':').map_or(name, |colon| &name[..slash + colon]);
-    match name.split_once('/') {
-        Some(("docker.io" | "index.docker.io", rest)) if !rest.contains('/') => format!("docker.io/library/{rest}"),
-        Some(("index.docker.io", rest)) => format!("docker.io/{rest}"),
-        Some((first, _)) if first.contains(['.', ':']) || first == "localhost" => name.to_owned(),
-        Some(_) => format!("docker.io/{name}"),
-        None => format!("docker.io/library/{name}"),
-    }
 }
 
 fn fits(key: &str, target: &str) -> bool {

@@ -152,10 +152,14 @@ impl Executor {
         let began = tokio::time::Instant::now();
         let mut problems: Vec<String> = Vec::new();
         let mut tries: Vec<_> = credentials.into_iter().map(|own| (Some(own.auth), Some(own.source))).collect();
-        match self.node_credentials(asked).await {
-            // Without a source: every pod of the node may use what these fetch.
-            Ok(of_node) => tries.extend(of_node.into_iter().map(|auth| (Some(auth), None))),
-            Err(problem) => problems.push(problem),
+        let of_kubelet = self.shared.storage.csi.as_ref().map(|csi| csi.paths.root().join("config.json"));
+        let of_kubelet = self.shared.storage.kubelet_file("config.json").or(of_kubelet);
+        for path in self.shared.logins.iter().chain(&of_kubelet) {
+            match Self::node_credentials(path, asked).await {
+                // Without a source: every pod of the node may use what these fetch.
+                Ok(of_node) => tries.extend(of_node.into_iter().map(|auth| (Some(auth), None))),
+                Err(problem) => problems.push(problem),
+            }
         }
         // Pull anonymously only if no credentials match.
         if tries.is_empty() {
@@ -182,11 +186,11 @@ impl Executor {
         Err(Trouble::Pull(aggregate(problems).unwrap_or_default()))
     }
 
-    /// From `config.json` in the kubelet's directory. Read for every pull, so that a renewed token counts at once.
-    async fn node_credentials(&self, image: &str) -> Result<Vec<RegistryAuth>, String> {
-        let Some(csi) = &self.shared.storage.csi else { return Ok(Vec::new()) };
-        let path = csi.paths.root().join("config.json");
-        let found = match tokio::fs::read_to_string(&path).await {
+    /// From a file in the format of Docker's `config.json`. Read for every pull, so that a renewed token counts at once.
+    async fn node_credentials(path: &std::path::Path, image: &str) -> Result<Vec<RegistryAuth>, String> {
+        let found = match tokio::fs::read_to_string(path).await {
+            // The mount point of a file that is no longer mounted.
+            Ok(text) if text.is_empty() => Ok(Vec::new()),
             Ok(text) => registry_auth::of_node(image, &text),
             Err(error) if error.kind() == std::io::ErrorKind::NotFound => Ok(Vec::new()),
             Err(error) => Err(error.to_string()),

@@ -78,6 +78,8 @@ pub struct Shared {
     pub sandboxes: Semaphore,
     /// Turns for image pulls.
     pub pulls: Semaphore,
+    /// The file with the cluster's registry logins.
+    pub logins: Option<std::path::PathBuf>,
     /// Held by who writes or removes the files of an image.
     pub unpacking: tokio::sync::Mutex<()>,
     /// Who may use images that are here.
@@ -126,6 +128,7 @@ impl Shared {
             starts: Semaphore::new(turns),
             sandboxes: Semaphore::new(turns / 2),
             pulls: Semaphore::new(turns),
+            logins: None,
             relist: Notify::new(),
             orders: Orders::default(),
             facts: RwLock::new(facts),

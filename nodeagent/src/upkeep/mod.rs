@@ -94,6 +94,13 @@ impl Upkeep {
         stop: &CancellationToken,
     ) -> Statics {
         let Some(path) = self.settings.static_pod_path.clone() else { return Statics::none() };
+        // The container that `up` gives to an agent has no files of the user's, so the path is the node's or the machine's.
+        let is_in_container = config.state_mount.is_some() || !config.holder.is_empty();
+        let path = match &self.agent.shared.storage.files {
+            Some(files) => files.path(path),
+            None if is_in_container && !path.exists() => crate::runtime::host::on_host(&path),
+            None => path,
+        };
         let mut files = Files::new(path, config.node_name.clone(), self.settings.file_check);
         // Known before anything is taken for an orphan.
         let (sender, receiver) = watch::channel(files.read().unwrap_or_default());

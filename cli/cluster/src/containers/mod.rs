@@ -4,12 +4,14 @@
 //! The engine is spoken to directly: no docker or compose program has to be there. The containers carry compose's labels all the
 //! same, so that `docker compose -f deploy/compose.yaml ps`, `logs` or `restart` know them.
 
+pub mod audit;
 pub mod body;
 pub mod cni;
 pub mod dual_stack;
 pub mod plan;
 pub mod pods;
 pub mod present;
+mod private_files;
 pub mod spec;
 pub mod summary;
 

@@ -1,10 +1,13 @@
 //! What the containers of a cluster are. Pure: `deploy/compose.yaml` and the Docker Engine's requests are both written from this.
 
+pub mod components;
 mod machine;
 
+use balsa_api::load_balancer::NodePortMapping;
 use balsa_api::machines::OBSERVER_PORT;
 
 use crate::definition::layout::{Layout, MOUNT, STATE};
+use crate::definition::shape::Port;
 use crate::docker::session::{NO_LABELS, NODE_CAPABILITIES, UNCONFINED, root_mount};
 use crate::plan::Stores;
 
@@ -48,6 +51,8 @@ pub struct Container {
     pub network: Network,
     /// Ports on 127.0.0.1 and in the container.
     pub ports: Vec<(u16, u16)>,
+    /// Further ports, with any address and protocol.
+    pub published: Vec<Port>,
     /// `NAME:ADDRESS` for its /etc/hosts.
     pub hosts: Vec<&'static str>,
     /// `SOURCE:TARGET` or `SOURCE:TARGET:ro`.
@@ -75,6 +80,7 @@ impl Container {
             command: arguments.split_whitespace().map(str::to_owned).collect(),
             network: Network::Cluster(Vec::new()),
             ports: Vec::new(),
+            published: Vec::new(),
             hosts: Vec::new(),
             volumes: vec![format!("{STATE}/pki/{service}:/pki:ro")],
             capabilities: Vec::new(),
@@ -84,6 +90,13 @@ impl Container {
             root: None,
             security: vec![NO_LABELS],
         }
+    }
+
+    /// All that the engine is to publish. A port on all addresses includes the one on 127.0.0.1.
+    pub fn bindings(&self) -> Vec<Port> {
+        let local = self.ports.iter().map(|&(host_port, node_port)| Port { host_port, node_port, ..Port::default() });
+        let local = local.filter(|port| !self.published.iter().any(|other| other.collides_with(port)));
+        local.chain(self.published.iter().copied()).collect()
     }
 
     /// Lets it find the engine's socket and files. A socket that is mounted by itself would stay the old one when the engine restarts.
@@ -187,12 +200,18 @@ fn control_plane(layout: &Layout, started: &Stores) -> Vec<Container> {
     }
     for (index, name) in apiservers.iter().enumerate() {
         // As on kind, /readyz and /version need no credentials. API servers that other machines can reach do not get this flag.
+        let anonymous = if layout.api_address.is_none_or(|address| address.is_loopback()) { "--anonymous-auth=true" } else { "" };
         let arguments = format!(
             "--store-endpoints={store_endpoints} --listen=0.0.0.0:6443 --listen-grpc=0.0.0.0:6444 \
-             --service-account-key=/pki/sa.key --service-cidr={service_cidr} --anonymous-auth=true"
+             --service-account-key=/pki/sa.key --service-cidr={service_cidr} {anonymous}"
         );
         let mut container = Container::control(layout, name, "apiserver", &arguments);
-        container.ports.push((layout.api_port_of(index), 6443));
+        container.command.extend(layout.private_files.then(|| "--standard-storage-class".to_owned()));
+        let host_port = layout.api_port_of(index);
+        container.ports.push((host_port, 6443));
+        if layout.api_address.is_some() {
+            container.published.push(Port { host_port, node_port: 6443, address: layout.api_address, ..Port::default() });
+        }
         all.push(container);
     }
     for (index, name) in ["scheduler1", "scheduler2"].into_iter().enumerate() {
@@ -218,6 +237,37 @@ fn control_plane(layout: &Layout, started: &Stores) -> Vec<Container> {
     all
 }
 
+/// The agent's flags for a node's size, taints and ports.
+fn shape_flags(layout: &Layout, name: &str) -> String {
+    let shape = layout.shape_of(name);
+    let mut flags = Vec::from_iter(layout.memory_of(name).map(|amount| format!("--memory={amount} ")));
+    flags.extend(shape.cpus.iter().map(|amount| format!("--cpu-limit={} ", amount.0)));
+    // `up` sets them too, but pods could be scheduled to a new node before that.
+    flags.extend(shape.taint_texts().iter().map(|taint| format!("--register-with-taints={taint} ")));
+    if !layout.no_ingress && shape.ports.iter().any(|port| [80, 443].contains(&port.node_port)) {
+        flags.push("--ingress-service=balsa-ingress ".to_owned());
+    }
+    flags.concat()
+}
+
+/// An agent alone, without access to the engine.
+fn fake_node(layout: &Layout, name: &str, apiservers: &str) -> Container {
+    let arguments = format!(
+        "--node-name={name} --apiservers={apiservers} --listen=0.0.0.0:10250 --state-dir={STATE}/nodes/{name} --cluster={} \
+         --runtime=fake --cluster-cidr={} --service-cidr={} {LAPTOP} {}{}{TLS}",
+        layout.cluster,
+        layout.pod_ranges(),
+        layout.service_ranges(),
+        shape_flags(layout, name),
+        observed(layout)
+    );
+    let mut agent = Container::new(name, "nodeagent", &arguments);
+    agent.volumes.push(format!("{STATE}/nodes/{name}:{STATE}/nodes/{name}"));
+    // Packets for its pods would otherwise leave the cluster by its default route.
+    agent.sysctls.push(("net.ipv4.ip_forward", "0"));
+    agent
+}
+
 /// A node: the container that holds its network, so that killing the agent leaves the pods' traffic alone, and the agent.
 fn node(layout: &Layout, name: &str) -> [Container; 2] {
     let api_endpoints = joined(&layout.apiserver_names(), |name| format!("https://{name}:6444"));
@@ -227,23 +277,25 @@ fn node(layout: &Layout, name: &str) -> [Container; 2] {
         hostname: name.to_owned(),
         network: Network::Cluster(vec![name.to_owned()]),
         volumes: Vec::new(),
+        published: layout.shape_of(name).ports,
         // Pods are routed, and reached by hostPorts on the node's 127.0.0.1.
         sysctls: vec![("net.ipv4.ip_forward", "1"), ("net.ipv4.conf.all.route_localnet", "1")],
         ..Container::new(&service, "pause", "")
     };
     let (cluster_cidr, service_cidr) = (layout.pod_ranges(), layout.service_ranges());
     let cni = super::cni::arguments(layout, name);
-    let memory = layout.memory_of(name).map(|amount| format!("--memory={amount} ")).unwrap_or_default();
+    let shape = shape_flags(layout, name);
     let mount = if layout.in_volume { format!("--state-mount={MOUNT}") } else { String::new() };
     let balancers = if layout.no_load_balancer { "" } else { "--announce-load-balancers" };
     let arguments = format!(
         "--node-name={name} --apiservers={api_endpoints} --listen=0.0.0.0:10250 {mount} --state-dir={STATE}/nodes/{name} \
          --shared-dir={STATE}/shared --cluster={cluster} --holder={} --runtime=docker \
-         {cni} --cluster-cidr={cluster_cidr} --service-cidr={service_cidr} {balancers} {LAPTOP} {memory}{}{TLS} --docker-socket=auto",
+         {cni} --cluster-cidr={cluster_cidr} --service-cidr={service_cidr} {balancers} {LAPTOP} {shape}{}{TLS} --docker-socket=auto",
         layout.container(&service),
         observed(layout)
     );
     let mut agent = Container::new(name, "nodeagent", &arguments).with_machine(&NODE_CAPABILITIES);
+    agent.command.extend(super::private_files::arguments(layout, name));
     agent.network = Network::None;
     agent.hosts.push("host.balsa.internal:host-gateway");
     // The engine mounts volumes into pods, so the node's folders have the path that they have on its machine.
@@ -256,7 +308,10 @@ fn node(layout: &Layout, name: &str) -> [Container; 2] {
 fn door(layout: &Layout, flags: &str) -> Option<Container> {
     let Layout { cluster, pod_cidr, .. } = layout;
     let (http, https) = layout.http_port.zip(layout.https_port)?;
-    let more = if layout.port.is_empty() { String::new() } else { format!("--port={}", layout.port.join(",")) };
+    let (by_number, by_name): (Vec<_>, _) = layout.port.iter().cloned().partition(|word| word.parse::<NodePortMapping>().is_ok());
+    let list =
+        |flag: &str, words: Vec<String>| if words.is_empty() { String::new() } else { format!("{flag}={} ", words.join(",")) };
+    let more = list("--port", by_name) + &list("--node-port", by_number);
     let arguments =
         format!("{flags} --cluster={cluster} --cluster-cidr={pod_cidr} --http-port={http} --https-port={https} {more} {TLS}");
     let ports = layout.door_ports().into_iter().map(|(_, port)| (port, port)).collect();
@@ -276,7 +331,10 @@ fn page(layout: &Layout, address: &str, flags: &str) -> Option<Container> {
 
 fn on_one_engine(layout: &Layout, stores: &Stores) -> Vec<Container> {
     let (nodes, apiservers) = (layout.node_names(), joined(&layout.apiserver_names(), |name| format!("https://{name}:6444")));
-    let all = control_plane(layout, stores).into_iter().chain(nodes.iter().flat_map(|name| node(layout, name)));
+    let of_node = |name: &String| {
+        if layout.shape_of(name).fake { vec![fake_node(layout, name, &apiservers)] } else { node(layout, name).into() }
+    };
+    let all = control_plane(layout, stores).into_iter().chain(nodes.iter().flat_map(of_node));
     all.chain(door(layout, &format!("--apiservers={apiservers}"))).chain(page(layout, "0.0.0.0", "")).collect()
 }
 
@@ -287,6 +345,7 @@ pub fn containers(layout: &Layout, stores: &Stores, tag: &str) -> Vec<Container>
         layout.machine.as_ref().map_or_else(|| on_one_engine(layout, stores), |own| machine::containers(layout, own, stores));
     all.into_iter()
         .map(|container| {
+            let container = container.with_settings(layout);
             let container = if layout.in_volume { container.with_whole_state() } else { container };
             let tag = if container.image == "balsa/pause" { crate::docker::images::SHARED_TAG } else { tag };
             Container { image: format!("{}:{tag}", container.image), ..container }

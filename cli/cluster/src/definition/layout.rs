@@ -1,14 +1,19 @@
 //! A cluster with every setting decided: its name, its size, its ports, and where its files are.
 
+pub(crate) mod shapes;
+
 use std::collections::BTreeMap;
+use std::net::{IpAddr, Ipv4Addr};
 use std::path::{Path, PathBuf};
 
 use anyhow::{Result, anyhow, bail, ensure};
 use balsa_api::cidr::Cidr;
-use balsa_api::load_balancer::PortMapping;
+use balsa_api::load_balancer::{NodePortMapping, PortMapping};
 
+use crate::definition::components::{self, Setting};
 use crate::definition::machine::{AGENT, FOUNDER, Machine, Membership};
 use crate::definition::settings::{MAX_APISERVERS, MAX_NODES, Settings, parse_stores};
+use crate::definition::shape::{Shape, Shapes};
 
 /// Stands for the state folder in the containers' specifications, as in a Compose file.
 pub const STATE: &str = "${BALSA_STATE}";
@@ -39,6 +44,9 @@ pub struct Layout {
     pub stores: u8,
     pub apiservers: u8,
     pub api_port: u16,
+    /// `None` for 127.0.0.1 alone.
+    pub api_address: Option<IpAddr>,
+    pub api_names: Vec<String>,
     pub store_port: u16,
     pub moved_ports: BTreeMap<String, u16>,
     /// `None` until `up` has chosen it: the cluster of an earlier version has no door.
@@ -51,6 +59,9 @@ pub struct Layout {
     /// `None` where the network has a subnet that `up` did not choose.
     pub node_cidr: Option<String>,
     pub node_memory: Vec<String>,
+    pub node_shapes: Shapes,
+    pub private_files: bool,
+    pub no_pod_network: bool,
     pub no_load_balancer: bool,
     pub no_ingress: bool,
     pub cni_conf: Option<PathBuf>,
@@ -61,6 +72,7 @@ pub struct Layout {
     pub chaos_disks: bool,
     pub otlp_endpoint: Option<String>,
     pub etcd: Option<PathBuf>,
+    pub set: Vec<Setting>,
     /// Set in a cluster of several machines.
     pub machine: Option<Machine>,
 }
@@ -93,6 +105,7 @@ pub fn check_name(name: &str) -> Result<()> {
 impl Layout {
     /// Defaults take the place of what is left out or empty.
     pub fn new(settings: Settings) -> Self {
+        let needs_private_files = settings.needs_private_files();
         let path = |path: Option<PathBuf>| path.filter(|path| path != Path::new(""));
         let text = |text: Option<String>| text.filter(|text| !text.is_empty());
         let list = |words: Option<Vec<String>>| words.into_iter().flatten().filter(|word| !word.is_empty()).collect();
@@ -103,6 +116,8 @@ impl Layout {
             stores: settings.stores.unwrap_or(3),
             apiservers: settings.apiservers.unwrap_or(2),
             api_port: settings.api_port.unwrap_or(6443),
+            api_address: settings.api_address.filter(|address| *address != Ipv4Addr::LOCALHOST),
+            api_names: list(settings.api_names),
             store_port: settings.store_port.unwrap_or(2379),
             moved_ports: settings.moved_ports.unwrap_or_default(),
             in_volume: false,
@@ -114,6 +129,9 @@ impl Layout {
             service_cidr: text(settings.service_cidr).unwrap_or_else(|| "10.96.0.0/16".to_owned()),
             node_cidr: text(settings.node_cidr),
             node_memory: list(settings.node_memory),
+            node_shapes: settings.node_shapes.into_iter().flatten().filter(|(_, shape)| *shape != Shape::default()).collect(),
+            private_files: settings.private_files.unwrap_or(needs_private_files),
+            no_pod_network: settings.no_pod_network.unwrap_or_default(),
             no_load_balancer: settings.no_load_balancer.unwrap_or_default(),
             no_ingress: settings.no_ingress.unwrap_or_default(),
             cni_conf: path(settings.cni_conf),
@@ -124,6 +142,7 @@ impl Layout {
             chaos_disks: settings.chaos_disks.unwrap_or_default(),
             otlp_endpoint: text(settings.otlp_endpoint),
             etcd: path(settings.etcd),
+            set: components::in_effect(settings.set),
             machine: settings.advertise.map(|address| Machine {
                 address,
                 node: settings.node_name.unwrap_or_default(),
@@ -143,6 +162,8 @@ impl Layout {
             stores: Some(self.stores),
             apiservers: Some(self.apiservers),
             api_port: Some(self.api_port),
+            api_address: self.api_address,
+            api_names: Some(self.api_names.clone()).filter(|names| !names.is_empty()),
             store_port: Some(self.store_port),
             moved_ports: Some(self.moved_ports.clone()).filter(|moved| !moved.is_empty()),
             http_port: self.http_port,
@@ -153,6 +174,9 @@ impl Layout {
             service_cidr: Some(self.service_cidr.clone()),
             node_cidr: self.node_cidr.clone(),
             node_memory: Some(self.node_memory.clone()),
+            node_shapes: Some(self.node_shapes.clone()).filter(|shapes| !shapes.is_empty()),
+            private_files: self.private_files.then_some(true),
+            no_pod_network: self.no_pod_network.then_some(true),
             no_load_balancer: Some(self.no_load_balancer),
             no_ingress: Some(self.no_ingress),
             cni_conf: self.cni_conf.clone(),
@@ -164,6 +188,8 @@ impl Layout {
             chaos_disks: self.chaos_disks.then_some(true),
             otlp_endpoint: self.otlp_endpoint.clone(),
             etcd: self.etcd.clone(),
+            set: Some(self.set.clone()).filter(|all| !all.is_empty()),
+            replaces_set: false,
             advertise: machine.map(|own| own.address),
             node_name: machine.map(|own| own.node.clone()),
             store_endpoints: machine.map(|own| own.store_endpoints.clone()).filter(|all| !all.is_empty()),
@@ -251,7 +277,7 @@ impl Layout {
         format!("{}{}", self.service_cidr, if self.dual_stack { ",fd00:10:96::/112" } else { "" })
     }
 
-    /// `--port`, which [`Self::check`] has checked.
+    /// Those of `--port` that name a Service.
     pub fn mappings(&self) -> Vec<PortMapping> {
         self.port.iter().filter_map(|word| word.parse().ok()).collect()
     }
@@ -271,9 +297,10 @@ impl Layout {
         (1..=self.nodes).map(|number| format!("node{number}")).collect()
     }
 
-    /// What `--node-memory` says of a node: of itself before of all.
+    /// What its shape or `--node-memory` says of a node: of itself before of all.
     pub fn memory_of(&self, node: &str) -> Option<&str> {
         let own = self.node_memory.iter().rev().find_map(|word| word.strip_prefix(node)?.strip_prefix('='));
+        let own = own.or_else(|| Some(self.node_shapes.get(node)?.memory.as_ref()?.0.as_str()));
         own.or_else(|| self.node_memory.iter().rev().find(|word| !word.contains('=')).map(String::as_str))
     }
 
@@ -349,7 +376,8 @@ impl Layout {
         let own = [("--http-port", self.http_port), ("--https-port", self.https_port)]
             .into_iter()
             .filter_map(|(flag, port)| Some((flag, port?)));
-        own.chain(self.mappings().into_iter().map(|mapping| ("--port", mapping.host))).collect()
+        let own = own.chain(self.mappings().into_iter().map(|mapping| ("--port", mapping.host)));
+        own.chain(self.node_port_mappings().into_iter().map(|mapping| ("--port", mapping.host))).collect()
     }
 
     /// Every port that the cluster has on 127.0.0.1, with the flag that sets it.
@@ -357,6 +385,7 @@ impl Layout {
         let of = |flag, ports: Vec<u16>| ports.into_iter().map(move |port| (flag, port));
         let own = of("--store-port", self.store_ports()).chain(of("--api-port", self.api_ports()));
         let own = own.filter(|_| self.machine.is_none()).chain(self.door_ports());
+        let own = own.chain(of("host-port", self.loopback_ports_of_nodes()));
         own.chain(self.served_page_port().map(|port| ("--page-port", port))).collect()
     }
 
@@ -368,7 +397,8 @@ impl Layout {
     /// The names of its processes on this engine, with the holders of the nodes' networks.
     pub fn services(&self) -> Vec<String> {
         let pairs = ["scheduler1", "scheduler2", "controllers1", "controllers2"].map(str::to_owned).to_vec();
-        let nodes = self.node_names().into_iter().flat_map(|node| [format!("{node}-net"), node]).collect();
+        let of_node = |node: String| if self.shape_of(&node).fake { vec![node] } else { vec![format!("{node}-net"), node] };
+        let nodes = self.node_names().into_iter().flat_map(of_node).collect();
         let observer = if self.no_observer { Vec::new() } else { vec!["observer".to_owned()] };
         let door = self.http_port.iter().map(|_| "door".to_owned()).collect();
         let page = self.served_page_port().iter().map(|_| "page".to_owned()).collect();
@@ -415,8 +445,11 @@ impl Layout {
             ensure!(!self.no_observer, "--otlp-endpoint needs the observer: add --no-observer=false, or --otlp-endpoint=");
         }
         for word in &self.port {
-            word.parse::<PortMapping>().map_err(|problem| anyhow!("--port {word:?}: {problem}"))?;
+            if let (Err(first), Err(second)) = (word.parse::<PortMapping>(), word.parse::<NodePortMapping>()) {
+                bail!("--port {word:?}: {first}. {second}; `node-shapes` in a --config file publishes a node's other ports");
+            }
         }
+        self.check_shapes()?;
         let ports = self.flagged_ports();
         for (index, (flag, port)) in ports.iter().enumerate() {
             ensure!(*port > 0, "{flag} cannot be 0: leave it out to get a free port");
@@ -428,7 +461,7 @@ impl Layout {
         self.check_ranges()
     }
 
-    fn check_ranges(&self) -> Result<()> {
+    pub(crate) fn check_ranges(&self) -> Result<()> {
         // Each node needs a /24 of the pods' range.
         let longest_for_pods = 24 - u32::from(self.nodes).next_power_of_two().ilog2() as u8;
         let all = [

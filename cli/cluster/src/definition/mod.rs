@@ -1,9 +1,11 @@
 //! What a cluster is: its settings, the layout that follows from them, and the labels that mark its containers.
 
 pub mod adopt;
+pub mod components;
 pub mod layout;
 pub mod machine;
 pub mod owner;
 pub mod published;
 pub mod settings;
+pub mod shape;
 pub mod subnet;

@@ -4,7 +4,7 @@
 
 use std::collections::BTreeMap;
 use std::fs::File;
-use std::io::Read as _;
+use std::io::Read;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, Result, anyhow, bail, ensure};
@@ -12,6 +12,10 @@ use clap::Args;
 use clap::builder::{OsStringValueParser, TypedValueParser as _};
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
+
+use crate::definition::components::{self, Setting};
+
+use crate::definition::shape::{self, Shapes};
 
 /// The format of the file.
 const VERSION: u64 = 1;
@@ -45,6 +49,12 @@ pub struct Settings {
     /// Port of the first apiserver on 127.0.0.1; the second one's is 10000 higher, and so on [default: 6443, or a free one].
     #[arg(long)]
     pub api_port: Option<u16>,
+    /// Publish the apiservers on this address of the engine's machine too; 0.0.0.0 is all of them [default: 127.0.0.1].
+    #[arg(long, value_name = "ADDRESS")]
+    pub api_address: Option<std::net::IpAddr>,
+    /// Further host names and addresses in the apiservers' certificates; comma-separated.
+    #[arg(long, value_name = "NAME", value_delimiter = ',')]
+    pub api_names: Option<Vec<String>>,
     /// Client port of the first store on 127.0.0.1; the others' are 20000, 30000, … higher [default: 2379, or a free one].
     #[arg(long)]
     pub store_port: Option<u16>,
@@ -57,7 +67,8 @@ pub struct Settings {
     /// Port of the web page on 127.0.0.1 [default: 10270, or a free one].
     #[arg(long)]
     pub page_port: Option<u16>,
-    /// Forward a TCP port on 127.0.0.1 to a Service: `5432:db:5432`. The list that is given replaces the cluster's.
+    /// Forward a TCP port on 127.0.0.1 to a Service, `5432:db:5432`, or to a NodePort, `30080:30080`. The list that is given
+    /// replaces the cluster's.
     #[arg(long, value_name = "HOST:[NAMESPACE/]SERVICE:PORT", value_delimiter = ',')]
     pub port: Option<Vec<String>>,
     /// IPv4 range of pods. A cluster keeps it until its data is deleted [default: 10.244.0.0/16].
@@ -73,6 +84,15 @@ pub struct Settings {
     /// without exhausting the host [default: the host's memory].
     #[arg(long, value_name = "[NODE=]AMOUNT", value_delimiter = ',')]
     pub node_memory: Option<Vec<String>>,
+    /// Only in a file: labels, taints, sizes, mounts and ports by node. The map that is given replaces the cluster's.
+    #[arg(skip)]
+    pub node_shapes: Option<Shapes>,
+    /// Give each node files of its own: a hostPath is private to its node, and is deleted by `down --wipe`.
+    #[arg(long, num_args = 0..=1, require_equals = true, default_missing_value = "true")]
+    pub private_files: Option<bool>,
+    /// Disable the built-in pod network. Nodes are not Ready until you install another, so `up` does not wait for that.
+    #[arg(long, num_args = 0..=1, require_equals = true, default_missing_value = "true")]
+    pub no_pod_network: Option<bool>,
     /// Disable the built-in load balancer, to use another such as MetalLB.
     #[arg(long, num_args = 0..=1, require_equals = true, default_missing_value = "true")]
     pub no_load_balancer: Option<bool>,
@@ -104,6 +124,15 @@ pub struct Settings {
     /// Run this etcd program in place of Balsa's store: static, 3.5 or newer. A cluster keeps this choice until its data is deleted.
     #[arg(long, value_name = "PROGRAM", env = "BALSA_ETCD")]
     pub etcd: Option<PathBuf>,
+    /// Pass a flag to store, apiserver, scheduler, controllers, observer, nodeagent or one node: `node2.max-pods=50`. May be
+    /// repeated. A file that it names is copied into the cluster; an empty value removes the setting.
+    #[arg(long, value_name = "COMPONENT.FLAG=VALUE")]
+    #[serde(with = "components::by_component")]
+    pub set: Option<Vec<Setting>>,
+    /// Whether `set` replaces the cluster's list instead of adding to it. kind's file has no way to remove a flag.
+    #[arg(skip)]
+    #[serde(skip)]
+    pub replaces_set: bool,
     /// Create a cluster that other machines can join, at this IPv4 address of this machine.
     #[arg(long, value_name = "ADDRESS")]
     pub advertise: Option<std::net::Ipv4Addr>,
@@ -130,6 +159,14 @@ pub fn parse_stores(text: &str) -> Result<u8, String> {
     }
 }
 
+/// The content of a config file.
+pub fn read_limited(file: impl Read) -> Result<Vec<u8>> {
+    let mut bytes = Vec::new();
+    file.take(MAX_SIZE + 1).read_to_end(&mut bytes)?;
+    ensure!(bytes.len() as u64 <= MAX_SIZE, "larger than {} KiB", MAX_SIZE >> 10);
+    Ok(bytes)
+}
+
 impl Settings {
     /// These values, and `other`'s where they are left out.
     #[must_use]
@@ -141,6 +178,8 @@ impl Settings {
             stores: self.stores.or(other.stores),
             apiservers: self.apiservers.or(other.apiservers),
             api_port: self.api_port.or(other.api_port),
+            api_address: self.api_address.or(other.api_address),
+            api_names: self.api_names.or(other.api_names),
             store_port: self.store_port.or(other.store_port),
             http_port: self.http_port.or(other.http_port),
             https_port: self.https_port.or(other.https_port),
@@ -150,6 +189,9 @@ impl Settings {
             service_cidr: self.service_cidr.or(other.service_cidr),
             node_cidr: self.node_cidr.or(other.node_cidr),
             node_memory: self.node_memory.or(other.node_memory),
+            node_shapes: self.node_shapes.or(other.node_shapes),
+            private_files: self.private_files.or(other.private_files),
+            no_pod_network: self.no_pod_network.or(other.no_pod_network),
             no_load_balancer: self.no_load_balancer.or(other.no_load_balancer),
             no_ingress: self.no_ingress.or(other.no_ingress),
             cni_conf: self.cni_conf.or(other.cni_conf),
@@ -160,6 +202,8 @@ impl Settings {
             chaos_disks: self.chaos_disks.or(other.chaos_disks),
             otlp_endpoint: self.otlp_endpoint.or(other.otlp_endpoint),
             etcd: self.etcd.or(other.etcd),
+            set: components::merge(self.set, other.set.filter(|_| !self.replaces_set)),
+            replaces_set: self.replaces_set || other.replaces_set,
             advertise: self.advertise.or(other.advertise),
             node_name: self.node_name.or(other.node_name),
             store_endpoints: self.store_endpoints.or(other.store_endpoints),
@@ -168,10 +212,19 @@ impl Settings {
         }
     }
 
+    /// Mounts go into a node's own files, and a pod network is installed there.
+    pub fn needs_private_files(&self) -> bool {
+        self.no_pod_network == Some(true) || self.node_shapes.iter().flatten().any(|(_, shape)| !shape.mounts.is_empty())
+    }
+
     /// With relative paths taken from `base`. An empty path unsets a value, and stays.
     #[must_use]
     pub fn relative_to(mut self, base: &Path) -> Self {
-        for path in [&mut self.state, &mut self.cni_conf, &mut self.etcd].into_iter().flatten() {
+        self.set.iter_mut().flatten().for_each(|setting| setting.make_absolute(base));
+        // An absolute one stays as it is: it is a path of the engine's machine, where links may differ.
+        let mounts = self.node_shapes.iter_mut().flatten().flat_map(|(_, shape)| &mut shape.mounts);
+        let mounted = mounts.map(|mount| &mut mount.host_path).filter(|path| path.is_relative());
+        for path in [&mut self.state, &mut self.cni_conf, &mut self.etcd].into_iter().flatten().chain(mounted) {
             if !path.as_os_str().is_empty() {
                 *path = crate::support::files::resolve(&base.join(&*path));
             }
@@ -182,9 +235,7 @@ impl Settings {
     /// Reads a file; paths in it are relative to its folder.
     pub fn read(path: &Path) -> Result<Self> {
         let read = || {
-            let mut bytes = Vec::new();
-            File::open(path)?.take(MAX_SIZE + 1).read_to_end(&mut bytes)?;
-            ensure!(bytes.len() as u64 <= MAX_SIZE, "larger than {} KiB", MAX_SIZE >> 10);
+            let bytes = read_limited(File::open(path)?)?;
             let absolute = std::path::absolute(path)?;
             anyhow::Ok(Self::parse(&bytes)?.relative_to(absolute.parent().unwrap_or(&absolute)))
         };
@@ -213,8 +264,14 @@ impl Settings {
             let names = known.keys().map(String::as_str);
             ensure!(known.contains_key(&key), "unknown field {key:?}; the fields are {}", names.collect::<Vec<_>>().join(", "));
             let value = match (key.as_str(), value) {
-                ("node-memory" | "port" | "store-endpoints", Value::String(list)) => list.split(',').collect(),
+                ("api-names" | "node-memory" | "port" | "store-endpoints", Value::String(list)) => list.split(',').collect(),
                 ("cluster", Value::Number(_) | Value::Bool(_)) => bail!("cluster: put this name in quotes"),
+                // The last entry was deleted.
+                ("node-shapes", Value::Null) => json!({}),
+                ("node-shapes", shapes) => {
+                    shape::check_fields(&shapes).context("node-shapes")?;
+                    shapes
+                }
                 // It would select the default cluster.
                 ("cluster" | "state", value) if value.is_null() || value == "" => bail!("{key} has no value"),
                 (_, value) => value,
@@ -239,7 +296,9 @@ impl Settings {
         fields.retain(|_, value| !value.is_null());
         // Last, so that a truncated file is refused.
         fields.insert("version".to_owned(), VERSION.into());
-        balsa_api::decode::to_yaml(&Value::Object(fields)).context("cannot write YAML")
+        let text = balsa_api::decode::to_yaml(&Value::Object(fields)).context("cannot write YAML")?;
+        ensure!(text.len() as u64 <= MAX_SIZE, "the cluster's record would be larger than {} KiB", MAX_SIZE >> 10);
+        Ok(text)
     }
 }
 
@@ -273,7 +332,7 @@ mod tests {
             ("", "expected `version: 1`"),
             ("nodes: 2", "`version: 1` is missing"),
             ("version: 2\nshards: 4", "version 2 is of a later Balsa"),
-            ("version: 1\napiPort: 1", "unknown field \"apiPort\"; the fields are advertise, api-port, "),
+            ("version: 1\napiPort: 1", "unknown field \"apiPort\"; the fields are advertise, api-address, "),
             ("version: 1\nnodes: 1\nnodes: 2", "\"nodes\" is set twice"),
             ("version: 1\nnodes: many", "nodes: invalid type"),
             ("version: 1\ncluster: 1e3", "put this name in quotes"),

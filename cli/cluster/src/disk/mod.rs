@@ -3,6 +3,7 @@
 pub mod folder;
 pub mod index;
 pub mod kubeconfig;
+pub mod logins;
 pub mod page_link;
 pub mod pki;
 pub mod preflight;

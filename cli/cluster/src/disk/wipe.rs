@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, Result};
 
+use crate::definition::components::FILES;
 use crate::definition::layout::number_of;
 use crate::definition::machine::{AGENT, STORE_CLIENT};
 use crate::disk::folder::{COMPOSE_HEAD, COPY_MARK, DELETING, RECORD, SHARED_MARK, write};
@@ -30,13 +31,25 @@ fn is_ours(subfolder: &str, name: &str) -> bool {
     let name = name.split_once(".removed-").map_or(name, |(name, _)| name);
     let is_process = |roles: &[&str]| roles.iter().any(|role| number_of(name, role).is_some());
     match subfolder {
-        "data" => is_process(&["store"]) || ["observer", "voters", "dual-stack"].contains(&name),
+        "data" => is_process(&["store", "apiserver"]) || ["observer", "voters", "dual-stack"].contains(&name),
         "nodes" => is_process(&["node"]),
         "shared" => name.starts_with("pvc-"),
         "pki" => {
             is_process(&["store", "apiserver", "scheduler", "controllers", "node"])
-                || ["observer", "door", "page", AGENT, STORE_CLIENT, "ca.crt", "ca.key", "admin.crt", "admin.key", "sa.key"]
-                    .contains(&name)
+                || [
+                    "observer",
+                    "door",
+                    "page",
+                    AGENT,
+                    STORE_CLIENT,
+                    FILES,
+                    "ca.crt",
+                    "ca.key",
+                    "admin.crt",
+                    "admin.key",
+                    "sa.key",
+                ]
+                .contains(&name)
         }
         _ => false,
     }

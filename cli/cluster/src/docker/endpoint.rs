@@ -80,6 +80,20 @@ fn json(path: &Path) -> Result<Option<Value>> {
     (!text.is_empty()).then(|| serde_json::from_str(text)).transpose().with_context(|| path.display().to_string())
 }
 
+fn environment(name: &str) -> Option<String> {
+    std::env::var(name).ok().filter(|value| !value.is_empty())
+}
+
+fn config_folder(variable: &dyn Fn(&str) -> Option<String>) -> PathBuf {
+    let home = || Path::new(&variable("HOME").unwrap_or_default()).join(".docker");
+    variable("DOCKER_CONFIG").map_or_else(home, PathBuf::from)
+}
+
+/// The user's `config.json` of Docker; null if there is none.
+pub fn user_config() -> Result<Value> {
+    Ok(json(&config_folder(&environment).join("config.json"))?.unwrap_or_default())
+}
+
 impl Endpoint {
     /// The engine at this socket.
     pub fn unix(socket: PathBuf) -> Self {
@@ -88,13 +102,12 @@ impl Endpoint {
 
     /// The engine that `docker` would use.
     pub fn of_user() -> Result<Self> {
-        Self::find(&|name| std::env::var(name).ok().filter(|value| !value.is_empty()))
+        Self::find(&environment)
     }
 
     /// `DOCKER_HOST` comes before `DOCKER_CONTEXT`, and that before the current context.
     fn find(variable: &dyn Fn(&str) -> Option<String>) -> Result<Self> {
-        let home = || Path::new(&variable("HOME").unwrap_or_default()).join(".docker");
-        let folder = variable("DOCKER_CONFIG").map_or_else(home, PathBuf::from);
+        let folder = config_folder(variable);
         if let Some(host) = variable("DOCKER_HOST") {
             let certificates = variable("DOCKER_TLS_VERIFY").or_else(|| variable("DOCKER_TLS"));
             let certificates = certificates.map(|_| variable("DOCKER_CERT_PATH").map_or(folder, PathBuf::from));

@@ -2,6 +2,7 @@
 
 mod busybox;
 pub mod cgroup;
+pub mod credentials;
 pub mod endpoint;
 pub mod engine;
 pub mod host_network;

@@ -1,11 +1,13 @@
 //! The commands that change a cluster: [`up`], [`down`], and those for several [`machines`].
 
 mod attempts;
+pub mod components;
 mod context;
 pub mod down;
 mod drain;
 pub mod machines;
 mod recover;
 mod resize_store;
+mod shapes;
 mod soundness;
 pub mod up;

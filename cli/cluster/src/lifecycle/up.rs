@@ -24,7 +24,7 @@ use crate::docker::images;
 use crate::docker::probe;
 use crate::lifecycle::attempts::Attempts;
 use crate::lifecycle::context::{Failing, Run};
-use crate::lifecycle::{drain, machines, recover, resize_store, soundness};
+use crate::lifecycle::{components, drain, machines, recover, resize_store, shapes, soundness};
 use crate::plan::repair::Repair;
 use crate::plan::{self, Facts, Step, Stores, Up};
 use crate::state::select::{self, Flags};
@@ -98,7 +98,7 @@ pub type CheckCni = fn(&Path) -> Result<(), String>;
 
 /// Brings the cluster up, and returns it with the time that took.
 pub fn up(options: &Options, check_cni: CheckCni) -> Result<(Layout, Duration)> {
-    let settings = options.cluster.settings()?;
+    let settings = components::resolve(options.cluster.settings()?)?;
     let progress = Progress::start();
     options.restore_store.as_deref().map(recover::check_backup).transpose()?;
     let running = Engine::connect().ok();
@@ -126,9 +126,16 @@ pub fn up(options: &Options, check_cni: CheckCni) -> Result<(Layout, Duration)> 
     Ok((layout, progress.total()))
 }
 
+/// The refusals of `up` that depend neither on the engine nor on an existing cluster.
+pub fn check_for_new_cluster(settings: &Settings) -> Result<()> {
+    let facts = Facts { name: Layout::new(settings.clone()).cluster, ..Facts::default() };
+    let up = plan::up(&facts, &components::resolve(settings.clone())?, None, &|_| true)?;
+    components::check(None, &up.layout)
+}
+
 /// The layout that `up` would give a cluster, with its ports and subnet, or the reason why `up` would refuse.
 pub fn layout_for(engine: &Engine, facts: &Facts, settings: &Settings, check_cni: CheckCni) -> Result<Layout> {
-    Ok(decide(engine, &mut facts.clone(), settings, None, check_cni)?.layout)
+    Ok(decide(engine, &mut facts.clone(), &components::resolve(settings.clone())?, None, check_cni)?.layout)
 }
 
 /// [`up`] for a caller that holds [`lock::cluster`], and [`lock::claims`] if the cluster has never had ports.
@@ -139,7 +146,7 @@ pub fn up_locked(
     claims: Option<Lock>,
     progress: &Progress,
 ) -> Result<Layout> {
-    let settings = options.cluster.settings()?;
+    let settings = components::resolve(options.cluster.settings()?)?;
     let (name, folder) = select::select(&settings, &present::containers(engine)?, false)?;
     let images = Images { engine, progress, replaced: RefCell::default() };
     let look = || select::facts(Some(engine), name.clone(), folder.clone(), settings.state.is_some());
@@ -165,6 +172,7 @@ pub fn up_locked(
     );
     if machines::plan::applies(&facts, &settings) {
         let layout = machines::plan::up(&facts, &settings, engine.info.name.as_deref().unwrap_or_default(), &access::is_free)?;
+        components::check(None, &layout)?;
         drop(claims);
         images.make(None)?;
         vanished::warn(&facts)?;
@@ -285,6 +293,8 @@ impl OnOneEngine<'_> {
         let failing = self.examine(facts)?;
         self.attempts.choose_again(facts);
         let Up { layout, steps } = decide(engine, facts, self.settings, self.repair.as_ref(), self.check_cni)?;
+        let current = facts.saved().filter(|saved| saved.has_record && saved.has_data()).map(|_| facts.layout());
+        components::check(current.as_ref(), &layout)?;
         eprintln!(
             "Balsa {:?}: {} stores, {} apiservers, 2 schedulers, 2 controllers, {} nodes, in {}",
             layout.cluster,
@@ -353,6 +363,10 @@ fn read_volume(images: &Images<'_>, state: &State<'_>, facts: &mut Facts) -> Res
     facts.content = state.call(Request::Inspect(present::services(engine, facts.own().filter(|own| facts.is_here(own)))?))?;
     if let Content::Cluster(saved) = &mut facts.content {
         (saved.settings.state, saved.settings.cluster) = (Some(facts.folder.clone()), Some(facts.name.clone()));
+        if saved.settings.set.is_some() {
+            // The files of these settings are checked on this computer.
+            state.update_copy()?;
+        }
     }
     Ok(())
 }
@@ -403,6 +417,7 @@ fn prepare(state: &State<'_>, layout: &Layout, stores: &Stores, subnet: Option<C
     let node_cidr = subnet.map(|subnet| subnet.to_string()).or_else(|| layout.node_cidr.clone());
     let all = Layout { stores: layout.stores.max(leaving.unwrap_or(0)), node_cidr, ..layout.clone() };
     progress.run("certificates", |_| {
+        state.call::<()>(Request::WriteKeys(components::files(layout)?))?;
         state.call::<()>(Request::MakeCertificates(all.settings()))?;
         Ok((state.update_copy()?, layout.state.join("pki").display().to_string()))
     })?;
@@ -423,7 +438,10 @@ fn carry_out(run: &Run<'_>, step: &Step, progress: &Progress) -> Result<()> {
         Step::AwaitReady(nodes) => progress.run("ready", |say| {
             let access = run.access()?;
             run.wait(say, || Ok(run.runtime.block_on(health::what_is_missing(layout, *nodes, access))))?;
-            Ok(((), format!("{nodes} nodes Ready")))
+            let api = access.client(layout);
+            run.wait(say, || Ok(run.runtime.block_on(shapes::apply(layout, &api)).err().map(|error| format!("{error:#}"))))?;
+            let state = if layout.no_pod_network { "registered; they are Ready once they have a pod network" } else { "Ready" };
+            Ok(((), format!("{nodes} nodes {state}")))
         }),
         Step::Drain(nodes) => progress.run("draining", |say| Ok(((), drain::drain(run, nodes, say)?))),
         Step::FinishDrain => drain::finish(run),

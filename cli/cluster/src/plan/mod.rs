@@ -5,6 +5,7 @@
 pub mod folder_choice;
 pub mod repair;
 pub mod restore;
+pub mod shapes;
 pub mod store_members;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -16,6 +17,7 @@ use anyhow::{Context as _, Result, bail, ensure};
 use crate::definition::layout::{HTTP_PORT, HTTPS_PORT, Layout, MOUNT, PAGE_PORT, number_of};
 use crate::definition::owner::{Container, Network, POD_CLUSTER};
 use crate::definition::settings::{MAX_APISERVERS, MAX_STORES, Settings};
+use crate::definition::shape::Shapes;
 use crate::definition::subnet::{self, Subnets};
 use crate::disk::folder::{Content, Saved};
 use crate::disk::stores::Source;
@@ -66,7 +68,7 @@ pub enum Step {
     AwaitFounding,
     /// Change the membership until it has this many voters ([`store_members`]).
     Members(u8),
-    /// Wait until the API servers and this many nodes are ready.
+    /// Wait until the API servers and this many nodes are ready, and give the Node objects their shapes.
     AwaitReady(u8),
     /// Evict the pods of these nodes, or refuse where that would lose something.
     Drain(RangeInclusive<u8>),
@@ -237,12 +239,19 @@ pub fn up(facts: &Facts, wanted: &Settings, repair: Option<&Repair>, is_free: &d
             |word: &str| word.split_once('=').and_then(|(node, _)| number_of(node, "node")) > Some(layout.nodes);
         layout.node_memory = layout.node_memory.iter().filter(|word| !is_of_removed_node(word)).cloned().collect();
     }
+    if wanted.node_shapes.is_none() {
+        let names = layout.node_names();
+        layout.node_shapes.retain(|node, _| names.contains(node) || !current.node_names().contains(node));
+    }
+    // A node that is removed takes its remembered settings along.
+    let is_given = |setting: &_| wanted.set.as_ref().is_some_and(|given| given.contains(setting));
+    layout.set.retain(|setting| is_given(setting) || number_of(&setting.component, "node") <= Some(layout.nodes));
     if wanted.moved_ports.is_none() {
         // A flag moves all the ports that follow from it.
         let flag_of = |service: &str| if number_of(service, "store").is_some() { wanted.store_port } else { wanted.api_port };
         layout.moved_ports.retain(|service, _| flag_of(service).is_none());
     }
-    choose_ports(facts, &settings, &mut layout, is_free)?;
+    choose_ports(facts, wanted, &settings, &mut layout, is_free)?;
     layout.check()?;
     check_changes(&saved, has_begun, &current, &layout)?;
     layout.node_cidr = subnet::choose(&layout, wanted.node_cidr.is_some(), &facts.subnets)?;
@@ -251,7 +260,7 @@ pub fn up(facts: &Facts, wanted: &Settings, repair: Option<&Repair>, is_free: &d
     let started = facts.own().filter_map(|container| number_of(container.service(), "node")).max();
     let nodes = if saved.has_data() || saved.is_founded() { saved.settings.nodes.max(started) } else { None };
     let interim = match nodes.filter(|nodes| *nodes > layout.nodes) {
-        Some(nodes) => Layout { nodes, node_memory, ..layout.clone() },
+        Some(nodes) => Layout { nodes, node_memory, node_shapes: with_leaving(&layout, &current), ..layout.clone() },
         None => layout.clone(),
     };
     let leaving = layout.nodes + 1..=interim.nodes;
@@ -285,6 +294,18 @@ pub fn up(facts: &Facts, wanted: &Settings, repair: Option<&Repair>, is_free: &d
     Ok(Up { layout, steps })
 }
 
+/// The shapes of `layout`, and those of the nodes that only `current` has, without ports that are now used otherwise.
+fn with_leaving(layout: &Layout, current: &Layout) -> Shapes {
+    let mut shapes = current.node_shapes.clone();
+    shapes.retain(|node, _| !layout.node_names().contains(node));
+    for shape in shapes.values_mut() {
+        shape.ports.retain(|port| !layout.ports().contains(&port.host_port));
+        shape.ports.retain(|port| !layout.node_ports().any(|(_, other)| other.collides_with(port)));
+    }
+    shapes.extend(layout.node_shapes.clone());
+    shapes
+}
+
 /// Refuses to remove nodes that hold volumes.
 pub fn check_volumes(volumes: &BTreeMap<u8, PathBuf>, leaving: &RangeInclusive<u8>) -> Result<()> {
     match volumes.iter().rfind(|(node, _)| leaving.contains(node)) {
@@ -307,6 +328,13 @@ fn check_changes(saved: &Saved, has_begun: bool, current: &Layout, layout: &Layo
         "the stores' data is on chaos disks, and stays there: start another cluster beside it with --cluster NAME"
     );
     if has_begun {
+        for (earlier, node) in current.node_names().iter().take(layout.nodes.into()).enumerate() {
+            ensure!(
+                current.shape_of(node).fake == layout.shape_of(node).fake,
+                "{node} cannot change between real and fake: remove it first with `{}`",
+                current.hint(&format!("up --nodes {earlier}"))
+            );
+        }
         let fixed = [
             ("--dual-stack", current.dual_stack, layout.dual_stack),
             ("--etcd", current.etcd.is_some() || saved.needs("--etcd"), layout.etcd.is_some()),
@@ -362,21 +390,34 @@ fn check_engine(facts: &Facts, layout: &Layout, is_free: &dyn Fn(u16) -> bool) -
     Ok(())
 }
 
-/// Gives a cluster the first ports, in steps of 100, that are free and leave it room to grow.
-fn choose_ports(facts: &Facts, settings: &Settings, layout: &mut Layout, is_free: &dyn Fn(u16) -> bool) -> Result<()> {
+/// Gives a cluster the first ports, in steps of 100, that are free and leave it room to grow. A port that leads to a node
+/// displaces one of these, also a recorded one, unless that is `wanted` by the same command.
+fn choose_ports(
+    facts: &Facts,
+    wanted: &Settings,
+    settings: &Settings,
+    layout: &mut Layout,
+    is_free: &dyn Fn(u16) -> bool,
+) -> Result<()> {
+    let mut of_nodes = layout.loopback_ports_of_nodes();
+    of_nodes.extend(layout.node_port_mappings().iter().map(|mapping| mapping.host));
+    let is_displaced = |given: Option<u16>, ports: &[u16]| given.is_none() && ports.iter().any(|port| of_nodes.contains(port));
+    layout.http_port.take_if(|port| is_displaced(wanted.http_port, &[*port]));
+    layout.https_port.take_if(|port| is_displaced(wanted.https_port, &[*port]));
+    layout.page_port.take_if(|port| is_displaced(wanted.page_port, &[*port]));
     let own: BTreeSet<u16> = facts.own().flat_map(|container| container.ports.iter().copied()).collect();
     let largest = Layout { stores: MAX_STORES, apiservers: MAX_APISERVERS, no_observer: false, ..Layout::default() };
     let fits = |needed: Vec<u16>, later: Vec<u16>| {
         needed.into_iter().all(|port| own.contains(&port) || is_free(port))
-            && later.iter().all(|port| !facts.reserved.contains(port))
+            && later.iter().all(|port| !facts.reserved.contains(port) && !of_nodes.contains(port))
     };
-    if settings.api_port.is_none() {
+    if settings.api_port.is_none() || is_displaced(wanted.api_port, &layout.api_ports()) {
         let with = |layout: &Layout, api_port| Layout { api_port, ..layout.clone() }.api_ports();
         let found =
             offsets().map(|offset| largest.api_port + offset).find(|port| fits(with(layout, *port), with(&largest, *port)));
         layout.api_port = found.context("found no free ports for the API servers: choose them with --api-port")?;
     }
-    if settings.store_port.is_none() {
+    if settings.store_port.is_none() || is_displaced(wanted.store_port, &layout.store_ports()) {
         let with = |layout: &Layout, store_port| Layout { store_port, ..layout.clone() }.store_ports();
         let found =
             offsets().map(|offset| largest.store_port + offset).find(|port| fits(with(layout, *port), with(&largest, *port)));

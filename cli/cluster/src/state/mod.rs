@@ -3,6 +3,7 @@
 //! For a volume the same requests go to a container that has it mounted. That container's name is also the lock between commands
 //! on different machines.
 
+mod config_file;
 pub mod interrupted;
 pub mod leftovers;
 pub mod select;
@@ -30,7 +31,7 @@ use crate::definition::layout::{Layout, MOUNT};
 use crate::definition::settings::Settings;
 use crate::disk::index::Index;
 use crate::disk::stores::{self, Source, Tools};
-use crate::disk::{folder, pki, preflight};
+use crate::disk::{folder, logins, pki, preflight};
 use crate::docker::engine::{self, Engine, force_remove};
 use crate::docker::images;
 use crate::docker::session::{NO_LABELS, Session, helper, like_an_agent, with_loop_devices};
@@ -59,6 +60,8 @@ pub enum Request {
     MakeCertificates(Settings),
     WriteKeys(std::collections::BTreeMap<String, String>),
     InstallCni(Settings),
+    /// See [`logins::change`].
+    ChangeLogins(logins::Changes),
     ExamineStores,
     StageStore {
         source: Source,
@@ -88,6 +91,7 @@ fn execute(state: &Path, request: Request, tools: Option<&Tools>) -> Result<Valu
         Request::AcceptSwitch => json!(crate::disk::switch::accept(state)?),
         Request::Volumes => json!(folder::volumes(state)?),
         Request::MakeCertificates(settings) => json!(pki::make(&here(settings)).map(drop)?),
+        Request::ChangeLogins(changes) => json!(logins::change(state, changes)?),
         Request::WriteKeys(files) => json!(pki::write_keys(state, &files)?),
         Request::InstallCni(settings) => json!(cni::install(&here(settings))?),
     })
@@ -153,12 +157,14 @@ pub struct State<'e> {
     engine: &'e Engine,
     /// Only its name and place count.
     place: Layout,
+    /// Of the container that reads a volume.
+    pub image: String,
     session: RefCell<Option<Session>>,
 }
 
 impl<'e> State<'e> {
     pub fn new(engine: &'e Engine, place: Layout) -> Self {
-        Self { engine, place, session: RefCell::default() }
+        Self { engine, place, image: images::helper_image(), session: RefCell::default() }
     }
 
     fn start(&self) -> Result<Session> {
@@ -169,7 +175,7 @@ impl<'e> State<'e> {
         } else {
             HostConfig { binds, security_opt: Some(vec![NO_LABELS.to_owned()]), ..HostConfig::default() }
         };
-        exclusive_session(self.engine, &self.place, helper(&images::helper_image(), &["state"], &[], host))
+        exclusive_session(self.engine, &self.place, helper(&self.image, &["state"], &[], host))
     }
 
     fn with_session<T>(&self, work: impl FnOnce(&mut Session) -> Result<T>) -> Result<T> {

@@ -44,7 +44,8 @@ fn toolbox(engine: &Engine) -> Result<ContainerInspectResponse> {
     engine.call("inspecting this container", async |api| api.inspect_container(&id, None).await)
 }
 
-fn image(engine: &Engine) -> Result<String> {
+/// An image with this program.
+pub fn image(engine: &Engine) -> Result<String> {
     if is_in_toolbox() {
         return toolbox(engine)?.image.context("this container has no image");
     }

@@ -6,6 +6,8 @@ mod notes;
 pub mod restore;
 pub mod transfer;
 
+pub use client::image as helper_image;
+
 use anyhow::Result;
 use balsa_cluster::docker::engine::Engine;
 use balsa_cluster::plan::restore::check_one_engine;

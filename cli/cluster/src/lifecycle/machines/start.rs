@@ -55,6 +55,7 @@ pub(super) fn check(engine: &Engine, facts: &Facts, layout: &Layout, progress: &
 pub(super) fn save(state: &State<'_>, layout: &Layout, files: Files) -> Result<()> {
     state.write_record(layout)?;
     state.call::<()>(Request::WriteKeys(files))?;
+    state.call::<()>(Request::WriteKeys(crate::lifecycle::components::files(layout)?))?;
     if layout.joined()?.number().is_some() {
         state.call::<()>(Request::MakeCertificates(layout.settings()))?;
     }

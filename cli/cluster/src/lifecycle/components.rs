@@ -1,0 +1,181 @@
+//! `--set` in `up`: reads the files that settings name, and refuses what a service would not start with.
+
+#[cfg(test)]
+mod tests;
+
+use std::fs;
+use std::io::Read as _;
+use std::path::Path;
+
+use anyhow::{Context as _, Result, anyhow, bail, ensure};
+use sha2::{Digest as _, Sha256};
+
+use crate::containers::spec::{self, components::mounted};
+use crate::definition::components::translate::{self, PARSERS, Problem};
+use crate::definition::components::{self, APISERVER, CopiedFile, ENCRYPTION, FILE_FLAGS, STORE, Setting, Value};
+use crate::definition::layout::Layout;
+use crate::definition::settings::Settings;
+use crate::plan::Stores;
+
+const MAX_FILE_BYTES: u64 = 1 << 20;
+/// For all settings in the record, which has a limit of its own.
+const MAX_RECORDED_BYTES: usize = 32 << 10;
+/// Flags that must be the same on all API servers. `join` does not hand them on.
+const SAME_ON_ALL_MACHINES: [&str; 4] = [ENCRYPTION, "service-account-issuer", "api-audiences", "service-node-port-range"];
+/// The flags that `up` gives to nodes, each with the start of the names of its fields in a KubeletConfiguration.
+const NODE_DEFAULTS: [(&str, &str); 4] = [
+    ("eviction-hard", "evictionHard"),
+    ("image-gc-high-threshold", "imageGCHighThresholdPercent"),
+    ("shutdown-grace-period", "shutdownGracePeriod"),
+    ("shutdown-grace-period-critical-pods", "shutdownGracePeriod"),
+];
+
+fn read(path: &Path) -> Result<String> {
+    let text = || {
+        let mut bytes = Vec::new();
+        fs::File::open(path)?.take(MAX_FILE_BYTES + 1).read_to_end(&mut bytes)?;
+        ensure!(bytes.len() as u64 <= MAX_FILE_BYTES, "larger than 1 MiB");
+        Ok(String::from_utf8(bytes).ok().context("save it as UTF-8")?.trim_start_matches('\u{feff}').to_owned())
+    };
+    text().with_context(|| format!("cannot read {}", path.display()))
+}
+
+fn yaml(content: &str) -> serde_json::Value {
+    balsa_api::decode::yaml(content.as_bytes()).map(|decoded| decoded.value).unwrap_or_default()
+}
+
+fn copy(content: String, from: Option<&str>) -> CopiedFile {
+    let document = yaml(&content);
+    let is_written = |start: &str| document.as_object().is_some_and(|fields| fields.keys().any(|name| name.starts_with(start)));
+    let replaces = NODE_DEFAULTS.iter().filter(|(_, start)| is_written(start)).map(|(flag, _)| (*flag).to_owned()).collect();
+    CopiedFile { sha256: format!("{:x}", Sha256::digest(&content)), from: from.map(Into::into), replaces, content: Some(content) }
+}
+
+/// The text of a file: as it was just read, from the state, or from the original if that is unchanged.
+fn content(file: &CopiedFile, state: &Path) -> Result<String> {
+    let stored = || fs::read_to_string(state.join("pki").join(file.path())).ok();
+    let original = || read(file.from.as_ref()?).ok().filter(|text| copy(text.clone(), None).sha256 == file.sha256);
+    file.content.clone().or_else(stored).or_else(original).context("the cluster has no copy of this file: give it again")
+}
+
+/// `None` if nothing has to be passed on.
+fn resolve_one(given: &Setting) -> Result<Option<Setting>> {
+    let text = given.text().unwrap_or_default();
+    ensure!(!text.contains(char::is_control), "the value has a line break or another control character");
+    let translation = translate::flag(&given.component, &given.flag, text);
+    for problem in translation.problems {
+        match problem {
+            Problem::NoEffect(reason) => eprintln!("warning: {} has no effect: {reason}", given.name()),
+            Problem::Refused(reason) => bail!(reason),
+        }
+    }
+    let value = match (&given.value, FILE_FLAGS.contains(&given.flag.as_str())) {
+        (Value::Text(path), true) if !path.is_empty() => Value::Copied(copy(read(Path::new(path))?, Some(path))),
+        // A list with no plug-in left removes an earlier one.
+        (Value::Text(_), _) if translation.setting.is_none() && given.flag.ends_with("-admission-plugins") => {
+            Value::Text(String::new())
+        }
+        (Value::Text(_), _) => return Ok(translation.setting),
+        (Value::Inline { content }, true) => Value::Copied(copy(content.clone(), None)),
+        (Value::Copied(_), true) => given.value.clone(),
+        (_, false) => bail!("this flag does not take a file"),
+    };
+    Ok(Some(Setting { value, ..given.clone() }))
+}
+
+/// The settings in Balsa's spelling, with their files read. A second call changes nothing.
+pub fn resolve(mut settings: Settings) -> Result<Settings> {
+    for given in settings.set.take().into_iter().flatten() {
+        let resolved = resolve_one(&given).with_context(|| format!("--set {}", given.name()))?;
+        settings.set.get_or_insert_default().extend(resolved);
+    }
+    Ok(settings)
+}
+
+/// Refuses a setting that no process would get, or that only some of the API servers would.
+fn check_place(layout: &Layout, setting: &Setting) -> Result<()> {
+    let has_process = layout.services().iter().any(|process| setting.applies_to(process));
+    ensure!(has_process, "the cluster has no {} here; `--set {}=` removes the setting", setting.component, setting.name());
+    ensure!(setting.component != STORE || layout.etcd.is_none(), "it is for Balsa's store, and this cluster runs etcd");
+    ensure!(
+        layout.machine.is_none() || !SAME_ON_ALL_MACHINES.contains(&setting.flag.as_str()),
+        "all API servers need the same value, and machines that join would not get it: it cannot be used with --advertise"
+    );
+    Ok(())
+}
+
+/// Gives each changed command line to its service's parser.
+fn check_arguments(layout: &Layout) -> Result<()> {
+    let Some(parsers) = PARSERS.get() else { return Ok(()) };
+    for container in spec::containers(layout, &Stores::Bootstrap, "") {
+        let own = components::of_process(&layout.set, &container.service);
+        if own.is_empty() {
+            continue;
+        }
+        let mut arguments = container.command;
+        arguments.retain(|word| word != spec::ON_CHAOS_DISK);
+        let mut copies = Vec::new();
+        for file in own.values().filter_map(|setting| setting.file()) {
+            let temporary = tempfile::NamedTempFile::new()?.into_temp_path();
+            fs::write(&temporary, content(file, &layout.state)?)?;
+            arguments.iter_mut().for_each(|word| *word = word.replace(&mounted(file), &temporary.to_string_lossy()));
+            copies.push((temporary, file));
+        }
+        if let Err(error) = (parsers.arguments)(components::service_of(&container.service), &arguments) {
+            let mut message = format!("{error:#}");
+            for (temporary, file) in &copies {
+                let shown = file.from.as_ref().map_or_else(|| "(inline)".into(), |path| path.to_string_lossy());
+                message = message.replace(&*temporary.to_string_lossy(), &shown);
+            }
+            bail!("--set: {} would not start: {message}", container.service);
+        }
+    }
+    Ok(())
+}
+
+/// For each entry of the EncryptionConfiguration, the position of the provider `identity`. Empty without encryption.
+fn identity_positions(layout: &Layout) -> Vec<Option<usize>> {
+    let file = components::of_process(&layout.set, APISERVER).get(ENCRYPTION).and_then(|setting| setting.file());
+    let document = yaml(&file.and_then(|file| content(file, &layout.state).ok()).unwrap_or_default());
+    let position =
+        |entry: &serde_json::Value| entry["providers"].as_array()?.iter().position(|one| one.get("identity").is_some());
+    document["resources"].as_array().into_iter().flatten().map(position).collect()
+}
+
+/// Refuses to switch encryption on or off in a way that leaves the stored objects unreadable.
+fn check_encryption(current: &Layout, layout: &Layout) -> Result<()> {
+    let is_on = |layout: &Layout| layout.set.iter().any(|setting| setting.flag == ENCRYPTION);
+    let problem = match (is_on(current), is_on(layout)) {
+        (false, true) if identity_positions(layout).contains(&None) => {
+            "the cluster's existing objects are not encrypted: add `identity: {}` as the last provider, so that they stay readable"
+        }
+        (true, false) if identity_positions(current).iter().any(|position| *position != Some(0)) => {
+            "the encrypted objects would be unreadable: first set a file with `identity: {}` as the first provider, and write them \
+             again with `kubectl get secrets -A -o json | kubectl replace -f -`"
+        }
+        _ => return Ok(()),
+    };
+    Err(anyhow!("--set {APISERVER}.{ENCRYPTION}: {problem}"))
+}
+
+/// The checks that need the whole cluster. `current` is the cluster before this command, if it has data.
+pub fn check(current: Option<&Layout>, layout: &Layout) -> Result<()> {
+    for setting in &layout.set {
+        let file = setting.file().map(|file| content(file, &layout.state)).transpose();
+        check_place(layout, setting).and(file).with_context(|| format!("--set {}", setting.name()))?;
+        ensure!(
+            setting.file().is_some() == FILE_FLAGS.contains(&setting.flag.as_str()),
+            "the record was edited at {}: give it with --set",
+            setting.name()
+        );
+    }
+    let recorded = Settings { set: Some(layout.set.clone()), ..Settings::default() }.to_yaml()?;
+    ensure!(recorded.len() <= MAX_RECORDED_BYTES, "--set: the values have more than {} KiB together", MAX_RECORDED_BYTES >> 10);
+    check_arguments(layout)?;
+    current.map_or(Ok(()), |current| check_encryption(current, layout))
+}
+
+/// The files of the settings, by their paths below `pki`.
+pub fn files(layout: &Layout) -> Result<std::collections::BTreeMap<String, String>> {
+    layout.set.iter().filter_map(Setting::file).map(|file| Ok((file.path(), content(file, &layout.state)?))).collect()
+}
