@@ -37,6 +37,7 @@ jobs:
           - released
           - lifecycle
           - repair
+          - shapes
           - snapshots
           - elsewhere
           - applications
@@ -48,6 +49,7 @@ jobs:
           - sequences
           - scenarios
           - conformance
+          - gateway
           - peers
           - planted
           - mutants

@@ -1,6 +1,7 @@
 //! The cluster's ports on localhost: their list for `up` and `status`, and `forward`, which brings them here from an engine elsewhere.
 
 use std::collections::BTreeSet;
+use std::net::SocketAddr;
 use std::time::Duration;
 
 use anyhow::{Result, bail};
@@ -22,7 +23,7 @@ fn is_publisher(layout: &Layout, container: &Container) -> bool {
     container.label(POD_CLUSTER) == layout.cluster && !container.label(PUBLISHER).is_empty()
 }
 
-/// A line for Ingresses, for each `--port`, and for each load balancer among the engine's containers.
+/// A line for Ingresses, for each `--port` and port of a node, and for each load balancer among the engine's containers.
 pub fn text(layout: &Layout, containers: &[Container]) -> String {
     let ingresses = layout.http_port.zip(layout.https_port);
     let ingresses = ingresses.map(|(http, https)| format!("ingresses: http://localhost:{http} and https://localhost:{https}\n"));
@@ -30,6 +31,15 @@ pub fn text(layout: &Layout, containers: &[Container]) -> String {
         .mappings()
         .into_iter()
         .map(|own| format!("service {}/{} port {}: localhost:{}\n", own.namespace, own.service, own.port, own.host));
+    let node_ports =
+        layout.node_port_mappings().into_iter().map(|own| format!("NodePort {}: localhost:{}\n", own.node_port, own.host));
+    let of_nodes = layout.node_ports().map(|(node, port)| {
+        let place = match port.host_port {
+            0 => format!("`docker port {}-net` shows where", layout.container(node)),
+            number => SocketAddr::new(port.host_address(), number).to_string(),
+        };
+        format!("{node} port {}: {place}\n", port.inside())
+    });
     let balancer = |container: &Container| {
         let ports = BTreeSet::from_iter(&container.ports).into_iter().map(|port| format!("localhost:{port}")).collect::<Vec<_>>();
         let ports =
@@ -38,7 +48,7 @@ pub fn text(layout: &Layout, containers: &[Container]) -> String {
     };
     let balancers: BTreeSet<String> =
         containers.iter().filter(|container| is_publisher(layout, container)).map(balancer).collect();
-    ingresses.into_iter().chain(mapped).chain(balancers).collect()
+    ingresses.into_iter().chain(mapped).chain(node_ports).chain(of_nodes).chain(balancers).collect()
 }
 
 /// Flags of `forward`.

@@ -34,7 +34,11 @@ pub fn kubectl(options: &Options) -> Result<()> {
     let layout = Flags::from(balsa_cluster::definition::settings::Settings { cluster, state, ..Default::default() }).find()?;
     let (access, folder) = (Access::open(&layout)?, tempfile::tempdir()?);
     let path = folder.path().join("kubeconfig");
-    kubeconfig::write_to(&path, &Layout { api_port: access.port(layout.api_port), apiservers: 1, ..layout }, &access.files)?;
+    kubeconfig::write_to(
+        &path,
+        &Layout { api_port: access.port(layout.api_port), apiservers: 1, api_address: None, ..layout },
+        &access.files,
+    )?;
     let ended = runtime::new()?.block_on(child::run(Command::new("kubectl").args(arguments).env("KUBECONFIG", path)));
     // `exit` runs no destructors, and the folder holds the administrator's key.
     drop(folder);

@@ -53,6 +53,7 @@ pub fn open(layout: &Layout, access: &Access, runtime: &Runtime, when: &str) -> 
     let serving =
         runtime.spawn(balsa_apiserver::run(apiserver(&access.url(layout.observer_port()), layout, &moment, ports), stop.clone()));
     let own = Layout {
+        api_address: None,
         cluster: format!("{}-past", layout.cluster),
         api_port: ports[0],
         apiservers: 1,

@@ -9,7 +9,7 @@ use crate::cidr::Cidr;
 /// On a node: the ranges, comma-separated, in which it can answer for a Service's address.
 pub const RANGES: &str = "balsa.dev/load-balancer-ranges";
 /// The label of nodes that no load balancer sends to.
-const EXCLUDED: &str = "node.kubernetes.io/exclude-from-external-load-balancers";
+pub const EXCLUDED: &str = "node.kubernetes.io/exclude-from-external-load-balancers";
 
 /// See [`RANGES`].
 pub fn ranges(node: &Node) -> Vec<Cidr> {
@@ -71,6 +71,24 @@ impl FromStr for PortMapping {
             is_valid.then(|| Self { host, namespace: namespace.to_owned(), service: service.to_owned(), port: port.to_owned() })
         };
         parsed().ok_or_else(|| "use HOST:SERVICE:PORT or HOST:NAMESPACE/SERVICE:PORT, such as 5432:db:5432".to_owned())
+    }
+}
+
+/// `HOST:NODEPORT`: a port on localhost that leads to the Service with that node port.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct NodePortMapping {
+    pub host: u16,
+    pub node_port: u16,
+}
+
+impl FromStr for NodePortMapping {
+    type Err = &'static str;
+
+    fn from_str(text: &str) -> Result<Self, Self::Err> {
+        match text.split_once(':').map(|(host, node_port)| (host.parse::<u16>(), node_port.parse::<u16>())) {
+            Some((Ok(host @ 1..), Ok(node_port @ 30_000..=32_767))) => Ok(Self { host, node_port }),
+            _ => Err("HOST:NODEPORT needs a NodePort from 30000 to 32767"),
+        }
     }
 }
 

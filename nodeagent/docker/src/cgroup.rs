@@ -20,8 +20,8 @@ use std::time::Duration;
 use balsa_nodeagent_runtime::{DiskIo, NodeGroup, PodResources, Stalls, Tier, Usage};
 
 use super::body::{CPU_PERIOD, cpu_quota};
-use super::disk_io;
 use super::slices::Slices;
+use super::{disk_io, quotas};
 
 /// How the engine and this kernel arrange control groups.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -112,6 +112,9 @@ impl Layout {
 
     /// Sets the limits of the pod's group and makes it, unless it is systemd's, which makes it with the first container.
     pub fn make(&self, parent: &str, resources: &PodResources, pids_limit: Option<u64>) -> io::Result<()> {
+        let own = self.dir("cpu", parent);
+        let cpu_limit_milli = quotas::capped(own.parent().unwrap_or(&own), resources.cpu_limit_milli);
+        let resources = &PodResources { cpu_limit_milli, ..*resources };
         if let Some(slices) = &self.slices {
             return slices.set(parent, resources, pids_limit, self.is_there(parent));
         }
@@ -146,8 +149,12 @@ impl Layout {
     /// Makes the node's groups and sets their limits. Pods that use more than a new limit keep it from being set.
     pub fn shape(&self, cluster: &str, node: &str, group: &NodeGroup) -> io::Result<()> {
         let own = self.node(cluster, node);
+        let NodeGroup { cpu_shares, memory_limit, cpu_limit_milli, .. } = *group;
+        let whole = PodResources { cpu_shares, memory_limit, cpu_limit_milli };
+        if let Some(limit) = cpu_limit_milli {
+            quotas::lower(&self.dir("cpu", &own), limit)?;
+        }
         if let Some(slices) = &self.slices {
-            let whole = PodResources { cpu_shares: group.cpu_shares, memory_limit: group.memory_limit, cpu_limit_milli: None };
             slices.set(&own, &whole, group.pids_limit, self.is_there(&own))?;
             for (tier, cpu_shares) in [(Tier::Burstable, group.burstable_shares), (Tier::BestEffort, 2)] {
                 let slice = self.tier(cluster, node, tier);
@@ -159,11 +166,14 @@ impl Layout {
             self.make_dirs(&parent)?;
         }
         let shares = |cpu_shares: u64| limits(&PodResources { cpu_shares, ..PodResources::default() }, self.unified);
-        self.write(&own, &shares(group.cpu_shares))?;
         self.write(&self.tier(cluster, node, Tier::Burstable), &shares(group.burstable_shares))?;
         self.write(&self.tier(cluster, node, Tier::BestEffort), &shares(2))?;
-        let memory = PodResources { memory_limit: group.memory_limit, ..PodResources::default() };
-        self.write(&own, &limits(&memory, self.unified))?;
+        // The group outlives an agent that had a limit. A kernel without CPU quotas lacks the file.
+        let (file, unlimited) = if self.unified { ("cpu.max", "max") } else { (quotas::FILE, "-1") };
+        if cpu_limit_milli.is_none() && self.dir("cpu", &own).join(file).exists() {
+            self.write(&own, &[("cpu", file, unlimited.to_owned())])?;
+        }
+        self.write(&own, &limits(&whole, self.unified))?;
         self.write(&own, &[("pids", "pids.max", group.pids_limit.map_or_else(|| "max".to_owned(), |limit| limit.to_string()))])
     }
 
@@ -453,7 +463,13 @@ mod tests {
         let layout = Layout::detect(dir.path(), "cgroupfs");
         fs::create_dir_all(dir.path().join("hugetlb/balsa/c/n/u")).expect("mkdir");
         fs::write(dir.path().join("hugetlb/balsa/c/n/u/hugetlb.2MB.limit_in_bytes"), "9").expect("write");
-        let group = NodeGroup { memory_limit: Some(1 << 30), cpu_shares: 2048, burstable_shares: 300, pids_limit: Some(77) };
+        let group = NodeGroup {
+            memory_limit: Some(1 << 30),
+            cpu_limit_milli: None,
+            cpu_shares: 2048,
+            burstable_shares: 300,
+            pids_limit: Some(77),
+        };
         layout.shape("c", "n", &group).expect("shape");
         let text = |path: &str| fs::read_to_string(dir.path().join(path)).expect(path);
         assert_eq!(text("memory/balsa/c/n/memory.limit_in_bytes"), "1073741824");

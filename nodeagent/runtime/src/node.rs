@@ -21,6 +21,8 @@ pub enum Tier {
 pub struct NodeGroup {
     /// Bytes; `None`: the machine's.
     pub memory_limit: Option<u64>,
+    /// Thousandths of a CPU; `None`: the machine's.
+    pub cpu_limit_milli: Option<u64>,
     /// cgroup CPU shares (v1 scale) of the node.
     pub cpu_shares: u64,
     /// cgroup CPU shares of its burstable pods.

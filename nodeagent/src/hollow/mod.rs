@@ -186,6 +186,7 @@ impl<'a> Common<'a> {
             settings: self.settings.clone(),
             machine: self.machine.clone(),
             labels: labels.into_iter().chain(self.labels.clone()).collect(),
+            taints: Vec::new(),
             changed: Notify::new(),
             network_problem: Mutex::new(None),
         };

@@ -51,6 +51,7 @@ pub fn shape(prefix: &str, number: u32, count: u32, zones: u32) -> Shape {
 pub fn machine(cpus: Option<u64>, memory: Option<u64>) -> Machine {
     Machine {
         cpus: cpus.unwrap_or(CPUS),
+        cpu_limit_milli: None,
         memory: memory.unwrap_or(MEMORY),
         storage: STORAGE,
         architecture: "amd64".to_owned(),

@@ -87,7 +87,7 @@ fn taint(pod: &Pod, node: &Node) -> Refusal {
     refuse("TaintToleration", "Predicate TaintToleration failed: node(s) had taints that the pod didn't tolerate")
 }
 
-fn host_ports(pod: &Pod) -> Vec<ContainerPort> {
+pub(super) fn host_ports(pod: &Pod) -> Vec<ContainerPort> {
     let host_network = view::host_network(pod);
     let spec = view::spec(pod);
     running_containers(&spec)

@@ -20,7 +20,7 @@ use crate::view;
 pub fn capacity(machine: &Machine, max_pods: u32) -> BTreeMap<String, String> {
     let kibi = |bytes: u64| format!("{}Ki", bytes / 1024);
     let mut all: BTreeMap<String, String> = [
-        ("cpu".to_owned(), machine.cpus.to_string()),
+        ("cpu".to_owned(), Quantity::from_millis(millicores(machine)).to_string()),
         ("memory".to_owned(), kibi(machine.memory)),
         ("ephemeral-storage".to_owned(), Quantity::from_units(whole(machine.storage), Format::DecimalSi).to_string()),
         ("hugepages-2Mi".to_owned(), "0".to_owned()),
@@ -30,6 +30,10 @@ pub fn capacity(machine: &Machine, max_pods: u32) -> BTreeMap<String, String> {
     let pages = machine.huge_pages.iter().map(|(size, bytes)| (format!("hugepages-{}", binary(*size)), binary(*bytes)));
     all.extend(pages);
     all
+}
+
+fn millicores(machine: &Machine) -> i64 {
+    whole(machine.cpu_limit_milli.unwrap_or(machine.cpus.saturating_mul(1000)))
 }
 
 fn binary(bytes: u64) -> String {
@@ -55,7 +59,7 @@ fn kept_free(settings: &Settings, signal: Signal, capacity: u64) -> u64 {
 /// `status.allocatable`
 pub fn allocatable(machine: &Machine, settings: &Settings) -> BTreeMap<String, String> {
     let mut all = capacity(machine, settings.max_pods);
-    let cpu = whole(machine.cpus).saturating_mul(1000) - settings.reserved.get("cpu").copied().unwrap_or(0);
+    let cpu = millicores(machine) - settings.reserved.get("cpu").copied().unwrap_or(0);
     all.insert("cpu".to_owned(), Quantity::from_millis(cpu.max(0)).to_string());
     let huge: u64 = machine.huge_pages.values().sum();
     let memory = machine
@@ -90,7 +94,8 @@ pub fn group(machine: &Machine, settings: &Settings, pods: &[Arc<Pod>]) -> NodeG
     let pids = settings.reserved.get("pid").filter(|_| settings.enforce_pods);
     NodeGroup {
         memory_limit: pods_memory(machine, settings).filter(|limit| *limit > 0),
-        cpu_shares: resources::shares(whole(machine.cpus).saturating_mul(1000).saturating_sub(reserved_cpu)),
+        cpu_limit_milli: machine.cpu_limit_milli,
+        cpu_shares: resources::shares(millicores(machine).saturating_sub(reserved_cpu)),
         burstable_shares: resources::shares(asked),
         pids_limit: pids.and_then(|_| super::facts::pids()).map(|(most, _)| most.saturating_sub(reserved(settings, "pid"))),
     }

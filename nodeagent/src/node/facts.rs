@@ -8,6 +8,8 @@ use std::path::Path;
 pub struct Machine {
     /// CPUs that are usable.
     pub cpus: u64,
+    /// What pods may use together, in thousandths of a CPU. It is reported as the capacity.
+    pub cpu_limit_milli: Option<u64>,
     /// Bytes.
     pub memory: u64,
     /// Bytes of the file system that holds the state directory.
@@ -42,6 +44,7 @@ impl Machine {
             .unwrap_or_else(|| "Balsa".to_owned());
         Self {
             cpus: std::thread::available_parallelism().map_or(1, |count| count.get() as u64),
+            cpu_limit_milli: None,
             memory,
             storage,
             architecture: match std::env::consts::ARCH {

@@ -20,6 +20,7 @@ use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
 use super::proxy_health::{self, Updates};
+use super::web_ports::WebPorts;
 use crate::dns::server::Server;
 use crate::dns::zone::{Settings, Zone};
 use crate::network::Network;
@@ -62,12 +63,16 @@ pub struct Traffic {
     pub client: Client,
     /// What carries it out.
     pub network: Arc<Network>,
+    /// Where the node's ports 80 and 443 lead.
+    pub web_ports: Option<WebPorts>,
     /// Every Service.
     pub services: Informer<Service>,
     /// Every node: ours has our zone.
     pub nodes: Informer<Node>,
     /// Name of the node.
     pub name: String,
+    /// Whether it is the node's Service proxy.
+    pub proxies: bool,
     /// The cluster's DNS, and what its zone is made for; `None` where somebody else answers.
     pub dns: Option<(Arc<Server>, Settings)>,
 }
@@ -93,9 +98,10 @@ impl Traffic {
         let mut pod_changes: Option<Subscription<KeptPod>> = None;
         let mut node_changes = (!self.network.config().balancer_ranges.is_empty()).then(|| self.nodes.subscribe());
         let mut zone_serial = 0;
+        let mut own_pod_changes = self.web_ports.as_ref().map(|ports| ports.pods.subscribe());
         let checks = Checks::default();
         let (nodes, name) = (self.nodes.clone(), self.name.clone());
-        let updates = proxy_health::start(move || nodes.cache().get("", &name), &stop);
+        let updates = if self.proxies { proxy_health::start(move || nodes.cache().get("", &name), &stop) } else { Arc::default() };
         loop {
             let done = match panic::contain(Unit::Loop, Box::pin(self.step(&lists, &mut zone_serial, &checks, &updates))).await {
                 Ok(done) => done.map_err(|error| error.to_string()),
@@ -112,6 +118,7 @@ impl Traffic {
                 change = changes.2.recv() => if change.is_none() { return },
                 change = changes.3.recv() => if change.is_none() { return },
                 () = any(&mut pod_changes) => {}
+                () = any(&mut own_pod_changes) => {}
                 () = any(&mut node_changes) => {}
                 () = self.services.synced(), if !self.services.is_synced() => {}
                 () = lists.complete() => {}
@@ -123,6 +130,7 @@ impl Traffic {
             drain(&mut changes.2);
             drain(&mut changes.3);
             pod_changes.iter_mut().for_each(drain);
+            own_pod_changes.iter_mut().for_each(drain);
             node_changes.iter_mut().for_each(drain);
             self.follow_pods(&mut lists, &mut pod_changes, &stop);
         }
@@ -145,13 +153,19 @@ impl Traffic {
         let mut served = Ok(());
         if self.services.is_synced() && lists.slices.is_synced() {
             let (services, slices) = (self.services.cache().list(), lists.slices.cache().list());
+            // An empty plan removes the rules of an earlier agent.
+            let proxied = if self.proxies { &services[..] } else { &[] };
             let zone = self.zone();
             let plans = self.network.config().cluster_cidr.iter().map(|cluster_cidr| {
                 let node = plan::Node { name: &self.name, zone: &zone, cluster_cidr, own: &self.network.config().dns };
-                (cluster_cidr.family(), plan::plan(services.iter().map(AsRef::as_ref), slices.iter().map(AsRef::as_ref), node))
+                let mut plan = plan::plan(proxied.iter().map(AsRef::as_ref), slices.iter().map(AsRef::as_ref), node);
+                if let Some(ports) = &self.web_ports {
+                    ports.add_to(&mut plan, &self.services);
+                }
+                (cluster_cidr.family(), plan)
             });
             let plans = plans.collect();
-            checks.set(health::wanted(&services, &slices, &self.name)).await;
+            checks.set(health::wanted(proxied, &slices, &self.name)).await;
             if let Some((server, settings)) = self.dns.as_ref().filter(|_| lists.namespaces.is_synced()) {
                 *zone_serial = zone_serial.wrapping_add(1);
                 let namespaces = lists.namespaces.cache().list();

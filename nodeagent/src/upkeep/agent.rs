@@ -15,7 +15,7 @@ use balsa_client::{Cause, Client, Patch};
 use balsa_process::clock::next_tick;
 use balsa_process::lock::Mutex;
 use k8s_openapi::api::coordination::v1::{Lease, LeaseSpec};
-use k8s_openapi::api::core::v1::{Node, ObjectReference};
+use k8s_openapi::api::core::v1::{Node, ObjectReference, Taint};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{MicroTime, ObjectMeta, OwnerReference};
 use serde_json::json;
 use tokio::sync::Notify;
@@ -79,6 +79,8 @@ pub struct NodeAgent {
     pub machine: Machine,
     /// Labels of the operator's.
     pub labels: BTreeMap<String, String>,
+    /// Taints of a Node object that the agent creates.
+    pub taints: Vec<Taint>,
     /// Rung when something about the node changed.
     pub changed: Notify,
     /// Why the network does not work.
@@ -153,6 +155,9 @@ impl NodeAgent {
         let mut labels = object.metadata.labels.clone().unwrap_or_default();
         labels.extend(self.labels.clone());
         object.metadata.labels = Some(labels.clone());
+        if !self.taints.is_empty() {
+            object.spec.get_or_insert_default().taints = Some(self.taints.clone());
+        }
         let cause = Cause::new("node registration");
         let found = match self.nodes.cache().get("", &self.name) {
             Some(node) => Node::clone(&node),

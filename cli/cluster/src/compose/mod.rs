@@ -17,6 +17,7 @@ use crate::containers::body::LOG_LIMITS;
 use crate::containers::spec::{Container, Network, containers};
 use crate::containers::{POD_STOPPER, dual_stack};
 use crate::definition::layout::{DEFAULT_NAME, HTTP_PORT, HTTPS_PORT, Layout, MOUNT, NODE_CIDR, PAGE_PORT, STATE, VOLUME};
+use crate::definition::shape::Port;
 use crate::definition::{owner, published};
 use crate::disk::folder;
 use crate::disk::wipe::is_generated;
@@ -164,7 +165,8 @@ fn process(container: &Container, layout: &Layout) -> (String, Value) {
         hostname,
         command,
         network,
-        ports,
+        ports: _,
+        published: _,
         hosts,
         volumes,
         capabilities,
@@ -178,6 +180,9 @@ fn process(container: &Container, layout: &Layout) -> (String, Value) {
         |pairs: &[(&str, &str)]| pairs.iter().map(|(name, value)| ((*name).to_owned(), json!(value))).collect::<Map<_, _>>();
     // Compose would take a user's `$` for a variable.
     let escaped = |word: &String| word.split(STATE).map(|part| part.replace('$', "$$")).collect::<Vec<_>>().join(STATE);
+    let binding = |port: &Port| {
+        format!("{}:{}", std::net::SocketAddr::new(port.host_address(), port.host_port), port.inside().trim_end_matches("/tcp"))
+    };
     let own = json!({
         "hostname": hostname, "restart": "always",
         "networks": match network {
@@ -190,7 +195,7 @@ fn process(container: &Container, layout: &Layout) -> (String, Value) {
         "cap_add": capabilities, "device_cgroup_rules": devices, "security_opt": security, "sysctls": map(sysctls),
         "logging": {"driver": "json-file", "options": map(&LOG_LIMITS)},
         "command": command.iter().map(escaped).collect::<Vec<_>>(),
-        "ports": Vec::from_iter(ports.iter().map(|(outside, inside)| format!("127.0.0.1:{outside}:{inside}"))),
+        "ports": Vec::from_iter(container.bindings().iter().map(binding)),
         "volumes": volumes, "extra_hosts": hosts,
     });
     let (name, mut service) = service(layout, name, image, own);

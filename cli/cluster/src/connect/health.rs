@@ -237,7 +237,7 @@ pub async fn what_is_missing(layout: &Layout, nodes: u8, access: &Access) -> Opt
         Ok(list) => unready_nodes(&list, nodes),
         Err(error) => return Some(format!("the node list ({error:#})")),
     };
-    if !unready.is_empty() {
+    if !unready.is_empty() && !layout.no_pod_network {
         return Some(format!("nodes that are not Ready: {}", Vec::from_iter(unready).join(", ")));
     }
     // A Ready condition may be left from before a `down` or a restore, and the API is ready without a minority of the stores.

@@ -60,6 +60,7 @@ impl Dialer {
                     .ports
                     .iter()
                     .flatten()
+                    .filter(|port| port.typ.is_none_or(|protocol| protocol.as_ref() == "tcp"))
                     .filter_map(|port| Some((port.public_port?, format!("{name}:{}", port.private_port))));
                 link.targets.extend(ports);
             }

@@ -64,18 +64,21 @@ fn body(container: &Container, layout: &Layout, placed: impl Fn(&String) -> Stri
         Network::None => ("none".to_owned(), None),
         Network::Host => ("host".to_owned(), None),
     };
-    let binding = |(outside, inside): &(u16, u16)| {
-        let binding = PortBinding { host_ip: Some("127.0.0.1".to_owned()), host_port: Some(outside.to_string()) };
-        (format!("{inside}/tcp"), Some(vec![binding]))
-    };
-    let bindings: Vec<_> = container.ports.iter().map(binding).collect();
-    let exposed_ports = some_if_any(bindings.iter().map(|(inside, _)| inside.clone()).collect());
+    let mut bindings: HashMap<String, Option<Vec<PortBinding>>> = HashMap::new();
+    let mut exposed = Vec::new();
+    for port in container.bindings() {
+        if !exposed.contains(&port.inside()) {
+            exposed.push(port.inside());
+        }
+        let binding = PortBinding { host_ip: Some(port.host_address().to_string()), host_port: Some(port.host_port.to_string()) };
+        bindings.entry(port.inside()).or_default().get_or_insert_default().push(binding);
+    }
     let sysctls: HashMap<String, String> =
         container.sysctls.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect();
     let host = HostConfig {
         network_mode: Some(network_mode),
         restart_policy: Some(RestartPolicy { name: Some(RestartPolicyNameEnum::ALWAYS), maximum_retry_count: None }),
-        port_bindings: some_if_any(bindings).map(HashMap::from_iter),
+        port_bindings: Some(bindings).filter(|bindings| !bindings.is_empty()),
         extra_hosts: some_if_any(container.hosts.iter().map(|&line| line.to_owned()).collect()),
         binds: some_if_any(container.volumes.iter().map(&placed).collect()),
         cap_add: some_if_any(container.capabilities.iter().map(|&name| name.to_owned()).collect()),
@@ -93,7 +96,7 @@ fn body(container: &Container, layout: &Layout, placed: impl Fn(&String) -> Stri
         image: Some(container.image.clone()),
         hostname: Some(container.hostname.clone()),
         cmd: some_if_any(container.command.iter().map(&placed).collect()),
-        exposed_ports,
+        exposed_ports: some_if_any(exposed),
         networking_config: endpoints.map(|endpoints| NetworkingConfig { endpoints_config: Some(endpoints) }),
         host_config: Some(host),
         ..ContainerCreateBody::default()
@@ -146,6 +149,18 @@ mod tests {
                 assert_eq!(paths(None), [""; 0], "{}", container.service);
                 assert_eq!(paths(Some("/")), Vec::from_iter(container.host_processes.then_some("/:/host/root")));
             }
+        }
+    }
+
+    #[test]
+    fn the_api_stays_on_loopback_beside_another_address_and_then_needs_credentials() {
+        for (address, expected) in [("0.0.0.0", &["0.0.0.0"][..]), ("192.0.2.1", &["127.0.0.1", "192.0.2.1"])] {
+            let layout = layout(&["--api-address", address]);
+            let all = containers(&layout, &crate::plan::Stores::Bootstrap, "1");
+            let server = all.iter().find(|one| one.service == "apiserver2").expect("a second API server");
+            assert!(!server.command.concat().contains("anonymous"));
+            let bindings = wanted(server, &layout, "i").body.host_config.and_then(|host| host.port_bindings).expect("ports");
+            assert_eq!(Vec::from_iter(bindings["6443/tcp"].iter().flatten().filter_map(|one| one.host_ip.as_deref())), expected);
         }
     }
 

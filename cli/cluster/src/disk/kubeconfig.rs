@@ -5,6 +5,7 @@
 
 use std::fs::{self, File, OpenOptions};
 use std::io::ErrorKind;
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::os::unix::fs::{FileExt as _, MetadataExt as _, OpenOptionsExt as _};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
@@ -41,9 +42,10 @@ pub fn authority(state: &Path) -> Option<String> {
 
 /// The URLs of the API servers, the nearest first.
 fn servers(layout: &Layout) -> Vec<String> {
+    let host = layout.api_address.filter(|address| !address.is_unspecified()).unwrap_or(IpAddr::V4(Ipv4Addr::LOCALHOST));
     match &layout.machine {
         Some(own) => own.nearest_first().iter().map(|(_, address)| format!("https://{address}:{}", layout.api_port)).collect(),
-        None => layout.apiserver_ports().iter().map(|(_, port)| format!("https://127.0.0.1:{port}")).collect(),
+        None => layout.apiserver_ports().iter().map(|(_, port)| format!("https://{}", SocketAddr::new(host, *port))).collect(),
     }
 }
 

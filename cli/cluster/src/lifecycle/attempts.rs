@@ -48,7 +48,7 @@ impl Attempts {
                 "node-cidr"
             }
         };
-        given.fields().get(flag).is_none_or(serde_json::Value::is_null) && self.ports.len() + self.subnets.len() <= MAX_CHOICES
+        given.fields().get(flag).is_some_and(serde_json::Value::is_null) && self.ports.len() + self.subnets.len() <= MAX_CHOICES
     }
 
     /// If something was taken, drops the recorded choices from the facts.

@@ -6,12 +6,23 @@ use anyhow::{Result, ensure};
 
 use crate::definition::layout::Layout;
 use crate::definition::settings::Settings;
+use crate::definition::shape::Shape;
 use crate::disk::folder::{Content, Saved, Store};
 use crate::plan::Facts;
 
 /// The settings of `shape`, with the name and the addresses of `place`.
 fn placed(shape: &Settings, place: Settings) -> Settings {
+    let saved = Layout::new(shape.clone());
+    let present = Layout::new(place.clone());
+    let with_ports = |node: String| {
+        let own = saved.shape_of(&node);
+        let ports = if own.fake { Vec::new() } else { present.shape_of(&node).ports };
+        (node, Shape { ports, ..own })
+    };
     Settings {
+        node_shapes: Some(saved.node_names().into_iter().map(with_ports).collect()),
+        api_address: place.api_address,
+        api_names: place.api_names,
         cluster: place.cluster,
         state: place.state,
         api_port: place.api_port,
@@ -50,6 +61,9 @@ pub fn facts_after(facts: &Facts, snapshot: &Settings, needs: &[String]) -> Resu
     // These ports were the user's choice for the source; a clone would take them from it.
     if snapshot.cluster.as_ref() == Some(&facts.name) && settings.port.is_none() {
         settings.port.clone_from(&snapshot.port);
+        settings.node_shapes.clone_from(&snapshot.node_shapes);
+        settings.api_names.clone_from(&snapshot.api_names);
+        settings.api_address = snapshot.api_address;
     }
     let voters = Layout::new(snapshot.clone()).stores;
     let stores = (1..=voters).map(|number| (number, Store::default())).collect();

@@ -24,6 +24,6 @@ pub use self::resources::{
     is_sidecar_policy, running_containers,
 };
 pub use self::status::{condition, is_terminal, is_terminal_phase};
-pub use self::taints::{tolerates, untolerated};
+pub use self::taints::{parse_taint, tolerates, untolerated};
 pub use crate::conditions::{is_ready, is_ready as is_node_ready};
 pub use crate::owners::{controller_of, is_controlled_by};

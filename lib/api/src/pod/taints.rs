@@ -2,6 +2,23 @@
 
 use k8s_openapi::api::core::v1::{Taint, Toleration};
 
+use crate::validate::text::{label_value_problems, qualified_name_problems};
+
+/// Reads `KEY[=VALUE]:EFFECT`, the form of `kubectl taint`.
+pub fn parse_taint(text: &str) -> Result<Taint, String> {
+    let (pair, effect) = text.rsplit_once(':').ok_or("use KEY=VALUE:EFFECT or KEY:EFFECT")?;
+    let effects = ["NoSchedule", "PreferNoSchedule", "NoExecute"];
+    if !effects.contains(&effect) {
+        return Err(format!("the effect has to be one of {}", effects.join(", ")));
+    }
+    let (key, value) = pair.split_once('=').unwrap_or((pair, ""));
+    if let Some(problem) = qualified_name_problems(key).into_iter().chain(label_value_problems(value)).next() {
+        return Err(problem);
+    }
+    let value = if value.is_empty() { None } else { Some(value.to_owned()) };
+    Ok(Taint { key: key.to_owned(), value, effect: effect.to_owned(), time_added: None })
+}
+
 /// Whether a toleration covers a taint. An empty key or effect matches any.
 ///
 /// `Lt` and `Gt` cover nothing, as in Kubernetes with its default feature gates.

@@ -81,6 +81,16 @@ pub struct Plan {
     pub udp_node_ports: BTreeMap<u16, BTreeSet<Target>>,
 }
 
+impl Plan {
+    /// Leads a TCP port of the node to the same port of a cluster IP, if that has endpoints. A Service's own node port comes first.
+    pub fn add_node_port(&mut self, cluster_ip: IpAddr, port: u16) {
+        let Some(endpoints) = self.fronts.get(&(cluster_ip, Protocol::Tcp, port)) else { return };
+        let chain = format!("node-port/{port}");
+        self.chains.insert(chain.clone(), vec![format!("jump {MARK}"), format!("goto {endpoints}")]);
+        self.node_ports.entry((Protocol::Tcp, port)).or_insert(chain);
+    }
+}
+
 /// Plans the table.
 pub fn plan<'a>(
     services: impl IntoIterator<Item = &'a Service>,

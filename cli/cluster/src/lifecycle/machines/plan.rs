@@ -17,8 +17,21 @@ use crate::plan::{Facts, check_names, choose_local_ports};
 const SHARED: [&str; 7] =
     ["cluster", "pod-cidr", "service-cidr", "no-load-balancer", "no-ingress", "no-observer", "store-endpoints"];
 /// The flags that are for a cluster on one engine.
-const LOCAL: [&str; 9] =
-    ["nodes", "stores", "apiservers", "api-port", "store-port", "node-cidr", "cni-conf", "dual-stack", "etcd"];
+const LOCAL: [&str; 13] = [
+    "nodes",
+    "stores",
+    "apiservers",
+    "api-port",
+    "store-port",
+    "node-cidr",
+    "cni-conf",
+    "dual-stack",
+    "etcd",
+    "api-address",
+    "api-names",
+    "private-files",
+    "no-pod-network",
+];
 /// A third of the time after which an API server's Lease counts as expired.
 const MAX_SKEW_SECONDS: i64 = 10;
 
@@ -46,6 +59,10 @@ pub fn up(facts: &Facts, wanted: &Settings, host_name: &str, is_free: &dyn Fn(u1
     if let Some(flag) = LOCAL.into_iter().find(|flag| !given[*flag].is_null() && given[*flag] != usual[*flag]) {
         bail!("--{flag} is for a cluster on one engine: with --advertise each machine is one node, and `join` adds more");
     }
+    ensure!(
+        wanted.node_shapes.as_ref().is_none_or(|shapes| shapes.is_empty()),
+        "node-shapes is for a cluster on one engine: with --advertise a node is its machine, and kubectl sets labels and taints"
+    );
     let saved = facts.saved().filter(|saved| saved.has_record || !saved.stores.is_empty()).map(|_| current.settings());
     let defaults = Settings { node_name: Some(node_name(host_name)), ..sizes() };
     let settings = Settings { membership: None, ..wanted.clone() }.or(saved.clone().unwrap_or(defaults));

@@ -1,0 +1,155 @@
+//! The patches that give a Node object the labels, taints and extended resources of its shape. Pure.
+//!
+//! `up` sends them as the administrator, because a node agent may neither set role labels nor change its taints.
+
+use std::collections::BTreeSet;
+
+use balsa_api::quantity::Quantity;
+use k8s_openapi::api::core::v1::{Node, Taint};
+use serde::{Deserialize, Serialize};
+use serde_json::{Map, Value, json};
+
+use crate::definition::shape::Shape;
+
+/// The annotation with [`Applied`].
+const APPLIED: &str = "balsa.dev/shape";
+
+/// What the last `up` has set. Only that is ever removed.
+#[derive(Default, PartialEq, Serialize, Deserialize)]
+struct Applied {
+    labels: BTreeSet<String>,
+    taints: BTreeSet<String>,
+    resources: BTreeSet<String>,
+}
+
+impl Applied {
+    fn to(node: &Node) -> Self {
+        let text = node.metadata.annotations.as_ref().and_then(|annotations| annotations.get(APPLIED));
+        text.and_then(|text| serde_json::from_str(text).ok()).unwrap_or_default()
+    }
+}
+
+fn identity(taint: &Taint) -> String {
+    format!("{}:{}", taint.key, taint.effect)
+}
+
+/// A merge patch for the status. It has to come first, since [`object_patch`] overwrites the list of resources to remove.
+pub fn status_patch(node: &Node, shape: &Shape) -> Option<Value> {
+    let mut amounts: Map<String, Value> = Applied::to(node).resources.into_iter().map(|name| (name, Value::Null)).collect();
+    for (name, count) in &shape.resources {
+        amounts.insert(name.clone(), Quantity::lenient(&count.0).to_string().into());
+    }
+    (!amounts.is_empty()).then(|| json!({"status": {"capacity": amounts, "allocatable": amounts}}))
+}
+
+/// A merge patch for the rest; `None` for a node that neither has nor had anything from a shape.
+pub fn object_patch(node: &Node, shape: &Shape) -> Option<Value> {
+    let before = Applied::to(node);
+    let after = Applied {
+        labels: shape.all_labels().into_keys().collect(),
+        taints: shape.all_taints().iter().map(identity).collect(),
+        resources: shape.resources.keys().cloned().collect(),
+    };
+    let is_plain = after == Applied::default();
+    if is_plain && before == after {
+        return None;
+    }
+    let mut labels: Map<String, Value> = before.labels.into_iter().map(|key| (key, Value::Null)).collect();
+    labels.extend(shape.all_labels().into_iter().map(|(key, value)| (key, value.into())));
+
+    let mut taints = node.spec.as_ref().and_then(|spec| spec.taints.clone()).unwrap_or_default();
+    taints.retain(|taint| after.taints.contains(&identity(taint)) || !before.taints.contains(&identity(taint)));
+    for wanted in shape.all_taints() {
+        match taints.iter_mut().find(|taint| identity(taint) == identity(&wanted)) {
+            Some(present) => present.value = wanted.value,
+            None => taints.push(wanted),
+        }
+    }
+    let note = if is_plain { None } else { Some(json!(after).to_string()) };
+    // The list of taints is replaced as a whole, and controllers change it too.
+    let version = &node.metadata.resource_version;
+    let metadata = json!({"resourceVersion": version, "labels": labels, "annotations": {APPLIED: note}});
+    Some(json!({"metadata": metadata, "spec": {"taints": taints}}))
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::from_value;
+
+    use super::*;
+    use crate::definition::layout::Layout;
+    use crate::definition::settings::Settings;
+    use crate::disk::folder::{Content, Saved, Store};
+    use crate::plan::{self, Facts, Step, Up, restore};
+
+    #[test]
+    fn only_what_a_shape_has_set_is_removed() {
+        let own = json!({"key": "own", "effect": "NoSchedule"});
+        let plain: Node = from_value(json!({"spec": {"taints": [own]}})).unwrap();
+        assert_eq!([object_patch(&plain, &Shape::default()), status_patch(&plain, &Shape::default())], [None, None]);
+
+        let shape = from_value(json!({"labels": {"a": "b"}, "taints": ["c=d:NoExecute"], "resources": {"a.io/gpu": 2}})).unwrap();
+        assert_eq!(status_patch(&plain, &shape).unwrap()["status"]["allocatable"], json!({"a.io/gpu": "2"}));
+        let mut shaped = object_patch(&plain, &shape).unwrap();
+        assert_eq!(shaped["spec"]["taints"], json!([own, {"key": "c", "value": "d", "effect": "NoExecute"}]));
+
+        shaped["metadata"]["labels"]["own"] = "label".into();
+        let shaped: Node = from_value(shaped).unwrap();
+        let undo = object_patch(&shaped, &Shape::default()).unwrap();
+        assert_eq!(undo["metadata"]["labels"], json!({"a": null}));
+        assert_eq!(undo["spec"]["taints"], json!([own]));
+        assert_eq!(status_patch(&shaped, &Shape::default()).unwrap()["status"]["capacity"], json!({"a.io/gpu": null}));
+    }
+
+    fn nothing() -> Facts {
+        Facts { name: "balsa".into(), ..Facts::default() }
+    }
+
+    fn existing(layout: &Layout) -> Facts {
+        let stores = (1..=3).map(|number| (number, Store::default())).collect();
+        let saved = Saved { settings: layout.settings(), has_record: true, stores, voters: Some(3), ..Saved::default() };
+        Facts { content: Content::Cluster(saved.into()), ..nothing() }
+    }
+
+    fn up(facts: &Facts, lines: &str) -> anyhow::Result<Up> {
+        plan::up(facts, &Settings::parse(format!("version: 1\n{lines}").as_bytes())?, None, &|_| true)
+    }
+
+    const ON_DEFAULTS: &str =
+        "node-shapes: {node3: {zone: c, ports: [{host-port: 8080, node-port: 80}, {host-port: 16443, node-port: 443}]}}";
+
+    #[test]
+    fn a_nodes_port_moves_those_that_were_not_asked_for() {
+        for facts in [nothing(), existing(&up(&nothing(), "").unwrap().layout)] {
+            let layout = up(&facts, ON_DEFAULTS).unwrap().layout;
+            assert_eq!((layout.http_port, layout.https_port, layout.api_port), (Some(8180), Some(8443), 6543));
+            assert_eq!(up(&facts, "port: '8443:30443'").unwrap().layout.https_port, Some(8543));
+            let error = up(&facts, &format!("http-port: 8080\n{ON_DEFAULTS}")).unwrap_err().to_string();
+            assert!(error.contains("both lead to port 8080"), "{error}");
+        }
+    }
+
+    #[test]
+    fn a_node_keeps_its_shape_until_it_is_drained_and_never_turns_fake() {
+        let facts = existing(&up(&nothing(), ON_DEFAULTS).unwrap().layout);
+        let Up { layout, steps } = up(&facts, "nodes: 2").unwrap();
+        assert!(layout.node_shapes.is_empty());
+        assert!(steps.contains(&Step::Record(facts.layout())));
+        assert!(up(&facts, "node-shapes: {node3: {fake: true}}").unwrap_err().to_string().contains("--nodes 2"));
+        assert!(up(&facts, "nodes: 4\nnode-shapes: {node4: {fake: true}}").is_ok());
+    }
+
+    #[test]
+    fn a_clone_has_the_shapes_without_their_ports() {
+        let source = up(&nothing(), &format!("api-address: 0.0.0.0\n{ON_DEFAULTS}")).unwrap().layout;
+        let restored = |facts: Facts| {
+            let planned = up(&restore::facts_after(&facts, &source.settings(), &[]).unwrap(), "").unwrap().layout;
+            restore::record(&source.settings(), &planned)
+        };
+        assert_eq!(restored(existing(&source)), source);
+        assert_eq!(restored(nothing()), source);
+        let clone = restored(Facts { name: "clone".into(), ..nothing() });
+        assert_eq!(clone.shape_of("node3"), Shape { zone: Some("c".into()), ..Shape::default() });
+        assert_eq!(clone.api_address, None);
+    }
+}
