@@ -1,6 +1,6 @@
 //! The running cluster: its processes as the engine lists them, and connections to them.
 
-use std::collections::{BTreeSet, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::net::IpAddr;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
@@ -12,6 +12,7 @@ pub use balsa_cluster::containers::summary::{POD_CLUSTER, is_running, is_sandbox
 use balsa_cluster::definition::layout::Layout;
 use balsa_cluster::definition::owner::Container;
 pub use balsa_cluster::definition::owner::{PROJECT, SERVICE};
+use balsa_cluster::definition::shape::ZONE;
 use balsa_cluster::docker::endpoint::Endpoint;
 use balsa_cluster::docker::engine::Engine;
 use balsa_process::tls;
@@ -136,6 +137,8 @@ pub struct Cluster {
     pub site: Site,
     pub docker: Docker,
     pub processes: Vec<Process>,
+    /// The names of the nodes in each zone; empty if the API did not answer at the start.
+    pub zones: BTreeMap<String, Vec<String>>,
     pub stores: Vec<(String, Channel)>,
     /// For the recording workload and for health checks: a request to one of these is never repeated.
     pub apiservers: Vec<(String, Server)>,
@@ -181,6 +184,7 @@ impl Cluster {
             site,
             docker,
             processes: vec![],
+            zones: BTreeMap::new(),
             stores: vec![],
             apiservers: vec![],
             api: Client::new([]),
@@ -228,6 +232,9 @@ impl Cluster {
         for Node { metadata, spec, .. } in timeout(TIMEOUT, cluster.list("")).await.into_iter().flatten().flatten() {
             if let Some(node) = cluster.processes.iter_mut().find(|process| Some(&process.name) == metadata.name.as_ref()) {
                 node.ranges = spec.and_then(|spec| spec.pod_cidrs).unwrap_or_default();
+                if let Some(zone) = metadata.labels.and_then(|mut labels| labels.remove(ZONE)) {
+                    cluster.zones.entry(zone).or_default().push(node.name.clone());
+                }
             }
         }
         Ok(cluster)
@@ -256,6 +263,11 @@ impl Cluster {
 
     pub fn with_role(&self, role: Role) -> impl Iterator<Item = &Process> {
         self.processes.iter().filter(move |process| process.role() == Some(role))
+    }
+
+    /// The nodes that route Services. A fake one does not, and has no container that holds its network.
+    pub fn real_nodes(&self) -> impl Iterator<Item = &Process> {
+        self.with_role(Role::Node).filter(|node| node.network != node.container)
     }
 
     /// All containers with these labels, stopped ones too.

@@ -180,7 +180,7 @@ pub struct Fault {
     #[arg(value_name = "FAULT")]
     #[serde(rename = "fault")]
     pub kind: Kind,
-    /// store1, store:leader, node:all, node-of:POD, pod:POD, pods:app=web, deployment/web, service/db, serviceaccount/operator, … [default: a process at random].
+    /// store1, store:leader, node:all, zone:a, node-of:POD, pod:POD, pods:app=web, deployment/web, service/db, serviceaccount/operator, … [default: a process at random].
     pub target: Option<Target>,
     /// How long it lasts [default: 10s]; how long the victims of kill and power-loss stay down; with --every and without --times, how long it is repeated.
     #[arg(long = "for", value_name = "DURATION")]

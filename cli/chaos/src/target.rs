@@ -5,6 +5,7 @@ use std::str::FromStr;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, bail, ensure};
+use balsa_api::validate::text::label_value_problems;
 use clap::ValueEnum;
 use k8s_openapi::api::coordination::v1::Lease;
 use k8s_openapi::api::core::v1::Pod;
@@ -33,6 +34,8 @@ pub enum Target {
     /// Without a role: among all processes but the observer.
     Chosen(Option<Role>, Choice),
     NodeOf(String),
+    /// All nodes of this zone, or of one at random.
+    Zone(Option<String>),
     Pods(Pods),
 }
 
@@ -51,6 +54,10 @@ impl FromStr for Target {
         };
         let target = match text.split_once(':') {
             Some(("node-of", pod)) if is_pod(pod) => Some(Self::NodeOf(pod.to_owned())),
+            Some(("zone", "random")) => Some(Self::Zone(None)),
+            Some(("zone", zone)) if !zone.is_empty() && label_value_problems(zone).is_empty() => {
+                Some(Self::Zone(Some(zone.to_owned())))
+            }
             Some((role, choice)) => chosen(role, choice),
             None if text == "random" => Some(Self::Chosen(None, Choice::Random)),
             None if text == "observer" => Some(Self::Named(text.to_owned())),
@@ -60,7 +67,7 @@ impl FromStr for Target {
         target.ok_or_else(|| {
             format!(
                 "{text:?} is not a target: use a process (store1, node2), ROLE:random or ROLE:all (store, apiserver, scheduler, \
-                 controllers, node), ROLE:leader, :follower or :followers (store, scheduler, controllers), random, all, \
+                 controllers, node), ROLE:leader, :follower or :followers (store, scheduler, controllers), random, all, zone:NAME, \
                  node-of:NAMESPACE/POD, pod:NAMESPACE/POD, pods:LABEL=VALUE, or deployment/, statefulset/, daemonset/, service/ or \
                  serviceaccount/NAME"
             )
@@ -89,6 +96,7 @@ impl fmt::Display for Target {
             Self::Chosen(Some(role), choice) => write!(f, "{}:{}", word(role), word(choice)),
             Self::Chosen(None, choice) => f.write_str(&word(choice)),
             Self::NodeOf(pod) => write!(f, "node-of:{pod}"),
+            Self::Zone(zone) => write!(f, "zone:{}", zone.as_deref().unwrap_or("random")),
             Self::Pods(pods) => pods.fmt(f),
         }
     }
@@ -100,7 +108,7 @@ impl Target {
         match self {
             Self::Named(name) => Role::of(name),
             Self::Chosen(role, _) => *role,
-            Self::NodeOf(_) => Some(Role::Node),
+            Self::NodeOf(_) | Self::Zone(_) => Some(Role::Node),
             Self::Pods(_) => None,
         }
     }
@@ -145,6 +153,7 @@ impl Target {
                     &node.ok_or_else(|| Missing(format!("pod {namespace}/{name} does not exist or has no node")))?,
                 )?]
             }
+            Self::Zone(zone) => in_zone(cluster, zone.as_ref(), draw)?,
             Self::Pods(pods) => {
                 let mut found = pods.find(cluster, namespace, part).await?;
                 pods.pick(&mut found, draw);
@@ -174,6 +183,17 @@ fn named(cluster: &Cluster, name: &str) -> Result<Process> {
     }
 }
 
+fn in_zone(cluster: &Cluster, zone: Option<&String>, draw: usize) -> Result<Vec<Process>> {
+    let known = Vec::from_iter(cluster.zones.keys().cloned());
+    ensure!(
+        !known.is_empty(),
+        "no node has a zone, or the API does not answer: `node-shapes` in the file of `up --config` sets zones"
+    );
+    let zone = zone.unwrap_or(&known[draw % known.len()]);
+    let nodes = cluster.zones.get(zone).with_context(|| format!("there is no zone {zone}, only {}", known.join(", ")))?;
+    nodes.iter().map(|node| named(cluster, node)).collect()
+}
+
 /// A Lease of kube-system.
 pub async fn leader_lease(cluster: &Cluster, name: &str) -> Result<Lease> {
     Ok(cluster.api.get("kube-system", name).await?)
@@ -194,12 +214,23 @@ mod tests {
     fn targets_round_trip_and_wrong_ones_are_refused() {
         let processes = ["store2", "store:leader", "controllers:follower", "node:all", "random", "node-of:shop/web-0"];
         let pods = ["pod:web", "pod:shop/web", "pods:a.io/b=c,d", "statefulset/db", "service/db", "serviceaccount/operator"];
-        for text in processes.into_iter().chain(pods) {
+        for text in processes.into_iter().chain(pods).chain(["zone:eu-west-1a", "zone:random"]) {
             assert_eq!(text.parse::<Target>().unwrap().to_string(), text);
         }
-        for text in
-            ["", "etcd1", "node:leader", "store:boss", "pod:", "pod:a/b/c", "pod:../x", "node-of:a?b", "job/x", "service/a/b"]
-        {
+        for text in [
+            "",
+            "etcd1",
+            "node:leader",
+            "store:boss",
+            "zone:",
+            "zone:a b",
+            "pod:",
+            "pod:a/b/c",
+            "pod:../x",
+            "node-of:a?b",
+            "job/x",
+            "service/a/b",
+        ] {
             assert!(text.parse::<Target>().unwrap_err().contains("is not a target"), "{text}");
         }
     }

@@ -25,7 +25,7 @@ use super::tracker::Tracker;
 use super::workloads::{self, Workload};
 use super::{AFTERMATH, Context, Monitor, Observed, POLL, STEADY, unobserved};
 use crate::clock::Clock;
-use crate::cluster::{Process, Role, short_name};
+use crate::cluster::{Process, short_name};
 use crate::experiment::check::{self, Check};
 use crate::fault::Kind;
 use crate::injectors::Injector;
@@ -90,7 +90,7 @@ pub fn selected(service: &Service, pods: &[Pod]) -> Vec<Pod> {
 async fn client(context: Context<'_>, from: Option<&Pods>) -> Result<Option<Process>> {
     Ok(match from {
         Some(pods) => pods.find(context.cluster, context.namespace, Part::Sandbox).await?.into_iter().next(),
-        None => context.cluster.with_role(Role::Node).find(|node| !context.disturbed.borrow().contains(&node.name)).cloned(),
+        None => context.cluster.real_nodes().find(|node| !context.disturbed.borrow().contains(&node.name)).cloned(),
     })
 }
 
