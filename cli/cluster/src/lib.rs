@@ -12,6 +12,7 @@
 //! | [`docker`] | the engine and the images |
 //! | [`plan`] | what a command does to a cluster, or why it refuses (pure) |
 //! | [`disk`] | the record, the keys and the kubeconfigs as files |
+//! | [`kind`] | kind's config file as settings (pure) |
 //! | [`definition`] | settings and layout: what a cluster is |
 //! | [`support`] | files, archives, locks and terminal output |
 //!
@@ -25,6 +26,7 @@ pub mod containers;
 pub mod definition;
 pub mod disk;
 pub mod docker;
+pub mod kind;
 pub mod lifecycle;
 pub mod plan;
 pub mod state;

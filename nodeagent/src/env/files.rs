@@ -133,6 +133,11 @@ pub fn for_pods(file: &str, instead: Option<&str>) -> String {
     text
 }
 
+/// A resolv.conf with these search domains in place of its own, if any are given. The last `search` line counts.
+pub fn with_searches(file: &str, domains: &[String]) -> String {
+    if domains.is_empty() { file.to_owned() } else { format!("{file}\nsearch {}\n", domains.join(" ")) }
+}
+
 fn parse(file: &str) -> Resolver {
     let mut resolver = Resolver::default();
     for line in file.lines() {

@@ -16,8 +16,10 @@ use crate::disk::folder::{self, Content};
 use crate::disk::index::Index;
 use crate::disk::pki;
 use crate::docker::engine::Engine;
+use crate::kind::Translation;
 use crate::plan::Facts;
 use crate::plan::folder_choice::{Known, locate};
+use crate::state::config_file::ConfigFile;
 use crate::state::volume;
 use crate::support::shell::command;
 use crate::support::{files, runtime};
@@ -27,9 +29,10 @@ use crate::support::{files, runtime};
 pub struct Flags {
     #[command(flatten)]
     settings: Settings,
-    /// Read these flags from a YAML file, such as a copy of a cluster's cluster.yaml. The command line overrides it.
+    /// Read these flags from a YAML file, such as a copy of a cluster's cluster.yaml, or from kind's config file; `-` is
+    /// standard input. The command line overrides it.
     #[arg(long, value_name = "FILE")]
-    config: Option<PathBuf>,
+    config: Option<ConfigFile>,
 }
 
 impl From<Settings> for Flags {
@@ -196,9 +199,16 @@ pub fn absent(facts: &Facts, settings: &Settings) -> String {
 impl Flags {
     /// The command line over the file, with absolute paths.
     pub fn settings(&self) -> Result<Settings> {
-        let file = self.config.as_deref().map(Settings::read).transpose().context("--config")?;
+        Ok(self.translation()?.settings)
+    }
+
+    /// The same with the remarks on kind's file.
+    pub fn translation(&self) -> Result<Translation> {
         // In a folder that was deleted, absolute paths still work.
-        Ok(self.settings.clone().relative_to(&std::env::current_dir().unwrap_or_default()).or(file.unwrap_or_default()))
+        let folder = std::env::current_dir().unwrap_or_default();
+        let flags = self.settings.clone().relative_to(&folder);
+        let file = self.config.as_ref().map(|file| file.read(&flags, &folder)).transpose()?.unwrap_or_default();
+        Ok(Translation { settings: flags.or(file.settings), ..file })
     }
 
     /// The cluster that exists, as its record has it. Without a record, as under `dev`, the flags describe it.

@@ -10,6 +10,7 @@ mod yaml;
 mod yaml_writer;
 
 pub use lines::duplicate_lines;
+pub use yaml::{text_of, too_deep};
 pub use yaml_writer::to_yaml;
 
 use std::fmt::Write as _;

@@ -33,7 +33,7 @@ pub(super) fn decode(bytes: &[u8]) -> Result<Decoded, String> {
 }
 
 /// As files are saved: UTF-8, with a byte order mark or without, or UTF-16 with one.
-fn text_of(bytes: &[u8]) -> Result<Cow<'_, str>, String> {
+pub fn text_of(bytes: &[u8]) -> Result<Cow<'_, str>, String> {
     let utf16 = |bytes: &[u8], unit: fn([u8; 2]) -> u16| {
         let (pairs, rest) = bytes.as_chunks::<2>();
         let units: Vec<u16> = pairs.iter().map(|pair| unit(*pair)).collect();
@@ -108,7 +108,7 @@ fn plain(text: &str) -> Option<Value> {
 
 /// Whether brackets are nested deeper than anything reasonable. The library's time grows with depth times length, so
 /// this is asked before it sees the text. Only brackets where a value may begin are counted.
-fn too_deep(text: &str) -> bool {
+pub fn too_deep(text: &str) -> bool {
     let (mut depth, mut begins) = (0usize, true);
     for byte in text.bytes() {
         match byte {

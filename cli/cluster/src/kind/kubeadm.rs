@@ -1,0 +1,258 @@
+//! The patched kubeadm documents as flags of the components, and as labels and taints of nodes.
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+
+use anyhow::Result;
+use serde_json::json;
+
+use super::Translation;
+use super::nodes::{Node, through};
+use super::tree::{Content, Item};
+use crate::definition::components::translate::{self, Problem};
+use crate::definition::components::{APISERVER, AUDIT_LOG, CONTROLLERS, FILE_FLAGS, NODEAGENT, SCHEDULER, STORE, Setting};
+use crate::definition::layout::shapes::is_server_name;
+
+const NO_EQUAL: &str = "ignored: Balsa has no such setting";
+
+/// The kinds that `kubeadm init` reads, on the first control-plane node. The other nodes read only [`JOIN`].
+const INIT: [&str; 4] = ["InitConfiguration", "ClusterConfiguration", "KubeletConfiguration", "KubeProxyConfiguration"];
+const JOIN: &str = "JoinConfiguration";
+
+/// The fields of a KubeletConfiguration that are handled as the kubelet's flags.
+const KUBELET_FLAGS: [(&str, &str); 13] = [
+    ("authentication/anonymous/enabled", "anonymous-auth"),
+    ("authentication/webhook/enabled", "authentication-token-webhook"),
+    ("authorization/mode", "authorization-mode"),
+    ("cgroupDriver", "cgroup-driver"),
+    ("clusterDNS", "cluster-dns"),
+    ("clusterDomain", "cluster-domain"),
+    ("failSwapOn", "fail-swap-on"),
+    ("kubeAPIBurst", "kube-api-burst"),
+    ("kubeAPIQPS", "kube-api-qps"),
+    ("readOnlyPort", "read-only-port"),
+    ("registryPullQPS", "registry-qps"),
+    ("serverTLSBootstrap", "rotate-server-certificates"),
+    ("staticPodPath", "pod-manifest-path"),
+];
+
+/// Moves a value that a patch has set to the field of `networking` that it overrides.
+fn move_to(networking: &mut Item, name: &str, value: Item) {
+    if value.is_set() {
+        let field = Item { name: name.to_owned(), ..value };
+        networking.merge(networking.beside("networking", Content::map([field])), &|_| false);
+    }
+}
+
+fn add_taint(node: &mut Node, taint: &str, cause: &Item) -> Result<()> {
+    let taint = taint.trim().replace("=:", ":");
+    if !node.shape.taints.contains(&taint) {
+        node.shape.taints.push(taint);
+    }
+    node.check(cause)
+}
+
+fn add_taints(node: &mut Node, taints: &Item) -> Result<()> {
+    for mut taint in taints.list()? {
+        let key = taint.take("key");
+        let text = format!("{}={}:{}", key.required()?, taint.take("value").text()?, taint.take("effect").required()?);
+        add_taint(node, &text, &taint)?;
+        taint.finish()?;
+    }
+    Ok(())
+}
+
+impl Translation {
+    pub(super) fn kubeadm(&mut self, nodes: &mut [Node], networking: &mut Item) -> Result<()> {
+        let first = nodes.iter().position(|node| node.is_control_plane).unwrap_or_default();
+        self.note_unread(nodes, first)?;
+        let [mut init, cluster, mut kubelet, mut proxy] = INIT.map(|kind| nodes[first].documents.take(kind));
+        move_to(networking, "kubeProxyMode", proxy.take("mode"));
+        self.switches(NODEAGENT, "feature-gates", &proxy.take("featureGates"))?;
+        self.warn_of_rest(proxy, "ignored: there is no kube-proxy; the node agent routes Services");
+        for phase in init.take("skipPhases").list()? {
+            match phase.text()? {
+                "preflight" => {}
+                "addon/kube-proxy" => move_to(networking, "kubeProxyMode", phase.beside("", Content::text("none"))),
+                "addon/coredns" => self.flag(NODEAGENT, "dns-elsewhere", "true", &phase),
+                other => self.warn(&phase, format!("ignored: Balsa has no phase {other}")),
+            }
+        }
+        self.cluster_configuration(cluster, &nodes[first], networking)?;
+        let taints = kubelet.take("registerWithTaints");
+        self.kubelet_configuration(kubelet)?;
+        for (index, node) in nodes.iter_mut().enumerate() {
+            let document = if index == first { init.clone() } else { node.documents.take(JOIN) };
+            self.registration(node, document)?;
+            add_taints(node, &taints)?;
+        }
+        Ok(())
+    }
+
+    /// Patches that have no effect in kind either.
+    fn note_unread(&mut self, nodes: &[Node], first: usize) -> Result<()> {
+        for document in nodes[first].documents.entries()? {
+            if document.name != JOIN && !INIT.contains(&document.name.as_str()) {
+                self.note(&document, "ignored, as in kind: kubeadm has no such document");
+            }
+        }
+        for (index, node) in nodes.iter().enumerate() {
+            for document in node.own_documents.entries()? {
+                if index == first && document.name == JOIN {
+                    self.note(&document, "ignored, as in kind: the first control-plane node reads InitConfiguration");
+                } else if index != first && document.name != JOIN {
+                    self.note(&document, format!("ignored for {}, as in kind: a node that joins reads only {JOIN}", node.name));
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Passes a flag on, or says why not.
+    pub(super) fn flag(&mut self, component: &str, flag: &str, value: &str, cause: &Item) {
+        match (flag, value) {
+            _ if format!("{component}.{flag}=").parse::<Setting>().is_err() || flag.contains('=') => {
+                return self.warn(cause, "ignored: this is not the name of a flag");
+            }
+            ("rotate-server-certificates", "true") => {
+                return self
+                    .note(cause, "the cluster's CA has signed the nodes' certificates, so there is no request to approve");
+            }
+            ("cgroup-driver", "systemd") => return self.note(cause, "this is kind's default; Balsa uses the Docker Engine's"),
+            _ => {}
+        }
+        let translate::Translation { setting, problems } = translate::flag(component, flag, value);
+        if problems.is_empty() && component != APISERVER && ["bind-address", "listen-metrics-urls"].contains(&flag) {
+            self.note(cause, format!("pods reach the metrics at the host {component}1, not at a node's address"));
+        }
+        if let Some(setting) = setting {
+            self.set(setting);
+        }
+        for Problem::NoEffect(reason) | Problem::Refused(reason) in problems {
+            self.warn(cause, format!("ignored: {reason}"));
+        }
+    }
+
+    /// A map of feature gates or APIs.
+    pub(super) fn switches(&mut self, component: &str, flag: &str, map: &Item) -> Result<()> {
+        for entry in map.entries()? {
+            // An API without a value is switched on.
+            let is_on = entry.is_true()? || (flag == "runtime-config" && entry.text()?.is_empty());
+            self.flag(component, flag, &format!("{}={is_on}", entry.name), &entry.beside(&map.name, Content::Null));
+        }
+        Ok(())
+    }
+
+    fn cluster_configuration(&mut self, mut cluster: Item, node: &Node, networking: &mut Item) -> Result<()> {
+        move_to(networking, "podSubnet", cluster.take("networking/podSubnet"));
+        move_to(networking, "serviceSubnet", cluster.take("networking/serviceSubnet"));
+        move_to(networking, "podSubnet", cluster.take("controllerManager/extraArgs/cluster-cidr"));
+        move_to(networking, "serviceSubnet", cluster.take("apiServer/extraArgs/service-cluster-ip-range"));
+        self.version(&cluster.take("kubernetesVersion"))?;
+        let mut names = Vec::new();
+        for item in cluster.take("apiServer/certSANs").list()? {
+            let name = item.text()?.to_owned();
+            if is_server_name(&name) {
+                names.push(name);
+            } else {
+                self.warn(&item, format!("{name:?} is ignored: use an IP address, or a host name without `*`"));
+            }
+        }
+        let domain = cluster.take("networking/dnsDomain");
+        if !["", "cluster.local"].contains(&domain.text()?) {
+            let name = format!("kubernetes.default.svc.{}", domain.text()?);
+            self.flag(NODEAGENT, "cluster-domain", domain.text()?, &domain);
+            self.flag(APISERVER, "service-account-issuer", &format!("https://{name}"), &domain);
+            names.push(name);
+        }
+        self.settings.api_names = Some(names);
+        for path in ["imageRepository", "dns/imageRepository", "etcd/local/imageRepository"] {
+            let repository = cluster.take(path);
+            if repository.is_set() {
+                self.note(&repository, "not needed: Balsa pulls no images for its own services");
+            }
+        }
+        for (path, component) in
+            [("apiServer", APISERVER), ("controllerManager", CONTROLLERS), ("scheduler", SCHEDULER), ("etcd/local", STORE)]
+        {
+            let mut volumes = BTreeMap::new();
+            for mut volume in cluster.take(&format!("{path}/extraVolumes")).list()? {
+                volumes.insert(volume.take("mountPath").required()?.into(), volume.take("hostPath").required()?.into());
+                // The files are copied, so it does not matter how they would be mounted.
+                for field in ["name", "readOnly", "pathType"] {
+                    volume.take(field);
+                }
+                self.warn_of_rest(volume, NO_EQUAL);
+            }
+            self.arguments(component, &cluster.take(&format!("{path}/extraArgs")), node, &volumes)?;
+        }
+        self.warn_of_rest(cluster, NO_EQUAL);
+        Ok(())
+    }
+
+    /// `volumes` has the node's path for each path of the component's container.
+    fn arguments(&mut self, component: &str, arguments: &Item, node: &Node, volumes: &BTreeMap<PathBuf, PathBuf>) -> Result<()> {
+        for argument in arguments.entries()?.into_iter().filter(Item::is_set) {
+            let flag = argument.name.as_str();
+            let mut value = argument.text()?.to_owned();
+            // kubeadm mounts some of the node's folders at their own paths.
+            let on_node = through(volumes, Path::new(&value)).unwrap_or_else(|| PathBuf::from(&value));
+            let on_host = node.host_path(&on_node);
+            if FILE_FLAGS.contains(&flag) && !value.is_empty() {
+                let missing = || argument.error(format!("no entry of the extraMounts of {} provides {on_node:?}", node.name));
+                value = on_host.ok_or_else(missing)?.display().to_string();
+            } else if flag == AUDIT_LOG && value != "-" {
+                let place = "the log is in the cluster's state, not on the node: `balsa logs --audit` prints it";
+                if on_host.is_some() { self.warn(&argument, place) } else { self.note(&argument, place) }
+            }
+            self.flag(component, flag, &value, &argument);
+        }
+        Ok(())
+    }
+
+    fn kubelet_configuration(&mut self, mut kubelet: Item) -> Result<()> {
+        self.switches(NODEAGENT, "feature-gates", &kubelet.take("featureGates"))?;
+        for (path, flag) in KUBELET_FLAGS {
+            let field = kubelet.take(path);
+            if field.is_set() {
+                let value = if path == "clusterDNS" { field.texts()?.join(",") } else { field.text()?.to_owned() };
+                self.flag(NODEAGENT, flag, &value, &field);
+            }
+        }
+        let empty = json!({"apiVersion": "kubelet.config.k8s.io/v1beta1", "kind": "KubeletConfiguration"});
+        let mut file = empty.clone();
+        for field in kubelet.entries()?.into_iter().filter(Item::is_set) {
+            match translate::kubelet_field(&field.name, &field.json()) {
+                Ok(()) => file[&field.name] = field.json(),
+                // Every field that the agent knows may be null.
+                Err(problem) if translate::kubelet_field(&field.name, &json!(null)).is_ok() => return Err(field.error(problem)),
+                Err(_) => self.warn_of_rest(field, "ignored: the node agent has no such setting"),
+            }
+        }
+        if file != empty {
+            self.set(Setting::inline(NODEAGENT, "config", file.to_string()));
+        }
+        Ok(())
+    }
+
+    /// An InitConfiguration or a JoinConfiguration.
+    fn registration(&mut self, node: &mut Node, mut document: Item) -> Result<()> {
+        let taints = document.take("nodeRegistration/taints");
+        if taints.is_set() {
+            // They replace a control plane's own, so an empty list opens it to all pods.
+            node.shape.taints.clear();
+            add_taints(node, &taints)?;
+        }
+        let name = document.take("nodeRegistration/name");
+        if name.is_set() && name.text()? != node.name {
+            self.warn(&name, format!("ignored: the node's name is {}", node.name));
+        }
+        let mut arguments = document.take("nodeRegistration/kubeletExtraArgs");
+        self.labels(node, &arguments.take("node-labels").pairs()?)?;
+        let more = arguments.take("register-with-taints");
+        more.text()?.split_terminator(',').try_for_each(|taint| add_taint(node, taint, &more))?;
+        self.arguments(&node.name, &arguments, node, &BTreeMap::new())?;
+        self.warn_of_rest(document, NO_EQUAL);
+        Ok(())
+    }
+}

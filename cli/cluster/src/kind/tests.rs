@@ -1,0 +1,243 @@
+//! Files as people write them. The services' parsers are not linked here; `tests/tests/shapes/kind.rs` has them.
+
+use proptest::prelude::*;
+use serde_json::{Value, json};
+
+use super::*;
+use crate::definition::layout::Layout;
+
+const HEAD: &str = "kind: Cluster\napiVersion: kind.x-k8s.io/v1alpha4\n";
+const TAINT: &str = "node-role.kubernetes.io/control-plane:NoSchedule";
+
+const FULL: &str = r#"name: shop
+networking: {apiServerAddress: 0.0.0.0, apiServerPort: 7000, podSubnet: 10.5.0.1/16, disableDefaultCNI: yes, dnsSearch: []}
+featureGates: {SidecarContainers: true}
+runtimeConfig: {api/alpha: "false"}
+containerdConfigPatches:
+- |-
+  [plugins."io.containerd.grpc.v1.cri".registry.mirrors."localhost:5001"]
+    endpoint = ["http://registry:5000"]
+kubeadmConfigPatches:
+- |
+  kind: KubeletConfiguration
+  maxPods: 20
+  ---
+  kind: InitConfiguration
+  skipPhases: [addon/kube-proxy]
+nodes:
+- role: control-plane
+  extraPortMappings:
+  - {containerPort: 80, hostPort: 8080}
+  - {containerPort: 53, protocol: udp, listenAddress: 0.0.0.0}
+  extraMounts:
+  - {hostPath: ./policies/, containerPath: /on/node, readOnly: true}
+  kubeadmConfigPatches:
+  - |
+    kind: ClusterConfiguration
+    metadata: {name: config}
+    apiServer:
+      certSANs: [one.test]
+      extraArgs: {audit-policy-file: /in/pod/audit.yaml, audit-log-path: "-", api-audiences: gone}
+      extraVolumes: [{name: a, hostPath: /on/node, mountPath: /in/pod}]
+  kubeadmConfigPatchesJSON6902:
+  - kind: ClusterConfiguration
+    patch: |
+      - {op: add, path: /apiServer/certSANs/-, value: two.test}
+      - {op: remove, path: /apiServer/extraArgs/api-audiences}
+      - {op: add, path: /apiServer/extraArgs/-, value: {name: service-node-port-range, value: 80-32767}}
+- &worker
+  role: worker
+  labels: {gpu: yes, version: 1.10, ready: True, empty: }
+- <<: *worker
+  labels: {}
+  kubeadmConfigPatches:
+  - |
+    kind: JoinConfiguration
+    nodeRegistration:
+      taints: [{key: a, effect: NoExecute}]
+      kubeletExtraArgs:
+      - {name: node-labels, value: "a=1, b="}
+      - {name: node-labels, value: c=3}
+      - {name: register-with-taints, value: "b=2:NoSchedule"}
+      - {name: max-pods, value: "9"}
+"#;
+
+fn with_flags(text: &str, flags: &Settings) -> Result<Translation> {
+    let hosts = |_: &Path| Ok(vec![("quay.io/hosts.toml".into(), "[host.'https://z']\nca = 'x'\n[host.'http://a']\n".into())]);
+    translate(text, &Context { flags, folder: Path::new("/project"), read_hosts: hosts })
+}
+
+fn read(body: &str) -> Result<Translation> {
+    with_flags(&format!("{HEAD}{body}"), &Settings::default())
+}
+
+fn record(body: &str) -> Value {
+    read(body).unwrap().settings.fields().into()
+}
+
+/// Its `kind` is on line 5.
+fn patch(kind: &str, body: &str) -> String {
+    format!("kubeadmConfigPatches:\n- |\n  kind: {kind}Configuration\n  {}\n", body.replace('\n', "\n  "))
+}
+
+#[test]
+fn every_part_of_a_file_reaches_the_record() {
+    assert_eq!(read(FULL).unwrap().remarks.iter().find(|remark| remark.level == Level::Warning), None);
+    let expected = r#"
+version: 1
+cluster: shop
+nodes: 3
+stores: 1
+apiservers: 1
+api-port: 7000
+api-address: 0.0.0.0
+api-names: [one.test, two.test]
+pod-cidr: 10.5.0.0/16
+service-cidr: 10.96.0.0/16
+dual-stack: false
+private-files: true
+no-pod-network: true
+node-shapes:
+  node1:
+    labels: {node-role.kubernetes.io/control-plane: "", node.kubernetes.io/exclude-from-external-load-balancers: ""}
+    taints: ["node-role.kubernetes.io/control-plane:NoSchedule"]
+    ports: [{host-port: 8080, node-port: 80}, {host-port: 0, node-port: 53, protocol: UDP, address: 0.0.0.0}]
+    mounts: [{host-path: /project/policies, node-path: /on/node, read-only: true}]
+  node2: {labels: {gpu: "yes", version: "1.10", ready: "True", empty: ""}}
+  node3: {labels: {a: "1", b: "", c: "3"}, taints: ["a:NoExecute", "b=2:NoSchedule"]}
+set:
+  apiserver: {audit-policy-file: /project/policies/audit.yaml, audit-log-path: "-", service-node-port-range: 80-32767}
+  node3: {max-pods: 9}
+  nodeagent:
+    config: {apiVersion: kubelet.config.k8s.io/v1beta1, kind: KubeletConfiguration, maxPods: 20}
+    dns-search: .
+    no-service-proxy: true
+    registry-mirrors: localhost:5001=http://registry:5000
+"#;
+    assert_eq!(record(FULL), Value::from(Settings::parse(expected.as_bytes()).unwrap().fields()));
+}
+
+#[test]
+fn a_control_plane_is_tainted_unless_it_is_alone_or_a_patch_says_otherwise() {
+    assert_eq!(record("")["node-shapes"], json!({"node1": {"labels": {"node-role.kubernetes.io/control-plane": ""}}}));
+    let several = record(&(patch("Init", "nodeRegistration: {taints: []}") + "nodes: [{role: worker}, {}, {}]"));
+    let taints = ["node1", "node2", "node3"].map(|node| several["node-shapes"][node]["taints"].clone());
+    assert_eq!(taints, [json!(null), json!(null), json!([TAINT])]);
+    assert_eq!([&several["apiservers"], &several["stores"]], [2, 3]);
+}
+
+#[test]
+fn flags_override_the_file_and_a_deleted_line_is_taken_back() {
+    let flags = Settings { cluster: Some("own".into()), nodes: Some(2), ..Settings::default() };
+    let grown = with_flags(&format!("{HEAD}name: ${{NAME}}"), &flags).unwrap().settings;
+    assert_eq!(Layout::new(grown).shape_of("node1").taints, [TAINT]);
+    let first = Layout::new(read(FULL).unwrap().settings);
+    let flags = Settings { set: Some(vec![Setting::new("store", "max-txn-ops", "9")]), ..Settings::default() };
+    let second = flags.or(read("name: shop\nnetworking: {apiServerPort: 7000}").unwrap().settings);
+    assert_eq!(Layout::new(second.clone().or(first.settings())), Layout::new(second));
+}
+
+#[test]
+fn the_api_server_takes_any_port_also_by_a_mapping() {
+    for body in ["networking: {apiServerPort: 60443}", "nodes: [{extraPortMappings: [{containerPort: 6443, hostPort: 60443}]}]"] {
+        let layout = Layout::new(read(body).unwrap().settings);
+        layout.check().unwrap();
+        assert_eq!(layout.api_port, 60443);
+    }
+}
+
+#[test]
+fn mounted_hosts_files_give_mirrors_in_their_order() {
+    let body = "nodes:\n- extraMounts: [{hostPath: hosts, containerPath: /etc/containerd/certs.d}]";
+    assert_eq!(record(body)["set"], json!({"node1": {"registry-mirrors": "quay.io=https://z,quay.io=http://a"}}));
+    assert!(read(body).unwrap().remarks.first().unwrap().text.starts_with("quay.io/hosts.toml: https://z.ca: ignored"));
+}
+
+#[test]
+fn what_has_no_equal_is_named_with_its_line() {
+    use Level::{Note, Warning};
+    for (body, level, line, text) in [
+        ("name: v1.2", Warning, 3, "so it is v1-2"),
+        ("nodes:\n- role: control-plane\n  image: kindest/node:v1.20.0", Warning, 5, "image: ignored"),
+        ("featureGates:\n  SidecarContainers: true\n  \"Odd\": true", Warning, 5, "Odd"),
+        ("runtimeConfig:\n  api/all: true", Warning, 4, "api/all"),
+        ("networking:\n  ipFamily: dual\n  podSubnet: 10.1.0.0/16,fd01::/48", Warning, 5, "the IPv6 range is"),
+        ("nodes:\n- extraMounts:\n  - {hostPath: a, containerPath: /var/lib/etcd}", Warning, 5, "for pods only"),
+        ("containerdConfigPatches:\n- |\n  [debug]\n\n  level = 3", Warning, 7, "containerd.debug.level"),
+        (&patch("Cluster", "# why\netcd:\n  local:\n    dataDir: /tmp"), Warning, 9, "etcd.local.dataDir"),
+        (&patch("Cluster", "scheduler:\n  extraArgs:\n  - name: v\n    value: '4'"), Warning, 8, "v: ignored"),
+        (&patch("KubeProxy", "mode: ipvs"), Warning, 6, "IPVS"),
+        ("kubeadmConfigPatches: [\"kind: InitConfiguration\\nodd: 1\"]", Warning, 3, "InitConfiguration.odd"),
+        (&patch("Odd", "a: 1"), Note, 5, "no such document"),
+        ("nodes:\n- {}\n- kubeadmConfigPatches:\n  - |\n    kind: InitConfiguration", Note, 7, "ignored for node2"),
+        ("---\nkind: Pod", Note, 4, "only the first document"),
+    ] {
+        let remarks = Vec::from_iter(read(body).unwrap().remarks);
+        let is_expected = |one: &Remark| one.level == level && one.line == line && one.text.contains(text);
+        assert!(matches!(&remarks[..], [one] if is_expected(one)), "{body}: {remarks:?}");
+        assert_eq!(Vec::from_iter(read(&body.replace('\n', "\r\n")).unwrap().remarks), remarks);
+    }
+}
+
+#[test]
+fn refusals_name_line_and_cause() {
+    let doubling: String = (1..40).map(|n| format!("a{n}: &a{n} [*a{0}, *a{0}]\n", n - 1)).collect();
+    for (body, cause) in [
+        ("networking:\n  ipFamily: ipv6", "line 4: ipFamily: Balsa has no IPv6-only"),
+        ("networking:\n  podSubnet: 10.1.0.0/16\n  serviceSubnet: 10.1.0.0/24", "line 5: serviceSubnet: "),
+        ("nodes:\n- role: worker", "line 3: nodes: at least one"),
+        ("nodes:\n- role: master", "line 4: role: expected"),
+        ("nodes: 3", "line 3: nodes: expected a list"),
+        ("nodes:\n- labels:\n    a: b c", "line 5: a: "),
+        ("nodes:\n- extraPortMappings:\n  - containerPort: 80\n    hostport: 80", "line 6: hostport: kind has no such field"),
+        ("nodes:\n- extraPortMappings:\n  - hostPort: 80", "line 5: containerPort: expected a port"),
+        ("nodes:\n- &a {extraPortMappings: [{containerPort: 1, hostPort: 1}]}\n- *a", "hostPort 1 is mapped twice"),
+        ("name: a\nname: b", "\"name\" is set again on line 4"),
+        ("containerdConfigPatches:\n- |\n  a = 1\n  b", "line 6: invalid TOML"),
+        (&patch("Init", "a: b: c"), "line 6: invalid YAML"),
+        (&patch("Cluster", "scheduler: {extraArgs: {config: /s.yaml}}"), "line 6: config: no entry of the extraMounts"),
+        ("containerdConfigPatchesJSON6902: ['[{op: remove, path: /a/0}]']", "line 3: path: "),
+        (&format!("a0: &a0 {}\n{doubling}", "x".repeat(999)), "expands to more than 1 MiB"),
+        (&format!("a: {}", "[".repeat(60_000)), "nested too deeply"),
+    ] {
+        let error = read(body).unwrap_err().to_string();
+        assert!(error.contains(cause), "{cause}: {error}");
+    }
+}
+
+#[test]
+fn the_format_is_told_from_balsas_own() {
+    let json = r#"{"kind": "Cluster", "apiVersion": "kind.x-k8s.io/v1alpha4"}"#;
+    for text in [json, &format!("# a comment\n---\n{HEAD}nodes:\n---\n")] {
+        assert!(is_config(text));
+        assert_eq!(with_flags(text, &Settings::default()).unwrap(), read("").unwrap());
+    }
+    assert!(is_config(&format!("{HEAD}a: [")));
+    assert!(!is_config("# from kind.x-k8s.io/v1alpha4\nversion: 1\nset: {scheduler: {config: {kind: A}}}"));
+}
+
+proptest! {
+    #[test]
+    fn a_mangled_file_gives_a_readable_record_or_an_error_with_a_line(
+        edits in prop::collection::vec((any::<prop::sample::Index>(), r"[-:\[\]{}&*|'#é0-9a-z/\n]{0,4}|null|\[\]|\{\}"), 1..4),
+    ) {
+        let mut words = Vec::from_iter(FULL.split_inclusive([' ', '\n', ',', '}']).map(str::to_owned));
+        for (place, text) in edits {
+            let word = place.get_mut(&mut words);
+            word.replace_range(..word.len() - 1, &text);
+        }
+        match read(&words.concat()) {
+            Ok(found) => prop_assert!(Settings::parse(found.settings.to_yaml().unwrap().as_bytes()).is_ok()),
+            Err(error) => prop_assert!(error.to_string().starts_with("line "), "{error}"),
+        }
+    }
+
+    #[test]
+    fn an_added_field_is_never_passed_over(place in 0..FULL.matches('{').count()) {
+        let mut text = FULL.to_owned();
+        let offset = FULL.match_indices('{').nth(place).unwrap().0;
+        text.insert_str(offset + 1, "odd: true, ");
+        let outcome = format!("{:?}", read(&text));
+        prop_assert!(outcome.contains("odd"), "{}", &text[offset..]);
+    }
+}
