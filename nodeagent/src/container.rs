@@ -3,18 +3,25 @@
 use std::fs;
 use std::net::IpAddr;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 use anyhow::{Context as _, Result};
 use nix::mount::{MsFlags, mount};
 
 use crate::config::{Config, Engine};
 use crate::docker::holder::{self, Uplink};
+use crate::files::table::Origin;
+use crate::files::{KUBELET, NodeFiles};
 use crate::runtime::host::{MOUNTED_ROOT, machine_root, on_host};
+use crate::volume::propagation;
 
 /// The names under which pods find the user's computer. The agent's container gets the first from the engine.
 pub const HOST_NAMES: [&str; 2] = ["host.balsa.internal", "host.docker.internal"];
 /// Where a machine has its cgroups.
 const CGROUPS: &str = "/sys/fs/cgroup";
+const CNI_CONF: &str = "/etc/cni/net.d";
+/// Where CNI plugins find the files and sockets of their network's pods.
+const CNI_FOLDERS: [&str; 6] = [CNI_CONF, "/run", "/var/run", "/var/lib/cni", "/var/lib/calico", "/var/log"];
 
 /// What the agent has learned of its surroundings.
 #[derive(Debug, Clone, Default)]
@@ -22,6 +29,8 @@ pub struct Place {
     pub uplink: Uplink,
     /// The address behind [`HOST_NAMES`].
     pub host: Vec<IpAddr>,
+    /// With `--private-files`.
+    pub files: Option<Arc<NodeFiles>>,
 }
 
 /// Completes the configuration. To be called before there are threads: each keeps the network namespace that it began in.
@@ -29,7 +38,8 @@ pub fn settle(config: &mut Config) -> Result<()> {
     if config.runtime != Engine::Docker || config.hollow.is_some() {
         return Ok(());
     }
-    if config.docker_socket == Path::new("auto") {
+    let is_in_container = config.docker_socket == Path::new("auto");
+    if is_in_container {
         config.docker_socket = holder::own_engine()?;
         // Cgroups that are mounted elsewhere count only beside the machine's own `/`: else they may be another machine's.
         if config.cgroup_root == Path::new(CGROUPS) || machine_root() != Path::new(MOUNTED_ROOT) {
@@ -55,7 +65,36 @@ pub fn settle(config: &mut Config) -> Result<()> {
         config.place.host = addresses_of(&fs::read_to_string("/etc/hosts").unwrap_or_default(), HOST_NAMES[0]);
         (config.holder, config.place.uplink) = holder::join(&config.docker_socket, &config.holder)?;
     }
+    if config.private_files {
+        config.place.files = Some(Arc::new(private_files(config, is_in_container)?));
+    }
+    if config.no_pod_network {
+        config.cni_conf.get_or_insert_with(|| CNI_CONF.into());
+    }
     Ok(())
+}
+
+/// Prepares the node's own files, and points CNI at them.
+fn private_files(config: &mut Config, is_in_container: bool) -> Result<NodeFiles> {
+    let files = NodeFiles::open(machine_root(), &config.state_dir, &config.node_name, &config.mount)?;
+    files.copy_from_agent()?;
+    for path in ["/", KUBELET] {
+        if let Err(problem) = propagation::share(&files.locate(Path::new(path)).source) {
+            tracing::warn!(path, problem, "mounts will not propagate between containers");
+        }
+    }
+    config.cni_bin.insert(0, files.path("/opt/cni/bin"));
+    config.cni_conf.get_or_insert_with(|| files.path(CNI_CONF));
+    if is_in_container {
+        for path in CNI_FOLDERS.map(Path::new) {
+            let found = files.locate(path);
+            // Only the node's folder is mounted in this container, and it must not be covered.
+            if found.origin == Origin::Node && !config.state_dir.starts_with(path) {
+                bind(&rebased(&found.node_path, Path::new("/"), &config.state_dir.join("host")), path)?;
+            }
+        }
+    }
+    Ok(files)
 }
 
 fn rebased(path: &Path, from: &Path, to: &Path) -> PathBuf {

@@ -2,6 +2,7 @@
 //!
 //! - [`pod`]: a pod's life, decided by a pure planner, carried out by one worker per pod
 //! - [`probe`], [`volume`], [`env`]: what containers need while they live
+//! - [`files`]: the node's own file tree, with `--private-files`
 //! - [`node`]: the Node's status, and whether the node takes a pod
 //! - [`eviction`], [`reclaim`]: what happens when the node runs low; [`static_pods`]: pods from files on the node
 //! - [`upkeep`]: the loops that carry those decisions out, and renew the node's lease
@@ -22,10 +23,12 @@ pub mod verdict;
 pub mod view;
 
 pub mod env;
+pub mod files;
 pub mod pod;
 pub mod probe;
 pub mod volume;
 
+mod cri_logs;
 pub mod log_files;
 pub mod eviction;
 pub mod node;

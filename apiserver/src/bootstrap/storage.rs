@@ -17,21 +17,27 @@ pub fn drivers() -> Vec<Value> {
     vec![driver(NODE_LOCAL), driver(SHARED)]
 }
 
+fn class(name: &str, provisioner: &str, mode: &str, is_default: bool) -> Value {
+    let mut class = json!({"apiVersion": "storage.k8s.io/v1", "kind": "StorageClass", "metadata": {"name": name},
+        "provisioner": provisioner, "reclaimPolicy": "Delete", "volumeBindingMode": mode, "allowVolumeExpansion": true});
+    if is_default {
+        class["metadata"]["annotations"] = json!({balsa_api::classes::DEFAULT_STORAGE[0]: "true"});
+    }
+    class
+}
+
 /// Classes for a cluster that has none.
-pub fn classes() -> Vec<Value> {
-    let class = |name: &str, provisioner: &str, mode: &str, default: bool| {
-        let mut class = json!({"apiVersion": "storage.k8s.io/v1", "kind": "StorageClass", "metadata": {"name": name},
-            "provisioner": provisioner, "reclaimPolicy": "Delete", "volumeBindingMode": mode, "allowVolumeExpansion": true});
-        if default {
-            class["metadata"]["annotations"] = json!({balsa_api::classes::DEFAULT_STORAGE[0]: "true"});
-        }
-        class
-    };
-    vec![
-        class(DEFAULT_CLASS, NODE_LOCAL, "WaitForFirstConsumer", true),
-        class("shared", SHARED, "Immediate", false),
-        chaos_class(),
-    ]
+pub fn classes(with_standard: bool) -> Vec<Value> {
+    // It comes first: another API server that sees `node-local` alone would add it, but not as the default.
+    let mut classes = Vec::from_iter(with_standard.then(|| standard_class(true)));
+    classes.push(class(DEFAULT_CLASS, NODE_LOCAL, "WaitForFirstConsumer", !with_standard));
+    classes.extend([class("shared", SHARED, "Immediate", false), chaos_class()]);
+    classes
+}
+
+/// `node-local` under the name of kind's class.
+pub fn standard_class(is_default: bool) -> Value {
+    class("standard", NODE_LOCAL, "WaitForFirstConsumer", is_default)
 }
 
 /// Its disks cannot grow.

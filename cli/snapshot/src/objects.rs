@@ -24,6 +24,9 @@ pub type Edit = (Vec<u8>, Option<Vec<u8>>);
 /// What the user has to know about a snapshot's objects.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub struct Survey {
+    /// Whether the snapshot has the nodes' private files, and so their host paths.
+    #[serde(default)]
+    pub has_node_files: bool,
     /// Data that pods use, and that is not in the cluster's state.
     pub outside: BTreeSet<String>,
     /// Objects that reach the engine's machine, or that make pods which do.
@@ -112,7 +115,7 @@ impl Survey {
         let driver = source["csi"]["driver"].as_str().filter(|driver| !is_builtin(driver));
         self.host_access.extend(path.map(|path| format!("{name} (host path {path})")));
         if is_in_use {
-            self.outside.extend(path.map(|path| format!("host path {path}")));
+            self.outside.extend(path.filter(|_| !self.has_node_files).map(|path| format!("host path {path}")));
             self.outside.extend(driver.map(|driver| format!("volumes of the CSI driver {driver}")));
             if source["emptyDir"]["medium"] == "Memory" {
                 self.outside.insert("emptyDir volumes in memory".to_owned());

@@ -83,6 +83,8 @@ pub struct NetworkConfig {
     pub cni_bin: Vec<PathBuf>,
     /// Directory with CNI configuration lists; the first by name counts. Missing or empty: the built-in one.
     pub cni_conf: Option<PathBuf>,
+    /// Without the built-in network, pods get no address until that directory has a list.
+    pub has_built_in: bool,
     /// Name of our nftables table.
     pub table: String,
     /// Addresses of all pods; what leaves it is masqueraded, what is unknown in it is dropped.
@@ -108,6 +110,7 @@ impl NetworkConfig {
             state_dir: state_dir.into(),
             cni_bin: vec![PathBuf::from("/opt/cni/bin"), PathBuf::from("/usr/lib/cni")],
             cni_conf: None,
+            has_built_in: true,
             table: "balsa".to_owned(),
             cluster_cidr: "10.244.0.0/16".parse().expect("a valid range"),
             service_cidr: None,

@@ -53,6 +53,9 @@ impl Network {
                 ));
             }
         }
+        if !self.config.has_built_in {
+            return Err("cni config uninitialized: the built-in pod network is off, and no other is installed".to_owned());
+        }
         Ok(self.plugins(self.built_in(pod_cidr)))
     }
 

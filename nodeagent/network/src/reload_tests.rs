@@ -73,6 +73,18 @@ impl Node {
 }
 
 #[tokio::test]
+async fn without_the_built_in_network_pods_wait_for_a_configuration() {
+    let Some(mut node) = Node::new() else { return };
+    node.network = Network::new(NetworkConfig { has_built_in: false, ..node.network.config().clone() });
+    assert!(node.restart().await.unwrap_err().to_string().contains("cni config uninitialized"));
+    assert!(node.attach("early", json!({})).await.is_err());
+    node.configure("first");
+    node.network.check().await.expect("loaded");
+    node.attach("late", json!({})).await.expect("attached");
+    assert_eq!(node.read("calls"), "ADD first late\n");
+}
+
+#[tokio::test]
 async fn a_configuration_that_appears_is_used_and_earlier_pods_are_moved() {
     let Some(mut node) = Node::new() else { return };
     node.start_with_pod().await;

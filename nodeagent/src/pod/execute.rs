@@ -343,10 +343,7 @@ impl Executor {
         let env = self.variables(unit, &around).await?;
         let lookup = |name: &str| env.iter().rev().find(|(own, _)| own == name).map(|(_, value)| value.clone());
         let words = |list: &Option<Vec<String>>| list.iter().flatten().map(|word| expand::expand(word, lookup)).collect();
-        let mut mounts = Vec::new();
-        for mount in container.volume_mounts.iter().flatten() {
-            mounts.push(self.volumes.resolve(&self.pod, &container.name, mount, |text| expand::expand_all(text, lookup))?);
-        }
+        let mut mounts = self.volumes.resolve_all(&self.pod, container, |text| expand::expand_all(text, lookup))?;
         let given = self.given(container, image).await;
         let security = security::of_container(&self.pod, container, &given)?;
         mounts.extend(self.own_files(container, attempt, &security, &around).await?);
@@ -396,7 +393,8 @@ impl Executor {
     async fn given(&self, container: &Container, image: &ImageInfo) -> security::Given {
         let seccomp = match security::localhost_profile(&self.pod, container) {
             Some(name) => {
-                let read = tokio::fs::read_to_string(self.shared.layout.seccomp(&name)).await;
+                let private = self.shared.storage.kubelet_file(&format!("seccomp/{name}"));
+                let read = tokio::fs::read_to_string(private.unwrap_or_else(|| self.shared.layout.seccomp(&name))).await;
                 Some(read.map_err(|error| format!("open {name}: {error}")))
             }
             None => None,

@@ -246,6 +246,10 @@ impl Manager {
     }
 
     fn route(&mut self, event: RuntimeEvent) {
+        // Its log has to be found before a short-lived pod is deleted.
+        if event.what == "start" && self.shared.storage.files.is_some() {
+            self.shared.relist.notify_one();
+        }
         // Our own doing: the action that did it has seen it.
         if matches!(event.what.as_str(), "create" | "start") {
             return;

@@ -90,6 +90,8 @@ pub struct ServerConfig {
     pub machine: Machine,
     /// Where the agent keeps its files; `None` where it has none.
     pub state_dir: Option<PathBuf>,
+    /// The node's root directory, if it has private files.
+    pub root: Option<PathBuf>,
     /// What `/configz` shows.
     pub settings: Value,
     /// Asked who a caller is and what it may read. Without one only the apiserver may read.

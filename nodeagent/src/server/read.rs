@@ -88,7 +88,7 @@ impl Reader {
             "sockets" => of_json(&self.sockets(query).await?),
             "logs" => self.query_logs(query).await,
             _ => match path.strip_prefix("logs/") {
-                Some(below) => logs(below.trim_matches('/')).await,
+                Some(below) => logs(&self.config, below.trim_matches('/')).await,
                 None => missing(),
             },
         })
@@ -97,14 +97,14 @@ impl Reader {
     async fn query_logs(&self, query: &str) -> ReadResponse {
         match log_query::parse(query) {
             Err(error) => plain(400, error),
-            Ok(None) => logs("").await,
+            Ok(None) => logs(&self.config, "").await,
             Ok(Some((Source::Agent(service), filter))) => {
                 let lines = filter.apply(&balsa_process::recent_log::text());
                 plain(200, log_query::as_journal(&lines, &self.config.node_name, &service))
             }
             Ok(Some((Source::Files(candidates), filter))) => {
                 for file in &candidates {
-                    let found = logs(file).await;
+                    let found = logs(&self.config, file).await;
                     if found.status == 200 {
                         return answer(200, &found.content_type, filter.apply(&String::from_utf8_lossy(&found.body)));
                     }
@@ -203,12 +203,13 @@ fn processes() -> Option<(u64, u64)> {
 }
 
 /// A file, or what is in a folder, of the machine's logs.
-async fn logs(below: &str) -> ReadResponse {
+async fn logs(config: &ServerConfig, below: &str) -> ReadResponse {
     if below.split('/').any(|part| part == "..") {
         return missing();
     }
     let below = below.to_owned();
-    let read = tokio::task::spawn_blocking(move || read_log(machine_root(), &below)).await;
+    let root = config.root.clone().unwrap_or_else(|| machine_root().to_owned());
+    let read = tokio::task::spawn_blocking(move || read_log(&root, &below)).await;
     read.ok().flatten().unwrap_or_else(missing)
 }
 

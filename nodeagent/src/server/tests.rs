@@ -73,6 +73,7 @@ async fn start(identity: Option<TlsIdentity>) -> (u16, DropGuard) {
         identity,
         machine: Machine { cpus: 4, memory: 1 << 30, ..Machine::default() },
         state_dir: None,
+        root: None,
         settings: serde_json::json!({ "maxPods": 110 }),
     };
     let stop = CancellationToken::new();

@@ -14,6 +14,7 @@ use super::host::{host_path, on_host};
 use super::keeper::Directory;
 use super::mount::{self, Place, PodVolumes};
 use super::ownership;
+use crate::files::table::Origin;
 use crate::view;
 
 /// The name of the volume that a pod may mount for a claim. Pure. An `Err` is for a person.
@@ -92,6 +93,16 @@ impl PodVolumes {
         if let Some(local) = spec.local {
             let path = PathBuf::from(&local.path);
             let host = HostPathVolumeSource { path: local.path, type_: Some("Directory".to_owned()) };
+            if self.storage.files.is_some()
+                && let Place::Node(found) = self.host_place(&host, read_only).await?
+            {
+                self.give_to_group(pod, on_host(&found.source), found.read_only).await?;
+                // A user's folder is never mounted inside the state.
+                if found.origin == Origin::Node {
+                    self.show_claim(pod, "local-volume", &named, &found.source).await;
+                }
+                return Ok(Place::Node(found));
+            }
             self.disk(move || host_path(&host)).await?;
             self.give_to_group(pod, on_host(&path), read_only).await?;
             return Ok(Place::Host { path, read_only });
@@ -105,6 +116,7 @@ impl PodVolumes {
                     return self.on_disk(pod, known_as, Request { handle: csi.volume_handle, size }, read_only).await;
                 }
                 self.give_to_group(pod, path.clone(), read_only).await?;
+                self.show_claim(pod, "csi", &format!("{named}/mount"), &path).await;
                 Ok(Place::Host { path, read_only })
             }
             None => Err(format!(

@@ -26,16 +26,21 @@ fn type_name(kind: std::fs::FileType) -> Option<&'static str> {
 }
 
 fn host_path_in(root: &Path, source: &HostPathVolumeSource) -> Result<(), String> {
-    let (shown, path) = (&source.path, within(root, Path::new(&source.path)));
-    let found = std::fs::metadata(&path).ok().map(|meta| meta.file_type());
+    check_type(&within(root, Path::new(&source.path)), source)
+}
+
+/// The same for a volume that this process reaches at `path`.
+pub(super) fn check_type(path: &Path, source: &HostPathVolumeSource) -> Result<(), String> {
+    let shown = &source.path;
+    let found = std::fs::metadata(path).ok().map(|meta| meta.file_type());
     let make = |mode: u32, directory: bool| {
         let made = (|| {
             if directory {
-                std::fs::create_dir_all(&path)?;
+                std::fs::create_dir_all(path)?;
             } else {
-                std::fs::OpenOptions::new().create(true).append(true).open(&path)?;
+                std::fs::OpenOptions::new().create(true).append(true).open(path)?;
             }
-            std::fs::set_permissions(&path, std::fs::Permissions::from_mode(mode))
+            std::fs::set_permissions(path, std::fs::Permissions::from_mode(mode))
         })();
         made.map_err(|error: std::io::Error| format!("{shown}: {error}"))
     };

@@ -111,7 +111,7 @@ impl Ledger {
         let entry = entries.entry(key).or_default();
         entry.plugin = plugin;
         entry.is_mounted |= place.is_some();
-        if let Some(Place::Host { path, .. }) = place {
+        if let Some(Place::Host { path, .. } | Place::Node(crate::files::table::Entry { source: path, .. })) = place {
             entry.path.clone_from(path);
         }
         let (operation, plugin) = (("operation_name", "volume_mount"), ("volume_plugin", plugin));

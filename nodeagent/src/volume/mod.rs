@@ -4,6 +4,7 @@
 //!
 //! ```text
 //! STATE/pods/UID/volumes/NAME/            emptyDir, and ..data of what is projected
+//! STATE/kubelet/pods/UID/volumes/…/NAME/  the same with private files, as a kubelet has them
 //! STATE/pods/UID/etc/{hosts,hostname,resolv.conf}
 //! STATE/pods/UID/containers/NAME/ATTEMPT  the termination message file
 //! STATE/local-volumes/HANDLE/             the node's built-in volumes, see [`directories`]
@@ -27,6 +28,7 @@ pub mod mount;
 mod nested;
 pub mod ownership;
 mod pod_certificate;
+mod private;
 pub mod propagation;
 pub mod storage;
 pub mod subpath;
@@ -35,6 +37,9 @@ mod trust_bundle;
 use std::path::{Path, PathBuf};
 
 use uuid::Uuid;
+
+/// The kubelet's plugins for the volumes that are folders of one pod.
+const TYPES: [&str; 5] = ["empty-dir", "configmap", "secret", "projected", "downward-api"];
 
 /// Where the files of pods are.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -78,14 +83,23 @@ impl Layout {
             .collect()
     }
 
-    /// One volume.
+    /// One volume: in the kubelet's directory if it was made there, which a node with private files does.
     pub fn volume(&self, uid: &str, name: &str) -> PathBuf {
-        self.pod(uid).join("volumes").join(name)
+        let private = TYPES.iter().map(|plugin| self.plugin_volume(uid, plugin, name)).find(|folder| folder.is_dir());
+        private.unwrap_or_else(|| self.pod(uid).join("volumes").join(name))
+    }
+
+    /// What a node with private files has as `/var/lib/kubelet/pods/UID`.
+    fn kubelet_pod(&self, uid: &str) -> PathBuf {
+        self.state.join("kubelet/pods").join(uid)
+    }
+
+    fn plugin_volume(&self, uid: &str, plugin: &str, name: &str) -> PathBuf {
+        self.kubelet_pod(uid).join(format!("volumes/kubernetes.io~{plugin}/{name}"))
     }
 
     /// The volume that a kubelet would keep at `path`: `/var/lib/kubelet/pods/UID/volumes/kubernetes.io~TYPE/NAME`, or a path inside it.
     pub fn kubelet_volume(&self, path: &str) -> Option<PathBuf> {
-        const TYPES: [&str; 5] = ["empty-dir", "configmap", "secret", "projected", "downward-api"];
         let parts: Vec<&str> = Path::new(path).strip_prefix(csi::KNOWN_AS).ok()?.iter().filter_map(|part| part.to_str()).collect();
         let ["pods", uid, "volumes", plugin, name, inside @ ..] = parts.as_slice() else { return None };
         let is_ours = TYPES.contains(&plugin.strip_prefix("kubernetes.io~")?) && !parts.contains(&"..");

@@ -18,11 +18,12 @@ use super::csi::mount::Source;
 use super::host::{host_path, machine_root, on_host};
 use super::pod_certificate::Credential;
 use super::storage::Storage;
-use super::{Layout, atomic, chaos_disks, nested, propagation, subpath, trust_bundle};
+use super::{Layout, atomic, chaos_disks, nested, private, subpath, trust_bundle};
 use crate::api::{ApiFailure, PodApi, Token};
 use crate::clock;
 use crate::env::fields::Surroundings;
 use crate::env::security;
+use crate::files::table::Entry;
 use crate::runtime::{Mount, MountSource, Propagation};
 use crate::view::{self, Role, after, since};
 
@@ -39,6 +40,8 @@ pub(super) enum Place {
         /// Nobody may write.
         read_only: bool,
     },
+    /// Among the node's private files.
+    Node(Entry),
     /// In the sandbox's memory; with its folder on the host, once a path inside it was needed.
     Memory(Option<PathBuf>),
     /// The files of an image, which are fetched when a container that mounts them starts.
@@ -47,7 +50,7 @@ pub(super) enum Place {
 
 /// The volumes of one pod.
 pub struct PodVolumes {
-    layout: Layout,
+    pub(super) layout: Layout,
     pub(super) storage: Arc<Storage>,
     pub(super) api: Arc<dyn PodApi>,
     /// Nothing touches the disk: a node without real containers.
@@ -102,6 +105,7 @@ impl PodVolumes {
 
     /// Mounts the volumes that containers use, or says what could not be. May be repeated: content is brought up to date.
     pub async fn mount_all(&self, pod: &Pod, around: &Surroundings) -> Result<(), Vec<MountFailure>> {
+        self.create_kubelet_folder(pod).await;
         // A volume of an ephemeral container must not hold the others back when the agent restarts.
         let mut units = view::units(pod);
         units.retain(|unit| unit.role != Role::Ephemeral);
@@ -178,6 +182,11 @@ impl PodVolumes {
 
     /// Finds a hostPath volume on the engine's host, and checks or creates it as its type says.
     pub(super) async fn host_place(&self, host: &HostPathVolumeSource, read_only: bool) -> Result<Place, String> {
+        if let Some(files) = self.storage.files.clone() {
+            let host = host.clone();
+            let found = tokio::task::spawn_blocking(move || private::host_place(&files, &host, read_only));
+            return found.await.map_err(|error| error.to_string())?;
+        }
         let path = self.layout.kubelet_volume(&host.path).unwrap_or_else(|| self.storage.host_path(&host.path));
         let host = HostPathVolumeSource { path: path.to_string_lossy().into_owned(), ..host.clone() };
         self.disk(move || host_path(&host)).await?;
@@ -186,7 +195,7 @@ impl PodVolumes {
 
     async fn mount(&self, pod: &Pod, volume: &Volume, around: &Surroundings) -> Result<Place, String> {
         let group = fs_group(pod);
-        let directory = self.layout.volume(view::uid(pod), &volume.name);
+        let directory = self.directory(pod, volume);
         let ours = |read_only| Place::Host { path: directory.clone(), read_only };
         if let Some(empty) = &volume.empty_dir {
             let medium = empty.medium.clone().unwrap_or_default();
@@ -387,15 +396,15 @@ impl PodVolumes {
         Ok(token.token)
     }
 
-    /// A container's mount of a volume. `expand` resolves `subPathExpr`. An `Err` is the message of
+    /// A container's mount of a volume, then those that the node has below it. `expand` resolves `subPathExpr`. An `Err` is the message of
     /// CreateContainerConfigError.
-    pub fn resolve(
+    pub(super) fn resolve(
         &self,
         pod: &Pod,
         container: &str,
         mount: &VolumeMount,
         expand: impl Fn(&str) -> Result<String, String>,
-    ) -> Result<Mount, String> {
+    ) -> Result<Vec<Mount>, String> {
         let place = self.places.lock().get(&mount.name).cloned();
         let place = place.ok_or_else(|| format!("volume \"{}\" is not mounted", mount.name))?;
         let below = match (&mount.sub_path_expr, &mount.sub_path) {
@@ -423,26 +432,23 @@ impl PodVolumes {
         match place {
             Place::Memory(Some(folder)) if !below.is_empty() => {
                 let source = self.below(&folder, &below, false).map_err(refused)?;
-                Ok(Mount { source: MountSource::Host(source), target, read_only: wants_read_only })
+                Ok(vec![Mount { source: MountSource::Host(source), target, read_only: wants_read_only }])
             }
             // A node without real containers has no folder for it, and mounts nothing.
-            Place::Memory(_) => Ok(Mount { source: MountSource::Memory(mount.name.clone()), target, read_only: wants_read_only }),
+            Place::Memory(_) => Ok(vec![Mount { source: MountSource::Memory(mount.name.clone()), target, read_only: wants_read_only }]),
+            Place::Node(volume) => {
+                let files = self.storage.files.as_ref().ok_or("this node has no private files")?;
+                private::mounts(files, &volume, mount, &below, &target).map_err(refused)
+            }
             Place::Image => Err(format!("volume \"{}\": the files of its image are not here", mount.name)),
             Place::Host { path, read_only } => {
                 let is_projected = is_projected_by_name(pod, &mount.name);
                 let source = if below.is_empty() || self.hollow { path } else { self.below(&path, &below, is_projected).map_err(refused)? };
-                let source = match mount.mount_propagation.as_deref() {
-                    Some("Bidirectional") => {
-                        self.storage.share(&source);
-                        MountSource::Propagated(source, Propagation::Bidirectional)
-                    }
-                    // From a mount that is not shared nothing would come, and the engine refuses it.
-                    Some("HostToContainer") if propagation::is_shared(&source) => {
-                        MountSource::Propagated(source, Propagation::HostToContainer)
-                    }
-                    _ => MountSource::Host(source),
-                };
-                Ok(Mount { source, target, read_only: read_only || wants_read_only })
+                let propagation = private::wanted_propagation(mount);
+                if propagation == Some(Propagation::Bidirectional) {
+                    self.storage.share(&source);
+                }
+                Ok(vec![Mount { source: private::source(source, propagation), target, read_only: read_only || wants_read_only }])
             }
         }
     }
@@ -491,18 +497,21 @@ impl PodVolumes {
     /// Unmounts the pod's CSI volumes, and frees its claims for other pods. May be repeated.
     pub async fn release(&self, uid: &str) -> Result<(), String> {
         let _turn = self.claims_turn.lock().await;
+        self.unmount_kubelet_folder(uid).await?;
         self.storage.take_back(uid).await
     }
 
     /// Removes everything of the pod from the disk.
     pub async fn remove(&self, uid: &str) -> Result<(), String> {
         self.release(uid).await?;
-        let directory = self.layout.pod(uid);
-        self.disk(move || match std::fs::remove_dir_all(&directory) {
-            Err(error) if error.kind() != std::io::ErrorKind::NotFound => Err(format!("{}: {error}", directory.display())),
-            _ => Ok(()),
-        })
-        .await
+        for directory in [self.layout.kubelet_pod(uid), self.layout.pod(uid)] {
+            self.disk(move || match std::fs::remove_dir_all(&directory) {
+                Err(error) if directory.is_dir() => Err(format!("{}: {error}", directory.display())),
+                _ => Ok(()),
+            })
+            .await?;
+        }
+        Ok(())
     }
 }
 

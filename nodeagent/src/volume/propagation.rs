@@ -1,5 +1,5 @@
 //! Makes a directory of the engine's host one whose mounts are shared with containers, as storage drivers need it: what
-//! one mounts below it, the engine and other containers see.
+//! one mounts below it, the engine and other containers see. Also mounts and unmounts there.
 //!
 //! It is done in the host's mount namespace by a thread of its own, which ends with it: a thread that has another mount
 //! namespace than the process can do nothing else.
@@ -7,17 +7,19 @@
 use std::fs::File;
 use std::path::{Path, PathBuf};
 
-use nix::mount::{MsFlags, mount};
+use nix::mount::{MntFlags, MsFlags, mount, umount2};
 use nix::sched::{CloneFlags, setns, unshare};
 
-use crate::runtime::host::machine_process;
+use crate::files::table::moved;
+use crate::runtime::host::{machine_process, machine_root, mount_point, mounts_below, on_host};
+
+const NONE: Option<&str> = None;
 
 /// Which mount a path is on, and whether it is shared, from the text of a `mountinfo`. Pure.
 pub fn mount_of(mountinfo: &str, path: &Path) -> Option<(PathBuf, bool)> {
     let mounts = mountinfo.lines().filter_map(|line| {
         let mut words = line.split(' ').skip(4);
-        // Spaces and their like are written in octal.
-        let point = PathBuf::from(words.next()?.replace("\\040", " ").replace("\\011", "\t").replace("\\134", "\\"));
+        let point = mount_point(words.next()?.as_bytes());
         let shared = words.skip(1).take_while(|word| *word != "-").any(|word| word.starts_with("shared:"));
         Some((point, shared))
     });
@@ -25,32 +27,67 @@ pub fn mount_of(mountinfo: &str, path: &Path) -> Option<(PathBuf, bool)> {
     mounts.filter(|(point, _)| path.starts_with(point)).max_by_key(|(point, _)| point.components().count())
 }
 
+fn mountinfo() -> Vec<u8> {
+    std::fs::read(machine_process().join("mountinfo")).unwrap_or_default()
+}
+
+/// The host's mount points at or below a path, the last mounted first.
+fn mounted_below(path: &Path) -> Vec<PathBuf> {
+    mounts_below(&mountinfo(), &moved(&on_host(path), machine_root(), Path::new("/")))
+}
+
 /// Whether what is mounted below a path on the host can be seen elsewhere.
 pub fn is_shared(path: &Path) -> bool {
-    let info = std::fs::read_to_string(machine_process().join("mountinfo")).unwrap_or_default();
-    mount_of(&info, path).is_some_and(|(_, shared)| shared)
+    mount_of(&String::from_utf8_lossy(&mountinfo()), path).is_some_and(|(_, shared)| shared)
 }
 
 /// Does it, where it is not so already. An `Err` says why it cannot be.
 pub fn share(path: &Path) -> Result<(), String> {
-    let info = std::fs::read_to_string(machine_process().join("mountinfo")).map_err(|error| format!("the host's mounts: {error}"))?;
-    if mount_of(&info, path).is_some_and(|(_, shared)| shared) {
+    if is_shared(path) {
         return Ok(());
     }
-    let host = File::open(machine_process().join("ns/mnt")).map_err(|error| format!("the host's mount namespace: {error}"))?;
-    let path = path.to_owned();
-    let work = std::thread::spawn(move || -> nix::Result<()> {
+    let shared = in_host_namespace(|| {
+        mount(Some(path), path, NONE, MsFlags::MS_BIND, NONE)?;
+        Ok(mount(NONE, path, NONE, MsFlags::MS_SHARED | MsFlags::MS_REC, NONE)?)
+    });
+    shared.map_err(|error| format!("the directory cannot be shared: {error}"))
+}
+
+/// Mounts a folder at `point` on the host, unless that has a mount.
+pub fn bind(folder: &Path, point: &Path) -> Result<(), String> {
+    if !mounted_below(point).is_empty() {
+        return Ok(());
+    }
+    let bound = in_host_namespace(|| {
+        std::fs::create_dir_all(point)?;
+        Ok(mount(Some(folder), point, NONE, MsFlags::MS_BIND, NONE)?)
+    });
+    bound.map_err(|error| format!("cannot mount {}: {error}", point.display()))
+}
+
+/// Unmounts what the host has below a folder, except the mounts to `keep`.
+pub fn unmount_below(folder: &Path, keep: fn(&Path) -> bool) -> Result<(), String> {
+    while let Some(point) = mounted_below(folder).iter().find(|point| !keep(&moved(point, Path::new("/"), machine_root()))) {
+        let unmounted = in_host_namespace(|| {
+            umount2(point, MntFlags::MNT_DETACH)?;
+            // This also detaches the copies in containers that started later, such as this agent's.
+            std::fs::remove_dir(point).ok();
+            Ok(())
+        });
+        unmounted.map_err(|error| format!("cannot unmount {}: {error}", point.display()))?;
+    }
+    Ok(())
+}
+
+fn in_host_namespace(work: impl FnOnce() -> std::io::Result<()> + Send) -> std::io::Result<()> {
+    let host = File::open(machine_process().join("ns/mnt"))?;
+    let entered = || {
         // A thread that shares its working directory with others may not change its mount namespace.
         unshare(CloneFlags::CLONE_FS)?;
         setns(host, CloneFlags::CLONE_NEWNS)?;
-        let none: Option<&str> = None;
-        mount(Some(&path), &path, none, MsFlags::MS_BIND, none)?;
-        mount(none, &path, none, MsFlags::MS_SHARED | MsFlags::MS_REC, none)
-    });
-    match work.join() {
-        Ok(done) => done.map_err(|error| format!("the directory cannot be shared: {error}")),
-        Err(_) => Err("the thread that shares the directory ended".to_owned()),
-    }
+        work()
+    };
+    std::thread::scope(|scope| scope.spawn(entered).join()).map_err(|_| std::io::Error::other("its thread panicked"))?
 }
 
 #[cfg(test)]

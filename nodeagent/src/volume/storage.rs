@@ -13,6 +13,7 @@ use super::directories::Directories;
 use super::keeper::Keeper;
 use super::ledger::Ledger;
 use super::propagation;
+use crate::files::{KUBELET, NodeFiles};
 use crate::log_files;
 
 /// Shared by all pods of the node.
@@ -27,6 +28,8 @@ pub struct Storage {
     pub csi: Option<Arc<Csi>>,
     /// `None` for a node without real containers.
     pub disks: Option<ChaosDisks>,
+    /// `None` where a hostPath is a path of the machine.
+    pub files: Option<Arc<NodeFiles>>,
     /// What is mounted, for the metrics.
     pub ledger: Ledger,
     /// Paths of which the node has a copy of its own, and where that is.
@@ -39,7 +42,7 @@ impl Storage {
     /// Nothing is mounted yet.
     pub fn new(node: &str, directories: Directories, keeper: Option<Arc<Keeper>>) -> Self {
         let (ledger, alone) = (Ledger::default(), Mutex::default());
-        Self { node: node.to_owned(), directories, keeper, csi: None, disks: None, ledger, own_paths: Vec::new(), alone }
+        Self { node: node.to_owned(), directories, keeper, csi: None, disks: None, files: None, ledger, own_paths: Vec::new(), alone }
     }
 
     /// With volumes of CSI drivers.
@@ -52,6 +55,17 @@ impl Storage {
     pub fn with_disks(mut self, disks: Option<ChaosDisks>) -> Self {
         self.disks = disks;
         self
+    }
+
+    /// With private files.
+    pub fn with_files(mut self, files: Option<Arc<NodeFiles>>) -> Self {
+        self.files = files;
+        self
+    }
+
+    /// A file in `/var/lib/kubelet`, if the node has private files and this is one of them. It may come from a mount.
+    pub fn kubelet_file(&self, name: &str) -> Option<PathBuf> {
+        Some(self.files.as_ref()?.path(Path::new(KUBELET).join(name))).filter(|path| path.is_file())
     }
 
     /// With a log folder of the node's own.

@@ -7,6 +7,7 @@ use std::collections::BTreeSet;
 use std::ffi::OsString;
 use std::fs;
 use std::io::{Read as _, Write as _};
+use std::os::unix::ffi::OsStringExt as _;
 use std::os::unix::fs::MetadataExt as _;
 use std::os::unix::net::UnixStream;
 use std::path::{Path, PathBuf};
@@ -70,19 +71,25 @@ pub fn on_host(path: &Path) -> PathBuf {
 
 /// Resolves `path` below `root`, following symlinks (such as `/var/run`) as a chroot would. Missing components are kept.
 pub fn within(root: &Path, path: &Path) -> PathBuf {
+    let below_root = |path: &Path| root.join(path.strip_prefix("/").unwrap_or(path));
+    below_root(&follow_links(path, |link| fs::read_link(below_root(link)).ok()))
+}
+
+/// The absolute path that `path` leads to, in a tree where `target_of` reads the links.
+pub fn follow_links(path: &Path, target_of: impl Fn(&Path) -> Option<PathBuf>) -> PathBuf {
     let parts = |path: &Path| -> Vec<OsString> { path.components().rev().map(|part| part.as_os_str().to_owned()).collect() };
-    let mut found = PathBuf::new();
+    let mut found = PathBuf::from("/");
     let mut rest = parts(path);
     let mut links = 0;
     while let Some(part) = rest.pop() {
         match part.as_encoded_bytes() {
-            b"/" => found.clear(),
+            b"/" => found = PathBuf::from("/"),
             b"." => {}
             b".." => drop(found.pop()),
             _ => {
                 let next = found.join(&part);
-                match std::fs::read_link(root.join(&next)) {
-                    Ok(target) if links < MAX_LINKS => {
+                match target_of(&next) {
+                    Some(target) if links < MAX_LINKS => {
                         links += 1;
                         rest.extend(parts(&target));
                     }
@@ -91,7 +98,24 @@ pub fn within(root: &Path, path: &Path) -> PathBuf {
             }
         }
     }
-    root.join(found)
+    found
+}
+
+/// The mount points at or below a folder in the text of a `mountinfo`, the last mounted first.
+pub fn mounts_below(mountinfo: &[u8], folder: &Path) -> Vec<PathBuf> {
+    let points = mountinfo.rsplit(|byte| *byte == b'\n').filter_map(|line| line.split(|byte| *byte == b' ').nth(4));
+    points.map(mount_point).filter(|point| point.starts_with(folder)).collect()
+}
+
+/// A path in a `mountinfo`, where white space and backslashes are a backslash and three octal digits.
+pub fn mount_point(escaped: &[u8]) -> PathBuf {
+    let mut parts = escaped.split(|byte| *byte == b'\\');
+    let mut path = parts.next().unwrap_or_default().to_vec();
+    for (digits, rest) in parts.filter_map(|part| part.split_at_checked(3)) {
+        path.extend(u8::from_str_radix(&String::from_utf8_lossy(digits), 8));
+        path.extend(rest);
+    }
+    OsString::from_vec(path).into()
 }
 
 /// The identifier of this process's container, from the source of its `/etc/hostname`.
@@ -163,6 +187,14 @@ pub fn engine_socket(publishes: bool, timeout: Duration) -> Result<PathBuf, Stri
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn what_is_mounted_innermost_goes_first() {
+        let table = b"1 0 8:1 / /\xff rw - ext4 a rw\n2 1 8:1 / /s/nodes/n1/kubelet rw shared:1 - ext4 a rw\n\
+            3 2 0:9 / /s/nodes/n1/kubelet/u\\040v\\011\\134040 rw - tmpfs t rw\n4 1 0:8 / /s/nodes2 rw - tmpfs t rw";
+        let points = mounts_below(table, Path::new("/s/nodes"));
+        assert_eq!(points, ["/s/nodes/n1/kubelet/u v\t\\040", "/s/nodes/n1/kubelet"].map(Path::new));
+    }
 
     #[test]
     fn a_container_knows_its_identifier() {

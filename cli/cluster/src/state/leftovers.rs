@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use anyhow::{Context as _, Result};
-use balsa_host::machine::machine_process;
+use balsa_host::machine::{machine_process, mounts_below};
 use balsa_host::needs::is_root;
 use balsa_host::run;
 use clap::Args;
@@ -23,7 +23,7 @@ use crate::state::{self, volume};
 const UNITS: &str = "/run/systemd/system";
 
 /// Flags of `clean-up`.
-#[derive(Args, Debug, Clone)]
+#[derive(Args, Debug, Clone, Default)]
 pub struct Options {
     /// Name of the cluster.
     #[arg(long)]
@@ -34,6 +34,9 @@ pub struct Options {
     /// Also undo the mounts in this state directory, which is a volume's.
     #[arg(long)]
     unmount: Option<PathBuf>,
+    /// Also undo the mounts among the nodes' private files in this state directory.
+    #[arg(long)]
+    unmount_private: Option<PathBuf>,
     /// Leave the control groups, which another cluster of this name uses.
     #[arg(long)]
     data_only: bool,
@@ -44,8 +47,8 @@ pub struct Options {
 
 /// Removes the control groups of a cluster that has been `stopped`, and with `wipe` its data.
 pub fn remove_leftovers(engine: Option<&Engine>, layout: &Layout, stopped: bool, wipe: bool) -> Result<()> {
-    let mut options =
-        Options { cluster: layout.cluster.clone(), wipe: None, unmount: None, data_only: !stopped, in_container: false };
+    let mut options = Options { cluster: layout.cluster.clone(), data_only: !stopped, ..Options::default() };
+    let has_mounts = stopped && layout.private_files;
     if let Some(engine) = engine.filter(|_| wipe && (stopped || layout.in_volume)) {
         // An `up` that was killed may have left it.
         let name = state::container(layout);
@@ -56,10 +59,13 @@ pub fn remove_leftovers(engine: Option<&Engine>, layout: &Layout, stopped: bool,
     }
     let Some(engine) = engine.filter(|_| layout.in_volume) else {
         options.wipe = wipe.then(|| layout.state.clone());
+        options.unmount_private = has_mounts.then(|| layout.state.clone());
         return engine.filter(|_| !is_root()).map_or_else(|| clean_up(&options), |engine| in_container(engine, &options));
     };
-    let found = volume::find(engine, layout)?.filter(|found| wipe && volume::cluster_of(found) == Some(&layout.cluster));
-    options.unmount = found.map(|found| found.mountpoint.into());
+    let found = volume::find(engine, layout)?.filter(|found| volume::cluster_of(found) == Some(&layout.cluster));
+    let state = found.map(|found| PathBuf::from(found.mountpoint));
+    options.unmount_private = state.clone().filter(|_| has_mounts);
+    options.unmount = state.filter(|_| wipe);
     in_container(engine, &options)?;
     if options.unmount.is_some() {
         crate::containers::retrying(|| volume::remove(engine, layout))?;
@@ -73,6 +79,7 @@ fn in_container(engine: &Engine, options: &Options) -> Result<()> {
     let mut words = vec!["clean-up".to_owned(), format!("--cluster={}", options.cluster), "--in-container".to_owned()];
     words.extend(options.wipe.iter().map(|state| format!("--wipe={}", state.display())));
     words.extend(options.unmount.iter().map(|state| format!("--unmount={}", state.display())));
+    words.extend(options.unmount_private.iter().map(|state| format!("--unmount-private={}", state.display())));
     words.extend(options.data_only.then(|| "--data-only".to_owned()));
     // For an engine whose containers may not enter the host's file system.
     let cgroups = probe::needs_root_mount(engine, &[])?.then_some(Path::new("/sys/fs/cgroup"));
@@ -108,6 +115,9 @@ pub fn clean_up(options: &Options) -> Result<()> {
         remove_slices(&options.cluster);
         remove_cgroups(&options.cluster);
         balsa_disk::machine::unmount_all(&options.cluster)?;
+    }
+    for node in options.unmount_private.iter().flat_map(|state| fs::read_dir(state.join("nodes"))).flatten().flatten() {
+        ["kubelet", "host"].iter().try_for_each(|folder| unmount_below(&node.path().join(folder)))?;
     }
     options.wipe.iter().chain(&options.unmount).try_for_each(|state| unmount_below(&state.join("nodes")))?;
     options.wipe.iter().try_for_each(|state| crate::disk::wipe::wipe(state, &options.cluster))
@@ -154,30 +164,10 @@ fn remove_empty_tree(folder: &Path) {
 
 /// Takes away what node agents and storage drivers have mounted there: nothing of it is to be removed with the folder.
 fn unmount_below(folder: &Path) -> Result<()> {
-    let table = fs::read_to_string("/proc/self/mountinfo").unwrap_or_default();
-    for point in mounts_below(&table, folder) {
-        umount2(point.as_str(), MntFlags::MNT_DETACH).with_context(|| format!("cannot unmount {point}"))?;
+    let Ok(folder) = folder.canonicalize() else { return Ok(()) };
+    // One unmount can take other mounts with it by propagation, so the table is read again each time.
+    while let Some(point) = mounts_below(&fs::read("/proc/self/mountinfo").unwrap_or_default(), &folder).first() {
+        umount2(point, MntFlags::MNT_DETACH).with_context(|| format!("cannot unmount {}", point.display()))?;
     }
     Ok(())
-}
-
-/// Mount points below a folder, the innermost first.
-pub fn mounts_below(mountinfo: &str, folder: &Path) -> Vec<String> {
-    let points = mountinfo.lines().filter_map(|line| line.split(' ').nth(4)).map(|point| point.replace("\\040", " "));
-    let mut below: Vec<String> = points.filter(|point| Path::new(point).starts_with(folder)).collect();
-    below.reverse();
-    below
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn what_is_mounted_innermost_goes_first() {
-        let table = "1 0 8:1 / / rw - ext4 a rw\n2 1 8:1 / /s/nodes/n1/kubelet rw shared:1 - ext4 a rw\n\
-                     3 2 0:9 / /s/nodes/n1/kubelet/pods/u\\040v rw - tmpfs t rw\n4 1 0:8 / /s/nodes2 rw - tmpfs t rw";
-        let points = mounts_below(table, Path::new("/s/nodes"));
-        assert_eq!(points, ["/s/nodes/n1/kubelet/pods/u v", "/s/nodes/n1/kubelet"]);
-    }
 }

@@ -8,7 +8,8 @@ use crate::objects::{Survey, some_of};
 
 /// `None` stands for objects that could not be read, as on etcd.
 pub fn print_omissions(survey: Option<&Survey>) {
-    eprintln!("Not in a snapshot: images, host paths, CSI volumes, and containers' own files, logs and memory.");
+    let paths = if survey.is_some_and(|survey| survey.has_node_files) { "the nodes' mounts" } else { "host paths" };
+    eprintln!("Not in a snapshot: images, {paths}, CSI volumes, and containers' own files, logs and memory.");
     let Some(survey) = survey else {
         eprintln!(
             "The stores' data is copied as it is: pods and images are not checked, and watchers need a restart after a restore."

@@ -51,6 +51,11 @@ fn allowed(path: &Path) -> Allowed {
 fn on_node(parts: &[&str]) -> Allowed {
     match parts {
         [] | ["pods"] | ["pods", _] => Allowed::Folder,
+        // With private files, emptyDirs are where a kubelet has them.
+        ["kubelet"] | ["kubelet", "pods"] | ["kubelet", "pods", _] | ["kubelet", "pods", _, "volumes"] => Allowed::Folder,
+        ["kubelet", "pods", uid, "volumes", "kubernetes.io~empty-dir", rest @ ..] => {
+            on_node(&[&["pods", *uid, "volumes"], rest].concat())
+        }
         // In projected volumes, the agent follows links with such names.
         ["pods", _, "volumes", _, name, ..] if name.starts_with("..") => Allowed::Nothing,
         ["pods", _, "volumes", rest @ ..] | ["local-volumes", rest @ ..] => among_volumes(rest),

@@ -18,8 +18,21 @@ use crate::manifest::{BACKUP, Manifest, VERSION};
 use crate::testing::{describe, fill};
 
 const VOLUME: &str = "state/nodes/node1/local-volumes/pvc-1";
-const HELD: [&str; 4] = [BACKUP, "state/shared/pvc-2/a", "state/data/observer/times", "state/nodes/node1/pods/u/volumes/cache/a"];
-const LEFT_OUT: [&str; 3] = ["state/pki/ca.key", "state/nodes/node1/config.json", "state/nodes/node1/pods/u/volumes/api/token"];
+const HELD: [&str; 5] = [
+    BACKUP,
+    "state/shared/pvc-2/a",
+    "state/data/observer/times",
+    "state/nodes/node1/pods/u/volumes/cache/a",
+    "state/nodes/node1/kubelet/pods/u/volumes/kubernetes.io~empty-dir/cache/a",
+];
+const LEFT_OUT: [&str; 6] = [
+    "state/pki/ca.key",
+    "state/nodes/node1/config.json",
+    "state/nodes/node1/pods/u/volumes/api/token",
+    "state/nodes/node1/kubelet/config.json",
+    "state/nodes/node1/kubelet/pods/u/volumes/kubernetes.io~secret/a/key",
+    "state/nodes/node1/host/opt/cni/bin/ptp",
+];
 
 fn manifest() -> Manifest {
     Manifest { version: VERSION, store_id: u64::MAX, ..Manifest::default() }

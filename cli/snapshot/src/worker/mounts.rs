@@ -6,7 +6,7 @@ use std::path::Path;
 
 use anyhow::{Context as _, Result, ensure};
 use balsa_cluster::disk::{switch, wipe};
-use balsa_cluster::state::leftovers::mounts_below;
+use balsa_host::machine::mounts_below;
 use nix::mount::{MntFlags, MsFlags, mount, umount2};
 
 /// Whether agents and drivers mount there for pods.
@@ -27,8 +27,7 @@ pub fn hide(state: &Path) -> Result<()> {
         .context("cannot make the worker's mounts private")?;
     let table = fs::read("/proc/self/mountinfo")?;
     for folder in wipe::SUBFOLDERS {
-        for point in mounts_below(&String::from_utf8_lossy(&table), &state.join(folder)) {
-            let point = Path::new(&point);
+        for point in &mounts_below(&table, &state.join(folder)) {
             let relative = point.strip_prefix(state)?;
             // A driver's mount is not asked, because it may hang.
             let identity =

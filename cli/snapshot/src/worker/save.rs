@@ -69,6 +69,15 @@ pub fn note_missing_data(copy: &Path, survey: &mut Survey) -> Result<()> {
     Ok(())
 }
 
+/// The survey of a copy of the state, before its objects are added.
+pub fn begin_survey(copy: &Path, layout: &Layout) -> Survey {
+    let mounts = layout.node_shapes.values().flat_map(|shape| &shape.mounts);
+    let outside = mounts.map(|mount| format!("mount {}", mount.host_path.display())).collect();
+    // A snapshot that came as a file has none.
+    let has_node_files = layout.private_files && copy.join("nodes/node1/host").is_dir();
+    Survey { has_node_files, outside, ..Survey::default() }
+}
+
 fn layout_of(state: &Path) -> Result<Layout> {
     let Content::Cluster(saved) = select::content(state)? else { bail!("the cluster has no data to save") };
     let layout = Layout::new(saved.settings);
@@ -170,7 +179,7 @@ pub fn save(state: &Path, library: &Library, name: &str) -> Result<Created> {
 
     let mut survey = None;
     if has_own_store {
-        let survey = survey.insert(Survey::default());
+        let survey = survey.insert(begin_survey(&copied, layout));
         offline::read_backup(&backup, &mut |key, value| survey.add(key, value))?;
         note_missing_data(&copied, survey)?;
         summary.bytes += fs::metadata(&backup)?.len();

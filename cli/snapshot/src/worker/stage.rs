@@ -88,7 +88,7 @@ fn found_stores(state: &Path, library: &Library, backup: &Path, manifest: &Manif
     let staged = &snapshot_paths::staged(state);
     let layout = Layout::new(manifest.settings()?);
     let new_ca = provide_keys(state, staged)?;
-    let mut survey = Survey::default();
+    let mut survey = save::begin_survey(staged, &layout);
     let mut edits = Vec::new();
     let saved = offline::read_backup(backup, &mut |key, value| {
         survey.add(key, value);

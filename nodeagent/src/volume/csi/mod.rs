@@ -30,7 +30,7 @@ use std::path::{Path, PathBuf};
 use sha2::{Digest as _, Sha256};
 
 /// What drivers call ROOT.
-pub(super) const KNOWN_AS: &str = "/var/lib/kubelet";
+pub(super) const KNOWN_AS: &str = crate::files::KUBELET;
 
 /// Where the node keeps what drivers see.
 #[derive(Debug, Clone, PartialEq, Eq)]

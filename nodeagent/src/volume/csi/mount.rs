@@ -439,6 +439,11 @@ fn save(target: &Path, record: &Record) -> Result<(), String> {
     std::fs::rename(&fresh, folder.join(RECORD)).map_err(problem)
 }
 
+/// Whether a mount point is in a volume that a driver has published, and so has to unpublish.
+pub fn is_published(point: &Path) -> bool {
+    point.ancestors().any(|target| target.ends_with("mount") && target.with_file_name(RECORD).exists())
+}
+
 fn load(target: &Path) -> Result<Option<Record>, String> {
     let path = target.parent().unwrap_or(target).join(RECORD);
     match std::fs::read_to_string(&path) {
