@@ -5,6 +5,7 @@ mod batch;
 mod deletion;
 mod exit;
 mod generic;
+mod host_path;
 mod ingress;
 mod node;
 mod output;
@@ -33,6 +34,7 @@ pub const RULES: &[&[Rule]] = &[
     output::RULES,
     probe::RULES,
     running::RULES,
+    &[host_path::ON_MACHINE],
     batch::RULES,
     workload::RULES,
     service::RULES,

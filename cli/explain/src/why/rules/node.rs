@@ -11,6 +11,7 @@ const NODE: &[&str] = &["Node"];
 
 pub const RULES: &[Rule] = &[
     rule("node-fault", NODE, "injected faults", One(fault)),
+    rule("no-pod-network", NODE, "", One(no_pod_network)),
     rule("node-not-ready", NODE, "readiness", One(not_ready)),
     rule("node-pressure", NODE, "pressure conditions", Many(pressure)),
     rule("drain-blocked", NODE, "", Many(drain_blocked)),
@@ -19,6 +20,19 @@ pub const RULES: &[Rule] = &[
 
 fn fault(cx: &Context, node: &Object) -> Option<Finding> {
     (cx.is_thorough() || !node.is_ready()).then(|| control_plane::active_fault(cx, node, &cx.it(node)))?
+}
+
+pub(super) fn lacks_pod_network(node: &Object) -> bool {
+    let ready = node.condition("Ready");
+    ready.status == "False" && crate::upstream::lacks_cni_config(&ready.message)
+}
+
+fn no_pod_network(cx: &Context, node: &Object) -> Option<Finding> {
+    lacks_pod_network(node).then(|| {
+        problem!("{} has no CNI configuration, so it starts only pods with hostNetwork", cx.it(node))
+            .remedy("install a pod network, or check the pods of its DaemonSet")
+            .remedy("if the built-in one is off, `balsa up --no-pod-network=false` turns it on")
+    })
 }
 
 fn not_ready(cx: &Context, node: &Object) -> Option<Finding> {

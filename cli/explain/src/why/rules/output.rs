@@ -29,6 +29,7 @@ pub const RULES: &[Rule] = &[
     rule("claim-locked", POD, "", Check::Container(claim_locked)),
     rule("hidden-by-mount", POD, "", Check::Container(hidden_by_mount)),
     rule("exit-dependency", POD, "", Check::Container(dependency)),
+    super::host_path::SHARED,
     rule("exit-code", POD, "", Check::Container(exit_code)),
 ];
 
@@ -258,7 +259,12 @@ fn hidden_by_mount(container: &Container) -> Option<Finding> {
         Some(format!(", and {config} has only {}", listed(keys)))
     });
     let reason = format!("the volume {name}, mounted at {path}, hides the image's files there{}", keys.unwrap_or_default());
-    Some(because(container, &exit, &line, &reason).remedy("add the file to the volume, or mount single files with subPath"))
+    let finding =
+        because(container, &exit, &line, &reason).remedy("add the file to the volume, or mount single files with subPath");
+    if volume(container, mount).is_some_and(|volume| volume.host_path.is_some()) {
+        return Some(finding.remedy("if the node has private files, add your folder to its mounts"));
+    }
+    Some(finding)
 }
 
 fn dependency(container: &Container) -> Option<Finding> {

@@ -24,6 +24,7 @@ fn node(cx: &Context, pod: &Object) -> Vec<Finding> {
     match cx.get("Node", "", name) {
         _ if pod.is_finished() => Vec::new(),
         Some(node) if node.is_ready() => Vec::new(),
+        Some(node) if super::node::lacks_pod_network(node) && is_true!(pod, Pod.spec.host_network) => Vec::new(),
         Some(node) => {
             let stale = format!("the status of {pod} may be out of date");
             cx.obstacles(node).into_iter().map(|finding| finding.evidence([stale.clone()])).collect()

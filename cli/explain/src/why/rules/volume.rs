@@ -103,8 +103,9 @@ fn no_volume_fits(cx: &Context, claim: &Object) -> Option<Finding> {
     let (name, class) = (class_name(claim), class(cx, claim));
     class.is_none_or(|class| text!(class, StorageClass.provisioner) == NO_PROVISIONER).then_some(())?;
     let mut volumes: Vec<&Object> = cx.list("PersistentVolume", "").iter().filter(|volume| class_name(volume) == name).collect();
-    if volumes.iter().any(|volume| mismatch(claim, volume).is_none()) || class.is_none() && !name.is_empty() && volumes.is_empty()
-    {
+    // Without a free volume, the missing class is the cause.
+    let lacks_class = class.is_none() && !name.is_empty() && volumes.iter().all(|volume| volume.phase() == "Bound");
+    if lacks_class || volumes.iter().any(|volume| mismatch(claim, volume).is_none()) {
         return None;
     }
     // The volume that was most likely meant.
@@ -133,13 +134,22 @@ fn no_volume_fits(cx: &Context, claim: &Object) -> Option<Finding> {
         )
         .remedy("remove the field to get the default class"),
     };
-    Some(finding.lowered(cx.seconds_since(claim.created_us()) < 2, Severity::InProgress))
+    let unknown_class =
+        (class.is_none() && !name.is_empty()).then(|| format!("there is no storageclass {name} to provision one"));
+    Some(finding.evidence(unknown_class).lowered(cx.seconds_since(claim.created_us()) < 2, Severity::InProgress))
 }
 
 fn storage_class(cx: &Context, claim: &Object) -> Option<Finding> {
     let name = Some(class_name(claim)).filter(|name| is_pending(claim) && !name.is_empty())?;
     cx.list("PersistentVolume", "").iter().all(|volume| mismatch(claim, volume).is_some()).then_some(())?;
-    let finding = references::missing(cx, &format!("{} asks for", cx.it(claim)), "StorageClass", "", name)?;
+    let mut finding = references::missing(cx, &format!("{} asks for", cx.it(claim)), "StorageClass", "", name)?;
+    if let Some(taken) = cx.list("PersistentVolume", "").iter().find(|volume| class_name(volume) == name) {
+        let evidence = mismatch(claim, taken).map(|reason| format!("{taken} has that class name, but {reason}"));
+        finding = finding.evidence(evidence).remedy("create another PersistentVolume with that class name");
+    }
+    if name == "standard" {
+        finding = finding.remedy("`balsa up --private-files` adds this class, and makes hostPaths private, as on kind");
+    }
     let classes = listed(cx.list("StorageClass", "").iter().map(Object::name));
     Some(if classes.is_empty() {
         finding
