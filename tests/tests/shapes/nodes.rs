@@ -81,6 +81,7 @@ fn labels_taints_and_sizes_take_effect_and_follow_the_file() {
     assert!(["gpu", "nvme", "zone", "worker"].iter().all(|word| !text.contains(word)), "{text}");
     assert_eq!(plain["metadata"]["labels"]["own"], "label");
     await_in_cgroup(&cluster, "^(-1|max)");
+    cluster.kubectl_ok(&["delete", "pod", "large"]);
     cluster.laptop.ok("up", &["--nodes=2"]);
     assert!(cluster.get(&["node", "node3"]).is_err());
 }
