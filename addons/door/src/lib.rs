@@ -7,18 +7,22 @@
 //! | what | where |
 //! |---|---|
 //! | where a connection goes; which publishers there should be (pure) | `plan.rs` |
+//! | the ports of Ingresses and Gateways | `web.rs` |
+//! | the hosts that pods resolve to the door | `hosts.rs` |
 //! | copying TCP and UDP | `relay.rs` |
 //! | the publishers' containers | `publishers.rs` |
 
 #![forbid(unsafe_code)]
 
+mod hosts;
 mod plan;
 mod publishers;
 mod relay;
 mod run;
+mod web;
 
 use balsa_api::cidr::Cidr;
-use balsa_api::load_balancer::PortMapping;
+use balsa_api::load_balancer::{NodePortMapping, PortMapping};
 use balsa_process::tls::TlsFiles;
 use clap::Parser;
 
@@ -44,6 +48,9 @@ pub struct Config {
     /// Forward a TCP port to a Service; comma-separated.
     #[arg(long, value_name = "LISTEN:[NAMESPACE/]SERVICE:PORT", value_delimiter = ',')]
     port: Vec<PortMapping>,
+    /// Forward a TCP port to the Service that has a node port; comma-separated.
+    #[arg(long, value_name = "LISTEN:NODEPORT", value_delimiter = ',')]
+    node_port: Vec<NodePortMapping>,
     /// Run in the network of a node that is a machine: listen on loopback, and leave routes and load balancers to the node.
     #[arg(long)]
     machine: bool,

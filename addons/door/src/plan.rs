@@ -8,17 +8,21 @@ use std::sync::Arc;
 
 use balsa_api::cidr::Cidr;
 use balsa_api::load_balancer::{PortMapping, addresses, is_ours};
+use balsa_ingress::sites::Target;
 use balsa_ingress::table::{NAME, NAMESPACE, ServicePort};
 use balsa_nodeagent_network::routes::Route;
 use k8s_openapi::api::core::v1::{Node, Service};
 use k8s_openapi::api::networking::v1::Ingress;
 
-/// Where the connections of a port go.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Target {
-    /// To the ready endpoints of a Service.
-    Endpoints(ServicePort),
-    Address(SocketAddr),
+/// The target of a `--node-port`, or why there is none.
+pub fn of_node_port(node_port: u16, services: &[Arc<Service>]) -> Result<Target, String> {
+    let target = |service: &Arc<Service>| {
+        let mut ports = service.spec.as_ref()?.ports.iter().flatten().filter(|port| port.node_port == Some(node_port.into()));
+        let port = ports.find(|port| port.protocol.as_deref().is_none_or(|protocol| protocol == "TCP"))?;
+        let name = format!("{}/{}", service.metadata.namespace.as_ref()?, service.metadata.name.as_ref()?);
+        Some(Target::Endpoints(ServicePort { name, port: port.name.clone().unwrap_or_default() }))
+    };
+    services.iter().find_map(target).ok_or_else(|| format!("no Service has the TCP node port {node_port}"))
 }
 
 /// The target of a `--port`, given its Service if that exists; or why there is none.
@@ -31,7 +35,7 @@ pub fn of_mapping(mapping: &PortMapping, service: Option<&Service>) -> Result<Ta
     Ok(Target::Endpoints(ServicePort { name, port: port.name.clone().unwrap_or_default() }))
 }
 
-/// The target of port 80 or 443 of Ingresses: Balsa's proxy while that exists, else the address of the oldest Ingress that has one.
+/// The target of port 80 or 443 without sites: Balsa's proxy while that exists, else the address of the oldest Ingress that has one.
 pub fn of_ingresses(port: u16, proxy: Option<&Service>, ingresses: &[Arc<Ingress>]) -> Result<Target, String> {
     if proxy.is_some() {
         let mapping =
@@ -48,7 +52,7 @@ pub fn of_ingresses(port: u16, proxy: Option<&Service>, ingresses: &[Arc<Ingress
     match ingresses.iter().filter_map(address).min() {
         Some((_, address)) => Ok(Target::Address((address, port).into())),
         None if ingresses.is_empty() => {
-            Err("the cluster has no Ingress: `kubectl create ingress --help` shows how to make one".to_owned())
+            Err("the cluster has no Ingress, and no Gateway with an address: see `kubectl create ingress --help`".to_owned())
         }
         None => Err("no Ingress has an address: `kubectl describe ingress --all-namespaces` shows their events".to_owned()),
     }

@@ -51,27 +51,41 @@ async fn refuse(mut client: TcpStream, cause: &str) -> std::io::Result<()> {
     tokio::io::copy(&mut client, &mut tokio::io::sink()).await.map(drop)
 }
 
-/// Serves a TCP port for ever. `is_http`: its clients understand an error page.
-pub async fn tcp(listener: TcpListener, is_http: bool, choose: impl Choose) {
+/// The next client.
+pub async fn accept(listener: &TcpListener) -> TcpStream {
+    loop {
+        match listener.accept().await {
+            Ok((client, _)) => {
+                client.set_nodelay(true).ok();
+                return client;
+            }
+            Err(error) => tracing::warn!(%error, "cannot accept connections"),
+        }
+        tokio::time::sleep(Duration::from_millis(100)).await;
+    }
+}
+
+/// Copies a connection, beginning with the bytes that were `read` from it. `is_http`: the client understands an error page.
+pub async fn copy(mut client: TcpStream, read: &[u8], is_http: bool, choose: &impl Choose) {
+    match connect(choose).await {
+        Ok(mut target) => {
+            target.set_nodelay(true).ok();
+            if target.write_all(read).await.is_ok() {
+                tokio::io::copy_bidirectional(&mut client, &mut target).await.ok();
+            }
+        }
+        Err(cause) if is_http => drop(timeout(CONNECT, refuse(client, &cause)).await),
+        Err(cause) => tracing::info!(port = client.local_addr().map_or(0, |own| own.port()), cause, "connection closed"),
+    }
+}
+
+/// Serves a TCP port for ever.
+pub async fn tcp(listener: TcpListener, choose: impl Choose) {
     let choose = Arc::new(choose);
     loop {
-        let Ok((mut client, _)) =
-            listener.accept().await.inspect_err(|error| tracing::warn!(%error, "cannot accept connections"))
-        else {
-            tokio::time::sleep(Duration::from_millis(100)).await;
-            continue;
-        };
+        let client = accept(&listener).await;
         let choose = choose.clone();
-        tokio::spawn(async move {
-            match connect(&*choose).await {
-                Ok(mut target) => {
-                    client.set_nodelay(true).and_then(|()| target.set_nodelay(true)).ok();
-                    tokio::io::copy_bidirectional(&mut client, &mut target).await.ok();
-                }
-                Err(cause) if is_http => drop(timeout(CONNECT, refuse(client, &cause)).await),
-                Err(cause) => tracing::info!(port = client.local_addr().map_or(0, |own| own.port()), cause, "connection closed"),
-            }
-        });
+        tokio::spawn(async move { copy(client, &[], false, &*choose).await });
     }
 }
 
@@ -117,7 +131,7 @@ mod tests {
 
     async fn through(choose: impl Choose) -> String {
         let (door, address) = listener().await;
-        tokio::spawn(tcp(door, true, choose));
+        tokio::spawn(async move { copy(accept(&door).await, &[], true, &choose).await });
         let (mut client, mut answer) = (TcpStream::connect(address).await.unwrap(), String::new());
         client.write_all(b"GET").await.unwrap();
         client.shutdown().await.unwrap();

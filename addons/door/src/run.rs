@@ -9,20 +9,22 @@ use balsa_api::cidr::Cidr;
 use balsa_client::events::EventRecorder;
 use balsa_client::informer::{Informer, Scope};
 use balsa_client::{Client, ClientConfig};
+use balsa_ingress::Proxy;
 use balsa_ingress::endpoints::Endpoints;
-use balsa_ingress::table::{NAME, NAMESPACE};
+use balsa_ingress::sites::{self, Target};
+use balsa_ingress::table::NAMESPACE;
 use balsa_nodeagent_network::routes;
 use balsa_process::tasks::Tasks;
 use balsa_process::tls::TlsFiles;
 use k8s_openapi::api::core::v1::{Node, Service};
 use k8s_openapi::api::discovery::v1::EndpointSlice;
 use k8s_openapi::api::networking::v1::Ingress;
-use parking_lot::RwLock;
 use tokio::net::{TcpListener, UdpSocket};
 use tokio_util::sync::CancellationToken;
 
-use crate::plan::{self, Relay, Target};
+use crate::plan::{self, Relay};
 use crate::publishers::Publishers;
+use crate::web::Web;
 use crate::{Config, relay};
 
 /// How often the routes are put back; they go when the container is disconnected from its network.
@@ -47,7 +49,7 @@ pub async fn run(config: Config, stop: CancellationToken) -> Result<()> {
             };
             spawn("udp-relay", Box::pin(serve));
         } else {
-            spawn("tcp-relay", Box::pin(relay::tcp(listen(port).await?, false, move |_| Ok(to))));
+            spawn("tcp-relay", Box::pin(relay::tcp(listen(port).await?, move |_| Ok(to))));
         }
     }
     if !config.relay.is_empty() {
@@ -58,34 +60,40 @@ pub async fn run(config: Config, stop: CancellationToken) -> Result<()> {
     let client = client.context("invalid --apiservers")?;
     let services = Informer::<Service>::start(client.clone(), Scope::all(), stop.clone());
     let ingresses = Informer::<Ingress>::start(client.clone(), Scope::all(), stop.clone());
-    let endpoints = Arc::new(RwLock::new(Endpoints::default()));
+    let web = Web { proxy: Arc::default(), services: services.clone(), ingresses };
+    *web.proxy.endpoints.write() = Some(Endpoints::default());
     let address = |target: Box<dyn Fn() -> Result<Target, String> + Send + Sync>| {
-        let (endpoints, services) = (endpoints.clone(), services.clone());
-        move |failed: &[SocketAddr]| match target() {
-            _ if !services.is_synced() => Err("the door has not reached an API server yet".to_owned()),
-            Ok(Target::Endpoints(port)) => {
-                endpoints.read().next(&port, failed).ok_or_else(|| format!("the Service {} has no ready endpoints", port.name))
-            }
-            Ok(Target::Address(address)) => Ok(address),
-            Err(cause) => Err(cause),
-        }
+        let web = web.clone();
+        move |failed: &[SocketAddr]| web.address(target(), failed)
     };
+    let scope = Scope { namespace: NAMESPACE.to_owned(), ..Scope::fields(format!("metadata.name={}", sites::NAME)) };
+    let sites = Informer::start(client.clone(), scope, stop.clone());
+    spawn("sites", Box::pin(web.clone().follow_sites(sites.clone())));
     for (own, port) in [(config.http_port, 80), (config.https_port, 443)] {
-        let (services, ingresses) = (services.clone(), ingresses.clone());
-        let target =
-            move || plan::of_ingresses(port, services.cache().get(NAMESPACE, NAME).as_deref(), &ingresses.cache().list());
-        spawn("ingress-port", Box::pin(relay::tcp(listen(own).await?, port == 80, address(Box::new(target)))));
+        spawn("ingress-port", Box::pin(web.clone().listen(listen(own).await?, port)));
+    }
+    for mapping in config.node_port {
+        let services = services.cache();
+        let target = move || plan::of_node_port(mapping.node_port, &services.list());
+        spawn("node-port", Box::pin(relay::tcp(listen(mapping.host).await?, address(Box::new(target)))));
     }
     for mapping in config.port {
         let (listener, services) = (listen(mapping.host).await?, services.cache());
         let target = move || plan::of_mapping(&mapping, services.get(&mapping.namespace, &mapping.service).as_deref());
-        spawn("service-port", Box::pin(relay::tcp(listener, false, address(Box::new(target)))));
+        spawn("service-port", Box::pin(relay::tcp(listener, address(Box::new(target)))));
     }
     spawn(
         "endpoints",
-        Box::pin(follow_endpoints(Informer::start(client.clone(), Scope::all(), stop.clone()), endpoints.clone())),
+        Box::pin(follow_endpoints(Informer::start(client.clone(), Scope::all(), stop.clone()), web.proxy.clone())),
     );
+    spawn("hosts", Box::pin(crate::hosts::publish(client.clone(), web.clone(), config.machine)));
     if !config.machine {
+        // For pods. If a port is taken, the door has it already for localhost.
+        for port in [80, 443] {
+            if let Ok(listener) = listen(port).await {
+                spawn("ingress-port", Box::pin(web.clone().listen(listener, port)));
+            }
+        }
         spawn("routes", Box::pin(keep_routes(Informer::start(client.clone(), Scope::all(), stop.clone()), config.cluster_cidr)));
         let events = EventRecorder::new(client, "door", "door".to_owned());
         spawn("publishers", Box::pin(Publishers { cluster: config.cluster, services: services.clone(), events }.run()));
@@ -94,10 +102,11 @@ pub async fn run(config: Config, stop: CancellationToken) -> Result<()> {
     tasks.join().await
 }
 
-async fn follow_endpoints(slices: Informer<EndpointSlice>, endpoints: Arc<RwLock<Endpoints>>) {
+async fn follow_endpoints(slices: Informer<EndpointSlice>, proxy: Arc<Proxy>) {
     let mut changes = slices.subscribe();
     while let Some(change) = changes.recv().await {
-        let mut endpoints = endpoints.write();
+        let mut endpoints = proxy.endpoints.write();
+        let endpoints = endpoints.get_or_insert_default();
         change.old.iter().filter(|_| change.new.is_none()).for_each(|slice| endpoints.apply(slice, false));
         change.new.iter().for_each(|slice| endpoints.apply(slice, true));
     }
