@@ -5,7 +5,7 @@ use std::net::IpAddr;
 use balsa_process::hop_by_hop;
 use http::header::{COOKIE, HOST, TE};
 use http::uri::Authority;
-use http::{HeaderMap, HeaderValue};
+use http::{HeaderMap, HeaderName, HeaderValue};
 
 /// The client's side of a connection.
 #[derive(Debug, Clone, Copy)]
@@ -33,13 +33,14 @@ pub fn rewrite(headers: &mut HeaderMap, host: &str, client: Client, h2c: bool) {
     let chain = if before.is_empty() { address.clone().into_bytes() } else { [&before, &b", "[..], address.as_bytes()].concat() };
     let (scheme, usual_port) = if client.is_secure { ("https", 443) } else { ("http", 80) };
     let port = host.parse::<Authority>().ok().and_then(|host| host.port_u16()).unwrap_or(usual_port).to_string();
+    // `const`, so that the names are not parsed for each request.
     for (name, value) in [
-        ("host", host.as_bytes()),
-        ("x-forwarded-for", &chain),
-        ("x-forwarded-host", host.as_bytes()),
-        ("x-forwarded-port", port.as_bytes()),
-        ("x-forwarded-proto", scheme.as_bytes()),
-        ("x-real-ip", address.as_bytes()),
+        (HOST, host.as_bytes()),
+        (const { HeaderName::from_static("x-forwarded-for") }, &chain),
+        (const { HeaderName::from_static("x-forwarded-host") }, host.as_bytes()),
+        (const { HeaderName::from_static("x-forwarded-port") }, port.as_bytes()),
+        (const { HeaderName::from_static("x-forwarded-proto") }, scheme.as_bytes()),
+        (const { HeaderName::from_static("x-real-ip") }, address.as_bytes()),
     ] {
         if let Ok(value) = HeaderValue::from_bytes(value) {
             headers.insert(name, value);
