@@ -74,9 +74,15 @@ pub struct Other {
     pub observed_generation: Option<i64>,
 }
 
+/// The Gateway API has conditions also for each parent of a route, and for each listener.
+fn all_conditions(status: &Value) -> impl Iterator<Item = &Value> {
+    let parts = list(status, "parents").iter().chain(list(status, "listeners"));
+    std::iter::once(status).chain(parts).flat_map(|part| list(part, "conditions"))
+}
+
 fn other(json: &Value, metadata: ObjectMeta) -> Typed {
     let status = &json["status"];
-    let observers = list(status, "conditions").iter().chain([status]);
+    let observers = all_conditions(status).chain([status]);
     Typed::Other(Box::new(Other {
         metadata,
         replicas: Option::deserialize(find(json, "spec.replicas")).unwrap_or_default(),
@@ -179,7 +185,7 @@ impl Content {
             Decoded {
                 error: typed.as_ref().err().map(ToString::to_string),
                 typed: typed.unwrap_or_else(|_| other(json, ObjectMeta::deserialize(&json["metadata"]).unwrap_or_default())),
-                conditions: list(json, "status.conditions").iter().map(condition).collect(),
+                conditions: all_conditions(&json["status"]).map(condition).collect(),
             }
         };
         self.decoded.get_or_init(|| {
