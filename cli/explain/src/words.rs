@@ -59,7 +59,9 @@ pub fn message(text: &str) -> String {
 /// Like [`message`], but keeps the end, where a chain of errors has its cause.
 pub fn message_end(text: &str) -> String {
     let mut rest = text;
-    while rest.len() >= QUOTED
+    // The colons in a Go struct, such as a selector, separate no causes.
+    let is_in_struct = |rest: &str| rest != text && rest.matches('}').count() > rest.matches('{').count();
+    while (rest.len() >= QUOTED || is_in_struct(rest))
         && let Some((_, cause)) = rest.split_once(": ")
     {
         rest = cause;

@@ -96,7 +96,7 @@ fn requests(cx: &Context, scaler: &Object) -> Option<Finding> {
 fn disabled(cx: &Context, scaler: &Object) -> Option<Finding> {
     let target = target(cx, scaler).filter(|target| target.replicas() == Some(0))?;
     if scaler.has_condition("ScaledToZero") {
-        return Some(note!("{} has scaled {target} to zero, until a metric rises", cx.it(scaler)));
+        return Some(note!("{} has scaled {target} to zero, until a metric rises", cx.it(scaler)).explaining());
     }
     let finding = note!("{target} is scaled to zero, which disables autoscaling").explaining();
     Some(finding.remedy(format!("`kubectl scale {} --replicas=1`", target.arguments())))

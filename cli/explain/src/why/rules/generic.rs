@@ -23,6 +23,7 @@ pub const RULES: &[Rule] = &[
         Many(api_backend),
     ),
     rule("binding-role", &["RoleBinding", "ClusterRoleBinding"], "role and service accounts", One(binding)),
+    rule("dns-config", &["ConfigMap"], "", One(dns_config)),
     rule("owned-objects", &[], "", Many(owned_objects)),
     rule("conditions", &[], "", One(conditions)),
     rule("not-reconciled", &[], "", One(not_reconciled)),
@@ -162,6 +163,14 @@ fn not_reconciled(cx: &Context, object: &Object) -> Option<Finding> {
         _ => return None,
     };
     Some(finding.likely().remedy("check that its operator is running and watches this namespace"))
+}
+
+/// Node agents report anew after each change of the ConfigMap, so an earlier event is out of date.
+fn dns_config(cx: &Context, map: &Object) -> Option<Finding> {
+    let event = cx.event(map, "DNSConfigIgnored").filter(|event| event_time(event) >= last_write(map))?;
+    let finding =
+        problem!("the cluster DNS cannot apply all of {}", cx.it(map)).evidence(text!(event.message).lines().map(message));
+    Some(finding.remedy(format!("correct or remove these lines: `kubectl edit {}`", map.arguments())))
 }
 
 fn warning(cx: &Context, object: &Object) -> Option<Finding> {
