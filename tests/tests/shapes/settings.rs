@@ -67,7 +67,7 @@ fn settings_take_effect_and_are_remembered_with_their_files() {
     laptop.ok("up", &[]);
 
     assert!(whoami(&cluster, "first").contains("ann"));
-    let log = cluster.balsa("logs", &["--audit"]);
+    let log = run(&mut laptop.command("logs", &["--audit"]));
     let mut events = log.out.lines().map(|line| serde_json::from_str::<Value>(line).expect("JSON"));
     assert!(events.any(|event| event["verb"] == "create" && event["objectRef"]["name"] == "demo"), "{log:?}");
     laptop.until(&words("get secret demo -o yaml"), "a: Yg==");
@@ -221,7 +221,7 @@ fn nodes_pull_with_a_login_and_from_a_mirror() {
     pull("later", "localhost:7327/app:1", "node2", "Succeeded");
     registry("logout localhost:7327");
     pull("refused", "localhost:7327/other:1", "node2", "ImagePull");
-    let why = cluster.balsa("why", &["pod/refused"]);
+    let why = run(&mut laptop.command("why", &["pod/refused"]));
     assert!(why.out.contains("balsa registry login localhost:7327"), "{why:?}");
     // `ann:hunter2` in base64.
     assert!(laptop.in_volume("! grep -r -e hunter2 -e YW5uOmh1bnRlcjI cluster.yaml pki"));

@@ -8,6 +8,7 @@ use std::io::Read as _;
 use std::path::Path;
 
 use anyhow::{Context as _, Result, anyhow, bail, ensure};
+use serde_json::{Value as Json, json};
 use sha2::{Digest as _, Sha256};
 
 use crate::containers::spec::{self, components::mounted};
@@ -40,7 +41,7 @@ fn read(path: &Path) -> Result<String> {
     text().with_context(|| format!("cannot read {}", path.display()))
 }
 
-fn yaml(content: &str) -> serde_json::Value {
+fn yaml(content: &str) -> Json {
     balsa_api::decode::yaml(content.as_bytes()).map(|decoded| decoded.value).unwrap_or_default()
 }
 
@@ -133,23 +134,36 @@ fn check_arguments(layout: &Layout) -> Result<()> {
     Ok(())
 }
 
-/// For each entry of the EncryptionConfiguration, the position of the provider `identity`. Empty without encryption.
-fn identity_positions(layout: &Layout) -> Vec<Option<usize>> {
+/// For each entry of the EncryptionConfiguration, its keys in their order, with null for `identity`. The first one writes.
+fn encryption_keys(layout: &Layout) -> Vec<Vec<Json>> {
     let file = components::of_process(&layout.set, APISERVER).get(ENCRYPTION).and_then(|setting| setting.file());
     let document = yaml(&file.and_then(|file| content(file, &layout.state).ok()).unwrap_or_default());
-    let position =
-        |entry: &serde_json::Value| entry["providers"].as_array()?.iter().position(|one| one.get("identity").is_some());
-    document["resources"].as_array().into_iter().flatten().map(position).collect()
+    let keys = |entry: &Json| {
+        let providers = entry["providers"].as_array().into_iter().flatten().filter_map(Json::as_object).flatten();
+        let of_provider = |(name, provider): (&String, &Json)| match provider["keys"].as_array() {
+            Some(keys) => keys.iter().map(|key| json!([name, key])).collect(),
+            None => vec![Json::Null],
+        };
+        providers.flat_map(of_provider).collect()
+    };
+    document["resources"].as_array().into_iter().flatten().map(keys).collect()
 }
 
-/// Refuses to switch encryption on or off in a way that leaves the stored objects unreadable.
+/// Refuses to change encryption in a way that leaves the stored objects unreadable.
 fn check_encryption(current: &Layout, layout: &Layout) -> Result<()> {
     let is_on = |layout: &Layout| layout.set.iter().any(|setting| setting.flag == ENCRYPTION);
+    let written_with = Vec::from_iter(encryption_keys(current).into_iter().filter_map(|keys| keys.into_iter().next()));
+    let readers = encryption_keys(layout);
+    let loses_key = written_with.iter().any(|key| !key.is_null() && !readers.concat().contains(key));
     let problem = match (is_on(current), is_on(layout)) {
-        (false, true) if identity_positions(layout).contains(&None) => {
+        (false, true) if readers.iter().any(|keys| !keys.contains(&Json::Null)) => {
             "the cluster's existing objects are not encrypted: add `identity: {}` as the last provider, so that they stay readable"
         }
-        (true, false) if identity_positions(current).iter().any(|position| *position != Some(0)) => {
+        (true, true) if loses_key => {
+            "the file lacks the key that objects are encrypted with: put the new key first under another name, and keep the old \
+             one until all objects are written again"
+        }
+        (true, false) if loses_key => {
             "the encrypted objects would be unreadable: first set a file with `identity: {}` as the first provider, and write them \
              again with `kubectl get secrets -A -o json | kubectl replace -f -`"
         }

@@ -94,16 +94,16 @@ const ALWAYS: [(&str, &str); 4] = [
          client-ca-file=/etc/kubernetes/pki/ca.crt default-not-ready-toleration-seconds=300 \
          default-unreachable-toleration-seconds=300",
     ),
-    (SCHEDULER, "bind-address=0.0.0.0 profiling=false leader-elect=true"),
+    (SCHEDULER, "bind-address=0.0.0.0 secure-port=10259 profiling=false leader-elect=true"),
     (
         CONTROLLERS,
-        "bind-address=0.0.0.0 profiling=false leader-elect=true allocate-node-cidrs=true node-cidr-mask-size=24 \
+        "bind-address=0.0.0.0 profiling=false leader-elect=true allocate-node-cidrs=true node-cidr-mask-size=24 secure-port=10257 \
          cluster-signing-cert-file=/etc/kubernetes/pki/ca.crt cluster-signing-key-file=/etc/kubernetes/pki/ca.key",
     ),
     (
         NODEAGENT,
         "fail-swap-on=false authentication-token-webhook=true authorization-mode=Webhook anonymous-auth=false read-only-port=0 \
-         serialize-image-pulls=false",
+         serialize-image-pulls=false fail-cgroupv1=false",
     ),
 ];
 
@@ -131,7 +131,9 @@ const GATES_ON: &str = "AdmissionWebhookMatchConditions APIPriorityAndFairness C
     JobSuccessPolicy KubeletCrashLoopBackOffMax MutatingAdmissionPolicy NetworkPolicyEndPort PodLifecycleSleepAction \
     PodSchedulingReadiness PodSecurity ServerSideApply ServiceAccountIssuerDiscovery ServiceInternalTrafficPolicy SidecarContainers \
     StartupProbe StatefulSetAutoDeletePVC StatefulSetStartOrdinal TokenRequest TokenRequestProjection TTLAfterFinished \
-    ValidatingAdmissionPolicy WatchList";
+    ValidatingAdmissionPolicy WatchList ClusterTrustBundle ClusterTrustBundleProjection ContainerStopSignals \
+    CustomResourceFieldSelectors MatchLabelKeysInPodTopologySpread MinDomainsInPodTopologySpread PDBUnhealthyPodEvictionPolicy \
+    PodCertificateRequest PodDeletionCost PodLevelResources ReadWriteOncePod ServiceTrafficDistribution";
 /// Those of features that it lacks.
 const GATES_OFF: &str = "AllAlpha ContainerCheckpoint DynamicResourceAllocation EventedPLEG KubeletInUserNamespace MemoryQoS \
     NodeSwap ProcMountType StructuredAuthenticationConfiguration StructuredAuthorizationConfiguration UserNamespacesSupport";

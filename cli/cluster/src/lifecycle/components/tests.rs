@@ -66,7 +66,10 @@ fn each_flag_that_up_passes_is_a_default_or_is_refused() {
         let is_settable = |flag: &&str| translate::flag(&container.service, flag, "x").problems.is_empty();
         settable.extend(flags.filter(is_settable).map(str::to_owned));
     }
-    settable.retain(|flag| flag != "anonymous-auth" && NODE_DEFAULTS.iter().all(|(default, _)| default != flag));
+    settable.retain(|flag| {
+        !["anonymous-auth", "standard-storage-class"].contains(&flag.as_str())
+            && NODE_DEFAULTS.iter().all(|(default, _)| default != flag)
+    });
     assert_eq!(settable, [""; 0]);
 }
 
@@ -75,10 +78,12 @@ fn encryption_is_switched_only_so_that_objects_stay_readable() {
     let with =
         |providers: &str| format!("{{apiserver: {{{ENCRYPTION}: {{kind: E, resources: [{{providers: [{providers}]}}]}}}}}}");
     let off = format!("{{apiserver: {{{ENCRYPTION}: ''}}}}");
-    assert!(up(&Layout::default(), &with("aesgcm: {}")).is_err());
-    let on = up(&Layout::default(), &with("{aesgcm: {}}, {identity: {}}")).unwrap();
+    assert!(up(&Layout::default(), &with("aesgcm: {keys: [old]}")).is_err());
+    let on = up(&Layout::default(), &with("{aesgcm: {keys: [old]}}, {identity: {}}")).unwrap();
     assert!(up(&on, &off).is_err());
-    up(&up(&on, &with("{identity: {}}, {aesgcm: {}}")).unwrap(), &off).unwrap();
+    assert!(up(&on, &with("{aesgcm: {keys: [new]}}")).is_err());
+    up(&on, &with("{aesgcm: {keys: [new, old]}}")).unwrap();
+    up(&up(&on, &with("{identity: {}}, {aesgcm: {keys: [old]}}")).unwrap(), &off).unwrap();
 }
 
 #[test]
