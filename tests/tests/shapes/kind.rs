@@ -79,7 +79,7 @@ fn await_node_port(is_served: bool) {
 #[test]
 fn a_cluster_follows_its_kind_config() {
     let cluster = Shaped::new("kind-file", 7200);
-    let policy = "{apiVersion: audit.k8s.io/v1, kind: Policy, rules: [{level: Metadata, verbs: [create]}]}";
+    let policy = "apiVersion: audit.k8s.io/v1\nkind: Policy\nrules: [{level: Metadata, verbs: [create]}]";
     fs::write(cluster.laptop.project().join("audit.yaml"), policy).unwrap();
     let said = cluster.up(&format!("{HEAD}{NODES}{PATCHES}"), &[]);
     assert!(!said.contains("warning: --config"), "{said}");
@@ -90,7 +90,7 @@ fn a_cluster_follows_its_kind_config() {
     await_node_port(true);
     let in_pod = |line| cluster.kubectl_ok(&["exec", "web", "--", "sh", "-c", line]);
     assert!(in_pod("cat /etc/resolv.conf").contains("cluster.local corp.test\n"));
-    in_pod("nc scheduler1 10259 -e true && nc controllers1 10257 -e true && nc store1 2381 -e true");
+    in_pod("nc scheduler1 10259 -e true && nc controllers1 10257 -e true");
     cluster.kubectl_ok(&["--tls-server-name=api.test", "get", "storageclass", "standard"]);
     assert!(cluster.laptop.ok("logs", &["--audit"]).contains("/namespaces/default/pods"));
 

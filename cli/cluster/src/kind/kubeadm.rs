@@ -20,13 +20,14 @@ const INIT: [&str; 4] = ["InitConfiguration", "ClusterConfiguration", "KubeletCo
 const JOIN: &str = "JoinConfiguration";
 
 /// The fields of a KubeletConfiguration that are handled as the kubelet's flags.
-const KUBELET_FLAGS: [(&str, &str); 13] = [
+const KUBELET_FLAGS: [(&str, &str); 14] = [
     ("authentication/anonymous/enabled", "anonymous-auth"),
     ("authentication/webhook/enabled", "authentication-token-webhook"),
     ("authorization/mode", "authorization-mode"),
     ("cgroupDriver", "cgroup-driver"),
     ("clusterDNS", "cluster-dns"),
     ("clusterDomain", "cluster-domain"),
+    ("failCgroupV1", "fail-cgroupv1"),
     ("failSwapOn", "fail-swap-on"),
     ("kubeAPIBurst", "kube-api-burst"),
     ("kubeAPIQPS", "kube-api-qps"),
@@ -108,6 +109,12 @@ impl Translation {
         Ok(())
     }
 
+    fn note_needless(&mut self, field: &Item, reason: &str) {
+        if field.is_set() {
+            self.note(field, format!("not needed: {reason}"));
+        }
+    }
+
     /// Passes a flag on, or says why not.
     pub(super) fn flag(&mut self, component: &str, flag: &str, value: &str, cause: &Item) {
         match (flag, value) {
@@ -122,7 +129,7 @@ impl Translation {
             _ => {}
         }
         let translate::Translation { setting, problems } = translate::flag(component, flag, value);
-        if problems.is_empty() && component != APISERVER && ["bind-address", "listen-metrics-urls"].contains(&flag) {
+        if problems.is_empty() && component != APISERVER && flag == "bind-address" {
             self.note(cause, format!("pods reach the metrics at the host {component}1, not at a node's address"));
         }
         if let Some(setting) = setting {
@@ -167,10 +174,7 @@ impl Translation {
         }
         self.settings.api_names = Some(names);
         for path in ["imageRepository", "dns/imageRepository", "etcd/local/imageRepository"] {
-            let repository = cluster.take(path);
-            if repository.is_set() {
-                self.note(&repository, "not needed: Balsa pulls no images for its own services");
-            }
+            self.note_needless(&cluster.take(path), "Balsa pulls no images for its own services");
         }
         for (path, component) in
             [("apiServer", APISERVER), ("controllerManager", CONTROLLERS), ("scheduler", SCHEDULER), ("etcd/local", STORE)]
@@ -243,6 +247,7 @@ impl Translation {
             node.shape.taints.clear();
             add_taints(node, &taints)?;
         }
+        self.note_needless(&document.take("nodeRegistration/ignorePreflightErrors"), "kubeadm's checks do not run");
         let name = document.take("nodeRegistration/name");
         if name.is_set() && name.text()? != node.name {
             self.warn(&name, format!("ignored: the node's name is {}", node.name));
