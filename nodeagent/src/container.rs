@@ -77,7 +77,7 @@ pub fn settle(config: &mut Config) -> Result<()> {
 /// Prepares the node's own files, and points CNI at them.
 fn private_files(config: &mut Config, is_in_container: bool) -> Result<NodeFiles> {
     let files = NodeFiles::open(machine_root(), &config.state_dir, &config.node_name, &config.mount)?;
-    files.copy_from_agent()?;
+    files.copy_from_agent();
     for path in ["/", KUBELET] {
         if let Err(problem) = propagation::share(&files.locate(Path::new(path)).source) {
             tracing::warn!(path, problem, "mounts will not propagate between containers");
@@ -89,8 +89,11 @@ fn private_files(config: &mut Config, is_in_container: bool) -> Result<NodeFiles
         for path in CNI_FOLDERS.map(Path::new) {
             let found = files.locate(path);
             // Only the node's folder is mounted in this container, and it must not be covered.
-            if found.origin == Origin::Node && !config.state_dir.starts_with(path) {
-                bind(&rebased(&found.node_path, Path::new("/"), &config.state_dir.join("host")), path)?;
+            if found.origin == Origin::Node
+                && !config.state_dir.starts_with(path)
+                && let Err(error) = bind(&rebased(&found.node_path, Path::new("/"), &config.state_dir.join("host")), path)
+            {
+                tracing::warn!(error = format!("{error:#}"), "CNI plugins will not see a folder of the node");
             }
         }
     }

@@ -42,7 +42,8 @@ impl NodeFiles {
         let real = |path: &Path| moved(&within(machine, path), machine, Path::new("/"));
         let root = real(&state.join("host"));
         let mut files = Self { machine: machine.to_owned(), table: Table::new(root.clone()) };
-        skeleton::create(&files.root(), node).with_context(|| format!("cannot create the node's files in {}", root.display()))?;
+        create_folders(&files.root(), 0o755).with_context(|| format!("cannot create {}", root.display()))?;
+        warn_if_incomplete(skeleton::create(&files.root(), node));
         let kernel = KERNEL.map(|path| Entry::new(Origin::Machine, path, path));
         let read_only = READ_ONLY.map(|path| Entry { read_only: true, ..Entry::new(Origin::Machine, path, path) });
         let own = [Entry::new(Origin::Node, KUBELET, state.join("kubelet")), files.table.root.at(Path::new("/dev/shm"))];
@@ -64,8 +65,8 @@ impl NodeFiles {
     }
 
     /// Copies the name resolution, the root certificates and the shell of the agent's container into the tree.
-    pub fn copy_from_agent(&self) -> Result<()> {
-        skeleton::copy_from(Path::new("/"), &self.root()).context("cannot copy the agent's files to the node's")
+    pub fn copy_from_agent(&self) {
+        warn_if_incomplete(skeleton::copy_from(Path::new("/"), &self.root()));
     }
 
     /// The tree without the table's entries, as this process reaches it.
@@ -153,6 +154,13 @@ impl NodeFiles {
             }
         }
         fs::metadata(point).is_ok_and(|point| point.is_dir() == source.is_dir())
+    }
+}
+
+/// A pod may have put a file in the place of a folder. The node has to start, so that another pod can repair that.
+fn warn_if_incomplete(created: io::Result<()>) {
+    if let Err(error) = created {
+        tracing::warn!(%error, "cannot create all of the node's usual files");
     }
 }
 

@@ -83,6 +83,13 @@ fn a_node_keeps_its_machine_id_and_a_missing_source_becomes_a_folder() {
 }
 
 #[test]
+fn a_file_in_the_place_of_a_usual_folder_does_not_stop_the_node() {
+    let machine = machine();
+    write(&machine.path().join("n/host/opt/cni"), b"a pod's").unwrap();
+    assert_eq!(fs::read(open(machine.path(), &[]).path("/opt/cni")).unwrap(), b"a pod's");
+}
+
+#[test]
 fn malformed_mounts_are_refused() {
     for text in ["", "/a", "a:/b", "/a:b", "/a:/", "/a:/b/..", "/a:/b:rw"] {
         assert!(text.parse::<Entry>().is_err(), "{text}");

@@ -504,14 +504,14 @@ impl PodVolumes {
     /// Removes everything of the pod from the disk.
     pub async fn remove(&self, uid: &str) -> Result<(), String> {
         self.release(uid).await?;
-        for directory in [self.layout.kubelet_pod(uid), self.layout.pod(uid)] {
-            self.disk(move || match std::fs::remove_dir_all(&directory) {
-                Err(error) if directory.is_dir() => Err(format!("{}: {error}", directory.display())),
-                _ => Ok(()),
-            })
-            .await?;
-        }
-        Ok(())
+        let folder = self.layout.kubelet_pod(uid);
+        self.disk(move || private::remove_unmounted(&folder).map_err(|error| format!("{}: {error}", folder.display()))).await?;
+        let directory = self.layout.pod(uid);
+        self.disk(move || match std::fs::remove_dir_all(&directory) {
+            Err(error) if error.kind() != std::io::ErrorKind::NotFound => Err(format!("{}: {error}", directory.display())),
+            _ => Ok(()),
+        })
+        .await
     }
 }
 

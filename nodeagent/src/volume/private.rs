@@ -8,6 +8,7 @@ use super::mount::{Place, PodVolumes};
 use super::{csi, host, propagation};
 use crate::files::NodeFiles;
 use crate::files::table::{Entry, moved};
+use crate::runtime::host::mounts_below;
 use crate::runtime::{Mount, MountSource, Propagation};
 use crate::view;
 
@@ -111,6 +112,17 @@ impl PodVolumes {
         let folder = self.layout.kubelet_pod(uid);
         self.disk(move || if folder.is_dir() { propagation::unmount_below(&folder, csi::mount::is_published) } else { Ok(()) })
             .await
+    }
+}
+
+/// Deletes a folder, if there is one. Refuses while this process has a mount in it, which may be a claim or a user's folder.
+pub(super) fn remove_unmounted(folder: &Path) -> std::io::Result<()> {
+    if !folder.is_dir() {
+        return Ok(());
+    }
+    match mounts_below(&std::fs::read("/proc/self/mountinfo")?, &folder.canonicalize()?).first() {
+        Some(point) => Err(std::io::Error::other(format!("{} is still mounted", point.display()))),
+        None => std::fs::remove_dir_all(folder),
     }
 }
 

@@ -166,7 +166,7 @@ fn remove_empty_tree(folder: &Path) {
 fn unmount_below(folder: &Path) -> Result<()> {
     let Ok(folder) = folder.canonicalize() else { return Ok(()) };
     // One unmount can take other mounts with it by propagation, so the table is read again each time.
-    while let Some(point) = mounts_below(&fs::read("/proc/self/mountinfo").unwrap_or_default(), &folder).first() {
+    while let Some(point) = mounts_below(&fs::read("/proc/self/mountinfo").context("cannot list the mounts")?, &folder).first() {
         umount2(point, MntFlags::MNT_DETACH).with_context(|| format!("cannot unmount {}", point.display()))?;
     }
     Ok(())

@@ -148,7 +148,7 @@ fn storage_class(cx: &Context, claim: &Object) -> Option<Finding> {
         finding = finding.evidence(evidence).remedy("create another PersistentVolume with that class name");
     }
     if name == "standard" {
-        finding = finding.remedy("`balsa up --private-files` adds this class, and makes hostPaths private, as on kind");
+        finding = finding.remedy("a new cluster has this class if it is made from kind's config file, or with --private-files");
     }
     let classes = listed(cx.list("StorageClass", "").iter().map(Object::name));
     Some(if classes.is_empty() {
