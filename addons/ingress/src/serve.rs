@@ -112,7 +112,7 @@ impl Proxy {
         // Boxed, so that the future of an Ingress's request stays small.
         match entrance {
             Entrance::Gateway(port) => return Box::pin(self.answer_gateway(port, server_name, &host, request, client)).await,
-            Entrance::Sites => return Box::pin(self.answer_site(&host, request, client)).await,
+            Entrance::Sites => return Box::pin(self.answer_site(&host, request)).await,
             Entrance::Ingresses => {}
         }
         let routes = self.routes.read().clone();
@@ -126,14 +126,17 @@ impl Proxy {
         self.pass(route, &host, request).await
     }
 
-    async fn answer_site(&self, host: &str, mut request: Request<Body>, client: Client) -> Response<Body> {
+    async fn answer_site(&self, host: &str, mut request: Request<Body>) -> Response<Body> {
         let h2c = request.version() == http::Version::HTTP_2;
         let route = match sites::find(&self.sites.read().http, host, Some(request.uri().path())) {
             Some(Target::Endpoints(port)) => Route { service: Some(port.clone()), h2c, ..Route::default() },
             Some(Target::Address(address)) => Route { backend: address.to_string(), h2c, ..Route::default() },
             None => return text(StatusCode::SERVICE_UNAVAILABLE, "the cluster has no Ingress or Gateway with an address"),
         };
-        headers::rewrite(request.headers_mut(), host, client, h2c);
+        // No headers are added: a backend sees the same as when the door copies the connection. gRPC needs its `te`.
+        if !h2c {
+            hop_by_hop::strip(request.headers_mut());
+        }
         self.pass(&route, host, request).await
     }
 

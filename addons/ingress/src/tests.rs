@@ -284,6 +284,7 @@ async fn the_requests_of_one_connection_go_to_their_own_sites() {
     for name in ["blue", "green"] {
         let site = Site { target: Target::Address(pod(name).await), rules: [(name.to_owned(), String::new())].into() };
         bed.proxy.sites.write().http.push(site);
-        assert!(bed.ask("GET", &[("host", name)], "").await.starts_with(&format!("200 {name}")));
+        let answer = bed.ask("GET", &[("host", name)], "").await;
+        assert!(answer.starts_with(&format!("200 {name}")) && !answer.contains("x-forwarded"), "{answer}");
     }
 }

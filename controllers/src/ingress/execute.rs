@@ -11,7 +11,7 @@ use balsa_client::{Cause, Decode, DeleteOptions, Error, Patch, object_reference}
 use balsa_ingress::sites::{FILE as SITES_FILE, NAME as SITES, Sites};
 use balsa_ingress::table::{NAME, NAMESPACE, Table};
 use k8s_openapi::api::apps::v1::Deployment;
-use k8s_openapi::api::core::v1::{ConfigMap, Secret, Service};
+use k8s_openapi::api::core::v1::{ConfigMap, Secret};
 use k8s_openapi::api::discovery::v1::{Endpoint, EndpointSlice};
 use k8s_openapi::api::networking::v1::Ingress;
 use serde_json::{Value, json};
@@ -240,7 +240,11 @@ impl Ingresses {
     }
 
     /// Each Ingress is reached where the proxy is.
-    async fn publish(&self, ingresses: &[Arc<Ingress>], service: &Service) -> Result<(), Error> {
+    async fn publish(&self, ingresses: &[Arc<Ingress>]) -> Result<(), Error> {
+        // Clients wait for the address, and then expect an answer.
+        let deployment = self.context.deployments.cache().get(NAMESPACE, NAME);
+        let is_ready = deployment.is_some_and(|proxy| proxy.status.as_ref().and_then(|status| status.ready_replicas) > Some(0));
+        let Some(service) = self.context.services.cache().get(NAMESPACE, NAME).filter(|_| is_ready) else { return Ok(()) };
         let points =
             service.status.as_ref().and_then(|status| status.load_balancer.as_ref()?.ingress.clone()).unwrap_or_default();
         let wanted: Vec<Value> = points.iter().map(|point| json!({"ip": point.ip, "hostname": point.hostname})).collect();
@@ -278,11 +282,6 @@ impl Ingresses {
             self.install().await?;
         }
         memory.written = Some(table);
-        // Clients wait for the address, and then expect an answer.
-        let is_ready = deployment.is_some_and(|proxy| proxy.status.as_ref().and_then(|status| status.ready_replicas) > Some(0));
-        if let Some(service) = service.filter(|_| is_ready) {
-            self.publish(ingresses, &service).await?;
-        }
         Ok(())
     }
 }
@@ -304,9 +303,10 @@ impl Reconciler for Ingresses {
             observed.services = context.services.cache().list().into_iter().map(|own| (Key::of(&own.metadata), own)).collect();
             observed.namespaces = context.namespaces.cache().list();
         }
-        let (ours, mut notes) =
-            if self.has_proxy { plan::ours(&all, &context.ingress_classes.cache().list()) } else { Default::default() };
+        let classes = context.ingress_classes.cache().list();
+        let (ours, mut notes) = if self.has_proxy { plan::ours(&all, &classes) } else { Default::default() };
         let keys = BTreeSet::from_iter(ours.iter().map(|ingress| Key::of(&ingress.metadata)));
+        all.retain(|ingress| sites::may_be_served(ingress, &classes));
         let others = Vec::from_iter(all.into_iter().filter(|ingress| !keys.contains(&Key::of(&ingress.metadata))));
         let pods = if others.is_empty() && observed.gateways.is_empty() { Vec::new() } else { context.pods.cache().list() };
         let sites_written = self.write_sites(&sites::plan(&observed, &ours, &others, &pods)).await;
@@ -320,7 +320,8 @@ impl Reconciler for Ingresses {
             table.gateways = std::mem::take(&mut gateways.table);
             // The table first: a status says that it is in effect.
             self.keep_proxy(memory, &ours, table).await?;
-            memory.gateway_api.execute(context, &gateways).await?;
+            let published = self.publish(&ours).await;
+            memory.gateway_api.execute(context, &gateways).await.and(published)?;
         }
         sites_written.map(|()| None)
     }

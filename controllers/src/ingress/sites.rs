@@ -4,12 +4,13 @@ use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::sync::Arc;
 
+use balsa_api::classes::{applies, named_by};
 use balsa_api::cursor::{list, text};
 use balsa_api::load_balancer::addresses;
 use balsa_ingress::sites::{Site, Sites, Target};
 use balsa_ingress::table::{NAME, NAMESPACE, ServicePort};
 use k8s_openapi::api::core::v1::{Pod, Service};
-use k8s_openapi::api::networking::v1::Ingress;
+use k8s_openapi::api::networking::v1::{Ingress, IngressClass};
 
 use super::gateway::api::{Object, Observed, Parent, Route};
 use super::gateway::objects::{GATEWAY_NAME, service_key};
@@ -22,6 +23,17 @@ type Rules = BTreeSet<(String, String)>;
 pub fn has_host_port(pod: &Pod, number: u16) -> bool {
     let mut ports = pod.spec.iter().flat_map(|spec| &spec.containers).flat_map(|container| container.ports.iter().flatten());
     ports.any(|port| port.host_port == Some(number.into()) && is_tcp(port.protocol.as_deref()))
+}
+
+/// False for an Ingress that has no address and names a class that does not exist.
+pub fn may_be_served(ingress: &Ingress, classes: &[Arc<IngressClass>]) -> bool {
+    let named = named_by(ingress);
+    address_of(ingress).is_some() || named.is_none() || classes.iter().any(|class| applies(class, named))
+}
+
+fn address_of(ingress: &Ingress) -> Option<&str> {
+    let points = ingress.status.as_ref()?.load_balancer.as_ref()?.ingress.as_ref()?;
+    points.iter().find_map(|point| point.ip.as_deref()).or_else(|| points.first()?.hostname.as_deref())
 }
 
 /// The sites: Balsa's Ingresses, then Gateways, then other Ingresses. Empty if there are only Balsa's Ingresses.
@@ -133,15 +145,18 @@ impl Finder<'_> {
     }
 
     fn of_ingress(&self, ingress: &Ingress) -> Option<Site> {
-        let points =
-            ingress.status.as_ref().and_then(|status| status.load_balancer.as_ref()?.ingress.as_deref()).unwrap_or_default();
-        let address = points.iter().find_map(|point| point.ip.as_deref()).or_else(|| points.first()?.hostname.as_deref());
-        Some(Site { target: self.of_address(address.unwrap_or_default(), self.usual)?, rules: ingress_rules(ingress) })
+        Some(Site {
+            target: self.of_address(address_of(ingress).unwrap_or_default(), self.usual)?,
+            rules: ingress_rules(ingress),
+        })
     }
 
     /// A site for each listener, first those on the usual port.
     fn of_gateway(&self, gateway: &Object<Parent>) -> Vec<Site> {
         let address = list(gateway.status(), "addresses").first().map_or("", |address| text(address, "value"));
+        if address.is_empty() && self.observed.class(&gateway.spec.gateway_class_name).is_none() {
+            return Vec::new();
+        }
         let made_by_us = service_key(&gateway.key);
         let is_own = |key: &Key, service: &Service| {
             let label = service.metadata.labels.as_ref().and_then(|labels| labels.get(GATEWAY_NAME));

@@ -178,8 +178,10 @@ pub struct Observed {
 fn of_kinds<Spec: DeserializeOwned>(all: &[Arc<DynamicObject>], kinds: &[&'static str]) -> Vec<Object<Spec>> {
     let read = |whole: &Arc<DynamicObject>| {
         let kind = *kinds.iter().find(|kind| whole.value["kind"] == **kind)?;
-        let spec = Spec::deserialize(&whole.value["spec"]).ok()?;
-        Some(Object { kind, key: Key::of(&whole.metadata), spec, whole: whole.clone() })
+        let key = Key::of(&whole.metadata);
+        let spec = Spec::deserialize(&whole.value["spec"]);
+        let spec = spec.inspect_err(|error| tracing::warn!(kind, %key, %error, "cannot read the spec, skipping")).ok()?;
+        Some(Object { kind, key, spec, whole: whole.clone() })
     };
     all.iter().filter_map(read).collect()
 }

@@ -8,6 +8,7 @@ use balsa_ingress::gateway::matching::Router;
 use balsa_ingress::sites::{self, Target};
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::Service;
+use k8s_openapi::api::networking::v1::Ingress;
 use serde_json::{Value, json};
 
 use super::api::{CONTROLLER, GROUP, Observed};
@@ -168,6 +169,10 @@ fn localhost_leads_to_the_proxy_of_each_controller() {
     let ours = [ingress("own.test", json!({}))];
     let others = [ingress("kind.test", json!({"hostname": "localhost"})), ingress("ip.test", json!({"ip": "192.0.2.3"}))];
     assert_eq!(crate::ingress::sites::plan(&observed(&all[..2]), &ours, &[], &[]), Default::default());
+    let mut lost = object("Ingress", "lost", json!({"ingressClassName": "absent"}));
+    assert!(!crate::ingress::sites::may_be_served(typed::<Ingress>(&lost).as_ref(), &[]));
+    lost["status"] = json!(others[0].status);
+    assert!(crate::ingress::sites::may_be_served(typed::<Ingress>(&lost).as_ref(), &[]));
     let found = crate::ingress::sites::plan(&observed(&all), &ours, &others, &[typed(&nginx)]);
     for (host, path, expected) in [
         ("own.test:8080", "/app", "kube-system/balsa-ingress"),
