@@ -31,8 +31,8 @@ pub async fn publish(client: Client, web: Web, is_machine: bool) {
     let mut written: Option<(String, Instant)> = None;
     loop {
         tokio::time::sleep(PERIOD).await;
-        let own = own_address();
         let all = names(&web.ingresses.cache().list(), &web.proxy.sites.read());
+        let own = if all.is_empty() { None } else { own_address() };
         // On a machine the door listens on loopback, which pods do not reach.
         let address = |host: &str| if is_machine { proxy_address(&web, host) } else { own };
         let text: String = all.iter().filter_map(|host| Some(format!("{} {host}\n", address(host)?))).collect();

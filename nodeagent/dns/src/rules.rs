@@ -126,10 +126,10 @@ impl Rules {
         Lookup { upstream: block.map(|block| block.upstream(&name)), name, answer, fallback, is_logged }
     }
 
-    /// Of the name itself, else of the nearest wildcard above it.
+    /// A wildcard stands for one label. With more, `*.corp.example` would capture every outside name to which a pod's resolver appends
+    /// the search domain `corp.example`.
     fn ingress_addresses(&self, name: &Name) -> Option<&Vec<IpAddr>> {
-        let wildcards = (2..=name.iter().len()).rev().map(|labels| name.trim_to(labels).into_wildcard());
-        std::iter::once(name.clone()).chain(wildcards).find_map(|name| self.ingress_hosts.get(&name))
+        self.ingress_hosts.get(name).or_else(|| self.ingress_hosts.get(&name.clone().into_wildcard()))
     }
 }
 

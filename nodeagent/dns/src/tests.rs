@@ -479,7 +479,8 @@ async fn an_ingress_host_resolves_unless_it_has_an_address_outside() {
     for (name, expected) in [
         ("web.localhost", "172.16.0.9"),
         ("other.localhost", "ServFail"),
-        ("a.new.test", "172.16.0.9"),
+        ("new.test", "172.16.0.9"),
+        ("example.com.test", "ServFail"),
         ("local.test", "172.16.0.9"),
         ("public.test", "192.0.2.1"),
         ("six.test", "NoError"),

@@ -21,11 +21,16 @@ const MAX_WARNINGS: usize = 10;
 /// Runs until `stop`.
 pub async fn follow(client: Client, events: EventRecorder, server: Arc<Server>, settings: Settings, stop: CancellationToken) {
     // A node may watch these only by name.
-    let [main, custom, hosts] = ["coredns", "coredns-custom", "balsa-ingress-hosts"].map(|name| {
+    let watch = |name: &str| {
         let scope = Scope { namespace: "kube-system".to_owned(), ..Scope::fields(format!("metadata.name={name}")) };
         Informer::<ConfigMap>::start(client.clone(), scope, stop.clone())
-    });
-    let [mut main_changes, mut custom_changes, mut host_changes] = [&main, &custom, &hosts].map(Informer::subscribe);
+    };
+    let main = watch("coredns");
+    let custom = watch("coredns-custom");
+    let hosts = watch("balsa-ingress-hosts");
+    let mut main_changes = main.subscribe();
+    let mut custom_changes = custom.subscribe();
+    let mut host_changes = hosts.subscribe();
     let mut repeat = tokio::time::interval(REPEAT);
     let mut blocks = Vec::new();
     loop {
