@@ -5,8 +5,14 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
+use crate::definition::components::ENCRYPTION;
 use crate::definition::layout::number_of;
 use crate::definition::settings::Settings;
+
+/// The flag of `up` that gave the nodes their mounts.
+pub const NEEDS_MOUNTS: &str = "--config";
+/// The one that turned encryption on.
+pub const NEEDS_ENCRYPTION: &str = "--set apiserver.encryption-provider-config";
 
 /// A process as a container or a Compose file describes it.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -53,6 +59,9 @@ pub fn settings(services: &Services) -> Settings {
         node_memory = vec![first.to_owned()];
     }
     let first_range = |service, flag| Some(value(services, service, flag)?.split(',').next()?.to_owned());
+    let has_switch = |flag: &str| services.values().flat_map(|service| &service.arguments).any(|word| word == flag);
+    let lists = ["--port", "--node-port"].into_iter().filter_map(|flag| value(services, "door", flag));
+    let ports: Vec<String> = lists.flat_map(|list| list.split(',')).map(str::to_owned).collect();
     Settings {
         nodes,
         apiservers: count(services, "apiserver"),
@@ -61,7 +70,9 @@ pub fn settings(services: &Services) -> Settings {
         http_port: value(services, "door", "--http-port").and_then(|port| port.parse().ok()),
         https_port: value(services, "door", "--https-port").and_then(|port| port.parse().ok()),
         page_port: services.get("page").and_then(|service| service.port),
-        port: value(services, "door", "--port").map(|list| list.split(',').map(str::to_owned).collect()),
+        port: Some(ports).filter(|ports| !ports.is_empty()),
+        private_files: has_switch("--private-files").then_some(true),
+        no_pod_network: has_switch("--no-pod-network").then_some(true),
         pod_cidr: first_range("controllers1", "--cluster-cidr"),
         service_cidr: first_range("apiserver1", "--service-cidr"),
         node_memory: Some(node_memory),
@@ -81,6 +92,16 @@ pub fn runs_etcd(services: &Services) -> Option<bool> {
 /// Whether the nodes have a custom pod network.
 pub fn has_custom_network(services: &Services) -> bool {
     value(services, "node1", "--cni-conf").is_some()
+}
+
+/// Whether any node has a mount.
+pub fn has_mounts(services: &Services) -> bool {
+    services.keys().any(|name| number_of(name, "node").is_some() && value(services, name, "--mount").is_some())
+}
+
+/// Whether the API servers have an EncryptionConfiguration.
+pub fn has_encryption(services: &Services) -> bool {
+    value(services, "apiserver1", &format!("--{ENCRYPTION}")).is_some()
 }
 
 /// The name, the number of apiservers and the first one's port, from the cluster's own kubeconfig. That may hold other clusters
@@ -125,5 +146,19 @@ mod tests {
                         node-memory:\n- node2=512Mi\nnodes: 2\nstore-port: 5379\nversion: 1\n";
         assert_eq!(settings(&services).to_yaml().unwrap(), expected);
         assert_eq!((runs_etcd(&services), has_custom_network(&services)), (Some(false), false));
+        assert!(!has_mounts(&services) && !has_encryption(&services));
+    }
+
+    #[test]
+    fn private_files_node_ports_mounts_and_encryption_are_found() {
+        let services = of_compose_file(&json!({"services": {
+            "apiserver1": {"command": ["--encryption-provider-config=/a"]},
+            "door": {"command": ["--port=81:web:80", "--node-port=82:30082,83:30083"]},
+            "node2": {"command": ["--private-files", "--no-pod-network", "--mount=/a:/b"]},
+        }}));
+        let found = settings(&services);
+        assert_eq!([found.private_files, found.no_pod_network], [Some(true); 2]);
+        assert_eq!(found.port.unwrap(), ["81:web:80", "82:30082", "83:30083"]);
+        assert!(has_mounts(&services) && has_encryption(&services));
     }
 }

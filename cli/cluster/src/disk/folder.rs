@@ -225,7 +225,12 @@ fn without_record(folder: &Path, running: Services) -> Result<Saved> {
     let stores = if runs_etcd { etcd } else { own };
     let members = stores.iter().map(|(number, store)| store.founders.max(*number)).max();
     let on_disk = Settings { stores: members.map(|count| count | 1), nodes, ..Settings::default() };
-    let needs = [("--etcd", runs_etcd), ("--cni-conf", adopt::has_custom_network(&services))];
+    let needs = [
+        ("--etcd", runs_etcd),
+        ("--cni-conf", adopt::has_custom_network(&services)),
+        (adopt::NEEDS_MOUNTS, adopt::has_mounts(&services)),
+        (adopt::NEEDS_ENCRYPTION, adopt::has_encryption(&services)),
+    ];
     Ok(Saved {
         settings: adopt::settings(&services).or(reached).or(on_disk),
         needs: needs.into_iter().filter(|(_, needed)| *needed).map(|(flag, _)| flag.to_owned()).collect(),

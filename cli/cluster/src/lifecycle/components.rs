@@ -7,7 +7,7 @@ use std::fs;
 use std::io::Read as _;
 use std::path::Path;
 
-use anyhow::{Context as _, Result, anyhow, bail, ensure};
+use anyhow::{Context as _, Result, bail, ensure};
 use serde_json::{Value as Json, json};
 use sha2::{Digest as _, Sha256};
 
@@ -134,42 +134,55 @@ fn check_arguments(layout: &Layout) -> Result<()> {
     Ok(())
 }
 
-/// For each entry of the EncryptionConfiguration, its keys in their order, with null for `identity`. The first one writes.
-fn encryption_keys(layout: &Layout) -> Vec<Vec<Json>> {
+/// The entries of the EncryptionConfiguration; none without one.
+fn encryption_entries(layout: &Layout) -> Result<Vec<Json>> {
     let file = components::of_process(&layout.set, APISERVER).get(ENCRYPTION).and_then(|setting| setting.file());
-    let document = yaml(&file.and_then(|file| content(file, &layout.state).ok()).unwrap_or_default());
-    let keys = |entry: &Json| {
-        let providers = entry["providers"].as_array().into_iter().flatten().filter_map(Json::as_object).flatten();
-        let of_provider = |(name, provider): (&String, &Json)| match provider["keys"].as_array() {
-            Some(keys) => keys.iter().map(|key| json!([name, key])).collect(),
-            None => vec![Json::Null],
-        };
-        providers.flat_map(of_provider).collect()
+    let Some(file) = file else { return Ok(Vec::new()) };
+    Ok(yaml(&content(file, &layout.state)?)["resources"].as_array().cloned().unwrap_or_default())
+}
+
+fn resources_of(entry: &Json) -> impl Iterator<Item = &str> {
+    entry["resources"].as_array().into_iter().flatten().filter_map(Json::as_str)
+}
+
+/// The keys of a resource in their order, with null for `identity`. The first one writes. As in the API server, the first entry
+/// that covers the resource counts.
+fn encryption_keys(entries: &[Json], resource: &str) -> Vec<Json> {
+    let group = resource.split_once('.').map_or("", |(_, group)| group);
+    let covers = |name: &str| name == resource || name == "*.*" || name.strip_prefix("*.") == Some(group);
+    let Some(entry) = entries.iter().find(|entry| resources_of(entry).any(covers)) else { return vec![Json::Null] };
+    let providers = entry["providers"].as_array().into_iter().flatten().filter_map(Json::as_object).flatten();
+    let of_provider = |(name, provider): (&String, &Json)| match provider["keys"].as_array() {
+        Some(keys) => keys.iter().map(|key| json!([name, key])).collect(),
+        None => vec![Json::Null],
     };
-    document["resources"].as_array().into_iter().flatten().map(keys).collect()
+    providers.flat_map(of_provider).collect()
 }
 
 /// Refuses to change encryption in a way that leaves the stored objects unreadable.
 fn check_encryption(current: &Layout, layout: &Layout) -> Result<()> {
-    let is_on = |layout: &Layout| layout.set.iter().any(|setting| setting.flag == ENCRYPTION);
-    let written_with = Vec::from_iter(encryption_keys(current).into_iter().filter_map(|keys| keys.into_iter().next()));
-    let readers = encryption_keys(layout);
-    let loses_key = written_with.iter().any(|key| !key.is_null() && !readers.concat().contains(key));
-    let problem = match (is_on(current), is_on(layout)) {
-        (false, true) if readers.iter().any(|keys| !keys.contains(&Json::Null)) => {
+    // If the cluster's copy is lost, giving a file again is the only repair.
+    let Ok(before) = encryption_entries(current) else { return Ok(()) };
+    let after = encryption_entries(layout)?;
+    // A wildcard stands for the resources that neither file names.
+    for resource in before.iter().chain(&after).flat_map(resources_of) {
+        let written_with = encryption_keys(&before, resource).into_iter().next().unwrap_or_default();
+        let readers = encryption_keys(&after, resource);
+        if readers.contains(&written_with) {
+            continue;
+        }
+        let problem = if written_with.is_null() {
             "the cluster's existing objects are not encrypted: add `identity: {}` as the last provider, so that they stay readable"
-        }
-        (true, true) if loses_key => {
-            "the file lacks the key that objects are encrypted with: put the new key first under another name, and keep the old \
-             one until all objects are written again"
-        }
-        (true, false) if loses_key => {
+        } else if readers == [Json::Null] {
             "the encrypted objects would be unreadable: first set a file with `identity: {}` as the first provider, and write them \
-             again with `kubectl get secrets -A -o json | kubectl replace -f -`"
-        }
-        _ => return Ok(()),
-    };
-    Err(anyhow!("--set {APISERVER}.{ENCRYPTION}: {problem}"))
+             again with `kubectl get RESOURCE -A -o json | kubectl replace -f -`"
+        } else {
+            "the entry lacks the key that objects are encrypted with: put the new key first under another name, and keep the old \
+             one until all objects are written again"
+        };
+        bail!("--set {APISERVER}.{ENCRYPTION}: resource {resource:?}: {problem}");
+    }
+    Ok(())
 }
 
 /// The checks that need the whole cluster. `current` is the cluster before this command, if it has data.

@@ -89,6 +89,10 @@ impl Options {
     }
 }
 
+fn counted(count: u8, noun: &str) -> String {
+    format!("{count} {noun}{}", if count == 1 { "" } else { "s" })
+}
+
 fn store_number(name: &str) -> Result<u8, &'static str> {
     number_of(name, "store").ok_or("use a name such as store1")
 }
@@ -296,13 +300,16 @@ impl OnOneEngine<'_> {
         let current = facts.saved().filter(|saved| saved.has_record && saved.has_data()).map(|_| facts.layout());
         components::check(current.as_ref(), &layout)?;
         eprintln!(
-            "Balsa {:?}: {} stores, {} apiservers, 2 schedulers, 2 controllers, {} nodes, in {}",
+            "Balsa {:?}: {}, {}, 2 schedulers, 2 controllers, {}, in {}",
             layout.cluster,
-            layout.stores,
-            layout.apiservers,
-            layout.nodes,
+            counted(layout.stores, "store"),
+            counted(layout.apiservers, "apiserver"),
+            counted(layout.nodes, "node"),
             layout.place()
         );
+        for warning in plan::warnings::of_up(current.as_ref(), &layout) {
+            eprintln!("warning: {warning}");
+        }
         for (number, damage) in facts.saved().iter().flat_map(|saved| &saved.damaged) {
             eprintln!("The data of store{number} is damaged: {damage}");
         }
@@ -440,8 +447,8 @@ fn carry_out(run: &Run<'_>, step: &Step, progress: &Progress) -> Result<()> {
             run.wait(say, || Ok(run.runtime.block_on(health::what_is_missing(layout, *nodes, access))))?;
             let api = access.client(layout);
             run.wait(say, || Ok(run.runtime.block_on(shapes::apply(layout, &api)).err().map(|error| format!("{error:#}"))))?;
-            let state = if layout.no_pod_network { "registered; they are Ready once they have a pod network" } else { "Ready" };
-            Ok(((), format!("{nodes} nodes {state}")))
+            let state = if layout.no_pod_network { "registered; Ready once there is a pod network" } else { "Ready" };
+            Ok(((), format!("{} {state}", counted(*nodes, "node"))))
         }),
         Step::Drain(nodes) => progress.run("draining", |say| Ok(((), drain::drain(run, nodes, say)?))),
         Step::FinishDrain => drain::finish(run),

@@ -7,6 +7,7 @@ pub mod repair;
 pub mod restore;
 pub mod shapes;
 pub mod store_members;
+pub mod warnings;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
@@ -14,6 +15,8 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, Result, bail, ensure};
 
+use crate::definition::adopt::{NEEDS_ENCRYPTION, NEEDS_MOUNTS};
+use crate::definition::components::ENCRYPTION;
 use crate::definition::layout::{HTTP_PORT, HTTPS_PORT, Layout, MOUNT, PAGE_PORT, number_of};
 use crate::definition::owner::{Container, Network, POD_CLUSTER};
 use crate::definition::settings::{MAX_APISERVERS, MAX_STORES, Settings};
@@ -253,6 +256,9 @@ pub fn up(facts: &Facts, wanted: &Settings, repair: Option<&Repair>, is_free: &d
     }
     choose_ports(facts, wanted, &settings, &mut layout, is_free)?;
     layout.check()?;
+    if has_begun {
+        check_private_files(wanted, &current, &layout)?;
+    }
     check_changes(&saved, has_begun, &current, &layout)?;
     layout.node_cidr = subnet::choose(&layout, wanted.node_cidr.is_some(), &facts.subnets)?;
 
@@ -317,10 +323,38 @@ pub fn check_volumes(volumes: &BTreeMap<u8, PathBuf>, leaving: &RangeInclusive<u
     }
 }
 
+/// Refuses to change what the host paths of an existing cluster mean, except by asking for private files.
+fn check_private_files(wanted: &Settings, current: &Layout, layout: &Layout) -> Result<()> {
+    if current.private_files == layout.private_files {
+        return Ok(());
+    }
+    ensure!(
+        layout.private_files,
+        "private files cannot be turned off, because pods would then write to the engine's machine: start another cluster \
+         beside this one with --cluster NAME"
+    );
+    // Only kind's file replaces the list, and it always sets `private_files`.
+    let is_from_kind = wanted.replaces_set;
+    let cause = if is_from_kind { "kind's file needs" } else { "mounts and --no-pod-network need" };
+    ensure!(
+        wanted.private_files.is_some() && !is_from_kind,
+        "the cluster {:?} exists without private files, which {cause}: start another beside it with --cluster NAME. To change \
+         this one, run `{}` first; its hostPath and local volumes then start empty",
+        current.cluster,
+        current.hint("up --private-files")
+    );
+    Ok(())
+}
+
 /// Refuses changes that the cluster's data would not survive.
 fn check_changes(saved: &Saved, has_begun: bool, current: &Layout, layout: &Layout) -> Result<()> {
-    for (flag, given) in [("--etcd", &layout.etcd), ("--cni-conf", &layout.cni_conf)] {
-        let is_missing = saved.needs(flag) && given.is_none();
+    for (flag, is_given) in [
+        ("--etcd", layout.etcd.is_some()),
+        ("--cni-conf", layout.cni_conf.is_some()),
+        (NEEDS_MOUNTS, !layout.node_shapes.is_empty()),
+        (NEEDS_ENCRYPTION, layout.set.iter().any(|setting| setting.flag == ENCRYPTION)),
+    ] {
+        let is_missing = saved.needs(flag) && !is_given;
         ensure!(!is_missing, "this cluster was started with {flag}: give that flag once more, and it is remembered");
     }
     ensure!(
@@ -329,8 +363,9 @@ fn check_changes(saved: &Saved, has_begun: bool, current: &Layout, layout: &Layo
     );
     if has_begun {
         for (earlier, node) in current.node_names().iter().take(layout.nodes.into()).enumerate() {
+            // Only the record tells which nodes are fake.
             ensure!(
-                current.shape_of(node).fake == layout.shape_of(node).fake,
+                !saved.has_record || current.shape_of(node).fake == layout.shape_of(node).fake,
                 "{node} cannot change between real and fake: remove it first with `{}`",
                 current.hint(&format!("up --nodes {earlier}"))
             );

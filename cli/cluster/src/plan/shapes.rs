@@ -77,9 +77,11 @@ mod tests {
     use serde_json::from_value;
 
     use super::*;
+    use crate::definition::adopt::{NEEDS_ENCRYPTION, NEEDS_MOUNTS};
     use crate::definition::layout::Layout;
     use crate::definition::settings::Settings;
     use crate::disk::folder::{Content, Saved, Store};
+    use crate::kind;
     use crate::plan::{self, Facts, Step, Up, restore};
 
     #[test]
@@ -115,6 +117,7 @@ mod tests {
         plan::up(facts, &Settings::parse(format!("version: 1\n{lines}").as_bytes())?, None, &|_| true)
     }
 
+    const MOUNT: &str = "node-shapes: {node1: {mounts: [{host-path: /a, node-path: /b}]}}";
     const ON_DEFAULTS: &str =
         "node-shapes: {node3: {zone: c, ports: [{host-port: 8080, node-port: 80}, {host-port: 16443, node-port: 443}]}}";
 
@@ -151,5 +154,37 @@ mod tests {
         let clone = restored(Facts { name: "clone".into(), ..nothing() });
         assert_eq!(clone.shape_of("node3"), Shape { zone: Some("c".into()), ..Shape::default() });
         assert_eq!(clone.api_address, None);
+    }
+
+    #[test]
+    fn an_existing_cluster_gets_private_files_only_on_request_and_keeps_them() {
+        let plain = existing(&up(&nothing(), "").unwrap().layout);
+        let private = existing(&up(&plain, "private-files: true").unwrap().layout);
+        assert!(up(&private, "private-files: false").unwrap_err().to_string().contains("cannot be turned off"));
+        for lines in [MOUNT, "no-pod-network: true"] {
+            assert!(up(&plain, lines).unwrap_err().to_string().contains("up --private-files"));
+            assert!(up(&private, lines).is_ok() && up(&nothing(), lines).is_ok());
+        }
+    }
+
+    #[test]
+    fn kinds_file_does_not_rebuild_a_cluster_without_private_files() {
+        let context = kind::Context { flags: &Settings::default(), folder: "/".as_ref(), read_hosts: |_| Ok(Vec::new()) };
+        let wanted = kind::translate("kind: Cluster\napiVersion: kind.x-k8s.io/v1alpha4\n", &context).unwrap().settings;
+        let from_kind = |facts: &Facts| plan::up(facts, &wanted, None, &|_| true);
+        let error = from_kind(&existing(&up(&nothing(), "").unwrap().layout)).unwrap_err().to_string();
+        assert!(error.contains("kind's file") && error.contains("--cluster NAME"), "{error}");
+        from_kind(&existing(&from_kind(&nothing()).unwrap().layout)).unwrap();
+    }
+
+    #[test]
+    fn mounts_and_encryption_have_to_be_given_again_after_the_record_is_lost() {
+        for (flag, lines) in [(NEEDS_MOUNTS, MOUNT), (NEEDS_ENCRYPTION, "set: {apiserver: {encryption-provider-config: /a}}")] {
+            let recorded = existing(&up(&nothing(), "private-files: true").unwrap().layout);
+            let saved = Saved { has_record: false, needs: vec![flag.to_owned()], ..recorded.saved().unwrap().clone() };
+            let facts = Facts { content: Content::Cluster(saved.into()), ..nothing() };
+            assert!(up(&facts, "").unwrap_err().to_string().contains(flag));
+            up(&facts, lines).unwrap();
+        }
     }
 }

@@ -17,7 +17,7 @@ use balsa_cluster::disk::index::Index;
 use balsa_cluster::disk::preflight;
 use balsa_cluster::docker::engine::{self, Engine};
 use balsa_cluster::lifecycle::up::{self, CheckCni};
-use balsa_cluster::plan::{Facts, restore as plan};
+use balsa_cluster::plan::{Facts, restore as plan, warnings};
 use balsa_cluster::state::{select, volume};
 use balsa_cluster::support::lock::{self, Lock};
 use balsa_cluster::support::progress::Progress;
@@ -191,6 +191,7 @@ impl Job<'_> {
         let is_of_compose = of_compose.is_some();
         let mut record = of_compose.map_or_else(|| self.record(&manifest), Ok)?;
         notes::print_images(self.engine, &manifest);
+        self.print_warnings(&manifest, &record)?;
         self.progress.run("copying", |say| {
             let survey = worker.call(&Request::Stage(source), say)?;
             let mut claims = None;
@@ -202,6 +203,17 @@ impl Job<'_> {
             worker.ask::<()>(&Request::Complete(Box::new(record.settings())))?;
             Ok((Switched { record, survey, is_of_compose, claims }, String::new()))
         })
+    }
+
+    fn print_warnings(&self, manifest: &Manifest, record: &Layout) -> Result<()> {
+        let source = Layout::new(manifest.settings()?);
+        let restored = Layout::new(self.flags.clone().or(record.settings()));
+        let dropped = warnings::of_restore(&self.facts.layout(), &restored);
+        let shared = if source.cluster == self.facts.name { None } else { warnings::of_clone(&source, &restored) };
+        for warning in dropped.into_iter().chain(shared) {
+            eprintln!("Warning: {warning}.");
+        }
+        Ok(())
     }
 
     fn is_of_compose(&self) -> bool {

@@ -89,7 +89,7 @@ const ALWAYS: [(&str, &str); 4] = [
     (
         APISERVER,
         "allow-privileged=true enable-aggregator-routing=true authorization-mode=Node,RBAC authorization-mode=RBAC,Node \
-         authorization-mode=RBAC audit-log-format=json bind-address=0.0.0.0 profiling=false service-account-lookup=true \
+         audit-log-format=json bind-address=0.0.0.0 profiling=false service-account-lookup=true \
          service-account-key-file=/etc/kubernetes/pki/sa.pub service-account-signing-key-file=/etc/kubernetes/pki/sa.key \
          client-ca-file=/etc/kubernetes/pki/ca.crt default-not-ready-toleration-seconds=300 \
          default-unreachable-toleration-seconds=300",
@@ -235,6 +235,8 @@ pub fn flag(component: &str, flag: &str, value: &str) -> Translation {
         Problem::Refused(reason)
     } else if let Some(reason) = reason(&WITHOUT_EFFECT, flag) {
         Problem::NoEffect(reason)
+    } else if service == APISERVER && flag == "authorization-mode" && value == "RBAC" {
+        Problem::NoEffect("the Node authorizer stays on beside RBAC".to_owned())
     } else if flag == "authorization-mode" {
         Problem::Refused("Balsa always authorizes by Node and RBAC".to_owned())
     } else if let Err(reason) = parse(service, flag, &value) {
@@ -264,6 +266,8 @@ mod tests {
             ("apiserver.runtime-config=batch/v1,api/alpha=false", "", "[]"),
             ("apiserver.runtime-config=batch/v1/cronjobs=false", "", "cannot be switched"),
             ("apiserver.service-cluster-ip-range=10.0.0.0/16", "", "up --service-cidr"),
+            ("apiserver.authorization-mode=Node,RBAC", "", "[]"),
+            ("apiserver.authorization-mode=RBAC", "", "NoEffect"),
             ("apiserver.v=4", "", "NoEffect"),
         ] {
             let setting: Setting = given.parse().unwrap();

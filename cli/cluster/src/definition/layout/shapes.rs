@@ -128,6 +128,7 @@ mod tests {
         for (lines, cause) in [
             ("node-shapes: {node4: {zone: a}}", "`nodes` is 3"),
             ("node-memory: node1=1Gi\nnode-shapes: {node1: {memory: 2Gi}}", "remove one"),
+            ("port: '81:20000'\nset: {apiserver: {service-node-port-range: 20000-20010}}", "30000 to 32767; `node-shapes`"),
             ("api-names: ['a b']", "--api-names"),
             ("api-names: [10.0.1]", "--api-names"),
         ] {

@@ -75,8 +75,9 @@ fn each_flag_that_up_passes_is_a_default_or_is_refused() {
 
 #[test]
 fn encryption_is_switched_only_so_that_objects_stay_readable() {
-    let with =
-        |providers: &str| format!("{{apiserver: {{{ENCRYPTION}: {{kind: E, resources: [{{providers: [{providers}]}}]}}}}}}");
+    let with = |providers: &str| {
+        format!("{{apiserver: {{{ENCRYPTION}: {{kind: E, resources: [{{resources: [secrets], providers: [{providers}]}}]}}}}}}")
+    };
     let off = format!("{{apiserver: {{{ENCRYPTION}: ''}}}}");
     assert!(up(&Layout::default(), &with("aesgcm: {keys: [old]}")).is_err());
     let on = up(&Layout::default(), &with("{aesgcm: {keys: [old]}}, {identity: {}}")).unwrap();
@@ -84,6 +85,29 @@ fn encryption_is_switched_only_so_that_objects_stay_readable() {
     assert!(up(&on, &with("{aesgcm: {keys: [new]}}")).is_err());
     up(&on, &with("{aesgcm: {keys: [new, old]}}")).unwrap();
     up(&up(&on, &with("{identity: {}}, {aesgcm: {keys: [old]}}")).unwrap(), &off).unwrap();
+}
+
+#[test]
+fn each_resource_keeps_the_key_that_it_is_written_with() {
+    let entry = |names: &str, key: &str| format!("{{resources: [{names}], providers: [{{aesgcm: {{keys: [{key}]}}}}]}}");
+    let with = |first: &str, second: &str| {
+        let file = format!("resources: [{}, {}]", entry(first, "a"), entry(second, "b"));
+        let set = Some(vec![Setting::inline(APISERVER, ENCRYPTION, file)]);
+        Layout::new(resolve(Settings { set, ..Settings::default() }).unwrap())
+    };
+    let current = with("secrets, configmaps", "'*.apps'");
+    check_encryption(&current, &with("configmaps, secrets", "deployments.apps, '*.apps', secrets")).unwrap();
+    for (first, second, cause) in [
+        ("secrets", "'*.apps'", "\"configmaps\": the encrypted objects would be unreadable"),
+        ("secrets, configmaps", "deployments.apps", "\"*.apps\": the encrypted objects would be unreadable"),
+        ("secrets, configmaps, pods", "'*.apps'", "\"pods\": the cluster's existing objects are not encrypted"),
+        ("'*.'", "'*.apps'", "\"*.\": the cluster's existing objects are not encrypted"),
+        ("'*.apps'", "secrets, configmaps", "\"secrets\": the entry lacks the key"),
+        ("'*.*'", "'*.apps'", "\"*.apps\": the entry lacks the key"),
+    ] {
+        let error = check_encryption(&current, &with(first, second)).unwrap_err().to_string();
+        assert!(error.contains(cause), "{first}; {second}: {error}");
+    }
 }
 
 #[test]
