@@ -58,10 +58,10 @@ pub struct Settings {
     /// Client port of the first store on 127.0.0.1; the others' are 20000, 30000, … higher [default: 2379, or a free one].
     #[arg(long)]
     pub store_port: Option<u16>,
-    /// Port of Ingresses for HTTP on 127.0.0.1 [default: 8080, or a free one].
+    /// Port of Ingresses and Gateways for HTTP on 127.0.0.1 [default: 8080, or a free one].
     #[arg(long)]
     pub http_port: Option<u16>,
-    /// Port of Ingresses for HTTPS on 127.0.0.1 [default: 8443, or a free one].
+    /// Port of Ingresses and Gateways for HTTPS on 127.0.0.1 [default: 8443, or a free one].
     #[arg(long)]
     pub https_port: Option<u16>,
     /// Port of the web page on 127.0.0.1 [default: 10270, or a free one].
@@ -96,7 +96,7 @@ pub struct Settings {
     /// Disable the built-in load balancer, to use another such as MetalLB.
     #[arg(long, num_args = 0..=1, require_equals = true, default_missing_value = "true")]
     pub no_load_balancer: Option<bool>,
-    /// Disable the built-in ingress controller, to use another such as ingress-nginx or Traefik.
+    /// Disable the built-in controller of Ingresses and Gateways, to use another such as ingress-nginx or Traefik.
     #[arg(long, num_args = 0..=1, require_equals = true, default_missing_value = "true")]
     pub no_ingress: Option<bool>,
     /// Use a custom pod network: every node gets the CNI configuration in DIR and the plugins in DIR/bin. DIR may be
