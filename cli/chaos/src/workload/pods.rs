@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use anyhow::{Context as _, Result};
+use anyhow::{Context as _, Result, ensure};
 use balsa_api::quantity::Quantity;
 use balsa_rest::{Client, Tolerate as _};
 use k8s_openapi::api::apps::v1::Deployment;
@@ -11,7 +11,7 @@ use k8s_openapi::api::core::v1::{Node, Pod};
 use serde_json::{Value, json};
 
 use super::{Workload, create, extended};
-use crate::cluster::TIMEOUT;
+use crate::cluster::{TIMEOUT, retry};
 
 /// The app behind the Service.
 pub const WEB: &str = "web";
@@ -26,6 +26,7 @@ pub const UNREADY: &str = "unready";
 
 const SERVE: &str = "hostname >/www/index.html; exec httpd -f -p 8080 -h /www";
 const INTERVAL: Duration = Duration::from_secs(3);
+const FIRST_EVICTION: Duration = Duration::from_secs(20);
 
 /// The label `app` of a pod.
 pub fn app(pod: &Pod) -> &str {
@@ -85,7 +86,9 @@ pub async fn first_changes(workload: &Workload<'_>) -> Result<()> {
     if workload.settings.extended {
         extended::first_changes(workload).await?;
     }
-    futures::future::try_join_all((0..4).map(|turn| change(workload, turn))).await.map(drop)
+    // The budget's status lags behind its pods, and a long fault may forbid every later eviction. Without any, the check is undecided.
+    retry(FIRST_EVICTION, async || evict_all(workload).await).await.ok();
+    futures::future::try_join_all((1..4).map(|turn| change(workload, turn))).await.map(drop)
 }
 
 /// Keeps making changes until it is dropped. Requests fail during faults; the next turn goes on.
@@ -114,7 +117,8 @@ async fn evict_all(workload: &Workload<'_>) -> Result<()> {
     let pods = cluster.list::<Pod>(namespace).await?.into_iter().filter(|pod| app(pod) == GUARDED);
     let clients = cluster.apiservers.iter().map(|(_, server)| Client::new([server.clone()]).with_limit(TIMEOUT));
     let evictions = pods.zip(clients.cycle()).map(|(pod, api)| async move { api.evict(&pod).await });
-    futures::future::join_all(evictions).await;
+    let results = futures::future::join_all(evictions).await;
+    ensure!(results.iter().any(Result::is_ok), "no eviction was allowed");
     Ok(())
 }
 
