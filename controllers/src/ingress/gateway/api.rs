@@ -161,6 +161,9 @@ pub struct Policy {
     pub target_refs: Vec<Reference>,
 }
 
+/// An object as it was read, and a merge patch for its status.
+pub type StatusPatch = (Arc<DynamicObject>, Value);
+
 /// What the decisions depend on. Lists have the oldest object first, and include the objects of other controllers.
 #[derive(Default)]
 pub struct Observed {

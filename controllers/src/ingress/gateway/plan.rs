@@ -2,11 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
-use std::sync::Arc;
 
 use balsa_api::cursor::list;
 use balsa_api::load_balancer::addresses;
-use balsa_client::DynamicObject;
 use balsa_ingress::gateway::table::{self, Gateways, Port};
 use balsa_ingress::table::{NAME, NAMESPACE};
 use jiff::Timestamp;
@@ -15,7 +13,7 @@ use k8s_openapi::api::discovery::v1::Endpoint;
 use serde_json::{Value, json};
 use sha2::{Digest as _, Sha256};
 
-use super::api::{CONTROLLER, GROUP, Listener, Object, Observed, Parent, Problem, Route, problem};
+use super::api::{CONTROLLER, GROUP, Listener, Object, Observed, Parent, Problem, Route, StatusPatch, problem};
 use super::status::{FEATURES, condition, merged, unless};
 use super::{listeners, objects, rules};
 use crate::common::{Key, Note};
@@ -29,8 +27,8 @@ pub struct Plan {
     pub table: Gateways,
     /// All Services and EndpointSlices that there should be.
     pub objects: Vec<Value>,
-    /// Merge patches for the statuses that have to change.
-    pub statuses: Vec<(Arc<DynamicObject>, Value)>,
+    /// For the statuses that have to change.
+    pub statuses: Vec<StatusPatch>,
 }
 
 /// The Secrets that hold certificates.
