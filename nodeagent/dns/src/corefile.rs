@@ -183,9 +183,10 @@ impl Reader<'_> {
             ["fallthrough", zones @ ..] if !zones.is_empty() && zones.iter().all(|zone| zone.contains(".arpa")) => Ok(()),
             _ => Err(UNSUPPORTED.to_owned()),
         });
-        // The first Corefile of every cluster names cluster.local.
-        let known = [self.settings.domain.as_str(), "cluster.local", "in-addr.arpa", "ip6.arpa"];
-        if domains.iter().all(|domain| known.contains(&domain.trim_end_matches('.'))) {
+        let names = domains.iter().map(|domain| domain.trim_end_matches('.'));
+        let names = Vec::from_iter(names.filter(|name| !["in-addr.arpa", "ip6.arpa"].contains(name)));
+        // The first Corefile of every cluster names cluster.local, whatever its domain is.
+        if names == ["cluster.local"] || names.iter().all(|name| *name == self.settings.domain) {
             return Ok(());
         }
         Err(format!("the cluster's domain is {}; use rewrite name suffix for another", self.settings.domain))

@@ -517,3 +517,12 @@ fn what_a_corefile_cannot_do_is_named_with_its_line() {
         assert!(warnings.first().is_some_and(|warning| warning.message.contains(expected)), "{line:.80}: {warnings:?}");
     }
 }
+
+#[test]
+fn cluster_local_is_not_served_beside_another_domain() {
+    let settings = Settings { domain: "k8s.test".to_owned(), ..settings() };
+    for (domains, expected) in [("cluster.local", 0), ("k8s.test", 0), ("k8s.test cluster.local", 1)] {
+        let files = [("Corefile".to_owned(), DEFAULT_COREFILE.replace("cluster.local", domains))].into();
+        assert_eq!(corefile::read(&files, &settings, &[]).unwrap().1.len(), expected, "{domains}");
+    }
+}
