@@ -15,7 +15,11 @@ const CONTROL_PLANE: &str = "node-role.kubernetes.io/control-plane";
 const STATIC_PODS: &str = "/etc/kubernetes/manifests";
 
 /// Paths at which a mount changes kind's node itself, with the reason why it does not here.
-const READ_BY_KIND: [(&str, &str); 4] = [
+const READ_BY_KIND: [(&str, &str); 5] = [
+    (
+        "/var/lib/kubelet/config.yaml /var/lib/kubelet/kubeadm-flags.env /etc/default/kubelet",
+        "the node agent takes its settings from kubeadm patches",
+    ),
     (
         "/var/lib/containerd /etc/containerd/config.toml /etc/systemd /var/run/nvidia-container-devices",
         "the Docker Engine runs the containers and keeps their images",
@@ -26,7 +30,7 @@ const READ_BY_KIND: [(&str, &str); 4] = [
     ),
     ("/var/lib/etcd /var/local-path-provisioner", "objects and claims' data are in the cluster's state, which `down` keeps"),
     (
-        "/etc/kubernetes/pki/ca.crt /etc/kubernetes/pki/sa.key /kind /etc/hosts /etc/resolv.conf",
+        "/etc/kubernetes/pki/ca.crt /etc/kubernetes/pki/sa.key /kind /etc/hosts /etc/resolv.conf /etc/sysctl.d /etc/sysctl.conf",
         "Balsa's services do not read this path",
     ),
 ];
@@ -185,7 +189,10 @@ impl Translation {
             self.settings.api_port = Some(host_port);
             self.settings.api_address = address;
         } else {
-            self.warn(&inner, "not published: the control plane runs beside the nodes; see --api-port and --store-port");
+            self.warn(
+                &inner,
+                format!("{node_port} is not published: the control plane runs beside the nodes; see --api-port and --store-port"),
+            );
         }
         Ok(None)
     }
@@ -219,7 +226,7 @@ impl Translation {
         }
         for (paths, reason) in READ_BY_KIND {
             if paths.split(' ').any(|path| mount.node_path.starts_with(path)) {
-                self.warn(&target, format!("mounted for pods only: {reason}"));
+                self.warn(&target, format!("{} is mounted for pods only: {reason}", mount.node_path.display()));
             }
         }
         item.finish()?;

@@ -163,6 +163,7 @@ fn what_has_no_equal_is_named_with_its_line() {
         ("runtimeConfig:\n  api/all: true", Warning, 4, "api/all"),
         ("networking:\n  ipFamily: dual\n  podSubnet: 10.1.0.0/16,fd01::/48", Warning, 5, "the IPv6 range is"),
         ("nodes:\n- extraMounts:\n  - {hostPath: a, containerPath: /var/lib/etcd}", Warning, 5, "for pods only"),
+        ("nodes:\n- extraMounts:\n  - {hostPath: a, containerPath: /etc/default/kubelet}", Warning, 5, "kubelet is mounted for"),
         ("containerdConfigPatches:\n- |\n  [debug]\n\n  level = 3", Warning, 7, "containerd.debug.level"),
         (&patch("Cluster", "# why\netcd:\n  local:\n    dataDir: /tmp"), Warning, 9, "etcd.local.dataDir"),
         (&patch("Cluster", "scheduler:\n  extraArgs:\n  - name: v\n    value: '4'"), Warning, 8, "v: ignored"),

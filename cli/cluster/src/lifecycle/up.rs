@@ -130,11 +130,18 @@ pub fn up(options: &Options, check_cni: CheckCni) -> Result<(Layout, Duration)> 
     Ok((layout, progress.total()))
 }
 
-/// The refusals of `up` that depend neither on the engine nor on an existing cluster.
+/// The refusals and warnings of `up` that depend neither on the engine nor on an existing cluster.
 pub fn check_for_new_cluster(settings: &Settings) -> Result<()> {
     let facts = Facts { name: Layout::new(settings.clone()).cluster, ..Facts::default() };
     let up = plan::up(&facts, &components::resolve(settings.clone())?, None, &|_| true)?;
+    warn(None, &up.layout);
     components::check(None, &up.layout)
+}
+
+fn warn(current: Option<&Layout>, layout: &Layout) {
+    for warning in plan::warnings::of_up(current, layout) {
+        eprintln!("warning: {warning}");
+    }
 }
 
 /// The layout that `up` would give a cluster, with its ports and subnet, or the reason why `up` would refuse.
@@ -307,9 +314,7 @@ impl OnOneEngine<'_> {
             counted(layout.nodes, "node"),
             layout.place()
         );
-        for warning in plan::warnings::of_up(current.as_ref(), &layout) {
-            eprintln!("warning: {warning}");
-        }
+        warn(current.as_ref(), &layout);
         for (number, damage) in facts.saved().iter().flat_map(|saved| &saved.damaged) {
             eprintln!("The data of store{number} is damaged: {damage}");
         }

@@ -1,5 +1,6 @@
 //! What `up` and a restore warn of: changes that they make, and that the user may not expect. Pure.
 
+use crate::definition::components::Setting;
 use crate::definition::layout::Layout;
 
 /// `current` is the cluster before this command, if it has data.
@@ -10,6 +11,16 @@ pub fn of_up(current: Option<&Layout>, layout: &Layout) -> Vec<String> {
                     present files stay on the engine's machine. Recreate the pods that use them";
         warnings.push(text.to_owned());
     }
+    if let Some(current) = current {
+        for node in current.node_names().iter().take(layout.nodes.into()) {
+            if current.shape_of(node).mounts != layout.shape_of(node).mounts {
+                warnings.push(format!("running containers on {node} keep their present mounts: recreate the pods that use them"));
+            }
+        }
+        if resolver_settings(current) != resolver_settings(layout) {
+            warnings.push("existing pods keep their present resolv.conf: recreate them, or names may not resolve".to_owned());
+        }
+    }
     if let Some(address) = layout.api_address.filter(|address| !address.is_loopback()) {
         warnings.push(format!(
             "the API is open to the network on {address}, port {}; `--api-address 127.0.0.1` closes it",
@@ -17,6 +28,12 @@ pub fn of_up(current: Option<&Layout>, layout: &Layout) -> Vec<String> {
         ));
     }
     warnings
+}
+
+/// The flags that decide a new pod's `resolv.conf`.
+fn resolver_settings(layout: &Layout) -> Vec<&Setting> {
+    let flags = ["cluster-domain", "cluster-dns", "dns-search"];
+    layout.set.iter().filter(|setting| flags.contains(&setting.flag.as_str())).collect()
 }
 
 /// Names the settings of `current` that the `restored` cluster lacks. An imported snapshot has no mounts and no `--set`.
@@ -82,6 +99,15 @@ mod tests {
         assert!(of_up(Some(&layout("")), &private).concat().contains("start empty"));
         assert!(of_up(None, &private).is_empty() && of_up(Some(&private), &private).is_empty());
         assert!(of_up(None, &layout("api-address: 0.0.0.0")).concat().contains("network on 0.0.0.0, port 6443"));
+    }
+
+    #[test]
+    fn up_warns_of_changes_that_running_pods_do_not_get() {
+        let current = layout(MOUNTS);
+        let warnings = |lines: &str| of_up(Some(&current), &layout(lines)).concat();
+        assert_eq!(warnings(MOUNTS), "");
+        assert!(warnings(&MOUNTS.replace("/a}", "/a, read-only: true}")).contains("on node1 keep their present mounts"));
+        assert!(warnings(&format!("{MOUNTS}\nset: {{nodeagent: {{cluster-domain: a.test}}}}")).contains("resolv.conf"));
     }
 
     #[test]
