@@ -18,6 +18,8 @@ use serde::Deserialize;
 use serde::de::IgnoredAny;
 use serde_json::Value;
 
+use crate::gateway;
+
 macro_rules! kinds {
     ($($root:ident::$group:ident::$version:ident::{$($kind:ident),+};)+) => {
         /// The built-in kinds that rules read the fields of. Each one adds its decoder to the compile time.
@@ -67,6 +69,7 @@ pub struct Other {
     metadata: ObjectMeta,
     pub replicas: Option<i32>,
     pub template: Option<v1::PodTemplateSpec>,
+    pub gateway: Option<gateway::Spec>,
     pub has_status: bool,
     pub phases: [String; 2],
     pub message: String,
@@ -87,6 +90,7 @@ fn other(json: &Value, metadata: ObjectMeta) -> Typed {
         metadata,
         replicas: Option::deserialize(find(json, "spec.replicas")).unwrap_or_default(),
         template: Option::deserialize(find(json, "spec.template")).unwrap_or_default(),
+        gateway: Option::deserialize(&json["spec"]).unwrap_or_default(),
         has_status: !status.is_null(),
         phases: ["phase", "state"].map(|field| text(status, field).to_owned()),
         message: text(status, "message").to_owned(),

@@ -114,6 +114,8 @@ pub fn has_labels(labels: &Labels, selector: &Labels) -> bool {
 pub struct Facts {
     pub now: Zoned,
     pub catalog: Catalog,
+    /// The cluster domain, if the cluster sets one.
+    pub domain: Option<String>,
     /// Each kind is fetched for all namespaces at once.
     whole_cluster: bool,
     known: BTreeMap<Need, Fact>,
@@ -124,7 +126,20 @@ pub struct Facts {
 
 impl Facts {
     pub fn new(now: Zoned, catalog: Catalog, whole_cluster: bool) -> Self {
-        Self { now, catalog, whole_cluster, known: BTreeMap::new(), needs: RefCell::default(), gaps: RefCell::default() }
+        Self {
+            now,
+            catalog,
+            domain: None,
+            whole_cluster,
+            known: BTreeMap::new(),
+            needs: RefCell::default(),
+            gaps: RefCell::default(),
+        }
+    }
+
+    /// What follows the name and the namespace in the full name of a Service: `.svc.cluster.local`.
+    pub fn service_suffix(&self) -> String {
+        format!(".svc.{}", self.domain.as_deref().unwrap_or("cluster.local").trim_end_matches('.'))
     }
 
     pub fn insert(&mut self, need: Need, fact: Fact) {

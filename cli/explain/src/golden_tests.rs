@@ -36,6 +36,7 @@ struct Case {
     ask: Vec<String>,
     objects: BTreeMap<String, Entry>,
     images: Vec<String>,
+    domain: Option<String>,
 }
 
 /// An object with all that is known about it.
@@ -318,6 +319,7 @@ impl Cluster {
     /// As the command does it.
     fn run<T>(&self, diagnose: impl Fn(&Facts) -> T) -> T {
         let mut facts = Facts::new(time(self.case.now).to_zoned(TimeZone::UTC), self.catalog.clone(), false);
+        facts.domain.clone_from(&self.case.domain);
         loop {
             let result = diagnose(&facts);
             let needs = facts.take_needs();

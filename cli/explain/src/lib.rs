@@ -11,6 +11,7 @@ mod fields;
 pub mod content;
 pub mod diff;
 pub mod facts;
+pub mod gateway;
 pub mod name;
 pub mod object;
 pub mod stage;

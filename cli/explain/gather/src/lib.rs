@@ -124,6 +124,8 @@ impl<'a> Sources<'a> {
         let mut facts =
             Facts::new(now, Catalog::new(&Vec::from_iter(definitions.iter().map(|one| one.json().clone()))), whole_cluster);
         facts.insert(Need::List { kind: DEFINITIONS.to_owned(), namespace: String::new() }, Fact::List(Table::new(definitions)));
+        let domain = self.layout.set.iter().rfind(|setting| setting.flag == "cluster-domain");
+        facts.domain = domain.and_then(|setting| setting.text()).map(String::from);
         Ok(facts)
     }
 

@@ -116,7 +116,11 @@ impl Diagnosis {
 pub fn diagnose(facts: &Facts, named: &Named) -> Option<Diagnosis> {
     let Some(object) = facts.get(&named.resource.id, &named.namespace, &named.name) else { return gone::diagnose(facts, named) };
     let cx = Context::new(facts, rules::RULES, Some(object));
-    Some(Diagnosis::new(&cx, object.reference(), &state::of(facts, object), cx.findings(object)))
+    let mut diagnosis = Diagnosis::new(&cx, object.reference(), &state::of(facts, object), cx.findings(object));
+    if diagnosis.verdict == Verdict::NoProblemFound {
+        diagnosis.not_checked.extend(rules::route::not_checked(object));
+    }
+    Some(diagnosis)
 }
 
 /// [`diagnose`], and for a ready pod without findings the scheduler's scores.

@@ -118,7 +118,7 @@ impl Walk<'_> {
         // The name of a headless Service leads straight to the pods, so the port is not translated.
         if let Some(port) = request.port.as_ref().and_then(|port| port.parse().ok()).filter(|_| is_headless) {
             let protocol = asked.first().map_or("TCP", |port| ports::protocol(&port.protocol));
-            let result = sample.iter().try_for_each(|pod| self.pod(pod, &[(protocol, port)]));
+            let result = sample.iter().try_for_each(|pod| self.pod(Some(service), pod, &[(protocol, port)]));
             if let Some(finding) = self.path.findings.first_mut().filter(|finding| finding.rule == "path-port") {
                 finding.cause = format!("{service} is headless, so its ports are not mapped to targetPorts: {}", finding.cause);
             }
@@ -158,12 +158,12 @@ impl Walk<'_> {
         }
     }
 
-    fn pod(&mut self, pod: &Object, targets: &[(&str, i64)]) -> Option<()> {
+    fn pod(&mut self, service: Option<&Object>, pod: &Object, targets: &[(&str, i64)]) -> Option<()> {
         let (cx, client) = (self.cx, self.client);
         let blocked = targets.iter().find_map(|(protocol, port)| policies::between(cx, client, pod, protocol, *port));
         self.hop("policies", "path-policy", pod, blocked, "no NetworkPolicy blocks it".to_owned())?;
         let closed = targets.iter().find_map(|(protocol, port)| {
-            let closed = ports::closed(cx.sockets(pod)?, protocol, *port)?;
+            let closed = ports::closed_through(service, cx.sockets(pod)?, protocol, *port)?;
             Some(
                 problem!("{client} calls port {port}, and {pod} {}", closed.text(*port))
                     .remedy(closed.remedy(*port, "the client's port")),
@@ -214,7 +214,7 @@ impl Walk<'_> {
             self.path.hops.push(Hop { step: "port", passed: None, text: "no port is known; name one with --port".to_owned() });
             return Some(());
         }
-        self.pod(pod, &targets)
+        self.pod(None, pod, &targets)
     }
 }
 
@@ -274,9 +274,9 @@ fn called(cx: &Context, client: &Object, target: &Named) -> (Option<addresses::A
     let mentions = client.containers().flat_map(|container| addresses::in_spec(cx, client, container));
     let mentions: Vec<_> = mentions.filter(|one| one.is_host && one.host.split('.').any(|label| label == target.name)).collect();
     let is_right = |one: &&addresses::Address| {
-        let domain = one.host.split_once(".svc").map_or("", |(_, domain)| domain);
+        let suffix = one.host.find(".svc").map_or("", |start| &one.host[start..]);
         addresses::service(cx, &one.host, client.namespace()) == Some((&target.namespace, &target.name))
-            && ".cluster.local".starts_with(domain)
+            && cx.service_suffix().starts_with(suffix)
     };
     if let Some(right) = mentions.iter().filter(is_right).max_by_key(|one| one.port.is_some()) {
         return (Some(right.clone()), None);
@@ -292,7 +292,7 @@ fn called(cx: &Context, client: &Object, target: &Named) -> (Option<addresses::A
             target.name,
             target.namespace
         );
-        cause.likely().remedy(format!("use {full} or {full}.svc.cluster.local"))
+        cause.likely().remedy(format!("use {full} or {full}{}", cx.service_suffix()))
     });
     (None, wrong)
 }

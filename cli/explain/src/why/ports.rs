@@ -20,6 +20,8 @@ pub enum Closed {
     Loopback(String),
     /// It listens on that port with this protocol only.
     Protocol(String),
+    /// It listens there for IPv4 only, behind a Service that has only IPv6.
+    Family,
     /// It listens on these other ports.
     Others(Vec<i64>),
 }
@@ -30,6 +32,7 @@ impl Closed {
         match self {
             Self::Loopback(address) => format!("listens on port {port} only on the loopback address {address}"),
             Self::Protocol(protocol) => format!("listens on port {port} for {protocol} only"),
+            Self::Family => format!("listens on port {port} for IPv4 only, while the Service has only IPv6"),
             Self::Others(ports) if ports.is_empty() => "is not listening on any port".to_owned(),
             Self::Others(ports) => format!("listens only on {}", named("port", ports)),
         }
@@ -40,6 +43,7 @@ impl Closed {
         match self {
             Self::Loopback(_) => "make the program listen on 0.0.0.0".to_owned(),
             Self::Protocol(protocol) => format!("set the port's protocol to {protocol}"),
+            Self::Family => "make the program listen on [::], or recreate the Service with IPv4".to_owned(),
             Self::Others(ports) if ports.len() == 1 => format!("set {field} to {}", ports[0]),
             Self::Others(_) => format!("make the program listen on port {port}, or correct {field}"),
         }
@@ -62,6 +66,18 @@ pub fn closed(sockets: &[Socket], protocol: &str, port: i64) -> Option<Closed> {
     let mut ports: Vec<i64> = others.iter().filter(|one| one.protocol == protocol).map(|one| one.port).collect();
     ports.dedup();
     Some(Closed::Others(ports))
+}
+
+/// [`closed`], for the IP family of a Service. The reverse case is not known: a socket on `::` may accept IPv4 too.
+pub fn closed_through(service: Option<&Object>, sockets: &[Socket], protocol: &str, port: i64) -> Option<Closed> {
+    closed(sockets, protocol, port).or_else(|| {
+        let service = service?;
+        if !matches!(list!(service, Service.spec.ip_families), [only] if only == "IPv6") {
+            return None;
+        }
+        let ipv6 = Vec::from_iter(sockets.iter().filter(|one| one.address.to_canonical().is_ipv6()).cloned());
+        closed(&ipv6, protocol, port).map(|_| Closed::Family)
+    })
 }
 
 pub fn protocol(field: &Option<String>) -> &str {
@@ -94,10 +110,10 @@ pub fn sample<'c>(cx: &'c Context, service: &Object) -> Vec<&'c Object> {
     pods::groups(cx, &ready).into_iter().map(|group| group[0]).take(SAMPLE).collect()
 }
 
-fn is_open(cx: &Context, port: &v1::ServicePort, pod: &Object) -> bool {
+fn is_open(cx: &Context, service: &Object, port: &v1::ServicePort, pod: &Object) -> bool {
     target(port, pod)
         .zip(cx.sockets(pod))
-        .is_some_and(|(number, sockets)| closed(sockets, protocol(&port.protocol), number).is_none())
+        .is_some_and(|(number, sockets)| closed_through(Some(service), sockets, protocol(&port.protocol), number).is_none())
 }
 
 /// Where the sockets are not known. A program may listen on a port that its pod does not declare.
@@ -130,7 +146,7 @@ pub fn of_service(cx: &Context, service: &Object, port: &v1::ServicePort) -> Opt
     sample
         .iter()
         .find_map(|pod| {
-            let working = sample.iter().find(|other| is_open(cx, port, other));
+            let working = sample.iter().find(|other| is_open(cx, service, port, other));
             let finding = match target(port, pod) {
                 // Kubernetes leaves such a pod out, which is how ports are added to some pods of a Service.
                 None if sample.iter().any(|other| target(port, other).is_some()) => return None,
@@ -143,7 +159,7 @@ pub fn of_service(cx: &Context, service: &Object, port: &v1::ServicePort) -> Opt
                 }
                 Some(target) => {
                     let Some(sockets) = cx.sockets(pod) else { return undeclared(&forwards, pod, target) };
-                    let closed = closed(sockets, protocol(&port.protocol), target)?;
+                    let closed = closed_through(Some(service), sockets, protocol(&port.protocol), target)?;
                     let started = pod.container_statuses().filter_map(|status| time!(status.state.running.started_at)).max();
                     let over = if matches!(closed, Closed::Protocol(_)) {
                         format!(" over {}", protocol(&port.protocol))
@@ -151,7 +167,7 @@ pub fn of_service(cx: &Context, service: &Object, port: &v1::ServicePort) -> Opt
                         String::new()
                     };
                     let is_declared = declared(pod).any(|one| i64::from(one.container_port) == target);
-                    let has_other = list!(service, Service.spec.ports).iter().any(|other| is_open(cx, other, pod));
+                    let has_other = list!(service, Service.spec.ports).iter().any(|other| is_open(cx, service, other, pod));
                     // A StatefulSet's Service often has a port only because the API used to require one.
                     let is_placeholder = service.is_headless() && sockets.is_empty();
                     let is_unused = matches!(closed, Closed::Others(_)) && (is_placeholder || is_declared && has_other);
@@ -181,7 +197,8 @@ pub fn of_service(cx: &Context, service: &Object, port: &v1::ServicePort) -> Opt
                     ..finding
                 });
             }
-            let change = change::of_field(cx, service, path!(Service.spec.ports), |old| is_open(cx, &old_port(old), pod));
+            let change =
+                change::of_field(cx, service, path!(Service.spec.ports), |old| is_open(cx, service, &old_port(old), pod));
             Some(finding.since(change).since(change::of_template(cx, cx.workload(pod)).map(|(_, change)| change)))
         })
         .map(|finding| finding.part(part(port)))

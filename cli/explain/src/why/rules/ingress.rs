@@ -98,12 +98,16 @@ fn routes(ingress: &Object) -> impl Iterator<Item = (String, &HTTPIngressPath)> 
     paths.map(|(rule, path)| (format!("{}{}", text!(rule.host), text!(path.path)), path))
 }
 
+/// The order in which conflicts are decided.
+pub fn is_older(one: &Object, other: &Object) -> bool {
+    (one.created_us(), one.reference()) < (other.created_us(), other.reference())
+}
+
 /// The controller's Event says that there is a conflict; the objects say whether it still exists.
 fn conflict(cx: &Context, ingress: &Object) -> Option<Finding> {
     cx.event(ingress, "DuplicateRule")?;
-    let age = |one: &'_ Object| (one.created_us(), one.reference());
     let older =
-        cx.list("Ingress", "").iter().filter(|other| age(other) < age(ingress) && class_name(other) == class_name(ingress));
+        cx.list("Ingress", "").iter().filter(|other| is_older(other, ingress) && class_name(other) == class_name(ingress));
     older.flat_map(|other| routes(other).map(move |route| (other, route))).find_map(|(other, (place, path))| {
         routes(ingress).find(|(own, own_path)| {
             own.trim_end_matches('/') == place.trim_end_matches('/')
@@ -121,38 +125,42 @@ fn conflict(cx: &Context, ingress: &Object) -> Option<Finding> {
 fn backend(cx: &Context, ingress: &Object) -> Vec<Finding> {
     let rules = routes(ingress).map(|(place, path)| (format!("rule for {place}"), get!(path.backend.service)));
     let all = rules.chain([("default backend".to_owned(), get!(ingress, Ingress.spec.default_backend.service))]);
-    let of_backend = |(rule, backend): (String, &IngressServiceBackend)| {
-        let (name, sends) = (backend.name.as_str(), format!("{} sends requests to", cx.its(ingress, &rule)));
-        let Some(service) = cx.get("Service", ingress.namespace(), name) else {
-            return Vec::from_iter(
-                references::missing(cx, &sends, "Service", ingress.namespace(), name).map(|finding| finding.part(name)),
-            );
-        };
-        let all = list!(service, Service.spec.ports);
-        let port_name = get!(backend.port.name);
-        let number = number!(backend.port.number);
-        let port = all
-            .iter()
-            .find(|port| if port_name.is_some() { port.name.as_ref() == port_name } else { i64::from(port.port) == number });
-        let Some(port) = port else {
-            let named = |one: &v1::ServicePort| {
-                get!(one.name).map_or_else(|| one.port.to_string(), |name| format!("{} ({name})", one.port))
-            };
-            let wanted = port_name.cloned().unwrap_or_else(|| number.to_string());
-            let finding = problem!("{sends} port {wanted} of {service}, which has only port {}", listed(all.iter().map(named)));
-            let finding = finding.part(name).remedy("name the Service's port, not the container's");
-            return if text!(service, Service.spec.type_) == "ExternalName" { cx.findings(service) } else { vec![finding] };
-        };
-        let labels = [("app".to_owned(), PROXY.to_owned())].into();
-        let proxies = if is_built_in(cx, ingress) { cx.labelled("Pod", "kube-system", &labels) } else { Vec::new() };
-        let blocked = proxies.first().zip(ports::sample(cx, service).first()).and_then(|(proxy, pod)| {
-            policies::between(cx, proxy, pod, ports::protocol(&port.protocol), ports::target(port, pod)?)
-        });
-        let mut found = ports::findings_for(cx, service, Some(port));
-        found.extend(blocked.filter(|_| found.iter().all(|finding| finding.severity != Severity::Problem)));
-        found.into_iter().map(|finding| Finding { explains_state: false, ..finding }).collect()
+    let is_built_in = is_built_in(cx, ingress);
+    let found = all
+        .filter_map(|(rule, backend)| Some(of_backend(cx, &cx.its(ingress, &rule), ingress.namespace(), backend?, is_built_in)));
+    found.flatten().collect()
+}
+
+/// Why the requests of a rule of an Ingress or a route do not reach a backend. Policies are checked only for the built-in proxy.
+pub fn of_backend(cx: &Context, rule: &str, namespace: &str, backend: &IngressServiceBackend, is_built_in: bool) -> Vec<Finding> {
+    let name = backend.name.as_str();
+    let sends = format!("{rule} sends requests to");
+    let Some(service) = cx.get("Service", namespace, name) else {
+        return Vec::from_iter(references::missing(cx, &sends, "Service", namespace, name).map(|finding| finding.part(name)));
     };
-    all.filter_map(|(rule, backend)| Some((rule, backend?))).flat_map(of_backend).collect()
+    let all = list!(service, Service.spec.ports);
+    let port_name = get!(backend.port.name);
+    let number = number!(backend.port.number);
+    let port = all
+        .iter()
+        .find(|port| if port_name.is_some() { port.name.as_ref() == port_name } else { i64::from(port.port) == number });
+    let Some(port) = port else {
+        let named =
+            |one: &v1::ServicePort| get!(one.name).map_or_else(|| one.port.to_string(), |name| format!("{} ({name})", one.port));
+        let wanted = port_name.cloned().unwrap_or_else(|| number.to_string());
+        let finding = problem!("{sends} port {wanted} of {service}, which has only port {}", listed(all.iter().map(named)));
+        let finding = finding.part(name).remedy("name the Service's port, not the container's");
+        return if text!(service, Service.spec.type_) == "ExternalName" { cx.findings(service) } else { vec![finding] };
+    };
+    let labels = [("app".to_owned(), PROXY.to_owned())].into();
+    let proxies = if is_built_in { cx.labelled("Pod", "kube-system", &labels) } else { Vec::new() };
+    let blocked = proxies
+        .first()
+        .zip(ports::sample(cx, service).first())
+        .and_then(|(proxy, pod)| policies::between(cx, proxy, pod, ports::protocol(&port.protocol), ports::target(port, pod)?));
+    let mut found = ports::findings_for(cx, service, Some(port));
+    found.extend(blocked.filter(|_| found.iter().all(|finding| finding.severity != Severity::Problem)));
+    found.into_iter().map(|finding| Finding { explains_state: false, ..finding }).collect()
 }
 
 /// What the controller said that it ignores, since the last change.

@@ -12,6 +12,7 @@ mod output;
 mod pod;
 mod policy;
 mod probe;
+pub mod route;
 mod running;
 mod scheduling;
 mod service;
@@ -43,7 +44,9 @@ pub const RULES: &[&[Rule]] = &[
     volume::RULES,
     autoscaler::RULES,
     node::RULES,
+    &[route::UNSUPPORTED],
     generic::RULES,
+    route::RULES,
 ];
 
 const POD: &[&str] = &["Pod"];

@@ -49,10 +49,15 @@ fn external_name(cx: &Context, service: &Object) -> Vec<Finding> {
     let Some((namespace, name)) = addresses::service(cx, host, service.namespace()).filter(|_| !host.is_empty()) else {
         return Vec::new();
     };
+    let suffix = cx.service_suffix();
     match cx.get("Service", namespace, name) {
-        Some(_) if !host.trim_end_matches('.').ends_with(".svc.cluster.local") => {
-            let finding = problem!("{its} is not fully qualified, and the search domains do not apply to an alias");
-            vec![finding.remedy(format!("use {name}.{namespace}.svc.cluster.local"))]
+        Some(_) if !host.trim_end_matches('.').ends_with(&suffix) => {
+            let finding = if host.trim_end_matches('.').contains(".svc.") {
+                problem!("{its} does not end in {suffix}, as the names of this cluster's Services do")
+            } else {
+                problem!("{its} is not fully qualified, and the search domains do not apply to an alias")
+            };
+            vec![finding.remedy(format!("use {name}.{namespace}{suffix}"))]
         }
         Some(target) => cx.findings(target),
         None if host.contains(".svc") => {
