@@ -4,7 +4,8 @@
 //! accepts is accepted. Pure.
 
 use crate::Program;
-use crate::ast::{Comprehension, Expr, Kind, Node};
+use crate::ast::{Access, Comprehension, Expr, Kind, Node};
+use crate::value::Value;
 
 /// How large values can be.
 pub trait Sizes {
@@ -47,13 +48,18 @@ impl<'a, S: Sizes> Estimator<'a, S> {
                 let local = self.locals.iter().rev().find(|(own, _)| own == name).map(|(_, value)| *value);
                 (1, local.unwrap_or_else(|| self.sizes.variable(name)))
             }
+            // In Kubernetes `has` is free.
+            Expr::Select { operand, how: Access::Test, .. } => (self.node(operand).0, None),
             Expr::Select { operand, field, .. } => {
                 let (cost, value) = self.node(operand);
                 (cost.saturating_add(1), value.and_then(|value| self.sizes.field(value, field)))
             }
             Expr::Call(call) => {
                 let first = call.args.first().map(|node| self.node(node)).unwrap_or_default();
-                let cost = self.sum(call.args.iter().skip(1)).saturating_add(first.0).saturating_add(1);
+                // So is a comparison with the empty string.
+                let is_empty = |node: &Node| matches!(&node.expr, Expr::Literal(Value::String(text)) if text.is_empty());
+                let own = if call.args.iter().any(is_empty) { 0 } else { 1 };
+                let cost = self.sum(call.args.iter().skip(1)).saturating_add(first.0).saturating_add(own);
                 let is_index = matches!(call.function.as_str(), "_[_]" | "_[?_]");
                 (cost, first.1.filter(|_| is_index).and_then(|held| self.sizes.element(held)))
             }

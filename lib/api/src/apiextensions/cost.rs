@@ -46,6 +46,11 @@ pub fn count(schema: &Schema) -> u64 {
     }
 }
 
+/// How often a value can occur in an object, if the lists and maps around it have room for so many `times`. They share one object's size.
+pub fn occurrences(schema: &Schema, times: u64) -> u64 {
+    times.min(bound(None, Some(schema), 1))
+}
+
 impl<'a> Sizes for Bounds<'a> {
     type Value = &'a Schema;
 
@@ -110,5 +115,17 @@ mod tests {
         assert!(findings.len() == 1 && findings[0].starts_with(expected), "{findings:?}");
         assert!(found(json!({"type": "array", "maxItems": 100, "items": {"type": "string"}}), rule).is_empty());
         assert!(found(unbounded, "self.lists.all(a, a.size() > 0)").is_empty(), "one loop is always affordable");
+    }
+
+    #[test]
+    fn lists_within_lists_share_the_size_of_one_object() {
+        let nested = |tests: usize| {
+            let rule = vec!["has(self.a) && self.a != ''"; tests].join(" && ");
+            let item = json!({"type": "object", "properties": {"a": {"type": "string"}}, "x-kubernetes-validations": [{"rule": rule}]});
+            found(json!({"type": "array", "items": {"type": "array", "items": item}}), "true")
+        };
+        // Each test costs 3, and about a million items fit.
+        assert_eq!(nested(3), Vec::<String>::new());
+        assert!(nested(4).concat().contains("by factor of 1.3x"));
     }
 }

@@ -283,6 +283,7 @@ impl Compiler {
                 Ok(rule) => {
                     self.check_old(said, uses_old, unrelated, &at);
                     if self.is_new {
+                        let times = cost::occurrences(schema, times);
                         let cost = rule.program.worst_cost(&cost::Bounds { root: schema }).saturating_mul(times);
                         self.findings.extend(cost::problem(cost).map(|problem| FieldError::forbidden(at("rule"), &problem)));
                     }
