@@ -13,6 +13,8 @@ pub const DEFAULT_INGRESS: &str = "ingressclass.kubernetes.io/is-default-class";
 pub const OLD_INGRESS: &str = "kubernetes.io/ingress.class";
 /// `spec.controller` of the IngressClasses that Balsa serves.
 pub const INGRESS_CONTROLLER: &str = "balsa.dev/ingress";
+/// `spec.controllerName` of the GatewayClasses that Balsa serves.
+pub const GATEWAY_CONTROLLER: &str = "balsa.dev/gateway";
 
 /// Whether one of these annotations marks a class as a default.
 pub fn is_default<'a>(marks: &[&str], annotation: impl Fn(&str) -> Option<&'a str>) -> bool {

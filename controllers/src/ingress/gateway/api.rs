@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use balsa_api::classes::GATEWAY_CONTROLLER;
 use balsa_client::DynamicObject;
 use k8s_openapi::api::core::v1::{Namespace, Secret, Service};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector;
@@ -13,8 +14,6 @@ use serde_json::Value;
 use crate::common::Key;
 
 pub const GROUP: &str = "gateway.networking.k8s.io";
-/// `spec.controllerName` of the GatewayClasses that Balsa serves.
-pub const CONTROLLER: &str = "balsa.dev/gateway";
 pub const ROUTES: [&str; 2] = ["HTTPRoute", "GRPCRoute"];
 /// The kinds that are watched.
 pub const KINDS: [&str; 7] =
@@ -213,7 +212,7 @@ impl Observed {
     pub fn ours(&self) -> impl Iterator<Item = &Object<Parent>> {
         self.gateways
             .iter()
-            .filter(|own| self.class(&own.spec.gateway_class_name).is_some_and(|class| class.controller_name == CONTROLLER))
+            .filter(|own| self.class(&own.spec.gateway_class_name).is_some_and(|class| class.controller_name == GATEWAY_CONTROLLER))
     }
 
     /// What a reference names, if it is in the same namespace or a ReferenceGrant permits it.

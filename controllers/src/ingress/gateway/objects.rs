@@ -2,11 +2,12 @@
 
 use std::collections::BTreeMap;
 
+use balsa_api::classes::GATEWAY_CONTROLLER;
 use k8s_openapi::api::discovery::v1::Endpoint;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use serde_json::{Value, json};
 
-use super::api::{CONTROLLER, GROUP, Object, Parent};
+use super::api::{GROUP, Object, Parent};
 use crate::common::{Key, hash};
 
 pub const CLASS: &str = "balsa";
@@ -18,7 +19,7 @@ pub const HASH: &str = "balsa.dev/gateway-hash";
 const MAX_NAME: usize = 63;
 
 pub fn class(version: &str) -> Value {
-    json!({"apiVersion": format!("{GROUP}/{version}"), "kind": "GatewayClass", "metadata": {"name": CLASS}, "spec": {"controllerName": CONTROLLER}})
+    json!({"apiVersion": format!("{GROUP}/{version}"), "kind": "GatewayClass", "metadata": {"name": CLASS}, "spec": {"controllerName": GATEWAY_CONTROLLER}})
 }
 
 /// `None` for an object that Balsa has not made for a Gateway, also if it is a copy of one.

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
+use balsa_api::classes::GATEWAY_CONTROLLER;
 use balsa_api::cursor::list;
 use balsa_api::load_balancer::addresses;
 use balsa_ingress::gateway::table::{self, Gateways, Port};
@@ -13,7 +14,7 @@ use k8s_openapi::api::discovery::v1::Endpoint;
 use serde_json::{Value, json};
 use sha2::{Digest as _, Sha256};
 
-use super::api::{CONTROLLER, GROUP, Listener, Object, Observed, Parent, Problem, Route, StatusPatch, problem};
+use super::api::{GROUP, Listener, Object, Observed, Parent, Problem, Route, StatusPatch, problem};
 use super::status::{FEATURES, condition, merged, unless};
 use super::{listeners, objects, rules};
 use crate::common::{Key, Note};
@@ -66,7 +67,7 @@ pub fn without_class(observed: &Observed) -> Vec<(ObjectReference, Note)> {
 /// `proxy` has the proxy's ready endpoints, and `room` is the number of bytes left in its table.
 pub fn plan(observed: &Observed, proxy: &[Endpoint], room: usize, now: Timestamp) -> Plan {
     let mut builder = Builder { observed, proxy, room, now, plan: Plan::default(), accepted: BTreeMap::new() };
-    for class in observed.classes.iter().filter(|class| class.spec.controller_name == CONTROLLER) {
+    for class in observed.classes.iter().filter(|class| class.spec.controller_name == GATEWAY_CONTROLLER) {
         let accepted = unless("Accepted", listeners::class_problem(&class.spec).as_ref());
         let features = Value::from_iter(FEATURES.split_whitespace().map(|name| json!({"name": name})));
         let conditions = merged(class, Some(class.status()), &[accepted], now);
@@ -124,7 +125,7 @@ impl<'a> Builder<'a> {
             }
         }
         let before = list(route.status(), "parents");
-        let mut entries = Vec::from_iter(before.iter().filter(|entry| entry["controllerName"] != CONTROLLER).cloned());
+        let mut entries = Vec::from_iter(before.iter().filter(|entry| entry["controllerName"] != GATEWAY_CONTROLLER).cloned());
         if !references.is_empty() {
             let (rules, unresolved) = rules::of(self.observed, route);
             let added = rules.and_then(|rules| {
@@ -135,11 +136,11 @@ impl<'a> Builder<'a> {
             });
             let refusal = added.err();
             for (written, detached) in references {
-                let old = before.iter().find(|entry| entry["controllerName"] == CONTROLLER && entry["parentRef"] == *written);
+                let old = before.iter().find(|entry| entry["controllerName"] == GATEWAY_CONTROLLER && entry["parentRef"] == *written);
                 let wanted =
                     [unless("Accepted", detached.as_ref().or(refusal.as_ref())), unless("ResolvedRefs", unresolved.as_ref())];
                 let conditions = merged(route, old, &wanted, self.now);
-                entries.push(json!({"parentRef": written, "controllerName": CONTROLLER, "conditions": conditions}));
+                entries.push(json!({"parentRef": written, "controllerName": GATEWAY_CONTROLLER, "conditions": conditions}));
             }
         }
         // The order does not count: another controller may prefer its own.

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use balsa_api::classes::GATEWAY_CONTROLLER;
 use balsa_api::cursor::{list, text};
 use balsa_client::DynamicObject;
 use balsa_ingress::gateway::matching::Router;
@@ -11,7 +12,7 @@ use k8s_openapi::api::core::v1::Service;
 use k8s_openapi::api::networking::v1::Ingress;
 use serde_json::{Value, json};
 
-use super::api::{CONTROLLER, GROUP, Observed};
+use super::api::{GROUP, Observed};
 use super::plan::{Plan, plan, without_class};
 use crate::common::Key;
 
@@ -46,7 +47,7 @@ fn to(namespace: &str, name: &str) -> Value {
 
 fn observed(objects: &[Value]) -> Observed {
     let class = |name, controller| object("GatewayClass", name, json!({"controllerName": controller}));
-    let all = [objects, &[class("balsa", CONTROLLER), class("traefik", "traefik.io/gateway")]].concat();
+    let all = [objects, &[class("balsa", GATEWAY_CONTROLLER), class("traefik", "traefik.io/gateway")]].concat();
     let mut observed = Observed::new(all.into_iter().map(|value| Arc::new(DynamicObject::from_value(value).unwrap())).collect());
     let services = objects.iter().filter(|own| own["kind"] == "Service").map(typed::<Service>);
     observed.services = services.map(|own| (Key::of(&own.metadata), own)).collect();
@@ -85,7 +86,7 @@ fn a_gateway_is_programmed_once_it_has_an_address_and_then_nothing_is_written() 
 fn what_belongs_to_others_is_left_alone() {
     let theirs = json!({"controllerName": "traefik.io/gateway"});
     let mut moved = route("HTTPRoute", "r", json!({}));
-    moved["status"] = json!({"parents": [{"controllerName": CONTROLLER}, theirs]});
+    moved["status"] = json!({"parents": [{"controllerName": GATEWAY_CONTROLLER}, theirs]});
     let plan = planned(&[gateway("traefik", 80), moved]);
     assert!(plan.table.ports.is_empty() && status(&plan, "gw").is_null() && status(&plan, "traefik").is_null());
     assert_eq!(status(&plan, "r")["parents"], json!([theirs]));

@@ -1,5 +1,6 @@
 //! Routes of the Gateway API: what their conditions do not say.
 
+use balsa_api::classes::GATEWAY_CONTROLLER;
 use k8s_openapi::api::networking::v1::{IngressServiceBackend, ServiceBackendPort};
 
 use super::ingress;
@@ -10,7 +11,6 @@ use crate::why::engine::{Context, Rule, rule};
 use crate::why::finding::Finding;
 
 const GROUP: &str = "gateway.networking.k8s.io";
-const CONTROLLER: &str = "balsa.dev/gateway";
 const SERVED: &[&str] = &["HTTPRoute.gateway.networking.k8s.io", "GRPCRoute.gateway.networking.k8s.io"];
 const NOT_SERVED: &[&str] =
     &["TCPRoute.gateway.networking.k8s.io", "UDPRoute.gateway.networking.k8s.io", "TLSRoute.gateway.networking.k8s.io"];
@@ -49,7 +49,7 @@ fn built_in_gateway<'c>(cx: &'c Context, route: &Object) -> Option<&'c Object> {
             gateway = parent(cx, gateway, of_listener_set)?;
         }
         let class = cx.get(&format!("GatewayClass.{GROUP}"), "", text!(gateway, Other.gateway.gateway_class_name))?;
-        (text!(class, Other.gateway.controller_name) == CONTROLLER).then_some(gateway)
+        (text!(class, Other.gateway.controller_name) == GATEWAY_CONTROLLER).then_some(gateway)
     })
 }
 
