@@ -226,11 +226,7 @@ pub fn counting(samples: &[Sample], end: Micros) -> &[Sample] {
 
 /// Refuses a recovery during which attempts kept failing, if none did before the first fault. They were too few to break a limit,
 /// and the time before the fault is too short to prove that they are new, so that is undecided.
-pub fn without_new_errors(
-    recovered: Recovered,
-    samples: &[Sample],
-    faults: Range<Micros>,
-) -> Result<Recovered, Problem> {
+pub fn without_new_errors(recovered: Recovered, samples: &[Sample], faults: Range<Micros>) -> Result<Recovered, Problem> {
     let before = Vec::from_iter(samples.iter().filter(|sample| sample.at + sample.took < faults.start));
     let after = Vec::from_iter(samples.iter().filter(|sample| sample.at > faults.end + recovered.after + SECOND));
     let errors = Vec::from_iter(after.iter().filter_map(|sample| sample.error.as_ref()));

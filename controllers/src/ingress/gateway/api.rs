@@ -210,9 +210,9 @@ impl Observed {
 
     /// The Gateways that Balsa serves.
     pub fn ours(&self) -> impl Iterator<Item = &Object<Parent>> {
-        self.gateways
-            .iter()
-            .filter(|own| self.class(&own.spec.gateway_class_name).is_some_and(|class| class.controller_name == GATEWAY_CONTROLLER))
+        self.gateways.iter().filter(|own| {
+            self.class(&own.spec.gateway_class_name).is_some_and(|class| class.controller_name == GATEWAY_CONTROLLER)
+        })
     }
 
     /// What a reference names, if it is in the same namespace or a ReferenceGrant permits it.

@@ -136,7 +136,8 @@ impl<'a> Builder<'a> {
             });
             let refusal = added.err();
             for (written, detached) in references {
-                let old = before.iter().find(|entry| entry["controllerName"] == GATEWAY_CONTROLLER && entry["parentRef"] == *written);
+                let old =
+                    before.iter().find(|entry| entry["controllerName"] == GATEWAY_CONTROLLER && entry["parentRef"] == *written);
                 let wanted =
                     [unless("Accepted", detached.as_ref().or(refusal.as_ref())), unless("ResolvedRefs", unresolved.as_ref())];
                 let conditions = merged(route, old, &wanted, self.now);

@@ -121,7 +121,8 @@ mod tests {
     fn lists_within_lists_share_the_size_of_one_object() {
         let nested = |tests: usize| {
             let rule = vec!["has(self.a) && self.a != ''"; tests].join(" && ");
-            let item = json!({"type": "object", "properties": {"a": {"type": "string"}}, "x-kubernetes-validations": [{"rule": rule}]});
+            let item =
+                json!({"type": "object", "properties": {"a": {"type": "string"}}, "x-kubernetes-validations": [{"rule": rule}]});
             found(json!({"type": "array", "items": {"type": "array", "items": item}}), "true")
         };
         // Each test costs 3, and about a million items fit.
