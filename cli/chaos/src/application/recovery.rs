@@ -226,20 +226,32 @@ pub fn counting(samples: &[Sample], end: Micros) -> &[Sample] {
 
 /// Refuses a recovery during which attempts kept failing, if none did before the first fault. They were too few to break a limit,
 /// and the time before the fault is too short to prove that they are new, so that is undecided.
-pub fn without_new_errors(recovered: Recovered, samples: &[Sample], faults: Range<Micros>) -> Result<Recovered, Problem> {
+pub fn without_new_errors(
+    recovered: Recovered,
+    samples: &[Sample],
+    faults: Range<Micros>,
+    load: &Load,
+) -> Result<Recovered, Problem> {
     let before = Vec::from_iter(samples.iter().filter(|sample| sample.at + sample.took < faults.start));
     let after = Vec::from_iter(samples.iter().filter(|sample| sample.at > faults.end + recovered.after + SECOND));
     let errors = Vec::from_iter(after.iter().filter_map(|sample| sample.error.as_ref()));
     if errors.len() <= STRAY_ERRORS || before.iter().any(|sample| sample.error.is_some()) {
         return Ok(recovered);
     }
-    Err(Problem::Undecided(format!(
+    let reason = format!(
         "{} of the last {} attempts still failed ({}), and none of the {} before the first fault had",
         errors.len(),
         after.len(),
         errors[0],
         before.len()
-    )))
+    );
+    // A busy machine causes timeouts, but no quick errors.
+    let slowdown = |sample: &&Sample| load.slowdown(sample.at, sample.at + sample.took).filter(|_| sample.took > SECOND / 2);
+    let slowdowns = Vec::from_iter(after.iter().filter(|sample| sample.error.is_some()).filter_map(slowdown));
+    if errors.len() - slowdowns.len() <= STRAY_ERRORS {
+        return Err(too_busy(&reason, slowdowns[0]));
+    }
+    Err(Problem::Undecided(reason))
 }
 
 /// Names the pods of a violation.
@@ -324,7 +336,7 @@ mod tests {
             let sample = |second| Sample { at: second * SECOND, took, error: fails(second).then(String::new) };
             let recovered = Recovered { after: 5 * SECOND, lasted: 75 * SECOND, observations: 75 };
             let samples = Vec::from_iter((0..100).map(sample));
-            without_new_errors(recovered, &samples, 10 * SECOND..20 * SECOND).is_ok()
+            without_new_errors(recovered, &samples, 10 * SECOND..20 * SECOND, &constant(9.0)).is_ok()
         };
         let since_the_fault = |second| second % 20 == 15;
         assert!(!passes(since_the_fault, 1) && !passes(since_the_fault, SECOND));

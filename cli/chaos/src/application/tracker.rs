@@ -234,7 +234,7 @@ impl<'a> Tracker<'a> {
         healed: Micros,
     ) -> Result<Recovered, Problem> {
         let first = injections.iter().map(|fault| fault.from).min().unwrap_or(healed);
-        without_new_errors(recovered, samples, first..healed)
+        without_new_errors(recovered, samples, first..healed, &self.load())
     }
 
     pub fn take_lanes(&self) -> Vec<Lane> {
