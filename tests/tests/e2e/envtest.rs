@@ -166,6 +166,6 @@ fn an_unknown_flag_is_named_and_help_has_no_insecure_port() {
     assert_eq!(assets(folder.path(), &[]).join("kube-apiserver"), server);
     let help = run(Command::new(&server).arg("--help"));
     assert!(help.success && !help.out.contains("--insecure-port"), "{}", help.out);
-    let said = run(Command::new(&server).args(["--client-ca-file=none", "--oidc-client-id=a"]));
-    assert!(!said.success && said.err.contains("--oidc-client-id is not a flag"), "{}", said.err);
+    let said = run(Command::new(&server).args(["--client-ca-file=none", "--egress-selector-config-file=a"]));
+    assert!(!said.success && said.err.contains("--egress-selector-config-file is not a flag"), "{}", said.err);
 }
