@@ -1,5 +1,8 @@
 //! The archive against a naive store: gaps, restarts, restores and retention.
 
+use std::process::Command;
+use std::time::{Duration, Instant};
+
 use balsa_store::mvcc::memory::Memory;
 use balsa_store::mvcc::writer::Writer;
 use proptest::prelude::*;
@@ -170,13 +173,22 @@ fn eleven_revisions(folder: &Path, truth: &mut Truth) -> Archive {
     archive
 }
 
+/// A snapshot freezes the observer. Here RocksDB may still compact, so this retries until the copy equals the original.
+fn copy_at_one_moment(original: &Path, copy: &Path) {
+    let succeeds = |program, flag| Command::new(program).arg(flag).args([original, copy]).status().expect(program).success();
+    let deadline = Instant::now() + Duration::from_secs(30);
+    while !(succeeds("cp", "-a") && succeeds("diff", "-qr")) {
+        assert!(Instant::now() < deadline, "{} keeps changing", original.display());
+        fs::remove_dir_all(copy).expect("the incomplete copy");
+    }
+}
+
 #[test]
 fn a_copy_of_an_open_archive_keeps_its_history_across_a_restore() {
     let folder = tempfile::tempdir().expect("a folder");
     let mut truth = Truth::default();
     let _open = eleven_revisions(&folder.path().join("open"), &mut truth);
-    let copied = std::process::Command::new("cp").args(["-a", "open", "copy"]).current_dir(folder.path()).status();
-    assert!(copied.expect("cp").success());
+    copy_at_one_moment(&folder.path().join("open"), &folder.path().join("copy"));
     let mut recent = OpenOptions::new().append(true).open(folder.path().join("copy/recent")).expect("recent events");
     recent.write_all(&[0xff; 50]).expect("a cut entry");
 
