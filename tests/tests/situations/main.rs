@@ -13,8 +13,13 @@ use serde_json::Value;
 const AT_ONCE: usize = 32;
 /// How long a situation may take to show its problem, beyond its own `wait`.
 const PATIENCE: Duration = Duration::from_secs(60);
+const USE_NAMESPACE: &str = "kubectl config set-context --current --namespace $NAMESPACE";
 /// The tests change nodes and expect an otherwise quiet cluster.
 static ALONE: Mutex<()> = Mutex::new(());
+
+fn problems(answer: &Value) -> impl Iterator<Item = &Value> {
+    answer["findings"].as_array().into_iter().flatten().filter(|finding| finding["severity"] == "problem")
+}
 
 /// A file, applied in a namespace of its name until this is dropped.
 struct Situation {
@@ -26,13 +31,13 @@ struct Situation {
 }
 
 impl Situation {
-    /// `BALSA_SITUATIONS` selects those with that text in their names.
+    /// `BALSA_SITUATIONS` selects those with one of its comma-separated texts in their names.
     fn all(folder: &str) -> Vec<Self> {
         let folder = repository().join("tests/situations").join(folder);
         let mut files: Vec<PathBuf> = folder.read_dir().expect("a folder").map(|entry| entry.expect("a file").path()).collect();
         files.sort();
         let wanted = std::env::var("BALSA_SITUATIONS").unwrap_or_default();
-        files.iter().map(|file| Self::read(file)).filter(|one| one.name.contains(&wanted)).collect()
+        files.iter().map(|file| Self::read(file)).filter(|one| wanted.split(',').any(|text| one.name.contains(text))).collect()
     }
 
     fn read(file: &Path) -> Self {
@@ -62,19 +67,21 @@ impl Situation {
         run(command.env("KUBECONFIG", self.home.path().join("kubeconfig")).env("NAMESPACE", &self.name).env("FILE", &self.file))
     }
 
+    fn succeeds(&self, line: &str) -> Result<(), String> {
+        let said = self.sh(line);
+        if said.success { Ok(()) } else { Err(format!("`{line}` failed: {}{}", said.out, said.err)) }
+    }
+
     fn set_up(&self) -> Result<(), String> {
         let config = self.cluster.kubectl_ok(&["config", "view", "--raw", "--flatten"]);
         std::fs::write(self.home.path().join("kubeconfig"), config).expect("a kubeconfig");
         let prepare = [
-            "kubectl config set-context --current --namespace $NAMESPACE",
+            USE_NAMESPACE,
             "kubectl create namespace $NAMESPACE",
             "timeout 60 sh -c 'until kubectl get serviceaccount default; do sleep 1; done'",
         ];
         let apply = self.has_objects().then_some(r#"kubectl apply -f "$FILE""#);
-        prepare.into_iter().chain(apply).chain(self.header("then")).try_for_each(|line| {
-            let said = self.sh(line);
-            if said.success { Ok(()) } else { Err(format!("`{line}` failed: {}{}", said.out, said.err)) }
-        })
+        prepare.into_iter().chain(apply).chain(self.header("then")).try_for_each(|line| self.succeeds(line))
     }
 
     fn tear_down(&self) {
@@ -85,35 +92,93 @@ impl Situation {
         }
     }
 
-    fn ask(&self, verb: &str, words: &[&str]) -> Result<Value, String> {
-        let said = self.cluster.balsa(verb, &[words, &["-n", &self.name, "-o", "json"]].concat());
-        serde_json::from_str(&said.out).map_err(|_| format!("{verb}: {}", said.err))
+    /// The answer as JSON. For `why`, the exit code has to agree with it.
+    fn ask(&self, verb: &str, words: &[String]) -> Result<Value, String> {
+        let mut words = Vec::from_iter(words.iter().map(String::as_str));
+        if verb == "why" && !words.is_empty() {
+            words.push("--exit-code");
+        }
+        words.extend(["-n", &self.name, "-o", "json"]);
+        let said = self.cluster.balsa(verb, &words);
+        let answer: Value = serde_json::from_str(&said.out).map_err(|_| format!("{verb}: {}", said.err))?;
+        let has_problem = problems(&answer).next().is_some();
+        let disagrees = if said.success { has_problem } else { answer["verdict"] == "no-problem-found" };
+        if verb == "why" && disagrees {
+            return Err(format!("the exit code contradicts {answer}"));
+        }
+        Ok(answer)
     }
 
-    /// The sentence, if those of `why` and `story` name the cause.
-    fn diagnose(&self) -> Result<String, String> {
-        let object = self.header("object").next().expect("a line `# object:`").replace("$NAMESPACE", &self.name);
+    /// The arguments of `why`.
+    fn question(&self) -> Vec<String> {
+        let from = self.header("from").flat_map(|from| ["--from", from]);
+        self.header("object").chain(from).map(|word| word.replace("$NAMESPACE", &self.name)).collect()
+    }
+
+    /// The answer of `why`, if it and `story` name the cause, and the list and the exit codes agree with it.
+    fn diagnose(&self) -> Result<Value, String> {
         let pattern = RegexBuilder::new(self.header("expect").next().expect("a line `# expect:`")).case_insensitive(true).build();
         let pattern = pattern.expect("a pattern");
-        let from = self.header("from").next().map(|from| from.replace("$NAMESPACE", &self.name));
-        let questions = match &from {
-            Some(from) => vec![("why", vec![object.as_str(), "--from", from])],
-            None => vec![("story", vec![object.as_str()]), ("why", vec![object.as_str()])],
+        let matching = |verb: &str, words: &[String]| {
+            let answer = self.ask(verb, words)?;
+            let sentence = answer["sentence"].as_str().unwrap_or_default().to_owned();
+            if pattern.is_match(&sentence) { Ok(answer) } else { Err(format!("{verb}: {sentence}")) }
         };
-        questions.iter().try_fold(String::new(), |_, (verb, words)| {
-            let sentence = self.ask(verb, words)?["sentence"].as_str().unwrap_or_default().to_owned();
-            if pattern.is_match(&sentence) { Ok(sentence) } else { Err(format!("{verb}: {sentence}")) }
-        })
+        let answer = matching("why", &self.question())?;
+        let first = &answer["findings"][0];
+        let severity = self.header("severity").next().unwrap_or("problem");
+        if first["severity"] != severity {
+            return Err(format!("the severity is {}: {}", first["severity"], answer["sentence"]));
+        }
+        // A request that no pod makes is in neither a story nor a list.
+        if self.header("from").next().is_some() {
+            return Ok(answer);
+        }
+        matching("story", &self.question())?;
+        if severity == "problem" && answer["object"]["namespace"].is_string() {
+            let list = self.ask("why", &[])?;
+            if !problems(&list).any(|listed| listed["rule"] == first["rule"]) {
+                return Err(format!("the list lacks {}: {}", first["rule"], list["findings"]));
+            }
+        }
+        Ok(answer)
     }
 
-    fn names_the_cause(&self) -> Result<String, String> {
+    fn eventually<T>(&self, check: impl Fn() -> Result<T, String>) -> Result<T, String> {
         let wait = self.header("wait").next().map_or(0, |seconds| seconds.parse().expect("seconds"));
         let deadline = Instant::now() + Duration::from_secs(wait) + PATIENCE;
         loop {
-            match self.diagnose() {
+            match check() {
                 Err(_) if Instant::now() < deadline => std::thread::sleep(Duration::from_secs(5)),
                 result => return result,
             }
+        }
+    }
+
+    /// Runs the suggested command, and waits until the line `proof` succeeds.
+    fn repair(&self, proof: &str) -> Result<String, String> {
+        let command = self.eventually(|| {
+            let answer = self.ask("why", &self.question())?;
+            answer["findings"][0]["command"].as_str().map(str::to_owned).ok_or_else(|| format!("no command: {answer}"))
+        })?;
+        // The command has to name its namespace itself.
+        self.succeeds("kubectl config set-context --current --namespace absent")?;
+        let ran = self.succeeds(&command);
+        self.succeeds(USE_NAMESPACE).and(ran)?;
+        self.eventually(|| self.succeeds(proof)).map_err(|error| format!("after `{command}`, {error}"))?;
+        Ok(command)
+    }
+
+    fn names_the_cause(&self) -> Result<String, String> {
+        let answer = self.eventually(|| self.diagnose())?;
+        let sentence = answer["sentence"].as_str().unwrap_or_default();
+        let command = answer["findings"].as_array().expect("findings").iter().find_map(|finding| finding.get("command"));
+        if let Some(command) = command.filter(|_| self.header("command").next() == Some("none")) {
+            return Err(format!("no command is safe, but it suggests {command}"));
+        }
+        match self.header("repaired").next() {
+            Some(proof) => Ok(format!("{sentence} Repaired by `{}`", self.repair(proof)?)),
+            None => Ok(sentence.to_owned()),
         }
     }
 
@@ -123,7 +188,7 @@ impl Situation {
         loop {
             let survey = self.ask("why", &[])?;
             let findings = survey["findings"].as_array().expect("findings");
-            if let Some(problem) = findings.iter().find(|finding| finding["severity"] == "problem") {
+            if let Some(problem) = problems(&survey).next() {
                 return Err(problem["cause"].to_string());
             }
             if Instant::now() > deadline {
