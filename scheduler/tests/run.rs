@@ -112,7 +112,7 @@ async fn a_pod_is_bound_and_one_that_fits_nowhere_says_why_until_it_does() {
     let explained = explain.explain(request).await.expect("an explanation").into_inner();
     assert_eq!(explained.nodes[0].rejections[0].plugin, "NodeResourcesFit");
     assert_eq!(explained.nodes[0].rejections[0].reason, "Insufficient cpu");
-    assert_eq!(explained.nodes[0].rejections[0].detail, "the pod requests 1 CPU; other pods have requested all but 500m of 1500m CPU");
+    assert_eq!(explained.nodes[0].rejections[0].detail, "the pod requests 1 CPU; other pods leave only 500m of 1500m CPU free");
     let fix = "free 500m CPU on n1: delete pods there, or lower their requests";
     assert_eq!((explained.message.as_str(), explained.fixes), (message, vec![fix.to_owned()]));
 

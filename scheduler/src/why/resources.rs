@@ -76,7 +76,7 @@ fn taken(lack: &Lack<'_>) -> String {
         ..=0 => format!("the pod requests {wanted}; other pods have requested all {all}"),
         free => {
             let free = quantity(lack.name, free, false);
-            format!("the pod requests {wanted}; other pods have requested all but {free} of {all}")
+            format!("the pod requests {wanted}; other pods leave only {free} of {all} free")
         }
     }
 }

@@ -38,7 +38,7 @@ fn others_have_requested_it_or_a_taint_keeps_out() {
         told,
         [
             "node-1: the pod does not tolerate the taint dedicated=db:NoSchedule",
-            "node-2: the pod requests 500m CPU; other pods have requested all but 200m of 4 CPU",
+            "node-2: the pod requests 500m CPU; other pods leave only 200m of 4 CPU free",
         ]
     );
     assert_eq!(
