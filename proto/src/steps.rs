@@ -16,6 +16,19 @@ pub fn report_of(began_us: i64) -> String {
     format!("cluster/reports/{began_us}")
 }
 
+/// A store traces the deletion of this key followed by a number, with that number as the write's id.
+pub const TRACED_KEY: &str = "/balsa/traced/";
+
+/// The `object` of the [`Stage::Raft`] steps of the election for a term.
+pub fn election_of(term: u64) -> String {
+    format!("cluster/raft/terms/{term}")
+}
+
+/// The `object` of the [`Stage::Raft`] steps of a traced write.
+pub fn write_of(id: u64) -> String {
+    format!("cluster/raft/writes/{id}")
+}
+
 /// The kind of work that a step is.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Stage {
@@ -65,12 +78,14 @@ pub enum Stage {
     Leader,
     /// `balsa chaos` ran an experiment; its `reason` is the verdict, once there is one.
     Experiment,
+    /// A store took part in an election, or in a traced write.
+    Raft,
     /// A stage that a later version added.
     Unknown,
 }
 
 /// The names on the wire, in records and in traces. They never change.
-const NAMES: [(Stage, &str); 23] = [
+const NAMES: [(Stage, &str); 24] = [
     (Stage::Request, "request"),
     (Stage::Commit, "commit"),
     (Stage::Write, "write"),
@@ -94,6 +109,7 @@ const NAMES: [(Stage, &str); 23] = [
     (Stage::Fault, "fault"),
     (Stage::Leader, "leader"),
     (Stage::Experiment, "experiment"),
+    (Stage::Raft, "raft"),
 ];
 
 impl Stage {

@@ -106,7 +106,7 @@ pub fn appends(
 pub async fn rare(replica: &Replica, call: Rare, data: &[u8]) -> Result<Vec<u8>, Status> {
     match call {
         Rare::Suspect => encoded(&replica.opinion(codec::from_json(data).map_err(invalid)?).await),
-        Rare::Vote => server::vote(replica.raft(), data).await,
+        Rare::Vote => server::vote(replica.raft(), replica.network().recorder(), data).await,
         Rare::PreVote => server::pre_vote(replica.raft(), data).await,
         Rare::TransferLeader => server::transfer_leader(replica.raft(), data).await,
     }

@@ -116,7 +116,8 @@ async fn assemble(config: Config, stop: CancellationToken) -> anyhow::Result<Han
     if begins {
         founding::write_first_entry(&mut log, &state, &members).await?;
     }
-    let network = Network::new(id, cluster_id, identity.clone());
+    let network = Network::new(id, cluster_id, identity.clone()).recorded(&members);
+    log.report_to(network.recorder().clone());
     if config.initial_corrupt_check {
         let known = state_machine::members_of(&state)?.unwrap_or_else(|| members.clone());
         corruption::check(&network, &state, id, &known, config.request_timeout()).await?;

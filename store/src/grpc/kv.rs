@@ -3,11 +3,13 @@
 use std::time::Duration;
 
 use balsa_proto::etcd::etcdserverpb::kv_server::Kv;
-use balsa_process::steps::{Begun, Stage, Step, is_reported};
+use balsa_process::steps::{Begun, Stage, Step, is_on, is_reported};
 use balsa_proto::etcd::etcdserverpb::{
     CompactionRequest, CompactionResponse, DeleteRangeRequest, DeleteRangeResponse, PutRequest, PutResponse,
     RangeRequest, RangeResponse, ResponseHeader, TxnRequest, TxnResponse,
 };
+use balsa_proto::etcd::etcdserverpb::compare::TargetUnion;
+use balsa_proto::steps::TRACED_KEY;
 use tonic::{Request, Response, Status};
 
 use super::calls::Method;
@@ -37,10 +39,20 @@ async fn read<T: Send + 'static>(
     Ok(done.map_err(Refusal::from)??)
 }
 
-/// Reports to the observer that a revision was replicated and applied.
-fn committed(begun: Begun, header: Option<&ResponseHeader>) {
-    let wrote = header.map_or(0, |header| header.revision);
-    begun.end(|| Step { wrote, ..Step::new(Stage::Commit) });
+/// The step that tells the observer that a revision was replicated and applied.
+fn committed(header: Option<&ResponseHeader>) -> Step {
+    Step { wrote: header.map_or(0, |header| header.revision), ..Step::new(Stage::Commit) }
+}
+
+/// The page plays the commit of such a write.
+fn creates_pod(request: &TxnRequest) -> bool {
+    let mut absent = request.compare.iter().filter(|compare| compare.target_union == Some(TargetUnion::ModRevision(0)));
+    absent.any(|compare| compare.key.starts_with(b"/registry/pods/"))
+}
+
+/// The id under which the client wants the deletion of this key traced.
+fn traced_id(key: &[u8]) -> Option<u64> {
+    str::from_utf8(key.strip_prefix(TRACED_KEY.as_bytes())?).ok()?.parse().ok()
 }
 
 impl Service {
@@ -100,14 +112,15 @@ impl Service {
         let Outcome::Put(mut response) = self.write(caller, Command::Put(request)).await? else {
             return Err(wrong_outcome());
         };
-        committed(begun, response.header.as_ref());
+        begun.end(|| committed(response.header.as_ref()));
         self.fill(&mut response.header);
         Ok(response)
     }
 
     pub(super) async fn delete(&self, caller: &Caller, request: DeleteRangeRequest) -> Result<DeleteRangeResponse, Status> {
         check::delete(&request)?;
-        let Outcome::Delete(mut response) = self.write(caller, Command::Delete(request)).await? else {
+        let id = traced_id(&request.key);
+        let Outcome::Delete(mut response) = self.write_traced(caller, Command::Delete(request), id).await? else {
             return Err(wrong_outcome());
         };
         self.fill(&mut response.header);
@@ -119,11 +132,15 @@ impl Service {
         if !check::is_read_only(&request) {
             let begun = Begun::now();
             let is_reported = request.compare.iter().all(|compare| is_reported(&compare.key));
-            let Outcome::Txn(mut response) = self.write(caller, Command::Txn(request)).await? else {
+            let is_played = is_on() && creates_pod(&request);
+            let leader = if is_played { self.replica.leader_name() } else { None };
+            let id = if is_played { self.replica.network().recorder().next_write() } else { None };
+            let Outcome::Txn(mut response) = self.write_traced(caller, Command::Txn(request), id).await? else {
                 return Err(wrong_outcome());
             };
             if response.succeeded && is_reported {
-                committed(begun, response.header.as_ref());
+                let targets = Vec::from_iter(leader.filter(|leader| self.replica.leader_name().as_ref() == Some(leader)));
+                begun.end(|| Step { targets, write_id: id.unwrap_or(0), ..committed(response.header.as_ref()) });
             }
             self.fill(&mut response.header);
             return Ok(response);

@@ -60,13 +60,18 @@ impl Service {
 
     /// Proposes a write for a caller.
     async fn write(&self, caller: &Caller, command: Command) -> Result<Outcome, Status> {
+        self.write_traced(caller, command, None).await
+    }
+
+    /// The same, with the id under which the members trace it.
+    async fn write_traced(&self, caller: &Caller, command: Command, id: Option<u64>) -> Result<Outcome, Status> {
         let command = match caller {
             Some(who) => {
                 Command::Signed { asker: Asker::Client(Some(who.clone())), command: Box::new(command) }
             }
             None => command,
         };
-        self.replica.propose(command).await
+        self.replica.propose_traced(command, id).await
     }
 
     /// The header of an answer whose revision was decided where it was applied.

@@ -17,6 +17,7 @@ use openraft::{LogState, OptionalSend, RaftLogReader};
 use parking_lot::Mutex;
 use prost::Message as _;
 
+use super::recorder::{Recorder, ballot};
 use super::{Entry, LogId, TypeConfig, Vote, codec};
 use crate::disk::log::LogDisk;
 use crate::disk::state::State;
@@ -46,9 +47,19 @@ struct Memory {
     purged: Option<LogId>,
     last: Option<LogId>,
     vote: Option<Vote>,
+    recorder: Recorder,
 }
 
 impl Memory {
+    fn record_end(&self) {
+        let last = self.last.as_ref().map(codec::wire_log_id).unwrap_or_default();
+        self.recorder.with(|recording| recording.ends_at(last.index, last.term));
+    }
+
+    fn record_committed(&self, committed: Option<LogId>) {
+        self.recorder.with(|recording| recording.committed(committed.map_or(0, |id| id.index())));
+    }
+
     fn trim(&mut self) {
         while let Some((entry, size)) = self.tail.front() {
             let over = self.tail.len() > KEPT_ENTRIES || self.bytes > self.max_bytes;
@@ -96,6 +107,14 @@ impl LogStore {
         let vote = disk.vote()?.map(|stored| codec::from_json(&stored)).transpose()?;
         let memory = Memory { synced, purged, last, vote, max_bytes: state.sizes().log_tail, ..Memory::default() };
         Ok(Self { disk, state, memory: Arc::new(Mutex::new(memory)) })
+    }
+
+    /// Tells the recorder of the log as it is, and of every change.
+    pub fn report_to(&self, recorder: Recorder) {
+        let mut memory = self.memory.lock();
+        recorder.with(|recording| recording.vote = memory.vote.as_ref().map(ballot).unwrap_or_default());
+        memory.recorder = recorder;
+        memory.record_end();
     }
 
     fn read(&self, from: u64, to: u64) -> Result<Vec<Entry>, Fault> {
@@ -179,13 +198,16 @@ impl RaftLogStorage<TypeConfig> for LogStore {
             return Ok(());
         }
         self.disk.save_vote(codec::to_json(vote)?).await?;
-        self.memory.lock().vote = Some(*vote);
+        let mut memory = self.memory.lock();
+        memory.vote = Some(*vote);
+        memory.recorder.with(|recording| recording.vote_saved(ballot(vote)));
         Ok(())
     }
 
     async fn save_committed(&mut self, committed: Option<LogId>) -> io::Result<()> {
         if let Some(id) = committed {
             self.disk.save_committed(encode_log_id(&id));
+            self.memory.lock().record_committed(committed);
         }
         Ok(())
     }
@@ -194,6 +216,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         let stored = self.disk.committed()?.map(|stored| decode_log_id(&stored)).transpose()?;
         // Noted with entries that a crash cut off, it would point past the log.
         let last = self.memory.lock().last;
+        self.memory.lock().record_committed(stored.min(last));
         Ok(stored.min(last))
     }
 
@@ -211,6 +234,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
                 first.get_or_insert(last);
                 memory.last = Some(entry.log_id());
                 memory.bytes += bytes.len();
+                memory.recorder.appended(&entry);
                 memory.tail.push_back((entry, bytes.len()));
                 encoded.push(bytes);
             }
@@ -224,6 +248,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
             if result.is_ok() {
                 let mut memory = memory.lock();
                 memory.synced = last;
+                memory.recorder.with(|recording| recording.synced(last));
                 memory.trim();
             }
             callback.io_completed(result.map_err(io::Error::from));
@@ -240,6 +265,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         }
         memory.synced = memory.synced.min(from.saturating_sub(1));
         memory.last = last_log_id.max(memory.purged);
+        memory.record_end();
         Ok(())
     }
 
@@ -262,7 +288,10 @@ impl RaftLogStorage<TypeConfig> for LogStore {
             memory.bytes -= size;
         }
         memory.purged = memory.purged.max(Some(log_id));
-        memory.last = memory.last.max(Some(log_id));
+        if memory.last < Some(log_id) {
+            memory.last = Some(log_id);
+            memory.record_end();
+        }
         memory.synced = memory.synced.max(log_id.index());
         Ok(())
     }

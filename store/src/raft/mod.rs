@@ -9,6 +9,8 @@ pub mod founding;
 pub mod handle;
 pub mod log_store;
 pub mod network;
+pub mod recorder;
+pub mod recording;
 pub mod replay;
 pub mod runtime;
 pub mod server;

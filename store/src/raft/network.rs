@@ -26,6 +26,8 @@ use tokio_stream::wrappers::ReceiverStream;
 use tonic::Status;
 
 use super::exchange::{Appended, Exchange};
+use super::recorder::Recorder;
+use super::recording::Event;
 use super::transport::Transport;
 pub use super::transport::{describe, never_sent, was_refused};
 use super::{Members, Peer, TypeConfig, Vote, codec};
@@ -77,12 +79,24 @@ pub struct Network {
     transport: Transport,
     /// Peers that did not take the last append stream.
     silent: Arc<Mutex<BTreeSet<u64>>>,
+    recorder: Recorder,
 }
 
 impl Network {
     /// Connects to nobody yet.
     pub fn new(me: u64, cluster: u64, identity: Option<TlsIdentity>) -> Self {
-        Self { me, transport: Transport::new(me, cluster, identity), silent: Arc::default() }
+        Self { me, transport: Transport::new(me, cluster, identity), silent: Arc::default(), recorder: Recorder::default() }
+    }
+
+    /// The same with a recorder, which knows these members to begin with.
+    #[must_use]
+    pub fn recorded(self, members: &Members) -> Self {
+        Self { recorder: Recorder::new(members), ..self }
+    }
+
+    /// Where this replica reports elections and traced writes.
+    pub fn recorder(&self) -> &Recorder {
+        &self.recorder
     }
 
     /// Uses the addresses of this membership from now on.
@@ -160,6 +174,10 @@ impl Link {
         Self { network: network.clone(), to, name: node.name.clone(), lane, heartbeats: Mutex::default() }
     }
 
+    fn record(&self, term: u64, event: Event) {
+        self.network.recorder.election(term, event, self.to.id);
+    }
+
     async fn rare<A: DeserializeOwned>(
         &self,
         call: Rare,
@@ -179,8 +197,20 @@ impl Link {
         let (network, to, name, lane) = (self.network.clone(), self.to.clone(), self.name.clone(), self.lane);
         let begun = async move {
             let Some(first) = input.next().await else { return futures::stream::empty().boxed() };
-            let requests = futures::stream::iter([first]).chain(input).boxed();
-            let mut answers = Exchange::new(&network.transport, network.me, (&to, lane), requests).answers().boxed();
+            let peer = Some(to.id);
+            let recorder = network.recorder.clone();
+            let requests = futures::stream::iter([first]).chain(input).inspect(move |request| {
+                if let Some((first, last)) = request.entries.first().zip(request.entries.last()) {
+                    recorder.with(|recording| recording.entries(&(first.log_id.index()..=last.log_id.index()), Event::Sent, peer));
+                }
+            });
+            let recorder = network.recorder.clone();
+            let answers = Exchange::new(&network.transport, network.me, (&to, lane), requests.boxed()).answers().inspect(move |answer| {
+                if let (Lane::Bulk, Ok(Ok(Some(matched)))) = (lane, answer) {
+                    recorder.with(|recording| recording.entries(&(0..=matched.index()), Event::Acknowledged, peer));
+                }
+            });
+            let mut answers = answers.boxed();
             let first = answers.next().await;
             network.heard(to.id, &name, first.as_ref().and_then(|answer| answer.as_ref().err()));
             futures::stream::iter(first).chain(answers).boxed()
@@ -246,7 +276,12 @@ impl RaftNetworkV2<TypeConfig> for Link {
         rpc: VoteRequest<TypeConfig>,
         option: RPCOption,
     ) -> Result<VoteResponse<TypeConfig>, RPCError<TypeConfig>> {
-        self.rare(Rare::Vote, &codec::wire_vote_request(rpc), &option).await
+        let term = rpc.vote.leader_id.term;
+        self.record(term, Event::VoteAsked);
+        let answer = self.rare(Rare::Vote, &codec::wire_vote_request(rpc), &option).await;
+        let answer: VoteResponse<TypeConfig> = answer.inspect_err(|_| self.record(term, Event::Unanswered))?;
+        self.record(term, if answer.vote_granted { Event::VoteWon } else { Event::VoteLost });
+        Ok(answer)
     }
 
     async fn pre_vote(
@@ -254,7 +289,11 @@ impl RaftNetworkV2<TypeConfig> for Link {
         rpc: VoteRequest<TypeConfig>,
         option: RPCOption,
     ) -> Result<VoteResponse<TypeConfig>, RPCError<TypeConfig>> {
-        self.rare(Rare::PreVote, &codec::wire_vote_request(rpc), &option).await
+        let term = rpc.vote.leader_id.term;
+        self.record(term, Event::PreVoteAsked);
+        let answer: VoteResponse<TypeConfig> = self.rare(Rare::PreVote, &codec::wire_vote_request(rpc), &option).await?;
+        self.record(term, if answer.vote_granted { Event::PreVoteWon } else { Event::PreVoteLost });
+        Ok(answer)
     }
 
     async fn transfer_leader(

@@ -8,6 +8,8 @@ use futures::stream::{BoxStream, Stream, StreamExt as _};
 use tokio::io::AsyncWriteExt as _;
 use tonic::Status;
 
+use super::recorder::{Recorder, ballot};
+use super::recording::Event;
 use super::{Raft, TypeConfig, Vote, codec, handle};
 use crate::disk::checkpoint::SnapshotDir;
 use crate::error::Fault;
@@ -47,9 +49,12 @@ pub fn appends(
 }
 
 /// Answers a candidate.
-pub async fn vote(raft: &Raft, data: &[u8]) -> Result<Vec<u8>, Status> {
+pub async fn vote(raft: &Raft, recorder: &Recorder, data: &[u8]) -> Result<Vec<u8>, Status> {
     let request = codec::from_wire_vote_request(codec::from_json(data).map_err(invalid)?, handle::vote(raft).await);
-    encoded(&raft.vote(request).await.map_err(stopped)?)
+    let asked = ballot(&request.vote);
+    let answer = raft.vote(request).await.map_err(stopped)?;
+    recorder.election(asked.term, if answer.vote_granted { Event::VoteGranted } else { Event::VoteRefused }, asked.member);
+    encoded(&answer)
 }
 
 /// Answers whether a candidate would get this replica's vote.

@@ -21,6 +21,7 @@ use super::silence::Heard;
 use super::{Leadership, Replica};
 use crate::raft::handle;
 use crate::raft::network::{Rare, To, was_refused};
+use crate::raft::recording::Event;
 use crate::rt::{self, Instant};
 
 /// The pause before a probe is retried on a broken connection.
@@ -219,6 +220,7 @@ impl Replica {
         opinions.push((self.id, own));
         let Some(to) = successor(voters.len(), &opinions).and_then(|id| self.address(id)) else { return };
         tracing::info!(term = suspect.term, successor = to.url, "a quorum finds the leader gone");
+        self.network.recorder().election(suspect.term + 1, Event::Nominated, to.id);
         let succession = handle::succession(suspect.leader, suspect.term, to.id);
         if to.id == self.id {
             handle::campaign(&self.raft, succession).await;
@@ -235,6 +237,14 @@ impl Replica {
         let probe = self.probe(suspect, Instant::now() + timeouts.probe()).await;
         let is_gone = timeouts.is_gone(probe, self.silence().await);
         *self.suspicion.gone.lock() = is_gone.then(|| (suspect, Instant::now()));
+        if is_gone {
+            let event = match probe {
+                Probe::Refused => Event::LeaderDown,
+                Probe::Resigned => Event::LeaderResigned,
+                Probe::Leads | Probe::Unanswered => Event::LeaderSilent,
+            };
+            self.network.recorder().election(suspect.term + 1, event, suspect.leader);
+        }
         is_gone
     }
 

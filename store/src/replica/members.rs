@@ -92,6 +92,23 @@ impl Replica {
         shown.collect()
     }
 
+    /// The leader's name, if one is known.
+    pub fn leader_name(&self) -> Option<String> {
+        let leader = self.leadership.borrow().leader?;
+        self.member_list().into_iter().find(|member| member.id == leader).map(|member| member.name)
+    }
+
+    /// Tells the recorder who the members are. Returns whether one that was added has yet to publish its name.
+    pub(super) fn record_members(&self) -> bool {
+        let mut lacks_name = false;
+        self.network.recorder().with(|recording| {
+            recording.names = self.member_list().into_iter().map(|member| (member.id, member.name)).collect();
+            recording.voters.clone_from(&self.membership().voters);
+            lacks_name = recording.names.values().any(String::is_empty);
+        });
+        lacks_name
+    }
+
     /// What the leader knows of the members, and its newest log index.
     pub(super) fn roll(&self) -> (Roll, u64) {
         let members = self.member_list();

@@ -19,6 +19,7 @@ use super::{Replica, is_not_leader, reconfigure};
 use crate::command::Command;
 use crate::config;
 use crate::error::Refusal;
+use crate::raft::recording::Event;
 use crate::raft::Peer;
 use crate::raft::handle::{self, Unchanged, Wanted};
 
@@ -246,6 +247,7 @@ impl Replica {
         }
         self.await_transferee(target).await?;
         let deadline = Instant::now() + self.config.request_timeout();
+        self.network.recorder().election(self.leadership.borrow().term + 1, Event::HandedOver, target);
         self.raft.trigger().transfer_leader(target).await.map_err(|_| Refusal::Stopped)?;
         let mut leadership = self.leadership.subscribe();
         let moved = leadership.wait_for(|now| now.leader == Some(target));

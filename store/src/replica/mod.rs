@@ -305,6 +305,7 @@ impl Replica {
     async fn follow_raft(self: Arc<Self>) {
         let mut consensus = handle::Follow::new(&self.raft);
         let (mut membership, mut belonged) = (None, false);
+        let mut members_are_due = false;
         loop {
             let ((leader, term), fatal, committed, agreed, belongs) = consensus.look(|seen| {
                 (seen.leader(), seen.fatal(), seen.committed(), seen.members_at(), seen.is_agreed(self.id))
@@ -317,6 +318,10 @@ impl Replica {
             if membership.replace(agreed) != Some(agreed) {
                 self.learn_membership();
                 self.reconfigured.notify_one();
+                members_are_due = true;
+            }
+            if members_are_due {
+                members_are_due = self.record_members();
             }
             self.metrics.committed.set(i64::try_from(committed).unwrap_or(i64::MAX));
             let changed = self.leadership.send_if_modified(|known| {
@@ -334,7 +339,7 @@ impl Replica {
                 let membership = self.membership();
                 let leader = now.leader.and_then(|id| membership.peers.get(&id));
                 tracing::info!(leader = leader.map(ToString::to_string), term = now.term, "leader or term changed");
-                let targets = Vec::from_iter(leader.map(|peer| peer.name.clone()));
+                let targets = Vec::from_iter(self.leader_name());
                 Begun::now().end(|| Step { object: LEADERS.to_owned(), targets, term: now.term, ..Step::new(Stage::Leader) });
             }
             if let Some(fatal) = fatal {

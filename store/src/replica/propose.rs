@@ -14,11 +14,18 @@ use crate::command::{Command, Encoded, Outcome};
 use crate::error::Refusal;
 use crate::raft::handle;
 use crate::raft::network::never_sent;
+use crate::raft::recorder::marked;
+use crate::raft::recording::Event;
 
 impl Replica {
     /// Proposes a write and waits for what comes of it.
     pub async fn propose(&self, command: Command) -> Result<Outcome, Status> {
-        let encoded = command.encode();
+        self.propose_traced(command, None).await
+    }
+
+    /// The same. With an id, every member reports its part in the commit.
+    pub async fn propose_traced(&self, command: Command, id: Option<u64>) -> Result<Outcome, Status> {
+        let mut encoded = command.encode();
         if encoded.len() > self.config.max_request_bytes {
             return Err(Refusal::RequestTooLarge.into());
         }
@@ -28,7 +35,13 @@ impl Replica {
         };
         let started = Instant::now();
         self.metrics.pending.inc();
-        let outcome = self.propose_anywhere(encoded, started + self.config.request_timeout()).await;
+        if let Some(id) = id {
+            encoded = marked(&encoded, id);
+        }
+        self.network.recorder().write(&encoded, Event::Received, None);
+        let outcome = self.propose_anywhere(encoded.clone(), started + self.config.request_timeout()).await;
+        let has_failed = matches!(outcome, Err(_) | Ok(Outcome::Refused(_)));
+        self.network.recorder().write(&encoded, if has_failed { Event::Failed } else { Event::Succeeded }, None);
         self.metrics.pending.dec();
         self.metrics.commit.observe(started.elapsed().as_secs_f64());
         match outcome {
@@ -50,6 +63,7 @@ impl Replica {
                     done => return done,
                 }
             } else {
+                self.network.recorder().write(&command, Event::Forwarded, Some(leader));
                 match self.forward(leader, Kind::Propose, command.clone(), deadline).await {
                     Ok(data) => return Outcome::decode(data).map_err(internal),
                     Err(status) if is_not_leader(&status) || never_sent(&status) => self.pause(leader, deadline).await?,
