@@ -1,17 +1,22 @@
-//! The pods that the page's button creates. They have a label, and the page deletes no other pod this way.
+//! The objects that the page's demos create. They have a label, and the page changes or deletes no other object this way.
 
 use std::time::Duration;
 
-use anyhow::Result;
+use anyhow::{Result, ensure};
+use balsa_api::cursor::text;
 use balsa_api::names::generate_name;
 use balsa_api::pod::is_ready;
 use balsa_explain::words::counted;
-use balsa_rest::{Client, Tolerate as _};
-use k8s_openapi::api::core::v1::Pod;
+use balsa_rest::{Client, Method, Request, Tolerate as _, path};
+use k8s_openapi::Resource;
+use k8s_openapi::api::apps::v1::Deployment;
+use k8s_openapi::api::core::v1::{Pod, Service};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-pub const NAMESPACE: &str = "default";
+const NAMESPACE: &str = "default";
+/// Of the Deployment and the Service. The ClusterRole `balsa:page` allows no other name.
+const NAME: &str = "balsa-demo";
 const LABEL: &str = "balsa.page/demo";
 /// How long a pod that is to be terminated may take to become ready.
 const START_TIMEOUT: Duration = Duration::from_secs(120);
@@ -25,6 +30,19 @@ pub enum Demo {
     Crashes,
     Terminates,
     Evicted,
+    Pending,
+    /// A Deployment with a Service.
+    Deployment,
+    /// A new template for that Deployment.
+    Rollout,
+}
+
+#[derive(Debug, Serialize)]
+pub struct Created {
+    namespace: &'static str,
+    name: String,
+    /// Of a Deployment; 0 for a pod.
+    revision: i64,
 }
 
 impl Demo {
@@ -33,21 +51,22 @@ impl Demo {
         const SERVE: &str = "trap 'exit 0' TERM; httpd -f -p 8080 -h /www & wait";
         const FAIL: &str = "sleep 2; echo 'this demo exits with an error on purpose' >&2; exit 1";
         let (restart, script) = match self {
-            Self::Runs | Self::Terminates => ("Always", SERVE.to_owned()),
+            Self::Runs | Self::Terminates | Self::Pending | Self::Deployment | Self::Rollout => ("Always", SERVE.to_owned()),
             Self::Completes => ("Never", "echo working; sleep 2; echo done".to_owned()),
             Self::Fails => ("Never", FAIL.to_owned()),
             Self::Crashes => ("Always", FAIL.to_owned()),
             // More than the volume's limit.
             Self::Evicted => ("Always", format!("head -c 4000000 /dev/zero >/scratch/file; {SERVE}")),
         };
-        let amounts = json!({"cpu": "100m", "memory": "32Mi"});
+        let cpu = if self == Self::Pending { "999" } else { "100m" };
+        let amounts = json!({"cpu": cpu, "memory": "32Mi"});
         let mut container = json!({
             "name": "app", "image": "balsa/busybox:1", "command": ["sh", "-c", script],
             "volumeMounts": [{"name": "scratch", "mountPath": "/scratch"}],
             "resources": {"requests": amounts, "limits": amounts},
             "securityContext": {"allowPrivilegeEscalation": false, "capabilities": {"drop": ["ALL"]}},
         });
-        if matches!(self, Self::Runs | Self::Terminates) {
+        if matches!(self, Self::Runs | Self::Terminates | Self::Deployment) {
             container["readinessProbe"] = json!({"httpGet": {"port": 8080}, "initialDelaySeconds": 1, "periodSeconds": 1});
         }
         if self == Self::Terminates {
@@ -66,6 +85,50 @@ impl Demo {
     }
 }
 
+/// Each call gives another template, and so another ReplicaSet.
+fn deployment() -> Value {
+    let mut pod = Demo::Deployment.pod();
+    let labels = pod["metadata"]["labels"].take();
+    let mut spec = pod["spec"].take();
+    spec["containers"][0]["env"] = json!([{"name": "VERSION", "value": generate_name("v-")}]);
+    // By default, the pods of a lost node are replaced after five minutes.
+    spec["tolerations"] =
+        json!([{"key": "node.kubernetes.io/unreachable", "operator": "Exists", "effect": "NoExecute", "tolerationSeconds": 5}]);
+    spec["topologySpreadConstraints"] = json!([{
+        "maxSkew": 1, "topologyKey": "kubernetes.io/hostname", "whenUnsatisfiable": "ScheduleAnyway",
+        "labelSelector": {"matchLabels": labels},
+    }]);
+    json!({"replicas": 3, "selector": {"matchLabels": labels}, "template": {"metadata": {"labels": labels}, "spec": spec}})
+}
+
+fn is_demo(object: &Value) -> bool {
+    object["metadata"]["labels"][LABEL].is_string()
+}
+
+/// The object with the demo's name, which may be a user's.
+async fn find<K: Resource>(api: &Client) -> Result<Option<Value>> {
+    Ok(api.read(&format!("{}/{NAME}", path::<K>(NAMESPACE))).await.tolerate(&[404])?)
+}
+
+/// Uses server-side apply, because RBAC cannot limit a POST to one name.
+async fn apply<K: Resource>(api: &Client, spec: Value) -> Result<Created> {
+    let existing = find::<K>(api).await?;
+    ensure!(existing.as_ref().is_none_or(is_demo), "{} {NAMESPACE}/{NAME} exists, and the page did not create it", K::KIND);
+    let metadata = json!({"name": NAME, "labels": {LABEL: Demo::Deployment}});
+    let object = json!({"apiVersion": K::API_VERSION, "kind": K::KIND, "metadata": metadata, "spec": spec});
+    let target = format!("{}/{NAME}?fieldManager=balsa-page", path::<K>(NAMESPACE));
+    let request = Request { content_type: "application/apply-patch+yaml", ..Request::new(Method::PATCH, target, object) };
+    let stored: Value = api.send(request).await?.json()?;
+    Ok(Created { namespace: NAMESPACE, name: NAME.to_owned(), revision: text(&stored, "metadata.resourceVersion").parse()? })
+}
+
+async fn delete_own<K: Resource>(api: &Client) -> Result<()> {
+    if let Some(object) = find::<K>(api).await?.filter(is_demo) {
+        api.delete::<K>(NAMESPACE, NAME, Some(text(&object, "metadata.uid"))).await.tolerate(&[404])?;
+    }
+    Ok(())
+}
+
 async fn delete(api: &Client, pod: &Pod) -> Result<()> {
     let name = pod.metadata.name.as_deref().unwrap_or_default();
     api.delete::<Pod>(NAMESPACE, name, pod.metadata.uid.as_deref()).await.tolerate(&[404])?;
@@ -74,8 +137,11 @@ async fn delete(api: &Client, pod: &Pod) -> Result<()> {
 
 /// Returns a sentence.
 pub async fn delete_all(api: &Client) -> Result<String> {
-    let listed = api.list_where(NAMESPACE, &format!("labelSelector={LABEL}")).await?;
-    for pod in &listed {
+    let listed: Vec<Pod> = api.list_where(NAMESPACE, &format!("labelSelector={LABEL}")).await?;
+    delete_own::<Deployment>(api).await?;
+    delete_own::<Service>(api).await?;
+    // The garbage collector deletes the Deployment's pods. Until then, their ReplicaSet would replace them.
+    for pod in listed.iter().filter(|pod| pod.metadata.owner_references.is_none()) {
         delete(api, pod).await?;
     }
     Ok(format!("{} deleted", counted(listed.len(), "demo pod")))
@@ -91,15 +157,23 @@ async fn delete_when_ready(api: Client, name: String) -> Result<()> {
     }
 }
 
-/// Replaces the earlier demo pod. Returns the name of the new one.
-pub async fn create(api: Client, demo: Demo) -> Result<String> {
+/// All but a rollout replace the earlier demo.
+pub async fn create(api: Client, demo: Demo) -> Result<Created> {
+    if demo == Demo::Rollout {
+        return apply::<Deployment>(&api, deployment()).await;
+    }
     delete_all(&api).await?;
+    if demo == Demo::Deployment {
+        let created = apply::<Deployment>(&api, deployment()).await?;
+        apply::<Service>(&api, json!({"selector": {LABEL: demo}, "ports": [{"port": 80, "targetPort": 8080}]})).await?;
+        return Ok(created);
+    }
     let pod = demo.pod();
     // The name is random, so a conflict means that an earlier attempt has created the pod.
     api.create(NAMESPACE, &pod).await.tolerate(&[409])?;
-    let name = balsa_api::cursor::text(&pod, "metadata.name").to_owned();
+    let name = text(&pod, "metadata.name").to_owned();
     if demo == Demo::Terminates {
         tokio::spawn(tokio::time::timeout(START_TIMEOUT, delete_when_ready(api, name.clone())));
     }
-    Ok(name)
+    Ok(Created { namespace: NAMESPACE, name, revision: 0 })
 }

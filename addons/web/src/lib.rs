@@ -9,9 +9,11 @@
 //! | what all open pages share: stores, processes, faults, the diagnosis | `live.rs` |
 //! | pods and nodes as tiles (pure) | `objects.rs` |
 //! | roles and lag of the stores (pure) | `stores.rs` |
+//! | recorded elections and writes, for the view of Raft | `raft.rs` |
 //! | the first sentence (pure) | `summary.rs` |
 //! | the marks on the time slider (pure) | `marks.rs` |
-//! | the pods that the button creates | `demo.rs` |
+//! | workloads and Services (pure) | `resources.rs` |
+//! | the objects that the demos create | `demo.rs` |
 
 #![forbid(unsafe_code)]
 
@@ -22,6 +24,8 @@ mod live;
 mod marks;
 mod messages;
 mod objects;
+mod resources;
+mod raft;
 mod routes;
 mod stores;
 mod stream;

@@ -1,19 +1,22 @@
-//! Pods, nodes and leaders as the page shows them, and what a change of the store changes of that. Nothing else of an object
-//! reaches the page this way. Pure.
+//! Pods, nodes, workloads and leaders as the page shows them, and what a change of the store changes of that. Nothing else of an
+//! object reaches the page this way. Pure.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use balsa_api::cursor::text;
 use balsa_api::kinds::node::status_column;
 use balsa_api::kinds::pod::columns::summary;
-use balsa_api::pod::is_ready;
+use balsa_api::pod::{Amounts, effective_requests, is_ready, is_terminal};
+use balsa_api::quantity::Quantity;
 use balsa_chaos::menu::Role;
-use balsa_explain::content::Content;
+use balsa_explain::content::{Content, Typed};
 use balsa_explain::stage::{PodStage, pending_reason};
 use balsa_explain::status::holder;
 use balsa_keys::resource_prefix;
 use serde::Serialize;
 use serde_json::Value;
+
+use crate::resources::{self, Resource};
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 struct Pod {
@@ -24,6 +27,9 @@ struct Pod {
     status: String,
     restarts: i64,
     reason: String,
+    owner: String,
+    cpu: i64,
+    memory: i64,
 }
 
 impl Pod {
@@ -33,8 +39,16 @@ impl Pod {
         let row = summary(pod);
         let [namespace, name, node] =
             ["metadata.namespace", "metadata.name", "spec.nodeName"].map(|path| text(pod, path).to_owned());
-        let reason = if node.is_empty() { pending_reason(&content) } else { String::new() };
-        Self { namespace, name, node, stage, status: row.status, restarts: row.restarts, reason }
+        let reason =
+            if node.is_empty() { pending_reason(&content) } else { content.condition("DisruptionTarget").reason.clone() };
+        let requests = match content.typed() {
+            Typed::Pod(pod) if !is_terminal(pod) => pod.spec.as_ref().map(effective_requests).unwrap_or_default(),
+            _ => Amounts::new(),
+        };
+        let cpu = requests.get("cpu").map_or(0, Quantity::millis);
+        let memory = requests.get("memory").map_or(0, Quantity::units);
+        let owner = resources::owner(pod);
+        Self { namespace, name, node, stage, status: row.status, restarts: row.restarts, reason, owner, cpu, memory }
     }
 }
 
@@ -43,11 +57,15 @@ struct Node {
     name: String,
     ready: bool,
     status: String,
+    cpu: i64,
+    memory: i64,
 }
 
 impl Node {
     fn of(node: &Value) -> Self {
-        Self { name: text(node, "metadata.name").to_owned(), ready: is_ready(node), status: status_column(node) }
+        let cpu = Quantity::lenient(text(node, "status.allocatable.cpu")).millis();
+        let memory = Quantity::lenient(text(node, "status.allocatable.memory")).units();
+        Self { name: text(node, "metadata.name").to_owned(), ready: is_ready(node), status: status_column(node), cpu, memory }
     }
 }
 
@@ -86,10 +104,14 @@ impl<T: Clone + PartialEq> Tracked<T> {
 pub struct Update {
     reset: bool,
     revision: i64,
+    /// When the revision was recorded; 0 with `reset`.
+    pub at: i64,
     pods: Vec<Pod>,
     nodes: Vec<Node>,
     deleted_pods: Vec<String>,
     deleted_nodes: Vec<String>,
+    resources: Vec<Resource>,
+    deleted_resources: Vec<String>,
     leaders: Vec<String>,
 }
 
@@ -103,10 +125,11 @@ pub struct Counts {
 }
 
 pub struct Picture {
-    /// Of the store's keys: pods, nodes, and the Leases of scheduler and controllers.
+    /// Of the store's keys: pods, nodes, the Leases of scheduler and controllers, and `resources::KINDS`.
     pub prefixes: Vec<String>,
     pods: Tracked<Pod>,
     nodes: Tracked<Node>,
+    resources: Tracked<Resource>,
     leaders: Tracked<String>,
 }
 
@@ -114,8 +137,10 @@ impl Picture {
     pub fn new() -> Self {
         let leases = [Role::Scheduler, Role::Controllers].into_iter().filter_map(Role::lease);
         let leases = leases.map(|name| format!("{}kube-system/{name}", resource_prefix("coordination.k8s.io", "leases")));
-        let prefixes = ["pods", "nodes"].into_iter().map(|plural| resource_prefix("", plural)).chain(leases).collect();
-        Self { prefixes, pods: Tracked::new(), nodes: Tracked::new(), leaders: Tracked::new() }
+        let others = resources::KINDS.map(|(_, group, plural)| resource_prefix(group, plural));
+        let prefixes =
+            ["pods", "nodes"].into_iter().map(|plural| resource_prefix("", plural)).chain(leases).chain(others).collect();
+        Self { prefixes, pods: Tracked::new(), nodes: Tracked::new(), resources: Tracked::new(), leaders: Tracked::new() }
     }
 
     /// `None` for a deletion.
@@ -127,24 +152,36 @@ impl Picture {
             self.nodes.set(name, object.map(Node::of));
         } else if self.prefixes.iter().any(|lease| *lease == key) {
             self.leaders.set(&key, object.map(|lease| holder(&Content::new("Lease", lease.clone())).to_owned()));
+        } else {
+            for (kind, group, plural) in resources::KINDS {
+                if let Some(place) = key.strip_prefix(&resource_prefix(group, plural)) {
+                    self.resources.set(&format!("{kind}/{place}"), object.map(|object| Resource::of(kind, object)));
+                }
+            }
         }
     }
 
     pub fn has_changed(&self) -> bool {
-        [&self.pods.changed, &self.nodes.changed, &self.leaders.changed].iter().any(|keys| !keys.is_empty())
+        [&self.pods.changed, &self.nodes.changed, &self.resources.changed, &self.leaders.changed]
+            .iter()
+            .any(|keys| !keys.is_empty())
     }
 
     /// What has changed since the last call.
     pub fn take(&mut self, revision: i64, reset: bool) -> Update {
         let ((pods, deleted_pods), (nodes, deleted_nodes)) = (self.pods.take(), self.nodes.take());
+        let (resources, deleted_resources) = self.resources.take();
         self.leaders.changed.clear();
         Update {
             reset,
             revision,
+            at: 0,
             pods,
             nodes,
             deleted_pods,
             deleted_nodes,
+            resources,
+            deleted_resources,
             leaders: self.leaders.values.values().cloned().collect(),
         }
     }
@@ -170,15 +207,19 @@ mod tests {
     fn only_what_is_shown_is_sent_and_only_when_it_changes() {
         let mut picture = Picture::new();
         let mut pod = json!({
-            "metadata": {"namespace": "shop", "name": "web"}, "spec": {"containers": [{"env": [{"name": "PASSWORD", "value": "hunter2"}]}]},
+            "metadata": {"namespace": "shop", "name": "web"},
+            "spec": {"containers": [{"name": "app", "env": [{"name": "PASSWORD", "value": "hunter2"}],
+                "resources": {"requests": {"cpu": "0.5", "memory": "1Ki"}}}]},
             "status": {"phase": "Pending", "conditions": [{"type": "PodScheduled", "status": "False", "message": "0/1 nodes are available."}]},
         });
         picture.apply(b"/registry/pods/shop/web", Some(&pod));
         let lease = picture.prefixes[2].clone();
         picture.apply(lease.as_bytes(), Some(&json!({"spec": {"holderIdentity": "scheduler2_1f"}})));
         picture.apply(format!("{lease}-other").as_bytes(), Some(&json!({"spec": {"holderIdentity": "other"}})));
-        let tile = json!({"namespace": "shop", "name": "web", "node": "", "stage": "pending", "status": "Pending", "restarts": 0, "reason": "0/1 nodes are available"});
-        let expected = json!({"reset": true, "revision": 7, "pods": [tile], "nodes": [], "deletedPods": [], "deletedNodes": [], "leaders": ["scheduler2"]});
+        let tile = json!({"namespace": "shop", "name": "web", "node": "", "stage": "pending", "status": "Pending", "restarts": 0,
+            "reason": "0/1 nodes are available", "owner": "", "cpu": 500, "memory": 1024});
+        let expected = json!({"reset": true, "revision": 7, "pods": [tile], "nodes": [], "deletedPods": [], "deletedNodes": [],
+            "at": 0, "resources": [], "deletedResources": [], "leaders": ["scheduler2"]});
         assert_eq!(json!(picture.take(7, true)), expected);
         pod["metadata"]["labels"] = json!({"a": "b"});
         picture.apply(b"/registry/pods/shop/web", Some(&pod));

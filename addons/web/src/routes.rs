@@ -28,6 +28,7 @@ use crate::cluster::{Cluster, on_thread};
 use crate::demo::{self, Demo};
 use crate::guard::{self, Token};
 use crate::live::Live;
+use crate::raft;
 use crate::stream::{self, Lines};
 
 /// `npm run build` in `page/` writes them, and they are checked in.
@@ -104,6 +105,8 @@ pub fn router(cluster: Arc<Cluster>, token: Token) -> Router {
         .route("/api/demo", post(create_demo))
         .route("/api/demo/delete", post(delete_demo))
         .route("/api/fault", post(fault))
+        .route("/api/raft", post(raft_record))
+        .route("/api/raft/write", post(raft_write))
         .route("/api/heal", post(heal))
         .route_layer(middleware::from_fn_with_state(server.clone(), guard_call))
         .layer(DefaultBodyLimit::max(MAX_BODY_BYTES));
@@ -181,27 +184,32 @@ struct DemoRequest {
 }
 
 async fn create_demo(State(server): Own, Json(DemoRequest { kind }): Json<DemoRequest>) -> Result<Json<Value>, Failure> {
-    let name = demo::create(server.api(), kind).await.context("cannot create the pod")?;
-    Ok(Json(json!({"namespace": demo::NAMESPACE, "name": name})))
+    let created = demo::create(server.api(), kind).await.context("cannot start the demo")?;
+    Ok(Json(json!(created)))
 }
 
 async fn delete_demo(State(server): Own) -> Result<Json<Value>, Failure> {
-    Ok(Json(json!({"text": demo::delete_all(&server.api()).await.context("cannot delete the pod")?})))
+    Ok(Json(json!({"text": demo::delete_all(&server.api()).await.context("cannot delete the demo")?})))
 }
 
 #[derive(Deserialize)]
 struct FaultRequest {
     kind: String,
     target: String,
+    #[serde(default, rename = "untilHealed")]
+    until_healed: bool,
 }
 
 /// The fault outlasts the call, and the page.
-async fn fault(State(server): Own, Json(FaultRequest { kind, target }): Json<FaultRequest>) -> Result<Json<Value>, Failure> {
+async fn fault(
+    State(server): Own,
+    Json(FaultRequest { kind, target, until_healed }): Json<FaultRequest>,
+) -> Result<Json<Value>, Failure> {
     let (permit, (answer, answered)) = (server.permit()?, oneshot::channel());
     let text = format!("{kind} {target}");
     on_thread(async move || {
         let _permit = permit;
-        let fault = match async { Accepted::new(server.cluster.site()?, &kind, &target).await }.await {
+        let fault = match async { Accepted::new(server.cluster.site()?, &kind, &target, until_healed).await }.await {
             Ok(fault) => fault,
             Err(error) => return drop(answer.send(Err(Failure(StatusCode::UNPROCESSABLE_ENTITY, error)))),
         };
@@ -211,6 +219,19 @@ async fn fault(State(server): Own, Json(FaultRequest { kind, target }): Json<Fau
         }
     });
     answered.await?.map(|()| Json(json!({"text": text})))
+}
+
+async fn raft_record(State(server): Own, Json(subject): Json<raft::Subject>) -> Result<Json<Value>, Failure> {
+    let _permit = server.permit()?;
+    Ok(Json(raft::recorded(&server.cluster, subject).await?))
+}
+
+async fn raft_write(State(server): Own, Json(raft::Write { store }): Json<raft::Write>) -> Result<Json<Value>, Failure> {
+    let _permit = server.permit()?;
+    let number = server.cluster.layout.store_numbers().into_iter().find(|number| store == format!("store{number}"));
+    let number =
+        number.ok_or_else(|| Failure(StatusCode::UNPROCESSABLE_ENTITY, anyhow!("the cluster has no store {store:?}")))?;
+    Ok(Json(raft::write(&server.cluster, number).await?))
 }
 
 async fn heal(State(server): Own) -> Result<Json<Value>, Failure> {

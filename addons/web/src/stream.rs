@@ -10,6 +10,7 @@ use balsa_keys::envelope;
 use balsa_proto::observer::Change;
 use balsa_proto::steps::{FAULTS, LEADERS};
 use bytes::Bytes;
+use futures::future::try_join_all;
 use tokio::sync::{mpsc, watch};
 
 use crate::cluster::{Cluster, now};
@@ -17,7 +18,7 @@ use crate::live::Shared;
 use crate::messages::{Control, Message, Process};
 use crate::objects::{Counts, Picture};
 use crate::stores::{self, Health};
-use crate::summary::{Checked, summary};
+use crate::summary::{checked, summary};
 
 /// A page that is further behind gets the present in place of each change.
 const MAX_REPLAYED: i64 = 10_000;
@@ -46,10 +47,9 @@ impl Lines {
 
 async fn load(history: &History, revision: i64) -> Result<Picture> {
     let mut picture = Picture::new();
-    for prefix in picture.prefixes.clone() {
-        for entry in history.keys(&prefix, revision, 0, false).await? {
-            picture.apply(&entry.key, history::object(&entry).as_ref());
-        }
+    let lists = try_join_all(picture.prefixes.iter().map(|prefix| history.keys(prefix, revision, 0, false))).await?;
+    for entry in lists.iter().flatten() {
+        picture.apply(&entry.key, history::object(entry).as_ref());
     }
     Ok(picture)
 }
@@ -117,7 +117,9 @@ impl Follower<'_> {
                     picture.apply(key, stored.and_then(|version| envelope::decode(version.value.clone(), 0).ok()).as_ref());
                 }
                 if picture.has_changed() {
-                    self.lines.send(Message::Objects(picture.take(revision_of(&changes[0]), false))).await?;
+                    let mut update = picture.take(revision_of(&changes[0]), false);
+                    update.at = changes[0].version.as_ref().map_or(0, |version| version.at_ms);
+                    self.lines.send(Message::Objects(update)).await?;
                     self.shared.changed.notify_one();
                 }
             }
@@ -164,11 +166,12 @@ async fn send_state(
     marks.mark_changed();
     loop {
         let (control, progress) = (observed.borrow_and_update().control(cluster), *sent.borrow_and_update());
-        let summary = progress.map(|sent| summary(sent.counts, &control, &checked.borrow()));
+        let health = observed.borrow().health(cluster);
+        let summary = summary(progress.map(|sent| sent.counts), &health, checked.borrow().as_ref());
         if last_control.replace(control.clone()).as_ref() != Some(&control) {
             lines.send(Message::Control(control)).await?;
         }
-        if let Some(summary) = summary.filter(|summary| last_summary.replace(summary.clone()).as_ref() != Some(summary)) {
+        if last_summary.replace(summary.clone()).as_ref() != Some(&summary) {
             lines.send(Message::Summary(summary)).await?;
         }
         tokio::select! {
@@ -207,24 +210,25 @@ pub async fn present(cluster: &Cluster, shared: &Shared, since: Option<i64>, lin
     }
 }
 
-/// `processes` are those of the present: which ones there were, and their health, is not recorded.
+/// `processes` are those of the present: which ones there were is not recorded, and their health only where a fault stopped them.
 pub async fn past(cluster: &Cluster, at: i64, mut processes: Vec<Process>, lines: &Lines) -> Result<()> {
     let sources = cluster.sources(Some(at)).await?;
     let (history, revision) = (sources.history().await?, sources.revision());
     let (mut picture, leaders, faults) =
         tokio::try_join!(load(history, revision), history.steps(LEADERS), history.steps(FAULTS))?;
-    processes.iter_mut().for_each(|process| process.health = Health::Unknown);
+    let health = sources.processes().await.health;
+    processes.iter_mut().for_each(|process| process.health = Health::of(&health, &process.name));
     // A kill has no duration, and is shown for a second.
     let faults =
         faults.into_iter().map(Active::recorded).filter(|fault| (fault.from..fault.until.max(fault.from + 1000)).contains(&at));
-    let stores = stores::past(&cluster.layout.store_names(), &leaders, at);
+    let stores = stores::past(&health, &leaders);
     let control = Control { stores, processes, faults: faults.collect(), errors: Vec::new() };
     lines.hello(cluster).await?;
     lines.send(Message::Objects(picture.take(revision, true))).await?;
-    lines.send(Message::Control(control.clone())).await?;
-    lines.send(Message::Summary(summary(picture.counts(), &control, &Checked::NotYet))).await?;
-    let checked = sources.survey("").await.into();
-    lines.send(Message::Summary(summary(picture.counts(), &control, &checked))).await
+    lines.send(Message::Control(control)).await?;
+    lines.send(Message::Summary(summary(Some(picture.counts()), &health, None))).await?;
+    let survey = checked(sources.survey("").await);
+    lines.send(Message::Summary(summary(Some(picture.counts()), &health, Some(&survey)))).await
 }
 
 #[cfg(test)]

@@ -36,6 +36,8 @@ ClusterRole balsa:page
   create,delete,get,list core pods
   list,patch core nodes
   get core nodes/proxy,pods/log
+  create,delete,get,patch apps deployments balsa-demo
+  create,delete,get,patch core services balsa-demo
 ClusterRoleBinding balsa:page
   role ClusterRole/balsa:page
   subject User balsa:page

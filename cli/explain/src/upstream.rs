@@ -1,5 +1,5 @@
 //! Facts that are available only inside the messages of Kubernetes, container runtimes and the C library. Balsa's components use
-//! Kubernetes' wording, and this is the only file of the diagnosis that depends on it.
+//! Kubernetes' wording, and only this file and `log/` depend on the words of other programs.
 
 use jiff::SignedDuration;
 
@@ -15,6 +15,11 @@ fn quoted_after<'m>(message: &'m str, before: &str) -> Option<&'m str> {
 /// The delay in `back-off 20s restarting failed container=…`.
 pub fn back_off(message: &str) -> Option<SignedDuration> {
     message.strip_prefix("back-off ")?.split(' ').next()?.parse().ok()
+}
+
+/// Whether a `Pulled` event says that no pull was needed.
+pub fn is_image_present(message: &str) -> bool {
+    message.contains("already present")
 }
 
 /// The result in an `Unhealthy` event, if it is about this probe: `liveness`, `readiness` or `startup`.
@@ -48,6 +53,28 @@ pub fn failed_webhook(message: &str) -> Option<&str> {
 pub fn refusing_quota(message: &str) -> Option<(&str, &str)> {
     let (_, rest) = message.split_once("exceeded quota: ").or_else(|| message.split_once("failed quota: "))?;
     rest.split_once([',', ':']).map(|(name, detail)| (name, detail.trim()))
+}
+
+/// The amounts, such as `limits.cpu`, that a quota's reason says a pod has to set.
+pub fn unspecified(reason: &str) -> Vec<&str> {
+    let parts = reason.strip_prefix("must specify ").into_iter().flat_map(|rest| rest.split("; "));
+    parts.filter_map(|part| part.split(' ').next()).collect()
+}
+
+/// Whether Pod Security refuses a pod only for settings that it lacks, and not for access that it asks for.
+pub fn lacks_only_hardening(message: &str) -> bool {
+    message.contains("violates PodSecurity \"restricted")
+        && !has_any(message, &["host namespaces", "hostport", "privileged (", "volume types", "runasuser=0", "must not include"])
+}
+
+/// In the result of an HTTP probe.
+pub fn is_unknown_path(result: &str) -> bool {
+    result.contains("statuscode: 404")
+}
+
+/// In the result of an HTTPS probe.
+pub fn is_plain_http(result: &str) -> bool {
+    has_any(result, &["server gave http response", "corrupt message"])
 }
 
 /// Whether a refusal is one that a LimitRange can cause.
@@ -164,7 +191,8 @@ pub fn is_address_in_use(message: &str) -> bool {
 }
 
 pub fn is_missing_file(message: &str) -> bool {
-    has_any(message, &["no such file", "not found", "enoent"])
+    has_any(message, &["no such file", "file not found", "nosuchfile", "enoent", "cannot find module '/"])
+        || message.ends_with("not found")
 }
 
 pub fn is_wrong_architecture(message: &str) -> bool {
@@ -172,7 +200,12 @@ pub fn is_wrong_architecture(message: &str) -> bool {
 }
 
 pub fn is_refused_login(message: &str) -> bool {
-    has_any(message, &["auth", "password", "denied", "credentials", "login", "token"])
+    pattern!(
+        REFUSED =
+            r"(auth|authentication|login) ?(failed|failure|error|required|rejected)|access denied for|\bwrongpass|\bnoauth\b",
+        r"(invalid|wrong|incorrect|bad) (username|password|credentials|token|api.?key)|no password supplied|unauthorized|access_refused"
+    );
+    REFUSED.is_match(&message.to_ascii_lowercase())
 }
 
 pub fn is_locked(message: &str) -> bool {
@@ -196,11 +229,100 @@ pub fn is_failed_lookup(message: &str) -> bool {
     let phrases = ["bad address", "not resolve", "no such host", "can't find", "nxdomain", "service not known", "enotfound"];
     has_any(message, &phrases)
         || has_any(message, &["unknownhost", "unknown host", "name resolution", "no servers could be reached"])
+        || has_any(
+            message,
+            &["host not found", "not be resolved", "translate host", "getaddrinfo", "unresolvedaddress", "tcp: lookup "],
+        )
 }
 
 pub fn is_network_error(message: &str) -> bool {
     is_failed_lookup(message)
         || is_refused(message)
         || is_timeout(message)
-        || has_any(message, &["unreachable", "no route to host"])
+        || has_any(
+            message,
+            &["unreachable", "no route to host", "hostunreach", "connectexception", "connectionerror", "fetch failed"],
+        )
+        || has_any(
+            message,
+            &["not connect", "n't connect", "to connect", "connection failed", "connection attempt failed", "not reach"],
+        )
+}
+
+/// Whether a client reports an HTTP status of 5xx.
+pub fn is_server_error(message: &str) -> bool {
+    pattern!(STATUS = r"\b50[0234]\b");
+    STATUS.is_match(message)
+}
+
+pub fn is_bad_value(message: &str) -> bool {
+    pattern!(
+        BAD = r"invalid|unknown |unrecognized|unsupported|unexpected|malformed|illegal|must be|not an? |not valid|not exist|out of range",
+        r"pars(e|ing)|syntax|unmarshal|convert|formatexception|valueerror|yaml|\bbad (value|directive|port)|not (allowed|terminated)"
+    );
+    BAD.is_match(&message.to_ascii_lowercase())
+}
+
+/// The environment variable that a program misses.
+pub fn missing_variable(message: &str) -> Option<&str> {
+    pattern!(
+        MISSING = r#"(?:KeyError: |placeholder |key not found: |[Mm]issing[a-z ]*:? |must specify )['"$]?([A-Z][A-Z\d_]{2,})\b"#,
+        r#"\b([A-Z][A-Z\d_]{2,})['"]?:? (?:[a-z ]*variable |env var |parameter )?(?:is )?(?:not set|not defined|undefined|unset)"#,
+        r#"\b([A-Z\d]+_[A-Z\d_]+)['"]?:? (?:[a-z ]*variable |env var )?(?:is )?(?:required|missing|empty|must be set|unbound)"#
+    );
+    let name = MISSING.captures(message)?.iter().skip(1).flatten().next()?.as_str();
+    // A level, or a name in the program's source.
+    let is_other = matches!(name, "ERROR" | "FATAL") || has_any(message, &["nameerror", "referenceerror"]);
+    let is_variable = name.contains('_') || name == "PORT" || has_any(message, &["env", "keyerror", "not set"]);
+    Some(name).filter(|_| is_variable && !is_other)
+}
+
+/// A request of a service account that an API server has refused.
+#[derive(Clone)]
+pub struct Forbidden {
+    pub account_namespace: String,
+    pub account: String,
+    pub verb: String,
+    /// `pods`, `pods/log`
+    pub resource: String,
+    pub group: String,
+    /// Empty for the whole cluster.
+    pub namespace: String,
+    /// Empty if it names no object.
+    pub name: String,
+}
+
+/// From the API server's answer, also where a log has escaped its quotation marks.
+pub fn forbidden(message: &str) -> Option<Forbidden> {
+    pattern!(
+        ANSWER = concat!(
+            r#"(?:"([\w.:-]+)" is forbidden: )?User "system:serviceaccount:([\w-]+):([\w.-]+)" cannot (\w+) resource "([\w/-]+)" "#,
+            r#"in API group "([\w.-]*)" (?:in the namespace "([\w-]+)"|at the cluster scope)"#
+        )
+    );
+    if !message.contains("system:serviceaccount:") {
+        return None;
+    }
+    let message = message.replace('\\', "");
+    let found = ANSWER.captures(&message)?;
+    let part = |index| found.get(index).map_or("", |part| part.as_str()).to_owned();
+    Some(Forbidden {
+        name: part(1),
+        account_namespace: part(2),
+        account: part(3),
+        verb: part(4),
+        resource: part(5),
+        group: part(6),
+        namespace: part(7),
+    })
+}
+
+/// What programs say after a refusal, without repeating the answer.
+pub fn may_be_forbidden(message: &str) -> bool {
+    has_any(message, &["forbidden", "403", "denied", "sync", "kube", "api", "leader", "list", "watch"])
+}
+
+/// The runtime's words for a memory limit that is too low to start a container.
+pub fn is_killed_at_start(message: &str) -> bool {
+    message.contains("init was OOM-killed")
 }

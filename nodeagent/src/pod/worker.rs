@@ -546,7 +546,7 @@ impl Worker {
         }
         self.writing = true;
         let (api, pod, told, status) = (self.shared.api.clone(), self.pod.clone(), self.told.clone(), plan.status.clone());
-        let why = format!("pod is {}", plan.stage);
+        let why = format!("status report at the agent's stage {}", plan.stage);
         self.tasks.spawn(async move {
             let result = api.patch_status(&pod, patch, &why).await;
             let _ = told.send(Box::new(Told2::Written { status, result })).await;

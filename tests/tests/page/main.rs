@@ -1,5 +1,7 @@
 //! The web page of a real cluster. The tests inject faults, so one runs at a time.
 
+mod faults;
+
 use std::process::Command;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -111,7 +113,16 @@ fn a_chaos_run_appears_while_it_runs_and_links_to_its_report() {
 fn its_server_is_on_loopback_has_few_rights_and_can_be_turned_off() {
     let (_alone, cluster, page) = open();
     assert!(docker(&["port", &cluster.container("page")]).out.lines().map(|line| line.contains("-> 127.0.0.1:")).eq([true]));
-    for denied in ["get secrets", "get configmaps", "update deployments.apps", "create clusterrolebindings", "delete nodes"] {
+    for denied in [
+        "get secrets",
+        "get configmaps",
+        "update deployments.apps",
+        "create deployments.apps",
+        "patch deployments.apps/web",
+        "delete services/web",
+        "create clusterrolebindings",
+        "delete nodes",
+    ] {
         let words: Vec<&str> = ["auth", "can-i", "--as=balsa:page"].into_iter().chain(denied.split(' ')).collect();
         assert_eq!(cluster.kubectl(&words).out.trim(), "no", "{denied}");
     }

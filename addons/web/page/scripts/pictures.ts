@@ -2,7 +2,8 @@
 import { join } from "node:path";
 import type { Page } from "playwright-core";
 import { withPage } from "../tests/support/browser";
-import { button, healNow, injectFault, settledLeader, slideTo, startDemo, tile } from "../tests/support/page";
+import { button, healNow, injectFault, settledLeader, showScene, slideTo, startDemo, tile } from "../tests/support/page";
+import { commitWrite, killLeader, showRaftStep } from "../tests/support/raft";
 import { call, deleteDemo, serverNow, until } from "../tests/support/server";
 import { createPod, deletePods, podSpec, withDeployments } from "../tests/support/workloads";
 
@@ -16,6 +17,18 @@ async function save(page: Page, name: string) {
   console.log(name);
 }
 
+/** Also on a projector, in dark mode and on a phone. */
+async function saveVariants(page: Page, name: string) {
+  await save(page, name);
+  await page.setViewportSize({ width: 1920, height: 1080 });
+  await page.emulateMedia({ colorScheme: "dark" });
+  await save(page, `${name}-large-dark`);
+  await page.emulateMedia({ colorScheme: "light" });
+  await page.setViewportSize({ width: 390, height: 800 });
+  await save(page, `${name}-narrow`);
+  await page.setViewportSize({ width: 1280, height: 720 });
+}
+
 async function calm(page: Page) {
   await page.locator("h1[data-tone=good]").waitFor(SLOW);
   await page.locator("[data-deleted], [data-stage=terminating]").first().waitFor({ state: "detached" });
@@ -24,11 +37,20 @@ async function calm(page: Page) {
 
 async function playback(page: Page) {
   await startDemo(page, "runs");
-  await page.locator("[data-scene]", { hasText: "Status" }).waitFor();
-  await page.locator("[data-scene]", { hasText: "Raft commit" }).click();
+  await showScene(page, "Ready");
+  await showScene(page, "Raft commit");
   await save(page, "mid-playback");
-  await page.locator("[data-scene]", { hasText: "Network" }).click();
+  await showScene(page, "Network");
   await save(page, "mid-playback-node");
+  await button(page, "Close the player").click();
+  await deleteDemo();
+}
+
+async function rollout(page: Page) {
+  await startDemo(page, "rollout");
+  await showScene(page, "Done");
+  await showScene(page, "Scale down");
+  await saveVariants(page, "rollout");
   await button(page, "Close the player").click();
   await deleteDemo();
 }
@@ -39,13 +61,7 @@ async function failingPod(page: Page): Promise<number> {
   createPod("trainer", podSpec("true", { nodeSelector: { accelerator: "gpu" } }));
   await tile(page, "shop/billing", "failing").filter({ hasText: "CrashLoopBackOff" }).waitFor(SLOW);
   await page.locator("h1", { hasText: "2 problems" }).waitFor(SLOW);
-  await save(page, "failing-pod");
-  await page.emulateMedia({ colorScheme: "dark" });
-  await save(page, "dark");
-  await page.emulateMedia({ colorScheme: "light" });
-  await page.setViewportSize({ width: 380, height: 800 });
-  await save(page, "narrow");
-  await page.setViewportSize({ width: 1280, height: 720 });
+  await saveVariants(page, "failing-pod");
   await tile(page, "shop/billing").click();
   await page.getByRole("heading", { name: "Steps" }).waitFor();
   await save(page, "story");
@@ -67,6 +83,23 @@ async function partition(page: Page) {
   await healNow(page);
 }
 
+async function raft(page: Page) {
+  await page.locator("[data-raft-open]").click();
+  await killLeader(page);
+  await showRaftStep(page, "receives the vote");
+  await save(page, "raft-election");
+  await commitWrite(page);
+  await showRaftStep(page, "hears that");
+  await page.setViewportSize({ width: 1920, height: 1080 });
+  await page.emulateMedia({ colorScheme: "dark" });
+  await save(page, "raft-commit-dark");
+  await page.emulateMedia({ colorScheme: "light" });
+  await page.setViewportSize({ width: 390, height: 844 });
+  await save(page, "raft-narrow");
+  await page.setViewportSize({ width: 1280, height: 720 });
+  await page.keyboard.press("Escape");
+}
+
 async function noLeader(page: Page) {
   const leader = await settledLeader(page);
   const followers = await page
@@ -76,7 +109,7 @@ async function noLeader(page: Page) {
     await injectFault(page, name, "pause");
     await page.locator(`[data-store=${name}] [data-fault]`).waitFor();
   }
-  await page.locator("h1", { hasText: "no leader" }).waitFor();
+  await page.locator("h1", { hasText: "no quorum" }).waitFor();
   await page.locator("[role=status]:empty").waitFor({ state: "attached" });
   await save(page, "no-leader");
   await healNow(page);
@@ -98,9 +131,9 @@ await withPage(async (page) => {
   await withDeployments(async () => {
     try {
       await calm(page);
-      await save(page, "calm");
+      await saveVariants(page, "calm");
       const failedAt = await failingPod(page);
-      for (const situation of [playback, partition, noLeader, lostNode]) {
+      for (const situation of [playback, rollout, partition, raft, noLeader, lostNode]) {
         await calm(page);
         await situation(page);
       }

@@ -4,7 +4,7 @@ import { join } from "node:path";
 import { setTimeout as hold } from "node:timers/promises";
 import type { Locator, Page } from "playwright-core";
 import { withPage } from "../tests/support/browser";
-import { button, nextSecond, settledLeader, slideTo } from "../tests/support/page";
+import { button, nextSecond, settledLeader, showScene, slideTo } from "../tests/support/page";
 import { deleteDemo, serverNow } from "../tests/support/server";
 import { withDeployments } from "../tests/support/workloads";
 import { encodeGif, type Frame } from "./gif";
@@ -27,11 +27,13 @@ async function press(target: Locator) {
 /** The holds are the time that a viewer gets to read. */
 async function perform(page: Page, calmAt: number) {
   await hold(1500);
+  await press(page.locator('[data-card="Service/shop/web"]'));
+  await hold(1200);
   await press(page.locator("[data-demo]"));
   await page.locator("[data-scene-title]").waitFor();
-  for (const title of ["Raft commit", "Scheduler", "Network", "Probe", "Status"]) {
+  for (const title of ["Raft commit", "Scheduler", "Network", "Ready"]) {
     await hold(1800);
-    await page.locator("[data-scene]", { hasText: title }).first().click();
+    await showScene(page, title);
   }
   await hold(1500);
   await button(page, "Close the player").click();
@@ -41,12 +43,19 @@ async function perform(page: Page, calmAt: number) {
   await hold(600);
   await press(page.locator("dialog [data-kind=kill]"));
   await page.locator(`[data-store][data-state=leader]:not([data-term="${term}"])`).waitFor();
-  await hold(3000);
+  await hold(1500);
 
-  for (const time of [calmAt + 8000, calmAt]) {
-    await slideTo(page, time);
-    await hold(1300);
+  await press(page.locator("[data-raft-open]"));
+  await page.locator(".raft-stage").waitFor();
+  for (const key of ["ArrowRight", "ArrowRight", "ArrowRight", "ArrowRight", "End"]) {
+    await hold(1000);
+    await page.keyboard.press(key);
   }
+  await hold(2000);
+  await page.keyboard.press("Escape");
+
+  await slideTo(page, calmAt);
+  await hold(1300);
 }
 
 /** Takes screenshots until `action` ends. */

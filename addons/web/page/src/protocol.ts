@@ -1,15 +1,16 @@
 // What the server sends and takes. Every call is a POST with a JSON body and `Authorization: Bearer TOKEN`. An error is a status
 // other than 200 with a sentence as plain text. Times are Unix milliseconds by the server's clock.
+import type { RaftCalls } from "./raft/protocol";
 
-export interface Calls {
+export interface Calls extends RaftCalls {
   /** Answered with one `Message` per line. With `at` it shows that time and ends; else it follows, after `since` if that is given. */
   "/api/stream": { request: { since?: number; at?: number }; response: never };
   "/api/story": { request: { namespace: string; name: string; at?: number }; response: Story };
-  /** Creates a pod, and deletes the one of the previous call. */
-  "/api/demo": { request: { kind: Demo }; response: { namespace: string; name: string } };
+  /** Creates a pod or a Deployment, and deletes that of the previous call. `rollout` changes that Deployment. */
+  "/api/demo": { request: { kind: Demo }; response: Created };
   "/api/demo/delete": { request: Record<string, never>; response: Done };
   /** Answered when the fault is accepted. `target` is a process, a node, or `pod:NAMESPACE/NAME`. */
-  "/api/fault": { request: { kind: string; target: string }; response: Done };
+  "/api/fault": { request: { kind: string; target: string; untilHealed?: boolean }; response: Done };
   /** Ends all faults. */
   "/api/heal": { request: Record<string, never>; response: Done };
 }
@@ -18,7 +19,14 @@ export interface Done {
   text: string;
 }
 
-export type Demo = "runs" | "completes" | "fails" | "crashes" | "terminates" | "evicted";
+export type Demo = "runs" | "completes" | "fails" | "crashes" | "terminates" | "evicted" | "pending" | "deployment" | "rollout";
+
+export interface Created {
+  namespace: string;
+  name: string;
+  /** Of a Deployment; 0 for a pod. */
+  revision: number;
+}
 
 export type Message = Hello | Objects | Control | Summary | Marks | Clock;
 
@@ -40,6 +48,8 @@ export interface Offer {
   description: string;
   /** Empty, or ` --for 20s`. */
   options: string;
+  /** Whether it can also last until it is healed. */
+  untilHealed: boolean;
 }
 
 /** The changes up to `revision`. With `reset` they replace all that is known. */
@@ -47,11 +57,16 @@ export interface Objects {
   type: "objects";
   reset: boolean;
   revision: number;
+  /** When the revision was recorded; 0 with `reset`. */
+  at: number;
   pods: Pod[];
   nodes: Node[];
   /** By `NAMESPACE/NAME`. */
   deletedPods: string[];
   deletedNodes: string[];
+  resources: Resource[];
+  /** By `KIND/NAMESPACE/NAME`. */
+  deletedResources: string[];
   /** The scheduler and the controllers that hold their Leases. */
   leaders: string[];
 }
@@ -68,8 +83,28 @@ export interface Pod {
   /** kubectl's STATUS: `CrashLoopBackOff`. */
   status: string;
   restarts: number;
-  /** Why it has no node, if the scheduler has said so. */
+  /** Why it has no node, if the scheduler has said so. With a node: the reason of its condition DisruptionTarget. */
   reason: string;
+  /** Its controller as `KIND/NAMESPACE/NAME`, or empty. */
+  owner: string;
+  /** Requested millicores and bytes; 0 once it has finished. */
+  cpu: number;
+  memory: number;
+}
+
+export interface Resource {
+  kind: "Deployment" | "ReplicaSet" | "StatefulSet" | "DaemonSet" | "Job" | "Service" | "EndpointSlice";
+  namespace: string;
+  name: string;
+  /** As for a pod. Of an EndpointSlice: its Service. */
+  owner: string;
+  /** Pods of a workload; completions of a Job. */
+  ready: number;
+  wanted: number;
+  /** A ReplicaSet's revision, a Service's external name, or `failed` for a Job. */
+  detail: string;
+  /** Of an EndpointSlice: its ready pods by name, or else addresses. */
+  endpoints: string[];
 }
 
 export interface Node {
@@ -77,6 +112,9 @@ export interface Node {
   ready: boolean;
   /** kubectl's STATUS: `Ready,SchedulingDisabled`. */
   status: string;
+  /** Allocatable millicores and bytes. */
+  cpu: number;
+  memory: number;
 }
 
 export interface Control {
@@ -116,6 +154,8 @@ export interface Fault {
   targets: string[];
   /** Those that it cuts the targets off from. */
   cutFrom: string[];
+  /** Then `until` has no meaning. */
+  untilHealed?: boolean;
   from: number;
   until: number;
 }
@@ -124,17 +164,27 @@ export interface Summary {
   type: "summary";
   /** `3 nodes and 42 pods are healthy`, `2 problems`, `The stores have no leader: …` */
   headline: string;
-  tone: "good" | "busy" | "bad";
+  tone: "good" | "busy" | "bad" | "unknown";
   problems: Problem[];
   notChecked: string[];
 }
 
+export interface Reference {
+  kind: string;
+  namespace?: string;
+  name: string;
+}
+
 export interface Problem {
-  object: { kind: string; namespace?: string; name: string };
+  object: Reference;
+  /** The topmost controller of what is affected. */
+  workload: Reference;
   /** The pod to open the story of, as `NAMESPACE/NAME`. */
   pod: string | null;
   sentence: string;
   remedies: string[];
+  /** A shell line that is expected to repair the cause. */
+  command: string | null;
 }
 
 export interface Marks {
@@ -199,7 +249,13 @@ export interface Scene {
   at: string;
   took: string;
   failed: boolean;
+  /** Of a Raft commit: the store that took the request, and the id of the write if it is traced. `process` is the leader. */
+  commit?: { receiver: string; write: number | null } | null;
   /** The pod after it: null before it is stored and after it is deleted. */
-  stage: Stage | null;
-  node: string;
+  stage?: Stage | null;
+  node?: string;
+  status?: string;
+  /** The pod is ready in the API, but a container has exited since the node's last report. */
+  stale?: boolean;
+  time: number;
 }

@@ -67,7 +67,7 @@ impl Line {
             times: 1,
             last_us: at_us,
             details: step.details.clone(),
-            output: step.output.lines().map(str::to_owned).collect(),
+            output: crate::log::excerpt(&step.output),
             exit_code: step.exit_code,
             stage: step.stage().name(),
             container: step.part.clone(),
@@ -85,7 +85,7 @@ impl Line {
 
     /// The duration; empty for a step without one, such as an Event.
     pub fn took(&self) -> String {
-        if self.took_us > 0 { span(self.took_us) } else { String::new() }
+        if self.took_us > 0 && self.stage != Stage::Event.name() { span(self.took_us) } else { String::new() }
     }
 }
 

@@ -15,6 +15,12 @@ export const timeOfDay = (time: number) => new Date(time).toTimeString().slice(0
 
 export const count = (number: number, noun: string) => `${number.toLocaleString("en")} ${noun}${number === 1 ? "" : "s"}`;
 
+export const cores = (millicores: number) => String(millicores / 1000);
+
+/** `96 Mi`, `7.8 Gi` */
+export const bytes = (size: number) =>
+  size < 2 ** 30 ? `${Math.round(size / 2 ** 20)} Mi` : `${(size / 2 ** 30).toFixed(1)} Gi`;
+
 export const naturalOrder = new Intl.Collator("en", { numeric: true }).compare;
 
 /** The name of a Deployment's pod: the Deployment, the template's hash and a random suffix, in Kubernetes' alphabet. */

@@ -5,7 +5,7 @@ import { duration, timeOfDay } from "./format";
 const OLD_AFTER = 3000;
 
 export interface Freshness {
-  state: "connecting" | "live" | "old" | "disconnected" | "past";
+  state: "connecting" | "live" | "old" | "disconnected" | "past" | "replay";
   text: string;
 }
 

@@ -5,7 +5,7 @@ import { podKey } from "./snapshot";
 
 /** Above these numbers, tiles are drawn without names. */
 const MANY_PODS = 120;
-const MANY_NODES = 12;
+export const MANY_NODES = 12;
 
 export interface Layout {
   /** Pods without a node, by reason. */
@@ -29,7 +29,8 @@ function sorted(groups: Map<string, Pod[]>, previous?: ReadonlyMap<string, Pod[]
   return result;
 }
 
-export const matches = (pod: Pod, filter: string) => podKey(pod).includes(filter.trim().toLowerCase());
+export const matches = (object: { namespace: string; name: string }, filter: string) =>
+  podKey(object).includes(filter.trim().toLowerCase());
 
 /** With `filtered`, a large cluster shows only the nodes of `pods`. */
 export function arrange(pods: Pod[], nodes: ReadonlyMap<string, Node>, filtered: boolean, previous?: Layout): Layout {

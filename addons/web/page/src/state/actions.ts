@@ -2,9 +2,10 @@
 import { signal } from "@preact/signals";
 import type { Demo, Done } from "../protocol";
 import { call, errorText } from "./api";
+import { isLesson, type Lesson, playLesson } from "./lesson";
 import { goLive } from "./past";
 import { closePlayer, play } from "./player";
-import { selectedPod } from "./view";
+import { filter, selectedCard, selectedPod } from "./view";
 
 const CONFIRMATION_TIME = 4000;
 
@@ -24,23 +25,32 @@ async function report(action: Promise<Done>) {
   }
 }
 
-export const injectFault = (kind: string, target: string) => report(call("/api/fault", { kind, target }));
+export const injectFault = (kind: string, target: string, untilHealed = false) =>
+  report(call("/api/fault", { kind, target, untilHealed }));
 
 export const heal = () => report(call("/api/heal", {}));
+
+export function showPresent() {
+  closePlayer();
+  goLive();
+}
 
 export function deleteDemo() {
   closePlayer();
   return report(call("/api/demo/delete", {}));
 }
 
-export async function createDemo(kind: Demo) {
+export async function createDemo(kind: Demo | Lesson) {
   if (creatingDemo.value) return;
   creatingDemo.value = true;
   notice.value = null;
   selectedPod.value = null;
-  goLive();
+  selectedCard.value = "";
+  filter.value = "";
+  showPresent();
   try {
-    play(await call("/api/demo", { kind }));
+    if (isLesson(kind)) playLesson(kind, await call("/api/demo", { kind: "deployment" }));
+    else play(await call("/api/demo", { kind }));
   } catch (error) {
     notice.value = { text: errorText(error), failed: true };
   }

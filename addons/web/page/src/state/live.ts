@@ -1,7 +1,7 @@
 // Follows the live stream: reconnects, and applies its messages once per animation frame.
 import { batch, computed, effect, signal } from "@preact/signals";
 
-import { EMPTY, podKey, reduce } from "../model/snapshot";
+import { EMPTY, podKey, reduce, type Snapshot } from "../model/snapshot";
 import type { Clock, Hello, Marks, Message, Objects, Pod } from "../protocol";
 import { CallError, sleep, stream } from "./api";
 import { refused, token } from "./link";
@@ -34,7 +34,16 @@ let revision: number | undefined;
 let queue: Message[] = [];
 let recentChanges: { at: number; count: number }[] = [];
 
-const serverTime = () => Date.now() + clockOffset;
+export const serverTime = () => Date.now() + clockOffset;
+
+type Listener = (before: Snapshot, after: Snapshot, time: number) => void;
+const listeners = new Set<Listener>();
+
+/** A listener gets every revision, where `live` skips to the last one of a frame. Returns the function that removes it. */
+export function onChange(listener: Listener): () => void {
+  listeners.add(listener);
+  return () => listeners.delete(listener);
+}
 
 function isFewChanges(message: Objects): boolean {
   const at = performance.now();
@@ -61,7 +70,10 @@ function apply(message: Message) {
     animated.value = isFewChanges(message) && (live.value.inventory?.pods.size ?? 0) <= ANIMATED_PODS;
     if (animated.value) message.deletedPods.forEach(fadeOut);
   }
-  live.value = reduce(live.value, message);
+  const before = live.value;
+  live.value = reduce(before, message);
+  const time = message.type === "objects" && message.at > 0 ? message.at : serverTime();
+  if (live.value !== before) for (const listener of listeners) listener(before, live.value, time);
 }
 
 function applyQueue() {

@@ -2,7 +2,7 @@
 import { effect } from "@preact/signals";
 import type { Pod } from "../protocol";
 import { animated } from "./live";
-import { filter, inPast, playedKey, shownPods } from "./view";
+import { filter, inPast, playedKey, replaying, selectedCard, shownPods } from "./view";
 
 const reducedMotion = matchMedia("(prefers-reduced-motion: reduce)");
 const origins = new Map<string, DOMRect>();
@@ -15,8 +15,8 @@ export function watchMoves() {
   let viewBefore = "";
   effect(() => {
     const pods = shownPods.value;
-    const view = `${inPast.peek()} ${filter.peek()}`;
-    const all = animated.peek() && !inPast.peek() && view === viewBefore;
+    const view = `${inPast.peek()} ${filter.peek()} ${selectedCard.peek()} ${replaying.peek()}`;
+    const all = animated.peek() && !inPast.peek() && !replaying.peek() && view === viewBefore;
     const played = playedKey.peek();
     for (const [key, pod] of reducedMotion.matches ? [] : pods) {
       if (!(all || key === played) || !pod.node || before.get(key)?.node === pod.node) continue;

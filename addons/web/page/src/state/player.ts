@@ -1,21 +1,27 @@
-// Plays the scenes of a pod's story, one after another.
+// Plays the scenes of a pod's story or of a Deployment's demo, one after another.
 import { batch, computed, signal } from "@preact/signals";
+import type { Snapshot } from "../model/snapshot";
 import type { Scene } from "../protocol";
 import { type PodName, pollStory } from "./story";
 
 const SCENE_TIME = 2500;
 const POLL_INTERVAL = 700;
 
+/** A scene of a Deployment has the cluster of its time, and may be about one pod. */
+export type PlayedScene = Scene & { snapshot?: Snapshot; pod?: string };
+
+/** `NAMESPACE/NAME`, or empty. */
+export const playedDeployment = signal("");
 export const playedPod = signal<PodName | null>(null);
-export const scenes = signal<Scene[]>([]);
+export const scenes = signal<PlayedScene[]>([]);
 export const position = signal(0);
 export const paused = signal(false);
 export const playerError = signal("");
-export const scene = computed<Scene | undefined>(() => scenes.value[position.value]);
+export const scene = computed<PlayedScene | undefined>(() => scenes.value[position.value]);
 /** The store, process or node of the current scene. */
 export const highlighted = computed(() => scene.value?.process ?? "");
 
-let stopPolling: (() => void) | undefined;
+let stopSource: (() => void) | undefined;
 let timer: ReturnType<typeof setTimeout> | undefined;
 /** The last scene has had its time, so the next is shown as soon as it is recorded. */
 let waiting = false;
@@ -33,7 +39,7 @@ function advance() {
   startTimer();
 }
 
-function setScenes(next: Scene[]) {
+export function setScenes(next: PlayedScene[]) {
   const current = scene.value;
   const index = next.findIndex((other) => other.id === current?.id);
   batch(() => {
@@ -46,9 +52,10 @@ function setScenes(next: Scene[]) {
 }
 
 export function closePlayer() {
-  stopPolling?.();
+  stopSource?.();
   batch(() => {
     playedPod.value = null;
+    playedDeployment.value = "";
     scenes.value = [];
     position.value = 0;
     paused.value = false;
@@ -57,17 +64,24 @@ export function closePlayer() {
   startTimer();
 }
 
-export function play(pod: PodName, at?: number) {
+/** `startSource` delivers scenes until the function that it returns is called. */
+export function openPlayer(startSource: () => () => void) {
   batch(() => {
     closePlayer();
-    playedPod.value = pod;
+    stopSource = startSource();
   });
-  stopPolling = pollStory(
-    { namespace: pod.namespace, name: pod.name, at },
-    POLL_INTERVAL,
-    (story) => setScenes(story.scenes),
-    (text) => (playerError.value = text),
-  );
+}
+
+export function play({ namespace, name }: PodName, at?: number) {
+  openPlayer(() => {
+    playedPod.value = { namespace, name };
+    return pollStory(
+      { namespace, name, at },
+      POLL_INTERVAL,
+      (story) => setScenes(story.scenes),
+      (text) => (playerError.value = text),
+    );
+  });
 }
 
 export function togglePause() {

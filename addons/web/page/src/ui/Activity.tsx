@@ -2,7 +2,7 @@
 import { useComputed, useSignal } from "@preact/signals";
 import { heal, notice } from "../state/actions";
 import { live, marks, now } from "../state/live";
-import { faults, inPast } from "../state/view";
+import { faults, inPast, replaying } from "../state/view";
 import { Command } from "./Command";
 import { Countdown } from "./Faults";
 import { Icon } from "./Icon";
@@ -12,7 +12,8 @@ import { RunningRun } from "./Runs";
 const ERROR_TIME = 60_000;
 
 function ActiveFaults() {
-  if (faults.value.length === 0) return null;
+  // In a replay the strip would move the picture, and the badges show the faults.
+  if (faults.value.length === 0 || replaying.value) return null;
   return (
     <section class="strip faults" aria-label="Active faults">
       <ul>

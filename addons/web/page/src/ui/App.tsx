@@ -1,8 +1,9 @@
 // The page as a whole, or the screen that asks for the link.
 import { useEffect } from "preact/hooks";
 import { podKey } from "../model/snapshot";
+import { RaftView } from "../raft/RaftView";
 import { refused, token } from "../state/link";
-import { closePlayer } from "../state/player";
+import { closePlayer, playedDeployment } from "../state/player";
 import { freshnessState, playedKey, selectedPod } from "../state/view";
 import { Activity } from "./Activity";
 import { Command } from "./Command";
@@ -10,6 +11,7 @@ import { ControlPlane } from "./ControlPlane";
 import { Headline } from "./Headline";
 import { Menu } from "./Menu";
 import { Player } from "./Player";
+import { Problems } from "./Problems";
 import { StoryPanel } from "./StoryPanel";
 import { Timeline } from "./Timeline";
 import { Toolbar } from "./Toolbar";
@@ -42,6 +44,7 @@ function Cluster() {
     };
   }, []);
   const pod = selectedPod.value;
+  const played = playedDeployment.value || playedKey.value;
   return (
     <div class="page" data-freshness={freshnessState.value}>
       <TopBar />
@@ -49,6 +52,7 @@ function Cluster() {
         <div class="left">
           <Headline />
           <Toolbar />
+          <Problems />
           <Workloads />
         </div>
         <ControlPlane />
@@ -56,10 +60,11 @@ function Cluster() {
       </main>
       <footer>
         <Activity />
-        {playedKey.value && <Player key={playedKey.value} pod={playedKey.value} />}
+        {played && <Player key={played} object={played} />}
         <Timeline />
       </footer>
       <Menu />
+      <RaftView />
     </div>
   );
 }

@@ -1,11 +1,14 @@
-// A command of the CLI with a button that copies it.
+// A command with a button that copies it.
 import { useRef, useState } from "preact/hooks";
 import { shellCommand } from "../model/format";
 import { via } from "../state/link";
 import { hello } from "../state/live";
 
 export function Command({ words, options = "" }: { words: string[]; options?: string }) {
-  const text = shellCommand(via.value, words, options + (hello.value?.flags ?? ""));
+  return <ShellLine text={shellCommand(via.value, words, options + (hello.value?.flags ?? ""))} />;
+}
+
+export function ShellLine({ text }: { text: string }) {
   const code = useRef<HTMLElement>(null);
   const [label, setLabel] = useState("Copy");
   const copy = async () => {

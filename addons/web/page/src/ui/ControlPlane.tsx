@@ -2,7 +2,7 @@
 import { useComputed } from "@preact/signals";
 import type { Process } from "../protocol";
 import { highlighted } from "../state/player";
-import { control, inPast, inventory } from "../state/view";
+import { control, inPast, inventory, replaying } from "../state/view";
 import { FaultBadges, openFaultMenu } from "./Faults";
 import { Icon, type IconName } from "./Icon";
 import { FinishedRuns } from "./Runs";
@@ -41,7 +41,7 @@ function ProcessCard({ process: { name, role, health } }: { process: Process }) 
       <strong>{name}</strong>
       <span class="state">
         <Icon name={ICONS[state]} />
-        {state === "unknown" && inPast.value ? "not recorded" : state}
+        {state === "unknown" && (inPast.value || replaying.value) ? "not recorded" : state}
       </span>
       <FaultBadges target={name} />
     </button>

@@ -1,12 +1,47 @@
 // The fault menu of a target, and the badge of a fault on what it hits.
+import { useState } from "preact/hooks";
 import { duration } from "../model/format";
-import type { Fault, Role } from "../protocol";
+import type { Fault, Offer, Role } from "../protocol";
 import { injectFault } from "../state/actions";
 import { hello } from "../state/live";
 import { faults, inPast, shownTime } from "../state/view";
 import { Command } from "./Command";
+import { moveFocus } from "./focus";
 import { Icon } from "./Icon";
-import { MenuItem, openMenu } from "./Menu";
+import { closeMenu, openMenu } from "./Menu";
+
+/** The command below the buttons is that of the button which was pointed at last. */
+function OfferItem({ offer, target }: { offer: Offer; target: string }) {
+  const [options, setOptions] = useState(offer.options);
+  const choice = (untilHealed: boolean) => {
+    const showCommand = () => setOptions(untilHealed ? " --until-healed" : offer.options);
+    return {
+      disabled: inPast.value,
+      onFocus: showCommand,
+      onPointerEnter: showCommand,
+      onKeyDown: (event: KeyboardEvent) => moveFocus(event, ".offer > button"),
+      onClick: () => {
+        closeMenu();
+        void injectFault(offer.kind, target, untilHealed);
+      },
+    };
+  };
+  return (
+    <div class="offer">
+      <button type="button" data-kind={offer.kind} {...choice(false)}>
+        <Icon name="fault" />
+        {offer.title}
+      </button>
+      {offer.untilHealed && (
+        <button type="button" data-until-healed={offer.kind} aria-label={`${offer.kind} until I heal it`} {...choice(true)}>
+          Until I heal it
+        </button>
+      )}
+      <p class="muted">{offer.description}</p>
+      <Command words={["fault", offer.kind, target]} options={options} />
+    </div>
+  );
+}
 
 function Offers({ menu, target }: { menu: Role | "pod"; target: string }) {
   const offers = hello.value?.offers[menu] ?? [];
@@ -15,16 +50,7 @@ function Offers({ menu, target }: { menu: Role | "pod"; target: string }) {
       {inPast.value && <p class="muted">This is the past. Go to Live to inject a fault.</p>}
       {offers.length === 0 && <p class="muted">No faults are available.</p>}
       {offers.map((offer) => (
-        <div class="offer" key={offer.kind + offer.options}>
-          <MenuItem
-            kind={offer.kind}
-            title={offer.title}
-            description={offer.description}
-            disabled={inPast.value}
-            onChoose={() => injectFault(offer.kind, target)}
-          />
-          <Command words={["fault", offer.kind, target]} options={offer.options} />
-        </div>
+        <OfferItem key={offer.kind + target} offer={offer} target={target} />
       ))}
     </>
   );
@@ -36,6 +62,7 @@ export function openFaultMenu(event: Event, role: Role | "pod", target: string) 
 
 /** Empty for a fault without a known end. */
 export function Countdown({ fault }: { fault: Fault }) {
+  if (fault.untilHealed) return <span data-countdown>until healed</span>;
   return <span data-countdown>{fault.until > fault.from && `${duration(fault.until - shownTime.value)} left`}</span>;
 }
 

@@ -1,71 +1,29 @@
-// The headline and the problems under it.
-import { useState } from "preact/hooks";
-import { count } from "../model/format";
-import type { Problem } from "../protocol";
+// The headline: the verdict, or the state of what is played.
+import { findApplication } from "../model/narration";
 import { streamError } from "../state/live";
 import { past } from "../state/past";
-import { freshnessState, selectedPod, summary } from "../state/view";
+import { playedDeployment, playedPod, position, scene, scenes } from "../state/player";
+import { freshnessState, inventory, summary } from "../state/view";
 import { Icon } from "./Icon";
-import { Sentence } from "./Sentence";
+import { countStages } from "./NodeBox";
+import { STAGE_WORDS } from "./Tile";
 
-/** So many problems, and so many remedies of each, are shown until the rest is asked for. */
-const UNFOLDED = 2;
-const TONE_ICONS = { good: "completed", busy: "starting", bad: "failing", unknown: "unknown" } as const;
+const TONE_ICONS = { good: "completed", busy: "starting", bad: "failing", unknown: "unknown", replay: "play" } as const;
 
-function ProblemItem({ problem, unfolded }: { problem: Problem; unfolded: boolean }) {
-  const [namespace = "", name = ""] = problem.pod?.split("/") ?? [];
-  return (
-    <li class="problem">
-      <div>
-        <p class="sentence">
-          <Sentence text={problem.sentence} />
-          {problem.object.namespace && <span class="muted"> Namespace {problem.object.namespace}.</span>}
-        </p>
-        {problem.remedies.slice(0, unfolded ? undefined : UNFOLDED).map((remedy) => (
-          <p class="remedy" key={remedy}>
-            <Sentence text={remedy} />
-          </p>
-        ))}
-      </div>
-      {problem.pod && (
-        <button
-          type="button"
-          class="small"
-          aria-label={`Story of ${name}`}
-          onClick={() => (selectedPod.value = { namespace, name })}
-        >
-          Story
-        </button>
-      )}
-    </li>
-  );
-}
-
-function Problems({ problems }: { problems: Problem[] }) {
-  const [unfolded, setUnfolded] = useState(false);
-  if (problems.length === 0) return null;
-  const more =
-    problems.length > UNFOLDED
-      ? count(problems.length - UNFOLDED, "more problem")
-      : problems.some((problem) => problem.remedies.length > UNFOLDED) && "all remedies";
-  return (
-    <>
-      <ul class="problems">
-        {(unfolded ? problems : problems.slice(0, UNFOLDED)).map((problem, index) => (
-          <ProblemItem key={index} problem={problem} unfolded={unfolded} />
-        ))}
-      </ul>
-      {more && (
-        <button type="button" class="link" aria-expanded={unfolded} onClick={() => setUnfolded(!unfolded)}>
-          {unfolded ? "Show less" : `Show ${more}`}
-        </button>
-      )}
-    </>
-  );
+/** The played object in the current scene. */
+function describePlayed(): string {
+  const application = findApplication(inventory.value, playedDeployment.value);
+  if (application) return `${application.deployment.resource.name}: ${countStages(application.pods) || "no pods"}`;
+  const pod = `Pod ${playedPod.value?.name}`;
+  const { stage, stale } = scene.value ?? {};
+  if (stale) return `${pod}: its exit is not reported yet`;
+  if (stage) return `${pod}: ${STAGE_WORDS[stage].toLowerCase()}`;
+  return scenes.value.slice(0, position.value).some((earlier) => earlier.stage) ? `${pod}: deleted` : `${pod}: not stored yet`;
 }
 
 function describe(): { tone: keyof typeof TONE_ICONS; text: string; detail?: string } {
   const state = freshnessState.value;
+  if (state === "replay") return { tone: "replay", text: describePlayed() };
   const known = summary.value;
   if (past.value?.error) return { tone: "unknown", text: "This time cannot be shown", detail: past.value.error };
   const lastKnown = known ? `Last known: ${known.headline}` : "";
@@ -80,7 +38,6 @@ function describe(): { tone: keyof typeof TONE_ICONS; text: string; detail?: str
 
 export function Headline() {
   const { tone, text, detail } = describe();
-  const notChecked = summary.value?.notChecked ?? [];
   return (
     <section class="summary" aria-label="Summary">
       <h1 data-tone={tone} data-long={text.length > 48 || undefined} aria-live="polite">
@@ -88,8 +45,6 @@ export function Headline() {
         <span>{text}</span>
       </h1>
       {detail && <p class="muted">{detail}</p>}
-      <Problems problems={summary.value?.problems ?? []} />
-      {notChecked.length > 0 && <p class="not-checked">Not checked: {notChecked.join("; ")}</p>}
     </section>
   );
 }

@@ -15,7 +15,7 @@ export function openMenu(event: Event, title: string, content: ComponentChildren
   menu.value = { anchor, title, content };
 }
 
-const closeMenu = () => document.querySelector<HTMLDialogElement>("dialog.menu")?.close();
+export const closeMenu = () => document.querySelector<HTMLDialogElement>("dialog.menu")?.close();
 
 /** Below the anchor if it fits, else beside it. */
 function place(dialog: HTMLElement, anchor: DOMRect) {
@@ -58,17 +58,15 @@ interface MenuItemProps {
   kind: string;
   title: string;
   description: string;
-  disabled?: boolean;
   onChoose: () => void;
 }
 
-export function MenuItem({ kind, title, description, disabled, onChoose }: MenuItemProps) {
+export function MenuItem({ kind, title, description, onChoose }: MenuItemProps) {
   return (
     <button
       type="button"
       class="menu-item"
       data-kind={kind}
-      disabled={disabled}
       onKeyDown={(event) => moveFocus(event, ".menu-item")}
       onClick={() => {
         closeMenu();

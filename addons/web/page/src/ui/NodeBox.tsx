@@ -1,21 +1,26 @@
 // One node with its pods. It is drawn again only when its own props or signals change.
-import { useComputed } from "@preact/signals";
+import { computed, useComputed } from "@preact/signals";
+import { count } from "../model/format";
+import { MANY_NODES } from "../model/layout";
 import { podKey } from "../model/snapshot";
 import type { Health, Node, Pod } from "../protocol";
 import { highlighted } from "../state/player";
-import { control } from "../state/view";
+import { control, inventory, loads } from "../state/view";
 import { FaultBadges, openFaultMenu } from "./Faults";
 import { Icon } from "./Icon";
+import { Requests } from "./Requests";
 import { STAGE_WORDS, Tile } from "./Tile";
+
+const isFailing = (agent: Health = "unknown") => agent !== "up" && agent !== "unknown";
 
 function describe(node: Node | undefined, agent: Health | undefined): string {
   const status = node?.status.replaceAll(",", ", ") ?? "No such node";
-  if (agent !== "down" && agent !== "unresponsive") return status;
+  if (!isFailing(agent)) return status;
   return node?.ready ? `Agent ${agent}` : `${status}, agent ${agent}`;
 }
 
 /** `8 ready, 2 starting` */
-function countStages(pods: Pod[]): string {
+export function countStages(pods: Pod[]): string {
   const counts = Object.entries(STAGE_WORDS).map(([stage, word]) => {
     const number = pods.filter((pod) => pod.stage === stage).length;
     return number > 0 && `${number} ${word.toLowerCase()}`;
@@ -23,10 +28,18 @@ function countStages(pods: Pod[]): string {
   return counts.filter(Boolean).join(", ");
 }
 
+function HiddenPods({ node, shown }: { node: string; shown: number }) {
+  const hidden = (loads.value.get(node)?.pods ?? 0) - shown;
+  if (hidden > 0) return <p class="node-count">{count(hidden, "other pod")} not shown</p>;
+  return shown === 0 ? <p class="node-count">No pods</p> : null;
+}
+
+const hasFewNodes = computed(() => (inventory.value?.nodes.size ?? 0) <= MANY_NODES);
+
 export function NodeBox({ name, node, pods, compact }: { name: string; node: Node | undefined; pods: Pod[]; compact: boolean }) {
   const agent = useComputed(() => control.value?.processes.find((p) => p.role === "node" && p.name === name)?.health).value;
   const highlight = useComputed(() => highlighted.value === name).value;
-  const lost = !node?.ready || agent === "down" || agent === "unresponsive";
+  const lost = !node?.ready || isFailing(agent);
   const status = describe(node, agent);
   return (
     <section
@@ -63,13 +76,14 @@ export function NodeBox({ name, node, pods, compact }: { name: string; node: Nod
           </button>
         )}
       </header>
-      <FaultBadges target={name} />
+      {node && (!compact || hasFewNodes.value) && <Requests node={node} />}
       <div class="tiles">
         {pods.map((pod) => (
           <Tile key={podKey(pod)} pod={pod} compact={compact} doubtful={lost} />
         ))}
       </div>
-      {pods.length === 0 && !compact && <p class="node-count">No pods</p>}
+      {!compact && <HiddenPods node={name} shown={pods.length} />}
+      <FaultBadges target={name} />
     </section>
   );
 }

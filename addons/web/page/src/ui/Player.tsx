@@ -1,11 +1,11 @@
 // The caption bar of the player: the current scene, all steps and the controls.
 import { useEffect, useRef } from "preact/hooks";
+import { momentError } from "../state/moment";
 import { findTile } from "../state/motion";
-import { closePlayer, paused, playerError, position, scene, scenes, seek, togglePause } from "../state/player";
+import { closePlayer, paused, playedDeployment, playerError, position, scene, scenes, seek, togglePause } from "../state/player";
 import { useFocusWhileOpen } from "./focus";
 import { Icon } from "./Icon";
 import { Marker } from "./Marker";
-import { Sentence } from "./Sentence";
 
 function onKeyDown(event: KeyboardEvent) {
   const target = event.target as HTMLElement;
@@ -39,7 +39,7 @@ function Steps() {
               {step.failed && <Icon name="failing" />}
               {step.title}
             </strong>
-            <span>{step.took}</span>
+            <span>{step.snapshot ? step.at : step.took}</span>
           </button>
         </li>
       ))}
@@ -47,40 +47,41 @@ function Steps() {
   );
 }
 
-function Caption({ pod }: { pod: string }) {
+function Caption({ object }: { object: string }) {
   const current = scene.value;
-  if (!current) return <p>{playerError.value || `Waiting for the first recorded step of ${pod}…`}</p>;
+  if (!current && playedDeployment.value) return <p>The demo begins when all pods of Deployment {object} are ready…</p>;
+  if (!current) return <p>{playerError.value || `Waiting for the first recorded step of ${object}…`}</p>;
   return (
     <>
       <div class="caption-title" data-failed={current.failed || undefined}>
+        {current.failed && <Icon name="failing" />}
         <h2 data-scene-title>{current.title}</h2>
         {current.took && <strong data-scene-took>took {current.took}</strong>}
-        {current.failed && <span class="error-text">Failed</span>}
         <span class="muted">
-          {[current.process, `at ${current.at}`, `step ${position.value + 1} of ${scenes.value.length}`, pod]
+          {[current.process, `at ${current.at}`, `step ${position.value + 1} of ${scenes.value.length}`, object]
             .filter(Boolean)
             .join(" · ")}
         </span>
       </div>
       <p>
-        <Sentence text={current.sentence} /> {playerError.value && <span class="error-text">{playerError.value}</span>}
+        {current.sentence} <span class="error-text">{playerError.value || momentError.value}</span>
       </p>
     </>
   );
 }
 
-/** `pod` is `NAMESPACE/NAME`. */
-export function Player({ pod }: { pod: string }) {
+/** `object` is `NAMESPACE/NAME`. */
+export function Player({ object }: { object: string }) {
   const pauseButton = useRef<HTMLButtonElement>(null);
-  useFocusWhileOpen(pauseButton, () => findTile(pod) ?? document.querySelector("[data-demo]"));
+  useFocusWhileOpen(pauseButton, () => findTile(object) ?? document.querySelector("[data-demo]"));
   useEffect(() => {
     document.addEventListener("keydown", onKeyDown);
     return () => document.removeEventListener("keydown", onKeyDown);
   }, []);
   return (
-    <section class="player" aria-label="Player" data-player={pod}>
+    <section class="player" aria-label="Player" data-player={object}>
       <div class="caption" aria-live="polite">
-        <Caption pod={pod} />
+        <Caption object={object} />
       </div>
       <div class="player-controls">
         <button type="button" aria-label="Previous step" title="Previous step (←)" onClick={() => seek(position.value - 1)}>

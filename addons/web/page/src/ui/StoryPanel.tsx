@@ -11,7 +11,7 @@ import { Command } from "./Command";
 import { FaultBadges, openFaultMenu } from "./Faults";
 import { useFocusWhileOpen } from "./focus";
 import { Icon } from "./Icon";
-import { Sentence } from "./Sentence";
+import { Remedy } from "./Remedy";
 
 const POLL_INTERVAL = 1500;
 const LONGEST_TOTALS = 5;
@@ -19,13 +19,9 @@ const LONGEST_TOTALS = 5;
 function Details({ story }: { story: Story }) {
   return (
     <>
-      <p class="sentence story-sentence">
-        <Sentence text={story.sentence} />
-      </p>
+      <p class="sentence story-sentence">{story.sentence}</p>
       {story.remedies.map((remedy) => (
-        <p class="remedy" key={remedy}>
-          <Sentence text={remedy} />
-        </p>
+        <Remedy key={remedy} text={remedy} />
       ))}
       {story.output.length > 0 && (
         <>
@@ -51,9 +47,7 @@ function Details({ story }: { story: Story }) {
               {scene.title} <span class="muted">{scene.process}</span>
             </strong>
             <span>{scene.took}</span>
-            <p>
-              <Sentence text={scene.sentence} />
-            </p>
+            <p>{scene.sentence}</p>
           </li>
         ))}
       </ol>

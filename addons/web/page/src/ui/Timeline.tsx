@@ -3,8 +3,11 @@ import { useLayoutEffect, useRef, useState } from "preact/hooks";
 import { timeOfDay } from "../model/format";
 import { type MarkGroup, mergeMarks } from "../model/marks";
 import type { Mark } from "../protocol";
+import { openRaft } from "../raft/state";
+import { showPresent } from "../state/actions";
 import { marks, now } from "../state/live";
-import { goLive, goTo, moveBy, wanted } from "../state/past";
+import { goTo, moveBy, wanted } from "../state/past";
+import { sceneTime } from "../state/view";
 import { moveFocus } from "./focus";
 import { Icon, type IconName } from "./Icon";
 
@@ -58,7 +61,10 @@ function MarkRows({ start, end }: { start: number; end: number }) {
                 tabIndex={tabStop === `${kind} ${group.from}` ? 0 : -1}
                 onFocus={() => setFocused(`${kind} ${group.from}`)}
                 onKeyDown={(event) => moveFocus(event, "[data-mark]")}
-                onClick={() => goTo(group.from)}
+                onClick={() => {
+                  goTo(group.from);
+                  if (kind === "election") openRaft({ at: group.from });
+                }}
               >
                 <Icon name={icon} />
                 {group.marks.length > 1 && group.marks.length}
@@ -74,7 +80,7 @@ function MarkRows({ start, end }: { start: number; end: number }) {
 
 export function Timeline() {
   const [minutes, setMinutes] = useState(15);
-  const at = wanted.value;
+  const at = sceneTime.value ?? wanted.value;
   // The slider counts whole seconds.
   const last = Math.floor(now.value / 1000);
   const windowStart = Math.max(marks.value?.first ?? now.value, now.value - minutes * MINUTE);
@@ -87,7 +93,8 @@ export function Timeline() {
         ))}
       </div>
       <MarkRows start={first * 1000} end={last * 1000} />
-      <span class="time-start">{timeOfDay(first * 1000)}</span>
+      <span class="time-start">from {timeOfDay(first * 1000)}</span>
+      <span class="time-end">to now, {timeOfDay(now.value)}</span>
       <input
         type="range"
         aria-label="Time shown"
@@ -95,7 +102,7 @@ export function Timeline() {
         min={first}
         max={last}
         value={at === null ? last : Math.floor(at / 1000)}
-        onInput={({ currentTarget: { valueAsNumber: second } }) => (second >= last ? goLive() : goTo(second * 1000))}
+        onInput={({ currentTarget: { valueAsNumber: second } }) => (second >= last ? showPresent() : goTo(second * 1000))}
       />
       <div class="time-controls">
         <select aria-label="Range of the slider" onChange={(event) => setMinutes(Number(event.currentTarget.value))}>
@@ -109,7 +116,7 @@ export function Timeline() {
         <button type="button" class="small" title="One minute forward" aria-disabled={at === null} onClick={() => moveBy(MINUTE)}>
           +1 min
         </button>
-        <button type="button" class="small" aria-pressed={at === null} onClick={goLive}>
+        <button type="button" class="small" aria-pressed={at === null} onClick={showPresent}>
           Live
         </button>
       </div>

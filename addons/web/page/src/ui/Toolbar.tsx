@@ -1,11 +1,16 @@
-// The buttons that create and delete the demo pod, and the filter.
+// The buttons that create and delete the demos, and the filter.
 import type { Demo } from "../protocol";
 import { createDemo, creatingDemo, deleteDemo } from "../state/actions";
+import type { Lesson } from "../state/lesson";
 import { filter } from "../state/view";
 import { Icon } from "./Icon";
 import { MenuItem, openMenu } from "./Menu";
 
-const OTHER_DEMOS: [kind: Demo, title: string, description: string][] = [
+const OTHER_DEMOS: [kind: Demo | Lesson, title: string, description: string][] = [
+  ["replaced", "A pod that is replaced", "A pod of a Deployment is deleted, and its ReplicaSet creates another."],
+  ["rollout", "A rollout", "A Deployment changes to a new revision, one pod at a time."],
+  ["lost-node", "A lost node", "A node with only demo pods is cut off for 90 s, and they are replaced."],
+  ["pending", "A pod that stays Pending", "It requests more CPU than any node has."],
   ["completes", "A pod that completes", "Its container exits with code 0."],
   ["fails", "A pod that fails", "Its container exits with an error and is not restarted."],
   ["crashes", "A pod that crashes in a loop", "Its container is restarted with a growing back-off."],
@@ -20,7 +25,7 @@ function DemoMenu() {
         <MenuItem key={kind} kind={kind} title={title} description={description} onChoose={() => createDemo(kind)} />
       ))}
       <hr />
-      <MenuItem kind="delete" title="Delete the demo pod" description="A new demo pod also replaces it." onChoose={deleteDemo} />
+      <MenuItem kind="delete" title="Delete the demo" description="A new demo also replaces it." onChoose={deleteDemo} />
     </>
   );
 }
@@ -38,8 +43,8 @@ export function Toolbar() {
       </button>
       <input
         type="search"
-        placeholder="Filter by name or namespace"
-        aria-label="Filter pods by name or namespace"
+        placeholder="Filter"
+        aria-label="Filter pods, workloads and problems by name or namespace"
         value={filter.value}
         onInput={(event) => (filter.value = event.currentTarget.value)}
       />

@@ -1,8 +1,8 @@
 // The cluster's name, the age of the data and the theme toggle.
 import { effect, signal } from "@preact/signals";
 import type { Freshness } from "../model/freshness";
+import { showPresent } from "../state/actions";
 import { hello } from "../state/live";
-import { goLive } from "../state/past";
 import { recall, remember } from "../state/storage";
 import { freshness } from "../state/view";
 import { Icon, type IconName } from "./Icon";
@@ -13,6 +13,7 @@ const ICONS: Record<Freshness["state"], IconName> = {
   old: "failing",
   disconnected: "failed",
   past: "pending",
+  replay: "play",
 };
 
 /** `light`, `dark`, or empty to follow the system. */
@@ -39,8 +40,8 @@ export function TopBar() {
         <Icon name={ICONS[state]} />
         {text}
       </span>
-      {state === "past" && (
-        <button type="button" class="small" onClick={goLive}>
+      {(state === "past" || state === "replay") && (
+        <button type="button" class="small" onClick={showPresent}>
           Back to live
         </button>
       )}

@@ -30,13 +30,17 @@ test("the button creates a pod, and its steps are played across the picture", ()
     await page.locator("[data-scene][data-done]").first().waitFor();
     await page.keyboard.press("Space");
     await button(page, "Play").waitFor();
-    await steps.filter({ hasText: "Status" }).waitFor();
+    await steps.filter({ hasText: "Ready" }).waitFor();
     await steps.first().click();
 
+    await page.locator("[data-age=replay]").waitFor();
+    const top = (await page.locator(".nodes").boundingBox())?.y;
     const seen = new Set<string>();
     for (let index = 0; index < (await steps.count()); index++) {
       await currentIs(index);
       const title = await page.locator("[data-scene-title]").innerText();
+      assert.equal((await page.locator(".nodes").boundingBox())?.y, top, `${title} does not move the nodes`);
+      if (title === "Scheduler") assert.match(await page.locator("h1").innerText(), /pending/);
       const role = STEPS.get(title);
       if (role) {
         seen.add(title);

@@ -6,7 +6,7 @@ import { tile } from "../support/page";
 import { kubectl } from "../support/server";
 import { createPod, deletePods, podSpec } from "../support/workloads";
 
-const MARKUP = "<img src=x onerror=alert(1)><script>alert(2)</script>";
+const MARKUP = "<img src=x onerror=alert(1)><script>alert(2)</script>`id`";
 const [FAILED, PENDING] = [`markup-failed-${process.pid}`, `markup-pending-${process.pid}`];
 
 after(() => deletePods([FAILED, PENDING], "default"));
@@ -20,7 +20,8 @@ test("markup in a pod's output and in the reason of a pending pod stays text", (
     const status = { conditions: [{ type: "PodScheduled", status: "False", reason: "Unschedulable", message }] };
     kubectl(["patch", "pod", "-n", "default", PENDING, "--subresource=status", "-p", JSON.stringify({ status })]);
 
-    await page.locator("[data-lane]").getByText(MARKUP).waitFor();
+    // The diagnosis takes the place of this text as soon as it is known.
+    await page.locator("[data-lane]").getByTitle(MARKUP).waitFor();
     await tile(page, `default/${FAILED}`, "failed").click();
     await page.locator("[data-story]").getByText(MARKUP).first().waitFor();
     assert.equal(await page.locator("main img, footer img, body script").count(), 0);

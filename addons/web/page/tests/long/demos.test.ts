@@ -9,6 +9,7 @@ const PLAY_TIME = 240_000;
 
 /** Text of the last scene, and the stage of the tile in it. */
 const ENDS: [Demo, RegExp, Stage | null][] = [
+  ["pending", /cannot place the pod/, "pending"],
   ["completes", /has succeeded/, "completed"],
   ["fails", /has failed/, "failed"],
   ["crashes", /CrashLoopBackOff/, "failing"],

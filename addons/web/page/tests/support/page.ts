@@ -1,6 +1,7 @@
 // What a user does on the page.
 import type { Page } from "playwright-core";
 import type { Demo, Stage } from "../../src/protocol";
+import type { Lesson } from "../../src/state/lesson";
 import { until } from "./server";
 
 export const tile = (page: Page, key: string, stage?: Stage) =>
@@ -30,8 +31,8 @@ export async function healNow(page: Page) {
   await page.getByRole("region", { name: "Active faults" }).waitFor({ state: "detached" });
 }
 
-/** Returns the key of the pod that the player then plays. */
-export async function startDemo(page: Page, kind: Demo): Promise<string> {
+/** Returns the key of the pod or Deployment that the player then plays. */
+export async function startDemo(page: Page, kind: Demo | Lesson): Promise<string> {
   if (kind === "runs") {
     await page.locator("[data-demo]").click();
   } else {
@@ -39,6 +40,12 @@ export async function startDemo(page: Page, kind: Demo): Promise<string> {
     await page.locator(`dialog [data-kind=${kind}]`).click();
   }
   return (await page.locator("[data-player]").getAttribute("data-player")) ?? "";
+}
+
+/** Waits until a scene with this title is recorded, and pauses at the first one. */
+export async function showScene(page: Page, title: string) {
+  await page.locator("[data-scene]").getByText(title, { exact: true }).first().click({ timeout: 180_000 });
+  await page.locator("[data-scene-title]", { hasText: title }).waitFor();
 }
 
 /** Moves the slider to the whole second at or before `time`, and waits until that is shown. */

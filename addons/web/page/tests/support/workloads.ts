@@ -2,12 +2,13 @@
 import { kubectl } from "./server";
 
 const NAMESPACE = "shop";
-const REPLICAS = { web: 9, api: 6, worker: 6, cache: 3 };
+const REPLICAS = { web: 4, api: 3, worker: 2 };
+const RESOURCES = { requests: { cpu: "200m", memory: "256Mi" } };
 
 export function podSpec(script: string, more: object = {}) {
   return {
     terminationGracePeriodSeconds: 1,
-    containers: [{ name: "app", image: "balsa/busybox:1", command: ["sh", "-c", script] }],
+    containers: [{ name: "app", image: "balsa/busybox:1", command: ["sh", "-c", script], resources: RESOURCES }],
     ...more,
   };
 }
@@ -26,7 +27,7 @@ export async function withDeployments(use: () => Promise<void>) {
   try {
     for (const [name, replicas] of Object.entries(REPLICAS)) {
       const labels = { app: name };
-      const template = { metadata: { labels }, spec: podSpec("trap 'exit 0' TERM; sleep 86400 & wait") };
+      const template = { metadata: { labels }, spec: podSpec("trap 'exit 0' TERM; httpd -f -p 80 -h /www & wait") };
       const spec = { replicas, selector: { matchLabels: labels }, template };
       kubectl(["create", "-f", "-"], {
         apiVersion: "apps/v1",
@@ -35,6 +36,7 @@ export async function withDeployments(use: () => Promise<void>) {
         spec,
       });
     }
+    kubectl(["expose", "-n", NAMESPACE, "deployment", "web", "api", "--port=80"]);
     kubectl(["wait", "-n", NAMESPACE, "--for=condition=Available", "deployment", "--all", "--timeout=100s"]);
     await use();
   } finally {

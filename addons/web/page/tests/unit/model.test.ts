@@ -7,25 +7,8 @@ import { arrange } from "../../src/model/layout";
 import { mergeMarks } from "../../src/model/marks";
 import { EMPTY, reduce } from "../../src/model/snapshot";
 import { isLinkBroken } from "../../src/model/stores";
-import type { Mark, Objects, Pod, Store } from "../../src/protocol";
-
-function pod(name: string, node = "", reason = ""): Pod {
-  return { namespace: "default", name, node, stage: node ? "ready" : "pending", status: "", restarts: 0, reason };
-}
-
-function objects(changes: Partial<Objects>): Objects {
-  return {
-    type: "objects",
-    reset: false,
-    revision: 1,
-    pods: [],
-    nodes: [],
-    deletedPods: [],
-    deletedNodes: [],
-    leaders: [],
-    ...changes,
-  };
-}
+import type { Mark, Objects, Store } from "../../src/protocol";
+import { node, objects, pod } from "../support/objects";
 
 const podsAfter = (...messages: Objects[]) => [...(messages.reduce(reduce, EMPTY).inventory?.pods.keys() ?? [])];
 
@@ -40,7 +23,7 @@ test("a pod that is deleted and created again in one message exists", () => {
 });
 
 test("nodes are in natural order, also those that only pods name, and pending pods are grouped by reason", () => {
-  const nodes = new Map([["node10", { name: "node10", ready: true, status: "Ready" }]]);
+  const nodes = new Map([["node10", node("node10")]]);
   const layout = arrange([pod("a", "node2"), pod("b", "", "full"), pod("c", "", "full"), pod("d")], nodes, false);
   assert.deepEqual([...layout.boxes.keys()], ["node2", "node10"]);
   assert.equal(layout.pending.get("full")?.length, 2);
