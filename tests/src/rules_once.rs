@@ -78,8 +78,9 @@ fn respellings(path: &Path, code: &str) -> Vec<String> {
             _ => {}
         }
     }
-    // `change.rs` makes diffs of any kind.
-    let is_diagnosis = path.starts_with("cli/explain/src/why") && !path.ends_with("change.rs");
+    // `change.rs` makes diffs of any kind, and commands hold patches and manifests.
+    let needs_json = ["change.rs", "command.rs", "repair"].iter().any(|name| path.iter().any(|part| part == *name));
+    let is_diagnosis = path.starts_with("cli/explain/src/why") && !needs_json;
     if is_diagnosis && statements.iter().any(|statement| UNTYPED.iter().any(|word| statement.contains(word))) {
         findings.push(format!("{} reads JSON: use the macros of cli/explain/src/fields.rs", path.display()));
     }

@@ -1,7 +1,7 @@
 # object: cronjob/report
 # cause: The first run hangs, and concurrencyPolicy Forbid skips all later ones.
 # expect: (Forbid|skip).*(still|active|running)|(still|active|running).*(Forbid|skip)
-# wait: 125
+# wait: 190
 apiVersion: batch/v1
 kind: CronJob
 metadata: {name: report}

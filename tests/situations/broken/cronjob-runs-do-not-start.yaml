@@ -4,6 +4,7 @@
 # source: https://github.com/kubernetes/kubernetes/issues/80466
 # wait: 80
 # then: kubectl delete secret mail-login
+# command: none
 apiVersion: v1
 kind: Secret
 metadata: {name: mail-login}

@@ -3,6 +3,7 @@
 # expect: (Pod ?-?Security|baseline).*(hostNetwork|host namespaces)|(hostNetwork|host namespaces).*(Pod ?-?Security|baseline)
 # source: https://github.com/redhat-best-practices-for-k8s/certsuite/issues/547
 # wait: 10
+# command: none
 apiVersion: v1
 kind: Namespace
 metadata: {name: daemonset-pods-forbidden, labels: {pod-security.kubernetes.io/enforce: baseline}}

@@ -3,6 +3,8 @@
 # expect: logging.{1,4}enabled.*(no node|none of|0 of|0/3|n.t match|not match)|(no node|none of|0 of|0/3|n.t match|not match).*logging.{1,4}enabled
 # source: https://github.com/ansible-collections/kubernetes.core/pull/756
 # wait: 5
+# repaired: sh situations/works
+# severity: note
 apiVersion: apps/v1
 kind: DaemonSet
 metadata: {name: log-agent}

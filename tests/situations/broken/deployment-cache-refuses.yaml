@@ -4,6 +4,7 @@
 # source: https://github.com/bitnami/charts/issues/9818
 # wait: 40
 # then: kubectl rollout status --timeout=180s deployment/redis
+# repaired: sh situations/works
 apiVersion: apps/v1
 kind: Deployment
 metadata: {name: redis}

@@ -3,6 +3,7 @@
 # expect: readOnlyRootFilesystem|read-only root|/var/cache.*read-only|read-only.*/var/cache
 # source: https://github.com/openobserve/openobserve-helm-chart/issues/54
 # wait: 25
+# repaired: sh situations/works
 apiVersion: apps/v1
 kind: Deployment
 metadata: {name: render}

@@ -6,6 +6,8 @@
 # then: kubectl rollout status --timeout=120s deployment/billing
 # then: kubectl rollout pause deployment/billing
 # then: kubectl set env deployment/billing VERSION=2
+# repaired: sh situations/works
+# severity: note
 apiVersion: apps/v1
 kind: Deployment
 metadata: {name: billing}

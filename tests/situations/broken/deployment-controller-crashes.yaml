@@ -3,6 +3,7 @@
 # expect: automount|token.*(not|n't|never) (auto-?)?mounted|(not|n't) mount.*token|no (service ?account )?token is mounted
 # source: https://github.com/bitnami/sealed-secrets/issues/1161
 # wait: 40
+# repaired: sh situations/works
 apiVersion: v1
 kind: ServiceAccount
 metadata: {name: sealer}

@@ -4,6 +4,7 @@
 # source: https://github.com/kubernetes/website/issues/26403
 # wait: 40
 # then: kubectl rollout status --timeout=180s deployment/postgres
+# repaired: sh situations/works
 apiVersion: apps/v1
 kind: Deployment
 metadata: {name: postgres}

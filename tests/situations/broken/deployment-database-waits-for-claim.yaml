@@ -2,7 +2,7 @@
 # expect: claim|nfs
 # cause: the database cannot start because its claim names a missing class; api fails to connect to it
 # wait: 30
-# repaired: kubectl rollout status --timeout=5s deployment/db
+# repaired: sh situations/works
 apiVersion: v1
 kind: PersistentVolumeClaim
 metadata: {name: db}

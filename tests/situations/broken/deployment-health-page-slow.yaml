@@ -3,6 +3,7 @@
 # expect: readiness.*(timeout|timed? ?s? out|deadline exceeded)|(timeout|timed? ?s? out|deadline exceeded).*readiness
 # source: https://github.com/kubernetes/kubernetes/issues/51096
 # wait: 35
+# repaired: sh situations/works
 apiVersion: apps/v1
 kind: Deployment
 metadata: {name: search}

@@ -2,7 +2,8 @@
 # cause: The server needs 60 seconds to listen on port 8080, and the liveness probe kills it after about 15, before it has started. There is no startup probe.
 # expect: liveness.*(kill|restart).*(8080|startup ?probe|initialDelay)|liveness.*(8080|startup ?probe|initialDelay).*(kill|restart)|(kill|restart).*liveness.*(8080|startup ?probe|initialDelay)|(kill|restart).*(8080|startup ?probe|initialDelay).*liveness|(8080|startup ?probe|initialDelay).*liveness.*(kill|restart)|(8080|startup ?probe|initialDelay).*(kill|restart).*liveness
 # source: https://github.com/treeverse/charts/issues/143
-# wait: 60
+# repaired: sh situations/works
+# wait: 90
 apiVersion: apps/v1
 kind: Deployment
 metadata: {name: catalog}

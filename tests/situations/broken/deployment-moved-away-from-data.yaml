@@ -5,6 +5,7 @@
 # wait: 20
 # then: kubectl rollout status --timeout=120s deployment/notes
 # then: kubectl patch deployment notes -p '{"spec": {"template": {"spec": {"nodeSelector": {"kubernetes.io/hostname": "node2"}}}}}'
+# repaired: sh situations/works
 apiVersion: v1
 kind: PersistentVolumeClaim
 metadata: {name: notes}

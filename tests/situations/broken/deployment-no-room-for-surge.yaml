@@ -5,6 +5,7 @@
 # wait: 15
 # then: kubectl rollout status --timeout=120s deployment/mailer
 # then: kubectl set env deployment/mailer VERSION=2
+# repaired: sh situations/works
 apiVersion: v1
 kind: ResourceQuota
 metadata: {name: team}

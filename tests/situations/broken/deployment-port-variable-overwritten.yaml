@@ -3,6 +3,7 @@
 # expect: LEDGER_PORT.*(tcp://|service ?links?)|(tcp://|service ?links?).*LEDGER_PORT
 # source: https://github.com/Donkie/Spoolman/pull/961
 # wait: 25
+# repaired: sh situations/works
 apiVersion: v1
 kind: Service
 metadata: {name: ledger}

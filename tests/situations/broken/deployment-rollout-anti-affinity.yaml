@@ -3,6 +3,7 @@
 # expect: (rollout|new pod|updated).*anti-affinity
 # then: kubectl rollout status deployment/spread
 # then: kubectl set env deployment/spread VERSION=2
+# repaired: sh situations/works
 apiVersion: apps/v1
 kind: Deployment
 metadata: {name: spread}

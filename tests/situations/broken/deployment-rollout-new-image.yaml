@@ -5,6 +5,7 @@
 # wait: 50
 # then: kubectl wait --for=condition=Available --timeout=120s deployment/store
 # then: kubectl set image deployment/store app=registry.invalid/store:2.1
+# repaired: sh situations/works
 apiVersion: apps/v1
 kind: Deployment
 metadata: {name: store}

@@ -1,6 +1,7 @@
 # object: deployment/no-account
 # cause: No pod is created: the ServiceAccount does not exist.
 # expect: service ?account.*billing.*not found
+# repaired: sh situations/works
 apiVersion: apps/v1
 kind: Deployment
 metadata: {name: no-account}

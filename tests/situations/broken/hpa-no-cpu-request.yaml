@@ -2,6 +2,7 @@
 # cause: The target is a share of the CPU request, and the container has none.
 # expect: (missing|no) (cpu |CPU )?request
 # wait: 60
+# repaired: sh situations/works
 apiVersion: apps/v1
 kind: Deployment
 metadata: {name: api}

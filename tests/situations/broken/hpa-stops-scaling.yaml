@@ -6,6 +6,7 @@
 # then: kubectl rollout status --timeout=180s deployment/thumbs
 # then: kubectl wait --timeout=180s --for='jsonpath={.status.conditions[?(@.type=="ScalingLimited")].reason}=TooManyReplicas' hpa/thumbs
 # then: kubectl wait --timeout=180s --for='jsonpath={.status.readyReplicas}=2' deployment/thumbs
+# severity: note
 apiVersion: apps/v1
 kind: Deployment
 metadata: {name: thumbs}

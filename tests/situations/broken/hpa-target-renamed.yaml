@@ -3,6 +3,7 @@
 # expect: deployment\S* ?\S*checkout.*(not found|not exist|n't exist|missing|no such|deleted)|(not found|not exist|n't exist|missing|no such|deleted).*deployment\S* ?\S*checkout|no Deployment "?checkout
 # source: https://github.com/derailed/popeye/blob/master/docs/codes.md
 # wait: 30
+# repaired: sh situations/works
 apiVersion: apps/v1
 kind: Deployment
 metadata: {name: checkout-v2}

@@ -5,6 +5,7 @@
 # wait: 15
 # then: kubectl rollout status --timeout=180s deployment/charts
 # then: kubectl wait --timeout=180s --for='jsonpath={.status.loadBalancer.ingress}' ingress/charts
+# repaired: sh situations/works
 apiVersion: apps/v1
 kind: Deployment
 metadata: {name: charts}

@@ -6,6 +6,7 @@
 # then: d=$(mktemp -d) && openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:prime256v1 -nodes -days 365 -subj /CN=blog.wrong-certificate.localhost -addext subjectAltName=DNS:blog.wrong-certificate.localhost -keyout "$d/key" -out "$d/crt" && kubectl create secret tls blog-cert --key "$d/key" --cert "$d/crt" && rm -r "$d"
 # then: kubectl rollout status --timeout=180s deployment/blog
 # then: kubectl wait --timeout=180s --for='jsonpath={.status.loadBalancer.ingress}' ingress/blog
+# repaired: sh situations/works
 apiVersion: apps/v1
 kind: Deployment
 metadata: {name: blog}

@@ -4,6 +4,7 @@
 # source: https://github.com/kubernetes/kubernetes/issues/112467
 # wait: 30
 # then: kubectl wait --for=condition=Ready --timeout=120s pod/pay
+# repaired: sh situations/works
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata: {name: own-pods-only}

@@ -4,6 +4,7 @@
 # source: https://github.com/k8sgpt-ai/k8sgpt/blob/main/pkg/analyzer/ingress.go
 # wait: 10
 # then: kubectl wait --for=condition=Ready --timeout=120s pod/blog
+# repaired: sh situations/works
 apiVersion: v1
 kind: Pod
 metadata: {name: blog, labels: {app: blog}}

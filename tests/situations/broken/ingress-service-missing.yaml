@@ -1,6 +1,7 @@
 # object: ingress/front
 # cause: The rule names the Service frontend, which is called front: 503.
 # expect: no (such )?[Ss]ervice.*frontend|frontend.*(not found|not exist|missing)
+# repaired: sh situations/works
 apiVersion: v1
 kind: Pod
 metadata: {name: front, labels: {app: front}}

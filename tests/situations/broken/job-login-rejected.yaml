@@ -7,6 +7,7 @@
 # then: kubectl exec deployment/db -- sh -c 'for i in $(seq 30); do wget -q -T 3 -O /dev/null http://db/ && exit; sleep 1; done; exit 1'
 # then: kubectl patch job/seed -p '{"spec":{"suspend":false}}'
 # then: kubectl wait --timeout=180s --for=condition=Failed job/seed
+# repaired: kubectl wait --timeout=5s --for=condition=Complete job/seed
 apiVersion: v1
 kind: Secret
 metadata: {name: db-login}

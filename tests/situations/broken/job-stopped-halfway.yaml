@@ -3,6 +3,7 @@
 # expect: deadline.*\b20 ?(s\b|sec)|\b20 ?(s\b|sec).*deadline|activeDeadlineSeconds\D{0,8}20\b
 # source: https://github.com/kubernetes/kubernetes/issues/90550
 # wait: 35
+# repaired: sh situations/works
 apiVersion: batch/v1
 kind: Job
 metadata: {name: backup}

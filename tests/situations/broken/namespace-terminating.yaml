@@ -3,6 +3,7 @@
 # expect: example\.com/backup
 # then: kubectl delete namespace $NAMESPACE --wait=false
 # undo: kubectl patch configmap settings --type=merge -p '{"metadata":{"finalizers":null}}'
+# command: none
 apiVersion: v1
 kind: ConfigMap
 metadata: {name: settings, finalizers: [example.com/backup]}

@@ -1,6 +1,7 @@
 # object: pod/waits-for-db
 # cause: An init container waits for a database that never comes. It does not fail.
 # expect: init container wait-for-db.*(running|not (finished|ended|exited))
+# wait: 120
 apiVersion: v1
 kind: Service
 metadata: {name: db}

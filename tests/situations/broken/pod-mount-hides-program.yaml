@@ -3,6 +3,7 @@
 # expect: (volume|configmap) "?settings.*/bin\b|/bin\b.*(volume|configmap) "?settings|mount(ed|Path)\b.*/bin\b.*(hid|cover|shadow|replac|mask)
 # source: https://github.com/kubernetes/kubernetes/issues/44815
 # wait: 20
+# repaired: sh situations/works
 apiVersion: v1
 kind: ConfigMap
 metadata: {name: settings}

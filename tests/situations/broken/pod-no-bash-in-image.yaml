@@ -3,6 +3,7 @@
 # expect: /bin/bash.*(not found|not exist|n't exist|missing|no such file|not in the image)|(not found|not exist|n't exist|missing|no such file|not in the image).*/bin/bash|no /bin/bash
 # source: https://github.com/kubernetes/examples/issues/308
 # wait: 20
+# repaired: sh situations/works
 apiVersion: v1
 kind: Pod
 metadata: {name: setup, labels: {app: setup}}

@@ -3,6 +3,7 @@
 # expect: cpu.*\b500(\b| ?cpu)|\b500(\b| ?cpu).*cpu
 # source: https://github.com/kubernetes/website/blob/main/content/en/docs/tasks/debug/debug-application/debug-pods.md
 # wait: 10
+# repaired: sh situations/works
 apiVersion: v1
 kind: Pod
 metadata: {name: encoder, labels: {app: encoder}}

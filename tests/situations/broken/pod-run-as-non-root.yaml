@@ -1,6 +1,7 @@
 # object: pod/non-root
 # cause: runAsNonRoot is set, and the image runs as root.
 # expect: runAsNonRoot.*root
+# repaired: sh situations/works
 apiVersion: v1
 kind: Pod
 metadata: {name: non-root}

@@ -3,6 +3,7 @@
 # expect: start\.sh.*(permission denied|not executable|execute (bit|permission)|defaultMode|0644)|(permission denied|not executable|execute (bit|permission)|defaultMode|0644).*start\.sh
 # source: https://github.com/kubernetes/kubernetes/issues/71356
 # wait: 20
+# repaired: sh situations/works
 apiVersion: v1
 kind: ConfigMap
 metadata: {name: scripts}

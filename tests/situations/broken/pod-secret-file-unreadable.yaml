@@ -3,6 +3,7 @@
 # expect: signing\.key.*permission denied|permission denied.*signing\.key|\b0?400\b.*(\b1000\b|fsGroup)|(\b1000\b|fsGroup).*\b0?400\b
 # source: https://github.com/kubernetes/kubernetes/issues/2630
 # wait: 25
+# repaired: sh situations/works
 apiVersion: v1
 kind: Secret
 metadata: {name: keys}

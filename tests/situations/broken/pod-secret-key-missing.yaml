@@ -1,6 +1,7 @@
 # object: pod/needs-key
 # cause: The Secret exists, but its key is spelled PASSWORD.
 # expect: key password.*[Ss]ecret.*db-login
+# repaired: sh situations/works
 apiVersion: v1
 kind: Secret
 metadata: {name: db-login}

@@ -6,6 +6,7 @@
 # then: kubectl wait --for=condition=Ready --timeout=120s pod/consumer
 # then: kubectl delete pod consumer --wait=false
 # undo: kubectl exec consumer -- touch /tmp/drained
+# severity: in-progress
 apiVersion: v1
 kind: Pod
 metadata: {name: consumer, labels: {app: consumer}}

@@ -3,6 +3,7 @@
 # expect: too small|smaller than|(larger|bigger|more) than.*(volume|PV|library-disk|capacity)|(\b10 ?Gi).*(\b1 ?Gi)|(\b1 ?Gi).*(\b10 ?Gi)
 # source: https://github.com/rancher/dashboard/issues/2448
 # wait: 25
+# repaired: sh situations/works
 apiVersion: v1
 kind: PersistentVolume
 metadata: {name: library-disk}

@@ -5,6 +5,7 @@
 # wait: 40
 # then: kubectl wait --timeout=180s --for='jsonpath={.status.phase}=Bound' pvc/data-old-0
 # then: kubectl delete pv/old-release-disk --wait=false
+# command: none
 apiVersion: v1
 kind: PersistentVolume
 metadata: {name: old-release-disk}

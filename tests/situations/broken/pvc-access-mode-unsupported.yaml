@@ -3,6 +3,7 @@
 # expect: (ReadWriteMany|\bRWX\b).*(node-local|not support|unsupported|only)|(node-local|not support|unsupported|only).*(ReadWriteMany|\bRWX\b)
 # source: https://github.com/kubernetes-sigs/kind/issues/2371
 # wait: 20
+# repaired: sh situations/works
 apiVersion: v1
 kind: PersistentVolumeClaim
 metadata: {name: uploads}

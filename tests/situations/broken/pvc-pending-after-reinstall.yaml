@@ -8,6 +8,7 @@
 # then: kubectl wait --for=jsonpath={.status.phase}=Released --timeout=120s pv/kept-photos
 # then: echo '{"apiVersion": "v1", "kind": "PersistentVolumeClaim", "metadata": {"name": "photos"}, "spec": {"storageClassName": "kept-photos", "volumeName": "kept-photos", "accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}}}}' | kubectl create -f -
 # undo: kubectl delete pvc photos --ignore-not-found
+# repaired: kubectl get pvc photos | grep Bound
 apiVersion: v1
 kind: PersistentVolume
 metadata: {name: kept-photos}

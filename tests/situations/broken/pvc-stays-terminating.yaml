@@ -5,6 +5,7 @@
 # wait: 15
 # then: kubectl wait --for=jsonpath={.status.phase}=Succeeded --timeout=120s pod/analysis
 # then: kubectl delete pvc results --wait=false
+# command: none
 apiVersion: v1
 kind: PersistentVolumeClaim
 metadata: {name: results}

@@ -5,6 +5,7 @@
 # wait: 15
 # then: kubectl wait --for=jsonpath={.status.hard} --timeout=120s resourcequota/compute
 # then: kubectl scale replicaset/indexer --replicas=1
+# repaired: sh situations/works
 apiVersion: v1
 kind: ResourceQuota
 metadata: {name: compute}

@@ -5,6 +5,7 @@
 # source: https://github.com/kubernetes/kubernetes/issues/47797
 # wait: 10
 # then: kubectl wait --for=condition=Ready --timeout=120s pod/prices pod/client
+# repaired: sh situations/works client prices
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata: {name: prices-in}

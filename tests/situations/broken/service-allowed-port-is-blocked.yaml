@@ -5,6 +5,7 @@
 # source: https://github.com/projectcalico/calico/issues/8049
 # wait: 10
 # then: kubectl wait --for=condition=Ready --timeout=120s pod/stock pod/client
+# repaired: sh situations/works client stock
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata: {name: stock-in}

@@ -4,6 +4,7 @@
 # source: https://github.com/storageos/helm-chart/pull/31
 # wait: 10
 # then: kubectl wait --for=condition=Ready --timeout=120s pod/shop-web pod/shop-worker
+# repaired: sh situations/works
 apiVersion: v1
 kind: Pod
 metadata: {name: shop-web, labels: {app: shop, role: web}}

@@ -5,6 +5,7 @@
 # source: https://github.com/kubernetes/website/issues/38267
 # wait: 20
 # then: kubectl wait --for=condition=Ready --timeout=120s pod/api pod/client
+# repaired: sh situations/works client api
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata: {name: client-out}

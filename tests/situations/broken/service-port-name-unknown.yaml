@@ -4,6 +4,7 @@
 # source: https://github.com/kubernetes/kubernetes/issues/109627
 # wait: 5
 # then: kubectl wait --for=condition=Ready --timeout=120s pod/docs
+# repaired: sh situations/works service/docs docs
 apiVersion: v1
 kind: Pod
 metadata: {name: docs, labels: {app: docs}}

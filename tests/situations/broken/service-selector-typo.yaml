@@ -1,6 +1,7 @@
 # object: service/shop
 # cause: The selector says app=shop-web, the pod has app=shop.
 # expect: no pod matches.*shop-web
+# repaired: sh situations/works service/shop shop
 apiVersion: v1
 kind: Pod
 metadata: {name: shop, labels: {app: shop}}

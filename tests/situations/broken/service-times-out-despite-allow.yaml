@@ -6,6 +6,7 @@
 # wait: 25
 # then: kubectl rollout status --timeout=180s deployment/quotes
 # then: kubectl wait --timeout=180s --for=condition=Ready pod/client
+# repaired: sh situations/works client quotes
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata: {name: default-deny}

@@ -5,6 +5,7 @@
 # source: https://github.com/kubernetes/kubernetes/issues/121371
 # wait: 10
 # then: kubectl wait --for=condition=Ready --timeout=120s pod/cache pod/client
+# repaired: sh situations/works client cache
 apiVersion: v1
 kind: Pod
 metadata: {name: cache, labels: {app: cache}}

@@ -4,6 +4,7 @@
 # source: https://github.com/jackzampolin/tick-charts/issues/6
 # wait: 10
 # then: kubectl wait --for=condition=Ready --timeout=120s pod/statsd
+# repaired: sh situations/works
 apiVersion: v1
 kind: Pod
 metadata: {name: statsd, labels: {app: statsd}}

@@ -1,6 +1,7 @@
 # object: service/cart
 # cause: The Service sends to port 80, the pod declares and listens on 8080: connection refused.
 # expect: (targetPort|port) 80\b.*8080
+# repaired: sh situations/works service/cart cart
 apiVersion: v1
 kind: Pod
 metadata: {name: cart, labels: {app: cart}}

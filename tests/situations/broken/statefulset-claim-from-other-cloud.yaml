@@ -3,6 +3,8 @@
 # expect: \bgp2\b.*(not found|not exist|n't exist|missing|no such|deleted)|(not found|not exist|n't exist|missing|no such|deleted).*\bgp2\b|no Storage ?Class "?gp2
 # source: https://github.com/k8sgpt-ai/k8sgpt/blob/main/pkg/analyzer/statefulset.go
 # wait: 15
+# repaired: sh situations/works
+# undo: kubectl delete storageclass gp2 --ignore-not-found
 apiVersion: apps/v1
 kind: StatefulSet
 metadata: {name: pg}

@@ -8,6 +8,7 @@
 # then: kubectl wait --for=jsonpath={.status.updatedReplicas}=1 --timeout=120s statefulset/queue
 # then: kubectl wait --for='jsonpath={.spec.containers[0].image}=registry.invalid/queue:2' --timeout=120s pod/queue-1
 # then: kubectl set image statefulset/queue app=balsa/busybox:1
+# repaired: sh situations/works
 apiVersion: apps/v1
 kind: StatefulSet
 metadata: {name: queue}

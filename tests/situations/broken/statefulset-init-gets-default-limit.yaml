@@ -3,6 +3,7 @@
 # expect: prepare.*(OOM|out of memory|memory limit).*16 ?Mi|prepare.*16 ?Mi.*(OOM|out of memory|memory limit)|(OOM|out of memory|memory limit).*prepare.*16 ?Mi|(OOM|out of memory|memory limit).*16 ?Mi.*prepare|16 ?Mi.*prepare.*(OOM|out of memory|memory limit)|16 ?Mi.*(OOM|out of memory|memory limit).*prepare
 # source: https://github.com/mariadb-operator/mariadb-operator/issues/1399
 # wait: 30
+# repaired: sh situations/works
 apiVersion: v1
 kind: LimitRange
 metadata: {name: defaults}

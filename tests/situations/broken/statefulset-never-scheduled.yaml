@@ -3,6 +3,7 @@
 # expect: (topology\.kubernetes\.io/zone|zone label).*(no node|none of|missing|lack|without|(not|n't) have|have no|has no)|(no node|none of|missing|lack|without|(not|n't) have|have no|has no).*(topology\.kubernetes\.io/zone|zone label)|(topology ?)?spread.*missing (the )?required label
 # source: https://github.com/cozystack/cozystack/issues/3358
 # wait: 15
+# repaired: sh situations/works
 apiVersion: v1
 kind: Service
 metadata: {name: index}

@@ -3,6 +3,7 @@
 # expect: publishNotReadyAddresses|(headless|service "?raft).*(DNS|record|resolv).*(unready|not ready|only ready)|(headless|service "?raft).*(unready|not ready|only ready).*(DNS|record|resolv)|(DNS|record|resolv).*(headless|service "?raft).*(unready|not ready|only ready)|(DNS|record|resolv).*(unready|not ready|only ready).*(headless|service "?raft)|(unready|not ready|only ready).*(headless|service "?raft).*(DNS|record|resolv)|(unready|not ready|only ready).*(DNS|record|resolv).*(headless|service "?raft)
 # source: https://github.com/nats-io/k8s/issues/441
 # wait: 30
+# repaired: sh situations/works
 apiVersion: v1
 kind: Service
 metadata: {name: raft}

@@ -155,7 +155,7 @@ impl Situation {
         }
     }
 
-    /// Runs the suggested command, and waits until the line `proof` succeeds.
+    /// Runs the suggested command, and waits until the line `proof` succeeds and the problem is gone.
     fn repair(&self, proof: &str) -> Result<String, String> {
         let command = self.eventually(|| {
             let answer = self.ask("why", &self.question())?;
@@ -165,7 +165,12 @@ impl Situation {
         self.succeeds("kubectl config set-context --current --namespace absent")?;
         let ran = self.succeeds(&command);
         self.succeeds(USE_NAMESPACE).and(ran)?;
-        self.eventually(|| self.succeeds(proof)).map_err(|error| format!("after `{command}`, {error}"))?;
+        let is_repaired = || {
+            self.succeeds(proof)?;
+            let answer = self.ask("why", &self.question())?;
+            if problems(&answer).next().is_some() { Err(answer["sentence"].to_string()) } else { Ok(()) }
+        };
+        self.eventually(is_repaired).map_err(|error| format!("after `{command}`, {error}"))?;
         Ok(command)
     }
 

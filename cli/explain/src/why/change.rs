@@ -23,7 +23,7 @@ const CONFIG_TOO_OLD: i64 = 3_600_000_000;
 const VALUE: usize = 60;
 
 fn by(user: &str) -> &str {
-    if user.is_empty() { "somebody" } else { user }
+    if user.is_empty() { "an unknown user" } else { user }
 }
 
 /// The JSON at a `path!`, to compare two versions. `job_template` finds `jobTemplate`.
@@ -120,7 +120,8 @@ pub fn of_template(facts: &Facts, workload: &Object) -> Option<(i64, String)> {
         "CronJob" => succeeded(one) > Some(new.at_us),
         _ => has_converged(one),
     };
-    if !worked(&old.object) || has_survived(facts, timeline, new.at_us, works) {
+    let has_worked = timeline.versions.iter().any(|version| version.revision <= old.revision && worked(&version.object));
+    if !has_worked || has_survived(facts, timeline, new.at_us, works) {
         return None;
     }
     let what = described(&fields(part(old, spec), part(new, spec), false))?;
@@ -141,17 +142,45 @@ pub fn of_data(facts: &Facts, config: &Object, wanted: &[&str]) -> Option<(i64, 
     })
 }
 
-/// The last change of a pod's template or configuration after which the pod began to fail.
+/// A change of a workload, a ConfigMap or a Secret.
+pub struct Culprit<'f> {
+    pub object: &'f Object,
+    pub at_us: i64,
+    text: String,
+}
+
+/// [`culprit`] in words.
 pub fn before_failure_of(facts: &Facts, pod: &Object) -> Option<String> {
+    culprit(facts, pod).map(|culprit| culprit.text)
+}
+
+/// The last change of a pod's template or configuration after which the pod began to fail.
+pub fn culprit<'f>(facts: &'f Facts, pod: &'f Object) -> Option<Culprit<'f>> {
     let (workload, timeline) = (facts.workload(pod), facts.history_of(pod)?);
-    let first_failure =
-        timeline.steps.iter().find(|step| step.failed).map_or_else(|| facts.now_us(), |step| step.began_us + step.took_us);
+    // A probe often fails while a pod starts. If it then became ready and ran on, its failure is a later one.
+    let ready_us = timeline.first(Content::is_ready).unwrap_or(0);
+    let mut failures = timeline.steps.iter().filter(|step| step.failed).map(crate::timeline::end);
+    let first_failure = failures.find(|at_us| *at_us >= ready_us).unwrap_or_else(|| facts.now_us());
     let of_template = of_template(facts, workload).filter(|(at_us, _)| workload.kind() == "Pod" || timeline.began_us >= *at_us);
-    let changed = |one: references::Config| of_data(facts, facts.get(one.kind, pod.namespace(), one.name)?, &one.keys);
-    let of_configs = references::of_pod(pod).into_iter().filter_map(changed).filter(|(at_us, _)| {
+    let of_template = of_template.map(|(at_us, text)| Culprit { object: workload, at_us, text });
+    let lacks_image = pod.container_statuses().any(|status| text!(status.state.waiting.reason).contains("Image"));
+    // It has not come as far as reading its configuration.
+    if lacks_image || pod.node_name().is_empty() {
+        return of_template;
+    }
+    let changed = |one: references::Config| {
+        let object = facts.get(one.kind, pod.namespace(), one.name)?;
+        of_data(facts, object, &one.keys).map(|(at_us, text)| Culprit { object, at_us, text })
+    };
+    let of_configs = references::of_pod(pod).into_iter().filter_map(changed).filter(|Culprit { at_us, .. }| {
         *at_us > workload.created_us() + 1_000_000
             && (0..CONFIG_TOO_OLD).contains(&(first_failure - at_us))
             && !has_survived(facts, timeline, *at_us, Content::is_ready)
     });
-    of_template.into_iter().chain(of_configs).max().map(|(_, change)| change)
+    of_template.into_iter().chain(of_configs).max_by_key(|culprit| culprit.at_us)
+}
+
+/// False only if the record shows that a pod has never been ready for long.
+pub fn may_have_worked(facts: &Facts, pod: &Object) -> bool {
+    facts.history_of(pod).is_none_or(|timeline| has_survived(facts, timeline, 0, Content::is_ready))
 }

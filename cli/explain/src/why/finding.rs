@@ -52,6 +52,9 @@ pub struct Finding {
     pub nodes: Vec<Rejection>,
     /// Any one is enough; the smallest first.
     pub remedies: Vec<String>,
+    /// One complete shell line that is expected to repair the cause.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub command: Option<String>,
     /// In a list of problems: the other objects that do not work because of it.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub affects: Vec<Reference>,
@@ -70,6 +73,12 @@ pub struct Finding {
     /// Of a note: the object's state is as intended for this reason, as that of a Service for a workload with no replicas.
     #[serde(skip)]
     pub explains_state: bool,
+    /// It is a note only because nothing was found that calls the Service or port.
+    #[serde(skip)]
+    pub is_unused: bool,
+    /// It is a note only because an annotation accepts it.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub accepted: bool,
 }
 
 /// A problem, with the arguments of `format!` as its cause.
@@ -132,6 +141,11 @@ impl Finding {
         self
     }
 
+    /// For a rule that knows more than `repair` can see in the finding. `command.rs` has the builders.
+    pub(super) fn command(self, command: impl Into<Option<String>>) -> Self {
+        Self { command: self.command.or_else(|| command.into()), ..self }
+    }
+
     /// Findings with the same key have one root cause.
     pub(super) fn key(&self) -> (&'static str, Reference, String) {
         (self.rule, self.workload.clone(), self.part.clone())
@@ -141,7 +155,7 @@ impl Finding {
     pub fn statement(&self) -> String {
         let because = if self.certain { "because" } else { "probably because" };
         let effect = self.effect.as_ref().map(|effect| format!("{effect}, {because} ")).unwrap_or_default();
-        let change = self.change.as_ref().map(|change| format!(" (since {change})")).unwrap_or_default();
+        let change = self.change.as_ref().map(|change| format!(" (after {change})")).unwrap_or_default();
         format!("{effect}{}{change}", self.cause)
     }
 }

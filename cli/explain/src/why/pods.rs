@@ -16,7 +16,7 @@ use crate::object::{Labels, Object};
 use crate::timeline::Timeline;
 use crate::words::{labels, listed, similar};
 
-/// Up to so many pods are examined one by one when the user asks about one object; of more, one of each group that looks alike.
+/// Up to so many pods are examined one by one in a thorough examination; of more, one of each group that looks alike.
 const EACH: usize = 12;
 
 /// Whether a pod runs or is going to.
@@ -74,8 +74,9 @@ fn symptoms(facts: &Facts, pod: &Object) -> String {
     let containers: Vec<String> = pod.container_statuses().map(container).collect();
     let revision = pod.labels().get("controller-revision-hash");
     let phase = pod.phase();
+    let has_fault = facts.faults.iter().any(|fault| fault.is_active && fault.hits(&pod.reference()));
     format!(
-        "{owner} {revision:?} {phase} {} {} {bad_node} {} {containers:?}",
+        "{owner} {revision:?} {phase} {} {} {bad_node} {has_fault} {} {containers:?}",
         pod.is_ready(),
         node.is_empty(),
         pod.is_terminating()
@@ -139,4 +140,14 @@ pub fn own_labels(pod: &Object) -> String {
     let mut own = pod.labels().clone();
     own.retain(|key, _| !key.ends_with("-hash") && !key.starts_with("batch.kubernetes.io/") && key != "controller-uid");
     labels(&own)
+}
+
+/// The labels that a pod shares with its replicas and their successors.
+pub fn lasting_labels(facts: &Facts, pod: &Object) -> Labels {
+    let workload = facts.workload(pod);
+    let selector = map!(workload, [Deployment, StatefulSet, DaemonSet, ReplicaSet].spec.selector.match_labels);
+    let all = [selector, crate::facts::template_labels(workload)];
+    let mut labels = all.into_iter().find(|labels| !labels.is_empty()).unwrap_or_else(|| pod.labels()).clone();
+    labels.retain(|key, _| !key.ends_with("controller-uid"));
+    labels
 }

@@ -8,7 +8,9 @@ use k8s_openapi::api::networking::v1::{NetworkPolicyPeer, NetworkPolicyPort};
 
 use super::engine::Context;
 use super::finding::Finding;
+use super::repair::network;
 use super::{change, pods, ports};
+use crate::content::Content;
 use crate::object::{Labels, Object};
 use crate::words::{labels, listed, scalar, selector};
 
@@ -120,7 +122,21 @@ pub fn between(cx: &Context, client: &Object, server: &Object, protocol: &str, p
     let (direction, peer) = if denial.direction == "Ingress" { ("ingress", client) } else { ("egress", server) };
     let remedy =
         format!("allow {direction} on port {port} for pods with {} in namespace {}", pods::own_labels(peer), peer.namespace());
-    Some(finding(cx, &denial, [&from, &to], &what)?.remedy(remedy))
+    Some(finding(cx, &denial, [&from, &to], &what)?.remedy(remedy).command(network::allow(cx, client, server, protocol, port)))
+}
+
+/// Whether the policies of one direction drop a connection from a client to a server, also with an `extra` one beside them.
+pub fn drops(cx: &Context, direction: &str, ends: [&Object; 2], (protocol, port): (&str, i64), extra: Option<&Content>) -> bool {
+    let mut inputs = inputs(cx, ends.map(Object::namespace));
+    inputs.policies.extend(extra.and_then(|policy| get!(policy, NetworkPolicy)).cloned().map(Arc::new));
+    let [client, server] = ends;
+    let isolated = if direction == "Ingress" { server } else { client };
+    inputs.policies.retain(|policy| isolates(policy, isolated.labels(), direction));
+    for spec in inputs.policies.iter_mut().filter_map(|policy| Arc::make_mut(policy).spec.as_mut()) {
+        spec.policy_types = Some(vec![direction.to_owned()]);
+    }
+    let asked = Protocol::parse(Some(protocol)).zip(u16::try_from(port).ok());
+    asked.is_some_and(|(protocol, port)| denial(&inputs, &End::of(client).pod, &End::of(server).pod, protocol, port).is_some())
 }
 
 /// The finding if policies drop a pod's DNS queries.
@@ -131,7 +147,12 @@ pub fn of_dns(cx: &Context, client: &Object) -> Option<Finding> {
     let (from, to) = (End::of(client), End { pod: PolicyPod::cluster_dns(range), name: "the DNS server".to_owned() });
     let denial = denial(&inputs, &from.pod, &to.pod, Protocol::Udp, DNS_PORT)?;
     let finding = finding(cx, &denial, [&from, &to], &format!("DNS queries from {client} (UDP port 53) are"))?;
-    Some(finding.part("dns").remedy("allow UDP and TCP port 53 to pods with k8s-app=kube-dns in namespace kube-system"))
+    Some(
+        finding
+            .command(network::allow_dns(cx, client))
+            .part("dns")
+            .remedy("allow UDP and TCP port 53 to pods with k8s-app=kube-dns in namespace kube-system"),
+    )
 }
 
 /// The policies that isolate a pod for `Ingress` or `Egress`.

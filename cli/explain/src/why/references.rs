@@ -64,6 +64,17 @@ pub fn keys_of(config: &Object) -> Option<Vec<&str>> {
     (!config.uid().is_empty() && config.error().is_none()).then(|| keys.collect())
 }
 
+/// A key of a Secret in a container's environment that holds one line with its newline, as `echo` writes it.
+pub fn ending_with_newline<'f>(facts: &'f Facts, pod: &Object, container: &v1::Container) -> Option<(&'f String, &'f Object)> {
+    let mut secrets = of_environment(container).into_iter().filter(|config| config.kind == "Secret");
+    secrets.find_map(|config| {
+        let secret = facts.get(config.kind, pod.namespace(), config.name)?;
+        let has_newline = |bytes: &[u8]| bytes.iter().position(|byte| *byte == b'\n').is_some_and(|at| at + 1 == bytes.len());
+        let (key, _) = map!(secret, Secret.data).iter().find(|(key, value)| config.uses(key) && has_newline(&value.0))?;
+        Some((key, secret))
+    })
+}
+
 pub fn of_pod(pod: &Object) -> Vec<Config<'_>> {
     pod.containers().flat_map(of_environment).chain(pod.mounted_volumes().into_iter().flat_map(of_volume)).collect()
 }

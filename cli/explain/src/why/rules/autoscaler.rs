@@ -7,7 +7,7 @@ use crate::object::Object;
 use crate::why::engine::Check::{Many, One};
 use crate::why::engine::{Context, Rule, rule};
 use crate::why::finding::{Finding, Severity};
-use crate::why::{pods, references};
+use crate::why::{pods, references, repair};
 use crate::words::{counted, listed, message_end};
 
 const AUTOSCALER: &[&str] = &["HorizontalPodAutoscaler"];
@@ -89,7 +89,8 @@ fn requests(cx: &Context, scaler: &Object) -> Option<Finding> {
     Some(
         finding
             .remedy(format!("set resources.requests.{resource} on every container"))
-            .remedy("use a target of type AverageValue"),
+            .remedy("use a target of type AverageValue")
+            .command(repair::set_requests(cx, target, resource)),
     )
 }
 
@@ -99,7 +100,7 @@ fn disabled(cx: &Context, scaler: &Object) -> Option<Finding> {
         return Some(note!("{} has scaled {target} to zero, until a metric rises", cx.it(scaler)).explaining());
     }
     let finding = note!("{target} is scaled to zero, which disables autoscaling").explaining();
-    Some(finding.remedy(format!("`kubectl scale {} --replicas=1`", target.arguments())))
+    Some(finding.remedy(format!("scale {target} up")).command(repair::undo::scale_up(cx, target)))
 }
 
 fn inactive(cx: &Context, scaler: &Object) -> Vec<Finding> {

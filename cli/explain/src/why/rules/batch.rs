@@ -8,7 +8,7 @@ use crate::why::engine::Check::{Many, One};
 use crate::why::engine::{Context, Rule, rule};
 use crate::why::finding::{Finding, Severity};
 use crate::why::state::{due_after, overdue};
-use crate::why::{change, pods};
+use crate::why::{change, command, pods};
 use crate::words::{counted, message};
 
 pub const RULES: &[Rule] = &[
@@ -30,7 +30,7 @@ fn suspended(cx: &Context, object: &Object) -> Option<Finding> {
         let children = if object.kind() == "Job" { "pods" } else { "jobs" };
         note!("{} is suspended (spec.suspend), so it starts no {children}", cx.it(object))
             .since(change::named(cx, object, path!(Job.spec.suspend), "suspended it"))
-            .remedy(format!("`kubectl patch {} -p '{{\"spec\":{{\"suspend\":false}}}}'`", object.arguments()))
+            .remedy("set spec.suspend to false")
             .explaining()
     })
 }
@@ -67,11 +67,12 @@ fn job_failed(cx: &Context, job: &Object) -> Option<Finding> {
         }
     };
     let Some(pod) = pod else { return Some(problem!("{limit}").remedy(remedy)) };
-    let Finding { change, evidence, output, remedies, .. } = pod.clone();
+    let Finding { change, evidence, output, remedies, command, .. } = pod.clone();
+    let command = command.and_then(|repair| command::with_new_run(cx, job, repair));
     let (cause, joint) =
         (Finding { change: None, ..pod }.statement(), if failed.reason == "DeadlineExceeded" { "; earlier," } else { " after" });
     let remedies = remedies.into_iter().map(|remedy| format!("{remedy}; then create the Job again")).collect();
-    Some(Finding { change, evidence, output, remedies, ..problem!("{limit}{joint} {cause}") })
+    Some(Finding { change, evidence, output, remedies, command, ..problem!("{limit}{joint} {cause}") })
 }
 
 fn no_parallelism(cx: &Context, job: &Object) -> Option<Finding> {

@@ -76,7 +76,9 @@ fn claim_in_use(cx: &Context, claim: &Object) -> Option<Finding> {
     let user = users.first()?;
     let (adjective, workload) = (if user.is_finished() { "the finished " } else { "" }, cx.workload(user));
     let remedy = match workload.kind() {
-        "Pod" | "Job" => format!("`kubectl delete {}`", user.arguments()),
+        _ if user.is_finished() => format!("if the claim's data is no longer needed: `kubectl delete {}`", user.arguments()),
+        "Job" | "CronJob" => format!("wait until {user} has finished, then delete it"),
+        "Pod" => format!("if the pod and the claim's data are no longer needed: `kubectl delete {}`", user.arguments()),
         _ => format!("remove the volume from {workload}, or scale it to zero"),
     };
     let finding =
@@ -94,7 +96,11 @@ fn volume_in_use(cx: &Context, volume: &Object) -> Option<Finding> {
     let bound = get!(volume, PersistentVolume.spec.claim_ref)?;
     let claim = cx.get("PersistentVolumeClaim", text!(bound.namespace), text!(bound.name))?;
     let finding = problem!("{} is still bound to {claim}, so the finalizer kubernetes.io/pv-protection keeps it", cx.it(volume));
-    Some(finding.remedy(format!("`kubectl delete {}`", claim.arguments())).lowered(claim.is_terminating(), Severity::InProgress))
+    Some(
+        finding
+            .remedy(format!("if its data is no longer needed: `kubectl delete {}`", claim.arguments()))
+            .lowered(claim.is_terminating(), Severity::InProgress),
+    )
 }
 
 fn definition_in_use(cx: &Context, definition: &Object) -> Vec<Finding> {

@@ -159,6 +159,8 @@ fn quota_exhausted(cx: &Context, quota: &Object) -> Vec<Finding> {
     let workloads =
         WORKLOADS.iter().flat_map(|kind| cx.list(kind, quota.namespace())).filter(|one| cx.workload(one).uid() == one.uid());
     let mut found: Vec<Finding> = workloads
+        // A list would name the quota among the objects that the refusal affects.
+        .filter(|_| cx.is_subject(quota))
         .flat_map(|one| cx.obstacles(one))
         .filter(|finding| finding.rule == "creation-refused" && finding.part == quota.name())
         .collect();

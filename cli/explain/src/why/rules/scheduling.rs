@@ -59,6 +59,18 @@ fn preemption(cx: &Context, pod: &Object) -> Option<Finding> {
     Some(stuck.map_or_else(|| in_progress!("{waiting}"), |finding| Finding { effect: Some(waiting.clone()), ..finding }))
 }
 
+/// The pod that preempted the one which this pod replaces.
+fn preemptor<'c>(cx: &'c Context, pod: &Object) -> Option<&'c Object> {
+    let prefix = get!(pod, metadata.generate_name)?;
+    let events = cx.list("Event", pod.namespace()).iter().filter_map(|event| get!(event, Event));
+    let mut own =
+        events.filter(|event| text!(event.reason) == "Preempted" && text!(event.involved_object.name).starts_with(prefix));
+    own.find_map(|event| {
+        let uid = upstream::preemptor(text!(event.message))?;
+        cx.list("Pod", "").iter().find(|other| other.uid() == uid && pods::is_active(other))
+    })
+}
+
 fn unschedulable(cx: &Context, pod: &Object) -> Option<Finding> {
     let condition = pod.condition("PodScheduled");
     (is_waiting(pod) && condition.status == "False").then_some(())?;
@@ -71,6 +83,12 @@ fn unschedulable(cx: &Context, pod: &Object) -> Option<Finding> {
         finding.evidence =
             vec![format!("the scheduler says \"{said}\" ({attempts}, {} ago)", cx.age(answer.attempted_at_ms * 1000))];
         (finding.nodes, finding.remedies) = (verdicts::rejections(answer), answer.fixes.clone());
+    }
+    if let Some(preemptor) = preemptor(cx, pod) {
+        let rival = cx.workload(preemptor).reference();
+        finding.cause = format!("{rival}, which has a higher priority, preempted the previous pod, and {}", finding.cause);
+        finding.remedies =
+            vec![format!("lower the requests of this pod or of {rival}, so that both fit"), format!("scale {rival} down")];
     }
     // A node that would fit, were it not cordoned or tainted.
     let is_closed =

@@ -1,6 +1,6 @@
 //! PersistentVolumeClaims and PersistentVolumes.
 
-use balsa_api::builtin_storage::is_builtin;
+use balsa_api::builtin_storage::{NODE_LOCAL, is_builtin};
 use balsa_api::pod::selector_matches;
 use balsa_api::quantity::Quantity;
 use balsa_api::volume_matching::{capacity, has_access_modes, is_bound_to, modes_differ, requested};
@@ -10,7 +10,7 @@ use crate::why::engine::Check::{Many, One};
 use crate::why::engine::{Context, Rule, rule};
 use crate::why::finding::{Finding, Severity};
 use crate::why::state::last_write;
-use crate::why::{change, pods, references};
+use crate::why::{change, pods, references, repair};
 use crate::words::{amount, labels, listed, message, selector};
 
 const CLAIM: &[&str] = &["PersistentVolumeClaim"];
@@ -94,7 +94,11 @@ fn named_volume(cx: &Context, claim: &Object) -> Option<Finding> {
     let Some(volume) = cx.get("PersistentVolume", "", name) else {
         return references::missing(cx, &asks, "PersistentVolume", "", name);
     };
-    Some(problem!("{asks} {volume}, which {}", mismatch(claim, volume)?).remedy(remedy(volume)))
+    Some(
+        problem!("{asks} {volume}, which {}", mismatch(claim, volume)?)
+            .remedy(remedy(volume))
+            .command(repair::release(claim, volume)),
+    )
 }
 
 /// For claims that no provisioner will serve.
@@ -118,9 +122,9 @@ fn no_volume_fits(cx: &Context, claim: &Object) -> Option<Finding> {
     });
     let it = cx.it(claim);
     let finding = match (volumes.first(), class) {
-        (Some(volume), _) => {
-            problem!("no PersistentVolume fits {it}: {volume} {}", mismatch(claim, volume)?).remedy(remedy(volume))
-        }
+        (Some(volume), _) => problem!("no PersistentVolume fits {it}: {volume} {}", mismatch(claim, volume)?)
+            .remedy(remedy(volume))
+            .command(repair::release(claim, volume)),
         (None, Some(class)) => {
             problem!("{it} uses {class}, which has no provisioner, and no PersistentVolume of that class exists")
                 .remedy("create a PersistentVolume")
@@ -161,6 +165,15 @@ fn storage_class(cx: &Context, claim: &Object) -> Option<Finding> {
 fn provisioning(cx: &Context, claim: &Object) -> Option<Finding> {
     let class = class(cx, claim).filter(|_| is_pending(claim))?;
     let (provisioner, it) = (text!(class, StorageClass.provisioner), cx.it(claim));
+    // The provisioner says so only once a pod has a node, and its Event expires.
+    let shared = texts!(claim, PersistentVolumeClaim.spec.access_modes).into_iter().find(|mode| mode.ends_with("Many"));
+    if let Some(mode) = shared.filter(|_| provisioner == NODE_LOCAL)
+        && cx.list("PersistentVolume", "").iter().all(|volume| mismatch(claim, volume).is_some())
+    {
+        let finding =
+            problem!("{it} requests the access mode {mode}, which {class} does not support: its volumes are on one node");
+        return Some(finding.remedy("recreate the claim with the class shared, or with ReadWriteOnce"));
+    }
     if let Some(event) = cx.event(claim, "ProvisioningFailed") {
         return Some(
             problem!("{class} cannot provision a volume for {it}: {}", message(text!(event.message)))

@@ -9,7 +9,7 @@ use crate::why::engine::Check::{Many, One};
 use crate::why::engine::{Context, Rule, rule};
 use crate::why::finding::{Finding, Severity};
 use crate::why::state::{Replicas, has_converged, is_observed};
-use crate::why::{change, control_plane, pods, references};
+use crate::why::{change, command, control_plane, pods, references, repair};
 use crate::words::{counted, labels, listed, message};
 
 const WITH_PODS: &[&str] = &["Deployment", "StatefulSet", "DaemonSet", "ReplicaSet", "ReplicationController", "Job"];
@@ -52,7 +52,7 @@ fn paused(cx: &Context, deployment: &Object) -> Option<Finding> {
     let waiting = if updated < wanted { ", so the current template is not rolled out" } else { "" };
     let finding = note!("{} is paused{waiting}", cx.its(deployment, "rollout"))
         .since(change::named(cx, deployment, path!(Deployment.spec.paused), "paused it"))
-        .remedy(format!("`kubectl rollout resume {}`", deployment.arguments()));
+        .remedy("resume the rollout");
     Some(if number!(deployment, Deployment.status.replicas) == 0 { finding.explaining() } else { finding })
 }
 
@@ -99,9 +99,19 @@ fn creation_refused(cx: &Context, workload: &Object) -> Vec<Finding> {
     let quota = upstream::refusing_quota(said)
         .and_then(|(name, detail)| Some((cx.get("ResourceQuota", namespace, name)?, message(detail))));
     let finding = match quota {
-        Some((quota, detail)) => problem!("{cannot}, because {quota} refuses them ({detail})")
-            .remedy("make the pods fit the quota; a rolling update also needs room for its surge pods")
-            .remedy(format!("`kubectl edit {}`", quota.arguments()))
+        Some((quota, detail)) if !upstream::unspecified(&detail).is_empty() => {
+            let field = |key: &str| format!("resources.{}{key}", if key.contains('.') { "" } else { "requests." });
+            problem!("{cannot}, because {quota} requires amounts that the template does not set ({detail})")
+                .remedy(format!("set {} on every container", listed(upstream::unspecified(&detail).into_iter().map(field))))
+                .part(quota.name())
+        }
+        Some((quota, detail)) => problem!("{cannot}, because they would exceed {quota} ({detail})")
+            .remedy(if Replicas::of(workload).outdated > 0 {
+                "make the pods fit the quota; a rolling update also needs room for its surge pods, unless maxSurge is 0"
+            } else {
+                "run fewer pods, or lower their resources"
+            })
+            .remedy("raise the quota")
             .part(quota.name()),
         None => {
             let ranges = cx.list("LimitRange", namespace).iter().filter(|_| upstream::is_about_limits(said));
@@ -111,7 +121,7 @@ fn creation_refused(cx: &Context, workload: &Object) -> Vec<Finding> {
             problem!("{cannot}: {reason}{set_by}").remedy("change the pod template accordingly")
         }
     };
-    vec![finding.since(change())]
+    vec![finding.since(change()).command(repair::of_refusal(cx, workload, said))]
 }
 
 /// With ordered pods, the controller does not replace a broken pod even after the template has been corrected.
@@ -133,7 +143,7 @@ fn stuck_on_old_revision(cx: &Context, set: &Object) -> Option<Finding> {
     let finding = problem!(
         "{pod} still has an old revision and is not ready, and a StatefulSet with OrderedReady does not replace a pod until it is ready; delete the pod to update it"
     );
-    Some(finding.evidence([cause.statement()]).remedy(format!("`kubectl delete {}`", pod.arguments())))
+    Some(finding.evidence([cause.statement()]).remedy("delete the pod").command(command::kubectl("delete", pod, &[])))
 }
 
 fn workload_pods(cx: &Context, workload: &Object) -> Vec<Finding> {
@@ -212,7 +222,7 @@ fn nodes_left_out(cx: &Context, set: &Object) -> Option<Finding> {
 fn scaled_to_zero(cx: &Context, workload: &Object) -> Option<Finding> {
     (workload.replicas() == Some(0) && cx.is_subject(workload)).then_some(())?;
     let change = change::of_field(cx, workload, path!(Deployment.spec.replicas), |_| true)?;
-    Some(note!("{change}").explaining().remedy(format!("`kubectl scale {} --replicas=1`", workload.arguments())))
+    Some(note!("{change}").explaining().remedy("scale it up again"))
 }
 
 /// A user has scaled the workload, and its autoscaler has scaled it back.

@@ -1,0 +1,314 @@
+//! Commands for Services and Ingresses, and for clients that call the wrong name or port.
+
+use balsa_api::classes;
+use k8s_openapi::api::core::v1;
+use serde_json::{Value, json};
+
+use super::{names, network, only, undo};
+use crate::content::Content;
+use crate::facts::{Facts, has_labels, template_labels};
+use crate::object::{Object, Reference};
+use crate::why::container::Container;
+use crate::why::engine::Context;
+use crate::why::finding::Finding;
+use crate::why::ports::Closed;
+use crate::why::{addresses, command, pods, ports, references};
+use crate::words::scalar;
+
+pub fn selects(service: &Content, pod: &Object) -> bool {
+    let selector = map!(service, Service.spec.selector);
+    !selector.is_empty() && has_labels(pod.labels(), selector)
+}
+
+pub fn of_service(cx: &Context, service: &Object, finding: &Finding) -> Option<String> {
+    let selector = map!(service, Service.spec.selector);
+    let port = list!(service, Service.spec.ports).iter().find(|port| ports::part(port) == finding.part);
+    match finding.rule {
+        "selector" | "manual-endpoints" => select_pods(cx, service),
+        "workload-without-pods" => {
+            let workloads = cx.with_template(service.namespace(), selector);
+            workloads.into_iter().find_map(|one| undo::scale_up(cx, cx.workload(one)))
+        }
+        "target-port" | "path-port" if finding.certain => target_port(cx, service, port?),
+        "port-denied" => network::admit_clients(cx, service, port?),
+        "path-endpoints" if text!(service, Service.spec.internal_traffic_policy) == "Local" => {
+            command::set(service, &json!({"internalTrafficPolicy": "Cluster"}))
+        }
+        "external-name" => {
+            let (namespace, name) = addresses::service(cx, text!(service, Service.spec.external_name), service.namespace())?;
+            let name = names::meant(name, &names::existing(cx, "Service", namespace))?;
+            let is_other = name != service.name() || namespace != service.namespace();
+            command::set(service, &json!({"externalName": format!("{name}.{namespace}{}", cx.service_suffix())}))
+                .filter(|_| is_other)
+        }
+        _ => None,
+    }
+}
+
+fn select(cx: &Context, service: &Object, pod: &Object) -> Option<String> {
+    let labels = Some(pods::lasting_labels(cx, pod)).filter(|labels| !labels.is_empty())?;
+    command::edit(service, |json| json["spec"]["selector"] = json!(labels))
+}
+
+fn select_pods(cx: &Context, service: &Object) -> Option<String> {
+    let namespace = service.namespace();
+    let selector = map!(service, Service.spec.selector);
+    let active = Vec::from_iter(cx.list("Pod", namespace).iter().filter(|pod| pods::is_active(pod)));
+    if let Some(command) = undo::field(cx, service, "spec", |old| active.iter().any(|pod| selects(old, pod))) {
+        return Some(command);
+    }
+    if selector.is_empty() {
+        return None;
+    }
+    // The history is searched by name, and a workload is usually named like its Service or its label.
+    let guesses = selector.values().map(String::as_str).chain([service.name()]);
+    let mut deleted =
+        guesses.flat_map(|name| ["Deployment", "StatefulSet"].map(|kind| undo::deleted(cx, kind, namespace, name))).flatten();
+    if let Some(workload) = deleted.find(|one| has_labels(template_labels(one), selector)) {
+        return undo::deletion(cx, &workload.reference());
+    }
+    // Pods that have a Service for this port already play another role, as a primary does beside a Service for its replicas.
+    let is_served = |pod: &Object| {
+        let others = cx
+            .list("Service", namespace)
+            .iter()
+            .filter(|other| selects(other, pod) && other.is_headless() == service.is_headless());
+        let own = list!(service, Service.spec.ports);
+        others
+            .flat_map(|other| list!(other, Service.spec.ports))
+            .any(|port| own.iter().any(|one| one.target_port == port.target_port))
+    };
+    let named = active.iter().copied().find(|pod| cx.workload(pod).name() == service.name());
+    let listens = |pod: &&Object| list!(service, Service.spec.ports).iter().any(|port| ports::is_open(cx, service, port, pod));
+    let candidates = named.into_iter().chain(pods::nearest(cx, namespace, selector)).filter(|pod| !is_served(pod));
+    let pod = candidates.min_by_key(|pod| !listens(pod))?;
+    // The port may be wrong as well, or the pod is a client with similar labels.
+    let port = match only(list!(service, Service.spec.ports)) {
+        Some(port) if !listens(&pod) && pod.is_ready() && cx.sockets(pod).is_some() => Some(retarget(cx, service, port, pod)?),
+        _ => None,
+    };
+    Some(command::chain(select(cx, service, pod)?, port))
+}
+
+fn target_port(cx: &Context, service: &Object, port: &v1::ServicePort) -> Option<String> {
+    let sample = ports::sample(cx, service);
+    let pod = sample.iter().find(|pod| !ports::is_open(cx, service, port, pod))?;
+    let worked = |old: &Content| {
+        let old_port = list!(old, Service.spec.ports).iter().find(|one| one.name == port.name);
+        let behind = cx.labelled("Pod", service.namespace(), map!(old, Service.spec.selector));
+        let groups = pods::groups(cx, &Vec::from_iter(behind.into_iter().filter(|pod| pod.is_ready())));
+        !groups.is_empty() && old_port.is_some_and(|port| groups.iter().all(|group| ports::is_open(cx, service, port, group[0])))
+    };
+    undo::field(cx, service, "spec", worked).or_else(|| {
+        match sample.iter().find(|other| ports::is_open(cx, service, port, other)) {
+            Some(working) => {
+                select(cx, service, working).filter(|_| !has_labels(pod.labels(), &pods::lasting_labels(cx, working)))
+            }
+            None => retarget(cx, service, port, pod),
+        }
+    })
+}
+
+/// Makes a port of a Service lead to the socket of a pod.
+fn retarget(cx: &Context, service: &Object, port: &v1::ServicePort, pod: &Object) -> Option<String> {
+    let all = list!(service, Service.spec.ports);
+    let sockets = cx.sockets(pod)?;
+    let protocol = ports::protocol(&port.protocol);
+    let fields = match ports::closed(sockets, protocol, ports::target(port, pod).unwrap_or(0))? {
+        Closed::Protocol(protocol) => json!({"protocol": protocol}),
+        Closed::Others(mut open) => {
+            // A socket behind another port of the Service speaks another protocol.
+            open.retain(|number| ports::closed(sockets, protocol, *number).is_none());
+            open.retain(|number| all.iter().all(|other| ports::target(other, pod) != Some(*number)));
+            let is_declared = |number: &&i64| ports::declared(pod).any(|one| i64::from(one.container_port) == **number);
+            let right = only(&open).or_else(|| only(open.iter().filter(is_declared)))?;
+            json!({"targetPort": right})
+        }
+        Closed::Loopback(_) => {
+            let is_local = |word: &str| matches!(word, "127.0.0.1" | "localhost");
+            return undo::failed_rollout(cx, cx.workload(pod)).or_else(|| rewrite(cx, pod, &is_local, "0.0.0.0"));
+        }
+        Closed::Family => return None,
+    };
+    let index = all.iter().position(|one| one == port)?;
+    command::edit(service, |json| json_patch::merge(&mut json["spec"]["ports"][index], &fields))
+}
+
+pub fn of_ingress(cx: &Context, ingress: &Object, finding: &Finding) -> Option<String> {
+    match finding.rule {
+        "ingress-class" if finding.certain => {
+            let class = only(names::existing(cx, "IngressClass", ""))?;
+            command::edit(ingress, |json| {
+                json["spec"]["ingressClassName"] = json!(class);
+                command::remove(json, "/metadata/annotations", classes::OLD_INGRESS);
+            })
+        }
+        "ingress-backend" => {
+            let corrected = |old: &Content| {
+                let mut spec = old.json()["spec"].clone();
+                let mut is_complete = true;
+                names::walk(&mut spec, "", &mut |key, backend| {
+                    is_complete &= key != "service" || correct_backend(cx, ingress.namespace(), backend).is_some();
+                });
+                is_complete.then_some(spec)
+            };
+            undo::field(cx, ingress, "spec", |old| corrected(old).as_ref() == old.json().get("spec"))
+                .or_else(|| command::set(ingress, &corrected(ingress)?))
+        }
+        _ => None,
+    }
+}
+
+fn correct_backend(facts: &Facts, namespace: &str, backend: &mut Value) -> Option<()> {
+    let existing = names::existing(facts, "Service", namespace);
+    let name =
+        names::meant(backend["name"].as_str()?, &existing).or_else(|| only(existing).filter(|name| *name != "kubernetes"))?;
+    backend["name"] = json!(name);
+    let all = list!(facts.get("Service", namespace, name)?, Service.spec.ports);
+    let asked = &backend["port"];
+    if !all.iter().any(|port| asked["number"] == port.port || asked["name"] == text!(port.name)) {
+        backend["port"] = json!({"number": meant_port(all, &asked["number"].to_string())?});
+    }
+    Some(())
+}
+
+/// The port with this targetPort, or else the only one.
+fn meant_port(all: &[v1::ServicePort], asked: &str) -> Option<i32> {
+    all.iter().find(|port| scalar(port.target_port.as_ref()) == asked).or_else(|| only(all)).map(|port| port.port)
+}
+
+/// Replaces whole host names in a text, but not a part of a path, or a URL's scheme or user.
+fn with_host(text: &str, is_wrong: &dyn Fn(&str) -> bool, right: &str) -> String {
+    let is_separator = |c: char| !c.is_ascii_alphanumeric() && !"-._".contains(c);
+    let mut result = String::new();
+    let mut rest = text;
+    for piece in text.split_inclusive(is_separator) {
+        let word = piece.trim_end_matches(is_separator);
+        let after = &rest[word.len()..];
+        let is_user = after.chars().take(256).take_while(|c| *c != '/' && !c.is_whitespace()).any(|c| c == '@');
+        let is_path = result.ends_with('/') && !result.ends_with("//");
+        let is_host = !word.is_empty() && !is_user && !is_path && !after.starts_with("://");
+        result += if is_host && is_wrong(word) { right } else { word };
+        result += &piece[word.len()..];
+        rest = &rest[piece.len()..];
+    }
+    result
+}
+
+/// Replaces a host in a pod's command line and variables, or else in one of its ConfigMaps.
+pub fn rewrite(facts: &Facts, pod: &Object, is_wrong: &dyn Fn(&str) -> bool, right: &str) -> Option<String> {
+    // A database and its user often have the name of its host.
+    let replace = |name: &str, value: &mut Value| {
+        let is_other = ["USER", "USERNAME", "PASSWORD", "_DB", "DB_NAME", "DATABASE"].iter().any(|end| name.ends_with(end));
+        if let Some(text) = value.as_str().filter(|_| !is_other) {
+            *value = json!(with_host(text, is_wrong, right));
+        }
+    };
+    let in_spec = command::edit_pods(facts, pod, |spec| {
+        for container in command::containers(spec) {
+            command::items(container, "/command").iter_mut().skip(1).for_each(|word| replace("", word));
+            command::items(container, "/args").iter_mut().for_each(|word| replace("", word));
+            for variable in command::items(container, "/env").iter_mut().filter(|variable| variable["value"].is_string()) {
+                replace(&crate::diff::plain(&variable["name"]), &mut variable["value"]);
+            }
+        }
+    });
+    in_spec.or_else(|| {
+        let edit = config_maps(facts, pod).find_map(|config| {
+            command::edit(config, |json| map!(config, ConfigMap.data).keys().for_each(|key| replace(key, &mut json["data"][key])))
+        })?;
+        Some(command::chain(edit, [command::restart(facts, pod)?]))
+    })
+}
+
+fn config_maps<'f>(facts: &'f Facts, pod: &'f Object) -> impl Iterator<Item = &'f Object> {
+    let used = references::of_pod(pod).into_iter().filter(|one| one.kind == "ConfigMap");
+    used.filter_map(|one| facts.get(one.kind, pod.namespace(), one.name))
+}
+
+/// Undoes the change that brought a host or a port into a client's template or ConfigMap. Its pods may have stayed ready.
+fn undo_mention(facts: &Facts, client: &Object, is_wrong: &dyn Fn(&str) -> bool) -> Option<String> {
+    let mentions = |version: &Content, pointer: &str| {
+        let text = version.json().pointer(pointer).map(Value::to_string).unwrap_or_default();
+        with_host(&text, is_wrong, "") != text
+    };
+    let workload = facts.workload(client);
+    let pointer = command::pod_spec_pointer(workload);
+    if mentions(workload, pointer) && undo::working_template(facts, workload).is_some_and(|old| !mentions(old, pointer)) {
+        return undo::template(facts, workload);
+    }
+    let mut configs = config_maps(facts, client).filter(|config| mentions(config, "/data"));
+    let restore = configs.find_map(|config| undo::field(facts, config, "data", |old| !mentions(old, "/data")))?;
+    Some(command::chain(restore, [command::restart(facts, client)?]))
+}
+
+/// For a client that calls a Service which never existed.
+pub fn called_name(facts: &Facts, client: &Object, missing: &Reference) -> Option<String> {
+    let is_wrong = |word: &str| {
+        word.starts_with(&missing.name)
+            && addresses::service(facts, word, client.namespace()) == Some((&missing.namespace, &missing.name))
+    };
+    undo_mention(facts, client, &is_wrong).or_else(|| {
+        let near = |namespace: &str| {
+            let others = facts.list("Service", namespace).iter().filter(|service| !selects(service, client));
+            facts.get("Service", namespace, names::meant(&missing.name, &Vec::from_iter(others.map(Object::name)))?)
+        };
+        let right = near(&missing.namespace).or_else(|| near(client.namespace())).or_else(|| {
+            let namesakes = facts.list("Service", "").iter().filter(|one| one.name() == missing.name);
+            facts.get("Service", only(namesakes.map(Object::namespace))?, &missing.name)
+        })?;
+        rewrite(facts, client, &is_wrong, &format!("{}.{}{}", right.name(), right.namespace(), facts.service_suffix()))
+    })
+}
+
+/// For a client that calls a port which the Service lacks. A further port leaves the Service's other clients as they are.
+pub fn called_port(facts: &Facts, client: &Object, service: &Object, asked: &str) -> Option<String> {
+    let number = asked.parse::<u16>().ok().map(i32::from)?;
+    let all = list!(service, Service.spec.ports);
+    let had_port = |old: &Content| list!(old, Service.spec.ports).iter().any(|port| port.port == number);
+    undo::field(facts, service, "spec", had_port).or_else(|| undo_mention(facts, client, &|word| word == asked)).or_else(|| {
+        let right = all.iter().find(|port| Some(port.port) == meant_port(all, asked))?;
+        // Outside the cluster, a further port would be a further way in. Manual endpoints are matched by the port's name.
+        if text!(service, Service.spec.type_) != "ClusterIP" || map!(service, Service.spec.selector).is_empty() {
+            return None;
+        }
+        command::edit(service, |json| {
+            let list = &mut json["spec"]["ports"];
+            command::push(
+                list,
+                json!({"port": number, "targetPort": right.target_port, "protocol": ports::protocol(&right.protocol)}),
+            );
+            for port in command::items(list, "").iter_mut().filter(|port| port["name"].is_null()) {
+                port["name"] = json!(format!("port-{}", port["port"]));
+            }
+        })
+    })
+}
+
+pub fn called_localhost(container: &Container, output: &[String]) -> Option<String> {
+    let Container { cx, pod, spec, .. } = *container;
+    let values = list!(spec.env).iter().flat_map(|variable| &variable.value);
+    let texts = values.chain(list!(spec.command)).chain(list!(spec.args)).chain(output);
+    let numbers = Vec::from_iter(
+        texts.flat_map(|text| text.split(|c: char| !c.is_ascii_digit())).filter_map(|word| word.parse::<i32>().ok()),
+    );
+    let is_called =
+        |one: &&Object| !selects(one, pod) && list!(one, Service.spec.ports).iter().any(|port| numbers.contains(&port.port));
+    let service = only(cx.list("Service", pod.namespace()).iter().filter(is_called).map(Object::name))?;
+    rewrite(cx, pod, &|word| matches!(word, "localhost" | "127.0.0.1"), service)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_host_of_a_text_is_replaced() {
+        let replaced = |text| with_host(text, &|word| word == "postgres", "db");
+        assert_eq!(
+            replaced("postgres://postgres:postgres@postgres:5432/postgres"),
+            "postgres://postgres:postgres@db:5432/postgres"
+        );
+        assert_eq!(replaced("é nc postgres 5432; my-postgres"), "é nc db 5432; my-postgres");
+    }
+}
