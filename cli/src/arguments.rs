@@ -1,16 +1,15 @@
-//! The verbs of the command line, and its completion scripts.
+//! The verbs of the command line. Their groups and examples are in `command_line/pages.yaml`.
 
 use balsa_cluster::compose::in_container;
 use balsa_cluster::docker::{host_network, probe};
 use balsa_cluster::lifecycle::down;
 use balsa_cluster::lifecycle::machines::{join, leave, token};
 use balsa_cluster::state::leftovers;
-use clap::{CommandFactory as _, Parser, Subcommand};
+use clap::{Parser, Subcommand};
 
-use crate::services::SERVICES;
 use crate::{at, chaos, dev, diff, door, envtest, kubectl, logs, open, registry, snapshot, status, story, toolbox, up, why};
 
-/// A light Kubernetes on a Raft: start, inspect, fault-test and stop a cluster on a Docker Engine.
+/// A light Kubernetes on Docker, with diagnosis, history and fault injection.
 #[derive(Parser)]
 #[command(version = crate::VERSION)]
 pub struct Arguments {
@@ -20,62 +19,80 @@ pub struct Arguments {
 
 #[derive(Subcommand)]
 pub enum Verb {
-    /// Create a cluster, start it as its record has it, or change it; wait until it is ready.
+    /// Create, start or change a cluster.
+    ///
+    /// Waits until it is ready. A flag that is left out keeps the cluster's value.
     Up(up::Options),
-    /// Stop the cluster; its data is kept unless --wipe is given.
+    /// Stop a cluster, or delete it with --wipe.
     Down(down::Options),
-    /// Save a whole cluster, restore it, or move it as a file; `up --from` makes a clone.
+    /// Save a whole cluster, restore it, or move it as a file.
     #[command(subcommand)]
     Snapshot(snapshot::Verb),
-    /// Give all nodes a login for an image registry, or remove it.
+    /// Manage the nodes' logins for image registries.
     #[command(subcommand)]
     Registry(registry::Verb),
-    /// Print the command with which another machine joins a cluster from `up --advertise`.
-    #[command(mut_args = chaos::layout_flag)]
+    /// Print the command that joins another machine to the cluster.
+    ///
+    /// The cluster must be from `up --advertise`.
     Token(token::Options),
-    /// Make this machine a node of a cluster; `token` prints the whole command.
+    /// Make this machine a node of a cluster.
     Join(join::Options),
-    /// Drain this machine, remove it from its cluster and delete its data.
-    #[command(mut_args = chaos::layout_flag)]
+    /// Remove this machine from its cluster.
+    ///
+    /// Drains it first, and deletes its data.
     Leave(leave::Options),
     /// List the clusters of this machine.
-    List,
-    /// Show the status of stores, API servers, leaders, nodes and pods; exit with 1 if the cluster is unhealthy.
+    List(crate::list::Options),
+    /// Show the health of stores, API servers, nodes and pods.
+    ///
+    /// Exits with 1 if the cluster is unhealthy.
     Status(status::Options),
-    /// Open the cluster's web page in a browser, and print its link.
+    /// Open the cluster's web page in a browser.
     Open(open::Options),
-    /// Name the cause of an object's problem and suggest a fix; without an object, list all problems.
+    /// Find the cause of a problem, and suggest a fix.
     Why(why::Options),
-    /// Show the timeline of a pod or another object, even a deleted one.
+    /// Show the timeline of an object, even a deleted one.
     Story(story::Options),
-    /// Run a command against a past state of the cluster: `at -10m -- kubectl get pods`.
+    /// Run a command against a past state of the cluster.
     At(at::Options),
-    /// List the objects created, changed and deleted between two times: `diff -10m now`.
+    /// Show what changed between two times.
     Diff(diff::Options),
-    /// Collect logs, status and objects into one archive for a bug report, without keys and Secrets.
+    /// Collect an archive for a bug report.
+    ///
+    /// It has logs, status and objects, but no keys or Secrets.
     Logs(logs::Options),
-    /// Run kubectl on the cluster, also where its ports are not on this machine.
+    /// Run kubectl on the cluster.
+    ///
+    /// Also works if the cluster's ports are on another machine.
     Kubectl(kubectl::Options),
     /// Print the cluster's kubeconfig.
     Kubeconfig(kubectl::Kubeconfig),
-    /// Bring the cluster's ports to this machine's localhost until Ctrl-C, from an engine over ssh or TCP or outside this container.
+    /// Forward the ports of a remote cluster to localhost.
+    ///
+    /// For an engine over ssh or TCP, or outside this container. Runs until Ctrl-C.
     Forward(door::Options),
-    /// Inject faults for a minute under a test workload, then check the cluster's promises: PASS, FAIL or UNKNOWN.
-    #[command(mut_args = chaos::layout_flag)]
+    /// Test an application or the control plane under faults.
     Chaos(chaos::Chaos),
-    /// Inject one fault, which ends by itself: `fault pause store:leader --for 10s`.
-    #[command(mut_args = chaos::fault_flag)]
+    /// Inject one fault, for a time or until you heal it.
     Fault(Box<chaos::Fault>),
     /// Run a whole cluster in one process, with fake pods by default.
     Dev(dev::Options),
-    /// Print a folder with etcd and kube-apiserver for the tests of Go operators: `export KUBEBUILDER_ASSETS=$(balsa envtest)`.
+    /// Provide etcd and kube-apiserver for the tests of Go operators.
+    ///
+    /// Prints the folder that has them.
     Envtest(envtest::Options),
-    /// Coursework: labs on distributed systems and a Raft project, with a grader.
+    /// Do labs on distributed systems and Raft, with a grader.
     Lab(balsa_labs::Options),
-    /// Print a shell completion script: `source <(balsa completion bash)`.
+    /// Print a shell completion script.
     Completion {
         /// The shell.
         shell: clap_complete::Shell,
+    },
+    /// Print the version.
+    Version {
+        /// Output format.
+        #[arg(short, long, value_enum, default_value = "text")]
+        output: balsa_terminal::Output,
     },
     /// Check a cluster's record, and make its certificates and kubeconfig. For `docker compose up`.
     #[command(hide = true)]
@@ -122,33 +139,4 @@ pub enum Verb {
     /// Hold one fault and heal it. Started by `chaos` and `fault`.
     #[command(hide = true)]
     Inject(balsa_chaos::inject::Options),
-}
-
-/// The script for a shell. It completes the services and their flags too.
-pub fn completion(shell: clap_complete::Shell) -> String {
-    let services = SERVICES.map(|service| (service.command)().name(service.word));
-    let mut script = Vec::new();
-    clap_complete::generate(shell, &mut Arguments::command().subcommands(services), "balsa", &mut script);
-    String::from_utf8_lossy(&script).into_owned()
-}
-
-#[cfg(test)]
-mod tests {
-    use std::process::Command;
-
-    use super::*;
-
-    #[test]
-    fn bash_completes_verbs_and_flags() -> anyhow::Result<()> {
-        let file = tempfile::NamedTempFile::new()?;
-        std::fs::write(file.path(), completion(clap_complete::Shell::Bash))?;
-        let script = r#"source "$0"; COMP_WORDS=(balsa "$@"); COMP_CWORD=$#; _balsa balsa "${@: -1}" ""; echo "${COMPREPLY[*]}""#;
-        for (words, expected) in
-            [(&["stor"][..], "story store"), (&["up", "--dual"], "--dual-stack"), (&["observer", "--keep-h"], "--keep-hours")]
-        {
-            let output = Command::new("bash").args(["-c", script]).arg(file.path()).args(words).output()?;
-            assert_eq!(String::from_utf8_lossy(&output.stdout).trim(), expected, "{}", String::from_utf8_lossy(&output.stderr));
-        }
-        Ok(())
-    }
 }

@@ -6,6 +6,7 @@ use anyhow::Result;
 use balsa_cluster::connect::access::Access;
 use balsa_cluster::state::select::Flags;
 use balsa_cluster::support::runtime;
+use balsa_terminal::{Line, Text, eprint};
 use clap::Args;
 use tokio::process::Command;
 
@@ -38,7 +39,11 @@ pub fn at(options: &Options) -> Result<()> {
             runtime.block_on(child::run(Command::new(program).args(arguments).env("KUBECONFIG", &config)))
         }
         None => {
-            eprintln!("\n  export KUBECONFIG={}\n  kubectl get pods -A\n\nPress Ctrl-C to stop.", config.display());
+            let mut text = Text::from(Line::default());
+            text.append(Text::command(format!("export KUBECONFIG={}", config.display()), ""));
+            text.append(Text::command("kubectl get pods -A", ""));
+            text.paragraph(Line::from("Press Ctrl-C to stop."));
+            eprint(text);
             runtime.block_on(async {
                 balsa_process::shutdown::on_signal()?.cancelled().await;
                 Ok(0)

@@ -8,10 +8,9 @@ use balsa_chaos::command::{self, ChaosOptions, Explainer};
 use balsa_chaos::fault_command::{self, FaultOptions};
 use balsa_cluster::definition::layout::Layout;
 use balsa_cluster::definition::settings::Settings;
-use balsa_cluster::state::select::Flags;
+use balsa_cluster::state::select::{self, Flags};
 use balsa_cluster::support::runtime;
-use clap::parser::ValueSource;
-use clap::{Arg, ArgMatches, Args};
+use clap::Args;
 
 use crate::{story, why};
 
@@ -33,44 +32,9 @@ pub struct Fault {
     cluster: Flags,
 }
 
-/// The flags of `up` are accepted after a subcommand too. Only those that select the cluster matter: the engine knows the cluster's size and ports.
-pub fn layout_flag(flag: Arg) -> Arg {
-    let is_layout = Flags::augment_args(clap::Command::new("")).get_arguments().any(|known| known.get_id() == flag.get_id());
-    let matters = selects_cluster(&flag);
-    if is_layout { flag.global(true).hide(!matters) } else { flag }
-}
-
-fn selects_cluster(flag: &Arg) -> bool {
-    matches!(flag.get_id().as_str(), "cluster" | "state" | "config")
-}
-
-/// [`layout_flag`] for `fault`, which has a use of its own for `--port`.
-pub fn fault_flag(flag: Arg) -> Arg {
-    if flag.get_id() != "port" {
-        return layout_flag(flag);
-    }
-    let help = "Limit a network fault to these TCP and UDP ports, on either side: 5432, 80,443, 8000-8100";
-    flag.global(true).value_name("PORTS").help(help)
-}
-
 /// Whether a value of `--port` has the form that `up` takes.
-fn is_forwarded_port(value: &str) -> bool {
+pub fn is_forwarded_port(value: &str) -> bool {
     value.is_empty() || value.contains(':')
-}
-
-/// Names the flags of `up` that `chaos` or `fault` got and does not use.
-pub fn warn_of_layout_flags(matches: &ArgMatches) {
-    let Some((verb @ ("chaos" | "fault"), matches)) = matches.subcommand() else { return };
-    let mut ports = matches.get_many::<String>("port").into_iter().flatten();
-    let uses_port = verb == "fault" && !ports.any(|port| is_forwarded_port(port));
-    let is_used = |flag: &Arg| selects_cluster(flag) || (uses_port && flag.get_id() == "port");
-    let is_given = |flag: &Arg| matches.value_source(flag.get_id().as_str()) == Some(ValueSource::CommandLine);
-    let layout = Flags::augment_args(clap::Command::new(""));
-    let unused: Vec<&str> =
-        layout.get_arguments().filter(|flag| is_given(flag) && !is_used(flag)).filter_map(Arg::get_long).collect();
-    if !unused.is_empty() {
-        eprintln!("warning: flags of `up` have no effect on `{verb}`: --{}", unused.join(", --"));
-    }
 }
 
 /// The cluster that a run was on: the user's own, or a clone.
@@ -90,7 +54,7 @@ pub fn chaos(Chaos { options, cluster }: &Chaos) -> ExitCode {
     };
     let result = runtime::new().and_then(|runtime| command::chaos(options, &runtime, cluster, &explainer));
     result.unwrap_or_else(|error| {
-        eprintln!("{}: {}", balsa_cluster::command(), balsa_explain::terminal::printable(&format!("{error:#}")));
+        balsa_terminal::error(balsa_cluster::command(), error);
         ExitCode::from(command::UNKNOWN)
     })
 }
@@ -98,5 +62,6 @@ pub fn chaos(Chaos { options, cluster }: &Chaos) -> ExitCode {
 pub fn fault(Fault { options, cluster }: &Fault) -> Result<()> {
     let mut ports = cluster.settings()?.port.unwrap_or_default();
     ports.retain(|port| !is_forwarded_port(port));
-    runtime::new()?.block_on(fault_command::fault(options, &ports, Site::of(&cluster.find()?)?))
+    let layout = &cluster.find()?;
+    runtime::new()?.block_on(fault_command::fault(options, &ports, Site::of(layout)?, &select::hint(layout, "fault heal")))
 }

@@ -14,6 +14,7 @@ use balsa_process::identity::names;
 use balsa_process::ports::{free_address, free_ports, reserve};
 use balsa_process::tls::TlsFiles;
 use balsa_process::{service, steps, telemetry};
+use balsa_terminal::{Line, Style, Text, eprint, progress, say};
 use clap::Args;
 use tokio_util::sync::CancellationToken;
 
@@ -128,7 +129,7 @@ fn spawn_observer(services: &Services, ports: &Ports) -> Result<()> {
     let words =
         format!("--store-endpoints https://localhost:{} --listen 127.0.0.1:0 --listen-grpc 127.0.0.1:{port}", ports.store);
     let observing = balsa_observer::run(config(&words, &[("--data-dir", &state.join("observer"))], &files), stop.clone());
-    tokio::spawn(async { observing.await.map_err(|error| eprintln!("the observer exited, so nothing is recorded: {error:#}")) });
+    tokio::spawn(async { observing.await.map_err(|error| say!("the observer exited, so nothing is recorded: {error:#}")) });
     let admin = services.identity("admin", "kubernetes-admin", &[names::MASTERS])?.load()?;
     steps::start(&steps::Flags { observer: Some(format!("https://localhost:{port}")) }, "dev", Some(&admin), stop.clone())
 }
@@ -171,20 +172,23 @@ async fn announce(
         identity: Some(admin.load()?),
         component: "balsa-dev".to_owned(),
     })?;
+    let _activity = progress::begin("waiting for the nodes");
     while !stop.is_cancelled() {
         if let Ok(list) = client.list::<Node>("", &ListParams::default()).await
             && list.items.iter().filter(balsa_api::pod::is_node_ready).count() >= usize::from(nodes)
         {
-            let fake = "\nPods are fake: they become Running but run nothing. --runtime docker runs real containers.";
-            let note = if runtime == "fake" { fake } else { "" };
-            eprintln!(
-                "Balsa in one process: {nodes} of {nodes} nodes Ready after {:.1} s.{note}\n\n  export KUBECONFIG={}\n  kubectl get nodes\n  \
-                 {} story node/node1 --state {} --api-port {rest}\n\nPress Ctrl-C to stop; --log prints the logs.",
-                started.elapsed().as_secs_f64(),
-                kubeconfig.display(),
-                balsa_cluster::command(),
-                kubeconfig.parent().unwrap_or(&kubeconfig).display()
-            );
+            let ready = format!(" {nodes} of {nodes} nodes Ready after {:.1} s.", started.elapsed().as_secs_f64());
+            let mut text = Text::from(Style::Good.of("Balsa in one process:").plain(ready));
+            if runtime == "fake" {
+                text.push("Pods are fake: they become Running but run nothing. --runtime docker runs real containers.");
+            }
+            let state = kubeconfig.parent().unwrap_or(&kubeconfig).display();
+            let story = format!("{} story node/node1 --state {state} --api-port {rest}", balsa_cluster::command());
+            text.paragraph(Text::command(format!("export KUBECONFIG={}", kubeconfig.display()), ""));
+            text.append(Text::command("kubectl get nodes", ""));
+            text.append(Text::command(story, ""));
+            text.paragraph(Line::from("Press Ctrl-C to stop; --log prints the logs."));
+            eprint(text);
             return Ok(());
         }
         tokio::time::sleep(Duration::from_millis(50)).await;

@@ -13,42 +13,73 @@ use balsa_cluster::definition::layout::Layout;
 use balsa_cluster::definition::owner::Container;
 use balsa_cluster::docker::engine::Engine;
 use balsa_cluster::state::select::Flags;
-use balsa_explain::terminal::printable;
+use balsa_terminal::{Line, Style, say};
 use clap::Args;
+use serde::Serialize;
 
 /// How often `forward` looks for new ports.
 const POLL: Duration = Duration::from_secs(2);
+const INGRESSES: &str = "ingresses";
 
 fn is_publisher(layout: &Layout, container: &Container) -> bool {
     container.label(POD_CLUSTER) == layout.cluster && !container.label(PUBLISHER).is_empty()
 }
 
-/// A line for Ingresses, for each `--port` and port of a node, and for each load balancer among the engine's containers.
-pub fn text(layout: &Layout, containers: &[Container]) -> String {
-    let ingresses = layout.http_port.zip(layout.https_port);
-    let ingresses = ingresses.map(|(http, https)| format!("ingresses: http://localhost:{http} and https://localhost:{https}\n"));
-    let mapped = layout
-        .mappings()
-        .into_iter()
-        .map(|own| format!("service {}/{} port {}: localhost:{}\n", own.namespace, own.service, own.port, own.host));
-    let node_ports =
-        layout.node_port_mappings().into_iter().map(|own| format!("NodePort {}: localhost:{}\n", own.node_port, own.host));
-    let of_nodes = layout.node_ports().map(|(node, port)| {
-        let place = match port.host_port {
-            0 => format!("`docker port {}-net` shows where", layout.container(node)),
-            number => SocketAddr::new(port.host_address(), number).to_string(),
-        };
-        format!("{node} port {}: {place}\n", port.inside())
-    });
-    let balancer = |container: &Container| {
-        let ports = BTreeSet::from_iter(&container.ports).into_iter().map(|port| format!("localhost:{port}")).collect::<Vec<_>>();
-        let ports =
-            if ports.is_empty() { "not published; `kubectl describe service` says why".to_owned() } else { ports.join(", ") };
-        format!("load balancer {}: {ports}\n", printable(container.label(PUBLISHER)))
-    };
-    let balancers: BTreeSet<String> =
-        containers.iter().filter(|container| is_publisher(layout, container)).map(balancer).collect();
-    ingresses.into_iter().chain(mapped).chain(node_ports).chain(of_nodes).chain(balancers).collect()
+/// A way into the cluster.
+#[derive(Serialize)]
+pub struct Entrance {
+    name: String,
+    addresses: Vec<String>,
+    /// Why it has no address.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    note: Option<String>,
+}
+
+impl Entrance {
+    pub fn line(&self) -> Line {
+        let mut line = Style::Bold.of(format!("{}:", self.name)).plain(" ").hang_at(2);
+        for (index, address) in self.addresses.iter().enumerate() {
+            if index > 0 {
+                line = line.plain(if self.name == INGRESSES { " and " } else { ", " });
+            }
+            line = line.with(Style::Link, address);
+        }
+        line.plain(self.note.as_deref().unwrap_or_default())
+    }
+}
+
+/// Ingresses, each `--port` and port of a node, and each load balancer among the engine's containers.
+pub fn entrances(layout: &Layout, containers: &[Container]) -> Vec<Entrance> {
+    let open = |name: String, addresses: Vec<String>| Entrance { name, addresses, note: None };
+    let closed = |name: String, note: String| Entrance { name, addresses: Vec::new(), note: Some(note) };
+    let mut all = Vec::new();
+    if let Some((http, https)) = layout.http_port.zip(layout.https_port) {
+        all.push(open(INGRESSES.to_owned(), vec![format!("http://localhost:{http}"), format!("https://localhost:{https}")]));
+    }
+    for own in layout.mappings() {
+        let name = format!("service {}/{} port {}", own.namespace, own.service, own.port);
+        all.push(open(name, vec![format!("localhost:{}", own.host)]));
+    }
+    for own in layout.node_port_mappings() {
+        all.push(open(format!("NodePort {}", own.node_port), vec![format!("localhost:{}", own.host)]));
+    }
+    for (node, port) in layout.node_ports() {
+        let name = format!("{node} port {}", port.inside());
+        all.push(match port.host_port {
+            0 => closed(name, format!("`docker port {}-net` shows where", layout.container(node))),
+            number => open(name, vec![SocketAddr::new(port.host_address(), number).to_string()]),
+        });
+    }
+    let publishers = containers.iter().filter(|container| is_publisher(layout, container));
+    for (service, ports) in BTreeSet::from_iter(publishers.map(|one| (one.label(PUBLISHER), BTreeSet::from_iter(&one.ports)))) {
+        let name = format!("load balancer {service}");
+        all.push(if ports.is_empty() {
+            closed(name, "not published; `kubectl describe service` says why".to_owned())
+        } else {
+            open(name, ports.iter().map(|port| format!("localhost:{port}")).collect())
+        });
+    }
+    all
 }
 
 /// Flags of `forward`.
@@ -76,8 +107,8 @@ pub fn forward(options: &Options) -> Result<()> {
             containers.iter().filter(|container| is_publisher(layout, container)).flat_map(|container| container.ports.clone());
         for port in layout.ports().into_iter().chain(published).filter(|port| seen.insert(*port)) {
             match tunnel.listen(port, port) {
-                Ok(_) => println!("forwarding 127.0.0.1:{port}"),
-                Err(error) => eprintln!("cannot listen on port {port}: {error}"),
+                Ok(_) => crate::output::show(Line::from("forwarding ").with(Style::Link, format!("127.0.0.1:{port}")))?,
+                Err(error) => say!("cannot listen on port {port}: {error}"),
             }
         }
         std::thread::sleep(POLL);

@@ -6,36 +6,90 @@ use balsa_cluster::disk::folder::Content;
 use balsa_cluster::docker::engine::Engine;
 use balsa_cluster::plan::folder_choice::Known;
 use balsa_cluster::state::{select, volume};
-use balsa_explain::terminal::table;
+use balsa_terminal::{Line, Style, Text, progress, warning};
+use clap::{Args, ValueEnum};
+use serde::Serialize;
 
-use crate::output::print;
+use crate::output::{print, show};
 
-/// Prints a line for each.
-pub fn list() -> Result<()> {
-    let engine = Engine::connect().inspect_err(|error| eprintln!("{error:#}")).ok();
+/// Flags of `list`.
+#[derive(Args, Debug, Clone)]
+pub struct Options {
+    /// Output format.
+    #[arg(short, long, value_enum, default_value = "text")]
+    output: Format,
+}
+
+#[derive(Debug, Clone, Copy, ValueEnum)]
+enum Format {
+    Text,
+    Json,
+    Name,
+}
+
+/// An element of `list -o json`.
+#[derive(Serialize)]
+struct Cluster {
+    name: String,
+    status: &'static str,
+    #[serde(skip)]
+    style: Style,
+    stores: Option<u16>,
+    apiservers: Option<u16>,
+    nodes: Option<u16>,
+    api_port: Option<u16>,
+    folder: String,
+}
+
+pub fn list(options: &Options) -> Result<()> {
+    let _activity = progress::begin("looking for clusters");
+    let engine = Engine::connect().inspect_err(|error| warning!("{error:#}")).ok();
     let containers = engine.as_ref().map(present::containers).transpose()?.unwrap_or_default();
-    let header = ["NAME", "STATUS", "STORES", "APISERVERS", "NODES", "API PORT", "FOLDER"].map(str::to_owned);
-    let mut rows = vec![header];
     let mut known = select::known(&containers);
     // Stopped clusters that another user or Compose has made.
     for name in engine.as_ref().map(volume::clusters).transpose()?.unwrap_or_default() {
         let folder = select::unused_folder(&name, &known).filter(|_| known.iter().all(|cluster| cluster.name != name));
         known.extend(folder.map(|folder| Known { name, folder, has_containers: false }));
     }
-    rows.extend(known.into_iter().map(|cluster| row(engine.as_ref(), cluster)));
-    print(&table(&rows, 3))
+    let clusters = Vec::from_iter(known.into_iter().map(|cluster| describe(engine.as_ref(), cluster)));
+    let table =
+        Text::table(["NAME", "STATUS", "STORES", "APISERVERS", "NODES", "API PORT", "FOLDER"], clusters.iter().map(row), 3);
+    match options.output {
+        Format::Json => print(&balsa_terminal::json(&clusters)?),
+        Format::Name => show(Text::from_iter(clusters.iter().map(|cluster| Line::from(&cluster.name)))),
+        Format::Text if clusters.is_empty() => {
+            let up = format!("{} up", balsa_cluster::command());
+            show(Text::either(table, Line::from("No clusters found. To create one: ").with(Style::Command, up)))
+        }
+        Format::Text => show(table),
+    }
 }
 
-fn row(engine: Option<&Engine>, Known { name, folder, has_containers }: Known) -> [String; 7] {
+fn row(cluster: &Cluster) -> [Line; 7] {
+    let number = |number: Option<u16>| number.map_or_else(|| Line::from("-"), |number| Style::Plain.of(number));
+    [
+        Line::from(&cluster.name),
+        cluster.style.of(cluster.status),
+        number(cluster.stores),
+        number(cluster.apiservers),
+        number(cluster.nodes),
+        number(cluster.api_port),
+        Style::Link.of(&cluster.folder),
+    ]
+}
+
+fn describe(engine: Option<&Engine>, Known { name, folder, has_containers }: Known) -> Cluster {
     let facts = select::facts(engine, name.clone(), folder.clone(), false);
-    let status = match facts.as_ref().map(|facts| (facts, &facts.content)) {
-        Err(_) => "unreadable",
-        Ok((_, Content::Deleting(_))) => "deleting",
-        Ok((_, Content::Cluster(saved))) if saved.sides().len() > 1 => "split",
-        Ok((facts, Content::Cluster(_))) if has_containers && facts.own().any(|container| container.runs) => "running",
-        Ok((_, Content::Cluster(_))) if engine.is_none() => "unknown",
-        Ok((_, Content::Cluster(_))) => "stopped",
-        Ok(_) => "no-data",
+    let (style, status) = match facts.as_ref().map(|facts| (facts, &facts.content)) {
+        Err(_) => (Style::Bad, "unreadable"),
+        Ok((_, Content::Deleting(_))) => (Style::Warning, "deleting"),
+        Ok((_, Content::Cluster(saved))) if saved.sides().len() > 1 => (Style::Bad, "split"),
+        Ok((facts, Content::Cluster(_))) if has_containers && facts.own().any(|container| container.runs) => {
+            (Style::Good, "running")
+        }
+        Ok((_, Content::Cluster(_))) if engine.is_none() => (Style::Warning, "unknown"),
+        Ok((_, Content::Cluster(_))) => (Style::Dim, "stopped"),
+        Ok(_) => (Style::Warning, "no-data"),
     };
     let mut settings = facts.ok().and_then(|facts| Some(facts.saved()?.settings.clone())).unwrap_or_default();
     // Of a cluster of machines, what runs on this one.
@@ -43,7 +97,5 @@ fn row(engine: Option<&Engine>, Known { name, folder, has_containers }: Known) -
         (settings.stores, settings.apiservers) = (Some(own.has_store().into()), Some(own.number().is_some().into()));
     }
     let [stores, apiservers, nodes] = [settings.stores, settings.apiservers, settings.nodes].map(|count| count.map(u16::from));
-    let [stores, apiservers, nodes, port] = [stores, apiservers, nodes, settings.api_port]
-        .map(|number| number.map_or_else(|| "-".to_owned(), |number| number.to_string()));
-    [name, status.to_owned(), stores, apiservers, nodes, port, folder.display().to_string()]
+    Cluster { name, status, style, stores, apiservers, nodes, api_port: settings.api_port, folder: folder.display().to_string() }
 }

@@ -13,6 +13,7 @@ use balsa_cluster::state::select::Flags;
 use balsa_cluster::support::archive::{Builder, gzip};
 use balsa_cluster::support::files;
 use balsa_cluster::support::runtime;
+use balsa_terminal::{progress, say, warning};
 use clap::Args;
 use serde_json::{Value, json};
 
@@ -44,6 +45,7 @@ type Files = Vec<(String, Result<String>)>;
 /// A cluster that is broken or down is the usual case: what cannot be collected is listed in `errors.txt`.
 pub fn logs(options: &Options) -> Result<()> {
     let layout = &options.cluster.find()?;
+    let _activity = progress::begin("collecting the logs");
     if options.audit {
         let events = audit::events(&Engine::connect()?, layout)?;
         return output::print(&String::from_iter(events.into_iter().map(|line| line + "\n")));
@@ -65,15 +67,12 @@ pub fn logs(options: &Options) -> Result<()> {
         }
     }
     if !errors.is_empty() {
-        eprint!("not collected:\n{errors}");
+        warning!("not collected:\n{}", errors.trim_end());
         archive.file(&format!("{folder}/errors.txt"), errors.as_bytes(), 0o644)?;
     }
     create(&path, &gzip(&archive.finish()?)?).with_context(|| format!("cannot create {}", path.display()))?;
-    eprintln!(
-        "The archive has no keys and no Secrets. It has names, labels, images and messages: read it before you publish it."
-    );
-    println!("{}", path.display());
-    Ok(())
+    say!("The archive has no keys and no Secrets. It has names, labels, images and messages: read it before you publish it.");
+    output::print(&format!("{}\n", path.display()))
 }
 
 /// The file appears complete or not at all.
@@ -110,7 +109,8 @@ fn without_audit_events(log: &str) -> String {
 
 fn from_api(layout: &Layout) -> Result<Files> {
     let (access, runtime) = (Access::open(layout)?, runtime::new()?);
-    let (mut screen, problems) = runtime.block_on(status::screen(layout, &access, None));
+    let (report, problems) = runtime.block_on(status::screen(layout, &access, None));
+    let mut screen = report.text(&layout.hint("why")).to_string();
     screen.extend(problems.iter().map(|problem| format!("problem: {problem}\n")));
     let api = access.client(layout);
     let list = |(name, path): (&str, &str)| {

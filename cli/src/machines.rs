@@ -5,21 +5,22 @@ use balsa_cluster::docker::host_network;
 use balsa_cluster::lifecycle::machines::join;
 use balsa_cluster::support::runtime;
 use balsa_host::duration;
+use balsa_terminal::{done, say};
 
 use crate::output::print;
 
 pub fn join(options: &join::Options) -> Result<()> {
     let (layout, took) = join::join(options)?;
     let machine = layout.joined()?;
-    eprintln!(
-        "\nJoined {:?} as the node {} in {}. `{}` undoes it.",
+    done!(
+        "Joined {:?} as the node {} in {}. `{}` undoes it.",
         layout.cluster,
         machine.node,
         duration(took),
         layout.hint("leave")
     );
     if machine.has_store() && machine.membership.control_planes.len() == 2 {
-        eprintln!("A quorum of two stores needs both machines: add a third, so that the cluster survives the loss of one.");
+        say!("A quorum of two stores needs both machines: add a third, so that the cluster survives the loss of one.");
     }
     Ok(())
 }

@@ -10,6 +10,7 @@ mod chaos;
 mod chaos_disks;
 mod checkout;
 mod child;
+mod command_line;
 mod dev;
 mod diff;
 mod door;
@@ -20,6 +21,7 @@ mod in_process;
 mod kubectl;
 mod list;
 mod logs;
+mod lookup;
 mod machines;
 mod open;
 mod output;
@@ -30,6 +32,7 @@ mod service_flags;
 mod services;
 mod snapshot;
 mod status;
+mod status_report;
 mod store_backup;
 mod store_tools;
 mod story;
@@ -45,9 +48,8 @@ use balsa_cluster::connect::tunnel;
 use balsa_cluster::lifecycle::down;
 use balsa_cluster::lifecycle::machines::{before_wipe, leave, token};
 use balsa_cluster::state::{self, leftovers};
-use clap::{CommandFactory as _, FromArgMatches as _};
 
-use arguments::{Arguments, Verb};
+use arguments::Verb;
 
 /// The release, and the commit that this program was built from.
 const VERSION: &str = concat!(env!("CARGO_PKG_VERSION"), " (", env!("BALSA_COMMIT"), ")");
@@ -57,41 +59,49 @@ const VERSION: &str = concat!(env!("CARGO_PKG_VERSION"), " (", env!("BALSA_COMMI
 static ALLOCATOR: balsa_process::allocator::Allocator = balsa_process::allocator::Allocator;
 
 fn main() -> ExitCode {
-    if let Some((service, arguments)) = services::called(std::env::args_os().collect()) {
+    let typed = Vec::from_iter(std::env::args_os());
+    let (program, words) = typed.split_at(typed.len().min(1));
+    // A service's own flags stay as they are.
+    let words = if services::called(typed.clone()).is_some() { words.to_vec() } else { command_line::verb_first(words) };
+    if let Some((service, arguments)) = services::called([program, &words].concat())
+        && !command_line::asks_for_service_help(&words)
+    {
         balsa_process::hold::wait_for_self();
         return match (service.main)(arguments) {
             Ok(()) => ExitCode::SUCCESS,
             Err(error) => {
-                eprintln!("Error: {error:?}");
+                balsa_terminal::error("Error", format!("{error:?}"));
                 ExitCode::FAILURE
             }
         };
     }
-    if let Err(error) = checkout::delegate(std::env::args_os().skip(1).collect()) {
-        eprintln!("{}: {error:#}", command());
+    if let Err(error) = checkout::delegate(words.clone()) {
+        balsa_terminal::error(command(), error);
         return ExitCode::FAILURE;
     }
     balsa_cluster::definition::components::translate::PARSERS.get_or_init(|| service_flags::PARSERS);
-    let more = format!("{}{}", services::HELP, checkout::help());
-    let matches = Arguments::command().name(command()).bin_name(command()).after_help(more).get_matches();
-    let arguments = Arguments::from_arg_matches(&matches).unwrap_or_else(|error| error.exit());
-    chaos::warn_of_layout_flags(&matches);
-    let result = match arguments.verb {
+    let verb = match command_line::parse(&words) {
+        Ok(verb) => verb,
+        Err(code) => return code,
+    };
+    let result = match verb {
         Verb::Up(options) => up::up(&options),
         Verb::Down(options) => down::down(&options, |engine, facts| {
             before_wipe::leave_store(engine, facts)?;
             if let Err(error) = balsa_chaos::remove_clone(&facts.name, &facts.folder) {
-                eprintln!("warning: {error:#}");
+                balsa_terminal::warning!("{error:#}");
             }
             Ok(())
         }),
         Verb::Snapshot(verb) => snapshot::snapshot(verb),
         Verb::Registry(verb) => registry::registry(verb),
-        Verb::Token(options) => token::token(&options).and_then(|command| output::print(&format!("{command}\n"))),
+        Verb::Token(options) => {
+            token::token(&options).and_then(|command| output::show(balsa_terminal::Style::Command.of(command)))
+        }
         Verb::Join(options) => machines::join(&options),
         Verb::Leave(options) => leave::leave(&options),
         Verb::HostNetwork(options) => machines::host_network(&options),
-        Verb::List => list::list(),
+        Verb::List(options) => list::list(&options),
         Verb::Status(options) => status::status(&options),
         Verb::Open(options) => open::open(&options),
         Verb::Why(options) => match why::why(&options) {
@@ -105,7 +115,11 @@ fn main() -> ExitCode {
         Verb::Kubectl(options) => kubectl::kubectl(&options),
         Verb::Kubeconfig(options) => kubectl::kubeconfig(&options),
         Verb::Forward(options) => door::forward(&options),
-        Verb::Completion { shell } => output::print(&arguments::completion(shell)),
+        Verb::Completion { shell } => output::print(&command_line::completion(shell)),
+        Verb::Version { output } => {
+            let version = serde_json::json!({"version": env!("CARGO_PKG_VERSION"), "commit": env!("BALSA_COMMIT")});
+            output::report(output, &version, |_| balsa_terminal::Line::from(format!("{} {VERSION}", command())).into())
+        }
         Verb::Chaos(options) => return chaos::chaos(&options),
         Verb::Fault(options) => chaos::fault(&options),
         Verb::Inject(options) => balsa_chaos::inject::inject(&options),
@@ -116,7 +130,10 @@ fn main() -> ExitCode {
         Verb::AwaitReady => in_container::await_ready(),
         Verb::StopPods(options) => balsa_cluster::compose::pod_stopper::run(&options),
         Verb::ImageFiles { folder } => balsa_cluster::docker::images::write_files(&folder),
-        Verb::Toolbox(options) => toolbox::toolbox(&options),
+        Verb::Toolbox(mut options) => {
+            options.words = command_line::verb_first(&options.words);
+            toolbox::toolbox(&options)
+        }
         Verb::Probe(options) => output::print(&format!("{}\n", serde_json::json!(probe::problem(&options)))),
         Verb::State => state::serve(&store_tools::TOOLS),
         Verb::SnapshotWorker => balsa_snapshot::worker::serve(),
@@ -128,7 +145,7 @@ fn main() -> ExitCode {
     match result {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
-            eprintln!("{}: {}", command(), balsa_explain::terminal::printable(&format!("{error:#}")));
+            balsa_terminal::error(command(), error);
             ExitCode::FAILURE
         }
     }

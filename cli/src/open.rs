@@ -11,9 +11,10 @@ use balsa_cluster::disk::page_link;
 use balsa_cluster::docker::engine::Engine;
 use balsa_cluster::state::select::Flags;
 use balsa_cluster::{COMPOSE, command};
+use balsa_terminal::{Style, say};
 use clap::Args;
 
-use crate::output::print;
+use crate::output::show;
 
 /// Programs that open a link: on WSL, on Linux desktops, on macOS.
 const OPENERS: [&str; 3] = ["wslview", "xdg-open", "open"];
@@ -33,7 +34,7 @@ pub fn open(options: &Options) -> Result<()> {
     let (port, link) = (page_link::port(layout)?, page_link::link(layout)?);
     let runs = present::processes(&engine, layout)?.iter().any(|container| container.runs && container.service() == "page");
     ensure!(runs, "{} is not running: `{}` starts it", layout.container("page"), layout.hint("up"));
-    print(&format!("{link}\n"))?;
+    show(Style::Link.of(&link))?;
     // Compose runs this in a container, which has neither the ports nor a browser.
     if command() == COMPOSE {
         return Ok(());
@@ -41,7 +42,7 @@ pub fn open(options: &Options) -> Result<()> {
     let is_elsewhere = !access::has_local_ports(layout);
     if options.print || !std::io::stdout().is_terminal() {
         if is_elsewhere {
-            eprintln!("The port is on the engine's machine: `{}` brings it here.", layout.hint("forward"));
+            say!("The port is on the engine's machine: `{}` brings it here.", layout.hint("forward"));
         }
         return Ok(());
     }
@@ -52,10 +53,10 @@ pub fn open(options: &Options) -> Result<()> {
     let start =
         |program: &str| Command::new(program).arg(&link).stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null()).spawn();
     if !OPENERS.into_iter().any(|program| start(program).is_ok()) {
-        eprintln!("No browser was found: open the link yourself.");
+        say!("No browser was found: open the link yourself.");
     }
     if tunnel.is_some() {
-        eprintln!("Forwarding port {port} from the engine's machine until Ctrl-C.");
+        say!("Forwarding port {port} from the engine's machine until Ctrl-C.");
         loop {
             std::thread::park();
         }

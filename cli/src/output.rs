@@ -1,30 +1,33 @@
-//! Standard output.
+//! Standard output, as text or as JSON.
 
-use std::io::{ErrorKind, Write as _};
+use std::io::{self, ErrorKind};
 
 use anyhow::{Context as _, Result};
-use balsa_explain::terminal::{self, printable};
-use clap::ValueEnum;
+pub use balsa_terminal::Output;
+use balsa_terminal::Text;
 use serde::Serialize;
 
-/// `--output`
-#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
-pub enum Output {
-    /// Human-readable text.
-    Text,
-    /// JSON.
-    Json,
-}
-
-impl Output {
-    pub fn print<T: Serialize>(self, value: &T, text: impl FnOnce(&T) -> String) -> Result<()> {
-        print(&if self == Self::Json { terminal::json(value)? } else { text(value) })
+/// Prints a verb's result in the format of `--output`.
+pub fn report<T: Serialize>(output: Output, value: &T, text: impl FnOnce(&T) -> Text) -> Result<()> {
+    match output {
+        Output::Json => print(&balsa_terminal::json(value)?),
+        Output::Text => show(text(value)),
     }
 }
 
-/// Prints text that may quote users' objects and logs. A closed pipe, as after `| head`, ends the program quietly.
-pub fn print(text: &str) -> Result<()> {
-    match std::io::stdout().write_all(printable(text).as_bytes()) {
+/// Prints text for people.
+pub fn show(text: impl Into<Text>) -> Result<()> {
+    written(balsa_terminal::print(text))
+}
+
+/// Prints data for programs, without wrapping or colour.
+pub fn print(data: &str) -> Result<()> {
+    written(balsa_terminal::print_data(data))
+}
+
+/// A closed pipe, as after `| head`, ends the program quietly.
+fn written(result: io::Result<()>) -> Result<()> {
+    match result {
         Err(error) if error.kind() == ErrorKind::BrokenPipe => std::process::exit(0),
         result => result.context("cannot write to standard output"),
     }

@@ -10,6 +10,7 @@ use balsa_explain_gather::history::{History, shown};
 use balsa_process::ports::free_ports;
 use balsa_process::telemetry;
 use balsa_proto::observer::Moment;
+use balsa_terminal::{progress, say};
 use clap::Parser as _;
 use jiff::Timestamp;
 use tokio::runtime::Runtime;
@@ -46,6 +47,7 @@ pub struct Past {
 
 /// Starts the API server and waits until it is ready. Logging is switched off.
 pub fn open(layout: &Layout, access: &Access, runtime: &Runtime, when: &str) -> Result<Past> {
+    let _activity = progress::begin("loading the recorded state");
     telemetry::init_with("off");
     let moment = runtime.block_on(async { History::connect(layout, access).await?.moment(when).await })?;
     let ports = free_ports()?;
@@ -73,6 +75,6 @@ pub fn open(layout: &Layout, access: &Access, runtime: &Runtime, when: &str) -> 
         }
         std::thread::sleep(Duration::from_millis(20));
     }
-    eprintln!("{} as it was at {}", layout.cluster, shown(&moment));
+    say!("{} as it was at {}", layout.cluster, shown(&moment));
     Ok(past)
 }

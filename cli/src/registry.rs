@@ -9,9 +9,10 @@ use balsa_cluster::docker::{credentials, endpoint};
 use balsa_cluster::state::select::Flags;
 use balsa_cluster::state::{Request, State};
 use balsa_cluster::support::lock;
+use balsa_terminal::{Line, done, progress, say};
 use clap::{Args, Subcommand};
 
-use crate::{chaos, output};
+use crate::output;
 
 const MAX_PASSWORD_BYTES: u64 = 64 << 10;
 
@@ -27,7 +28,6 @@ pub struct Target {
 #[derive(Subcommand, Debug, Clone)]
 pub enum Verb {
     /// Give all nodes a login: the one from `docker login`, or with --username another.
-    #[command(mut_args = chaos::layout_flag)]
     Login {
         /// The user's name.
         #[arg(short, long, requires = "password_stdin")]
@@ -39,20 +39,25 @@ pub enum Verb {
         target: Target,
     },
     /// Remove a login from all nodes.
-    #[command(mut_args = chaos::layout_flag)]
     Logout(Target),
     /// List the registries that the nodes have a login for.
-    #[command(mut_args = chaos::layout_flag)]
-    List(Flags),
+    List {
+        /// Output format.
+        #[arg(short, long, value_enum, default_value = "text")]
+        output: output::Output,
+        #[command(flatten)]
+        cluster: Flags,
+    },
 }
 
 /// Returns the registries that had a login before.
 fn change(cluster: &Flags, changes: Changes) -> Result<Vec<String>> {
     let layout = cluster.find()?;
+    let _activity = progress::begin("opening the cluster's logins");
     let engine = Engine::connect()?;
     let _lock = lock::cluster(&layout.cluster)?;
     if layout.machine.is_some() {
-        eprintln!("This concerns only the node of this machine.");
+        say!("This concerns only the node of this machine.");
     }
     let mut state = State::new(&engine, layout.clone());
     if layout.in_volume {
@@ -79,16 +84,14 @@ pub fn registry(verb: Verb) -> Result<()> {
                 })?,
             };
             change(&cluster, [(registry.clone(), Some(auth))].into())?;
-            eprintln!("Stored the login for {registry}. The registry will check it at the next pull.");
+            done!("Stored the login for {registry}. The registry will check it at the next pull.");
         }
         Verb::Logout(Target { registry, cluster }) => {
             let had_login = change(&cluster, [(registry.clone(), None)].into())?.contains(&registry);
-            eprintln!("{} for {registry}.", if had_login { "Removed the login" } else { "There was no login" });
+            done!("{} for {registry}.", if had_login { "Removed the login" } else { "There was no login" });
         }
-        Verb::List(cluster) => {
-            for registry in change(&cluster, Changes::new())? {
-                output::print(&format!("{registry}\n"))?;
-            }
+        Verb::List { output, cluster } => {
+            output::report(output, &change(&cluster, Changes::new())?, |all| all.iter().map(Line::from).collect())?;
         }
     }
     Ok(())

@@ -6,22 +6,22 @@ use anyhow::{Result, ensure};
 use balsa_cluster::lifecycle::up;
 use balsa_cluster::state::select::Flags;
 use balsa_cluster::{COMPOSE, command};
-use balsa_explain::terminal::{line, table};
 use balsa_host::duration;
 use balsa_snapshot::command::restore::{self, Action, Restored};
 use balsa_snapshot::command::{self as snapshots, transfer};
 use balsa_snapshot::manifest::{Summary, megabytes};
+use balsa_terminal::{Line, Style, Text, done, progress, say};
 use clap::{Args, Subcommand};
 
-use crate::chaos::layout_flag;
-use crate::output::Output;
+use crate::output::{Output, report};
 
 #[derive(Subcommand, Debug)]
 pub enum Verb {
-    /// Save a cluster's objects, keys, history and volumes as of one moment, while it runs.
-    #[command(mut_args = layout_flag)]
+    /// Save a cluster's objects, keys, history and volumes.
+    ///
+    /// They are copied as of one moment, while the cluster runs.
     Save {
-        /// A name for the snapshot, which no other on this engine has.
+        /// A name for the snapshot, unique on this engine.
         name: String,
         /// Output format.
         #[arg(short, long, value_enum, default_value = "text")]
@@ -29,8 +29,9 @@ pub enum Verb {
         #[command(flatten)]
         cluster: Flags,
     },
-    /// Replace a cluster's state by a snapshot, and wait until its pods are Ready again.
-    #[command(mut_args = layout_flag)]
+    /// Replace a cluster's state with a snapshot.
+    ///
+    /// Waits until its pods are Ready again.
     Restore {
         /// The snapshot.
         name: String,
@@ -38,7 +39,6 @@ pub enum Verb {
         target: Target,
     },
     /// Bring back the state that the last restore has replaced.
-    #[command(mut_args = layout_flag)]
     Undo(Target),
     /// List the snapshots on this engine.
     List {
@@ -51,7 +51,9 @@ pub enum Verb {
         /// The snapshot.
         name: String,
     },
-    /// Write a snapshot to a file, with its Secrets and without the cluster's keys.
+    /// Write a snapshot to a file.
+    ///
+    /// The file has its Secrets, but not the cluster's keys.
     Export {
         /// The snapshot.
         name: String,
@@ -84,38 +86,40 @@ pub struct Target {
 }
 
 pub fn snapshot(verb: Verb) -> Result<()> {
+    let _activity = progress::begin("waiting for the Docker Engine");
     match verb {
-        Verb::Save { name, output, cluster } => output.print(&snapshots::save(&name, &cluster)?, saved)?,
+        Verb::Save { name, output, cluster } => report(output, &snapshots::save(&name, &cluster)?, saved)?,
         Verb::Restore { name, target } => restore(Action::Restore(&name), target)?,
         Verb::Undo(target) => restore(Action::Undo, target)?,
         Verb::List { output } => list(output)?,
         Verb::Delete { name } => {
             snapshots::delete(&name)?;
-            eprintln!("The snapshot {name:?} is deleted.");
+            done!("The snapshot {name:?} is deleted.");
         }
         Verb::Export { name, file } => {
             transfer::export(&name, &file)?;
-            eprintln!("Wrote {}. It holds the cluster's Secrets, and only you can read it.", line(&file.to_string_lossy()));
+            done!("Wrote {}. It holds the cluster's Secrets, and only you can read it.", file.display());
         }
         Verb::Import { file, name, allow_host_access } => {
             let name = transfer::import(&file, name, allow_host_access)?.name;
             let start = if command() == COMPOSE { "snapshot restore" } else { "up --cluster NAME --from" };
-            eprintln!("Imported {name:?}. `{} {start} {name}` starts it.", command());
+            done!("Imported {name:?}. `{} {start} {name}` starts it.", command());
         }
     }
     Ok(())
 }
 
-fn saved(Summary { name, bytes, files, frozen_seconds, .. }: &Summary) -> String {
-    format!("Saved {name:?}: {} in {files} files. Pods were frozen for {frozen_seconds:.2} s.\n", megabytes(*bytes))
+fn saved(Summary { name, bytes, files, frozen_seconds, .. }: &Summary) -> Text {
+    let details = format!(" {} in {files} files. Pods were frozen for {frozen_seconds:.2} s.", megabytes(*bytes));
+    Style::Good.of(format!("Saved {name:?}:")).plain(details).into()
 }
 
 fn restore(action: Action<'_>, Target { cluster, no_merge, wait }: Target) -> Result<()> {
     let options = up::Options::of_restore(cluster, no_merge, wait);
     let Restored { layout, took, is_running } = restore::restore(action, &options, crate::up::check_cni)?;
-    eprintln!("Balsa {:?} is restored, in {}.", layout.cluster, duration(took));
+    done!("Balsa {:?} is restored, in {}.", layout.cluster, duration(took));
     if !is_running {
-        eprintln!("`docker compose up` starts it.");
+        say!("`docker compose up` starts it.");
     }
     Ok(())
 }
@@ -124,11 +128,11 @@ fn list(output: Output) -> Result<()> {
     let all = snapshots::list()?;
     let row = |summary: &&Summary| {
         let created = summary.created.to_zoned(jiff::tz::TimeZone::system()).strftime("%Y-%m-%d %H:%M:%S").to_string();
-        [summary.name.clone(), line(&summary.cluster), created, megabytes(summary.bytes), summary.files.to_string()]
+        [summary.name.clone(), summary.cluster.clone(), created, megabytes(summary.bytes), summary.files.to_string()]
+            .map(Line::from)
     };
-    output.print(&Vec::from_iter(all.iter().flatten()), |readable| {
-        let header = ["NAME", "CLUSTER", "CREATED", "SIZE", "FILES"].map(str::to_owned);
-        table(&Vec::from_iter([header].into_iter().chain(readable.iter().map(row))), 3)
+    report(output, &Vec::from_iter(all.iter().flatten()), |readable| {
+        Text::table(["NAME", "CLUSTER", "CREATED", "SIZE", "FILES"], readable.iter().map(row), 3)
     })?;
     let errors = Vec::from_iter(all.into_iter().filter_map(Result::err));
     ensure!(errors.is_empty(), "{}", errors.join("; "));

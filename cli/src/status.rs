@@ -1,9 +1,8 @@
 //! `status`: the health of stores, API servers, leaders, nodes and pods on one screen.
 
-use std::fmt::Write as _;
 use std::time::Duration;
 
-use anyhow::{Result, bail, ensure};
+use anyhow::{Result, ensure};
 use balsa_cluster::connect::access::Access;
 use balsa_cluster::connect::health::{self, Reply};
 use balsa_cluster::containers::present;
@@ -13,20 +12,22 @@ use balsa_cluster::state::select::{self, Flags};
 use balsa_cluster::support::runtime;
 use balsa_explain::content::Content;
 use balsa_explain::status::{self, Machine};
-use balsa_explain::why::Survey;
+use balsa_explain::why::{self, Survey};
 use balsa_explain_gather::history::{History, shown};
 use balsa_explain_gather::processes::Processes;
 use balsa_explain_gather::{Objects, Sources};
 use balsa_rest::Client;
+use balsa_terminal::progress;
 use clap::Args;
 use jiff::Timestamp;
 use serde_json::Value;
 
-use crate::output::print;
+use crate::output::{self, Output};
+use crate::status_report::{self, ApiServer, Report};
 use crate::{door, past};
 
-/// How long the diagnosis may take; without a quorum, the API does not answer.
-const DIAGNOSIS: Duration = Duration::from_secs(5);
+/// How long the diagnosis of the objects may take.
+const DIAGNOSIS: Duration = Duration::from_secs(15);
 
 /// Flags of `status`.
 #[derive(Args, Debug, Clone)]
@@ -34,22 +35,28 @@ pub struct Options {
     /// Show the state at this time or revision: `-10m`, `14:05`, `rev:2207`.
     #[arg(long, value_name = "WHEN", allow_hyphen_values = true)]
     pub at: Option<String>,
+    /// Output format.
+    #[arg(short, long, value_enum, default_value = "text")]
+    output: Output,
     #[command(flatten)]
     pub cluster: Flags,
 }
 
 /// Prints the screen. Parts that do not answer are shown as such, and make it fail.
 pub fn status(options: &Options) -> Result<()> {
+    let _activity = progress::begin("checking stores, API servers and nodes");
     let layout = &options.cluster.find()?;
+    let print = |report: &Report| output::report(options.output, report, |report| report.text(&select::hint(layout, "why")));
     balsa_cluster::lifecycle::machines::address::check(layout)?;
     let access = &Access::open(layout)?;
     let runtime = runtime::new()?;
     if let Some(when) = &options.at {
         let past = past::open(layout, access, &runtime, when)?;
-        let mut out = String::new();
-        runtime.block_on(write_objects(&mut out, &Client::new([past.access.api(past.layout.api_port)])));
-        out += &brief(layout, runtime.block_on(survey(layout, access, Some(when))), &Processes::default());
-        return print(out.trim_start());
+        let mut report = Report { cluster: layout.cluster.clone(), ..Report::default() };
+        runtime.block_on(read_objects(&mut report, &Client::new([past.access.api(past.layout.api_port)])));
+        let (survey, processes) = runtime.block_on(diagnose(layout, access, Some(when)))?;
+        report.diagnosis = Some(judged(survey, &processes));
+        return print(&report);
     }
     let seen = Engine::connect().and_then(|engine| Ok((present::containers(&engine)?, engine.info)));
     let machine = seen.as_ref().ok().filter(|_| layout.machine.is_none()).map(|(_, info)| Machine {
@@ -57,48 +64,67 @@ pub fn status(options: &Options) -> Result<()> {
         memory: info.mem_total.unwrap_or(0).unsigned_abs(),
         free: engine::free_memory(info),
     });
-    let both = async { tokio::join!(screen(layout, access, machine.as_ref()), Processes::check(layout, access)) };
-    let ((text, mut problems), processes) = runtime.block_on(both);
-    problems.extend(processes.findings.iter().map(|finding| finding.cause.clone()));
-    print(&text)?;
-    print(&door::text(layout, seen.as_ref().map_or(&[], |(containers, _)| containers)))?;
-    print(&processes.text())?;
-    if let Some(reason) = &processes.not_checked {
-        print(&format!("\nprocesses: not checked: {reason}\n"))?;
+    let look = || screen(layout, access, machine.as_ref());
+    let ((mut report, mut problems), diagnosed) =
+        runtime.block_on(async { tokio::join!(look(), diagnose(layout, access, None)) });
+    let (survey, processes) = diagnosed?;
+    let own = own_problems(layout, &processes);
+    if processes.health.outage().is_some() {
+        // They only follow from it.
+        problems.clear();
+    } else if own.is_empty() && !problems.is_empty() {
+        // The diagnosis waits longer for an answer than the screen, so that may have been just late.
+        (report, problems) = runtime.block_on(look());
     }
-    let survey = runtime.block_on(survey(layout, access, None));
-    // A timeout alone proves nothing: the survey of a large cluster takes long.
-    if let Some(Err(error)) = &survey
+    problems.retain(|problem| !own.contains(problem));
+    problems.extend(own);
+    report.ports = door::entrances(layout, seen.as_ref().map_or(&[], |(containers, _)| containers));
+    if let Err(error) = &survey
         && problems.is_empty()
     {
         problems.push(format!("the API does not list all objects: {error:#}"));
     }
-    print(&brief(layout, survey, &processes))?;
+    report.diagnosis = Some(judged(survey, &processes));
     if std::fs::read(&access.files.cert).is_ok_and(|pem| balsa_process::pki::is_due_for_renewal(&pem, Timestamp::now())) {
-        println!("the certificates expire within a year: `{}` renews them", select::hint(layout, "up"));
+        report.warnings.push(format!("the certificates expire within a year: `{}` renews them", select::hint(layout, "up")));
     }
     let up = select::hint(layout, "up");
     match seen.map(|(all, _)| Vec::from_iter(all.into_iter().filter(|container| container.cluster() == Some(&layout.cluster)))) {
         Err(_) if problems.is_empty() => {}
-        Err(error) => bail!("the cluster is not sound: {error:#}, then `{up}`"),
-        Ok(containers) if containers.is_empty() => bail!("the cluster's containers are not running: `{up}` starts them"),
+        Err(error) => problems = vec![format!("{error:#}, then `{up}`")],
+        Ok(containers) if containers.is_empty() => {
+            problems = vec![format!("the cluster's containers are not running: `{up}` starts them")]
+        }
         Ok(_) => {}
     }
-    ensure!(problems.is_empty(), "the cluster is not sound: {}", problems.join("; "));
+    print(&Report { healthy: Some(problems.is_empty()), errors: problems.clone(), ..report })?;
+    ensure!(problems.is_empty(), "the cluster is not healthy: {}", problems.join("; "));
     Ok(())
 }
 
-/// The problems of the cluster's objects; `None` after a timeout. They are the user's, so they do not make the cluster unsound.
-async fn survey(layout: &Layout, access: &Access, at: Option<&str>) -> Option<Result<Survey>> {
-    let survey = async { Sources::open(layout, access, at, Objects::Api).await?.survey("").await };
-    tokio::time::timeout(DIAGNOSIS, survey).await.ok()
+/// The problems of the cluster's objects, which are the user's and do not make `status` fail, and the state of its processes.
+async fn diagnose(layout: &Layout, access: &Access, at: Option<&str>) -> Result<(Result<Survey>, Processes)> {
+    let sources = Sources::open(layout, access, at, Objects::Api).await?;
+    // A timeout is no error: the survey of a large cluster takes long.
+    let late = |_| Ok(Survey::failed("", &format!("not read within {} s", DIAGNOSIS.as_secs())));
+    let survey = async { tokio::time::timeout(DIAGNOSIS, sources.survey("")).await.unwrap_or_else(late) };
+    Ok(sources.beside_processes(survey).await)
 }
 
-/// The first lines of `why`.
-fn brief(layout: &Layout, survey: Option<Result<Survey>>, processes: &Processes) -> String {
-    let Some(Ok(mut survey)) = survey else { return "\nproblems: not checked, because the API did not answer\n".to_owned() };
-    processes.add_to_survey(&mut survey);
-    format!("\n{}", survey.brief(&select::hint(layout, "why")))
+/// The answer of `why`.
+fn judged(survey: Result<Survey>, processes: &Processes) -> Survey {
+    survey.unwrap_or_else(|_| Survey::failed("", "they could not be read")).with_health(&processes.health)
+}
+
+/// The processes that do not work, and the faults that stop or cut off others.
+fn own_problems(layout: &Layout, Processes { health, .. }: &Processes) -> Vec<String> {
+    let mut problems = Vec::from_iter(why::failing_processes(health).into_iter().map(|finding| finding.cause));
+    let services = layout.services();
+    let disabling = health.faults.iter().filter(|fault| services.iter().any(|service| fault.disables(service)));
+    if health.outage().is_none() {
+        problems.extend(disabling.map(|fault| format!("the fault \"{}\" is active", fault.label)));
+    }
+    problems
 }
 
 /// What is wrong with the stores.
@@ -107,11 +133,15 @@ async fn store_problems(layout: &Layout, access: &Access, replies: &[Reply]) -> 
         return vec![split];
     }
     let problem = |Reply { number, status }: &Reply| match status {
-        Err(_) => Some(format!("store{number} is down")),
+        Err(_) => Some(format!("store{number} does not answer")),
         Ok(status) if !status.errors.is_empty() => Some(format!("store{number} reports {}", status.errors.join(", "))),
         Ok(status) => (status.leader == 0).then(|| format!("store{number} has no leader")),
     };
     let voters = async {
+        // A store that does not answer may be the leader, and without a majority the question would only time out.
+        if replies.iter().any(|reply| reply.status.is_err()) {
+            return Ok(());
+        }
         let leader = health::leader(replies)?;
         let listed = async { health::members(layout, &health::connect(layout, access, leader).await?).await };
         let members =
@@ -129,41 +159,34 @@ async fn store_problems(layout: &Layout, access: &Access, replies: &[Reply]) -> 
     replies.iter().filter_map(problem).chain(voters.await.err()).collect()
 }
 
-/// The screen, and what is not sound.
-pub async fn screen(layout: &Layout, access: &Access, machine: Option<&Machine>) -> (String, Vec<String>) {
+/// The screen, and what is not healthy.
+pub async fn screen(layout: &Layout, access: &Access, machine: Option<&Machine>) -> (Report, Vec<String>) {
     let stores = health::stores(layout, access, layout.store_numbers().into_iter()).await;
     let mut problems = if stores.is_empty() { Vec::new() } else { store_problems(layout, access, &stores).await };
-    let mut out = format!("cluster {}\n\n", layout.cluster);
+    let mut report = Report { cluster: layout.cluster.clone(), stores: status_report::stores(&stores), ..Report::default() };
     if let Some(own) = &layout.machine {
-        let all = own.membership.control_planes.iter().map(|(number, address)| format!("{number} at {address}"));
-        writeln!(out, "control-plane machines: {}\n", Vec::from_iter(all).join(", ")).ok();
-    }
-    match layout.machine.as_ref().filter(|_| stores.is_empty()) {
-        Some(own) => out += &format!("etcd at {}; its members are not checked\n", own.store_endpoints.join(", ")),
-        None => write_stores(&mut out, &stores),
+        let all = own.membership.control_planes.iter().map(|(number, address)| (number.to_string(), address.to_string()));
+        report.control_plane_machines = all.collect();
+        report.external_etcd.clone_from(&own.store_endpoints);
     }
     let mut answering = None;
-    writeln!(out, "\n{:<14}READY", "APISERVER").ok();
     for (name, port) in layout.apiserver_ports() {
         let api = access.api(port);
-        match health::apiserver(&api).await {
-            Ok(()) => {
-                writeln!(out, "{name:<14}yes").ok();
-                answering.get_or_insert(api);
-            }
-            Err(cause) => {
-                writeln!(out, "{name:<14}no: {cause}").ok();
-                problems.push(format!("{name} is not ready"));
-            }
+        let error = health::apiserver(&api).await.err();
+        if error.is_none() {
+            answering.get_or_insert(api);
+        } else {
+            problems.push(format!("{name} is not ready"));
         }
+        report.apiservers.push(ApiServer { name, ready: error.is_none(), error });
     }
     let Some(api) = answering else {
-        writeln!(out, "\nno API server is ready: leaders, nodes and pods are unknown").ok();
-        return (out, problems);
+        report.warnings.push("no API server is ready: leaders, nodes and pods are unknown".to_owned());
+        return (report, problems);
     };
-    match write_objects(&mut out, &Client::new([api])).await {
+    match read_objects(&mut report, &Client::new([api])).await {
         Some((nodes, pods)) => {
-            out.extend(machine.map(|machine| status::machine(&pods, machine)));
+            report.machine = machine.map(|machine| status::machine(&pods, machine));
             let unready = if layout.machine.is_some() {
                 health::unready_machines(&nodes)
             } else {
@@ -178,57 +201,27 @@ pub async fn screen(layout: &Layout, access: &Access, machine: Option<&Machine>)
             Ok(start) => start.as_ref().map_or_else(|| "nothing yet".to_owned(), shown),
             Err(error) => format!("{error:#}"),
         };
-        writeln!(out, "recorded since: {since}").ok();
+        report.recorded_since = Some(since);
     }
-    (out, problems)
+    (report, problems)
 }
 
-/// Writes leaders, nodes and pods. Returns the nodes and the pods.
-async fn write_objects(out: &mut String, api: &Client) -> Option<(Value, Vec<Content>)> {
+/// Adds leaders, nodes and pods. Returns the nodes and the pods.
+async fn read_objects(report: &mut Report, api: &Client) -> Option<(Value, Vec<Content>)> {
     match api.read("/apis/coordination.k8s.io/v1/namespaces/kube-system/leases").await {
-        Ok(leases) => *out += &format!("\n{}", status::leaders(&status::items("Lease", leases))),
-        Err(error) => drop(writeln!(out, "\nleaders: {error:#}")),
+        Ok(leases) => report.leaders = Some(status::leaders(&status::items("Lease", leases))),
+        Err(error) => report.warnings.push(format!("leaders: {error:#}")),
     }
     match (api.read::<Value>("/api/v1/nodes").await, api.read("/api/v1/pods").await) {
         (Ok(nodes), Ok(pods)) => {
             let pods = status::items("Pod", pods);
-            *out += &format!("\n{}\n{}", status::nodes(&status::items("Node", nodes.clone()), &pods), status::pods(&pods));
+            report.nodes = Some(status::nodes(&status::items("Node", nodes.clone()), &pods));
+            report.pods = Some(status::pods(&pods));
             Some((nodes, pods))
         }
         (Err(error), _) | (_, Err(error)) => {
-            writeln!(out, "\nnodes and pods: {error:#}").ok();
+            report.warnings.push(format!("nodes and pods: {error:#}"));
             None
         }
-    }
-}
-
-fn write_stores(out: &mut String, stores: &[Reply]) {
-    let newest = stores.iter().filter_map(|reply| reply.status.as_ref().ok()).map(|status| status.raft_index).max();
-    writeln!(out, "{:<14}{:<10}{:>6}{:>10}{:>10}{:>6}{:>12}", "STORE", "ROLE", "TERM", "INDEX", "APPLIED", "LAG", "DB").ok();
-    for Reply { number, status } in stores {
-        let name = format!("store{number}");
-        match status {
-            Err(error) => writeln!(out, "{name:<14}down: {error:#}").ok(),
-            Ok(status) => {
-                let own = status.header.as_ref().map_or(0, |header| header.member_id);
-                let role = if status.leader == 0 {
-                    "no leader"
-                } else if status.leader == own {
-                    "leader"
-                } else if status.is_learner {
-                    "learner"
-                } else {
-                    "follower"
-                };
-                let lag = newest.unwrap_or(0).saturating_sub(status.raft_applied_index);
-                let size = format!("{:.1} MB", status.db_size as f64 / 1e6);
-                writeln!(
-                    out,
-                    "{name:<14}{role:<10}{:>6}{:>10}{:>10}{lag:>6}{size:>12}",
-                    status.raft_term, status.raft_index, status.raft_applied_index
-                )
-                .ok()
-            }
-        };
     }
 }

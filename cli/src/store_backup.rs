@@ -14,6 +14,7 @@ use balsa_cluster::state::select::{self, Flags};
 use balsa_cluster::support::{files, runtime};
 use balsa_store::tools::Tools;
 use balsa_store::tools::backup::Backup;
+use balsa_terminal::{say, warning};
 use clap::parser::ValueSource;
 use clap::{Args, Command, CommandFactory as _, FromArgMatches as _};
 
@@ -68,7 +69,7 @@ pub fn main(mut arguments: Vec<OsString>) -> Result<()> {
             runtime
                 .block_on(backup.run())
                 .map_err(|plain| anyhow!("{error:#}. Trying {endpoint} failed too: {}", plain.root_cause()))?;
-            eprintln!("no running cluster was found, so this is a backup of the store at {endpoint}");
+            say!("no running cluster was found, so this is a backup of the store at {endpoint}");
             Ok(())
         }
     }
@@ -116,7 +117,7 @@ impl Stores {
             Err(error) => {
                 let newest = &self.replies[0];
                 backup.save(&connect(newest).await?).await?;
-                eprintln!("warning: {error:#}. The backup has the state of store{}, and may lack the last writes", newest.number);
+                warning!("{error:#}. The backup has the state of store{}, and may lack the last writes", newest.number);
             }
         }
         // Compose's toolbox may run as root in the user's folder.

@@ -14,6 +14,7 @@ use balsa_cluster::definition::layout::{MOUNT, VOLUME};
 use balsa_cluster::disk::folder::FILES;
 use balsa_cluster::support::runtime;
 use balsa_host::machine::engine_socket;
+use balsa_terminal::say;
 use clap::Args;
 use tokio::net::{UnixListener, UnixStream};
 use tokio::process::Command;
@@ -30,7 +31,7 @@ pub struct Options {
     source: String,
     /// The verb and its arguments.
     #[arg(last = true)]
-    words: Vec<OsString>,
+    pub words: Vec<OsString>,
 }
 
 async fn relay(listener: UnixListener, engine: PathBuf) {
@@ -71,7 +72,7 @@ pub fn toolbox(Options { source, words }: &Options) -> Result<()> {
             fs::create_dir_all(&files)?;
             command.current_dir(&files).env("XDG_DATA_HOME", &files);
             if ["chaos", "lab", "logs", "store"].contains(&verb) {
-                eprintln!(
+                say!(
                     "The engine does not see the clone: `docker compose cp store1:{} .` fetches what this writes.",
                     files.display()
                 );

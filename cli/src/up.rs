@@ -11,6 +11,7 @@ use balsa_cluster::state::select;
 use balsa_host::{duration, run};
 use balsa_nodeagent::network::cni_config;
 use balsa_snapshot::command::restore::{Action, restore};
+use balsa_terminal::{Line, Style, Text, done, eprint, progress, say};
 use clap::Args;
 
 use crate::door;
@@ -21,13 +22,13 @@ use crate::door;
 pub struct Options {
     #[command(flatten)]
     up: up::Options,
-    /// Create the cluster as a clone of this snapshot, on ports of its own.
+    /// Create it as a clone of this snapshot, on its own ports.
     #[arg(long, value_name = "SNAPSHOT", conflicts_with_all = ["keep_side", "recover_from", "restore_store"])]
     from: Option<String>,
-    /// Print the settings of the flags and of --config as a file of Balsa's, check them as for a new cluster, and start nothing.
+    /// Check the flags and --config as for a new cluster, print them as a config file, and start nothing.
     #[arg(long, conflicts_with_all = ["from", "advertise"])]
     dry_run: bool,
-    /// Build profile (in a checkout).
+    /// Build profile of `cargo balsa up`.
     // `cargo balsa` has read it.
     #[arg(long, default_value = "dev", value_parser = ["dev", "release", "dist"])]
     profile: String,
@@ -39,39 +40,46 @@ pub fn check_cni(folder: &std::path::Path) -> Result<(), String> {
 
 pub fn up(options: &Options) -> Result<()> {
     let Translation { settings, remarks } = options.up.cluster.translation()?;
-    remarks.iter().for_each(|remark| eprintln!("{remark}"));
+    remarks.iter().for_each(|remark| say!("{remark}"));
     if options.dry_run {
         up::check_for_new_cluster(&settings)?;
         return crate::output::print(&settings.to_yaml()?);
     }
+    let _activity = progress::begin("starting the cluster");
     let (layout, took) = match &options.from {
         Some(snapshot) => restore(Action::Clone(snapshot), &options.up, check_cni).map(|clone| (clone.layout, clone.took))?,
         None => up::up(&options.up, check_cni)?,
     };
     if layout.is_worker() {
-        eprintln!("\nUp in {}.", duration(took));
+        done!("Up in {}.", duration(took));
         return Ok(());
     }
-    eprintln!("\n{}\nUp in {}. Try:\n", door::text(&layout, &[]), duration(took));
+    let mut text = Text::from(Line::default());
+    text.append(door::entrances(&layout, &[]).iter().map(door::Entrance::line).collect());
+    text.paragraph(Style::Good.of(format!("Up in {}.", duration(took))).plain(" Try:"));
+    text.push("");
+    let mut suggest = |command: &str, comment: &str| text.append(Text::command(command, comment));
     if !access::has_local_ports(&layout) {
-        eprintln!("  {} &    # its ports are on the engine's machine", select::hint(&layout, "forward"));
+        suggest(&format!("{} &", select::hint(&layout, "forward")), "its ports are on the engine's machine");
     }
     if layout.machine.is_some() {
-        eprintln!("  {}    # prints the command that adds another machine", select::hint(&layout, "token"));
+        suggest(&select::hint(&layout, "token"), "prints the command that adds another machine");
     }
-    eprintln!("  export KUBECONFIG={}", shell_word(&layout.kubeconfig().to_string_lossy()));
-    eprintln!("  kubectl get nodes -o wide");
-    eprintln!("  kubectl run hello --image=balsa/busybox:1 -- sh -c 'while true; do date; sleep 1; done'");
-    eprintln!("  kubectl logs -f hello");
+    suggest(&format!("export KUBECONFIG={}", shell_word(&layout.kubeconfig().to_string_lossy())), "");
+    suggest("kubectl get nodes -o wide", "");
+    suggest("kubectl run hello --image=balsa/busybox:1 -- sh -c 'while true; do date; sleep 1; done'", "");
+    suggest("kubectl logs -f hello", "");
     if layout.set.iter().any(|setting| setting.flag == AUDIT_LOG && setting.text() != Some("-")) {
-        eprintln!("  {}    # the audit log is kept in the cluster's state", select::hint(&layout, "logs --audit"));
+        suggest(&select::hint(&layout, "logs --audit"), "the audit log is kept in the cluster's state");
     }
-    eprintln!("  {}\n", select::hint(&layout, "status"));
+    suggest(&select::hint(&layout, "status"), "");
     if !run::exists("kubectl") {
-        eprintln!("kubectl is not installed: https://kubernetes.io/docs/tasks/tools\n");
+        text.paragraph(Line::from("kubectl is not installed: ").with(Style::Link, "https://kubernetes.io/docs/tasks/tools"));
     }
     if layout.served_page_port().is_some() {
-        eprintln!("Watch the cluster at {}\n", page_link::link(&layout)?);
+        text.paragraph(Line::from("Watch the cluster at ").with(Style::Link, page_link::link(&layout)?));
     }
+    text.push("");
+    eprint(text);
     Ok(())
 }

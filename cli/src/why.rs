@@ -2,24 +2,25 @@
 
 use std::process::ExitCode;
 
-use anyhow::{Result, anyhow, bail};
+use anyhow::{Context as _, Result, bail};
 use balsa_cluster::connect::access::Access;
 use balsa_cluster::connect::failures::Failure;
 use balsa_cluster::definition::layout::Layout;
 use balsa_cluster::state::select::Flags;
 use balsa_cluster::support::runtime;
+use balsa_explain::facts::Facts;
+use balsa_explain::lookup::{Found, Scope, check_namespace, exists, not_found};
 use balsa_explain::name::Named;
 use balsa_explain::why::{self, Diagnosis, Survey, Verdict};
 use balsa_explain_gather::history::shown;
 use balsa_explain_gather::processes::Processes;
 use balsa_explain_gather::{Objects, Sources};
+use balsa_terminal::{Style, progress, say};
 use clap::Args;
 use serde::Serialize;
 
-use crate::output::Output;
-
-/// The exit code for a problem. 1 is an error, and 2 a wrong command line.
-const PROBLEM: u8 = 3;
+use crate::lookup;
+use crate::output::{Output, report};
 
 /// Flags of `why`.
 #[derive(Args, Debug, Clone)]
@@ -27,20 +28,20 @@ pub struct Options {
     /// A pod or any other object: NAME, NAMESPACE/NAME, KIND/NAME, KIND NAME or NAMESPACE/KIND/NAME. Without it, all problems are listed.
     #[arg(num_args = 1..=2, value_name = "OBJECT")]
     object: Vec<String>,
-    /// Namespace of the object [default: default], or of the list [default: all].
+    /// Namespace of the object [default: that of kubectl's context], or of the list [default: all].
     #[arg(short, long)]
     namespace: Option<String>,
-    /// List the problems of all namespaces, as without --namespace.
-    #[arg(short = 'A', long, conflicts_with_all = ["object", "namespace"])]
+    /// Look in all namespaces.
+    #[arg(short = 'A', long, conflicts_with_all = ["from", "namespace"])]
     all_namespaces: bool,
     /// Follow a request from this pod or workload to OBJECT, a Service or a pod.
     #[arg(long, value_name = "CLIENT", requires = "object")]
     from: Option<String>,
-    /// With --from: the port's number or name [default: the one in the client's spec, or else all].
-    #[arg(long, requires = "from")]
+    /// It shares its name with a flag of `up`, so `command_line/cluster_flags.rs` defines it.
+    #[arg(from_global)]
     port: Option<String>,
     /// In a list, also show notes and what is in progress.
-    #[arg(long, conflicts_with = "object")]
+    #[arg(long, conflicts_with = "from")]
     notes: bool,
     /// Exit with 3 if the object has a problem. A list and --from always do.
     #[arg(long)]
@@ -55,17 +56,6 @@ pub struct Options {
     cluster: Flags,
 }
 
-fn not_found(Named { resource, namespace, name }: &Named) -> anyhow::Error {
-    let (singular, plural) = (&resource.singular, &resource.plural);
-    if resource.is_namespaced {
-        anyhow!(
-            "{singular} {name} not found in namespace {namespace} (`kubectl get {plural} -A` lists all; -n sets the namespace)"
-        )
-    } else {
-        anyhow!("{singular} {name} not found (`kubectl get {plural}` lists all)")
-    }
-}
-
 /// A line for each problem in these namespaces, and outside of namespaces.
 pub fn problems(layout: &Layout, access: &Access, namespaces: &[String]) -> Result<Vec<String>> {
     let all = runtime::new()?.block_on(async { Sources::open(layout, access, None, Objects::Api).await?.survey("").await })?;
@@ -74,24 +64,67 @@ pub fn problems(layout: &Layout, access: &Access, namespaces: &[String]) -> Resu
     Ok(all.problems().filter(is_wanted).map(why::Finding::line).collect())
 }
 
-async fn diagnose(options: &Options, sources: &Sources<'_>) -> Result<(Named, Diagnosis)> {
-    let mut facts = sources.facts(false).await?;
-    let namespace = options.namespace.as_deref().unwrap_or("default");
-    let named = facts.catalog.parse(&options.object, namespace)?;
-    let Some(from) = &options.from else {
-        let diagnosis = sources.run(&mut facts, |facts| why::explain(facts, &named)).await?;
-        return diagnosis.map(|diagnosis| (named.clone(), diagnosis)).ok_or_else(|| not_found(&named));
-    };
-    if !matches!(named.resource.id.as_str(), "Service" | "Pod") {
-        bail!("--from follows a request to a Service or a pod, not to a {}", named.resource.singular);
+enum Examined {
+    List(Survey),
+    /// All that have the name, the most serious first.
+    Objects(Vec<(Named, Diagnosis)>),
+}
+
+async fn examine(options: &Options, layout: &Layout, sources: &Sources<'_>) -> Result<Examined> {
+    if options.object.is_empty() {
+        return sources.survey(options.namespace.as_deref().unwrap_or_default()).await.map(Examined::List);
     }
-    let client = facts.catalog.parse(std::slice::from_ref(from), namespace)?;
-    let follow = |facts: &balsa_explain::facts::Facts| {
-        let client = facts.get(&client.resource.id, &client.namespace, &client.name)?;
-        Some(why::follow(facts, client, &named, options.port.as_deref()))
+    let scope = &lookup::scope(layout, options.namespace.as_ref(), options.all_namespaces);
+    let facts = &mut sources.facts(scope.is_all).await?;
+    if let Some(client) = &options.from {
+        return Ok(Examined::Objects(vec![follow(options, client, scope, sources, facts).await?]));
+    }
+    match lookup::find(sources, facts, &options.object, scope, exists).await? {
+        Found::Kind(kind) => {
+            let namespace = if kind.is_namespaced { scope.chosen() } else { "" };
+            sources.run(facts, |facts| check_namespace(facts, namespace)).await??;
+            sources.run(facts, |facts| why::survey_of(facts, namespace, Some(&kind))).await.map(Examined::List)
+        }
+        Found::Objects(all) => {
+            let mut answers = Vec::new();
+            for named in all {
+                let diagnosis =
+                    sources.run(facts, |facts| why::explain(facts, &named)).await?.with_context(|| not_found(&named))?;
+                answers.push((named, diagnosis));
+            }
+            answers.sort_by_key(|(_, diagnosis)| diagnosis.verdict as u8);
+            Ok(Examined::Objects(answers))
+        }
+    }
+}
+
+/// `--from`
+async fn follow(
+    options: &Options,
+    client: &str,
+    scope: &Scope,
+    sources: &Sources<'_>,
+    facts: &mut Facts,
+) -> Result<(Named, Diagnosis)> {
+    let is_target = |named: &Named| matches!(named.resource.id.as_str(), "Service" | "Pod");
+    let mut target = facts.catalog.parse(&options.object, scope.chosen())?;
+    if !is_target(&target) {
+        bail!("--from follows a request to a Service or a pod, not to a {}", target.resource.singular);
+    }
+    // A target that does not exist is a finding, not an error.
+    if let Ok(Found::Objects(all)) = lookup::find(sources, facts, &options.object, scope, exists).await {
+        target = all.into_iter().find(is_target).unwrap_or(target);
+    }
+    let client = match lookup::find(sources, facts, &[client.to_owned()], scope, exists).await.context("--from")? {
+        Found::Objects(mut all) => all.remove(0),
+        Found::Kind(kind) => bail!("--from takes one object, such as {}/NAME", kind.singular),
     };
-    let diagnosis = sources.run(&mut facts, follow).await?.ok_or_else(|| not_found(&client).context("--from"))?;
-    Ok((named, diagnosis))
+    let follow = |facts: &Facts| {
+        let client = facts.get(&client.resource.id, &client.namespace, &client.name)?;
+        Some(why::follow(facts, client, &target, options.port.as_deref()))
+    };
+    let diagnosis = sources.run(facts, follow).await?.with_context(|| format!("--from: {}", not_found(&client)))?;
+    Ok((target, diagnosis))
 }
 
 /// `-o json`
@@ -100,58 +133,56 @@ struct Answer<'a, T> {
     #[serde(flatten)]
     about_objects: &'a T,
     failing_processes: &'a [Failure],
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    same_name: Vec<Diagnosis>,
 }
 
-/// Returns whether it has a problem.
-fn print_survey(options: &Options, mut survey: Survey, processes: &Processes) -> Result<bool> {
-    processes.add_to_survey(&mut survey);
-    let answer = Answer { about_objects: &survey, failing_processes: &processes.failures };
-    options.output.print(&answer, |_| survey.text(options.notes) + &processes.text())?;
-    Ok(survey.problems().next().is_some())
+/// Returns the exit code.
+fn print_survey(options: &Options, survey: Survey, processes: &Processes) -> Result<u8> {
+    let survey = survey.with_health(&processes.health);
+    let answer = Answer { about_objects: &survey, failing_processes: &processes.failures, same_name: Vec::new() };
+    report(options.output, &answer, |_| survey.text(options.notes))?;
+    Ok(survey.verdict.exit_code(&survey.findings))
 }
 
-/// Fails with `error`, after printing the processes that may be its cause.
-fn fail(options: &Options, error: anyhow::Error, processes: &Processes) -> Result<bool> {
-    if !processes.findings.is_empty() {
-        let not_checked = vec![format!("objects ({error})")];
-        let empty = Survey { namespace: String::new(), findings: Vec::new(), checked: Default::default(), not_checked };
-        print_survey(options, empty, processes)?;
-    } else if let Some(reason) = &processes.not_checked {
-        bail!("{error:#}; the processes were not checked: {reason}");
+/// Fails with `error`, after printing the processes and faults that may be its cause.
+fn fail(options: &Options, error: anyhow::Error, processes: &Processes) -> Result<u8> {
+    if error.is::<balsa_rest::Error>() || !why::failing_processes(&processes.health).is_empty() {
+        print_survey(options, Survey::failed("", "they could not be read"), processes)?;
     }
     Err(error)
 }
 
-/// Whether the exit code is to say that there is a problem.
-async fn run(options: &Options, layout: &Layout, access: &Access) -> Result<bool> {
+/// Returns the exit code.
+async fn run(options: &Options, layout: &Layout, access: &Access) -> Result<u8> {
     let sources = Sources::open(layout, access, options.at.as_deref(), Objects::Api).await?;
     if let Some(moment) = sources.moment() {
-        eprintln!("{} as it was at {}", layout.cluster, shown(&moment));
+        say!("{} as it was at {}", layout.cluster, shown(&moment));
     }
-    // The history has no record of processes.
-    let processes = async { if options.at.is_some() { Processes::default() } else { Processes::check(layout, access).await } };
-    if options.object.is_empty() {
-        return match tokio::join!(sources.survey(options.namespace.as_deref().unwrap_or_default()), processes) {
-            (Ok(survey), processes) => print_survey(options, survey, &processes),
-            (Err(error), processes) => fail(options, error, &processes),
-        };
-    }
-    let (diagnosed, processes) = tokio::join!(diagnose(options, &sources), processes);
-    let (named, mut diagnosis) = match diagnosed {
-        Ok(diagnosed) => diagnosed,
+    let (examined, processes) = sources.beside_processes(examine(options, layout, &sources)).await;
+    let mut others = match examined {
+        Ok(Examined::Objects(all)) => all,
+        Ok(Examined::List(survey)) => return print_survey(options, survey, &processes),
         Err(error) => return fail(options, error, &processes),
     };
-    processes.add_to_diagnosis(&mut diagnosis);
-    options.output.print(&Answer { about_objects: &diagnosis, failing_processes: &processes.failures }, |_| diagnosis.text())?;
+    let (named, diagnosis) = others.remove(0);
+    let diagnosis = diagnosis.with_health(&processes.health);
+    let same_name = Vec::from_iter(others.into_iter().map(|(_, other)| other.with_health(&processes.health)));
+    let mut text = diagnosis.text();
+    if !same_name.is_empty() {
+        text.paragraph(Style::Bold.of("Other objects with this name:"));
+        same_name.iter().for_each(|other| text.append(other.headline()));
+    }
+    report(options.output, &Answer { about_objects: &diagnosis, failing_processes: &processes.failures, same_name }, |_| text)?;
     if diagnosis.verdict == Verdict::NotFound {
         let story = format!("{} story {} {}", balsa_cluster::command(), diagnosis.object.kind, named.path());
         bail!("{}; `{story}` shows its history", not_found(&named));
     }
-    Ok(diagnosis.verdict.needs_attention() && (options.exit_code || options.from.is_some()))
+    Ok(if options.exit_code || options.from.is_some() { diagnosis.verdict.exit_code(&diagnosis.findings) } else { 0 })
 }
 
 pub fn why(options: &Options) -> Result<ExitCode> {
+    let _activity = progress::begin("checking objects, logs and processes");
     let layout = &options.cluster.find()?;
-    let has_problem = runtime::new()?.block_on(run(options, layout, &Access::open(layout)?))?;
-    Ok(if has_problem { ExitCode::from(PROBLEM) } else { ExitCode::SUCCESS })
+    runtime::new()?.block_on(run(options, layout, &Access::open(layout)?)).map(ExitCode::from)
 }

@@ -13,7 +13,7 @@ use crate::report::Files;
 use crate::results::{Entry, Outcome, Report, Skipped, totals};
 use crate::submission::{self, Submission};
 use crate::target::{self, Target};
-use crate::terminal::{command, say};
+use crate::terminal::{command, printable, say, set_output, show, suggest};
 use crate::{copy, folder};
 
 const COPY: &str = "Apart from comments and white space, this program equals the published solution.";
@@ -37,6 +37,7 @@ pub struct Options {
 
 /// Writes the result files in any case, also for a course file that could not be read.
 pub fn grade(options: &Options, course: Result<Course>) -> Result<Outcome> {
+    set_output(options.files.output);
     let mut skipped = vec![];
     let graded = course.and_then(|course| {
         let settings = options.seeds.settings(Record::Printed)?;
@@ -65,12 +66,17 @@ fn grade_one(target: &Target, settings: &Settings) -> Result<Entry> {
     if let Some((path, submission, _)) = &target.file {
         sign(&mut entry, path, Some(submission));
     }
-    say(&entry.text);
+    show(verdict.text());
+    if entry.details["equals_solution"] == true {
+        say(COPY);
+    }
     if let Some(seed) = verdict.seed.filter(|_| verdict.case.is_some()) {
         let arguments = format!("{} --seed {seed}{}", lab.number, target.flags);
-        say(&format!("\nSee it:  {0} show {arguments}\nAgain:   {0} grade {arguments}", command()));
+        say("");
+        suggest("See it:  ", format!("{} show {arguments}", command()));
+        suggest("Again:   ", format!("{} grade {arguments}", command()));
         if target.file.is_none() {
-            say(&format!("Debug:   {} debug {arguments}", command()));
+            suggest("Debug:   ", format!("{} debug {arguments}", command()));
         }
     }
     Ok(entry)
@@ -82,7 +88,7 @@ fn entry(lab: &Lab, name: String, verdict: &Verdict, work: Option<&Path>) -> Res
     details["answers"] = answers.and_then(|file| folder::read(&file).ok()).into();
     let copied = work.is_some_and(|work| copy::equals_solution(lab, work));
     details["equals_solution"] = copied.into();
-    let text = if copied { format!("{}\n{COPY}", verdict.text()) } else { verdict.text() };
+    let text = format!("{}{}", verdict.text(), if copied { COPY } else { "" }).trim_end().to_owned();
     Ok(Entry { name, outcome, points, max_points: verdict.max_points, text, details })
 }
 
@@ -106,7 +112,7 @@ fn grade_all(root: &Path, labs: &[Lab], settings: &Settings, skipped: &mut Vec<S
     let mut entries: Vec<Entry> = vec![];
     for handin in &search.found {
         let entry = grade_handin(handin, settings)?;
-        say(&format!("{:28} {}", entry.name, entry.headline()));
+        show(entry.outcome.style().of(printable(&entry.name)).pad(28).plain(" ").hang().plain(entry.headline()));
         if entry.details["equals_solution"] == true {
             say(&format!("{:28} {COPY}", ""));
         }

@@ -9,7 +9,7 @@ use crate::folder::{self, CALLS, RUN};
 use crate::grade::{Record, SeedOptions, grade};
 use crate::program;
 use crate::target::Work;
-use crate::terminal::{command, quoted, say};
+use crate::terminal::{command, quoted, say, show, suggest};
 
 #[derive(Args)]
 pub struct Options {
@@ -31,7 +31,8 @@ pub fn debug(options: &Options, course: &Course) -> Result<()> {
 
     let run = if case.path.violation.is_some() { "the smallest case" } else { "the whole run" };
     let seed = verdict.seed.map_or_else(|| "a hidden seed".into(), |seed| format!("seed {seed}"));
-    say(&format!("{}\nThe calls of {run} of {seed} are in {}, one per line.", verdict.headline(), work.join(CALLS).display()));
+    show(verdict.headline());
+    say(&format!("The calls of {run} of {seed} are in {}, one per line.", work.join(CALLS).display()));
     let marked = case.blame.as_ref().and_then(|blame| {
         calls.iter().position(|(step, call)| *step == blame.step && call.function == blame.function && call.input == blame.input)
     });
@@ -42,8 +43,9 @@ pub fn debug(options: &Options, course: &Course) -> Result<()> {
         say(&format!("Call {id} is the {which} one: {function} at step {}.", case.path.label(calls[chosen].0)));
     }
     let language = folder::language(&work);
-    say(&format!("\n  cd {}", quoted(&work)));
-    commands(language, one, std::env::consts::OS).iter().for_each(|line| say(&format!("  {line}")));
+    say("");
+    suggest("  ", format!("cd {}", quoted(&work)));
+    commands(language, one, std::env::consts::OS).iter().for_each(|line| suggest("  ", line));
     for (name, text) in language.map_or(&[][..], |language| lab.support(language)) {
         if folder::read(&work.join(name)).is_ok_and(|found| found != *text) {
             say(&format!("\nYour {name} is not this version's. If these fail, take the one that `{} start` writes.", command()));

@@ -7,7 +7,7 @@ use clap::Args;
 
 use crate::catalog::{LABS, Language};
 use crate::folder;
-use crate::terminal::{balsa, quoted, say};
+use crate::terminal::{balsa, quoted, say, suggest};
 
 /// The part with the key-value service.
 const LAB: usize = 15;
@@ -73,9 +73,9 @@ pub fn write(options: &Options) -> Result<()> {
         "Read {}. With a cluster running, and again after each change:\n",
         work.join(FOLDER).join("README.md").display()
     ));
-    say(&format!("  cd {}", quoted(&work)));
-    DEPLOY.iter().for_each(|line| say(&format!("  {line}")));
-    say(&format!("  {} {CHAOS}", balsa()));
+    suggest("  ", format!("cd {}", quoted(&work)));
+    DEPLOY.iter().for_each(|line| suggest("  ", line));
+    suggest("  ", format!("{} {CHAOS}", balsa()));
     Ok(())
 }
 

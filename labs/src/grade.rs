@@ -4,6 +4,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
+use balsa_terminal::{Line, Style, Text, progress};
 use clap::{Args, value_parser};
 use serde::Serialize;
 
@@ -14,6 +15,7 @@ use crate::program::{Program, TIMEOUT, ensure_hidden};
 use crate::results::Outcome;
 use crate::session::Session;
 use crate::sim::{ANSWERS_CALLS, Kind, Rule, Violation, split_mix};
+use crate::terminal::{plain, printable};
 use crate::{folder, sessions, steps};
 
 /// Unless a course file sets points per rule.
@@ -124,6 +126,7 @@ pub struct Verdict {
 /// Whatever goes wrong with the program becomes part of the verdict.
 pub fn grade(lab: &Lab, folder: &Path, settings: &Settings) -> Verdict {
     let seeds = settings.seeds(lab);
+    let _activity = progress::begin(format!("building and running lab {}", lab.number));
     let graded = Program::build_as(folder, settings.timeout, settings.user.as_deref()).and_then(|program| {
         let budget = settings.timeout * 12 * (seeds.len() as u64).div_ceil(lab.seeds.min(200)) as u32;
         let start = |_| Session::start(&program, settings.timeout, budget);
@@ -226,7 +229,7 @@ impl Verdict {
         }
     }
 
-    pub fn headline(&self) -> String {
+    pub fn headline(&self) -> Line {
         let (word, reason) = match (&self.problem, self.broken()) {
             (Some(problem), _) => ("UNDECIDED", format!("Not graded: {}", problem.lines().next().unwrap_or_default())),
             (None, Some(rule)) => ("FAIL", format!("Broken rule: {}", rule.text)),
@@ -234,12 +237,16 @@ impl Verdict {
             (None, None) => ("PASS", format!("All rules hold for {} seeds", self.seeds)),
         };
         let left = if self.left_processes { " Your program left processes behind; they were killed." } else { "" };
-        format!("Lab {}: {word}, {} of {} points. {reason}.{left}", self.lab, self.score().1, self.max_points)
+        let (outcome, points) = self.score();
+        let rest = format!(", {points} of {} points. {}.{left}", self.max_points, printable(&reason));
+        Style::Bold.of(format!("Lab {}: ", self.lab)).with(outcome.style(), word).plain(rest)
     }
 
-    pub fn text(&self) -> String {
-        let mut lines = vec![self.headline()];
-        lines.extend(self.problem.iter().flat_map(|problem| problem.lines().skip(1).map(String::from)));
+    pub fn text(&self) -> Text {
+        let mut text = Text::from(self.headline());
+        self.problem.iter().flat_map(|problem| problem.lines().skip(1)).for_each(|line| text.append(plain(line)));
+        let mut lines = Text::default();
+        let mut rows = Vec::new();
         let width = self.rules.iter().map(|result| result.rule.text.len()).max().unwrap_or(0);
         for RuleResult { rule, failed_seeds, points } in &self.rules {
             let result: String = match failed_seeds {
@@ -249,15 +256,16 @@ impl Verdict {
                 _ => format!("FAIL in {failed_seeds} of {} seeds", self.seeds),
             };
             let worth = points.map(|points| format!(" ({} of {points})", if *failed_seeds == 0 { points } else { 0 }));
-            let result = result + &worth.unwrap_or_default();
-            lines.push(format!(
-                "  {:10}{:width$}   {result}",
-                if rule.kind == Kind::Safety { "safety" } else { "liveness" },
-                rule.text
-            ));
+            let result = if *failed_seeds == 0 { Style::Good } else { Style::Bad }.of(result + &worth.unwrap_or_default());
+            let kind = if rule.kind == Kind::Safety { "safety" } else { "liveness" };
+            lines.push(Line::from(format!("  {kind:10}{:width$}   ", rule.text)).then(result.clone()));
+            rows.push([Style::Dim.of(format!("  {kind}")), Line::from(rule.text), result]);
         }
-        lines.extend(self.case.iter().flat_map(steps::describe));
-        lines.join("\n")
+        if !rows.is_empty() {
+            text.append(Text::either(lines, Text::table(["  KIND", "RULE", "RESULT"], rows, 2)));
+        }
+        self.case.iter().flat_map(steps::describe).for_each(|line| text.append(plain(&line)));
+        text
     }
 }
 

@@ -37,6 +37,7 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 
 use anyhow::{Context as _, Result, ensure};
+use balsa_terminal::{Line, Output, Style, print_data};
 use clap::{Args, Subcommand};
 
 use catalog::Language;
@@ -44,7 +45,7 @@ use course::Course;
 use results::Outcome;
 use submission::Submission;
 use target::Work;
-use terminal::{command, flag, printable, say};
+use terminal::{command, flag, printable, say, show, suggest};
 
 // The arguments of `balsa lab`.
 #[derive(Args)]
@@ -60,7 +61,11 @@ pub struct Options {
 #[derive(Subcommand)]
 enum Verb {
     /// List the labs and the time that each takes.
-    List,
+    List {
+        /// Output format.
+        #[arg(short, long, value_enum, default_value = "text")]
+        output: Output,
+    },
     /// Create the folder labN with the lab's text and a skeleton.
     Start {
         #[command(flatten)]
@@ -98,14 +103,17 @@ enum Verb {
     Finale(finale::Options),
     /// Test any Kubernetes-like cluster chapter by chapter, using kubectl.
     GradeCluster(cluster::grade::Options),
-    /// Print a text: a lab's number, "course", "teachers", "protocol" or "course-file".
-    Text { name: String },
+    /// Print the text of a lab, or a guide.
+    Text {
+        /// A lab's number, course, teachers, protocol or course-file.
+        name: String,
+    },
 }
 
 /// Runs a verb and prints its result or error.
 pub fn run(options: &Options) -> ExitCode {
     let outcome = dispatch(options).unwrap_or_else(|error| {
-        eprintln!("{}: {}", command(), printable(&format!("{error:#}")));
+        balsa_terminal::error(command(), printable(&format!("{error:#}")));
         Outcome::Undecided
     });
     ExitCode::from(outcome as u8)
@@ -121,8 +129,12 @@ fn dispatch(options: &Options) -> Result<Outcome> {
         Verb::Unpack(options) => return submission::unpack(options),
         Verb::Plug(options) => cluster::plug::plug(options, &course()?)?,
         Verb::Finale(options) => finale::write(options)?,
-        Verb::Text { name } => say(course()?.text(name)?.trim_end()),
-        Verb::List => list(&course()?),
+        Verb::Text { name } => drop(print_data(&format!("{}\n", course()?.text(name)?.trim_end()))),
+        Verb::List { output: Output::Text } => list(&course()?),
+        Verb::List { output: Output::Json } => {
+            let one = |lab: &catalog::Lab| serde_json::json!({"number": lab.number, "title": lab.title, "minutes": lab.minutes});
+            print_data(&balsa_terminal::json(&Vec::from_iter(course()?.labs.iter().map(one)))?).ok();
+        }
         Verb::Start { work, lang, solution, wrong } => start(&course()?, work, *lang, *solution, *wrong)?,
         Verb::Submit { work, name } => {
             let course = course()?;
@@ -130,7 +142,7 @@ fn dispatch(options: &Options) -> Result<Outcome> {
             let file = Submission::pack(&work.folder(&course)?, lab, name)?;
             // Grading the file, not the folder, shows what the teacher will get.
             let unpacked = Submission::read(&file)?.temporary(lab)?;
-            say(&grade::grade(lab, unpacked.path(), &grade::Settings::default()).headline());
+            show(grade::grade(lab, unpacked.path(), &grade::Settings::default()).headline());
             say(&format!("Hand in the file {}.", file.display()));
         }
     }
@@ -143,10 +155,13 @@ fn list(course: &Course) {
     }
     let width = course.labs.iter().map(|lab| lab.number.to_string().len()).max().unwrap_or(1);
     for lab in &course.labs {
-        say(&format!("{:width$}  {:52}{:>4} min", lab.number, lab.title, lab.minutes));
+        let line = Style::Bold.of(format!("{:width$}", lab.number)).plain(format!("  {:52}", lab.title));
+        show(line.with(Style::Dim, format!("{:>4} min", lab.minutes)));
     }
     if let Some(first) = course.labs.first() {
-        say(&format!("\nBegin with: {} start {}{} --lang python    (or rust, go)", command(), first.number, course.flag));
+        let start = format!("{} start {}{} --lang python", command(), first.number, course.flag);
+        say("");
+        show(Line::from("Begin with: ").with(Style::Command, start).plain("    ").aside("(or rust, go)"));
     }
 }
 
@@ -166,7 +181,8 @@ fn start(course: &Course, work: &Work, language: Language, solution: bool, wrong
     folder::create(&path, lab, language, &source)?;
     let edited = folder::languages(&path).first().map_or(folder::RUN, |language| language.file());
     say(&format!("Lab {}: {} (about {} minutes)", lab.number, lab.title, lab.minutes));
-    say(&format!("  Read  {}\n  Edit  {}", path.join(lab.text_file()).display(), path.join(edited).display()));
-    say(&format!("  Run   {} grade {}{}{}", command(), lab.number, flag("--dir", work.dir.as_deref()), course.flag));
+    show(Style::Bold.of("  Read  ").hang().with(Style::Link, path.join(lab.text_file()).display()));
+    show(Style::Bold.of("  Edit  ").hang().with(Style::Link, path.join(edited).display()));
+    suggest("  Run   ", format!("{} grade {}{}{}", command(), lab.number, flag("--dir", work.dir.as_deref()), course.flag));
     Ok(())
 }

@@ -5,12 +5,13 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
 use anyhow::{Result, ensure};
+use balsa_terminal::{Line, Style};
 use clap::Args;
 use serde_json::json;
 
 use crate::course::Course;
 use crate::grade::{Record, SeedOptions, grade};
-use crate::terminal::say;
+use crate::terminal;
 use crate::{folder, target};
 
 #[derive(Args)]
@@ -37,7 +38,8 @@ pub fn show(options: &Options, course: &Course) -> Result<()> {
     let path = std::path::absolute(options.out.as_ref().unwrap_or(&usual))?;
     // Without `<`, a student's text cannot end the script element.
     folder::write(&path, &include_str!("page.html").replace("@DATA@", &data.to_string().replace('<', "\\u003c")))?;
-    say(&format!("{}\nOpen in a browser: {}", verdict.headline(), path.display()));
+    terminal::show(verdict.headline());
+    terminal::show(Line::from("Open in a browser: ").with(Style::Link, path.display()));
     if options.out.is_none() && std::io::stdout().is_terminal() {
         open(&path);
     }

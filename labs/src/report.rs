@@ -3,6 +3,7 @@
 use std::path::PathBuf;
 
 use anyhow::Result;
+use balsa_terminal::Output;
 use clap::Args;
 use serde::Serialize;
 use serde_json::{Value, json};
@@ -23,6 +24,9 @@ enum Visibility {
 
 #[derive(Args)]
 pub struct Files {
+    /// Output format. With json, the text goes to standard error.
+    #[arg(short, long, value_enum, default_value = "text")]
+    pub output: Output,
     /// Write the results as JSON.
     #[arg(long, value_name = "FILE")]
     json: Option<PathBuf>,
@@ -51,6 +55,9 @@ impl Files {
         // First, so that it exists even if another file cannot be written.
         if let Some(path) = &self.gradescope {
             folder::write(path, &format!("{:#}\n", gradescope(report, self.visibility)))?;
+        }
+        if self.output == Output::Json {
+            balsa_terminal::print_data(&balsa_terminal::json(report)?).ok();
         }
         if let Some(path) = &self.json {
             folder::write(path, &format!("{:#}\n", json!(report)))?;

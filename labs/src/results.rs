@@ -1,5 +1,6 @@
 //! The results of a grading, and their totals.
 
+use balsa_terminal::Style;
 use serde::Serialize;
 use serde_json::Value;
 
@@ -10,6 +11,16 @@ pub enum Outcome {
     Right = 0,
     Wrong = 1,
     Undecided = 2,
+}
+
+impl Outcome {
+    pub fn style(self) -> Style {
+        match self {
+            Self::Right => Style::Good,
+            Self::Wrong => Style::Bad,
+            Self::Undecided => Style::Warning,
+        }
+    }
 }
 
 /// The result of one submission, or of one chapter of a cluster.

@@ -1,7 +1,10 @@
 //! Text for the terminal: printing it safely, and commands that are meant to be pasted.
 
-use std::io::Write as _;
+use std::fmt::Display;
 use std::path::Path;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use balsa_terminal::{Line, Output, Style, Text};
 
 /// What a person types for this command.
 pub fn command() -> String {
@@ -37,9 +40,34 @@ pub fn quoted(path: &Path) -> String {
     format!("'{start}{word}'")
 }
 
-/// Prints a line that may hold a student's text. A closed pipe is not an error.
-pub fn say(line: &str) {
-    let _ = writeln!(std::io::stdout(), "{}", printable(line));
+/// Set by `-o json`, which keeps standard output for the JSON.
+static USES_STDERR: AtomicBool = AtomicBool::new(false);
+
+pub fn set_output(output: Output) {
+    USES_STDERR.store(output == Output::Json, Ordering::Relaxed);
+}
+
+/// A closed pipe is not an error.
+pub fn show(text: impl Into<Text>) {
+    if USES_STDERR.load(Ordering::Relaxed) {
+        balsa_terminal::eprint(text);
+    } else {
+        balsa_terminal::print(text).ok();
+    }
+}
+
+/// Prints lines that may hold a student's text.
+pub fn say(lines: &str) {
+    show(plain(lines));
+}
+
+pub fn plain(lines: &str) -> Text {
+    Text::message(Line::default(), &printable(lines))
+}
+
+/// Prints a command to paste, after a label.
+pub fn suggest(label: &str, command: impl Display) {
+    show(Style::Bold.of(label).hang().with(Style::Command, command));
 }
 
 /// Without the characters that steer a terminal or that XML forbids.

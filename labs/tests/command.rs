@@ -237,3 +237,12 @@ fn a_cluster_that_binds_no_pods_is_sent_to_its_scheduler() {
     assert!(report.contains("0 passed, 1 failed, 7 undecided"), "{report}");
     assert!(desk.read("calls").lines().last().unwrap().contains("delete --wait=false namespace"));
 }
+
+#[test]
+fn json_is_alone_on_standard_output() {
+    let desk = Desk::new();
+    desk.run("start 1 --solution", 0, "Lab 1");
+    let json = |line| serde_json::from_slice::<Value>(&desk.command(line).output().unwrap().stdout).unwrap();
+    assert_eq!(json("grade 1 --seed 1 -o json")["results"][0]["outcome"], "right");
+    assert_eq!(json("list -o json")[0]["number"], 1);
+}

@@ -7,7 +7,7 @@ use std::process::Command;
 
 /// Which of our own crates each crate may use. An arrow that is not here is a mistake or a decision for
 /// ARCHITECTURE.md. `features` has no code and is used by all.
-pub const ARROWS: [(&str, &[&str]); 36] = [
+pub const ARROWS: [(&str, &[&str]); 37] = [
     ("proto", &[]),
     ("lib/units", &[]),
     ("lib/api", &["cel", "units"]),
@@ -32,18 +32,19 @@ pub const ARROWS: [(&str, &[&str]); 36] = [
     ("addons/observer", &["process", "proto", "store"]),
     ("lib/checks", &["api", "checks-list", "proto"]),
     ("lib/checks/list", &[]),
-    ("cli/cluster", &["api", "disk", "host", "process", "proto", "rest"]),
-    ("cli/chaos", &["api", "checks", "cluster", "disk", "host", "keys", "process", "proto", "rest"]),
-    ("cli/explain", &["api", "proto"]),
-    ("cli/explain/gather", &["cluster", "explain", "keys", "proto", "rest"]),
-    ("cli/snapshot", &["api", "cluster", "disk", "explain", "host", "keys", "process", "store"]),
+    ("cli/cluster", &["api", "disk", "host", "process", "proto", "rest", "terminal"]),
+    ("cli/chaos", &["api", "checks", "cluster", "disk", "host", "keys", "process", "proto", "rest", "terminal"]),
+    ("cli/explain", &["api", "proto", "terminal"]),
+    ("cli/explain/gather", &["chaos", "cluster", "explain", "keys", "proto", "rest"]),
+    ("cli/snapshot", &["api", "cluster", "disk", "explain", "host", "keys", "process", "store", "terminal"]),
     ("addons/web", &["api", "chaos", "cluster", "explain", "explain-gather", "host", "keys", "process", "proto", "rest"]),
-    ("cli", &["api", "apiserver", "chaos", "client", "cluster", "controllers", "disk", "door", "explain", "explain-gather", "host", "ingress", "keys", "labs", "nodeagent", "observer", "process", "proto", "rest", "scheduler", "snapshot", "store", "web"]),
+    ("cli", &["api", "apiserver", "chaos", "client", "cluster", "controllers", "disk", "door", "explain", "explain-gather", "host", "ingress", "keys", "labs", "nodeagent", "observer", "process", "proto", "rest", "scheduler", "snapshot", "store", "terminal", "web"]),
     ("xtask", &["api", "cluster", "host", "process", "proto", "rest", "skip", "start", "tests"]),
     ("xtask/skip", &[]),
     ("xtask/start", &["host"]),
     ("cli/cluster/host", &[]),
-    ("labs", &["checks-list"]),
+    ("cli/terminal", &[]),
+    ("labs", &["checks-list", "terminal"]),
 ];
 
 /// Files longer than 600 lines that were so when the rule came; the list may only shrink.
@@ -107,7 +108,7 @@ pub fn uneven_features(root: &Path) -> Vec<String> {
         text.lines().map(|line| line.trim_end_matches(" (*)").to_owned()).filter(|line| !line.contains(" (/")).collect()
     };
     let whole = features(&["--workspace"]);
-    let members = ARROWS.iter().filter(|(member, _)| !["xtask/start", "xtask/skip", "cli/cluster/host", "lib/checks/list", "labs"].contains(member)).map(|(member, _)| match *member {
+    let members = ARROWS.iter().filter(|(member, _)| !["xtask/start", "xtask/skip", "cli/cluster/host", "cli/terminal", "lib/checks/list", "labs"].contains(member)).map(|(member, _)| match *member {
         "cli" => "balsa".to_owned(),
         other => {
             let name = ["addons/", "cli/", "lib/"].iter().find_map(|group| other.strip_prefix(group)).unwrap_or(other);

@@ -18,6 +18,7 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 
 use crate::facts::{Fact, Facts, Need, Socket, Table};
+use crate::health::Fault;
 use crate::name::{Catalog, Named};
 use crate::story::{Filter, Story};
 use crate::timeline::{Recorded, Timeline};
@@ -36,6 +37,8 @@ struct Case {
     ask: Vec<String>,
     objects: BTreeMap<String, Entry>,
     images: Vec<String>,
+    /// `logs`, `history`, `sockets`
+    timeouts: Vec<String>,
     domain: Option<String>,
 }
 
@@ -73,6 +76,8 @@ struct CaseStep {
     reason: String,
     message: String,
     output: String,
+    /// Of an Event.
+    count: Option<i32>,
     failed: bool,
     /// Seconds before admission, and in it.
     admission: [f64; 2],
@@ -112,6 +117,17 @@ fn with_times(value: &mut Value) {
         Value::Object(fields) => fields.values_mut().for_each(with_times),
         _ => {}
     }
+}
+
+/// Repeats a line such as `@80,90 failed` for each of these seconds.
+fn with_line_times(log: &str) -> String {
+    let lines = log.lines().map(|line| match line.strip_prefix('@').and_then(|rest| rest.split_once(' ')) {
+        Some((seconds, text)) => {
+            seconds.split(',').map(|at| format!("{} {text}\n", time(at.parse().expect("a second")))).collect()
+        }
+        None => format!("{line}\n"),
+    });
+    lines.collect()
 }
 
 /// What the API server and a node would have filled in.
@@ -233,7 +249,7 @@ impl Cluster {
             all.extend(entry.steps.iter().filter(|step| step.stage == "event").map(|step| {
                 let namespace = if named.namespace.is_empty() { "default" } else { &named.namespace };
                 json!({"metadata": {"namespace": namespace, "creationTimestamp": time(step.at).to_string()}, "reason": step.reason,
-                    "message": step.message, "type": if step.failed { "Warning" } else { "Normal" },
+                    "count": step.count, "message": step.message, "type": if step.failed { "Warning" } else { "Normal" },
                     "involvedObject": {"uid": Self::uid(named), "fieldPath": format!("spec.containers{{{}}}", step.container)}})
             }));
         }
@@ -294,7 +310,12 @@ impl Cluster {
             Socket { protocol: protocol.to_owned(), port: address.port().into(), address: address.ip() }
         };
         let unknown = || Fact::Unavailable("not in this case".to_owned());
+        let times_out = |source: &str| self.case.timeouts.iter().any(|one| one == source);
+        let failed = Fact::Failed("no answer".to_owned());
         match need {
+            Need::Log { .. } if times_out("logs") => failed,
+            Need::History(_) if times_out("history") => failed,
+            Need::Sockets { .. } if times_out("sockets") => failed,
             Need::List { kind, namespace } => {
                 let mut objects = self.objects(kind);
                 objects.retain(|object| namespace.is_empty() || text(object, "metadata.namespace") == namespace);
@@ -304,8 +325,9 @@ impl Cluster {
                 Fact::List(Table::new(Vec::into_iter(objects).map(parse).collect()))
             }
             Need::History(key) => Fact::History(entry(key).and_then(|(named, entry)| self.timeline(named, entry))),
-            Need::Log { namespace, pod: name, container, .. } => {
-                Fact::Log(pod(namespace, name).logs.get(container).cloned().unwrap_or_default())
+            Need::Log { namespace, pod: name, container, .. } | Need::ReadyLog { namespace, pod: name, container, .. } => {
+                let text = pod(namespace, name).logs.get(container).map_or("", String::as_str);
+                Fact::Log(crate::log::Log::new(&with_line_times(text), micros(self.case.now)).into())
             }
             Need::Sockets { uid, .. } => entry(uid)
                 .and_then(|(_, entry)| entry.listens.as_ref())
@@ -320,6 +342,12 @@ impl Cluster {
     fn run<T>(&self, diagnose: impl Fn(&Facts) -> T) -> T {
         let mut facts = Facts::new(time(self.case.now).to_zoned(TimeZone::UTC), self.catalog.clone(), false);
         facts.domain.clone_from(&self.case.domain);
+        for (named, entry) in self.entries.iter().filter(|(_, entry)| !entry.steps.is_empty()) {
+            let target = if named.namespace.is_empty() { named.name.clone() } else { format!("pod:{}", named.path()) };
+            let timeline = self.timeline(named, entry).unwrap_or_default();
+            let steps = timeline.steps_of(Stage::Fault).map(|step| Step { targets: vec![target.clone()], ..step.clone() });
+            facts.faults.extend(Fault::recorded(&Vec::from_iter(steps), micros(self.case.now)));
+        }
         loop {
             let result = diagnose(&facts);
             let needs = facts.take_needs();
@@ -348,7 +376,8 @@ impl Cluster {
         let scenes = self.story(object).playback(&timeline).scenes.into_iter().map(|scene| {
             [scene.at, scene.took, scene.process, scene.title.to_owned(), json!(scene.stage).to_string(), scene.sentence]
         });
-        crate::terminal::table(&Vec::from_iter(scenes), 2)
+        let table = balsa_terminal::Text::table(Default::default(), scenes.map(|row| row.map(balsa_terminal::Line::from)), 2);
+        table.to_string().trim_start_matches('\n').to_owned()
     }
 
     fn why(&self, object: &str, flags: &[&str]) -> Diagnosis {
@@ -379,12 +408,12 @@ impl Cluster {
                     (
                         json!(diagnosis.verdict).as_str().unwrap_or_default().to_owned(),
                         diagnosis.findings.clone(),
-                        diagnosis.text(),
+                        diagnosis.text().to_string(),
                     )
                 }
                 _ => {
                     let survey = self.run(|facts| why::survey(facts, NAMESPACE));
-                    ("list".to_owned(), survey.findings.clone(), survey.text(command.ends_with("--notes")))
+                    ("list".to_owned(), survey.findings.clone(), survey.text(command.ends_with("--notes")).to_string())
                 }
             };
             format!(
@@ -430,6 +459,22 @@ fn diagnoses_and_stories() {
             assert!(output == expected, "{} now gives:\n{output}", path.display());
         }
     }
+}
+
+#[test]
+fn the_list_has_every_problem_of_an_object() {
+    let mut missed = Vec::new();
+    for path in cases() {
+        let cluster = Cluster::parse(&read(&path).0);
+        let list = cluster.run(|facts| why::survey(facts, ""));
+        let asked = cluster.case.ask.iter().filter_map(|command| command.strip_prefix("why "));
+        for object in asked.filter(|object| !object.starts_with('-') && !object.contains(' ')) {
+            let problems = cluster.why(object, &[]).findings.into_iter().filter(|one| one.severity == why::Severity::Problem);
+            let unlisted = problems.filter(|own| list.problems().all(|listed| listed.rule != own.rule));
+            missed.extend(unlisted.map(|own| format!("{}: {object} [{}]", path.display(), own.rule)));
+        }
+    }
+    assert_eq!(missed, [""; 0]);
 }
 
 /// A rule that only passes on the findings of other objects is named by a comment in its case instead.

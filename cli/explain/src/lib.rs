@@ -7,17 +7,21 @@
 
 #[macro_use]
 mod fields;
+#[macro_use]
+mod pattern;
 
 pub mod content;
 pub mod diff;
 pub mod facts;
 pub mod gateway;
+pub mod health;
+pub mod log;
+pub mod lookup;
 pub mod name;
 pub mod object;
 pub mod stage;
 pub mod status;
 pub mod story;
-pub mod terminal;
 pub mod time;
 pub mod timeline;
 mod upstream;

@@ -7,6 +7,8 @@ use balsa_api::cursor::{list, text};
 use balsa_api::kind::Kind;
 use serde_json::Value;
 
+use crate::words::similar;
+
 /// A kind of object, built in or custom.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Resource {
@@ -89,7 +91,29 @@ pub struct Named {
     pub name: String,
 }
 
+/// What the words of a command line say about an object.
+pub struct Words<'a> {
+    pub namespace: Option<&'a str>,
+    pub kind: Option<&'a Arc<Resource>>,
+    pub name: &'a str,
+}
+
 impl Named {
+    pub fn new(resource: &Arc<Resource>, namespace: &str, name: &str) -> Self {
+        let namespace = if resource.is_namespaced { namespace } else { "" };
+        Self { resource: resource.clone(), namespace: namespace.to_owned(), name: name.to_owned() }
+    }
+
+    pub fn key(&self) -> String {
+        self.resource.key(&self.namespace, &self.name)
+    }
+
+    /// `deployment/web -n shop`
+    pub fn arguments(&self) -> String {
+        let object = format!("{}/{}", self.resource.singular, self.name);
+        if self.resource.is_namespaced { format!("{object} -n {}", self.namespace) } else { object }
+    }
+
     /// `default/web`, or `node1`.
     pub fn path(&self) -> String {
         if self.resource.is_namespaced { format!("{}/{}", self.namespace, self.name) } else { self.name.clone() }
@@ -127,7 +151,7 @@ impl Catalog {
     }
 
     /// The kind that kubectl knows by this word: plural, singular, short name or kind, with a group behind it or without.
-    fn called(&self, word: &str) -> Option<&Arc<Resource>> {
+    pub fn called(&self, word: &str) -> Option<&Arc<Resource>> {
         let lower = word.to_lowercase();
         let (word, suffix) = lower.split_once('.').unwrap_or((&lower, ""));
         self.0.iter().find(|one| {
@@ -138,26 +162,40 @@ impl Catalog {
         })
     }
 
+    /// The error for a word that is no kind.
+    pub(crate) fn unknown_kind(&self, word: &str) -> String {
+        let names = self.0.iter().flat_map(|one| [&one.plural, &one.singular].into_iter().chain(&one.short_names));
+        // Two letters are a part of too many words.
+        match similar(word, names.map(String::as_str).filter(|name| name.len() > 2)) {
+            Some(near) => format!("{word:?} is not a known resource type. Did you mean {near}?"),
+            None => format!("{word:?} is not a known resource type (`kubectl api-resources` lists them)"),
+        }
+    }
+
     /// Reads one or two words. `namespace` counts unless they name one.
     pub fn parse(&self, words: &[String], namespace: &str) -> Result<Named> {
+        let words = self.split(words)?;
+        let resource = words.kind.or_else(|| self.by_id("Pod")).context("pods are not known")?;
+        let namespace = words.namespace.unwrap_or(namespace);
+        let is_label = !namespace.is_empty() && namespace.chars().all(|c| c.is_ascii_alphanumeric() || c == '-');
+        ensure!(is_label || !resource.is_namespaced, "{namespace:?} is not a valid name of a namespace");
+        Ok(Named::new(resource, namespace, words.name))
+    }
+
+    pub fn split<'a>(&'a self, words: &'a [String]) -> Result<Words<'a>> {
         let parts: Vec<&str> = words.iter().flat_map(|word| word.split('/')).collect();
         let (namespace, kind, name) = match parts[..] {
             _ if parts.contains(&"") => bail!("{:?} has an empty part", words.join(" ")),
-            [name] => (namespace, "pods", name),
-            [kind, name] if words.len() == 2 || self.called(kind).is_some() => (namespace, kind, name),
+            [name] => (None, None, name),
+            [kind, name] if words.len() == 2 || kind.contains('.') || self.called(kind).is_some() => (None, Some(kind), name),
             // The form that `why` and `story` print.
-            [namespace, name] => (namespace, "pods", name),
-            [kind, namespace, name] if words.len() == 2 => (namespace, kind, name),
-            [namespace, kind, name] => (namespace, kind, name),
-            _ => bail!("name one object: POD, KIND/NAME, NAMESPACE/POD or NAMESPACE/KIND/NAME"),
+            [namespace, name] => (Some(namespace), None, name),
+            [kind, namespace, name] if words.len() == 2 => (Some(namespace), Some(kind), name),
+            [namespace, kind, name] => (Some(namespace), Some(kind), name),
+            _ => bail!("name one object: NAME, KIND/NAME, KIND NAME or NAMESPACE/KIND/NAME"),
         };
-        let resource = self.called(kind).cloned();
-        let resource =
-            resource.with_context(|| format!("{kind:?} is not a known resource type (`kubectl api-resources` lists them)"))?;
-        let is_label = !namespace.is_empty() && namespace.chars().all(|c| c.is_ascii_alphanumeric() || c == '-');
-        ensure!(is_label || !resource.is_namespaced, "{namespace:?} is not a valid name of a namespace");
-        let namespace = if resource.is_namespaced { namespace } else { "" };
-        Ok(Named { resource, namespace: namespace.to_owned(), name: name.to_owned() })
+        let kind = kind.map(|kind| self.called(kind).with_context(|| self.unknown_kind(kind))).transpose()?;
+        Ok(Words { namespace, kind, name })
     }
 }
 

@@ -3,14 +3,14 @@
 use std::collections::BTreeMap;
 
 use balsa_api::quantity::Quantity;
+use serde::Serialize;
 use serde_json::Value;
 
 use crate::content::Content;
-use crate::terminal::table;
 use crate::words::amount;
 
-fn or(text: &str, otherwise: &str) -> String {
-    if text.is_empty() { otherwise } else { text }.to_owned()
+fn set(text: &str) -> Option<String> {
+    Some(text.to_owned()).filter(|text| !text.is_empty())
 }
 
 /// The items of an API server's list of this kind.
@@ -24,49 +24,64 @@ pub fn holder(lease: &Content) -> &str {
     text!(lease, Lease.spec.holder_identity).split('_').next().unwrap_or_default()
 }
 
-/// A table of a list of Leases.
-pub fn leaders(leases: &[Content]) -> String {
-    let row = |lease: &Content| {
-        let renewed = get!(lease, Lease.spec.renew_time).map(|time| format!("{:.6}", time.0)).unwrap_or_default();
-        [text!(lease, metadata.name).to_owned(), or(holder(lease), "<none>"), or(&renewed, lease.error().unwrap_or("never"))]
-    };
-    let mut rows = vec![["LEASE", "HOLDER", "RENEWED"].map(str::to_owned)];
-    rows.extend(leases.iter().map(row));
-    table(&rows, 3)
+#[derive(Serialize)]
+pub struct Leader {
+    pub lease: String,
+    pub holder: Option<String>,
+    pub renewed: Option<jiff::Timestamp>,
+    /// Why the Lease cannot be read.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub error: Option<String>,
 }
 
-/// A table of a list of nodes.
-pub fn nodes(nodes: &[Content], pods: &[Content]) -> String {
+pub fn leaders(leases: &[Content]) -> Vec<Leader> {
+    let row = |lease: &Content| Leader {
+        lease: text!(lease, metadata.name).to_owned(),
+        holder: set(holder(lease)),
+        renewed: get!(lease, Lease.spec.renew_time).map(|time| time.0),
+        error: lease.error().map(str::to_owned),
+    };
+    leases.iter().map(row).collect()
+}
+
+#[derive(Serialize)]
+pub struct NodeSummary {
+    pub name: String,
+    pub ready: bool,
+    pub address: Option<String>,
+    pub pod_cidr: Option<String>,
+    pub pods: usize,
+}
+
+pub fn nodes(nodes: &[Content], pods: &[Content]) -> Vec<NodeSummary> {
     let mut counts: BTreeMap<&str, usize> = BTreeMap::new();
     pods.iter().for_each(|pod| *counts.entry(pod.node_name()).or_default() += 1);
     let row = |node: &Content| {
         let name = text!(node, metadata.name);
         let address = list!(node, Node.status.addresses).iter().find(|address| address.type_ == "InternalIP");
-        [
-            name.to_owned(),
-            if node.is_ready() { "yes" } else { "NO" }.to_owned(),
-            address.map_or("-", |address| address.address.as_str()).to_owned(),
-            or(text!(node, Node.spec.pod_cidr), "-"),
-            counts.get(name).unwrap_or(&0).to_string(),
-        ]
+        NodeSummary {
+            name: name.to_owned(),
+            ready: node.is_ready(),
+            address: address.map(|address| address.address.clone()),
+            pod_cidr: set(text!(node, Node.spec.pod_cidr)),
+            pods: counts.get(name).copied().unwrap_or(0),
+        }
     };
-    let mut rows = vec![["NODE", "READY", "ADDRESS", "POD CIDR", "PODS"].map(str::to_owned)];
-    rows.extend(nodes.iter().map(row));
-    table(&rows, 3)
+    nodes.iter().map(row).collect()
 }
 
 /// The number of pods in each phase.
-pub fn pods(pods: &[Content]) -> String {
+pub fn pods(pods: &[Content]) -> BTreeMap<String, usize> {
     let mut phases: BTreeMap<String, usize> = BTreeMap::new();
     for pod in pods {
         let phase = if pod.is_terminating() { "Terminating" } else { pod.phase() };
-        *phases.entry(or(phase, "Unknown")).or_default() += 1;
+        *phases.entry(if phase.is_empty() { "Unknown" } else { phase }.to_owned()).or_default() += 1;
     }
-    let shown: Vec<String> = phases.iter().map(|(phase, count)| format!("{count} {phase}")).collect();
-    format!("pods: {}\n", or(&shown.join(", "), "none"))
+    phases
 }
 
 /// The host that all nodes share. Memory is in bytes.
+#[derive(Clone, Copy, Serialize)]
 pub struct Machine {
     pub cpus: usize,
     pub memory: u64,
@@ -74,23 +89,23 @@ pub struct Machine {
     pub free: Option<u64>,
 }
 
+#[derive(Serialize)]
+pub struct Usage {
+    #[serde(flatten)]
+    pub machine: Machine,
+    pub requested_cpus: f64,
+    pub requested_memory: u64,
+}
+
 /// Every node reports the whole machine as its capacity, so the sum of all requests is shown beside what there really is.
-pub fn machine(pods: &[Content], machine: &Machine) -> String {
+pub fn machine(pods: &[Content], machine: &Machine) -> Usage {
     let runs = |pod: &&Content| !pod.node_name().is_empty() && !pod.is_finished();
     let (mut cpu, mut memory) = (Quantity::ZERO, Quantity::ZERO);
     for container in pods.iter().filter(runs).flat_map(|pod| list!(pod, Pod.spec.containers)) {
         cpu = cpu.plus(&Quantity::lenient(amount(get!(container.resources.requests), "cpu")));
         memory = memory.plus(&Quantity::lenient(amount(get!(container.resources.requests), "memory")));
     }
-    let gib = |bytes: f64| bytes / f64::from(1 << 30);
-    format!(
-        "machine: {} CPUs and {:.1} GiB for all nodes together{}; pods request {:.1} CPUs and {:.1} GiB\n",
-        machine.cpus,
-        gib(machine.memory as f64),
-        machine.free.map(|free| format!(", {:.1} GiB free", gib(free as f64))).unwrap_or_default(),
-        cpu.as_f64(),
-        gib(memory.as_f64())
-    )
+    Usage { machine: *machine, requested_cpus: cpu.as_f64(), requested_memory: memory.as_f64() as u64 }
 }
 
 #[cfg(test)]
@@ -105,8 +120,7 @@ mod tests {
         };
         let host = Machine { cpus: 2, memory: 8 << 30, free: Some(5 << 30) };
         let out = machine(&items("Pod", serde_json::json!({"items": [pod("Running"), pod("Pending"), pod("Succeeded")]})), &host);
-        let expected = "machine: 2 CPUs and 8.0 GiB for all nodes together, 5.0 GiB free; pods request 0.5 CPUs and 2.0 GiB";
-        assert_eq!(out.trim(), expected);
+        assert_eq!((out.machine.cpus, out.requested_cpus, out.requested_memory), (2, 0.5, 2 << 30));
     }
 
     #[test]
@@ -117,6 +131,6 @@ mod tests {
             {"metadata": {}, "status": {"phase": "Running"}},
         ]});
         let out = super::pods(&items("Pod", pods));
-        assert_eq!(out.trim(), "pods: 2 Running, 1 Terminating");
+        assert_eq!(serde_json::json!(out), serde_json::json!({"Running": 2, "Terminating": 1}));
     }
 }

@@ -14,6 +14,7 @@ use balsa_cluster::support::files;
 use balsa_process::ports::free_ports;
 use balsa_process::tls::TlsFiles;
 use balsa_process::{service, telemetry};
+use balsa_terminal::say;
 use clap::error::{ContextKind, ErrorKind};
 use clap::{Args, Parser, Subcommand};
 
@@ -26,7 +27,7 @@ pub struct Options {
     /// Also delete the dependents of deleted objects, and the contents of deleted namespaces.
     #[arg(long)]
     garbage_collection: bool,
-    /// Also run so many fake nodes, the scheduler and all controllers. Pods become Running, but run nothing.
+    /// Also run this many fake nodes, the scheduler and all controllers. Pods become Running, but run nothing.
     #[arg(long, default_value_t = 0)]
     nodes: u16,
     /// Where the programs are written [default: balsa/envtest in the user's cache folder].
@@ -112,7 +113,7 @@ fn parse<C: Parser>(flags: Vec<String>) -> Result<C> {
 fn apiserver(options: &Options, flags::ApiServer { mut flags, cert_dir, tls, without_effect }: flags::ApiServer) -> Result<()> {
     telemetry::init_with(LOG);
     for flag in without_effect {
-        eprintln!("{flag} has no effect: Balsa has no feature gates, and always serves the same APIs");
+        say!("{flag} has no effect: Balsa has no feature gates, and always serves the same APIs");
     }
     let [grpc] = free_ports()?;
     flags.extend([format!("--listen-grpc=127.0.0.1:{grpc}"), format!("--addons={}", options.nodes > 0)]);

@@ -4,6 +4,7 @@ use std::path::PathBuf;
 use std::time::{Duration, SystemTime};
 
 use anyhow::{Context as _, Result};
+use balsa_terminal::{Line, Style, Text, progress};
 use clap::Args;
 use serde_json::json;
 
@@ -11,7 +12,7 @@ use super::chapters::{CHAPTERS, Chapter, Exam};
 use super::{IMAGE, Kubectl};
 use crate::report::Files;
 use crate::results::{Entry, Outcome, totals};
-use crate::terminal::say;
+use crate::terminal::{say, set_output, show};
 
 #[derive(Args)]
 pub struct Options {
@@ -35,6 +36,8 @@ pub struct Options {
 }
 
 pub fn grade(options: &Options) -> Result<Outcome> {
+    set_output(options.files.output);
+    let _activity = progress::begin("waiting for the cluster");
     let namespace = format!("balsa-grade-{:x}", SystemTime::UNIX_EPOCH.elapsed()?.as_micros());
     let kubectl = Kubectl { kubeconfig: Some(options.kubeconfig.clone()), namespace: namespace.clone() };
     // With a file that names no cluster, kubectl would fall back to a default address.
@@ -65,7 +68,6 @@ pub fn grade(options: &Options) -> Result<Outcome> {
             missing.map(|entry| format!("the chapter {}", entry.name))
         };
         let (entry, suspect) = examine(chapter, &exam, blocker);
-        say(&entry.text);
         entries.push(entry);
         suspects.extend(suspect.filter(|part| !suspects.contains(part)));
     }
@@ -81,33 +83,38 @@ pub fn grade(options: &Options) -> Result<Outcome> {
     options.files.write(&entries)
 }
 
-/// Runs a chapter's checks up to the first that fails, and returns that one's part too.
+/// Runs a chapter's checks up to the first that fails, and prints them. Returns the failed check's part too.
 fn examine(chapter: &Chapter, exam: &Exam, blocker: Option<String>) -> (Entry, Option<&'static str>) {
     let checks: Vec<_> =
         chapter.checks.iter().chain(chapter.with_fault_command.iter().filter(|_| exam.fault_command.is_some())).collect();
-    let (mut lines, mut points, mut suspect) = (String::new(), 0, None);
+    let (mut lines, mut points, mut suspect) = (Text::default(), 0, None);
+    let row = |style: Style, word: &str, text: &str| Text::message(Line::from("  ").with(style, word).pad(11).hang(), text);
     for (text, part, check) in checks.iter().filter(|_| blocker.is_none()) {
-        lines += &match suspect.is_none().then(|| check(exam)) {
-            None => format!("\n  not run  {text}"),
+        let _activity = progress::begin(format!("{}: {text}", chapter.name));
+        lines.append(match suspect.is_none().then(|| check(exam)) {
+            None => row(Style::Dim, "not run", text),
             Some(Ok(())) => {
                 points += 1;
-                format!("\n  ok       {text}")
+                row(Style::Good, "ok", text)
             }
             Some(Err(error)) => {
                 suspect = Some(*part);
-                format!("\n  FAIL     {text}: {error:#}")
+                row(Style::Bad, "FAIL", &format!("{text}: {error:#}"))
             }
-        };
+        });
     }
     if let (Some((text, ..)), None, None) = (chapter.with_fault_command, &exam.fault_command, &blocker) {
-        lines += &format!("\n  not run  {text} (needs --fault-command)");
+        lines.append(row(Style::Dim, "not run", &format!("{text} (needs --fault-command)")));
     }
     let (outcome, summary) = match (blocker, suspect) {
         (Some(blocker), _) => (Outcome::Undecided, format!("not run, it needs {blocker}")),
         (None, Some(part)) => (Outcome::Wrong, format!("FAIL, look at the {part}")),
         (None, None) => (Outcome::Right, "PASS".into()),
     };
-    let text = format!("{}: {summary}{lines}", chapter.name);
+    let mut whole = Text::from(Style::Bold.of(chapter.name).plain(": ").with(outcome.style(), summary));
+    whole.append(lines);
+    let text = whole.to_string().trim_end().to_owned();
+    show(whole);
     (
         Entry { name: chapter.name.into(), outcome, points, max_points: checks.len(), text, details: json!({"part": suspect}) },
         suspect,

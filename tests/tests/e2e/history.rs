@@ -37,6 +37,9 @@ fn why_follows_a_deployment_to_the_log_of_its_crashing_pod() {
     cluster.kubectl_ok(&["create", "deployment", "web", "-n", ns, "--image=balsa/busybox:1", "--", "sh", "-c", script]);
     let parts = ["deployment why/web has 0 of 1 replicas ready: ", "with exit code 7", "Last output:\n    no \\x1b[2Jconfig"];
     shows(&cluster, "why", &["deployment/web", "-n", ns], &parts);
+    shows(&cluster, "why", &["web", "-n", ns], &parts[..1]);
+    let pods = cluster.balsa("why", &["pods", "-n", ns]);
+    assert!(pods.out.contains("the pods of namespace why"), "{pods:?}");
     let missing = cluster.balsa("why", &["nosuch", "-n", ns]);
     assert!(missing.code == 1 && missing.err.contains("pod nosuch not found in namespace why"), "{missing:?}");
 }
@@ -57,6 +60,16 @@ fn diff_names_each_change_and_its_user() {
         "~ configmaps diff/kept  (changed by kubernetes-admin)\n    data.colour: red → green\n",
     ];
     shows(&cluster, "diff", &[&from, "now", "-n", &namespace.name], &parts);
+    let one = shows(&cluster, "diff", &[&from, "kept", "-n", "diff", "-o", "json"], &[]);
+    let changes = serde_json::from_str::<serde_json::Value>(&one).expect("JSON")["changes"].take();
+    assert_eq!(changes[0]["fields"], json!([{"path": "data.colour", "from": "red", "to": "green", "user": "kubernetes-admin"}]));
+    assert!(changes[1].is_null(), "{one}");
+    let nowhere = cluster.balsa("diff", &[&from, "-n", "nope"]);
+    assert!(nowhere.out.ends_with("no changes\n") && nowhere.err.contains("namespace nope not found"), "{nowhere:?}");
+    for (no_color, has_colour) in [("", true), ("1", false)] {
+        let said = balsa_tests::run(cluster.balsa_command("diff", &["now"]).env("CLICOLOR_FORCE", "1").env("NO_COLOR", no_color));
+        assert!(said.success && said.out.contains('\x1b') == has_colour, "{said:?}");
+    }
     let early = cluster.balsa("diff", &["2001-01-01T00:00:00Z"]);
     assert!(!early.success && early.err.contains("available from"), "{early:?}");
 }

@@ -78,7 +78,7 @@ fn wiping_one_name_leaves_another_clusters_data() {
     second.has_stores(1);
     laptop.has_stores(1);
     docker(&["stop", "balsa-test-second-apiserver1"]);
-    second.refused("status", &[], "not sound: apiserver1 is not ready");
+    second.refused("status", &[], "not healthy: apiserver1 is not ready");
 }
 
 #[test]

@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result};
 use balsa_host::machine::{MOUNTED_ROOT, engine_socket, machine_root, own_container};
+use balsa_terminal::say;
 use clap::Args;
 
 use crate::containers::{POD_STOPPER, STANDBY, pods, present};
@@ -73,7 +74,7 @@ fn serve(layout: &Layout) -> Result<()> {
             match start_standby(layout).await {
                 // This returns when the standby exits, or the engine restarts.
                 Ok(session) => drop(standby.insert(session).read::<()>().await),
-                Err(error) => eprintln!("pods would outlive `docker compose kill`: cannot start the standby: {error:#}"),
+                Err(error) => say!("pods would outlive `docker compose kill`: cannot start the standby: {error:#}"),
             }
             tokio::time::sleep(RETRY).await;
         }

@@ -8,6 +8,7 @@ pub mod audit;
 pub mod body;
 pub mod cni;
 pub mod dual_stack;
+pub mod faults;
 pub mod plan;
 pub mod pods;
 pub mod present;
@@ -20,6 +21,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, anyhow};
 use balsa_api::cidr::Cidr;
+use balsa_terminal::say;
 use bollard::errors::Error as EngineError;
 use bollard::models::{Ipam, IpamConfig, NetworkCreateRequest};
 use bollard::query_parameters::{CreateContainerOptionsBuilder, StopContainerOptionsBuilder};
@@ -185,6 +187,7 @@ pub fn stop(engine: &Engine, layout: &Layout, grace: u16) -> Result<()> {
     let is_removing_network = Cell::new(false);
     let stopped = retrying(|| {
         is_removing_network.set(false);
+        faults::heal(engine, layout)?;
         let present = as_present(present::processes(engine, layout)?);
         let network = present::network(engine, layout, !present.is_empty())?;
         // Without agents nothing restarts the pods, which keep their network and the API while they terminate.
@@ -200,7 +203,7 @@ pub fn stop(engine: &Engine, layout: &Layout, grace: u16) -> Result<()> {
         && is_removing_network.get()
         && let Some(EngineError::DockerResponseServerError { status_code: 403, message }) = error.downcast_ref()
     {
-        eprintln!("the network {} stays; restart Docker to be able to remove it: {message}", layout.network());
+        say!("the network {} stays; restart Docker to be able to remove it: {message}", layout.network());
         return Ok(());
     }
     stopped
@@ -219,7 +222,7 @@ fn remove_network(engine: &Engine, layout: &Layout) -> Result<()> {
         let connected = api.inspect_network(&name, None).await?.containers.into_iter().flatten();
         let own = layout.services().iter().map(|service| layout.container(service)).collect::<Vec<_>>();
         match connected.filter_map(|(_, container)| container.name).find(|name| !own.contains(name)) {
-            Some(other) => eprintln!("the network {name} stays: the container {other} is connected to it"),
+            Some(other) => say!("the network {name} stays: the container {other} is connected to it"),
             None => ignore_missing(api.remove_network(&name).await)?,
         }
         Ok(())

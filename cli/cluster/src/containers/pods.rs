@@ -3,6 +3,7 @@
 use std::time::{Duration, Instant};
 
 use anyhow::{Result, bail};
+use balsa_terminal::say;
 use bollard::Docker;
 use bollard::errors::Error as EngineError;
 use bollard::query_parameters::{
@@ -38,7 +39,7 @@ pub fn remove_all(engine: &Engine, layout: &Layout, node: Option<&str>, grace: u
         let signalled = running.filter(|found| grace > 0 && !is_sandbox(found) && !label(found, "balsa.pod.uid").is_empty());
         let (sidecars, others): (Vec<_>, Vec<_>) = signalled.partition(|found| label(found, "balsa.sidecar") == "true");
         if !others.is_empty() {
-            eprintln!("stopping {} pod containers: they get up to {grace} s (--grace)", others.len());
+            say!("stopping {} pod containers: they get up to {grace} s (--grace)", others.len());
         }
         let (started, grace) = (Instant::now(), Duration::from_secs(grace.into()));
         for (wave, least) in [(others, grace), (sidecars, SIDECAR_GRACE)] {
@@ -66,7 +67,7 @@ pub fn remove_all(engine: &Engine, layout: &Layout, node: Option<&str>, grace: u
         bail!("a pod's volume cannot be removed: {other}");
     }
     if !held.is_empty() {
-        eprintln!("Docker reports some empty volumes as in use: `docker volume prune` removes them after Docker restarts");
+        say!("Docker reports some empty volumes as in use: `docker volume prune` removes them after Docker restarts");
     }
     Ok(())
 }

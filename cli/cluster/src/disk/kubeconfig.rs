@@ -14,6 +14,7 @@ use anyhow::{Context as _, Result, anyhow, bail, ensure};
 use balsa_api::decode::{to_yaml, yaml};
 use balsa_process::pki::is_issued_by_balsa;
 use balsa_process::tls::TlsFiles;
+use balsa_terminal::say;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use serde_json::{Value, json};
@@ -153,7 +154,7 @@ pub fn text(layout: &Layout, admin: &TlsFiles) -> Result<String> {
 /// Writes the cluster's own kubeconfig. Entries that the user or another cluster's `up` has added to it stay.
 pub fn write_own(layout: &Layout, admin: &TlsFiles) -> Result<()> {
     if let Err(error) = follow_authority(&users_files(), layout, admin) {
-        eprintln!("the context {:?} in your kubeconfig still has the cluster's former keys: {error:#}", layout.cluster);
+        say!("the context {:?} in your kubeconfig still has the cluster's former keys: {error:#}", layout.cluster);
     }
     let path = layout.kubeconfig();
     if !read(&path).is_ok_and(|config| config != empty()) || is_generated(&path, &layout.cluster) {
@@ -218,6 +219,18 @@ pub fn users_files() -> Vec<PathBuf> {
         Some(paths) => std::env::split_paths(&paths).filter(|path| !path.as_os_str().is_empty()).collect(),
         None => std::env::var_os("HOME").map(|home| Path::new(&home).join(".kube/config")).into_iter().collect(),
     }
+}
+
+/// The namespace that kubectl uses with these files, if their current context sets one and leads to this cluster.
+pub fn current_namespace(paths: &[PathBuf], layout: &Layout) -> Option<String> {
+    // As in kubectl, the first file that has a value decides.
+    let configs = Vec::from_iter(paths.iter().filter_map(|path| read(path).ok()));
+    let current = configs.iter().filter_map(|config| config["current-context"].as_str()).find(|name| !name.is_empty())?;
+    let context = configs.iter().find_map(|config| named(config, current)[2])?;
+    let name = context["cluster"].as_str()?;
+    let cluster = configs.iter().find_map(|config| named(config, name)[0])?;
+    let is_this = name == layout.cluster || servers(layout).iter().any(|server| cluster["server"] == *server);
+    context["namespace"].as_str().filter(|namespace| is_this && !namespace.is_empty()).map(str::to_owned)
 }
 
 /// A file that does not exist is an empty kubeconfig.

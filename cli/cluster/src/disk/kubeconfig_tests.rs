@@ -42,6 +42,17 @@ impl Scene {
 }
 
 #[test]
+fn only_a_context_of_this_cluster_gives_its_namespace() {
+    let scene = Scene::new("balsa");
+    let paths = scene.file("config", &USERS.replace("user: work}", "user: work, namespace: office}"));
+    assert_eq!(current_namespace(&paths, &scene.layout), None);
+    scene.merge(&paths).unwrap();
+    let first =
+        scene.file("first", "contexts: [{name: mine, context: {cluster: balsa, namespace: shop}}]\ncurrent-context: mine");
+    assert_eq!(current_namespace(&[first, paths].concat(), &scene.layout).as_deref(), Some("shop"));
+}
+
+#[test]
 fn adding_and_removing_a_context_keeps_every_value() {
     for name in ["balsa", "2026", "1e3", "null", "no"] {
         let scene = Scene::new(name);

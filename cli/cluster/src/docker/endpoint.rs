@@ -152,6 +152,8 @@ impl Endpoint {
             }
             Address::Ssh(arguments) => over_ssh(arguments.clone()),
         };
+        // ssh may ask about a host key or a passphrase.
+        let _question = matches!(self.address, Address::Ssh(_)).then(balsa_terminal::progress::pause);
         let connected = async { client?.negotiate_version().await };
         connected.await.with_context(|| format!("no Docker Engine answers at {self}: start it, or choose another"))
     }

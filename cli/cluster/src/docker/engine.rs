@@ -12,6 +12,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context as _, Result, anyhow, bail};
 use balsa_host::needs::{Need, Packages, ensure as ensure_needs, is_root};
 use balsa_host::run;
+use balsa_terminal::say;
 use bollard::Docker;
 use bollard::errors::Error as EngineError;
 use bollard::models::SystemInfo;
@@ -276,11 +277,11 @@ fn get_consent(is_installed: bool) -> Result<()> {
         ("Docker is not installed", "install the distribution's package and start it")
     };
     if !std::io::stdin().is_terminal() || !std::io::stderr().is_terminal() {
-        eprintln!("{situation}: going to {action}, as there is no terminal to ask at");
+        say!("{situation}: going to {action}, as there is no terminal to ask at");
         return Ok(());
     }
-    // The question replaces the line of progress.
-    eprint!("\r\x1b[2K{situation}. May Balsa {action}? [y/N] ");
+    let _question = balsa_terminal::progress::pause();
+    eprint!("{situation}. May Balsa {action}? [y/N] ");
     let mut answer = String::new();
     std::io::stdin().read_line(&mut answer).context("cannot read the answer")?;
     if !["y", "yes"].contains(&answer.trim().to_lowercase().as_str()) {

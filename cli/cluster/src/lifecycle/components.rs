@@ -8,6 +8,7 @@ use std::io::Read as _;
 use std::path::Path;
 
 use anyhow::{Context as _, Result, bail, ensure};
+use balsa_terminal::warning;
 use serde_json::{Value as Json, json};
 use sha2::{Digest as _, Sha256};
 
@@ -66,7 +67,7 @@ fn resolve_one(given: &Setting) -> Result<Option<Setting>> {
     let translation = translate::flag(&given.component, &given.flag, text);
     for problem in translation.problems {
         match problem {
-            Problem::NoEffect(reason) => eprintln!("warning: {} has no effect: {reason}", given.name()),
+            Problem::NoEffect(reason) => warning!("{} has no effect: {reason}", given.name()),
             Problem::Refused(reason) => bail!(reason),
         }
     }

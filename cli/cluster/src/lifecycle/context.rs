@@ -26,7 +26,7 @@ pub struct Failing {
 
 impl std::fmt::Display for Failing {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        write!(f, "the cluster is not sound:{}", self.description)
+        write!(f, "the cluster is not healthy:{}", self.description)
     }
 }
 

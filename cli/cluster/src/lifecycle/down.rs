@@ -2,6 +2,7 @@
 
 use anyhow::Result;
 use balsa_host::needs::is_root;
+use balsa_terminal::{done, progress, say};
 use clap::Args;
 
 use crate::compose;
@@ -37,12 +38,13 @@ pub struct Options {
 /// Takes the cluster down. `before_wipe` runs while nothing has been changed, and may refuse.
 pub fn down(options: &Options, before_wipe: fn(&Engine, &Facts) -> Result<()>) -> Result<()> {
     let settings = options.cluster.settings()?;
+    let _activity = progress::begin("stopping the cluster");
     let (engine, unreachable) = match Engine::connect() {
         Ok(engine) => (Some(engine), None),
         // Containers and the files that belong to root can only be removed by way of the engine.
         Err(error) if !is_root() => return Err(error),
         Err(error) => {
-            eprintln!("no containers are removed: {error:#}");
+            say!("no containers are removed: {error:#}");
             (None, Some(error))
         }
     };
@@ -85,13 +87,13 @@ pub fn down(options: &Options, before_wipe: fn(&Engine, &Facts) -> Result<()>) -
     if wipes {
         index.inspect(|index| index.remove(&layout.cluster, &layout.state));
         let rest = if layout.state.exists() && !layout.in_volume { "; the folder stays, with other files" } else { "" };
-        eprintln!("Balsa {:?} is down{here} and its data is deleted from {}{rest}", layout.cluster, layout.place());
+        done!("Balsa {:?} is down{here} and its data is deleted from {}{rest}", layout.cluster, layout.place());
     } else if facts.content.is_cluster() {
         // Without containers, only the index leads to a cluster that has no record yet.
         index.inspect(|index| drop(index.add(&layout.cluster, &layout.state)));
-        eprintln!("Balsa {:?} is down{here}; `{}` restarts it with its data", layout.cluster, select::hint(layout, "up"));
+        done!("Balsa {:?} is down{here}; `{}` restarts it with its data", layout.cluster, select::hint(layout, "up"));
     } else {
-        eprintln!("Balsa {:?} is down; {} holds no data of it", layout.cluster, layout.state.display());
+        done!("Balsa {:?} is down; {} holds no data of it", layout.cluster, layout.state.display());
     }
     Ok(())
 }
@@ -114,14 +116,14 @@ fn remove_remains(engine: Option<&Engine>, facts: &Facts, absent: &str, options:
     if done.is_empty() {
         done.push(format!("nothing was changed. `{} list` shows the clusters", command()));
     }
-    eprintln!("{absent}: {}", done.join(", and "));
+    say!("{absent}: {}", done.join(", and "));
     Ok(())
 }
 
 /// Removes what leads to the cluster from the user's kubeconfig and the checkout.
 fn forget(layout: &Layout) {
     if let Err(error) = kubeconfig::remove_from(&[kubeconfig::users_files(), vec![layout.kubeconfig()]].concat(), layout) {
-        eprintln!("the context {:?} stays in your kubeconfig: {error:#}", layout.cluster);
+        say!("the context {:?} stays in your kubeconfig: {error:#}", layout.cluster);
     }
     compose::forget(layout);
 }

@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use anyhow::Result;
 use balsa_api::cidr::Cidr;
+use balsa_terminal::{say, warning};
 use clap::Args;
 
 use crate::compose;
@@ -41,16 +42,18 @@ pub struct Options {
     /// Do not add a context to the user's kubeconfig.
     #[arg(long)]
     pub no_merge: bool,
-    /// Timeout in seconds for the cluster to become ready, and for each change of its stores or nodes.
+    /// Seconds to wait until it is ready.
+    ///
+    /// Also the limit for each change of its stores or nodes.
     #[arg(long, default_value_t = 180)]
     pub wait: u64,
     /// Repair a split cluster: keep the Raft group of this store, and set the other stores' data aside.
     #[arg(long, value_name = "STORE", value_parser = store_number)]
     pub keep_side: Option<u8>,
-    /// When most stores are lost: go on from this store's data. Writes that it had not received are lost.
+    /// When most stores are lost: continue from this store's data. Writes that it had not received are lost.
     #[arg(long, value_name = "STORE", value_parser = store_number, conflicts_with = "keep_side")]
     pub recover_from: Option<u8>,
-    /// Replace the stores' data by this file from `store backup`, and set the old data aside.
+    /// Replace the stores' data with this file from `store backup`, and set the old data aside.
     #[arg(long, value_name = "FILE", conflicts_with_all = ["keep_side", "recover_from"])]
     pub restore_store: Option<PathBuf>,
     /// On a machine that has joined: follow the control-plane machine at this address, after it has moved or restored the store.
@@ -140,7 +143,7 @@ pub fn check_for_new_cluster(settings: &Settings) -> Result<()> {
 
 fn warn(current: Option<&Layout>, layout: &Layout) {
     for warning in plan::warnings::of_up(current, layout) {
-        eprintln!("warning: {warning}");
+        warning!("{warning}");
     }
 }
 
@@ -175,6 +178,7 @@ pub fn up_locked(
         facts = look()?;
         read_volume(&images, &state, &mut facts)?;
     }
+    containers::faults::warn(engine, &facts.layout(), "the cluster may not become ready")?;
     let limit = Duration::from_secs(options.wait);
     let has_joined = facts.layout().machine.is_some();
     anyhow::ensure!(
@@ -202,7 +206,7 @@ pub fn up_locked(
         return Ok(layout);
     }
     if options.store_tls.files().is_some() {
-        eprintln!("--store-ca, --store-cert and --store-key are ignored without --advertise and --store-endpoints");
+        say!("--store-ca, --store-cert and --store-key are ignored without --advertise and --store-endpoints");
     }
     // A clone has its record already, with ports that were chosen under the same lock.
     let is_clone = claims.is_some() && options.is_part_of_restore;
@@ -306,7 +310,7 @@ impl OnOneEngine<'_> {
         let Up { layout, steps } = decide(engine, facts, self.settings, self.repair.as_ref(), self.check_cni)?;
         let current = facts.saved().filter(|saved| saved.has_record && saved.has_data()).map(|_| facts.layout());
         components::check(current.as_ref(), &layout)?;
-        eprintln!(
+        say!(
             "Balsa {:?}: {}, {}, 2 schedulers, 2 controllers, {}, in {}",
             layout.cluster,
             counted(layout.stores, "store"),
@@ -316,7 +320,7 @@ impl OnOneEngine<'_> {
         );
         warn(current.as_ref(), &layout);
         for (number, damage) in facts.saved().iter().flat_map(|saved| &saved.damaged) {
-            eprintln!("The data of store{number} is damaged: {damage}");
+            say!("The data of store{number} is damaged: {damage}");
         }
         vanished::warn(facts)?;
         self.images.make(layout.etcd.as_deref())?;
@@ -356,7 +360,7 @@ impl OnOneEngine<'_> {
         if !is_new || !error.downcast_ref().is_some_and(|taken: &Taken| self.attempts.add_taken(taken, self.settings)) {
             return Err(error);
         }
-        eprintln!("A port or the subnet is taken on the engine's machine: choosing again.");
+        say!("A port or the subnet is taken on the engine's machine: choosing again.");
         containers::stop(self.images.engine, place, 0)?;
         // Another command may be choosing again too.
         std::thread::sleep(Duration::from_millis(rand::random_range(0..3000)));

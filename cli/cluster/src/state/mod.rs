@@ -16,6 +16,7 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, anyhow, ensure};
+use balsa_terminal::say;
 use bollard::errors::Error as EngineError;
 use bollard::models::{ContainerCreateBody, HostConfig};
 use bollard::query_parameters::UploadToContainerOptionsBuilder;
@@ -122,7 +123,7 @@ fn await_name(engine: &Engine, name: &str, started: Instant) -> Result<()> {
             let id = holder.id.unwrap_or_default();
             engine.call("removing an abandoned container", async |api| force_remove(api, &id).await)?;
         } else if started.elapsed() > 2 * ABANDONED && !std::mem::replace(&mut announced, true) {
-            eprintln!("waiting for another `up` (container {name}); if there is none, remove that container");
+            say!("waiting for another `up` (container {name}); if there is none, remove that container");
         }
         std::thread::sleep(POLL);
     }

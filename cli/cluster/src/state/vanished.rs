@@ -1,6 +1,7 @@
 //! Notices that `up` is about to start an empty cluster in the place of one that had data.
 
 use anyhow::Result;
+use balsa_terminal::say;
 
 use crate::disk::folder::{self, Content};
 use crate::disk::index::Index;
@@ -20,7 +21,7 @@ pub fn warn(facts: &Facts) -> Result<()> {
         _ => None,
     };
     if let Some(how) = lost {
-        eprintln!(
+        say!(
             "\nWarning: the data of the earlier cluster {:?} is gone: {how}. This is a new cluster. `{} snapshot list` shows the \
              snapshots, and `{}` restores one.\n",
             facts.name,

@@ -7,6 +7,7 @@ use std::os::unix::net::{SocketAddr, UnixListener};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, bail};
+use balsa_terminal::say;
 use sha2::{Digest as _, Sha256};
 
 /// The longest wait for another command.
@@ -41,7 +42,7 @@ fn take(subject: &str) -> Result<Lock> {
             bail!("another `up` or `down` has held {subject} for ten minutes: end it and try again");
         }
         if !announced && started.elapsed() > Duration::from_secs(1) {
-            eprintln!("waiting for another `up` or `down`, which holds {subject}");
+            say!("waiting for another `up` or `down`, which holds {subject}");
             announced = true;
         }
         std::thread::sleep(Duration::from_millis(50));

@@ -1,10 +1,10 @@
 //! What `up` shows while it works: one line per step, with how long it took.
 
-use std::io::{IsTerminal as _, Write as _};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result};
 use balsa_host::duration;
+use balsa_terminal::{Line, Style, eprint, progress};
 
 /// Shows steps and remembers the total.
 pub struct Progress {
@@ -21,30 +21,15 @@ impl Progress {
     /// on a terminal and is silent elsewhere.
     pub fn run<T>(&self, title: &str, step: impl FnOnce(&dyn Fn(&str)) -> Result<(T, String)>) -> Result<T> {
         let started = Instant::now();
-        let terminal = std::io::stderr().is_terminal();
-        if terminal {
-            eprint!("  … {title}");
-        }
-        let say = |text: &str| {
-            if terminal {
-                eprint!("\r\x1b[2K  … {title}: {text}");
-                // A progress line that cannot be shown is no reason to fail.
-                std::io::stderr().flush().ok();
-            }
-        };
-        let result = step(&say);
-        let clear = if terminal { "\r\x1b[2K" } else { "" };
-        match result {
-            Ok((value, note)) => {
-                let note = if note.is_empty() { String::new() } else { format!("  ({note})") };
-                eprintln!("{clear}  ✓ {title:<44} {:>12}{note}", duration(started.elapsed()));
-                Ok(value)
-            }
-            Err(error) => {
-                eprintln!("{clear}  ✗ {title:<44} {:>12}", duration(started.elapsed()));
-                Err(error).with_context(|| title.to_owned())
-            }
-        }
+        let activity = progress::begin(title);
+        let result = step(&|text| activity.set(format!("{title}: {text}")));
+        drop(activity);
+        let (style, mark) = if result.is_ok() { (Style::Good, '✓') } else { (Style::Bad, '✗') };
+        let line = Line::from("  ").with(style, mark).plain(" ").hang().plain(format!("{title:<44} "));
+        let line = line.with(Style::Dim, format!("{:>12}", duration(started.elapsed())));
+        let note = result.as_ref().map_or("", |(_, note)| note);
+        eprint(if note.is_empty() { line } else { line.plain("  ").aside(format!("({note})")) });
+        result.map(|(value, _)| value).with_context(|| title.to_owned())
     }
 
     /// Since the start.

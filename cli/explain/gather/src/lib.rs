@@ -3,18 +3,23 @@
 #![forbid(unsafe_code)]
 
 pub mod history;
+pub mod logs;
 pub mod processes;
 
-use std::collections::BTreeMap;
+use std::cell::{Cell, RefCell};
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use anyhow::{Context as _, Result, anyhow, bail, ensure};
+use anyhow::{Context as _, Result, bail};
 use balsa_cluster::connect::access::Access;
 use balsa_cluster::definition::layout::Layout;
+use balsa_cluster::disk::folder::Content;
 use balsa_cluster::docker::endpoint::Endpoint;
 use balsa_cluster::docker::engine::Engine;
+use balsa_cluster::state::select;
 use balsa_explain::facts::{Fact, Facts, Need, Socket, Table};
+use balsa_explain::health::Fault;
 use balsa_explain::name::{Catalog, Named, Resource};
 use balsa_explain::object::Object;
 use balsa_explain::timeline::Timeline;
@@ -22,10 +27,11 @@ use balsa_explain::why::{self, Diagnosis, Survey};
 use balsa_keys::{envelope, place, resource_prefix, split_key};
 use balsa_proto::etcd::mvccpb::KeyValue;
 use balsa_proto::observer::Moment;
+use balsa_proto::observer::find_request::Wanted;
 use balsa_proto::scheduler::scheduler_client::SchedulerClient;
 use balsa_proto::scheduler::{ExplainRequest, ExplainResponse};
-use balsa_rest::{Client, Request};
-use futures::{StreamExt as _, stream};
+use balsa_rest::{Answer, Client, Request};
+use futures::{StreamExt as _, TryStreamExt as _, stream};
 use jiff::tz::TimeZone;
 use jiff::{Timestamp, Zoned};
 use serde_json::json;
@@ -37,10 +43,14 @@ use crate::history::History;
 
 /// Requests at a time.
 const PARALLEL: usize = 16;
-/// For everything but lists: a process that is down or paused must not hold up the answer.
-const TIMEOUT: Duration = Duration::from_secs(3);
-/// The lines of a log, and the bytes of all of them.
-const LOG: &str = "tailLines=5&limitBytes=16384";
+/// For everything but lists. A source that has taken so long is not asked again.
+const TIMEOUT: Duration = Duration::from_secs(10);
+/// For the second attempt at a list.
+const LIST_TIMEOUT: Duration = Duration::from_secs(20);
+const RETRY: Duration = Duration::from_millis(100);
+const OBSERVER: &str = "observer";
+/// For Secrets, of which the record has a substitute.
+const SECRETS_TIMEOUT: Duration = Duration::from_secs(3);
 /// The newest versions of an object that are searched for a change.
 const VERSIONS: i64 = 1000;
 /// Pods in one question to a node.
@@ -63,10 +73,18 @@ pub struct Sources<'a> {
     access: &'a Access,
     api: Client,
     objects: Objects,
-    history: OnceCell<Result<History, String>>,
+    /// The Unix time in milliseconds that was asked for. In an outage it is later than the last recorded moment.
+    pub asked_ms: Option<i64>,
+    is_dev: bool,
+    history: OnceCell<History>,
+    faults: OnceCell<Result<Vec<Fault>, String>>,
+    /// The sources that have timed out, or that a fault has stopped.
+    silent: RefCell<BTreeSet<String>>,
     schedulers: OnceCell<Vec<Channel>>,
     /// `None` for the user's.
     pub engine: Option<Endpoint>,
+    pub ready_logs: Arc<logs::ReadyLogs>,
+    ready_log_count: Cell<usize>,
 }
 
 /// An object from the record; of one that is encrypted there, only the name.
@@ -79,6 +97,7 @@ fn decoded(resource: &Arc<Resource>, entry: &KeyValue) -> Object {
     })
 }
 
+/// For what only adds detail to a finding.
 async fn optional(fetch: impl Future<Output = Result<Fact>>) -> Fact {
     match tokio::time::timeout(TIMEOUT, fetch).await {
         Ok(Ok(fact)) => fact,
@@ -90,10 +109,26 @@ async fn optional(fetch: impl Future<Output = Result<Fact>>) -> Fact {
 impl<'a> Sources<'a> {
     /// `at` is `--at`; without it, `present` says where the objects come from.
     pub async fn open(layout: &'a Layout, access: &'a Access, at: Option<&str>, present: Objects) -> Result<Self> {
-        let (api, history, schedulers) = (access.client(layout), OnceCell::new(), OnceCell::new());
-        let mut sources = Self { layout, access, api, objects: present, history, schedulers, engine: None };
+        let mut sources = Self {
+            layout,
+            access,
+            api: access.client(layout).with_limit(TIMEOUT),
+            objects: present,
+            asked_ms: None,
+            is_dev: matches!(select::content(&layout.state), Ok(Content::Dev)),
+            history: OnceCell::new(),
+            faults: OnceCell::new(),
+            silent: RefCell::default(),
+            schedulers: OnceCell::new(),
+            engine: None,
+            ready_logs: Arc::default(),
+            ready_log_count: Cell::default(),
+        };
         if let Some(when) = at {
             sources.objects = Objects::Past(sources.history().await?.moment(when).await?);
+            if let Wanted::AtMs(at_ms) = balsa_explain::time::parse(when, &Zoned::now())? {
+                sources.asked_ms = Some(at_ms);
+            }
         }
         Ok(sources)
     }
@@ -102,21 +137,62 @@ impl<'a> Sources<'a> {
         if let Objects::Past(moment) = self.objects { Some(moment) } else { None }
     }
 
+    /// The time that the answer is about.
+    fn at_us(&self) -> i64 {
+        let now_us = Timestamp::now().as_microsecond();
+        self.moment().map_or(now_us, |moment| self.asked_ms.unwrap_or(moment.at_ms).saturating_mul(1000).min(now_us))
+    }
+
+    /// Asks a source that should answer, and once more after an error.
+    async fn ask<T>(&self, source: &str, attempt: impl AsyncFn() -> Result<T>) -> Result<T> {
+        let twice = Box::pin(async {
+            match attempt().await {
+                Err(_) if !self.is_dev => tokio::time::sleep(RETRY).await,
+                result => return result,
+            }
+            attempt().await
+        });
+        let is_silent = self.silent.borrow().contains(source);
+        if !is_silent && let Ok(result) = tokio::time::timeout(TIMEOUT, twice).await {
+            return result;
+        }
+        self.silent.borrow_mut().insert(source.to_owned());
+        bail!("{source} does not answer")
+    }
+
+    /// The answer of a node's agent, or why there is none.
+    async fn ask_node(&self, node: &str, path: &str) -> Result<Answer, String> {
+        let attempt = async || {
+            let answer = self.api.send(Request::get(path)).await.ok().filter(|answer| answer.code < 500 && answer.code != 429);
+            answer.with_context(|| format!("{node} does not answer"))
+        };
+        let answer = self.ask(node, attempt).await;
+        if answer.is_err() && self.is_dev {
+            self.silent.borrow_mut().insert(node.to_owned());
+        }
+        answer.map_err(|error| error.to_string())
+    }
+
+    /// Under `balsa dev`, a Node need not have an agent.
+    fn without_node(&self, reason: String) -> Fact {
+        if self.is_dev { Fact::Unavailable(reason) } else { Fact::Failed(reason) }
+    }
+
     /// 0 for the present.
     pub fn revision(&self) -> i64 {
         self.moment().map_or(0, |moment| moment.revision)
     }
 
     pub async fn history(&self) -> Result<&History> {
-        let connect = || async { History::connect(self.layout, self.access).await.map_err(|error| error.to_string()) };
-        self.history.get_or_init(connect).await.as_ref().map_err(|error| anyhow!("{error}"))
+        self.history.get_or_try_init(|| History::connect(self.layout, self.access)).await
     }
 
     /// Facts that know only the cluster's kinds so far.
     pub async fn facts(&self, whole_cluster: bool) -> Result<Facts> {
         let built_in = Catalog::new(&[]);
         let resource = built_in.by_id(DEFINITIONS).context("CustomResourceDefinitions are not known")?;
-        let definitions = self.list(resource, "").await?;
+        let (definitions, faults) = tokio::join!(self.list(resource, ""), self.faults());
+        let definitions = definitions?;
         let now = match self.moment() {
             Some(moment) => Timestamp::from_millisecond(moment.at_ms)?.to_zoned(TimeZone::system()),
             None => Zoned::now(),
@@ -126,6 +202,8 @@ impl<'a> Sources<'a> {
         facts.insert(Need::List { kind: DEFINITIONS.to_owned(), namespace: String::new() }, Fact::List(Table::new(definitions)));
         let domain = self.layout.set.iter().rfind(|setting| setting.flag == "cluster-domain");
         facts.domain = domain.and_then(|setting| setting.text()).map(String::from);
+        facts.faults = faults.unwrap_or_default();
+        facts.heal = self.layout.hint("fault heal");
         Ok(facts)
     }
 
@@ -143,15 +221,14 @@ impl<'a> Sources<'a> {
             if sockets.is_empty() && others.is_empty() {
                 return Ok(result);
             }
-            let catalog = &facts.catalog;
-            let one = |need: Need| async { self.fetch(catalog, &need).await.map(|fact| (need, fact)) };
+            let known = &*facts;
+            let one = |need: Need| async { self.fetch(known, &need).await.map(|fact| (need, fact)) };
             let chunks = sockets.iter().flat_map(|(node, uids)| uids.chunks(PODS).map(move |uids| self.sockets(node, uids)));
             let (others, sockets) = tokio::join!(
-                stream::iter(others).map(one).buffer_unordered(PARALLEL).collect::<Vec<_>>(),
+                stream::iter(others).map(one).buffer_unordered(PARALLEL).try_collect::<Vec<_>>(),
                 stream::iter(chunks).buffer_unordered(PARALLEL).concat()
             );
-            for answer in others.into_iter().chain(sockets.into_iter().map(Ok)) {
-                let (need, fact) = answer?;
+            for (need, fact) in others?.into_iter().chain(sockets) {
                 facts.insert(need, fact);
             }
         }
@@ -160,9 +237,7 @@ impl<'a> Sources<'a> {
     /// The problems of a namespace; with an empty one, of the cluster.
     pub async fn survey(&self, namespace: &str) -> Result<Survey> {
         let mut facts = self.facts(namespace.is_empty()).await?;
-        let exists =
-            namespace.is_empty() || self.run(&mut facts, |facts| facts.get("Namespace", "", namespace).is_some()).await?;
-        ensure!(exists, "namespace {namespace} not found (`kubectl get namespaces` lists all)");
+        self.run(&mut facts, |facts| balsa_explain::lookup::check_namespace(facts, namespace)).await??;
         self.run(&mut facts, |facts| why::survey(facts, namespace)).await
     }
 
@@ -178,35 +253,27 @@ impl<'a> Sources<'a> {
     }
 
     /// Fails only for a list of a built-in kind: without it, objects would seem to be missing.
-    async fn fetch(&self, catalog: &Catalog, need: &Need) -> Result<Fact> {
+    async fn fetch(&self, facts: &Facts, need: &Need) -> Result<Fact> {
         Ok(match need {
-            Need::List { kind, namespace } => match catalog.by_id(kind) {
+            Need::List { kind, namespace } => match facts.catalog.by_id(kind) {
                 Some(resource) => match self.list(resource, namespace).await {
                     Ok(items) => Fact::List(Table::new(items)),
-                    Err(error) if resource.is_custom => Fact::Unavailable(format!("{error:#}")),
+                    Err(error) if resource.is_custom => match error.downcast_ref() {
+                        // Its definition serves no version, or has just been deleted.
+                        Some(balsa_rest::Error::Status { code: 404, .. }) => Fact::Unavailable(format!("{error:#}")),
+                        _ => Fact::Failed(format!("{error:#}")),
+                    },
                     Err(error) => return Err(error),
                 },
                 None => Fact::Unavailable("the cluster has no such kind".to_owned()),
             },
             Need::History(_) if self.layout.no_observer => Fact::Unavailable("the cluster has no observer".to_owned()),
             Need::History(key) => {
-                optional(async {
-                    Ok(Fact::History(self.history().await?.timeline(key.clone(), self.revision(), VERSIONS).await?))
-                })
-                .await
+                let attempt = async || self.history().await?.timeline(key.clone(), self.revision(), VERSIONS).await;
+                self.ask(OBSERVER, attempt).await.map_or_else(|error| Fact::Failed(error.to_string()), Fact::History)
             }
             _ if self.moment().is_some() => Fact::Unavailable("not recorded".to_owned()),
-            Need::Log { namespace, pod, container, previous } => {
-                let path =
-                    format!("/api/v1/namespaces/{namespace}/pods/{pod}/log?container={container}&previous={previous}&{LOG}");
-                optional(async {
-                    let answer = self.api.send(Request::get(path)).await.ok().filter(|answer| answer.code < 500);
-                    let answer = answer.context("the node does not answer")?;
-                    // The container has no log yet, or none any more.
-                    Ok(Fact::Log(if answer.code == 200 { answer.text().into_owned() } else { String::new() }))
-                })
-                .await
-            }
+            Need::Log { .. } | Need::ReadyLog { .. } => self.log(facts, need).await,
             Need::Verdicts { namespace, pod } => {
                 optional(async { self.verdicts(namespace, pod).await.map(Fact::Verdicts) }).await
             }
@@ -227,7 +294,7 @@ impl<'a> Sources<'a> {
             Objects::Api => return self.list_live(resource, namespace).await,
             // The record has only hashes of their values.
             Objects::Record if resource.id == "Secret" => {
-                if let Ok(Ok(secrets)) = tokio::time::timeout(TIMEOUT, self.list_live(resource, namespace)).await {
+                if let Ok(Ok(secrets)) = tokio::time::timeout(SECRETS_TIMEOUT, self.list_live(resource, namespace)).await {
                     return Ok(secrets);
                 }
             }
@@ -249,19 +316,25 @@ impl<'a> Sources<'a> {
         let group = if group.is_empty() { "api".to_owned() } else { format!("apis/{group}") };
         let scope = if namespace.is_empty() { String::new() } else { format!("/namespaces/{namespace}") };
         let path = format!("/{group}/{version}{scope}/{plural}");
-        let answer = self.api.send(Request::get(&path)).await.context("no API server is reachable")?;
+        let mut answer = self.api.send(Request::get(&path)).await;
+        if !answer.as_ref().is_ok_and(|answer| answer.code < 429) {
+            tokio::time::sleep(RETRY).await;
+            answer = self.api.clone().with_limit(LIST_TIMEOUT).send(Request::get(&path)).await;
+        }
+        let answer = answer.context("no API server answers")?;
         Ok(Object::parse_list(resource, &answer.success().with_context(|| format!("GET {path}"))?.text())?)
     }
 
     async fn sockets(&self, node: &str, uids: &[String]) -> Vec<(Need, Fact)> {
         let path = format!("/api/v1/nodes/{node}/proxy/sockets?pod={}", uids.join("&pod="));
-        let answer = tokio::time::timeout(TIMEOUT, self.api.read(&path)).await;
-        let mut found: Option<BTreeMap<String, Vec<Socket>>> = answer.ok().and_then(Result::ok);
+        let mut found = self.ask_node(node, &path).await.map(Answer::json::<BTreeMap<String, Vec<Socket>>>);
         let one = |uid: &String| {
-            let fact = match found.as_mut().map(|found| found.remove(uid)) {
-                Some(Some(sockets)) => Fact::Sockets(sockets),
-                Some(None) => Fact::Unavailable("a pod has no network of its own".to_owned()),
-                None => Fact::Unavailable(format!("{node} does not report them")),
+            let fact = match &mut found {
+                Ok(Ok(found)) => found
+                    .remove(uid)
+                    .map_or_else(|| Fact::Unavailable("a pod has no network of its own".to_owned()), Fact::Sockets),
+                Ok(Err(_)) => Fact::Unavailable(format!("{node} does not report them")),
+                Err(reason) => self.without_node(reason.clone()),
             };
             (Need::Sockets { node: node.to_owned(), uid: uid.clone() }, fact)
         };

@@ -99,8 +99,8 @@ impl Story {
     }
 
     /// For a terminal.
-    pub fn text(&self) -> String {
-        text::render(&self.sentence, &self.began, &self.segments, &self.lines)
+    pub fn text(&self) -> balsa_terminal::Text {
+        text::render(self.verdict.headline(&self.lead, &self.sentence), &self.began, &self.segments, &self.lines)
     }
 
     /// A pod's story for the web page.

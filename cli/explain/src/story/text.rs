@@ -1,8 +1,9 @@
 //! A story in a terminal.
 
+use balsa_terminal::{Style, Text};
+
 use super::bar::{Activity, Segment, is_informative, totals};
 use super::lines::Line;
-use crate::terminal;
 use crate::time::span;
 
 /// Columns of the bar.
@@ -10,7 +11,7 @@ const WIDTH: i64 = 72;
 /// The characters of the longest activities; the others are summed up as blank.
 const FILLS: [char; 8] = ['█', '▒', '░', '▓', '#', '=', '+', '-'];
 
-fn bar(began: &str, segments: &[Segment]) -> String {
+fn bar(began: &str, segments: &[Segment]) -> Text {
     let totals = totals(segments);
     let total: i64 = totals.iter().map(|(_, total)| total).sum();
     let fill = |activity: Activity| match activity {
@@ -26,37 +27,41 @@ fn bar(began: &str, segments: &[Segment]) -> String {
         named.iter().map(|(activity, us)| format!("{} {} {}", fill(*activity), activity.label(), span(*us))).collect();
     key.extend((!others.is_empty()).then(|| format!("others {}", span(others.iter().map(|(_, us)| us).sum()))));
     let drawn: String = (0..WIDTH).map(column).collect();
-    format!("\n{} in total, from {began}:\n  {}\n  {}\n", span(total), drawn.trim_end(), key.join("  "))
+    let mut text = Text::from(Style::Bold.of(format!("{} in total", span(total))).plain(format!(", from {began}:")));
+    text.push(Style::Plain.of("  ").with(Style::Command, drawn.trim_end()));
+    let pair = |pair: &[String]| Style::Plain.of(format!("  {:<35} {}", pair[0], pair[1..].concat()));
+    text.append(Text::either(Style::Plain.of(format!("  {}", key.join("  "))), Text::from_iter(key.chunks(2).map(pair))));
+    text
 }
 
-fn table(lines: &[Line]) -> String {
-    let process = lines.iter().map(|line| line.process.chars().count()).max().unwrap_or(0);
-    let label = lines.iter().map(|line| line.label().chars().count()).max().unwrap_or(0);
-    let mut out = String::from("\n");
+/// A terminal gets the compact form, which leaves room for the results in 80 columns.
+fn table(lines: &[Line], is_compact: bool) -> Text {
+    let widest = |cell: fn(&Line) -> String| lines.iter().map(|line| cell(line).chars().count()).max().unwrap_or(0);
+    let process = widest(|line| line.process.clone());
+    let at = if is_compact { widest(|line| span(line.at_us)) + 1 } else { 12 };
+    let took = if is_compact { widest(Line::took) + 1 } else { 8 };
+    let label = if is_compact { 0 } else { widest(Line::label) };
+    let indent = if is_compact { at + took + process + 8 } else { 27 };
+    let mut text = Text::default();
     for line in lines {
-        let (at, mark) = (format!("+{}", span(line.at_us)), if line.failed { '✗' } else { ' ' });
         let times = if line.times > 1 { format!("  ×{}, last +{}", line.times, span(line.last_us)) } else { String::new() };
-        let row = format!(
-            "{at:>12} {:>8} {mark} {:<process$}  {:<label$}  {}{times}",
-            line.took(),
-            line.process,
-            line.label(),
-            line.result
-        );
-        out += &terminal::line(row.trim_end());
-        out.push('\n');
-        out.extend(line.details.iter().chain(&line.output).map(|detail| format!("{:>24}   {}\n", "", terminal::line(detail))));
+        let (style, mark) = if line.failed { (Style::Bad, '✗') } else { (Style::Bold, ' ') };
+        let row = Style::Dim.of(format!("{:>at$} {:>took$} ", format!("+{}", span(line.at_us)), line.took()));
+        let row = row.with(style, mark).plain(format!(" {:<process$}  ", line.process)).hang_at(indent);
+        text.push(row.with(style, format!("{:<label$}  ", line.label())).plain(&line.result).with(Style::Dim, times));
+        for detail in line.details.iter().chain(&line.output) {
+            text.push(Style::Plain.of("").pad(indent).with(Style::Dim, detail));
+        }
     }
-    out
+    text
 }
 
-pub fn render(sentence: &str, began: &str, segments: &[Segment], lines: &[Line]) -> String {
-    let mut out = format!("{}\n", terminal::line(sentence));
+pub fn render(mut text: Text, began: &str, segments: &[Segment], lines: &[Line]) -> Text {
     if is_informative(segments) {
-        out += &bar(began, segments);
+        text.paragraph(bar(began, segments));
     }
     if !lines.is_empty() {
-        out += &table(lines);
+        text.paragraph(Text::either(table(lines, false), table(lines, true)));
     }
-    out
+    text
 }

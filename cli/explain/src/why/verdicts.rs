@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 
 use balsa_proto::scheduler::{ExplainResponse, NodeVerdict};
+use balsa_terminal::{Line, Style, Text};
 
 use super::finding::Rejection;
-use crate::terminal::table;
 use crate::upstream;
 use crate::words::{listed, message};
 
@@ -77,25 +77,30 @@ pub fn summary(answer: &ExplainResponse) -> String {
 }
 
 /// The table of rejections.
-pub fn rows(rejections: &[Rejection]) -> String {
+pub fn rows(rejections: &[Rejection]) -> Text {
     /// Rows that are shown; the rest is counted.
     const ROWS: usize = 20;
-    let mut rows = vec![["NODE", "REASON", "PLUGIN"].map(str::to_owned)];
-    rows.extend(rejections.iter().take(ROWS).map(|row| [row.nodes.clone(), row.reason.clone(), row.plugin.clone()]));
-    let hidden = rejections.len().saturating_sub(ROWS);
-    table(&rows, 2) + &if hidden > 0 { format!("… and {hidden} more rows\n") } else { String::new() }
+    if rejections.is_empty() {
+        return Text::default();
+    }
+    let row = |row: &Rejection| [Line::from(&row.nodes), Line::from(&row.reason), Style::Dim.of(&row.plugin)];
+    let mut text = Text::table(["NODE", "REASON", "PLUGIN"], rejections.iter().take(ROWS).map(row), 2);
+    if rejections.len() > ROWS {
+        text.push(format!("… and {} more rows", rejections.len() - ROWS));
+    }
+    text
 }
 
 /// Why a pod got its node.
-pub fn scores(answer: &ExplainResponse) -> String {
+pub fn scores(answer: &ExplainResponse) -> Text {
     let row = |verdict: &NodeVerdict| {
         let parts =
             verdict.plugin_scores.iter().filter(|part| part.score != 0).map(|part| format!("{} {}", part.plugin, part.score));
-        [verdict.node.clone(), verdict.score.to_string(), parts.collect::<Vec<_>>().join(", ")]
+        [verdict.node.clone(), verdict.score.to_string(), parts.collect::<Vec<_>>().join(", ")].map(Line::from)
     };
-    let mut feasible = vec![["NODE", "SCORE", "PLUGIN SCORES"].map(str::to_owned)];
-    feasible.extend(answer.nodes.iter().filter(|verdict| verdict.rejections.is_empty()).map(row));
-    let rejected = rejections(answer);
-    let rejected = if rejected.is_empty() { String::new() } else { format!("\n{}", rows(&rejected)) };
-    format!("\nThe scheduler chose {}. Feasible nodes by score:\n{}{rejected}", answer.node, table(&feasible, 2))
+    let feasible = answer.nodes.iter().filter(|verdict| verdict.rejections.is_empty()).map(row);
+    let mut text = Text::from(Line::from(format!("The scheduler chose {}. Feasible nodes by score:", answer.node)));
+    text.append(Text::table(["NODE", "SCORE", "PLUGIN SCORES"], feasible, 2));
+    text.paragraph(rows(&rejections(answer)));
+    text
 }

@@ -1,7 +1,7 @@
 //! Starting a worker, and the command's end of the connection to it.
 
 use std::fs::File;
-use std::io::{IsTerminal as _, Read as _, Write as _};
+use std::io::{Read as _, Write as _};
 use std::path::Path;
 use std::time::{Duration, Instant};
 
@@ -15,6 +15,7 @@ use balsa_cluster::docker::{images, probe};
 use balsa_cluster::state::{self, interrupted};
 use balsa_cluster::{COMPOSE, command};
 use balsa_host::machine::{MOUNTED_ROOT, own_container};
+use balsa_terminal::{progress, say};
 use bollard::errors::Error as EngineError;
 use bollard::models::{ContainerCreateBody, ContainerInspectResponse, HostConfig, VolumeCreateRequest};
 use futures::StreamExt as _;
@@ -181,8 +182,8 @@ async fn send(session: &mut Session, line: &str, bytes: &[u8]) {
 
 fn show(bytes: u64, logged: &mut Instant, say: &dyn Fn(&str)) {
     say(&megabytes(bytes));
-    if logged.elapsed() > LOG_INTERVAL && !std::io::stderr().is_terminal() {
-        eprintln!("  … {}", megabytes(bytes));
+    if logged.elapsed() > LOG_INTERVAL && !progress::is_visible() {
+        say!("  … {}", megabytes(bytes));
         *logged = Instant::now();
     }
 }

@@ -22,6 +22,7 @@ use balsa_cluster::state::{select, volume};
 use balsa_cluster::support::lock::{self, Lock};
 use balsa_cluster::support::progress::Progress;
 use balsa_explain::words::counted;
+use balsa_terminal::{say, warning};
 use k8s_openapi::api::core::v1::Pod;
 
 use super::client::{Worker, is_in_toolbox};
@@ -119,7 +120,7 @@ pub fn restore(action: Action<'_>, options: &up::Options, check_cni: CheckCni) -
         Worker::for_restore(engine, &record)?.ask::<()>(&Request::Accept)?;
     }
     if has_replaced {
-        eprintln!("`{}` brings back the state from before this command.", select::hint(&record, "snapshot undo"));
+        say!("`{}` brings back the state from before this command.", select::hint(&record, "snapshot undo"));
     }
     let layout = started.context("the state is restored, but the cluster is not ready")?;
     Ok(Restored { layout, took: progress.total(), is_running })
@@ -149,11 +150,11 @@ impl Job<'_> {
         }
         let is_repeated: bool = worker.ask(&Request::IsUnfinished(self.action.source_state()))?;
         if is_repeated && self.action == Action::Undo {
-            eprintln!("The last undo was interrupted after it had brought the state back: starting that state.");
+            say!("The last undo was interrupted after it had brought the state back: starting that state.");
             return Ok(Switched { record: self.facts.layout(), survey: None, is_of_compose: self.is_of_compose(), claims: None });
         }
         if is_repeated && matches!(self.action, Action::Restore(_)) {
-            eprintln!("The last restore of this snapshot did not finish: `undo` still leads to the state from before it.");
+            say!("The last restore of this snapshot did not finish: `undo` still leads to the state from before it.");
         }
         let switched = match self.prepare(&mut worker) {
             Ok(switched) => switched,
@@ -167,6 +168,7 @@ impl Job<'_> {
         };
         self.progress.run("switching", |_| {
             if switched.is_of_compose {
+                containers::faults::heal(self.engine, &place)?;
                 compose::stop(self.engine, &place)?;
             } else {
                 containers::stop(self.engine, &place, 0)?;
@@ -211,7 +213,7 @@ impl Job<'_> {
         let dropped = warnings::of_restore(&self.facts.layout(), &restored);
         let shared = if source.cluster == self.facts.name { None } else { warnings::of_clone(&source, &restored) };
         for warning in dropped.into_iter().chain(shared) {
-            eprintln!("Warning: {warning}.");
+            warning!("{warning}.");
         }
         Ok(())
     }

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, anyhow, ensure};
+use balsa_terminal::say;
 use tokio::runtime::Runtime;
 
 use super::rest::{Rest, wait};
@@ -93,7 +94,7 @@ fn remove_through_leader(runtime: &Runtime, layout: &Layout, number: u8) -> Resu
         // `leave --node` does this too.
         wait(LIMIT, || leave::remove_from_roster(&Rest::ready(runtime, layout, Some(listed))?, listed)).ok();
         let remove_node = layout.hint(&format!("leave --node {}", machine.node));
-        eprintln!("store{number} has left the Raft group; on another control-plane machine, `{remove_node}` removes its node");
+        say!("store{number} has left the Raft group; on another control-plane machine, `{remove_node}` removes its node");
     }
     Ok(())
 }

@@ -10,6 +10,7 @@ use std::time::Duration;
 use anyhow::{Context as _, Result, anyhow, bail, ensure};
 use balsa_api::machines::{self, API_PORT, GRPC_PORT, LABEL, PEER_PORT, STORE_PORT};
 use balsa_process::pki::{node_request, signing_key_pem};
+use balsa_terminal::say;
 use clap::Args;
 use k8s_openapi::api::core::v1::{Node, Secret};
 use serde_json::json;
@@ -245,7 +246,7 @@ impl Join<'_> {
         let stores = Stores::Existing(Default::default());
         progress.run("containers", |_| Ok(((), format!("{} created", containers::start(engine, layout, &stores)?))))?;
         // Its log is deleted with it.
-        let show_log = |_: &anyhow::Error| eprintln!("{}", engine.logs(&layout.container(AGENT), 5).unwrap_or_default());
+        let show_log = |_: &anyhow::Error| say!("{}", engine.logs(&layout.container(AGENT), 5).unwrap_or_default());
         progress.run("ready", |_| {
             Ok((wait(limit, || start::check_node(rest, layout)).inspect_err(show_log)?, machine.node.clone()))
         })?;

@@ -6,6 +6,7 @@ use anyhow::{Context as _, Result, anyhow, bail, ensure};
 use balsa_api::machines::{NAMESPACE, ROSTER};
 use balsa_api::pod::is_node_ready;
 use balsa_process::tls::TlsFiles;
+use balsa_terminal::say;
 use k8s_openapi::api::core::v1::{Node, ServiceAccount};
 use serde_json::json;
 
@@ -115,7 +116,7 @@ pub(crate) fn up(run: Run<'_>, facts: &mut Facts, flags: &Flags, progress: &Prog
         }
         start.data = Data::Sound;
         for failure in attempts.damage.drain(..) {
-            eprintln!("The data of {} is damaged: {}", failure.service, failure.last_error);
+            say!("The data of {} is damaged: {}", failure.service, failure.last_error);
             if failure.service == "observer" {
                 containers::set_service(run.engine, &layout, None, &failure.service)?;
                 progress.run("setting the history aside", |_| Ok(((), run.set_aside([failure.service])?)))?;
@@ -131,7 +132,7 @@ pub(crate) fn up(run: Run<'_>, facts: &mut Facts, flags: &Flags, progress: &Prog
     }
     let has_moved = !machine.membership.former_addresses.is_empty();
     if start.is_new_group || (has_moved && !layout.is_worker()) {
-        eprintln!("Now run `{}` on each other machine.", layout.hint(&format!("up --server {}", machine.address)));
+        say!("Now run `{}` on each other machine.", layout.hint(&format!("up --server {}", machine.address)));
     }
     let mut settled = layout.clone();
     if let Some(machine) = settled.machine.as_mut().filter(|_| has_moved) {
@@ -200,7 +201,7 @@ fn prepare_store(run: &Run<'_>, saved: &Saved, flags: &Flags, progress: &Progres
         progress.run("setting data aside", |_| Ok(((), run.set_aside([format!("store{number}")])?)))?;
         start.data = Data::Missing;
     } else if let Some(damage) = saved.damaged.get(&number) {
-        eprintln!("The data of store{number} is damaged: {damage}");
+        say!("The data of store{number} is damaged: {damage}");
         start.data = Data::Damaged;
     } else if machine.is_founder() && saved.voters.is_none() && layout.store_numbers() == [number] {
         // Only the founder's store ever bootstraps a Raft group, and only once.

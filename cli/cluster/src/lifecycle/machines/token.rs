@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
+use balsa_terminal::say;
 use clap::Args;
 use k8s_openapi::ByteString;
 use k8s_openapi::api::core::v1::Secret;
@@ -87,6 +88,6 @@ pub fn token(options: &Options) -> Result<String> {
     if options.control_plane {
         grant_keys(&rest, &id, &created)?;
     }
-    eprintln!("Run this on the other machine before {end}:");
+    say!("Run this on the other machine before {end}:");
     Ok(command)
 }

@@ -1,11 +1,11 @@
-//! Output for terminals.
+//! Escaping, so that users' text cannot control a terminal.
 
 /// Control characters, and those that reorder or break a line.
 fn is_unsafe(c: char) -> bool {
     c.is_control() || matches!(c, '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
 }
 
-fn escaped(text: &str, keeps: impl Fn(char) -> bool) -> String {
+pub(crate) fn escaped(text: &str, keeps: impl Fn(char) -> bool) -> String {
     let mut out = String::with_capacity(text.len());
     for c in text.chars() {
         match c {
@@ -34,21 +34,6 @@ pub fn json(value: &impl serde::Serialize) -> serde_json::Result<String> {
     Ok(serde_json::to_string_pretty(value)?.chars().map(escape).collect::<String>() + "\n")
 }
 
-/// Left-aligned columns, `gap` spaces apart, each as wide as its widest cell.
-pub fn table<const N: usize>(rows: &[[String; N]], gap: usize) -> String {
-    let rows: Vec<[String; N]> = rows.iter().map(|row| row.each_ref().map(|cell| self::line(cell))).collect();
-    let widths: [usize; N] = std::array::from_fn(|column| rows.iter().map(|row| row[column].chars().count()).max().unwrap_or(0));
-    let line = |row: &[String; N]| {
-        let cells: String = row
-            .iter()
-            .zip(widths)
-            .map(|(cell, width)| format!("{cell}{}", " ".repeat(width + gap - cell.chars().count())))
-            .collect();
-        format!("{}\n", cells.trim_end())
-    };
-    rows.iter().map(line).collect()
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -61,11 +46,5 @@ mod tests {
         let printed = json(&text).expect("JSON");
         assert!(printed.trim_end().chars().all(|c| c.is_ascii_graphic()), "{printed}");
         assert_eq!(serde_json::from_str::<String>(&printed).expect("JSON"), text);
-    }
-
-    #[test]
-    fn a_long_cell_widens_its_column() {
-        let rows = [["NAME", "N"], ["größerer-name", ""]].map(|row| row.map(str::to_owned));
-        assert_eq!(table(&rows, 2), "NAME           N\ngrößerer-name\n");
     }
 }

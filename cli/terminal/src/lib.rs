@@ -1,0 +1,25 @@
+//! The output of all commands. Code builds a [`Text`] from pieces that each have a [`Style`], and [`print`] or [`eprint`] fits it to
+//! the stream: wrapped and in colour on a terminal, plain in a pipe. Every piece is escaped, so only code can choose a style.
+//!
+//! | what | where |
+//! |---|---|
+//! | styles, and the wrapping of one line (pure) | `line.rs` |
+//! | lines and tables (pure) | `text.rs` |
+//! | control characters (pure) | `escape.rs` |
+//! | standard output and standard error, [`say!`], [`warning!`] and [`error`] | `stream.rs` |
+//! | the line that shows what is running | [`progress`] |
+
+#![forbid(unsafe_code)]
+
+mod escape;
+mod line;
+pub mod progress;
+mod stream;
+#[cfg(test)]
+mod tests;
+mod text;
+
+pub use escape::{json, line, printable};
+pub use line::{Line, Style};
+pub use stream::{Output, eprint, error, print, print_data};
+pub use text::{Screen, Text};
