@@ -20,7 +20,7 @@ use crate::authn::settings::Tokens;
 use crate::authn::static_tokens::StaticTokens;
 use crate::authn::token::Signer;
 use crate::authz::Authorizer;
-use crate::background::{crds, flow_schemas, legacy_tokens, policy_types, presence, repair};
+use crate::background::{crds, flow_schemas, legacy_tokens, policy_types, presence, refusals, repair};
 use crate::config::Config;
 use crate::flow::FlowControl;
 use crate::pipeline::{Api, Settings};
@@ -114,6 +114,7 @@ fn spawn_controllers(tasks: &mut Tasks, config: &Config, rest: &Arc<Rest>, ca: V
     spawn("flow-schema-status", Box::new(|rest, stop| flow_schemas::run(rest.api.clone(), stop).boxed()));
     spawn("crd-controller", Box::new(|rest, stop| crds::run(rest.api.clone(), stop).boxed()));
     spawn("legacy-tokens", Box::new(move |rest, stop| legacy_tokens::run(rest.api.clone(), ca.clone(), stop).boxed()));
+    spawn("refusal-events", Box::new(|rest, _| refusals::run(rest.api.clone()).boxed()));
     spawn("api-services", Box::new(|rest, stop| aggregation::keeper::run(rest.clone(), stop).boxed()));
     spawn("policy-type-checker", Box::new(|rest, stop| policy_types::run(rest.api.clone(), stop).boxed()));
     let advertised = SocketAddr::new(config.advertise_address.unwrap_or_else(|| config.listen.ip()), config.listen.port());

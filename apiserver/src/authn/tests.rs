@@ -87,6 +87,26 @@ async fn a_pods_token_ends_with_the_pod_and_the_account() {
 }
 
 #[tokio::test]
+async fn refused_requests_of_a_pod_become_one_event() {
+    let server = Server::start().await;
+    let pods = "/api/v1/namespaces/default/pods";
+    let pod = server.create(pods, json!({"metadata": {"name": "p"}, "spec": {"containers": [{"name": "c", "image": "i"}]}})).await;
+    let bound = json!({"spec": {"boundObjectRef": {"apiVersion": "v1", "kind": "Pod", "name": "p", "uid": pod["metadata"]["uid"]}}});
+    let token = server.create("/api/v1/namespaces/default/serviceaccounts/default/token", bound).await;
+    let bearer = format!("Bearer {}", token["status"]["token"].as_str().unwrap());
+    for _ in 0..2 {
+        let request = Request::builder().uri(pods).header("authorization", &bearer).body(Body::empty()).unwrap();
+        assert_eq!(server.send(Peer::Unknown, request).await.status(), 403);
+        crate::background::refusals::write_pending(&server.rest.api).await;
+    }
+    let (_, events) = server.get("/api/v1/namespaces/default/events").await;
+    let [event] = &events["items"].as_array().unwrap()[..] else { panic!("{events}") };
+    assert_eq!(event["count"], 2);
+    assert_eq!(event["involvedObject"]["uid"], pod["metadata"]["uid"]);
+    assert!(event["message"].as_str().unwrap().contains("cannot list resource \"pods\""), "{event}");
+}
+
+#[tokio::test]
 async fn who_acts_as_another_must_be_allowed_every_part_of_it() {
     let server = Server::start().await;
     let as_ann = [("authorization", "Bearer ann-s"), ("impersonate-user", "bob")];

@@ -5,6 +5,7 @@ pub mod cover;
 pub mod grants;
 pub mod node;
 pub mod rbac;
+pub mod refusals;
 pub mod roles;
 #[cfg(test)]
 mod tests;
@@ -31,6 +32,8 @@ pub struct Authorizer {
     policy: Mutex<Option<(Vec<(u64, u64)>, Arc<Policy>)>>,
     nodes: NodeAuthorizer,
     complete: AtomicBool,
+    /// What pods were refused.
+    pub refusals: refusals::Refusals,
 }
 
 /// What the authorizers say of a request.
@@ -46,7 +49,7 @@ impl Authorizer {
     /// Over these caches.
     pub fn new(caches: Arc<Caches>) -> Self {
         let nodes = NodeAuthorizer::new(caches.clone(), roles::rules_of_nodes());
-        Self { caches, policy: Mutex::new(None), nodes, complete: AtomicBool::new(false) }
+        Self { caches, policy: Mutex::new(None), nodes, complete: AtomicBool::new(false), refusals: Default::default() }
     }
 
     /// From now on the caches are known to hold the bootstrap roles, so that a no is a no.

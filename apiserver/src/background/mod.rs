@@ -5,4 +5,5 @@ pub mod flow_schemas;
 pub mod legacy_tokens;
 pub mod policy_types;
 pub mod presence;
+pub mod refusals;
 pub mod repair;

@@ -118,6 +118,10 @@ impl Api {
                 }
                 self.authorizer.check(caller, attributes)
             }
+            Err(error) if error.code == 403 => {
+                self.authorizer.refusals.record(caller, attributes, &error.message);
+                Err(error)
+            }
             outcome => outcome,
         }
     }

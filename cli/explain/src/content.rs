@@ -54,11 +54,11 @@ kinds! {
     api::batch::v1::{CronJob, Job};
     api::coordination::v1::{Lease};
     api::core::v1::{ConfigMap, Event, Namespace, Node, PersistentVolume, PersistentVolumeClaim, Pod};
-    api::core::v1::{ReplicationController, ResourceQuota, Secret, Service};
+    api::core::v1::{LimitRange, ReplicationController, ResourceQuota, Secret, Service};
     api::discovery::v1::{EndpointSlice};
     api::networking::v1::{Ingress, IngressClass, NetworkPolicy};
     api::policy::v1::{PodDisruptionBudget};
-    api::rbac::v1::{ClusterRoleBinding, RoleBinding};
+    api::rbac::v1::{ClusterRole, ClusterRoleBinding, Role, RoleBinding};
     api::storage::v1::{StorageClass};
     apis::apiregistration::v1::{APIService};
 }

@@ -50,7 +50,7 @@ impl Worker {
                     && unit.container.termination_message_policy.as_deref() == Some("FallbackToLogsOnError")
             });
             if text.is_empty() && exit_code != 0 && falls_back {
-                text = report::log_tail(self.shared.runtime.as_ref(), &instance.id, 80).await;
+                text = report::log_tail(self.shared.runtime.as_ref(), &instance.id, 80, 2048).await;
             }
             let text = String::from_utf8_lossy(&text).into_owned();
             self.seen.memory.messages.insert(instance.id, text);

@@ -13,8 +13,9 @@ use crate::runtime::{ContainerState, ContainerStatus, LogOptions, Output, Runtim
 use crate::verdict::Admission;
 use crate::view;
 
-/// Log lines that are recorded of a container that failed.
-const OUTPUT_LINES: u64 = 5;
+/// How much is recorded of the log of a container that failed: enough for an error that a stack trace follows.
+const OUTPUT_LINES: u64 = 100;
+const OUTPUT_BYTES: usize = 8192;
 
 /// A step about a pod, or about one of its containers.
 pub fn step(pod: &Pod, stage: Stage, container: &str) -> Step {
@@ -43,15 +44,15 @@ fn stage(action: &Action) -> Option<(Stage, &str)> {
     })
 }
 
-/// The end of a container's log: at most so many lines, and at most 2048 bytes. Empty if the engine does not answer within 2 s.
-pub async fn log_tail(runtime: &dyn Runtime, id: &str, lines: u64) -> Vec<u8> {
+/// The end of a container's log: at most so many lines, and at most so many bytes. Empty if the engine does not answer within 2 s.
+pub async fn log_tail(runtime: &dyn Runtime, id: &str, lines: u64, max_bytes: usize) -> Vec<u8> {
     let read = async {
         let options = LogOptions { tail_lines: Some(lines), stdout: true, stderr: true, ..LogOptions::default() };
         let Ok(mut log) = runtime.logs(id, &options).await else { return Vec::new() };
         let mut text = Vec::new();
         while let Some(Ok(Output::Stdout(bytes) | Output::Stderr(bytes))) = log.recv().await {
             text.extend_from_slice(&bytes);
-            text.drain(..text.len().saturating_sub(2048));
+            text.drain(..text.len().saturating_sub(max_bytes));
         }
         text
     };
@@ -77,7 +78,7 @@ pub fn exited(shared: &Shared, pod: &Pod, now: &ContainerStatus) {
     let (begun, runtime, id) = (Begun::ago(took + ago), shared.runtime.clone(), now.id.clone());
     tokio::spawn(async move {
         if run.failed {
-            run.output = String::from_utf8_lossy(&log_tail(runtime.as_ref(), &id, OUTPUT_LINES).await).into_owned();
+            run.output = String::from_utf8_lossy(&log_tail(runtime.as_ref(), &id, OUTPUT_LINES, OUTPUT_BYTES).await).into_owned();
         }
         begun.end_after(took, || run);
     });

@@ -1,6 +1,8 @@
 //! One container of a pod, as rules see it: its spec, its status, its last exit and its output.
 
+use std::cell::OnceCell;
 use std::fmt;
+use std::sync::Arc;
 
 use balsa_proto::observer::Step;
 use balsa_proto::steps::Stage;
@@ -9,10 +11,12 @@ use k8s_openapi::api::core::v1;
 use super::engine::Context;
 use super::finding::{Finding, Severity};
 use crate::facts::event_time;
+use crate::log::Log;
 use crate::object::Object;
 use crate::time::age;
 use crate::timeline::end;
-use crate::words::{counted, quoted};
+use crate::upstream;
+use crate::words::counted;
 
 /// Seconds after which the exit of a container that runs again is no longer news.
 const RECENT: i64 = 600;
@@ -22,6 +26,9 @@ const RECOVERED: i64 = 10;
 const LONG_RUN: i64 = 120;
 /// Statuses have whole seconds, microseconds.
 const ROUNDING: i64 = 2_000_000;
+/// Recorded output of more lines or bytes may have lost its beginning.
+const WHOLE_LINES: usize = 90;
+const WHOLE_BYTES: usize = 2000;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Role {
@@ -36,6 +43,8 @@ pub struct Container<'a> {
     pub spec: &'a v1::Container,
     pub status: &'a v1::ContainerStatus,
     pub role: Role,
+    /// The output of the instance that ended, which many rules read.
+    ended_log: OnceCell<Arc<Log>>,
 }
 
 /// How an instance of a container ended.
@@ -78,7 +87,14 @@ impl<'a> Container<'a> {
         let container = |(index, spec): (usize, &'a v1::Container)| {
             let init_role = if balsa_api::pod::is_sidecar(spec) { Role::Sidecar } else { Role::Init };
             let role = if index < inits { init_role } else { Role::App };
-            Some(Self { cx, pod, spec, status: pod.container_statuses().find(|status| status.name == spec.name)?, role })
+            Some(Self {
+                cx,
+                pod,
+                spec,
+                status: pod.container_statuses().find(|status| status.name == spec.name)?,
+                role,
+                ended_log: OnceCell::new(),
+            })
         };
         pod.containers().enumerate().filter_map(container).collect()
     }
@@ -150,17 +166,58 @@ impl<'a> Container<'a> {
             .filter(move |step| step.part == name)
     }
 
-    /// The last lines of the instance that ended, or with `None` of the running one.
-    pub fn output(&self, exit: Option<&Exit>) -> Vec<String> {
-        let recorded = exit.and_then(|exit| self.steps(Stage::Run).rfind(|run| (end(run) - exit.finished_us).abs() < ROUNDING));
-        let recorded = recorded.map(|run| run.output.as_str()).filter(|output| !output.is_empty());
-        let previous = exit.is_some() && get!(self.status.state.terminated).is_none();
-        let log = recorded.or_else(|| self.cx.log(self.pod, self.name(), previous).filter(|_| !self.pod.is_deleted));
-        log.unwrap_or_default().lines().filter(|line| !line.trim().is_empty()).map(str::to_owned).collect()
+    /// The end of the log of the instance that ended, or with `None` of the running one.
+    pub fn log(&self, exit: Option<&Exit>) -> Arc<Log> {
+        let Some(exit) = exit else {
+            return match self.running_since() {
+                Some(since) if self.is_ready() => self.cx.ready_log(self.pod, self.name(), since),
+                Some(_) => self.cx.log(self.pod, self.name(), false),
+                None => Arc::default(),
+            };
+        };
+        let read = || {
+            let run = self.steps(Stage::Run).rfind(|run| (end(run) - exit.finished_us).abs() < ROUNDING);
+            let recorded = run.map_or("", |run| run.output.as_str());
+            let is_whole = (1..WHOLE_BYTES).contains(&recorded.len()) && recorded.lines().count() < WHOLE_LINES;
+            let previous = get!(self.status.state.terminated).is_none();
+            let live = (!is_whole && !self.pod.is_deleted).then(|| self.cx.log(self.pod, self.name(), previous));
+            live.filter(|log| !log.is_empty()).unwrap_or_else(|| Arc::new(Log::new(recorded, exit.finished_us)))
+        };
+        self.ended_log.get_or_init(read).clone()
+    }
+
+    /// How to read the whole log.
+    pub fn log_hint(&self, previous: bool) -> String {
+        let flag = if previous { " --previous" } else { "" };
+        format!("`kubectl logs {} -n {} -c {}{flag}` has its whole output", self.pod.name(), self.pod.namespace(), self.name())
+    }
+
+    /// The runtime's error, whether the container waits with it or has ended with it.
+    pub fn start_error(&self) -> Option<&'a str> {
+        match self.waiting() {
+            "CreateContainerConfigError" | "CreateContainerError" | "RunContainerError" | "ImageInspectError" => {
+                Some(text!(self.status.state.waiting.message))
+            }
+            _ => {
+                self.exit().filter(|exit| exit.reason == "StartError" && self.running_since().is_none()).map(|exit| exit.message)
+            }
+        }
+    }
+
+    /// The kind of the probe for which the node stopped the instance.
+    pub fn killing_probe(&self, exit: &Exit) -> Option<&'static str> {
+        ["liveness", "startup"].into_iter().find(|kind| {
+            let is_recorded = || {
+                self.steps(Stage::Event).any(|step| upstream::is_killed_by(&step.message, kind) && exit.includes(step.began_us))
+            };
+            // An Event has only the time of its last repetition.
+            let last_kill = || self.event("Killing", |at, said| upstream::is_killed_by(said, kind).then_some(at));
+            self.probe(kind).is_some() && (last_kill().is_some_and(|at| at >= exit.started_us - 1_000_000) || is_recorded())
+        })
     }
 
     /// Whether it runs again, and has done so for longer than a crash loop would let it.
-    fn has_recovered(&self, exit: &Exit) -> bool {
+    pub fn has_recovered(&self, exit: &Exit) -> bool {
         let Some(since) = self.running_since() else { return false };
         let has_outlasted = self.cx.seconds_since(since) >= (2 * exit.seconds()).clamp(RECOVERED, LONG_RUN);
         // Each `down` and each restore removes the container, which is no crash.
@@ -175,11 +232,16 @@ impl<'a> Container<'a> {
         format!("{} with exit code {}", if is_looping { "keeps failing" } else { "failed" }, exit.code)
     }
 
-    /// `; its last output was "…"`: the termination message, or else the last line of the output.
+    /// `; its last output was "…"`: the error in the termination message, or else in the output.
     pub fn last_words(&self, exit: &Exit) -> String {
-        match (exit.message.lines().rfind(|line| !line.trim().is_empty()), self.output(Some(exit)).last()) {
-            (Some(message), _) => format!("; its termination message is {}", quoted(message)),
-            (None, Some(line)) => format!("; its last output was {}", quoted(line)),
+        let message = Log::new(exit.message, exit.finished_us);
+        let log = self.log(Some(exit));
+        // With FallbackToLogsOnError, the message is a shorter end of the log.
+        let is_copy = message.last() == log.last();
+        match (message.error().filter(|_| !is_copy), log.error()) {
+            (Some(error), _) => format!("; its termination message is {}", message.quote(error)),
+            (None, Some(error)) if Some(error) == log.last() => format!("; its last output was {}", log.quote(error)),
+            (None, Some(error)) => format!("; its output says {}", log.quote(error)),
             (None, None) => String::new(),
         }
     }
@@ -198,7 +260,8 @@ impl<'a> Container<'a> {
             exit.code,
             exit.reason
         );
-        let mut finding = Finding { output: self.output(Some(exit)), ..finding.evidence([evidence]) };
+        let log = self.log(Some(exit));
+        let mut finding = Finding { output: log.excerpt(log.error()), ..finding.evidence([evidence]) };
         if self.has_recovered(exit) {
             finding.cause = format!("{ago} ago {}", finding.cause);
             finding.severity = Severity::Note;

@@ -1,15 +1,23 @@
 //! Links a container that fails or waits to a Service that it calls and cannot reach.
 
+use k8s_openapi::api::core::v1;
+
 use super::addresses::{self, Address};
 use super::container::Container;
+use super::engine::Context;
 use super::finding::{Finding, Severity};
 use super::path::{self, Request};
+use super::ports;
+use super::repair::supply;
+use super::settings::{self, Form, Setting};
 use crate::facts::has_labels;
+use crate::log::{self, Log};
 use crate::object::Object;
 use crate::upstream;
+use crate::words::{scalar, similar};
 
 /// Hosts of one container that are followed.
-const FOLLOWED: usize = 5;
+const FOLLOWED: usize = 8;
 
 /// Members of a StatefulSet often wait for each other's names before they become ready.
 fn unpublished(container: &Container, service: &Object) -> Option<Finding> {
@@ -23,45 +31,226 @@ fn unpublished(container: &Container, service: &Object) -> Option<Finding> {
     })
 }
 
-/// What is in the way of the first Service that the container's spec or output mentions. `effect` is the container's symptom.
-pub fn obstacle(container: &Container, effect: &str, output: Vec<String>) -> Option<Finding> {
-    let Container { cx, pod, .. } = *container;
-    let errors = output.iter().filter(|line| upstream::is_network_error(line));
-    let in_errors: Vec<Address> = errors.flat_map(|line| addresses::in_text(line)).collect();
-    let is_blamed = |one: &Address| in_errors.iter().any(|other| other.host.split('.').next() == one.host.split('.').next());
-    let mut mentions = addresses::in_spec(cx, pod, container.spec);
-    // A plain word counts only if an error repeats it, and it is a variable's value or the name of a Service.
-    let is_value = |host: &str| list!(container.spec.env).iter().any(|variable| text!(variable.value) == host);
-    mentions.retain(|one| {
-        one.is_host || is_blamed(one) && (is_value(&one.host) || cx.get("Service", pod.namespace(), &one.host).is_some())
-    });
-    mentions.extend(in_errors.iter().filter(|one| one.is_host).cloned());
-    mentions.sort_by_key(|one| (!is_blamed(one), one.port.is_none()));
-    mentions.dedup();
-    let of_host = |one: &Address| {
-        let Some((namespace, service)) = addresses::service(cx, &one.host, pod.namespace()) else {
-            let is_lookup = output.iter().any(|line| upstream::is_failed_lookup(line));
-            return super::policies::of_dns(cx, pod)
-                .filter(|_| is_lookup)
-                .map(|finding| cx.completed(finding.external(), "path-dns", pod));
-        };
-        let selector = cx.get("Service", namespace, service).and_then(|service| get!(service, Service.spec.selector));
-        if namespace == pod.namespace() && selector.is_some_and(|one| has_labels(pod.labels(), one)) {
-            return unpublished(container, cx.get("Service", namespace, service)?).filter(|_| is_blamed(one));
+/// What a container calls, as far as its errors and its settings tell.
+struct Calls<'a> {
+    container: &'a Container<'a>,
+    settings: Vec<Setting<'a>>,
+    /// The hosts in the settings, each with the position of its setting.
+    configured: Vec<(Address, usize)>,
+    /// The hosts in the errors.
+    named: Vec<Address>,
+    is_lookup: bool,
+}
+
+impl<'a> Calls<'a> {
+    fn new(container: &'a Container<'a>, errors: &[String]) -> Self {
+        let Container { cx, pod, spec, .. } = *container;
+        let settings = settings::all(cx, pod, spec);
+        let words = Vec::from_iter(errors.iter().flat_map(|line| addresses::in_text(line)));
+        let mut configured = addresses::in_settings(&settings);
+        // A plain word counts only if an error repeats it, as a host or as the name of a Service.
+        configured.retain(|(one, _)| {
+            let is_service = || cx.get("Service", pod.namespace(), &one.host).is_some();
+            one.is_host || words.iter().any(|word| word.host == one.host && (word.is_host || is_service()))
+        });
+        let is_lookup = errors.iter().any(|line| upstream::is_failed_lookup(line));
+        let mut calls = Self { container, settings, configured, named: Vec::new(), is_lookup };
+        for word in words {
+            // `attempt:3` looks like a host with a port.
+            let is_real = word.is_host
+                && (is_lookup || word.is_local() || word.host.contains(['.', ':']) || calls.service(&word).is_some());
+            let is_configured = calls.configured.iter().any(|(one, _)| one.host == word.host);
+            if (is_real || is_configured) && !calls.named.contains(&word) {
+                calls.named.push(word);
+            }
         }
-        let request = Request { client: pod, namespace, service, port: one.port.map(|port| port.to_string()) };
-        let finding = path::obstacles(cx, &request).into_iter().next()?;
-        // The name as it is written shows what to correct.
-        let is_missing = cx.get("Service", namespace, service).is_none() && one.host != service && finding.rule == "path-service";
-        Some(if is_missing {
-            Finding { cause: format!("the name {} does not resolve: {}", one.host, finding.cause), ..finding }
-        } else {
-            finding
-        })
+        calls.named.sort_by_key(|one| (!one.is_host, one.port.is_none()));
+        calls
+    }
+
+    fn service(&self, address: &Address) -> Option<&'a Object> {
+        let Container { cx, pod, .. } = *self.container;
+        let (namespace, name) = addresses::service(cx, &address.host, pod.namespace())?;
+        cx.get("Service", namespace, name)
+    }
+
+    fn is_own(&self, service: &Object) -> bool {
+        let pod = self.container.pod;
+        service.namespace() == pod.namespace()
+            && get!(service, Service.spec.selector).is_some_and(|one| has_labels(pod.labels(), one))
+    }
+
+    /// Whether two hosts are equal, or mean one Service.
+    fn is_same(&self, one: &Address, other: &Address) -> bool {
+        one.host == other.host || self.service(one).zip(self.service(other)).is_some_and(|(a, b)| a.uid() == b.uid())
+    }
+
+    /// The hosts of the errors, or else those of the settings.
+    fn targets(&self) -> Vec<Address> {
+        let configured = self.configured.iter().map(|(one, _)| one);
+        if self.named.is_empty() {
+            // Scripts and other files have much that only looks like a host.
+            let is_clear =
+                |(one, index): &&(Address, usize)| self.settings[*index].form != Form::File || self.service(one).is_some();
+            return self.configured.iter().filter(is_clear).map(|(one, _)| one.clone()).take(FOLLOWED).collect();
+        }
+        let with_port = |one: &Address| {
+            let mut same = self.named.iter().chain(configured.clone()).filter(|other| self.is_same(one, other));
+            Address { port: one.port.or_else(|| same.find_map(|other| other.port)), ..one.clone() }
+        };
+        self.named.iter().take(FOLLOWED).map(with_port).collect()
+    }
+
+    /// The setting that has this word, which is the host or the port of an address.
+    fn source(&self, address: &Address, word: &str) -> Option<&Setting<'a>> {
+        let has_word = |setting: &&Setting| !settings::positions(setting.text(), word).is_empty();
+        let of_host =
+            self.configured.iter().filter(|(one, _)| self.is_same(one, address)).map(|(_, index)| &self.settings[*index]);
+        of_host.flat_map(|host| [Some(host), addresses::port_variable(&self.settings, host)]).flatten().find(has_word)
+    }
+
+    /// Names the setting that a wrong host or port comes from, and corrects it if the right value is known.
+    fn traced(&self, mut finding: Finding, address: &Address, wrong: &str, right: Option<String>) -> Finding {
+        let Some(setting) = self.source(address, wrong) else { return finding };
+        finding.cause += &format!("; {wrong} comes from {setting}");
+        let Some(right) = right else { return finding };
+        finding.remedies = vec![format!("change {wrong} to {right} in {setting}")];
+        finding.command(supply::correction(self.container, setting, wrong, &right))
+    }
+
+    /// The only Service that a name which does not resolve can have meant, as the pod has to write it.
+    fn meant(&self, address: &Address) -> Option<String> {
+        let Container { cx, pod, .. } = *self.container;
+        let name = address.host.split('.').next()?;
+        let has_port = |one: &&Object| address.port.is_none_or(|port| service_port(one, port).is_some());
+        let services = Vec::from_iter(cx.list("Service", "").iter().filter(has_port).filter(|one| !self.is_own(one)));
+        let is_near = |one: &Object| one.namespace() == pod.namespace();
+        let matching = |fits: &dyn Fn(&Object) -> bool| Vec::from_iter(services.iter().copied().filter(|one| fits(one)));
+        let guesses = [
+            matching(&|one| is_near(one) && one.name() == name),
+            matching(&|one| is_near(one) && similar(name, [one.name()]).is_some()),
+            matching(&|one| one.name() == name),
+        ];
+        let [only] = guesses.iter().find(|all| !all.is_empty())?[..] else { return None };
+        Some(if is_near(only) { only.name().to_owned() } else { format!("{}.{}", only.name(), only.namespace()) })
+    }
+
+    /// For a host that is neither a name nor the address of a Service.
+    fn outside(&self, address: &Address) -> Option<Finding> {
+        let Container { cx, pod, .. } = *self.container;
+        if address.ip().is_some() {
+            let server = addresses::pod(cx, address).filter(|server| server.uid() != pod.uid())?;
+            let on_path = path::obstacles_to_pod(cx, pod, server, address.port?);
+            return cx.obstacles(server).into_iter().chain(on_path).next();
+        }
+        if !self.is_lookup {
+            return None;
+        }
+        if let Some(blocked) = super::policies::of_dns(cx, pod) {
+            return Some(cx.completed(blocked.external(), "path-dns", pod));
+        }
+        let (name, domain) = address.host.split_once('.')?;
+        let is_misspelt = |one: &Object| one.name() == name && strsim::damerau_levenshtein(domain, one.namespace()) < 3;
+        if !domain.contains("cluster") && !domain.contains("svc") && !cx.list("Service", "").iter().any(is_misspelt) {
+            return None;
+        }
+        let right = self.meant(address)?;
+        let finding =
+            problem!("the name {} does not resolve, unlike {right}", address.host).remedy(format!("use the name {right}"));
+        Some(cx.completed(self.traced(finding, address, &address.host, Some(right)), "path-name", pod))
+    }
+
+    fn obstacle(&self, address: &Address) -> Option<Finding> {
+        let Container { cx, pod, .. } = *self.container;
+        let Address { host, port, .. } = address;
+        let is_alias = list!(pod, Pod.spec.host_aliases).iter().any(|alias| list!(alias.hostnames).contains(host));
+        if address.is_local() || is_alias || host == pod.name() {
+            return None;
+        }
+        let has_suffix = host
+            .find(".svc")
+            .is_none_or(|start| format!("{}.", cx.service_suffix()).starts_with(&format!("{}.", &host[start..])));
+        let Some((namespace, name)) = addresses::service(cx, host, pod.namespace()).filter(|_| has_suffix) else {
+            return self.outside(address);
+        };
+        let service = self.service(address);
+        if let Some(own) = service.filter(|service| self.is_own(service)) {
+            return unpublished(self.container, own).filter(|_| !self.named.is_empty());
+        }
+        let request = Request { client: pod, namespace, service: name, port: port.map(|port| port.to_string()) };
+        let mut finding = path::obstacles(cx, &request).into_iter().find(|one| one.severity != Severity::Note)?;
+        let is_direct = finding.effect.is_none();
+        match (service, *port) {
+            (None, _) if finding.rule == "path-service" => {
+                // The name as it is written shows what to correct.
+                if host != name {
+                    finding.cause = format!("the name {host} does not resolve: {}", finding.cause);
+                }
+                // The name of a Service that was deleted is right.
+                Some(if finding.change.is_some() { finding } else { self.traced(finding, address, host, self.meant(address)) })
+            }
+            (Some(service), Some(port)) if finding.rule == "path-service" && is_direct => {
+                let all = list!(service, Service.spec.ports);
+                let right = all.iter().find(|one| all.len() == 1 || scalar(get!(one.target_port)) == port.to_string());
+                Some(self.traced(finding, address, &port.to_string(), right.map(|one| one.port.to_string())))
+            }
+            (Some(service), _) if is_direct => Some(as_that_of(cx, service, *port, finding)),
+            _ => Some(finding),
+        }
+    }
+}
+
+fn service_port(service: &Object, number: i64) -> Option<&v1::ServicePort> {
+    list!(service, Service.spec.ports).iter().find(|port| i64::from(port.port) == number)
+}
+
+/// Gives a client's finding the key of the Service's own finding for the same cause, so that a list has it once.
+fn as_that_of(cx: &Context, service: &Object, port: Option<i64>, finding: Finding) -> Finding {
+    let rule = match finding.rule {
+        "path-port" => "target-port",
+        "path-policy" if finding.part == "ingress" => "port-denied",
+        _ => return finding,
     };
-    let finding = mentions.iter().take(FOLLOWED).find_map(of_host)?;
-    let output = if finding.output.is_empty() { output } else { finding.output.clone() };
+    let port = port.and_then(|port| service_port(service, port)).or_else(|| list!(service, Service.spec.ports).first());
+    match ports::findings_for(cx, service, port).into_iter().find(|own| own.rule == rule) {
+        Some(own) => Finding { rule, workload: own.workload, part: own.part, ..finding }.command(own.command),
+        None => finding,
+    }
+}
+
+/// One ready pod of each Service that these errors are about.
+pub fn servers<'a>(container: &'a Container<'a>, errors: &[String]) -> Vec<&'a Object> {
+    let calls = Calls::new(container, errors);
+    let services = calls.targets().into_iter().filter_map(|one| calls.service(&one)).filter(|one| !calls.is_own(one));
+    let mut all = Vec::from_iter(services.filter_map(|service| ports::sample(container.cx, service).into_iter().next()));
+    all.sort_by(|a, b| a.uid().cmp(b.uid()));
+    all.dedup_by(|a, b| a.uid() == b.uid());
+    all
+}
+
+/// Where the hosts of these errors are written.
+pub fn sources(container: &Container, errors: &[String]) -> Option<String> {
+    let calls = Calls::new(container, errors);
+    let mut hosts = calls.named.iter().filter(|one| one.is_host);
+    hosts.find_map(|one| Some(format!("{} comes from {}", one.host, calls.source(one, &one.host)?)))
+}
+
+/// Passes on the finding of another object as the likely cause of a container's symptom.
+pub fn caused(finding: Finding, symptom: &str, log: &Log, error: Option<&str>) -> Finding {
+    let effect = error.map_or_else(|| symptom.to_owned(), |error| format!("{symptom} ({})", log::quote(error)));
+    let output = if finding.output.is_empty() { log.excerpt(error) } else { finding.output.clone() };
+    let between = finding.effect.clone();
+    Finding { effect: Some(effect), output, ..finding.likely().evidence(between) }
+}
+
+/// What is in the way of a call that these errors are about; without errors, of any call in the container's settings.
+pub fn obstacle(container: &Container, symptom: &str, log: &Log, errors: &[String]) -> Option<Finding> {
+    let calls = Calls::new(container, errors);
+    // A connection that was refused had an address, so its name was found.
+    let was_resolved = calls.named.is_empty() && !calls.is_lookup && errors.iter().any(|line| upstream::is_refused(line));
+    let targets = calls.targets().into_iter().filter(|one| !was_resolved || calls.service(one).is_some());
+    let finding = targets.filter_map(|one| calls.obstacle(&one)).min_by_key(|one| one.severity)?;
     // A Service that is only starting does not explain a container that has been failing for long.
     let is_old = container.status.restart_count > 3 && finding.severity == Severity::InProgress;
-    (!is_old).then(|| Finding { effect: Some(effect.to_owned()), output, ..finding.likely() })
+    (!is_old).then(|| caused(finding, symptom, log, errors.first().map(String::as_str)))
 }

@@ -70,7 +70,10 @@ impl Walk<'_> {
     fn service(&mut self, request: &Request) -> Option<()> {
         let (cx, client) = (self.cx, self.client);
         let Request { namespace, service: name, .. } = *request;
-        self.hop("dns", "path-dns", client, dns(cx, client), format!("{client} may query the cluster DNS"))?;
+        // A policy that drops the query usually drops the request as well.
+        let with_request = |command| super::command::chain(command, super::repair::network::allow_request(cx, request));
+        let no_dns = dns(cx, client).map(|finding| Finding { command: finding.command.map(with_request), ..finding });
+        self.hop("dns", "path-dns", client, no_dns, format!("{client} may query the cluster DNS"))?;
         let Some(service) = cx.get("Service", namespace, name) else {
             let missing = references::missing(cx, &format!("{client} calls"), "Service", namespace, name);
             return self.hop("service", "path-service", client, missing, String::new());
@@ -93,6 +96,7 @@ impl Walk<'_> {
             let target = if is_target { format!("; {port} is its targetPort") } else { String::new() };
             problem!("{client} calls port {port}, and {service} has only port {numbers}{target}")
                 .remedy(format!("call port {numbers}"))
+                .command(super::repair::called_port(cx, client, service, port))
         });
         let address = if is_headless {
             "is headless".to_owned()
@@ -269,6 +273,13 @@ pub fn obstacles(cx: &Context, request: &Request) -> Vec<Finding> {
     walk.path.findings
 }
 
+/// The same for a request to the address of a pod.
+pub fn obstacles_to_pod(cx: &Context, client: &Object, server: &Object, port: i64) -> Vec<Finding> {
+    let mut walk = Walk { cx, client, path: Path::default() };
+    walk.pod(None, server, &[("TCP", port)]);
+    walk.path.findings
+}
+
 /// The name and the port under which the client's spec mentions a Service, and a finding if that name means something else.
 fn called(cx: &Context, client: &Object, target: &Named) -> (Option<addresses::Address>, Option<Finding>) {
     let mentions = client.containers().flat_map(|container| addresses::in_spec(cx, client, container));
@@ -292,7 +303,11 @@ fn called(cx: &Context, client: &Object, target: &Named) -> (Option<addresses::A
             target.name,
             target.namespace
         );
-        cause.likely().remedy(format!("use {full} or {full}{}", cx.service_suffix()))
+        let right = format!("{full}{}", cx.service_suffix());
+        cause
+            .command(super::repair::rewrite(cx, client, &|word| word == host, &right))
+            .likely()
+            .remedy(format!("use {full} or {full}{}", cx.service_suffix()))
     });
     (None, wrong)
 }

@@ -7,6 +7,7 @@ use crate::upstream;
 use crate::why::container::Container;
 use crate::why::engine::{Check, Rule, rule};
 use crate::why::finding::Finding;
+use crate::why::trouble::Trouble;
 use crate::why::{control_plane, probes};
 use crate::words::{after, message};
 
@@ -14,9 +15,10 @@ pub const RULES: &[Rule] = &[
     rule("killed-by-fault", POD, "", Check::Container(killed_by_fault)),
     rule("out-of-memory", POD, "exits and restarts", Check::Container(out_of_memory)),
     rule("post-start-hook", POD, "", Check::Container(post_start_hook)),
-    rule("killed-by-probe", POD, "", Check::Container(killed_by_probe)),
-    rule("exits-with-0", POD, "", Check::Container(exits_with_0)),
 ];
+// These two come after the rules that find a deeper cause in the container's output.
+pub const BY_PROBE: Rule = rule("killed-by-probe", POD, "", Check::Container(killed_by_probe));
+pub const WITH_0: Rule = rule("exits-with-0", POD, "", Check::Container(exits_with_0));
 
 pub const SIGKILL: i64 = 137;
 
@@ -37,7 +39,7 @@ fn killed_by_fault(container: &Container) -> Option<Finding> {
 }
 
 fn out_of_memory(container: &Container) -> Option<Finding> {
-    let exit = container.exit().filter(|exit| exit.reason == "OOMKilled")?;
+    let exit = container.exit().filter(|exit| exit.reason == "OOMKilled" || upstream::is_killed_at_start(exit.message))?;
     let limits = [map!(container.spec.resources.limits), map!(container.pod, Pod.spec.resources.limits)];
     let limit = limits.into_iter().find_map(|limits| Some(&limits.get("memory")?.0));
     let defaults = map!(container.pod, metadata.annotations).get("kubernetes.io/limit-ranger").map_or("", String::as_str);
@@ -67,16 +69,7 @@ fn post_start_hook(container: &Container) -> Option<Finding> {
 
 fn killed_by_probe(container: &Container) -> Option<Finding> {
     let exit = container.exit()?;
-    let is_killer = |kind: &&str| {
-        let is_recorded = || {
-            container.steps(Stage::Event).any(|step| upstream::is_killed_by(&step.message, kind) && exit.includes(step.began_us))
-        };
-        // An Event has only the time of its last repetition.
-        let is_recent =
-            |at: i64, said: &str| (upstream::is_killed_by(said, kind) && at >= exit.started_us - 1_000_000).then_some(());
-        container.probe(kind).is_some() && (container.event("Killing", is_recent).is_some() || is_recorded())
-    };
-    let kind = ["liveness", "startup"].into_iter().find(is_killer)?;
+    let kind = container.killing_probe(&exit)?;
     let failure = probes::failure(container, kind);
     let mut finding = problem!("{container} was killed {} because its {}", after(exit.seconds()), failure.text);
     finding.remedies = failure.remedies;
@@ -89,14 +82,16 @@ fn killed_by_probe(container: &Container) -> Option<Finding> {
             "add a startupProbe, or raise initialDelaySeconds"
         });
     }
+    finding.cause += &Trouble::clause(container);
     Some(container.exited(&exit, finding))
 }
 
 fn exits_with_0(container: &Container) -> Option<Finding> {
     let exit = container.exit().filter(|exit| exit.code == 0)?;
     let finding = problem!(
-        "{container} finishes with exit code 0 {}, and restartPolicy Always restarts it every time",
-        after(exit.seconds())
+        "{container} finishes with exit code 0 {}, and restartPolicy Always restarts it every time{}",
+        after(exit.seconds()),
+        Trouble::clause(container)
     )
     .remedy("keep the main process in the foreground; a shell without a command or a terminal exits at once")
     .remedy("use a Job for a program that runs to completion");

@@ -1,55 +1,60 @@
-//! Why a container exited, where only its output tells: a line of it, together with a setting that would explain that line.
+//! Why a container fails, where only its output tells: a line of it, together with a setting that would explain that line.
 
 use std::collections::BTreeSet;
 use std::path::Path;
 
 use k8s_openapi::api::core::v1;
 
-use super::POD;
 use super::exit::SIGKILL;
+use super::{POD, configuration};
 use crate::object::Object;
 use crate::upstream;
-use crate::why::container::{Container, Exit};
+use crate::why::container::Container;
 use crate::why::engine::{Check, Rule, rule};
-use crate::why::finding::Finding;
-use crate::why::{dependency, pods, references};
+use crate::why::finding::{Finding, Severity};
+use crate::why::repair::supply;
+use crate::why::trouble::Trouble;
+use crate::why::{addresses, dependency, pods, ports, references, settings};
 use crate::words::{listed, named, quoted};
 
+// These two also explain errors of the runtime, so they come before the general rules for those.
+pub const LINE_ENDS: Rule = rule("script-line-ends", POD, "", Check::Container(script_line_ends));
+pub const SUB_PATH: Rule = rule("sub-path", POD, "", Check::Container(sub_path));
+
 pub const RULES: &[Rule] = &[
+    rule("shell-without-c", POD, "", Check::Container(shell_without_c)),
+    super::permission::REFUSED,
     rule("read-only-file-system", POD, "", Check::Container(read_only_file_system)),
     rule("port-conflict", POD, "", Check::Container(port_conflict)),
     rule("not-permitted", POD, "", Check::Container(not_permitted)),
     rule("service-links", POD, "", Check::Container(service_links)),
-    rule("script-line-ends", POD, "", Check::Container(script_line_ends)),
-    rule("sub-path", POD, "", Check::Container(sub_path)),
     rule("no-token", POD, "", Check::Container(no_token)),
     rule("unexpanded-variable", POD, "", Check::Container(unexpanded_variable)),
+    configuration::MISSING,
     rule("calls-localhost", POD, "", Check::Container(calls_localhost)),
     rule("secret-newline", POD, "", Check::Container(secret_newline)),
+    configuration::LOGIN,
     rule("claim-locked", POD, "", Check::Container(claim_locked)),
     rule("hidden-by-mount", POD, "", Check::Container(hidden_by_mount)),
     rule("exit-dependency", POD, "", Check::Container(dependency)),
+    configuration::REJECTED,
+    super::exit::BY_PROBE,
+    super::exit::WITH_0,
     super::host_path::SHARED,
     rule("exit-code", POD, "", Check::Container(exit_code)),
 ];
 
-/// A failure with one of its last lines, if one fits.
-fn said<'a>(container: &Container<'a>, fits: impl Fn(&str) -> bool) -> Option<(Exit<'a>, String)> {
-    let exit = container.exit()?;
-    let line = container.output(Some(&exit)).into_iter().rev().take(3).find(|line| fits(line))?;
-    Some((exit, line))
-}
-
-/// A failure with a likely reason.
-fn because(container: &Container, exit: &Exit, line: &str, reason: &str) -> Finding {
-    let finding = problem!("{container} {}, probably because {reason}; its output says {}", container.failed(exit), quoted(line));
-    container.exited(exit, finding.likely())
+/// The paths of files in a line. A date has slashes too.
+fn paths(line: &str) -> impl DoubleEndedIterator<Item = &str> {
+    let words = line.split(|c: char| c.is_whitespace() || "'\"`:,()=\\".contains(c));
+    words.filter(|word| word.contains('/') && !word.starts_with("//") && !word.starts_with(char::is_numeric))
 }
 
 /// The mount below which a line of output names a path.
 fn mount<'a>(container: &Container<'a>, line: &str) -> Option<&'a v1::VolumeMount> {
-    let paths: Vec<&str> = line.split(|c: char| c.is_whitespace() || "'\"`:,()".contains(c)).collect();
-    let is_named = |mount: &&v1::VolumeMount| paths.iter().any(|path| Path::new(path).starts_with(&mount.mount_path));
+    // A shell names its script first, and then the file that the error is about.
+    let message = line.split_once(": line ").map_or(line, |(_, message)| message);
+    let is_named = |mount: &&v1::VolumeMount| paths(message).any(|path| Path::new(path).starts_with(&mount.mount_path));
     list!(container.spec.volume_mounts).iter().filter(is_named).max_by_key(|mount| mount.mount_path.len())
 }
 
@@ -58,7 +63,7 @@ fn volume<'a>(container: &Container<'a>, mount: &v1::VolumeMount) -> Option<&'a 
 }
 
 fn read_only_file_system(container: &Container) -> Option<Finding> {
-    let (exit, line) = said(container, upstream::is_read_only)?;
+    let (trouble, line) = Trouble::said(container, upstream::is_read_only)?;
     let reason = match mount(container, &line) {
         Some(mount) => {
             let (volume, path) = (volume(container, mount), mount.mount_path.as_str());
@@ -75,7 +80,7 @@ fn read_only_file_system(container: &Container) -> Option<Finding> {
         None if is_true!(container.spec.security_context.read_only_root_filesystem) => "readOnlyRootFilesystem is set".to_owned(),
         None => return None,
     };
-    Some(because(container, &exit, &line, &reason).remedy("write to an emptyDir volume instead"))
+    Some(trouble.because(container, &line, &reason).remedy("write to an emptyDir volume instead"))
 }
 
 fn numbers(text: &str) -> impl Iterator<Item = i64> {
@@ -83,7 +88,7 @@ fn numbers(text: &str) -> impl Iterator<Item = i64> {
 }
 
 fn port_conflict(container: &Container) -> Option<Finding> {
-    let (exit, line) = said(container, upstream::is_address_in_use)?;
+    let (trouble, line) = Trouble::said(container, upstream::is_address_in_use)?;
     let Container { cx, pod, .. } = container;
     let is_other = |status: &&v1::ContainerStatus| status.name != container.name() && get!(status.state.running).is_some();
     let others: Vec<&str> = pod.container_statuses().filter(is_other).map(|status| status.name.as_str()).collect();
@@ -103,13 +108,15 @@ fn port_conflict(container: &Container) -> Option<Finding> {
             named("container", others)
         )
     };
-    Some(because(container, &exit, &line, &reason).remedy("give each program its own port"))
+    Some(trouble.because(container, &line, &reason).remedy("give each program its own port"))
 }
 
 fn not_permitted(container: &Container) -> Option<Finding> {
+    let is_bind = |line: &str| ["bind", "Bind", "listen"].iter().any(|word| line.contains(word)) && paths(line).next().is_none();
     // A database's "permission denied" is about neither a file nor a port.
-    let fits = |line: &str| upstream::is_permission_denied(line) && (line.contains('/') || line.contains("bind"));
-    let (exit, line) = said(container, fits).filter(|(exit, _)| exit.code != 126)?;
+    let fits = |line: &str| upstream::is_permission_denied(line) && (paths(line).next().is_some() || is_bind(line));
+    let (trouble, line) =
+        Trouble::said(container, fits).filter(|(trouble, _)| trouble.exit.as_ref().is_none_or(|exit| exit.code != 126))?;
     let of_pod = get!(container.pod, Pod.spec.security_context);
     let user = get!(container.spec.security_context.run_as_user).or_else(|| get!(of_pod.run_as_user)).copied();
     let lacks_group = |mount: &&v1::VolumeMount| {
@@ -121,7 +128,7 @@ fn not_permitted(container: &Container) -> Option<Finding> {
             format!("it runs as user {user}, and without an fsGroup the volume at {} belongs to root", mount.mount_path),
             "set securityContext.fsGroup",
         ),
-        (Some(user), _) if line.contains("bind") => (
+        (Some(user), _) if is_bind(&line) => (
             format!("it runs as user {user}, which is not allowed to listen on ports below 1024"),
             "listen on a port of 1024 or above",
         ),
@@ -131,14 +138,14 @@ fn not_permitted(container: &Container) -> Option<Finding> {
         _ if list!(container.spec.security_context.capabilities.drop).is_empty() => return None,
         _ => ("its securityContext drops capabilities".to_owned(), "add the capability that it needs"),
     };
-    Some(because(container, &exit, &line, &reason).remedy(remedy))
+    Some(trouble.because(container, &line, &reason).remedy(remedy))
 }
 
 /// Each Service puts variables such as `REDIS_PORT=tcp://10.96.0.7:6379` into the pods of its namespace.
 fn service_links(container: &Container) -> Option<Finding> {
     let Container { cx, pod, .. } = container;
-    let (exit, line) =
-        said(container, |line| line.contains("tcp://")).filter(|_| get!(pod, Pod.spec.enable_service_links) != Some(&false))?;
+    let (trouble, line) = Trouble::said(container, |line| line.contains("tcp://"))
+        .filter(|_| get!(pod, Pod.spec.enable_service_links) != Some(&false))?;
     let service = cx
         .list("Service", pod.namespace())
         .iter()
@@ -146,7 +153,8 @@ fn service_links(container: &Container) -> Option<Finding> {
     let variable = format!("{}_PORT", service.name().to_uppercase().replace('-', "_"));
     let reason = format!("{service} sets the variable {variable} to a URL (a service link)");
     Some(
-        because(container, &exit, &line, &reason)
+        trouble
+            .because(container, &line, &reason)
             .remedy(format!("set {variable} yourself"))
             .remedy("set enableServiceLinks: false"),
     )
@@ -158,84 +166,142 @@ fn config<'a>(container: &Container<'a>, mount: &v1::VolumeMount) -> Option<&'a 
     container.cx.get(config.kind, container.pod.namespace(), config.name)
 }
 
+/// The files of a ConfigMap or Secret volume; empty if they are not known.
+fn files<'a>(container: &Container<'a>, mount: &v1::VolumeMount) -> Vec<&'a str> {
+    let Some(volume) = volume(container, mount).filter(|volume| volume.projected.is_none()) else { return Vec::new() };
+    let items =
+        Vec::from_iter(list!(volume.config_map.items).iter().chain(list!(volume.secret.items)).map(|item| item.path.as_str()));
+    if items.is_empty() { config(container, mount).and_then(references::keys_of).unwrap_or_default() } else { items }
+}
+
+fn command_line<'a>(container: &Container<'a>) -> Vec<&'a str> {
+    let spec = container.spec;
+    spec.command.iter().chain(&spec.args).flatten().map(String::as_str).collect()
+}
+
+fn is_shell(program: &str) -> bool {
+    matches!(program.rsplit('/').next(), Some("sh" | "bash" | "ash" | "dash" | "zsh"))
+}
+
+fn shell_without_c(container: &Container) -> Option<Finding> {
+    let exit = container.exit().filter(|exit| matches!(exit.code, 2 | 127))?;
+    let [shell, script, ..] = command_line(container)[..] else { return None };
+    if !is_shell(shell) || script.starts_with('-') || !script.contains(char::is_whitespace) {
+        return None;
+    }
+    let finding = problem!(
+        "{container} {}, because without -c, {shell} takes {} for the name of a file",
+        container.failed(&exit),
+        quoted(script)
+    );
+    Some(container.exited(&exit, finding.remedy(format!("put -c after {shell}"))))
+}
+
 fn script_line_ends(container: &Container) -> Option<Finding> {
-    let exit = container.exit()?;
-    let command = [texts!(container.spec.command), texts!(container.spec.args)].concat().join(" ");
-    let script = config(container, mount(container, &command)?)?;
-    let (key, _) = map!(script, ConfigMap.data).iter().find(|(key, text)| command.contains(*key) && text.contains("\r\n"))?;
-    let finding =
-        problem!("{container} {}, probably because {key} in {script} has Windows line endings (CRLF)", container.failed(&exit));
-    Some(container.exited(&exit, finding.likely().remedy("save the script with LF line endings, and recreate the ConfigMap")))
+    let trouble = Trouble::of(container)?;
+    let words = command_line(container);
+    // Most other programs read such files well.
+    let is_run = |path: &str| match words[..] {
+        [program, ..] if program == path => true,
+        [shell, script, ..] if is_shell(shell) && script == path => true,
+        _ => path.ends_with(".sh") && words.iter().any(|word| word.contains(path)),
+    };
+    let all = settings::all(container.cx, container.pod, container.spec);
+    let (script, key) = all.iter().find(|file| is_run(&file.name) && file.text().contains("\r\n"))?.source?;
+    let finding = problem!("{}, probably because {key} in {script} has Windows line endings (CRLF)", trouble.symptom);
+    Some(
+        trouble.explained(container, finding.likely().remedy("save the script with LF line endings, and recreate the ConfigMap")),
+    )
 }
 
 fn sub_path(container: &Container) -> Option<Finding> {
-    let exit = container.exit()?;
     list!(container.spec.volume_mounts).iter().find_map(|mount| {
-        let (key, config) = (mount.sub_path.as_deref()?, config(container, mount)?);
-        let volume = volume(container, mount);
-        let has_items = !list!(volume.config_map.items).is_empty() || !list!(volume.secret.items).is_empty();
-        let is_renamed = has_items || get!(volume.projected).is_some();
-        let keys = references::keys_of(config).filter(|keys| !keys.is_empty() && !keys.contains(&key) && !is_renamed)?;
-        let (path, only) = (&mount.mount_path, named("key", keys));
-        let finding = problem!("{container} {}, probably because its subPath {key} is not in {config}, which has only the {only}, so {path} is an empty directory", container.failed(&exit));
-        Some(container.exited(&exit, finding.likely().remedy("set subPath to one of the keys")))
+        let key = mount.sub_path.as_deref()?;
+        let config = config(container, mount)?;
+        let files = files(container, mount);
+        if files.is_empty() || files.iter().any(|file| Path::new(file).starts_with(key)) {
+            return None;
+        }
+        let path = &mount.mount_path;
+        let only = named("key", &files);
+        let mistake =
+            format!("subPath {key} is not a key of {config}, which has only the {only}, so {path} becomes an empty directory");
+        let name = path.rsplit('/').next()?;
+        let is_cause = |trouble: &Trouble| {
+            let is_named = trouble.lines.iter().any(|line| line.contains(name) || line.contains("a directory"));
+            is_named || trouble.exit.is_some() && !trouble.log.ends_with_error()
+        };
+        let finding = match Trouble::of(container) {
+            Some(trouble) if is_cause(&trouble) => {
+                trouble.explained(container, problem!("{}, probably because its {mistake}", trouble.symptom).likely())
+            }
+            // It must not take the place of another cause.
+            _ => {
+                problem!("in {container}, {mistake}").lowered(!container.is_ready() || container.exit().is_some(), Severity::Note)
+            }
+        };
+        Some(finding.remedy("set subPath to one of the keys"))
     })
 }
 
 fn no_token(container: &Container) -> Option<Finding> {
     const FOLDER: &str = "/run/secrets/kubernetes.io/serviceaccount";
-    let (exit, line) = said(container, |line| line.contains(FOLDER) && upstream::is_missing_file(line))?;
+    let (trouble, line) = Trouble::said(container, |line| line.contains(FOLDER) && upstream::is_missing_file(line))?;
     let is_mounted = list!(container.spec.volume_mounts).iter().any(|mount| mount.mount_path.contains(FOLDER));
     let account = format!("serviceaccount {}", text!(container.pod, Pod.spec.service_account_name));
     let setter = if get!(container.pod, Pod.spec.automount_service_account_token) == Some(&false) { "the pod" } else { &account };
     let reason = format!("{setter} has automountServiceAccountToken: false, so no token is mounted");
-    (!is_mounted).then(|| because(container, &exit, &line, &reason).remedy("set automountServiceAccountToken: true in the pod"))
+    (!is_mounted).then(|| trouble.because(container, &line, &reason).remedy("set automountServiceAccountToken: true in the pod"))
 }
 
 fn unexpanded_variable(container: &Container) -> Option<Finding> {
-    let (exit, line) = said(container, |line| line.contains("$("))?;
+    let (trouble, line) = Trouble::said(container, |line| line.contains("$("))?;
     let variable = line.split_once("$(")?.1.split_once(')')?.0;
     let (reference, all) = (format!("$({variable})"), list!(container.spec.env));
     let user = all.iter().position(|one| text!(one.value).contains(&reference))?;
     let place =
         if all[user..].iter().any(|one| text!(one.name) == variable) { "is defined only after it" } else { "is not defined" };
     let reason = format!("the variable {} refers to {reference}, which {place}, so it is not expanded", all[user].name);
-    Some(because(container, &exit, &line, &reason).remedy(format!("define {variable} earlier in env")))
+    Some(trouble.because(container, &line, &reason).remedy(format!("define {variable} earlier in env")))
 }
 
 /// As in a Compose file with one network namespace, or on a laptop.
 fn calls_localhost(container: &Container) -> Option<Finding> {
-    let is_local =
-        |line: &str| upstream::is_refused(line) && ["localhost", "127.0.0.1", "::1"].iter().any(|host| line.contains(host));
-    let (exit, line) = said(container, is_local)?;
-    let Container { cx, pod, spec, .. } = container;
-    let values = list!(spec.env).iter().flat_map(|variable| &variable.value);
-    let texts = values.chain(list!(spec.command)).chain(list!(spec.args)).chain([&line]);
-    let numbers: BTreeSet<i64> = texts.flat_map(|text| numbers(text)).collect();
+    let Container { cx, pod, spec, .. } = *container;
+    let (trouble, line) = Trouble::said(container, upstream::is_refused)?;
+    let all = settings::all(cx, pod, spec);
+    let configured = Vec::from_iter(addresses::in_settings(&all).into_iter().filter(|(one, _)| one.is_local()));
+    let named = Vec::from_iter(trouble.lines.iter().flat_map(|line| addresses::in_text(line)).filter(|one| one.is_local()));
+    named.first()?;
+    let port = named.iter().chain(configured.iter().map(|(one, _)| one)).find_map(|one| one.port)?;
+    // Then it calls another container of its pod.
+    if pod.containers().count() > 1 && ports::declared(pod).any(|own| i64::from(own.container_port) == port) {
+        return None;
+    }
     let is_other = |service: &&Object| !crate::facts::has_labels(pod.labels(), map!(service, Service.spec.selector));
-    let has_port =
-        |service: &&Object| list!(service, Service.spec.ports).iter().any(|port| numbers.contains(&i64::from(port.port)));
-    let service = cx.list("Service", pod.namespace()).iter().filter(is_other).find(has_port)?;
-    let reason = format!("it calls localhost, which is its own pod, instead of {service}");
-    Some(because(container, &exit, &line, &reason).remedy(format!("use the host name {}", service.name())))
+    let has_port = |service: &&Object| list!(service, Service.spec.ports).iter().any(|own| i64::from(own.port) == port);
+    let services = Vec::from_iter(cx.list("Service", pod.namespace()).iter().filter(is_other).filter(has_port));
+    let service = services.first()?;
+    let mut reason = format!("it calls localhost, which is its own pod, instead of {service}");
+    let mut command = None;
+    let sources = Vec::from_iter(configured.iter().filter(|(one, _)| one.is_host && one.port.is_none_or(|own| own == port)));
+    if let [(address, index)] = sources[..] {
+        reason += &format!("; {} comes from {}", address.host, all[*index]);
+        command = supply::correction(container, &all[*index], &address.host, service.name()).filter(|_| services.len() == 1);
+    }
+    Some(trouble.because(container, &line, &reason).remedy(format!("use the host name {}", service.name())).command(command))
 }
 
 fn secret_newline(container: &Container) -> Option<Finding> {
-    let (exit, line) = said(container, upstream::is_refused_login)?;
-    let mut secrets = references::of_environment(container.spec).into_iter().filter(|config| config.kind == "Secret");
-    let (key, secret) = secrets.find_map(|config| {
-        let secret = container.cx.get(config.kind, container.pod.namespace(), config.name)?;
-        let has_newline = |bytes: &[u8]| bytes.iter().position(|byte| *byte == b'\n').is_some_and(|at| at + 1 == bytes.len());
-        let (key, _) = map!(secret, Secret.data).iter().find(|(key, value)| config.uses(key) && has_newline(&value.0))?;
-        Some((key, secret))
-    })?;
+    let (trouble, line) = Trouble::said(container, upstream::is_refused_login)?;
+    let (key, secret) = references::ending_with_newline(container.cx, container.pod, container.spec)?;
     let reason = format!("the value of {key} in {secret} ends with a newline");
-    Some(because(container, &exit, &line, &reason).remedy("encode it with `echo -n`, or use stringData"))
+    Some(trouble.because(container, &line, &reason).remedy("encode it with `echo -n`, or use stringData"))
 }
 
 /// ReadWriteOnce lets all pods of one node mount a claim, and a rolling update starts the new pod beside the old one.
 fn claim_locked(container: &Container) -> Option<Finding> {
-    let (exit, line) = said(container, upstream::is_locked)?;
+    let (trouble, line) = Trouble::said(container, upstream::is_locked)?;
     let Container { cx, pod, .. } = container;
     let (claim, holder) = pods::claims(pod).find_map(|name| {
         let claim = cx.get("PersistentVolumeClaim", pod.namespace(), &name)?;
@@ -247,20 +313,26 @@ fn claim_locked(container: &Container) -> Option<Finding> {
         false => ("", "", "give each pod a claim of its own, as a StatefulSet does"),
     };
     let reason = format!("{old}{holder} holds a lock on the same {claim}{why}");
-    Some(because(container, &exit, &line, &reason).external().remedy(remedy))
+    Some(trouble.because(container, &line, &reason).external().remedy(remedy))
 }
 
 fn hidden_by_mount(container: &Container) -> Option<Finding> {
-    let (exit, line) = said(container, upstream::is_missing_file)?;
+    let (trouble, line) = Trouble::said(container, upstream::is_missing_file)?;
     let mount = mount(container, &line).filter(|mount| mount.sub_path.is_none())?;
+    let file = paths(&line).rev().find_map(|path| Path::new(path).strip_prefix(&mount.mount_path).ok())?.to_str()?;
+    let files = files(container, mount);
+    if file.is_empty() || files.contains(&file) {
+        return None;
+    }
     let (name, path) = (mount.name.as_str(), mount.mount_path.as_str());
-    let keys = config(container, mount).and_then(|config| {
-        let keys = references::keys_of(config).filter(|keys| !keys.is_empty())?;
-        Some(format!(", and {config} has only {}", listed(keys)))
-    });
-    let reason = format!("the volume {name}, mounted at {path}, hides the image's files there{}", keys.unwrap_or_default());
+    let keys = config(container, mount)
+        .and_then(|config| (!files.is_empty()).then(|| format!(", and {config} has only {}", listed(&files))));
+    let reason = format!(
+        "the volume {name}, mounted at {path}, has no {file} and hides any files of the image there{}",
+        keys.unwrap_or_default()
+    );
     let finding =
-        because(container, &exit, &line, &reason).remedy("add the file to the volume, or mount single files with subPath");
+        trouble.because(container, &line, &reason).remedy("add the file to the volume, or mount single files with subPath");
     if volume(container, mount).is_some_and(|volume| volume.host_path.is_some()) {
         return Some(finding.remedy("if the node has private files, add your folder to its mounts"));
     }
@@ -268,10 +340,9 @@ fn hidden_by_mount(container: &Container) -> Option<Finding> {
 }
 
 fn dependency(container: &Container) -> Option<Finding> {
-    let exit = container.exit().filter(|_| !container.pod.is_deleted && !container.is_ready())?;
-    let output = container.output(Some(&exit));
-    output.iter().any(|line| upstream::is_network_error(line)).then_some(())?;
-    dependency::obstacle(container, &format!("{container} {}", container.failed(&exit)), output)
+    container.exit().filter(|exit| !container.pod.is_deleted && !container.has_recovered(exit))?;
+    let (trouble, _) = Trouble::said(container, upstream::is_network_error)?;
+    dependency::obstacle(container, &trouble.symptom, &trouble.log, &trouble.lines)
 }
 
 fn exit_code(container: &Container) -> Option<Finding> {
@@ -292,19 +363,18 @@ fn exit_code(container: &Container) -> Option<Finding> {
         _ => ("", ""),
     };
     let Container { pod, .. } = container;
-    let previous = if get!(container.status.state.terminated).is_some() { "" } else { " --previous" };
-    let log =
-        format!("`kubectl logs {} -n {} -c {}{previous}` has its whole output", pod.name(), pod.namespace(), container.name());
+    let log = container.log_hint(get!(container.status.state.terminated).is_none());
     let finding = problem!("{container} {}{meaning}{said}", container.failed(&exit));
     let finding = match remedy {
-        "" if pod.is_deleted || container.output(Some(&exit)).is_empty() => {
+        "" if pod.is_deleted || container.log(Some(&exit)).is_empty() => {
             finding.remedy("correct the program or its configuration")
         }
         "" => finding.remedy(format!("fix the error above; {log}")),
         remedy => finding.remedy(remedy),
     };
+    let source = Trouble::of(container).and_then(|trouble| dependency::sources(container, &trouble.lines));
     let optional = references::of_pod(pod).into_iter().filter(|config| config.is_optional);
     let absent =
         optional.filter_map(|config| references::unresolved(container.cx, "an optional reference", pod.namespace(), &config));
-    Some(container.exited(&exit, finding).evidence(absent.map(|absent| absent.cause)))
+    Some(container.exited(&exit, finding).evidence(absent.map(|absent| absent.cause)).evidence(source))
 }

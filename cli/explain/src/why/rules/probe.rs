@@ -3,11 +3,13 @@
 use balsa_proto::steps::Stage;
 
 use super::POD;
+use crate::log::Log;
 use crate::object::Object;
 use crate::upstream;
 use crate::why::container::{Container, Role};
 use crate::why::engine::{Check, Context, Rule, rule};
 use crate::why::finding::{Finding, Severity};
+use crate::why::trouble::{STARTING, Trouble, owned};
 use crate::why::{dependency, probes};
 use crate::words::{named, quoted};
 
@@ -19,31 +21,42 @@ pub const RULES: &[Rule] = &[
     rule("readiness-gates", POD, "", Check::One(readiness_gates)),
 ];
 
-/// Seconds for which a program counts as starting, unless its probe allows more.
-const STARTING: i64 = 30;
 /// Seconds for which an init container counts as doing its work.
 const INITIALIZING: i64 = 600;
 /// Seconds for which an event counts as current: one that keeps repeating is written only every five minutes.
 const CURRENT: i64 = 360;
 
+/// Those that the program has not gone on from.
+fn failed_calls(log: &Log) -> Vec<String> {
+    let calls =
+        log.failed_calls().filter(|calls| calls.is_ongoing || calls.is_last || log.last() == calls.lines.first().copied());
+    calls.map(|calls| owned(calls.lines)).unwrap_or_default()
+}
+
 fn init_running(container: &Container) -> Option<Finding> {
     let since = container.running_since().filter(|_| container.role == Role::Init)?;
-    let (cx, output) = (container.cx, container.output(None));
+    let cx = container.cx;
+    let log = container.log(None);
+    let errors = failed_calls(&log);
     let running = format!("{container} has been running for {} and has not finished", cx.age(since));
-    if let Some(obstacle) = dependency::obstacle(container, &running, output.clone()) {
+    if let Some(obstacle) = dependency::obstacle(container, &running, &log, &errors) {
         return Some(obstacle.lowered(cx.seconds_since(since) < STARTING / 3, Severity::InProgress));
     }
-    let said = output.last().map(|line| format!("; its last output is {}", quoted(line))).unwrap_or_default();
+    let mut said = Trouble::clause(container);
+    let has_errors = !said.is_empty() || !errors.is_empty();
+    if said.is_empty() {
+        said.extend(log.last().map(|line| format!("; its last output is {}", quoted(line))));
+    }
     let has_sidecars = list!(container.pod, Pod.spec.init_containers).iter().any(balsa_api::pod::is_sidecar);
     let port = cx.sockets(container.pod).and_then(<[_]>::first).filter(|_| !has_sidecars).map(|socket| socket.port);
     let server = port.map(|port| format!("; it listens on port {port}, like a server")).unwrap_or_default();
     // A migration may take long; a server or a loop of failed calls never ends.
-    let is_stuck = port.is_some() || output.iter().any(|line| upstream::is_network_error(line));
+    let is_stuck = port.is_some() || has_errors;
     let limit = if is_stuck { STARTING } else { INITIALIZING };
     let finding = problem!("{running}, so the containers after it cannot start{server}{said}")
         .remedy("find what it is waiting for")
         .remedy("if it is meant to keep running, make it a sidecar: restartPolicy: Always");
-    Some(Finding { output, ..finding }.lowered(cx.seconds_since(since) < limit, Severity::InProgress))
+    Some(Finding { output: log.excerpt(log.error()), ..finding }.lowered(cx.seconds_since(since) < limit, Severity::InProgress))
 }
 
 /// Until the hook ends, the status says that the container is being created.
@@ -78,13 +91,18 @@ fn probe_failing(container: &Container) -> Option<Finding> {
     if !has_failed && is_starting {
         return Some(in_progress!("the {kind} probe of {container} has not succeeded yet"));
     }
-    let output = container.output(None);
+    let log = container.log(None);
     let state = format!("{container} {}", if kind == "startup" { "has not finished starting" } else { "is not ready" });
-    let has_errors =
-        output.iter().map(String::as_str).chain(probes::last_result(container, kind).filter(|_| probe.exec.is_some()));
-    let has_errors = has_errors.into_iter().any(upstream::is_network_error) || failure.may_be_slow || probe.exec.is_some();
-    let obstacle = has_errors.then(|| dependency::obstacle(container, &state, output.clone())).flatten();
-    let own = || Finding { remedies: failure.remedies.clone(), output, ..problem!("{state} because its {}", failure.text) };
+    let errors = failed_calls(&log);
+    let is_server_error = probes::last_result(container, kind).is_some_and(upstream::is_server_error) && !log.is_stuck();
+    let may_wait = !errors.is_empty() || failure.may_be_slow || probe.exec.is_some() || is_server_error;
+    let obstacle = may_wait.then(|| dependency::obstacle(container, &state, &log, &errors)).flatten();
+    let output = log.excerpt(log.error());
+    let own = || Finding {
+        remedies: failure.remedies.clone(),
+        output,
+        ..problem!("{state} because its {}{}", failure.text, Trouble::clause(container))
+    };
     Some(obstacle.unwrap_or_else(own).lowered(is_starting, Severity::InProgress))
 }
 

@@ -5,16 +5,16 @@ use k8s_openapi::api::core::v1;
 use super::POD;
 use crate::facts::event_time;
 use crate::object::Object;
-use crate::upstream;
-use crate::why::container::{Container, Role};
+use crate::why::container::Container;
 use crate::why::engine::{Check, Context, Rule, rule};
 use crate::why::finding::{Finding, Severity};
-use crate::why::{change, dependency, pods, references};
+use crate::why::{change, pods, references};
 use crate::words::message;
 
 pub const RULES: &[Rule] = &[
     rule("sidecar-holds-job", POD, "", Check::One(sidecar_holds_job)),
-    rule("calls-fail", POD, "network errors in the last log lines", Check::Container(calls_fail)),
+    super::errors::CALLS,
+    super::errors::REPEATED,
     rule("stale-configuration", POD, "", Check::Container(stale_configuration)),
     rule("resize", POD, "", Check::One(resize)),
     rule("pod-starting", POD, "", Check::One(starting)),
@@ -38,13 +38,6 @@ fn sidecar_holds_job(cx: &Context, pod: &Object) -> Option<Finding> {
     // It may be a second worker, unless it serves.
     let is_server = cx.sockets(pod).is_some_and(|sockets| !sockets.is_empty());
     Some(finding.likely().lowered(!is_server || cx.seconds_since(finished) < USUAL / 2, Severity::InProgress))
-}
-
-fn calls_fail(container: &Container) -> Option<Finding> {
-    (container.cx.is_thorough() && container.is_ready() && container.role != Role::Init).then_some(())?;
-    let output = container.running_since().map(|_| container.output(None))?;
-    output.iter().any(|line| upstream::is_network_error(line)).then_some(())?;
-    Some(dependency::obstacle(container, &format!("{container} logs network errors"), output)?.severity(Severity::Note))
 }
 
 /// Variables, and files that are mounted with subPath, are read once.

@@ -7,7 +7,7 @@ use crate::why::container::Container;
 use crate::why::engine::{Check, Rule, rule};
 use crate::why::finding::Finding;
 use crate::why::references;
-use crate::words::{listed, message, quoted};
+use crate::words::{listed, message, message_end, quoted};
 
 pub const RULES: &[Rule] = &[
     rule("image-name", POD, "images", Check::Container(image_name)),
@@ -16,6 +16,8 @@ pub const RULES: &[Rule] = &[
     rule("image-pull", POD, "", Check::Container(image_pull)),
     rule("environment-source", POD, "", Check::Container(environment_source)),
     rule("runs-as-root", POD, "", Check::Container(runs_as_root)),
+    super::output::LINE_ENDS,
+    super::output::SUB_PATH,
     rule("program-missing", POD, "", Check::Container(program_missing)),
     rule("start-error", POD, "", Check::Container(start_error)),
 ];
@@ -124,21 +126,8 @@ fn runs_as_root(container: &Container) -> Option<Finding> {
     })
 }
 
-/// The runtime's error, whether the container waits with it or has ended with it.
-fn error<'a>(container: &Container<'a>) -> Option<&'a str> {
-    match container.waiting() {
-        "CreateContainerConfigError" | "CreateContainerError" | "RunContainerError" | "ImageInspectError" => {
-            Some(text!(container.status.state.waiting.message))
-        }
-        _ => container
-            .exit()
-            .filter(|exit| exit.reason == "StartError" && container.running_since().is_none())
-            .map(|exit| exit.message),
-    }
-}
-
 fn program_missing(container: &Container) -> Option<Finding> {
-    let program = upstream::missing_program(error(container)?)?;
+    let program = upstream::missing_program(container.start_error()?)?;
     let (image, has_command) = (text!(container.spec.image), !list!(container.spec.command).is_empty());
     let finding = problem!("{container} cannot start: the executable {} was not found in the image {image}", quoted(program));
     let mounts = list!(container.spec.volume_mounts).iter().map(|mount| mount.mount_path.trim_end_matches('/'));
@@ -162,8 +151,10 @@ fn program_missing(container: &Container) -> Option<Finding> {
 }
 
 fn start_error(container: &Container) -> Option<Finding> {
-    let error = upstream::runtime_error(error(container)?);
-    let finding = problem!("{container} cannot start: {}", message(error));
+    let error = upstream::runtime_error(
+        container.start_error().filter(|error| !upstream::is_killed_at_start(error) || container.exit().is_none())?,
+    );
+    let finding = problem!("{container} cannot start: {}", message_end(error));
     Some(if upstream::is_permission_denied(error) {
         finding.remedy("make the program executable: `chmod +x` in the image, or `defaultMode: 0755` for a file from a ConfigMap")
     } else {

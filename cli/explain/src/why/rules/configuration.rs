@@ -1,0 +1,127 @@
+//! Errors in a container's output that lead to one of its variables or files.
+
+use super::POD;
+use crate::object::Object;
+use crate::upstream;
+use crate::why::container::Container;
+use crate::why::engine::{Check, Rule, rule};
+use crate::why::finding::Finding;
+use crate::why::repair::supply;
+use crate::why::settings::{self, Form, Setting};
+use crate::why::trouble::Trouble;
+use crate::why::{dependency, references};
+use crate::words::{listed, quoted, similar};
+
+pub const MISSING: Rule = rule("variable-missing", POD, "", Check::Container(variable_missing));
+pub const LOGIN: Rule = rule("login-rejected", POD, "", Check::Container(login_rejected));
+pub const REJECTED: Rule = rule("setting-rejected", POD, "", Check::Container(setting_rejected));
+
+fn variable_missing(container: &Container) -> Option<Finding> {
+    let Container { cx, pod, spec, .. } = *container;
+    let (trouble, line) = Trouble::said(container, |line| upstream::missing_variable(line).is_some())?;
+    let name = upstream::missing_variable(&line)?;
+    let finding = |reason: String| trouble.because(container, &line, &reason);
+    let variables = settings::variables(cx, pod, spec);
+    if let Some(own) = variables.iter().find(|one| one.name == name) {
+        return (own.value.as_deref() == Some("")).then(|| finding(format!("{own} is empty")).remedy("give it a value"));
+    }
+    let unset = format!("the variable {name} is not set");
+    let configs = ["ConfigMap", "Secret"].into_iter().flat_map(|kind| cx.list(kind, pod.namespace()));
+    let holders = Vec::from_iter(configs.filter(|one| references::keys_of(one).is_some_and(|keys| keys.contains(&name))));
+    let mut optional = references::of_environment(spec).into_iter().filter(|config| config.is_optional);
+    let absent = optional.find_map(|config| references::unresolved(cx, "an optional reference", pod.namespace(), &config));
+    let unset = absent.map_or_else(|| unset.clone(), |absent| format!("{unset} ({})", absent.cause));
+    if let [config] = holders[..] {
+        let command = supply::variable(container, name, &Setting::of_key(Form::Variable, name.to_owned(), config, name));
+        return Some(
+            finding(format!("{unset}, although {config} has that key"))
+                .remedy(format!("set {name} from {config}"))
+                .command(command),
+        );
+    }
+    let meant = similar(name, variables.iter().map(|one| one.name.as_str()));
+    let Some(other) = variables.iter().find(|one| Some(one.name.as_str()) == meant) else {
+        return Some(finding(unset).remedy(format!("add {name} to the container's env")));
+    };
+    // DB_HOST is similar to DB_PORT, but no typo of it.
+    let is_typo = strsim::damerau_levenshtein(name, &other.name.to_uppercase()) < 2;
+    let command = supply::variable(container, name, other).filter(|_| is_typo);
+    let remedy = format!("add {name} to the container's env, or rename {} if that was meant", other.name);
+    Some(finding(format!("{unset}, only {other}")).remedy(remedy).command(command))
+}
+
+/// The one password among the variables of a server.
+fn password_of<'a>(container: &Container<'a>, server: &'a Object) -> Option<(&'a Object, Setting<'a>)> {
+    let variables = list!(server, Pod.spec.containers).iter().flat_map(|spec| settings::variables(container.cx, server, spec));
+    let mut passwords = variables.filter(|one| one.is_password() && !one.name.contains("ROOT"));
+    Some((server, passwords.next()?)).filter(|_| passwords.next().is_none())
+}
+
+pub fn login_rejected(container: &Container) -> Option<Finding> {
+    let Container { cx, pod, spec, .. } = *container;
+    let (trouble, line) = Trouble::said(container, upstream::is_refused_login)?;
+    let servers = dependency::servers(container, &trouble.lines);
+    // A server logs the same words about its clients.
+    if servers.is_empty() && container.is_ready() {
+        return None;
+    }
+    let mut own = settings::variables(cx, pod, spec);
+    own.retain(Setting::is_credential);
+    let is_about_password = line.to_lowercase().contains("pass") || line.contains("NOAUTH");
+    if is_about_password && own.iter().any(Setting::is_password) {
+        own.retain(Setting::is_password);
+    }
+    let finding = |reason: String| trouble.because(container, &line, &reason);
+    let expected =
+        Vec::from_iter(servers.into_iter().filter(|_| is_about_password).filter_map(|one| password_of(container, one)));
+    Some(match (&own[..], &expected[..]) {
+        ([], [(server, theirs)]) => finding(format!("it has no variable with a password, while {server} has {theirs}"))
+            .remedy("give the client that password"),
+        ([], _) => return None,
+        ([own], [(server, theirs)]) if own.is_password() && own.value.is_some() && theirs.value.is_some() => {
+            if own.value == theirs.value {
+                let reason = format!("the user is wrong, or {server} has stored an earlier password than that in {own}");
+                return Some(
+                    finding(reason).remedy("check the user name; a database reads its password only when it creates its data"),
+                );
+            }
+            let command = supply::variable(container, &own.name, theirs).filter(|_| server.namespace() == pod.namespace());
+            finding(format!("the password in {own} differs from that of {server}, which is in {theirs}"))
+                .remedy("give the client the server's password")
+                .command(command)
+        }
+        _ => finding(format!("its login with {} is rejected", listed(&own)))
+            .remedy("correct the credentials, and restart the pods"),
+    })
+}
+
+/// Whether a line names a setting, or quotes from it.
+fn is_about(line: &str, setting: &Setting) -> bool {
+    let mut quotes = ['"', '\''].into_iter().flat_map(|mark| line.split(mark).skip(1)).map(|text| text.trim_end_matches('\\'));
+    let is_named = || !settings::positions(line, &setting.name).is_empty();
+    match setting.form {
+        Form::Variable => is_named() || quotes.any(|text| text.len() > 1 && text == setting.text()),
+        // An interpreter names the script in every error, whatever the cause.
+        Form::File if line.starts_with(&setting.name) => false,
+        Form::File => is_named() || quotes.any(|text| text.contains(' ') && setting.text().lines().any(|own| own == text)),
+        Form::CommandLine => false,
+    }
+}
+
+fn setting_rejected(container: &Container) -> Option<Finding> {
+    let Container { cx, pod, spec, .. } = *container;
+    let trouble = Trouble::of(container)?;
+    let all = settings::all(cx, pod, spec);
+    let mut complaints = trouble.lines.iter().filter(|line| upstream::is_bad_value(line) && !upstream::is_refused_login(line));
+    let (line, setting) = complaints.find_map(|line| {
+        // Clients of databases begin each error with the server's name, which is not what they complain about.
+        let complaint = line.rsplit_once("FATAL: ").map_or(line.as_str(), |(_, rest)| rest);
+        Some((line, all.iter().find(|one| is_about(complaint, one))?))
+    })?;
+    let is_shown = setting.form == Form::Variable && !setting.is_secret() && !setting.is_credential();
+    let reason = match setting.value.as_deref().filter(|_| is_shown) {
+        Some(value) => format!("{setting} is {}", quoted(value)),
+        None => format!("of a mistake in {setting}"),
+    };
+    Some(trouble.because(container, line, &reason).remedy(format!("correct {setting}")))
+}

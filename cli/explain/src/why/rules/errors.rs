@@ -1,0 +1,83 @@
+//! Containers that are ready, and log errors.
+
+use super::{POD, configuration, permission};
+use crate::object::Object;
+use crate::upstream;
+use crate::why::container::{Container, Role};
+use crate::why::engine::{Check, Rule, rule};
+use crate::why::finding::{Finding, Severity};
+use crate::why::trouble::{STARTING, Trouble, owned};
+use crate::why::{dependency, pods};
+
+pub const CALLS: Rule = rule("calls-fail", POD, "", Check::Container(calls_fail));
+pub const REPEATED: Rule = rule("logs-errors", POD, "errors in the last log lines", Check::Container(logs_errors));
+
+/// Workloads that are examined as clients of a server.
+const CLIENTS: usize = 20;
+
+fn ready_since(container: &Container) -> Option<i64> {
+    container.running_since().filter(|_| container.is_ready() && container.role != Role::Init && !container.pod.is_terminating())
+}
+
+fn calls_fail(container: &Container) -> Option<Finding> {
+    let since = ready_since(container)?;
+    let log = container.log(None);
+    let calls = log.failed_calls()?;
+    // A server calls only when it is called, so its errors may be far apart.
+    let is_after_start = |last_us: i64| last_us - since > STARTING * 1_000_000;
+    let has_failed_in_service = is_after_start(calls.last_us) && (calls.times > 1 || calls.is_severe);
+    let is_failing = calls.is_ongoing || calls.is_last || has_failed_in_service;
+    let symptom = format!("{container} {} network errors", if is_failing { "logs" } else { "has logged" });
+    let finding = dependency::obstacle(container, &symptom, &log, &owned(calls.lines))?;
+    let is_new = container.cx.seconds_since(since) < STARTING / 3;
+    Some(finding.lowered(is_new, Severity::InProgress).lowered(!is_failing, Severity::Note))
+}
+
+/// The finding of a client with a login that this server rejects.
+fn rejected_client(server: &Container) -> Option<Finding> {
+    let Container { cx, pod, .. } = *server;
+    let others = Vec::from_iter(cx.list("Pod", pod.namespace()).iter().filter(|other| other.uid() != pod.uid()));
+    let is_rejected = |client: &Container| {
+        let is_client = |trouble: Trouble| dependency::servers(client, &trouble.lines).iter().any(|one| one.uid() == pod.uid());
+        configuration::login_rejected(client).is_some() && Trouble::of(client).is_some_and(is_client)
+    };
+    let mut clients = pods::groups(cx, &others).into_iter().take(CLIENTS).map(|group| group[0]);
+    cx.obstacles(clients.find(|client| Container::all(cx, client).iter().any(is_rejected))?).into_iter().next()
+}
+
+/// An error that is not repeated does not show whether the program works.
+fn last_error(container: &Container) -> Option<Finding> {
+    let log = container.log(None);
+    let errors = log.errors().filter(|errors| errors.is_last && container.cx.is_thorough())?;
+    let error = errors.lines.first().filter(|line| upstream::forbidden(line).is_none())?;
+    Some(note!("the last message of {container}, {} ago, is the error {}", container.cx.age(errors.last_us), log.quote(error)))
+}
+
+fn logs_errors(container: &Container) -> Option<Finding> {
+    let cx = container.cx;
+    ready_since(container)?;
+    let Some(trouble) = Trouble::of(container).filter(|trouble| trouble.exit.is_none()) else { return last_error(container) };
+    let Trouble { symptom, lines, log, .. } = &trouble;
+    let error = lines.first()?;
+    if lines.iter().filter_map(|line| upstream::forbidden(line)).any(|asked| permission::is_granted(cx, &asked)) {
+        return None;
+    }
+    if upstream::is_refused_login(error)
+        && let Some(finding) = rejected_client(container)
+    {
+        return Some(dependency::caused(finding, &format!("{container} rejects logins"), log, None));
+    }
+    let is_call = upstream::is_network_error(error) || upstream::is_server_error(error);
+    let servers = if is_call { dependency::servers(container, lines) } else { Vec::new() };
+    if let Some(finding) = servers.iter().flat_map(|server| cx.obstacles(server)).next() {
+        return Some(dependency::caused(finding, symptom, log, Some(error)));
+    }
+    let last_us = log.errors()?.last_us;
+    // A server takes a moment to listen, and nodes to route to it.
+    let has_come_up = |server: &&Object| server.condition("Ready").changed_us.is_some_and(|at| at + 10_000_000 > last_us);
+    let finding = problem!("{symptom}: {}", log.quote(error))
+        .evidence([format!("the last one was {} ago", cx.age(last_us))])
+        .evidence(dependency::sources(container, lines))
+        .remedy(format!("fix the error above; {}", container.log_hint(false)));
+    Some(trouble.explained(container, finding).lowered(servers.iter().any(has_come_up), Severity::InProgress))
+}
