@@ -11,6 +11,7 @@ use balsa_cluster::docker::engine::{self, Engine};
 use balsa_cluster::state::select::{self, Flags};
 use balsa_cluster::support::runtime;
 use balsa_explain::content::Content;
+use balsa_explain::health::Outage;
 use balsa_explain::status::{self, Machine};
 use balsa_explain::why::{self, Survey};
 use balsa_explain_gather::history::{History, shown};
@@ -69,7 +70,7 @@ pub fn status(options: &Options) -> Result<()> {
         runtime.block_on(async { tokio::join!(look(), diagnose(layout, access, None)) });
     let (survey, processes) = diagnosed?;
     let own = own_problems(layout, &processes);
-    if processes.health.outage().is_some() {
+    if matches!(processes.health.outage(), Some(Outage::NoQuorum | Outage::NoLeader)) {
         // They only follow from it.
         problems.clear();
     } else if own.is_empty() && !problems.is_empty() {

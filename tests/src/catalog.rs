@@ -174,6 +174,7 @@ pub const SUITES: &[Suite] = &[
         "damage::other",
         "diagnosis::a_re",
         "diagnosis::no_",
+        "faults::",
         "recovery::",
         "users::",
         "vanished::",
@@ -181,7 +182,7 @@ pub const SUITES: &[Suite] = &[
     suite("snapshots", Cluster::None, &[("snapshots", EVERY)]).extended_but(LONG_IN_SNAPSHOTS),
     Suite { except: &[LONG_ON_MACHINES], ..suite("elsewhere", Cluster::None, &[("elsewhere", EVERY)]) }
         .extended_but(&["machines::", "snapshots::"]),
-    suite("page", Cluster::Usual, &[("page", EVERY)]).extended_but(&["in_a_browser", "long_in_a_browser"]),
+    suite("page", Cluster::Usual, &[("page", EVERY)]).extended_but(&["faults::", "in_a_browser", "long_in_a_browser"]),
     suite("e2e", Cluster::Usual, &[("e2e", EVERY)]).extended_but(&["rust_client::"]),
     Suite {
         // These start their own stores.

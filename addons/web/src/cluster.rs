@@ -18,6 +18,7 @@ pub struct Cluster {
     pub layout: Layout,
     pub access: Access,
     engine: OnceLock<Endpoint>,
+    ready_logs: Arc<balsa_explain_gather::logs::ReadyLogs>,
 }
 
 /// Unix time in milliseconds.
@@ -32,7 +33,7 @@ pub fn on_thread<T: Send + 'static>(work: impl AsyncFnOnce() -> T + Send + 'stat
 
 impl Cluster {
     pub fn new(layout: Layout, access: Access) -> Arc<Self> {
-        Arc::new(Self { layout, access, engine: OnceLock::new() })
+        Arc::new(Self { layout, access, engine: OnceLock::new(), ready_logs: Arc::default() })
     }
 
     /// Blocks until the engine was found once.
@@ -69,6 +70,8 @@ impl Cluster {
             None => Objects::RecordOnly,
         };
         let mut sources = Sources::open(&self.layout, &self.access, None, objects).await?;
+        sources.ready_logs = self.ready_logs.clone();
+        sources.asked_ms = at;
         sources.engine = self.engine().ok();
         Ok(sources)
     }

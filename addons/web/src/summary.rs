@@ -1,54 +1,35 @@
-//! The first sentence of the page, with the problems below it. It says "healthy" only of what was checked. Pure.
+//! The first sentence of the page, with the problems below it. It only presents the verdict of `balsa why`. Pure.
 
-use balsa_chaos::menu;
+use balsa_explain::health::{Health, State};
 use balsa_explain::object::Reference;
-use balsa_explain::why::{Finding, Survey};
-use balsa_explain::words::{counted, listed};
+use balsa_explain::why::{self, Finding, Survey, Verdict};
+use balsa_explain::words::{capitalized, counted, listed};
 use serde::Serialize;
 
-use crate::messages::Control;
 use crate::objects::Counts;
-use crate::stores::{Health, Role, lack_quorum};
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 struct Problem {
+    rule: &'static str,
     object: Reference,
+    workload: Reference,
     pod: Option<String>,
     sentence: String,
     remedies: Vec<String>,
+    command: Option<String>,
 }
 
 impl Problem {
     fn of(finding: &Finding) -> Self {
         let pod = [&finding.object, &finding.origin].into_iter().find(|object| object.kind == "pod");
-        let pod = pod.map(|pod| format!("{}/{}", pod.namespace, pod.name));
-        Self { object: finding.origin.clone(), pod, sentence: finding.sentence(), remedies: finding.remedies.clone() }
-    }
-}
-
-/// The result of a diagnosis of the whole cluster.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub enum Checked {
-    #[default]
-    NotYet,
-    Failed(String),
-    Done(Findings),
-}
-
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize)]
-#[serde(rename_all = "camelCase")]
-pub struct Findings {
-    problems: Vec<Problem>,
-    not_checked: Vec<String>,
-}
-
-impl From<anyhow::Result<Survey>> for Checked {
-    fn from(survey: anyhow::Result<Survey>) -> Self {
-        match survey {
-            Ok(survey) => {
-                Self::Done(Findings { problems: survey.problems().map(Problem::of).collect(), not_checked: survey.not_checked })
-            }
-            Err(error) => Self::Failed(error.to_string()),
+        Self {
+            rule: finding.rule,
+            object: finding.origin.clone(),
+            workload: finding.workload.clone(),
+            pod: pod.map(|pod| format!("{}/{}", pod.namespace, pod.name)),
+            sentence: finding.sentence(),
+            remedies: finding.remedies.clone(),
+            command: finding.command.clone(),
         }
     }
 }
@@ -59,48 +40,42 @@ enum Tone {
     Good,
     Busy,
     Bad,
+    Unknown,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "camelCase")]
 pub struct Summary {
+    verdict: Verdict,
     headline: String,
     tone: Tone,
-    #[serde(flatten)]
-    findings: Findings,
+    problems: Vec<Problem>,
+    not_checked: Vec<String>,
 }
 
-/// What stops every request.
-fn outage(Control { stores, processes, .. }: &Control) -> Option<&'static str> {
-    let is_leaderless = stores.iter().all(|store| store.role != Role::Leader && (store.role, store.health) != Default::default());
-    let mut apiservers = processes.iter().filter(|process| process.role == menu::Role::Apiserver).peekable();
-    if lack_quorum(stores) {
-        return Some("The stores have no quorum, so nothing can be written");
-    }
-    if is_leaderless && !stores.is_empty() {
-        return Some("The stores have no leader, so nothing can be written");
-    }
-    (apiservers.peek().is_some() && apiservers.all(|process| process.health.is_silent())).then_some("No API server is ready")
+/// The diagnosis of all objects, also if it failed.
+pub fn checked(survey: anyhow::Result<Survey>) -> Survey {
+    survey.unwrap_or_else(|error| Survey::failed("", &error.to_string()))
 }
 
-/// The processes that are not well, or else the active faults.
-fn disturbance(Control { stores, processes, faults, .. }: &Control) -> Option<String> {
-    let health = |name: &str, health| match health {
-        Health::Down => Some(format!("{name} is down")),
-        Health::Unresponsive => Some(format!("{name} does not answer")),
-        Health::Up | Health::Unknown => None,
+/// The active faults, the processes that are not well, and the number of the other problems.
+fn troubles(survey: &Survey, health: &Health) -> Vec<String> {
+    let mut parts = match Vec::from_iter(health.faults.iter().filter(|fault| fault.is_active)).as_slice() {
+        [] => Vec::new(),
+        [only] => vec![format!("A fault is active: {}", only.label)],
+        several => vec![format!("{} faults are active", several.len())],
     };
-    let of_stores = stores.iter().filter_map(|store| match store.role {
-        Role::Leaderless | Role::Isolated => Some(format!("{} has lost contact with the leader", store.name)),
-        _ => health(&store.name, store.health),
-    });
-    let unwell: Vec<String> =
-        of_stores.chain(processes.iter().filter_map(|process| health(&process.name, process.health))).collect();
-    match &faults[..] {
-        _ if !unwell.is_empty() => Some(listed(unwell)),
-        [] => None,
-        [only] => Some(format!("A fault is active: {}", only.label)),
-        _ => Some(format!("{} faults are active", faults.len())),
+    let failing = why::failing_processes(health);
+    let slow = health.slow().map(|name| format!("{name} does not answer"));
+    let unwell = listed(failing.iter().map(|finding| finding.cause.clone()).chain(slow));
+    if !unwell.is_empty() {
+        parts.push(unwell);
     }
+    let others = survey.problems().filter(|finding| finding.rule != why::ACTIVE_FAULT && !failing.contains(finding)).count();
+    if others > 0 {
+        parts.push(counted(others, "problem"));
+    }
+    parts
 }
 
 /// `3 nodes and 42 pods are healthy`, `2 of 3 nodes and 42 pods are ready`
@@ -114,70 +89,92 @@ fn census(Counts { nodes, ready_nodes, pods, healthy_pods }: Counts, adjective: 
     }
 }
 
-pub fn summary(counts: Counts, control: &Control, checked: &Checked) -> Summary {
-    let findings = match checked {
-        Checked::Done(findings) => findings.clone(),
-        Checked::Failed(cause) => Findings { problems: Vec::new(), not_checked: vec![format!("everything ({cause})")] },
-        Checked::NotYet => Findings::default(),
+/// `counts` and `checked` are `None` until the objects have been read and diagnosed.
+pub fn summary(counts: Option<Counts>, health: &Health, checked: Option<&Survey>) -> Summary {
+    let survey = checked.cloned().unwrap_or_else(|| Survey::failed("", "still checking")).with_health(health);
+    let is_checking = checked.is_none() || counts.is_none() || health.processes.values().any(|one| one.state == State::Unknown);
+    let is_all_ready = counts.is_some_and(|all| all.nodes > 0 && all.ready_nodes == all.nodes && all.healthy_pods == all.pods);
+    let is_accepted = survey.findings.iter().any(|finding| finding.accepted);
+    let tone = match survey.verdict {
+        _ if survey.problems().next().is_some() => Tone::Bad,
+        _ if is_checking => Tone::Busy,
+        Verdict::Unknown => Tone::Unknown,
+        // The pods that are shown can be newer than the diagnosis.
+        Verdict::NoProblemFound if is_all_ready || is_accepted => Tone::Good,
+        _ => Tone::Busy,
     };
-    let problems = (!findings.problems.is_empty()).then(|| counted(findings.problems.len(), "problem"));
-    let is_complete = counts.nodes > 0 && counts.ready_nodes == counts.nodes && counts.healthy_pods == counts.pods;
-    let (tone, headline) = match (outage(control), disturbance(control), problems) {
-        (Some(outage), ..) => (Tone::Bad, outage.to_owned()),
-        (None, Some(disturbance), Some(problems)) => (Tone::Bad, format!("{disturbance}; {problems}")),
-        (None, None, Some(problems)) => (Tone::Bad, problems),
-        (None, Some(disturbance), None) => (Tone::Busy, disturbance),
-        (None, None, None) if is_complete && matches!(checked, Checked::Done(_)) => (Tone::Good, census(counts, "healthy")),
-        (None, None, None) => (Tone::Busy, census(counts, "ready")),
-    };
-    Summary { headline, tone, findings }
+    let mut parts = troubles(&survey, health);
+    if parts.is_empty() {
+        parts.extend(counts.map(|counts| census(counts, if tone == Tone::Good && is_all_ready { "healthy" } else { "ready" })));
+        if tone == Tone::Unknown {
+            parts.push("not everything could be checked".to_owned());
+        }
+    }
+    if let Some(fault) = survey.findings.iter().find(|finding| finding.rule == why::RECENT_FAULT) {
+        parts.push(format!("last fault: {}", fault.object.name));
+    }
+    if is_checking {
+        parts.push(if parts.is_empty() { "Still checking" } else { "still checking" }.to_owned());
+    }
+    let headline = survey.outage.map_or_else(|| parts.join("; "), |outage| capitalized(outage.text()));
+    let problems = survey.problems().map(Problem::of).collect();
+    Summary { verdict: survey.verdict, headline, tone, problems, not_checked: survey.not_checked }
 }
 
 #[cfg(test)]
 mod tests {
+    use balsa_explain::health::{Fault, Process};
+
     use super::*;
-    use crate::messages::Process;
-    use crate::stores::Store;
 
     const ALL: Counts = Counts { nodes: 3, ready_nodes: 3, pods: 42, healthy_pods: 42 };
 
-    fn control(stores: &[(Health, Role)], apiserver: Health) -> Control {
-        let store = |(number, &(health, role))| Store { name: format!("store{number}"), health, role, ..Store::default() };
-        Control {
-            stores: (1..).zip(stores).map(store).collect(),
-            processes: vec![Process::new("apiserver1", apiserver).expect("a role")],
-            ..Control::default()
-        }
-    }
-
     #[test]
     fn healthy_needs_a_diagnosis_and_everything_ready() {
-        let (calm, done) = (control(&[(Health::Up, Role::Leader)], Health::Up), Checked::Done(Findings::default()));
-        let two = Checked::Done(Findings { problems: vec![Problem::of(&Finding::default()); 2], not_checked: Vec::new() });
+        let done = Survey::empty("");
+        let mut two = done.clone();
+        two.findings = vec![Finding::default(); 2];
+        let failed = Survey::failed("", "no observer");
+        let empty = Counts { nodes: 1, ready_nodes: 1, pods: 0, healthy_pods: 0 };
         for (counts, checked, expected) in [
-            (ALL, &done, "3 nodes and 42 pods are healthy"),
-            (ALL, &Checked::NotYet, "3 nodes and 42 pods are ready"),
-            (ALL, &Checked::Failed("no observer".into()), "3 nodes and 42 pods are ready"),
-            (Counts { healthy_pods: 41, ..ALL }, &done, "3 nodes and 41 of 42 pods are ready"),
-            (Counts { nodes: 1, ready_nodes: 1, pods: 0, healthy_pods: 0 }, &done, "1 node is healthy, and there are no pods"),
-            (ALL, &two, "2 problems"),
+            (ALL, Some(&done), "3 nodes and 42 pods are healthy"),
+            (ALL, None, "3 nodes and 42 pods are ready; still checking"),
+            (ALL, Some(&failed), "3 nodes and 42 pods are ready; not everything could be checked"),
+            (Counts { healthy_pods: 41, ..ALL }, Some(&done), "3 nodes and 41 of 42 pods are ready"),
+            (empty, Some(&done), "1 node is healthy, and there are no pods"),
+            (ALL, Some(&two), "2 problems"),
         ] {
-            assert_eq!(summary(counts, &calm, checked).headline, expected);
+            assert_eq!(summary(Some(counts), &Health::default(), checked).headline, expected);
         }
     }
 
     #[test]
     fn the_control_plane_comes_first() {
-        use Health::{Down, Unknown, Unresponsive, Up};
-        for (stores, apiserver, expected) in [
-            ([(Down, Role::Unknown), (Up, Role::Follower)], Up, "The stores have no leader, so nothing can be written"),
-            ([(Down, Role::Unknown), (Up, Role::Leader)], Up, "store1 is down"),
-            ([(Up, Role::Isolated), (Up, Role::Leader)], Up, "store1 has lost contact with the leader"),
-            ([(Up, Role::Follower), (Up, Role::Leader)], Unresponsive, "No API server is ready"),
-            // Not asked yet, or not recorded.
-            ([(Unknown, Role::Unknown), (Up, Role::Follower)], Unknown, "3 nodes and 42 pods are ready"),
+        let down = State::Down { summary: "store1 is down".to_owned(), last_error: String::new() };
+        for (names, state, expected) in [
+            (&["store1"][..], down.clone(), "store1 is down"),
+            (&["store1", "store2"], down, "The stores have no quorum, so nothing can be written"),
+            (&["store1"], State::Leaderless, "store1 has lost contact with the leader"),
+            (&["store1", "store2"], State::Leaderless, "The stores have no leader, so nothing can be written"),
+            (&["store1", "store2"], State::Slow, "store1 does not answer and store2 does not answer"),
+            (&["apiserver1"], State::Refusing(String::new()), "No API server is ready"),
+            (&["store1"], State::Unknown, "3 nodes and 42 pods are ready; still checking"),
         ] {
-            assert_eq!(summary(ALL, &control(&stores, apiserver), &Checked::NotYet).headline, expected);
+            let process = Process { state, ..Process::default() };
+            let health = Health {
+                stores: ["store1", "store2", "store3"].map(str::to_owned).to_vec(),
+                apiservers: vec!["apiserver1".to_owned()],
+                processes: names.iter().map(|name| (name.to_string(), process.clone())).collect(),
+                ..Health::default()
+            };
+            assert_eq!(summary(Some(ALL), &health, Some(&Survey::empty(""))).headline, expected);
         }
+    }
+
+    #[test]
+    fn a_fault_is_named_without_the_observer() {
+        let faults = vec![Fault { label: "pause observer".to_owned(), is_active: true, ..Fault::default() }];
+        let shown = summary(None, &Health { faults, ..Health::default() }, None);
+        assert_eq!((shown.verdict, &*shown.headline), (Verdict::Problem, "A fault is active: pause observer; still checking"));
     }
 }

@@ -54,14 +54,18 @@ pub struct Site {
 
 impl Site {
     pub fn of(layout: &Layout) -> Result<Self> {
-        Ok(Self {
+        Ok(Self::at(layout, Access::open(layout)?, Engine::connect()?.endpoint))
+    }
+
+    pub fn at(layout: &Layout, access: Access, endpoint: Endpoint) -> Self {
+        Self {
             name: layout.cluster.clone(),
             state: layout.state.clone(),
-            access: Access::open(layout)?,
-            endpoint: Engine::connect()?.endpoint,
+            access,
+            endpoint,
             program: balsa_cluster::command().to_owned(),
             machines: layout.machine.as_ref().map(|_| layout.clone()),
-        })
+        }
     }
 }
 

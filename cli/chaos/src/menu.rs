@@ -49,12 +49,15 @@ const MENU: [(&[&str], Kind, u64, &str, &str); 14] = [
 ];
 
 #[derive(Debug, Clone, Serialize)]
+#[serde(rename_all = "camelCase")]
 pub struct Offer {
     kind: String,
     title: String,
     description: &'static str,
     /// For `balsa fault`.
     options: String,
+    /// Whether it can also be asked for with `untilHealed`, which is `--until-healed` in place of the options.
+    until_healed: bool,
 }
 
 /// By the role of the target.
@@ -65,14 +68,15 @@ pub fn offers() -> BTreeMap<&'static str, Vec<Offer>> {
             0 => (title.to_owned(), String::new()),
             _ => (format!("{title} for {seconds} s"), format!(" --for {seconds}s")),
         };
-        let offer = Offer { kind: word(&kind), title, description, options };
+        let until_healed = !Fault { kind, until_healed: true, ..Fault::default() }.is_instant();
+        let offer = Offer { kind: word(&kind), title, description, options, until_healed };
         roles.iter().for_each(|role| offers.entry(*role).or_default().push(offer.clone()));
     }
     offers
 }
 
 /// Refuses all that is not on the menu.
-fn offered(kind: &str, text: &str) -> Result<Fault> {
+fn offered(kind: &str, text: &str, until_healed: bool) -> Result<Fault> {
     let target: Target = text.parse().map_err(|problem: String| anyhow!(problem))?;
     let role = match (&target, target.role()) {
         (Target::Named(_), Some(role)) => word(&role),
@@ -81,16 +85,19 @@ fn offered(kind: &str, text: &str) -> Result<Fault> {
     };
     let entry = MENU.iter().find(|(roles, offered, ..)| roles.contains(&&*role) && word(offered) == kind);
     let (_, kind, seconds, ..) = entry.with_context(|| format!("the page does not offer {kind:?} for {text}"))?;
-    let duration = (*seconds > 0).then(|| Span(Duration::from_secs(*seconds)));
-    Ok(Fault { kind: *kind, target: Some(target), duration, ..Fault::default() })
+    let duration = (*seconds > 0 && !until_healed).then(|| Span(Duration::from_secs(*seconds)));
+    let fault = Fault { kind: *kind, target: Some(target), duration, until_healed, ..Fault::default() };
+    fault.validate().map_err(|invalid| anyhow!(invalid.message))?;
+    Ok(fault)
 }
 
 /// A fault from the menu, with an existing target.
 pub struct Accepted(Cluster, Fault);
 
 impl Accepted {
-    pub async fn new(site: Site, kind: &str, target: &str) -> Result<Self> {
-        let (fault, cluster) = (offered(kind, target)?, Cluster::discover(site).await?);
+    pub async fn new(site: Site, kind: &str, target: &str, until_healed: bool) -> Result<Self> {
+        let fault = offered(kind, target, until_healed)?;
+        let cluster = Cluster::discover(site).await?;
         Victims::check(&cluster, "default", &fault).await.map_err(|invalid| anyhow!(invalid.message))?;
         Ok(Self(cluster, fault))
     }
@@ -115,7 +122,7 @@ impl Accepted {
 
 /// Ends all faults. Returns a sentence.
 pub async fn heal(site: Site) -> Result<String> {
-    injectors::heal(&Cluster::discover(site).await?).await
+    Ok(injectors::heal(&Cluster::discover(site).await?).await?.sentence)
 }
 
 /// A fault in effect. Times are Unix milliseconds.
@@ -128,26 +135,32 @@ pub struct Active {
     pub cut_from: Vec<String>,
     pub from: i64,
     pub until: i64,
+    /// It has no deadline, and `until` is far ahead. Never set for a fault from the record.
+    pub until_healed: bool,
 }
 
 impl Active {
-    /// Whether it keeps this process from starting again.
-    pub fn holds_down(&self, process: &String) -> bool {
-        let kind = serde_json::from_value(self.kind.as_str().into());
-        kind.is_ok_and(Kind::can_hold_down) && self.until > self.from && self.targets.contains(process)
-    }
-
     fn of(order: Order) -> Option<Self> {
-        let Action::Fault(kind) = order.action else { return None };
-        let ([targets, cut_from], from) = (order.sides.names(kind), order.issued.as_millisecond());
+        let (kind, [targets, mut cut_from]) = match order.action {
+            Action::Fault(kind) => (word(&kind), order.sides.names(kind)),
+            // Between the repetitions of a fault.
+            Action::Wait => ("series".to_owned(), Default::default()),
+            _ => return None,
+        };
+        // A fault on some ports need not cut anything off.
+        if order.details.traffic().ports.is_some() {
+            cut_from.clear();
+        }
+        let from = order.issued.as_millisecond();
         let until = (order.issued + order.duration).as_millisecond();
-        Some(Self { kind: word(&kind), label: order.label, targets, cut_from, from, until })
+        let until_healed = order.is_until_healed();
+        Some(Self { kind, label: order.label, targets, cut_from, from, until, until_healed })
     }
 
     /// From a step about [`balsa_proto::steps::FAULTS`].
     pub fn recorded(step: Step) -> Self {
         let Step { reason: kind, message: label, targets, cut_from, began_us, took_us, .. } = step;
-        Self { kind, label, targets, cut_from, from: began_us / 1000, until: (began_us + took_us) / 1000 }
+        Self { kind, label, targets, cut_from, from: began_us / 1000, until: (began_us + took_us) / 1000, until_healed: false }
     }
 }
 
@@ -199,10 +212,12 @@ mod tests {
                 "observer" => role.to_owned(),
                 _ => format!("{role}1"),
             };
-            for Offer { kind, options, .. } in offers {
-                let fault = offered(&kind, &target).expect("on the menu");
-                assert!(fault.validate().is_ok(), "{fault}");
+            for Offer { kind, options, until_healed, .. } in offers {
+                let fault = offered(&kind, &target, false).expect("on the menu");
                 assert_eq!(fault, Line::parse_from(format!("fault {kind} {target}{options}").split(' ')).fault);
+                let typed = Line::parse_from(["fault", &kind, &target, "--until-healed"]).fault;
+                assert_eq!(offered(&kind, &target, true).ok(), until_healed.then_some(typed));
+                assert_eq!(until_healed, kind != "delete");
             }
         }
     }
@@ -218,7 +233,7 @@ mod tests {
             ("kill", "page"),
             ("kill", "pod:../x"),
         ] {
-            assert!(offered(kind, target).is_err(), "{kind} {target}");
+            assert!(offered(kind, target, false).is_err(), "{kind} {target}");
         }
     }
 }

@@ -207,7 +207,9 @@ impl Nemesis<'_> {
 
     async fn attempt(&self, fault: &Fault, draw: usize, is_last: bool, entry: Entry, injection: &mut Injection) -> Result<()> {
         if fault.kind == Kind::EngineRestart {
+            let recorded = Recorded::new(fault.kind, &injection.label, GRACE);
             let proof = self.restart_engine().await?;
+            recorded.end(self.cluster).await;
             self.report(injection, Effect::Measured(proof));
             return Ok(());
         }
@@ -249,7 +251,8 @@ impl Nemesis<'_> {
 
     async fn hold(&self, order: &Order, victims: &mut Victims<'_>, entry: Entry, injection: &mut Injection) -> Result<()> {
         let mut injector = Injector::start(self.cluster, order).await?;
-        let mut recorded = None;
+        let mut recorded: Option<Recorded> = None;
+        let mut summary = None;
         loop {
             let looked_up = async {
                 sleep(FOLLOW).await;
@@ -260,7 +263,8 @@ impl Nemesis<'_> {
                     Reply::Started if recorded.is_some() => {}
                     Reply::Started => {
                         injection.from = self.clock.now();
-                        recorded = Some(Recorded::new(injection.kind, &injection.label, order.duration));
+                        let begun = recorded.insert(Recorded::new(injection.kind, &injection.label, order.duration));
+                        begun.has_ports = order.details.traffic().ports.is_some();
                     }
                     Reply::InPlace => injection.in_place = Some(self.clock.now()),
                     Reply::Missed(cause) => bail!(Missing(cause)),
@@ -271,7 +275,7 @@ impl Nemesis<'_> {
                     }
                     Reply::Effect(effect) => self.report(injection, effect),
                     Reply::Summary(text) => {
-                        announce(self.clock, format_args!("{} ended: {text}", injection.label));
+                        summary = Some(text.clone());
                         injection.effect = Effect::Measured(text);
                     }
                     Reply::Load(load) => injection.load = Some(load),
@@ -288,14 +292,17 @@ impl Nemesis<'_> {
                 injection.add_targets(&order.sides);
                 injection.add_targets(&victims.sides());
             }
-            if let Some(recorded) = recorded.as_mut().filter(|_| injection.is_measured()) {
+            if let Some(recorded) = recorded.as_mut().filter(|_| injection.in_place.is_some()) {
                 // A pod that is held down is only in the order.
                 let has_first_victims = recorded.add(&order.sides);
                 let has_later_victims = recorded.add(&victims.sides());
-                if has_first_victims || has_later_victims {
-                    recorded.report(self.cluster, order.duration).await;
+                if has_first_victims || has_later_victims || recorded.is_due() {
+                    recorded.report(self.cluster).await;
                 }
             }
+        }
+        if let Some(summary) = summary {
+            announce(self.clock, format_args!("{} ended: {summary}; {}", injection.label, injection.kind.after_healing()));
         }
         if let Some(recorded) = recorded {
             recorded.end(self.cluster).await;
@@ -327,11 +334,14 @@ impl Nemesis<'_> {
         let mut recorded = Recorded::new(fault.kind, &injection.label, order.duration);
         recorded.add(&order.sides);
         let running = user_command::run_as_fault(self.cluster, &order.sides.targets, command);
-        let (result, ()) = tokio::join!(running, recorded.report(self.cluster, order.duration));
+        let result = recorded.during(self.cluster, running).await;
         if result.is_ok() {
             let proof = format!("the command succeeded in {}", counted(injection.victims.len(), "pod"));
             self.report(injection, Effect::Measured(proof));
-            if undo.is_some() && tokio::time::timeout(order.duration, injector.reply()).await.is_ok() {
+            if undo.is_some()
+                && recorded.during(self.cluster, tokio::time::timeout(order.duration, injector.reply())).await.is_ok()
+                && !fault.until_healed
+            {
                 injection.shortfall = Some(format!("it was healed before the end of its {:?}", order.duration));
             }
         }
@@ -357,7 +367,7 @@ impl Nemesis<'_> {
         }
         ensure!(count > 0, Missing("it is terminating already".to_owned()));
         recorded.add(&sides);
-        recorded.report(self.cluster, Duration::ZERO).await;
+        recorded.end(self.cluster).await;
         injection.add_targets(&sides);
         self.report(injection, Effect::Measured(format!("{} terminating", counted(count, "pod"))));
         Ok(())

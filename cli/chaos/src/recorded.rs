@@ -20,6 +20,10 @@ use crate::values::word;
 
 /// The observer may be down, or be the fault's target.
 const TIMEOUT: Duration = Duration::from_millis(500);
+/// For the last report of a fault, which nothing repeats.
+const LAST_TIMEOUT: Duration = Duration::from_secs(3);
+/// A fault is reported at this interval, as lasting two more of them. So its record also ends if the command is killed.
+const RENEWAL: Duration = Duration::from_secs(3);
 /// How long an observer that the fault has hit may take to come back.
 const RESTART: Duration = Duration::from_secs(15);
 /// Below the limit of a gRPC message.
@@ -58,6 +62,9 @@ pub struct Recorded {
     objects: BTreeSet<String>,
     targets: BTreeSet<String>,
     cut_from: Vec<String>,
+    reported: Option<Instant>,
+    /// A fault on some ports need not cut anything off.
+    pub has_ports: bool,
 }
 
 impl Recorded {
@@ -71,6 +78,8 @@ impl Recorded {
             objects,
             targets,
             cut_from,
+            reported: None,
+            has_ports: false,
         }
     }
 
@@ -84,26 +93,47 @@ impl Recorded {
         self.objects.extend(sides.targets.iter().filter_map(object));
         let (known, [targets, cut_from]) = (self.targets.len(), sides.names(self.kind));
         self.targets.extend(targets);
-        self.cut_from = cut_from;
+        self.cut_from = if self.has_ports { Vec::new() } else { cut_from };
         self.targets.len() > known
     }
 
     /// Reports how long the fault has lasted. An observer that it has hit is waited for.
     pub async fn end(self, cluster: &Cluster) {
-        let (took, ended) = (Timestamp::now().duration_since(self.began).unsigned_abs(), Instant::now());
-        if cluster.observer.is_some() && self.targets.iter().any(|name| Role::of(name) == Some(Role::Observer)) {
+        let took = Timestamp::now().duration_since(self.began).unsigned_abs();
+        let is_hit = self.kind == Kind::EngineRestart || self.targets.iter().any(|name| Role::of(name) == Some(Role::Observer));
+        let ended = Instant::now();
+        if cluster.observer.is_some() && is_hit {
             while !send(cluster, self.steps(took), TIMEOUT).await && ended.elapsed() < RESTART {
                 tokio::time::sleep(Duration::from_millis(100)).await;
             }
-        } else if !self.is_instant {
-            self.report(cluster, took).await;
+        } else if self.reported.is_some() || !self.targets.is_empty() {
+            send(cluster, self.steps(took), LAST_TIMEOUT).await;
         }
     }
 
-    /// Reports the fault with this duration, unless it has hit nothing.
-    pub async fn report(&self, cluster: &Cluster, duration: Duration) {
-        if !self.targets.is_empty() {
-            send(cluster, self.steps(duration), TIMEOUT).await;
+    /// Reports that the fault is in effect.
+    pub async fn report(&mut self, cluster: &Cluster) {
+        self.reported = Some(Instant::now());
+        let lasted = Timestamp::now().duration_since(self.began).unsigned_abs();
+        send(cluster, self.steps(lasted + 2 * RENEWAL), TIMEOUT).await;
+    }
+
+    pub fn is_due(&self) -> bool {
+        self.reported.is_none_or(|reported| reported.elapsed() >= RENEWAL)
+    }
+
+    /// Keeps reporting the fault until `work` is done.
+    pub async fn during<T>(&mut self, cluster: &Cluster, work: impl Future<Output = T>) -> T {
+        let renew = async {
+            loop {
+                self.report(cluster).await;
+                tokio::time::sleep(RENEWAL).await;
+            }
+        };
+        tokio::select! {
+            biased;
+            never = renew => never,
+            done = work => done,
         }
     }
 

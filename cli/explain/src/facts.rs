@@ -1,16 +1,19 @@
 //! What is known about a cluster. Asking for something that is not known yet records a [`Need`]; the caller fetches the needs and
 //! runs the diagnosis again, until there are none. So rules do no IO, and only what they ask for is fetched.
 
-use std::cell::{OnceCell, RefCell};
+use std::cell::{Cell, OnceCell, RefCell};
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::net::IpAddr;
+use std::sync::Arc;
 
 use balsa_proto::scheduler::ExplainResponse;
 use jiff::Zoned;
 use k8s_openapi::api::core::v1;
 use serde::Deserialize;
 
+use crate::health::Fault;
+use crate::log::Log;
 use crate::name::Catalog;
 use crate::object::{Labels, Object};
 use crate::time::age;
@@ -36,6 +39,13 @@ pub enum Need {
         container: String,
         previous: bool,
     },
+    /// The log of a ready container, for which fewer lines and an answer of a few seconds ago will do.
+    ReadyLog {
+        namespace: String,
+        pod: String,
+        container: String,
+        started_us: i64,
+    },
     Sockets {
         node: String,
         uid: String,
@@ -55,12 +65,14 @@ pub enum Fact {
     List(Table),
     History(Option<Timeline>),
     /// The last lines.
-    Log(String),
+    Log(Arc<Log>),
     Sockets(Vec<Socket>),
     Verdicts(ExplainResponse),
     Image(bool),
-    /// With the reason.
+    /// It does not exist by design, as history without an observer. With the reason.
     Unavailable(String),
+    /// Its source should have answered, and did not. With the reason.
+    Failed(String),
 }
 
 /// A socket that a pod listens on.
@@ -116,12 +128,17 @@ pub struct Facts {
     pub catalog: Catalog,
     /// The cluster domain, if the cluster sets one.
     pub domain: Option<String>,
+    /// The injected faults that are active or have just ended.
+    pub faults: Vec<Fault>,
+    /// `balsa fault heal` for this cluster.
+    pub heal: String,
     /// Each kind is fetched for all namespaces at once.
     whole_cluster: bool,
     known: BTreeMap<Need, Fact>,
     needs: RefCell<BTreeSet<Need>>,
     /// What was asked for and is unavailable, once for each question.
     gaps: RefCell<Vec<String>>,
+    failures: Cell<usize>,
 }
 
 impl Facts {
@@ -130,10 +147,13 @@ impl Facts {
             now,
             catalog,
             domain: None,
+            faults: Vec::new(),
+            heal: "balsa fault heal".to_owned(),
             whole_cluster,
             known: BTreeMap::new(),
             needs: RefCell::default(),
             gaps: RefCell::default(),
+            failures: Cell::default(),
         }
     }
 
@@ -149,6 +169,7 @@ impl Facts {
     /// What to fetch before the next run. Lists come first: without them, rules ask about problems that do not exist.
     pub fn take_needs(&mut self) -> Vec<Need> {
         self.gaps.take();
+        self.failures.take();
         let (lists, others): (Vec<Need>, Vec<Need>) =
             self.needs.take().into_iter().partition(|need| matches!(need, Need::List { .. }));
         if lists.is_empty() { others } else { lists }
@@ -156,12 +177,15 @@ impl Facts {
 
     fn ask(&self, need: Need) -> Option<&Fact> {
         let fact = self.known.get(&need);
+        if matches!(fact, Some(Fact::Failed(_))) {
+            self.failures.set(self.failures.get() + 1);
+        }
         match fact {
             None => drop(self.needs.borrow_mut().insert(need)),
-            Some(Fact::Unavailable(reason)) => self.gaps.borrow_mut().push(match need {
+            Some(Fact::Unavailable(reason) | Fact::Failed(reason)) => self.gaps.borrow_mut().push(match need {
                 Need::List { kind, .. } => format!("objects of kind {kind} ({reason})"),
                 Need::History(_) => format!("history ({reason})"),
-                Need::Log { .. } => format!("logs ({reason})"),
+                Need::Log { .. } | Need::ReadyLog { .. } => format!("logs ({reason})"),
                 Need::Sockets { .. } => format!("listening ports ({reason})"),
                 Need::Verdicts { .. } => format!("the scheduler's reason for each node ({reason})"),
                 Need::Image(_) => format!("local images ({reason})"),
@@ -174,6 +198,17 @@ impl Facts {
     /// How many questions had no answer so far.
     pub fn gap_count(&self) -> usize {
         self.gaps.borrow().len()
+    }
+
+    /// How many of those were [`Fact::Failed`].
+    pub fn failure_count(&self) -> usize {
+        self.failures.get()
+    }
+
+    /// Whether the logs of some ready containers were read, and those of others left out.
+    pub fn has_unread_logs(&self) -> bool {
+        let logs = || self.known.iter().filter(|(need, _)| matches!(need, Need::ReadyLog { .. })).map(|(_, fact)| fact);
+        logs().any(|fact| matches!(fact, Fact::Log(_))) && logs().any(|fact| matches!(fact, Fact::Unavailable(_)))
     }
 
     /// What could not be checked, with the reasons.
@@ -305,11 +340,21 @@ impl Facts {
         self.history(object.kind(), object.namespace(), object.name()).filter(|timeline| timeline.uid() == object.uid())
     }
 
-    pub fn log(&self, pod: &Object, container: &str, previous: bool) -> Option<&str> {
+    pub fn log(&self, pod: &Object, container: &str, previous: bool) -> Arc<Log> {
         let (namespace, pod, container) = (pod.namespace().to_owned(), pod.name().to_owned(), container.to_owned());
-        match self.ask(Need::Log { namespace, pod, container, previous })? {
-            Fact::Log(text) => Some(text),
-            _ => None,
+        self.ask_log(Need::Log { namespace, pod, container, previous })
+    }
+
+    pub fn ready_log(&self, pod: &Object, container: &str, started_us: i64) -> Arc<Log> {
+        let namespace = pod.namespace().to_owned();
+        self.ask_log(Need::ReadyLog { namespace, pod: pod.name().to_owned(), container: container.to_owned(), started_us })
+    }
+
+    /// Empty if it is not known.
+    fn ask_log(&self, need: Need) -> Arc<Log> {
+        match self.ask(need) {
+            Some(Fact::Log(log)) => log.clone(),
+            _ => Arc::default(),
         }
     }
 

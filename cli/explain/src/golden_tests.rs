@@ -313,7 +313,7 @@ impl Cluster {
         let times_out = |source: &str| self.case.timeouts.iter().any(|one| one == source);
         let failed = Fact::Failed("no answer".to_owned());
         match need {
-            Need::Log { .. } if times_out("logs") => failed,
+            Need::Log { .. } | Need::ReadyLog { .. } if times_out("logs") => failed,
             Need::History(_) if times_out("history") => failed,
             Need::Sockets { .. } if times_out("sockets") => failed,
             Need::List { kind, namespace } => {

@@ -40,6 +40,12 @@ pub fn named(noun: &str, items: impl IntoIterator<Item = impl Display>) -> Strin
     format!("{noun}{} {}", if items.len() > 1 { "s" } else { "" }, listed(items))
 }
 
+/// A clause as the start of a sentence.
+pub fn capitalized(clause: &str) -> String {
+    let mut letters = clause.chars();
+    letters.next().into_iter().flat_map(char::to_uppercase).chain(letters).collect()
+}
+
 /// `after 14 s`
 pub fn after(seconds: i64) -> String {
     if seconds < 1 { "immediately".to_owned() } else { format!("after {}", crate::time::age(seconds * 1_000_000)) }

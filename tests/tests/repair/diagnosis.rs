@@ -95,7 +95,7 @@ fn no_answer_is_green_beside_a_process_that_does_not_work() {
     for service in ["store3", "scheduler2"] {
         signal(&laptop, service, "-STOP");
     }
-    assert_reported(&laptop, 3, &["door is not running", "store3 does not serve", "scheduler2 does not serve"]);
+    assert_reported(&laptop, 3, &["door is not running", "store3 does not answer", "scheduler2 does not answer"]);
     for service in ["store3", "scheduler2"] {
         signal(&laptop, service, "-CONT");
     }

@@ -7,11 +7,12 @@ use balsa_api::kinds::pod::spec::selects;
 use balsa_api::meta::{GroupVersionKind, GroupVersionResource};
 use balsa_api::pod::{is_ready, is_terminal_phase};
 use balsa_api::status::{ApiError, ApiResult};
+use balsa_process::steps::Verb;
 use k8s_openapi::jiff::Timestamp;
 use serde_json::{Value, json};
 
 use crate::admission;
-use crate::pipeline::Api;
+use crate::pipeline::{Api, steps};
 use crate::request::{Call, DeleteOptions, Operation, Preconditions, Propagation, Review, Target, Write};
 use crate::value;
 
@@ -132,7 +133,12 @@ impl Api {
             let guard = if needs_no_budget(&pod) {
                 if is_over(&pod) { Guard::None } else { Guard::Unhealthy(String::new()) }
             } else {
-                self.ask_budgets(call, target, &pod, dry_run).await?
+                let answer = self.ask_budgets(call, target, &pod, dry_run).await;
+                // The only trace of a drain that is blocked.
+                if let Some(error) = answer.as_ref().err().filter(|_| !dry_run) {
+                    steps::refused(call, target, Verb::Delete, error);
+                }
+                answer?
             };
             // Kubernetes asks the budgets first, and finds out only when it deletes that another pod was meant.
             options.preconditions.check_deletion(target, &pod)?;

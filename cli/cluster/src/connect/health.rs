@@ -22,9 +22,9 @@ use crate::plan::split_message;
 /// How long a process has to answer.
 const PATIENCE: Duration = Duration::from_secs(4);
 /// In a diagnosis: how long a process may give no answer at all.
-const SILENCE: Duration = Duration::from_secs(15);
+pub const SILENCE: Duration = Duration::from_secs(15);
 /// A request that fails sooner has not timed out.
-const REFUSAL: Duration = Duration::from_secs(1);
+pub const REFUSAL: Duration = Duration::from_secs(1);
 const RETRY: Duration = Duration::from_millis(300);
 /// When it is asked, milliseconds. Attempts overlap: an earlier one may hang at the address that a node had before it restarted.
 const ATTEMPTS: [u64; 8] = [0, 200, 400, 700, 1000, 1500, 2000, 3000];
@@ -118,6 +118,25 @@ pub fn unready_machines(list: &Value) -> BTreeSet<String> {
     unready.filter_map(|node| node["metadata"]["name"].as_str().map(str::to_owned)).collect()
 }
 
+/// Why a process does not serve.
+#[derive(Debug)]
+pub enum Unserved {
+    /// No answer within [`SILENCE`].
+    Silent,
+    Leaderless,
+    Error(String),
+}
+
+/// The error of a store that knows no leader.
+#[derive(Debug)]
+struct NoLeader;
+
+impl std::fmt::Display for NoLeader {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("it has no leader")
+    }
+}
+
 /// A process that can be asked whether it works now.
 pub enum Process {
     Store(u8),
@@ -169,27 +188,27 @@ impl Process {
 
     /// [`Self::answers`] for a diagnosis, which must not blame a process for a busy machine. It sends one request at a time, and
     /// repeats those that time out for longer than those that are refused.
-    pub async fn serves(&self, layout: &Layout, access: &Access) -> Result<(), String> {
+    pub async fn serves(&self, layout: &Layout, access: &Access) -> Result<(), Unserved> {
         let started = Instant::now();
         let attempts = async {
             loop {
                 let asked = Instant::now();
                 let Err(error) = self.ask(layout, access).await else { return Ok(()) };
                 if asked.elapsed() < REFUSAL && started.elapsed() > PATIENCE {
-                    return Err(error.root_cause().to_string());
+                    let cause = error.root_cause().to_string();
+                    return Err(if error.is::<NoLeader>() { Unserved::Leaderless } else { Unserved::Error(cause) });
                 }
                 tokio::time::sleep(RETRY).await;
             }
         };
-        let answer = tokio::time::timeout(SILENCE, attempts).await;
-        answer.unwrap_or_else(|_| Err(format!("no answer within {} s", SILENCE.as_secs())))
+        tokio::time::timeout(SILENCE, attempts).await.unwrap_or(Err(Unserved::Silent))
     }
 
     async fn ask(&self, layout: &Layout, access: &Access) -> Result<()> {
         match self {
             Self::Store(number) => {
                 let status = MaintenanceClient::new(connect(layout, access, *number).await?).status(StatusRequest {}).await?;
-                ensure!(status.get_ref().leader != 0, "it has no leader");
+                ensure!(status.get_ref().leader != 0, NoLeader);
                 ensure!(status.get_ref().errors.is_empty(), "it reports {}", status.get_ref().errors.join(", "));
             }
             Self::Apiserver(_, port) => apiserver(&access.api(*port)).await.map_err(anyhow::Error::msg)?,

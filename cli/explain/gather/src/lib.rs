@@ -203,7 +203,7 @@ impl<'a> Sources<'a> {
         let domain = self.layout.set.iter().rfind(|setting| setting.flag == "cluster-domain");
         facts.domain = domain.and_then(|setting| setting.text()).map(String::from);
         facts.faults = faults.unwrap_or_default();
-        facts.heal = self.layout.hint("fault heal");
+        facts.heal = self.heal();
         Ok(facts)
     }
 

@@ -10,6 +10,7 @@ use balsa_cluster::connect::failures::{self, Failure};
 use balsa_cluster::connect::health::{self, Unserved};
 use balsa_cluster::definition::layout::Layout;
 use balsa_cluster::docker::endpoint::Endpoint;
+use balsa_cluster::state::select;
 use balsa_explain::health::{Fault, Health, Process, State, last_report};
 use balsa_explain::time::age;
 use balsa_proto::observer::{Moment, Step};
@@ -55,6 +56,11 @@ pub fn fault(active: Active) -> Fault {
 }
 
 impl Sources<'_> {
+    /// The command that ends all faults. The page does not know the cluster's folder.
+    pub(crate) fn heal(&self) -> String {
+        if self.engine.is_some() { self.layout.hint("fault heal") } else { select::hint(self.layout, "fault heal") }
+    }
+
     fn endpoint(&self) -> Result<Endpoint> {
         self.engine.clone().map_or_else(Endpoint::of_user, Ok)
     }
@@ -178,6 +184,7 @@ impl Sources<'_> {
     pub async fn processes(&self) -> Processes {
         let faults = self.faults().await;
         let mut health = unchecked(self.layout, self.at_us(), faults.clone().unwrap_or_default());
+        health.heal = self.heal();
         if let Err(reason) = faults {
             health.fail(format!("injected faults ({reason})"));
         }

@@ -6,7 +6,7 @@ use balsa_proto::steps::Stage;
 use super::finding::Finding;
 use crate::facts::Facts;
 use crate::object::Object;
-use crate::timeline::end;
+use crate::words::{named, quoted};
 
 /// The finding if the Lease of the schedulers or the controllers has expired.
 pub fn leaderless(facts: &Facts, lease: &str, component: &str) -> Option<Finding> {
@@ -26,10 +26,26 @@ pub fn faults<'f>(facts: &'f Facts, object: &Object) -> impl Iterator<Item = &'f
     facts.history_of(object).into_iter().flat_map(|timeline| timeline.steps_of(Stage::Fault).rev())
 }
 
-/// The finding for a fault that is in effect now.
+/// Whether the packets of a node, and so those of its pods, are being delayed or dropped.
+pub fn has_network_fault(facts: &Facts, node: &Object) -> bool {
+    facts.faults.iter().any(|fault| fault.is_active && matches!(&*fault.kind, "delay" | "loss") && fault.hits(&node.reference()))
+}
+
+/// Adds the command that ends all faults.
+pub fn healed_by(finding: Finding, heal: &str) -> Finding {
+    Finding { command: Some(heal.to_owned()), ..finding.remedy(format!("`{heal}`")) }
+}
+
+/// The finding for the faults that are in effect on a pod or a node.
 pub fn active_fault(facts: &Facts, object: &Object, it: &str) -> Option<Finding> {
-    let fault = faults(facts, object).find(|fault| end(fault) > facts.now_us())?;
-    let (since, left) = (facts.age(fault.began_us), crate::time::age(end(fault) - facts.now_us()));
-    let finding = problem!("{it} has been under the injected fault \"{}\" for {since}", fault.message);
-    Some(finding.remedy(format!("wait for it to end in {left}")).remedy("`balsa fault heal`").external())
+    let active = Vec::from_iter(facts.faults.iter().filter(|fault| fault.is_active && fault.hits(&object.reference())));
+    let since = facts.age(active.iter().map(|fault| fault.from_us).max()?);
+    let labels = named("fault", active.iter().map(|fault| quoted(&fault.label)));
+    let mut finding = problem!("{it} has been under the injected {labels} for {since}").external();
+    if let [only] = active[..]
+        && let Some(until) = only.until_us.filter(|until| *until > facts.now_us())
+    {
+        finding = finding.remedy(format!("wait for it to end in {}", crate::time::age(until - facts.now_us())));
+    }
+    Some(healed_by(finding, &facts.heal))
 }

@@ -8,14 +8,16 @@ use std::cell::RefCell;
 use std::collections::{BTreeSet, HashMap};
 use std::ops::Deref;
 
-use super::change;
 use super::container::Container;
 use super::finding::{Finding, Severity};
-use crate::facts::Facts;
+use super::{accept, change};
+use crate::facts::{Facts, WORKLOADS};
 use crate::object::Object;
 
 /// Objects that one chain of causes passes at most.
 const MAX_DEPTH: usize = 24;
+/// The rule of a failure that was examined without a log or history that should have been there.
+pub const CAUSE_UNKNOWN: &str = "cause-unknown";
 
 #[derive(Clone, Copy)]
 pub enum Check {
@@ -38,6 +40,27 @@ pub struct Rule {
 
 pub const fn rule(name: &'static str, kinds: &'static [&'static str], checks: &'static str, check: Check) -> Rule {
     Rule { name, kinds, checks, check }
+}
+
+/// A guess, and the rule for any exit, hold only if the rules before them had their facts.
+fn without_guess(finding: Finding, containers: &[Container]) -> Finding {
+    // The log explains an exit, unless a signal caused that: then only the history has the sender.
+    let is_signalled = containers.iter().filter_map(Container::exit).any(|exit| matches!(exit.code, 137 | 143));
+    if !finding.output.is_empty() && !is_signalled {
+        return finding;
+    }
+    if finding.severity != Severity::Problem || finding.certain && finding.rule != "exit-code" {
+        return finding;
+    }
+    Finding {
+        rule: CAUSE_UNKNOWN,
+        cause: format!("{} fails for an unknown cause, because not everything could be checked", finding.origin),
+        evidence: vec![finding.statement()],
+        remedies: vec!["ask again when `balsa status` shows that all processes work".to_owned()],
+        command: None,
+        effect: None,
+        ..finding
+    }
 }
 
 /// What a rule can ask: the facts, and the findings of other objects.
@@ -67,7 +90,7 @@ impl<'f> Context<'f> {
         Self { facts, rules, subject: subject.map(Object::uid), is_thorough: subject.is_some(), found, depth, checked }
     }
 
-    /// Whether the user asked about one object. Then rules may fetch logs and history of healthy pods too.
+    /// Whether the question is about one object, or about few pods. Then rules may fetch logs and history of healthy pods too.
     pub fn is_thorough(&self) -> bool {
         self.is_thorough
     }
@@ -121,6 +144,7 @@ impl<'f> Context<'f> {
     fn examine(&self, object: &Object) -> Vec<Finding> {
         let (mut found, mut decided, mut noted) = (Vec::<Finding>::new(), BTreeSet::new(), BTreeSet::new());
         let containers = Container::all(self, object);
+        let failures = self.failure_count();
         let applies = |rule: &&Rule| rule.kinds.is_empty() || rule.kinds.contains(&object.kind());
         // Of a pod that is gone, only its containers' exits still hold.
         let holds = |rule: &&Rule| !object.is_deleted || matches!(rule.check, Check::Container(_));
@@ -143,6 +167,7 @@ impl<'f> Context<'f> {
             if self.is_subject(object) && has_run && self.gap_count() == gaps && !self.checked.borrow().contains(&rule.checks) {
                 self.checked.borrow_mut().extend(Some(rule.checks).filter(|checks| !checks.is_empty()));
             }
+            let lacks_facts = self.failure_count() > failures && matches!(rule.check, Check::Container(_));
             let (mut parts, before) = (Vec::new(), !decided.is_empty());
             for (part, finding) in results {
                 let (is_own, is_note) = (finding.rule.is_empty(), finding.severity == Severity::Note);
@@ -154,8 +179,13 @@ impl<'f> Context<'f> {
                 if is_late || is_note && !part.is_empty() && !noted.insert(part.clone()) {
                     continue;
                 }
-                parts.extend((!is_note).then_some(part));
-                found.push(if is_own { self.completed(finding, rule.name, object) } else { finding });
+                // What was accepted of a pod also explains why its workload makes no progress.
+                if !is_note || finding.accepted && WORKLOADS.contains(&object.kind()) {
+                    parts.push(part);
+                }
+                let finding = if is_own { self.completed(finding, rule.name, object) } else { finding };
+                let finding = accept::applied(self, object, finding);
+                found.push(if is_own && lacks_facts { without_guess(finding, &containers) } else { finding });
             }
             decided.extend(parts);
             if decided.contains("") {
@@ -168,7 +198,7 @@ impl<'f> Context<'f> {
         found
     }
 
-    /// Gives a rule's finding its name, its object and, for a pod, the change after which it began.
+    /// Gives a rule's finding its name, its object, its command and, for a pod, the change after which it began.
     pub fn completed(&self, mut finding: Finding, rule: &'static str, object: &Object) -> Finding {
         (finding.rule, finding.origin) = (rule, object.reference());
         if finding.object.name.is_empty() {
@@ -178,6 +208,6 @@ impl<'f> Context<'f> {
         if may_follow_change && object.kind() == "Pod" && !finding.is_external {
             finding.change = change::before_failure_of(self, object);
         }
-        finding
+        super::repair::added(self, object, finding)
     }
 }

@@ -175,7 +175,7 @@ fn found_elsewhere(facts: &Facts, object: &Object, own: &[Finding]) -> Vec<Findi
     };
     let mut found = Vec::new();
     if may_block_calls {
-        found = pods::findings(&cx, &Vec::from_iter(facts.list("Pod", namespace)));
+        found = pods::findings(&cx, &callers::candidates(facts, namespace));
         found.retain(|finding| [&finding.object, &finding.origin].contains(&&object.reference()));
     } else if object.replicas() == Some(0) && object.controller().is_none() {
         let selects_it = |service: &&Object| {
@@ -267,6 +267,8 @@ pub struct Survey {
     /// Something in `not_checked` should have answered.
     #[serde(skip)]
     is_incomplete: bool,
+    #[serde(skip)]
+    has_unread_logs: bool,
 }
 
 impl Survey {
@@ -282,6 +284,7 @@ impl Survey {
             not_checked: Vec::new(),
             outage: None,
             is_incomplete: false,
+            has_unread_logs: false,
         }
     }
 
@@ -298,6 +301,7 @@ impl Survey {
         self.sentence = match (self.outage, self.problems().count()) {
             (Some(outage), _) => format!("{}.", capitalized(outage.text())),
             (None, 0) if self.is_incomplete => format!("The state of {place} is unknown: not everything could be checked."),
+            (None, 0) if self.has_unread_logs => format!("No problems found in {place}, but not all logs were read."),
             (None, 0) => format!("No problems found in {place}."),
             (None, count) => format!("{} in {place}.", counted(count, "problem")),
         };

@@ -110,7 +110,7 @@ pub fn sample<'c>(cx: &'c Context, service: &Object) -> Vec<&'c Object> {
     pods::groups(cx, &ready).into_iter().map(|group| group[0]).take(SAMPLE).collect()
 }
 
-fn is_open(cx: &Context, service: &Object, port: &v1::ServicePort, pod: &Object) -> bool {
+pub fn is_open(cx: &Context, service: &Object, port: &v1::ServicePort, pod: &Object) -> bool {
     target(port, pod)
         .zip(cx.sockets(pod))
         .is_some_and(|(number, sockets)| closed_through(Some(service), sockets, protocol(&port.protocol), number).is_none())
@@ -134,7 +134,8 @@ pub fn part(port: &v1::ServicePort) -> String {
 pub fn findings_for(cx: &Context, service: &Object, port: Option<&v1::ServicePort>) -> Vec<Finding> {
     let own = port.map(part).unwrap_or_default();
     let matters = |finding: &Finding| finding.origin != service.reference() || finding.part.is_empty() || finding.part == own;
-    cx.findings(service).into_iter().filter(matters).collect()
+    let used = |finding: Finding| if finding.is_unused { finding.severity(Severity::Problem) } else { finding };
+    cx.findings(service).into_iter().filter(matters).map(used).collect()
 }
 
 /// Why a port of a Service does not lead to a listening socket.
@@ -166,11 +167,7 @@ pub fn of_service(cx: &Context, service: &Object, port: &v1::ServicePort) -> Opt
                     } else {
                         String::new()
                     };
-                    let is_declared = declared(pod).any(|one| i64::from(one.container_port) == target);
                     let has_other = list!(service, Service.spec.ports).iter().any(|other| is_open(cx, service, other, pod));
-                    // A StatefulSet's Service often has a port only because the API used to require one.
-                    let is_placeholder = service.is_headless() && sockets.is_empty();
-                    let is_unused = matches!(closed, Closed::Others(_)) && (is_placeholder || is_declared && has_other);
                     problem!("{forwards} to targetPort {target}{over}, and {pod} {}", closed.text(target))
                         .remedy(if has_other {
                             format!("make the program listen on port {target}, or remove the port")
@@ -181,7 +178,6 @@ pub fn of_service(cx: &Context, service: &Object, port: &v1::ServicePort) -> Opt
                             sockets.is_empty() && started.is_some_and(|at| cx.seconds_since(at) < OPENING),
                             Severity::InProgress,
                         )
-                        .lowered(is_unused, Severity::Note)
                 }
             };
             if let Some(working) = working.map(|pod| cx.workload(pod)).filter(|one| one.uid() != cx.workload(pod).uid()) {

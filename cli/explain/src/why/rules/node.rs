@@ -1,5 +1,7 @@
 //! Nodes.
 
+use balsa_proto::observer::{Step, Verb};
+
 use crate::object::Object;
 use crate::why::engine::Check::{Many, One};
 use crate::why::engine::{Context, Rule, rule};
@@ -14,12 +16,12 @@ pub const RULES: &[Rule] = &[
     rule("no-pod-network", NODE, "", One(no_pod_network)),
     rule("node-not-ready", NODE, "readiness", One(not_ready)),
     rule("node-pressure", NODE, "pressure conditions", Many(pressure)),
-    rule("drain-blocked", NODE, "", Many(drain_blocked)),
+    rule("drain-blocked", &["Node", "PodDisruptionBudget"], "", Many(drain_blocked)),
     rule("cordoned", NODE, "taints", One(cordoned)),
 ];
 
 fn fault(cx: &Context, node: &Object) -> Option<Finding> {
-    (cx.is_thorough() || !node.is_ready()).then(|| control_plane::active_fault(cx, node, &cx.it(node)))?
+    control_plane::active_fault(cx, node, &cx.it(node))
 }
 
 pub(super) fn lacks_pod_network(node: &Object) -> bool {
@@ -71,21 +73,29 @@ fn pressure(cx: &Context, node: &Object) -> Vec<Finding> {
     present.map(finding).collect()
 }
 
-/// On a cordoned node, the pods that cannot be evicted.
-fn drain_blocked(cx: &Context, node: &Object) -> Vec<Finding> {
-    if !is_true!(node, Node.spec.unschedulable) {
-        return Vec::new();
-    }
-    let is_drained =
-        |pod: &&Object| pod.node_name() == node.name() && pod.controller().is_none_or(|owner| owner.kind != "DaemonSet");
+/// The pods of a node, or of a budget, that are on a cordoned node and cannot be evicted.
+fn drain_blocked(cx: &Context, object: &Object) -> Vec<Finding> {
+    let is_cordoned = |node: &Object| is_true!(node, Node.spec.unschedulable);
+    let mut candidates = match get!(object, PodDisruptionBudget.spec) {
+        Some(budget) => pods::selected(cx, object.namespace(), budget.selector.as_ref()),
+        None if is_cordoned(object) => cx.list("Pod", "").iter().filter(|pod| pod.node_name() == object.name()).collect(),
+        None => return Vec::new(),
+    };
+    candidates.retain(|pod| pods::is_active(pod) && pod.controller().is_none_or(|owner| owner.kind != "DaemonSet"));
     let of_pod = |pod: &Object| {
+        let node = cx.get("Node", "", pod.node_name()).filter(|node| is_cordoned(node))?;
         let refusal = budgets::overlap(cx, pod).or_else(|| budgets::exhausted(cx, budgets::covering(cx, pod).first()?))?;
         let cause = format!("{} is cordoned, and a drain cannot evict {pod}: {}", cx.it(node), refusal.cause);
-        // Nothing shows whether a drain is running.
-        let finding = Finding { cause, ..refusal };
-        Some(finding.severity(Severity::Note))
+        Some(Finding { cause, ..refusal }.lowered(is_only_cordoned(cx, node, pod), Severity::Note))
     };
-    cx.list("Pod", "").iter().filter(is_drained).filter(|pod| pods::is_active(pod)).filter_map(of_pod).collect()
+    candidates.into_iter().filter_map(of_pod).collect()
+}
+
+/// Whether the history shows that no eviction of the pod was refused since the node was cordoned.
+fn is_only_cordoned(cx: &Context, node: &Object, pod: &Object) -> bool {
+    let cordoned = cx.history_of(node).and_then(|history| history.since(|old| is_true!(old, Node.spec.unschedulable)));
+    let is_refusal = |step: &Step| step.failed && step.verb() == Verb::Delete && Some(step.began_us) >= cordoned;
+    cx.history_of(pod).is_some_and(|history| !history.steps.iter().any(is_refusal))
 }
 
 fn cordoned(cx: &Context, node: &Object) -> Option<Finding> {

@@ -23,6 +23,7 @@ fn node(cx: &Context, pod: &Object) -> Vec<Finding> {
     let name = pod.node_name();
     match cx.get("Node", "", name) {
         _ if pod.is_finished() => Vec::new(),
+        Some(node) if control_plane::has_network_fault(cx, node) => cx.obstacles(node),
         Some(node) if node.is_ready() => Vec::new(),
         Some(node) if super::node::lacks_pod_network(node) && is_true!(pod, Pod.spec.host_network) => Vec::new(),
         Some(node) => {
@@ -39,8 +40,7 @@ fn node(cx: &Context, pod: &Object) -> Vec<Finding> {
 }
 
 fn fault(cx: &Context, pod: &Object) -> Option<Finding> {
-    (pods::is_active(pod) && (cx.is_thorough() || !pod.is_ready())).then_some(())?;
-    control_plane::active_fault(cx, pod, &cx.it(pod))
+    if pods::is_active(pod) { control_plane::active_fault(cx, pod, &cx.it(pod)) } else { None }
 }
 
 /// The node has rejected, evicted or stopped the pod.

@@ -9,7 +9,7 @@ use crate::why::engine::Check::{Many, One};
 use crate::why::engine::{Context, Rule, rule};
 use crate::why::finding::{Finding, Severity};
 use crate::why::state;
-use crate::why::{addresses, change, pods, policies, ports, references};
+use crate::why::{addresses, callers, change, pods, policies, ports, references};
 use crate::words::{labels, listed, message, similar};
 
 const SERVICE: &[&str] = &["Service"];
@@ -106,7 +106,14 @@ fn workload_without_pods(cx: &Context, service: &Object) -> Vec<Finding> {
             let change = change::of_field(cx, workload, path!(Deployment.spec.replicas), |_| true)
                 .filter(|_| workload.replicas() == Some(0));
             let idle = note!("{} selects the pods of {workload}, which {}", cx.it(service), state::of(cx, workload).text);
-            found.push(idle.since(change).explaining());
+            let mut idle = idle.since(change).explaining();
+            if workload.replicas() == Some(0)
+                && let Some(caller) = callers::first(cx, service, None)
+            {
+                idle.cause += &format!(", although {caller} is configured to call it");
+                idle.severity = Severity::Problem;
+            }
+            found.push(idle);
         }
         found
     };
@@ -152,12 +159,59 @@ fn selector(cx: &Context, service: &Object) -> Option<Finding> {
     let had_labels = |old: &Content| has_labels(map!(old, metadata.labels), selector);
     let relabelled = || change::of_field(cx, nearest?, path!(Pod.metadata.labels), had_labels);
     let change = change::of_field(cx, service, path!(Service.spec.selector), matched).or_else(relabelled);
+    if change.is_none() && workload.is_none() && nearest.is_some_and(|pod| is_for_other_role(cx, service, pod)) {
+        let its = cx.its(service, &format!("selector {}", labels(selector)));
+        return Some(unless_called(cx, service, None, problem!("no pod matches {its}{hint}").explaining()));
+    }
     let finding = problem!("no pod matches {}{hint}", cx.its(service, &format!("selector {}", labels(selector)))).remedy(remedy);
     Some(finding.since(change).lowered(is_new(cx, service) && nearest.is_none(), Severity::InProgress))
 }
 
+/// Whether another Service selects this pod by the same keys, as with `role=primary` beside `role=replica`. A typo is no role.
+fn is_for_other_role(cx: &Context, service: &Object, pod: &Object) -> bool {
+    let selector = map!(service, Service.spec.selector);
+    let differing = Vec::from_iter(selector.iter().filter(|(key, value)| pod.labels().get(*key) != Some(*value)));
+    let [(key, value)] = differing[..] else { return false };
+    // These tell applications apart, and a missing application is a problem.
+    let is_name = ["app", "name", "component", "service", "tier", "instance", "run"].iter().any(|word| key.ends_with(word));
+    let is_typo = similar(value, pod.labels().get(key).map(String::as_str)).is_some();
+    let mut others = cx.list("Service", service.namespace()).iter().filter_map(selector_of);
+    selector.len() > 1 && !is_name && !is_typo && others.any(|other| other.contains_key(key) && has_labels(pod.labels(), other))
+}
+
+fn unless_called(cx: &Context, service: &Object, port: Option<&v1::ServicePort>, finding: Finding) -> Finding {
+    match callers::first(cx, service, port) {
+        Some(caller) => finding.evidence([format!("{caller} is configured to call it")]),
+        None => Finding { is_unused: true, command: None, ..finding.severity(Severity::Note) },
+    }
+}
+
+/// Whether a closed port looks like a feature that is switched off, and not like a mistake.
+fn is_spare(cx: &Context, service: &Object, port: &v1::ServicePort, pod: &Object) -> bool {
+    let Some(sockets) = cx.sockets(pod) else { return false };
+    let all = list!(service, Service.spec.ports);
+    let target = ports::target(port, pod);
+    if sockets.iter().any(|socket| Some(socket.port) == target) {
+        return false;
+    }
+    // A StatefulSet's Service often has a port only because the API used to require one.
+    if service.is_headless() && sockets.is_empty() {
+        return true;
+    }
+    let is_declared = ports::declared(pod).any(|one| Some(i64::from(one.container_port)) == target);
+    // A socket to which no port leads is probably the one that was meant.
+    let mut public = sockets.iter().filter(|one| !one.address.is_loopback() && one.protocol == ports::protocol(&port.protocol));
+    let is_all_exposed = public.all(|socket| all.iter().any(|other| ports::target(other, pod) == Some(socket.port)));
+    (is_declared || is_all_exposed) && all.iter().any(|other| ports::is_open(cx, service, other, pod))
+}
+
 fn target_port(cx: &Context, service: &Object) -> Vec<Finding> {
-    list!(service, Service.spec.ports).iter().filter_map(|port| ports::of_service(cx, service, port)).collect()
+    let of_port = |port: &v1::ServicePort| {
+        let finding = ports::of_service(cx, service, port)?;
+        let may_be_unused = ports::sample(cx, service).iter().all(|pod| is_spare(cx, service, port, pod));
+        Some(if may_be_unused { unless_called(cx, service, Some(port), finding) } else { finding })
+    };
+    list!(service, Service.spec.ports).iter().filter_map(of_port).collect()
 }
 
 fn port_denied(cx: &Context, service: &Object) -> Vec<Finding> {
@@ -172,7 +226,7 @@ fn port_denied(cx: &Context, service: &Object) -> Vec<Finding> {
             .remedy(format!("add an ingress rule for port {target}; policies see the pod's port, not the Service's"))
             .since(change::of_policies(cx, &isolating))
             .part(ports::part(port))
-            .lowered(!open.is_empty(), Severity::Note)
+            .lowered(!open.is_empty() && callers::first(cx, service, Some(port)).is_none(), Severity::Note)
     };
     denied.into_iter().map(finding).collect()
 }
