@@ -7,7 +7,9 @@ use anyhow::{Context as _, Result, ensure};
 use balsa_checks::Verdict;
 use balsa_cluster::definition::layout::Layout;
 use balsa_cluster::state::select::Flags;
+use balsa_terminal::{Output, Style, Text};
 use clap::{Args, Subcommand};
+use serde_json::json;
 use tokio::runtime::Runtime;
 
 use crate::application::discover::{self, Subject};
@@ -23,7 +25,7 @@ use crate::search::{self, Search, replay};
 pub use crate::session::Explainer;
 use crate::session::{self, Done, Session};
 use crate::target::Target;
-use crate::terminal::{print, progress, warn_of_no_effect};
+use crate::terminal::{print, print_part, progress, verbatim, warn_of_no_effect};
 use crate::values::Span;
 use crate::{no_effect, report, schedule, workload};
 
@@ -39,7 +41,9 @@ pub struct ChaosOptions {
     /// Test your application: deployment/NAME, statefulset/NAME, daemonset/NAME or namespace/NAME [default: Balsa's control plane].
     #[arg(value_name = "APPLICATION")]
     subject: Option<Subject>,
-    /// Draw long faults that overlap, in rounds, until a check fails. With `run`, the file needs only checks.
+    /// Try long, overlapping faults until a check fails.
+    ///
+    /// With `run`, the file needs only checks.
     #[arg(long, global = true)]
     search: bool,
     /// For --search: the application's longest timeout, which the faults outlast [default: 30s].
@@ -54,19 +58,23 @@ pub struct ChaosOptions {
     /// Allow --clone and --shrink although the clone writes to the same host paths or outside volumes. This can destroy their data.
     #[arg(long, global = true)]
     allow_shared_volumes: bool,
-    /// Print the application's experiment or the rounds of a search, and change nothing.
+    /// Print the experiment, and change nothing.
+    ///
+    /// Needs an application or --search.
     #[arg(long, global = true)]
     dry_run: bool,
     /// Also delete a pod that shares a writable volume with its replacement. This can destroy the volume's data.
     #[arg(long, global = true)]
     allow_two_writers: bool,
-    /// The namespace of the application, or of an experiment's checks and targets [default: the experiment's, else default].
+    /// Namespace of the application.
+    ///
+    /// Also of an experiment's checks and targets [default: the experiment's, else default].
     #[arg(long, short, global = true, value_name = "NAME")]
     namespace: Option<Name>,
     /// How long faults are injected [default: 60s; with --search 10m].
     #[arg(long = "for", global = true, value_name = "DURATION")]
     duration: Option<Span>,
-    /// Only these kinds of fault [default: those for Balsa's processes, but engine-restart].
+    /// Only these kinds of fault [default: those for Balsa's processes, except engine-restart].
     #[arg(long, global = true, value_name = "FAULT", value_delimiter = ',')]
     only: Vec<Kind>,
     /// Only these targets: store:leader, node2, pod:NAMESPACE/POD, deployment/web, ….
@@ -78,14 +86,15 @@ pub struct ChaosOptions {
 
 #[derive(Subcommand, Debug, Clone)]
 enum ChaosVerb {
-    /// Run experiments.
+    /// Run ready-made experiments, or your own from files.
     Run {
+        /// A name from `chaos list`, an experiment file, or all.
         #[arg(required = true, value_name = "NAME|FILE|all")]
         experiments: Vec<String>,
     },
     /// List the ready-made experiments.
     List,
-    /// Check an operation history from a file. Needs no cluster.
+    /// Check an operation history from a file, without a cluster.
     Check(CheckOptions),
 }
 
@@ -109,7 +118,7 @@ impl ChaosOptions {
             let RunOptions { seed, keep, lie, plant, engine, .. } = &self.run;
             let is_for_run = seed.is_some() || *keep || lie.is_some() || plant.is_some() || engine.shared_engine;
             let is_for_cluster = self.subject.is_some() || self.namespace.is_some();
-            ensure!(!is_for_run && !is_for_cluster, "`check` takes only a file, --model, --isolation and --report");
+            ensure!(!is_for_run && !is_for_cluster, "`check` takes only a file, --model, --isolation, --report and --output");
         }
         ensure!(self.subject.is_none() || !runs_files, "name either an application or `run`");
         ensure!(needs_clones || !self.allow_shared_volumes, "--allow-shared-volumes needs --clone or --shrink");
@@ -170,22 +179,15 @@ impl ChaosOptions {
 /// The verb `chaos`. The cluster is looked up once the input is known to be valid.
 pub fn chaos(options: &ChaosOptions, runtime: &Runtime, flags: &Flags, explainer: &Explainer<'_>) -> Result<ExitCode> {
     let seed = options.run.seed.unwrap_or_else(|| rand::random_range(1..1_000_000));
+    let output = options.run.output;
     options.validate()?;
     let mut experiments = match &options.verb {
         Some(ChaosVerb::List) => {
             options.warn(&[]);
-            for Experiment { name, description, duration, .. } in
-                [Experiment::load("all")?, Experiment::load(crate::experiment::POWER_LOSS)?].concat()
-            {
-                println!(
-                    "{name:<23}{:>3} s  {}",
-                    duration.0.as_secs(),
-                    description.split_inclusive(". ").next().unwrap_or_default().trim()
-                );
-            }
+            list(output)?;
             return Ok(ExitCode::SUCCESS);
         }
-        Some(ChaosVerb::Check(check)) => return history_file::check(check, options.run.report.as_deref()).map(exit_code),
+        Some(ChaosVerb::Check(check)) => return history_file::check(check, options.run.report.as_deref(), output).map(exit_code),
         Some(ChaosVerb::Run { experiments }) => {
             let parse = if options.search { Experiment::parse_for_search } else { Experiment::parse };
             experiments.iter().map(|name| Experiment::load_with(name, parse)).collect::<Result<Vec<_>>>()?.concat()
@@ -210,7 +212,14 @@ pub fn chaos(options: &ChaosOptions, runtime: &Runtime, flags: &Flags, explainer
         let experiment = runtime.block_on(discover::experiment(cluster, subject, namespace, options.allow_two_writers))?;
         if !options.search {
             let program = &cluster.site.program;
-            println!("# Save this as a file, edit it, and run it with `{program} chaos run FILE`.\n{}", experiment.source);
+            let Experiment { name, source, .. } = &experiment;
+            let text =
+                verbatim(&format!("# Save this as a file, edit it, and run it with `{program} chaos run FILE`.\n{source}\n"));
+            if options.dry_run {
+                print(output, &json!({"experiments": [{"name": name, "source": source}]}), text)?;
+            } else {
+                print_part(output, text);
+            }
         }
         experiments.push(experiment);
     }
@@ -222,11 +231,25 @@ pub fn chaos(options: &ChaosOptions, runtime: &Runtime, flags: &Flags, explainer
     }
     options.warn(&experiments);
     if options.dry_run {
-        search.iter().try_for_each(Search::print)?;
+        search.iter().try_for_each(|search| search.print(output))?;
         return Ok(ExitCode::SUCCESS);
     }
     let job = Job { options, cluster, layout, experiments, search, seed };
     job.run(runtime, explainer).map(exit_code)
+}
+
+fn list(output: Output) -> Result<()> {
+    let mut all = Vec::new();
+    let mut text = Text::default();
+    for Experiment { name, description, duration, .. } in
+        [Experiment::load("all")?, Experiment::load(crate::experiment::POWER_LOSS)?].concat()
+    {
+        let seconds = duration.0.as_secs();
+        let sentence = description.split_inclusive(". ").next().unwrap_or_default().trim();
+        text.push(Style::Bold.of(&name).pad(23).plain(format!("{seconds:>3} s  ")).hang().plain(sentence));
+        all.push(json!({"name": name, "seconds": seconds, "description": description}));
+    }
+    print(output, &all, text)
 }
 
 fn exit_code(verdict: Verdict) -> ExitCode {
@@ -304,7 +327,11 @@ impl Job<'_> {
                 }
             }
         }
-        Ok(all.iter().map(|done| done.report.verdict).max().unwrap_or(Verdict::Unknown))
+        let verdict = all.iter().map(|done| done.report.verdict).max().unwrap_or(Verdict::Unknown);
+        if self.options.run.output == Output::Json {
+            print(Output::Json, &json!({"verdict": verdict, "experiments": serde_json::to_value(&all)?}), Text::default())?;
+        }
+        Ok(verdict)
     }
 
     fn run_on(&self, session: &Session<'_>, cluster: &Cluster) -> Result<Vec<Done>> {
@@ -325,7 +352,7 @@ impl Job<'_> {
         let mut all = Vec::new();
         for experiment in &self.experiments {
             let done = session.run(cluster, experiment.clone(), self.seed)?;
-            print(&done.text);
+            session.print(done.text.clone());
             // If it has passed, the next one is reported as interrupted, so that the verdict is not PASS.
             let is_last = session.is_interrupted() && done.report.verdict != Verdict::Pass;
             all.push(done);
@@ -334,7 +361,7 @@ impl Job<'_> {
             }
         }
         if all.len() > 1 {
-            print!("{}", report::text::summary(&Vec::from_iter(all.iter().map(|done| &done.report))));
+            session.print(report::text::summary(&Vec::from_iter(all.iter().map(|done| &done.report))));
         }
         Ok(all)
     }

@@ -10,7 +10,7 @@ use crate::cluster::Role;
 use crate::pods::By;
 use crate::target::{Choice, Target};
 use crate::traffic::{Address, Ports};
-use crate::values::{Amount, MAX_DURATION, Offset, Percent, Span, Words, word};
+use crate::values::{Amount, MAX_DURATION, Offset, Percent, Span, UNTIL_HEALED, Words, word};
 use crate::yaml::{Invalid, require};
 
 /// The errors that `api-error` can give.
@@ -144,6 +144,17 @@ impl Kind {
         }
     }
 
+    /// Follows the measurement at a fault's end, which alone would read as the present state.
+    pub fn after_healing(self) -> &'static str {
+        match self {
+            Self::Pause => "now resumed",
+            Self::NodeLost => "now resumed and reconnected",
+            Self::Drain => "now uncordoned",
+            _ if self.can_hold_down() => "now free to restart",
+            _ => "the fault is now removed",
+        }
+    }
+
     fn default_target(self) -> Target {
         match self {
             Self::KillAll | Self::EngineRestart => Target::Chosen(None, Choice::All),
@@ -177,15 +188,26 @@ pub struct Fault {
     #[arg(skip)]
     #[serde(default, rename = "afterRecovery")]
     pub after_recovery: bool,
+    /// The kind.
     #[arg(value_name = "FAULT")]
     #[serde(rename = "fault")]
     pub kind: Kind,
-    /// store1, store:leader, node:all, zone:a, node-of:POD, pod:POD, pods:app=web, deployment/web, service/db, serviceaccount/operator, … [default: a process at random].
+    /// store1, store:leader, node2, pod:NAME, deployment/NAME, …
+    ///
+    /// Also node:all, zone:a, node-of:POD, pods:app=web, service/db, serviceaccount/operator [default: a random process].
     pub target: Option<Target>,
-    /// How long it lasts [default: 10s]; how long the victims of kill and power-loss stay down; with --every and without --times, how long it is repeated.
+    /// How long it lasts [default: 10s].
+    ///
+    /// For kill and power-loss: how long the target stays down. With --every and without --times: how long it is repeated.
     #[arg(long = "for", value_name = "DURATION")]
     #[serde(rename = "for")]
     pub duration: Option<Span>,
+    /// Keep it until `fault heal` or Ctrl-C.
+    ///
+    /// The command runs for that long.
+    #[arg(long, conflicts_with_all = ["duration", "every", "times"])]
+    #[serde(skip)]
+    pub until_healed: bool,
     /// The peers in a network fault [default: of a store the other stores, of pods every address, else all processes].
     #[arg(long, value_name = "TARGET")]
     pub from: Option<Target>,
@@ -195,7 +217,7 @@ pub struct Fault {
     /// The share of packets that loss drops [default: 20], or of requests for api-error, api-delay and lost-answer [default: 100].
     #[arg(long)]
     pub percent: Option<Percent>,
-    /// Repeat it at this interval, with targets chosen anew [default: once; for hunt-leader 5s].
+    /// Repeat it at this interval, with targets chosen again [default: once; for hunt-leader 5s].
     #[arg(long, value_name = "DURATION")]
     pub every: Option<Span>,
     /// How often --every repeats it.
@@ -251,6 +273,9 @@ impl Fault {
     }
 
     fn period(&self) -> Duration {
+        if self.until_healed {
+            return UNTIL_HEALED;
+        }
         self.duration.map_or(Duration::from_secs(10), |span| span.0)
     }
 
@@ -258,7 +283,7 @@ impl Fault {
     pub fn is_instant(&self) -> bool {
         // With `every` and without `times`, `for` is the length of the series.
         let has_length = self.duration.is_some() && (self.every.is_none() || self.times.is_some());
-        let lasts = self.undo.is_some() || (self.kind.can_hold_down() && has_length);
+        let lasts = self.undo.is_some() || (self.kind.can_hold_down() && (has_length || self.until_healed));
         self.kind.is_instant() && !lasts
     }
 
@@ -380,6 +405,14 @@ impl Fault {
     }
 
     fn validate_times(&self) -> Result<(), Invalid> {
+        if self.until_healed {
+            let name = if self.kind == Kind::Exec { "exec without --undo".to_owned() } else { word(&self.kind) };
+            return require(
+                !self.is_instant(),
+                "",
+                format_args!("--until-healed does not apply to {name}: it leaves nothing to heal"),
+            );
+        }
         for (field, span) in [("for", self.duration), ("every", self.every)] {
             require(span.is_none_or(|span| span.0.as_secs() >= 1), field, format_args!("`{field}` must be at least 1s"))?;
         }
@@ -442,6 +475,19 @@ mod tests {
             assert_eq!(fault.validate(), Ok(()), "{fields}");
             assert_eq!((fault.duration().as_secs(), fault.repetitions()), (seconds, repetitions), "{fields}");
         }
+    }
+
+    #[test]
+    fn only_what_can_be_healed_lasts_until_then_and_never_in_an_experiment() {
+        let lasting = |fields| Fault { until_healed: true, ..fault(fields) };
+        for fault in ["pause", "kill", "power-loss", "exec, command: [a], undo: [b]"].map(lasting) {
+            assert_eq!(fault.validate(), Ok(()), "{fault}");
+            assert_eq!(fault.duration(), UNTIL_HEALED, "{fault}");
+        }
+        for fault in ["delete", "exec, command: [a]", "damage-file, path: a"].map(lasting) {
+            assert!(fault.validate().unwrap_err().message.contains("nothing to heal"), "{fault}");
+        }
+        assert!(serde_yaml_ng::from_str::<Fault>("{fault: pause, until_healed: true}").is_err());
     }
 
     #[test]

@@ -3,17 +3,20 @@
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, anyhow, bail, ensure};
+use balsa_terminal::{Output, Text};
 use clap::{Args, Subcommand};
+use jiff::Timestamp;
+use serde_json::{Value, json};
 
 use crate::clock::Clock;
 use crate::cluster::{Cluster, Site};
 use crate::fault::{Fault, Kind};
 use crate::nemesis::{Injection, Nemesis};
-use crate::order::Effect;
+use crate::order::{Action, Effect, Order};
 use crate::pods::{Name, Pick, Pods};
 use crate::run::EngineOptions;
 use crate::target::Target;
-use crate::terminal::{announce, warn_of_no_effect};
+use crate::terminal::{announce, print, print_part, prose, warn_of_no_effect};
 use crate::values::Words;
 use crate::victims::Victims;
 use crate::{exec, injectors, report, user_command, workload};
@@ -29,7 +32,7 @@ pub struct FaultOptions {
     verb: Option<FaultVerb>,
     #[command(flatten)]
     fault: Option<Fault>,
-    /// The namespace of pods that are targets [default: default].
+    /// Namespace of the pods [default: default].
     #[arg(long, short)]
     namespace: Option<Name>,
     /// How many of the target's pods, chosen at random: 1, 50% [default: all].
@@ -41,6 +44,9 @@ pub struct FaultOptions {
     /// Only the target's pods in which this command, run with `sh -c`, exits with 0 when the fault starts.
     #[arg(long = "where", value_name = "COMMAND")]
     condition: Option<Words>,
+    /// Output format.
+    #[arg(short, long, global = true, value_enum, default_value = "text")]
+    output: Output,
     #[command(flatten)]
     engine: EngineOptions,
 }
@@ -49,7 +55,9 @@ pub struct FaultOptions {
 enum FaultVerb {
     /// List the active faults with the time that is left.
     List,
-    /// End all faults now, and remove the workload of a run that was killed or kept.
+    /// End all faults now.
+    ///
+    /// Also removes the workload of a chaos run that was killed or kept.
     Heal,
 }
 
@@ -82,11 +90,37 @@ impl FaultOptions {
     }
 }
 
-async fn heal(cluster: &Cluster) -> Result<()> {
-    println!("{}", injectors::heal(cluster).await?);
+/// An active fault as JSON. A series of repetitions has no kind and no targets of its own.
+fn described(order: &Order) -> Value {
+    let kind = if let Action::Fault(kind) = order.action { Some(kind) } else { None };
+    let [targets, cut_from] = kind.map(|kind| order.sides.names(kind)).unwrap_or_default();
+    json!({
+        "kind": kind,
+        "label": order.label,
+        "targets": targets,
+        "cutFrom": cut_from,
+        "started": order.issued,
+        "secondsLeft": order.seconds_left(Timestamp::now()),
+        "untilHealed": order.is_until_healed(),
+    })
+}
+
+async fn list(cluster: &Cluster, output: Output) -> Result<()> {
+    let active = injectors::active(cluster).await?;
+    let mut text: Text = active.iter().map(|order| order.countdown(Timestamp::now()).into()).collect();
+    if active.is_empty() {
+        text.push(format!("no fault is active; `{} fault --help` lists the kinds", cluster.site.program));
+    }
+    print(output, &Vec::from_iter(active.iter().map(described)), text)
+}
+
+async fn heal(cluster: &Cluster, output: Output) -> Result<()> {
+    let _activity = balsa_terminal::progress::begin("healing");
+    let injectors::Healed { ended, sentence } = injectors::heal(cluster).await?;
+    print(output, &json!({"ended": Vec::from_iter(ended.iter().map(described)), "summary": sentence}), prose(&sentence))?;
     let undone = user_command::undo_left(cluster, UNDO_PATIENCE).await;
     if let Ok(count @ 1..) = undone {
-        println!("ran the `undo` of {}", balsa_checks::counted(count, "fault"));
+        print_part(output, prose(&format!("ran the `undo` of {}", balsa_checks::counted(count, "fault"))));
     }
     if let Ok(_lock) = crate::session::lock(cluster) {
         crate::clones::remove_left(cluster)?;
@@ -95,13 +129,16 @@ async fn heal(cluster: &Cluster) -> Result<()> {
     undone.map(drop)
 }
 
-async fn inject(cluster: &Cluster, fault: &Fault, options: &FaultOptions) -> Result<()> {
+async fn inject(cluster: &Cluster, fault: &Fault, options: &FaultOptions, heal_command: &str) -> Result<()> {
     let namespace = options.namespace.as_ref().map_or("default", |name| &name.0);
     Victims::check(cluster, namespace, fault).await.map_err(|invalid| anyhow!(invalid.message))?;
     let clock = Clock::start();
     let shared_engine = options.engine.shared_engine;
     let nemesis =
         Nemesis { cluster, clock, namespace, shared_engine, disturbed: &Default::default(), timetable: Default::default() };
+    if fault.until_healed {
+        announce(clock, format_args!("{fault} lasts until Ctrl-C, or `{heal_command}` in another terminal"));
+    }
     // The other faults need no handler: their injectors heal when this process is gone.
     let interrupt = if fault.kind == Kind::Exec { balsa_process::shutdown::on_signal()? } else { Default::default() };
     let injections = tokio::select! {
@@ -113,6 +150,7 @@ async fn inject(cluster: &Cluster, fault: &Fault, options: &FaultOptions) -> Res
         user_command::undo_left(cluster, Duration::ZERO).await?;
         bail!("interrupted");
     };
+    print(options.output, &injections, Text::default())?;
     // There is no verdict here, so a fault that fell short, as after `fault heal`, is no error.
     let has_failed = injections.iter().any(|injection| matches!(injection.effect, Effect::Failed(_)));
     ensure!(!has_failed && injections.iter().any(Injection::is_measured), "{fault} did not take effect");
@@ -121,7 +159,7 @@ async fn inject(cluster: &Cluster, fault: &Fault, options: &FaultOptions) -> Res
 }
 
 /// The verb `fault`. `ports` are the values of `--port` that are meant for the fault.
-pub async fn fault(options: &FaultOptions, ports: &[String], site: Site) -> Result<()> {
+pub async fn fault(options: &FaultOptions, ports: &[String], site: Site, heal_command: &str) -> Result<()> {
     let fault = options.whole_fault(ports)?;
     if options.namespace.is_some() && !fault.as_ref().is_some_and(Fault::lacks_namespace) {
         warn_of_no_effect("--namespace", "no target needs a namespace");
@@ -131,12 +169,8 @@ pub async fn fault(options: &FaultOptions, ports: &[String], site: Site) -> Resu
     }
     let cluster = &Cluster::discover(site).await?;
     match (&options.verb, &fault) {
-        (Some(FaultVerb::Heal), _) => heal(cluster).await?,
-        (_, Some(fault)) => inject(cluster, fault, options).await?,
-        _ => match report::active_faults(cluster).await?.as_slice() {
-            [] => println!("no fault is active; `{} fault --help` lists the kinds", cluster.site.program),
-            active => println!("{}", active.join("\n")),
-        },
+        (Some(FaultVerb::Heal), _) => heal(cluster, options.output).await,
+        (_, Some(fault)) => inject(cluster, fault, options, heal_command).await,
+        _ => list(cluster, options.output).await,
     }
-    Ok(())
 }

@@ -7,10 +7,12 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context as _, Result, anyhow, ensure};
 use balsa_checks::Verdict;
 use balsa_checks::application::{Isolation, Model, Rules, file};
+use balsa_terminal::{Line, Output, Style};
 use clap::Args;
 use serde::de::{DeserializeOwned, IntoDeserializer as _};
 
 use crate::report::history::HistoryReport;
+use crate::terminal::{print, print_part};
 
 const MAX_BYTES: u64 = 128 << 20;
 
@@ -40,15 +42,16 @@ fn read(path: &Path) -> Result<String> {
 }
 
 /// Writes files only if `folder` is given.
-pub fn check(options: &CheckOptions, folder: Option<&Path>) -> Result<Verdict> {
+pub fn check(options: &CheckOptions, folder: Option<&Path>, output: Output) -> Result<Verdict> {
     let rules = Rules::new(options.model, options.isolation, false).map_err(|cause| anyhow!(cause))?;
+    let _activity = balsa_terminal::progress::begin("checking the history");
     let name = options.file.display().to_string();
     let history = read(&options.file).and_then(|text| file::parse(options.model, &text).map_err(|cause| anyhow!(cause)));
     let history = history.with_context(|| format!("cannot read {name}"))?;
     let report = HistoryReport::judge(name, &history, rules);
-    print!("{}", report.text());
+    print(output, &report, report.text())?;
     if let Some(folder) = folder {
-        println!("report: {}", report.save(folder)?.display());
+        print_part(output, Line::from("report: ").hang().with(Style::Link, report.save(folder)?.display()).into());
     }
     Ok(report.verdict)
 }

@@ -4,6 +4,7 @@ use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, bail, ensure};
+use balsa_cluster::containers::faults::INJECTOR;
 use balsa_cluster::definition::layout::MOUNT;
 use balsa_cluster::docker::engine::force_remove;
 use balsa_cluster::docker::session::{Session, helper, like_an_agent, with_loop_devices};
@@ -19,8 +20,6 @@ use crate::cluster::{Cluster, POD_CLUSTER, Process, Role, is_running, is_sandbox
 use crate::order::{Action, Effect, Order, Reply, Sides, Update};
 use crate::unsupported::Unsupported;
 
-/// The label of injectors' containers.
-const INJECTOR: (&str, &str) = ("balsa.injector", "true");
 /// The label with an injector's order.
 const ORDER: &str = "balsa.order";
 /// How much longer than its fault an injector may take.
@@ -157,9 +156,16 @@ pub async fn active(cluster: &Cluster) -> Result<Vec<Order>> {
     Ok(injectors(cluster).await?.into_iter().filter(|(found, _)| is_running(found)).map(|(_, order)| order).collect())
 }
 
-/// Ends all faults, also those of an injector that was killed. Returns a sentence.
-pub async fn heal(cluster: &Cluster) -> Result<String> {
-    let active = active(cluster).await?.len();
+/// What [`heal`] has done.
+pub struct Healed {
+    pub ended: Vec<Order>,
+    /// Also says what killed injectors had left.
+    pub sentence: String,
+}
+
+/// Ends all faults, also those of an injector that was killed.
+pub async fn heal(cluster: &Cluster) -> Result<Healed> {
+    let ended = active(cluster).await?;
     retry(Duration::from_secs(15), async || {
         let all = injectors(cluster).await?;
         for (id, state) in all.iter().filter_map(|(injector, _)| injector.id.as_ref().zip(injector.state)) {
@@ -196,5 +202,6 @@ pub async fn heal(cluster: &Cluster) -> Result<String> {
             uncordoned += &format!("; {} is uncordoned", node.metadata.name.unwrap_or_default());
         }
     }
-    Ok(format!("{active} active faults ended; {left}{uncordoned}"))
+    let sentence = format!("{} ended; {left}{uncordoned}", balsa_checks::counted(ended.len(), "active fault"));
+    Ok(Healed { ended, sentence })
 }

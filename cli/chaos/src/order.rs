@@ -17,6 +17,7 @@ use crate::fault::Kind;
 use crate::request::{Question, Requests, Sent, Surveyed};
 use crate::traffic::Traffic;
 use crate::unsupported::{Missing, Unsupported};
+use crate::values::UNTIL_HEALED;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Action {
@@ -145,6 +146,24 @@ pub struct Order {
 }
 
 impl Order {
+    pub fn is_until_healed(&self) -> bool {
+        self.duration == UNTIL_HEALED
+    }
+
+    /// `None` if it lasts until healed.
+    pub fn seconds_left(&self, now: Timestamp) -> Option<u64> {
+        let left = (self.issued + self.duration).duration_since(now);
+        if self.is_until_healed() { None } else { Some(left.as_secs_f64().ceil() as u64) }
+    }
+
+    /// Its line in a list of active faults.
+    pub fn countdown(&self, now: Timestamp) -> String {
+        match self.seconds_left(now) {
+            Some(seconds) => format!("{}: {seconds} s left", self.label),
+            None => format!("{}: until healed", self.label),
+        }
+    }
+
     /// An order without peers, amount and duration.
     pub fn new(label: String, action: Action, targets: Vec<Process>) -> Self {
         let (id, folder) = (format!("{:08x}", rand::random::<u32>()), PathBuf::new());
@@ -225,4 +244,21 @@ pub enum Reply {
     /// The answer to [`Action::List`].
     Folders(Vec<PathBuf>),
     Healed,
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_order_of_the_last_release_counts_down_and_one_without_a_deadline_does_not() {
+        let released = r#"{"id": "1", "folder": "", "label": "pause store1", "action": {"Fault": "pause"}, "targets": [],
+            "peers": [], "amount": 0, "issued": "2026-12-01T10:00:00Z", "duration": {"secs": 20, "nanos": 0}}"#;
+        let mut order: Order = serde_json::from_str(released).expect("an order");
+        let later = order.issued + Duration::from_secs(3600);
+        assert_eq!(order.countdown(order.issued), "pause store1: 20 s left");
+        assert_eq!(order.countdown(later), "pause store1: 0 s left");
+        order.duration = UNTIL_HEALED;
+        assert_eq!(order.countdown(later), "pause store1: until healed");
+    }
 }

@@ -36,13 +36,15 @@ use crate::{archive, settle};
 
 #[derive(Args, Debug, Clone)]
 pub struct RunOptions {
-    /// Decides the faults and random targets [default: at random].
+    /// Seed of the faults and targets [default: random].
     #[arg(long, global = true)]
     pub seed: Option<u64>,
     /// Leave the workload's namespace and keys until the next run.
     #[arg(long, global = true)]
     pub keep: bool,
-    /// Where reports and junit.xml go [default: a new folder in chaos-runs/ of the cluster's folder].
+    /// Write the reports and junit.xml to this folder.
+    ///
+    /// Without it, a run uses a new folder in chaos-runs/ of the cluster's folder.
     #[arg(long, global = true, value_name = "DIR")]
     pub report: Option<PathBuf>,
     /// Test the checkers: falsify one message between the cluster and the workload.
@@ -51,6 +53,9 @@ pub struct RunOptions {
     /// Test the checkers: switch on a bug in stores built with the feature planted-bugs. It can corrupt the cluster's data.
     #[arg(long, global = true, value_name = "BUG", value_parser = PLANTED_BUGS)]
     pub plant: Option<String>,
+    /// Output format.
+    #[arg(short, long, global = true, value_enum, default_value = "text")]
+    pub output: balsa_terminal::Output,
     #[command(flatten)]
     pub engine: EngineOptions,
 }

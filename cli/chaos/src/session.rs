@@ -7,6 +7,8 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context as _, Result, anyhow, ensure};
 use balsa_checks::Verdict;
 use balsa_cluster::support::files;
+use balsa_terminal::{Line, Style, Text};
+use serde::Serialize;
 use tokio::runtime::Runtime;
 use tokio_util::sync::CancellationToken;
 
@@ -15,7 +17,7 @@ use crate::experiment::Experiment;
 use crate::recorded::RecordedRun;
 use crate::report::{self, Report};
 use crate::run::{self, RunOptions};
-use crate::terminal::progress;
+use crate::terminal::{print_part, progress};
 use crate::values::shell_word;
 use crate::{exec, workload};
 
@@ -75,18 +77,24 @@ pub struct Session<'a> {
 }
 
 /// An experiment that has been judged.
+#[derive(Serialize)]
 pub struct Done {
+    #[serde(skip)]
     pub experiment: Experiment,
     pub seed: u64,
     /// Without the workload's record, which is large.
+    #[serde(flatten)]
     pub report: Report,
     pub headline: String,
     /// The report for the terminal.
-    pub text: String,
+    #[serde(skip)]
+    pub text: Text,
     pub page: PathBuf,
     /// Why an earlier try did not get as far as its faults.
+    #[serde(skip)]
     pub failed_start: Option<String>,
     /// Whether it got as far as its faults.
+    #[serde(skip)]
     has_begun: bool,
 }
 
@@ -105,6 +113,10 @@ impl<'a> Session<'a> {
         check_room(&folder)?;
         let interrupt = runtime.block_on(async { balsa_process::shutdown::on_signal() })?;
         Ok(Self { runtime, folder, options, explainer, command: repeat_command(&cluster.site.program, options, seed), interrupt })
+    }
+
+    pub fn print(&self, text: Text) {
+        print_part(self.options.output, text);
     }
 
     pub fn is_interrupted(&self) -> bool {
@@ -154,7 +166,10 @@ impl<'a> Session<'a> {
         let folder = self.folder.join(&experiment.name);
         let page = report.save(&folder, &experiment.source, |pod, page| (explainer.story)(&cluster.site, pod, page))?;
         runtime.block_on(recorded.end(cluster, report.verdict, &page));
-        let text = format!("\n{}report: {}\n", report::text::render(&report), page.display());
+        let mut text = Text::from(Line::default());
+        text.append(report::text::render(&report));
+        text.push(Line::from("report: ").hang().with(Style::Link, page.display()));
+        text.push("");
         Ok(Done {
             experiment,
             seed,

@@ -9,8 +9,10 @@ use clap::ValueEnum;
 
 use crate::yaml::from_text;
 
-/// The longest fault and the longest experiment.
+/// The longest fault with a deadline, and the longest experiment.
 pub const MAX_DURATION: Duration = Duration::from_secs(1800);
+/// Stands for the duration of a fault without a deadline. It is a number, so that the injectors of older clusters take it too.
+pub const UNTIL_HEALED: Duration = Duration::from_secs(365 * 86_400);
 
 from_text!(Span, Offset, Percent, Share, Amount);
 

@@ -6,6 +6,7 @@ mod backup;
 mod claims;
 mod damage;
 mod diagnosis;
+mod faults;
 mod recovery;
 mod users;
 mod vanished;

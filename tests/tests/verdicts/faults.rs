@@ -259,6 +259,23 @@ fn a_kill_lasts_until_it_is_healed_or_its_injector_is_gone() {
 }
 
 #[test]
+fn a_fault_without_a_deadline_is_listed_and_lasts_until_it_is_healed() {
+    let bench = servers("faults-lasting");
+    let as_json = |verb| serde_json::from_str::<Value>(&bench.cluster.balsa("fault", &[verb, "-o", "json"]).out).expect("JSON");
+    let mut tool = Tool::measured(&bench, "pause statefulset/db --until-healed", &[]);
+    // This one has the default duration.
+    Tool::measured(&bench, "pause pod:client", &[]).line_with("now resumed");
+    assert!(!answers(&bench, "db:8080"));
+    until("one active fault", || as_json("list").as_array().is_some_and(|active| active.len() == 1));
+    assert_eq!(as_json("list")[0]["untilHealed"], true);
+    assert_eq!(as_json("heal")["ended"][0]["kind"], "pause");
+    tool.line_with("ended:");
+    assert!(tool.line_with("healed").ends_with("  healed"));
+    assert!(tool.process.0.wait().expect("an exit").success());
+    until("an answer", || answers(&bench, "db:8080"));
+}
+
+#[test]
 fn no_option_is_silently_ignored() {
     let bench = servers("faults-options");
     let cases = [

@@ -123,7 +123,7 @@ impl Injector {
         if self.terminate.read_signal().is_ok_and(|signal| signal.is_some()) {
             let is_first = !self.is_terminated.replace(true);
             let lasted = self.started.elapsed();
-            if is_first && lasted < self.order.duration {
+            if is_first && lasted < self.order.duration && !self.order.is_until_healed() {
                 let text = format!("it was healed after {:.1} s of {:?}", lasted.as_secs_f64(), self.order.duration);
                 reply(&Reply::Shortfall(text)).ok();
             }

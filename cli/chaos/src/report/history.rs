@@ -8,11 +8,12 @@ use balsa_checks::application::figures::{self, ClientError};
 use balsa_checks::application::{History, Isolation, Rules};
 use balsa_checks::{Counterexample, Finding, Problem, Verdict};
 use balsa_cluster::support::files;
+use balsa_terminal::Text;
 use serde::Serialize;
 
 use super::{Report, chart, cycle, junit, text, write};
 use crate::experiment::Experiment;
-use crate::terminal::without_controls;
+use crate::terminal::{headline, prose, without_controls};
 
 #[derive(Template, Serialize)]
 #[template(path = "history.html")]
@@ -76,10 +77,12 @@ impl HistoryReport {
         if example.cycle.is_empty() { chart::lanes(&self.as_run(), example) } else { cycle::svg(example) }
     }
 
-    pub fn text(&self) -> String {
-        let mut out = format!("{}: {}\nnot checked: {}\n\n", self.verdict, self.headline(), self.not_checked.join("; "));
+    pub fn text(&self) -> Text {
+        let mut out = format!("not checked: {}\n\n", self.not_checked.join("; "));
         out.extend(self.example().map(|example| text::operations(example) + "\n"));
-        without_controls(&format!("{out}{}\n{}", self.measured, errors("errors of the clients", &self.errors)))
+        let mut text = headline(self.verdict, &self.headline());
+        text.append(prose(&format!("{out}{}\n{}", self.measured, errors("errors of the clients", &self.errors))));
+        text
     }
 
     /// Returns the page's path.

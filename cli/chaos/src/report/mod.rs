@@ -10,7 +10,6 @@ mod pods;
 mod recovery;
 pub mod text;
 
-use std::io::IsTerminal as _;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
@@ -29,7 +28,7 @@ use crate::clock::Clock;
 use crate::cluster::Cluster;
 use crate::experiment::{Advice, Experiment, NotTried};
 use crate::nemesis::Injection;
-use crate::order::{Effect, Order};
+use crate::order::Effect;
 use crate::terminal::{progress, without_controls};
 use crate::workload::{MAX_OPERATIONS, Term};
 use recovery::Recovery;
@@ -261,19 +260,12 @@ fn precise(time: Micros) -> String {
     format!("{:.3} s", time as f64 / 1e6)
 }
 
-/// A line for each active fault.
-pub async fn active_faults(cluster: &Cluster) -> Result<Vec<String>> {
-    let line = |order: Order| {
-        let left = (order.issued + order.duration).duration_since(jiff::Timestamp::now());
-        format!("{}: {:.0} s left", order.label, left.as_secs_f64().ceil().max(0.0).abs())
-    };
-    Ok(crate::injectors::active(cluster).await?.into_iter().map(line).collect())
-}
-
 /// On a terminal, shows the time that the active faults have left, until it is dropped.
 pub async fn countdown(cluster: &Cluster) -> std::convert::Infallible {
-    while std::io::stderr().is_terminal() {
-        eprint!("\r\x1b[K         {:.70}", active_faults(cluster).await.unwrap_or_default().join("; "));
+    let activity = balsa_terminal::progress::begin("");
+    while balsa_terminal::progress::is_visible() {
+        let active = crate::injectors::active(cluster).await.unwrap_or_default();
+        activity.set(Vec::from_iter(active.iter().map(|order| order.countdown(jiff::Timestamp::now()))).join("; "));
         tokio::time::sleep(Duration::from_secs(1)).await;
     }
     std::future::pending().await
@@ -294,7 +286,7 @@ mod tests {
         let problem = Some(Problem::violated(text, [Operation::at(0, text, text)]));
         let report =
             Report { command: text.into(), ..Report::new(&experiment, vec![Finding { problem, ..condition(text, 1, None) }]) };
-        assert!(!text::render(&report).contains('\u{1}'));
+        assert!(!text::render(&report).to_string().contains('\u{1}'));
         for page in [html::render(&report).expect("a page"), junit::render(&[report])] {
             assert!(
                 ["&lt;script&gt;&quot;&amp;", "&#60;script&#62;&#34;&#38;"].iter().any(|text| page.contains(text))
@@ -312,7 +304,9 @@ mod tests {
         let experiment = Experiment { not_tried: vec![not_tried], risks: vec![risk], ..Experiment::default() };
         let report = Report { command: "chaos".into(), ..Report::new(&experiment, vec![condition("it answers", 1, None)]) };
         assert_eq!(report.verdict, Verdict::Pass);
-        let text = text::render(&report);
+        let screen = balsa_terminal::Screen { width: Some(80), has_colour: true };
+        assert_eq!(text::render(&report).render(screen).matches("\x1b[32mPASS").count(), 2);
+        let text = text::render(&report).to_string();
         assert!(
             text.contains("not tried: delete deployment/db: two <writers>\n") && text.contains("db: a shared claim"),
             "{text}"

@@ -1,10 +1,11 @@
 //! The report on the terminal. Pure.
 
 use balsa_checks::{Counterexample, Verdict, promise_name};
+use balsa_terminal::{Line, Style, Text};
 
 use super::{Report, cycle, history, precise, seconds};
 use crate::nemesis::Injection;
-use crate::terminal::without_controls;
+use crate::terminal::{coloured, headline, prose, without_controls};
 
 pub fn counterexample(example: &Counterexample) -> String {
     format!("  {}\n{}", example.reason, operations(example))
@@ -23,15 +24,31 @@ pub(super) fn operations(example: &Counterexample) -> String {
     out
 }
 
-pub fn render(report: &Report) -> String {
-    let mut out = format!("{}: {}\n", report.verdict, report.headline());
+pub fn render(report: &Report) -> Text {
+    let mut text = headline(report.verdict, &report.headline());
+    text.append(prose(&caveats(report)));
+    text.push("");
+    if report.command.is_empty() {
+        return text;
+    }
+    text.append(prose(&counterexamples(report)));
+    text.append(findings(report));
+    text.append(prose(&advice(report)));
+    text.paragraph(Line::from(format!("took:   {:.0} s", report.seconds)));
+    text.push(Line::from("repeat: ").hang().with(Style::Command, &report.command));
+    text
+}
+
+fn caveats(report: &Report) -> String {
+    let mut out = String::new();
     out.extend(report.load_note().map(|load| format!("note: {load}\n")));
     out.extend((!report.not_checked.is_empty()).then(|| format!("not checked: {}\n", report.not_checked.join("; "))));
     out.extend(report.not_tried.iter().map(|fault| format!("not tried: {}: {}\n", fault.label(), fault.reason)));
-    out += "\n";
-    if report.command.is_empty() {
-        return without_controls(&out);
-    }
+    out
+}
+
+fn counterexamples(report: &Report) -> String {
+    let mut out = String::new();
     for (finding, example) in report.counterexamples() {
         let is_decisive = report.decisive().is_some_and(|(decisive, _)| std::ptr::eq(decisive, finding));
         // The headline has the reason of an application's check.
@@ -44,8 +61,12 @@ pub fn render(report: &Report) -> String {
         let failures: String = report.injections().filter_map(line).collect();
         out += &(if failures.is_empty() { operations(example) } else { failures } + "\n");
     }
+    out
+}
+
+fn findings(report: &Report) -> Text {
     let width = if report.has_workload() { 13 } else { 0 };
-    out += &format!("  VERDICT  {:width$.width$} CASES  CHECK\n", "PROMISE");
+    let mut text = Text::from(Style::Bold.of(format!("  VERDICT  {:width$.width$} CASES  CHECK", "PROMISE")));
     for finding in &report.findings {
         let promise = finding.promise.and_then(promise_name).unwrap_or_default();
         let undecided =
@@ -55,8 +76,15 @@ pub fn render(report: &Report) -> String {
             .filter(|detail| !detail.is_empty())
             .map(|detail| format!(": {detail}"))
             .unwrap_or_default();
-        out += &format!("  {:<7}  {promise:width$}{:>6}  {}{detail}\n", finding.verdict(), finding.cases, finding.check);
+        let columns =
+            Line::from("  ").then(coloured(finding.verdict()).pad(9)).plain(format!("{promise:width$}{:>6}  ", finding.cases));
+        text.append(Text::message(columns.hang(), &without_controls(&format!("{}{detail}", finding.check))));
     }
+    text
+}
+
+fn advice(report: &Report) -> String {
+    let mut out = String::new();
     for observed in &report.application {
         out += &history::errors(&format!("errors of the clients of {:?}", observed.check), &observed.errors);
     }
@@ -66,13 +94,18 @@ pub fn render(report: &Report) -> String {
     for advice in report.risks.iter().chain(report.application.iter().flat_map(|observed| &observed.advice)) {
         out += &format!("\n{}: {}\n  {}\n", advice.workload, advice.finding, advice.remedy);
     }
-    without_controls(&format!("{out}\ntook:   {:.0} s\nrepeat: {}\n", report.seconds, report.command))
+    out
+}
+
+/// An experiment in a list of several.
+pub fn row(report: &Report) -> Line {
+    coloured(report.verdict).pad(9).plain(format!("{:>4.0} s  {}", report.seconds, report.name))
 }
 
 /// A line for each experiment, and the totals.
-pub fn summary(reports: &[&Report]) -> String {
-    let lines = reports.iter().map(|report| format!("{:<7}  {:>4.0} s  {}\n", report.verdict, report.seconds, report.name));
+pub fn summary(reports: &[&Report]) -> Text {
+    let lines = reports.iter().copied().map(row);
     let passed = reports.iter().filter(|report| report.verdict == Verdict::Pass).count();
     let seconds: f64 = reports.iter().map(|report| report.seconds).sum();
-    lines.chain([format!("{passed} of {} experiments passed in {seconds:.0} s\n", reports.len())]).collect()
+    lines.chain([format!("{passed} of {} experiments passed in {seconds:.0} s", reports.len()).into()]).collect()
 }

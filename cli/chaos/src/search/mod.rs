@@ -18,16 +18,18 @@ use std::time::{Duration, Instant};
 use anyhow::{Result, ensure};
 use balsa_checks::{Verdict, counted};
 use balsa_cluster::definition::layout::Layout;
+use balsa_terminal::{Line, Output, Style, Text};
 use k8s_openapi::api::core::v1::Pod;
+use serde_json::json;
 
 use crate::application::harm::CONSENT;
 use crate::cluster::{Cluster, short_name};
 use crate::experiment::Experiment;
 use crate::fault::Kind;
-use crate::report::Report;
+use crate::report::{self, Report};
 use crate::session::{Done, Session};
 use crate::target::Target;
-use crate::terminal::{print, progress};
+use crate::terminal::{self, print, progress, verbatim};
 use crate::values::{Span, word};
 use document::{Document, span};
 use groups::Group;
@@ -139,17 +141,21 @@ impl Search {
     }
 
     /// Prints the rounds that would run if recoveries took no time.
-    pub fn print(&self) -> Result<()> {
+    pub fn print(&self, output: Output) -> Result<()> {
+        let mut rounds = Vec::new();
+        let mut text = String::new();
         let mut planned = Duration::ZERO;
         for index in 0..self.rounds.len() {
             let Experiment { name, source, duration, .. } = self.experiment(index, &[])?;
-            print(&format!("--- # {name}, --seed {}\n{source}", self.seed_of(index)));
+            let seed = self.seed_of(index);
+            text += &format!("--- # {name}, --seed {seed}\n{source}\n");
+            rounds.push(json!({"name": name, "seed": seed, "source": source}));
             planned += duration.0;
             if planned >= self.duration {
                 break;
             }
         }
-        Ok(())
+        print(output, &json!({"experiments": rounds}), verbatim(&text))
     }
 
     /// Starts rounds until one fails or cannot run, or the time is over.
@@ -175,7 +181,7 @@ impl Search {
             } else if done.report.verdict == Verdict::Pass {
                 progress(format_args!("{} passed", done.experiment.name));
             } else {
-                print(&done.text);
+                session.print(done.text.clone());
             }
             let is_last = done.report.verdict == Verdict::Fail || done.report.faults.is_empty();
             all.push(done);
@@ -184,7 +190,10 @@ impl Search {
                 break;
             }
         }
-        print(&format!("\n{}reports: {}", self.summary(&all), session.folder.display()));
+        let mut text = Text::from(Line::default());
+        text.append(self.summary(&all));
+        text.push(Line::from("reports: ").hang().with(Style::Link, session.folder.display()));
+        session.print(text);
         Ok(all)
     }
 
@@ -222,7 +231,7 @@ impl Search {
         gaps
     }
 
-    fn summary(&self, all: &[Done]) -> String {
+    fn summary(&self, all: &[Done]) -> Text {
         let reports = || all.iter().map(|done| &done.report);
         let verdict = reports().map(|report| report.verdict).max().unwrap_or(Verdict::Unknown);
         let headline = match all.iter().find(|done| verdict != Verdict::Pass && done.report.verdict == verdict) {
@@ -232,16 +241,16 @@ impl Search {
                 format!("the search found no failure in {} with {faults}", counted(all.len(), "round"))
             }
         };
-        let mut text = format!("{verdict}: {headline}\n");
+        let mut text = terminal::headline(verdict, &headline);
         let gaps = self.not_checked(all);
         if verdict != Verdict::Fail && !gaps.is_empty() {
-            text += &format!("not checked: {}\n", gaps.join("; "));
+            text.push(format!("not checked: {}", gaps.join("; ")));
         }
         for fault in self.groups.iter().flat_map(|group| &group.not_tried) {
-            text += &format!("not tried: {}: {}\n", fault.label(), fault.reason);
+            text.push(format!("not tried: {}: {}", fault.label(), fault.reason));
         }
-        for Report { verdict, seconds, name, description, .. } in reports() {
-            text += &format!("  {verdict:<7}  {seconds:>4.0} s  {name}  {description}\n");
+        for report in reports() {
+            text.push(Line::from("  ").then(report::text::row(report)).plain("  ").hang().plain(&report.description));
         }
         text
     }

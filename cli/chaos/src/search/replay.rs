@@ -11,7 +11,7 @@ use crate::clones::Clones;
 use crate::experiment::Experiment;
 use crate::report::{self, Report};
 use crate::session::{Done, Session};
-use crate::terminal::{print, progress};
+use crate::terminal::{progress, verbatim};
 use crate::values::shell_word;
 
 /// How often the shortest experiment is tried in all.
@@ -162,7 +162,7 @@ pub fn shrink(session: &Session<'_>, clones: &Clones<'_>, groups: &[Group], orig
     let file = page.with_file_name("shortest.yaml");
     report::write(&file, &text)?;
     let command = clones.source.hint(&format!("chaos run {} --seed {seed} --clone", shell_word(&file.to_string_lossy())));
-    print(&format!("{text}\nrepeat: {command}"));
+    session.print(verbatim(&format!("{text}\nrepeat: {command}")));
     Ok(())
 }
 

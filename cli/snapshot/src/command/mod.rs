@@ -9,6 +9,7 @@ pub mod transfer;
 pub use client::image as helper_image;
 
 use anyhow::Result;
+use balsa_cluster::containers::faults;
 use balsa_cluster::docker::engine::Engine;
 use balsa_cluster::plan::restore::check_one_engine;
 use balsa_cluster::state::select::Flags;
@@ -26,6 +27,7 @@ pub fn save(name: &str, cluster: &Flags) -> Result<Summary> {
     // Again: the command that held the lock may have deleted the cluster.
     let layout = cluster.find()?;
     check_one_engine(&layout)?;
+    faults::warn(&engine, &layout, "the snapshot keeps its changes to objects and volumes, such as a cordon")?;
     let created: Created = Progress::start().run("saving", |say| {
         let created = Worker::for_save(&engine, &layout)?.call(&Request::Save(name.to_owned()), say)?;
         Ok((created, String::new()))
