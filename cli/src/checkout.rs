@@ -16,6 +16,6 @@ pub fn delegate(arguments: Vec<OsString>) -> Result<()> {
 }
 
 /// For the end of `--help`.
-pub fn help() -> String {
-    repository().map(|_| format!("\nIn this checkout: cargo balsa {}", DEVELOPER_VERBS.join(" | "))).unwrap_or_default()
+pub fn help() -> Option<String> {
+    repository().map(|_| format!("In this checkout: cargo balsa {}", DEVELOPER_VERBS.join(" | ")))
 }

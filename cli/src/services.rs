@@ -26,10 +26,6 @@ pub const SERVICES: [Service; 9] = [
     Service { word: "page", main: balsa_web::main, command: balsa_web::Config::command },
 ];
 
-/// For the end of `--help`.
-pub const HELP: &str =
-    "Services, each with --help: store, apiserver, scheduler, controllers, nodeagent, ingress, observer, door, page";
-
 /// The service that a command line names, and its arguments.
 pub fn called(arguments: Vec<OsString>) -> Option<(&'static Service, Vec<OsString>)> {
     let program = Path::new(arguments.first()?).file_name()?.to_str()?;
@@ -47,9 +43,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_service_has_an_image_and_is_in_the_help() {
+    fn every_service_has_an_image() {
         assert_eq!(SERVICES.map(|service| service.word), balsa_cluster::docker::images::SERVICES);
-        assert!(HELP.ends_with(&balsa_cluster::docker::images::SERVICES.join(", ")));
     }
 
     #[test]

@@ -174,7 +174,10 @@ impl Cluster {
     pub fn balsa_command(&self, verb: &str, words: &[&str]) -> Command {
         let named = |name: &str| std::env::var_os(name).unwrap_or_else(|| panic!("`cargo balsa test` sets {name}"));
         let mut command = Command::new(named("BALSA_TEST_PROGRAM"));
-        command.args([verb, "--cluster", &self.name, "--state"]).arg(&self.state).arg("--api-port").arg(named("BALSA_TEST_API_PORT"));
+        command.args([verb, "--cluster", &self.name, "--state"]).arg(&self.state);
+        if verb == "up" {
+            command.arg("--api-port").arg(named("BALSA_TEST_API_PORT"));
+        }
         command.args(words).stdin(Stdio::null());
         command
     }

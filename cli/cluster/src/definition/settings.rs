@@ -30,7 +30,9 @@ pub const MAX_APISERVERS: u8 = 5;
 #[derive(Args, Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields, rename_all = "kebab-case")]
 pub struct Settings {
-    /// Name of the cluster, of its kubectl context, and the prefix of its containers [default: balsa].
+    /// Name of the cluster [default: balsa].
+    ///
+    /// Also the name of its kubectl context, and the prefix of its containers.
     #[arg(long, env = "BALSA_CLUSTER")]
     pub cluster: Option<String>,
     /// Keep a new cluster's record, certificates and data in this empty directory, which the engine has to see [default: in the
@@ -43,7 +45,7 @@ pub struct Settings {
     /// Number of store replicas: 1, 3 or 5 [default: 3].
     #[arg(long, value_parser = parse_stores)]
     pub stores: Option<u8>,
-    /// Number of apiservers, up to 5 [default: 2].
+    /// Number of API servers, up to 5 [default: 2].
     #[arg(long, value_parser = clap::value_parser!(u8).range(1..=i64::from(MAX_APISERVERS)))]
     pub apiservers: Option<u8>,
     /// Port of the first apiserver on 127.0.0.1; the second one's is 10000 higher, and so on [default: 6443, or a free one].
@@ -67,8 +69,9 @@ pub struct Settings {
     /// Port of the web page on 127.0.0.1 [default: 10270, or a free one].
     #[arg(long)]
     pub page_port: Option<u16>,
-    /// Forward a TCP port on 127.0.0.1 to a Service, `5432:db:5432`, or to a NodePort, `30080:30080`. The list that is given
-    /// replaces the cluster's.
+    /// Forward a TCP port on 127.0.0.1 to a Service.
+    ///
+    /// `5432:db:5432`, or `30080:30080` for a NodePort. The given list replaces the cluster's.
     #[arg(long, value_name = "HOST:[NAMESPACE/]SERVICE:PORT", value_delimiter = ',')]
     pub port: Option<Vec<String>>,
     /// IPv4 range of pods. A cluster keeps it until its data is deleted [default: 10.244.0.0/16].

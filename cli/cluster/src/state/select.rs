@@ -29,8 +29,9 @@ use crate::support::{files, runtime};
 pub struct Flags {
     #[command(flatten)]
     settings: Settings,
-    /// Read these flags from a YAML file, such as a copy of a cluster's cluster.yaml, or from kind's config file; `-` is
-    /// standard input. The command line overrides it.
+    /// Read flags from a YAML file of Balsa or kind.
+    ///
+    /// A copy of a cluster's cluster.yaml is such a file, and `-` is standard input. The command line overrides it.
     #[arg(long, value_name = "FILE")]
     config: Option<ConfigFile>,
 }
