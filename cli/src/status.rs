@@ -85,7 +85,8 @@ pub fn status(options: &Options) -> Result<()> {
     {
         problems.push(format!("the API does not list all objects: {error:#}"));
     }
-    report.diagnosis = Some(judged(survey, &processes));
+    let diagnosis = report.diagnosis.insert(judged(survey, &processes));
+    crate::why::aim_commands(layout, &mut diagnosis.findings);
     if std::fs::read(&access.files.cert).is_ok_and(|pem| balsa_process::pki::is_due_for_renewal(&pem, Timestamp::now())) {
         report.warnings.push(format!("the certificates expire within a year: `{}` renews them", select::hint(layout, "up")));
     }

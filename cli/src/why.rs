@@ -6,6 +6,7 @@ use anyhow::{Context as _, Result, bail};
 use balsa_cluster::connect::access::Access;
 use balsa_cluster::connect::failures::Failure;
 use balsa_cluster::definition::layout::Layout;
+use balsa_cluster::disk::kubeconfig;
 use balsa_cluster::state::select::Flags;
 use balsa_cluster::support::runtime;
 use balsa_explain::facts::Facts;
@@ -127,6 +128,17 @@ async fn follow(
     Ok((target, diagnosis))
 }
 
+/// Makes the suggested commands act on this cluster, if kubectl's current context leads elsewhere.
+pub fn aim_commands(layout: &Layout, findings: &mut [why::Finding]) {
+    if kubeconfig::context_in_use(&kubeconfig::users_files(), layout).is_some() {
+        return;
+    }
+    let file = balsa_cluster::shell_word(&layout.kubeconfig().to_string_lossy());
+    for command in findings.iter_mut().filter_map(|finding| finding.command.as_mut()).filter(|line| line.contains("kubectl ")) {
+        *command = format!("(export KUBECONFIG={file}; {command})");
+    }
+}
+
 /// `-o json`
 #[derive(Serialize)]
 struct Answer<'a, T> {
@@ -162,9 +174,13 @@ async fn run(options: &Options, layout: &Layout, access: &Access) -> Result<u8> 
     let (examined, processes) = sources.beside_processes(examine(options, layout, &sources)).await;
     let mut others = match examined {
         Ok(Examined::Objects(all)) => all,
-        Ok(Examined::List(survey)) => return print_survey(options, survey, &processes),
+        Ok(Examined::List(mut survey)) => {
+            aim_commands(layout, &mut survey.findings);
+            return print_survey(options, survey, &processes);
+        }
         Err(error) => return fail(options, error, &processes),
     };
+    others.iter_mut().for_each(|(_, diagnosis)| aim_commands(layout, &mut diagnosis.findings));
     let (named, diagnosis) = others.remove(0);
     let diagnosis = diagnosis.with_health(&processes.health);
     let same_name = Vec::from_iter(others.into_iter().map(|(_, other)| other.with_health(&processes.health)));

@@ -132,6 +132,8 @@ pub struct Facts {
     pub faults: Vec<Fault>,
     /// `balsa fault heal` for this cluster.
     pub heal: String,
+    /// `now` is a past moment, so no command would fit the objects as they are.
+    pub is_past: bool,
     /// Each kind is fetched for all namespaces at once.
     whole_cluster: bool,
     known: BTreeMap<Need, Fact>,
@@ -147,6 +149,7 @@ impl Facts {
             now,
             catalog,
             domain: None,
+            is_past: false,
             faults: Vec::new(),
             heal: "balsa fault heal".to_owned(),
             whole_cluster,

@@ -6,7 +6,7 @@
 # then: kubectl create namespace $NAMESPACE-other
 # then: kubectl create configmap notifier-templates -n $NAMESPACE-other --from-literal=greeting=hello
 # undo: kubectl delete namespace $NAMESPACE-other --wait=false
-# repaired: sh situations/works
+# command: none
 apiVersion: apps/v1
 kind: Deployment
 metadata: {name: notifier}

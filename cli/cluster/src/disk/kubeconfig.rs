@@ -223,6 +223,11 @@ pub fn users_files() -> Vec<PathBuf> {
 
 /// The namespace that kubectl uses with these files, if their current context sets one and leads to this cluster.
 pub fn current_namespace(paths: &[PathBuf], layout: &Layout) -> Option<String> {
+    context_in_use(paths, layout)?["namespace"].as_str().filter(|namespace| !namespace.is_empty()).map(str::to_owned)
+}
+
+/// The current context of these files, if it leads to this cluster.
+pub fn context_in_use(paths: &[PathBuf], layout: &Layout) -> Option<Value> {
     // As in kubectl, the first file that has a value decides.
     let configs = Vec::from_iter(paths.iter().filter_map(|path| read(path).ok()));
     let current = configs.iter().filter_map(|config| config["current-context"].as_str()).find(|name| !name.is_empty())?;
@@ -230,7 +235,7 @@ pub fn current_namespace(paths: &[PathBuf], layout: &Layout) -> Option<String> {
     let name = context["cluster"].as_str()?;
     let cluster = configs.iter().find_map(|config| named(config, name)[0])?;
     let is_this = name == layout.cluster || servers(layout).iter().any(|server| cluster["server"] == *server);
-    context["namespace"].as_str().filter(|namespace| is_this && !namespace.is_empty()).map(str::to_owned)
+    is_this.then(|| context.clone())
 }
 
 /// A file that does not exist is an empty kubeconfig.

@@ -203,6 +203,7 @@ impl<'a> Sources<'a> {
         let domain = self.layout.set.iter().rfind(|setting| setting.flag == "cluster-domain");
         facts.domain = domain.and_then(|setting| setting.text()).map(String::from);
         facts.faults = faults.unwrap_or_default();
+        facts.is_past = self.moment().is_some();
         facts.heal = self.heal();
         Ok(facts)
     }

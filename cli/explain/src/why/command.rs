@@ -88,13 +88,21 @@ pub fn push(list: &mut Value, item: Value) {
 
 /// The JSON patch that makes this edit. Never for a Secret, because the line would show its values.
 pub fn edit(object: &Object, edit: impl FnOnce(&mut Value)) -> Option<String> {
+    edit_if_unchanged(object, &[], edit)
+}
+
+/// The same, but the patch fails if a value at one of these JSON pointers has changed by then.
+fn edit_if_unchanged(object: &Object, pointers: &[&str], edit: impl FnOnce(&mut Value)) -> Option<String> {
     if object.kind() == "Secret" || object.is_deleted || object.error().is_some() {
         return None;
     }
     let mut edited = object.json().clone();
     edit(&mut edited);
     let patch = json_patch::diff(object.json(), &edited);
-    (!patch.0.is_empty()).then(|| format!("{} {}", kubectl("patch", object, &["--type=json", "-p"]), quote_json(&json!(patch))))
+    patch.0.first()?;
+    let tests = pointers.iter().map(|path| json!({"op": "test", "path": path, "value": object.json().pointer(path)}));
+    let operations = tests.chain(patch.0.iter().map(|operation| json!(operation))).collect();
+    Some(format!("{} {}", kubectl("patch", object, &["--type=json", "-p"]), quote_json(&operations)))
 }
 
 /// Sets fields of the spec; null removes one.
@@ -109,7 +117,11 @@ pub fn restore(object: &Object, old: &Content, field: &str) -> Option<String> {
 
 /// Whether deleting the object loses neither data nor a working pod.
 fn is_replaceable(facts: &Facts, object: &Object) -> bool {
-    let is_working = |pod: &Object| pod.is_ready() && pod.container_statuses().all(|status| status.restart_count == 0);
+    // In a crash loop, a pod without a probe is ready for a moment after each restart.
+    let is_working = |pod: &Object| {
+        let has_lasted = pod.condition("Ready").changed_us.is_some_and(|at_us| facts.seconds_since(at_us) >= 60);
+        pod.is_ready() && (has_lasted || pod.container_statuses().all(|status| status.restart_count == 0))
+    };
     match object.kind() {
         _ if object.is_terminating() || object.controller().is_some() => false,
         "PersistentVolumeClaim" => object.phase() == "Pending",
@@ -128,7 +140,9 @@ pub fn replace(facts: &Facts, object: &Object, change: impl FnOnce(&mut Value)) 
     if !is_replaceable(facts, object) {
         return None;
     }
-    let patch = edit(object, |json| {
+    // A command that is run late or twice must not delete the successor, or a claim that has data by then.
+    let pointers: &[&str] = if object.phase() == "Pending" { &["/metadata/uid", "/status/phase"] } else { &["/metadata/uid"] };
+    let patch = edit_if_unchanged(object, pointers, |json| {
         change(json);
         remove(json, "/metadata", "uid");
         if object.kind() == "Job" && !is_true!(object, Job.spec.manual_selector) {

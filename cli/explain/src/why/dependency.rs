@@ -7,9 +7,10 @@ use super::container::Container;
 use super::engine::Context;
 use super::finding::{Finding, Severity};
 use super::path::{self, Request};
-use super::ports;
 use super::repair::supply;
 use super::settings::{self, Form, Setting};
+use super::{change, ports};
+use crate::content::Content;
 use crate::facts::has_labels;
 use crate::log::{self, Log};
 use crate::object::Object;
@@ -113,9 +114,11 @@ impl<'a> Calls<'a> {
     fn traced(&self, mut finding: Finding, address: &Address, wrong: &str, right: Option<String>) -> Finding {
         let Some(setting) = self.source(address, wrong) else { return finding };
         finding.cause += &format!("; {wrong} comes from {setting}");
-        let Some(right) = right else { return finding };
+        // If a change of the Service is at fault, the client is right.
+        let Some(right) = right.filter(|_| finding.change.is_none() || finding.command.is_none()) else { return finding };
         finding.remedies = vec![format!("change {wrong} to {right} in {setting}")];
-        finding.command(supply::correction(self.container, setting, wrong, &right))
+        finding.command = supply::correction(self.container, setting, wrong, &right).or(finding.command);
+        finding
     }
 
     /// The only Service that a name which does not resolve can have meant, as the pod has to write it.
@@ -190,6 +193,11 @@ impl<'a> Calls<'a> {
                 Some(if finding.change.is_some() { finding } else { self.traced(finding, address, host, self.meant(address)) })
             }
             (Some(service), Some(port)) if finding.rule == "path-service" && is_direct => {
+                let had_port = |old: &Content| service_port(old, port).is_some();
+                // Then the Service is at fault, not the client's setting.
+                if let Some(change) = change::of_field(cx, service, path!(Service.spec.ports), had_port) {
+                    return Some(finding.since(Some(change)));
+                }
                 let all = list!(service, Service.spec.ports);
                 let right = all.iter().find(|one| all.len() == 1 || scalar(get!(one.target_port)) == port.to_string());
                 Some(self.traced(finding, address, &port.to_string(), right.map(|one| one.port.to_string())))
@@ -200,7 +208,7 @@ impl<'a> Calls<'a> {
     }
 }
 
-fn service_port(service: &Object, number: i64) -> Option<&v1::ServicePort> {
+fn service_port(service: &Content, number: i64) -> Option<&v1::ServicePort> {
     list!(service, Service.spec.ports).iter().find(|port| i64::from(port.port) == number)
 }
 

@@ -96,6 +96,9 @@ impl Walk<'_> {
             let target = if is_target { format!("; {port} is its targetPort") } else { String::new() };
             problem!("{client} calls port {port}, and {service} has only port {numbers}{target}")
                 .remedy(format!("call port {numbers}"))
+                .since(super::change::of_field(cx, service, path!(Service.spec.ports), |old| {
+                    list!(old, Service.spec.ports).iter().any(|one| one.port.to_string() == *port)
+                }))
                 .command(super::repair::called_port(cx, client, service, port))
         });
         let address = if is_headless {
@@ -305,7 +308,7 @@ fn called(cx: &Context, client: &Object, target: &Named) -> (Option<addresses::A
         );
         let right = format!("{full}{}", cx.service_suffix());
         cause
-            .command(super::repair::rewrite(cx, client, &|word| word == host, &right))
+            .command(super::repair::rewrite(cx, client, host, &right))
             .likely()
             .remedy(format!("use {full} or {full}{}", cx.service_suffix()))
     });

@@ -42,7 +42,7 @@ fn inputs(cx: &Context, namespaces: [&str; 2]) -> Inputs {
 }
 
 /// The peers and the ports of each rule for `Ingress` or `Egress`.
-pub fn rules<'p>(policy: &'p Object, direction: &str) -> Vec<(&'p [NetworkPolicyPeer], &'p [NetworkPolicyPort])> {
+pub fn rules<'p>(policy: &'p Content, direction: &str) -> Vec<(&'p [NetworkPolicyPeer], &'p [NetworkPolicyPort])> {
     let ingress = list!(policy, NetworkPolicy.spec.ingress).iter().map(|rule| (list!(rule.from), list!(rule.ports)));
     let egress = list!(policy, NetworkPolicy.spec.egress).iter().map(|rule| (list!(rule.to), list!(rule.ports)));
     if direction == "Ingress" { ingress.collect() } else { egress.collect() }

@@ -47,7 +47,6 @@ pub fn repair(container: &Container, finding: &Finding) -> Option<String> {
         "secret-newline" => without_newline(container),
         "sub-path" => sub_path(container),
         "script-line-ends" => line_ends(container),
-        "calls-localhost" => services::called_localhost(container, &finding.output),
         "unexpanded-variable" => command::edit_container(cx, pod, container.name(), |own| {
             command::items(own, "/env")
                 .sort_by_key(|variable| variable["value"].as_str().is_some_and(|text| text.contains("$(")));
@@ -219,7 +218,9 @@ fn may_start_slowly(container: &Container, probed: Option<i64>, serving: Option<
 fn writable(container: &Container, path: &str) -> Option<String> {
     let Container { cx, pod, .. } = *container;
     if let Some((mount, volume)) = mounted(container, path) {
-        if volume.empty_dir.is_none() && volume.persistent_volume_claim.is_none() {
+        let claim = cx.get("PersistentVolumeClaim", pod.namespace(), text!(volume.persistent_volume_claim.claim_name));
+        let is_own = claim.is_some_and(|claim| only(pods::using(cx, claim).map(|user| cx.workload(user).uid())).is_some());
+        if volume.empty_dir.is_none() && !is_own {
             return None;
         }
         return edit_mount(container, mount, &json!({"readOnly": null}));
@@ -227,11 +228,8 @@ fn writable(container: &Container, path: &str) -> Option<String> {
     let parent = Path::new(path).parent()?.to_str().filter(|parent| !matches!(*parent, "/" | "/var" | "/var/lib"));
     let folder = parent.unwrap_or(path).trim_end_matches('/');
     let is_scratch = SCRATCH.iter().any(|scratch| Path::new(folder).starts_with(scratch));
-    // Elsewhere the volume could hide the program or its configuration.
-    if !is_scratch
-        && !folder.starts_with("/var/")
-        && !["data", "cache", "log", "logs", "tmp"].iter().any(|end| folder.ends_with(end))
-    {
+    // Elsewhere the volume could hide files of the image, or take data that has to outlive the pod.
+    if !is_scratch && !folder.split('/').any(|part| matches!(part, "cache" | ".cache" | "log" | "logs" | "tmp" | "temp")) {
         return None;
     }
     let folders = std::collections::BTreeSet::from([folder, "/tmp"]);

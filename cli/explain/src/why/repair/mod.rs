@@ -37,7 +37,10 @@ fn only<T: PartialEq>(items: impl IntoIterator<Item = T>) -> Option<T> {
 pub fn added(cx: &Context, object: &Object, mut finding: Finding) -> Finding {
     let own = finding.command.take();
     let command = match finding.severity {
+        _ if cx.is_past => None,
         Severity::InProgress => None,
+        // What a policy forbids is intended, until a pod fails because of it.
+        _ if object.kind() == "NetworkPolicy" => None,
         _ if object.is_terminating() => own,
         _ if object.kind() == "Pod" => of_pod(cx, object, &mut finding, own),
         _ => own.or_else(|| names::repair(cx, object, &finding)).or_else(|| of_object(cx, object, &finding)),
@@ -98,8 +101,10 @@ fn stale_configuration(cx: &Context, pod: &Object, finding: &mut Finding) -> Opt
         finding.remedies = vec![format!("keep this pod running until {other} works")];
         return None;
     }
-    // Only a rolling update keeps the old pods until the new values have proved to work.
-    let is_rolling = text!(cx.workload(pod), Deployment.spec.strategy.type_) == "RollingUpdate";
+    // Only a rolling update with readiness probes keeps the old pods until the new values have proved to work.
+    let unavailable = crate::words::scalar(get!(cx.workload(pod), Deployment.spec.strategy.rolling_update.max_unavailable));
+    let has_probes = list!(pod, Pod.spec.containers).iter().all(|container| container.readiness_probe.is_some());
+    let is_rolling = has_probes && matches!(unavailable.as_str(), "0" | "25%");
     let has_one_revision = only(pods::of(cx, cx.workload(pod)).into_iter().map(|one| one.controller())).is_some();
     command::restart(cx, pod).filter(|_| is_rolling && has_one_revision)
 }
@@ -119,17 +124,20 @@ fn of_object(cx: &Context, object: &Object, finding: &Finding) -> Option<String>
         "job-failed" if finding.evidence.is_empty() && object.condition("Failed").reason == "DeadlineExceeded" => {
             match cx.workload(object) {
                 cron if cron.kind() == "CronJob" => {
-                    command::set(cron, &json!({"jobTemplate": {"spec": {"activeDeadlineSeconds": null}}}))
+                    command::edit(cron, |json| command::remove(json, "/spec/jobTemplate/spec", "activeDeadlineSeconds"))
                 }
                 job => command::replace(cx, job, |json| command::remove(json, "/spec", "activeDeadlineSeconds")),
             }
         }
-        "update-held" if number!(object, StatefulSet.spec.update_strategy.rolling_update.partition) > 0 => {
+        // A lower partition is that of a canary.
+        "update-held"
+            if Some(number!(object, StatefulSet.spec.update_strategy.rolling_update.partition))
+                >= object.replicas().or(Some(1)) =>
+        {
             set(json!({"updateStrategy": {"rollingUpdate": {"partition": 0}}}))
         }
         "scaled-to-zero" => undo::scale_up(cx, object),
         "nodes-left-out" => placement::of_daemon_set(cx, object),
-        "cordoned" if is_true!(object, Node.spec.unschedulable) => Some(placement::uncordon(object)),
         "autoscaler-target" => names::scale_target(cx, object),
         _ => match object.kind() {
             "Service" => services::of_service(cx, object, finding),

@@ -104,7 +104,7 @@ pub fn repair(facts: &Facts, user: &Object, finding: &Finding) -> Option<String>
         return undo::deletion(facts, wanted);
     }
     if kind == "Service" && user.kind() == "Pod" {
-        return services::called_name(facts, user, wanted);
+        return services::undo_mention(facts, user, name);
     }
     if let Some(command) = user.template().and_then(|_| undo::failed_rollout(facts, user)) {
         return Some(command);
@@ -121,9 +121,11 @@ pub fn repair(facts: &Facts, user: &Object, finding: &Finding) -> Option<String>
         ("Secret", None) if user.kind() == "Ingress" => rename(Some(only(candidates)?)),
         ("PriorityClass", None) => rename(None),
         ("PersistentVolumeClaim", None) if finding.rule == "pod-claims" => storage::new_claim(facts, user, name),
+        // It was applied without `-n`. In any other namespace it is the configuration of something else.
         ("ConfigMap", None) => {
-            let elsewhere = only(facts.list(kind, "").iter().filter(|one| one.name() == name).map(Object::namespace))?;
-            Some(command::create_from(facts.get(kind, elsewhere, name)?, namespace))
+            let stray = facts.get(kind, "default", name).filter(|stray| could_serve(facts, user, name, stray))?;
+            let is_used = |pod: &Object| references::of_pod(pod).iter().any(|one| one.kind == kind && one.name == name);
+            (!facts.list("Pod", "default").iter().any(is_used)).then(|| command::create_from(stray, namespace))
         }
         _ => None,
     }
@@ -132,10 +134,15 @@ pub fn repair(facts: &Facts, user: &Object, finding: &Finding) -> Option<String>
 /// Whether an object has what `user` expects of the missing one.
 fn could_serve(facts: &Facts, user: &Object, missing: &str, other: &Object) -> bool {
     let keys = references::keys_of(other).unwrap_or_default();
+    // Objects of one application are created together.
+    let is_sibling = (other.created_us() - facts.workload(user).created_us()).abs() < 60_000_000;
+    let digits = |name: &str| name.replace(|c: char| !c.is_ascii_digit(), "");
     match other.kind() {
+        "Secret" | "PersistentVolumeClaim" if digits(missing) != digits(other.name()) => false,
         "Secret" if user.kind() == "Ingress" => keys.contains(&"tls.crt"),
         // Two programs on one volume may destroy its data.
-        "PersistentVolumeClaim" => crate::why::pods::using(facts, other).next().is_none(),
+        "PersistentVolumeClaim" => is_sibling && crate::why::pods::using(facts, other).next().is_none(),
+        "Secret" if !is_sibling && strsim::damerau_levenshtein(missing, other.name()) > 2 => false,
         "PriorityClass" => !other.name().starts_with("system-"),
         kind => {
             let uses = references::of_pod(user).into_iter().filter(|one| one.kind == kind && one.name == missing);
@@ -148,7 +155,7 @@ pub fn scale_target(facts: &Facts, scaler: &Object) -> Option<String> {
     let name = text!(scaler, HorizontalPodAutoscaler.spec.scale_target_ref.name);
     let all = Vec::from_iter(["Deployment", "StatefulSet"].iter().flat_map(|kind| facts.list(kind, scaler.namespace())));
     let names = Vec::from_iter(all.iter().map(|one| one.name()));
-    let right = meant(name, &names).or_else(|| only(names))?;
+    let right = meant(name, &names)?;
     let kind = all.iter().find(|one| one.name() == right)?.kind();
     command::set(scaler, &json!({"scaleTargetRef": {"apiVersion": "apps/v1", "kind": kind, "name": right}}))
 }

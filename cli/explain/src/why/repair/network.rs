@@ -49,7 +49,9 @@ pub fn allow(cx: &Context, client: &Object, server: &Object, protocol: &str, por
         if !drops(None) {
             continue;
         }
-        let command = restored(cx, own, |old| !drops(Some(old))).or_else(|| {
+        // A version that was open to all peers is not brought back.
+        let names_peers = |old: &Content| policies::rules(old, direction).iter().all(|(peers, _)| !peers.is_empty());
+        let command = restored(cx, own, |old| names_peers(old) && !drops(Some(old))).or_else(|| {
             let rule =
                 json!({word: peer(other.namespace(), &selector(cx, other)?), "ports": [{"protocol": protocol, "port": port}]});
             policy(cx, own, &format!("{word}-{}-{port}", cx.workload(other).name()), direction, &rule)

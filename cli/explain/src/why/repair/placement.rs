@@ -34,7 +34,7 @@ struct Plan<'a> {
     drops_constraint: bool,
 }
 
-pub fn uncordon(node: &Object) -> String {
+fn uncordon(node: &Object) -> String {
     format!("kubectl uncordon {}", command::quote(node.name()))
 }
 
@@ -135,6 +135,11 @@ impl<'a> Plan<'a> {
             return;
         }
         let old = self.node_before(|old| matches(self.pod, old)).into_iter().flat_map(|old| map!(old, metadata.labels));
+        let own = self.pod;
+        let terms = list!(own.affinity.node_affinity.required_during_scheduling_ignored_during_execution.node_selector_terms);
+        let keys = terms.iter().flat_map(|term| list!(term.match_expressions)).map(|expression| &expression.key);
+        let selected = BTreeSet::from_iter(keys.chain(map!(own.node_selector).keys()));
+        let old = old.filter(|(key, _)| selected.contains(key));
         let lost =
             Vec::from_iter(old.filter(|(key, value)| now.get(*key) != Some(value)).map(|(key, value)| format!("{key}={value}")));
         if !lost.is_empty() {
@@ -244,5 +249,7 @@ pub fn of_daemon_set(facts: &Facts, set: &Object) -> Option<String> {
     let spec = set.template()?.spec.as_ref().filter(|_| Replicas::of(set).wanted == 0)?;
     let plugins = BTreeSet::from(["NodeAffinity", "TaintToleration"]);
     let plans = facts.list("Node", "").iter().take(TRIED).filter_map(|node| Plan::new(facts, set, spec, node, &plugins));
-    undo::template(facts, set).or_else(|| best(plans)?.command())
+    // A driver for some hardware must not spread to all nodes.
+    let is_privileged = spec.containers.iter().any(|container| is_true!(container.security_context.privileged));
+    undo::template(facts, set).or_else(|| best(plans).filter(|plan| !(plan.drops_constraint && is_privileged))?.command())
 }

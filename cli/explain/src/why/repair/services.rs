@@ -4,15 +4,15 @@ use balsa_api::classes;
 use k8s_openapi::api::core::v1;
 use serde_json::{Value, json};
 
-use super::{names, network, only, undo};
+use super::{names, network, only, supply, undo};
 use crate::content::Content;
 use crate::facts::{Facts, has_labels, template_labels};
-use crate::object::{Object, Reference};
+use crate::object::Object;
 use crate::why::container::Container;
 use crate::why::engine::Context;
 use crate::why::finding::Finding;
 use crate::why::ports::Closed;
-use crate::why::{addresses, command, pods, ports, references};
+use crate::why::{addresses, command, pods, ports, references, settings};
 use crate::words::scalar;
 
 pub fn selects(service: &Content, pod: &Object) -> bool {
@@ -125,8 +125,9 @@ fn retarget(cx: &Context, service: &Object, port: &v1::ServicePort, pod: &Object
             json!({"targetPort": right})
         }
         Closed::Loopback(_) => {
-            let is_local = |word: &str| matches!(word, "127.0.0.1" | "localhost");
-            return undo::failed_rollout(cx, cx.workload(pod)).or_else(|| rewrite(cx, pod, &is_local, "0.0.0.0"));
+            let listen_on_all = |host| rewrite(cx, pod, host, "0.0.0.0");
+            return undo::failed_rollout(cx, cx.workload(pod))
+                .or_else(|| ["127.0.0.1", "localhost"].into_iter().find_map(listen_on_all));
         }
         Closed::Family => return None,
     };
@@ -177,48 +178,16 @@ fn meant_port(all: &[v1::ServicePort], asked: &str) -> Option<i32> {
     all.iter().find(|port| scalar(port.target_port.as_ref()) == asked).or_else(|| only(all)).map(|port| port.port)
 }
 
-/// Replaces whole host names in a text, but not a part of a path, or a URL's scheme or user.
-fn with_host(text: &str, is_wrong: &dyn Fn(&str) -> bool, right: &str) -> String {
-    let is_separator = |c: char| !c.is_ascii_alphanumeric() && !"-._".contains(c);
-    let mut result = String::new();
-    let mut rest = text;
-    for piece in text.split_inclusive(is_separator) {
-        let word = piece.trim_end_matches(is_separator);
-        let after = &rest[word.len()..];
-        let is_user = after.chars().take(256).take_while(|c| *c != '/' && !c.is_whitespace()).any(|c| c == '@');
-        let is_path = result.ends_with('/') && !result.ends_with("//");
-        let is_host = !word.is_empty() && !is_user && !is_path && !after.starts_with("://");
-        result += if is_host && is_wrong(word) { right } else { word };
-        result += &piece[word.len()..];
-        rest = &rest[piece.len()..];
+/// Replaces a host, if exactly one setting of a pod has it.
+pub fn rewrite(cx: &Context, pod: &Object, wrong: &str, right: &str) -> Option<String> {
+    let mut commands = Vec::new();
+    for container in Container::all(cx, pod) {
+        for setting in settings::all(cx, pod, container.spec) {
+            let places = settings::positions(setting.text(), wrong);
+            commands.extend(places.iter().take(2).map(|_| supply::correction(&container, &setting, wrong, right)));
+        }
     }
-    result
-}
-
-/// Replaces a host in a pod's command line and variables, or else in one of its ConfigMaps.
-pub fn rewrite(facts: &Facts, pod: &Object, is_wrong: &dyn Fn(&str) -> bool, right: &str) -> Option<String> {
-    // A database and its user often have the name of its host.
-    let replace = |name: &str, value: &mut Value| {
-        let is_other = ["USER", "USERNAME", "PASSWORD", "_DB", "DB_NAME", "DATABASE"].iter().any(|end| name.ends_with(end));
-        if let Some(text) = value.as_str().filter(|_| !is_other) {
-            *value = json!(with_host(text, is_wrong, right));
-        }
-    };
-    let in_spec = command::edit_pods(facts, pod, |spec| {
-        for container in command::containers(spec) {
-            command::items(container, "/command").iter_mut().skip(1).for_each(|word| replace("", word));
-            command::items(container, "/args").iter_mut().for_each(|word| replace("", word));
-            for variable in command::items(container, "/env").iter_mut().filter(|variable| variable["value"].is_string()) {
-                replace(&crate::diff::plain(&variable["name"]), &mut variable["value"]);
-            }
-        }
-    });
-    in_spec.or_else(|| {
-        let edit = config_maps(facts, pod).find_map(|config| {
-            command::edit(config, |json| map!(config, ConfigMap.data).keys().for_each(|key| replace(key, &mut json["data"][key])))
-        })?;
-        Some(command::chain(edit, [command::restart(facts, pod)?]))
-    })
+    commands.pop().filter(|_| commands.is_empty())?
 }
 
 fn config_maps<'f>(facts: &'f Facts, pod: &'f Object) -> impl Iterator<Item = &'f Object> {
@@ -227,10 +196,10 @@ fn config_maps<'f>(facts: &'f Facts, pod: &'f Object) -> impl Iterator<Item = &'
 }
 
 /// Undoes the change that brought a host or a port into a client's template or ConfigMap. Its pods may have stayed ready.
-fn undo_mention(facts: &Facts, client: &Object, is_wrong: &dyn Fn(&str) -> bool) -> Option<String> {
+pub fn undo_mention(facts: &Facts, client: &Object, wrong: &str) -> Option<String> {
     let mentions = |version: &Content, pointer: &str| {
         let text = version.json().pointer(pointer).map(Value::to_string).unwrap_or_default();
-        with_host(&text, is_wrong, "") != text
+        text.split(|c: char| !c.is_ascii_alphanumeric() && c != '-').any(|word| word == wrong)
     };
     let workload = facts.workload(client);
     let pointer = command::pod_spec_pointer(workload);
@@ -242,31 +211,12 @@ fn undo_mention(facts: &Facts, client: &Object, is_wrong: &dyn Fn(&str) -> bool)
     Some(command::chain(restore, [command::restart(facts, client)?]))
 }
 
-/// For a client that calls a Service which never existed.
-pub fn called_name(facts: &Facts, client: &Object, missing: &Reference) -> Option<String> {
-    let is_wrong = |word: &str| {
-        word.starts_with(&missing.name)
-            && addresses::service(facts, word, client.namespace()) == Some((&missing.namespace, &missing.name))
-    };
-    undo_mention(facts, client, &is_wrong).or_else(|| {
-        let near = |namespace: &str| {
-            let others = facts.list("Service", namespace).iter().filter(|service| !selects(service, client));
-            facts.get("Service", namespace, names::meant(&missing.name, &Vec::from_iter(others.map(Object::name)))?)
-        };
-        let right = near(&missing.namespace).or_else(|| near(client.namespace())).or_else(|| {
-            let namesakes = facts.list("Service", "").iter().filter(|one| one.name() == missing.name);
-            facts.get("Service", only(namesakes.map(Object::namespace))?, &missing.name)
-        })?;
-        rewrite(facts, client, &is_wrong, &format!("{}.{}{}", right.name(), right.namespace(), facts.service_suffix()))
-    })
-}
-
 /// For a client that calls a port which the Service lacks. A further port leaves the Service's other clients as they are.
 pub fn called_port(facts: &Facts, client: &Object, service: &Object, asked: &str) -> Option<String> {
     let number = asked.parse::<u16>().ok().map(i32::from)?;
     let all = list!(service, Service.spec.ports);
     let had_port = |old: &Content| list!(old, Service.spec.ports).iter().any(|port| port.port == number);
-    undo::field(facts, service, "spec", had_port).or_else(|| undo_mention(facts, client, &|word| word == asked)).or_else(|| {
+    undo::field(facts, service, "spec", had_port).or_else(|| undo_mention(facts, client, asked)).or_else(|| {
         let right = all.iter().find(|port| Some(port.port) == meant_port(all, asked))?;
         // Outside the cluster, a further port would be a further way in. Manual endpoints are matched by the port's name.
         if text!(service, Service.spec.type_) != "ClusterIP" || map!(service, Service.spec.selector).is_empty() {
@@ -283,32 +233,4 @@ pub fn called_port(facts: &Facts, client: &Object, service: &Object, asked: &str
             }
         })
     })
-}
-
-pub fn called_localhost(container: &Container, output: &[String]) -> Option<String> {
-    let Container { cx, pod, spec, .. } = *container;
-    let values = list!(spec.env).iter().flat_map(|variable| &variable.value);
-    let texts = values.chain(list!(spec.command)).chain(list!(spec.args)).chain(output);
-    let numbers = Vec::from_iter(
-        texts.flat_map(|text| text.split(|c: char| !c.is_ascii_digit())).filter_map(|word| word.parse::<i32>().ok()),
-    );
-    let is_called =
-        |one: &&Object| !selects(one, pod) && list!(one, Service.spec.ports).iter().any(|port| numbers.contains(&port.port));
-    let service = only(cx.list("Service", pod.namespace()).iter().filter(is_called).map(Object::name))?;
-    rewrite(cx, pod, &|word| matches!(word, "localhost" | "127.0.0.1"), service)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn only_the_host_of_a_text_is_replaced() {
-        let replaced = |text| with_host(text, &|word| word == "postgres", "db");
-        assert_eq!(
-            replaced("postgres://postgres:postgres@postgres:5432/postgres"),
-            "postgres://postgres:postgres@db:5432/postgres"
-        );
-        assert_eq!(replaced("é nc postgres 5432; my-postgres"), "é nc db 5432; my-postgres");
-    }
 }

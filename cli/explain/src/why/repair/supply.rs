@@ -18,7 +18,7 @@ pub fn correction(container: &Container, setting: &Setting, wrong: &str, right: 
     let Container { cx, pod, .. } = *container;
     let value = replaced(setting.text(), wrong, right).filter(|value| value.len() < VALUE_BYTES)?;
     // The command would show the password.
-    if setting.is_credential() {
+    if setting.may_hold_password() {
         return None;
     }
     match (setting.form, setting.source) {
@@ -46,7 +46,7 @@ pub fn variable(container: &Container, name: &str, from: &Setting) -> Option<Str
     let reference = if from.is_secret() { "secretKeyRef" } else { "configMapKeyRef" };
     let new = match from.source {
         Some((config, key)) => json!({"name": name, "valueFrom": {reference: {"name": config.name(), "key": key}}}),
-        None if from.is_credential() => return None,
+        None if from.may_hold_password() => return None,
         None => json!({"name": name, "value": from.value.as_ref()?}),
     };
     command::edit_container(container.cx, container.pod, container.name(), |spec| {
@@ -66,12 +66,6 @@ pub fn permissions(facts: &Facts, requests: &[&Forbidden]) -> Option<String> {
     let Forbidden { account, account_namespace, .. } = requests.first()?;
     let mut rules = BTreeMap::<_, BTreeSet<&str>>::new();
     for asked in requests {
-        // With these, an account can take any other permission.
-        let changes_roles =
-            asked.group == "rbac.authorization.k8s.io" && !matches!(asked.verb.as_str(), "get" | "list" | "watch");
-        if changes_roles || asked.verb == "impersonate" {
-            return None;
-        }
         let secret = if asked.resource == "secrets" { asked.name.as_str() } else { "" };
         rules.entry((&asked.namespace, &asked.resource, &asked.group, secret)).or_default().insert(&asked.verb);
     }
