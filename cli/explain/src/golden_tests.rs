@@ -469,7 +469,11 @@ fn the_list_has_every_problem_of_an_object() {
         let list = cluster.run(|facts| why::survey(facts, ""));
         let asked = cluster.case.ask.iter().filter_map(|command| command.strip_prefix("why "));
         for object in asked.filter(|object| !object.starts_with('-') && !object.contains(' ')) {
-            let problems = cluster.why(object, &[]).findings.into_iter().filter(|one| one.severity == why::Severity::Problem);
+            let diagnosis = cluster.why(object, &[]);
+            if diagnosis.verdict == why::Verdict::NotFound {
+                continue;
+            }
+            let problems = diagnosis.findings.into_iter().filter(|one| one.severity == why::Severity::Problem);
             let unlisted = problems.filter(|own| list.problems().all(|listed| listed.rule != own.rule));
             missed.extend(unlisted.map(|own| format!("{}: {object} [{}]", path.display(), own.rule)));
         }

@@ -236,23 +236,23 @@ pub fn is_failed_lookup(message: &str) -> bool {
 }
 
 pub fn is_network_error(message: &str) -> bool {
-    is_failed_lookup(message)
-        || is_refused(message)
-        || is_timeout(message)
-        || has_any(
-            message,
-            &["unreachable", "no route to host", "hostunreach", "connectexception", "connectionerror", "fetch failed"],
-        )
-        || has_any(
-            message,
-            &["not connect", "n't connect", "to connect", "connection failed", "connection attempt failed", "not reach"],
-        )
+    pattern!(
+        FAILED_CALL =
+            r"unreach|no route to host|connect(ion)? ?(exception|error)|(not|n't|to|error) (connect|reach)|is unavailable",
+        r"\b(connection|request|call|fetch)( attempt| to [^ ]+)? failed"
+    );
+    is_failed_lookup(message) || is_refused(message) || is_timeout(message) || FAILED_CALL.is_match(&message.to_ascii_lowercase())
 }
 
 /// Whether a client reports an HTTP status of 5xx.
 pub fn is_server_error(message: &str) -> bool {
     pattern!(STATUS = r"\b50[0234]\b");
     STATUS.is_match(message)
+}
+
+/// Whether a program says that it goes on despite an error.
+pub fn is_tolerated(message: &str) -> bool {
+    has_any(message, &["disabl", "optional", "continuing", "falling back", "ignor", "skipp"])
 }
 
 pub fn is_bad_value(message: &str) -> bool {

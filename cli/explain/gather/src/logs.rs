@@ -59,6 +59,7 @@ impl Sources<'_> {
         let path = format!("/api/v1/namespaces/{namespace}/pods/{pod}/log?{query}&timestamps=true&limitBytes={MAX_BYTES}");
         loop {
             match self.ask_node(node, &format!("{path}&tailLines={lines}")).await {
+                Ok(answer) if matches!(answer.code, 401 | 403) => return Fact::Failed("they may not be read".to_owned()),
                 // The container has no log yet, or none any more.
                 Ok(answer) if answer.code != 200 => return Fact::Log(Arc::default()),
                 // limitBytes cuts off the newest lines.

@@ -40,6 +40,7 @@ pattern!(
 );
 pattern!(
     FAILURE = r"(error|exception|fatal|panic)(:|!|\))|^error (\d|from|in|on|during)|exception (in|on) |unhandled |uncaught |panicked at",
+    r"^segmentation fault|core dumped|^killed$|: (command )?not found$|not reachable|is unavailable|\b(request|call|connection) failed",
     r"\berror (while|[a-z]+ing)\b|\bfailed( to | with | \(|:|$)|\b(cannot|can't|could not|couldn't|unable to) "
 );
 pattern!(
@@ -54,9 +55,9 @@ pattern!(
 pattern!(REQUEST = r#"(http/[\d.]+"?|\b(get|post|put|patch|delete|head) /[^ ]*( ->| -)?) \d\d\d\b|\bstatus(_?code)?=\d\d\d\b"#);
 // Sound servers log these: a count of no errors, a request for a missing file, a probe that only connects, a write conflict.
 pattern!(
-    HARMLESS = r"\b(0|no|without) (errors?|failed)\b|\b(errors?|failed)[:=] ?(0|none|null|<nil>|false)($|[ ,])",
+    HARMLESS = r"(^|[ (])(0|no|without) (errors?|failed|timed out|unreachable)\b|\b(errors?|failed|timed out|unreachable)[:=] ?(0|none|null|<nil>|false)($|[ ,])",
     r#"(no such file or directory\)|is forbidden), client: |tls handshake error.*eof|role "root" does not exist"#,
-    r"the object has been modified"
+    r"the object has been modified|(from|to) client: |\] error:  duplicate key"
 );
 
 /// A level is near the start of its line, bytes.
@@ -93,7 +94,15 @@ pub fn says_failure(text: &str) -> bool {
 pub fn kind(text: &str, level: Option<Kind>) -> Kind {
     let trimmed = text.trim();
     if level.is_none() && EXCEPTION.is_match(trimmed) {
-        return if text.contains("HaltServer") { Kind::Outcome } else { Kind::Error };
+        // Python's servers print these when a client closes its connection early.
+        let is_hang_up = text.starts_with("ConnectionResetError") || text.starts_with("BrokenPipeError");
+        return if text.contains("HaltServer") {
+            Kind::Outcome
+        } else if is_hang_up {
+            Kind::Plain
+        } else {
+            Kind::Error
+        };
     }
     if level.is_none() && (text.starts_with('\t') || text.starts_with("  ") || DETAIL.is_match(trimmed)) {
         return Kind::Detail;

@@ -20,6 +20,8 @@ const QUOTE_LENGTH: usize = 300;
 const SHUTDOWN: usize = 40;
 /// Messages before an error that may belong to it.
 const CHAIN: usize = 6;
+/// Fewer errors than one in so many messages are rare.
+const RARE: usize = 10;
 /// Lines that are shown.
 const SHOWN: usize = 5;
 /// Seconds after which an error no longer describes a running program.
@@ -72,6 +74,8 @@ pub struct Errors<'l> {
     pub is_last: bool,
     /// One of them is more than a warning.
     pub is_severe: bool,
+    /// They are few among the messages of their time, and none has a well-known cause.
+    pub is_rare: bool,
 }
 
 /// A line in quotation marks. A long one loses its middle, because a chain of errors has its cause at the end.
@@ -254,6 +258,8 @@ impl Log {
         let mut between = self.messages().skip_while(|one| !is_error(one)).take_while(|(_, line)| line.at > oldest);
         let has_recovered = self.messages().take_while(|one| !is_error(one)).any(is_recovery) && !between.any(is_recovery);
         let is_severe = found.iter().any(|line| line.kind == Kind::Error);
+        let has_cause = found.iter().any(|line| line.has_cause && line.kind != Kind::Outcome);
+        let is_rare = !has_cause && self.messages().filter(|(_, line)| line.at >= oldest).count() > RARE * found.len();
         // Errors of another kind may have ended long before.
         found.retain(|line| newest - line.at <= patience);
         found.sort_by_key(|line| line.kind == Kind::Outcome);
@@ -264,7 +270,7 @@ impl Log {
             }
         }
         let is_ongoing = times > 1 && self.read_at - newest <= patience && !has_recovered;
-        Some(Errors { lines, times, last_us: newest * 1_000_000, is_ongoing, is_last, is_severe })
+        Some(Errors { lines, times, last_us: newest * 1_000_000, is_ongoing, is_last, is_severe, is_rare })
     }
 
     /// A few lines to show: the last ones, or else this error with what follows it. `…` marks a gap.

@@ -37,6 +37,8 @@ fn repeated_errors_go_on_until_the_next_is_overdue() {
         "12:00:00 UTC [7] FATAL:  sorry, too many clients already",
         "WARN write /data/x: no space left on device",
         r#"{"level":"ERROR","msg":"fetch","err":"x509: certificate has expired"}"#,
+        "Segmentation fault",
+        "sh: curl: not found",
         "(error) NOAUTH Authentication required.",
     ] {
         let is_ongoing = |read_at| repeated(line, read_at).errors().is_some_and(|errors| errors.is_ongoing);
@@ -51,6 +53,11 @@ fn what_sound_programs_log_is_no_error() {
         r#"12:00:00 [error] 7#7: *1 open() "/html/a" failed (2: No such file or directory), client: 10.0.0.1"#,
         "10.0.0.1 - - [01/Jan/2026 12:00:00] code 404, message File not found",
         "INFO last error: none so far, ERROR mails are on",
+        "stats: 0 timed out",
+        "peers=3 unreachable=0",
+        "12:00:00 UTC [7] LOG:  could not receive data from client: Connection reset by peer",
+        "12:00:00 UTC [7] ERROR:  duplicate key value violates unique constraint",
+        "ConnectionResetError: [Errno 104] Connection reset by peer",
         "error rate is 0.0%",
         "12 jobs done, 0 failed",
         "WARN slow query, timeout is 30s",
@@ -59,6 +66,12 @@ fn what_sound_programs_log_is_no_error() {
     ] {
         assert!(repeated(line, 60).errors().is_none(), "{line}");
     }
+}
+
+#[test]
+fn a_few_errors_among_many_successes_are_rare_unless_the_cause_is_well_known() {
+    let is_rare = |error: &str| Log::new(&("GET / 200\n".repeat(20) + error).repeat(3), 0).errors().expect("errors").is_rare;
+    assert!(is_rare("GET / 500\n") && !is_rare("ERROR no space left on device\n"));
 }
 
 #[test]

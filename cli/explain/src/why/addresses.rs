@@ -68,6 +68,7 @@ pub fn in_text(text: &str) -> Vec<Address> {
             | ("server", "at")
             | ("tcp:", "lookup")
             | ("resolve", "host:") => true,
+            ("redis-cli" | "psql" | "pg_isready" | "mysql", "-h") => true,
             (_, "host") => words.get(index + 1) == Some(&"port"),
             (_, word) => word.ends_with("UnknownHostException:"),
         };

@@ -254,8 +254,10 @@ pub fn caused(finding: Finding, symptom: &str, log: &Log, error: Option<&str>) -
 /// What is in the way of a call that these errors are about; without errors, of any call in the container's settings.
 pub fn obstacle(container: &Container, symptom: &str, log: &Log, errors: &[String]) -> Option<Finding> {
     let calls = Calls::new(container, errors);
-    // A connection that was refused had an address, so its name was found.
-    let was_resolved = calls.named.is_empty() && !calls.is_lookup && errors.iter().any(|line| upstream::is_refused(line));
+    // A server that refuses or answers has an address, so its name was found.
+    let was_resolved = calls.named.is_empty()
+        && !calls.is_lookup
+        && errors.iter().any(|line| upstream::is_refused(line) || upstream::is_server_error(line));
     let targets = calls.targets().into_iter().filter(|one| !was_resolved || calls.service(one).is_some());
     let finding = targets.filter_map(|one| calls.obstacle(&one)).min_by_key(|one| one.severity)?;
     // A Service that is only starting does not explain a container that has been failing for long.

@@ -58,11 +58,16 @@ impl<'a> Setting<'a> {
         self.form == Form::Variable && ["PASSWORD", "PASSWD", "_PASS", "_PWD", "_AUTH"].iter().any(|end| self.name.ends_with(end))
     }
 
-    /// Whether it is a password, a token, or a URL with a login.
+    /// Whether it is a variable with a password, a token, or an address with a login.
     pub fn is_credential(&self) -> bool {
-        let has_login = self.text().contains("://") && self.text().contains('@');
+        self.form == Form::Variable && self.may_hold_password()
+    }
+
+    /// Then no answer and no command shows its value.
+    pub fn may_hold_password(&self) -> bool {
+        pattern!(LOGIN = r":[^ /\n]*@|passw|requirepass|pwd=|(token|secret|api.?key).?[:=]");
         let is_token = ["TOKEN", "KEY", "SECRET"].iter().any(|end| self.name.ends_with(end));
-        self.is_password() || self.form == Form::Variable && (has_login || is_token)
+        self.is_password() || is_token || LOGIN.is_match(&self.text().to_ascii_lowercase())
     }
 }
 

@@ -118,7 +118,7 @@ fn setting_rejected(container: &Container) -> Option<Finding> {
         let complaint = line.rsplit_once("FATAL: ").map_or(line.as_str(), |(_, rest)| rest);
         Some((line, all.iter().find(|one| is_about(complaint, one))?))
     })?;
-    let is_shown = setting.form == Form::Variable && !setting.is_secret() && !setting.is_credential();
+    let is_shown = setting.form == Form::Variable && !setting.is_secret() && !setting.may_hold_password();
     let reason = match setting.value.as_deref().filter(|_| is_shown) {
         Some(value) => format!("{setting} is {}", quoted(value)),
         None => format!("of a mistake in {setting}"),

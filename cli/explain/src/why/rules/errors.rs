@@ -1,6 +1,7 @@
 //! Containers that are ready, and log errors.
 
 use super::{POD, configuration, permission};
+use crate::log::Errors;
 use crate::object::Object;
 use crate::upstream;
 use crate::why::container::{Container, Role};
@@ -26,7 +27,8 @@ fn calls_fail(container: &Container) -> Option<Finding> {
     // A server calls only when it is called, so its errors may be far apart.
     let is_after_start = |last_us: i64| last_us - since > STARTING * 1_000_000;
     let has_failed_in_service = is_after_start(calls.last_us) && (calls.times > 1 || calls.is_severe);
-    let is_failing = calls.is_ongoing || calls.is_last || has_failed_in_service;
+    let has_gone_on = container.spec.readiness_probe.is_some() || calls.lines.iter().any(|line| upstream::is_tolerated(line));
+    let is_failing = calls.is_ongoing || calls.is_last && !has_gone_on || has_failed_in_service;
     let symptom = format!("{container} {} network errors", if is_failing { "logs" } else { "has logged" });
     let finding = dependency::obstacle(container, &symptom, &log, &owned(calls.lines))?;
     let is_new = container.cx.seconds_since(since) < STARTING / 3;
@@ -72,12 +74,13 @@ fn logs_errors(container: &Container) -> Option<Finding> {
     if let Some(finding) = servers.iter().flat_map(|server| cx.obstacles(server)).next() {
         return Some(dependency::caused(finding, symptom, log, Some(error)));
     }
-    let last_us = log.errors()?.last_us;
+    let Errors { last_us, is_rare, .. } = log.errors()?;
     // A server takes a moment to listen, and nodes to route to it.
     let has_come_up = |server: &&Object| server.condition("Ready").changed_us.is_some_and(|at| at + 10_000_000 > last_us);
     let finding = problem!("{symptom}: {}", log.quote(error))
         .evidence([format!("the last one was {} ago", cx.age(last_us))])
         .evidence(dependency::sources(container, lines))
-        .remedy(format!("fix the error above; {}", container.log_hint(false)));
+        .remedy(format!("fix the error above; {}", container.log_hint(false)))
+        .lowered(is_rare, Severity::Note);
     Some(trouble.explained(container, finding).lowered(servers.iter().any(has_come_up), Severity::InProgress))
 }

@@ -340,9 +340,19 @@ fn hidden_by_mount(container: &Container) -> Option<Finding> {
 }
 
 fn dependency(container: &Container) -> Option<Finding> {
-    container.exit().filter(|exit| !container.pod.is_deleted && !container.has_recovered(exit))?;
-    let (trouble, _) = Trouble::said(container, upstream::is_network_error)?;
-    dependency::obstacle(container, &trouble.symptom, &trouble.log, &trouble.lines)
+    let Container { cx, pod, .. } = *container;
+    let exit = container.exit().filter(|exit| !pod.is_deleted && !container.has_recovered(exit))?;
+    let (Trouble { symptom, log, lines, .. }, line) = Trouble::said(container, upstream::is_network_error)?;
+    dependency::obstacle(container, &symptom, &log, &lines).or_else(|| {
+        let was_down = |server: &&Object| server.condition("Ready").changed_us > Some(exit.finished_us);
+        let server = dependency::servers(container, &lines).into_iter().find(was_down).filter(|_| !pod.is_finished())?;
+        // A server in a crash loop is ready now and then.
+        if let Some(finding) = cx.obstacles(server).into_iter().next() {
+            return Some(dependency::caused(finding, &symptom, &log, Some(&line)));
+        }
+        let finding = in_progress!("{container} failed before {server} became ready; its output says {}", log.quote(&line));
+        Some(container.exited(&exit, finding.likely()))
+    })
 }
 
 fn exit_code(container: &Container) -> Option<Finding> {

@@ -157,12 +157,33 @@ struct Refusal {
     asked: Forbidden,
     /// Otherwise the program went on without the permission.
     is_current: bool,
+    /// By the API server; a log may only repeat what a client sent.
+    is_recorded: bool,
     evidence: String,
+}
+
+impl Refusal {
+    /// Whether a command may grant it. It never grants what lets an account take other permissions.
+    fn may_be_granted(&self) -> bool {
+        let Forbidden { verb, resource, group, namespace, account_namespace, .. } = &self.asked;
+        let is_read = matches!(verb.as_str(), "get" | "list" | "watch");
+        let is_local = namespace == account_namespace;
+        match resource.as_str() {
+            "pods/exec" | "pods/attach" | "serviceaccounts/token" | "nodes/proxy" => false,
+            _ if verb == "impersonate" || group == "rbac.authorization.k8s.io" && !is_read => false,
+            "secrets" => self.is_recorded && is_local,
+            _ => self.is_recorded || is_read && is_local,
+        }
+    }
 }
 
 fn recorded(container: &Container) -> Vec<Refusal> {
     let cx = container.cx;
     let exit = container.exit().filter(|exit| !container.has_recovered(exit));
+    let is_stuck = || {
+        let log = container.log(None);
+        log.ends_with_error() && log.error().is_some_and(upstream::may_be_forbidden)
+    };
     let events = cx.events(container.pod).into_iter().filter(|event| text!(event.reason) == "Forbidden");
     let refusals = events.filter_map(|event| {
         let last = event_time(event);
@@ -172,10 +193,10 @@ fn recorded(container: &Container) -> Vec<Refusal> {
         let is_current = match &exit {
             // An Event is written up to 10 s after the request.
             Some(exit) => last >= exit.started_us - 15_000_000,
-            None => container.running_since().is_some() && (is_repeated || !container.is_ready()),
+            None => container.running_since().is_some() && (is_repeated || is_stuck()),
         };
         let evidence = format!("the API server refused {}, the last {} ago", counted(count, "such request"), cx.age(last));
-        Some(Refusal { asked: upstream::forbidden(text!(event.message))?, is_current, evidence })
+        Some(Refusal { asked: upstream::forbidden(text!(event.message))?, is_current, is_recorded: true, evidence })
     });
     refusals.collect()
 }
@@ -184,6 +205,7 @@ fn logged(container: &Container, trouble: Option<&Trouble>) -> Vec<Refusal> {
     let refusal = |line: &str, is_current| {
         Some(Refusal {
             asked: upstream::forbidden(line)?,
+            is_recorded: false,
             is_current,
             evidence: format!("its output says {}", crate::log::quote(line)),
         })
@@ -214,7 +236,7 @@ fn refused(container: &Container) -> Option<Finding> {
     all.retain(|one| one.asked.account == own && one.asked.account_namespace == container.pod.namespace());
     all.retain(|one| !is_granted(container.cx, &one.asked));
     all.sort_by_key(|one| !one.is_current);
-    let Refusal { asked, is_current, evidence } = all.first()?;
+    let Refusal { asked, is_current, evidence, .. } = all.first()?;
     let is_alike =
         |one: &&Forbidden| (&one.resource, &one.group, &one.namespace) == (&asked.resource, &asked.group, &asked.namespace);
     let verbs = BTreeSet::from_iter(all.iter().map(|one| &one.asked).filter(is_alike).map(|one| one.verb.as_str()));
@@ -231,7 +253,8 @@ fn refused(container: &Container) -> Option<Finding> {
     } else {
         finding.effect = Some(effect);
     }
-    let current = Vec::from_iter(all.iter().filter(|one| one.is_current).map(|one| &one.asked));
+    let current = Vec::from_iter(all.iter().filter(|one| one.is_current && one.may_be_granted()).map(|one| &one.asked));
+    finding.command = finding.command.filter(|_| !current.is_empty());
     let finding = finding.command(supply::permissions(container.cx, &current)).lowered(!is_current, Severity::Note);
     // The account is that of the whole pod, so all containers give the same finding.
     Some(if finding.rule.is_empty() { container.cx.completed(finding, "permission-refused", container.pod) } else { finding })
