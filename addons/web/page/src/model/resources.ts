@@ -5,6 +5,9 @@ import { podKey, resourceKey } from "./snapshot";
 
 type Resources = ReadonlyMap<string, Resource>;
 
+/** They have no pods: the API servers and the node agents serve them. */
+const BUILT_IN = ["Service/default/kubernetes", "Service/kube-system/kube-dns"];
+
 /** A workload or a Service. */
 export interface Card {
   key: string;
@@ -28,7 +31,7 @@ function describe({ kind, ready, wanted, detail }: Resource, endpoints: number):
   return { state: `${ready} of ${wanted} ready`, tone: ready === wanted ? "good" : "warn" };
 }
 
-/** By key, in the order of namespace and name. The API's own Service is left out. */
+/** By key, in the order of namespace and name. */
 export function makeCards(resources: Resources): ReadonlyMap<string, Card> {
   const parts = new Map<string, Resource[]>();
   const shown: Resource[] = [];
@@ -36,7 +39,7 @@ export function makeCards(resources: Resources): ReadonlyMap<string, Card> {
     const isPart =
       resource.kind === "EndpointSlice" || (resource.kind === "ReplicaSet" && resource.owner.startsWith("Deployment/"));
     if (isPart) parts.set(resource.owner, [...(parts.get(resource.owner) ?? []), resource]);
-    else if (key !== "Service/default/kubernetes") shown.push(resource);
+    else if (!BUILT_IN.includes(key)) shown.push(resource);
   }
   shown.sort((a, b) => naturalOrder(podKey(a), podKey(b)) || naturalOrder(a.kind, b.kind));
   const cards = new Map<string, Card>();

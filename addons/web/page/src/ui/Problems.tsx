@@ -3,14 +3,12 @@ import { useState } from "preact/hooks";
 import { count } from "../model/format";
 import { filterProblems } from "../model/problems";
 import type { Problem } from "../protocol";
-import { filter, selectedPod, summary } from "../state/view";
+import { filter, inPast, selectedPod, summary } from "../state/view";
 import { ShellLine } from "./Command";
 import { Remedy } from "./Remedy";
 
-/** So many problems are shown until the rest is asked for, each with its command or its first remedy. */
+/** So many problems are shown until the rest is asked for, each with its first remedy and its command. */
 const UNFOLDED = 2;
-
-const foldedRemedies = (problem: Problem) => (problem.command ? 0 : 1);
 
 function ProblemItem({ problem, unfolded }: { problem: Problem; unfolded: boolean }) {
   const [namespace = "", name = ""] = problem.pod?.split("/") ?? [];
@@ -21,15 +19,16 @@ function ProblemItem({ problem, unfolded }: { problem: Problem; unfolded: boolea
         <p class="sentence">
           {subject.namespace && (
             <strong class="subject">
-              {subject.kind} {subject.namespace}/{subject.name}
+              {subject.kind} {subject.namespace}/{subject.name}:
             </strong>
           )}{" "}
           {problem.sentence}
         </p>
-        {problem.remedies.slice(0, unfolded ? undefined : foldedRemedies(problem)).map((remedy) => (
+        {problem.remedies.slice(0, unfolded ? undefined : 1).map((remedy) => (
           <Remedy key={remedy} text={remedy} />
         ))}
-        {problem.command && <ShellLine text={problem.command} />}
+        {/* A command that fitted a past state can harm the present one. */}
+        {problem.command && !inPast.value && <ShellLine text={problem.command} />}
       </div>
       {problem.pod && (
         <button
@@ -52,7 +51,7 @@ function ProblemList({ all }: { all: Problem[] }) {
   const more =
     problems.length > UNFOLDED
       ? count(problems.length - UNFOLDED, "more problem")
-      : problems.some((problem) => problem.remedies.length > foldedRemedies(problem)) && "all remedies";
+      : problems.some((problem) => problem.remedies.length > 1) && "all remedies";
   return (
     <>
       <ul class="problems">

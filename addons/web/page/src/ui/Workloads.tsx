@@ -20,7 +20,7 @@ function PendingGroup({ reason, pods, compact }: { reason: string; pods: Pod[]; 
       {pods.map((pod, index) => (
         <Tile key={podKey(pod)} pod={pod} compact={index >= named} />
       ))}
-      <p title={pods[0]?.reason}>
+      <p class="sentence" title={pods[0]?.reason}>
         {pods.length > named && <strong>{count(pods.length, "pod")}: </strong>}
         {reason || "Waiting for the scheduler"}
       </p>

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { afterEach, test } from "node:test";
 import { withPage } from "../support/browser";
 import { button, healNow, nextSecond, settledLeader, showScene, slideTo, startDemo, tile } from "../support/page";
-import { call, createDemo, deleteDemo, kubectl, serverNow, until } from "../support/server";
+import { call, createDemo, deleteDemo, firstMessage, kubectl, serverNow, until } from "../support/server";
 
 const DEPLOYMENT = '[data-card="Deployment/default/balsa-demo"]';
 const SERVICE = '[data-card="Service/default/balsa-demo"]';
@@ -17,7 +17,6 @@ test("a pod is replaced, and the slider shows its Deployment and Service after t
   withPage(async (page) => {
     await startDemo(page, "replaced");
     await showScene(page, "Done");
-    const existed = await nextSecond(page, await serverNow());
     const top = (await page.locator(".nodes").boundingBox())?.y;
     await showScene(page, "New pod");
     await page.locator("[data-lane] [data-stage=pending]").waitFor();
@@ -26,6 +25,7 @@ test("a pod is replaced, and the slider shows its Deployment and Service after t
     await page.locator(SERVICE).getByText("2 ready endpoints").waitFor();
 
     await button(page, "Back to live").click();
+    const existed = await nextSecond(page, await serverNow());
     await deleteDemo();
     await page.locator(DEPLOYMENT).waitFor({ state: "detached" });
     await slideTo(page, existed);
@@ -86,6 +86,7 @@ test("a pending pod's problem follows the filter, and is not shown in an earlier
 test("a quorum stays lost until it is healed, and the slider shows it as lost", () =>
   withPage(async (page) => {
     await settledLeader(page);
+    const began = await serverNow();
     for (const name of ["store1", "store2"]) {
       await page.locator(`[data-store=${name}]`).click();
       await page.locator("[data-until-healed=pause]").click();
@@ -93,6 +94,11 @@ test("a quorum stays lost until it is healed, and the slider shows it as lost", 
     }
     await page.locator("h1", { hasText: "no quorum" }).waitFor();
     await page.locator("[data-process^=apiserver][data-state=unresponsive]").first().waitFor();
+    // A badge appears when the injector starts, which is before the fault takes effect.
+    await until("both faults to be recorded", async () => {
+      const { marks } = await firstMessage("marks");
+      return marks.filter((mark) => mark.kind === "fault" && mark.from >= began).length === 2;
+    });
     const lost = await nextSecond(page, await serverNow());
     await healNow(page);
     await settledLeader(page);

@@ -36,7 +36,7 @@ export async function withDeployments(use: () => Promise<void>) {
         spec,
       });
     }
-    kubectl(["expose", "-n", NAMESPACE, "deployment", "web", "api", "--port=80"]);
+    for (const name of ["web", "api"]) kubectl(["expose", "-n", NAMESPACE, "deployment", name, "--port=80"]);
     kubectl(["wait", "-n", NAMESPACE, "--for=condition=Available", "deployment", "--all", "--timeout=100s"]);
     await use();
   } finally {
