@@ -89,7 +89,7 @@ pub fn verb_first(words: &[OsString]) -> Vec<OsString> {
     }
     // A mistyped verb is the error to report.
     if command.is_subcommand_required_set() {
-        path.extend(rest.next());
+        path.extend(rest.by_ref());
     }
     path.into_iter().chain(flags).chain(rest).collect()
 }
@@ -128,7 +128,7 @@ fn read(program: &'static str, words: &[OsString]) -> Result<ArgMatches, Answer>
         }
     }
     let stray = rest.first().filter(|word| !word.starts_with('-'));
-    let lacks_verb = stray.is_some() && topic.command.has_subcommands();
+    let lacks_verb = stray.is_some() && topic.command.is_subcommand_required_set();
     Err(match error.kind() {
         _ if topic.command.is_hide_set() => Answer::Clap(error),
         ErrorKind::DisplayHelp => Answer::Help(topic.help(length)),

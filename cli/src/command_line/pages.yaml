@@ -89,6 +89,7 @@ diff:
   examples:
     - [The last ten minutes, balsa diff -10m]
     - [One namespace between two times, "balsa diff 14:00 14:05 -n shop"]
+    - [One object, balsa diff -1h deploy/web]
 at:
   examples:
     - ["", balsa at -10m -- kubectl get pods]

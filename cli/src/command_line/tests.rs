@@ -159,7 +159,8 @@ fn a_mistake_gets_a_tip_and_never_a_hidden_name() {
         for (line, meant) in [
             ("start", "up"),
             ("create cluster --name a", "up"),
-            ("delete cluster", "down --wipe"),
+            ("delete cluster --name a", "down --wipe --cluster NAME"),
+            ("--cluster a create cluster", "up"),
             ("wyh", "why"),
             ("--cluster a stauts", "status"),
             ("help wyh", "why"),
@@ -182,8 +183,13 @@ fn a_mistake_gets_a_tip_and_never_a_hidden_name() {
 }
 
 #[test]
-fn services_have_help_too() {
-    for (line, flag) in [("help store", "--data-dir"), ("observer -h", "--keep-hours"), ("help store dump", "--prefix")] {
+fn help_also_takes_services_and_arguments() {
+    for (line, flag) in [
+        ("help store", "--data-dir"),
+        ("help fault pause", "--for"),
+        ("observer -h", "--keep-hours"),
+        ("help store dump", "--prefix"),
+    ] {
         assert!(matches!(read("balsa", &words(line)), Err(Answer::Help(text)) if text.to_string().contains(flag)), "{line}");
     }
 }

@@ -6,19 +6,22 @@ use balsa_terminal::{Style, Text};
 use super::help::Topic;
 use super::visible_verbs;
 
+/// With a placeholder, so that a pasted tip cannot delete the default cluster in place of another.
+const WIPE: &str = "down --wipe --cluster NAME";
+
 /// The first words of a command line, with alternatives, and the command for it. The first match counts.
 const SYNONYMS: &[(&str, &str)] = &[
     ("create|start|new cluster", "up"),
     ("cluster create|start", "up"),
-    ("delete|remove cluster|clusters", "down --wipe"),
-    ("cluster delete", "down --wipe"),
+    ("delete|remove cluster|clusters", WIPE),
+    ("cluster delete", WIPE),
     ("cluster stop", "down"),
     ("get cluster|clusters", "list"),
     ("get|export kubeconfig", "kubeconfig"),
     ("export logs", "logs"),
     ("start|init|new|restart", "up"),
     ("stop|halt|shutdown", "down"),
-    ("destroy|rm|remove|wipe|reset", "down --wipe"),
+    ("destroy|rm|remove|wipe|reset", WIPE),
     ("ls|ps|cluster|clusters|profile", "list"),
     ("state|info|health", "status"),
     ("doctor|diagnose|problems", "why"),
@@ -57,7 +60,7 @@ pub fn for_words(topic: &Topic<'_>, rest: &[String]) -> Option<String> {
     let words = Vec::from_iter(topic.path.iter().copied().chain(rest.iter().map(String::as_str)));
     let synonym = match words[..] {
         ["create"] => Some("up"),
-        ["delete"] => Some("down --wipe"),
+        ["delete"] => Some(WIPE),
         _ => SYNONYMS.iter().find(|(pattern, _)| starts_with(&words, pattern)).map(|(_, verb)| *verb),
     };
     if let Some(verb) = synonym {
