@@ -26,7 +26,16 @@ pub async fn find(
     let words = catalog.split(typed)?;
     let plain = catalog.parse(typed, scope.namespace.as_deref().unwrap_or("default"))?;
     let found = if !scope.is_all && sources.run(facts, |facts| is_there(facts, &plain)).await? {
-        Some(Found::Objects(vec![plain]))
+        let in_context = catalog.parse(typed, scope.chosen())?;
+        let mut all = vec![plain];
+        // An object in `default` must not hide the one that kubectl would show.
+        if in_context.namespace != all[0].namespace && sources.run(facts, |facts| lookup::exists(facts, &in_context)).await? {
+            if !sources.run(facts, |facts| lookup::exists(facts, &all[0])).await? {
+                all.clear();
+            }
+            all.push(in_context);
+        }
+        Some(Found::Objects(all))
     } else {
         sources.run(facts, |facts| lookup::search(facts, &words, scope)).await?
     };
@@ -37,7 +46,7 @@ pub async fn find(
     {
         if words.namespace.is_none() {
             warning!(
-                "this is the {} in namespace default; add `-n {chosen}` for your context's namespace",
+                "namespace default has a {} with this name; add `-n {chosen}` to look only in your context's namespace",
                 other.resource.singular
             );
         } else if scope.namespace.is_some() {

@@ -1,12 +1,11 @@
 //! Pieces of sentences.
 
+use std::collections::BTreeMap;
 use std::fmt::Display;
 
 use balsa_api::pod::{ResourceList, selector_text};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector;
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
-
-use crate::object::Labels;
 
 /// Items of a list that are named; the rest is counted.
 const NAMED: usize = 3;
@@ -81,7 +80,7 @@ pub fn quoted(text: &str) -> String {
 }
 
 /// `app=web,tier=front`
-pub fn labels(labels: &Labels) -> String {
+pub fn labels(labels: &BTreeMap<String, String>) -> String {
     labels.iter().map(|(key, value)| format!("{key}={value}")).collect::<Vec<_>>().join(",")
 }
 
