@@ -72,6 +72,8 @@ impl Cluster {
         let mut sources = Sources::open(&self.layout, &self.access, None, objects).await?;
         sources.ready_logs = self.ready_logs.clone();
         sources.asked_ms = at;
+        // The page has no cluster folder, and the root of its container looks like that of `balsa dev`.
+        sources.is_dev = false;
         sources.engine = self.engine().ok();
         Ok(sources)
     }

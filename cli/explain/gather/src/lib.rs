@@ -75,7 +75,8 @@ pub struct Sources<'a> {
     objects: Objects,
     /// The Unix time in milliseconds that was asked for. In an outage it is later than the last recorded moment.
     pub asked_ms: Option<i64>,
-    is_dev: bool,
+    /// Whether the cluster's folder is that of `balsa dev`.
+    pub is_dev: bool,
     history: OnceCell<History>,
     faults: OnceCell<Result<Vec<Fault>, String>>,
     /// The sources that have timed out, or that a fault has stopped.

@@ -306,7 +306,12 @@ impl Survey {
             (None, count) => format!("{} in {place}.", counted(count, "problem")),
         };
         if let Some(fault) = self.findings.iter().find(|finding| finding.rule == RECENT_FAULT && self.outage.is_none()) {
-            self.sentence += &format!(" {}.", capitalized(&fault.cause));
+            let recent = capitalized(&fault.cause);
+            // A count of problems stands right above them.
+            self.sentence = match self.problems().count() {
+                0 => format!("{} {recent}.", self.sentence),
+                _ => format!("{recent}. {}", self.sentence),
+            };
         }
         self
     }
@@ -384,6 +389,7 @@ pub fn survey_of(facts: &Facts, namespace: &str, only: Option<&Resource>) -> Sur
         checked,
         not_checked: facts.not_checked(),
         is_incomplete,
+        has_unread_logs: facts.has_unread_logs(),
         ..Survey::empty(namespace)
     }
     .judged()
