@@ -67,6 +67,9 @@ impl Recorder {
         let Some(shared) = &self.0 else { return };
         let mut recording = shared.recording.lock();
         change(&mut recording);
+        if recording.records.is_empty() {
+            return;
+        }
         for (object, raft) in recording.records.drain(..) {
             Begun::now().end(|| Step { object, raft, ..Step::new(Stage::Raft) });
         }

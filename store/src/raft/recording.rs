@@ -152,6 +152,9 @@ impl Recording {
 
     /// An event of all these entries. It is reported once for each that is followed.
     pub fn entries(&mut self, indexes: &RangeInclusive<u64>, event: Event, peer: Option<u64>) {
+        if self.followed.is_empty() {
+            return;
+        }
         let mut followed = std::mem::take(&mut self.followed);
         for entry in &mut followed {
             if indexes.contains(&entry.index) && entry.reported.insert((event, peer)) {

@@ -25,7 +25,7 @@ function Message({ arrow, from, to }: { arrow: Arrow; from?: Circle; to?: Circle
   const gap = Math.hypot(to.x - from.x, to.y - from.y) - from.radius - to.radius - 4;
   const tip = from.radius + (arrow.arrived ? gap : gap * 0.88);
   const middle = (from.radius + tip - 16) / 2;
-  const width = arrow.label.length * 9 + 16;
+  const width = arrow.label.length * 9.5 + 18;
   // On a short arrow, the label would hide the head.
   const lift = gap * 0.88 - 20 < width && Math.abs(Math.sin(angle)) < 0.5 ? 26 : 0;
   return (
@@ -53,7 +53,7 @@ export function Members({ replay: { members }, step }: Shown) {
   const inset = radius + 10;
   const along = (percent: number, size: number) => inset + (percent * (size - 2 * inset)) / 100;
   const circles = ring(members.length).map(({ x, y }) => ({ x: along(x, 600), y: along(y, 400), radius }));
-  const client = members.length > 2 ? { x: 300, y: members.length === 3 ? 250 : 215, radius: 28 } : { x: 60, y: 40, radius: 28 };
+  const client = members.length > 2 ? { x: 300, y: members.length === 3 ? 250 : 215, radius: 32 } : { x: 60, y: 40, radius: 32 };
   const place = (name: string) => (name === CLIENT ? client : circles[members.indexOf(name)]);
   return (
     <svg class="raft-members" viewBox="0 0 600 400" role="img" aria-label="The members, and the message of this step">
@@ -142,7 +142,7 @@ export function Count({ step: { tally, event } }: Shown) {
   return (
     <div class="raft-count" data-majority={counted.length >= needed || undefined}>
       <p>
-        <span>{tally ? `${tally.by} counts ${tally.of}: ${counted.length} of ${voters.length}` : "Nothing is counted yet"}</span>
+        <span>{tally ? `${tally.by} counts ${tally.of}: ${counted.length} of ${voters.length}` : "No count so far"}</span>
         <strong>{counted.length >= needed ? "✓ Majority" : `A majority is ${needed}`}</strong>
       </p>
       <ol>

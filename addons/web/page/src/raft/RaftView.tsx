@@ -72,10 +72,10 @@ function Elections() {
   return (
     <select
       aria-label="Past elections"
-      value={electionOf(raft.subject.value?.term)?.term ?? ""}
+      value={electionOf(raft.subject.value?.term)?.term ?? 0}
       onChange={(event) => raft.openRaft({ term: Number(event.currentTarget.value) })}
     >
-      <option value="" disabled>
+      <option value={0} disabled>
         Past elections
       </option>
       {raft.elections.value.map(({ term, leader, at }) => (
@@ -90,7 +90,7 @@ function Elections() {
 function Nothing() {
   const { term, write } = raft.subject.value ?? {};
   const election = electionOf(term);
-  let text = term || write ? "No step of it has been reported so far." : "No election is recorded.";
+  let text = term || write ? "No step of it has been reported so far." : "No election is listed for this time.";
   if (election) text = `${election.leader} won term ${election.term}. The votes and the logs are unknown.`;
   return (
     <div class="raft-nothing">

@@ -67,7 +67,7 @@ export function describe(event: RaftEvent, peers: string[], tally?: Tally, cause
       if (leads && vote.elected) return [`${member} has a majority of the votes, and becomes the leader of term ${term}.`];
       if (leads) return [`${member} starts term ${term} as a candidate, and votes for itself.`];
       if (vote.elected) return [`${member} learns that ${vote.member} leads in term ${term}, and follows it.`];
-      return [`${member} learns of the candidate ${vote.member}, and saves term ${term} to disk.`];
+      return [`${member} learns of the candidate ${vote.member}, and saves term ${term} to disk.`, from(cause?.member, "vote?")];
     case "vote-asked":
       return [`${member} asks ${peer} for a vote in term ${term}, and says how far its log goes.`, to(peers, "vote?")];
     case "vote-granted":
@@ -76,6 +76,11 @@ export function describe(event: RaftEvent, peers: string[], tally?: Tally, cause
         to(peers, "vote", "yes"),
       ];
     case "vote-refused":
+      if (vote.term === term) {
+        const reason = vote.elected ? `${vote.member} has already won term ${term}` : `its vote in term ${term} is taken`;
+        if (vote.elected || vote.member !== peer)
+          return [`${member} refuses the request of ${peer}: ${reason}.`, to(peers, "no", "no")];
+      }
       return [
         `${member} refuses ${peer} its vote, in term ${vote.term} and with a log up to entry ${log.last}.`,
         to(peers, "no", "no"),

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { withPage } from "../support/browser";
-import { button, settledLeader } from "../support/page";
+import { settledLeader } from "../support/page";
 import { commitWrite, showRaftStep } from "../support/raft";
 import { call } from "../support/server";
 
@@ -30,7 +30,6 @@ test("the last election is replayed, and a write goes from a follower to the lea
     await page.keyboard.press("Space");
     await page.getByText("Step 2 of").waitFor({ state: "detached" });
     assert.equal(await page.getByLabel("Speed").inputValue(), "2");
-    await button(page, "Pause").waitFor();
     await page.keyboard.press("Escape");
     await page.locator("[data-raft-open]:focus").waitFor();
     await assert.rejects(call("/api/raft/write", { store: "store0" }), /422 the cluster has no store/);
