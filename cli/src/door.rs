@@ -91,9 +91,11 @@ pub struct Options {
 
 /// Listens on the cluster's ports until Ctrl-C.
 pub fn forward(options: &Options) -> Result<()> {
+    let activity = balsa_terminal::progress::begin("connecting to the cluster");
     let (layout, engine) = (&options.cluster.find()?, Engine::connect()?);
     let (tunnel, mut seen) = (Tunnel::new(engine.endpoint.clone(), &layout.cluster)?, BTreeSet::new());
     tunnel.open(layout.api_port)?;
+    drop(activity);
     if let Err(error) = tunnel.listen(layout.api_port, layout.api_port) {
         bail!(
             "cannot listen on port {}: {error}. If kubectl reaches the cluster already, `forward` is not needed",

@@ -30,10 +30,12 @@ pub struct Options {
 }
 
 pub fn open(options: &Options) -> Result<()> {
+    let activity = balsa_terminal::progress::begin("looking for the page");
     let (layout, engine) = (&options.cluster.find()?, Engine::connect()?);
     let (port, link) = (page_link::port(layout)?, page_link::link(layout)?);
     let runs = present::processes(&engine, layout)?.iter().any(|container| container.runs && container.service() == "page");
     ensure!(runs, "{} is not running: `{}` starts it", layout.container("page"), layout.hint("up"));
+    drop(activity);
     show(Style::Link.of(&link))?;
     // Compose runs this in a container, which has neither the ports nor a browser.
     if command() == COMPOSE {

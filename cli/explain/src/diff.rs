@@ -108,6 +108,7 @@ pub fn is_detail(resource: &str, Field { path, .. }: &Field) -> bool {
             path.starts_with("status.") && !SUMMARY.iter().any(|end| path.ends_with(end))
         }
         "replicasets.apps" => path.starts_with("status."),
+        "endpoints" | "endpointslices.discovery.k8s.io" => path == "metadata.annotations",
         "nodes" => path.starts_with("status.images"),
         _ => false,
     }

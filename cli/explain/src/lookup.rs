@@ -93,6 +93,8 @@ pub fn search(facts: &Facts, words: &Words<'_>, scope: &Scope) -> Option<Found> 
     let namespace = words.namespace.unwrap_or_else(|| scope.chosen());
     let mut found = objects(facts, words.kind);
     found.retain(|one| one.name == words.name && is_within(one, namespace));
+    // Every node has a CSINode with its name.
+    found.retain(|one| words.kind.is_some() || one.resource.id != "CSINode");
     if words.kind.is_none() && words.namespace.is_some() {
         // `nod/node1` is a mistake.
         found.retain(|one| one.resource.is_namespaced);

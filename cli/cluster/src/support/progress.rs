@@ -25,8 +25,8 @@ impl Progress {
         let result = step(&|text| activity.set(format!("{title}: {text}")));
         drop(activity);
         let (style, mark) = if result.is_ok() { (Style::Good, '✓') } else { (Style::Bad, '✗') };
-        let line = Line::from("  ").with(style, mark).plain(" ").hang().plain(format!("{title:<44} "));
-        let line = line.with(Style::Dim, format!("{:>12}", duration(started.elapsed())));
+        let line = Line::from("  ").with(style, mark).plain(" ").hang().plain(format!("{title:<26} "));
+        let line = line.with(Style::Dim, format!("{:>10}", duration(started.elapsed())));
         let note = result.as_ref().map_or("", |(_, note)| note);
         eprint(if note.is_empty() { line } else { line.plain("  ").aside(format!("({note})")) });
         result.map(|(value, _)| value).with_context(|| title.to_owned())

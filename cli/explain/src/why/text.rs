@@ -11,6 +11,8 @@ use crate::words::{counted, listed};
 const SHOWN: usize = 8;
 /// Problems that `status` shows.
 const BRIEF: usize = 5;
+/// The longest command that a list on a terminal shows.
+const SHORT_COMMAND: usize = 120;
 
 impl Severity {
     fn look(self) -> (Style, char, &'static str) {
@@ -180,7 +182,14 @@ impl Finding {
             self.remedies.iter().for_each(|remedy| entry.push(Style::Bold.of("  repair: ").plain(remedy)));
         }
         if let Some(command) = &self.command {
-            entry.append(Text::command(command, ""));
+            let whole = Text::command(command, "");
+            // A long patch would bury the other entries.
+            if command.len() > SHORT_COMMAND && !self.origin.namespace.is_empty() {
+                let hint = Style::Dim.of(format!("  `why {}` suggests a command.", self.subject()));
+                entry.append(Text::either(whole, hint));
+            } else {
+                entry.append(whole);
+            }
         }
         entry
     }

@@ -94,6 +94,7 @@ struct Join<'a> {
 
 /// Returns the machine and the time that it took.
 pub fn join(options: &Options) -> Result<(Layout, Duration)> {
+    let _activity = balsa_terminal::progress::begin("joining the cluster");
     let (progress, runtime, server) = (&Progress::start(), &runtime::new()?, discover::resolve(&options.server)?);
     let (found, settings, keys) = progress.run("cluster", |_| Ok((examine(options, server, runtime)?, server.to_string())))?;
     let engine = &progress.run("Docker Engine", |say| {

@@ -38,6 +38,7 @@ pub struct Options {
 }
 
 pub fn leave(options: &Options) -> Result<()> {
+    let _activity = balsa_terminal::progress::begin("leaving the cluster");
     let (layout, limit) = (&options.cluster.find()?, Duration::from_secs(options.wait));
     let (machine, progress) = (layout.joined()?, Progress::start());
     let is_meant = options.cluster.settings()?.node_name.is_none_or(|name| name == machine.node);

@@ -65,6 +65,7 @@ fn grant_keys(rest: &Rest<'_>, id: &str, secret: &Value) -> Result<()> {
 
 /// Returns the command.
 pub fn token(options: &Options) -> Result<String> {
+    let _activity = balsa_terminal::progress::begin("creating a token");
     let (layout, runtime) = (&options.cluster.find()?, runtime::new()?);
     let (address, (_, admin)) = (layout.joined()?.address, pki::admin(layout)?);
     ensure!(!options.ttl.is_zero(), "--ttl must not be 0: every token expires");
