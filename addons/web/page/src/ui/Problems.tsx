@@ -12,6 +12,9 @@ const UNFOLDED = 2;
 
 function ProblemItem({ problem, unfolded }: { problem: Problem; unfolded: boolean }) {
   const [namespace = "", name = ""] = problem.pod?.split("/") ?? [];
+  // A command that fitted a past state can harm the present one.
+  const command = inPast.value ? null : problem.command;
+  const remedies = problem.remedies.filter((remedy) => remedy.replaceAll("`", "") !== command);
   const subject = problem.workload.name ? problem.workload : problem.object;
   return (
     <li class="problem">
@@ -24,11 +27,10 @@ function ProblemItem({ problem, unfolded }: { problem: Problem; unfolded: boolea
           )}{" "}
           {problem.sentence}
         </p>
-        {problem.remedies.slice(0, unfolded ? undefined : 1).map((remedy) => (
+        {remedies.slice(0, unfolded ? undefined : 1).map((remedy) => (
           <Remedy key={remedy} text={remedy} />
         ))}
-        {/* A command that fitted a past state can harm the present one. */}
-        {problem.command && !inPast.value && <ShellLine text={problem.command} />}
+        {command && <ShellLine text={command} />}
       </div>
       {problem.pod && (
         <button
