@@ -48,6 +48,6 @@ spec:
             - sh
             - -c
             - |
-              wget -q -T 3 -O /dev/null "http://$REDIS_HOST:6379" || { echo "Error: connect ECONNREFUSED $REDIS_HOST:6379" >&2; exit 1; }
+              timeout 3 wget -q -O /dev/null "http://$REDIS_HOST:6379" || { echo "Error: connect ECONNREFUSED $REDIS_HOST:6379" >&2; exit 1; }
               exec sleep 86400
           envFrom: [{configMapRef: {name: worker-env}}]

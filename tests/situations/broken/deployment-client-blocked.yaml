@@ -2,7 +2,7 @@
 # expect: only-back
 # cause: policy only-back admits only tier=back; front is ready and logs timeouts
 # wait: 30
-# repaired: kubectl exec deployment/front -- wget -q -T 3 -O- http://back
+# repaired: sh situations/works deployment/front back
 apiVersion: apps/v1
 kind: Deployment
 metadata: {name: back}
@@ -56,4 +56,4 @@ spec:
       containers:
       - name: app
         image: balsa/busybox:1
-        command: [sh, -c, 'while true; do wget -q -T 3 -O- http://back:80; sleep 8; done']
+        command: [sh, -c, 'while true; do timeout 3 wget -q -O- http://back:80; [ $? -lt 124 ] || echo "wget: download timed out"; sleep 8; done']

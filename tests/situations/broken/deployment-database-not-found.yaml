@@ -45,6 +45,6 @@ spec:
             - -c
             - |
               echo "orders 1.4 starting"
-              wget -q -T 3 -O /dev/null "http://$DB_HOST:5432" || exit 1
+              timeout 3 wget -q -O /dev/null "http://$DB_HOST:5432" || exit 1
               exec httpd -f -p 8080 -h /www
           env: [{name: DB_HOST, value: postgres.default.svc.cluster.local}]

@@ -45,7 +45,7 @@ spec:
 apiVersion: v1
 kind: ConfigMap
 metadata: {name: program}
-data: {main: 'nc -z -w 3 $DB_HOST.$(cat /var/run/secrets/kubernetes.io/serviceaccount/namespace).svc.cluster.local. 5432 2>/dev/null || { echo "Error: connect ECONNREFUSED
+data: {main: 'nc -w 3 $DB_HOST.$(cat /var/run/secrets/kubernetes.io/serviceaccount/namespace).svc.cluster.local. 5432 -e true 2>/dev/null || { echo "Error: connect ECONNREFUSED
     $DB_SERVICE_HOST:5432"; exit 1; }
 
     exec sleep 9999

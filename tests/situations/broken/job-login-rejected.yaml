@@ -4,7 +4,7 @@
 # source: https://github.com/deis/workflow/issues/354
 # wait: 5
 # then: kubectl rollout status --timeout=180s deployment/db
-# then: kubectl exec deployment/db -- sh -c 'for i in $(seq 30); do wget -q -T 3 -O /dev/null http://db/ && exit; sleep 1; done; exit 1'
+# then: kubectl exec deployment/db -- sh -c 'for i in $(seq 30); do timeout 3 wget -q -O /dev/null http://db/ && exit; sleep 1; done; exit 1'
 # then: kubectl patch job/seed -p '{"spec":{"suspend":false}}'
 # then: kubectl wait --timeout=180s --for=condition=Failed job/seed
 # repaired: kubectl wait --timeout=5s --for=condition=Complete job/seed
@@ -62,7 +62,7 @@ spec:
             - -c
             - |
               login=$(printf %s:%s "$DB_USER" "$DB_PASSWORD" | base64)
-              wget -q -T 5 -O /dev/null --header "Authorization: Basic $login" http://db/data/ && exit
+              timeout 5 wget -q -O /dev/null --header "Authorization: Basic $login" http://db/data/ && exit
               echo "FATAL: password authentication failed for user \"$DB_USER\"" >&2
               exit 1
           env:

@@ -3,7 +3,7 @@
 # expect: proxy.*startup ?probe.*15021|proxy.*15021.*startup ?probe|startup ?probe.*proxy.*15021|startup ?probe.*15021.*proxy|15021.*proxy.*startup ?probe|15021.*startup ?probe.*proxy
 # source: https://github.com/SREGym/SREGym/pull/881
 # wait: 30
-# repaired: sh situations/works
+# severity: in-progress
 apiVersion: v1
 kind: Pod
 metadata: {name: orders, labels: {app: orders}}

@@ -38,4 +38,4 @@ spec:
   containers:
     - name: app
       image: balsa/busybox:1
-      command: [sh, -c, "while true; do wget -q -T 3 -O /dev/null http://vectors:80; sleep 15; done"]
+      command: [sh, -c, "while true; do timeout 3 wget -q -O /dev/null http://vectors:80; sleep 15; done"]

@@ -4,7 +4,7 @@
 # then: kubectl rollout status deployment/users --timeout=300s
 # then: kubectl scale deployment users --replicas=0
 # wait: 30
-# repaired: kubectl exec deployment/front -- wget -q -T 3 -O- http://users
+# repaired: sh situations/works deployment/front users
 apiVersion: apps/v1
 kind: Deployment
 metadata: {name: users}
@@ -45,4 +45,4 @@ spec:
       containers:
       - name: app
         image: balsa/busybox:1
-        command: [sh, -c, 'while true; do wget -q -T 3 -O- http://users:80; sleep 8; done']
+        command: [sh, -c, 'while true; do timeout 3 wget -q -O- http://users:80; [ $? -lt 124 ] || echo "wget: download timed out"; sleep 8; done']

@@ -36,5 +36,5 @@ spec:
       containers:
         - name: app
           image: balsa/busybox:1
-          command: [sh, -c, 'while true; do wget -q -T 3 -O- $URL; sleep 5; done']
+          command: [sh, -c, 'while true; do timeout 3 wget -q -O- $URL; [ $? -lt 124 ] || echo "wget: download timed out"; sleep 5; done']
           env: [{name: URL, value: "http://web/etc/hostname"}]

@@ -1,7 +1,7 @@
 # about: One DaemonSet runs on every node behind a node-local Service, and another on the one node that its affinity names.
 # then: kubectl rollout status --timeout=180s daemonset/log-agent
 # then: kubectl rollout status --timeout=180s daemonset/disk-agent
-# then: kubectl exec daemonset/disk-agent -- sh -c 'for i in $(seq 30); do wget -q -T 3 -O /dev/null http://log-agent && exit; sleep 1; done; exit 1'
+# then: kubectl exec daemonset/disk-agent -- sh -c 'for i in $(seq 30); do timeout 3 wget -q -O /dev/null http://log-agent && exit; sleep 1; done; exit 1'
 apiVersion: apps/v1
 kind: DaemonSet
 metadata: {name: log-agent}

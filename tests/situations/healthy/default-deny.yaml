@@ -3,8 +3,8 @@
 # then: kubectl rollout status --timeout=180s deployment/api
 # then: kubectl rollout status --timeout=180s deployment/db
 # then: kubectl wait --timeout=180s --for='jsonpath={.status.loadBalancer.ingress}' ingress/front
-# then: kubectl exec deployment/front -- sh -c 'for i in $(seq 30); do wget -q -T 3 -O /dev/null http://api && exit; sleep 1; done; exit 1'
-# then: kubectl exec deployment/api -- sh -c 'for i in $(seq 30); do wget -q -T 3 -O /dev/null http://db:5432 && exit; sleep 1; done; exit 1'
+# then: kubectl exec deployment/front -- sh -c 'for i in $(seq 30); do timeout 3 wget -q -O /dev/null http://api && exit; sleep 1; done; exit 1'
+# then: kubectl exec deployment/api -- sh -c 'for i in $(seq 30); do timeout 3 wget -q -O /dev/null http://db:5432 && exit; sleep 1; done; exit 1'
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata: {name: default-deny}

@@ -1,7 +1,7 @@
 # about: A Service of type ExternalName, without selector, ports or endpoints, keeps the old name of a renamed Service working.
 # then: kubectl rollout status --timeout=180s deployment/billing-v2
 # then: kubectl rollout status --timeout=180s deployment/client
-# then: kubectl exec deployment/client -- sh -c 'for i in $(seq 30); do wget -q -T 3 -O /dev/null http://billing && exit; sleep 1; done; exit 1'
+# then: kubectl exec deployment/client -- sh -c 'for i in $(seq 30); do timeout 3 wget -q -O /dev/null http://billing && exit; sleep 1; done; exit 1'
 apiVersion: apps/v1
 kind: Deployment
 metadata: {name: billing-v2}

@@ -2,7 +2,7 @@
 # then: kubectl rollout status --timeout=180s deployment/gateway
 # then: kubectl wait --timeout=180s --for='jsonpath={.status.loadBalancer.ingress}' service/gateway
 # then: kubectl wait --timeout=180s --for=condition=ScalingActive hpa/gateway
-# then: kubectl exec deployment/gateway -c app -- sh -c 'for i in $(seq 30); do wget -q -T 3 -O /dev/null http://gateway && exit; sleep 1; done; exit 1'
+# then: kubectl exec deployment/gateway -c app -- sh -c 'for i in $(seq 30); do timeout 3 wget -q -O /dev/null http://gateway && exit; sleep 1; done; exit 1'
 apiVersion: apps/v1
 kind: Deployment
 metadata: {name: gateway}

@@ -1,7 +1,7 @@
 # about: A Service without a selector leads to an address in a hand-written EndpointSlice, whose port differs from the unused targetPort.
 # then: kubectl wait --timeout=180s --for=condition=Ready pod/legacy pod/client
 # then: kubectl patch endpointslice/ledger-1 --type=merge -p "{\"endpoints\":[{\"addresses\":[\"$(kubectl get pod/legacy -o 'jsonpath={.status.podIP}')\"]}]}"
-# then: kubectl exec client -- sh -c 'for i in $(seq 30); do wget -q -T 3 -O /dev/null http://ledger:5432 && exit; sleep 1; done; exit 1'
+# then: kubectl exec client -- sh -c 'for i in $(seq 30); do timeout 3 wget -q -O /dev/null http://ledger:5432 && exit; sleep 1; done; exit 1'
 apiVersion: v1
 kind: Pod
 metadata: {name: legacy, labels: {app: legacy}}

@@ -1,7 +1,7 @@
 # about: The port of the Service belongs to a native sidecar that forwards to a server on 127.0.0.1, and a Job has completed although its sidecar had to be killed.
 # then: kubectl rollout status --timeout=180s deployment/portal
 # then: kubectl wait --timeout=180s --for=condition=Complete job/report
-# then: kubectl exec deployment/portal -c app -- sh -c 'for i in $(seq 30); do wget -q -T 3 -O /dev/null http://portal && exit; sleep 1; done; exit 1'
+# then: kubectl exec deployment/portal -c app -- sh -c 'for i in $(seq 30); do timeout 3 wget -q -O /dev/null http://portal && exit; sleep 1; done; exit 1'
 apiVersion: apps/v1
 kind: Deployment
 metadata: {name: portal}

@@ -6,7 +6,7 @@
 # then: kubectl wait --timeout=180s --for='jsonpath={.status.observedGeneration}=3' statefulset/db
 # then: kubectl wait --timeout=180s --for='jsonpath={.status.updatedReplicas}=1' statefulset/db
 # then: kubectl rollout status --timeout=180s statefulset/db
-# then: kubectl exec db-0 -- sh -c 'for i in $(seq 30); do wget -q -T 3 -O /dev/null http://db-1.db:8080 && exit; sleep 1; done; exit 1'
+# then: kubectl exec db-0 -- sh -c 'for i in $(seq 30); do timeout 3 wget -q -O /dev/null http://db-1.db:8080 && exit; sleep 1; done; exit 1'
 apiVersion: v1
 kind: Service
 metadata: {name: db}

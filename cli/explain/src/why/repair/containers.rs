@@ -312,7 +312,7 @@ fn program(container: &Container) -> Option<String> {
         let key = only(references::keys_of(config(container, volume)?)?)?;
         let file = format!("{}/{key}", mount.mount_path.trim_end_matches('/'));
         // If the names are alike, the program is meant to come from the volume.
-        let is_hidden = mount.sub_path.is_none() && names::meant(program.rsplit('/').next()?, &[key]).is_none();
+        let is_hidden = mount.sub_path.is_none() && strsim::damerau_levenshtein(program.rsplit('/').next()?, key) > 3;
         return edit_mount(container, mount, &json!({"mountPath": file, "subPath": key})).filter(|_| is_hidden);
     };
     set(container, &fields)
