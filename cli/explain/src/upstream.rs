@@ -95,7 +95,7 @@ pub fn rejection(reason: &str, nodes: Option<(&str, usize)>) -> String {
         Some(("didn't", rest)) if nodes.is_none() => format!("none of the nodes {rest}"),
         Some(("didn't", rest)) => form("does not", "do not", rest),
         Some(("had", rest)) => form("has", "have", rest),
-        Some(("were", rest)) => form("is", "are", rest),
+        Some(("were" | "are", rest)) => form("is", "are", rest),
         Some((verb, rest)) => form(verb, verb, rest),
         None => format!("{reason} on {subject}"),
     }

@@ -86,7 +86,7 @@ impl<'a> Plan<'a> {
                 "NodeUnschedulable" => plan.commands.push(uncordon(node)),
                 "TaintToleration" => plan.taints()?,
                 "NodeAffinity" => plan.labels(),
-                "NodeResourcesFit" => plan.requests()?,
+                "NodeResourcesFit" | "DefaultPreemption" => plan.requests()?,
                 "InterPodAffinity" => plan.neighbours()?,
                 "PodTopologySpread" => {
                     plan.drops_constraint = true;
