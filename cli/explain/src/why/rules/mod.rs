@@ -2,13 +2,16 @@
 
 mod autoscaler;
 mod batch;
-mod deletion;
+pub mod configuration;
+pub mod deletion;
+mod errors;
 mod exit;
 mod generic;
 mod host_path;
 mod ingress;
 mod node;
 mod output;
+mod permission;
 mod pod;
 mod policy;
 mod probe;
