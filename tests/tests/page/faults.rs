@@ -45,6 +45,7 @@ const FAULTS: &[&str] = &[
 ];
 
 const APPLICATION: &str = r#"
+---
 {apiVersion: v1, kind: ServiceAccount, metadata: {name: db}}
 ---
 {apiVersion: v1, kind: ServiceAccount, metadata: {name: without-pods}}
