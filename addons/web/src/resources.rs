@@ -1,7 +1,9 @@
 //! Workloads, Services and their endpoints as the page shows them. Pure.
 
 use balsa_api::cursor::{find, list, text};
-use serde::Serialize;
+use balsa_api::owners::controller_of;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
+use serde::{Deserialize as _, Serialize};
 use serde_json::Value;
 
 /// The kind, group and plural of each.
@@ -29,9 +31,10 @@ pub struct Resource {
 
 /// An object's controller as `KIND/NAMESPACE/NAME`; empty if it has none.
 pub fn owner(object: &Value) -> String {
-    let controller = list(object, "metadata.ownerReferences").iter().find(|owner| owner["controller"] == true);
+    let owner_references = Vec::deserialize(&object["metadata"]["ownerReferences"]).ok();
+    let meta = ObjectMeta { owner_references, ..ObjectMeta::default() };
     let namespace = text(object, "metadata.namespace");
-    controller.map(|owner| format!("{}/{namespace}/{}", text(owner, "kind"), text(owner, "name"))).unwrap_or_default()
+    controller_of(&meta).map(|owner| format!("{}/{namespace}/{}", owner.kind, owner.name)).unwrap_or_default()
 }
 
 /// The pods, or else the addresses, that get traffic. An endpoint without the condition counts as ready.
