@@ -29,6 +29,7 @@ const HELPERS: &[(&str, &str)] = &[
     ("tests/peers/kubernetes_on_store.py", "tests/peers/run"),
     ("tests/rustc-wrapper", "xtask/src/test/builds.rs"),
     ("tests/scenarios/start-kubelet", "tests/scenarios/harness/reference.py"),
+    ("tests/situations/works", "tests/situations/README.md"),
 ];
 
 /// One line for each test that is left out.
