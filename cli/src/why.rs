@@ -112,11 +112,18 @@ async fn follow(
     if !is_target(&target) {
         bail!("--from follows a request to a Service or a pod, not to a {}", target.resource.singular);
     }
+    // `-n` may be meant for only one of the two names, so it is left out for a name with its own namespace.
+    let catalog = facts.catalog.clone();
+    let scope_of = |typed: &[String]| {
+        let has_namespace = catalog.split(typed).is_ok_and(|words| words.namespace.is_some());
+        if has_namespace { Scope { namespace: None, ..scope.clone() } } else { scope.clone() }
+    };
+    let client = [client.to_owned()];
     // A target that does not exist is a finding, not an error.
-    if let Ok(Found::Objects(all)) = lookup::find(sources, facts, &options.object, scope, exists).await {
+    if let Ok(Found::Objects(all)) = lookup::find(sources, facts, &options.object, &scope_of(&options.object), exists).await {
         target = all.into_iter().find(is_target).unwrap_or(target);
     }
-    let client = match lookup::find(sources, facts, &[client.to_owned()], scope, exists).await.context("--from")? {
+    let client = match lookup::find(sources, facts, &client, &scope_of(&client), exists).await.context("--from")? {
         Found::Objects(mut all) => all.remove(0),
         Found::Kind(kind) => bail!("--from takes one object, such as {}/NAME", kind.singular),
     };

@@ -3,7 +3,7 @@
 # expect: readiness.*\b404\b|\b404\b.*readiness
 # source: https://github.com/spring-projects/spring-boot/issues/22698
 # wait: 30
-# repaired: sh situations/works
+# command: none
 apiVersion: apps/v1
 kind: Deployment
 metadata: {name: wiki}

@@ -41,6 +41,7 @@ pattern!(
 pattern!(
     FAILURE = r"(error|exception|fatal|panic)(:|!|\))|^error (\d|from|in|on|during)|exception (in|on) |unhandled |uncaught |panicked at",
     r"^segmentation fault|core dumped|^killed$|: (command )?not found$|not reachable|is unavailable|\b(request|call|connection) failed",
+    r"^curl: \(\d+\)|\bssl_error_|wrong.version.number|handshake failure|no (healthy|live) upstream",
     r"\berror (while|[a-z]+ing)\b|\bfailed( to | with | \(|:|$)|\b(cannot|can't|could not|couldn't|unable to) "
 );
 pattern!(
@@ -52,7 +53,9 @@ pattern!(
     r"^application failed to start|failureanalysisreporter|^error starting applicationcontext|exception in worker process",
     r"contains errors$|could not create (any tcp|listen socket)|still could not bind|failed listening on port"
 );
-pattern!(REQUEST = r#"(http/[\d.]+"?|\b(get|post|put|patch|delete|head) /[^ ]*( ->| -)?) \d\d\d\b|\bstatus(_?code)?=\d\d\d\b"#);
+pattern!(
+    REQUEST = r#"(http/[\d.]+"?|\b(get|post|put|patch|delete|head) /[^ ]*( ->| -)?| (-?\d+/){4}\+?\d+) \d\d\d\b|\bstatus(_?code)?=\d\d\d\b"#
+);
 // Sound servers log these: a count of no errors, a request for a missing file, a probe that only connects, a write conflict.
 pattern!(
     HARMLESS = r"(^|[ (])(0|no|without) (errors?|failed|timed out|unreachable)\b|\b(errors?|failed|timed out|unreachable)[:=] ?(0|none|null|<nil>|false)($|[ ,])",

@@ -222,6 +222,19 @@ impl Log {
         self.ends_with_error() || failures.count() > 1
     }
 
+    /// Whether only warnings and errors follow a time, and they end with an error or went on for a while.
+    pub fn has_only_complaints_after(&self, at_us: i64) -> bool {
+        let at = at_us / 1_000_000;
+        let later = Vec::from_iter(self.messages().map(|(_, line)| line).take_while(|line| line.at > at + 1));
+        let went_on = later.len() > 2 && later[0].at - at > QUIET;
+        (went_on || self.ends_with_error()) && later.iter().all(|line| !matches!(line.kind, Kind::Info | Kind::Plain))
+    }
+
+    /// Whether nothing was written in so many seconds before the log was read.
+    pub fn is_silent_for(&self, seconds: i64) -> bool {
+        self.lines.last().is_none_or(|line| self.read_at - line.at >= seconds)
+    }
+
     /// The recent errors.
     pub fn errors(&self) -> Option<Errors<'_>> {
         self.recent(Line::is_failure)

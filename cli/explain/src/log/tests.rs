@@ -38,6 +38,9 @@ fn repeated_errors_go_on_until_the_next_is_overdue() {
         "WARN write /data/x: no space left on device",
         r#"{"level":"ERROR","msg":"fetch","err":"x509: certificate has expired"}"#,
         "Segmentation fault",
+        r#"10.0.0.7:42686 [01/Jan/2026:12:00:00.225] f b/<NOSRV> 0/-1/-1/-1/0 503 217 - - SC-- 1/1/0/0/0 0/0 "GET / HTTP/1.1""#,
+        "curl: (35) OpenSSL SSL_connect: SSL_ERROR_SYSCALL in connection to app:80",
+        "curl: (52) Empty reply from server",
         "sh: curl: not found",
         "(error) NOAUTH Authentication required.",
     ] {
@@ -54,6 +57,7 @@ fn what_sound_programs_log_is_no_error() {
         "10.0.0.1 - - [01/Jan/2026 12:00:00] code 404, message File not found",
         "INFO last error: none so far, ERROR mails are on",
         "stats: 0 timed out",
+        r#"10.0.0.7:42686 [01/Jan/2026:12:00:00.225] f b/s 0/0/1/1/2 200 503 - - ---- 1/1/0/0/0 0/0 "GET /error HTTP/1.1""#,
         "peers=3 unreachable=0",
         "12:00:00 UTC [7] LOG:  could not receive data from client: Connection reset by peer",
         "12:00:00 UTC [7] ERROR:  duplicate key value violates unique constraint",

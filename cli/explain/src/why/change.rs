@@ -120,7 +120,10 @@ pub fn of_template(facts: &Facts, workload: &Object) -> Option<(i64, String)> {
         "CronJob" => succeeded(one) > Some(new.at_us),
         _ => has_converged(one),
     };
-    let has_worked = timeline.versions.iter().any(|version| version.revision <= old.revision && worked(&version.object));
+    // A crash loop is ready now and then, so a template that was down when it was replaced does not count.
+    let was_down = !worked(&old.object) && old.object.replicas() != Some(0);
+    let mut earlier = timeline.versions.iter().filter(|version| version.revision <= old.revision && worked(&version.object));
+    let has_worked = earlier.any(|version| !was_down || part(version, spec) != part(old, spec));
     if !has_worked || has_survived(facts, timeline, new.at_us, works) {
         return None;
     }

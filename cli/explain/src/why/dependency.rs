@@ -114,10 +114,16 @@ impl<'a> Calls<'a> {
     fn traced(&self, mut finding: Finding, address: &Address, wrong: &str, right: Option<String>) -> Finding {
         let Some(setting) = self.source(address, wrong) else { return finding };
         finding.cause += &format!("; {wrong} comes from {setting}");
+        finding = finding.blaming(setting.config());
         // If a change of the Service is at fault, the client is right.
         let Some(right) = right.filter(|_| finding.change.is_none() || finding.command.is_none()) else { return finding };
-        finding.remedies = vec![format!("change {wrong} to {right} in {setting}")];
-        finding.command = supply::correction(self.container, setting, wrong, &right).or(finding.command);
+        let correction = supply::correction(self.container, setting, wrong, &right);
+        // An earlier command stays only together with its remedies.
+        if correction.is_some() || finding.command.is_none() {
+            finding.remedies.clear();
+            finding.command = correction;
+        }
+        finding.remedies.insert(0, format!("change {wrong} to {right} in {setting}"));
         finding
     }
 
@@ -198,6 +204,10 @@ impl<'a> Calls<'a> {
                 if let Some(change) = change::of_field(cx, service, path!(Service.spec.ports), had_port) {
                     return Some(finding.since(Some(change)));
                 }
+                // The Service works for its other clients, so the finding belongs to this one.
+                finding.origin = pod.reference();
+                finding.object = pod.reference();
+                finding.workload = cx.workload(pod).reference();
                 let all = list!(service, Service.spec.ports);
                 let right = all.iter().find(|one| all.len() == 1 || scalar(get!(one.target_port)) == port.to_string());
                 Some(self.traced(finding, address, &port.to_string(), right.map(|one| one.port.to_string())))

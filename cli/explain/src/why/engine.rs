@@ -207,6 +207,9 @@ impl<'f> Context<'f> {
         let may_follow_change = finding.severity == Severity::Problem && finding.change.is_none() && !object.is_terminating();
         if may_follow_change && object.kind() == "Pod" && !finding.is_external {
             finding.change = change::before_failure_of(self, object);
+            let changed = change::culprit(self, object).map(|culprit| culprit.object);
+            let config = changed.filter(|one| matches!(one.kind(), "ConfigMap" | "Secret"));
+            finding.source = finding.source.or_else(|| config.map(Object::reference));
         }
         super::repair::added(self, object, finding)
     }

@@ -4,7 +4,7 @@ use std::fmt::Display;
 
 use serde::Serialize;
 
-use crate::object::Reference;
+use crate::object::{Object, Reference};
 
 /// The most serious first.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize)]
@@ -67,6 +67,9 @@ pub struct Finding {
     /// The workload of `object`, so that the same finding in several replicas is one.
     #[serde(skip)]
     pub workload: Reference,
+    /// The ConfigMap or Secret with the value that is at fault.
+    #[serde(skip)]
+    pub source: Option<Reference>,
     /// The cause is outside the pod, so no change of the pod's configuration explains it.
     #[serde(skip)]
     pub is_external: bool,
@@ -123,6 +126,10 @@ impl Finding {
         Self { workload: object.clone(), object, ..self }
     }
 
+    pub(super) fn blaming(self, source: Option<&Object>) -> Self {
+        Self { source: source.map(Object::reference), ..self }
+    }
+
     pub(super) fn part(self, part: impl Display) -> Self {
         Self { part: part.to_string(), ..self }
     }
@@ -144,6 +151,14 @@ impl Finding {
     /// For a rule that knows more than `repair` can see in the finding. `command.rs` has the builders.
     pub(super) fn command(self, command: impl Into<Option<String>>) -> Self {
         Self { command: self.command.or_else(|| command.into()), ..self }
+    }
+
+    /// Passes a command on, and makes what it does the first remedy.
+    pub(super) fn offer(&mut self, remedy: impl Display, command: Option<String>) -> Option<String> {
+        if command.is_some() {
+            self.remedies.insert(0, remedy.to_string());
+        }
+        command
     }
 
     /// Findings with the same key have one root cause.

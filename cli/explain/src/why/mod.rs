@@ -177,6 +177,13 @@ fn found_elsewhere(facts: &Facts, object: &Object, own: &[Finding]) -> Vec<Findi
     if may_block_calls {
         found = pods::findings(&cx, &callers::candidates(facts, namespace));
         found.retain(|finding| [&finding.object, &finding.origin].contains(&&object.reference()));
+    } else if matches!(object.kind(), "ConfigMap" | "Secret") {
+        let uses_it =
+            |pod: &&Object| references::of_pod(pod).iter().any(|one| one.kind == object.kind() && one.name == object.name());
+        let users = facts.list("Pod", namespace).iter().filter(uses_it).map(|pod| facts.workload(pod));
+        let by_uid = BTreeMap::from_iter(users.map(|user| (user.uid(), user)));
+        found.extend(by_uid.into_values().flat_map(|user| cx.findings(user)));
+        found.retain(|finding| finding.object == object.reference() || finding.source == Some(object.reference()));
     } else if object.replicas() == Some(0) && object.controller().is_none() {
         let selects_it = |service: &&Object| {
             get!(service, Service.spec.selector).is_some_and(|selector| has_labels(template_labels(object), selector))

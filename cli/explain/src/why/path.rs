@@ -94,12 +94,14 @@ impl Walk<'_> {
         let no_port = request.port.as_ref().filter(|_| asked.is_empty() && !is_headless).map(|port| {
             let is_target = all.iter().any(|one| scalar(get!(one.target_port)) == *port);
             let target = if is_target { format!("; {port} is its targetPort") } else { String::new() };
-            problem!("{client} calls port {port}, and {service} has only port {numbers}{target}")
+            let place = if client.namespace() == namespace { String::new() } else { format!(" in namespace {namespace}") };
+            let mut finding = problem!("{client} calls port {port}, and {service}{place} has only port {numbers}{target}")
                 .remedy(format!("call port {numbers}"))
                 .since(super::change::of_field(cx, service, path!(Service.spec.ports), |old| {
                     list!(old, Service.spec.ports).iter().any(|one| one.port.to_string() == *port)
-                }))
-                .command(super::repair::called_port(cx, client, service, port))
+                }));
+            finding.command = super::repair::called_port(cx, client, service, port, &mut finding);
+            finding
         });
         let address = if is_headless {
             "is headless".to_owned()

@@ -170,7 +170,7 @@ pub fn of_service(cx: &Context, service: &Object, port: &v1::ServicePort) -> Opt
                     let has_other = list!(service, Service.spec.ports).iter().any(|other| is_open(cx, service, other, pod));
                     problem!("{forwards} to targetPort {target}{over}, and {pod} {}", closed.text(target))
                         .remedy(if has_other {
-                            format!("make the program listen on port {target}, or remove the port")
+                            format!("make the program listen on port {target}, correct targetPort, or remove the port")
                         } else {
                             closed.remedy(target, "targetPort")
                         })

@@ -50,6 +50,10 @@ impl<'a> Setting<'a> {
         self.value.as_deref().unwrap_or_default()
     }
 
+    pub fn config(&self) -> Option<&'a Object> {
+        self.source.map(|(config, _)| config)
+    }
+
     pub fn is_secret(&self) -> bool {
         self.source.is_some_and(|(config, _)| config.kind() == "Secret")
     }

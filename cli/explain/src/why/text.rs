@@ -147,6 +147,15 @@ impl Finding {
             .unwrap_or(&self.origin)
     }
 
+    fn idle_state(&self) -> Option<&'static str> {
+        let is_off = matches!(self.rule, "suspended" | "paused" | "no-parallelism" | "scaled-to-zero" | "workload-without-pods");
+        match self.severity {
+            Severity::InProgress => Some("In progress"),
+            Severity::Note if is_off && !self.accepted => Some("Switched off"),
+            _ => None,
+        }
+    }
+
     /// The finding as one line of a list: where, what, and what else it affects.
     pub fn line(&self) -> String {
         let place = if self.origin.namespace.is_empty() { "cluster" } else { &self.origin.namespace };
@@ -163,7 +172,10 @@ impl Finding {
     /// A sentence about the affected objects, apart from the cause itself and one that is named already.
     fn affected(&self, named: &Reference) -> String {
         let others = self.affects.iter().filter(|object| **object != self.object && *object != named);
-        let others = listed(others.map(|object| format!("{} {}", object.kind, object.name)));
+        let is_near = |object: &Reference| self.origin.namespace.is_empty() || object.namespace == self.origin.namespace;
+        let others = listed(
+            others.map(|object| if is_near(object) { format!("{} {}", object.kind, object.name) } else { object.to_string() }),
+        );
         if others.is_empty() { others } else { format!(" This affects {others}.") }
     }
 
@@ -239,7 +251,16 @@ impl Survey {
         if !hidden.is_empty() {
             summary += &format!(" --notes adds {hidden}.");
         }
-        text.paragraph(Style::Dim.of(summary));
+        let mut summary = Style::Dim.of(summary);
+        // These are no problems, but they do not work either.
+        for state in ["In progress", "Switched off"] {
+            let idle = self.findings.iter().filter(|finding| !all && finding.idle_state() == Some(state));
+            let subjects = std::collections::BTreeSet::from_iter(idle.map(|finding| finding.subject().to_string()));
+            if !subjects.is_empty() {
+                summary = summary.with(Style::Warning, format!(" {state}: {}.", listed(subjects)));
+            }
+        }
+        text.paragraph(summary);
         text.append(gaps(&self.not_checked));
         text
     }

@@ -23,7 +23,7 @@ fn set(container: &Container, fields: &Value) -> Option<String> {
     command::edit_container(container.cx, container.pod, container.name(), |own| json_patch::merge(own, fields))
 }
 
-pub fn repair(container: &Container, finding: &Finding) -> Option<String> {
+pub fn repair(container: &Container, finding: &mut Finding) -> Option<String> {
     let Container { cx, pod, spec, .. } = *container;
     let path_in = |fits: fn(&str) -> bool| {
         let lines = finding.output.iter().rev().filter(|line| fits(line));
@@ -52,7 +52,9 @@ pub fn repair(container: &Container, finding: &Finding) -> Option<String> {
                 .sort_by_key(|variable| variable["value"].as_str().is_some_and(|text| text.contains("$(")));
         }),
         "program-missing" => program(container),
-        "start-error" | "exit-code" => executable(container),
+        "start-error" | "exit-code" => {
+            finding.offer("make the file executable with the volume's defaultMode", executable(container))
+        }
         "shell-without-c" => {
             let mut words = command_line(container);
             words.insert(words.len().min(1), "-c");
@@ -153,7 +155,7 @@ fn serving_port(container: &Container, probed: Option<i64>) -> Option<i64> {
     if probed.is_some_and(|probed| candidates.contains(&probed)) {
         return probed;
     }
-    only(candidates).or_else(|| only(candidates.iter().filter(|port| declared.contains(port)))).copied()
+    only(candidates).copied()
 }
 
 fn probe(container: &Container) -> Option<String> {
@@ -185,12 +187,10 @@ fn probe(container: &Container) -> Option<String> {
         if upstream::is_timeout(said) {
             fields[field] = json!({"timeoutSeconds": (3 * number!(probe.timeout_seconds)).max(10)});
         } else if upstream::is_unknown_path(said) {
-            let others = KINDS.into_iter().filter(|other| !is_same(other) && result(other).is_none_or(upstream::is_refused));
-            let mut others = others.filter_map(|other| container.probe(other)?.http_get.as_ref());
-            fields[field] = match others.find(|other| Some(&other.port) == written && kind != "startup") {
-                Some(other) => json!({"httpGet": {"path": other.path}}),
-                None => json!({"httpGet": null, "tcpSocket": {"port": probed}}),
-            };
+            // The page may really be missing, so a weaker check would hide the fault. That of readiness is the strictest.
+            let passes = kind == "liveness" && !is_same(&"readiness") && result("readiness").is_none_or(upstream::is_refused);
+            let other = get!(spec.readiness_probe.http_get).filter(|other| passes && Some(&other.port) == written)?;
+            fields[field] = json!({"httpGet": {"path": other.path}});
         } else if upstream::is_plain_http(said) {
             fields[field] = json!({"httpGet": {"scheme": "HTTP"}});
         } else if serving.is_some() && serving != probed && (probed.is_none() || upstream::is_refused(said)) {
@@ -285,6 +285,9 @@ fn without_newline(container: &Container) -> Option<String> {
 
 /// A program in a ConfigMap lacks the permission to be executed by default.
 fn executable(container: &Container) -> Option<String> {
+    if container.start_error().is_none() && container.exit()?.code != 126 {
+        return None;
+    }
     let words = command_line(container);
     let program = if words.get(1) == Some(&"-c") { *words.get(2)? } else { list!(container.spec.command).first()?.as_str() };
     let (_, volume) = mounted(container, program)?;

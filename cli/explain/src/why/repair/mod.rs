@@ -43,7 +43,7 @@ pub fn added(cx: &Context, object: &Object, mut finding: Finding) -> Finding {
         _ if object.kind() == "NetworkPolicy" => None,
         _ if object.is_terminating() => own,
         _ if object.kind() == "Pod" => of_pod(cx, object, &mut finding, own),
-        _ => own.or_else(|| names::repair(cx, object, &finding)).or_else(|| of_object(cx, object, &finding)),
+        _ => own.or_else(|| names::repair(cx, object, &mut finding)).or_else(|| of_object(cx, object, &mut finding)),
     };
     Finding { command: command.filter(|command| command.len() <= LONGEST), ..finding }
 }
@@ -59,7 +59,7 @@ fn of_pod(cx: &Context, pod: &Object, finding: &mut Finding, own: Option<String>
         return Some(command);
     }
     if finding.rule == "unschedulable" {
-        return placement::repair(cx, pod);
+        return placement::repair(cx, pod, finding);
     }
     let culprit = finding.change.as_ref().filter(|_| !finding.is_external).and_then(|_| change::culprit(cx, pod));
     if let Some(culprit) = culprit {
@@ -109,7 +109,7 @@ fn stale_configuration(cx: &Context, pod: &Object, finding: &mut Finding) -> Opt
     command::restart(cx, pod).filter(|_| is_rolling && has_one_revision)
 }
 
-fn of_object(cx: &Context, object: &Object, finding: &Finding) -> Option<String> {
+fn of_object(cx: &Context, object: &Object, finding: &mut Finding) -> Option<String> {
     let set = |spec| command::set(object, &spec);
     match finding.rule {
         "paused" => Some(command::kubectl("rollout resume", object, &[])),
@@ -137,7 +137,7 @@ fn of_object(cx: &Context, object: &Object, finding: &Finding) -> Option<String>
             set(json!({"updateStrategy": {"rollingUpdate": {"partition": 0}}}))
         }
         "scaled-to-zero" => undo::scale_up(cx, object),
-        "nodes-left-out" => placement::of_daemon_set(cx, object),
+        "nodes-left-out" => placement::of_daemon_set(cx, object, finding),
         "autoscaler-target" => names::scale_target(cx, object),
         _ => match object.kind() {
             "Service" => services::of_service(cx, object, finding),

@@ -92,8 +92,9 @@ fn missing_key(facts: &Facts, pod: &Object, config: &Object) -> Option<String> {
 }
 
 /// For a finding about an object other than `user`.
-pub fn repair(facts: &Facts, user: &Object, finding: &Finding) -> Option<String> {
-    let wanted = Some(&finding.object).filter(|object| **object != user.reference() && finding.severity == Severity::Problem)?;
+pub fn repair(facts: &Facts, user: &Object, finding: &mut Finding) -> Option<String> {
+    let wanted =
+        Some(finding.object.clone()).filter(|object| *object != user.reference() && finding.severity == Severity::Problem)?;
     let kind = facts.catalog.all().iter().find(|kind| kind.singular == wanted.kind)?.id.as_str();
     let namespace = wanted.namespace.as_str();
     let name = wanted.name.as_str();
@@ -101,13 +102,13 @@ pub fn repair(facts: &Facts, user: &Object, finding: &Finding) -> Option<String>
         return missing_key(facts, user, config);
     }
     if undo::deleted(facts, kind, namespace, name).is_some() {
-        return undo::deletion(facts, wanted);
+        return undo::deletion(facts, &wanted);
     }
     if kind == "Service" && user.kind() == "Pod" {
         return services::undo_mention(facts, user, name);
     }
     if let Some(command) = user.template().and_then(|_| undo::failed_rollout(facts, user)) {
-        return Some(command);
+        return finding.offer(format!("undo the change of {user}"), Some(command));
     }
     let rename = |right: Option<&str>| edit_references(facts, user, kind, name, &|map, field| map[field] = json!(right));
     let mut candidates = existing(facts, kind, namespace);
@@ -119,7 +120,7 @@ pub fn repair(facts: &Facts, user: &Object, finding: &Finding) -> Option<String>
         }
         (_, Some(right)) => rename(Some(right)),
         ("Secret", None) if user.kind() == "Ingress" => rename(Some(only(candidates)?)),
-        ("PriorityClass", None) => rename(None),
+        ("PriorityClass", None) => finding.offer("remove priorityClassName", rename(None)),
         ("PersistentVolumeClaim", None) if finding.rule == "pod-claims" => storage::new_claim(facts, user, name),
         // It was applied without `-n`. In any other namespace it is the configuration of something else.
         ("ConfigMap", None) => {

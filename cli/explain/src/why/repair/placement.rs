@@ -11,9 +11,10 @@ use super::{admission, names, undo};
 use crate::content::Content;
 use crate::facts::Facts;
 use crate::object::Object;
+use crate::why::finding::Finding;
 use crate::why::state::Replicas;
 use crate::why::{command, pods};
-use crate::words::amount;
+use crate::words::{amount, listed};
 
 const REQUIRED: &str = "requiredDuringSchedulingIgnoredDuringExecution";
 const PREFERRED: &str = "preferredDuringSchedulingIgnoredDuringExecution";
@@ -199,6 +200,23 @@ impl<'a> Plan<'a> {
         self.workload.json().pointer(command::pod_spec_pointer(self.workload)) != Some(&self.spec)
     }
 
+    /// The command, with a remedy for what it changes in the pod: the scheduler's advice may be about the node instead.
+    fn offered(&self, finding: &mut Finding) -> Option<String> {
+        let old = self.workload.json().pointer(command::pod_spec_pointer(self.workload))?;
+        let changes = [
+            ("nodeSelector", "correct or remove the nodeSelector"),
+            ("affinity", "relax the required affinity"),
+            ("tolerations", "add a toleration"),
+            ("topologySpreadConstraints", "set whenUnsatisfiable: ScheduleAnyway"),
+            ("containers", "lower the requests"),
+        ];
+        let made = listed(changes.into_iter().filter(|(field, _)| old[*field] != self.spec[*field]).map(|(_, text)| text));
+        if made.is_empty() {
+            return self.command();
+        }
+        finding.offer(format!("{made} in {}, if it can work on {}", self.workload, self.node.name()), self.command())
+    }
+
     fn command(&self) -> Option<String> {
         let mut all = self.commands.clone();
         if self.edits_pods() {
@@ -213,7 +231,7 @@ fn best<'a>(plans: impl Iterator<Item = Plan<'a>>) -> Option<Plan<'a>> {
     plans.filter(|plan| plan.command().is_some()).min_by_key(|plan| (plan.drops_constraint, plan.edits_pods()))
 }
 
-pub fn repair(facts: &Facts, pod: &Object) -> Option<String> {
+pub fn repair(facts: &Facts, pod: &Object, finding: &mut Finding) -> Option<String> {
     let workload = facts.workload(pod);
     let spec = get!(pod, Pod.spec)?;
     let verdicts = facts.verdicts(pod).into_iter().flat_map(|answer| &answer.nodes);
@@ -237,19 +255,24 @@ pub fn repair(facts: &Facts, pod: &Object) -> Option<String> {
         let is_full = plugins.iter().all(|plugin| matches!(*plugin, "InterPodAffinity" | "NodePorts" | "NodeResourcesFit"));
         is_full && siblings.iter().any(|sibling| sibling.node_name() == node.name())
     });
-    without_surge(facts, workload)
-        .filter(|_| is_held_by_sibling)
-        .or_else(|| undo::failed_rollout(facts, workload))
-        .or_else(|| undo::scale_down(facts, workload))
-        .or_else(|| plan?.command())
+    finding
+        .offer(
+            "let an old pod go first: maxSurge 0, maxUnavailable 1",
+            without_surge(facts, workload).filter(|_| is_held_by_sibling),
+        )
+        .or_else(|| finding.offer(format!("undo the change of {workload}"), undo::failed_rollout(facts, workload)))
+        .or_else(|| finding.offer(format!("scale {workload} down again"), undo::scale_down(facts, workload)))
+        .or_else(|| plan?.offered(finding))
 }
 
 /// For a DaemonSet that has no node. One that only leaves some out usually means to.
-pub fn of_daemon_set(facts: &Facts, set: &Object) -> Option<String> {
+pub fn of_daemon_set(facts: &Facts, set: &Object, finding: &mut Finding) -> Option<String> {
     let spec = set.template()?.spec.as_ref().filter(|_| Replicas::of(set).wanted == 0)?;
     let plugins = BTreeSet::from(["NodeAffinity", "TaintToleration"]);
     let plans = facts.list("Node", "").iter().take(TRIED).filter_map(|node| Plan::new(facts, set, spec, node, &plugins));
     // A driver for some hardware must not spread to all nodes.
     let is_privileged = spec.containers.iter().any(|container| is_true!(container.security_context.privileged));
-    undo::template(facts, set).or_else(|| best(plans).filter(|plan| !(plan.drops_constraint && is_privileged))?.command())
+    finding
+        .offer(format!("undo the change of {set}"), undo::template(facts, set))
+        .or_else(|| best(plans).filter(|plan| !(plan.drops_constraint && is_privileged))?.offered(finding))
 }

@@ -118,10 +118,9 @@ fn retarget(cx: &Context, service: &Object, port: &v1::ServicePort, pod: &Object
         Closed::Protocol(protocol) => json!({"protocol": protocol}),
         Closed::Others(mut open) => {
             // A socket behind another port of the Service speaks another protocol.
-            open.retain(|number| ports::closed(sockets, protocol, *number).is_none());
             open.retain(|number| all.iter().all(|other| ports::target(other, pod) != Some(*number)));
-            let is_declared = |number: &&i64| ports::declared(pod).any(|one| i64::from(one.container_port) == **number);
-            let right = only(&open).or_else(|| only(open.iter().filter(is_declared)))?;
+            // Of several sockets any may be meant, also one on the loopback address.
+            let right = only(open).filter(|number| ports::closed(sockets, protocol, *number).is_none())?;
             json!({"targetPort": right})
         }
         Closed::Loopback(_) => {
@@ -212,16 +211,28 @@ pub fn undo_mention(facts: &Facts, client: &Object, wrong: &str) -> Option<Strin
 }
 
 /// For a client that calls a port which the Service lacks. A further port leaves the Service's other clients as they are.
-pub fn called_port(facts: &Facts, client: &Object, service: &Object, asked: &str) -> Option<String> {
+pub fn called_port(cx: &Context, client: &Object, service: &Object, asked: &str, finding: &mut Finding) -> Option<String> {
     let number = asked.parse::<u16>().ok().map(i32::from)?;
     let all = list!(service, Service.spec.ports);
     let had_port = |old: &Content| list!(old, Service.spec.ports).iter().any(|port| port.port == number);
-    undo::field(facts, service, "spec", had_port).or_else(|| undo_mention(facts, client, asked)).or_else(|| {
+    let undone =
+        finding.offer(format!("undo the change of {service}"), undo::field(cx, service, "spec", had_port)).or_else(|| {
+            finding.offer(format!("undo the change that made the client call port {asked}"), undo_mention(cx, client, asked))
+        });
+    undone.or_else(|| {
         let right = all.iter().find(|port| Some(port.port) == meant_port(all, asked))?;
+        let mentions = client.containers().flat_map(|container| addresses::in_spec(cx, client, container));
+        let corrected = mentions
+            .filter(|one| addresses::service(cx, &one.host, client.namespace()) == Some((service.namespace(), service.name())))
+            .find_map(|one| rewrite(cx, client, &format!("{}:{asked}", one.host), &format!("{}:{}", one.host, right.port)));
+        if corrected.is_some() {
+            return corrected;
+        }
         // Outside the cluster, a further port would be a further way in. Manual endpoints are matched by the port's name.
         if text!(service, Service.spec.type_) != "ClusterIP" || map!(service, Service.spec.selector).is_empty() {
             return None;
         }
+        finding.remedies.push(format!("add port {asked} to {service}"));
         command::edit(service, |json| {
             let list = &mut json["spec"]["ports"];
             command::push(

@@ -57,7 +57,7 @@ fn job_failed(cx: &Context, job: &Object) -> Option<Finding> {
         ),
         "DeadlineExceeded" => (
             format!("{it} exceeded its activeDeadlineSeconds of {}", number!(job, Job.spec.active_deadline_seconds)),
-            "raise activeDeadlineSeconds, and create the Job again",
+            "raise or remove activeDeadlineSeconds, and create the Job again",
         ),
         "PodFailurePolicy" => {
             (format!("{} ended it without a retry", cx.its(job, "podFailurePolicy")), "correct the failure, or the policy")

@@ -9,7 +9,7 @@ use crate::why::finding::Finding;
 use crate::why::repair::supply;
 use crate::why::settings::{self, Form, Setting};
 use crate::why::trouble::Trouble;
-use crate::why::{dependency, references};
+use crate::why::{change, command, dependency, references};
 use crate::words::{listed, quoted, similar};
 
 pub const MISSING: Rule = rule("variable-missing", POD, "", Check::Container(variable_missing));
@@ -72,6 +72,16 @@ pub fn login_rejected(container: &Container) -> Option<Finding> {
         own.retain(Setting::is_password);
     }
     let finding = |reason: String| trouble.because(container, &line, &reason);
+    // The running container has the values from its start, not those that are compared below.
+    let stale = own.iter().find_map(|setting| {
+        let started = container.running_since().filter(|_| trouble.exit.is_none())?;
+        let (config, key) = setting.source?;
+        let (_, change) = change::of_data(cx, config, &[key]).filter(|(at_us, _)| *at_us > started + 1_000_000)?;
+        Some(finding(format!("it has not been restarted, and still has the old value of {setting}")).since(Some(change)))
+    });
+    if let Some(stale) = stale {
+        return Some(stale.external().remedy("restart the pods").command(command::restart(cx, pod)));
+    }
     let expected =
         Vec::from_iter(servers.into_iter().filter(|_| is_about_password).filter_map(|one| password_of(container, one)));
     Some(match (&own[..], &expected[..]) {
@@ -116,12 +126,16 @@ fn setting_rejected(container: &Container) -> Option<Finding> {
     let (line, setting) = complaints.find_map(|line| {
         // Clients of databases begin each error with the server's name, which is not what they complain about.
         let complaint = line.rsplit_once("FATAL: ").map_or(line.as_str(), |(_, rest)| rest);
-        Some((line, all.iter().find(|one| is_about(complaint, one))?))
+        // Parsers often give the place in the next line. A stack frame there names a script, which is not at fault.
+        pattern!(DATA_FILE = r"\.(ya?ml|json|toml|ini|conf|cfg|cnf|properties|xml)$");
+        let next = trouble.log.excerpt(Some(line.as_str())).into_iter().skip_while(|one| one != line).nth(1).unwrap_or_default();
+        let is_place = |one: &&Setting| DATA_FILE.is_match(&one.name) && is_about(&next, one);
+        Some((line, all.iter().find(|one| is_about(complaint, one)).or_else(|| all.iter().find(is_place))?))
     })?;
     let is_shown = setting.form == Form::Variable && !setting.is_secret() && !setting.may_hold_password();
     let reason = match setting.value.as_deref().filter(|_| is_shown) {
         Some(value) => format!("{setting} is {}", quoted(value)),
         None => format!("of a mistake in {setting}"),
     };
-    Some(trouble.because(container, line, &reason).remedy(format!("correct {setting}")))
+    Some(trouble.because(container, line, &reason).blaming(setting.config()).remedy(format!("correct {setting}")))
 }

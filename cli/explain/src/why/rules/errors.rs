@@ -20,6 +20,12 @@ fn ready_since(container: &Container) -> Option<i64> {
     container.running_since().filter(|_| container.is_ready() && container.role != Role::Init && !container.pod.is_terminating())
 }
 
+/// A failed call that the program says it does without. "Skipped" alone may be about its real work.
+fn is_optional_call(line: &str) -> bool {
+    pattern!(EXTRA = r"telemetry|tracing|metrics|analytics|update check|optional|continuing without");
+    upstream::is_network_error(line) && upstream::is_tolerated(line) && EXTRA.is_match(&line.to_ascii_lowercase())
+}
+
 fn calls_fail(container: &Container) -> Option<Finding> {
     let since = ready_since(container)?;
     let log = container.log(None);
@@ -28,7 +34,10 @@ fn calls_fail(container: &Container) -> Option<Finding> {
     let is_after_start = |last_us: i64| last_us - since > STARTING * 1_000_000;
     let has_failed_in_service = is_after_start(calls.last_us) && (calls.times > 1 || calls.is_severe);
     let has_gone_on = container.spec.readiness_probe.is_some() || calls.lines.iter().any(|line| upstream::is_tolerated(line));
-    let is_failing = calls.is_ongoing || calls.is_last && !has_gone_on || has_failed_in_service;
+    // Many programs log a failed call once, and then only its consequences.
+    let is_stuck = calls.is_last || log.has_only_complaints_after(calls.last_us);
+    let is_needed = !calls.lines.iter().all(|line| is_optional_call(line));
+    let is_failing = is_needed && (calls.is_ongoing || is_stuck && !has_gone_on || has_failed_in_service);
     let symptom = format!("{container} {} network errors", if is_failing { "logs" } else { "has logged" });
     let finding = dependency::obstacle(container, &symptom, &log, &owned(calls.lines))?;
     let is_new = container.cx.seconds_since(since) < STARTING / 3;
@@ -81,6 +90,6 @@ fn logs_errors(container: &Container) -> Option<Finding> {
         .evidence([format!("the last one was {} ago", cx.age(last_us))])
         .evidence(dependency::sources(container, lines))
         .remedy(format!("fix the error above; {}", container.log_hint(false)))
-        .lowered(is_rare, Severity::Note);
+        .lowered(is_rare || lines.iter().all(|line| is_optional_call(line)), Severity::Note);
     Some(trouble.explained(container, finding).lowered(servers.iter().any(has_come_up), Severity::InProgress))
 }

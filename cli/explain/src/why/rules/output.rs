@@ -14,7 +14,7 @@ use crate::why::engine::{Check, Rule, rule};
 use crate::why::finding::{Finding, Severity};
 use crate::why::repair::supply;
 use crate::why::trouble::Trouble;
-use crate::why::{addresses, dependency, pods, ports, references, settings};
+use crate::why::{addresses, command, dependency, pods, ports, references, settings};
 use crate::words::{listed, named, quoted};
 
 // These two also explain errors of the runtime, so they come before the general rules for those.
@@ -31,10 +31,12 @@ pub const RULES: &[Rule] = &[
     rule("no-token", POD, "", Check::Container(no_token)),
     rule("unexpanded-variable", POD, "", Check::Container(unexpanded_variable)),
     configuration::MISSING,
+    rule("host-alias", POD, "", Check::Container(host_alias)),
     rule("calls-localhost", POD, "", Check::Container(calls_localhost)),
     rule("secret-newline", POD, "", Check::Container(secret_newline)),
     configuration::LOGIN,
     rule("claim-locked", POD, "", Check::Container(claim_locked)),
+    rule("mount-path", POD, "", Check::Container(mount_path)),
     rule("hidden-by-mount", POD, "", Check::Container(hidden_by_mount)),
     rule("exit-dependency", POD, "", Check::Container(dependency)),
     configuration::REJECTED,
@@ -209,9 +211,10 @@ fn script_line_ends(container: &Container) -> Option<Finding> {
     let all = settings::all(container.cx, container.pod, container.spec);
     let (script, key) = all.iter().find(|file| is_run(&file.name) && file.text().contains("\r\n"))?.source?;
     let finding = problem!("{}, probably because {key} in {script} has Windows line endings (CRLF)", trouble.symptom);
-    Some(
-        trouble.explained(container, finding.likely().remedy("save the script with LF line endings, and recreate the ConfigMap")),
-    )
+    Some(trouble.explained(
+        container,
+        finding.likely().blaming(Some(script)).remedy("save the script with LF line endings, and recreate the ConfigMap"),
+    ))
 }
 
 fn sub_path(container: &Container) -> Option<Finding> {
@@ -265,6 +268,24 @@ fn unexpanded_variable(container: &Container) -> Option<Finding> {
     Some(trouble.because(container, &line, &reason).remedy(format!("define {variable} earlier in env")))
 }
 
+/// `/etc/hosts` is read before the cluster DNS is asked.
+fn host_alias(container: &Container) -> Option<Finding> {
+    let Container { cx, pod, .. } = *container;
+    let aliases = list!(pod, Pod.spec.host_aliases).iter();
+    aliases.flat_map(|alias| list!(alias.hostnames).iter().map(move |host| (&alias.ip, host))).find_map(|(ip, host)| {
+        let (namespace, name) = addresses::service(cx, host, pod.namespace())?;
+        let service = cx.get("Service", namespace, name).filter(|one| text!(one, Service.spec.cluster_ip) != ip.as_str())?;
+        let is_named = |line: &str| [ip, host].iter().any(|word| !settings::positions(line, word).is_empty());
+        let (trouble, line) = Trouble::said(container, |line| upstream::is_network_error(line) && is_named(line))?;
+        let mut kept = list!(pod, Pod.spec.host_aliases).to_vec();
+        kept.iter_mut().filter_map(|alias| alias.hostnames.as_mut()).for_each(|hosts| hosts.retain(|one| one != host));
+        kept.retain(|alias| !list!(alias.hostnames).is_empty());
+        let removal = command::set_in_pods(cx, pod, &serde_json::json!({"hostAliases": kept}));
+        let finding = trouble.because(container, &line, &format!("hostAliases maps {host} to {ip}, which hides {service}"));
+        Some(finding.remedy(format!("remove {host} from hostAliases")).command(removal))
+    })
+}
+
 /// As in a Compose file with one network namespace, or on a laptop.
 fn calls_localhost(container: &Container) -> Option<Finding> {
     let Container { cx, pod, spec, .. } = *container;
@@ -296,7 +317,7 @@ fn secret_newline(container: &Container) -> Option<Finding> {
     let (trouble, line) = Trouble::said(container, upstream::is_refused_login)?;
     let (key, secret) = references::ending_with_newline(container.cx, container.pod, container.spec)?;
     let reason = format!("the value of {key} in {secret} ends with a newline");
-    Some(trouble.because(container, &line, &reason).remedy("encode it with `echo -n`, or use stringData"))
+    Some(trouble.because(container, &line, &reason).blaming(Some(secret)).remedy("encode it with `echo -n`, or use stringData"))
 }
 
 /// ReadWriteOnce lets all pods of one node mount a claim, and a rolling update starts the new pod beside the old one.
@@ -314,6 +335,21 @@ fn claim_locked(container: &Container) -> Option<Finding> {
     };
     let reason = format!("{old}{holder} holds a lock on the same {claim}{why}");
     Some(trouble.because(container, &line, &reason).external().remedy(remedy))
+}
+
+/// A missing file that a ConfigMap or Secret provides in another folder. Moving the mount could hide files of the image.
+fn mount_path(container: &Container) -> Option<Finding> {
+    let (trouble, line) = Trouble::said(container, upstream::is_missing_file)?;
+    let wanted = paths(&line).rfind(|path| path.starts_with('/'))?;
+    let (_, file) = wanted.rsplit_once('/')?;
+    let holders = Vec::from_iter(list!(container.spec.volume_mounts).iter().filter(|one| files(container, one).contains(&file)));
+    let [holder] = holders[..] else { return None };
+    if line.contains(&holder.mount_path) {
+        return None;
+    }
+    let reason =
+        format!("it reads {wanted}, while {}, which has {file}, is mounted at {}", config(container, holder)?, holder.mount_path);
+    Some(trouble.because(container, &line, &reason).remedy("correct mountPath, or the path that the program reads"))
 }
 
 fn hidden_by_mount(container: &Container) -> Option<Finding> {

@@ -23,6 +23,8 @@ pub const RULES: &[Rule] = &[
 
 /// Seconds for which an init container counts as doing its work.
 const INITIALIZING: i64 = 600;
+/// The same for one without output, after a change of a workload that worked.
+const SILENT: i64 = 120;
 /// Seconds for which an event counts as current: one that keeps repeating is written only every five minutes.
 const CURRENT: i64 = 360;
 
@@ -52,7 +54,13 @@ fn init_running(container: &Container) -> Option<Finding> {
     let server = port.map(|port| format!("; it listens on port {port}, like a server")).unwrap_or_default();
     // A migration may take long; a server or a loop of failed calls never ends.
     let is_stuck = port.is_some() || has_errors;
-    let limit = if is_stuck { STARTING } else { INITIALIZING };
+    let limit = if is_stuck {
+        STARTING
+    } else if log.is_silent_for(SILENT) && crate::why::change::culprit(cx, container.pod).is_some() {
+        SILENT
+    } else {
+        INITIALIZING
+    };
     let finding = problem!("{running}, so the containers after it cannot start{server}{said}")
         .remedy("find what it is waiting for")
         .remedy("if it is meant to keep running, make it a sidecar: restartPolicy: Always");
