@@ -8,7 +8,7 @@ use crate::why::container::{Container, Role};
 use crate::why::engine::{Check, Rule, rule};
 use crate::why::finding::{Finding, Severity};
 use crate::why::trouble::{STARTING, Trouble, owned};
-use crate::why::{dependency, pods};
+use crate::why::{change, dependency, pods};
 
 pub const CALLS: Rule = rule("calls-fail", POD, "", Check::Container(calls_fail));
 pub const REPEATED: Rule = rule("logs-errors", POD, "errors in the last log lines", Check::Container(logs_errors));
@@ -24,6 +24,12 @@ fn ready_since(container: &Container) -> Option<i64> {
 fn is_optional_call(line: &str) -> bool {
     pattern!(EXTRA = r"telemetry|tracing|metrics|analytics|update check|optional|continuing without");
     upstream::is_network_error(line) && upstream::is_tolerated(line) && EXTRA.is_match(&line.to_ascii_lowercase())
+}
+
+/// An error that a working program prints too: a server's answer that it has no such page, or a message that it only passes on.
+fn is_inconclusive(line: &str) -> bool {
+    pattern!(INCONCLUSIVE = r"\b404:? not found|returned error: 404|^(forwarded|relayed) ");
+    INCONCLUSIVE.is_match(&line.to_ascii_lowercase())
 }
 
 fn calls_fail(container: &Container) -> Option<Finding> {
@@ -86,10 +92,24 @@ fn logs_errors(container: &Container) -> Option<Finding> {
     let Errors { last_us, is_rare, .. } = log.errors()?;
     // A server takes a moment to listen, and nodes to route to it.
     let has_come_up = |server: &&Object| server.condition("Ready").changed_us.is_some_and(|at| at + 10_000_000 > last_us);
+    let may_be_usual = lines.iter().all(|line| is_inconclusive(line)) && change::before_failure_of(cx, container.pod).is_none();
     let finding = problem!("{symptom}: {}", log.quote(error))
         .evidence([format!("the last one was {} ago", cx.age(last_us))])
         .evidence(dependency::sources(container, lines))
         .remedy(format!("fix the error above; {}", container.log_hint(false)))
-        .lowered(is_rare || lines.iter().all(|line| is_optional_call(line)), Severity::Note);
+        .lowered(is_rare || may_be_usual || lines.iter().all(|line| is_optional_call(line)), Severity::Note);
     Some(trouble.explained(container, finding).lowered(servers.iter().any(has_come_up), Severity::InProgress))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn missing_pages_and_forwarded_errors_prove_no_failure() {
+        assert!(is_inconclusive("wget: server returned error: HTTP/1.1 404 Not Found"));
+        assert!(is_inconclusive("forwarded from a: ERROR connection refused"));
+        assert!(!is_inconclusive("wget: server returned error: HTTP/1.1 403 Forbidden"));
+        assert!(!is_inconclusive("ERROR the request was not forwarded to port 404"));
+    }
 }
