@@ -241,8 +241,9 @@ pub fn spelling(flag: &Arg, separator: char) -> String {
         return names;
     }
     // clap's default value name only repeats the flag.
-    let value =
-        if value.eq_ignore_ascii_case(&flag.get_long().unwrap_or_default().replace('-', "_")) { type_name(flag) } else { value };
+    let own_names = [flag.get_id().as_str(), flag.get_long().unwrap_or_default()];
+    let is_default = own_names.iter().any(|name| value.eq_ignore_ascii_case(&name.replace('-', "_")));
+    let value = if is_default { type_name(flag) } else { value };
     let is_optional = flag.get_num_args().is_some_and(|count| count.min_values() == 0);
     if is_optional { format!("{names}[={value}]") } else { format!("{names}{separator}{value}") }
 }
