@@ -67,7 +67,9 @@ impl Observed {
         }
         for (name, runs) in &self.running {
             if *runs {
-                states.entry(name.clone()).or_insert(if self.full_check.is_some() { State::Serving } else { State::Unknown });
+                states
+                    .entry(name.clone())
+                    .or_insert_with(|| if self.full_check.is_some() { State::Serving } else { State::Unknown });
             } else {
                 states.insert(name.clone(), State::Down { summary: format!("{name} is down"), last_error: String::new() });
             }
