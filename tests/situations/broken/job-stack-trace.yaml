@@ -1,5 +1,5 @@
 # object: job/checker
-# expect: main-db
+# expect: SQLException: cannot connect to main-db
 # cause: it cannot connect to main-db:3333; the message is followed by a stack trace
 # wait: 30
 apiVersion: v1

@@ -38,7 +38,7 @@ fn a_request_is_followed_to_the_port_and_scripts_get_exit_codes() {
     assert_eq!(why(&[]).code, 0);
 
     apply(&cluster, &namespace, &[service(80)]);
-    let cause = "pod web listens only on port 8080 (since kubernetes-admin changed ports[80].targetPort from 8080 to 80";
+    let cause = "pod web listens only on port 8080 (after kubernetes-admin changed ports[80].targetPort from 8080 to 80";
     shows(&cluster, "why", &["service/web", "-n", "why-path"], &[cause]);
     let codes = [why(&["service/web"]), why(&["service/web", "--exit-code"]), why(&path[..3]), why(&[])].map(|said| said.code);
     assert_eq!(codes, [0, 3, 3, 3]);
