@@ -127,7 +127,9 @@ impl Scenes<'_> {
     /// The scene of a step. One that waits for something, such as an exit, takes place when that happens.
     fn scene(&self, title: &'static str, mut sentence: String, step: &Step) -> Scene {
         let at_us = if matches!(step.stage(), Stage::Run | Stage::Probe) { end(step) } else { step.began_us };
-        let pod = self.pod(if step.stage() == Stage::Request { end(step) } else { at_us });
+        // The scheduler may get the pod before the request that created it has been answered.
+        let created_us = self.0.versions.first().map_or(0, |first| first.at_us);
+        let pod = self.pod(created_us.max(if step.stage() == Stage::Request { end(step) } else { at_us }));
         let stage = pod.map(PodStage::of);
         let stale = stage == Some(PodStage::Ready) && (step.stage() == Stage::StopSandbox || self.has_unreported_exit(at_us));
         if stale {
@@ -356,6 +358,11 @@ mod tests {
             let event = Step { reason: "Pulled".into(), message: text.into(), ..step(Stage::Event, 5) };
             assert!(played(vec![step(Stage::Image, 1), event])[0].sentence.contains(expected), "{text}");
         }
+    }
+
+    #[test]
+    fn a_step_just_before_the_first_version_shows_the_pod() {
+        assert_eq!(played(vec![step(Stage::Schedule, -5)])[0].stage, Some(PodStage::Ready));
     }
 
     #[test]
