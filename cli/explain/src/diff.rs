@@ -77,8 +77,12 @@ fn compare(path: &str, from: Option<&Value>, to: Option<&Value>, all: bool, foun
         (Some(Value::Array(old)), Some(Value::Array(new))) if old.iter().chain(new).all(|element| name_of(element).is_some()) => {
             let names: BTreeSet<String> = old.iter().chain(new).filter_map(name_of).collect();
             for name in names {
-                let [from, to] = [old, new].map(|list| list.iter().find(|element| name_of(element).as_ref() == Some(&name)));
-                compare(&format!("{path}[{name}]"), from, to, all, found);
+                let [from, to] =
+                    [old, new].map(|list| Vec::from_iter(list.iter().filter(|element| name_of(element).as_ref() == Some(&name))));
+                // A name may repeat, as that of a variable.
+                for index in 0..from.len().max(to.len()) {
+                    compare(&format!("{path}[{name}]"), from.get(index).copied(), to.get(index).copied(), all, found);
+                }
             }
         }
         _ => found.push(Field { path: path.to_owned(), from: from.cloned(), to: to.cloned() }),

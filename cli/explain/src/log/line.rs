@@ -93,6 +93,20 @@ pub fn says_failure(text: &str) -> bool {
     FAILURE.is_match(&text.to_ascii_lowercase())
 }
 
+/// Whether a line can be an exception that [`kind`] does not know by its name, as `psycopg2.errors.UndefinedTable: …`.
+pub fn is_other_exception(text: &str) -> bool {
+    pattern!(CLASS = r"^(\w+\.)*[A-Z][a-z]\w+(: |$)");
+    CLASS.is_match(text) && !EXCEPTION.is_match(text) && !text.contains("HaltServer") && !text.starts_with("SystemExit")
+}
+
+/// The status in a line of an access log, unless the request is one of a probe, a scraper or a browser's search for an icon.
+pub fn served_status(text: &str) -> Option<u16> {
+    pattern!(ROUTINE = r"kube-probe|/(health|ready|live|ping|metrics|favicon|apple-touch|robots)|error:");
+    let lower = text.to_ascii_lowercase();
+    let end = REQUEST.find(&lower).filter(|_| !ROUTINE.is_match(&lower))?.end();
+    lower.get(end - 3..end)?.parse().ok()
+}
+
 /// `level` is that of a JSON record.
 pub fn kind(text: &str, level: Option<Kind>) -> Kind {
     let trimmed = text.trim();

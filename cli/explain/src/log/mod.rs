@@ -22,6 +22,8 @@ const SHUTDOWN: usize = 40;
 const CHAIN: usize = 6;
 /// Fewer errors than one in so many messages are rare.
 const RARE: usize = 10;
+/// Lines from which a log may have been read without its start.
+const LONG: usize = 150;
 /// Lines that are shown.
 const SHOWN: usize = 5;
 /// Seconds after which an error no longer describes a running program.
@@ -107,6 +109,7 @@ impl Log {
         let newest = Vec::from_iter(text.lines().rev().take(MAX_LINES));
         let mut lines: Vec<Line> = Vec::new();
         let mut announced = 0;
+        let mut is_in_traceback = false;
         for raw in newest.into_iter().rev() {
             let (first, rest) = raw.split_once(' ').unwrap_or((raw, ""));
             let (at, raw) = first.parse::<Timestamp>().map_or((read_at, raw), |time| (time.as_second(), rest));
@@ -133,7 +136,15 @@ impl Log {
             announced = line::announced(&text);
             // Spring Boot's advice follows its description of the error.
             let is_advice = lines.last().is_some_and(|last| last.text == "Action:");
-            let kind = if is_advice { Kind::Detail } else { line::kind(&text, level) };
+            let mut kind = if is_advice { Kind::Detail } else { line::kind(&text, level) };
+            // A traceback of Python ends with its exception, which may have any name.
+            if is_in_traceback && kind != Kind::Detail {
+                is_in_traceback = false;
+                if line::is_other_exception(&text) {
+                    kind = Kind::Error;
+                }
+            }
+            is_in_traceback |= text.starts_with("Traceback ");
             lines.push(Line { at, has_cause: kind != Kind::Detail && line::has_cause(&text), text, kind });
         }
         Self { lines, read_at }
@@ -182,6 +193,14 @@ impl Log {
     /// The error of a chain that adds most to its last one. Java prints the root cause last, and Python first.
     fn context(&self, position: usize) -> Option<usize> {
         let error = &self.lines[position];
+        pattern!(REFERRAL = r"([Cc]heck|[Ss]ee) (the )?(logs?|above|previous)\b");
+        if REFERRAL.is_match(&error.text) {
+            return self
+                .messages()
+                .find(|(index, _)| *index < position)
+                .filter(|(_, line)| line.kind != Kind::Info)
+                .map(|(index, _)| index);
+        }
         let is_root = error.text.starts_with("Caused by");
         let is_new = |line: &Line| !repeats(&line.text, &error.text) && !repeats(&error.text, &line.text);
         let others = Vec::from_iter(self.chain(position).filter(|(_, line)| is_new(line)));
@@ -233,6 +252,35 @@ impl Log {
     /// Whether nothing was written in so many seconds before the log was read.
     pub fn is_silent_for(&self, seconds: i64) -> bool {
         self.lines.last().is_none_or(|line| self.read_at - line.at >= seconds)
+    }
+
+    /// When the current series of an error began. `None` if that may have been before the lines that were read.
+    pub fn onset_us(&self, error: &str) -> Option<i64> {
+        let mut series = Vec::from_iter(self.messages().filter(|(_, line)| line.is_failure()));
+        // An error with the ID of its request never repeats.
+        if series.iter().filter(|(_, line)| repeats(&line.text, error)).count() > 1 {
+            series.retain(|(_, line)| repeats(&line.text, error));
+        }
+        series.dedup_by_key(|(_, line)| line.at);
+        let gaps = || series.windows(2).map(|pair| pair[0].1.at - pair[1].1.at);
+        let patience = QUIET.max(3 * gaps().take(2).max()?);
+        let (_, first) = series[gaps().take_while(|gap| *gap <= patience).count()];
+        let may_be_cut = self.lines.len() > LONG && first.at - self.lines[0].at <= patience;
+        (!may_be_cut).then_some(first.at * 1_000_000)
+    }
+
+    /// If the access log ends with a series of only 4xx that still goes on: its start, and its last line.
+    pub fn rejections(&self) -> Option<(i64, &str)> {
+        let requests = self.messages().filter_map(|(_, one)| Some((one, line::served_status(&one.text)?)));
+        let series = Vec::from_iter(requests.take_while(|(_, status)| (400..500).contains(status)).map(|(one, _)| one));
+        let [last, _, _, .., first] = series[..] else { return None };
+        let goes_on = last.at - first.at >= QUIET && self.read_at - last.at <= 3 * QUIET;
+        goes_on.then_some((first.at * 1_000_000, last.text.as_str()))
+    }
+
+    /// The newest of the last lines that fits, details included.
+    pub fn find(&self, fits: impl Fn(&str) -> bool) -> Option<&str> {
+        self.lines.iter().rev().take(SHUTDOWN).map(|line| line.text.as_str()).find(|text| fits(text))
     }
 
     /// The recent errors.

@@ -59,3 +59,8 @@ pub fn first<'f>(facts: &'f Facts, service: &Object, port: Option<&ServicePort>)
     let caller = candidates(facts, namespace).into_iter().find(|pod| !is_own(pod) && mentions(facts, pod, service, port))?;
     Some(facts.workload(caller))
 }
+
+/// One pod of each owner that names the Service in its settings.
+pub fn all<'f>(facts: &'f Facts, service: &Object) -> Vec<&'f Object> {
+    candidates(facts, service.namespace()).into_iter().filter(|pod| mentions(facts, pod, service, None)).collect()
+}

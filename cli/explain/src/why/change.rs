@@ -106,6 +106,30 @@ fn has_survived(facts: &Facts, timeline: &Timeline, after_us: i64, works: impl F
 
 /// The last change of the pod template of a workload, or of the spec of a pod, with its time.
 pub fn of_template(facts: &Facts, workload: &Object) -> Option<(i64, String)> {
+    of_template_before(facts, workload, None)
+}
+
+/// Whether errors began soon after a change that is still recent.
+pub fn is_followed(facts: &Facts, at_us: i64, onset_us: i64) -> bool {
+    // The times of a log are whole seconds.
+    (-1_000_000..SURVIVED).contains(&(onset_us - at_us)) && facts.now_us() - at_us < CONFIG_TOO_OLD
+}
+
+/// When the ready containers of a pod began to log the errors or the rejections that still go on.
+fn onset(facts: &Facts, pod: &Object) -> Option<i64> {
+    let onsets = pod.container_statuses().filter(|status| status.ready && pod.is_ready()).filter_map(|status| {
+        let started_us = time!(status.state.running.started_at)?;
+        let log = facts.ready_log(pod, &status.name, started_us);
+        match log.errors().filter(|errors| errors.is_ongoing) {
+            Some(errors) => Some(log.onset_us(errors.lines.first()?).unwrap_or(started_us)),
+            None => log.rejections().map(|(first_us, _)| first_us),
+        }
+    });
+    onsets.min()
+}
+
+/// Being ready does not show that a change worked, if errors began right after it.
+pub fn of_template_before(facts: &Facts, workload: &Object, onset_us: Option<i64>) -> Option<(i64, String)> {
     let timeline = facts.history_of(workload)?;
     let spec = match workload.kind() {
         "Pod" => path!(Pod.spec),
@@ -124,7 +148,8 @@ pub fn of_template(facts: &Facts, workload: &Object) -> Option<(i64, String)> {
     let was_down = !worked(&old.object) && old.object.replicas() != Some(0);
     let mut earlier = timeline.versions.iter().filter(|version| version.revision <= old.revision && worked(&version.object));
     let has_worked = earlier.any(|version| !was_down || part(version, spec) != part(old, spec));
-    if !has_worked || has_survived(facts, timeline, new.at_us, works) {
+    let has_errors = onset_us.is_some_and(|onset_us| is_followed(facts, new.at_us, onset_us));
+    if !has_worked || !has_errors && has_survived(facts, timeline, new.at_us, works) {
         return None;
     }
     let what = described(&fields(part(old, spec), part(new, spec), false))?;
@@ -145,11 +170,11 @@ pub fn of_data(facts: &Facts, config: &Object, wanted: &[&str]) -> Option<(i64, 
     })
 }
 
-/// A change of a workload, a ConfigMap or a Secret.
+/// A change of a workload, a Service, a route, a ConfigMap or a Secret.
 pub struct Culprit<'f> {
     pub object: &'f Object,
     pub at_us: i64,
-    text: String,
+    pub text: String,
 }
 
 /// [`culprit`] in words.
@@ -159,12 +184,18 @@ pub fn before_failure_of(facts: &Facts, pod: &Object) -> Option<String> {
 
 /// The last change of a pod's template or configuration after which the pod began to fail.
 pub fn culprit<'f>(facts: &'f Facts, pod: &'f Object) -> Option<Culprit<'f>> {
+    culprit_before(facts, pod, onset(facts, pod))
+}
+
+/// The same, with the time at which the pod or its client began to log errors.
+pub fn culprit_before<'f>(facts: &'f Facts, pod: &'f Object, onset_us: Option<i64>) -> Option<Culprit<'f>> {
     let (workload, timeline) = (facts.workload(pod), facts.history_of(pod)?);
     // A probe often fails while a pod starts. If it then became ready and ran on, its failure is a later one.
     let ready_us = timeline.first(Content::is_ready).unwrap_or(0);
     let mut failures = timeline.steps.iter().filter(|step| step.failed).map(crate::timeline::end);
     let first_failure = failures.find(|at_us| *at_us >= ready_us).unwrap_or_else(|| facts.now_us());
-    let of_template = of_template(facts, workload).filter(|(at_us, _)| workload.kind() == "Pod" || timeline.began_us >= *at_us);
+    let of_template = of_template_before(facts, workload, onset_us)
+        .filter(|(at_us, _)| workload.kind() == "Pod" || timeline.began_us >= *at_us);
     let of_template = of_template.map(|(at_us, text)| Culprit { object: workload, at_us, text });
     let lacks_image = pod.container_statuses().any(|status| text!(status.state.waiting.reason).contains("Image"));
     // It has not come as far as reading its configuration.
@@ -176,9 +207,11 @@ pub fn culprit<'f>(facts: &'f Facts, pod: &'f Object) -> Option<Culprit<'f>> {
         of_data(facts, object, &one.keys).map(|(at_us, text)| Culprit { object, at_us, text })
     };
     let of_configs = references::of_pod(pod).into_iter().filter_map(changed).filter(|Culprit { at_us, .. }| {
+        let read_us = timeline.began_us.max(*at_us);
+        let has_errors = onset_us.is_some_and(|onset_us| is_followed(facts, read_us, onset_us));
         *at_us > workload.created_us() + 1_000_000
             && (0..CONFIG_TOO_OLD).contains(&(first_failure - at_us))
-            && !has_survived(facts, timeline, *at_us, Content::is_ready)
+            && (has_errors || !has_survived(facts, timeline, *at_us, Content::is_ready))
     });
     of_template.into_iter().chain(of_configs).max_by_key(|culprit| culprit.at_us)
 }
@@ -186,4 +219,25 @@ pub fn culprit<'f>(facts: &'f Facts, pod: &'f Object) -> Option<Culprit<'f>> {
 /// False only if the record shows that a pod has never been ready for long.
 pub fn may_have_worked(facts: &Facts, pod: &Object) -> bool {
     facts.history_of(pod).is_none_or(|timeline| has_survived(facts, timeline, 0, Content::is_ready))
+}
+
+/// The recent change of the spec of a Service, an Ingress or a route, with the version before it. A rollback does not count.
+pub fn of_routing<'f>(facts: &'f Facts, object: &'f Object) -> Option<(Culprit<'f>, &'f Content)> {
+    let timeline = facts.history_of(object)?;
+    let (old, new) = last_change(timeline, "spec")?;
+    let from = part(old, "spec");
+    let to = part(new, "spec");
+    let is_rollback = timeline.versions.iter().any(|one| one.revision < old.revision && part(one, "spec") == to);
+    if is_rollback || facts.now_us() - new.at_us >= CONFIG_TOO_OLD {
+        return None;
+    }
+    // Rules have no names, so they are compared by position.
+    let field = |pointer: &str| Field {
+        path: pointer.trim_start_matches('/').replace('/', "."),
+        from: from.pointer(pointer).cloned(),
+        to: to.pointer(pointer).cloned(),
+    };
+    let what = described(&Vec::from_iter(json_patch::diff(from, to).0.iter().map(|one| field(one.path().as_str()))))?;
+    let text = format!("{} {what} {} ago", by(&new.user), facts.age(new.at_us));
+    Some((Culprit { object, at_us: new.at_us, text }, &old.object))
 }

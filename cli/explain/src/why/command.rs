@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use super::{change, pods};
+use super::{change, pods, state};
 use crate::content::Content;
 use crate::facts::Facts;
 use crate::object::Object;
@@ -158,6 +158,19 @@ pub fn replace(facts: &Facts, object: &Object, change: impl FnOnce(&mut Value)) 
         }
     })?;
     Some(format!("{patch} {REPLACE}"))
+}
+
+/// `serviceName` is immutable. So the StatefulSet is created again while its pods and claims stay, and then restarted.
+pub fn set_service_name(set: &Object, name: &str) -> Option<String> {
+    // Otherwise the restart would not reach every pod.
+    if set.controller().is_some() || !state::has_converged(set) || state::holds_update(set) {
+        return None;
+    }
+    let patch = edit_if_unchanged(set, &["/metadata/uid"], |json| {
+        json["spec"]["serviceName"] = json!(name);
+        remove(json, "/metadata", "uid");
+    })?;
+    Some(chain(format!("{patch} {REPLACE} --cascade=orphan"), [kubectl("rollout restart", set, &[])]))
 }
 
 /// A repair, followed by a new run of the Job that has failed for the lack of it. A CronJob starts its next run itself.

@@ -9,7 +9,7 @@ use super::finding::{Finding, Severity};
 use super::path::{self, Request};
 use super::repair::supply;
 use super::settings::{self, Form, Setting};
-use super::{change, ports};
+use super::{change, command, ports, references};
 use crate::content::Content;
 use crate::facts::has_labels;
 use crate::log::{self, Log};
@@ -169,12 +169,49 @@ impl<'a> Calls<'a> {
         Some(cx.completed(self.traced(finding, address, &address.host, Some(right)), "path-name", pod))
     }
 
+    /// For `db-0.db`: a pod of a StatefulSet has such a name only under the headless Service of its `serviceName`.
+    fn unnamed_member(&self, host: &str) -> Option<Finding> {
+        let Container { cx, pod, .. } = *self.container;
+        let (member, domain) = host.split_once('.').filter(|_| self.is_lookup)?;
+        let mut labels = domain.split('.');
+        let called = labels.next()?;
+        let namespace = labels.next().unwrap_or_else(|| pod.namespace());
+        let set = cx.workload(cx.get("Pod", namespace, member)?);
+        let spec = get!(set, StatefulSet.spec)?;
+        let governing = text!(spec.service_name);
+        let unresolved = format!("the name {host} does not resolve:");
+        let is_headless = |name: &str| cx.get("Service", namespace, name).is_some_and(|one| one.is_headless());
+        let finding = if governing == called {
+            let names = format!("{unresolved} the serviceName of {set} names");
+            match cx.get("Service", namespace, called) {
+                None => references::missing(cx, &names, "Service", namespace, called)?,
+                Some(service) if service.is_headless() => return None,
+                Some(service) => problem!("{names} {service}, which is not headless")
+                    .about(service.reference())
+                    .remedy("recreate the Service with clusterIP: None"),
+            }
+        } else if is_headless(governing) {
+            problem!("{unresolved} the serviceName of {set} is {governing}").remedy(format!("use the name {member}.{governing}"))
+        } else if is_headless(called) {
+            problem!("{unresolved} {set} has serviceName \"{governing}\", but the headless Service is {called}")
+                .about(set.reference())
+                .remedy(format!("recreate the StatefulSet with serviceName: {called}"))
+                .command(command::set_service_name(set, called))
+        } else {
+            return None;
+        };
+        Some(cx.completed(finding.external(), "governing-service", pod))
+    }
+
     fn obstacle(&self, address: &Address) -> Option<Finding> {
         let Container { cx, pod, .. } = *self.container;
         let Address { host, port, .. } = address;
         let is_alias = list!(pod, Pod.spec.host_aliases).iter().any(|alias| list!(alias.hostnames).contains(host));
         if address.is_local() || is_alias || host == pod.name() {
             return None;
+        }
+        if let Some(finding) = self.unnamed_member(host) {
+            return Some(finding);
         }
         let has_suffix = host
             .find(".svc")
@@ -236,10 +273,15 @@ fn as_that_of(cx: &Context, service: &Object, port: Option<i64>, finding: Findin
     }
 }
 
+/// The Services that these errors are about.
+pub fn services<'a>(container: &'a Container<'a>, errors: &[String]) -> Vec<&'a Object> {
+    let calls = Calls::new(container, errors);
+    calls.targets().into_iter().filter_map(|one| calls.service(&one)).filter(|one| !calls.is_own(one)).collect()
+}
+
 /// One ready pod of each Service that these errors are about.
 pub fn servers<'a>(container: &'a Container<'a>, errors: &[String]) -> Vec<&'a Object> {
-    let calls = Calls::new(container, errors);
-    let services = calls.targets().into_iter().filter_map(|one| calls.service(&one)).filter(|one| !calls.is_own(one));
+    let services = services(container, errors).into_iter();
     let mut all = Vec::from_iter(services.filter_map(|service| ports::sample(container.cx, service).into_iter().next()));
     all.sort_by(|a, b| a.uid().cmp(b.uid()));
     all.dedup_by(|a, b| a.uid() == b.uid());

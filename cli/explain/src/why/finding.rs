@@ -67,7 +67,7 @@ pub struct Finding {
     /// The workload of `object`, so that the same finding in several replicas is one.
     #[serde(skip)]
     pub workload: Reference,
-    /// The ConfigMap or Secret with the value that is at fault.
+    /// The ConfigMap or Secret with the value that is at fault, or the workload that fails a client's calls.
     #[serde(skip)]
     pub source: Option<Reference>,
     /// The cause is outside the pod, so no change of the pod's configuration explains it.

@@ -43,7 +43,7 @@ mod trouble;
 mod verdicts;
 
 use std::cmp::Reverse;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde::Serialize;
 
@@ -171,6 +171,7 @@ fn found_elsewhere(facts: &Facts, object: &Object, own: &[Finding]) -> Vec<Findi
     // The logs of other pods are read only if something may be in their way.
     let may_block_calls = match object.kind() {
         "Service" => own.iter().any(|note| note.certain) || !facts.list("NetworkPolicy", namespace).is_empty(),
+        "Ingress" => own.iter().any(|note| note.rule == "rerouted"),
         kind => kind == "NetworkPolicy",
     };
     let mut found = Vec::new();
@@ -191,8 +192,43 @@ fn found_elsewhere(facts: &Facts, object: &Object, own: &[Finding]) -> Vec<Findi
         found.extend(facts.list("Service", namespace).iter().filter(selects_it).flat_map(|service| cx.findings(service)));
         found.retain(|finding| finding.rule == "workload-without-pods");
     }
+    if found.is_empty() {
+        found = found_by_clients(&cx, object);
+    }
     found.retain(|finding| finding.severity == Severity::Problem);
-    found.dedup_by_key(|finding| finding.key());
+    let mut keys = BTreeSet::new();
+    found.retain(|finding| keys.insert(finding.key()));
+    found
+}
+
+/// What keeps a ready server from serving: its Service does not lead to it, or only its clients log the errors.
+fn found_by_clients(cx: &Context, object: &Object) -> Vec<Finding> {
+    if !matches!(object.kind(), "Service" | "Deployment" | "StatefulSet" | "DaemonSet") {
+        return Vec::new();
+    }
+    let mut found = Vec::new();
+    for service in cx.list("Service", object.namespace()) {
+        let workloads = pods::behind(cx, service).into_iter().map(|pod| cx.workload(pod));
+        let servers = Vec::from_iter(workloads.chain([service]).map(Object::reference));
+        let rules: &[&str] = match servers.contains(&object.reference()) {
+            true => &["target-port", "port-denied"],
+            false if service.name() == object.name() && object.replicas() != Some(0) => &["selector"],
+            false => continue,
+        };
+        if object.kind() != "Service" {
+            found.extend(cx.findings(service).into_iter().filter(|finding| rules.contains(&finding.rule)));
+        }
+        if servers.contains(&object.reference()) {
+            let is_blamed =
+                |source: &Reference| *source == object.reference() || object.kind() == "Service" && servers.contains(source);
+            let of_clients = pods::findings(cx, &callers::all(cx, service));
+            found.extend(
+                of_clients
+                    .into_iter()
+                    .filter(|finding| finding.origin == service.reference() || finding.source.as_ref().is_some_and(is_blamed)),
+            );
+        }
+    }
     found
 }
 
@@ -216,6 +252,7 @@ pub fn diagnose(facts: &Facts, named: &Named) -> Option<Diagnosis> {
     if findings.iter().all(|finding| finding.severity == Severity::Note) {
         let problems = found_elsewhere(facts, object, &findings);
         findings.retain(|note| problems.iter().all(|problem| problem.key() != note.key()));
+        findings.retain(|note| note.rule != "rerouted" || problems.is_empty());
         findings.splice(..0, problems);
     }
     if is_unexplained(&state, &findings) && accept::accepts(facts, object, NO_CAUSE_FOUND) {

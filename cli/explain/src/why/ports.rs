@@ -195,7 +195,11 @@ pub fn of_service(cx: &Context, service: &Object, port: &v1::ServicePort) -> Opt
             }
             let change =
                 change::of_field(cx, service, path!(Service.spec.ports), |old| is_open(cx, service, &old_port(old), pod));
-            Some(finding.since(change).since(change::of_template(cx, cx.workload(pod)).map(|(_, change)| change)))
+            // The port is taken to have been closed since the pod began, if the Service is older.
+            let onset_us = Some(pod.created_us()).filter(|at_us| *at_us > super::state::last_write(service));
+            Some(
+                finding.since(change).since(change::of_template_before(cx, cx.workload(pod), onset_us).map(|(_, change)| change)),
+            )
         })
         .map(|finding| finding.part(part(port)))
 }

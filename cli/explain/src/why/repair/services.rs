@@ -20,7 +20,7 @@ pub fn selects(service: &Content, pod: &Object) -> bool {
     !selector.is_empty() && has_labels(pod.labels(), selector)
 }
 
-pub fn of_service(cx: &Context, service: &Object, finding: &Finding) -> Option<String> {
+pub fn of_service(cx: &Context, service: &Object, finding: &mut Finding) -> Option<String> {
     let selector = map!(service, Service.spec.selector);
     let port = list!(service, Service.spec.ports).iter().find(|port| ports::part(port) == finding.part);
     match finding.rule {
@@ -29,7 +29,7 @@ pub fn of_service(cx: &Context, service: &Object, finding: &Finding) -> Option<S
             let workloads = cx.with_template(service.namespace(), selector);
             workloads.into_iter().find_map(|one| undo::scale_up(cx, cx.workload(one)))
         }
-        "target-port" | "path-port" if finding.certain => target_port(cx, service, port?),
+        "target-port" | "path-port" if finding.certain => target_port(cx, service, port?, finding),
         "port-denied" => network::admit_clients(cx, service, port?),
         "path-endpoints" if text!(service, Service.spec.internal_traffic_policy) == "Local" => {
             command::set(service, &json!({"internalTrafficPolicy": "Cluster"}))
@@ -90,7 +90,7 @@ fn select_pods(cx: &Context, service: &Object) -> Option<String> {
     Some(command::chain(select(cx, service, pod)?, port))
 }
 
-fn target_port(cx: &Context, service: &Object, port: &v1::ServicePort) -> Option<String> {
+fn target_port(cx: &Context, service: &Object, port: &v1::ServicePort, finding: &mut Finding) -> Option<String> {
     let sample = ports::sample(cx, service);
     let pod = sample.iter().find(|pod| !ports::is_open(cx, service, port, pod))?;
     let worked = |old: &Content| {
@@ -104,9 +104,23 @@ fn target_port(cx: &Context, service: &Object, port: &v1::ServicePort) -> Option
             Some(working) => {
                 select(cx, service, working).filter(|_| !has_labels(pod.labels(), &pods::lasting_labels(cx, working)))
             }
-            None => retarget(cx, service, port, pod),
+            None => finding
+                .offer(format!("undo the change of {}", cx.workload(pod)), move_back(cx, port, pod))
+                .or_else(|| retarget(cx, service, port, pod)),
         }
     })
+}
+
+/// Undoes a template that has brought in the port on which a pod listens, while it still declares the Service's target.
+fn move_back(cx: &Context, port: &v1::ServicePort, pod: &Object) -> Option<String> {
+    let workload = cx.workload(pod);
+    ports::declared(pod).find(|own| Some(i64::from(own.container_port)) == ports::target(port, pod))?;
+    let open = only(cx.sockets(pod)?.iter().map(|socket| socket.port))?.to_string();
+    let names_it = |version: &Content| !settings::positions(&version.json()["spec"].to_string(), &open).is_empty();
+    if !names_it(workload) || names_it(undo::working_template(cx, workload)?) {
+        return None;
+    }
+    undo::template(cx, workload)
 }
 
 /// Makes a port of a Service lead to the socket of a pod.

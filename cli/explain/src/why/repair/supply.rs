@@ -2,7 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use serde_json::json;
+use k8s_openapi::api::core::v1;
+use serde_json::{Value, json};
 
 use crate::facts::Facts;
 use crate::upstream::Forbidden;
@@ -53,6 +54,30 @@ pub fn variable(container: &Container, name: &str, from: &Setting) -> Option<Str
         match command::items(spec, "/env").iter_mut().rfind(|old| old["name"] == name) {
             Some(old) => *old = new.clone(),
             None => command::push(&mut spec["env"], new.clone()),
+        }
+    })
+}
+
+pub fn host_aliases(container: &Container, aliases: &[v1::HostAlias]) -> Option<String> {
+    command::set_in_pods(container.cx, container.pod, &json!({"hostAliases": aliases}))
+}
+
+/// Removes an entry of `env`, if the template has it at the same position as the pod.
+pub fn without_variable(container: &Container, index: usize) -> Option<String> {
+    let variable = json!(list!(container.spec.env).get(index)?);
+    command::edit_container(container.cx, container.pod, container.name(), |spec| {
+        if let Some(list) = spec.get_mut("env").and_then(Value::as_array_mut).filter(|list| list.get(index) == Some(&variable)) {
+            list.remove(index);
+        }
+    })
+}
+
+pub fn memory_volume(container: &Container, path: &str) -> Option<String> {
+    let name = format!("shm-{}", container.name());
+    command::edit_pods(container.cx, container.pod, |spec| {
+        command::push(&mut spec["volumes"], json!({"name": name, "emptyDir": {"medium": "Memory"}}));
+        for own in command::containers(spec).filter(|one| one["name"] == container.name()) {
+            command::push(&mut own["volumeMounts"], json!({"name": name, "mountPath": path}));
         }
     })
 }

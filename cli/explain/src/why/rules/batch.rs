@@ -102,6 +102,9 @@ fn runs_skipped(cx: &Context, cron: &Object) -> Option<Finding> {
     }
     // One skipped run is what Forbid is for.
     let is_first = due_after(cron, due)?? > cx.now_us();
+    if let Some(slow) = cx.obstacles(job).into_iter().next().filter(|_| !is_first) {
+        return Some(Finding { effect: Some(skips), ..slow.severity(Severity::Problem) });
+    }
     let finding = problem!("{skips}; that job began {} ago", cx.age(job.created_us()))
         .evidence([format!("the first skipped run was due {} ago", cx.age(due))])
         .remedy(format!("if the job hangs: `kubectl delete {}`", job.arguments()))

@@ -9,10 +9,11 @@ use crate::why::finding::Finding;
 use crate::why::repair::supply;
 use crate::why::settings::{self, Form, Setting};
 use crate::why::trouble::Trouble;
-use crate::why::{change, command, dependency, references};
+use crate::why::{addresses, change, command, dependency, references};
 use crate::words::{listed, quoted, similar};
 
 pub const MISSING: Rule = rule("variable-missing", POD, "", Check::Container(variable_missing));
+pub const DUPLICATE: Rule = rule("variable-duplicate", POD, "", Check::Container(variable_duplicate));
 pub const LOGIN: Rule = rule("login-rejected", POD, "", Check::Container(login_rejected));
 pub const REJECTED: Rule = rule("setting-rejected", POD, "", Check::Container(setting_rejected));
 
@@ -50,6 +51,30 @@ fn variable_missing(container: &Container) -> Option<Finding> {
     Some(finding(format!("{unset}, only {other}")).remedy(remedy).command(command))
 }
 
+fn variable_duplicate(container: &Container) -> Option<Finding> {
+    let all = list!(container.spec.env);
+    all.iter().enumerate().find_map(|(index, last)| {
+        let name = &last.name;
+        let value = text!(last.value);
+        all[..index].iter().find(|one| one.name == *name && *one != last)?;
+        // A later definition may extend the earlier one.
+        if all[index + 1..].iter().any(|one| one.name == *name) || value.contains(&format!("$({name})")) {
+            return None;
+        }
+        let hosts = addresses::in_text(value).into_iter().filter(|one| one.is_host).map(|one| one.host);
+        let words = Vec::from_iter(hosts.chain([name.clone(), value.to_owned()]).filter(|word| word.len() > 2));
+        let (trouble, line) =
+            Trouble::said(container, |line| words.iter().any(|word| !settings::positions(line, word).is_empty()))?;
+        // An override that names an existing Service is probably meant.
+        if upstream::is_network_error(&line) && !dependency::services(container, &trouble.lines).is_empty() {
+            return None;
+        }
+        let removal = supply::without_variable(container, index);
+        let reason = format!("the variable {name} is defined more than once, and the last value hides the earlier one");
+        Some(trouble.because(container, &line, &reason).remedy(format!("remove the last {name} from env")).command(removal))
+    })
+}
+
 /// The one password among the variables of a server.
 fn password_of<'a>(container: &Container<'a>, server: &'a Object) -> Option<(&'a Object, Setting<'a>)> {
     let variables = list!(server, Pod.spec.containers).iter().flat_map(|spec| settings::variables(container.cx, server, spec));
@@ -81,6 +106,17 @@ pub fn login_rejected(container: &Container) -> Option<Finding> {
     });
     if let Some(stale) = stale {
         return Some(stale.external().remedy("restart the pods").command(command::restart(cx, pod)));
+    }
+    // PostgreSQL tells only its own log that the user is unknown.
+    let unknown_user = line.split_once("for user \"").and_then(|(_, rest)| {
+        let (user, _) = rest.split_once('"')?;
+        let detail = format!("Role \"{user}\" does not exist");
+        let mut containers = servers.iter().flat_map(|server| Container::all(cx, server));
+        let server = containers.find(|one| one.log(None).find(|text| text.contains(&detail)).is_some())?.pod;
+        Some(finding(format!("the role {user} does not exist in the database of {server}")))
+    });
+    if let Some(unknown) = unknown_user {
+        return Some(unknown.remedy("create the role, or correct the user name"));
     }
     let expected =
         Vec::from_iter(servers.into_iter().filter(|_| is_about_password).filter_map(|one| password_of(container, one)));

@@ -1,6 +1,6 @@
 //! Containers that are ready, and log errors.
 
-use super::{POD, configuration, permission};
+use super::{POD, configuration, permission, responses};
 use crate::log::Errors;
 use crate::object::Object;
 use crate::upstream;
@@ -16,7 +16,7 @@ pub const REPEATED: Rule = rule("logs-errors", POD, "errors in the last log line
 /// Workloads that are examined as clients of a server.
 const CLIENTS: usize = 20;
 
-fn ready_since(container: &Container) -> Option<i64> {
+pub fn ready_since(container: &Container) -> Option<i64> {
     container.running_since().filter(|_| container.is_ready() && container.role != Role::Init && !container.pod.is_terminating())
 }
 
@@ -30,6 +30,11 @@ fn is_optional_call(line: &str) -> bool {
 fn is_inconclusive(line: &str) -> bool {
     pattern!(INCONCLUSIVE = r"\b404:? not found|returned error: 404|^(forwarded|relayed) ");
     INCONCLUSIVE.is_match(&line.to_ascii_lowercase())
+}
+
+fn is_at_connection_limit(line: &str) -> bool {
+    pattern!(LIMIT = r"too many (connections|clients)|remaining connection slots|max number of clients");
+    LIMIT.is_match(&line.to_ascii_lowercase())
 }
 
 fn calls_fail(container: &Container) -> Option<Finding> {
@@ -84,21 +89,48 @@ fn logs_errors(container: &Container) -> Option<Finding> {
     {
         return Some(dependency::caused(finding, &format!("{container} rejects logins"), log, None));
     }
-    let is_call = upstream::is_network_error(error) || upstream::is_server_error(error);
+    let is_call = is_at_connection_limit(error) || upstream::is_network_error(error) || upstream::is_server_error(error);
     let servers = if is_call { dependency::servers(container, lines) } else { Vec::new() };
-    if let Some(finding) = servers.iter().flat_map(|server| cx.obstacles(server)).next() {
+    if let Some(finding) =
+        servers.iter().filter(|_| !is_at_connection_limit(error)).flat_map(|server| cx.obstacles(server)).next()
+    {
         return Some(dependency::caused(finding, symptom, log, Some(error)));
     }
     let Errors { last_us, is_rare, .. } = log.errors()?;
     // A server takes a moment to listen, and nodes to route to it.
     let has_come_up = |server: &&Object| server.condition("Ready").changed_us.is_some_and(|at| at + 10_000_000 > last_us);
     let may_be_usual = lines.iter().all(|line| is_inconclusive(line)) && change::before_failure_of(cx, container.pod).is_none();
-    let finding = problem!("{symptom}: {}", log.quote(error))
+    let is_minor = is_rare || lines.iter().all(|line| is_optional_call(line));
+    let is_settling = servers.iter().any(has_come_up);
+    if !is_minor
+        && !is_settling
+        && let Some(finding) = responses::changed_server(container, &trouble)
+    {
+        return Some(finding);
+    }
+    let finding = match servers[..] {
+        [server] if is_at_connection_limit(error) => {
+            problem!("{symptom}, because all connections that {server} allows are in use; the error is {}", log.quote(error))
+                .remedy("make the clients close or pool their connections, or raise the server's limit")
+        }
+        [server] if upstream::is_timeout(error) && !upstream::is_failed_lookup(error) => {
+            let reason = format!("{server} answers too slowly: it is ready, and nothing was found that blocks the call");
+            problem!("{symptom}, probably because {reason}; the error is {}", log.quote(error))
+                .likely()
+                .blaming(Some(cx.workload(server)))
+                .remedy(format!("find what delays {}, or raise the client's timeout", cx.workload(server)))
+        }
+        [server] if upstream::is_server_error(error) => {
+            problem!("{symptom} for its calls to {server}: {}", log.quote(error)).blaming(Some(cx.workload(server)))
+        }
+        _ => problem!("{symptom}: {}", log.quote(error)),
+    };
+    let finding = finding
         .evidence([format!("the last one was {} ago", cx.age(last_us))])
         .evidence(dependency::sources(container, lines))
         .remedy(format!("fix the error above; {}", container.log_hint(false)))
-        .lowered(is_rare || may_be_usual || lines.iter().all(|line| is_optional_call(line)), Severity::Note);
-    Some(trouble.explained(container, finding).lowered(servers.iter().any(has_come_up), Severity::InProgress))
+        .lowered(is_minor || may_be_usual, Severity::Note);
+    Some(trouble.explained(container, finding).lowered(is_settling, Severity::InProgress))
 }
 
 #[cfg(test)]

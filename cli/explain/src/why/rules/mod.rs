@@ -15,6 +15,7 @@ mod permission;
 mod pod;
 mod policy;
 mod probe;
+mod responses;
 pub mod route;
 mod running;
 mod scheduling;
@@ -50,6 +51,7 @@ pub const RULES: &[&[Rule]] = &[
     &[route::UNSUPPORTED],
     generic::RULES,
     route::RULES,
+    &[responses::REROUTED],
 ];
 
 const POD: &[&str] = &["Pod"];

@@ -14,7 +14,7 @@ use crate::why::engine::{Check, Rule, rule};
 use crate::why::finding::{Finding, Severity};
 use crate::why::repair::supply;
 use crate::why::trouble::Trouble;
-use crate::why::{addresses, command, dependency, pods, ports, references, settings};
+use crate::why::{addresses, dependency, pods, ports, references, settings};
 use crate::words::{listed, named, quoted};
 
 // These two also explain errors of the runtime, so they come before the general rules for those.
@@ -30,6 +30,8 @@ pub const RULES: &[Rule] = &[
     rule("service-links", POD, "", Check::Container(service_links)),
     rule("no-token", POD, "", Check::Container(no_token)),
     rule("unexpanded-variable", POD, "", Check::Container(unexpanded_variable)),
+    rule("shared-memory", POD, "", Check::Container(shared_memory)),
+    configuration::DUPLICATE,
     configuration::MISSING,
     rule("host-alias", POD, "", Check::Container(host_alias)),
     rule("calls-localhost", POD, "", Check::Container(calls_localhost)),
@@ -83,6 +85,21 @@ fn read_only_file_system(container: &Container) -> Option<Finding> {
         None => return None,
     };
     Some(trouble.because(container, &line, &reason).remedy("write to an emptyDir volume instead"))
+}
+
+fn shared_memory(container: &Container) -> Option<Finding> {
+    const FOLDER: &str = "/dev/shm";
+    let Container { cx, pod, spec, .. } = *container;
+    let (trouble, line) = Trouble::said(container, |line| line.to_lowercase().contains("no space left"))?;
+    // A failed write often names no file.
+    let is_implied = paths(&line).next().is_none() && settings::all(cx, pod, spec).iter().any(|one| one.text().contains(FOLDER));
+    let is_mounted = list!(spec.volume_mounts).iter().any(|mount| mount.mount_path == FOLDER);
+    if is_mounted || !(is_implied || line.contains(FOLDER) || line.contains("shared memory")) {
+        return None;
+    }
+    let mount = supply::memory_volume(container, FOLDER);
+    let finding = trouble.because(container, &line, "it has filled /dev/shm, which holds 64 MiB without a volume");
+    Some(finding.remedy("mount an emptyDir with medium: Memory at /dev/shm").command(mount))
 }
 
 fn numbers(text: &str) -> impl Iterator<Item = i64> {
@@ -280,7 +297,7 @@ fn host_alias(container: &Container) -> Option<Finding> {
         let mut kept = list!(pod, Pod.spec.host_aliases).to_vec();
         kept.iter_mut().filter_map(|alias| alias.hostnames.as_mut()).for_each(|hosts| hosts.retain(|one| one != host));
         kept.retain(|alias| !list!(alias.hostnames).is_empty());
-        let removal = command::set_in_pods(cx, pod, &serde_json::json!({"hostAliases": kept}));
+        let removal = supply::host_aliases(container, &kept);
         let finding = trouble.because(container, &line, &format!("hostAliases maps {host} to {ip}, which hides {service}"));
         Some(finding.remedy(format!("remove {host} from hostAliases")).command(removal))
     })

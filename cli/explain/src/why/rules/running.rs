@@ -15,6 +15,7 @@ pub const RULES: &[Rule] = &[
     rule("sidecar-holds-job", POD, "", Check::One(sidecar_holds_job)),
     super::errors::CALLS,
     super::errors::REPEATED,
+    super::responses::REJECTED,
     rule("stale-configuration", POD, "", Check::Container(stale_configuration)),
     rule("resize", POD, "", Check::One(resize)),
     rule("pod-starting", POD, "", Check::One(starting)),
@@ -35,9 +36,11 @@ fn sidecar_holds_job(cx: &Context, pod: &Object) -> Option<Finding> {
         cx.age(finished)
     )
     .remedy(format!("make {other} a sidecar: move it to initContainers, with restartPolicy: Always"));
-    // It may be a second worker, unless it serves.
+    // It may be a second worker, unless it serves or has the name of a sidecar.
     let is_server = cx.sockets(pod).is_some_and(|sockets| !sockets.is_empty());
-    Some(finding.likely().lowered(!is_server || cx.seconds_since(finished) < USUAL / 2, Severity::InProgress))
+    pattern!(HELPER = r"sidecar|shipper|fluent|filebeat|envoy|istio|linkerd");
+    let is_sidecar = is_server || HELPER.is_match(other);
+    Some(finding.likely().lowered(!is_sidecar || cx.seconds_since(finished) < USUAL / 2, Severity::InProgress))
 }
 
 /// Variables, and files that are mounted with subPath, are read once.
