@@ -120,8 +120,9 @@ pub fn between(cx: &Context, client: &Object, server: &Object, protocol: &str, p
         if client.namespace() == server.namespace() { String::new() } else { format!(" in namespace {}", client.namespace()) };
     let what = format!("traffic from {client}{place} to {protocol} port {port} of {server} is");
     let (direction, peer) = if denial.direction == "Ingress" { ("ingress", client) } else { ("egress", server) };
-    let remedy =
-        format!("allow {direction} on port {port} for pods with {} in namespace {}", pods::own_labels(peer), peer.namespace());
+    let labels = pods::own_labels(peer);
+    let peers = if labels.is_empty() { "all pods".to_owned() } else { format!("pods with {labels}") };
+    let remedy = format!("allow {direction} on port {port} for {peers} in namespace {}", peer.namespace());
     Some(finding(cx, &denial, [&from, &to], &what)?.remedy(remedy).command(network::allow(cx, client, server, protocol, port)))
 }
 

@@ -143,5 +143,17 @@ pub fn positions(text: &str, word: &str) -> Vec<usize> {
 /// The text with a word replaced; `None` unless it occurs exactly once.
 pub fn replaced(text: &str, wrong: &str, right: &str) -> Option<String> {
     let [start] = positions(text, wrong)[..] else { return None };
-    Some(format!("{}{right}{}", &text[..start], &text[start + wrong.len()..]))
+    // The final dot of an absolute name would keep a shorter name from resolving.
+    let rest = text[start + wrong.len()..].trim_start_matches('.');
+    Some(format!("{}{right}{rest}", &text[..start]))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_absolute_name_is_replaced_with_its_final_dot() {
+        assert_eq!(replaced("http://bd.a.svc.:80/", "bd.a.svc", "db").as_deref(), Some("http://db:80/"));
+    }
 }
