@@ -100,4 +100,4 @@ async function record(page: Page) {
   throw new Error(`the killed store won the election again in all ${MAX_TAKES} takes`);
 }
 
-await withDeployments(() => withPage(record, { viewport: { width: 1180, height: 680 } }).finally(deleteDemo));
+await withDeployments(() => withPage(record, { viewport: { width: 1280, height: 720 } }).finally(deleteDemo));
