@@ -8,7 +8,6 @@
 # then: kubectl wait --for=jsonpath={.status.currentHealthy}=1 --timeout=120s pdb/keep-sessions
 # then: ! kubectl drain node3 --pod-selector app=sessions --timeout=12s
 # undo: kubectl uncordon node3
-# severity: note
 apiVersion: apps/v1
 kind: Deployment
 metadata: {name: sessions}

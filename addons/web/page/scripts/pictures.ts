@@ -4,7 +4,7 @@ import type { Page } from "playwright-core";
 import { withPage } from "../tests/support/browser";
 import { button, healNow, injectFault, settledLeader, showScene, slideTo, startDemo, tile } from "../tests/support/page";
 import { commitWrite, killLeader, showRaftStep } from "../tests/support/raft";
-import { call, deleteDemo, serverNow, until } from "../tests/support/server";
+import { call, deleteDemo, serverNow } from "../tests/support/server";
 import { createPod, deletePods, podSpec, withDeployments } from "../tests/support/workloads";
 
 const folder = process.argv[2] ?? "";
@@ -117,7 +117,9 @@ async function noLeader(page: Page) {
 
 async function lostNode(page: Page) {
   const node = page.locator("[data-node]").last();
-  await injectFault(page, await until("a node", () => node.getAttribute("data-node")), "node-lost");
+  // A new leader of the controllers starts the node's grace period again, which a timed fault may not outlast.
+  await node.locator("header button").click();
+  await page.locator("dialog [data-until-healed=node-lost]").click();
   await node.getByText("NotReady").waitFor(SLOW);
   await page.locator(".problem").first().waitFor();
   await save(page, "lost-node");
