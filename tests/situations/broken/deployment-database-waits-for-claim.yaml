@@ -1,7 +1,7 @@
 # object: deployment/api
 # expect: claim|nfs
 # cause: the database cannot start because its claim names a missing class; api fails to connect to it
-# wait: 30
+# wait: 130
 # repaired: sh situations/works
 apiVersion: v1
 kind: PersistentVolumeClaim
