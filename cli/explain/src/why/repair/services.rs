@@ -79,6 +79,14 @@ fn select_pods(cx: &Context, service: &Object) -> Option<String> {
             .any(|port| own.iter().any(|one| one.target_port == port.target_port))
     };
     let named = active.iter().copied().find(|pod| cx.workload(pod).name() == service.name());
+    let declares =
+        |pod: &Object, port| ports::declared(pod).any(|own| Some(i64::from(own.container_port)) == ports::target(port, pod));
+    // The name and the ports leave no doubt, which saves asking the pod's node.
+    if let Some(pod) =
+        named.filter(|pod| !is_served(pod) && list!(service, Service.spec.ports).iter().all(|port| declares(pod, port)))
+    {
+        return select(cx, service, pod);
+    }
     let listens = |pod: &&Object| list!(service, Service.spec.ports).iter().any(|port| ports::is_open(cx, service, port, pod));
     let candidates = named.into_iter().chain(pods::nearest(cx, namespace, selector)).filter(|pod| !is_served(pod));
     let pod = candidates.min_by_key(|pod| !listens(pod))?;
