@@ -182,9 +182,17 @@ fn a_lost_quorum_is_told_as_such_also_afterwards() {
     });
 }
 
-/// It needs an engine that runs nothing else, and that systemd or `up` has started.
+/// It needs an engine that runs nothing else.
 #[test]
 fn restart_of_the_engine_is_named_afterwards() {
     let (_alone, cluster, page) = open();
-    check(&cluster, &page, ENGINE_RESTART);
+    let Some(of_tests) = std::env::var_os("BALSA_TEST_ENGINE") else {
+        return balsa_skip::skip("the tests restart no engine that they did not start");
+    };
+    // The fault looks for the engine's process id in the cluster's folder, and writes the new one there.
+    let of_cluster = cluster.state.join("dockerd.pid");
+    std::fs::copy(&of_tests, &of_cluster).expect("the old id");
+    let checked = std::panic::catch_unwind(|| check(&cluster, &page, ENGINE_RESTART));
+    std::fs::rename(of_cluster, of_tests).expect("the new id");
+    assert!(checked.is_ok());
 }
