@@ -16,11 +16,18 @@ pub fn move_out(pod: &Path, controller: &str) {
             continue;
         }
         let Some(target) = cgroups::folder(machine_process(), controller) else { return };
-        let listed = fs::read_to_string(group.path().join("cgroup.procs")).unwrap_or_default();
-        for pid in listed.lines().filter(|pid| is_monitor(pid)).filter_map(|pid| pid.parse().ok()) {
-            if let Err(error) = cgroups::attach(&target, pid) {
-                tracing::debug!(pid, %error, "cannot move a monitor out of its pod's cgroup");
-            }
+        // When its exec ends, a monitor forks a child that stays for minutes. That can happen between the listing and the move.
+        for _ in 0..2 {
+            move_listed(&group.path(), &target);
+        }
+    }
+}
+
+fn move_listed(group: &Path, target: &Path) {
+    let listed = fs::read_to_string(group.join("cgroup.procs")).unwrap_or_default();
+    for pid in listed.lines().filter(|pid| is_monitor(pid)).filter_map(|pid| pid.parse().ok()) {
+        if let Err(error) = cgroups::attach(target, pid) {
+            tracing::debug!(pid, %error, "cannot move a monitor out of its pod's cgroup");
         }
     }
 }
