@@ -3,12 +3,14 @@
 
 use std::collections::HashMap;
 use std::fs::{self, File};
+use std::path::Path;
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, bail, ensure};
 use balsa_checks::counted;
 use balsa_cluster::docker::cgroup;
+use balsa_engine::cgroups;
 use nix::sched::{CloneFlags, setns};
 use nix::unistd::Pid;
 
@@ -26,7 +28,14 @@ const SETTLE: Duration = Duration::from_secs(1);
 /// The work of that process.
 pub(super) fn burn(injector: &Injector, stress: Stress) -> Result<()> {
     let target = injector.order.sides.targets.first().and_then(|target| process::main_pid(&target.container));
-    cgroup::join(target.context("the container has exited")?)?;
+    let target = target.context("the container has exited")?;
+    // Memory counts for the cgroup in which it is first used.
+    let cgroup_of = |process: &str| cgroups::folder(&Path::new("/proc").join(process), "memory");
+    while cgroup_of("self") != cgroup_of(&target.to_string()) {
+        if !injector.tick() {
+            return Ok(());
+        }
+    }
     let threads = stress.millicores.div_ceil(1000);
     for _ in 0..threads {
         let busy = PERIOD.mul_f64(stress.millicores as f64 / 1000.0 / threads as f64);
@@ -91,7 +100,10 @@ impl Stressed {
             setns(File::open(format!("/proc/{pid}/ns/pid"))?, CloneFlags::CLONE_NEWPID)?;
             Ok(command.spawn()?)
         })?;
-        Ok(Burner { child, started: Instant::now(), ticks: 0 })
+        let burner = Burner { child, started: Instant::now(), ticks: 0 };
+        // It cannot join by itself: systemd may have to move it, and knows it by its id outside the container.
+        cgroup::join(burner.child.id(), pid)?;
+        Ok(burner)
     }
 }
 

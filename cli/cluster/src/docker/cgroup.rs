@@ -14,8 +14,8 @@ pub fn folder(pid: Pid, controller: &str) -> Option<PathBuf> {
     cgroups::folder(Path::new(&format!("/proc/{pid}")), controller)
 }
 
-/// Makes this process's CPU time and memory count as those of another one's container.
-pub fn join(pid: Pid) -> Result<()> {
+/// Makes the CPU time of `newcomer`, and then its memory, count as those of the container of `pid`.
+pub fn join(newcomer: u32, pid: Pid) -> Result<()> {
     let mut joined = None;
     for controller in ["cpu", "cpuacct", "memory"] {
         let folder = folder(pid, controller).with_context(|| format!("the container has no cgroup for {controller}"))?;
@@ -23,7 +23,7 @@ pub fn join(pid: Pid) -> Result<()> {
         if joined.replace(folder.clone()).as_ref() == Some(&folder) {
             continue;
         }
-        cgroups::attach(&folder, std::process::id()).with_context(|| format!("cannot join {}", folder.display()))?;
+        cgroups::attach(&folder, newcomer).with_context(|| format!("cannot join {}", folder.display()))?;
     }
     Ok(())
 }
