@@ -29,8 +29,10 @@ struct Output {
     lines: VecDeque<Line>,
     /// While lines are repeated: the place of the next one among `lines`.
     replayed: Option<usize>,
-    /// After reconnecting: the last timestamp sent, and the number of lines sent with it.
-    resumed: Option<(Timestamp, usize)>,
+    /// How many lines were sent with the last timestamp. Podman gives many the same.
+    same: usize,
+    /// After reconnecting: the last line sent, and the least number of lines with its timestamp that are still to skip.
+    resumed: Option<(Line, usize)>,
 }
 
 impl Sent {
@@ -45,10 +47,7 @@ impl Sent {
     pub fn resume(&mut self) -> Option<Timestamp> {
         for output in &mut self.outputs {
             output.replayed = None;
-            output.resumed = output.lines.back().map(|last| {
-                let same = output.lines.iter().rev().take_while(|line| line.0 == last.0).count();
-                (last.0, same)
-            });
+            output.resumed = output.lines.back().map(|last| (*last, output.same));
         }
         let latest = self.outputs.iter().filter_map(|output| output.lines.back()).map(|line| line.0).max()?;
         latest.checked_sub(SKEW).ok()
@@ -57,12 +56,14 @@ impl Sent {
 
 impl Output {
     fn is_repeated(&mut self, line: Line, is_whole: bool) -> bool {
-        if let Some((until, same)) = self.resumed {
-            if line.0 < until {
+        if let Some((last, same)) = self.resumed {
+            if line.0 < last.0 {
                 return true;
             }
-            self.resumed = (line.0 == until && same > 1).then_some((until, same - 1));
-            if line.0 == until {
+            // A first read with `tail` may have begun amid the lines of one timestamp, so the count alone is not enough.
+            let is_last = same <= 1 && line == last;
+            self.resumed = (line.0 == last.0 && !is_last).then_some((last, same.saturating_sub(1)));
+            if line.0 == last.0 {
                 return true;
             }
         }
@@ -82,6 +83,7 @@ impl Output {
         if self.lines.len() == REMEMBERED {
             self.lines.pop_front();
         }
+        self.same = if self.lines.back().is_some_and(|last| last.0 == line.0) { self.same + 1 } else { 1 };
         self.lines.push_back(line);
         false
     }
@@ -114,6 +116,19 @@ mod tests {
     #[test]
     fn equal_lines_are_kept_if_times_are_in_seconds() {
         assert_eq!(passed(&mut Sent::default(), &["0", "0", "0"]), ["0", "0", "0"]);
+    }
+
+    #[test]
+    fn reading_resumes_amid_the_lines_of_one_timestamp() {
+        let mut sent = Sent::default();
+        passed(&mut sent, &["0"; 2 * REMEMBERED]);
+        sent.resume();
+        assert_eq!(passed(&mut sent, &["0"; 2 * REMEMBERED + 1]), ["0"]);
+
+        let mut tail = Sent::default();
+        passed(&mut tail, &["5c"]);
+        tail.resume();
+        assert_eq!(passed(&mut tail, &["5a", "5b", "5c", "5d"]), ["5d"]);
     }
 
     #[test]

@@ -1,5 +1,7 @@
 //! A container's log, from the engine.
 
+use std::time::{Duration, Instant};
+
 use balsa_nodeagent_runtime::{LogOptions, Output, RuntimeError, RuntimeResult};
 use bytes::{Bytes, BytesMut};
 use http_body_util::BodyExt as _;
@@ -17,6 +19,8 @@ const QUEUE: usize = 32;
 
 /// The backlog is read in rounds until one has fewer lines than this; then the log is followed.
 const FEW: usize = 1000;
+/// A followed log that gives [`FEW`] lines without such a pause has a backlog again.
+const PAUSE: Duration = Duration::from_millis(20);
 
 impl Docker {
     pub(super) async fn read_logs(&self, id: &str, options: &LogOptions) -> RuntimeResult<mpsc::Receiver<RuntimeResult<Output>>> {
@@ -26,7 +30,9 @@ impl Docker {
         let (sender, receiver) = mpsc::channel(QUEUE);
         // Docker does not frame the lines of a terminal.
         if options.follow && !terminal {
-            let follower = Follower { docker: self.clone(), id, options: options.clone(), sent: Sent::default(), sender };
+            let skips_at_exit = found.log_path.is_some_and(|path| path.ends_with("/ctr.log"));
+            let follower =
+                Follower { docker: self.clone(), id, options: options.clone(), skips_at_exit, sent: Sent::default(), sender };
             let (first, follows) = follower.next(None, usize::MAX);
             let body = self.open_log(&follower.id, &first).await?;
             tokio::spawn(follower.run(body, follows));
@@ -43,12 +49,14 @@ impl Docker {
     }
 }
 
-/// Follows a log without gaps and repetitions. An engine that rotates a file while a follower is far behind passes over lines, so it
-/// is followed only from where little is left to read.
+/// Follows a log without gaps and repetitions. Engines pass over lines while a follower is far behind: Docker when it rotates a file,
+/// and Podman when the container exits. So it is followed only while little is left to read.
 struct Follower {
     docker: Docker,
     id: String,
     options: LogOptions,
+    /// The file is conmon's. Others stay followed through a burst, since each round reads all their files again.
+    skips_at_exit: bool,
     sent: Sent,
     sender: mpsc::Sender<RuntimeResult<Output>>,
 }
@@ -56,19 +64,27 @@ struct Follower {
 impl Follower {
     /// The next request, and whether it follows. `since`: the resume point; `lines`: the size of the last round.
     fn next(&self, since: Option<Timestamp>, lines: usize) -> (LogOptions, bool) {
-        let follow = lines < FEW || self.options.tail_lines == Some(0);
         let tail_lines = self.options.tail_lines.filter(|_| since.is_none());
+        let follow = lines < FEW || tail_lines == Some(0);
         (LogOptions { follow, timestamps: true, tail_lines, since: since.or(self.options.since), ..self.options }, follow)
     }
 
     async fn run(mut self, mut body: Incoming, mut follows: bool) {
         let mut lines = Lines::default();
         loop {
-            let Ok(count) = self.pass_on(body, &mut lines).await else { return };
-            if follows {
+            let Ok(count) = self.pass_on(body, &mut lines, follows && self.skips_at_exit).await else { return };
+            if follows && !self.skips_at_exit {
                 return;
             }
             let since = self.sent.resume();
+            if follows && count < FEW {
+                // Its last lines may have been passed over. The container may also be gone by now.
+                let rest = LogOptions { follow: false, ..self.next(since, count).0 };
+                if let Ok(body) = self.docker.open_log(&self.id, &rest).await {
+                    self.pass_on(body, &mut lines, false).await.ok();
+                }
+                return;
+            }
             let options;
             (options, follows) = self.next(since, count);
             body = match self.docker.open_log(&self.id, &options).await {
@@ -81,12 +97,18 @@ impl Follower {
         }
     }
 
-    /// Forwards new lines and returns their count. `Err`: stop sending.
-    async fn pass_on(&mut self, mut body: Incoming, lines: &mut Lines) -> Result<usize, ()> {
+    /// Forwards new lines and returns their count. With `ends_at_burst`, only those since the last pause count, and it stops at [`FEW`].
+    /// `Err`: stop sending.
+    async fn pass_on(&mut self, mut body: Incoming, lines: &mut Lines, ends_at_burst: bool) -> Result<usize, ()> {
         let mut demultiplexer = Demultiplexer::new(false);
         let mut frame = BytesMut::new();
         let mut count = 0;
-        while let Some(data) = next_data(&mut body, &self.sender).await? {
+        while !ends_at_burst || count < FEW {
+            let asked = Instant::now();
+            let Some(data) = next_data(&mut body, &self.sender).await? else { break };
+            if ends_at_burst && asked.elapsed() >= PAUSE {
+                count = 0;
+            }
             demultiplexer.push(&data);
             while let Some(piece) = demultiplexer.next_piece() {
                 let (bytes, is_error) = match piece.output {
