@@ -7,10 +7,11 @@
 use std::collections::BTreeSet;
 use std::fs;
 use std::io::{self, Write as _};
-use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _, chown, symlink};
+use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _, symlink};
 use std::path::{Path, PathBuf};
 
 use super::content::Files;
+use super::ownership::chown;
 
 const DATA: &str = "..data";
 /// The mode of a file that is only a mount point. No file of a set has the sticky bit.

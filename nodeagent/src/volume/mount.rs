@@ -1,7 +1,7 @@
 //! The volumes of one pod: made, kept current, taken away.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::os::unix::fs::{PermissionsExt as _, chown};
+use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -545,7 +545,7 @@ fn empty_dir(directory: &Path, medium: &str, group: Option<u32>) -> Result<(), S
     }
     let made = (|| {
         std::fs::create_dir_all(directory)?;
-        chown(directory, None, group)?;
+        super::ownership::chown(directory, None, group)?;
         let mode = if group.is_some() { 0o2777 } else { 0o777 };
         std::fs::set_permissions(directory, std::fs::Permissions::from_mode(mode))
     })();

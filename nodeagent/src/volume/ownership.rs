@@ -16,6 +16,17 @@ const READ_WRITE: u32 = 0o660;
 const ENTER: u32 = 0o110;
 const SET_GID: u32 = 0o2000;
 
+/// Like the standard library's, but it names an id that the user namespace of an engine without root lacks.
+pub fn chown(path: &Path, user: Option<u32>, group: Option<u32>) -> std::io::Result<()> {
+    std::os::unix::fs::chown(path, user, group).map_err(|error| match user.max(group) {
+        Some(id) if error.kind() == std::io::ErrorKind::InvalidInput => std::io::Error::other(format!(
+            "cannot give a file to the id {id}: {error}; without root, runAsUser and fsGroup must fit the size of your range in \
+             /etc/subuid and /etc/subgid"
+        )),
+        _ => error,
+    })
+}
+
 /// The permissions that a file or directory gets. Pure. After pkg/volume/volume_linux.go of Kubernetes.
 pub fn mode(before: u32, directory: bool, read_only: bool) -> u32 {
     let more = if read_only { READ_ONLY } else { READ_WRITE };
