@@ -19,6 +19,7 @@ pub const RULES: &[Rule] = &[
     rule("stale-configuration", POD, "", Check::Container(stale_configuration)),
     rule("resize", POD, "", Check::One(resize)),
     rule("pod-starting", POD, "", Check::One(starting)),
+    rule("limit-not-enforced", POD, "", Check::One(limit_not_enforced)),
 ];
 
 /// Seconds for which a pod without any complaint counts as starting.
@@ -77,6 +78,14 @@ fn resize(cx: &Context, pod: &Object) -> Option<Finding> {
     } else {
         "ask for less, or free resources on the node"
     }))
+}
+
+fn limit_not_enforced(cx: &Context, pod: &Object) -> Option<Finding> {
+    let event = cx.event(pod, "LimitNotEnforced")?;
+    Some(
+        note!("{} is not enforced: {}", cx.its(pod, "limit"), message(text!(event.message)))
+            .remedy("test limits on another engine"),
+    )
 }
 
 /// Between two steps of a start, or between an exit and the status that follows.
