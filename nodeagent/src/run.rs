@@ -453,6 +453,7 @@ pub(crate) fn first_facts(config: &Config, settings: &Settings, machine: &Machin
             node: files::for_pods(&resolver, own.first().map(ToString::to_string).as_deref()),
         },
         memory_bytes: i64::try_from(machine.memory).unwrap_or(i64::MAX),
+        lacks: config.place.lacks.clone(),
         ..Facts::default()
     }
 }

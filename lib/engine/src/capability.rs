@@ -39,7 +39,9 @@ impl Capability {
 
     fn consequence(self) -> &'static str {
         match self {
-            Self::Cgroups => "no limit is enforced, and pods cannot be resized, stressed or given another clock",
+            Self::Cgroups => {
+                "no limit is enforced, and pods cannot share processes, or be resized, stressed or given another clock"
+            }
             Self::MemoryLimits => "memory limits are not enforced",
             Self::CpuLimits => "CPU limits are not enforced",
             Self::ProcessLimits => "limits of processes are not enforced",

@@ -9,7 +9,7 @@ use bollard::query_parameters::StopContainerOptionsBuilder;
 use jiff::Timestamp;
 
 use super::error::Op;
-use super::{Docker, SHORT, body, create, names, quotas, state};
+use super::{Docker, SHORT, body, names, quotas, state};
 
 /// How much longer than its grace a stop may take: the kill and the engine's own work.
 const STOP_MARGIN: Duration = Duration::from_secs(30);
@@ -79,10 +79,6 @@ impl Docker {
         cpu_milli: Option<u64>,
         memory: Option<u64>,
     ) -> RuntimeResult<()> {
-        self.check_resize()?;
-        if let Some(cause) = create::unenforced(&self.inner.config.lacks, cpu_milli, memory).pop() {
-            return Err(RuntimeError::Other(cause));
-        }
         let engine = self.engine().await?;
         let (parent, ..) = self.place(id).await?;
         let body = body::update(shares, quotas::capped(&engine.cgroups.dir("cpu", &parent), cpu_milli), memory);

@@ -292,10 +292,6 @@ impl Docker {
         !self.inner.config.lacks.contains(Capability::Cgroups)
     }
 
-    fn check_resize(&self) -> RuntimeResult<()> {
-        self.inner.config.lacks.require(Capability::Cgroups, "a resize").map_err(RuntimeError::Other)
-    }
-
     fn machine(&self) -> Machine {
         let selinux = self.inner.engine.get().is_some_and(|engine| engine.selinux);
         Machine { sys_resource: self.inner.sys_resource.load(Ordering::Relaxed), selinux, open_files: self.inner.open_files }
@@ -421,7 +417,6 @@ impl Runtime for Docker {
     }
 
     async fn update_sandbox(&self, _: &str, pod: &PodRef, resources: &PodResources) -> RuntimeResult<()> {
-        self.check_resize()?;
         let cgroups = &self.engine().await?.cgroups;
         let parent = cgroups.locate(&self.inner.config.cluster, &self.inner.config.node, &pod.uid);
         let _timer = self.inner.config.cgroup_durations.start("update");

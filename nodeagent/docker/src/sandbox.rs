@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use balsa_engine::Capability;
 use balsa_nodeagent_network::Attachment;
 use balsa_nodeagent_runtime::own_images;
 use balsa_nodeagent_runtime::{RuntimeError, RuntimeResult, SandboxSpec, SandboxStatus};
@@ -14,6 +15,11 @@ use super::{Docker, SHORT, START, body, names, state, stray};
 
 impl Docker {
     pub(super) async fn make_sandbox(&self, spec: &SandboxSpec) -> RuntimeResult<SandboxStatus> {
+        if spec.share_processes || spec.host_pid {
+            // Only a cgroup then tells which container a daemon belongs to. It would outlive its container, and escape faults.
+            let allowed = self.inner.config.lacks.require(Capability::Cgroups, "a pod with shareProcessNamespace or hostPID");
+            allowed.map_err(RuntimeError::Create)?;
+        }
         self.recover().await?;
         let engine = self.engine().await?;
         let (cluster, node) = (&self.inner.config.cluster, &self.inner.config.node);

@@ -3,6 +3,7 @@
 //! Pure. A pod that is refused ends as Failed and nothing of it is started.
 
 use balsa_api::pod::{matches_node_affinity, running_containers, untolerated};
+use balsa_engine::{Capability, Lacks};
 use k8s_openapi::api::core::v1::{ContainerPort, Node, Pod};
 
 use crate::env::resources;
@@ -36,6 +37,18 @@ pub fn admit(pod: &Pod, node: &Node, others: &[&Pod], policy: &Policy) -> Admiss
 pub fn resize(pod: &Pod, node: &Node, others: &[&Pod]) -> Verdict {
     // The number of pods stays as it is.
     fits(pod, node, others).map_or(Verdict::Fits, |(reason, message)| Verdict::Deferred { reason, message })
+}
+
+/// Whether the engine can set all limits of a pod that is to be resized.
+pub fn can_resize(pod: &Pod, lacks: &Lacks) -> Result<(), String> {
+    lacks.require(Capability::Cgroups, "a resize")?;
+    let limits = balsa_api::pod::effective_limits(&view::spec(pod));
+    for (resource, capability) in [("cpu", Capability::CpuLimits), ("memory", Capability::MemoryLimits)] {
+        if limits.contains_key(resource) {
+            lacks.require(capability, format_args!("a resize with a {resource} limit"))?;
+        }
+    }
+    Ok(())
 }
 
 type Refusal = Option<(String, String)>;

@@ -55,6 +55,8 @@ pub struct Facts {
     pub provisional: bool,
     /// What the node has and allows.
     pub policy: Policy,
+    /// What its engine cannot do.
+    pub lacks: balsa_engine::Lacks,
 }
 
 /// What all workers share.
@@ -222,6 +224,10 @@ impl Shared {
 
     /// Weighs a resize against the node and, where it fits, counts it in at once.
     pub fn resize(&self, pod: &Arc<Pod>) -> Verdict {
+        // Once allocated, a resize that keeps failing would also keep the pod's containers from restarting.
+        if let Err(message) = admission::can_resize(pod, &self.facts.read().lacks) {
+            return Verdict::Deferred { reason: "unsupported".to_owned(), message };
+        }
         let node = self.facts.read().object.clone();
         let mut taken = self.taken.lock();
         let uid = view::uid(pod);

@@ -16,6 +16,7 @@ mod podman {
         let Some(machine) = Machine::with_podman(user) else { return };
         steps::up(&machine, "--nodes 2", lacks);
         steps::use_cluster(&machine, lacks);
+        steps::unusual_pods(&machine, lacks);
         steps::chaos(&machine, "");
         steps::wipe(&machine, "podman");
         assert!(!succeed(machine.script("beside").args(["nft", "list", "ruleset"])).contains("balsa"));

@@ -68,6 +68,11 @@ fn limits(machine: &Machine, lacks: &[&str]) {
     if lacks.contains(&NO_CGROUPS) {
         machine.until("kubectl events --for pod/hungry", "LimitNotEnforced");
         machine.refused("balsa up --node-memory 1Gi", NO_CGROUPS);
+        machine.until("balsa why pod/web", "is not enforced");
+        machine.type_in(r#"kubectl run shared --image balsa/busybox:1 --overrides '{"spec": {"shareProcessNamespace": true}}'"#);
+        machine.until("kubectl events --for pod/shared", NO_CGROUPS);
+        machine.type_in("kubectl delete pod shared");
+        refused_resize(machine);
         return;
     }
     machine.until("kubectl get pod hungry", "OOMKilled");
@@ -77,6 +82,33 @@ fn limits(machine: &Machine, lacks: &[&str]) {
     machine.until(&format!("cat /dev/null $({find})"), "67108864");
     // The engine's monitors do not count against that limit.
     machine.until(&format!("limit=$({find}); test -f \"$limit\" && echo \"[$(cat ${{limit%/*}}/*conmon*/cgroup.procs)]\""), "[]");
+}
+
+fn refused_resize(machine: &Machine) {
+    let resize = |memory: &str| {
+        let resources = serde_json::json!({"requests": {"memory": memory}, "limits": {"memory": memory}});
+        let patch = serde_json::json!({"spec": {"containers": [{"name": "c", "resources": resources}]}});
+        machine.type_in(&format!("kubectl patch pod web --subresource resize --patch '{patch}'"));
+    };
+    resize("80Mi");
+    machine.until(r#"kubectl get pod web -o 'jsonpath={.status.conditions[?(@.type=="PodResizePending")]}'"#, NO_CGROUPS);
+    machine.type_in("balsa fault kill pod:web");
+    machine.until("kubectl get pod web -o 'jsonpath={..restartCount} {..ready}'", "1 true");
+    resize("64Mi");
+}
+
+/// A followed log of a container that exits after many lines, and an id outside the range of a user without root.
+pub fn unusual_pods(machine: &Machine, lacks: &[&str]) {
+    machine.type_in("kubectl run burst --image balsa/busybox:1 --restart Never -- sh -c 'echo 0; sleep 8; seq 50000'");
+    machine.until("kubectl logs burst", "0");
+    machine.type_in("kubectl logs --follow burst >followed && seq 0 50000 | cmp - followed && kubectl delete pod burst");
+    if lacks.contains(&NO_ROOT) {
+        machine.type_in(
+            r#"kubectl run high --image balsa/busybox:1 --overrides '{"spec": {"securityContext": {"fsGroup": 900000}}}'"#,
+        );
+        machine.until("kubectl events --for pod/high", "/etc/subgid");
+        machine.type_in("kubectl delete pod high");
+    }
 }
 
 /// Each fails unless it has measured its effect.
