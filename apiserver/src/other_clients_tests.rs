@@ -26,7 +26,12 @@ type Socket = WebSocketStream<MaybeTlsStream<TcpStream>>;
 async fn open(server: &Server, path: &str, headers: &[(&'static str, &str)]) -> Result<(Socket, Option<String>), Error> {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let mut request = format!("ws://{}{path}", listener.local_addr().unwrap()).into_client_request().unwrap();
-    tokio::spawn(crate::rest::serve::serve(server.rest.clone(), listener, None, CancellationToken::new()));
+    tokio::spawn(crate::rest::serve::serve(
+        server.rest.clone(),
+        balsa_process::net::Listener::Real(listener),
+        None,
+        CancellationToken::new(),
+    ));
     for (name, value) in headers {
         request.headers_mut().append(*name, value.parse().unwrap());
     }

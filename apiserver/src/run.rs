@@ -5,13 +5,14 @@ use std::path::Path;
 use std::sync::Arc;
 
 use anyhow::Context as _;
+use balsa_process::grpc::Server;
 use balsa_process::tasks::Tasks;
 use balsa_process::tls::TlsIdentity;
-use balsa_process::{health, panic};
+use balsa_process::{net, panic};
 use balsa_proto::api::api_server::ApiServer;
 use futures::future::{BoxFuture, FutureExt as _};
 use tokio_util::sync::CancellationToken;
-use tonic::transport::server::TcpIncoming;
+use tonic::service::Routes;
 
 use crate::audit::Auditor;
 use crate::authn::front_proxy::FrontProxy;
@@ -65,8 +66,8 @@ pub async fn run(config: Config, stop: CancellationToken) -> anyhow::Result<()> 
     let proxy = FrontProxy::load(&config.requestheader)?;
     let mut tasks = Tasks::new(&stop);
     let audit = Arc::new(Auditor::start(&config.audit, &mut tasks, stop.clone())?);
-    let rest_listener = health::bind(config.listen).await?;
-    let grpc_listener = health::bind(config.listen_grpc).await?;
+    let rest_listener = net::listen(config.listen).await?;
+    let grpc_listener = net::listen(config.listen_grpc).await?;
     tracing::info!(name = config.name, rest = %config.listen, grpc = %config.listen_grpc, "API server listening");
     let rest = Arc::new(Rest {
         api: api.clone(),
@@ -212,24 +213,19 @@ fn tokens(config: &Config) -> anyhow::Result<Tokens> {
 
 async fn serve_grpc(
     service: grpc::Service,
-    listener: tokio::net::TcpListener,
+    listener: net::Listener,
     identity: Option<TlsIdentity>,
     stop: CancellationToken,
 ) -> anyhow::Result<()> {
-    let mut server = tonic::transport::Server::builder()
-        .max_concurrent_streams(Some(MAX_STREAMS))
-        // As many as may be given up at once while this process sleeps; past h2's 20 it would end the connection.
-        .http2_max_pending_accept_reset_streams(Some(MAX_STREAMS as usize))
-        .initial_stream_window_size(1 << 20)
-        .initial_connection_window_size(8 << 20)
-        .http2_keepalive_interval(Some(std::time::Duration::from_secs(30)));
-    if let Some(identity) = identity {
-        server = server.tls_config(identity.tonic_server())?;
-    }
+    let server = Server {
+        max_streams: Some(MAX_STREAMS),
+        stream_window: Some(1 << 20),
+        connection_window: Some(8 << 20),
+        ping_every: Some(std::time::Duration::from_secs(30)),
+        ..Server::new(identity)
+    };
     let service = ApiServer::new(service).max_decoding_message_size(MAX_GRPC_BYTES).max_encoding_message_size(usize::MAX);
-    // Without this an answer of two packets waits for the acknowledgement of the first, which takes a client 40 ms.
-    let incoming = TcpIncoming::from(listener).with_nodelay(Some(true));
-    let serving = server.add_service(service).serve_with_incoming(incoming);
+    let serving = server.serve(listener, Routes::new(service), stop.clone());
     tokio::select! {
         served = serving => Ok(served?),
         // Open watches would hold the process; components resume elsewhere.

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use balsa_api::status::{ApiError, ApiResult};
 use balsa_process::errors::error_chain;
+use balsa_process::net;
 use base64::Engine as _;
 use bytes::Bytes;
 use http::{Request, Uri, header};
@@ -13,7 +14,6 @@ use hyper::client::conn::http1;
 use hyper_util::rt::TokioIo;
 use rustls::pki_types::ServerName;
 use serde_json::Value;
-use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
 
 use crate::dial::{Dial, Stream, Trust, trusting};
@@ -120,10 +120,9 @@ impl Client {
             }
             Place::Url(_) => {
                 let port = uri.port_u16().unwrap_or(443);
-                let stream = TcpStream::connect((host, port)).await;
+                let stream = net::connect(host, port).await;
                 let stream =
                     stream.map_err(|error| ApiError::unavailable(format!("dial tcp {host}:{port}: {}", plain(&error))))?;
-                stream.set_nodelay(true).ok();
                 Ok(Box::new(stream))
             }
         }

@@ -16,7 +16,7 @@ use balsa_client::events::EventRecorder;
 use balsa_client::Client;
 use balsa_process::backoff::Backoff;
 use balsa_process::panic::{self, Unit};
-use tokio::task::JoinSet;
+use balsa_process::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
 use crate::attach_detach::AttachDetach;

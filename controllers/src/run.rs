@@ -7,7 +7,7 @@ use balsa_client::events::EventRecorder;
 use balsa_client::leader::{self, LeaderConfig};
 use balsa_client::{Client, ClientConfig};
 use balsa_process::tasks::Tasks;
-use balsa_process::{health, identity};
+use balsa_process::{health, identity, net};
 use prometheus_client::registry::Registry;
 use tokio_util::sync::CancellationToken;
 
@@ -37,7 +37,7 @@ pub async fn run(config: Config, stop: CancellationToken) -> anyhow::Result<()> 
     let metrics = Metrics::register(&mut registry);
     client.register(&mut registry);
     balsa_process::panic::register(&mut registry);
-    let listener = health::bind(config.listen).await?;
+    let listener = net::listen(config.listen).await?;
     tracing::info!(name = config.name, listen = %listener.local_addr()?, "controllers are up");
     let election = LeaderConfig::new(LEASE, &config.name);
     let health = Arc::new(election.check());

@@ -9,6 +9,7 @@ use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use balsa_process::task;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
@@ -45,7 +46,7 @@ pub async fn run(mut wanted: watch::Receiver<Option<Links>>, root: PathBuf, stop
     loop {
         let links = wanted.borrow_and_update().clone();
         let folder = root.clone();
-        let made = tokio::task::spawn_blocking(move || links.map_or(Ok(()), |links| carry_out(&folder, &links))).await;
+        let made = task::spawn_blocking(move || links.map_or(Ok(()), |links| carry_out(&folder, &links))).await;
         let failed = match made {
             Ok(Err(error)) => {
                 tracing::warn!(%error, "cannot create container log links, retrying");

@@ -8,10 +8,11 @@ use anyhow::Context as _;
 use balsa_client::events::EventRecorder;
 use balsa_client::informer::{Informer, Scope};
 use balsa_client::{Client, ClientConfig};
-use balsa_process::health;
 use balsa_process::lock::Mutex;
 use balsa_process::metrics::Figures;
+use balsa_process::net;
 use balsa_process::panic::restart_after_panic;
+use balsa_process::simulation;
 use balsa_process::tasks::Tasks;
 use balsa_process::tls::TlsFiles;
 use k8s_openapi::api::core::v1::{Node, Pod, Service};
@@ -104,7 +105,7 @@ pub async fn run(config: Config, asked: CancellationToken) -> anyhow::Result<()>
         _ => anyhow::bail!("--machine needs one IPv4 address as --node-ip"),
     };
     let hollow = config.runtime == Engine::Fake;
-    let fake = hollow.then(|| FakeRuntime::new(FakeConfig { has_every_image: true, ..FakeConfig::default() }));
+    let fake = hollow.then(fake_engine);
     let (runtime, network) = match &fake {
         Some(fake) => (Arc::new(fake.clone()) as Arc<dyn Runtime>, None),
         None => docker(&config, &settings, uplink, &mut metrics),
@@ -122,7 +123,7 @@ pub async fn run(config: Config, asked: CancellationToken) -> anyhow::Result<()>
     let pods = Informer::<Pod>::start(client.clone(), own, stop.clone());
     let services = Informer::<Service>::start(client.clone(), Scope::all(), stop.clone());
     let nodes = Informer::<Node>::start(client.clone(), Scope::all(), stop.clone());
-    let listener = health::bind(config.listen).await?;
+    let listener = net::listen(config.listen).await?;
     let port = listener.local_addr().context("cannot read the listen address")?.port();
 
     let machine = machine(&config);
@@ -151,7 +152,8 @@ pub async fn run(config: Config, asked: CancellationToken) -> anyhow::Result<()>
     let disks = ChaosDisks::new(&config.cluster, &config.node_name, &config.state_dir, &config.docker_socket);
     let storage = storage.with_disks((!hollow).then_some(disks)).with_files(config.place.files.clone());
     let mut shared = Shared::new(runtime.clone(), api, Layout::new(&config.state_dir), hollow, facts).with_storage(storage);
-    shared.logins = config.tls.as_ref().map(|tls| tls.cert.with_file_name(crate::env::registry_auth::LOGINS_FILE));
+    shared.logins =
+        config.tls.as_ref().filter(|_| !hollow).map(|tls| tls.cert.with_file_name(crate::env::registry_auth::LOGINS_FILE));
     let shared = Arc::new(if hollow { shared } else { shared.with_pulls(settings.parallel_pulls) });
     let agent = Arc::new(NodeAgent {
         shared: shared.clone(),
@@ -236,6 +238,11 @@ pub async fn run(config: Config, asked: CancellationToken) -> anyhow::Result<()>
         drain(runtime.as_ref()).await;
     }
     result
+}
+
+/// In a simulation the engine belongs to the machine, and outlives this agent.
+fn fake_engine() -> FakeRuntime {
+    simulation::device().unwrap_or_else(|| FakeRuntime::new(FakeConfig { has_every_image: true, ..FakeConfig::default() }))
 }
 
 /// Runs the node's pods until `stop`. The fake runtime first needs the node's range of addresses.
@@ -401,7 +408,7 @@ fn given_addresses(config: &Config) -> Vec<std::net::IpAddr> {
 }
 
 fn machine(config: &Config) -> Machine {
-    let mut machine = Machine::read(&config.state_dir);
+    let mut machine = simulation::device().unwrap_or_else(|| Machine::read(&config.state_dir));
     if let Some(files) = &config.place.files {
         machine.machine_id = std::fs::read_to_string(files.path("/etc/machine-id")).unwrap_or_default().trim().to_owned();
     }
@@ -430,6 +437,9 @@ fn name_servers(config: &Config) -> Option<(Arc<dns::server::Server>, dns::zone:
 
 /// How this machine resolves names, as `resolv.conf` has it.
 fn node_resolver() -> String {
+    if simulation::current().is_some() {
+        return String::new();
+    }
     std::fs::read_to_string("/etc/resolv.conf").unwrap_or_default()
 }
 
@@ -438,6 +448,7 @@ pub(crate) fn first_facts(config: &Config, settings: &Settings, machine: &Machin
     let cluster: Vec<String> = config.name_servers().iter().map(ToString::to_string).collect();
     let own = config.own_name_servers();
     let resolver = files::with_searches(&node_resolver(), &config.dns_search);
+    let apparmor = simulation::current().is_some() || machine_has_apparmor();
     Facts {
         node: NodeFacts {
             name: config.node_name.clone(),
@@ -446,7 +457,7 @@ pub(crate) fn first_facts(config: &Config, settings: &Settings, machine: &Machin
             restarts: Limits::with_max(settings.longest_restart),
             ..NodeFacts::default()
         },
-        policy: Policy { unsafe_sysctls: settings.unsafe_sysctls.clone(), apparmor: machine_has_apparmor() },
+        policy: Policy { unsafe_sysctls: settings.unsafe_sysctls.clone(), apparmor },
         dns: Dns {
             cluster,
             domain: config.cluster_domain.clone(),

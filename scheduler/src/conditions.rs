@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 use balsa_client::workqueue::WorkQueue;
 use balsa_client::{Cause, Client, Patch};
+use balsa_process::task;
 use k8s_openapi::api::core::v1::Pod;
 use k8s_openapi::jiff::Timestamp;
 use parking_lot::Mutex;
@@ -79,7 +80,7 @@ impl Writer {
         let writer = Self { pending: Pending::default(), queue: WorkQueue::new() };
         for _ in 0..WRITERS {
             let (client, writer, stop) = (client.clone(), writer.clone(), stop.clone());
-            tokio::spawn(async move {
+            task::spawn(async move {
                 tokio::select! {
                     () = stop.cancelled() => {}
                     () = writer.work(&client) => {}

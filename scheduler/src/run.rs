@@ -8,13 +8,14 @@ use anyhow::Context as _;
 use balsa_client::events::EventRecorder;
 use balsa_client::leader::{self, LeaderConfig};
 use balsa_client::{Client, ClientConfig};
+use balsa_process::grpc::Server;
 use balsa_process::tasks::Tasks;
 use balsa_process::tls::TlsFiles;
-use balsa_process::{health, identity, steps};
+use balsa_process::{health, identity, net, steps};
 use balsa_proto::scheduler::scheduler_server::SchedulerServer;
 use prometheus_client::registry::Registry;
 use tokio_util::sync::CancellationToken;
-use tonic::transport::server::TcpIncoming;
+use tonic::service::Routes;
 
 use crate::config::Settings;
 use crate::driver::{self, Inputs, Outputs};
@@ -86,8 +87,8 @@ pub async fn run(config: Config, stop: CancellationToken) -> anyhow::Result<()> 
     balsa_process::panic::register(&mut registry);
     let explanations = Explanations::default();
 
-    let observed = health::bind(config.listen).await?;
-    let explained = health::bind(config.listen_grpc).await?;
+    let observed = net::listen(config.listen).await?;
+    let explained = net::listen(config.listen_grpc).await?;
     tracing::info!(
         name = config.name,
         observe = %observed.local_addr()?,
@@ -97,13 +98,8 @@ pub async fn run(config: Config, stop: CancellationToken) -> anyhow::Result<()> 
     let election = LeaderConfig::new(&settings.lease, &config.name);
     let health: health::Health = Arc::new(election.check());
     let observing = health::serve(observed, tls.clone(), Arc::new(registry), health, stop.clone());
-    let mut server = tonic::transport::Server::builder();
-    if let Some(tls) = &tls {
-        server = server.tls_config(tls.tonic_server()).context("cannot configure TLS for --listen-grpc")?;
-    }
-    let explaining = server
-        .add_service(SchedulerServer::new(explanations.clone()))
-        .serve_with_incoming_shutdown(TcpIncoming::from(explained).with_nodelay(Some(true)), stop.clone().cancelled_owned());
+    let routes = Routes::new(SchedulerServer::new(explanations.clone()));
+    let explaining = Server::new(tls.clone()).serve(explained, routes, stop.clone());
 
     // Standby replicas run their informers too, so that they can take over at once.
     let inputs = Inputs::start(&client, &stop);

@@ -2,7 +2,6 @@
 //! writes on each call.
 
 use std::convert::Infallible;
-use std::io;
 use std::pin::pin;
 use std::sync::Arc;
 use std::task::{Context, Waker};
@@ -10,8 +9,9 @@ use std::time::Duration;
 
 use axum::body::Body;
 use balsa_process::cork::corked;
+use balsa_process::grpc;
 use balsa_proto::etcd::etcdserverpb::kv_server::KvServer;
-use futures::{Stream, StreamExt as _};
+use futures::stream::BoxStream;
 use hyper::body::Incoming;
 use hyper::service::service_fn;
 use hyper::{Request, Response};
@@ -19,8 +19,6 @@ use hyper_util::rt::{TokioIo, TokioTimer};
 use hyper_util::server::conn::auto::Builder;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio_util::sync::CancellationToken;
-use tokio_util::task::TaskTracker;
-use tonic::Status;
 use tonic::transport::server::Connected;
 use tower::ServiceExt as _;
 
@@ -44,7 +42,7 @@ pub struct Routes {
 
 impl Routes {
     async fn answer(self: Arc<Self>, request: Request<Incoming>) -> Result<Response<Body>, Infallible> {
-        let limit = request.headers().get("grpc-timeout").and_then(|value| parse_timeout(value.to_str().ok()?));
+        let limit = grpc::timeout_of(request.headers());
         let answer = pin!(async {
             if request.uri().path().starts_with("/etcdserverpb.KV/") {
                 Ok(self.kv.clone().oneshot(request.map(Body::new)).await?.map(Body::new))
@@ -52,24 +50,8 @@ impl Routes {
                 Box::pin(self.others.clone().oneshot(request)).await
             }
         });
-        let Some(limit) = limit else { return answer.await };
-        tokio::time::timeout(limit, answer).await.unwrap_or_else(|_| Ok(Status::cancelled("Timeout expired").into_http()))
+        grpc::within(limit, answer).await
     }
-}
-
-/// The value of a `grpc-timeout` header: up to eight digits, and a unit.
-fn parse_timeout(text: &str) -> Option<Duration> {
-    let (digits, unit) = text.split_at_checked(text.len().checked_sub(1).filter(|digits| *digits <= 8)?)?;
-    let of_unit = match unit {
-        "H" => Duration::from_hours,
-        "M" => Duration::from_mins,
-        "S" => Duration::from_secs,
-        "m" => Duration::from_millis,
-        "u" => Duration::from_micros,
-        "n" => Duration::from_nanos,
-        _ => return None,
-    };
-    digits.parse().ok().map(of_unit)
 }
 
 /// Runs a call in its connection's task until it has to wait. Only then does it get a task of its own.
@@ -80,31 +62,18 @@ impl<F: Future<Output = ()> + Send + 'static> hyper::rt::Executor<F> for Eager {
     fn execute(&self, call: F) {
         let mut call = Box::pin(call);
         if call.as_mut().poll(&mut Context::from_waker(Waker::noop())).is_pending() {
-            tokio::spawn(call);
+            balsa_process::task::spawn(call);
         }
     }
 }
 
 /// Accepts until `stop`, and returns when the calls that were open then have ended.
-pub async fn serve<T>(incoming: impl Stream<Item = io::Result<T>>, routes: Routes, stop: &CancellationToken)
+pub async fn serve<T>(incoming: BoxStream<'_, T>, routes: Routes, stop: &CancellationToken)
 where
     T: AsyncRead + AsyncWrite + Connected + Send + Unpin + 'static,
 {
-    let (routes, open) = (Arc::new(routes), TaskTracker::new());
-    let mut incoming = Box::pin(incoming);
-    while let Some(accepted) = stop.run_until_cancelled(incoming.next()).await.flatten() {
-        match accepted {
-            Ok(stream) => drop(open.spawn(connection(stream, routes.clone(), stop.child_token()))),
-            Err(error) => {
-                tracing::warn!(%error, "cannot accept a connection");
-                tokio::time::sleep(Duration::from_millis(100)).await;
-            }
-        }
-    }
-    // Closes the port, so that new clients go to another member.
-    drop(incoming);
-    open.close();
-    open.wait().await;
+    let routes = Arc::new(routes);
+    grpc::serve_each(incoming, stop, |stream| connection(stream, routes.clone(), stop.child_token())).await;
 }
 
 async fn connection<T>(stream: T, routes: Arc<Routes>, stop: CancellationToken)
@@ -149,15 +118,6 @@ mod tests {
     use tokio::sync::oneshot;
 
     use super::*;
-
-    #[test]
-    fn a_timeout_has_a_unit_and_at_most_eight_digits() {
-        let nanos = |text| parse_timeout(text).map(|limit| limit.as_nanos());
-        assert_eq!(["7n", "7u", "7m", "7S"].map(nanos), [7, 7_000, 7_000_000, 7_000_000_000].map(Some));
-        assert_eq!([nanos("2M"), nanos("2H")], [nanos("120S"), nanos("7200S")]);
-        assert!(nanos("99999999H").is_some());
-        assert_eq!(["", "S", "7", "7s", "-7S", "123456789S", "7µ"].map(nanos), [None; 7]);
-    }
 
     #[tokio::test]
     async fn a_call_begins_at_once_and_is_woken_later() {

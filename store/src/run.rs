@@ -6,8 +6,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::Context as _;
-use balsa_process::health;
 use balsa_process::tasks::Tasks;
+use balsa_process::{health, net};
 use futures::future::BoxFuture;
 use prometheus_client::registry::Registry;
 use tokio::sync::watch;
@@ -87,7 +87,7 @@ async fn assemble(config: Config, stop: CancellationToken) -> anyhow::Result<Han
     config.memory.profile.tune_allocators();
     balsa_process::steps::start(&config.steps, &config.name, identity.as_ref(), stop.clone())?;
     let known = member::of_data(&config)?;
-    let peer = health::bind(config.listen_peer).await?;
+    let peer = net::listen(config.listen_peer).await?;
     let peer_addr = peer.local_addr()?;
     let phase = watch::Sender::new(if known.is_some() { Phase::Opening } else { Phase::Empty });
     let mut tasks = Tasks::new(&stop);
@@ -102,8 +102,8 @@ async fn assemble(config: Config, stop: CancellationToken) -> anyhow::Result<Han
             found
         }
     };
-    let client = health::bind(config.listen_client).await?;
-    let metrics_port = health::bind(config.listen_metrics).await?;
+    let client = net::listen(config.listen_client).await?;
+    let metrics_port = net::listen(config.listen_metrics).await?;
     let (client_addr, metrics_addr) = (client.local_addr()?, metrics_port.local_addr()?);
 
     let mut registry = Registry::default();

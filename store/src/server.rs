@@ -4,8 +4,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::Context as _;
+use balsa_process::grpc::Server;
 use balsa_process::accept;
 use balsa_process::tls::{ClientCertificate, TlsIdentity};
+use balsa_process::net::Listener;
 use balsa_proto::etcd::etcdserverpb::{
     auth_server::AuthServer, cluster_server::ClusterServer, kv_server::KvServer, lease_server::LeaseServer,
     maintenance_server::MaintenanceServer, watch_server::WatchServer,
@@ -14,13 +16,10 @@ use balsa_proto::etcd::v3electionpb::election_server::ElectionServer;
 use balsa_proto::etcd::v3lockpb::lock_server::LockServer;
 use balsa_proto::raft::raft_server::RaftServer;
 use prometheus_client::registry::Registry;
-use tokio::net::TcpListener;
 use tokio::sync::watch;
 use tokio_rustls::TlsAcceptor;
 use tokio_util::sync::CancellationToken;
 use tonic::service::Routes;
-use tonic::transport::Server;
-use tonic::transport::server::TcpIncoming;
 
 use crate::connections::{self, KEEP_ALIVE, MAX_STREAMS, WINDOW};
 use crate::grpc::Service;
@@ -30,24 +29,10 @@ use crate::peers::{PeerService, Phase};
 use crate::replica::Replica;
 use crate::gateway;
 
-fn builder(identity: Option<&TlsIdentity>) -> anyhow::Result<Server> {
-    let builder = Server::builder()
-        .http2_keepalive_interval(Some(KEEP_ALIVE))
-        .http2_keepalive_timeout(Some(KEEP_ALIVE))
-        .initial_stream_window_size(WINDOW)
-        .initial_connection_window_size(2 * WINDOW)
-        .max_concurrent_streams(MAX_STREAMS)
-        .http2_max_pending_accept_reset_streams(Some(MAX_STREAMS as usize));
-    Ok(match identity {
-        Some(identity) => builder.tls_config(identity.tonic_server())?,
-        None => builder,
-    })
-}
-
 pub(crate) async fn serve_clients(
     replica: Arc<Replica>,
     service: Service,
-    listener: TcpListener,
+    listener: Listener,
     identity: Option<TlsIdentity>,
     registry: Arc<Registry>,
 ) -> anyhow::Result<()> {
@@ -78,15 +63,15 @@ pub(crate) async fn serve_clients(
     let routes = connections::Routes { kv, others: http::routes(service, registry).merge(gateway).merge(services).with_state(()) };
     let serving = async {
         match identity {
-            None => connections::serve(incoming(listener), routes, &stop).await,
+            None => connections::serve(accept::plain(listener), routes, &stop).await,
             Some(identity) => {
                 let config = identity.rustls_server(ClientCertificate::Required, &[b"h2", b"http/1.1"]);
                 let acceptor = TlsAcceptor::from(config.map_err(|error| anyhow::anyhow!("{error}"))?);
                 let allowed = replica.config().allowed_clients.clone();
-                let accepted = tokio_stream::StreamExt::filter(accept::accepted(listener, acceptor, stop.clone()), move |stream| {
-                    stream.iter().all(|stream| allowed.is_empty() || is_allowed(stream.get_ref().1, &allowed))
+                let accepted = tokio_stream::StreamExt::filter(accept::with_tls(listener, acceptor), move |stream| {
+                    allowed.is_empty() || is_allowed(stream.get_ref().1, &allowed)
                 });
-                connections::serve(accepted, routes, &stop).await;
+                connections::serve(Box::pin(accepted), routes, &stop).await;
             }
         }
         Ok(())
@@ -108,29 +93,27 @@ fn is_allowed(connection: &tokio_rustls::rustls::ServerConnection, allowed: &[St
 
 pub(crate) async fn serve_peers(
     phase: watch::Receiver<Phase>,
-    listener: TcpListener,
+    listener: Listener,
     identity: Option<TlsIdentity>,
     stop: CancellationToken,
 ) -> anyhow::Result<()> {
     let service = RaftServer::new(PeerService::new(phase, identity.is_some()))
         .max_decoding_message_size(MAX_MESSAGE)
         .max_encoding_message_size(MAX_MESSAGE);
-    let serving = builder(identity.as_ref())?
-        .add_service(service)
-        .serve_with_incoming_shutdown(incoming(listener), graceful(stop.clone()));
+    let server = Server {
+        max_streams: Some(MAX_STREAMS),
+        stream_window: Some(WINDOW),
+        connection_window: Some(2 * WINDOW),
+        ping_every: Some(KEEP_ALIVE),
+        ping_timeout: KEEP_ALIVE,
+        ..Server::new(identity)
+    };
+    let serving = server.serve(listener, Routes::new(service), stop.clone());
     tokio::select! {
         served = serving => served.context("the peer port failed"),
         // Peers keep their streams open as long as they can.
         () = cut_off(stop, Duration::from_millis(500)) => Ok(()),
     }
-}
-
-fn incoming(listener: TcpListener) -> TcpIncoming {
-    TcpIncoming::from(listener).with_nodelay(Some(true))
-}
-
-async fn graceful(stop: CancellationToken) {
-    stop.cancelled().await;
 }
 
 async fn cut_off(stop: CancellationToken, after: Duration) {

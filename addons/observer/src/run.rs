@@ -4,9 +4,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::Context as _;
-use balsa_process::health;
+use balsa_process::grpc::Server;
 use balsa_process::tasks::Tasks;
 use balsa_process::tls::{TlsFiles, TlsIdentity};
+use balsa_process::{health, net};
 use balsa_proto::etcd::etcdserverpb::kv_server::KvServer;
 use balsa_proto::observer::observer_server::ObserverServer;
 use balsa_traces::Traces;
@@ -14,8 +15,7 @@ use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::registry::Registry;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
-use tonic::transport::Server;
-use tonic::transport::server::TcpIncoming;
+use tonic::service::Routes;
 
 use crate::archive::Archive;
 use crate::follow::{Follower, now};
@@ -55,25 +55,21 @@ pub async fn run(config: Config, stop: CancellationToken) -> anyhow::Result<()> 
     let size: Gauge = Gauge::default();
     registry.register("balsa_observer_bytes", "Bytes that the history has on disk", size.clone());
 
-    let observed = health::bind(config.listen).await?;
-    let answering = health::bind(config.listen_grpc).await?;
+    let observed = net::listen(config.listen).await?;
+    let answering = net::listen(config.listen_grpc).await?;
     tracing::info!(observe = %observed.local_addr()?, past = %answering.local_addr()?, "observer starting");
     let health: health::Health = Arc::new(move || following.borrow().clone());
     let observing = health::serve(observed, identity.clone(), Arc::new(registry), health, stop.clone());
 
-    let mut server = Server::builder();
-    if let Some(identity) = &identity {
-        server = server.tls_config(identity.tonic_server()).context("cannot configure TLS for the history API")?;
-    }
     let is_secure = identity.is_some();
     let traces = config.otlp_endpoint.clone().map(|endpoint| Traces::start(endpoint, stop.clone()));
     let past = serve::Past::new(archive.clone(), steps.clone(), traces, config.keep_secrets, stop.clone());
-    let answering = server
+    let routes = Routes::default()
         .add_service(KvServer::with_interceptor(past.clone(), move |request| {
             serve::identify(request, is_secure).and_then(serve::privileged)
         }))
-        .add_service(ObserverServer::with_interceptor(past, move |request| serve::identify(request, is_secure)))
-        .serve_with_incoming_shutdown(TcpIncoming::from(answering).with_nodelay(Some(true)), stop.clone().cancelled_owned());
+        .add_service(ObserverServer::with_interceptor(past, move |request| serve::identify(request, is_secure)));
+    let answering = Server::new(identity.clone()).serve(answering, routes, stop.clone());
 
     let follower = Follower {
         archive: archive.clone(),

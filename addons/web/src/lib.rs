@@ -101,7 +101,9 @@ async fn run(config: Config, stop: CancellationToken) -> Result<()> {
             stop.cancel();
         });
     }
-    let listener = balsa_process::health::bind(listen).await?.tap_io(|stream| drop(stream.set_nodelay(true)));
+    let listener =
+        tokio::net::TcpListener::bind(listen).await.map_err(|error| anyhow::anyhow!("cannot listen on {listen}: {error}"))?;
+    let listener = listener.tap_io(|stream| drop(stream.set_nodelay(true)));
     tracing::info!(%listen, "page starting");
     // Streams never end, so nothing is waited for. Faults end when their injectors lose this process.
     let serving = axum::serve(listener, routes::router(Cluster::new(layout, access), token)).into_future();

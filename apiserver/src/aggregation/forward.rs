@@ -7,6 +7,7 @@ use axum::body::Body;
 use balsa_api::status::ApiResult;
 use balsa_process::errors::error_chain;
 use balsa_process::hop_by_hop;
+use balsa_process::task;
 use http::{HeaderMap, HeaderName, HeaderValue, Request, Response, StatusCode, Uri, header};
 use hyper::body::Incoming;
 use hyper::client::conn::http1;
@@ -122,7 +123,7 @@ impl Rest {
         };
         let late = || "context deadline exceeded (Client.Timeout exceeded while awaiting headers)".to_owned();
         let (mut sender, driver) = tokio::time::timeout(CONNECT, connecting).await.unwrap_or_else(|_| Err(late()))?;
-        tokio::spawn(async move {
+        task::spawn(async move {
             if let Err(error) = driver.with_upgrades().await {
                 tracing::debug!(%error, "connection to the aggregated API server failed");
             }

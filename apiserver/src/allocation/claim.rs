@@ -106,7 +106,7 @@ fn encoded(claim: &Claim, owner: &Owner, now: Timestamp) -> ApiResult<Bytes> {
         Claim::Port(_) => {
             // `write` tells this claim from an equal one of a concurrent request.
             let held = json!({"namespace": owner.namespace, "name": owner.name, "uid": owner.uid, "since": value::timestamp(now),
-                "write": rand::random::<u64>()});
+                "write": balsa_chance::random::<u64>()});
             Bytes::from(held.to_string())
         }
     })

@@ -193,7 +193,7 @@ impl Allocator<'_> {
             }
             Wish::Any => {
                 for network in networks.iter().filter(|network| network.family() == family) {
-                    for address in network.candidates(rand::random()).map(|address| address.to_string()) {
+                    for address in network.candidates(balsa_chance::random()).map(|address| address.to_string()) {
                         if !known.contains(&address) && self.take(call, Claim::Address(address.clone()), claims).await? {
                             return Ok(address);
                         }
@@ -245,7 +245,7 @@ impl Allocator<'_> {
                 if free { Ok(port) } else { Err(refused(ALLOCATED_PORT.to_owned())) }
             }
             Wish::Any => {
-                for port in self.node_ports.candidates(rand::random()) {
+                for port in self.node_ports.candidates(balsa_chance::random()) {
                     if used.insert(port) && self.take(call, Claim::Port(port), claims).await? {
                         return Ok(port);
                     }

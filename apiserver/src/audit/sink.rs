@@ -8,6 +8,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use anyhow::Context as _;
 use balsa_process::tasks::Tasks;
+use balsa_process::task;
 use k8s_openapi::jiff::Timestamp;
 use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
@@ -91,7 +92,7 @@ async fn write_all(mut lines: mpsc::Receiver<String>, target: Target, dropped: A
         });
         let Some(mut writer) = target.take() else { return };
         // A disk may take its time: not on a thread that serves requests.
-        let written = tokio::task::spawn_blocking(move || {
+        let written = task::spawn_blocking(move || {
             let outcome = writer.write(text.as_bytes());
             (writer, outcome)
         });

@@ -28,7 +28,7 @@ const FULL: Duration = Duration::from_secs(60);
 /// Repairs until `stop`.
 pub async fn run(api: Arc<Api>, stop: CancellationToken) {
     // Not all apiservers at the same moment.
-    let jitter = Duration::from_millis(u64::from(rand::random::<u16>()) % 2000);
+    let jitter = Duration::from_millis(u64::from(balsa_chance::random::<u16>()) % 2000);
     tokio::time::sleep(jitter).await;
     let (mut seen, mut last) = (Vec::new(), None::<Instant>);
     while !stop.is_cancelled() {

@@ -12,6 +12,7 @@ use balsa_api::kind::Part;
 use balsa_api::status::ApiError;
 use balsa_process::identity;
 use balsa_process::panic::{self, Unit};
+use balsa_process::task;
 use balsa_proto::api::api_server::Api as ApiService;
 use balsa_proto::api::{
     self as pb, BindRequest, BindResponse, CreateRequest, DeleteRequest, DeleteResponse, GetRequest, ListRequest,
@@ -382,7 +383,7 @@ impl Service {
                 }
             }
         });
-        tokio::spawn(async move {
+        task::spawn(async move {
             if let Err(panic) = panic::contain(Unit::Request, forwarding).await {
                 tracing::error!(%panic, "watch failed");
             }

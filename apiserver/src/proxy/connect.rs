@@ -4,6 +4,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use balsa_process::task;
 use balsa_proto::node::{PortForwardInput, port_forward_input};
 use bytes::BytesMut;
 use rustls::pki_types::ServerName;
@@ -22,7 +23,7 @@ const LINGER: Duration = Duration::from_secs(60);
 /// The connection as a byte stream. It ends with either side.
 pub fn stream(connection: Connection) -> DuplexStream {
     let (near, far) = tokio::io::duplex(BUFFER);
-    tokio::spawn(carry(connection, far));
+    task::spawn(carry(connection, far));
     near
 }
 

@@ -5,8 +5,8 @@ use std::net::IpAddr;
 
 use balsa_api::cursor::{find, list, text};
 use balsa_api::status::{ApiError, ApiResult};
+use balsa_process::net;
 use serde_json::Value;
-use tokio::net::TcpStream;
 
 use super::target::{self, Id};
 use crate::dial::Stream;
@@ -75,15 +75,14 @@ impl Rest {
 }
 
 fn pick(addresses: &[(IpAddr, u16)]) -> Option<(IpAddr, u16)> {
-    let at = usize::try_from(rand::random::<u32>()).unwrap_or_default() % addresses.len().max(1);
+    let at = usize::try_from(balsa_chance::random::<u32>()).unwrap_or_default() % addresses.len().max(1);
     addresses.get(at).copied()
 }
 
 async fn dial(host: &str, port: u16) -> ApiResult<Dialed> {
     let to = if host.contains(':') { format!("[{host}]:{port}") } else { format!("{host}:{port}") };
-    let connected = TcpStream::connect((host.trim_end_matches('.'), port)).await;
+    let connected = net::connect(host.trim_end_matches('.'), port).await;
     let stream = connected.map_err(|error| ApiError::unavailable(format!("dial tcp {to}: {error}")))?;
-    stream.set_nodelay(true).ok();
     Ok(Dialed { stream: Box::new(stream), to })
 }
 

@@ -25,6 +25,7 @@ use balsa_api::kind::Kind;
 use balsa_api::status::{ApiError, ApiResult};
 use balsa_process::errors::error_chain;
 use balsa_process::hop_by_hop;
+use balsa_process::task;
 use balsa_proto::node::{PortForwardStart, ReadResponse};
 use http::{HeaderValue, Method, Request, Response, StatusCode, Uri, header};
 use hyper::client::conn::http1;
@@ -88,7 +89,7 @@ impl Rest {
         let service = self.api.get(Target { kind, namespace, name: id.name }, Version::Newest).await?.value;
         let port = target::service_port(&service, id)?;
         let mut all = self.endpoints(namespace, id.name, port).await?;
-        let start = usize::try_from(rand::random::<u32>()).unwrap_or_default() % all.len().max(1);
+        let start = usize::try_from(balsa_chance::random::<u32>()).unwrap_or_default() % all.len().max(1);
         all.rotate_left(start);
         let pods = balsa_api::kinds::find("", "v1", "pods").ok_or_else(ApiError::no_such_path)?;
         for endpoint in all {
@@ -131,7 +132,7 @@ impl Rest {
         });
         let late = || "net/http: TLS handshake timeout".to_owned();
         let (mut sender, driver) = answered.await.unwrap_or_else(|_| Err(late())).map_err(unreachable_service)?;
-        tokio::spawn(async move {
+        task::spawn(async move {
             if let Err(error) = driver.with_upgrades().await {
                 tracing::debug!(%error, "a proxied connection ended");
             }

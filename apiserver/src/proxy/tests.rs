@@ -199,7 +199,7 @@ impl World {
         let stop = tokio_util::sync::CancellationToken::new();
         tokio::spawn({
             let rest = server.rest.clone();
-            async move { crate::rest::serve::serve(rest, listener, None, stop).await }
+            async move { crate::rest::serve::serve(rest, balsa_process::net::Listener::Real(listener), None, stop).await }
         });
         Self { server, address }
     }

@@ -8,13 +8,14 @@ use axum::body::Body;
 use balsa_process::cork::corked;
 use balsa_process::identity::{Actor, IdentityError};
 use balsa_process::tls::{ClientCertificate, TlsError, TlsIdentity};
+use balsa_process::net::Listener;
+use balsa_process::task;
 use hyper::service::service_fn;
-use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
+use hyper_util::rt::{TokioIo, TokioTimer};
 use hyper_util::server::conn::auto::Builder;
 use rustls::pki_types::{CertificateDer, UnixTime};
 use rustls::server::danger::ClientCertVerifier;
 use tokio::io::{AsyncRead, AsyncWrite};
-use tokio::net::TcpListener;
 use tokio_rustls::TlsAcceptor;
 use tokio_util::sync::CancellationToken;
 
@@ -29,7 +30,7 @@ const HANDSHAKE: Duration = Duration::from_secs(10);
 /// Serves until `stop`.
 pub async fn serve(
     rest: Arc<Rest>,
-    listener: TcpListener,
+    mut listener: Listener,
     identity: Option<&TlsIdentity>,
     stop: CancellationToken,
 ) -> Result<(), TlsError> {
@@ -43,20 +44,9 @@ pub async fn serve(
     };
     let own = identity.map(TlsIdentity::client_verifier).transpose()?;
     loop {
-        let (stream, client) = tokio::select! {
-            () = stop.cancelled() => return Ok(()),
-            accepted = listener.accept() => match accepted {
-                Ok(accepted) => accepted,
-                Err(error) => {
-                    tracing::warn!(%error, "cannot accept a connection");
-                    tokio::time::sleep(Duration::from_millis(100)).await;
-                    continue;
-                }
-            },
-        };
-        stream.set_nodelay(true).ok();
+        let Some((stream, client)) = stop.run_until_cancelled(listener.accept()).await else { return Ok(()) };
         let (rest, acceptor, own, stop) = (rest.clone(), acceptor.clone(), own.clone(), stop.clone());
-        tokio::spawn(async move {
+        task::spawn(async move {
             let Some(acceptor) = acceptor else {
                 return connection(rest, TokioIo::new(stream), (Peer::Loopback, Client(client)), stop).await;
             };
@@ -112,7 +102,7 @@ where
         let (rest, peer) = (rest.clone(), peer.clone());
         async move { Ok::<_, Infallible>(rest.handle(peer, request.map(Body::new)).await) }
     });
-    let mut builder = Builder::new(TokioExecutor::new());
+    let mut builder = Builder::new(task::Executor);
     builder.http1().timer(TokioTimer::new()).header_read_timeout(Duration::from_secs(30));
     builder
         .http2()

@@ -18,7 +18,6 @@ use balsa_process::query::Query;
 use bytes::{BufMut as _, Bytes, BytesMut};
 use futures::stream::{self, BoxStream, StreamExt as _};
 use http::{HeaderValue, Response, header};
-use rand::RngExt as _;
 use tokio_tungstenite::tungstenite::Message;
 
 use super::effort;
@@ -87,7 +86,7 @@ impl WatchQuery {
 
 /// How long a watch runs that does not say: half an hour to an hour, so that not all end together.
 fn default_timeout() -> Duration {
-    Duration::from_secs(rand::rng().random_range(1800..3600))
+    Duration::from_secs(balsa_chance::random_range(1800..3600))
 }
 
 impl Api {

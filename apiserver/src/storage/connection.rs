@@ -2,15 +2,15 @@
 
 use balsa_process::cork::Corked;
 use balsa_process::tls::{self, TlsIdentity};
+use balsa_process::{net, task};
 use futures::TryFutureExt as _;
 use http::Uri;
-use hyper_util::client::legacy::connect::HttpConnector;
 use hyper_util::rt::TokioIo;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::UnixStream;
 use tokio_util::sync::CancellationToken;
 use tonic::transport::{Channel, Endpoint};
-use tower::{BoxError, ServiceExt as _};
+use tower::BoxError;
 
 /// Where a store member listens.
 pub struct Address {
@@ -30,7 +30,7 @@ pub struct Connection {
 impl Address {
     /// Refuses what is no URL, or needs an identity that is not given.
     pub fn new(url: &str, identity: Option<&TlsIdentity>) -> anyhow::Result<Self> {
-        let endpoint = tls::endpoint("--store-endpoints", url, identity)?;
+        let endpoint = tls::endpoint("--store-endpoints", url, identity)?.executor(task::Executor);
         Ok(Self {
             url: url.to_owned(),
             endpoint: endpoint.initial_stream_window_size(4 << 20).initial_connection_window_size(16 << 20),
@@ -43,12 +43,8 @@ impl Address {
             let path = path.strip_prefix("//").unwrap_or(path).to_owned();
             return self.connect_once(move |_| UnixStream::connect(path).err_into());
         }
-        let mut tcp = HttpConnector::new();
-        tcp.enforce_http(false);
-        tcp.set_nodelay(true);
-        // Shared among the addresses of a name, so that one that does not answer leaves time for the next.
-        tcp.set_connect_timeout(self.endpoint.get_connect_timeout());
-        self.connect_once(move |uri| tcp.oneshot(uri).map_ok(TokioIo::into_inner).err_into())
+        let limit = self.endpoint.get_connect_timeout();
+        self.connect_once(move |uri| net::connect_url(uri, limit))
     }
 
     fn connect_once<S, F>(&self, connect: impl FnOnce(Uri) -> F + Send + 'static) -> Connection

@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 use async_trait::async_trait;
 use balsa_process::lock::Mutex;
 use balsa_process::tls::TlsIdentity;
+use balsa_process::task;
 use balsa_proto::etcd::etcdserverpb::kv_client::KvClient;
 use balsa_proto::etcd::etcdserverpb::lease_client::LeaseClient;
 use balsa_proto::etcd::etcdserverpb::maintenance_client::MaintenanceClient;
@@ -281,8 +282,8 @@ async fn open_watch(member: Member, prefix: &str, start_revision: u64) -> Result
     let stream = client.watch(request).await?.into_inner();
     let (sender, told) = mpsc::channel(64);
     let (ask_progress, asked) = mpsc::channel(1);
-    tokio::spawn(member.clone().warn_if_old());
-    tokio::spawn(pump(member, stream, requests, asked, sender));
+    task::spawn(member.clone().warn_if_old());
+    task::spawn(pump(member, stream, requests, asked, sender));
     Ok(Watch { told, ask_progress })
 }
 

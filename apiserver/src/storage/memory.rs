@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 
 use async_trait::async_trait;
 use balsa_process::lock::Mutex;
+use balsa_process::task;
 use bytes::Bytes;
 use tokio::sync::mpsc;
 
@@ -108,7 +109,7 @@ impl Store for MemoryStore {
         state.watches.push((prefix.to_owned(), sender.clone()));
         // Nothing here is asynchronous: what was told is all there is, so progress is always complete.
         let now = state.revision;
-        tokio::spawn(async move {
+        task::spawn(async move {
             while asked.recv().await.is_some() {
                 if sender.send(Told::Changes(Vec::new(), now)).await.is_err() {
                     return;

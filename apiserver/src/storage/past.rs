@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use async_trait::async_trait;
+use balsa_process::task;
 use bytes::Bytes;
 use tokio::sync::mpsc;
 
@@ -52,7 +53,7 @@ impl Store for Past {
         let (sender, told) = mpsc::channel(1);
         let (ask_progress, mut asked) = mpsc::channel(1);
         let at = self.at;
-        tokio::spawn(async move {
+        task::spawn(async move {
             if start_revision <= at {
                 // There is no event history here: the caller lists again.
                 sender.send(Told::Compacted).await.ok();

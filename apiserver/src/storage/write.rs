@@ -86,7 +86,7 @@ impl Endpoints {
     pub(super) async fn delete(&self, key: &str, expected: u64) -> StoreResult<Written> {
         let delete = DeleteRangeRequest { key: Bytes::copy_from_slice(key.as_bytes()), ..DeleteRangeRequest::default() };
         let unmarked = guarded(key, expected, RequestOp { request: Some(request_op::Request::RequestDeleteRange(delete)) });
-        let id = Bytes::from(format!("{:016x}", rand::random::<u64>()));
+        let id = Bytes::from(format!("{:016x}", balsa_chance::random::<u64>()));
         let mut request = unmarked.clone();
         request.success.push(put_of(&marker(key), id.clone(), 0));
         let search = Search { key: Key::Marker, value: id, after: self.revision_seen().await?.max(expected) };

@@ -108,11 +108,11 @@ impl Streaming {
     /// Runs a stream on its own until it ends or the process does.
     pub(crate) fn spawn(&self, stream: impl Future<Output = ()> + Send + 'static) {
         let stop = self.stop.clone();
-        self.tasks.spawn(async move {
+        balsa_process::task::spawn(self.tasks.track_future(async move {
             if let Some(Err(panic)) = stop.run_until_cancelled(panic::contain(Unit::Request, Box::pin(stream))).await {
                 tracing::error!(%panic, "stream failed");
             }
-        });
+        }));
     }
 
     /// Serves a watch's events in a WebSocket. The subprotocol changes nothing, but a browser wants its offer confirmed.

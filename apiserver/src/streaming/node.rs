@@ -97,7 +97,7 @@ impl Nodes {
         let deadline = Instant::now() + CONNECT;
         let mut backoff = Backoff::connection();
         let channel = loop {
-            let failure = match tokio::time::timeout_at(deadline, endpoint.connect()).await {
+            let failure = match tokio::time::timeout_at(deadline, balsa_process::net::connected_channel(&endpoint)).await {
                 Ok(Ok(channel)) => break channel,
                 Ok(Err(error)) => error_chain(&error),
                 Err(_) => "timed out".to_owned(),

@@ -95,7 +95,7 @@ impl Requests {
     fn issue(&self, request: &CertificateSigningRequest, asked: &SigningRequest) -> Result<String, String> {
         // Read each time: the authority may have been renewed.
         let signer = Signer::load(&self.authority.0, &self.authority.1).map_err(|error| error.to_string())?;
-        let terms = plan::terms(&request.spec, self.longest, rand::random(), self.context.now());
+        let terms = plan::terms(&request.spec, self.longest, balsa_chance::random(), self.context.now());
         signer.sign(asked, &terms).map_err(|error| error.to_string())
     }
 

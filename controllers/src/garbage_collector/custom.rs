@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use balsa_client::informer::{Change, Informer, Scope};
-use tokio::task::JoinSet;
+use balsa_process::task::JoinSet;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::task_tracker::TaskTrackerToken;

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use balsa_client::{Cause, DeleteOptions, Error, Patch};
+use balsa_process::task;
 use futures::future::try_join_all;
 use tokio_util::sync::CancellationToken;
 
@@ -47,7 +48,7 @@ impl GarbageCollector {
         let feed = Feed { queue: workers.queue.clone(), ..Feed::default() };
         let _built_in = feed.begin(&context, &stop);
         let custom = custom::follow(context.clone(), feed.clone(), stop.clone(), feed.learning.token());
-        let _custom = tokio_util::task::AbortOnDropHandle::new(tokio::spawn(custom));
+        let _custom = tokio_util::task::AbortOnDropHandle::new(task::spawn(custom));
         feed.learning.close();
         // Who waits for its dependents must not go before all of them are known.
         tokio::select! {

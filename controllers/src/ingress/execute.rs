@@ -10,6 +10,7 @@ use balsa_client::workqueue::WorkQueue;
 use balsa_client::{Cause, Decode, DeleteOptions, Error, Patch, object_reference};
 use balsa_ingress::sites::{FILE as SITES_FILE, NAME as SITES, Sites};
 use balsa_ingress::table::{NAME, NAMESPACE, Table};
+use balsa_process::task;
 use k8s_openapi::api::apps::v1::Deployment;
 use k8s_openapi::api::core::v1::{ConfigMap, Secret};
 use k8s_openapi::api::discovery::v1::{Endpoint, EndpointSlice};
@@ -176,7 +177,7 @@ impl Ingresses {
         let mut changes = informer.subscribe();
         let queue = self.queue.clone();
         // Ends with the informer.
-        tokio::spawn(async move {
+        task::spawn(async move {
             while changes.recv().await.is_some() {
                 queue.add(ALL.to_owned());
             }

@@ -8,8 +8,8 @@ use balsa_api::meta::GroupVersionResource;
 use balsa_client::informer::{Change, Informer, Scope};
 use balsa_client::{DynamicObject, Error};
 use balsa_process::lock::Mutex;
+use balsa_process::task::JoinSet;
 use k8s_openapi::api::core::v1::ResourceQuota;
-use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
 use super::plan::{self, Kind, Observed};

@@ -13,8 +13,8 @@ use balsa_client::Decode;
 use balsa_client::informer::{Change, Informer};
 use balsa_client::workqueue::WorkQueue;
 use balsa_process::panic::{self, Unit};
+use balsa_process::task::JoinSet;
 use futures::FutureExt as _;
-use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 use tracing::Instrument as _;
 

@@ -25,11 +25,11 @@ pub fn generate_name_with(random: &mut impl Rng, prefix: &str) -> String {
 
 /// [`generate_name_with`] the thread's generator.
 pub fn generate_name(prefix: &str) -> String {
-    generate_name_with(&mut rand::rng(), prefix)
+    generate_name_with(&mut balsa_chance::Chance, prefix)
 }
 
 /// A new UID.
 pub fn new_uid() -> String {
     // `Uuid::new_v4` makes a system call each time.
-    uuid::Builder::from_random_bytes(rand::random()).into_uuid().to_string()
+    uuid::Builder::from_random_bytes(balsa_chance::random()).into_uuid().to_string()
 }

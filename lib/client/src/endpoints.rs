@@ -233,14 +233,14 @@ fn client(address: &str, identity: Option<&TlsIdentity>) -> anyhow::Result<ApiCl
         Some(identity) => endpoint.tls_config(identity.tonic_client()).context("unusable TLS identity")?,
         None => endpoint,
     };
-    let channel = endpoint
+    let endpoint = endpoint
         .connect_timeout(CONNECT_TIMEOUT)
         .http2_keep_alive_interval(PING_EVERY)
         .keep_alive_timeout(PING_TIMEOUT)
         .tcp_nodelay(true)
         .initial_stream_window_size(1 << 20)
-        .initial_connection_window_size(4 << 20)
-        .connect_lazy();
+        .initial_connection_window_size(4 << 20);
+    let channel = balsa_process::net::channel(&endpoint);
     Ok(ApiClient::new(channel).max_decoding_message_size(MAX_ANSWER).max_encoding_message_size(MAX_ANSWER))
 }
 

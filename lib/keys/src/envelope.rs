@@ -40,7 +40,7 @@ pub fn wrap(group: &str, version: &str, kind: &str, namespace: &str, name: &str,
         revision: 0,
         body: body.text.clone(),
     };
-    let id = WriteId { random: rand::random() }.encode_to_vec();
+    let id = WriteId { random: balsa_chance::random() }.encode_to_vec();
     let mut value = Vec::with_capacity(envelope.encoded_len() + id.len());
     // Fails only where a buffer cannot grow.
     envelope.encode(&mut value).ok();

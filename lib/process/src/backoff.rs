@@ -4,8 +4,6 @@
 
 use std::time::Duration;
 
-use rand::RngExt as _;
-
 /// Delays `initial`, doubled after each failure up to `max`, each spread by ±20 % so that processes that failed
 /// together do not return together.
 #[derive(Debug, Clone)]
@@ -31,7 +29,7 @@ impl Backoff {
     pub fn next_delay(&mut self) -> Duration {
         let doubled = self.initial.saturating_mul(1u32 << self.failures.min(20));
         self.failures = self.failures.saturating_add(1);
-        doubled.min(self.max).mul_f64(rand::rng().random_range(0.8..1.2))
+        doubled.min(self.max).mul_f64(balsa_chance::random_range(0.8..1.2))
     }
 
     /// To be called after a success.

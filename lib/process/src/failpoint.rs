@@ -10,6 +10,8 @@ use std::time::Duration;
 
 use tokio::signal::unix::{SignalKind, signal};
 
+use crate::simulation;
+
 /// How long a file counts after it was written.
 pub const LEASE: Duration = Duration::from_secs(3);
 const POLL: Duration = Duration::from_millis(100);
@@ -61,9 +63,18 @@ impl Failpoint {
         Self { name, value: AtomicI64::new(0) }
     }
 
+    /// As in the name of its file.
+    pub fn name(&self) -> &'static str {
+        self.name
+    }
+
     /// Its number while it is on.
     pub fn value(&self) -> Option<i64> {
-        Some(self.value.load(Ordering::Relaxed)).filter(|value| *value != 0)
+        let value = match simulation::current() {
+            Some(process) => process.failpoint(self.name),
+            None => self.value.load(Ordering::Relaxed),
+        };
+        Some(value).filter(|value| *value != 0)
     }
 
     /// The file that switches it on, below the root of a process.
@@ -79,7 +90,7 @@ impl Failpoint {
     /// Reports the measured effect to the injector.
     pub fn prove(&self, effect: &str) {
         let file = self.proof_file(Path::new(ROOT));
-        if !file.exists() {
+        if simulation::current().is_none() && !file.exists() {
             // On failure the injector reports a fault without proof.
             fs::write(file, effect).ok();
         }
@@ -120,7 +131,7 @@ fn load_all() -> bool {
 pub(crate) fn follow() -> std::io::Result<()> {
     let mut wake = signal(SignalKind::from_raw(nix::libc::SIGURG))?;
     let mut is_on = load_all();
-    tokio::spawn(async move {
+    crate::task::spawn(async move {
         loop {
             if is_on {
                 tokio::time::sleep(POLL).await;

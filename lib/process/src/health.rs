@@ -4,7 +4,6 @@
 //! Mutual TLS as everywhere; plaintext only where no identity is given, which is for loopback tests.
 
 use std::convert::Infallible;
-use std::net::SocketAddr;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -12,13 +11,13 @@ use http::{Request, Response, StatusCode};
 use http_body_util::Full;
 use hyper::body::Incoming;
 use hyper::service::service_fn;
-use hyper_util::rt::{TokioExecutor, TokioIo};
+use hyper_util::rt::TokioIo;
 use hyper_util::server::conn::auto::Builder;
 use prometheus_client::registry::Registry;
-use tokio::net::TcpListener;
 use tokio_rustls::TlsAcceptor;
 use tokio_util::sync::CancellationToken;
 
+use crate::net::Listener;
 use crate::tls::{ClientCertificate, TlsError, TlsIdentity};
 
 /// Whether the process can do its work; an `Err` names what is missing.
@@ -26,7 +25,7 @@ pub type Health = Arc<dyn Fn() -> Result<(), String> + Send + Sync>;
 
 /// Serves health and metrics on `listener` until `stop`.
 pub async fn serve(
-    listener: TcpListener,
+    mut listener: Listener,
     identity: Option<TlsIdentity>,
     registry: Arc<Registry>,
     health: Health,
@@ -37,21 +36,11 @@ pub async fn serve(
         None => None,
     };
     loop {
-        let stream = tokio::select! {
-            () = stop.cancelled() => return Ok(()),
-            accepted = listener.accept() => match accepted {
-                Ok((stream, _)) => stream,
-                Err(error) => {
-                    tracing::warn!(%error, "cannot accept on the health port");
-                    tokio::time::sleep(std::time::Duration::from_millis(100)).await;
-                    continue;
-                }
-            },
-        };
+        let Some((stream, _)) = stop.run_until_cancelled(listener.accept()).await else { return Ok(()) };
         let (acceptor, registry, health) = (acceptor.clone(), registry.clone(), health.clone());
-        tokio::spawn(async move {
+        crate::task::spawn(async move {
             let service = service_fn(move |request| answer(request, registry.clone(), health.clone()));
-            let builder = Builder::new(TokioExecutor::new());
+            let builder = Builder::new(crate::task::Executor);
             let served = match acceptor {
                 None => builder.serve_connection(TokioIo::new(stream), service).await,
                 Some(acceptor) => match tokio::time::timeout(crate::accept::PATIENCE, acceptor.accept(stream)).await {
@@ -65,11 +54,6 @@ pub async fn serve(
             }
         });
     }
-}
-
-/// Binds `address`; a convenience so that every process reports a taken port the same way.
-pub async fn bind(address: SocketAddr) -> anyhow::Result<TcpListener> {
-    TcpListener::bind(address).await.map_err(|error| anyhow::anyhow!("cannot listen on {address}: {error}"))
 }
 
 async fn answer(

@@ -49,6 +49,9 @@ pub fn wait_for_self() {
 
 /// Returns when no fault holds this pod down.
 pub async fn wait_for_pod(namespace: &str, name: &str) {
+    if crate::simulation::current().is_some() {
+        return;
+    }
     let pod = format!("{namespace}/{name}");
     let mut seen = Seen::default();
     while seen.is_held(Path::new("/"), &pod, Instant::now()) {

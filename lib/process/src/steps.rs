@@ -18,6 +18,7 @@ use tokio_util::sync::CancellationToken;
 use tonic::transport::Channel;
 
 use crate::backoff::Backoff;
+use crate::simulation;
 use crate::tls::{self, TlsIdentity};
 
 /// Steps that wait at most.
@@ -86,7 +87,7 @@ static REPORTER: OnceLock<Arc<Reporter>> = OnceLock::new();
 
 /// Whether steps are reported at all. What is expensive to describe is described only then.
 pub fn is_on() -> bool {
-    REPORTER.get().is_some()
+    REPORTER.get().is_some() || simulation::current().is_some_and(|process| process.keeps_steps())
 }
 
 /// Whether writes of an object are reported, by its name in steps (`pods/default/web`) or its key in the store. Those of Leases
@@ -129,10 +130,17 @@ impl Begun {
 
     /// As [`Self::end`], of a step that was over earlier.
     pub fn end_after(self, took: Duration, describe: impl FnOnce() -> Step) {
-        let Some(reporter) = REPORTER.get() else { return };
+        if !is_on() {
+            return;
+        }
         let took_us = i64::try_from(took.as_micros()).unwrap_or(i64::MAX);
-        reporter.buffer.lock().push(Step { began_us: micros(self.at), took_us, ..describe().summarized() });
-        reporter.filled.notify_one();
+        let step = Step { began_us: micros(self.at), took_us, ..describe().summarized() };
+        if let Some(reporter) = REPORTER.get() {
+            reporter.buffer.lock().push(step);
+            reporter.filled.notify_one();
+        } else if let Some(process) = simulation::current() {
+            process.report(step);
+        }
     }
 }
 
@@ -150,7 +158,7 @@ pub fn start(flags: &Flags, process: &str, identity: Option<&TlsIdentity>, stop:
     });
     if is_first {
         let hello = ReportRequest { process: process.to_owned(), started_us: micros(SystemTime::now()), ..Default::default() };
-        tokio::spawn(run(reporter.clone(), endpoint.connect_lazy(), hello, stop));
+        crate::task::spawn(run(reporter.clone(), crate::net::channel(&endpoint), hello, stop));
     }
     Ok(())
 }

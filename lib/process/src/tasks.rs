@@ -4,8 +4,10 @@ use std::collections::HashMap;
 use std::pin::Pin;
 
 use anyhow::{Result, anyhow};
-use tokio::task::{Id, JoinSet};
+use tokio::task::Id;
 use tokio_util::sync::CancellationToken;
+
+use crate::task::JoinSet;
 
 /// What a task may return: nothing, or a `Result`.
 pub trait TaskOutput {

@@ -12,7 +12,7 @@ use rustls::server::WebPkiClientVerifier;
 use rustls::server::danger::ClientCertVerifier;
 use rustls::{ClientConfig, RootCertStore, ServerConfig};
 use thiserror::Error;
-use tonic::transport::{Certificate, ClientTlsConfig, Endpoint, Identity, ServerTlsConfig};
+use tonic::transport::{Certificate, ClientTlsConfig, Endpoint, Identity};
 
 /// Where a process finds its identity. Flattened into each process's flags.
 #[derive(Debug, Clone, clap::Args)]
@@ -166,13 +166,6 @@ impl TlsIdentity {
     /// The CA's certificate, PEM.
     pub fn ca_pem(&self) -> &[u8] {
         &self.inner.ca_pem
-    }
-
-    /// For a tonic server that insists on client certificates.
-    pub fn tonic_server(&self) -> ServerTlsConfig {
-        ServerTlsConfig::new()
-            .identity(Identity::from_pem(&self.inner.cert_pem, &self.inner.key_pem))
-            .client_ca_root(Certificate::from_pem(&self.inner.ca_pem))
     }
 
     /// For a tonic client. The server is checked against the host name in the endpoint's URI.

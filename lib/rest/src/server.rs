@@ -4,6 +4,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use balsa_process::errors::error_chain;
+use balsa_process::net;
+use balsa_process::task;
 use balsa_process::tls::{self, TlsIdentity};
 use bytes::Bytes;
 use futures::future::BoxFuture;
@@ -11,9 +13,8 @@ use http::Response;
 use http_body_util::{BodyExt as _, Full};
 use hyper::body::Incoming;
 use hyper::client::conn::http2::{Builder, SendRequest};
-use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
+use hyper_util::rt::{TokioIo, TokioTimer};
 use rustls::ClientConfig;
-use tokio::net::TcpStream;
 use tokio::sync::Mutex;
 use tokio::time::{Instant, timeout_at};
 use tokio_rustls::TlsConnector;
@@ -49,9 +50,8 @@ pub struct Server {
     sender: Arc<Mutex<Option<SendRequest<Full<Bytes>>>>>,
 }
 
-async fn connect_tls(host: &str, port: u16, name: &str, config: Arc<ClientConfig>) -> anyhow::Result<TlsStream<TcpStream>> {
-    let stream = TcpStream::connect((host, port)).await?;
-    stream.set_nodelay(true)?;
+async fn connect_tls(host: &str, port: u16, name: &str, config: Arc<ClientConfig>) -> anyhow::Result<TlsStream<net::Stream>> {
+    let stream = net::connect(host, port).await?;
     Ok(TlsConnector::from(config).connect(name.to_owned().try_into()?, stream).await?)
 }
 
@@ -88,13 +88,13 @@ impl Server {
         };
         Arc::make_mut(&mut config).alpn_protocols = vec![b"h2".to_vec()];
         let stream = connect_tls(&self.host, self.port, &self.name, config).await?;
-        let mut builder = Builder::new(TokioExecutor::new());
+        let mut builder = Builder::new(task::Executor);
         builder.initial_stream_window_size(WINDOW).initial_connection_window_size(WINDOW);
         if self.is_pinged {
             builder.timer(TokioTimer::new()).keep_alive_interval(SILENCE).keep_alive_timeout(SILENCE).keep_alive_while_idle(true);
         }
         let (sender, connection) = builder.handshake(TokioIo::new(stream)).await?;
-        tokio::spawn(connection);
+        task::spawn(connection);
         Ok(current.insert(sender).clone())
     }
 

@@ -118,9 +118,9 @@ impl FakeRuntime {
         Self { config, epoch, started: Instant::now(), world: Arc::new(Mutex::new(world)) }
     }
 
-    /// Replaces [`FakeConfig::pool`]. Call it before the first sandbox is made.
+    /// Replaces [`FakeConfig::pool`]. Addresses that are in use stay so.
     pub fn set_pool(&self, pool: Pool) {
-        self.world.lock().addresses = Allocator::new(pool);
+        self.world.lock().addresses.set_pool(pool);
     }
 
     /// Queues a failure for the next call of a trait method, such as `start_container`.

@@ -15,6 +15,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
+use balsa_process::task;
 use jiff::{SignedDuration, Timestamp};
 use serde::{Deserialize, Serialize};
 use sha2::{Digest as _, Sha256};
@@ -77,7 +78,7 @@ impl Writer {
                 }
             }
         };
-        Ok(tokio::task::spawn_blocking(work).await?)
+        Ok(task::spawn_blocking(work).await?)
     }
 
     fn load(&self) -> Logs {

@@ -26,9 +26,9 @@ use balsa_client::{Client, ClientConfig};
 use balsa_process::lock::Mutex;
 use balsa_process::tls::TlsFiles;
 use balsa_process::tasks::Tasks;
+use balsa_process::task::JoinSet;
 use k8s_openapi::api::core::v1::{Node, Pod, Service};
 use tokio::sync::{Notify, mpsc};
-use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
 use self::shape::Shape;

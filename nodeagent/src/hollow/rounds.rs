@@ -6,8 +6,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use balsa_process::task::JoinSet;
 use tokio::sync::Semaphore;
-use tokio::task::JoinSet;
 use tokio::time::{Instant, MissedTickBehavior};
 use tokio_util::sync::CancellationToken;
 

@@ -20,6 +20,8 @@ const SPARE_RANGES: u32 = 1 << 14;
 /// The node's IPv4 `podCIDR`, or a range that follows from its name.
 pub async fn pool(nodes: &Informer<Node>, name: &str) -> Pool {
     let mut changes = nodes.subscribe();
+    // An unreachable API server says nothing about the range.
+    nodes.synced().await;
     let assigned = async {
         loop {
             if let Some(pool) = nodes.cache().get("", name).and_then(|node| assigned(&node)) {

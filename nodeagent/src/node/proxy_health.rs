@@ -7,6 +7,7 @@ use std::sync::Arc;
 use axum::routing::get;
 use axum::{Json, Router};
 use balsa_process::lock::Mutex;
+use balsa_process::task;
 use http::StatusCode;
 use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::api::core::v1::Node;
@@ -69,8 +70,8 @@ pub fn start(
             std::future::ready(updates.lock().response(eligible, clock::now()))
         })
     };
-    tokio::spawn(serve(HEALTH, Router::new().route("/healthz", probe(true)).route("/livez", probe(false)), stop.clone()));
-    tokio::spawn(serve(STATUS, Router::new().route("/proxyMode", get(async || "nftables")), stop.clone()));
+    task::spawn(serve(HEALTH, Router::new().route("/healthz", probe(true)).route("/livez", probe(false)), stop.clone()));
+    task::spawn(serve(STATUS, Router::new().route("/proxyMode", get(async || "nftables")), stop.clone()));
     updates
 }
 

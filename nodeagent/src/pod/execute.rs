@@ -395,6 +395,8 @@ impl Executor {
     /// What the node adds to what the pod says of its security.
     async fn given(&self, container: &Container, image: &ImageInfo) -> security::Given {
         let seccomp = match security::localhost_profile(&self.pod, container) {
+            // A fake node has no files, and its engine reads no profile.
+            Some(_) if self.shared.hollow => Some(Ok("{}".to_owned())),
             Some(name) => {
                 let private = self.shared.storage.kubelet_file(&format!("seccomp/{name}"));
                 let read = tokio::fs::read_to_string(private.unwrap_or_else(|| self.shared.layout.seccomp(&name))).await;

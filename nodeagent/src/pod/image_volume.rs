@@ -8,6 +8,8 @@
 
 use std::path::{Path, PathBuf};
 
+use balsa_process::task;
+
 use super::execute::Executor;
 use super::observed::StartFailure;
 use super::shared::Shared;
@@ -82,7 +84,7 @@ pub(super) async fn release(shared: &Shared, uid: &str) {
     }
     let (state, user) = (shared.layout.state().to_owned(), uid.to_owned());
     let _turn = shared.unpacking.lock().await;
-    let forgotten = tokio::task::spawn_blocking(move || forget(&state, &user)).await;
+    let forgotten = task::spawn_blocking(move || forget(&state, &user)).await;
     if let Err(error) = forgotten.map_err(std::io::Error::other).and_then(|result| result) {
         tracing::warn!(uid, %error, "cannot remove image volume files");
     }

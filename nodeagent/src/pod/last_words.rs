@@ -4,6 +4,8 @@ use std::fs::File;
 use std::io::{Read as _, Seek as _, SeekFrom};
 use std::path::Path;
 
+use balsa_process::task;
+
 use super::Worker;
 use crate::pod::report;
 use crate::runtime::ContainerState;
@@ -42,7 +44,7 @@ impl Worker {
             let path = self.shared.layout.termination_log(view::uid(&self.pod), &instance.name, instance.attempt);
             let mut text = match self.shared.hollow {
                 true => Vec::new(),
-                false => tokio::task::spawn_blocking(move || end_of(&path)).await.unwrap_or_default(),
+                false => task::spawn_blocking(move || end_of(&path)).await.unwrap_or_default(),
             };
             let units = view::units(&self.pod);
             let falls_back = units.iter().any(|unit| {

@@ -5,9 +5,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use balsa_client::informer::Change;
+use balsa_process::task::JoinSet;
 use k8s_openapi::api::core::v1::Pod;
 use tokio::sync::{mpsc, watch};
-use tokio::task::JoinSet;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 

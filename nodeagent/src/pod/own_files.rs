@@ -75,7 +75,7 @@ impl Executor {
     }
 
     async fn hosts(&self, around: &Surroundings) -> String {
-        if view::host_network(&self.pod) {
+        if view::host_network(&self.pod) && !self.shared.hollow {
             let own = tokio::fs::read_to_string("/etc/hosts").await.unwrap_or_default();
             return files::host_network_hosts(&self.pod, &own);
         }

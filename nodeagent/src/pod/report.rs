@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use balsa_process::steps::{self, Begun, Stage, Step};
+use balsa_process::task;
 use k8s_openapi::api::core::v1::Pod;
 
 use super::observed::Outcome;
@@ -76,7 +77,7 @@ pub fn exited(shared: &Shared, pod: &Pod, now: &ContainerStatus) {
         ..step(pod, Stage::Run, &now.name)
     };
     let (begun, runtime, id) = (Begun::ago(took + ago), shared.runtime.clone(), now.id.clone());
-    tokio::spawn(async move {
+    task::spawn(async move {
         if run.failed {
             run.output = String::from_utf8_lossy(&log_tail(runtime.as_ref(), &id, OUTPUT_LINES, OUTPUT_BYTES).await).into_owned();
         }

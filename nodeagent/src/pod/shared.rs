@@ -8,7 +8,6 @@ use std::time::Duration;
 
 use balsa_process::lock::{Mutex, RwLock};
 use k8s_openapi::api::core::v1::{Node, Pod};
-use rand::RngExt as _;
 use tokio::sync::{Notify, Semaphore};
 use tokio::time::Instant;
 
@@ -298,7 +297,7 @@ impl Shared {
         if cfg!(test) || self.began.elapsed() > Duration::from_secs(10) {
             return Duration::ZERO;
         }
-        Duration::from_millis(rand::rng().random_range(0..1000))
+        Duration::from_millis(balsa_chance::random_range(0..1000))
     }
 
     /// Every pod that has a worker, with the status that was reported last.

@@ -4,7 +4,8 @@
 use std::sync::Arc;
 
 use balsa_process::panic::{self, Panic, Unit};
-use tokio::task::{AbortHandle, JoinError, JoinSet};
+use balsa_process::task::JoinSet;
+use tokio::task::{AbortHandle, JoinError};
 use tokio::time::Instant;
 use tracing::Instrument as _;
 

@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use balsa_process::task;
 use bytes::Bytes;
 use http_body_util::{BodyExt as _, Empty};
 use hyper::body::Incoming;
@@ -215,7 +216,7 @@ where
     client.title_case_headers(true);
     let (mut sender, connection) = client.handshake(stream).await.map_err(|error| error.to_string())?;
     // It ends when the response is dropped.
-    tokio::spawn(connection);
+    task::spawn(connection);
     let message = message(request, default_agent)?;
     sender.send_request(message).await.map_err(|error| error.to_string())
 }

@@ -7,6 +7,7 @@ use std::io;
 use std::sync::Arc;
 
 use balsa_process::lock::Mutex;
+use balsa_process::task;
 use tokio::time::Instant;
 
 use super::disks::{FRESH, PATIENCE};
@@ -48,7 +49,7 @@ impl Fills {
             if !known.looking && known.looked.is_none_or(|looked| looked.elapsed() >= FRESH) {
                 known.looking = true;
                 let slot = slot.clone();
-                looks.push(tokio::task::spawn_blocking(move || {
+                looks.push(task::spawn_blocking(move || {
                     let fill = measure(&files).ok();
                     *slot.lock() = Known { looked: Some(Instant::now()), looking: false, fill };
                 }));

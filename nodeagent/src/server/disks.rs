@@ -8,6 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use balsa_process::lock::Mutex;
+use balsa_process::task;
 use futures::StreamExt as _;
 use k8s_openapi::api::core::v1::Pod;
 use tokio::time::Instant;
@@ -63,7 +64,7 @@ impl Disks {
         };
         if due {
             let own = self.clone();
-            let look = tokio::spawn(async move {
+            let look = task::spawn(async move {
                 let written = Arc::new(own.look(containers, pods).await);
                 *own.known.lock() = Known { looked: Some(Instant::now()), looking: false, written };
             });
@@ -84,7 +85,7 @@ impl Disks {
         for pod in &pods {
             let Some(layout) = &self.layout else { break };
             let paths = on_disk(pod, layout);
-            let measured = tokio::task::spawn_blocking(move || {
+            let measured = task::spawn_blocking(move || {
                 let each = paths.into_iter().filter_map(|(name, path)| Some((name, disk::occupied(&path).ok()?)));
                 each.collect::<BTreeMap<_, _>>()
             });

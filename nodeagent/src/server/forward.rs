@@ -1,5 +1,6 @@
 //! port-forward: one TCP connection into a pod joined to a gRPC stream.
 
+use balsa_process::task;
 use balsa_proto::node::port_forward_input::Input;
 use balsa_proto::node::{PortForwardInput, PortForwardOutput, PortForwardStart};
 use bytes::BytesMut;
@@ -42,7 +43,7 @@ pub fn join(
     let (sender, receiver) = mpsc::channel(QUEUE);
     let _ = connection.set_nodelay(true);
     let (reader, writer) = connection.into_split();
-    tokio::spawn(async move {
+    task::spawn(async move {
         tokio::select! {
             () = outward(reader, &sender) => {}
             () = inward(input, writer) => {}

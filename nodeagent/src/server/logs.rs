@@ -1,5 +1,6 @@
 //! A container's log, from the engine's pieces to chunks on the wire.
 
+use balsa_process::task;
 use balsa_proto::node::{LogsChunk, LogsRequest};
 use bytes::{Bytes, BytesMut};
 use tokio::sync::mpsc;
@@ -50,7 +51,7 @@ pub async fn stream(
 ) -> Result<mpsc::Receiver<Result<LogsChunk, Status>>, Status> {
     let pieces = runtime.logs(id, &asked.options).await.map_err(|error| engine(&error))?;
     let (sender, receiver) = mpsc::channel(QUEUE);
-    tokio::spawn(async move {
+    task::spawn(async move {
         tokio::select! {
             () = pass_on(pieces, &asked, &sender) => {}
             () = sender.closed() => {}

@@ -29,9 +29,11 @@ use std::time::Duration;
 use anyhow::Context as _;
 use axum::response::IntoResponse as _;
 use balsa_client::Client;
+use balsa_process::grpc::Server;
 use balsa_process::panic::{self, Unit};
 use balsa_process::tls::{ClientCertificate, TlsIdentity};
-use balsa_process::{accept, identity};
+use balsa_process::identity;
+use balsa_process::net::Listener;
 use balsa_proto::node::node_server::{Node, NodeServer};
 use balsa_proto::node::{
     ContainerRef, LogsChunk, LogsRequest, PortForwardInput, PortForwardOutput, ReadRequest, ReadResponse,
@@ -40,13 +42,10 @@ use balsa_proto::node::{
 use k8s_openapi::api::core::v1::Pod;
 use prometheus_client::registry::Registry;
 use serde_json::Value;
-use tokio::net::TcpListener;
 use tokio_stream::Stream;
 use tokio_stream::wrappers::ReceiverStream;
 use tokio_util::sync::CancellationToken;
 use tonic::service::Routes;
-use tonic::transport::Server;
-use tonic::transport::server::TcpIncoming;
 use tonic::{Code, Request, Response, Status, Streaming};
 use tracing::Instrument as _;
 
@@ -101,38 +100,31 @@ pub struct ServerConfig {
 }
 
 /// Serves until `stop`. Fails where the listener is not usable.
-pub async fn serve(listener: TcpListener, config: ServerConfig, stop: CancellationToken) -> anyhow::Result<()> {
+pub async fn serve(listener: Listener, config: ServerConfig, stop: CancellationToken) -> anyhow::Result<()> {
     let address = listener.local_addr().context("cannot read the listen address")?;
-    let server = Server::builder()
-        .http2_keepalive_interval(Some(Duration::from_secs(10)))
-        .http2_keepalive_timeout(Some(Duration::from_secs(10)))
-        .initial_stream_window_size(1 << 20)
-        .initial_connection_window_size(8 << 20);
-    let (identity, client) = (config.identity.clone(), config.client.clone());
-    let (secure, node) = (identity.is_some(), config.node_name.clone());
+    let server = Server {
+        client: ClientCertificate::Optional,
+        stream_window: Some(1 << 20),
+        connection_window: Some(8 << 20),
+        ping_every: Some(Duration::from_secs(10)),
+        ping_timeout: Duration::from_secs(10),
+        ..Server::new(config.identity.clone())
+    };
+    let client = config.client.clone();
+    let (secure, node) = (config.identity.is_some(), config.node_name.clone());
     anyhow::ensure!(secure || address.ip().is_loopback(), "{address} needs an identity: plaintext is for loopback only");
     let service = NodeService::new(config);
     let open = open::routes(client, service.reader.clone(), &node);
     let service = NodeServer::with_interceptor(service, move |request| authorize(request, secure));
     let routes = Routes::new(service).into_axum_router().fallback_service(open);
     let routes = Routes::from(routes.layer(axum::middleware::from_fn(contain_panic)));
-    let router = server.accept_http1(true).add_routes(routes);
-    let until = stop.clone().cancelled_owned();
-    let serving = async {
-        let Some(identity) = identity else {
-            let incoming = TcpIncoming::from(listener).with_nodelay(Some(true));
-            return router.serve_with_incoming_shutdown(incoming, until).await.context("kubelet API server failed");
-        };
-        let config = identity.rustls_server(ClientCertificate::Optional, &[b"h2", b"http/1.1"]).context("cannot configure TLS for the kubelet API")?;
-        let incoming = accept::accepted(listener, config.into(), stop.clone());
-        router.serve_with_incoming_shutdown(incoming, until).await.context("kubelet API server failed")
-    };
+    let serving = server.serve(listener, routes, stop.clone());
     let late = async {
         stop.cancelled().await;
         tokio::time::sleep(LINGER).await;
     };
     tokio::select! {
-        result = serving => result,
+        result = serving => result.context("cannot configure TLS for the kubelet API"),
         () = late => Ok(()),
     }
 }

@@ -9,6 +9,7 @@ use std::sync::Arc;
 
 use balsa_process::metrics::TEXT_FORMAT as METRICS;
 use balsa_process::query::Query;
+use balsa_process::task;
 use balsa_proto::node::ReadResponse;
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::Pod;
@@ -209,7 +210,7 @@ async fn logs(config: &ServerConfig, below: &str) -> ReadResponse {
     }
     let below = below.to_owned();
     let root = config.root.clone().unwrap_or_else(|| machine_root().to_owned());
-    let read = tokio::task::spawn_blocking(move || read_log(&root, &below)).await;
+    let read = task::spawn_blocking(move || read_log(&root, &below)).await;
     read.ok().flatten().unwrap_or_else(missing)
 }
 

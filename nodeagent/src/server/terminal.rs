@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use balsa_process::task;
 use balsa_proto::node::stream_input::Input as Asked;
 use balsa_proto::node::stream_output::Output as Said;
 use balsa_proto::node::{AttachStart, Closed, ContainerRef, ExecStart, Exit, StreamInput, StreamOutput};
@@ -98,7 +99,7 @@ impl Start {
             }
         };
         let (sender, receiver) = mpsc::channel(QUEUE);
-        tokio::spawn(async move {
+        task::spawn(async move {
             tokio::select! {
                 () = join(session, input, outputs, has_exit, &sender) => {}
                 () = sender.closed() => {}

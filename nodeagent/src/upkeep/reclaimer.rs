@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use balsa_client::events::EventType;
 use balsa_process::lock::Mutex;
+use balsa_process::task;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
@@ -147,7 +148,7 @@ impl Reclaimer {
             return;
         }
         let folders = leftovers::empty_dirs(&self.shared.ended(), &self.shared.layout);
-        let cleared = tokio::task::spawn_blocking(move || {
+        let cleared = task::spawn_blocking(move || {
             folders.into_iter().filter_map(|folder| disk::clear(&folder).err().map(|error| (folder, error))).collect::<Vec<_>>()
         });
         for (folder, error) in cleared.await.unwrap_or_default() {

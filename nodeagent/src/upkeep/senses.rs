@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use balsa_process::lock::Mutex;
+use balsa_process::task;
 use futures::StreamExt as _;
 use k8s_openapi::api::core::v1::Pod;
 use tokio::time::Instant;
@@ -199,7 +200,7 @@ impl NodeSenses {
                 continue;
             }
             let path = self.layout.volume(view::uid(pod), &volume.name);
-            let measured = tokio::task::spawn_blocking(move || disk::occupied(&path)).await;
+            let measured = task::spawn_blocking(move || disk::occupied(&path)).await;
             if let Ok(Ok(occupied)) = measured {
                 let disk = Disk { bytes: whole(occupied.bytes), inodes: whole(occupied.inodes) };
                 found.insert(volume.name.clone(), disk);

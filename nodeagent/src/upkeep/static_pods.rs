@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use balsa_client::informer::Informer;
 use balsa_client::{Cause, Client, DeleteOptions};
+use balsa_process::task;
 use k8s_openapi::api::core::v1::Pod;
 use tokio::sync::watch;
 use tokio::time::Instant;
@@ -121,7 +122,7 @@ impl Mirrors {
     pub async fn run(mut self, stop: CancellationToken) {
         loop {
             let mut files = self.files;
-            let read = tokio::task::spawn_blocking(move || {
+            let read = task::spawn_blocking(move || {
                 let pods = files.read();
                 (files, pods)
             });

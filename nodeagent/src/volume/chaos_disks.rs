@@ -6,6 +6,7 @@ use std::time::Duration;
 use anyhow::{Result, ensure};
 use balsa_api::builtin_storage::{CHAOS_DISK, NODE_LOCAL};
 use balsa_disk::{DEVICE_RULES, Disk, FILES, machine};
+use balsa_process::task;
 use k8s_openapi::api::core::v1::CSIPersistentVolumeSource;
 
 use crate::docker::helper;
@@ -70,7 +71,7 @@ impl ChaosDisks {
             let disk = Disk::of_volume(&self.state, handle);
             let point = self.mounts.join(handle);
             let look = move || disk.try_lock()?.map(|locked| locked.is_published(&point)).transpose();
-            if let Some(is_mounted) = tokio::task::spawn_blocking(look).await?? {
+            if let Some(is_mounted) = task::spawn_blocking(look).await?? {
                 return Ok(is_mounted);
             }
             tokio::time::sleep(POLL).await;

@@ -13,6 +13,7 @@ use async_trait::async_trait;
 use balsa_api::builtin_storage::{self, HELD, PRESENT, REMOVE};
 use balsa_client::{Cause, Client, Patch};
 use balsa_process::lock::Mutex;
+use balsa_process::task;
 use k8s_openapi::api::storage::v1::{CSINode, CSINodeDriver, CSINodeSpec};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, OwnerReference};
 use serde_json::{Value, json};
@@ -183,7 +184,7 @@ impl Keeper {
         *told = Some(held);
         if may_create {
             let path = path.to_owned();
-            tokio::task::spawn_blocking(move || Directories::make(&path)).await.map_err(|error| error.to_string())??;
+            task::spawn_blocking(move || Directories::make(&path)).await.map_err(|error| error.to_string())??;
         }
         Ok(Directory::Present)
     }
@@ -228,7 +229,7 @@ impl Keeper {
         let directories = self.directories.clone();
         let asked = handles(&object, REMOVE);
         let known = before.clone();
-        let (plan, present, problems) = tokio::task::spawn_blocking(move || {
+        let (plan, present, problems) = task::spawn_blocking(move || {
             let mut problems = directories.sweep().err().map(|problem| vec![problem]).unwrap_or_default();
             let mut plan = plan(&known, &asked, &directories.local_handles(), &used);
             for handle in plan.remove.clone() {

@@ -8,6 +8,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use balsa_process::lock::Mutex;
+use balsa_process::task;
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::{
     Container, HostPathVolumeSource, KeyToPath, Pod, ProjectedVolumeSource, Volume, VolumeMount, VolumeProjection,
@@ -184,7 +185,7 @@ impl PodVolumes {
     pub(super) async fn host_place(&self, host: &HostPathVolumeSource, read_only: bool) -> Result<Place, String> {
         if let Some(files) = self.storage.files.clone() {
             let host = host.clone();
-            let found = tokio::task::spawn_blocking(move || private::host_place(&files, &host, read_only));
+            let found = task::spawn_blocking(move || private::host_place(&files, &host, read_only));
             return found.await.map_err(|error| error.to_string())?;
         }
         let path = self.layout.kubelet_volume(&host.path).unwrap_or_else(|| self.storage.host_path(&host.path));
@@ -264,7 +265,7 @@ impl PodVolumes {
         if self.hollow {
             return Ok(());
         }
-        tokio::task::spawn_blocking(work).await.map_err(|error| error.to_string())?
+        task::spawn_blocking(work).await.map_err(|error| error.to_string())?
     }
 
     async fn files(&self, pod: &Pod, volume: &Volume, around: &Surroundings) -> Result<Option<Files>, String> {
@@ -462,7 +463,7 @@ impl PodVolumes {
             _ => return Err(format!("cannot find the volume \"{volume}\" on the node's disk")),
         };
         let path = path.to_owned();
-        let read = tokio::task::spawn_blocking(move || subpath::read(&root, &path, LARGEST_FILE)).await;
+        let read = task::spawn_blocking(move || subpath::read(&root, &path, LARGEST_FILE)).await;
         read.map_err(|error| error.to_string())?.map_err(|error| error.to_string())
     }
 

@@ -5,6 +5,7 @@
 use std::time::Duration;
 
 use balsa_client::{Cause, Client, Error};
+use balsa_process::task;
 use jiff::Timestamp;
 use k8s_openapi::ByteString;
 use k8s_openapi::api::certificates::v1::{PodCertificateRequest, PodCertificateRequestSpec};
@@ -115,7 +116,7 @@ async fn send(client: &Client, pod: &Pod, source: &PodCertificateProjection) -> 
     let account: ServiceAccount = client.get(namespace, &account_name).await.map_err(failed)?;
     let node: Node = client.get("", &node_name).await.map_err(failed)?;
     let key_type = source.key_type.clone();
-    let generated = tokio::task::spawn_blocking(move || generate(&key_type)).await.map_err(|error| error.to_string())?;
+    let generated = task::spawn_blocking(move || generate(&key_type)).await.map_err(|error| error.to_string())?;
     let (key, stub) = generated.map_err(|error| format!("cannot generate the pod's key: {error:#}"))?;
     let (name, uid) = (view::name(pod).to_owned(), view::uid(pod).to_owned());
     let owner = OwnerReference { api_version: "v1".to_owned(), kind: "Pod".to_owned(), name, uid, ..OwnerReference::default() };
@@ -165,7 +166,7 @@ fn generate(key_type: &str) -> anyhow::Result<(String, Vec<u8>)> {
 /// In version 1 of PKCS #8 (RFC 8410): ring would write version 2, which OpenSSL cannot read.
 fn ed25519() -> Result<KeyPair, rcgen::Error> {
     const HEADER: [u8; 16] = [0x30, 0x2e, 2, 1, 0, 0x30, 5, 6, 3, 0x2b, 0x65, 0x70, 4, 0x22, 4, 0x20];
-    let der = [&HEADER[..], &rand::random::<[u8; 32]>()].concat();
+    let der = [&HEADER[..], &balsa_chance::random::<[u8; 32]>()].concat();
     KeyPair::from_pkcs8_der_and_sign_algo(&der.into(), &rcgen::PKCS_ED25519)
 }
 

@@ -29,8 +29,8 @@ use std::time::Duration;
 use balsa_client::Client;
 use balsa_client::events::{EventRecorder, EventType};
 use balsa_process::steps::Begun;
+use balsa_process::task::JoinSet;
 use futures::{FutureExt as _, StreamExt as _};
-use tokio::task::JoinSet;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
@@ -86,7 +86,7 @@ impl Driver {
             conditions: Writer::start(&out.client, &lost),
             out,
             lost,
-            core: Core::new(settings, rand::random()),
+            core: Core::new(settings, balsa_chance::random()),
             queue: Queue::new(sort, settings.initial_backoff, settings.max_backoff),
             assumed: BTreeMap::new(),
             preempting: BTreeMap::new(),

@@ -10,6 +10,7 @@ use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
+use balsa_process::net;
 use balsa_process::tls::TlsIdentity;
 use balsa_proto::raft::raft_client::RaftClient;
 use balsa_proto::raft::{self as wire, SnapshotChunk};
@@ -94,7 +95,7 @@ impl Transport {
         if let Some(identity) = self.inner.identity.as_ref().filter(|_| url.starts_with("https:")) {
             endpoint = endpoint.tls_config(identity.tonic_client()).map_err(|error| failed(&error))?;
         }
-        let channel = endpoint.connect_lazy();
+        let channel = net::channel(&endpoint);
         channels.insert((target, lane), (url.to_owned(), channel.clone()));
         Ok(channel)
     }
@@ -194,7 +195,7 @@ pub async fn describe(url: &str, identity: Option<&TlsIdentity>) -> Result<Descr
     if let Some(identity) = identity.filter(|_| url.starts_with("https:")) {
         endpoint = endpoint.tls_config(identity.tonic_client()).map_err(|error| unusable(&error))?;
     }
-    let channel = endpoint.connect().await.map_err(|error| Status::unavailable(error.to_string()))?;
+    let channel = net::connected_channel(&endpoint).await.map_err(|error| Status::unavailable(error.to_string()))?;
     let answer = RaftClient::new(channel).describe(wire::Payload::default()).await?;
     codec::from_json(&answer.into_inner().data).map_err(|fault| Status::internal(fault.0))
 }

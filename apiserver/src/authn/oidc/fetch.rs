@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, anyhow, ensure};
+use balsa_process::net;
 use bytes::Bytes;
 use http::{Request, Uri, header};
 use http_body_util::{BodyExt as _, Empty, Limited};
@@ -13,7 +14,6 @@ use hyper::client::conn::http1;
 use hyper_util::rt::TokioIo;
 use rustls::pki_types::ServerName;
 use serde_json::Value;
-use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
 
 use crate::dial::{Dial, Stream};
@@ -41,8 +41,8 @@ async fn connect(address: &str, dial: Option<&dyn Dial>) -> Result<Box<dyn Strea
             dial.dial(namespace, name, port).await.map_err(|error| anyhow!(error.message))
         }
         // Not every resolver knows the names below localhost.
-        ([.., "localhost"], _) => Ok(Box::new(TcpStream::connect(("localhost", port)).await?)),
-        _ => Ok(Box::new(TcpStream::connect(address).await?)),
+        ([.., "localhost"], _) => Ok(Box::new(net::connect("localhost", port).await?)),
+        _ => Ok(Box::new(net::connect(host.trim_matches(['[', ']']), port).await?)),
     }
 }
 

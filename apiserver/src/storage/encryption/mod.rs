@@ -17,6 +17,7 @@ pub mod transform;
 use std::sync::Arc;
 
 use async_trait::async_trait;
+use balsa_process::task;
 use bytes::Bytes;
 use tokio::sync::mpsc;
 
@@ -103,7 +104,7 @@ impl Store for EncryptedStore {
         let Watch { mut told, ask_progress } = self.inner.watch(prefix, start_revision).await?;
         let (sender, opened) = mpsc::channel(QUEUE);
         let encryption = self.encryption.clone();
-        tokio::spawn(async move {
+        task::spawn(async move {
             loop {
                 let told = tokio::select! {
                     told = told.recv() => told,

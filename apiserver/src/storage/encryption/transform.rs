@@ -55,7 +55,7 @@ pub struct Transformers(pub Vec<Transformer>);
 
 fn random<const N: usize>() -> [u8; N] {
     let mut bytes = [0; N];
-    rand::rng().fill_bytes(&mut bytes);
+    balsa_chance::Chance.fill_bytes(&mut bytes);
     bytes
 }
 

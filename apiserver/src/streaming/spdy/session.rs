@@ -9,6 +9,7 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
 use balsa_process::lock::Mutex;
+use balsa_process::task;
 use bytes::{Bytes, BytesMut};
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _, ReadHalf, WriteHalf};
 use tokio::sync::mpsc;
@@ -188,8 +189,8 @@ impl Session {
         let ended = CancellationToken::new();
         let table = Table::default();
         let reading = Reading { role, table: table.clone(), accepted, commands: commands.clone() };
-        let reader = tokio::spawn(read_all(read_half, reading, ended.clone()));
-        let writer = tokio::spawn(write_all(write_half, command_queue, ended.clone()));
+        let reader = task::spawn(read_all(read_half, reading, ended.clone()));
+        let writer = task::spawn(write_all(write_half, command_queue, ended.clone()));
         let aborts = [AbortOnDrop(reader.abort_handle()), AbortOnDrop(writer.abort_handle())];
         let next_id = AtomicU32::new(if role == Role::Client { 1 } else { 2 });
         Self { streams, commands, table, next_id, ended, reader, writer, _aborts: aborts }

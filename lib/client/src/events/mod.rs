@@ -11,10 +11,10 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use balsa_process::backoff::Backoff;
+use balsa_process::task::{self, JoinSet};
 use k8s_openapi::api::core::v1::{Event, ObjectReference};
 use serde_json::json;
 use tokio::sync::{mpsc, oneshot};
-use tokio::task::JoinSet;
 
 use self::correlator::{Correlator, Observation, Write};
 use crate::client::Client;
@@ -73,7 +73,7 @@ impl EventRecorder {
     /// Must be called inside a tokio runtime.
     pub fn new(client: Client, component: impl Into<String>, host: impl Into<String>) -> Self {
         let (queue, commands) = mpsc::channel(QUEUE);
-        tokio::spawn(write_all(client.clone(), commands));
+        task::spawn(write_all(client.clone(), commands));
         Self { client, queue, component: component.into(), host: host.into() }
     }
 

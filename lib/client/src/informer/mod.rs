@@ -17,6 +17,7 @@ use std::time::Duration;
 use balsa_api::meta::GroupVersionResource;
 use balsa_process::backoff::Backoff;
 use balsa_process::lock::{Mutex, RwLock};
+use balsa_process::task;
 use futures::StreamExt as _;
 use tokio::sync::watch;
 use tokio_util::sync::{CancellationToken, DropGuard};
@@ -156,7 +157,7 @@ struct Follow {
 
 impl Follow {
     fn spawn(self, stop: CancellationToken) {
-        tokio::spawn(async move {
+        task::spawn(async move {
             tokio::select! {
                 () = stop.cancelled() => {}
                 () = self.run() => {}

@@ -9,7 +9,7 @@ use std::path::Path;
 
 /// A name for this run of `process` alone.
 pub fn fresh(process: &str) -> String {
-    format!("{process}_{}", uuid::Uuid::new_v4())
+    format!("{process}_{}", balsa_api::names::new_uid())
 }
 
 /// The identity in `path`, which stays ours while the file is open. `place` names where this process runs: a file that was

@@ -23,6 +23,13 @@ impl Allocator {
         Self { pool, next: 0, used: BTreeSet::new() }
     }
 
+    pub fn set_pool(&mut self, pool: Pool) {
+        if pool != self.pool {
+            self.pool = pool;
+            self.next = 0;
+        }
+    }
+
     /// `None` if all are in use.
     pub fn take(&mut self) -> Option<Ipv4Addr> {
         for _ in 0..self.pool.size {
