@@ -1,5 +1,8 @@
 //! Chooses how `balsa` is linked, and finds the commit for `--version`.
 
+#[path = "../lib/simulator/build.rs"]
+mod simulator;
+
 use std::path::Path;
 use std::process::Command;
 
@@ -35,6 +38,9 @@ fn main() {
             "cargo::error=Balsa's services need Linux. On macOS, install a package (docs/guides/MACOS.md), or run \
              `docker compose up --wait` in a clone (docs/guides/COMPOSE.md)."
         );
+    }
+    if cfg!(feature = "services") {
+        simulator::main();
     }
     // At a fixed address, as Go links Kubernetes and etcd: relocating the program costs each of a cluster's processes 4.6 MiB.
     if std::env::var("CARGO_CFG_TARGET_FEATURE").is_ok_and(|features| features.contains("crt-static")) {

@@ -73,7 +73,7 @@ impl Site {
 /// Its processes share the machine's network, and the injectors run on one engine.
 pub const ON_MACHINES: &str = "in a cluster of machines, only `fault kill`, `pause` and `delete` work, on the control-plane processes and pods of this machine";
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum, Serialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Role {
     Store,

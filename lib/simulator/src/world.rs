@@ -1,0 +1,43 @@
+//! What the machines of a run share.
+
+use std::cell::RefCell;
+use std::mem::ManuallyDrop;
+use std::sync::Arc;
+
+use balsa_process::steps::Step;
+
+use crate::machine::Machine;
+
+#[derive(Debug, Clone, Default)]
+pub struct Settings {
+    pub seed: u64,
+    /// The bug for which `simulation::is_planted` is true.
+    pub planted: Option<String>,
+    /// Whether [`take_steps`] has any. The run is the same without.
+    pub keeps_steps: bool,
+}
+
+#[derive(Default)]
+pub struct World {
+    pub settings: Settings,
+    pub machines: Vec<Arc<Machine>>,
+    pub steps: Vec<(String, Step)>,
+}
+
+thread_local! {
+    /// Never dropped, like the run's tasks.
+    static WORLD: RefCell<ManuallyDrop<World>> = RefCell::default();
+}
+
+pub fn begin(settings: Settings) {
+    with(|world| world.settings = settings);
+}
+
+pub fn with<T>(work: impl FnOnce(&mut World) -> T) -> T {
+    WORLD.with_borrow_mut(|world| work(world))
+}
+
+/// What the processes have reported for the observer, each with the name of its machine.
+pub fn take_steps() -> Vec<(String, Step)> {
+    with(|world| std::mem::take(&mut world.steps))
+}
