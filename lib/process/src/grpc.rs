@@ -11,16 +11,17 @@ use hyper::body::Incoming;
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioIo, TokioTimer};
 use hyper_util::server::conn::auto::Builder;
-use tokio::io::{AsyncRead, AsyncWrite};
+use tokio_rustls::server::TlsStream;
+use tokio_util::either::Either;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 use tonic::Status;
 use tonic::service::Routes;
-use tonic::transport::server::Connected;
-use tower::ServiceExt as _;
+use tonic::transport::server::Connected as _;
+use tower::Service as _;
 
 use crate::accept;
-use crate::net::Listener;
+use crate::net::{Listener, Stream};
 use crate::task::{self, Executor};
 use crate::tls::{ClientCertificate, TlsError, TlsIdentity};
 
@@ -38,17 +39,20 @@ pub struct Server {
     pub ping_timeout: Duration,
 }
 
-trait Io: AsyncRead + AsyncWrite + Send + Unpin {}
+/// A connection of one type with TLS or without, so that hyper's server is compiled once.
+struct Accepted {
+    stream: Either<Stream, TlsStream<Stream>>,
+    /// Added to each request.
+    peer: http::Extensions,
+}
 
-impl<T: AsyncRead + AsyncWrite + Send + Unpin> Io for T {}
-
-/// A connection of one type with TLS or without, so that hyper's server is compiled once. The extensions describe its peer.
-type Accepted = (Box<dyn Io>, http::Extensions);
-
-fn erased(stream: impl Io + Connected + 'static) -> Accepted {
+fn accepted(stream: Either<Stream, TlsStream<Stream>>) -> Accepted {
     let mut peer = http::Extensions::new();
-    peer.insert(stream.connect_info());
-    (Box::new(stream), peer)
+    match &stream {
+        Either::Left(plain) => _ = peer.insert(plain.connect_info()),
+        Either::Right(secure) => _ = peer.insert(secure.connect_info()),
+    }
+    Accepted { stream, peer }
 }
 
 impl Server {
@@ -71,9 +75,9 @@ impl Server {
             let incoming = match &self.identity {
                 Some(identity) => {
                     let config = identity.rustls_server(self.client, &[b"h2", b"http/1.1"])?;
-                    accept::with_tls(listener, config.into()).map(erased).boxed()
+                    accept::with_tls(listener, config.into()).map(Either::Right).map(accepted).boxed()
                 }
-                None => accept::plain(listener).map(erased).boxed(),
+                None => accept::plain(listener).map(Either::Left).map(accepted).boxed(),
             };
             let routes = routes.prepare();
             serve_each(incoming, &stop, |accepted| connection(self.builder(), accepted, routes.clone(), stop.child_token()))
@@ -100,7 +104,7 @@ impl Server {
 }
 
 /// Gives each connection a task until `stop`, and then waits for these tasks.
-pub async fn serve_each<T, F>(mut incoming: BoxStream<'_, T>, stop: &CancellationToken, serve: impl Fn(T) -> F)
+pub async fn serve_each<T, F>(mut incoming: BoxStream<'static, T>, stop: &CancellationToken, serve: impl Fn(T) -> F)
 where
     F: Future<Output = ()> + Send + 'static,
 {
@@ -114,10 +118,11 @@ where
     open.wait().await;
 }
 
-async fn connection(builder: Builder<Executor>, (stream, peer): Accepted, routes: Routes, stop: CancellationToken) {
+async fn connection(builder: Builder<Executor>, Accepted { stream, peer }: Accepted, routes: Routes, stop: CancellationToken) {
     let service = service_fn(move |mut request: Request<Incoming>| {
         request.extensions_mut().extend(peer.clone());
-        within(timeout_of(request.headers()), routes.clone().oneshot(request))
+        // Routes are always ready.
+        within(timeout_of(request.headers()), routes.clone().call(request))
     });
     let mut connection = pin!(builder.serve_connection(TokioIo::new(stream), service));
     let served = match stop.run_until_cancelled(&mut connection).await {
