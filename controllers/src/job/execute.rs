@@ -5,6 +5,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use balsa_client::{Cause, Error, Patch};
+use balsa_process::simulation::is_planted;
 use k8s_openapi::api::batch::v1::{Job, JobStatus};
 use k8s_openapi::jiff::{SignedDuration, Timestamp};
 use serde_json::{Value, json};
@@ -13,7 +14,7 @@ use tokio_util::sync::CancellationToken;
 use super::observe::{Memories, observe};
 use super::plan::{self, Action, Observed};
 use super::{TRACKING, conditions};
-use crate::common::{Key, selector};
+use crate::common::{Key, pods, selector};
 use crate::runtime::context::cause;
 use crate::runtime::pod_control::owners_of;
 use crate::runtime::slow_start::slow_start;
@@ -152,7 +153,7 @@ impl Reconciler for Jobs {
             self.control.flights.forget(uid);
             return Ok(None);
         }
-        if self.written.is_ahead_of([&job.metadata]) {
+        if self.written.is_ahead_of([&job.metadata]) && !is_planted("job-misses-own-write") {
             return Ok(Some(Duration::from_secs(1)));
         }
         let now = self.context.now();
@@ -161,6 +162,11 @@ impl Reconciler for Jobs {
         };
         let mut decision = plan::plan(&job, &observed, now);
         let why = cause(Self::NAME, &decision.plan.cause(), &job.metadata);
+        let untracks = |action: &Action| matches!(action, Action::Untrack { .. });
+        if is_planted("job-counts-pod-twice") && decision.plan.actions.iter().any(untracks) {
+            // Kubernetes counted the pod without waiting for its event.
+            decision.plan.requeue_within(Duration::from_millis(1));
+        }
         let failed = self.act_all(&job, std::mem::take(&mut decision.plan.actions), &why).await;
         if failed.is_some() {
             // The status tells what is, not what was tried.
@@ -169,7 +175,13 @@ impl Reconciler for Jobs {
             }
         }
         if let Some(status) = decision.plan.status {
+            // Kubernetes removed the finalizers in the round that listed the pods.
+            let listed = if is_planted("job-misses-own-write") { status.uncounted_terminated_pods.clone() } else { None };
             self.write_status(&job, status, &why).await?;
+            for succeeded in listed.and_then(|listed| listed.succeeded).unwrap_or_default() {
+                let Some(pod) = observed.pods.iter().find(|pod| pods::uid(pod) == succeeded) else { continue };
+                self.untrack(&job, pods::name(pod), &succeeded, &why).await?;
+            }
             self.memories.change(uid, |memory| memory.backoff = decision.backoff);
             for note in &decision.notes {
                 self.context.note(&*job, note);

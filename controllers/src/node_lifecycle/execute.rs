@@ -6,8 +6,11 @@ use std::time::Duration;
 
 use balsa_client::{Cause, DeleteOptions, Error, Patch};
 use balsa_process::lock::Mutex;
+use balsa_process::simulation::is_planted;
 use futures::{StreamExt as _, stream};
 use k8s_openapi::api::core::v1::{Node, Pod, Taint};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
+use k8s_openapi::jiff::Timestamp;
 use serde_json::json;
 use tokio_util::sync::CancellationToken;
 
@@ -29,6 +32,7 @@ pub struct NodeLifecycle {
     context: Context,
     settings: Settings,
     grace: Grace,
+    started: Timestamp,
     memory: Mutex<Memory>,
 }
 
@@ -46,7 +50,8 @@ impl NodeLifecycle {
             return;
         }
         let grace = Grace { running: settings.node_monitor_grace_period, starting: settings.node_startup_grace_period };
-        let controller = Arc::new(Self { context: context.clone(), settings, grace, memory: Mutex::default() });
+        let started = context.now();
+        let controller = Arc::new(Self { context: context.clone(), settings, grace, started, memory: Mutex::default() });
         let mut workers = Workers::default();
         // One key for all: who may lose its pods depends on everybody. Lease renewals are seen at the period.
         workers.tick("nodes".to_owned(), PERIOD.min(grace.running / 4));
@@ -116,6 +121,7 @@ impl NodeLifecycle {
                 client.patch::<Node>("", name, "status", Patch::Strategic(patch), why).await?;
             }
             Action::SetTaints(taints) => self.set_taints(node, &taints, why).await?,
+            Action::MarkNotReady { .. } if is_planted("restart-leaves-pods-ready") && was_lost_before(node, self.started) => {}
             Action::MarkNotReady { namespace, pod, uid } => {
                 let patch = json!({"metadata": {"uid": uid}, "status": {"conditions": [{
                     "type": "Ready", "status": "False", "lastTransitionTime": time::api(self.context.now()),
@@ -146,6 +152,11 @@ impl NodeLifecycle {
         });
         self.context.client.patch::<Node>("", name, "", Patch::Merge(patch), why).await.map(|_| ())
     }
+}
+
+fn was_lost_before(node: &Node, time: Timestamp) -> bool {
+    let lost = plan::condition(node, "Ready").filter(|ready| ready.status != "True");
+    lost.and_then(|ready| ready.last_transition_time.as_ref()).is_some_and(|since| since.0 < time)
 }
 
 /// What of the conditions matters here.
@@ -188,8 +199,8 @@ pub struct TaintEviction {
 struct EvictionMemory {
     /// Since when taints are seen, by node.
     first_seen: BTreeMap<String, FirstSeen>,
-    /// Pods (UID) that are waiting for their time.
-    waiting: BTreeSet<String>,
+    /// Pods (UID) that are waiting, with the time of their eviction.
+    waiting: BTreeMap<String, Timestamp>,
 }
 
 impl TaintEviction {
@@ -239,7 +250,9 @@ impl TaintEviction {
         let key = Key::of(&pod.metadata);
         self.context.note(pod, &Note::normal("TaintManagerEviction", format!("Marking for deletion Pod {key}")));
         let why = cause("taint-eviction", "NoExecute taint not tolerated, or tolerationSeconds expired", &pod.metadata);
-        let patch = json!({"metadata": {"uid": pod.metadata.uid}, "status": {"conditions": [{
+        let uid = if is_planted("controller-deletes-by-name") { None } else { pod.metadata.uid.clone() };
+        let precondition = ObjectMeta { uid, ..ObjectMeta::default() };
+        let patch = json!({"metadata": precondition, "status": {"conditions": [{
             "type": "DisruptionTarget",
             "status": "True",
             "reason": "DeletionByTaintManager",
@@ -253,7 +266,7 @@ impl TaintEviction {
             Err(error) => return Err(error),
             Ok(_) => {}
         }
-        let options = DeleteOptions { uid: pod.metadata.uid.clone(), ..DeleteOptions::default() };
+        let options = DeleteOptions { uid: precondition.uid, ..DeleteOptions::default() };
         match client.delete::<Pod>(&key.namespace, &key.name, options, &why).await {
             Err(error) if !error.is_not_found() && !error.is_conflict() => Err(error),
             _ => Ok(()),
@@ -274,16 +287,20 @@ impl Reconciler for TaintEviction {
         }
         let (taints, first_seen) = self.taints(pods::node(&pod));
         let now = self.context.now();
-        match eviction::verdict(&pod, &taints, &first_seen, now) {
+        let mut verdict = eviction::verdict(&pod, &taints, &first_seen, now);
+        if verdict == Verdict::Stay && !taints.is_empty() && is_planted("eviction-outlives-taint") {
+            verdict = self.memory.lock().waiting.get(&uid).copied().map_or(Verdict::Stay, Verdict::LeaveAt);
+        }
+        match verdict {
             Verdict::Stay => {
-                if self.memory.lock().waiting.remove(&uid) {
+                if self.memory.lock().waiting.remove(&uid).is_some() {
                     let text = format!("Cancelling deletion of Pod {key}");
                     self.context.note(&*pod, &Note::normal("TaintManagerEviction", text));
                 }
                 Ok(None)
             }
             Verdict::LeaveAt(at) if at > now => {
-                self.memory.lock().waiting.insert(uid);
+                self.memory.lock().waiting.insert(uid, at);
                 Ok(Some(time::since(now, at)))
             }
             Verdict::LeaveAt(_) => {

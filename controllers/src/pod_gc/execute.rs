@@ -5,7 +5,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use balsa_client::{Cause, DeleteOptions, Error, Patch};
+use balsa_process::simulation::is_planted;
 use k8s_openapi::api::core::v1::Pod;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use k8s_openapi::jiff::Timestamp;
 use serde_json::json;
 use tokio_util::sync::CancellationToken;
@@ -60,17 +62,19 @@ impl PodGc {
     async fn remove(&self, action: &plan::Action) -> Result<(), Error> {
         let client = &self.context.client;
         let why = Cause::new(format!("{}: {action}", Self::NAME));
+        let uid = if is_planted("controller-deletes-by-name") { None } else { Some(action.uid.clone()) };
+        let precondition = ObjectMeta { uid, ..ObjectMeta::default() };
         if action.fail {
             let mut status = json!({"phase": "Failed"});
             if let Some(condition) = &action.condition {
                 status["conditions"] = json!([condition]);
             }
-            let patch = json!({"metadata": {"uid": action.uid}, "status": status});
+            let patch = json!({"metadata": precondition, "status": status});
             client.patch::<Pod>(&action.namespace, &action.pod, "status", Patch::Strategic(patch), &why).await?;
         }
         let options = DeleteOptions {
             grace_period_seconds: Some(0),
-            uid: Some(action.uid.clone()),
+            uid: precondition.uid,
             ..DeleteOptions::default()
         };
         client.delete::<Pod>(&action.namespace, &action.pod, options, &why).await.map(|_| ())

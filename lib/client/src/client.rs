@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use balsa_api::meta::GroupVersionResource;
+use balsa_process::simulation::is_planted;
 use balsa_process::steps::{Begun, Verb};
 use balsa_process::tls::TlsIdentity;
 use balsa_proto::api as wire;
@@ -60,10 +61,11 @@ impl Client {
     /// Never waits for a server: connections are made when they are needed. Fails only on malformed addresses or
     /// where identity and scheme do not fit. Must be called inside a tokio runtime.
     pub fn new(config: ClientConfig) -> anyhow::Result<Self> {
+        let detects_silence = !(is_planted("agent-without-deadline") && config.component == "kubelet");
         Ok(Self {
-            endpoints: Endpoints::new(&config.apiservers, config.identity.as_ref())?,
+            endpoints: Endpoints::new(&config.apiservers, config.identity.as_ref(), detects_silence)?,
             component: config.component,
-            deadline: Duration::from_secs(10),
+            deadline: if detects_silence { Duration::from_secs(10) } else { Duration::from_hours(24) },
         })
     }
 

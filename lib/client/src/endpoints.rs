@@ -53,24 +53,26 @@ struct Inner {
     /// With their URLs. The list only grows, so an index stays valid.
     servers: RwLock<Vec<(Arc<str>, ApiClient<Channel>)>>,
     identity: Option<TlsIdentity>,
+    pings: bool,
     current: AtomicUsize,
     metrics: Metrics,
 }
 
 impl Endpoints {
     /// Connects when first used; never waits for a server. Must be called inside a tokio runtime.
-    pub(crate) fn new(addresses: &[String], identity: Option<&TlsIdentity>) -> anyhow::Result<Self> {
+    pub(crate) fn new(addresses: &[String], identity: Option<&TlsIdentity>, pings: bool) -> anyhow::Result<Self> {
         anyhow::ensure!(!addresses.is_empty(), "no apiserver is named: at least one URL is needed");
-        let servers = addresses.iter().map(|address| Ok((address.as_str().into(), client(address, identity)?)));
+        let servers = addresses.iter().map(|address| Ok((address.as_str().into(), client(address, identity, pings)?)));
         let servers = RwLock::new(servers.collect::<anyhow::Result<Vec<_>>>()?);
-        let inner = Inner { servers, identity: identity.cloned(), current: AtomicUsize::new(0), metrics: Metrics::default() };
+        let inner =
+            Inner { servers, identity: identity.cloned(), pings, current: AtomicUsize::new(0), metrics: Metrics::default() };
         Ok(Self { inner: Arc::new(inner), overdue_after: None })
     }
 
     pub(crate) fn add(&self, address: &str) -> anyhow::Result<()> {
         let mut servers = self.inner.servers.write();
         if servers.iter().all(|(known, _)| **known != *address) {
-            servers.push((address.into(), client(address, self.inner.identity.as_ref())?));
+            servers.push((address.into(), client(address, self.inner.identity.as_ref(), self.inner.pings)?));
         }
         Ok(())
     }
@@ -220,7 +222,7 @@ fn failed_over(failure: &Error) -> bool {
     }
 }
 
-fn client(address: &str, identity: Option<&TlsIdentity>) -> anyhow::Result<ApiClient<Channel>> {
+fn client(address: &str, identity: Option<&TlsIdentity>, pings: bool) -> anyhow::Result<ApiClient<Channel>> {
     let endpoint = Endpoint::from_shared(address.to_owned())
         .with_context(|| format!("{address:?} is not the URL of an apiserver"))?;
     let tls = endpoint.uri().scheme_str() == Some("https");
@@ -233,9 +235,9 @@ fn client(address: &str, identity: Option<&TlsIdentity>) -> anyhow::Result<ApiCl
         Some(identity) => endpoint.tls_config(identity.tonic_client()).context("unusable TLS identity")?,
         None => endpoint,
     };
+    let endpoint = if pings { endpoint.http2_keep_alive_interval(PING_EVERY) } else { endpoint };
     let endpoint = endpoint
         .connect_timeout(CONNECT_TIMEOUT)
-        .http2_keep_alive_interval(PING_EVERY)
         .keep_alive_timeout(PING_TIMEOUT)
         .tcp_nodelay(true)
         .initial_stream_window_size(1 << 20)

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use balsa_client::informer::Change;
+use balsa_process::simulation::is_planted;
 use k8s_openapi::api::core::v1::{Namespace, Node, NodeStatus};
 
 use super::Driver;
@@ -92,7 +93,9 @@ impl Driver {
         self.withdraw(uid);
         let snapshot = &mut self.core.snapshot;
         let promised = snapshot.promises.of(uid).cloned();
-        snapshot.promises.forget(uid);
+        if !is_planted("nomination-outlives-pod") {
+            snapshot.promises.forget(uid);
+        }
         let assigned = snapshot.unassign(uid);
         snapshot.gangs.leave(pod);
         match (assigned, promised) {
