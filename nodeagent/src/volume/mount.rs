@@ -8,6 +8,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use balsa_process::lock::Mutex;
+use balsa_process::simulation::is_planted;
 use balsa_process::task;
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::{
@@ -147,6 +148,11 @@ impl PodVolumes {
             }
             match mounted {
                 Ok(place) => {
+                    self.places.lock().insert(volume.name.clone(), place);
+                }
+                // A deleted pod is refused its token and claims, which would hide this bug.
+                Err(_) if is_planted("stale-agent-list") && view::status(pod).phase.as_deref() == Some("Running") => {
+                    let place = Place::Host { path: self.directory(pod, volume), read_only: false };
                     self.places.lock().insert(volume.name.clone(), place);
                 }
                 Err(message) => failures.push(MountFailure { volume: volume.name.clone(), message }),
