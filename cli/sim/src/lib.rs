@@ -8,3 +8,4 @@ pub mod child;
 mod cluster;
 mod journal;
 mod logs;
+mod planted;

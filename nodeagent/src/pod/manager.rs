@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use balsa_client::informer::Change;
+use balsa_process::simulation::is_planted;
 use balsa_process::task::JoinSet;
 use k8s_openapi::api::core::v1::Pod;
 use tokio::sync::{mpsc, watch};
@@ -142,7 +143,7 @@ impl Manager {
                 () = relist.relist.notified() => next = next.min(Instant::now() + RELIST_LEAST),
                 () = tokio::time::sleep_until(next) => {
                     let started = Instant::now();
-                    let is_listed = self.list().await && is_synced;
+                    let is_listed = self.list().await && (is_synced || is_planted("orphans-removed-unsynced"));
                     if is_listed {
                         self.clean_orphans(&pods);
                     }
@@ -201,7 +202,8 @@ impl Manager {
             return self.mirror_changed(mirror);
         }
         if let Some(old) = old {
-            let replaced = new.as_ref().is_none_or(|new| view::uid(new) != view::uid(&old));
+            let is_another = |new: &Arc<Pod>| view::uid(new) != view::uid(&old) && !is_planted("replaced-pod-runs-on");
+            let replaced = new.as_ref().is_none_or(is_another);
             if replaced && let Some(handle) = self.handles.get(view::uid(&old)) {
                 // Fails only where the worker has ended.
                 let _ = handle.desired.send(Desired { pod: old, gone: true });

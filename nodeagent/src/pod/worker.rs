@@ -567,6 +567,7 @@ impl Worker {
             Err(ApiFailure::NotFound(_) | ApiFailure::Conflict(_)) if view::is_deleted(&self.pod) => {
                 self.seen.memory.gone = true;
             }
+            Err(ApiFailure::Other(_)) if is_planted("failed-status-not-resent") => self.written(status, Ok(())),
             Err(error) => {
                 self.write_failures += 1;
                 let wait = Duration::from_millis(250).saturating_mul(1 << self.write_failures.min(6));
