@@ -8,9 +8,8 @@ use std::path::PathBuf;
 use std::process::Command;
 use std::{env, fs, io};
 
-pub fn main() -> io::Result<()> {
+fn main() -> io::Result<()> {
     println!("cargo::rerun-if-changed=build.rs");
-    println!("cargo::rustc-check-cfg=cfg(balsa_sim)");
     let is_static = env::var("CARGO_CFG_TARGET_FEATURE").is_ok_and(|features| features.contains("crt-static"));
     if !is_static || env::var("CARGO_CFG_TARGET_OS").as_deref() != Ok("linux") {
         return Ok(());

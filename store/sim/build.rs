@@ -1,10 +1,8 @@
-//! Sets `cfg(balsa_sim)` for this package alone. RUSTFLAGS would recompile every dependency, and a feature would be unified into
-//! the store that ships.
+//! Gives the tests virtual clocks.
 
-#[path = "../build.rs"]
-mod store;
+#[path = "../../lib/simulator/build.rs"]
+mod simulator;
 
-fn main() -> std::io::Result<()> {
-    println!("cargo::rustc-cfg=balsa_sim");
-    store::main()
+fn main() {
+    simulator::main();
 }

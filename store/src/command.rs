@@ -287,7 +287,6 @@ impl fmt::Display for Encoded {
 }
 
 #[cfg(test)]
-#[cfg(not(balsa_sim))]
 mod tests {
     use super::*;
 

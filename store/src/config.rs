@@ -256,7 +256,6 @@ pub fn cluster_id(token: &str, members: &Members) -> u64 {
 }
 
 #[cfg(test)]
-#[cfg(not(balsa_sim))]
 mod tests {
     use super::*;
 

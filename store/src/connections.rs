@@ -68,7 +68,7 @@ impl<F: Future<Output = ()> + Send + 'static> hyper::rt::Executor<F> for Eager {
 }
 
 /// Accepts until `stop`, and returns when the calls that were open then have ended.
-pub async fn serve<T>(incoming: BoxStream<'_, T>, routes: Routes, stop: &CancellationToken)
+pub async fn serve<T>(incoming: BoxStream<'static, T>, routes: Routes, stop: &CancellationToken)
 where
     T: AsyncRead + AsyncWrite + Connected + Send + Unpin + 'static,
 {
@@ -112,7 +112,6 @@ where
 }
 
 #[cfg(test)]
-#[cfg(not(balsa_sim))]
 mod tests {
     use hyper::rt::Executor as _;
     use tokio::sync::oneshot;

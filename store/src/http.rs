@@ -116,7 +116,6 @@ async fn metrics(State(shared): State<Shared>) -> Response {
 }
 
 #[cfg(test)]
-#[cfg(not(balsa_sim))]
 mod tests {
     use super::*;
 

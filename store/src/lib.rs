@@ -6,8 +6,7 @@
 //!
 //! The store knows bytes, revisions, leases, and in its [`ledger`] alarms, users and members. It does not know what a pod is.
 //!
-//! The package in `store/sim` compiles these sources again with `cfg(balsa_sim)`, which replaces RocksDB, files, clock and
-//! transport by the simulation in `sim/`. Unit tests use the real ones, and are marked `cfg(not(balsa_sim))`.
+//! In a simulated process, the same code runs on the disk in [`simulated`].
 
 #![forbid(unsafe_code)]
 #![cfg_attr(test, allow(clippy::unwrap_used, reason = "tests"))]
@@ -29,7 +28,7 @@ pub mod ledger;
 pub mod member;
 pub mod metrics;
 pub mod mvcc;
-mod peers;
+pub mod peers;
 mod ping_ack;
 mod planted;
 pub mod raft;
@@ -38,8 +37,7 @@ pub mod replica;
 pub mod rt;
 mod run;
 mod server;
-#[cfg(balsa_sim)]
-mod sim;
+pub mod simulated;
 pub mod tools;
 pub mod watch;
 

@@ -7,7 +7,7 @@ use anyhow::Context as _;
 use serde::{Deserialize, Serialize};
 
 use crate::config::{self, Config};
-use crate::disk;
+use crate::disk::{self, files};
 use crate::error::Cause;
 use crate::raft::{Description, Members};
 
@@ -29,7 +29,7 @@ pub struct Identity {
 /// Reads who the data directory belongs to.
 pub fn read(root: &Path) -> anyhow::Result<Option<Identity>> {
     let path = root.join(FILE);
-    match std::fs::read(&path) {
+    match files::read_bytes(&path) {
         Ok(stored) => {
             let malformed = |error| Cause::DamagedData.fault(format!("{} is malformed: {error}", path.display()));
             Ok(Some(serde_json::from_slice(&stored).map_err(malformed)?))
@@ -62,11 +62,11 @@ pub fn of(config: &Config, members: Members) -> Identity {
 pub fn of_data(config: &Config) -> anyhow::Result<Option<Identity>> {
     disk::format::check(&config.data_dir)?;
     let known = read(&config.data_dir)?;
-    if known.is_some() || !config.data_dir.join("STATE").exists() {
+    if known.is_some() || !files::exists(&config.data_dir.join("STATE")) {
         return Ok(known);
     }
     // The flags of a member that has joined give neither its id nor the cluster's.
-    if config.initial_cluster_state == config::ClusterState::Existing && config.data_dir.join(disk::format::FILE).exists() {
+    if config.initial_cluster_state == config::ClusterState::Existing && files::exists(&config.data_dir.join(disk::format::FILE)) {
         return Err(Cause::DamagedData.fault(format!("{} is missing", config.data_dir.join(FILE).display())).into());
     }
     // With data, but from before this file was written: it is a founding member.
@@ -84,7 +84,6 @@ pub(crate) fn found(described: Description, own: &str) -> Result<Identity, Strin
 }
 
 #[cfg(test)]
-#[cfg(not(balsa_sim))]
 mod tests {
     use super::*;
     use crate::raft::Peer;

@@ -11,10 +11,11 @@ use tokio::sync::watch;
 use tonic::{Code, Request, Response, Status, Streaming};
 
 use crate::disk::checkpoint::SnapshotDir;
-use crate::raft::codec;
 use crate::raft::network::{CLUSTER_HEADER, Rare, TARGET_HEADER};
 use crate::raft::server::{self, encoded, install, invalid, receive, snapshot_header, stopped};
+use crate::raft::{codec, inspector};
 use crate::replica::Replica;
+use crate::{disk, rt};
 
 /// The group in a peer's certificate.
 pub const STORES: &str = "balsa:stores";
@@ -59,8 +60,12 @@ impl PeerService {
 
     async fn rare(&self, request: Request<Payload>, call: Rare) -> Result<Response<Payload>, Status> {
         let replica = self.admit(&request)?.await?;
-        let data = rare(&replica, call, &request.into_inner().data).await?.into();
-        Ok(Response::new(Payload { data }))
+        let request = request.into_inner().data;
+        let answer = rare(&replica, call, &request).await?;
+        if let Some(inspector) = inspector::current() {
+            inspector.served(call, &request, &answer);
+        }
+        Ok(Response::new(Payload { data: answer.into() }))
     }
 
     fn admit_peer<T>(&self, request: &Request<T>) -> Result<(), Status> {
@@ -94,7 +99,7 @@ impl PeerService {
 }
 
 /// Serves a stream of appends. Failover learns of each accepted append, and of the stream's end.
-pub fn appends(
+fn appends(
     replica: &Replica,
     requests: impl Stream<Item = AppendRequest> + Send + 'static,
 ) -> BoxStream<'static, Result<AppendResponse, Status>> {
@@ -148,8 +153,7 @@ impl RaftService for PeerService {
         let (vote, meta) = snapshot_header(&first.header)?;
         let number = self.snapshots.fetch_add(1, Ordering::Relaxed);
         let path = replica.state().root().join(format!("incoming-{number}"));
-        tokio::fs::create_dir_all(&path).await?;
-        let dir = SnapshotDir::adopt(path);
+        let dir = rt::blocking_io(move || disk::make_dir(&path).map(|()| SnapshotDir::adopt(path))).await?;
         tracing::info!(index = meta.last_log_id.map(|id| id.index()), "receiving a snapshot");
         tokio::select! {
             received = receive(&mut pieces, dir.path()) => received?,

@@ -100,7 +100,6 @@ impl<T: AsyncWrite + Unpin> AsyncWrite for DelayedPingAck<T> {
 }
 
 #[cfg(test)]
-#[cfg(not(balsa_sim))]
 mod tests {
     use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 

@@ -1,20 +1,16 @@
-//! Bugs that can be switched on to test the checkers: by the simulation, or by `balsa chaos --plant` in a store that was built with
-//! the feature `planted-bugs`. In any other build the switch is the constant `false`.
+//! Bugs that can be switched on to test the checkers: in a simulated process, or by `balsa chaos --plant` in a store that was built
+//! with the feature `planted-bugs`.
 
-/// Whether the bug of this name (a `sim::Mutation`) is on.
+/// Whether the bug of this name is on. `store/sim/src/mutations.rs` describes each.
 macro_rules! planted {
-    ($bug:ident) => {{
-        #[cfg(balsa_sim)]
-        let is_on = $crate::sim::broken($crate::sim::Mutation::$bug);
-        #[cfg(not(balsa_sim))]
-        let is_on = cfg!(feature = "planted-bugs") && $crate::planted::is_switched_on(stringify!($bug));
-        is_on
-    }};
+    ($bug:ident) => {
+        balsa_process::simulation::is_planted(stringify!($bug))
+            || (cfg!(feature = "planted-bugs") && $crate::planted::is_switched_on(stringify!($bug)))
+    };
 }
 pub(crate) use planted;
 
 /// Whether the failpoint names this bug.
-#[cfg(not(balsa_sim))]
 pub fn is_switched_on(bug: &str) -> bool {
     use balsa_process::failpoint::{PLANTED_BUG, PLANTED_BUGS};
 
@@ -24,10 +20,7 @@ pub fn is_switched_on(bug: &str) -> bool {
 
 /// True in this many of a thousand calls.
 pub fn chance(thousandths: u64) -> bool {
-    #[cfg(balsa_sim)]
-    return crate::sim::world::chance(thousandths);
-    #[cfg(not(balsa_sim))]
-    return rand::random_range(0..1000) < thousandths;
+    balsa_chance::random_range(0..1000) < thousandths
 }
 
 /// The response of a follower that has stored all of an append.

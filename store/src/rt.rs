@@ -1,41 +1,34 @@
-//! What the store asks of its runtime: tasks, blocking work, a clock that never goes back, "newest value" channels.
-//!
-//! In production this is tokio and nothing else. With `cfg(balsa_sim)` it is `crate::sim` instead, where every
-//! task belongs to a simulated replica that can be paused or crash at any await, clocks run at different rates, and
-//! one seed decides every order; the code above this seam is the same.
+//! Blocking work, and the clock of Raft and leases. A simulation can make that clock run fast or slow.
 
+use std::io;
 use std::ops::{Add, AddAssign, Sub, SubAssign};
 use std::time::Duration;
 
-use tokio::task::JoinHandle;
+use balsa_process::{simulation, task};
 use tokio::time::Sleep;
 
 use crate::error::Fault;
 
-#[cfg(balsa_sim)]
-pub use crate::sim::newest as watch;
-#[cfg(not(balsa_sim))]
-pub use tokio::sync::watch;
-
-/// Starts a task.
-pub fn spawn<F>(future: F) -> JoinHandle<F::Output>
-where
-    F: Future + Send + 'static,
-    F::Output: Send + 'static,
-{
-    #[cfg(balsa_sim)]
-    return crate::sim::node::spawn(future);
-    #[cfg(not(balsa_sim))]
-    tokio::spawn(future)
-}
-
 /// Does what may wait for the disk without holding up the runtime's threads.
 pub async fn blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> Result<T, Fault> {
-    #[cfg(balsa_sim)]
-    return Ok(work());
-    #[cfg(not(balsa_sim))]
-    tokio::task::spawn_blocking(work).await.map_err(|error| Fault(format!("a thread of the store failed: {error}")))
+    task::spawn_blocking(work).await.map_err(|error| Fault(format!("a thread of the store failed: {error}")))
 }
+
+/// [`blocking`] for files.
+pub async fn blocking_io<T: Send + 'static>(work: impl FnOnce() -> io::Result<T> + Send + 'static) -> io::Result<T> {
+    task::spawn_blocking(work).await?
+}
+
+/// A device of a simulated machine: the speed of its clock.
+#[derive(Debug, Clone, Copy)]
+pub struct ClockRate {
+    /// When it agreed with the runtime's clock.
+    pub since: tokio::time::Instant,
+    /// Its microseconds in one second of the runtime.
+    pub micros_per_second: u32,
+}
+
+const MILLION: u32 = 1_000_000;
 
 /// A moment of this replica's clock.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -44,10 +37,9 @@ pub struct Instant(pub(crate) tokio::time::Instant);
 impl Instant {
     /// Now.
     pub fn now() -> Self {
-        #[cfg(balsa_sim)]
-        return Self(crate::sim::node::local_now());
-        #[cfg(not(balsa_sim))]
-        Self(tokio::time::Instant::now())
+        let now = tokio::time::Instant::now();
+        let Some(ClockRate { since, micros_per_second }) = simulation::device() else { return Self(now) };
+        Self(since + (now - since) * micros_per_second / MILLION)
     }
 
     /// Time since then.
@@ -57,10 +49,9 @@ impl Instant {
 
     /// The runtime's own moment at which this replica's clock will be there.
     pub fn at_runtime(self) -> tokio::time::Instant {
-        #[cfg(balsa_sim)]
-        return crate::sim::node::global(self.0);
-        #[cfg(not(balsa_sim))]
-        self.0
+        let Some(ClockRate { since, micros_per_second }) = simulation::device() else { return self.0 };
+        // Rounded up, so that no timer fires early.
+        since + (self.0 - since) * MILLION / micros_per_second + Duration::from_nanos(2)
     }
 }
 

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use anyhow::Context as _;
 use balsa_process::tasks::Tasks;
-use balsa_process::{health, net};
+use balsa_process::{health, net, simulation, task};
 use futures::future::BoxFuture;
 use prometheus_client::registry::Registry;
 use tokio::sync::watch;
@@ -32,7 +32,7 @@ use crate::raft::{Members, Raft, founding, replay};
 use crate::replica::applied::flag;
 use crate::replica::{Applied, Parts, Replica};
 use crate::server::{serve_clients, serve_peers};
-use crate::{compaction, corruption, first_start, jwt, reclaim};
+use crate::{compaction, corruption, first_start, jwt, reclaim, simulated};
 
 /// A running replica and its addresses.
 pub struct Handle {
@@ -81,6 +81,9 @@ pub fn start(config: Config, stop: CancellationToken) -> BoxFuture<'static, anyh
 
 async fn assemble(config: Config, stop: CancellationToken) -> anyhow::Result<Handle> {
     config.check()?;
+    if simulation::current().is_some() {
+        simulation::device::<simulated::Device>().context("the simulated machine has no disk for a store")?;
+    }
     let signer = jwt::of_flag(&config.auth_token)?;
     let stop = stop.child_token();
     let identity = config.tls.as_ref().map(|files| files.load()).transpose()?;
@@ -189,11 +192,11 @@ async fn assemble(config: Config, stop: CancellationToken) -> anyhow::Result<Han
 async fn flush(replica: Arc<Replica>) -> anyhow::Result<()> {
     let index = replica.hub().applied().borrow().index;
     let state = replica.state().clone();
-    Ok(tokio::task::spawn_blocking(move || state.flush(index)).await??)
+    Ok(task::spawn_blocking(move || state.flush(index)).await??)
 }
 
 async fn open_disk(root: PathBuf, sizes: Sizes, metrics: Metrics) -> anyhow::Result<(State, LogDisk)> {
-    let opened = tokio::task::spawn_blocking(move || {
+    let opened = task::spawn_blocking(move || {
         let state = State::open_with(&root, sizes)?;
         let log = LogDisk::open_with(&root, sizes, move |synced| {
             metrics.fsync.observe(synced.took.as_secs_f64());
@@ -206,7 +209,7 @@ async fn open_disk(root: PathBuf, sizes: Sizes, metrics: Metrics) -> anyhow::Res
 }
 
 /// Saves a new cluster an election timeout: its first member by name campaigns at once. openraft does so for a single voter.
-pub(crate) async fn bootstrap(replica: Arc<Replica>, members: Members) -> anyhow::Result<()> {
+async fn bootstrap(replica: Arc<Replica>, members: Members) -> anyhow::Result<()> {
     let first = members.values().map(|peer| peer.name.as_str()).min() == Some(replica.config().name.as_str());
     if members.len() > 1 && first && handle::is_before_first_term(replica.raft()).await {
         handle::elect(replica.raft()).await;
@@ -215,7 +218,7 @@ pub(crate) async fn bootstrap(replica: Arc<Replica>, members: Members) -> anyhow
 }
 
 /// Removes compacted revisions from disk in the background.
-pub(crate) async fn compact(replica: Arc<Replica>, applied: Arc<Applied>) -> anyhow::Result<()> {
+async fn compact(replica: Arc<Replica>, applied: Arc<Applied>) -> anyhow::Result<()> {
     let mut compacted = applied.compactions();
     compacted.mark_changed();
     loop {

@@ -40,16 +40,19 @@ pub(crate) async fn serve_clients(
     let largest = replica.max_request_bytes() + (512 << 10);
     let (health, health_service) = tonic_health::server::health_reporter();
     health.set_service_status("", tonic_health::ServingStatus::Serving).await;
-    let described =
-        || tonic_reflection::server::Builder::configure().register_encoded_file_descriptor_set(balsa_proto::etcd::DESCRIPTORS);
-    let reflection = described().build_v1().context("cannot load the gRPC service descriptors")?;
-    let older_reflection = described().build_v1alpha().context("cannot load the gRPC service descriptors")?;
     let stop = replica.stop().clone();
     let kv = KvServer::new(service.clone()).max_decoding_message_size(largest);
     let mut routes = Routes::new(health_service);
+    // Reflection and the gateway decode all descriptors. A simulation starts stores often, and uses neither.
+    let is_real = balsa_process::simulation::current().is_none();
+    if is_real {
+        let described =
+            || tonic_reflection::server::Builder::configure().register_encoded_file_descriptor_set(balsa_proto::etcd::DESCRIPTORS);
+        routes = routes
+            .add_service(described().build_v1().context("cannot load the gRPC service descriptors")?)
+            .add_service(described().build_v1alpha().context("cannot load the gRPC service descriptors")?);
+    }
     routes = routes
-        .add_service(reflection)
-        .add_service(older_reflection)
         .add_service(kv.clone())
         .add_service(WatchServer::new(service.clone()).max_decoding_message_size(largest))
         .add_service(LeaseServer::new(service.clone()).max_decoding_message_size(largest))
@@ -59,7 +62,7 @@ pub(crate) async fn serve_clients(
         .add_service(ClusterServer::new(service.clone()))
         .add_service(MaintenanceServer::new(service.clone()));
     let services = routes.into_axum_router();
-    let gateway = gateway::routes(services.clone(), largest)?;
+    let gateway = if is_real { gateway::routes(services.clone(), largest)? } else { axum::Router::new() };
     let routes = connections::Routes { kv, others: http::routes(service, registry).merge(gateway).merge(services).with_state(()) };
     let serving = async {
         match identity {

@@ -127,7 +127,6 @@ impl Plan {
 }
 
 #[cfg(test)]
-#[cfg(not(balsa_sim))]
 mod tests {
     use super::*;
 

@@ -49,7 +49,6 @@ pub fn corrupt(me: u64, before: Own, peers: &[Peer], after: Own, newest: i64) ->
 }
 
 #[cfg(test)]
-#[cfg(not(balsa_sim))]
 mod tests {
     use super::*;
 

@@ -3,10 +3,8 @@
 
 use std::path::{Path, PathBuf};
 
-use super::engine::WriteBatch;
-use super::engine::checkpoint::Checkpoint;
-
-use super::{engine, files, format, keys};
+use super::engine::{Family, WriteBatch};
+use super::{files, format, keys};
 use super::state::{CLEANED, KEYS, META, REVISIONS, State, unlogged};
 use super::view::family;
 use crate::error::Fault;
@@ -46,14 +44,7 @@ pub fn create(state: &State, name: &str) -> Result<SnapshotDir, Fault> {
     if files::exists(&path) {
         files::remove_dir(&path).map_err(|error| Fault(format!("cannot remove an old snapshot: {error}")))?;
     }
-    let opened = state.current();
-    // RocksDB flushes for a checkpoint by default, which would mask this bug.
-    #[cfg(not(balsa_sim))]
-    if crate::planted::planted!(PurgeUnflushed) {
-        Checkpoint::new(opened.db())?.create_checkpoint_with_log_size(&path, u64::MAX)?;
-        return Ok(SnapshotDir::adopt(path));
-    }
-    Checkpoint::new(opened.db())?.create_checkpoint(&path)?;
+    state.current().db().create_checkpoint(&path)?;
     let dir = SnapshotDir::adopt(path);
     format::mark_or_check(dir.path())?;
     Ok(dir)
@@ -71,12 +62,12 @@ pub fn clean(state: &State, compacted: i64, cancelled: impl Fn() -> bool) -> Res
     let opened = state.current();
     let db = opened.db();
     let (versions, revisions, meta) = (family(db, KEYS)?, family(db, REVISIONS)?, family(db, META)?);
-    let cleaned = match db.get_cf(meta, CLEANED)? {
+    let cleaned = match meta.get(CLEANED)? {
         Some(stored) => keys::split_revision(&stored)?.0,
         None => 0,
     };
     // From the last compaction on, inclusive: a tombstone at exactly that revision was kept for watchers.
-    let mut changed = db.raw_iterator_cf(revisions);
+    let mut changed = revisions.raw_iterator(None, None);
     changed.seek(keys::revision(cleaned, 0));
     let mut write = WriteBatch::default();
     let mut garbage = 0;
@@ -88,7 +79,7 @@ pub fn clean(state: &State, compacted: i64, cancelled: impl Fn() -> bool) -> Res
             break;
         }
         if pending.insert(key.to_vec()) {
-            garbage += remove_superseded(db, (versions, revisions), key, compacted, &mut write)?;
+            garbage += remove_superseded(versions, revisions, key, compacted, &mut write)?;
         }
         if write.len().max(pending.len()) >= CLEAN_BATCH {
             pending.clear();
@@ -105,21 +96,17 @@ pub fn clean(state: &State, compacted: i64, cancelled: impl Fn() -> bool) -> Res
     Ok(())
 }
 
-type Families<'a> = (&'a engine::ColumnFamily, &'a engine::ColumnFamily);
-
 /// Returns the bytes removed.
 fn remove_superseded(
-    db: &engine::DB,
-    (versions, revisions): Families<'_>,
+    versions: Family<'_>,
+    revisions: Family<'_>,
     key: &[u8],
     compacted: i64,
     write: &mut WriteBatch,
 ) -> Result<u64, Fault> {
     let mut removed = 0;
     let prefix = keys::prefix(key);
-    let mut options = engine::ReadOptions::default();
-    options.set_iterate_upper_bound(keys::past(&prefix));
-    let mut iterator = db.raw_iterator_cf_opt(versions, options);
+    let mut iterator = versions.raw_iterator(None, Some(keys::past(&prefix)));
     iterator.seek(keys::at_or_below(&prefix, compacted));
     let mut newest = true;
     while let (Some(encoded), Some(stored)) = (iterator.key(), iterator.value()) {

@@ -14,7 +14,7 @@ use std::ops::ControlFlow;
 
 use bytes::Bytes;
 
-use super::engine::{DB, DBRawIterator, WriteBatch};
+use super::engine::{Db, RawIterator, WriteBatch};
 use super::state::{META, unlogged};
 use super::view::{DiskView, family};
 use crate::error::Fault;
@@ -62,7 +62,7 @@ fn successor(key: &[u8]) -> Bytes {
 type Bucket = (Option<Bytes>, i64);
 
 /// Steps through the buckets that are on disk.
-struct Stored<'a>(DBRawIterator<'a>);
+struct Stored<'a>(RawIterator<'a>);
 
 impl Stored<'_> {
     /// Goes to the first bucket of `level` that ends at `key` or later.
@@ -326,7 +326,7 @@ pub fn check(view: &DiskView<'_>) -> Result<(), Fault> {
     })?;
     let mut stored = view.all(COUNTS)?;
     stored.seek_to_first();
-    while stored.valid() {
+    while stored.key().is_some() {
         buckets = buckets.wrapping_sub(1);
         stored.next();
     }
@@ -335,9 +335,9 @@ pub fn check(view: &DiskView<'_>) -> Result<(), Fault> {
 }
 
 /// Counts everything if that was never done: a state of an earlier version.
-pub fn prepare(db: &DB) -> Result<(), Fault> {
+pub fn prepare(db: &Db) -> Result<(), Fault> {
     let (counts, meta) = (family(db, COUNTS)?, family(db, META)?);
-    if db.get_cf(meta, COUNTED)?.is_some() {
+    if meta.get(COUNTED)?.is_some() {
         return Ok(());
     }
     let view = DiskView::newest_of(db);

@@ -2,7 +2,7 @@
 //! and a form that does not depend on how far the clean-up behind a compaction has come on this disk.
 
 use bytes::Bytes;
-use super::engine::DBRawIterator;
+use super::engine::RawIterator;
 
 use super::keys;
 use super::state::{ATTACHED, KEYS, LEASES, LEDGER, META};
@@ -97,7 +97,7 @@ pub fn history(view: &DiskView<'_>, asked: i64) -> Result<Hashed, Refusal> {
 /// Of that and everything else; equal on all replicas that applied the same entries.
 pub fn everything(view: &DiskView<'_>) -> Result<Hashed, Refusal> {
     let (mut hasher, revision, position) = hashed(view, 0)?;
-    let mut family = |mut iterator: DBRawIterator<'_>| -> Result<(), Fault> {
+    let mut family = |mut iterator: RawIterator<'_>| -> Result<(), Fault> {
         iterator.seek_to_first();
         while let (Some(key), Some(value)) = (iterator.key(), iterator.value()) {
             hasher.update(key);

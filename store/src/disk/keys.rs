@@ -118,7 +118,6 @@ pub fn decode_version(main: i64, sub: i64, stored: &[u8], keys_only: bool) -> Re
 }
 
 #[cfg(test)]
-#[cfg(not(balsa_sim))]
 mod tests {
     use super::*;
     use proptest::prelude::*;

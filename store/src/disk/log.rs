@@ -7,16 +7,19 @@ use std::sync::Arc;
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
+use balsa_process::{simulation, task};
 use bytes::Bytes;
 use parking_lot::Mutex;
-use super::engine::{ColumnFamilyDescriptor, DB, WriteBatch, WriteOptions};
+use rocksdb::{ColumnFamilyDescriptor, DEFAULT_COLUMN_FAMILY_NAME as DEFAULT};
 use tokio::sync::{mpsc, oneshot};
 
-use super::{engine, failure, files, options, torn};
+use super::engine::{Db, Property, WriteBatch, WriteOptions};
+use super::{failure, faults, files, options, torn};
 use super::log_size::LogSize;
 use super::sizes::Sizes;
 use super::view::family;
 use crate::error::{Cause, Fault};
+use crate::simulated::Device;
 
 const ENTRIES: &str = "entries";
 const VOTE: &[u8] = b"vote";
@@ -41,7 +44,7 @@ enum Request {
 /// The log's database; cheap to clone. The writing thread ends with the last clone, and has closed the database then.
 #[derive(Clone)]
 pub struct LogDisk {
-    db: Arc<DB>,
+    db: Arc<Db>,
     requests: mpsc::Sender<Request>,
     /// Goes to disk with the next group: nobody waits for it.
     committed: Arc<Mutex<Option<Vec<u8>>>>,
@@ -81,32 +84,10 @@ impl LogDisk {
     /// Opens the log under `root`, or makes an empty one. `observe` is told of every sync.
     pub fn open_with(root: &Path, sizes: Sizes, observe: impl Fn(Synced) + Send + 'static) -> Result<Self, Fault> {
         let dir = root.join("log");
-        files::make_dir(&dir)
-            .map_err(|error| Fault(format!("cannot make the directory {}: {error}", dir.display())))?;
-        failure::check_current(&dir)?;
-        // What cannot be read is the database's to complain about.
-        if let Ok(Some(damaged)) = torn::hiding(&dir) {
-            let path = damaged.display();
-            return Err(Cause::DamagedData.fault(format!("cannot open the raft log: Corruption: a record's length in {path} is damaged, records are behind it")));
-        }
-        let open = || {
-            let families = [ColumnFamilyDescriptor::new(ENTRIES, options::log_family(sizes))];
-            DB::open_cf_descriptors(&options::log(sizes), &dir, families)
+        let db = match Db::simulated(&dir, &[ENTRIES]) {
+            Some(db) => db,
+            None => Db::Rocks(open_rocks(&dir, sizes)?),
         };
-        let opened = match open() {
-            // Whether it is damage or the last write, which a crash tore so that RocksDB cannot tell.
-            Err(error) => match torn::mend(&dir) {
-                Ok(Some(bytes)) => {
-                    tracing::warn!(bytes, "the last write to the raft log was torn, and was cut off");
-                    open()
-                }
-                _ => Err(error),
-            },
-            opened => opened,
-        };
-        let db = opened.map_err(|error| {
-            failure::of(&error, format!("cannot open the raft log in {}: {error} (a torn tail would have been cut)", dir.display()))
-        })?;
         let db = Arc::new(db);
         let (requests, queue) = mpsc::channel(QUEUE);
         let committed = Arc::<Mutex<_>>::default();
@@ -117,15 +98,14 @@ impl LogDisk {
             // The newest entries are the ones that a crash could have hurt: look at each before anyone relies on them.
             log.read(last.saturating_sub(63).max(first), last + 1)?;
             // Opening has flushed the write-ahead log into table files.
-            let bytes = log.db.property_int_value_cf(family(&log.db, ENTRIES)?, "rocksdb.total-sst-files-size")?;
-            *log.size.lock() = LogSize::estimated(first, last, bytes.unwrap_or(0));
+            let bytes = family(&log.db, ENTRIES)?.property(Property::FileBytes)?;
+            *log.size.lock() = LogSize::estimated(first, last, bytes);
             tracing::info!(first, last, "raft log opened");
         }
         Ok(log)
     }
 
     /// The log under `root` as it is now, also of a running member. Writes to it fail.
-    #[cfg(not(balsa_sim))]
     pub fn open_read_only(root: &Path) -> Option<Self> {
         let db = Arc::new(options::open_read_only(&root.join("log"), &[ENTRIES])?);
         let (requests, _closed) = mpsc::channel(1);
@@ -176,7 +156,7 @@ impl LogDisk {
         self.size.lock().purge(upto);
         // The deletion is durable now. Without this its files would stay until further writes cause a compaction.
         let db = self.db.clone();
-        let drop_files = move || Ok(db.delete_file_in_range_cf(family(&db, ENTRIES)?, 0u64.to_be_bytes(), upto.to_be_bytes())?);
+        let drop_files = move || Ok(family(&db, ENTRIES)?.delete_files_in_range(&0u64.to_be_bytes(), &upto.to_be_bytes())?);
         crate::rt::blocking(drop_files).await?
     }
 
@@ -187,22 +167,22 @@ impl LogDisk {
 
     /// The stored vote.
     pub fn vote(&self) -> Result<Option<Vec<u8>>, Fault> {
-        Ok(self.db.get(VOTE)?)
+        Ok(family(&self.db, DEFAULT)?.get(VOTE)?)
     }
 
     /// The stored committed position.
     pub fn committed(&self) -> Result<Option<Vec<u8>>, Fault> {
-        Ok(self.db.get(COMMITTED)?)
+        Ok(family(&self.db, DEFAULT)?.get(COMMITTED)?)
     }
 
     /// The id of the last purged entry.
     pub fn purged(&self) -> Result<Option<Vec<u8>>, Fault> {
-        Ok(self.db.get(PURGED)?)
+        Ok(family(&self.db, DEFAULT)?.get(PURGED)?)
     }
 
     /// The first and last index on disk.
     pub fn bounds(&self) -> Result<Option<(u64, u64)>, Fault> {
-        let mut iterator = self.db.raw_iterator_cf(family(&self.db, ENTRIES)?);
+        let mut iterator = family(&self.db, ENTRIES)?.raw_iterator(None, None);
         iterator.seek_to_first();
         let Some(first) = iterator.key().map(decode_index).transpose()? else {
             iterator.status()?;
@@ -216,9 +196,7 @@ impl LogDisk {
 
     /// The entries `from..to` that are on disk, each checked; stops at the first gap.
     pub fn read(&self, from: u64, to: u64) -> Result<Vec<Bytes>, Fault> {
-        let mut options = engine::ReadOptions::default();
-        options.set_iterate_upper_bound(to.to_be_bytes().to_vec());
-        let mut iterator = self.db.raw_iterator_cf_opt(family(&self.db, ENTRIES)?, options);
+        let mut iterator = family(&self.db, ENTRIES)?.raw_iterator(None, Some(to.to_be_bytes().to_vec()));
         iterator.seek(from.to_be_bytes());
         let mut entries = Vec::new();
         for expected in from..to {
@@ -232,6 +210,36 @@ impl LogDisk {
         iterator.status()?;
         Ok(entries)
     }
+}
+
+/// Cuts off a torn last write, and refuses any other damage.
+fn open_rocks(dir: &Path, sizes: Sizes) -> Result<rocksdb::DB, Fault> {
+    files::make_dir(dir)
+        .map_err(|error| Fault(format!("cannot make the directory {}: {error}", dir.display())))?;
+    failure::check_current(dir)?;
+    // What cannot be read is the database's to complain about.
+    if let Ok(Some(damaged)) = torn::hiding(dir) {
+        let path = damaged.display();
+        return Err(Cause::DamagedData.fault(format!("cannot open the raft log: Corruption: a record's length in {path} is damaged, records are behind it")));
+    }
+    let open = || {
+        let families = [ColumnFamilyDescriptor::new(ENTRIES, options::log_family(sizes))];
+        rocksdb::DB::open_cf_descriptors(&options::log(sizes), dir, families)
+    };
+    let opened = match open() {
+        // Whether it is damage or the last write, which a crash tore so that RocksDB cannot tell.
+        Err(error) => match torn::mend(dir) {
+            Ok(Some(bytes)) => {
+                tracing::warn!(bytes, "the last write to the raft log was torn, and was cut off");
+                open()
+            }
+            _ => Err(error),
+        },
+        opened => opened,
+    };
+    opened.map_err(|error| {
+        failure::of(&error, format!("cannot open the raft log in {}: {error} (a torn tail would have been cut)", dir.display()))
+    })
 }
 
 fn decode_index(key: &[u8]) -> Result<u64, Fault> {
@@ -262,7 +270,7 @@ fn checksum(index: u64, entry: &[u8]) -> u32 {
 type Group = (WriteBatch, Vec<Done>, Result<(), Fault>);
 
 struct Writer {
-    db: Arc<DB>,
+    db: Arc<Db>,
     queue: mpsc::Receiver<Request>,
     committed: Arc<Mutex<Option<Vec<u8>>>>,
     observe: Box<dyn Fn(Synced) + Send>,
@@ -271,49 +279,38 @@ struct Writer {
 }
 
 impl Writer {
-    #[cfg(not(balsa_sim))]
     fn start(self) -> Result<Option<JoinHandle<()>>, Fault> {
+        if let Some(device) = simulation::device() {
+            task::spawn(self.run_simulated(device));
+            return Ok(None);
+        }
         let started = std::thread::Builder::new().name("raft-log".to_owned()).spawn(move || self.run());
         started.map(Some).map_err(|error| Fault(format!("cannot start the log's thread: {error}")))
     }
 
-    #[cfg(not(balsa_sim))]
     fn run(mut self) {
         while let Some(first) = self.queue.blocking_recv() {
-            let (batch, mut done, prepared) = self.group(first);
-            if crate::planted::planted!(AckBeforeSync) {
-                done.drain(..).for_each(|done| done(Ok(())));
-            }
-            self.commit((batch, done, prepared));
+            let (batch, done, prepared) = self.group(first);
+            let result = prepared.and_then(|()| self.write(batch, done.len()));
+            self.confirm(done, &result);
         }
     }
 
-    /// The same on a simulated disk, whose time passes before the write, and between it and its confirmation.
-    #[cfg(balsa_sim)]
-    fn start(mut self) -> Result<Option<JoinHandle<()>>, Fault> {
-        crate::rt::spawn(async move {
-            while let Some(first) = self.queue.recv().await {
-                crate::sim::disk::seek().await;
-                let group = self.group(first);
-                if crate::planted::planted!(AckBeforeSync) {
-                    let (batch, done, prepared) = group;
-                    let waiting = done.len();
-                    done.into_iter().for_each(|done| done(Ok(())));
-                    crate::sim::disk::sync().await;
-                    self.commit((batch, Vec::with_capacity(waiting), prepared));
-                    self.db.synced();
-                    continue;
-                }
-                let (batch, done, prepared) = group;
-                let result = prepared.and_then(|()| self.write(batch, done.len()));
-                crate::sim::disk::sync().await;
-                if !crate::planted::planted!(SkipSync) {
-                    self.db.synced();
-                }
-                self.confirm(done, &result);
+    /// The same on a simulated disk, where time passes before the write, and between it and its confirmation.
+    async fn run_simulated(mut self, device: Device) {
+        while let Some(first) = self.queue.recv().await {
+            device.wait_before_write().await;
+            let (batch, done, prepared) = self.group(first);
+            let result = prepared.and_then(|()| self.write(batch, done.len()));
+            if let Some(delay) = faults::delay() {
+                tokio::time::sleep(delay).await;
             }
-        });
-        Ok(None)
+            device.wait_for_sync().await;
+            if write_options().is_synced {
+                self.db.end_simulated_sync();
+            }
+            self.confirm(done, &result);
+        }
     }
 
     /// Everything that waits already, up to a limit, shares one write and one sync.
@@ -327,12 +324,10 @@ impl Writer {
             prepared = prepared.and(added);
             next = if bytes < GROUP_BYTES { self.queue.try_recv().ok() } else { None };
         }
+        if crate::planted::planted!(AckBeforeSync) {
+            done.drain(..).for_each(|done| done(Ok(())));
+        }
         (batch, done, prepared)
-    }
-
-    fn commit(&mut self, (batch, done, prepared): Group) {
-        let result = prepared.and_then(|()| self.write(batch, done.len()));
-        self.confirm(done, &result);
     }
 
     fn confirm(&mut self, done: Vec<Done>, result: &Result<(), Fault>) {
@@ -360,7 +355,7 @@ impl Writer {
                 done.push(then);
             }
             Request::Vote { vote, done: then } => {
-                batch.put(VOTE, vote);
+                batch.put_cf(family(&self.db, DEFAULT)?, VOTE, vote);
                 done.push(then);
             }
             Request::TruncateFrom { index, done: then } => {
@@ -373,7 +368,7 @@ impl Writer {
             }
             Request::Purge { upto, purged, done: then } => {
                 batch.delete_range_cf(entries, 0u64.to_be_bytes(), (upto + 1).to_be_bytes());
-                batch.put(PURGED, purged);
+                batch.put_cf(family(&self.db, DEFAULT)?, PURGED, purged);
                 done.push(then);
             }
         }
@@ -385,14 +380,16 @@ impl Writer {
             return Err(fault.clone());
         }
         if let Some(committed) = self.committed.lock().take() {
-            batch.put(COMMITTED, committed);
+            batch.put_cf(family(&self.db, DEFAULT)?, COMMITTED, committed);
         }
-        let mut options = WriteOptions::default();
-        options.set_sync(!crate::planted::planted!(SkipSync));
         let started = Instant::now();
-        super::faults::inject()?;
-        self.db.write_opt(batch, &options)?;
+        faults::inject()?;
+        self.db.write_opt(batch, &write_options())?;
         (self.observe)(Synced { took: started.elapsed(), requests });
         Ok(())
     }
+}
+
+fn write_options() -> WriteOptions {
+    WriteOptions { is_logged: true, is_synced: !crate::planted::planted!(SkipSync) }
 }

@@ -59,7 +59,6 @@ impl LogSize {
 }
 
 #[cfg(test)]
-#[cfg(not(balsa_sim))]
 mod tests {
     use super::*;
 

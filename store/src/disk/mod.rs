@@ -11,6 +11,7 @@ pub mod checkpoint;
 mod failure;
 mod faults;
 pub mod counts;
+pub mod engine;
 pub mod files;
 pub mod format;
 pub mod hash;
@@ -23,15 +24,10 @@ pub mod state;
 pub mod torn;
 pub mod view;
 
-pub use files::real::{make_dir, replace_file, sync_dir};
+pub use files::{make_dir, replace_file, sync_dir};
 
-#[cfg(not(balsa_sim))]
-pub(crate) use rocksdb as engine;
-#[cfg(balsa_sim)]
-pub(crate) use crate::sim::engine;
-
-impl From<engine::Error> for crate::error::Fault {
-    fn from(error: engine::Error) -> Self {
+impl From<rocksdb::Error> for crate::error::Fault {
+    fn from(error: rocksdb::Error) -> Self {
         failure::of(&error, format!("the database failed: {error}"))
     }
 }

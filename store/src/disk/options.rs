@@ -2,6 +2,7 @@
 
 use rocksdb::{BlockBasedOptions, Cache, DBCompressionType, DBRecoveryMode, Options};
 
+use super::engine::Db;
 use super::sizes::Sizes;
 
 /// Memtables per column family. More than one exists only while flushes lag; without spare ones writes would stall then.
@@ -57,14 +58,13 @@ pub fn state(sizes: Sizes) -> Options {
 }
 
 /// Opens a database without its lock, and writes nothing.
-#[cfg(not(balsa_sim))]
-pub fn open_read_only(dir: &std::path::Path, families: &[&str]) -> Option<rocksdb::DB> {
+pub fn open_read_only(dir: &std::path::Path, families: &[&str]) -> Option<Db> {
     // The binding would create it.
     if !dir.is_dir() {
         return None;
     }
     // By default all table files are opened at once, so a running member cannot delete them too early.
-    rocksdb::DB::open_cf_for_read_only(&Options::default(), dir, families, false).ok()
+    rocksdb::DB::open_cf_for_read_only(&Options::default(), dir, families, false).ok().map(Db::Rocks)
 }
 
 /// A column family of the state's database.

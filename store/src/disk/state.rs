@@ -5,8 +5,9 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use parking_lot::RwLock;
-use super::engine::{Cache, ColumnFamilyDescriptor, DB, FlushOptions, WriteBatch, WriteOptions};
+use rocksdb::{Cache, ColumnFamilyDescriptor, CompactOptions};
 
+use super::engine::{Db, Property, WriteBatch, WriteOptions};
 use super::view::{DiskView, family};
 use super::counts::{self, COUNTS};
 use super::sizes::Sizes;
@@ -47,14 +48,14 @@ pub const FIRST: &str = "state-0";
 /// One opened state directory.
 pub struct Opened {
     // Taken out on drop, so that the database is closed before its directory is removed.
-    db: Option<DB>,
+    db: Option<Db>,
     dir: PathBuf,
     doomed: AtomicBool,
 }
 
 impl Opened {
     /// The database.
-    pub fn db(&self) -> &DB {
+    pub fn db(&self) -> &Db {
         self.db.as_ref().expect("an opened state holds its database until it is dropped")
     }
 }
@@ -103,8 +104,12 @@ pub fn decode_position(stored: &[u8]) -> Result<Position, Fault> {
 pub fn open(dir: &Path, cache: &Cache, sizes: Sizes) -> Result<Opened, Fault> {
     failure::check_current(dir)?;
     let families = FAMILIES.iter().map(|name| ColumnFamilyDescriptor::new(*name, options::state_family(cache, sizes)));
-    let db = DB::open_cf_descriptors(&options::state(sizes), dir, families)
-        .map_err(|error| failure::of(&error, format!("cannot open the state in {}: {error}", dir.display())))?;
+    let db = match Db::simulated(dir, &FAMILIES) {
+        Some(db) => db,
+        None => rocksdb::DB::open_cf_descriptors(&options::state(sizes), dir, families)
+            .map(Db::Rocks)
+            .map_err(|error| failure::of(&error, format!("cannot open the state in {}: {error}", dir.display())))?,
+    };
     counts::prepare(&db)?;
     Ok(Opened { db: Some(db), dir: dir.to_owned(), doomed: AtomicBool::new(false) })
 }
@@ -125,8 +130,7 @@ pub fn current_name(root: &Path) -> Result<Option<String>, Fault> {
 }
 
 /// The flushed state under `root`, also of a running member.
-#[cfg(not(balsa_sim))]
-pub fn open_read_only(root: &Path) -> Option<DB> {
+pub fn open_read_only(root: &Path) -> Option<Db> {
     options::open_read_only(&root.join(current_name(root).ok()??), &FAMILIES)
 }
 
@@ -212,13 +216,13 @@ impl State {
     pub fn read<T, E: From<Fault>>(&self, read: impl FnOnce(&DiskView<'_>) -> Result<T, E>) -> Result<T, E> {
         let opened = self.current();
         let snapshot = opened.db().snapshot();
-        read(&DiskView::at(opened.db(), &snapshot))
+        read(&DiskView::at(opened.db(), snapshot.as_ref()))
     }
 
     /// A value of [`META`].
     pub fn meta(&self, key: &[u8]) -> Result<Option<Vec<u8>>, Fault> {
         let opened = self.current();
-        Ok(opened.db().get_cf(family(opened.db(), META)?, key)?)
+        Ok(family(opened.db(), META)?.get(key)?)
     }
 
     /// Alarms, users, roles and members' attributes.
@@ -269,12 +273,7 @@ impl State {
 
     /// Makes everything durable that was written before the call; `index` is the last entry it holds.
     pub fn flush(&self, index: u64) -> Result<(), Fault> {
-        let opened = self.current();
-        let db = opened.db();
-        let families = FAMILIES.iter().map(|name| family(db, name)).collect::<Result<Vec<_>, _>>()?;
-        let mut wait = FlushOptions::default();
-        wait.set_wait(true);
-        db.flush_cfs_opt(&families, &wait)?;
+        self.current().db().flush(&FAMILIES)?;
         self.inner.flushed_index.fetch_max(index, Ordering::AcqRel);
         Ok(())
     }
@@ -304,7 +303,7 @@ impl State {
         self.inner.garbage.store(0, Ordering::Relaxed);
         let opened = self.current();
         for name in FAMILIES {
-            opened.db().compact_range_cf(family(opened.db(), name)?, None::<&[u8]>, None::<&[u8]>);
+            opened.db().compact_range_cf_opt(family(opened.db(), name)?, None, None, &CompactOptions::default());
         }
         Ok(())
     }
@@ -312,29 +311,19 @@ impl State {
     /// Versions of keys, roughly.
     pub fn keys(&self) -> u64 {
         let opened = self.current();
-        let family = opened.db().cf_handle(KEYS);
-        let count = family.and_then(|family| opened.db().property_int_value_cf(family, "rocksdb.estimate-num-keys").ok());
-        count.flatten().unwrap_or(0)
+        opened.db().cf_handle(KEYS).and_then(|family| family.property(Property::Keys).ok()).unwrap_or(0)
     }
 
     /// Bytes on disk, and of those the ones that hold live data, roughly.
     pub fn size(&self) -> (u64, u64) {
         let opened = self.current();
-        let sum = |property: &str| -> u64 {
-            let sizes = FAMILIES.iter().filter_map(|name| {
-                let family = opened.db().cf_handle(name)?;
-                opened.db().property_int_value_cf(family, property).ok().flatten()
-            });
-            sizes.sum()
-        };
-        let memory = sum("rocksdb.cur-size-all-mem-tables");
-        (sum("rocksdb.total-sst-files-size") + memory, sum("rocksdb.estimate-live-data-size") + memory)
+        let sum = |property| -> u64 { FAMILIES.iter().filter_map(|name| opened.db().cf_handle(name)?.property(property).ok()).sum() };
+        let memory = sum(Property::MemtableBytes);
+        (sum(Property::FileBytes) + memory, sum(Property::LiveFileBytes) + memory)
     }
 }
 
 /// Writes to the state are never logged nor synced: the Raft log is the log.
 pub fn unlogged() -> WriteOptions {
-    let mut options = WriteOptions::default();
-    options.disable_wal(true);
-    options
+    WriteOptions { is_logged: false, is_synced: false }
 }

@@ -175,7 +175,6 @@ pub fn mend(dir: &Path) -> std::io::Result<Option<u64>> {
 }
 
 #[cfg(test)]
-#[cfg(not(balsa_sim))]
 mod tests {
     use super::*;
 

@@ -3,9 +3,10 @@
 use std::ops::ControlFlow;
 
 use bytes::Bytes;
-use super::engine::{ColumnFamily, DB, DBRawIterator, ReadOptions, SnapshotWithThreadMode};
+use rocksdb::Snapshot;
 
-use super::{engine, keys};
+use super::engine::{Db, Family, RawIterator, Value};
+use super::keys;
 use super::state::{ATTACHED, KEYS, LEASES, META, POSITION, REVISIONS};
 use crate::error::Fault;
 use crate::mvcc::{Change, End, KeyRange, LeaseRecord, Position, Version, View, Visit};
@@ -15,55 +16,43 @@ const STEPS_BEFORE_SEEK: usize = 4;
 
 /// The key space on disk. Without a snapshot only the one who writes may use it.
 pub struct DiskView<'a> {
-    db: &'a DB,
-    snapshot: Option<&'a SnapshotWithThreadMode<'a, DB>>,
+    db: &'a Db,
+    snapshot: Option<&'a Snapshot<'a>>,
 }
 
 /// A column family that the database was opened with.
-pub fn family<'a>(db: &'a DB, name: &str) -> Result<&'a ColumnFamily, Fault> {
+pub fn family<'a>(db: &'a Db, name: &str) -> Result<Family<'a>, Fault> {
     db.cf_handle(name).ok_or_else(|| Fault(format!("the database has no column family {name}")))
 }
 
 impl<'a> DiskView<'a> {
     /// Of the newest content.
-    pub fn newest_of(db: &'a DB) -> Self {
+    pub fn newest_of(db: &'a Db) -> Self {
         Self { db, snapshot: None }
     }
 
     /// Of one moment.
-    pub fn at(db: &'a DB, snapshot: &'a SnapshotWithThreadMode<'a, DB>) -> Self {
-        Self { db, snapshot: Some(snapshot) }
+    pub fn at(db: &'a Db, snapshot: Option<&'a Snapshot<'a>>) -> Self {
+        Self { db, snapshot }
     }
 
     /// The database that it reads.
-    pub fn db(&self) -> &'a DB {
+    pub fn db(&self) -> &'a Db {
         self.db
     }
 
-    fn read_options(&self) -> ReadOptions {
-        let mut options = ReadOptions::default();
-        if let Some(snapshot) = self.snapshot {
-            options.set_snapshot(snapshot);
-        }
-        options
-    }
-
-    fn iterator(&self, name: &str, upper: Option<Vec<u8>>) -> Result<DBRawIterator<'a>, Fault> {
-        let mut options = self.read_options();
-        if let Some(upper) = upper {
-            options.set_iterate_upper_bound(upper);
-        }
-        Ok(self.db.raw_iterator_cf_opt(family(self.db, name)?, options))
+    fn iterator(&self, name: &str, upper: Option<Vec<u8>>) -> Result<RawIterator<'a>, Fault> {
+        Ok(family(self.db, name)?.raw_iterator(self.snapshot, upper))
     }
 
     /// An iterator over a whole family.
-    pub fn all(&self, name: &str) -> Result<DBRawIterator<'a>, Fault> {
+    pub fn all(&self, name: &str) -> Result<RawIterator<'a>, Fault> {
         self.iterator(name, None)
     }
 
     /// A point read.
-    pub fn get(&self, name: &str, key: &[u8]) -> Result<Option<engine::DBPinnableSlice<'a>>, Fault> {
-        Ok(self.db.get_pinned_cf_opt(family(self.db, name)?, key, &self.read_options())?)
+    pub fn get(&self, name: &str, key: &[u8]) -> Result<Option<Value<'a>>, Fault> {
+        Ok(family(self.db, name)?.get_pinned(self.snapshot, key)?)
     }
 
     /// Where the key space stands at this moment.
@@ -203,7 +192,7 @@ impl View for DiskView<'_> {
 }
 
 /// Moves to the first entry at or past `target`: a few steps while the key stays the same, then a seek.
-fn step_to(iterator: &mut DBRawIterator<'_>, _prefix: &[u8], target: &[u8]) -> Result<(), Fault> {
+fn step_to(iterator: &mut RawIterator<'_>, _prefix: &[u8], target: &[u8]) -> Result<(), Fault> {
     for _ in 0..STEPS_BEFORE_SEEK {
         iterator.next();
         match iterator.key() {

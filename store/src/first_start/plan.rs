@@ -148,7 +148,6 @@ fn have_enough_answered(own: &Newcomer, answers: &Answers<'_>) -> bool {
 }
 
 #[cfg(test)]
-#[cfg(not(balsa_sim))]
 mod tests {
     use super::*;
     use crate::raft::{Members, Peer};

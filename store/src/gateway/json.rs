@@ -90,7 +90,6 @@ pub fn http_code(code: Code) -> u16 {
 }
 
 #[cfg(test)]
-#[cfg(not(balsa_sim))]
 mod tests {
     use super::*;
     use prost_reflect::DescriptorPool;

@@ -64,7 +64,7 @@ impl Service {
 
     async fn hash(&self, password: String) -> Result<String, Status> {
         let cost = self.replica.config().bcrypt_cost;
-        let hashed = tokio::task::spawn_blocking(move || bcrypt::non_truncating_hash(password, cost)).await;
+        let hashed = balsa_process::task::spawn_blocking(move || bcrypt::non_truncating_hash(password, cost)).await;
         let hashed = hashed.map_err(|error| Status::internal(error.to_string()))?;
         let hashed = hashed.map_err(|error| Status::invalid_argument(format!("the password cannot be used: {error}")))?;
         Ok(STANDARD.encode(hashed))
@@ -76,7 +76,7 @@ impl Service {
             let (hashed, revision) = self.replica.applied().ledger().auth.password_of(name)?;
             let hashed = String::from_utf8(hashed.to_vec()).map_err(|_| Refusal::AuthFailed)?;
             let tried = password.clone();
-            let matches = tokio::task::spawn_blocking(move || bcrypt::verify(tried, &hashed)).await;
+            let matches = balsa_process::task::spawn_blocking(move || bcrypt::verify(tried, &hashed)).await;
             if !matches!(matches, Ok(Ok(true))) {
                 tracing::info!(user = name, "authentication failed");
                 return Err(Refusal::AuthFailed.into());
@@ -86,7 +86,7 @@ impl Service {
                 let token = signer.sign(name, revision, jwt::now())?;
                 return Ok((Some(self.replica.header_now()), token));
             }
-            let token: String = rand::rng().sample_iter(Alphanumeric).take(TOKEN_LENGTH).map(char::from).collect();
+            let token: String = balsa_chance::Chance.sample_iter(Alphanumeric).take(TOKEN_LENGTH).map(char::from).collect();
             let login = Login { user: name.to_owned(), token: token.clone(), revision };
             let change = AuthChange { change: Some(Change::Login(login)) };
             match self.replica.propose(Command::Auth(change)).await {

@@ -124,7 +124,6 @@ impl Collector for Shown {
 }
 
 #[cfg(test)]
-#[cfg(not(balsa_sim))]
 mod tests {
     use super::*;
 

@@ -172,7 +172,7 @@ impl Election for Service {
             let interest = Interest::new(&self.replica, KeyRange::new(&start, &end));
             let (answers, receiver) = mpsc::channel(ANSWERS);
             let observer = Observer { service: self.clone(), caller, name, interest, answers, leader: None, seen: 0 };
-            crate::rt::spawn(observer.run());
+            balsa_process::task::spawn(observer.run());
             Ok(ReceiverStream::new(receiver))
         })
         .await

@@ -7,7 +7,6 @@ use balsa_proto::etcd::etcdserverpb::{
     LeaseTimeToLiveResponse,
 };
 use bytes::Bytes;
-use rand::RngExt as _;
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response, Status, Streaming};
@@ -35,7 +34,7 @@ impl Service {
         }
         let ttl = ttl.max(self.min_ttl());
         loop {
-            let id = if asked == 0 { rand::rng().random_range(1..i64::MAX) } else { asked };
+            let id = if asked == 0 { balsa_chance::random_range(1..i64::MAX) } else { asked };
             match self.write(caller, Command::Grant(LeaseGrantRequest { ttl, id })).await {
                 Ok(Outcome::Grant(mut response)) => {
                     self.fill(&mut response.header);
@@ -105,7 +104,7 @@ impl Lease for Service {
             self.needs_leader(&request)?;
             let (sender, answers) = mpsc::channel(16);
             let (replica, mut requests) = (self.replica.clone(), request.into_inner());
-            crate::rt::spawn(async move {
+            balsa_process::task::spawn(async move {
                 loop {
                     let request = tokio::select! {
                         biased;

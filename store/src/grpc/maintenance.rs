@@ -140,7 +140,7 @@ impl Maintenance for Service {
         self.call(Method::Defragment, async {
             self.admin(&request).await?;
             let state = self.replica.state().clone();
-            let done = tokio::task::spawn_blocking(move || state.squeeze()).await;
+            let done = balsa_process::task::spawn_blocking(move || state.squeeze()).await;
             done.map_err(|error| Status::internal(error.to_string()))?.map_err(|fault| Status::internal(fault.0))?;
             Ok(DefragmentResponse { header: Some(self.replica.header_now()) })
         })
@@ -160,7 +160,7 @@ impl Maintenance for Service {
         self.call(Method::Hash, async {
             self.admin(&request).await?;
             let state = self.replica.state().clone();
-            let hashed = tokio::task::spawn_blocking(move || state.read(|view| hash::everything(view))).await;
+            let hashed = balsa_process::task::spawn_blocking(move || state.read(|view| hash::everything(view))).await;
             let hashed = hashed.map_err(|error| Status::internal(error.to_string()))??;
             Ok(HashResponse { header: Some(self.replica.header(hashed.position.revision)), hash: hashed.hash })
         })
@@ -172,6 +172,9 @@ impl Maintenance for Service {
     async fn snapshot(&self, request: Request<SnapshotRequest>) -> Result<Response<Self::SnapshotStream>, Status> {
         self.call(Method::Snapshot, async {
             self.admin(&request).await?;
+            if balsa_process::simulation::current().is_some() {
+                return Err(Status::unimplemented("a simulated store has no files to back up"));
+            }
             let dir = self.replica.copy_state().await?;
             Ok(snapshot::stream(dir, VERSION))
         })
@@ -219,7 +222,6 @@ impl Service {
 }
 
 #[cfg(test)]
-#[cfg(not(balsa_sim))]
 mod tests {
     use super::*;
 

@@ -122,7 +122,7 @@ impl Drop for Waiting {
     fn drop(&mut self) {
         let Some(key) = self.key.take() else { return };
         let (service, caller) = (self.service.clone(), self.caller.clone());
-        crate::rt::spawn(async move {
+        balsa_process::task::spawn(async move {
             let request = DeleteRangeRequest { key, ..DeleteRangeRequest::default() };
             if let Err(status) = service.delete(&caller, request).await {
                 tracing::debug!(%status, "cannot delete lock or election key; it stays until its lease expires");

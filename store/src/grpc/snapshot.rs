@@ -29,7 +29,7 @@ type Answers = Pin<Box<dyn Stream<Item = Result<SnapshotResponse, Status>> + Sen
 pub fn stream(dir: SnapshotDir, version: &'static str) -> Answers {
     let (sender, receiver) = mpsc::channel(WAITING);
     // Ends by itself when the receiving half is dropped.
-    tokio::task::spawn_blocking(move || {
+    balsa_process::task::spawn_blocking(move || {
         if let Err(error) = send(&dir, version, &sender) {
             tracing::warn!(%error, "a snapshot could not be sent to a client");
             let _gone = sender.blocking_send(Err(Status::internal(format!("the snapshot failed: {error}"))));
@@ -120,7 +120,6 @@ impl Write for Pieces<'_> {
 }
 
 #[cfg(test)]
-#[cfg(not(balsa_sim))]
 mod tests {
     use super::*;
     use futures::StreamExt as _;

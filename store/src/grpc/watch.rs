@@ -33,7 +33,7 @@ impl Watch for Service {
             let interval = self.replica.config().watch_progress_notify_interval.max(Duration::from_secs(1));
             let stream = WatchStream::new(self.replica.clone(), sender.clone(), caller);
             let (replica, requests) = (self.replica.clone(), request.into_inner());
-            crate::rt::spawn(async move {
+            balsa_process::task::spawn(async move {
                 tokio::select! {
                         biased;
                     () = stream.run(requests, interval) => {}

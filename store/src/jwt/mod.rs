@@ -97,7 +97,6 @@ impl Signer {
 }
 
 #[cfg(test)]
-#[cfg(not(balsa_sim))]
 mod tests {
     use super::*;
     use jsonwebtoken::Algorithm;

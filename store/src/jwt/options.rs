@@ -68,7 +68,6 @@ fn jwt(mut options: BTreeMap<&str, &str>) -> Result<Jwt, String> {
 }
 
 #[cfg(test)]
-#[cfg(not(balsa_sim))]
 mod tests {
     use super::*;
 

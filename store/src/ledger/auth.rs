@@ -316,7 +316,6 @@ fn hashed(encoded: &str) -> Result<Bytes, Refusal> {
 }
 
 #[cfg(test)]
-#[cfg(not(balsa_sim))]
 mod tests {
     use super::*;
 

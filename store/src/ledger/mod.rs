@@ -120,7 +120,6 @@ impl Ledger {
 }
 
 #[cfg(test)]
-#[cfg(not(balsa_sim))]
 mod tests {
     use super::*;
 

@@ -71,7 +71,6 @@ pub fn covers<'a>(granted: impl Iterator<Item = &'a Permission>, wanted: &KeyRan
 }
 
 #[cfg(test)]
-#[cfg(not(balsa_sim))]
 mod tests {
     use super::*;
 

@@ -124,7 +124,6 @@ pub fn is_serializable(request: &TxnRequest) -> bool {
 }
 
 #[cfg(test)]
-#[cfg(not(balsa_sim))]
 mod tests {
     use super::*;
     use balsa_proto::etcd::etcdserverpb::Compare;

@@ -149,7 +149,6 @@ pub fn from_wire_append_result(response: wire::AppendResponse) -> AppendResult {
 }
 
 #[cfg(test)]
-#[cfg(not(balsa_sim))]
 mod tests {
     use super::*;
 

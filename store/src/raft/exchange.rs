@@ -182,7 +182,6 @@ fn silent(id: u64, target: u64) -> RPCError<TypeConfig> {
 }
 
 #[cfg(test)]
-#[cfg(not(balsa_sim))]
 mod tests {
     use futures::FutureExt as _;
 

@@ -7,6 +7,7 @@ pub mod codec;
 mod exchange;
 pub mod founding;
 pub mod handle;
+pub mod inspector;
 pub mod log_store;
 pub mod network;
 pub mod recorder;
@@ -16,10 +17,6 @@ pub mod runtime;
 pub mod server;
 pub mod settings;
 pub mod state_machine;
-#[cfg(not(balsa_sim))]
-mod transport;
-#[cfg(balsa_sim)]
-#[path = "../sim/transport.rs"]
 mod transport;
 
 use std::collections::{BTreeMap, BTreeSet};

@@ -1,6 +1,6 @@
 //! Reports a member's [`Recording`] to the observer, and marks the writes that all members trace.
 //!
-//! Without an observer, as in the simulation, it takes no lock, reads no clock and marks nothing.
+//! Without an observer, it takes no lock, reads no clock and marks nothing.
 
 use std::sync::Arc;
 use std::time::{SystemTime, UNIX_EPOCH};
@@ -77,7 +77,8 @@ impl Recorder {
 
     /// The id for a write that is worth tracing, unless there were too many lately.
     pub fn next_write(&self) -> Option<u64> {
-        let shared = self.0.as_ref()?;
+        // The mark lengthens the entry, and a simulation must run the same whether it is recorded or not.
+        let shared = self.0.as_ref().filter(|_| balsa_process::simulation::current().is_none())?;
         let now_us = u64::try_from(SystemTime::now().duration_since(UNIX_EPOCH).ok()?.as_micros()).ok()?;
         spend(&mut shared.spent_until_us.lock(), now_us).then_some(now_us)
     }
@@ -108,7 +109,6 @@ impl Recorder {
 }
 
 #[cfg(test)]
-#[cfg(not(balsa_sim))]
 mod tests {
     use balsa_proto::etcd::etcdserverpb::{DeleteRangeRequest, TxnRequest};
 

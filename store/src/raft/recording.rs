@@ -214,7 +214,6 @@ impl Recording {
 }
 
 #[cfg(test)]
-#[cfg(not(balsa_sim))]
 mod tests {
     use serde_json::Value;
 

@@ -1,4 +1,4 @@
-//! The runtime that openraft runs on: [`crate::rt`]'s tasks and clock, tokio's channels.
+//! The runtime that openraft runs on: the process's tasks, [`crate::rt`]'s clock and tokio's channels.
 
 use std::fmt;
 use std::time::Duration;
@@ -40,15 +40,9 @@ impl AsyncRuntime for Runtime {
     type Instant = Instant;
     type TimeoutError = tokio::time::error::Elapsed;
     type Timeout<R, T: Future<Output = R> + OptionalSend> = tokio::time::Timeout<T>;
-    #[cfg(not(balsa_sim))]
-    type ThreadLocalRng = rand::rngs::ThreadRng;
-    #[cfg(balsa_sim)]
-    type ThreadLocalRng = rand::rngs::SmallRng;
+    type ThreadLocalRng = balsa_chance::Chance;
     type Mpsc = <Tokio as AsyncRuntime>::Mpsc;
-    #[cfg(not(balsa_sim))]
     type Watch = <Tokio as AsyncRuntime>::Watch;
-    #[cfg(balsa_sim)]
-    type Watch = crate::sim::newest::Newest;
     type Oneshot = <Tokio as AsyncRuntime>::Oneshot;
     type Mutex<T: OptionalSend + 'static> = <Tokio as AsyncRuntime>::Mutex<T>;
 
@@ -57,7 +51,7 @@ impl AsyncRuntime for Runtime {
         T: Future + OptionalSend + 'static,
         T::Output: OptionalSend + 'static,
     {
-        rt::spawn(future)
+        balsa_process::task::spawn(future)
     }
 
     fn sleep(duration: Duration) -> Self::Sleep {
@@ -80,14 +74,8 @@ impl AsyncRuntime for Runtime {
         error.is_panic()
     }
 
-    #[cfg(not(balsa_sim))]
     fn thread_rng() -> Self::ThreadLocalRng {
-        rand::rng()
-    }
-
-    #[cfg(balsa_sim)]
-    fn thread_rng() -> Self::ThreadLocalRng {
-        crate::sim::world::fork_rng()
+        balsa_chance::Chance
     }
 
     fn new(threads: usize) -> Self {

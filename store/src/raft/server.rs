@@ -5,14 +5,15 @@ use std::sync::Arc;
 
 use balsa_proto::raft::{AppendRequest, AppendResponse, SnapshotChunk};
 use futures::stream::{BoxStream, Stream, StreamExt as _};
-use tokio::io::AsyncWriteExt as _;
 use tonic::Status;
 
 use super::recorder::{Recorder, ballot};
 use super::recording::Event;
 use super::{Raft, TypeConfig, Vote, codec, handle};
 use crate::disk::checkpoint::SnapshotDir;
+use crate::disk::files::NewFile;
 use crate::error::Fault;
+use crate::rt::blocking_io;
 
 pub(crate) fn invalid(fault: Fault) -> Status {
     Status::invalid_argument(fault.0)
@@ -87,27 +88,28 @@ pub async fn receive(
     pieces: &mut (impl Stream<Item = Result<SnapshotChunk, Status>> + Unpin),
     dir: &Path,
 ) -> Result<(), Status> {
-    let mut open: Option<(tokio::fs::File, crc32fast::Hasher)> = None;
+    let mut open: Option<(NewFile, crc32fast::Hasher)> = None;
     while let Some(piece) = pieces.next().await.transpose()? {
         if !piece.file.is_empty() {
             let plain = piece.file.chars().all(|c| c.is_ascii_alphanumeric() || matches!(c, '.' | '-' | '_'));
             if !plain || piece.file.starts_with('.') || open.is_some() {
                 return Err(Status::invalid_argument("a snapshot with an unusable file name"));
             }
-            open = Some((tokio::fs::File::create(dir.join(&piece.file)).await?, crc32fast::Hasher::new()));
+            let path = dir.join(&piece.file);
+            open = Some((blocking_io(move || NewFile::create(&path)).await?, crc32fast::Hasher::new()));
         }
-        let Some((file, crc)) = &mut open else {
+        let Some((mut file, mut crc)) = open.take() else {
             return Err(Status::invalid_argument("a snapshot whose data belongs to no file"));
         };
         crc.update(&piece.data);
-        file.write_all(&piece.data).await?;
+        let file = blocking_io(move || file.append(&piece.data).map(|()| file)).await?;
         if piece.last {
-            file.flush().await?;
-            file.sync_all().await?;
-            if crc.clone().finalize() != piece.crc {
+            blocking_io(move || file.finish()).await?;
+            if crc.finalize() != piece.crc {
                 return Err(Status::data_loss("a file of the snapshot was damaged on its way"));
             }
-            open = None;
+        } else {
+            open = Some((file, crc));
         }
     }
     if open.is_some() {

@@ -247,7 +247,6 @@ impl RaftSnapshotBuilder<TypeConfig> for Builder {
 }
 
 #[cfg(test)]
-#[cfg(not(balsa_sim))]
 mod tests {
     use balsa_proto::etcd::etcdserverpb::PutRequest;
 

@@ -10,7 +10,7 @@ use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
-use balsa_process::net;
+use balsa_process::{net, task};
 use balsa_process::tls::TlsIdentity;
 use balsa_proto::raft::raft_client::RaftClient;
 use balsa_proto::raft::{self as wire, SnapshotChunk};
@@ -24,9 +24,11 @@ use tonic::transport::{Channel, Endpoint};
 use tonic::{Code, Request, Status};
 
 use super::network::{CLUSTER_HEADER, Lane, MAX_MESSAGE, Rare, TARGET_HEADER, To};
-use super::{Description, Members, codec};
+use super::{Description, Members, codec, inspector};
 use crate::disk::checkpoint::SnapshotDir;
+use crate::disk::files;
 use crate::error::Fault;
+use crate::rt::blocking_io;
 
 const SNAPSHOT_PIECE: usize = 512 << 10;
 
@@ -129,6 +131,9 @@ impl Transport {
         if crate::planted::planted!(AckAtMinority) && self.is_successor(to) {
             return Box::pin(std::future::ready(Ok(requests.map(|request| Ok(crate::planted::all_of(&request))).boxed())));
         }
+        if lane == Lane::Bulk && inspector::current().is_some_and(|inspector| inspector.blocks_replication()) {
+            return Box::pin(std::future::ready(Err(Status::unavailable("the simulation blocks replication"))));
+        }
         let (client, request) = (self.client(to, lane), self.request(to, Requests(requests)));
         Box::pin(async move { Ok(client?.append(request).await?.into_inner().boxed()) })
     }
@@ -151,8 +156,8 @@ impl Transport {
     pub async fn snapshot(&self, to: &To, lane: Lane, header: Vec<u8>, dir: Arc<SnapshotDir>) -> Result<Bytes, Status> {
         let (sender, pieces) = mpsc::channel(8);
         // Ends by itself when the receiving half is dropped.
-        tokio::task::spawn_blocking(move || {
-            if let Err(error) = read_pieces(&dir, header, &sender) {
+        task::spawn(async move {
+            if let Err(error) = read_pieces(&dir, header, &sender).await {
                 tracing::warn!(%error, "a snapshot could not be sent");
             }
         });
@@ -215,23 +220,28 @@ pub fn was_refused(status: &Status) -> bool {
     causes.any(|cause| cause.kind() == std::io::ErrorKind::ConnectionRefused)
 }
 
-fn read_pieces(dir: &SnapshotDir, header: Vec<u8>, sender: &mpsc::Sender<SnapshotChunk>) -> std::io::Result<()> {
+async fn read_pieces(dir: &SnapshotDir, header: Vec<u8>, sender: &mpsc::Sender<SnapshotChunk>) -> std::io::Result<()> {
     let gone = |_| std::io::Error::other("the receiver went away");
-    sender.blocking_send(SnapshotChunk { header: header.into(), ..Default::default() }).map_err(gone)?;
-    let mut files = std::fs::read_dir(dir.path())?.collect::<Result<Vec<_>, _>>()?;
-    files.sort_by_key(std::fs::DirEntry::file_name);
-    for entry in files {
-        let mut file = std::fs::File::open(entry.path())?;
-        let (mut name, mut crc) = (entry.file_name().to_string_lossy().into_owned(), crc32fast::Hasher::new());
+    sender.send(SnapshotChunk { header: header.into(), ..Default::default() }).await.map_err(gone)?;
+    let mut names = files::list(dir.path())?;
+    names.sort();
+    for mut name in names {
+        let mut file = files::open(&dir.path().join(&name))?;
+        let mut crc = crc32fast::Hasher::new();
         loop {
-            let mut piece = Vec::with_capacity(SNAPSHOT_PIECE);
-            file.by_ref().take(SNAPSHOT_PIECE as u64).read_to_end(&mut piece)?;
+            let read = blocking_io(move || {
+                let mut piece = Vec::with_capacity(SNAPSHOT_PIECE);
+                file.by_ref().take(SNAPSHOT_PIECE as u64).read_to_end(&mut piece)?;
+                Ok((piece, file))
+            });
+            let (piece, rest) = read.await?;
+            file = rest;
             crc.update(&piece);
             let last = piece.len() < SNAPSHOT_PIECE;
             let crc = if last { crc.clone().finalize() } else { 0 };
             let chunk =
                 SnapshotChunk { header: Bytes::new(), file: std::mem::take(&mut name), data: piece.into(), crc, last };
-            sender.blocking_send(chunk).map_err(gone)?;
+            sender.send(chunk).await.map_err(gone)?;
             if last {
                 break;
             }
@@ -241,7 +251,6 @@ fn read_pieces(dir: &SnapshotDir, header: Vec<u8>, sender: &mpsc::Sender<Snapsho
 }
 
 #[cfg(test)]
-#[cfg(not(balsa_sim))]
 mod tests {
     use tokio::io::AsyncReadExt as _;
     use tokio::net::{TcpListener, TcpSocket};

@@ -5,8 +5,10 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU8, Ordering};
 use std::time::Duration;
 
+use balsa_process::simulation;
 use balsa_proto::etcd::etcdserverpb::AlarmType;
 use parking_lot::{Mutex, RwLock};
+use tokio::sync::watch;
 
 use crate::disk::state::State;
 use crate::lease::table::Table;
@@ -14,8 +16,10 @@ use crate::ledger::Ledger;
 use crate::metrics::Metrics;
 use crate::mvcc::writer::Changes;
 use crate::mvcc::Position;
+use crate::raft::inspector;
 use crate::raft::state_machine::Observer;
-use crate::rt::{Instant, watch};
+use crate::rt::Instant;
+use crate::simulated::Device;
 use crate::replica::tokens;
 use crate::watch::hub::Hub;
 
@@ -127,6 +131,12 @@ impl Observer for Applied {
     }
 
     fn applied(&self, changes: &mut Changes, position: Position, index: u64) {
+        if let Some(device) = simulation::device::<Device>() {
+            device.report_applied(&changes.changes);
+        }
+        if let Some(inspector) = inspector::current() {
+            inspector.applied(&self.state, changes, position, index);
+        }
         if !changes.leases.is_empty() {
             let (mut leases, now) = (self.leases.lock(), self.now());
             for (id, lease) in &changes.leases {
@@ -148,6 +158,9 @@ impl Observer for Applied {
     }
 
     fn replaced(&self, position: Position, index: u64, ledger: &Arc<Ledger>) {
+        if let Some(inspector) = inspector::current() {
+            inspector.replaced(&self.state, position, index);
+        }
         self.ledger_is(ledger);
         match self.state.read(|view| view.leases()) {
             Ok(leases) => {

@@ -20,6 +20,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use balsa_process::steps::{Begun, Stage, Step};
+use balsa_process::{simulation, task};
 use balsa_proto::etcd::etcdserverpb::{
     HashKvRequest, HashKvResponse, LeaseKeepAliveRequest, LeaseTimeToLiveRequest, ResponseHeader,
 };
@@ -29,7 +30,7 @@ use balsa_proto::store::{MemberChange, MemberChanged};
 use bytes::Bytes;
 use parking_lot::RwLock;
 use prost::Message as _;
-use tokio::sync::{mpsc, oneshot};
+use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use tonic::{Code, Status};
@@ -48,7 +49,8 @@ use crate::metrics::Metrics;
 use crate::raft::network::Network;
 use crate::raft::handle;
 use crate::raft::{Description, Members, Raft};
-use crate::rt::{self, watch};
+use crate::rt;
+use crate::simulated::Device;
 use crate::watch::hub::Hub;
 
 /// Who leads, as this replica sees it.
@@ -125,13 +127,13 @@ impl Replica {
             checkpointing, reconfigured, suspicion, heard,
             removed: AtomicBool::new(false), metrics, stop,
         });
-        rt::spawn(replica.clone().confirm_reads(waiting));
-        rt::spawn(replica.clone().follow_raft());
-        rt::spawn(replica.clone().run_timers());
-        rt::spawn(replica.clone().watch_leader());
-        rt::spawn(replica.clone().publish());
-        rt::spawn(replica.clone().finish_changes());
-        rt::spawn(replica.clone().watch_quota());
+        task::spawn(replica.clone().confirm_reads(waiting));
+        task::spawn(replica.clone().follow_raft());
+        task::spawn(replica.clone().run_timers());
+        task::spawn(replica.clone().watch_leader());
+        task::spawn(replica.clone().publish());
+        task::spawn(replica.clone().finish_changes());
+        task::spawn(replica.clone().watch_quota());
         replica
     }
 
@@ -333,6 +335,9 @@ impl Replica {
                 changed
             });
             if changed {
+                if let Some(device) = simulation::device::<Device>() {
+                    device.report_leading(self.leads().then_some(term));
+                }
                 self.reconfigured.notify_one();
                 self.metrics.has_leader.set(i64::from(now.leader.is_some()));
                 self.metrics.is_leader.set(i64::from(now.leader == Some(self.id)));

@@ -116,7 +116,6 @@ pub fn promote(roll: &Roll, id: u64, last: u64, strict: bool) -> Result<(), Refu
 }
 
 #[cfg(test)]
-#[cfg(not(balsa_sim))]
 mod tests {
     use super::*;
 

@@ -65,7 +65,6 @@ impl Replica {
 }
 
 #[cfg(test)]
-#[cfg(not(balsa_sim))]
 mod tests {
     use super::*;
     use crate::raft::{Members, Peer};

@@ -80,7 +80,6 @@ impl Source {
 }
 
 #[cfg(test)]
-#[cfg(not(balsa_sim))]
 mod tests {
     use sha2::{Digest as _, Sha256};
 

@@ -5,7 +5,6 @@ pub mod file;
 mod new_group;
 pub mod offline;
 pub mod restore;
-#[cfg(not(balsa_sim))]
 pub mod scan;
 mod stopped;
 pub mod verify;

@@ -102,7 +102,6 @@ pub async fn found(backup: &Path, group: &NewGroup) -> Result<()> {
 }
 
 /// The revision at the end of a member's log, or that of its flushed state if the log cannot be read. The member may be running.
-#[cfg(not(balsa_sim))]
 pub fn revision_of(member: &Path) -> Option<i64> {
     use crate::disk::log::LogDisk;
     use crate::disk::view::DiskView;

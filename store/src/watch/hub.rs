@@ -9,10 +9,10 @@ use std::sync::atomic::{AtomicI64, Ordering};
 
 use bytes::Bytes;
 use parking_lot::Mutex;
+use tokio::sync::watch;
 use tokio::sync::Notify;
 
 use crate::mvcc::{Change, End, KeyRange, Position};
-use crate::rt::watch;
 
 /// Changes in the ring at most.
 const RING_CHANGES: usize = 20_000;

@@ -135,7 +135,6 @@ impl Watchers {
 }
 
 #[cfg(test)]
-#[cfg(not(balsa_sim))]
 mod tests {
     use super::*;
     use crate::mvcc::Version;

@@ -108,8 +108,10 @@ fn an_older_state_is_counted_once() {
         run(&state, Position::default(), &steps, &none).unwrap();
         let opened = state.current();
         let families = ["counts", "meta"].map(|name| balsa_store::disk::view::family(opened.db(), name).unwrap());
-        opened.db().delete_range_cf_opt(families[0], [0u8], [255u8], &balsa_store::disk::state::unlogged()).unwrap();
-        opened.db().delete_cf_opt(families[1], "counted", &balsa_store::disk::state::unlogged()).unwrap();
+        let mut batch = balsa_store::disk::engine::WriteBatch::default();
+        batch.delete_range_cf(families[0], [0u8], [255u8]);
+        batch.delete_cf(families[1], "counted");
+        opened.db().write_opt(batch, &balsa_store::disk::state::unlogged()).unwrap();
         assert!(state.read(|view| counts::check(view)).is_err(), "the check sees that counts are missing");
         state.flush(1).unwrap();
     }

@@ -3,23 +3,22 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use balsa_checks::history::etcd::{Wanted, outcome, revision, seen, transaction, wanted};
+use balsa_checks::history::{Answer, Call, Compare, Event, Op, Outcome, Seen};
 use balsa_proto::etcd::etcdserverpb::{
-    CompactionRequest, LeaseGrantRequest, LeaseKeepAliveRequest, LeaseRevokeRequest, RangeRequest, kv_server::Kv as _,
-    lease_server::Lease as _,
+    CompactionRequest, LeaseGrantRequest, LeaseKeepAliveRequest, LeaseRevokeRequest, RangeRequest, kv_client::KvClient,
+    lease_client::LeaseClient,
 };
+use balsa_store::error::Refusal;
 use parking_lot::Mutex;
 use tokio::time::sleep;
-use tonic::{Code, Request, Status};
+use tonic::transport::Channel;
+use tonic::{Code, Status};
 
-use super::history::etcd::{Wanted, outcome, revision, seen, transaction, wanted};
-use super::history::{Answer, Call, Compare, Event, Op, Outcome, Seen};
-use super::watchers::Heard;
-use super::wire::{self, Broken, Handler};
-use super::world::{self, CLIENTS};
-use super::cluster;
-use crate::error::Refusal;
-use crate::grpc::Service;
-use crate::replica::Replica;
+use crate::calls::{self, Failure};
+use crate::cluster;
+use crate::watchers::Heard;
+use crate::world;
 
 /// Longest that a client waits for an answer.
 const PATIENCE: Duration = Duration::from_secs(4);
@@ -46,7 +45,6 @@ pub struct Notes {
     pub heard: Vec<Heard>,
     /// Values whose write was refused for certain.
     pub refused: Vec<String>,
-    pub compactions: u64,
 }
 
 /// The notes of a run.
@@ -72,30 +70,31 @@ fn done(revision: i64, answers: Vec<Answer>) -> Outcome {
     Outcome::Done { revision, succeeded: true, answers }
 }
 
-/// Does a call at a replica, through the services that clients use.
-async fn perform(replica: Arc<Replica>, call: Call, ttl: i64) -> Result<Outcome, Status> {
-    let service = Service::new(replica);
+/// Does a call at a replica.
+async fn perform(channel: Channel, call: Call, ttl: i64) -> Result<Outcome, Status> {
+    let mut kv = KvClient::new(channel.clone());
+    let mut leases = LeaseClient::new(channel);
     match call {
         Call::Grant(id) => {
-            let response = service.lease_grant(Request::new(LeaseGrantRequest { ttl, id })).await?.into_inner();
+            let response = leases.lease_grant(LeaseGrantRequest { ttl, id }).await?.into_inner();
             Ok(done(revision(response.header), Vec::new()))
         }
         Call::Revoke(id) | Call::Expire(id) => {
-            let response = service.lease_revoke(Request::new(LeaseRevokeRequest { id })).await?.into_inner();
+            let response = leases.lease_revoke(LeaseRevokeRequest { id }).await?.into_inner();
             Ok(done(revision(response.header), Vec::new()))
         }
         Call::Txn { compare, then, otherwise } if compare.is_empty() && then.len() == 1 && otherwise.is_empty() => {
             match wanted(&then[0]) {
                 Wanted::RequestPut(request) => {
-                    let response = service.put(Request::new(request)).await?.into_inner();
+                    let response = kv.put(request).await?.into_inner();
                     Ok(done(revision(response.header), vec![Answer::Put]))
                 }
                 Wanted::RequestDeleteRange(request) => {
-                    let response = service.delete_range(Request::new(request)).await?.into_inner();
+                    let response = kv.delete_range(request).await?.into_inner();
                     Ok(done(revision(response.header), vec![Answer::Deleted(response.deleted)]))
                 }
                 Wanted::RequestRange(request) => {
-                    let response = service.range(Request::new(request)).await?.into_inner();
+                    let response = kv.range(request).await?.into_inner();
                     let answer = Answer::Range(response.kvs.into_iter().map(seen).collect());
                     Ok(done(revision(response.header), vec![answer]))
                 }
@@ -103,7 +102,7 @@ async fn perform(replica: Arc<Replica>, call: Call, ttl: i64) -> Result<Outcome,
             }
         }
         Call::Txn { compare, then, otherwise } => {
-            let response = service.txn(Request::new(transaction(&compare, &then, &otherwise))).await?;
+            let response = kv.txn(transaction(&compare, &then, &otherwise)).await?;
             Ok(outcome(response.into_inner()))
         }
     }
@@ -152,15 +151,11 @@ impl Client {
     pub async fn ask(&mut self, call: Call, ttl: i64) -> Option<Outcome> {
         let called = self.notes.lock().tick();
         world::note(format_args!("c{} {called} asks store{} {call:?}", self.number, self.at + 1));
-        let what = call.clone();
-        let handler: Handler<Result<Outcome, Status>> =
-            Arc::new(move |replica| Box::pin(perform(replica, what.clone(), ttl)));
-        let answer = wire::call(CLIENTS + self.number, self.at, PATIENCE, handler).await;
-        let outcome = match answer {
-            Ok(Ok(outcome)) => Some(outcome),
-            Ok(Err(status)) => self.refusal(&status),
-            Err(Broken::Refused) => None,
-            Err(Broken::Lost) => Some(Outcome::Unknown),
+        let outcome = match calls::call(self.at, PATIENCE, |channel| perform(channel, call.clone(), ttl)).await {
+            Ok(outcome) => Some(outcome),
+            Err(Failure::Answered(status)) => self.refusal(&status),
+            Err(Failure::NotSent) => None,
+            Err(Failure::Lost) => Some(Outcome::Unknown),
         };
         world::note(format_args!("c{} {called} is told {outcome:?}", self.number));
         let mut notes = self.notes.lock();
@@ -194,34 +189,33 @@ impl Client {
 
     /// A read that promises less: of the replica's own state, or of an old revision.
     async fn snapshot(&mut self, at: i64) {
-        let handler: Handler<Result<(i64, Vec<(String, Seen)>), Status>> = Arc::new(move |replica| {
-            Box::pin(async move {
-                let request = range("k", "l", true, at);
-                let response = Service::new(replica).range(Request::new(request)).await?.into_inner();
-                let at = if at > 0 { at } else { revision(response.header) };
-                Ok((at, response.kvs.into_iter().map(seen).collect()))
-            })
-        });
-        if let Ok(Ok(read)) = wire::call(CLIENTS + self.number, self.at, PATIENCE, handler).await {
+        let read = |channel| async move { KvClient::new(channel).range(range("k", "l", true, at)).await };
+        if let Ok(response) = calls::call(self.at, PATIENCE, read).await {
+            let response = response.into_inner();
+            let at = if at > 0 { at } else { revision(response.header) };
+            let read = (at, Vec::from_iter(response.kvs.into_iter().map(seen)));
             world::note(format_args!("c{} reads of store{} at {}: {:?}", self.number, self.at + 1, read.0, read.1));
             self.notes.lock().snapshots.push(read);
         }
     }
 
     async fn compact(&mut self) {
-        let newest = self.notes.lock().events.iter().filter_map(|event| match event.outcome {
-            Outcome::Done { revision, .. } => Some(revision),
-            _ => None,
-        }).max();
-        let Some(revision) = newest.map(|newest| newest - world::below(15) as i64).filter(|revision| *revision > 1) else { return };
-        self.notes.lock().compactions += 1;
-        let handler: Handler<bool> = Arc::new(move |replica| {
-            Box::pin(async move {
-                let request = CompactionRequest { revision, physical: false };
-                Service::new(replica).compact(Request::new(request)).await.is_ok()
+        let newest = self
+            .notes
+            .lock()
+            .events
+            .iter()
+            .filter_map(|event| match event.outcome {
+                Outcome::Done { revision, .. } => Some(revision),
+                _ => None,
             })
-        });
-        let compacted = wire::call(CLIENTS + self.number, self.at, PATIENCE, handler).await;
+            .max();
+        let Some(revision) = newest.map(|newest| newest - world::below(15) as i64).filter(|revision| *revision > 1) else {
+            return;
+        };
+        let compact =
+            |channel| async move { KvClient::new(channel).compact(CompactionRequest { revision, physical: false }).await };
+        let compacted = calls::call(self.at, PATIENCE, compact).await.is_ok();
         world::note(format_args!("c{} compacts {revision}: {compacted:?}", self.number));
     }
 
@@ -323,14 +317,15 @@ impl Client {
     }
 
     async fn keep_alive(&mut self, id: i64) -> Option<bool> {
-        let handler: Handler<Result<i64, Status>> = Arc::new(move |replica| {
-            Box::pin(async move { Ok(replica.keep_alive(LeaseKeepAliveRequest { id }).await?.ttl) })
-        });
-        let answer = wire::call(CLIENTS + self.number, self.at, PATIENCE, handler).await;
-        world::note(format_args!("c{} renews {id}: {answer:?}", self.number));
-        if !matches!(answer, Ok(Ok(_))) {
+        let renew = |channel| async move {
+            let requests = tokio_stream::once(LeaseKeepAliveRequest { id });
+            LeaseClient::new(channel).lease_keep_alive(requests).await?.into_inner().message().await
+        };
+        let ttl = calls::call(self.at, PATIENCE, renew).await.ok().flatten().map(|answer| answer.ttl);
+        world::note(format_args!("c{} renews {id}: {ttl:?}", self.number));
+        if ttl.is_none() {
             self.move_on();
         }
-        answer.ok()?.ok().map(|ttl| ttl > 0)
+        ttl.map(|ttl| ttl > 0)
     }
 }

@@ -1,29 +1,27 @@
 //! An operator who changes the members while everything goes wrong: through the Cluster service that `etcdctl member`
-//! uses, at whichever replica answers, with new replicas that find out who they are as a real one does.
+//! uses, at whichever replica answers.
 //!
 //! It removes nobody whom a majority of those that can come back needs; that far it is wiser than a person.
 
-use std::sync::Arc;
 use std::time::Duration;
 
-use balsa_proto::etcd::etcdserverpb::cluster_server::Cluster as _;
+use balsa_proto::etcd::etcdserverpb::cluster_client::ClusterClient;
+use balsa_proto::etcd::etcdserverpb::maintenance_client::MaintenanceClient;
 use balsa_proto::etcd::etcdserverpb::{
-    Member, MemberAddRequest, MemberListRequest, MemberPromoteRequest, MemberRemoveRequest,
+    Member, MemberAddRequest, MemberListRequest, MemberPromoteRequest, MemberRemoveRequest, MoveLeaderRequest,
 };
-use futures::future::BoxFuture;
+use balsa_store::error::Refusal;
+use balsa_store::member::Identity;
+use balsa_store::raft::{Description, network};
 use openraft::async_runtime::watch::WatchReceiver as _;
 use tokio::time::{Instant, sleep};
-use tonic::{Request, Status};
+use tonic::Status;
+use tonic::transport::Channel;
 
-use super::wire::{self, Broken, Handler};
-use super::world::{self, CLIENTS};
-use super::{cluster, nemesis::millis};
-use crate::error::Refusal;
-use crate::grpc::Service;
-use crate::member;
+use crate::calls::{self, Failure};
+use crate::cluster;
+use crate::world::{self, millis};
 
-/// Where it sits in the network.
-const DESK: usize = CLIENTS + 90;
 /// Most members that it wants.
 const ENOUGH: usize = 6;
 
@@ -62,30 +60,27 @@ fn surest_voters() -> Vec<usize> {
     fewest.into_iter().filter_map(cluster::number_of).collect()
 }
 
-async fn ask<T: Send + 'static>(at: usize, what: impl Fn(Service) -> BoxFuture<'static, Result<T, Status>> + Send + Sync + 'static) -> Told<T> {
-    let handler: Handler<Result<T, Status>> = Arc::new(move |replica| what(Service::new(replica)));
+async fn ask<T, F: Future<Output = Result<T, Status>>>(at: usize, what: impl FnOnce(ClusterClient<Channel>) -> F) -> Told<T> {
     let certain = |status: &Status| {
         let unavailable = [Refusal::Unhealthy, Refusal::NoLeader].iter().any(|refusal| refusal.to_string() == status.message());
         status.code() != tonic::Code::Unavailable || unavailable
     };
-    match wire::call(DESK, at, Duration::from_secs(7), handler).await {
-        Ok(Ok(answer)) => Told::Done(answer),
-        Ok(Err(status)) => {
+    match calls::call(at, Duration::from_secs(7), |channel| what(ClusterClient::new(channel))).await {
+        Ok(answer) => Told::Done(answer),
+        Err(Failure::Answered(status)) => {
             world::note(format_args!("the operator is told {:?}: {}", status.code(), status.message()));
             if certain(&status) { Told::Refused } else { Told::Unknown }
         }
-        Err(Broken::Refused) => Told::Refused,
-        Err(Broken::Lost) => Told::Unknown,
+        Err(Failure::NotSent) => Told::Refused,
+        Err(Failure::Lost) => Told::Unknown,
     }
 }
 
 /// The members as some replica knows them; as all must know them if `sure`.
 async fn list(sure: bool) -> Option<Vec<Member>> {
-    let told = ask(cluster::somebody(), move |service| {
-        Box::pin(async move {
-            let answer = service.member_list(Request::new(MemberListRequest { linearizable: sure })).await?;
-            Ok(answer.into_inner().members)
-        })
+    let told = ask(cluster::somebody(), |mut service| async move {
+        let answer = service.member_list(MemberListRequest { linearizable: sure }).await?;
+        Ok(answer.into_inner().members)
     });
     match told.await {
         Told::Done(members) => Some(members),
@@ -96,13 +91,10 @@ async fn list(sure: bool) -> Option<Vec<Member>> {
 impl Operator {
     async fn add(&mut self, url: String, learner: bool) -> Told<u64> {
         world::note(format_args!("the operator adds {url}{}", if learner { " as a learner" } else { "" }));
-        let told = ask(cluster::somebody(), move |service| {
-            let peer_ur_ls = vec![url.clone()];
-            Box::pin(async move {
-                let request = MemberAddRequest { peer_ur_ls, is_learner: learner };
-                let answer = service.member_add(Request::new(request)).await?.into_inner();
-                Ok(answer.member.map_or(0, |member| member.id))
-            })
+        let told = ask(cluster::somebody(), |mut service| async move {
+            let request = MemberAddRequest { peer_ur_ls: vec![url], is_learner: learner };
+            let answer = service.member_add(request).await?.into_inner();
+            Ok(answer.member.map_or(0, |member| member.id))
         });
         let told = told.await;
         match &told {
@@ -117,7 +109,7 @@ impl Operator {
     /// A new replica with an empty disk joins.
     async fn join(&mut self, learner: bool) -> Option<usize> {
         let number = cluster::size();
-        if number >= cluster::MOST {
+        if number >= world::MOST_REPLICAS {
             return None;
         }
         let url = cluster::url(number);
@@ -126,21 +118,16 @@ impl Operator {
         }
         let until = Instant::now() + Duration::from_secs(8);
         while Instant::now() < until {
-            let handler: Handler<crate::raft::Description> =
-                Arc::new(|replica| Box::pin(std::future::ready(replica.description())));
-            let described = wire::call(DESK, cluster::somebody(), Duration::from_secs(2), handler).await;
-            if let Some(identity) = described.ok().and_then(|described| member::found(described, &url).ok()) {
-                let rate = 950_000 + world::below(100_001);
-                let number = cluster::settle_down(identity, rate);
-                cluster::start(number).await;
-                return Some(number);
+            if let Ok(Description { cluster_id, members, .. }) = network::describe(&cluster::url(cluster::somebody()), None).await
+                && let Some(id) = members.iter().find(|(_, peer)| peer.peer_url == url).map(|(id, _)| *id)
+            {
+                return Some(cluster::join(Identity { id, cluster_id, members, begins: false }).await);
             }
             sleep(millis(50, 300)).await;
         }
         // It may yet become a member, which then never comes.
         self.no_show = true;
-        world::with(|world| world.places.push(world::Place::new(vacant(), 1_000_000)));
-        world::with(|world| world.places[number].gone = true);
+        cluster::leave_vacant();
         None
     }
 
@@ -149,8 +136,8 @@ impl Operator {
         for _ in 0..6 {
             sleep(millis(100, 1_000)).await;
             world::note(format_args!("the operator promotes store{}", number + 1));
-            let told = ask(cluster::somebody(), move |service| {
-                Box::pin(async move { service.member_promote(Request::new(MemberPromoteRequest { id })).await.map(drop) })
+            let told = ask(cluster::somebody(), |mut service| async move {
+                service.member_promote(MemberPromoteRequest { id }).await.map(drop)
             });
             match told.await {
                 Told::Done(()) => return,
@@ -166,13 +153,11 @@ impl Operator {
         world::note(format_args!("the operator removes store{}", number + 1));
         world::with(|world| world.places[number].leaving = true);
         self.added.retain(|added| *added != id);
-        let told = ask(cluster::somebody(), move |service| {
-            Box::pin(async move {
-                match service.member_remove(Request::new(MemberRemoveRequest { id })).await {
-                    Err(status) if status.message() == Refusal::MemberNotFound.to_string() => Ok(()),
-                    done => done.map(drop),
-                }
-            })
+        let told = ask(cluster::somebody(), |mut service| async move {
+            match service.member_remove(MemberRemoveRequest { id }).await {
+                Err(status) if status.message() == Refusal::MemberNotFound.to_string() => Ok(()),
+                done => done.map(drop),
+            }
         });
         match told.await {
             Told::Done(()) => {
@@ -233,17 +218,18 @@ impl Operator {
                     self.promote(number).await;
                 }
             }
-            6 if !self.no_show && cluster::size() < cluster::MOST => {
-                let number = cluster::settle_down(vacant(), 1_000_000);
-                world::with(|world| world.places[number].gone = true);
+            6 if !self.no_show && cluster::size() < world::MOST_REPLICAS => {
+                let number = cluster::leave_vacant();
                 self.no_show = !matches!(self.add(cluster::url(number), false).await, Told::Refused);
             }
             7 if voters.len() >= 3 && voters.contains(&victim) && !self.confused => self.lose(victim).await,
             8 => {
                 let (from, to) = (cluster::leader(), cluster::id_of(cluster::somebody()));
-                let handler: Handler<bool> = Arc::new(move |replica| Box::pin(async move { replica.move_leader(to).await.is_ok() }));
+                let transfer = |channel| async move {
+                    MaintenanceClient::new(channel).move_leader(MoveLeaderRequest { target_id: to }).await
+                };
                 if let Some(from) = from {
-                    let moved = wire::call(DESK, from, Duration::from_secs(5), handler).await;
+                    let moved = calls::call(from, Duration::from_secs(5), transfer).await.is_ok();
                     world::note(format_args!("leadership is moved to {:?}: {moved:?}", cluster::number_of(to)));
                 }
             }
@@ -295,7 +281,7 @@ impl Operator {
             world::violation(format!("the member {id:x} was added, and is missing: {members:?}"));
         }
         for number in 0..cluster::size() {
-            let (leaving, gone) = world::with(|world| (world.places[number].leaving, world.places[number].gone)).unwrap_or_default();
+            let (leaving, gone) = world::with(|world| (world.places[number].leaving, world.places[number].gone));
             if gone {
                 cluster::crash(number);
             } else if !is_member(cluster::id_of(number)) {
@@ -318,16 +304,12 @@ impl Operator {
 async fn leave_joint_membership() {
     let Some(leader) = cluster::leader().and_then(world::running) else { return };
     let raft = leader.replica.raft().clone();
-    let (members, voters) = crate::raft::handle::look(&raft, |seen| seen.newest_members());
+    let (members, voters) = balsa_store::raft::handle::look(&raft, |seen| seen.newest_members());
     let joint = openraft::Membership::new(vec![voters.into_iter().collect(); 2], members).expect("voters are members");
-    let append = leader.node.spawn(async move { raft.append_membership(joint, openraft::EntryPayload::Blank, []).await.is_ok() });
+    let append =
+        leader.process.run(async move { raft.append_membership(joint, openraft::EntryPayload::Blank, []).await.is_ok() });
     let is_appended = matches!(tokio::time::timeout(Duration::from_secs(5), append).await, Ok(Ok(true)));
     world::note(format_args!("a joint membership is left in the log: {is_appended}"));
-}
-
-/// Nobody's identity.
-fn vacant() -> member::Identity {
-    member::Identity { id: 0, cluster_id: 0, members: Default::default(), begins: false }
 }
 
 /// Why the membership is not at rest yet: it is half changed, replicas differ, or somebody who has caught up does not vote.

@@ -4,15 +4,21 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use balsa_checks::history::{Call, Op, Outcome};
+use balsa_process::failpoint::{DISK_FULL, SLOW_DISK};
+use balsa_simulator::Exit;
+use balsa_store::disk::checkpoint::SnapshotDir;
+use balsa_store::replica::Replica;
+use futures::future::BoxFuture;
 use tokio::task::JoinHandle;
 use tokio::time::{sleep, timeout};
 
-use super::clients::{Client, Shared};
-use super::history::{Call, Op, Outcome};
-use super::nemesis::{self, cut, millis};
-use super::tests::{listed, number};
-use super::{begin, checks, cluster, run_scenario, settle, watch, world};
-use crate::replica::Replica;
+use crate::clients::{Client, Shared};
+use crate::links::{self, cut};
+use crate::run::{self, number};
+use crate::scenario::{begin, settle, watch};
+use crate::world::{self, millis};
+use crate::{checks, cluster, nemesis};
 
 /// Simulated time that is enough for several elections.
 const LIMIT: Duration = Duration::from_secs(30);
@@ -26,8 +32,7 @@ struct Quiet {
 
 impl Quiet {
     async fn start(members: usize, notes: Shared) -> Option<Self> {
-        world::with(|world| (world.hanging_syncs, world.request_timeout) = (0, LIMIT.as_secs() * 1_000));
-        begin(members).await;
+        begin(members, LIMIT).await;
         sleep(millis(5_000, 6_000)).await;
         let leader = cluster::leader()?;
         let followers = (0..members).filter(|member| *member != leader).collect();
@@ -53,48 +58,51 @@ impl Quiet {
 
     /// Ends loss and long delays, and waits until the streams that they broke are open again.
     async fn calm(&self) -> Option<()> {
-        world::with(|world| (world.loss, world.delay) = (0, 1));
+        links::set_quality(0, 1);
         sleep(millis(3_000, 4_000)).await;
         (cluster::leader() == Some(self.leader)).then_some(())
     }
 }
 
 /// Runs a call as a task of a member.
-fn call<F>(member: usize, work: impl FnOnce(Arc<Replica>) -> F) -> Option<JoinHandle<F::Output>>
+fn call<F>(member: usize, work: impl FnOnce(Arc<Replica>) -> F) -> Option<BoxFuture<'static, Result<F::Output, Exit>>>
 where
     F: Future<Output: Send + 'static> + Send + 'static,
 {
-    world::running(member).map(|running| running.node.spawn(work(running.replica)))
+    world::running(member).map(|running| running.process.run(work(running.replica)))
 }
 
 /// Runs a scenario with many seeds. It returns `None` where a seed does not lead to the state that it needs.
-fn check(members: usize, scenario: impl AsyncFn(Quiet) -> Option<()>) {
+fn check(members: usize, scenario: impl AsyncFn(Quiet) -> Option<()> + Sync) {
     check_after(|| (), members, scenario);
 }
 
 /// [`check`], with a fault from before the members start.
-fn check_after(fault: fn(), members: usize, scenario: impl AsyncFn(Quiet) -> Option<()>) {
-    let (from, count) = (number("BALSA_SIM_FROM").unwrap_or(1), number("BALSA_SIM_SEEDS").unwrap_or(20));
-    let (mut reached, mut failures) = (0, Vec::new());
-    for seed in from..from + count {
-        let report = run_scenario(seed, None, async {
+fn check_after(fault: fn(), members: usize, scenario: impl AsyncFn(Quiet) -> Option<()> + Sync) {
+    if let Some(seed) = number(run::SEED) {
+        return run::here(seed, async |notes| {
             fault();
-            let notes = Shared::default();
-            let Some(quiet) = Quiet::start(members, notes.clone()).await else { return Vec::new() };
+            let Some(quiet) = Quiet::start(members, notes.clone()).await else { return false };
             let watchers = watch(&notes);
-            reached += u64::from(scenario(quiet).await.is_some());
+            let is_reached = scenario(quiet).await.is_some();
             world::with(|world| world.replication_blocked = false);
             nemesis::heal().await;
             settle(&notes, false).await;
             watchers.iter().for_each(JoinHandle::abort);
             checks::all(&notes.lock());
-            std::mem::take(&mut notes.lock().events)
+            is_reached
         });
-        if count == 1 {
-            println!("{}", report.log);
-        }
+    }
+    let from = number("BALSA_SIM_FROM").unwrap_or(1);
+    let count = number("BALSA_SIM_SEEDS").unwrap_or(20);
+    let mut reached = 0;
+    let mut failures = Vec::new();
+    for seed in from..from + count {
+        // A test's thread has the name of the test.
+        let report = run::apart(std::thread::current().name().unwrap(), seed, None);
+        reached += u64::from(report.is_reached);
         if report.wrong(None).is_some() {
-            failures.push(format!("seed {seed}: {}", listed(&report)));
+            failures.push(format!("seed {seed}: {}", report.listed()));
         }
     }
     eprintln!("{count} seeds from {from}: {reached} reached the fault, {} failed", failures.len());
@@ -130,7 +138,7 @@ fn a_read_is_answered_when_the_next_leader_has_a_shorter_log() {
 #[test]
 fn a_transfer_to_a_member_that_lags_or_is_down_leaves_the_leader_in_place() {
     check(3, async |quiet| {
-        world::with(|world| (world.loss, world.delay) = (0, 3));
+        links::set_quality(0, 3);
         sleep(millis(1_000, 1_200)).await;
         let target = quiet.followers[0];
         cluster::crash(target);
@@ -171,7 +179,7 @@ fn three_of_five_elect_a_leader_while_the_old_one_still_reaches_one_of_them() {
 
 #[test]
 fn the_first_leader_is_replaced_although_it_replicated_nothing() {
-    let block_replication = || world::with(|world| world.replication_blocked = true).unwrap_or_default();
+    let block_replication = || world::with(|world| world.replication_blocked = true);
     check_after(block_replication, 3, async |quiet| {
         cluster::crash(quiet.leader);
         world::with(|world| world.replication_blocked = false);
@@ -182,18 +190,23 @@ fn the_first_leader_is_replaced_although_it_replicated_nothing() {
     });
 }
 
-#[test]
-fn a_crashed_leader_is_replaced_before_an_election_timeout() {
-    for members in [3, 5] {
-        check(members, async |quiet| {
-            quiet.calm().await?;
-            cluster::crash(quiet.leader);
-            if !quiet.is_replaced_within(Duration::from_millis(400)).await {
-                world::halt("the followers wait for their timers".to_owned());
-            }
-            Some(())
-        });
+async fn crash_the_leader(quiet: Quiet) -> Option<()> {
+    quiet.calm().await?;
+    cluster::crash(quiet.leader);
+    if !quiet.is_replaced_within(Duration::from_millis(400)).await {
+        world::halt("the followers wait for their timers".to_owned());
     }
+    Some(())
+}
+
+#[test]
+fn a_crashed_leader_of_three_is_replaced_before_an_election_timeout() {
+    check(3, crash_the_leader);
+}
+
+#[test]
+fn a_crashed_leader_of_five_is_replaced_before_an_election_timeout() {
+    check(5, crash_the_leader);
 }
 
 #[test]
@@ -215,7 +228,7 @@ fn one_link_that_refuses_or_is_cut_starts_no_election() {
         let leadership = world::running(quiet.leader)?.replica.leadership();
         let (before, follower) = (*leadership.borrow(), quiet.followers[0]);
         if world::chance(500) {
-            world::refuse(follower, quiet.leader)
+            links::refuse(follower, quiet.leader)
         } else {
             cut(&[follower], &[quiet.leader])
         }
@@ -223,6 +236,35 @@ fn one_link_that_refuses_or_is_cut_starts_no_election() {
         if *leadership.borrow() != before {
             world::halt(format!("an election follows {before:?}"));
         }
+        Some(())
+    });
+}
+
+#[test]
+fn a_single_member_outlasts_a_slow_and_then_full_disk() {
+    check(1, async |quiet| {
+        quiet.calm().await?;
+        let machine = cluster::machine(0);
+        let disk = world::with(|world| world.places[0].disk.clone());
+        assert_eq!(disk.leading_term(), Some(disk.terms_led()[0].0));
+
+        machine.add_to_failpoint(&SLOW_DISK, 700);
+        let began = world::now();
+        assert!(quiet.write(0, 0).await);
+        assert!(world::now() >= began + 700);
+        machine.add_to_failpoint(&SLOW_DISK, -700);
+
+        let running = world::running(0)?;
+        machine.add_to_failpoint(&DISK_FULL, 1);
+        assert!(!quiet.write(1, 0).await);
+        sleep(Duration::from_secs(1)).await;
+        machine.add_to_failpoint(&DISK_FULL, -1);
+        let stop = world::with(|world| world.violations.pop()).expect("a full disk stops the replica");
+        assert!(stop.text.contains("No space left on device"), "{stop:?}");
+        assert_eq!(disk.leading_term(), None);
+
+        // If a dead process's destructor reached the disk, the final checks would miss the first write.
+        running.process.enter(|| drop(SnapshotDir::adopt(running.replica.state().root().to_owned())));
         Some(())
     });
 }

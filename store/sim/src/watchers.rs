@@ -1,23 +1,20 @@
 //! Clients that watch: whatever happens to the replica they listen to, they go on at another from where they were.
 
-use std::sync::Arc;
 use std::time::Duration;
 
+use balsa_checks::history::etcd;
 use balsa_proto::etcd::etcdserverpb::{
-    WatchCreateRequest, WatchProgressRequest, WatchRequest, WatchResponse, watch_request::RequestUnion,
+    WatchCreateRequest, WatchProgressRequest, WatchRequest, WatchResponse, watch_client::WatchClient, watch_request::RequestUnion,
 };
 use balsa_proto::etcd::mvccpb::event::EventType;
 use tokio::sync::mpsc;
 use tokio::time::{sleep, timeout};
 use tokio_stream::wrappers::ReceiverStream;
-use tonic::Status;
+use tonic::Streaming;
 
-use super::clients::Shared;
-use super::truth::Became;
-use super::wire::{self, Handler};
-use super::world::{self, CLIENTS};
-use super::{cluster, history::etcd};
-use crate::watch::stream::WatchStream;
+use crate::clients::Shared;
+use crate::truth::Became;
+use crate::{calls, cluster, world};
 
 /// What one watching client heard, in unbroken pieces: a piece ends only where history was compacted.
 #[derive(Debug, Clone)]
@@ -36,8 +33,6 @@ pub struct Piece {
     pub up_to: i64,
 }
 
-type Ends = (mpsc::Sender<Result<WatchRequest, Status>>, mpsc::Receiver<Result<WatchResponse, Status>>);
-
 fn create(heard: &Heard, start: i64) -> WatchRequest {
     let create = WatchCreateRequest {
         key: heard.from.clone().into(),
@@ -50,15 +45,10 @@ fn create(heard: &Heard, start: i64) -> WatchRequest {
     WatchRequest { request_union: Some(RequestUnion::CreateRequest(create)) }
 }
 
-async fn connect(me: usize, number: usize) -> Option<Ends> {
-    let handler: Handler<Ends> = Arc::new(move |replica| {
-        let (requests, arriving) = wire::pipe(CLIENTS + me, number);
-        let (answers, returning) = wire::pipe(number, CLIENTS + me);
-        let stream = WatchStream::new(replica, answers, Ok(None));
-        crate::rt::spawn(stream.run(ReceiverStream::new(arriving), Duration::from_secs(2)));
-        Box::pin(std::future::ready((requests, returning)))
-    });
-    wire::call(CLIENTS + me, number, Duration::from_secs(2), handler).await.ok()
+async fn connect(number: usize) -> Option<(mpsc::Sender<WatchRequest>, Streaming<WatchResponse>)> {
+    let (requests, sent) = mpsc::channel(16);
+    let watch = |channel| async move { WatchClient::new(channel).watch(ReceiverStream::new(sent)).await };
+    Some((requests, calls::call(number, Duration::from_secs(2), watch).await.ok()?.into_inner()))
 }
 
 /// Watches until it is ended from outside; what it heard is the notes' entry `place`.
@@ -67,17 +57,17 @@ pub async fn watch(me: usize, place: usize, notes: Shared, first: i64) {
     loop {
         let number = cluster::somebody();
         let heard = notes.lock().heard[place].clone();
-        let Some((requests, mut answers)) = connect(me, number).await else {
+        let Some((requests, mut answers)) = connect(number).await else {
             sleep(Duration::from_millis(50)).await;
             continue;
         };
-        if requests.send(Ok(create(&heard, next))).await.is_err() {
+        if requests.send(create(&heard, next)).await.is_err() {
             continue;
         }
         world::note(format_args!("w{me} watches store{} from {next}", number + 1));
         // Not for ever at one replica, which may be cut off without knowing.
         let patience = Duration::from_millis(2_000 + world::below(3_000));
-        while let Ok(Some(Ok(response))) = timeout(patience, answers.recv()).await {
+        while let Ok(Ok(Some(response))) = timeout(patience, answers.message()).await {
             let canceled = response.canceled;
             next = take(me, place, &notes, next, response);
             // One that was removed may go on telling that nothing happens.
@@ -86,7 +76,7 @@ pub async fn watch(me: usize, place: usize, notes: Shared, first: i64) {
             }
             if world::chance(100) {
                 let ask = RequestUnion::ProgressRequest(WatchProgressRequest {});
-                let _full = requests.try_send(Ok(WatchRequest { request_union: Some(ask) }));
+                let _full = requests.try_send(WatchRequest { request_union: Some(ask) });
             }
         }
     }

@@ -1,12 +1,14 @@
-//! What is asked of a run when it is over. That replicas agree is looked at while they apply ([`super::truth`]).
+//! What is asked of a run when it is over. That replicas agree is looked at while they apply ([`crate::truth`]).
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::clients::Notes;
-use super::history::{Call, Event, Op, Outcome, Seen, check};
-use super::truth::Became;
-use super::watchers::{Heard, Piece};
-use super::{Kind, cluster, world};
+use balsa_checks::history::{Call, Event, Op, Outcome, Seen, check};
+
+use crate::clients::Notes;
+use crate::cluster;
+use crate::truth::Became;
+use crate::watchers::{Heard, Piece};
+use crate::world::{self, Kind};
 
 /// The fastest of the clocks, thousandths of the world's.
 const FASTEST: u64 = 1_051;
@@ -14,7 +16,7 @@ const FASTEST: u64 = 1_051;
 /// All promises.
 pub fn all(notes: &Notes) {
     let mut broken = Vec::new();
-    let revisions = world::with(|world| world.truth.revisions.clone()).unwrap_or_default();
+    let revisions = world::with(|world| world.truth.revisions.clone());
     broken.extend(acknowledged(notes, &revisions));
     broken.extend(snapshots(notes, &revisions));
     broken.extend(values(notes, &revisions));
@@ -38,7 +40,7 @@ pub fn at_rest(notes: &Notes) -> Result<(), String> {
     if applied.len() != 1 {
         return Err(format!("the replicas are at {applied:?}"));
     }
-    let revision = world::with(|world| world.truth.revision()).unwrap_or(0);
+    let revision = world::with(|world| world.truth.revision());
     match notes.heard.iter().find(|heard| heard.pieces.last().is_none_or(|piece| piece.up_to < revision)) {
         Some(heard) => Err(format!("a watcher of {}..{} has not heard of revision {revision}", heard.from, heard.to)),
         None => Ok(()),
@@ -72,8 +74,7 @@ fn linearizable(notes: &Notes) {
 fn acknowledged(notes: &Notes, revisions: &BTreeMap<i64, Vec<Became>>) -> Vec<String> {
     let mut lost = Vec::new();
     for event in &notes.events {
-        let (Call::Txn { then, otherwise, .. }, Outcome::Done { revision, succeeded, .. }) = (&event.call, &event.outcome)
-        else {
+        let (Call::Txn { then, otherwise, .. }, Outcome::Done { revision, succeeded, .. }) = (&event.call, &event.outcome) else {
             continue;
         };
         for op in if *succeeded { then } else { otherwise } {
@@ -136,7 +137,7 @@ fn values(notes: &Notes, revisions: &BTreeMap<i64, Vec<Became>>) -> Vec<String> 
 
 /// No lease ends before its time: counted from when the last renewal that was confirmed had been asked for.
 fn leases(notes: &Notes) -> Vec<String> {
-    let revoked = world::with(|world| world.truth.revoked.clone()).unwrap_or_default();
+    let revoked = world::with(|world| world.truth.revoked.clone());
     let mut wrong = Vec::new();
     for lease in notes.leases.iter().filter(|lease| !lease.given_up) {
         let Some(ended) = revoked.get(&lease.id) else { continue };

@@ -1,10 +1,9 @@
 //! The records of a simulated database's write-ahead log: a write is one record with a checksum. A crash in the middle
-//! of a sync leaves any part of it, and whoever opens the database afterwards takes what is whole and cuts the rest.
+//! of a sync leaves any part of it, and recovery takes what is whole and cuts the rest.
 
 use std::sync::Arc;
 
-
-type Bytes = Arc<[u8]>;
+pub type Bytes = Arc<[u8]>;
 
 /// What a disk writes at once, bytes. A real one's sectors are larger, and so are the records of real groups.
 const SECTOR: usize = 64;
@@ -59,7 +58,7 @@ pub fn torn(mut records: Vec<u8>, mut below: impl FnMut(u64) -> u64) -> Vec<u8> 
     records
 }
 
-/// The start of `data`, of at most `length` bytes; as much as there is, if nobody minds.
+/// The start of `data`, of at most `length` bytes; as much as there is, if `careless`.
 fn take<'a>(data: &mut &'a [u8], length: usize, careless: bool) -> Option<&'a [u8]> {
     let length = if careless { length.min(data.len()) } else { length };
     let (taken, rest) = data.split_at_checked(length)?;
@@ -110,7 +109,9 @@ mod tests {
 
     #[test]
     fn of_torn_records_the_whole_ones_are_taken() {
-        let put = |value: &[u8]| record(&[Op::Put(1, b"key".as_slice().into(), value.into()), Op::Delete(0, b"other".as_slice().into())]);
+        let put = |value: &[u8]| {
+            record(&[Op::Put(1, b"key".as_slice().into(), value.into()), Op::Delete(0, b"other".as_slice().into())])
+        };
         let (first, second) = (put(b"one"), put(&[7; 200]));
         let both = [first.clone(), second].concat();
         for cut in 0..=both.len() {

@@ -2,16 +2,16 @@
 
 use std::time::Duration;
 
+use balsa_checks::history::{Call, Op, Outcome};
 use tokio::time::{Instant, sleep};
 
-use super::clients::{Client, Shared};
-use super::history::{Call, Op, Outcome};
-use super::{cluster, world};
+use crate::clients::{Client, Shared};
+use crate::cluster;
+use crate::links::{self, cut, cut_one_way};
+use crate::world::{self, millis};
 
-/// A time between two.
-pub fn millis(least: u64, most: u64) -> Duration {
-    Duration::from_millis(least + world::below(most - least + 1))
-}
+/// The threads of a paused process do not all wake at once.
+const WAKING_MILLIS: u64 = 60;
 
 /// The leader, most of the time.
 fn victim() -> usize {
@@ -25,20 +25,16 @@ async fn restart(number: usize) {
     }
 }
 
-/// Nothing gets from one side to the other.
-pub fn cut(one: &[usize], other: &[usize]) {
-    for (from, to) in one.iter().flat_map(|from| other.iter().map(move |to| (*from, *to))) {
-        world::set_cut(from, to, true);
-        world::set_cut(to, from, true);
-    }
-}
-
 /// One fault, from its beginning to its end.
 async fn fault(notes: &Shared) {
     match world::below(18) {
         0 | 1 => {
             let number = victim();
-            cluster::crash(number);
+            match world::below(3) {
+                0 => cluster::crash(number),
+                1 => cluster::lose_power(number),
+                _ => cluster::kill(number),
+            }
             sleep(millis(50, 2_500)).await;
             restart(number).await;
         }
@@ -63,27 +59,27 @@ async fn fault(notes: &Shared) {
             world::note(format_args!("two sides: {one:?} and {other:?}"));
             cut(&one, &other);
             sleep(millis(500, 4_000)).await;
-            world::mend();
+            links::mend();
         }
         7 => {
             // Single links, in single directions.
             for _ in 0..=world::below(cluster::present().len() as u64) {
                 let (from, to) = (cluster::somebody(), cluster::somebody());
                 world::note(format_args!("cut {from}->{to}"));
-                world::set_cut(from, to, true);
+                cut_one_way(from, to);
             }
             sleep(millis(500, 4_000)).await;
-            world::mend();
+            links::mend();
         }
         8 => asleep(notes).await,
         9 => {
             let number = victim();
             let Some(running) = world::running(number) else { return };
             world::note(format_args!("store{} is paused", number + 1));
-            running.node.pause();
+            running.process.pause();
             sleep(millis(300, 5_000)).await;
             world::note(format_args!("store{} wakes", number + 1));
-            running.node.resume();
+            running.process.resume_within(WAKING_MILLIS);
         }
         10 => {
             let number = cluster::somebody();
@@ -103,9 +99,9 @@ async fn fault(notes: &Shared) {
         15 | 16 => {
             // It runs and serves its clients, but looks dead to most of its peers.
             let number = victim();
-            cluster::present().into_iter().filter(|_| world::chance(800)).for_each(|other| world::refuse(other, number));
+            cluster::present().into_iter().filter(|_| world::chance(800)).for_each(|other| links::refuse(other, number));
             sleep(millis(200, 3_000)).await;
-            world::mend();
+            links::mend();
         }
         _ => {
             // Somebody crashes, its peers go on, somebody else crashes before the first has caught up.
@@ -136,7 +132,7 @@ async fn asleep(notes: &Shared) {
     let mut asked: Vec<_> = (0..3).map(|turn| ask(70 + turn, number, put(&format!("asleep{turn}")))).collect();
     sleep(millis(1, 40)).await;
     world::note(format_args!("store{} is paused in the middle of writes", number + 1));
-    running.node.pause();
+    running.process.pause();
     sleep(millis(20, 200)).await;
     cut(&[number], &others);
     for _ in 0..20 {
@@ -148,9 +144,9 @@ async fn asleep(notes: &Shared) {
     asked.extend((74..80).map(|client| ask(client, number, Op::Range { from: "k0".to_owned(), to: "k1".to_owned() })));
     sleep(millis(0, 50)).await;
     world::note(format_args!("store{} wakes alone", number + 1));
-    running.node.resume();
+    running.process.resume_within(WAKING_MILLIS);
     sleep(millis(50, 1_000)).await;
-    world::mend();
+    links::mend();
     futures::future::join_all(asked).await;
 }
 
@@ -177,12 +173,16 @@ async fn alone(number: usize) {
         _ => (true, true),
     };
     for other in cluster::present().into_iter().filter(|other| *other != number) {
-        world::set_cut(number, other, out);
-        world::set_cut(other, number, back);
+        if out {
+            cut_one_way(number, other);
+        }
+        if back {
+            cut_one_way(other, number);
+        }
     }
     // Long enough now and then that leases run out meanwhile.
     sleep(if world::chance(200) { millis(4_000, 9_000) } else { millis(500, 4_000) }).await;
-    world::mend();
+    links::mend();
 }
 
 /// Two sides that cannot hear each other compete for the voice of one between them, which crashes whenever it gave it.
@@ -218,7 +218,7 @@ async fn between_two() {
             restart(middle).await;
         }
     }
-    world::mend();
+    links::mend();
 }
 
 /// A leader that is cut off while its clients still reach it crashes, and is back when the others have another.
@@ -230,7 +230,7 @@ async fn torn_leader() {
     sleep(millis(20, 400)).await;
     cluster::crash(number);
     sleep(millis(0, 3_000)).await;
-    world::mend();
+    links::mend();
     restart(number).await;
 }
 
@@ -245,8 +245,8 @@ pub async fn run(until: Instant, notes: Shared) {
 
 /// Ends all faults.
 pub async fn heal() {
-    world::mend();
-    world::with(|world| (world.loss, world.delay) = (0, 3));
+    links::mend();
+    links::set_quality(0, 3);
     for number in 0..cluster::size() {
         world::set_slow_disk(number, 0);
         restart(number).await;
