@@ -14,6 +14,8 @@ pub enum Effect {
     /// So many of a hundred packets are lost.
     Loss(u8),
     Delay(Duration),
+    /// New connections are refused, as by a firewall.
+    Refusal,
 }
 
 /// Holds in one direction, until it is dropped.
@@ -42,6 +44,10 @@ impl Rule {
         rule
     }
 
+    fn covers(&self, from: &Machine, to: &Machine) -> bool {
+        self.from.contains(&from.name) && self.to.contains(&to.name)
+    }
+
     /// The packets that it has dropped or delayed.
     pub fn hits(&self) -> u64 {
         self.hits.load(Ordering::Relaxed)
@@ -62,14 +68,19 @@ pub fn travel(from: &Machine, to: &Machine) -> Option<Duration> {
     let mut is_lost = false;
     RULES.with_borrow(|rules| {
         let rules = rules.iter().filter_map(Weak::upgrade);
-        for rule in rules.filter(|rule| rule.from.contains(&from.name) && rule.to.contains(&to.name)) {
+        for rule in rules.filter(|rule| rule.covers(from, to)) {
             match rule.effect {
                 Effect::Delay(delay) => time += delay,
                 Effect::Loss(percent) if random_range(0..100) < percent => is_lost = true,
-                Effect::Loss(_) => continue,
+                Effect::Loss(_) | Effect::Refusal => continue,
             }
             rule.hits.fetch_add(1, Ordering::Relaxed);
         }
     });
     (!is_lost).then_some(time)
+}
+
+pub(crate) fn is_refused(from: &Machine, to: &Machine) -> bool {
+    let refuses = |rule: Arc<Rule>| rule.effect == Effect::Refusal && rule.covers(from, to);
+    RULES.with_borrow(|rules| rules.iter().filter_map(Weak::upgrade).any(refuses))
 }

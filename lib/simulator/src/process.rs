@@ -108,11 +108,24 @@ impl Process {
     }
 
     pub fn resume(&self) {
+        self.resume_within(0);
+    }
+
+    /// Like [`Self::resume`], but half of its tasks wake up to this much later, as on a busy machine.
+    pub fn resume_within(&self, millis: u64) {
         let mut state = self.state.lock();
         state.pauses = state.pauses.saturating_sub(1);
         // Threads wake in any order.
         let mut tasks = Vec::from_iter(state.tasks.values().cloned());
         tasks.shuffle(&mut Chance);
+        if millis > 0 {
+            for late in tasks.split_off(tasks.len() / 2) {
+                tokio::spawn(async move {
+                    tokio::time::sleep(Duration::from_millis(random_range(0..millis))).await;
+                    late.wake();
+                });
+            }
+        }
         tasks.into_iter().for_each(Waker::wake);
     }
 
@@ -126,6 +139,12 @@ impl Process {
         let hit = Vec::from_iter(state.connections.iter().filter(|end| end.is_open() && peers.contains(&end.remote.name)));
         hit.iter().for_each(|end| end.silence());
         hit.len()
+    }
+
+    /// Fails its end of the open connections to these machines. What it has sent still arrives.
+    pub fn reset(&self, peers: &[String]) {
+        let state = self.state.lock();
+        state.connections.iter().filter(|end| end.is_open() && peers.contains(&end.remote.name)).for_each(End::reset);
     }
 
     pub(crate) fn listener(&self, port: u16) -> Option<mpsc::UnboundedSender<Box<dyn Socket>>> {

@@ -15,7 +15,7 @@ use tokio::time::{Instant, Sleep, sleep};
 
 use crate::elapsed;
 use crate::machine::Machine;
-use crate::network::travel;
+use crate::network::{is_refused, travel};
 use crate::process::Process;
 
 /// The seconds between attempts to connect.
@@ -128,6 +128,12 @@ impl End {
         }
     }
 
+    pub fn reset(&self) {
+        let mut incoming = self.incoming.lock();
+        incoming.segments.clear();
+        incoming.push(Segment { content: Content::Failure(ErrorKind::ConnectionReset), due: elapsed(), retry: None });
+    }
+
     pub fn silence(&self) {
         for pipe in [&self.incoming, &self.outgoing] {
             let mut pipe = pipe.lock();
@@ -146,7 +152,7 @@ struct Socket {
 
 pub async fn connect(client: &Process, remote: &Arc<Machine>, port: u16) -> io::Result<Box<dyn simulation::Socket>> {
     handshake(&client.machine, remote).await?;
-    let server = remote.process().ok_or(ErrorKind::ConnectionRefused)?;
+    let server = remote.process().filter(|_| !is_refused(&client.machine, remote)).ok_or(ErrorKind::ConnectionRefused)?;
     let listener = server.listener(port).ok_or(ErrorKind::ConnectionRefused)?;
     let requests = Arc::<Mutex<Pipe>>::default();
     let answers = Arc::<Mutex<Pipe>>::default();

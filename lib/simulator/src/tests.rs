@@ -94,6 +94,17 @@ fn a_silent_connection_times_out_and_a_new_one_works() {
 }
 
 #[test]
+fn a_refusal_spares_open_connections_and_a_reset_ends_them() {
+    with_server(async |server, mut stream| {
+        let _rule = Rule::add(&[CLIENT.to_owned()], &["server".to_owned()], Effect::Refusal);
+        assert_eq!(net::connect("server", 7).await.err().unwrap().kind(), ErrorKind::ConnectionRefused);
+        assert_eq!(echo(&mut stream, 2).await, Some(Ok(2)));
+        server.reset(&[CLIENT.to_owned()]);
+        assert_eq!(echo(&mut stream, 3).await, Some(Err(ErrorKind::UnexpectedEof)));
+    });
+}
+
+#[test]
 fn a_panic_a_real_socket_or_a_real_thread_ends_the_process() {
     with_server(async |server, _| {
         let machine = &server.machine;
