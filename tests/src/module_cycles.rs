@@ -79,9 +79,9 @@ fn module_path(file: &Path) -> PathBuf {
     file.with_extension("")
 }
 
-/// The child modules that a file declares only for tests, or for the store's simulation.
+/// The child modules that a file declares only for tests.
 fn test_modules(text: &str) -> impl Iterator<Item = &str> {
-    let items = ["#[cfg(test)]\n", "#[cfg(balsa_sim)]\n"].into_iter().flat_map(|gate| text.split(gate).skip(1));
+    let items = text.split("#[cfg(test)]\n").skip(1);
     items.filter_map(|item| item.lines().next()?.split_once("mod ")?.1.strip_suffix(';'))
 }
 
