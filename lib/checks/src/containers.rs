@@ -9,11 +9,11 @@ use crate::{Checked, Operation, Problem};
 /// The observer gives changes that follow each other closely the time of the first.
 const ARCHIVE_PRECISION: Micros = SECOND / 2;
 
-fn sightings(record: &Record) -> impl Iterator<Item = (Micros, &Container)> {
+pub fn sightings(record: &Record) -> impl Iterator<Item = (Micros, &Container)> {
     record.samples.iter().flat_map(|sample| sample.containers.iter().map(|container| (sample.at, container)))
 }
 
-fn operation((at, container): (Micros, &Container)) -> Operation {
+pub fn operation((at, container): (Micros, &Container)) -> Operation {
     let Container { id, pod, node, restart_count, .. } = container;
     Operation::at(at, node, format!("runs container {id:.12} of {}, restart count {restart_count}", short(pod)))
 }
@@ -31,13 +31,14 @@ pub fn started_once(record: &Record, cases: &mut usize) -> Checked {
     Ok(())
 }
 
-/// The workload's containers never fail, so any restart is the cluster's doing.
+/// The workload's containers never fail, so any restart is the cluster's doing. A simulation knows those that did fail.
 pub fn not_restarted(record: &Record, cases: &mut usize) -> Checked {
     if record.containers_stopped {
         return Err(Problem::Undecided("the engine has no live restore: its restart stopped every container".to_owned()));
     }
+    let is_interrupted = |uid| record.simulated.as_ref().is_some_and(|run| run.interrupted.contains(uid));
     let mut firsts = HashMap::new();
-    for (at, container) in sightings(record) {
+    for (at, container) in sightings(record).filter(|(_, container)| !is_interrupted(&container.uid)) {
         let first = *firsts.entry((&container.uid, &container.name)).or_insert((at, container));
         *cases = firsts.len();
         if first.1.is_running && container.restart_count > first.1.restart_count {
@@ -76,6 +77,7 @@ fn deletions(record: &Record) -> Result<HashMap<&str, &Change>, Problem> {
             graceful.insert(&change.key, version.uid());
         }
     }
+    deleted.retain(|uid, _| record.simulated.as_ref().is_none_or(|run| !run.forced.contains(*uid)));
     Ok(deleted)
 }
 

@@ -11,6 +11,7 @@ mod leases;
 mod pods;
 pub mod record;
 mod registers;
+pub mod simulated;
 mod stores;
 #[cfg(test)]
 mod tests;
@@ -51,7 +52,7 @@ pub fn counted<N: fmt::Display>(count: N, noun: &str) -> String {
 }
 
 /// Ordered so that the verdict of several findings is the greatest.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, serde::Deserialize)]
 #[serde(rename_all = "UPPERCASE")]
 pub enum Verdict {
     Pass,
@@ -170,8 +171,11 @@ pub type Checked = Result<(), Problem>;
 /// Counts the cases that it examines in its second argument.
 type Checker = fn(&Record, &mut usize) -> Checked;
 
+const DURABLE: &str = "an acknowledged write is stored, and only once";
+const PLACED: &str = "a pod is on at most one node";
+
 const CHECKS: [(u8, &str, Checker); 6] = [
-    (1, "an acknowledged write is stored, and only once", registers::durable),
+    (1, DURABLE, registers::durable),
     (1, "reads and writes are linearizable", registers::linearizable),
     (2, "a watch delivers every event once, in order", watches::complete),
     (6, "a store lease lasts for its TTL", leases::last_their_ttl),
@@ -181,7 +185,7 @@ const CHECKS: [(u8, &str, Checker); 6] = [
 
 /// The checks that need a workload with pods.
 const POD_CHECKS: [(u8, &str, Checker); 11] = [
-    (3, "a pod is on at most one node", pods::one_node),
+    (3, PLACED, pods::one_node),
     (3, "a node is not committed past its allocatable", pods::within_allocatable),
     (3, "a container starts once per restart count", containers::started_once),
     (3, "running pods have distinct addresses", pods::distinct_addresses),
@@ -228,10 +232,25 @@ pub fn judge(record: &Record, promises: &BTreeSet<u8>) -> Vec<Finding> {
         let problem = problem.or_else(|| (cases == 0).then(|| Problem::Undecided("the run had no such case".to_owned())));
         Finding { promise: Some(promise), check: check.to_owned(), cases, problem }
     };
-    let all = checks(record.has_pods).copied().chain(optional_checks(record));
+    let all = checks(record.has_pods).copied().chain(optional_checks(record)).chain(simulated::checks(record));
     let mut findings: Vec<Finding> = all.filter(|(promise, ..)| promises.contains(promise)).map(run).collect();
     findings.sort_by_key(|finding| finding.promise);
     findings
+}
+
+/// Takes the checks without a case out of a simulated run's findings, and returns their names: each seed has only some workloads.
+/// Durability and placement stay undecided, and so does a promise without any case.
+pub fn take_unchecked(record: &Record, findings: &mut Vec<Finding>) -> Vec<String> {
+    let exercised =
+        BTreeSet::from_iter(findings.iter().filter(|finding| finding.cases > 0).filter_map(|finding| finding.promise));
+    let is_unchecked = |finding: &mut Finding| {
+        record.simulated.is_some()
+            && finding.cases == 0
+            && finding.verdict() == Verdict::Unknown
+            && finding.promise.is_some_and(|promise| exercised.contains(&promise))
+            && ![DURABLE, PLACED].contains(&finding.check.as_str())
+    };
+    findings.extract_if(.., is_unchecked).map(|finding| format!("that {}", finding.check)).collect()
 }
 
 fn converged(record: &Record, cases: &mut usize) -> Checked {

@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use k8s_openapi::api::coordination::v1::Lease;
 use k8s_openapi::api::core::v1::{Node, Pod};
 use k8s_openapi::api::policy::v1::PodDisruptionBudget;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 
 use crate::history::Event;
 use crate::{Operation, Problem};
@@ -42,6 +43,7 @@ pub struct Record {
     pub member: Option<AbsentMember>,
     pub api_writes: Option<Vec<ApiWrite>>,
     pub extended: Option<Extended>,
+    pub simulated: Option<Simulated>,
 }
 
 impl Record {
@@ -90,6 +92,12 @@ pub enum Object {
     /// A Lease used for leader election.
     Lease(Box<Lease>),
     Budget(Box<PodDisruptionBudget>),
+    /// Only a simulation records other kinds. `body` is the object without its metadata.
+    Other {
+        kind: String,
+        metadata: Box<ObjectMeta>,
+        body: serde_json::Value,
+    },
 }
 
 /// One watch with all its reconnects. After 410 Gone or a compaction a new one begins.
@@ -263,4 +271,76 @@ pub enum ApiAnswer {
     },
     /// A server error, a timeout or no response.
     Unknown,
+}
+
+/// What only a simulation knows. Its `changes` begin with the cluster's first write.
+#[derive(Debug, Clone, Default)]
+pub struct Simulated {
+    /// When the clients and the faults began.
+    pub began: Micros,
+    pub disturbances: Vec<Disturbance>,
+    pub apiservers: Vec<String>,
+    pub processes: usize,
+    /// Panics, and exits that no fault has caused.
+    pub crashes: Vec<Operation>,
+    /// The UIDs of the objects that the user or a fault asked to delete.
+    pub deleted: BTreeSet<String>,
+    /// The pods among them that were given no grace period.
+    pub forced: BTreeSet<String>,
+    /// The UIDs of the pods with a container that failed, or that a fault has stopped.
+    pub interrupted: BTreeSet<String>,
+    pub lapses: Vec<Lapse>,
+    /// For how many seconds the cluster was watched after it had settled.
+    pub seconds_watched: usize,
+    /// What went wrong in that time.
+    pub relapses: Vec<Operation>,
+}
+
+/// A fault at one process.
+#[derive(Debug, Clone)]
+pub struct Disturbance {
+    pub process: String,
+    pub part: Part,
+    pub from: Micros,
+    pub to: Micros,
+    /// The process is down or paused, so its clients can tell that they need another replica.
+    pub is_total: bool,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Part {
+    Store,
+    Apiserver,
+    Scheduler,
+    Controllers,
+    Node,
+}
+
+/// One way in which the cluster is not in its wanted state.
+#[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Difference {
+    pub text: String,
+    /// Of the object concerned. A write to that object makes it another difference.
+    pub revision: i64,
+    /// `namespace/name`, if that object is a pod.
+    pub pod: Option<String>,
+    /// The node that has to act.
+    pub node: Option<String>,
+    /// How long Kubernetes waits here on purpose, as in a grace period or a back-off.
+    pub wait: Micros,
+}
+
+impl Difference {
+    /// A wait counts from a timestamp, which another clock may have written.
+    pub fn longest_wait(&self, skew: Micros) -> Micros {
+        if self.wait == 0 { 0 } else { self.wait + skew }
+    }
+}
+
+/// A difference that was found at every look from `from` to `to`.
+#[derive(Debug, Clone)]
+pub struct Lapse {
+    pub difference: Difference,
+    pub from: Micros,
+    pub to: Micros,
 }

@@ -1,0 +1,236 @@
+//! Each checker accepts a correct record, rejects a small change of it, and finds no case in an empty one.
+
+use std::collections::BTreeMap;
+
+use serde_json::{Value, from_value, json};
+
+use super::state::State;
+use super::*;
+use crate::record::*;
+use crate::tests::{fails, passes};
+use crate::{Operation, Verdict};
+
+/// A write every 10 s, each as `Kind name path=value …`, or `Kind name gone`. An object's UID is its name.
+fn run(script: &str) -> Record {
+    let simulated = Simulated { apiservers: vec!["a1".into(), "a2".into()], ..Simulated::default() };
+    let mut record = Record { has_pods: true, simulated: Some(simulated), ..Record::default() };
+    let mut objects = BTreeMap::new();
+    for (revision, line) in (1..).zip(script.split(';')) {
+        let [kind, name, fields @ ..] = &Vec::from_iter(line.split_whitespace())[..] else { panic!("{line}") };
+        let key = format!("/registry/{}s/{name}", kind.to_lowercase());
+        let body = objects.entry(key.clone()).or_insert_with(|| json!({"metadata": {"uid": name}, "spec": {"containers": []}}));
+        for field in fields {
+            set(body, field);
+        }
+        let body = body.clone();
+        let object = match *kind {
+            _ if fields == ["gone"] => Object::Deleted,
+            "Pod" => Object::Pod(from_value(body).unwrap()),
+            "Node" => Object::Node(from_value(body).unwrap()),
+            "Budget" => Object::Budget(from_value(body).unwrap()),
+            _ => Object::Other { kind: (*kind).into(), metadata: from_value(body["metadata"].clone()).unwrap(), body },
+        };
+        record.changes.push(Change { revision, at: revision as u64 * 10 * SECOND, key, object });
+    }
+    record
+}
+
+fn set(object: &mut Value, field: &str) {
+    let (path, text) = field.split_once('=').unwrap_or((field, ""));
+    let value = serde_json::from_str(text).unwrap_or_else(|_| json!(text));
+    let (path, value) = match path {
+        "on" => ("spec.nodeName", value),
+        "phase" => ("status.phase", value),
+        "replicas" => ("spec.replicas", value),
+        "deleting" => ("metadata.deletionTimestamp", json!("2026-01-01T00:00:00Z")),
+        "of" => ("metadata.ownerReferences", json!([{"uid": text, "controller": true}])),
+        "is" => ("status.conditions", json!([{"type": text, "status": "True"}])),
+        "marked" => ("status.conditions", json!([{"type": "DisruptionTarget", "status": "True", "reason": text}])),
+        "tainted" => ("spec.taints", json!([{"key": "k", "effect": "NoExecute"}])),
+        "tolerates" => ("spec.tolerations", json!([{"operator": "Exists", "tolerationSeconds": value}])),
+        "cpu" => ("spec.containers", json!([{"resources": {"requests": {"cpu": text}}}])),
+        "port" => ("spec.containers", json!([{"ports": [{"hostPort": value}]}])),
+        "claim" => ("spec.volumes", json!([{"persistentVolumeClaim": {"claimName": text}}])),
+        _ => (path, value),
+    };
+    *path.split('.').fold(object, |parent, name| &mut parent[name]) = value;
+}
+
+/// The script has one choice, `<right|wrong>`.
+fn variants(script: &str) -> [Record; 2] {
+    let [start, right, wrong, end] = Vec::from_iter(script.split(['<', '|', '>']))[..] else { panic!("{script}") };
+    [right, wrong].map(|choice| run(&format!("{start}{choice}{end}")))
+}
+
+#[track_caller]
+fn tells_apart(checker: Checker, reason: &str, script: &str) {
+    let [right, wrong] = variants(script);
+    passes(checker, &right);
+    fails(checker, &wrong, reason);
+}
+
+fn disturb(record: &mut Record, process: &str, part: Part, from: u64, to: u64) {
+    let fault = Disturbance { process: process.into(), part, from: from * SECOND, to: to * SECOND, is_total: true };
+    record.simulated.as_mut().unwrap().disturbances.push(fault);
+}
+
+#[test]
+fn an_empty_record_has_no_case_and_a_real_run_has_none_of_these_checks() {
+    let record = Record { has_pods: true, simulated: Some(Simulated::default()), ..Record::default() };
+    assert_eq!(checks(&record).count(), CHECKS.len() + POD_CHECKS.len());
+    for (_, name, checker) in checks(&record) {
+        let mut cases = 0;
+        assert_eq!((checker(&record, &mut cases), cases), (Ok(()), 0), "{name}");
+    }
+    assert_eq!(checks(&Record { simulated: None, ..record }).count(), 0);
+}
+
+#[test]
+fn a_check_without_a_case_is_set_aside_only_if_its_promise_has_other_evidence() {
+    let mut record = run("ReplicaSet s replicas=1; Pod p of=s");
+    let mut findings = crate::judge(&record, &[3, 5].into());
+    let simulated = record.simulated.take();
+    assert!(crate::take_unchecked(&record, &mut findings).is_empty());
+    record.simulated = simulated;
+    assert!(crate::take_unchecked(&record, &mut findings).contains(&"that a finished pod stays finished".to_owned()));
+    findings.retain(|finding| finding.verdict() == Verdict::Unknown);
+    assert_eq!(findings[0].check, crate::PLACED);
+    assert_eq!(findings[1].promise, Some(5));
+}
+
+#[test]
+fn a_deletion_needs_a_cause() {
+    let check = |script| tells_apart(deletions::have_causes, "is deleted", script);
+    check("ReplicaSet s replicas=<0|1>; Pod p of=s; Pod p deleting");
+    check("StatefulSet s replicas=<1|2>; Pod s-1 of=s; Pod s-1 gone");
+    check("Job j spec.completions=1 spec.parallelism=1 <spec.suspend=true|>; Pod p of=j; Pod p gone");
+    check("Node n; DaemonSet d; Pod p of=d on=n <phase=Failed|>; Pod p gone");
+    check(r#"Deployment d deleting <|metadata.finalizers=["orphan"]>; ReplicaSet s of=d replicas=1; ReplicaSet s gone"#);
+    check("Node n tainted; Pod p on=n tolerates=<20|30> marked=DeletionByTaintManager; Pod p deleting");
+    check("Pod high spec.priority=<1|0>; Pod p on=n spec.priority=0 marked=PreemptionByScheduler; Pod p gone");
+    check("PersistentVolumeClaim c; PersistentVolume v spec.claimRef.uid=<old|c>; PersistentVolume v gone");
+}
+
+#[test]
+fn only_a_fault_excuses_a_decision_on_an_old_state() {
+    let mut record = run("Node n tainted; Node n spec.taints=null; Pod p on=n marked=DeletionByTaintManager; Pod p gone");
+    disturb(&mut record, "s1", Part::Scheduler, 15, 39);
+    disturb(&mut record, "a1", Part::Apiserver, 30, 39);
+    fails(deletions::have_causes, &record, "is deleted");
+    disturb(&mut record, "c1", Part::Controllers, 5, 6);
+    passes(deletions::have_causes, &record);
+}
+
+#[test]
+fn a_removal_waits_for_dependents() {
+    let check = |script| tells_apart(deletions::wait_for_dependents, "is gone before Pod p", script);
+    check("PersistentVolumeClaim c; Pod p on=n is=Ready claim=<other|c>; PersistentVolumeClaim c gone");
+    check("Namespace a; Pod p metadata.namespace=<b|a>; Namespace a gone");
+    check(r#"Job j metadata.finalizers=["foregroundDeletion"]; Pod p of=j; Pod p <gone|deleting>; Job j gone"#);
+}
+
+#[test]
+fn controllers_create_what_is_needed_and_in_order() {
+    let surplus = |script| tells_apart(replicas::no_surplus, "needs no further pod", script);
+    surplus("ReplicaSet s replicas=1; Pod p of=s <deleting|>; Pod q of=s");
+    surplus("DaemonSet d; Pod p of=d on=n; Pod q of=d on=<m|n>");
+    surplus("Job j spec.completions=1 spec.parallelism=1; Pod p of=j phase=<Failed|Succeeded>; Pod p gone; Pod q of=j");
+    let ordered = "StatefulSet s spec.podManagementPolicy=OrderedReady; Pod s-0 of=s <is=Ready|>; Pod s-1 of=s";
+    tells_apart(replicas::started_in_order, "before s-0", ordered);
+    let forbidden = "CronJob c spec.concurrencyPolicy=Forbid; Job a of=c <is=Complete|>; Job b of=c";
+    tells_apart(replicas::no_concurrent_jobs, "an earlier Job", forbidden);
+}
+
+#[test]
+fn a_job_counts_no_more_and_no_less_than_its_pods() {
+    let start = "Job j spec.completions=2; Pod p of=j phase=Succeeded; Job j status.succeeded=";
+    tells_apart(replicas::jobs_count, "counts 2 pods as succeeded", &format!("{start}<1|2>"));
+    tells_apart(replicas::jobs_count, "complete with 1 of 2", &format!("{start}1 <|is=Complete>"));
+}
+
+#[test]
+fn a_rollout_keeps_its_bounds() {
+    let start =
+        "Deployment d replicas=1 spec.strategy.rollingUpdate.maxSurge=1; ReplicaSet a of=d replicas=1; Pod p of=a is=Ready";
+    let check = |script| tells_apart(replicas::rollouts_bounded, "against the strategy", &format!("{start}; {script}"));
+    check("ReplicaSet b of=d replicas=<1|2>");
+    check("ReplicaSet b of=d replicas=1; Pod q of=b <is=Ready|>; ReplicaSet a replicas=0");
+    check("Deployment d spec.strategy.type=Recreate; Pod p <gone|deleting>; ReplicaSet b of=d replicas=1");
+}
+
+#[test]
+fn single_writes_keep_their_rules() {
+    tells_apart(objects::bound_suitably, "taints or labels", "Node n <|tainted>; Pod p; Pod p on=n");
+    tells_apart(objects::bound_suitably, "cannot share", "Node n; Pod q on=n port=1; Pod p port=<2|1>; Pod p on=n");
+    tells_apart(objects::stays_finished, "after it was Failed", "Pod p phase=Failed; Pod p phase=<Failed|Running>");
+    let unready = "Node n <|is=Ready>; Pod p on=n spec.restartPolicy=Always; Pod p is=Ready; Pod p is=Initialized";
+    tells_apart(objects::stays_ready, "no longer ready", unready);
+    tells_apart(objects::within_quota, "beyond the quota", r#"ResourceQuota q status.hard.pods="<2|1>"; Pod a; Pod b"#);
+    tells_apart(objects::given_once, "which Service a has", "Service a spec.clusterIP=x; Service b spec.clusterIP=<y|x>");
+}
+
+#[test]
+fn a_node_may_be_lost_only_without_any_api_server() {
+    let mut record = run("Node m; Node m; Node m; Node n is=Ready; Node n is=Lost");
+    disturb(&mut record, "m", Part::Node, 0, 50);
+    disturb(&mut record, "a1", Part::Apiserver, 0, 50);
+    fails(progress::nodes_kept, &record, "could reach a2");
+    disturb(&mut record, "a2", Part::Apiserver, 0, 40);
+    passes(progress::nodes_kept, &record);
+}
+
+#[test]
+fn crashes_relapses_and_standstills_fail() {
+    let difference = Difference { text: "stuck".into(), node: Some("n".into()), ..Difference::default() };
+    let lapses = vec![Lapse { difference, from: 0, to: 150 * SECOND }];
+    let broken = vec![Operation::at(0, "a1", "broken")];
+    let simulated = Simulated { lapses, crashes: broken.clone(), relapses: broken, ..Simulated::default() };
+    let mut record = Record { simulated: Some(simulated), ..Record::default() };
+    fails(progress::no_crash, &record, "a1: broken");
+    fails(progress::stays, &record, "broken");
+    disturb(&mut record, "m", Part::Node, 0, 150);
+    disturb(&mut record, "s1", Part::Store, 10, 20);
+    fails(progress::no_standstill, &record, "130.0 s");
+    disturb(&mut record, "n", Part::Node, 80, 80);
+    passes(progress::no_standstill, &record);
+}
+
+#[test]
+fn each_kind_has_its_wanted_state() {
+    let cases = [
+        ("fits on n", "Pod q on=n cpu=1; Pod p cpu=<2|1>"),
+        ("fits on n", "Pod q on=n cpu=2 spec.priority=1; Pod p cpu=1 spec.priority=<1|2>"),
+        ("runs and is not ready", "Pod p on=n phase=Running spec.restartPolicy=Always <is=Ready|>"),
+        ("ready on a lost node", "Node m; Pod p on=<n|m> is=Ready"),
+        ("stays on a tainted node", "Node n tainted; Pod p on=n tolerates=<null|5>"),
+        ("without renewing", "Node <n|m> is=Ready"),
+        ("outlives its pod", "Pod <p|q>"),
+        ("outlives its owner", "Job j; Pod p of=<j|k>"),
+        ("outlives its claim", "PersistentVolumeClaim c; PersistentVolume v spec.claimRef.uid=<c|d>"),
+        ("still being deleted", "Job j deleting; Pod p <of=j|>"),
+        ("lacks a pod", "ReplicaSet s replicas=1; Pod p of=s <|deleting>"),
+        ("lacks a pod", "StatefulSet s replicas=1; Pod s-<0|1> of=s"),
+        ("lacks a pod", "DaemonSet d; Pod p of=d on=<n|m>"),
+        ("not finished its rollout", "Deployment d replicas=<0|1>; ReplicaSet s of=d"),
+        ("neither ends", "Job j <is=Complete|>"),
+        ("that is due", "CronJob c status.lastScheduleTime=1970-01-01T00:0<1|0>:00Z"),
+        ("lacks p", "Service s spec.selector={}; Pod p <|is=Ready>"),
+        (
+            "stale endpoint",
+            r#"Service s spec.selector={}; EndpointSlice e of=s endpoints=[{"conditions":{"ready":<false|true>}}]"#,
+        ),
+        ("spare pods", "Budget b spec.minAvailable=1 status.disruptionsAllowed=<0|1>"),
+        ("miscounts", r#"ResourceQuota q status.used.pods="<0|1>""#),
+    ];
+    let running = &[Container { pod: "p".into(), uid: "p".into(), ..Container::default() }];
+    let renewals = &[("n".to_owned(), 0)].into();
+    for (text, script) in cases {
+        let found =
+            variants(&format!(r#"Node n is=Ready status.allocatable={{"cpu":"2","pods":"9"}}; {script}"#)).map(|record| {
+                let state = State(record.changes.iter().map(|change| (change.key.as_str(), change)).collect());
+                let look = wanted::Look { state, running, renewals, at: 0, unix_seconds: 70 };
+                wanted::differences(&look).iter().any(|difference| difference.text.contains(text))
+            });
+        assert_eq!(found, [false, true], "{script}");
+    }
+}
