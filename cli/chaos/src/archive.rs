@@ -18,7 +18,8 @@ use crate::workload::{self, KEYS, Workload, writes};
 
 const MAX_MESSAGE: usize = 256 << 20;
 
-fn decode(key: &str, value: &[u8]) -> Result<Object> {
+/// A version of a key with one of the [`prefixes`]. A deletion has an empty value.
+pub fn decode(key: &str, value: &[u8]) -> Result<Object> {
     if value.is_empty() {
         return Ok(Object::Deleted);
     }
@@ -42,18 +43,29 @@ fn decode(key: &str, value: &[u8]) -> Result<Object> {
     })
 }
 
-/// The state at the revision `start` and every change since, of the keys that the checkers need.
-pub async fn read(workload: &Workload<'_>, observer: &Channel, start: i64) -> Result<Vec<Change>> {
-    let revisions = futures::future::join_all(workload.cluster.stores.iter().map(|(_, store)| workload::revision(store))).await;
-    let end = revisions.into_iter().flatten().max().context("no store reports the last revision")?;
-    let existing = [PODS.to_owned(), resource_prefix("", "nodes")];
+/// The prefixes of the objects that count although they are older than the workload.
+fn existing() -> [String; 2] {
+    [PODS.to_owned(), resource_prefix("", "nodes")]
+}
+
+/// The prefixes of the keys that the checkers need.
+pub fn prefixes(namespace: &str) -> Vec<String> {
     let leases = [Role::Scheduler, Role::Controllers].into_iter().filter_map(Role::lease);
     let mut prefixes: Vec<String> =
         leases.map(|name| format!("{}kube-system/{name}", resource_prefix("coordination.k8s.io", "leases"))).collect();
     prefixes.extend(
-        ["configmaps", "poddisruptionbudgets.policy", writes::RESOURCE].map(|resource| workload.registry_prefix(resource)),
+        ["configmaps", "poddisruptionbudgets.policy", writes::RESOURCE]
+            .map(|resource| workload::registry_prefix(namespace, resource)),
     );
-    prefixes.extend(existing.iter().cloned().chain([workload.key_prefix()]));
+    prefixes.extend(existing().into_iter().chain([workload::key_prefix(namespace)]));
+    prefixes
+}
+
+/// The state at the revision `start` and every change since, of the keys that the checkers need.
+pub async fn read(workload: &Workload<'_>, observer: &Channel, start: i64) -> Result<Vec<Change>> {
+    let revisions = futures::future::join_all(workload.cluster.stores.iter().map(|(_, store)| workload::revision(store))).await;
+    let end = revisions.into_iter().flatten().max().context("no store reports the last revision")?;
+    let prefixes = prefixes(workload.namespace);
 
     let mut client = ObserverClient::new(observer.clone()).max_decoding_message_size(MAX_MESSAGE);
     let (mut request, mut changes) = (ChangesRequest { from: start + 1, to: end, prefixes }, Vec::new());
@@ -68,7 +80,7 @@ pub async fn read(workload: &Workload<'_>, observer: &Channel, start: i64) -> Re
         request.from = page.next;
     }
     let mut client = KvClient::new(observer.clone()).max_decoding_message_size(MAX_MESSAGE);
-    for prefix in existing {
+    for prefix in existing() {
         let request =
             RangeRequest { range_end: prefix_end(&prefix).into(), key: prefix.into(), revision: start, ..Default::default() };
         for kv in client.range(request).await?.into_inner().kvs {

@@ -178,7 +178,7 @@ fn channel(access: &Access, port: u16) -> Result<Channel> {
     Ok(tls::endpoint("", &access.url(port), Some(&access.identity))?.tls_config(with_deadline)?.connect_lazy())
 }
 
-async fn status(store: &Channel) -> Option<StatusResponse> {
+pub async fn status(store: &Channel) -> Option<StatusResponse> {
     let mut client = MaintenanceClient::new(store.clone());
     Some(timeout(Duration::from_millis(500), client.status(StatusRequest {})).await.ok()?.ok()?.into_inner())
 }
@@ -187,6 +187,25 @@ async fn status(store: &Channel) -> Option<StatusResponse> {
 pub async fn leading_term(store: &Channel) -> Option<u64> {
     let StatusResponse { header, leader, raft_term, .. } = status(store).await?;
     header.is_some_and(|header| header.member_id == leader && header.raft_term == raft_term).then_some(raft_term)
+}
+
+/// The highest term in which a store claims to lead, and that store.
+async fn leader_among(stores: &[(String, Channel)]) -> Option<(u64, String)> {
+    let claim = async |(name, channel): &(String, Channel)| Some((leading_term(channel).await?, name.clone()));
+    join_all(stores.iter().map(claim)).await.into_iter().flatten().max()
+}
+
+pub fn store_named<'a>(stores: &'a [(String, Channel)], name: &str) -> Result<&'a Channel> {
+    let found = stores.iter().find(|(known, _)| known == name);
+    found.map(|(_, channel)| channel).with_context(|| format!("the cluster has no store {name:?}"))
+}
+
+pub async fn transfer_leadership(stores: &[(String, Channel)], to: &str) -> Result<()> {
+    let (_, leader) = leader_among(stores).await.context("the stores have no leader")?;
+    let header = status(store_named(stores, to)?).await.and_then(|status| status.header).context("it does not respond")?;
+    let request = MoveLeaderRequest { target_id: header.member_id };
+    timeout(TIMEOUT, MaintenanceClient::new(store_named(stores, &leader)?.clone()).move_leader(request)).await??;
+    Ok(())
 }
 
 impl Cluster {
@@ -308,24 +327,12 @@ impl Cluster {
         [(POD_CLUSTER, &self.site.name), ("balsa.pod.namespace", namespace)]
     }
 
-    /// The highest term in which a store claims to lead, and that store.
     pub async fn store_leader(&self) -> Option<(u64, String)> {
-        let claim = async |(name, channel): &(String, Channel)| Some((leading_term(channel).await?, name.clone()));
-        join_all(self.stores.iter().map(claim)).await.into_iter().flatten().max()
+        leader_among(&self.stores).await
     }
 
     pub fn store(&self, name: &str) -> Result<&Channel> {
-        let found = self.stores.iter().find(|(known, _)| known == name);
-        found.map(|(_, channel)| channel).with_context(|| format!("the cluster has no store {name:?}"))
-    }
-
-    /// Transfers the stores' leadership.
-    pub async fn move_leader(&self, to: &str) -> Result<()> {
-        let (_, leader) = self.store_leader().await.context("the stores have no leader")?;
-        let header = status(self.store(to)?).await.and_then(|status| status.header).context("it does not respond")?;
-        let request = MoveLeaderRequest { target_id: header.member_id };
-        timeout(TIMEOUT, MaintenanceClient::new(self.store(&leader)?.clone()).move_leader(request)).await??;
-        Ok(())
+        store_named(&self.stores, name)
     }
 
     /// For idempotent writes: they go to one apiserver after the other, until one responds without a server error.

@@ -16,10 +16,11 @@ use parking_lot::Mutex;
 use rand::rngs::Xoshiro256PlusPlus;
 use rand::{RngExt as _, SeedableRng as _};
 use tokio::time::sleep_until;
+use tonic::transport::Channel;
 
 use crate::application::Application;
 use crate::clock::Clock;
-use crate::cluster::{Cluster, Role, retry};
+use crate::cluster::{Cluster, Role, retry, transfer_leadership};
 use crate::experiment::{self, Experiment};
 use crate::fault::{Fault, Kind};
 use crate::injectors::{self, Injector};
@@ -172,9 +173,9 @@ async fn inject_all(nemesis: &Nemesis<'_>, application: &Application<'_>, experi
 }
 
 /// Makes the store that the experiment names the leader.
-async fn move_leader(cluster: &Cluster, experiment: &Experiment) -> Result<()> {
+pub async fn move_leader(stores: &[(String, Channel)], experiment: &Experiment) -> Result<()> {
     if let Some(leader) = &experiment.steady_state.leader {
-        let moved = retry(Duration::from_secs(15), async || cluster.move_leader(leader).await).await;
+        let moved = retry(Duration::from_secs(15), async || transfer_leadership(stores, leader).await).await;
         moved.with_context(|| format!("cannot make {leader} the leader"))?;
     }
     Ok(())
@@ -215,7 +216,7 @@ pub async fn run(
     let _activity = balsa_terminal::progress::begin(format_args!("running {}", experiment.name));
     let engine = cluster.docker.info().await?;
     let namespaces = user_namespaces(cluster).await?;
-    move_leader(cluster, experiment).await?;
+    move_leader(&cluster.stores, experiment).await?;
     let (clock, evidence) = match experiment.workload() {
         Some(settings) => with_workload(cluster, &engine, experiment, &settings, options, seed, has_begun).await?,
         None => {
@@ -254,6 +255,11 @@ pub async fn run(
     };
     let report = Report::judge(experiment, evidence, &namespaces);
     Ok(Report { seconds: began.elapsed().as_secs_f64(), ..report.with_environment(cluster, &engine, clock) })
+}
+
+/// The most that its faults can make two clocks differ.
+pub fn skew_millis(experiment: &Experiment) -> i64 {
+    experiment.faults.iter().filter(|fault| fault.kind == Kind::ClockSkew).map(|fault| fault.amount().abs()).sum()
 }
 
 /// The end of the last fault.
@@ -315,7 +321,7 @@ async fn with_workload(
 
     let application = application.finish(clock, healed(&injections), &injections).await;
     let (digests, restarts) = match &restart_counts {
-        Some(before) => (Some(audit::digests(&workload).await), audit::restarts(cluster, before, &injections).await?),
+        Some(before) => (Some(audit::digests(&workload.clients()).await), audit::restarts(cluster, before, &injections).await?),
         None => (None, None),
     };
     let changes = archive::read(&workload, observer, start).await;
@@ -326,12 +332,7 @@ async fn with_workload(
         restarts,
         changes_missing: changes.as_ref().err().map(|error| format!("{error:#}")),
         changes: changes.unwrap_or_default(),
-        skew_millis: experiment
-            .faults
-            .iter()
-            .filter(|fault| fault.kind == Kind::ClockSkew)
-            .map(|fault| fault.amount().abs())
-            .sum(),
+        skew_millis: skew_millis(experiment),
         containers_stopped: engine.live_restore_enabled != Some(true) && injections.iter().any(restarted),
         ..workload.record.into_inner()
     };

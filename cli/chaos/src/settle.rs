@@ -6,7 +6,7 @@ use std::time::Duration;
 use anyhow::Result;
 use balsa_api::pod::{is_ready, is_terminal};
 use balsa_checks::record::{End, Micros, PODS, Record};
-use balsa_rest::Request;
+use balsa_rest::{Request, Server};
 use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::api::apps::v1::{Deployment, StatefulSet};
 use k8s_openapi::api::batch::v1::Job;
@@ -14,6 +14,7 @@ use k8s_openapi::api::coordination::v1::LeaseSpec;
 use k8s_openapi::api::core::v1::{Node, Pod};
 use k8s_openapi::api::policy::v1::PodDisruptionBudget;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
+use tonic::transport::Channel;
 
 use crate::cluster::{Cluster, Role, TIMEOUT, is_running};
 use crate::target::leader_lease;
@@ -62,19 +63,26 @@ fn name(metadata: &ObjectMeta) -> &str {
     metadata.name.as_deref().unwrap_or_default()
 }
 
+/// The stores and apiservers that do not serve.
+pub async fn not_serving(stores: &[(String, Channel)], apiservers: &[(String, Server)]) -> Vec<String> {
+    let mut problems = Vec::new();
+    for (name, store) in stores {
+        problems.extend(workload::revision(store).await.err().map(|error| format!("{name} does not serve reads: {error}")));
+    }
+    for (name, api) in apiservers {
+        let is_ready = api.send(&Request::get("/readyz"), TIMEOUT).await.is_ok_and(|answer| answer.code == 200);
+        problems.extend((!is_ready).then(|| format!("{name} is not ready")));
+    }
+    problems
+}
+
 /// Leaders are confirmed by renewing their Leases after `since`.
 pub async fn health(cluster: &Cluster, since: Timestamp) -> Result<Health> {
     let containers = cluster.process_containers().await?;
     let runs = |id: &String| containers.iter().any(|found| found.id.as_ref() == Some(id) && is_running(found));
     let stopped = cluster.processes.iter().filter(|process| !runs(&process.container));
     let mut problems: Vec<String> = stopped.map(|process| format!("{} is not running", process.name)).collect();
-    for (name, store) in &cluster.stores {
-        problems.extend(workload::revision(store).await.err().map(|error| format!("{name} does not serve reads: {error}")));
-    }
-    for (name, api) in &cluster.apiservers {
-        let is_ready = api.send(&Request::get("/readyz"), TIMEOUT).await.is_ok_and(|answer| answer.code == 200);
-        problems.extend((!is_ready).then(|| format!("{name} is not ready")));
-    }
+    problems.extend(not_serving(&cluster.stores, &cluster.apiservers).await);
     let mut health = Health::default();
     if !problems.is_empty() {
         return Ok(Health { problems, ..health });
@@ -136,13 +144,12 @@ pub async fn pod_problems(cluster: &Cluster, namespace: &str) -> Result<(Vec<Pod
     Ok((pods, problems))
 }
 
-/// Watchers that have not got past a revision: for pods that of the newest pod, else the one at which the cluster was healthy.
-fn lagging_watchers(record: &Record, pods: &[Pod], healthy: i64) -> Vec<String> {
-    let newest_pod = pods.iter().filter_map(|pod| pod.metadata.resource_version.as_ref()?.parse().ok()).max().unwrap_or(0);
+/// Watchers that have not reached the revision that is due for their prefix.
+pub fn lagging_watchers(record: &Record, due: &dyn Fn(&str) -> i64) -> Vec<String> {
     let current: BTreeMap<_, _> = record.watches.iter().map(|watch| (&watch.watcher, watch)).collect();
     let lagging = current.into_values().filter_map(|watch| {
         let reached = watch.events.last().map_or(watch.after, |event| event.revision);
-        let due = if watch.prefix.starts_with(PODS) { newest_pod } else { healthy };
+        let due = due(&watch.prefix);
         (reached < due).then(|| format!("{} is at revision {reached} of {due}", watch.watcher))
     });
     lagging.filter(|_| record.history.len() < workload::MAX_OPERATIONS).collect()
@@ -160,7 +167,9 @@ async fn look(workload: &Workload<'_>, since: Timestamp, healthy: &mut Option<i6
     if workload.settings.extended && problems.is_empty() {
         problems = extended::problems(workload, since).await?;
     }
-    let problems = [problems, lagging_watchers(&workload.record.lock(), &pods, healthy)].concat();
+    let newest_pod = pods.iter().filter_map(|pod| pod.metadata.resource_version.as_ref()?.parse().ok()).max().unwrap_or(0);
+    let due = |prefix: &str| if prefix.starts_with(PODS) { newest_pod } else { healthy };
+    let problems = [problems, lagging_watchers(&workload.record.lock(), &due)].concat();
     Ok((Health { problems, ..found }, pods))
 }
 

@@ -42,7 +42,8 @@ impl<'a> Writes<'a> {
             .history
             .iter()
             .filter(|event| matches!(&event.outcome, Outcome::Done { answers, .. } if answers == &[Answer::Put]));
-        let mut times: Vec<Micros> = writes.map(|event| event.returned).chain([0, record.end.at]).collect();
+        let began = record.simulated.as_ref().map_or(0, |run| run.began);
+        let mut times: Vec<Micros> = writes.map(|event| event.returned).chain([began, record.end.at]).collect();
         times.sort_unstable();
         Self { record, times }
     }

@@ -7,10 +7,10 @@ use balsa_checks::history::{Answer, Call, Compare, Op, Outcome, Seen};
 use balsa_checks::record::WatchEvent;
 use balsa_rest::{Error, Event, Method, Request, Server};
 use serde_json::{Value, json};
-use tokio::time::{sleep, timeout};
+use tokio::time::timeout;
 
 use super::store::key_revision;
-use super::{BACKOFF, CALL_TIMEOUT, WATCH_IDLE, Workload, read};
+use super::{CALL_TIMEOUT, Clients, WATCH_IDLE, read, registry_prefix};
 use crate::cluster::{TIMEOUT, collection};
 
 const INTERVAL: Duration = Duration::from_millis(150);
@@ -21,15 +21,15 @@ fn resource_version(object: &Value) -> Result<i64> {
 
 /// Writes a ConfigMap of its own through one apiserver, and reads those of all clients there. With one writer each there are no
 /// conflicts, which a client could not tell from a retry of its own write.
-pub async fn client(workload: &Workload<'_>, server: usize) {
-    let servers = &workload.cluster.apiservers;
+pub async fn client(clients: &Clients<'_>, server: usize) {
+    let servers = clients.apiservers;
     let (own, api) = &servers[server];
-    let client = workload.add_client(format!("client at {own}"));
-    let path = collection("v1", workload.namespace, "configmaps");
-    let key = |name: &str| workload.registry_prefix("configmaps") + name;
+    let client = clients.add_client(format!("client at {own}"));
+    let path = collection("v1", clients.namespace, "configmaps");
+    let key = |name: &str| registry_prefix(clients.namespace, "configmaps") + name;
     let mut known = None;
     for (turn, (name, _)) in servers.iter().cycle().enumerate() {
-        let outcome = workload.call(client, &Call::one(read(&key(name))), list_one(api, &path, name, key(name))).await;
+        let outcome = clients.call(client, &Call::one(read(&key(name))), list_one(api, &path, name, key(name))).await;
         if name == own {
             known = key_revision(&outcome);
         }
@@ -37,9 +37,9 @@ pub async fn client(workload: &Workload<'_>, server: usize) {
             let value = format!("a{}-{turn}", server + 1);
             let then = vec![Op::Put { key: key(own), value: value.clone(), lease: 0 }];
             let call = Call::Txn { compare: vec![Compare::Modified(key(own), revision)], then, otherwise: Vec::new() };
-            known = key_revision(&workload.call(client, &call, write(api, &path, own, revision, &value)).await);
+            known = key_revision(&clients.call(client, &call, write(api, &path, own, revision, &value)).await);
         }
-        sleep(INTERVAL).await;
+        clients.pause(INTERVAL).await;
     }
 }
 
@@ -64,7 +64,7 @@ async fn write(api: &Server, path: &str, name: &str, revision: i64, value: &str)
 
 /// A list and watch, as an informer does it.
 struct Watcher<'a> {
-    workload: &'a Workload<'a>,
+    clients: &'a Clients<'a>,
     name: String,
     resource: &'a str,
     /// The recorded watch and its last revision; `None` when a list is due.
@@ -74,38 +74,39 @@ struct Watcher<'a> {
 impl Watcher<'_> {
     /// Follows one apiserver until it fails or is silent.
     async fn follow(&mut self, api: &Server) -> Result<()> {
-        let workload = self.workload;
-        let (path, prefix) = (collection("v1", workload.namespace, self.resource), workload.registry_prefix(self.resource));
+        let clients = self.clients;
+        let (path, prefix) =
+            (collection("v1", clients.namespace, self.resource), registry_prefix(clients.namespace, self.resource));
         let (watch, last) = match self.position {
             Some(position) => position,
             None => {
                 let listed = resource_version(&api.send(&Request::get(&path), TIMEOUT).await?.json()?)?;
-                *self.position.insert((workload.add_watch(&self.name, &prefix, listed), listed))
+                *self.position.insert((clients.add_watch(&self.name, &prefix, listed), listed))
             }
         };
         let mut events = api.watch(&format!("{path}?watch=true&resourceVersion={last}"), WATCH_IDLE).await?;
-        while let Some(event) = timeout(WATCH_IDLE, events.next::<Value>()).await?? {
+        while let Some(event) = timeout(WATCH_IDLE * clients.pace.patience, events.next::<Value>()).await?? {
             let (Event::Written(object) | Event::Deleted(object)) = event else { continue };
             let text = |pointer| object.pointer(pointer).and_then(Value::as_str).map(str::to_owned);
             let revision = resource_version(&object)?;
             let key = format!("{prefix}{}", text("/metadata/name").unwrap_or_default());
             self.position = Some((watch, revision));
             let placement = text("/metadata/uid").zip(text("/spec/nodeName"));
-            workload.deliver(watch, WatchEvent { at: workload.clock.now(), revision, key, placement });
+            clients.deliver(watch, WatchEvent { at: clients.clock.now(), revision, key, placement });
         }
         Ok(())
     }
 }
 
 /// Watches a resource of the namespace, and resumes at the next apiserver when one fails.
-pub async fn watch(workload: &Workload<'_>, server: usize, resource: &str) {
-    let mut watcher = Watcher { workload, name: format!("{resource} watcher {}", server + 1), resource, position: None };
-    for (_, api) in workload.cluster.apiservers.iter().cycle().skip(server) {
+pub async fn watch(clients: &Clients<'_>, server: usize, resource: &str) {
+    let mut watcher = Watcher { clients, name: format!("{resource} watcher {}", server + 1), resource, position: None };
+    for (_, api) in clients.apiservers.iter().cycle().skip(server) {
         if let Err(error) = watcher.follow(api).await
             && let Some(Error::Status { code: 410, .. }) = error.downcast_ref()
         {
             watcher.position = None;
         }
-        sleep(BACKOFF).await;
+        clients.back_off().await;
     }
 }

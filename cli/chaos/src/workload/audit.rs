@@ -7,19 +7,19 @@ use balsa_proto::etcd::etcdserverpb::{HashKvRequest, maintenance_client::Mainten
 use futures::future::join_all;
 use tokio::time::{sleep, timeout};
 
-use super::{BACKOFF, CALL_TIMEOUT, Workload, revision};
+use super::{BACKOFF, CALL_TIMEOUT, Clients, revision};
 use crate::cluster::{Cluster, Role, leading_term};
 use crate::fault::Kind;
 use crate::nemesis::Injection;
 
 /// Records each term in which one store leads.
-pub async fn claims(workload: &Workload<'_>, server: usize) {
-    let (name, store) = &workload.cluster.stores[server];
+pub async fn claims(clients: &Clients<'_>, server: usize) {
+    let (name, store) = &clients.stores[server];
     let mut previous = None;
     loop {
-        let (term, at) = (leading_term(store).await, workload.clock.now());
+        let (term, at) = (leading_term(store).await, clients.clock.now());
         {
-            let mut record = workload.record.lock();
+            let mut record = clients.record.lock();
             let claims = record.claims.get_or_insert_default();
             // A status does not read its term and its leader atomically, so a claim counts when it is repeated.
             if let Some(term) = term.filter(|_| term == previous)
@@ -34,15 +34,15 @@ pub async fn claims(workload: &Workload<'_>, server: usize) {
 }
 
 /// The hashes of the stores that respond, up to a revision that they all have.
-pub async fn digests(workload: &Workload<'_>) -> Vec<Digest> {
-    let (stores, mut digests) = (&workload.cluster.stores, Vec::new());
+pub async fn digests(clients: &Clients<'_>) -> Vec<Digest> {
+    let (stores, mut digests) = (clients.stores, Vec::new());
     let revisions = join_all(stores.iter().map(|(_, store)| revision(store))).await;
     let Some(revision) = revisions.into_iter().flatten().min() else { return digests };
     for (name, store) in stores {
         let mut client = MaintenanceClient::new(store.clone());
         if let Ok(Ok(response)) = timeout(CALL_TIMEOUT, client.hash_kv(HashKvRequest { revision })).await {
             let (hash, compacted) = (response.get_ref().hash, response.get_ref().compact_revision);
-            digests.push(Digest { at: workload.clock.now(), store: name.clone(), compacted, revision, hash });
+            digests.push(Digest { at: clients.clock.now(), store: name.clone(), compacted, revision, hash });
         }
     }
     digests

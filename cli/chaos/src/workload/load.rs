@@ -6,38 +6,38 @@ use balsa_checks::history::{Call, Compare, Op};
 use balsa_checks::seconds;
 use balsa_proto::etcd::etcdserverpb::{CompactionRequest, kv_client::KvClient};
 use futures::future::join_all;
-use tokio::time::{sleep, sleep_until, timeout};
+use tokio::time::{sleep, timeout};
 
-use super::{KEYS, Workload, store};
-use crate::cluster::TIMEOUT;
+use super::{Clients, KEYS, store};
+use crate::cluster::{TIMEOUT, store_named};
 use crate::experiment::Load;
 use crate::terminal::progress;
 
 /// Sends each write at its time, without waiting for earlier ones.
-pub async fn write(workload: &Workload<'_>, load: &Load) {
+pub async fn write(clients: &Clients<'_>, load: &Load) {
     // The name was checked before the run.
-    let Ok(channel) = workload.cluster.store(&load.store) else { return };
+    let Ok(channel) = store_named(clients.stores, &load.store) else { return };
     let key = format!("{KEYS}load");
     let compare = load.log_only.then(|| Compare::Modified(key.clone(), i64::MAX)).into_iter().collect();
     let then = vec![Op::Put { key, value: "x".repeat(usize::from(load.kib) << 10), lease: 0 }];
     let call = Call::Txn { compare, then, otherwise: Vec::new() };
     let send = async |number: u16| {
         let due = load.at.0 + load.duration.0 * u32::from(number) / u32::from(load.writes);
-        sleep_until((workload.clock.start + due).into()).await;
+        sleep(due).await;
         matches!(timeout(TIMEOUT, Box::pin(store::send(channel, &call))).await, Ok(Ok(_)))
     };
     let done = join_all((0..load.writes).map(send)).await.into_iter().filter(|is_done| *is_done).count();
     progress(format_args!(
         "{:>7}  load at {}: {done} of {} writes acknowledged",
-        seconds(workload.clock.now()),
+        seconds(clients.clock.now()),
         load.store,
         load.writes
     ));
 }
 
 /// Compacts to the revision of one period ago, as an apiserver does.
-pub async fn compact(workload: &Workload<'_>, period: Duration) {
-    for (_, channel) in workload.cluster.stores.iter().cycle() {
+pub async fn compact(clients: &Clients<'_>, period: Duration) {
+    for (_, channel) in clients.stores.iter().cycle() {
         let revision = store::revision(channel).await;
         sleep(period).await;
         if let Ok(revision) = revision {

@@ -8,7 +8,7 @@ use balsa_proto::etcd::etcdserverpb::{self as etcd, cluster_client::ClusterClien
 use tokio::time::{sleep, timeout};
 use tonic::transport::Channel;
 
-use super::{BACKOFF, CALL_TIMEOUT, Workload};
+use super::{BACKOFF, CALL_TIMEOUT, Clients};
 use crate::cluster::TIMEOUT;
 
 /// A closed port on each store's own loopback.
@@ -54,25 +54,25 @@ pub async fn remove(store: &Channel) -> Result<()> {
     Ok(())
 }
 
-async fn list(workload: &Workload<'_>, (name, store): &(String, Channel), is_linearizable: bool) -> Option<(u64, Listing)> {
-    let called = workload.clock.now();
+async fn list(clients: &Clients<'_>, (name, store): &(String, Channel), is_linearizable: bool) -> Option<(u64, Listing)> {
+    let called = clients.clock.now();
     let (id, address) = find(store, is_linearizable).await.ok()??;
-    Some((id, Listing { store: name.clone(), called, returned: workload.clock.now(), is_linearizable, address }))
+    Some((id, Listing { store: name.clone(), called, returned: clients.clock.now(), is_linearizable, address }))
 }
 
 /// Lists and updates in turn, and moves to the next store after a failure.
-pub async fn update(workload: &Workload<'_>) {
-    workload.record.lock().member.get_or_insert_default().acknowledged.insert(0);
+pub async fn update(clients: &Clients<'_>) {
+    clients.record.lock().member.get_or_insert_default().acknowledged.insert(0);
     let mut addresses = 1..=u16::MAX;
-    for store in workload.cluster.stores.iter().cycle() {
-        while let Some((id, listing)) = list(workload, store, true).await {
-            workload.record.lock().member.get_or_insert_default().listings.push(listing);
+    for store in clients.stores.iter().cycle() {
+        while let Some((id, listing)) = list(clients, store, true).await {
+            clients.record.lock().member.get_or_insert_default().listings.push(listing);
             let Some(address) = addresses.next() else { return };
             let request = etcd::MemberUpdateRequest { id, peer_ur_ls: peer_urls(address) };
             let Ok(Ok(_)) = timeout(CALL_TIMEOUT, ClusterClient::new(store.1.clone()).member_update(request)).await else {
                 break;
             };
-            workload.record.lock().member.get_or_insert_default().acknowledged.insert(address);
+            clients.record.lock().member.get_or_insert_default().acknowledged.insert(address);
             sleep(BACKOFF).await;
         }
         sleep(BACKOFF).await;
@@ -80,13 +80,13 @@ pub async fn update(workload: &Workload<'_>) {
 }
 
 /// Records each change of one store's local member list.
-pub async fn follow(workload: &Workload<'_>, server: usize) {
+pub async fn follow(clients: &Clients<'_>, server: usize) {
     let mut last = None;
     loop {
-        if let Some((_, listing)) = list(workload, &workload.cluster.stores[server], false).await
+        if let Some((_, listing)) = list(clients, &clients.stores[server], false).await
             && last.replace(listing.address) != Some(listing.address)
         {
-            workload.record.lock().member.get_or_insert_default().listings.push(listing);
+            clients.record.lock().member.get_or_insert_default().listings.push(listing);
         }
         sleep(BACKOFF).await;
     }

@@ -17,13 +17,14 @@ use anyhow::{Context as _, Result, ensure};
 use balsa_checks::history::{Call, Event, Op, Outcome};
 use balsa_checks::record::{Micros, Record, Watch, WatchEvent};
 use balsa_keys::{place, resource_prefix};
-use balsa_rest::{Request, Tolerate as _};
+use balsa_rest::{Client, Request, Server, Tolerate as _};
 use futures::FutureExt as _;
 use futures::future::join_all;
 use k8s_openapi::api::core::v1::Namespace;
 use parking_lot::Mutex;
 use serde::Serialize;
 use serde_json::{Value, json};
+use tonic::transport::Channel;
 
 use crate::clock::Clock;
 use crate::cluster::{Cluster, TIMEOUT, collection, retry};
@@ -65,29 +66,63 @@ pub struct Workload<'a> {
     pub terms: Mutex<Vec<Term>>,
 }
 
+/// The part of the workload that needs only connections, and so also runs in a simulation.
+pub struct Clients<'a> {
+    pub stores: &'a [(String, Channel)],
+    pub apiservers: &'a [(String, Server)],
+    pub settings: &'a experiment::Workload,
+    pub namespace: &'a str,
+    pub seed: u64,
+    pub clock: Clock,
+    pub pace: Pace,
+    pub proxy: &'a Proxy,
+    pub record: &'a Mutex<Record>,
+}
+
+/// How much the clients slow down.
+#[derive(Clone, Copy)]
+pub struct Pace {
+    /// Lengthens the pause between two operations of a store client.
+    pub store_pause: fn(Duration) -> Duration,
+    /// The same for the other clients.
+    pub pause: fn(Duration) -> Duration,
+    /// Multiplies the times after which a client asks again.
+    pub patience: u32,
+}
+
+impl Pace {
+    pub const FULL: Self = Self { store_pause: std::convert::identity, pause: std::convert::identity, patience: 1 };
+}
+
 /// Creates an object. Idempotent, so that it can be retried after a lost response.
-async fn create(cluster: &Cluster, namespace: &str, object: &Value) -> Result<()> {
-    let created = cluster.writer().create(namespace, object).await.tolerate(&[409]);
+pub async fn create(writer: &Client, namespace: &str, object: &Value) -> Result<()> {
+    let created = writer.create(namespace, object).await.tolerate(&[409]);
     created.with_context(|| format!("cannot create the workload's {}", object["kind"].as_str().unwrap_or_default()))?;
+    Ok(())
+}
+
+/// Creates the namespace, and what [`Clients`] expect to exist.
+pub async fn prepare_clients(writer: &Client, store: &Channel, namespace: &str, settings: &experiment::Workload) -> Result<()> {
+    let own = json!({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": namespace, "labels": {LABEL: "workload"}}});
+    create(writer, "", &own).await?;
+    if settings.absent_member {
+        retry(Duration::from_secs(30), async || member::add(store).await).await?;
+    }
+    if settings.has_api_writes() {
+        retry(Duration::from_secs(30), async || create(writer, namespace, &writes::contended()).await).await?;
+    }
     Ok(())
 }
 
 /// Creates the namespace and its objects.
 pub async fn install(cluster: &Cluster, namespace: &str, settings: &experiment::Workload) -> Result<()> {
-    let own = json!({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": namespace, "labels": {LABEL: "workload"}}});
-    create(cluster, "", &own).await?;
-    if settings.absent_member {
-        retry(Duration::from_secs(30), async || member::add(&cluster.stores[0].1).await).await?;
-    }
-    if settings.has_api_writes() {
-        retry(Duration::from_secs(30), async || create(cluster, namespace, &writes::contended()).await).await?;
-    }
+    prepare_clients(&cluster.writer(), &cluster.stores[0].1, namespace, settings).await?;
     let mut objects = pods::objects();
     if settings.extended {
         extended::extend(&mut objects, &extended::claim(cluster).await?);
     }
     for object in objects.iter().filter(|_| settings.pods) {
-        retry(Duration::from_secs(30), async || create(cluster, namespace, object).await).await?;
+        retry(Duration::from_secs(30), async || create(&cluster.writer(), namespace, object).await).await?;
     }
     Ok(())
 }
@@ -118,15 +153,20 @@ fn read(key: &str) -> Op {
     Op::Range { from: key.to_owned(), to: format!("{key}\0") }
 }
 
-impl Workload<'_> {
-    /// The prefix of the store clients' keys.
-    pub fn key_prefix(&self) -> String {
-        format!("{KEYS}{}/", self.namespace)
-    }
+/// The prefix of the store clients' keys.
+pub fn key_prefix(namespace: &str) -> String {
+    format!("{KEYS}{namespace}/")
+}
 
-    /// The prefix in the store of a resource in the workload's namespace.
-    pub fn registry_prefix(&self, resource: &str) -> String {
-        resource_prefix("", resource) + &place(self.namespace, "")
+/// The prefix in the store of a resource in a namespace.
+pub fn registry_prefix(namespace: &str, resource: &str) -> String {
+    resource_prefix("", resource) + &place(namespace, "")
+}
+
+impl Workload<'_> {
+    pub fn clients(&self) -> Clients<'_> {
+        let Self { cluster: Cluster { stores, apiservers, .. }, settings, namespace, seed, clock, proxy, record, .. } = self;
+        Clients { stores, apiservers, settings, namespace, seed: *seed, clock: *clock, pace: Pace::FULL, proxy, record }
     }
 
     /// The log of one of its pods.
@@ -139,26 +179,45 @@ impl Workload<'_> {
 
     /// Runs the clients, watchers and monitors until it is dropped. Watches begin after the revision `start`.
     pub async fn run(&self, start: i64) -> std::convert::Infallible {
-        let mut tasks = vec![monitor::terms(self).boxed_local()];
-        tasks.extend((0..3).map(|holder| store::hold_leases(self, holder).boxed_local()));
-        for server in 0..self.cluster.stores.len() {
+        let clients = self.clients();
+        let mut tasks = vec![monitor::terms(self).boxed_local(), clients.run(start).map(drop).boxed_local()];
+        for server in 0..clients.stores.len() {
+            tasks.extend(self.settings.audit.then(|| audit::claims(&clients, server).boxed_local()));
+        }
+        tasks.extend(self.settings.pods.then(|| monitor::containers(self).boxed_local()));
+        join_all(tasks).await;
+        std::future::pending().await
+    }
+}
+
+impl Clients<'_> {
+    /// Runs them until it is dropped. Watches begin after the revision `start`.
+    pub async fn run(&self, start: i64) -> std::convert::Infallible {
+        let mut tasks = Vec::from_iter((0..3).map(|holder| store::hold_leases(self, holder).boxed_local()));
+        for server in 0..self.stores.len() {
             // A writer at an isolated store spends its time in timeouts, so stale reads need a client of their own.
             tasks.extend([true, false].map(|writes| store::client(self, server, writes).boxed_local()));
             tasks.push(store::watch(self, server, start).boxed_local());
-            tasks.extend(self.settings.audit.then(|| audit::claims(self, server).boxed_local()));
             tasks.extend(self.settings.absent_member.then(|| member::follow(self, server).boxed_local()));
         }
-        for server in 0..self.cluster.apiservers.len() {
+        for server in 0..self.apiservers.len() {
             tasks.extend([api::client(self, server).boxed_local(), api::watch(self, server, "configmaps").boxed_local()]);
             tasks.extend(self.settings.pods.then(|| api::watch(self, server, "pods").boxed_local()));
         }
         tasks.extend(self.settings.has_api_writes().then(|| writes::run(self).boxed_local()));
-        tasks.extend(self.settings.pods.then(|| monitor::containers(self).boxed_local()));
         tasks.extend(self.settings.absent_member.then(|| member::update(self).boxed_local()));
         tasks.extend(self.settings.compact_every.map(|period| load::compact(self, period.0).boxed_local()));
         tasks.extend(self.settings.load.iter().map(|load| load::write(self, load).boxed_local()));
         join_all(tasks).await;
         std::future::pending().await
+    }
+
+    async fn pause(&self, usual: Duration) {
+        tokio::time::sleep((self.pace.pause)(usual)).await;
+    }
+
+    async fn back_off(&self) {
+        tokio::time::sleep(BACKOFF * self.pace.patience).await;
     }
 
     fn add_client(&self, name: String) -> usize {

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
 use balsa_api::quantity::Quantity;
+use balsa_checks::simulated::state::VERSION;
 use balsa_rest::{Client, Tolerate as _};
 use k8s_openapi::api::apps::v1::Deployment;
 use k8s_openapi::api::batch::v1::Job;
@@ -45,8 +46,8 @@ pub(super) fn object(api_version: &str, kind: &str, name: &str, spec: Value) -> 
 }
 
 /// The patch that replaces all pods of a workload.
-pub(super) fn rollout(turn: usize) -> Value {
-    json!({"spec": {"template": {"metadata": {"annotations": {"turn": turn.to_string()}}}}})
+pub fn rollout(turn: usize) -> Value {
+    json!({"spec": {"template": {"metadata": {"annotations": {VERSION: turn.to_string()}}}}})
 }
 
 /// What exists from the start.
@@ -152,5 +153,5 @@ async fn replace_job(workload: &Workload<'_>, turn: usize) -> Result<()> {
         template["spec"]["volumes"] = json!([{"name": "www", "ephemeral": ephemeral}]);
     }
     let spec = json!({"completions": 2, "parallelism": 2, "template": template});
-    create(cluster, namespace, &object("batch/v1", "Job", &format!("job-{turn}"), spec)).await
+    create(&cluster.writer(), namespace, &object("batch/v1", "Job", &format!("job-{turn}"), spec)).await
 }

@@ -15,7 +15,7 @@ use rand::{RngExt as _, SeedableRng as _};
 use tokio::time::{sleep, timeout};
 use tonic::transport::Channel;
 
-use super::{BACKOFF, KEYS, WATCH_IDLE, Workload, read};
+use super::{BACKOFF, Clients, KEYS, WATCH_IDLE, key_prefix, read};
 use crate::cluster::TIMEOUT;
 
 const REGISTERS: usize = 4;
@@ -59,13 +59,13 @@ pub fn key_revision(outcome: &Outcome) -> Option<i64> {
 }
 
 /// Reads, or writes and compare-and-swaps, at one store.
-pub async fn client(workload: &Workload<'_>, server: usize, writes: bool) {
-    let (name, store) = &workload.cluster.stores[server];
-    let client = workload.add_client(format!("{} at {name}", if writes { "writer" } else { "reader" }));
-    let (mut rng, mut known) = (SmallRng::seed_from_u64(workload.seed ^ client as u64), [0; REGISTERS]);
+pub async fn client(clients: &Clients<'_>, server: usize, writes: bool) {
+    let (name, store) = &clients.stores[server];
+    let client = clients.add_client(format!("{} at {name}", if writes { "writer" } else { "reader" }));
+    let (mut rng, mut known) = (SmallRng::seed_from_u64(clients.seed ^ client as u64), [0; REGISTERS]);
     for turn in 1.. {
         let register = rng.random_range(0..REGISTERS);
-        let key = format!("{}k{register}", workload.key_prefix());
+        let key = format!("{}k{register}", key_prefix(clients.namespace));
         let put = Op::Put { key: key.clone(), value: format!("s{}-{turn}", server + 1), lease: 0 };
         let call = match (writes, rng.random()) {
             (false, _) => Call::one(read(&key)),
@@ -74,19 +74,22 @@ pub async fn client(workload: &Workload<'_>, server: usize, writes: bool) {
                 Call::Txn { otherwise: vec![read(&key)], compare: vec![Compare::Modified(key, known[register])], then: vec![put] }
             }
         };
-        let outcome = workload.call(client, &call, workload.proxy.send(store, &call)).await;
+        let outcome = clients.call(client, &call, clients.proxy.send(store, &call)).await;
         known[register] = key_revision(&outcome).unwrap_or(known[register]);
-        sleep(workload.settings.interval.0).await;
+        sleep((clients.pace.store_pause)(clients.settings.interval.0)).await;
     }
 }
 
 /// Watches the clients' keys, and resumes at the next store when one fails, unless it is pinned.
-pub async fn watch(workload: &Workload<'_>, server: usize, mut last: i64) {
-    let (name, prefix) = (format!("store watcher {}", server + 1), workload.key_prefix());
-    let mut watch = workload.add_watch(&name, &prefix, last);
-    let stores = &workload.cluster.stores;
-    let (stores, idle) =
-        if workload.settings.pinned { (&stores[server..=server], Duration::MAX) } else { (&stores[..], WATCH_IDLE) };
+pub async fn watch(clients: &Clients<'_>, server: usize, mut last: i64) {
+    let (name, prefix) = (format!("store watcher {}", server + 1), key_prefix(clients.namespace));
+    let mut watch = clients.add_watch(&name, &prefix, last);
+    let stores = clients.stores;
+    let (stores, idle) = if clients.settings.pinned {
+        (&stores[server..=server], Duration::MAX)
+    } else {
+        (stores, WATCH_IDLE * clients.pace.patience)
+    };
     for (_, store) in stores.iter().cycle().skip(server) {
         let (key, range_end) = (prefix.clone().into(), prefix_end(&prefix).into());
         let create = etcd::WatchCreateRequest { key, range_end, start_revision: last + 1, ..Default::default() };
@@ -97,55 +100,57 @@ pub async fn watch(workload: &Workload<'_>, server: usize, mut last: i64) {
             while let Ok(Ok(Some(response))) = timeout(idle, responses.get_mut().message()).await {
                 if response.compact_revision > 0 {
                     last = response.compact_revision;
-                    watch = workload.add_watch(&name, &prefix, last);
+                    watch = clients.add_watch(&name, &prefix, last);
                     break;
                 }
                 for kv in response.events.into_iter().filter_map(|event| event.kv) {
                     last = kv.mod_revision;
-                    workload.deliver(
+                    clients.deliver(
                         watch,
-                        WatchEvent { at: workload.clock.now(), revision: last, key: convert::text(&kv.key), placement: None },
+                        WatchEvent { at: clients.clock.now(), revision: last, key: convert::text(&kv.key), placement: None },
                     );
                 }
             }
         }
-        sleep(BACKOFF).await;
+        clients.back_off().await;
     }
 }
 
 /// Holds one lease after the other, and records when each was last renewed and when its key was gone.
-pub async fn hold_leases(workload: &Workload<'_>, holder: u64) {
+pub async fn hold_leases(clients: &Clients<'_>, holder: u64) {
     sleep(Duration::from_micros(holder * RENEW_FOR)).await;
     // Short, so that a dead store does not use up the TTL.
     let limit = Duration::from_millis(700);
-    let mut stores = workload.cluster.stores.iter().map(|(_, store)| store).cycle();
-    let pinned = stores.clone().nth(holder as usize).filter(|_| workload.settings.pinned);
+    let mut stores = clients.stores.iter().map(|(_, store)| store).cycle();
+    let pinned = stores.clone().nth(holder as usize).filter(|_| clients.settings.pinned);
     while let Some(store) = stores.next() {
-        let granted = workload.clock.now();
+        let granted = clients.clock.now();
         let Ok(Ok((id, key))) = timeout(TIMEOUT, grant(store)).await else {
-            sleep(BACKOFF).await;
+            clients.back_off().await;
             continue;
         };
-        let mut life = LeaseLife { ttl: TTL_SECONDS * SECOND, renewed: [granted, workload.clock.now()], gone: None };
-        let index = workload.record.lock().leases.len();
-        workload.record.lock().leases.push(life);
+        let mut life = LeaseLife { ttl: TTL_SECONDS * SECOND, renewed: [granted, clients.clock.now()], gone: None };
+        let index = clients.record.lock().leases.len();
+        clients.record.lock().leases.push(life);
         for store in stores.by_ref() {
-            let called = workload.clock.now();
+            let called = clients.clock.now();
             if let Some(store) = pinned.or_else(|| (called < granted + RENEW_FOR).then_some(store))
-                && matches!(timeout(limit, workload.proxy.renew(store, id)).await, Ok(Ok(true)))
+                && matches!(timeout(limit, clients.proxy.renew(store, id)).await, Ok(Ok(true)))
             {
-                life.renewed = [called, workload.clock.now()];
+                life.renewed = [called, clients.clock.now()];
             }
-            let called = workload.clock.now();
+            let called = clients.clock.now();
             let found = timeout(limit, send(store, &Call::one(read(&key)))).await;
             life.gone =
-                matches!(found, Ok(Ok(outcome)) if key_revision(&outcome) == Some(0)).then(|| [called, workload.clock.now()]);
-            workload.record.lock().leases[index] = life;
+                matches!(found, Ok(Ok(outcome)) if key_revision(&outcome) == Some(0)).then(|| [called, clients.clock.now()]);
+            clients.record.lock().leases[index] = life;
             if life.gone.is_some() {
                 break;
             }
-            sleep(2 * BACKOFF).await;
+            sleep(2 * BACKOFF * clients.pace.patience).await;
         }
+        // At the full pace, the next lease follows at once.
+        sleep((clients.pace.pause)(limit).saturating_sub(limit)).await;
     }
 }
 

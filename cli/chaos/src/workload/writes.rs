@@ -13,7 +13,7 @@ use k8s_openapi::api::core::v1::PodTemplate;
 use serde_json::{Value, json};
 use tokio::time::sleep;
 
-use super::Workload;
+use super::Clients;
 use crate::cluster::{TIMEOUT, collection};
 
 pub const RESOURCE: &str = "podtemplates";
@@ -62,7 +62,7 @@ fn answer(code: u16, body: &Value) -> ApiAnswer {
 }
 
 struct Writers<'a> {
-    workload: &'a Workload<'a>,
+    clients: &'a Clients<'a>,
     servers: &'a [(String, Server)],
     path: String,
     issued: Cell<u64>,
@@ -71,11 +71,11 @@ struct Writers<'a> {
 }
 
 /// Runs the clients at all apiservers.
-pub async fn run(workload: &Workload<'_>) {
-    let servers = &workload.cluster.apiservers;
+pub async fn run(clients: &Clients<'_>) {
+    let servers = clients.apiservers;
     let finished = servers.iter().map(|_| RefCell::default()).collect();
     let writers =
-        &Writers { workload, servers, path: collection("v1", workload.namespace, RESOURCE), issued: Cell::new(0), finished };
+        &Writers { clients, servers, path: collection("v1", clients.namespace, RESOURCE), issued: Cell::new(0), finished };
     let mut tasks = vec![writers.apply_together().boxed_local()];
     for server in 0..servers.len() {
         tasks.extend([true, false].map(|generates_name| writers.create(server, generates_name).boxed_local()));
@@ -92,7 +92,7 @@ impl Writers<'_> {
     /// Records a write before it is sent, so that one that is in flight at the end is in the record too. Returns the response of
     /// one that succeeded.
     async fn write(&self, server: usize, verb: Verb, (object, token): (&str, &str), request: Request) -> Option<Value> {
-        let Workload { record, clock, .. } = self.workload;
+        let Clients { record, clock, .. } = self.clients;
         let (name, server) = &self.servers[server];
         let client = format!("writer at {name}");
         let called = clock.now();
@@ -132,14 +132,14 @@ impl Writers<'_> {
             };
             let name = created.and_then(|created| Some(created["metadata"]["name"].as_str()?.to_owned()));
             self.finished[server].borrow_mut().extend(name);
-            sleep(INTERVAL).await;
+            self.clients.pause(INTERVAL).await;
         }
     }
 
     /// Changes the object of a create that is still unanswered, as a controller would: a retry then finds other bytes than it wrote.
     async fn change_meanwhile(&self, server: usize, token: &str) -> std::convert::Infallible {
         loop {
-            sleep(LATE).await;
+            sleep(LATE * self.clients.pace.patience).await;
             let list = Request::get(format!("{}?labelSelector=token%3D{token}", self.path));
             if let Ok(list) = self.servers[server].1.send(&list, TIMEOUT).await.and_then(Answer::json::<Value>)
                 && let Some(name) = list["items"][0]["metadata"]["name"].as_str()
@@ -163,7 +163,7 @@ impl Writers<'_> {
     async fn patch(&self, server: usize) {
         loop {
             self.append(server, CONTENDED).await;
-            sleep(INTERVAL).await;
+            self.clients.pause(INTERVAL).await;
         }
     }
 
@@ -181,7 +181,7 @@ impl Writers<'_> {
             if join_all((0..APPLIERS * self.servers.len()).map(apply)).await.into_iter().all(|is_done| is_done) {
                 self.finished[0].borrow_mut().push_back(name.clone());
             }
-            sleep(APPLY_INTERVAL).await;
+            self.clients.pause(APPLY_INTERVAL).await;
         }
     }
 
@@ -190,7 +190,7 @@ impl Writers<'_> {
         loop {
             let next = self.finished[server].borrow_mut().pop_front();
             let Some(name) = next else {
-                sleep(INTERVAL).await;
+                self.clients.pause(INTERVAL).await;
                 continue;
             };
             let request = Request::new(Method::DELETE, format!("{}/{name}", self.path), "");
