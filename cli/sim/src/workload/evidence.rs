@@ -1,0 +1,81 @@
+//! Adds what the hosts and the faults tell to a run's record.
+
+use balsa_chaos::clock::Clock;
+use balsa_chaos::cluster::Role;
+use balsa_chaos::fault::Kind;
+use balsa_chaos::nemesis::Injection;
+use balsa_chaos::report::Evidence;
+use balsa_chaos::values::micros;
+use balsa_chaos::workload::Term;
+use balsa_checks::Operation;
+use balsa_checks::record::{Change, Claim, Disturbance, Part, Record, Simulated};
+
+use crate::cluster::Cluster;
+use crate::logs;
+
+pub fn complete(cluster: &Cluster, clock: Clock, mut record: Record, injections: Vec<Injection>) -> Evidence {
+    let simulated = record.simulated.get_or_insert_default();
+    simulated.apiservers = cluster.apiservers.iter().map(|(name, _)| name.clone()).collect();
+    simulated.processes = cluster.hosts.len();
+    simulated.crashes = logs::panics();
+    for injection in &injections {
+        for victim in &injection.victims {
+            simulated.disturbances.extend(cluster.host(victim).and_then(|host| disturbance(injection, victim, host.member.role)));
+            note_pods(simulated, &record.changes, injection, victim);
+        }
+    }
+    let mut claims = Vec::new();
+    for host in &cluster.hosts {
+        let name = host.name();
+        // A store stops when it cannot write its log.
+        let is_disk_full = |at| {
+            injections.iter().any(|fault| {
+                fault.kind == Kind::DiskFull
+                    && fault.victims.iter().any(|victim| victim == name)
+                    && (fault.from..=fault.to).contains(&at)
+            })
+        };
+        for (at, cause) in host.crashes.lock().iter().filter(|(at, _)| !is_disk_full(*at)) {
+            simulated.crashes.push(Operation::at(*at, name, cause));
+        }
+        for (term, since) in host.store().map(|store| store.terms_led()).unwrap_or_default() {
+            claims.push(Claim { at: micros(since - clock.start), store: name.to_owned(), term });
+        }
+    }
+    claims.sort_by_key(|claim| claim.at);
+    let ends = claims.iter().skip(1).map(|next| next.at).chain([record.end.at]);
+    let terms = claims
+        .iter()
+        .zip(ends)
+        .map(|(claim, to)| Term { from: claim.at, to, term: claim.term, leader: claim.store.clone() })
+        .collect();
+    record.claims = Some(claims);
+    Evidence { record, injections, terms, application: Default::default() }
+}
+
+fn disturbance(injection: &Injection, process: &str, role: Role) -> Option<Disturbance> {
+    let part = match role {
+        Role::Store => Part::Store,
+        Role::Apiserver => Part::Apiserver,
+        Role::Scheduler => Part::Scheduler,
+        Role::Controllers => Part::Controllers,
+        Role::Node => Part::Node,
+        Role::Observer => return None,
+    };
+    let Injection { kind, from, to, .. } = *injection;
+    let is_total = kind.can_hold_down() || kind == Kind::Pause;
+    (kind != Kind::Drain).then(|| Disturbance { process: process.to_owned(), part, from, to, is_total })
+}
+
+/// Notes the pods that a fault has deleted or stopped. The victim is a pod or a process.
+fn note_pods(simulated: &mut Simulated, changes: &[Change], injection: &Injection, victim: &str) {
+    let earlier = changes[..changes.partition_point(|change| change.at <= injection.from)].iter();
+    let uid = |pod: &Change| pod.uid().to_owned();
+    let named = || earlier.clone().rfind(|pod| pod.pod().is_some() && pod.pod_name() == Some(victim)).map(uid);
+    match injection.kind {
+        Kind::Delete => simulated.deleted.extend(named()),
+        Kind::Kill => simulated.interrupted.extend(named()),
+        Kind::PowerLoss => simulated.interrupted.extend(earlier.filter(|pod| pod.node_name() == Some(victim)).map(uid)),
+        _ => {}
+    }
+}
