@@ -9,6 +9,6 @@ mod engine_checks;
 pub mod machines;
 mod recover;
 mod resize_store;
-mod shapes;
+pub mod shapes;
 mod soundness;
 pub mod up;

@@ -16,7 +16,7 @@ pub async fn apply(layout: &Layout, api: &Client) -> Result<()> {
     Ok(())
 }
 
-async fn apply_one(api: &Client, name: &str, shape: &Shape) -> Result<()> {
+pub async fn apply_one(api: &Client, name: &str, shape: &Shape) -> Result<()> {
     let mut node: Node = api.get("", name).await?;
     if let Some(patch) = status_patch(&node, shape) {
         api.patch::<Node>("", &format!("{name}/status"), &patch).await?;

@@ -3,7 +3,7 @@
 //! For a volume the same requests go to a container that has it mounted. That container's name is also the lock between commands
 //! on different machines.
 
-mod config_file;
+pub mod config_file;
 pub mod interrupted;
 pub mod leftovers;
 pub mod select;

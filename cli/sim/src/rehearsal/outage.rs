@@ -1,0 +1,72 @@
+//! How long a Service has no endpoint that works. Pure.
+
+use balsa_api::cursor::{find, list, text};
+use balsa_api::pod::is_ready;
+use balsa_checks::record::Micros;
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+
+use super::state::{Id, State, is_on};
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub enum Health {
+    Up,
+    /// Some of its connections go to a lost node.
+    Degraded,
+    Down,
+}
+
+/// Of the endpoints that get connections, those work that have a Ready pod on a node that is not lost.
+pub fn health(state: &State, service: &Id, lost: &[String]) -> Health {
+    let slices = state.all("EndpointSlice").filter(|(id, slice)| {
+        id.namespace == service.namespace && find(slice, "metadata.labels")["kubernetes.io/service-name"] == service.name
+    });
+    let endpoints = Vec::from_iter(slices.flat_map(|(_, slice)| list(slice, "endpoints")));
+    let is = |endpoint: &Value, condition: &str| endpoint["conditions"][condition] == true;
+    // Without a ready endpoint the proxy uses terminating ones that still serve. DNS, for a headless Service, does not.
+    let is_headless = text(state.get(service), "spec.clusterIP") == "None";
+    let condition = if is_headless || endpoints.iter().any(|endpoint| is(endpoint, "ready")) { "ready" } else { "serving" };
+    let used = endpoints.iter().filter(|endpoint| is(endpoint, condition));
+    let pods = Vec::from_iter(used.filter_map(|one| state.pods.get(&Id::referred(&one["targetRef"], &service.namespace))));
+    if !pods.iter().any(|pod| is_ready(pod) && !is_on(pod, lost)) {
+        Health::Down
+    } else if pods.iter().any(|pod| is_on(pod, lost)) {
+        Health::Degraded
+    } else {
+        Health::Up
+    }
+}
+
+/// One Service from the fault on.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Outage {
+    pub service: Id,
+    pub down: Micros,
+    pub degraded: Micros,
+    pub at_end: Health,
+    #[serde(skip)]
+    seen_at: Micros,
+}
+
+impl Outage {
+    pub fn new(service: Id, at: Micros) -> Self {
+        Self { service, down: 0, degraded: 0, at_end: Health::Up, seen_at: at }
+    }
+
+    /// The Service has this health from now on.
+    pub fn see(&mut self, at: Micros, health: Health) {
+        match self.at_end {
+            Health::Up => {}
+            Health::Degraded => self.degraded += at - self.seen_at,
+            Health::Down => self.down += at - self.seen_at,
+        }
+        self.at_end = health;
+        self.seen_at = at;
+    }
+
+    pub fn was_down(&self) -> bool {
+        self.down > 0 || self.at_end == Health::Down
+    }
+}
