@@ -252,7 +252,7 @@ fn list(output: Output) -> Result<()> {
     print(output, &all, text)
 }
 
-fn exit_code(verdict: Verdict) -> ExitCode {
+pub fn exit_code(verdict: Verdict) -> ExitCode {
     ExitCode::from(match verdict {
         Verdict::Pass => 0,
         Verdict::Fail => 1,

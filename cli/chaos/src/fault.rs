@@ -10,11 +10,12 @@ use crate::cluster::Role;
 use crate::pods::By;
 use crate::target::{Choice, Target};
 use crate::traffic::{Address, Ports};
-use crate::values::{Amount, MAX_DURATION, Offset, Percent, Span, UNTIL_HEALED, Words, word};
+use crate::values::{Amount, Offset, Percent, Span, Time, UNTIL_HEALED, Words, word};
 use crate::yaml::{Invalid, require};
 
 /// The errors that `api-error` can give.
 const API_ERRORS: [u16; 4] = [409, 429, 500, 503];
+pub const ONLY_SIMULATED: &str = "silence works only in `balsa sim`; on a real cluster, use partition";
 
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, ValueEnum, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
@@ -76,6 +77,9 @@ pub enum Kind {
     TruncateFile,
     /// Run a command in pods, and another at the end that undoes it.
     Exec,
+    /// The open connections between the target and its peers lose all packets for good; new ones work. Only in a simulation.
+    #[value(hide = true)]
+    Silence,
 }
 
 impl Kind {
@@ -114,7 +118,7 @@ impl Kind {
     pub fn is_instant(self) -> bool {
         self.can_hold_down()
             || self.is_file()
-            || matches!(self, Self::EngineRestart | Self::HuntLeader | Self::Delete | Self::Exec)
+            || matches!(self, Self::EngineRestart | Self::HuntLeader | Self::Delete | Self::Exec | Self::Silence)
     }
 
     /// Whether a random run without `--search` may draw it for this target. A seed's schedule depends on the answer.
@@ -138,6 +142,7 @@ impl Kind {
             }
             Self::NodeLost | Self::Drain => target.role() == Some(Role::Node),
             Self::EngineRestart => false,
+            Self::Silence => pods.is_none(),
             Self::ClockSkew => target.role() != Some(Role::Observer),
             Self::Delete | Self::DnsError | Self::Stress | Self::Exec => pods.is_some(),
             _ => pods.is_some_and(|pods| matches!(pods.by, By::ServiceAccount(_))),
@@ -182,7 +187,7 @@ impl Kind {
 pub struct Fault {
     /// When it starts in an experiment.
     #[arg(skip)]
-    #[serde(default)]
+    #[serde(default, deserialize_with = "crate::values::unlimited")]
     pub at: Span,
     /// In an experiment: it waits until the faults above it have ended and the checks hold again.
     #[arg(skip)]
@@ -331,10 +336,16 @@ impl Fault {
 
     /// Refuses options that do not apply to the kind or are out of range.
     pub fn validate(&self) -> Result<(), Invalid> {
+        self.validate_in(Time::Real)
+    }
+
+    pub fn validate_in(&self, time: Time) -> Result<(), Invalid> {
+        require(self.kind != Kind::Silence || time == Time::Virtual, "fault", ONLY_SIMULATED)?;
+        require(self.at.0 <= time.longest_run(), "at", time.too_long())?;
         self.validate_targets()?;
         let (kind, name) = (self.kind, word(&self.kind));
         let options = [
-            ("from", self.from.is_some(), kind.is_network()),
+            ("from", self.from.is_some(), kind.is_network() || kind == Kind::Silence),
             ("by", self.by.is_some(), matches!(kind, Kind::Delay | Kind::SlowDisk | Kind::ClockSkew | Kind::ApiDelay)),
             ("percent", self.percent.is_some(), matches!(kind, Kind::Loss | Kind::ApiError | Kind::ApiDelay | Kind::LostAnswer)),
             ("every", self.every.is_some(), kind != Kind::EngineRestart),
@@ -376,7 +387,7 @@ impl Fault {
             require(self.from.is_none(), "address", "give either `from` or `address`")?;
             require(self.target().pods().is_some(), "address", "`address` needs pods as the target")?;
         }
-        self.validate_times()
+        self.validate_times(time)
     }
 
     fn validate_targets(&self) -> Result<(), Invalid> {
@@ -404,7 +415,7 @@ impl Fault {
         Ok(())
     }
 
-    fn validate_times(&self) -> Result<(), Invalid> {
+    fn validate_times(&self, time: Time) -> Result<(), Invalid> {
         if self.until_healed {
             let name = if self.kind == Kind::Exec { "exec without --undo".to_owned() } else { word(&self.kind) };
             return require(
@@ -413,8 +424,9 @@ impl Fault {
                 format_args!("--until-healed does not apply to {name}: it leaves nothing to heal"),
             );
         }
+        let least = time.shortest_fault();
         for (field, span) in [("for", self.duration), ("every", self.every)] {
-            require(span.is_none_or(|span| span.0.as_secs() >= 1), field, format_args!("`{field}` must be at least 1s"))?;
+            require(span.is_none_or(|span| span.0 >= least), field, format_args!("`{field}` must be at least {least:?}"))?;
         }
         if self.is_instant() && self.every().is_none() {
             let needed = match self.kind {
@@ -438,7 +450,7 @@ impl Fault {
             require(self.times.is_some(), "every", "`every` needs `times` here, since `for` is the length of each fault")?;
             require(every >= self.duration(), "every", "`every` must be at least as long as `for`")?;
         }
-        require(self.span() <= MAX_DURATION, "times", "the repetitions take longer than the limit of 30m")
+        require(self.span() <= time.longest_run(), "times", format_args!("the repetitions take {}", time.too_long()))
     }
 }
 

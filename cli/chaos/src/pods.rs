@@ -48,7 +48,7 @@ impl fmt::Display for Name {
 
 /// A label selector as `kubectl -l` takes it.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Labels(String);
+pub struct Labels(pub String);
 
 impl FromStr for Labels {
     type Err = String;

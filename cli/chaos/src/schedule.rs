@@ -9,7 +9,7 @@ use rand::seq::{IndexedRandom as _, SliceRandom as _};
 use rand::{RngExt as _, SeedableRng as _};
 
 use crate::cluster::Role;
-use crate::fault::{Fault, Kind};
+use crate::fault::{Fault, Kind, ONLY_SIMULATED};
 use crate::target::{Choice, Target};
 use crate::values::{Offset, Span, word};
 
@@ -34,6 +34,7 @@ pub fn draw(seed: u64, duration: Duration, only: &[Kind], targets: &[Target]) ->
     let mut rng = Xoshiro256PlusPlus::seed_from_u64(seed);
     let fits = |kind: &Kind| targets.is_empty() || targets.iter().any(|target| kind.is_drawn_for(target));
     for kind in only {
+        ensure!(*kind != Kind::Silence, ONLY_SIMULATED);
         ensure!(!kind.needs_target() || !targets.is_empty(), "{} needs --target", word(kind));
         ensure!(*kind != Kind::Stress, "stress needs its amounts: use `fault stress` or an experiment");
         ensure!(*kind != Kind::Exec && !kind.is_file(), "{0} needs its options: use `fault {0}` or an experiment", word(kind));
@@ -41,9 +42,8 @@ pub fn draw(seed: u64, duration: Duration, only: &[Kind], targets: &[Target]) ->
     }
     let mut kinds = only.to_vec();
     if only.is_empty() {
-        kinds.extend(
-            Kind::value_variants().iter().filter(|kind| **kind != Kind::EngineRestart && !kind.needs_target() && fits(kind)),
-        );
+        let is_usual = |kind: &Kind| !matches!(kind, Kind::EngineRestart | Kind::Silence) && !kind.needs_target();
+        kinds.extend(Kind::value_variants().iter().filter(|kind| is_usual(kind) && fits(kind)));
     }
     kinds.shuffle(&mut rng);
     let is_unrestricted = only.is_empty() && targets.is_empty();

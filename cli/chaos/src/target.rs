@@ -168,6 +168,13 @@ impl Target {
     }
 }
 
+/// For a network fault without `from` on processes with these roles; `None` stands for all. A store is cut from the other stores
+/// only, so that clients can ask it for stale data.
+pub fn role_of_peers(targets: &[Option<Role>], stores: usize) -> Option<Role> {
+    let are_some_stores = targets.len() < stores && targets.iter().all(|role| *role == Some(Role::Store));
+    are_some_stores.then_some(Role::Store)
+}
+
 /// `store1, store2`; a pod once, and without its namespace.
 pub fn names(processes: &[Process]) -> String {
     let mut names: Vec<&str> = processes.iter().map(Process::short_name).collect();
@@ -201,9 +208,13 @@ pub async fn leader_lease(cluster: &Cluster, name: &str) -> Result<Lease> {
 
 async fn leader(cluster: &Cluster, role: Role) -> Result<String> {
     let Some(name) = role.lease() else { return Ok(cluster.store_leader().await.context("the stores have no leader")?.1) };
-    let holder = leader_lease(cluster, name).await?.spec.and_then(|spec| spec.holder_identity).unwrap_or_default();
+    holder(&leader_lease(cluster, name).await?).with_context(|| format!("Lease {name} has no holder"))
+}
+
+/// The process that holds a leader's Lease.
+pub fn holder(lease: &Lease) -> Option<String> {
     // `scheduler1_UUID`
-    Ok(holder.split_once('_').with_context(|| format!("Lease {name} has no holder"))?.0.to_owned())
+    Some(lease.spec.as_ref()?.holder_identity.as_ref()?.split_once('_')?.0.to_owned())
 }
 
 #[cfg(test)]

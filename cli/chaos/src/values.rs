@@ -11,6 +11,8 @@ use crate::yaml::from_text;
 
 /// The longest fault with a deadline, and the longest experiment.
 pub const MAX_DURATION: Duration = Duration::from_secs(1800);
+/// The longest experiment of `balsa sim`.
+const MAX_SIMULATED: Duration = Duration::from_secs(4 * 3600);
 /// Stands for the duration of a fault without a deadline. It is a number, so that the injectors of older clusters take it too.
 pub const UNTIL_HEALED: Duration = Duration::from_secs(365 * 86_400);
 
@@ -31,6 +33,46 @@ pub fn shell_word(word: &str) -> String {
     if is_plain { word.to_owned() } else { format!("'{}'", word.replace('\'', r"'\''")) }
 }
 
+/// The time in which an experiment runs, which decides its limits.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub enum Time {
+    #[default]
+    Real,
+    Virtual,
+}
+
+impl Time {
+    pub fn longest_run(self) -> Duration {
+        if self == Self::Real { MAX_DURATION } else { MAX_SIMULATED }
+    }
+
+    pub fn shortest_fault(self) -> Duration {
+        if self == Self::Real { Duration::from_secs(1) } else { Duration::from_millis(1) }
+    }
+
+    /// For an error about [`Self::longest_run`].
+    pub fn too_long(self) -> String {
+        format!("longer than the limit of {}m", self.longest_run().as_secs() / 60)
+    }
+}
+
+/// A duration that is later held against [`Time::longest_run`].
+#[derive(Debug, Clone, Copy)]
+pub struct Unlimited(pub Duration);
+
+impl FromStr for Unlimited {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        balsa_api::duration::parse(text).map(Self).map_err(|error| error.to_string())
+    }
+}
+
+/// Reads a field as [`Unlimited`].
+pub fn unlimited<'de, D: serde::Deserializer<'de>>(deserializer: D) -> Result<Span, D::Error> {
+    crate::yaml::text(deserializer).map(|Unlimited(duration)| Span(duration))
+}
+
 /// A duration as Kubernetes writes it, of at most [`MAX_DURATION`].
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Span(pub Duration);
@@ -39,8 +81,8 @@ impl FromStr for Span {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        let duration = balsa_api::duration::parse(text).map_err(|error| error.to_string())?;
-        if duration > MAX_DURATION { Err(format!("{text} is longer than the limit of 30m")) } else { Ok(Self(duration)) }
+        let Unlimited(duration) = text.parse()?;
+        if duration > MAX_DURATION { Err(format!("{text} is {}", Time::Real.too_long())) } else { Ok(Self(duration)) }
     }
 }
 

@@ -12,7 +12,7 @@ use crate::fault::{Fault, Kind};
 use crate::order::{Action, ApiFault, Details, FileFault, Order, Sides, Stress};
 use crate::pods::{By, Part, Pick, Pods, object};
 use crate::side::{Scope, Side, takes_new_pods};
-use crate::target::{Choice, Target, names};
+use crate::target::{Choice, Target, names, role_of_peers};
 use crate::terminal::warn_of_no_effect;
 use crate::traffic::Traffic;
 use crate::unsupported::{Missing, Unsupported};
@@ -46,15 +46,14 @@ async fn check_pick(scope: Scope<'_>, pods: &Pods) -> Result<()> {
     Ok(())
 }
 
-/// The peers of a fault without `from`. A store is cut from the other stores only, so that clients can ask it for stale data.
+/// The peers of a fault without `from`.
 fn usual_peers(cluster: &Cluster, kind: Kind, targets: &[Process]) -> Option<Target> {
-    let some_stores = targets.len() < cluster.stores.len() && targets.iter().all(|target| target.role() == Some(Role::Store));
     let role = match kind {
         _ if kind.is_api() || kind == Kind::Drain => Some(Role::Apiserver),
         _ if kind.can_hold_down() && cluster.site.machines.is_none() && targets.iter().any(Process::is_pod) => Some(Role::Node),
         _ if !kind.is_network() && kind != Kind::NodeLost => return None,
         _ if targets.iter().any(Process::is_pod) => Some(Role::Node),
-        _ => some_stores.then_some(Role::Store),
+        _ => role_of_peers(&Vec::from_iter(targets.iter().map(Process::role)), cluster.stores.len()),
     };
     Some(Target::Chosen(role, Choice::All))
 }

@@ -16,7 +16,7 @@ use serde::{Deserialize, Deserializer, Serialize};
 
 use crate::fault::{Fault, Kind};
 use crate::pods::Name;
-use crate::values::{Span, word};
+use crate::values::{Span, Time, word};
 use crate::yaml::{self, Invalid, require};
 use check::Check;
 
@@ -68,6 +68,8 @@ pub struct Experiment {
     /// Its text, if it has one.
     #[serde(skip)]
     pub source: String,
+    #[serde(skip)]
+    pub time: Time,
     /// Each fault waits until the one before it has healed.
     #[serde(skip)]
     pub is_in_turn: bool,
@@ -83,7 +85,7 @@ pub struct Experiment {
     #[serde(default)]
     pub description: String,
     /// How long the workload runs before the cluster is left to settle.
-    #[serde(default, rename = "for")]
+    #[serde(default, rename = "for", deserialize_with = "crate::values::unlimited")]
     pub duration: Span,
     #[serde(default)]
     pub steady_state: SteadyState,
@@ -284,8 +286,13 @@ impl Experiment {
     }
 
     pub fn parse(name: &str, bytes: &[u8]) -> Result<Self> {
-        let experiment = Self::read(name, bytes)?;
+        Self::parse_in(Time::Real, name, bytes)
+    }
+
+    pub fn parse_in(time: Time, name: &str, bytes: &[u8]) -> Result<Self> {
+        let experiment = Self::read(time, name, bytes)?;
         if let Err(error) = serde_yaml_ng::from_str::<Schedule>(&experiment.source) {
+            ensure!(time == Time::Real, error);
             bail!("{error}: only with --search may a file leave out `for` and `faults`");
         }
         experiment.validate().map_err(|invalid| experiment.refuse(&invalid))?;
@@ -294,19 +301,22 @@ impl Experiment {
 
     /// A file for a search. Without faults it needs no `for`, and its duration is then zero.
     pub fn parse_for_search(name: &str, bytes: &[u8]) -> Result<Self> {
-        let experiment = Self::read(name, bytes)?;
+        let experiment = Self::read(Time::Real, name, bytes)?;
         let duration = if experiment.faults.is_empty() { Span(crate::values::MAX_DURATION) } else { experiment.duration };
         Self { duration, ..experiment.clone() }.validate().map_err(|invalid| experiment.refuse(&invalid))?;
         Ok(experiment)
     }
 
-    fn read(name: &str, bytes: &[u8]) -> Result<Self> {
+    fn read(time: Time, name: &str, bytes: &[u8]) -> Result<Self> {
         ensure!(bytes.len() <= MAX_BYTES, "the file is larger than the limit of 64 KiB");
         let Some(text) = str::from_utf8(bytes).ok().filter(|text| !text.contains('\0')) else {
             bail!("the file is not UTF-8 text: save it with that encoding")
         };
         let source = text.trim_start_matches('\u{feff}').replace("\r\n", "\n");
-        Ok(Self { name: name.to_owned(), source: source.clone(), ..serde_yaml_ng::from_str(&source)? })
+        let experiment = Self { name: name.to_owned(), source: source.clone(), time, ..serde_yaml_ng::from_str(&source)? };
+        require(experiment.duration.0 <= time.longest_run(), "for", time.too_long())
+            .map_err(|invalid| invalid.located(&source))?;
+        Ok(experiment)
     }
 
     /// The workload that tests the control plane, if it has one.
@@ -330,7 +340,7 @@ impl Experiment {
         }
         for (index, fault) in self.faults.iter().enumerate() {
             let field = format!("faults[{index}]");
-            fault.validate().map_err(|invalid| invalid.within(&field))?;
+            fault.validate_in(self.time).map_err(|invalid| invalid.within(&field))?;
             if fault.after_recovery {
                 let field = format!("{field}.afterRecovery");
                 require(!self.checks.is_empty(), &field, "it needs `checks`, which tell when the application has recovered")?;
@@ -484,6 +494,22 @@ mod tests {
             let error = format!("{:#}", Experiment::parse("x", format!("for: 20s\n{text}").as_bytes()).unwrap_err());
             assert!(error.contains(expected), "{error}");
         }
+    }
+
+    #[test]
+    fn only_a_simulation_has_hours_milliseconds_and_silence() {
+        let cases = [
+            ("for: 2h\nfaults: [{at: 1h, fault: kill}]", "for (line 1): longer than the limit of 30m"),
+            ("for: 9s\nfaults: [{fault: pause, for: 5ms}]", "at least 1s"),
+            ("for: 9s\nfaults: [{fault: silence, target: node1, from: apiserver1}]", "only in `balsa sim`"),
+        ];
+        for (text, expected) in cases {
+            Experiment::parse_in(Time::Virtual, "x", text.as_bytes()).unwrap();
+            let error = Experiment::parse("x", text.as_bytes()).unwrap_err().to_string();
+            assert!(error.contains(expected), "{error}");
+        }
+        assert!(Experiment::parse_for_search("x", b"for: 2h").is_err());
+        assert!(Experiment::parse_in(Time::Virtual, "x", b"for: 5h\nfaults: []").is_err());
     }
 
     #[test]

@@ -94,7 +94,7 @@ fn faults_not_run(injections: &[Injection]) -> Vec<String> {
 }
 
 impl Report {
-    fn new(experiment: &Experiment, findings: Vec<Finding>) -> Self {
+    pub fn new(experiment: &Experiment, findings: Vec<Finding>) -> Self {
         Self {
             name: experiment.name.clone(),
             description: experiment.description.clone(),
@@ -142,6 +142,7 @@ impl Report {
         findings.extend((!injections.is_empty() || !has_other_stress).then(|| faults_worked(&injections)));
         let faults = writes.recoveries(&injections);
         let mut not_checked = headline::not_checked(experiment, &application, namespaces);
+        not_checked.extend(balsa_checks::take_unchecked(&record, &mut findings));
         not_checked.extend(faults_not_run(&injections));
         not_checked.extend(headline::faults_not_tried(experiment, &injections));
         let judged_in_seconds = began.elapsed().as_secs_f64();
@@ -202,6 +203,11 @@ impl Report {
                 Err(error) => progress(format_args!("cannot write the story of {pod}: {error:#}")),
             }
         }
+        self.save_without_stories(folder, source)
+    }
+
+    pub fn save_without_stories(&mut self, folder: &Path, source: &str) -> Result<PathBuf> {
+        files::create_folder(folder).with_context(|| format!("cannot create {}", folder.display()))?;
         let mut data = Vec::new();
         data.extend(self.pods.iter().map(|lane| (pods::log_file(&lane.pod), without_controls(&pods::log(lane, usize::MAX)))));
         for (number, observed) in (1..).zip(&self.application) {

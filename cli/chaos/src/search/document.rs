@@ -30,6 +30,9 @@ fn target(target: &Target) -> Value {
         Target::Pods(Pods { by: By::Owner(owner), pick: Some(Pick::Number(count)), .. }) => {
             map([("owner", owner.to_string().into()), ("pick", (*count).into())])
         }
+        Target::Pods(Pods { by: By::Labels(labels), pick: Some(Pick::Number(count)), .. }) => {
+            map([("pods", labels.0.as_str().into()), ("pick", (*count).into())])
+        }
         _ => target.to_string().into(),
     }
 }
@@ -42,6 +45,7 @@ fn drawn(fault: &Fault) -> Value {
         ("target", fault.target.as_ref().map(target)),
         ("from", fault.from.as_ref().map(target)),
         ("by", fault.by.map(|by| format!("{}ms", by.0).into())),
+        ("percent", fault.percent.map(|percent| percent.0.into())),
         ("every", fault.every.map(|every| span(every.0))),
         ("for", fault.duration.map(|duration| span(duration.0))),
     ];

@@ -5,12 +5,12 @@
 
 mod application;
 mod control_plane;
-mod document;
+pub mod document;
 mod groups;
 mod limits;
 pub mod replay;
-mod round;
-mod shrink;
+pub mod round;
+pub mod shrink;
 
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};

@@ -133,7 +133,7 @@ pub fn shrink(session: &Session<'_>, clones: &Clones<'_>, groups: &[Group], orig
         later.push(outcome);
     }
     let mut undecided = 0;
-    let (kept, is_complete) = shrink::reduce(experiment.faults.len(), |kept| {
+    let (kept, is_complete) = shrink::reduce(experiment.faults.len(), shrink::MAX_SUBSETS, |kept| {
         // If the whole does not fail on a clone, its subsets would only take time.
         if !repeats {
             return None;

@@ -18,8 +18,8 @@ pub const MAX_SUBSETS: usize = 10;
 const LEAD: Duration = Duration::from_secs(5);
 
 /// Leaves out halves, then quarters, and so on, later faults first. Returns the smallest subset of `0..count` that failed, and
-/// whether it was tried without each of its faults. `fails` gives `None` to stop.
-pub fn reduce(count: usize, mut fails: impl FnMut(&[usize]) -> Option<bool>) -> (Vec<usize>, bool) {
+/// whether it was tried without each of its faults. At most `limit` subsets are tried; `fails` gives `None` to stop sooner.
+pub fn reduce(count: usize, limit: usize, mut fails: impl FnMut(&[usize]) -> Option<bool>) -> (Vec<usize>, bool) {
     let mut kept = Vec::from_iter(0..count);
     let mut tried = BTreeSet::new();
     let mut size = count.div_ceil(2);
@@ -32,7 +32,7 @@ pub fn reduce(count: usize, mut fails: impl FnMut(&[usize]) -> Option<bool>) -> 
             size = size.div_ceil(2);
             continue;
         };
-        if tried.len() == MAX_SUBSETS {
+        if tried.len() == limit {
             return (kept, false);
         }
         let Some(has_failed) = fails(&candidate) else { return (kept, false) };
@@ -109,7 +109,7 @@ mod tests {
 
     fn needing(count: usize, needed: &[usize]) -> (Vec<usize>, bool) {
         let mut tries = 0;
-        let result = reduce(count, |kept| {
+        let result = reduce(count, MAX_SUBSETS, |kept| {
             tries += 1;
             Some(needed.iter().all(|index| kept.contains(index)))
         });
@@ -129,7 +129,7 @@ mod tests {
     fn a_result_that_was_cut_short_still_fails_and_says_so() {
         let (kept, is_complete) = needing(300, &[0, 150, 299]);
         assert!(!is_complete && kept.len() < 300 && [0, 150, 299].iter().all(|index| kept.contains(index)));
-        assert_eq!(reduce(2, |_| None), (vec![0, 1], false));
+        assert_eq!(reduce(2, MAX_SUBSETS, |_| None), (vec![0, 1], false));
     }
 
     fn parsed(check: &str) -> (Document, Experiment) {
