@@ -154,6 +154,11 @@ pub(crate) async fn stop_when_asked(
     asked: CancellationToken,
     stop: CancellationToken,
 ) -> anyhow::Result<()> {
+    // A simulated machine has no signals.
+    if balsa_process::simulation::current().is_some() {
+        stop.cancelled().await;
+        return Ok(());
+    }
     let power = SignalKind::from_raw(nix::sys::signal::Signal::SIGPWR as i32);
     let mut power = signal(power).context("cannot install the SIGPWR handler")?;
     let enabled = !agent.settings.shutdown.is_empty();
