@@ -25,6 +25,7 @@ mod past;
 mod registry;
 mod services;
 mod snapshot;
+mod source;
 mod status;
 mod status_report;
 mod store_backup;
@@ -114,7 +115,10 @@ fn main() -> ExitCode {
         }
         Verb::Chaos(options) => return chaos::chaos(&options),
         Verb::Fault(options) => chaos::fault(&options),
-        Verb::WithServices(verb) => services::run(verb),
+        Verb::WithServices(verb) => match services::run(verb) {
+            Ok(code) => return code,
+            Err(error) => Err(error),
+        },
         Verb::Lab(options) => return balsa_labs::run(&options),
         Verb::Toolbox(mut options) => {
             options.words = command_line::verb_first(&options.words);

@@ -6,6 +6,18 @@
 
 pub mod child;
 mod cluster;
+pub mod command;
+mod config;
+mod history;
+mod incidents;
 mod journal;
 mod logs;
+mod nemesis;
 mod planted;
+mod rehearsal;
+mod run;
+mod schedule;
+mod search;
+mod shrink;
+mod summary;
+mod workload;

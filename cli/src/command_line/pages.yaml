@@ -8,7 +8,7 @@
     - [Run a cluster, [up, down, status, list, snapshot, token, join, leave]]
     - [Use it, [kubectl, kubeconfig, open, forward, registry]]
     - [Find out what happened, [why, story, diff, at, logs]]
-    - [Test and learn, [fault, chaos, dev, envtest, lab]]
+    - [Test and learn, [fault, chaos, sim, dev, envtest, lab]]
     - [This program, [completion, version]]
 up:
   common: [cluster, nodes, stores, apiservers, port, config, from, no-merge, wait]
@@ -130,6 +130,23 @@ chaos check:
   examples:
     - ["", balsa chaos check history.jsonl --model register]
     - ["", balsa chaos check h.edn --model list-append --isolation serializable]
+sim:
+  common: [seed, seeds, for, filename, config, output]
+  examples:
+    - ["", balsa sim --seed 7]
+    - ["Search for a failure, and shrink it", balsa sim --seeds 1000]
+    - [Rehearse your application, balsa sim -f manifests/ --config cluster.yaml]
+sim run:
+  common: [seed, seeds, report, log, output]
+  examples:
+    - ["", balsa sim run node-sleeps]
+    - [Repeat a shrunk failure, balsa sim run shrunk/experiment.yaml --seed 7 --log]
+sim bugs:
+  inherits: [output]
+  examples: [["", balsa sim bugs], ["", balsa sim --seeds 1000 --plant agent-trusts-last-status]]
+sim incident:
+  inherits: []
+  examples: [["", balsa sim incident 1], [The same without the bug, balsa sim incident 1 --fixed]]
 dev:
   common: [nodes, runtime, port, state, log]
   examples: [[Ten fake nodes, balsa dev --nodes 10], [Keep the state, balsa dev --state dev-state]]

@@ -3,10 +3,12 @@
 mod checks;
 
 use std::ffi::OsString;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
+use std::process::ExitCode;
 
 use anyhow::{Result, bail};
 use balsa_cluster::definition::components::translate::PARSERS;
+use balsa_cluster::definition::layout::Layout;
 use balsa_cluster::docker::{carried, images};
 use clap::{Command, CommandFactory as _, FromArgMatches as _, Parser, Subcommand};
 
@@ -24,12 +26,24 @@ pub const SERVICES: [Service; 1] =
 #[derive(Subcommand)]
 pub enum Verb {}
 
-pub fn run(verb: Verb) -> Result<()> {
+pub fn run(verb: Verb) -> Result<ExitCode> {
     match verb {}
 }
 
+pub enum ServedRun {}
+
+impl ServedRun {
+    pub fn start(_folder: &Path) -> Result<(Self, Layout)> {
+        bail!("`--run` {ONLY_ON_LINUX}")
+    }
+
+    pub fn page(self, _layout: Layout, _flags: String, _announce: &dyn Fn(&str) -> Result<()>) -> Result<()> {
+        match self {}
+    }
+}
+
 pub fn prepare(words: &[OsString]) -> Result<()> {
-    let mut missing = images::SERVICES.into_iter().filter(|word| *word != STORE).chain(["dev", "envtest"]);
+    let mut missing = images::SERVICES.into_iter().filter(|word| *word != STORE).chain(["dev", "envtest", "sim"]);
     let typed = words.iter().find(|word| *word != "help");
     if let Some(verb) = missing.find(|verb| typed.is_some_and(|word| word == verb)) {
         bail!("`{verb}` {ONLY_ON_LINUX}");
@@ -41,7 +55,7 @@ pub fn prepare(words: &[OsString]) -> Result<()> {
 }
 
 pub fn help() -> String {
-    "Backups: store backup, store verify. The services, dev and envtest are only in the program for Linux.".to_owned()
+    "Backups: store backup, store verify. The services, dev, envtest and sim are only in the program for Linux.".to_owned()
 }
 
 #[derive(Parser)]

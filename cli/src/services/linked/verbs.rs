@@ -1,5 +1,7 @@
 //! The verbs that run services, or that run in containers.
 
+use std::process::ExitCode;
+
 use anyhow::{Result, anyhow};
 use balsa_cluster::compose::in_container;
 use balsa_cluster::connect::tunnel;
@@ -20,6 +22,16 @@ pub enum Verb {
     ///
     /// Prints the folder that has them.
     Envtest(envtest::Options),
+    /// Simulate a whole cluster under faults, in virtual time.
+    ///
+    /// It needs no Docker, and the same seed gives the same run.
+    Sim(balsa_sim::command::Options),
+    /// Make one simulated run. Started by `sim`.
+    #[command(hide = true)]
+    SimRun {
+        /// The kind of run.
+        job: String,
+    },
     /// Check a cluster's record, and make its certificates and kubeconfig. For `docker compose up`.
     #[command(hide = true)]
     Certificates(in_container::Certificates),
@@ -67,8 +79,10 @@ pub enum Verb {
     CheckInput,
 }
 
-pub fn run(verb: Verb) -> Result<()> {
-    match verb {
+pub fn run(verb: Verb) -> Result<ExitCode> {
+    let result = match verb {
+        Verb::Sim(options) => return Ok(balsa_sim::command::sim(&options)),
+        Verb::SimRun { job } => balsa_sim::command::serve(&job),
         Verb::Inject(options) => balsa_chaos::inject::inject(&options),
         Verb::Dev(options) => dev::dev(&options),
         Verb::Envtest(options) => envtest::envtest(&options),
@@ -85,7 +99,8 @@ pub fn run(verb: Verb) -> Result<()> {
         Verb::MountDisk(options) => chaos_disks::mount_volume(&options),
         Verb::CleanUp(options) => leftovers::clean_up(&options),
         Verb::CheckInput => checks::serve(),
-    }
+    };
+    result.map(|()| ExitCode::SUCCESS)
 }
 
 fn host_network(options: &host_network::Options) -> Result<()> {

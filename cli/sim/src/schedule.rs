@@ -1,0 +1,360 @@
+//! The faults of a seed. Pure.
+//!
+//! Each seed has only some kinds of fault, on some roles: a restart would hide the harm that another fault has left in a process.
+//! Faults come in episodes, which start at random times and so overlap. All times here are milliseconds.
+
+use std::ops::RangeInclusive;
+use std::time::Duration;
+
+use anyhow::Result;
+use balsa_chaos::cluster::Role::{self, Apiserver, Controllers, Node, Scheduler, Store};
+use balsa_chaos::fault::Fault;
+use balsa_chaos::fault::Kind::{self, *};
+use balsa_chaos::pods::{By, Labels, Pick, Pods};
+use balsa_chaos::search::document::{Document, map};
+use balsa_chaos::search::round::Rng;
+use balsa_chaos::target::{Choice, Target};
+use balsa_chaos::values::{Offset, Percent, Span};
+use rand::seq::IndexedRandom as _;
+use rand::{RngExt as _, SeedableRng as _};
+
+use crate::cluster::shape::Shape;
+use crate::nemesis::support::KINDS;
+
+const ROLES: [Role; 5] = [Store, Apiserver, Scheduler, Controllers, Node];
+/// Without a heartbeat for this long, a node is unreachable.
+const GRACE_PERIOD: u64 = 50_000;
+/// After this long, a lost node's pods are evicted by default.
+pub const UNTIL_EVICTION: u64 = GRACE_PERIOD + 300_000;
+const LONGEST_FAULT: u64 = 900_000;
+/// Five faults have to take effect, and even a likely one can miss.
+const LEAST_LIKELY_FAULTS: usize = 7;
+
+/// The text of a seed's experiment. Without a duration, the seed chooses one.
+pub fn source(seed: u64, shape: &Shape, duration: Option<Duration>) -> Result<String> {
+    let mut document = Document(map([("description", format!("The faults of seed {seed}.").into())]));
+    // After long faults, back-offs add up to more than the usual minute.
+    document.0["thresholds"]["converge"] = "120s".into();
+    if duration.is_some_and(|duration| duration >= span(LONGEST_FAULT).0) {
+        document.0["workload"]["extended"] = true.into();
+    }
+    let (duration, faults) = draw(seed, shape, duration);
+    document.set_drawn(duration, &faults);
+    Ok(serde_yaml_ng::to_string(&document.0)?)
+}
+
+fn draw(seed: u64, shape: &Shape, duration: Option<Duration>) -> (Duration, Vec<Fault>) {
+    let mut planner = Planner::new(seed, shape);
+    let count = match duration {
+        Some(duration) => {
+            planner.end = duration.as_millis() as u64;
+            planner.end / 60_000
+        }
+        None => {
+            planner.choose_length();
+            planner.between(7..=14)
+        }
+    };
+    while planner.faults.len() < count as usize || likely_faults(&planner.faults) < LEAST_LIKELY_FAULTS {
+        planner.episode();
+    }
+    planner.faults.sort_by_key(|fault| fault.at.0);
+    (span(planner.end).0, planner.faults)
+}
+
+/// Counts the faults that do not depend on pods or on a packet at the right moment, and that will find their target running.
+fn likely_faults(faults: &[Fault]) -> usize {
+    let keeps_down = |earlier: &Fault, fault: &Fault| {
+        let may_be_same = match (earlier.target(), fault.target()) {
+            (Target::Named(one), Target::Named(other)) => one == other,
+            (one, other) => one.role().is_none() || one.role() == other.role(),
+        };
+        let lasts = earlier.at.0 <= fault.at.0 && earlier.at.0 + earlier.duration() > fault.at.0 + Duration::from_secs(30);
+        earlier.kind.can_hold_down() && may_be_same && lasts
+    };
+    let is_likely = |fault: &&Fault| match fault.kind {
+        _ if faults.iter().any(|earlier| earlier != *fault && keeps_down(earlier, fault)) => false,
+        Kill | KillAll | PowerLoss | Pause | NodeLost | ClockSkew => fault.target().pods().is_none(),
+        Partition | Delay => fault.from.is_none() && fault.duration().as_secs() >= 10,
+        _ => false,
+    };
+    faults.iter().filter(is_likely).count()
+}
+
+fn span(millis: u64) -> Span {
+    Span(Duration::from_millis(millis))
+}
+
+fn all(role: Role) -> Target {
+    Target::Chosen(Some(role), Choice::All)
+}
+
+/// The roles with which a role has connections.
+fn neighbours(role: Role) -> &'static [Role] {
+    match role {
+        Store => &[Store, Apiserver],
+        Apiserver => &[Store, Store, Scheduler, Controllers, Node],
+        _ => &[Apiserver],
+    }
+}
+
+struct Planner<'a> {
+    rng: Rng,
+    shape: &'a Shape,
+    kinds: Vec<Kind>,
+    roles: Vec<Role>,
+    /// The length of the run.
+    end: u64,
+    faults: Vec<Fault>,
+}
+
+impl<'a> Planner<'a> {
+    fn new(seed: u64, shape: &'a Shape) -> Self {
+        let mut rng = Rng::seed_from_u64(seed);
+        // A series of kills is drawn as single ones, which can be shrunk.
+        let mut kinds = Vec::from_iter(KINDS.into_iter().filter(|kind| *kind != HuntLeader && rng.random_ratio(2, 5)));
+        // These two fit every role.
+        kinds.extend([Kill, Pause].choose(&mut rng));
+        let mut roles = Vec::from_iter(ROLES.into_iter().filter(|_| rng.random_ratio(2, 5)));
+        roles.extend(ROLES.choose(&mut rng));
+        Self { rng, shape, kinds, roles, end: 0, faults: Vec::new() }
+    }
+
+    fn between(&mut self, range: RangeInclusive<u64>) -> u64 {
+        self.rng.random_range(range)
+    }
+
+    /// From 1 to `most`, with each order of magnitude about as likely.
+    fn up_to(&mut self, most: u64) -> u64 {
+        let limit = most >> self.rng.random_range(0..=most.ilog2());
+        self.between(limit.div_ceil(2)..=limit)
+    }
+
+    fn one_in(&mut self, cases: u32) -> bool {
+        self.rng.random_ratio(1, cases)
+    }
+
+    fn pick<T: Copy>(&mut self, choices: &[T]) -> T {
+        choices[self.rng.random_range(0..choices.len())]
+    }
+
+    /// Sets the run's length. A long run begins with the fault that needs it.
+    fn choose_length(&mut self) {
+        let at = self.between(1_000..=20_000);
+        match self.between(1..=100) {
+            1..=14 => {
+                // A new leader of the controllers starts the timers again.
+                let length = UNTIL_EVICTION + self.between(20_000..=90_000);
+                self.end = at + length + 10_000;
+                let kind = self.pick(&[NodeLost, NodeLost, PowerLoss]);
+                let node = self.node_or_zone();
+                self.add(at, kind, node, length);
+            }
+            15..=17 => {
+                let length = self.between(180_000..=LONGEST_FAULT);
+                self.end = at + length + 10_000;
+                let role = self.pick(&ROLES);
+                let kind = self.pick(&[Kill, Pause, Partition, PartitionOneWay]);
+                let target = self.target(role);
+                self.add(at, kind, target, length);
+            }
+            18..=30 => self.end = 1000 * self.between(100..=180),
+            _ => self.end = 1000 * self.between(60..=100),
+        }
+    }
+
+    /// A moment, about a request's deadline, about a leader's Lease, past a node's grace period, or minutes.
+    fn length(&mut self) -> u64 {
+        match self.between(1..=20) {
+            1..=4 => self.up_to(1_000),
+            5..=11 => self.between(1_000..=10_000),
+            12..=17 => self.between(10_000..=30_000),
+            20 if self.end > 2 * LONGEST_FAULT => self.between(90_000..=LONGEST_FAULT),
+            _ => self.between(30_000..=90_000),
+        }
+    }
+
+    fn named(&mut self, role: Role) -> Target {
+        let names = Vec::from_iter(self.shape.names(role));
+        Target::Named(self.pick(&names).to_owned())
+    }
+
+    fn node_or_zone(&mut self) -> Target {
+        let zones = Vec::from_iter(self.shape.members.iter().filter_map(|member| member.zone.as_ref()));
+        if !zones.is_empty() && self.one_in(4) { Target::Zone(Some(self.pick(&zones).clone())) } else { self.named(Node) }
+    }
+
+    fn target(&mut self, role: Role) -> Target {
+        match role {
+            _ if self.one_in(7) => all(role),
+            Store | Scheduler | Controllers if !self.one_in(3) => Target::Chosen(Some(role), Choice::Leader),
+            Node => self.node_or_zone(),
+            _ => self.named(role),
+        }
+    }
+
+    /// Adds a fault, moved and cut so that it ends with the run. A kill with a length of 0 does not hold its target down.
+    fn add(&mut self, at: u64, kind: Kind, target: Target, length: u64) -> &mut Fault {
+        let at = at.min(self.end - 1);
+        let lasts = !kind.is_instant() || (kind.can_hold_down() && target.pods().is_none() && length > 0);
+        let by = match kind {
+            Delay | SlowDisk => Some(Offset(20 * self.up_to(250) as i64)),
+            ClockSkew => Some(Offset(self.pick(&[-500, 500]) * self.up_to(1200) as i64)),
+            _ => None,
+        };
+        let percent = (kind == Loss).then(|| Percent(self.pick(&[5, 20, 50])));
+        let duration = lasts.then(|| span(length.clamp(1, self.end - at)));
+        let index = self.faults.len();
+        self.faults.push(Fault { at: span(at), kind, target: Some(target), duration, by, percent, ..Fault::default() });
+        &mut self.faults[index]
+    }
+
+    /// Adds a fault of one of the seed's kinds.
+    fn add_any(&mut self, at: u64, role: Role, target: Target, length: u64) -> Fault {
+        let fits = |kind: &Kind| kind.accepts(&target) || (*kind == Delete && role == Node);
+        let kind = self.pick(&Vec::from_iter(self.kinds.iter().copied().filter(fits)));
+        let length = if kind.can_hold_down() && self.one_in(2) { 0 } else { length };
+        let hits_pods = kind == Delete || (kind == Kill && role == Node && self.one_in(4));
+        let target = match kind {
+            _ if hits_pods => {
+                let pick = Some(Pick::Number(self.pick(&[1, 1, 3])));
+                Target::Pods(Pods { pick, ..Pods::all(By::Labels(Labels("app".to_owned()))) })
+            }
+            KillAll | PowerLoss if self.one_in(5) => Target::Chosen(None, Choice::All),
+            _ => target,
+        };
+        let peer = self.pick(neighbours(role));
+        let from = ((kind.is_network() || kind == Silence) && self.one_in(2)).then(|| self.target(peer));
+        let fault = self.add(at, kind, target, length);
+        fault.from = from.filter(|from| *from != fault.target() && fault.target() != all(peer));
+        fault.clone()
+    }
+
+    fn episode(&mut self) {
+        let at = self.between(0..=self.end - 5_000);
+        let role = self.pick(&self.roles.clone());
+        let target = self.target(role);
+        match (self.between(1..=10), role) {
+            (1, _) => self.flapping(at, role, target),
+            (2 | 3, Node) => self.unreachable_node(at),
+            (2, Apiserver) => self.stale_server(at),
+            (3, Apiserver | Scheduler | Controllers) => self.missed_events(at),
+            _ => self.chain(at, role, target),
+        }
+    }
+
+    /// A fault, and perhaps others on the same or a connected process: just after its start, during it, or just after its end.
+    fn chain(&mut self, mut at: u64, mut role: Role, mut target: Target) {
+        for _ in 0..self.pick(&[1, 1, 2, 2, 3]) {
+            let length = self.length();
+            let length = self.add_any(at, role, target.clone(), length).duration().as_millis() as u64;
+            let during = self.between(0..=length);
+            at += self.pick(&[0, during, length]) + self.up_to(4_000);
+            if !self.one_in(3) {
+                role = self.pick(neighbours(role));
+                target = self.target(role);
+            }
+        }
+    }
+
+    /// The same short fault several times: a race needs many attempts.
+    fn flapping(&mut self, mut at: u64, role: Role, target: Target) {
+        let length = 100 * self.up_to(80);
+        let first = self.add_any(at, role, target, length);
+        for _ in 0..self.between(2..=5) {
+            at += length + self.between(500..=6_000);
+            if at + length < self.end {
+                self.faults.push(Fault { at: span(at), ..first.clone() });
+            }
+        }
+    }
+
+    /// A node is away past its grace period. The controllers may be slow, and may be hit, at the time when they notice.
+    fn unreachable_node(&mut self, at: u64) {
+        let length = GRACE_PERIOD + self.between(8_000..=70_000);
+        let at = at.min(self.end.saturating_sub(length));
+        let kind = self.pick(&[NodeLost, Partition, Pause, PowerLoss, Silence]);
+        let node = self.node_or_zone();
+        self.add(at, kind, node, length);
+        let leader = Target::Chosen(Some(Controllers), Choice::Leader);
+        // The last heartbeat was up to 10 s earlier.
+        let earliest = at + GRACE_PERIOD - 10_000;
+        if self.one_in(2) {
+            self.add(earliest, Delay, leader.clone(), 25_000).by = Some(Offset(self.between(300..=2_000) as i64));
+            let at = earliest + self.between(5_000..=20_000);
+            let length = self.length();
+            self.add_any(at, Controllers, leader, length);
+        }
+    }
+
+    /// An API server loses its clients and then the stores. Restarted clients may come back to its old cache.
+    fn stale_server(&mut self, at: u64) {
+        let server = self.named(Apiserver);
+        let down = self.between(1_000..=5_000);
+        self.add(at, Kill, server.clone(), down);
+        let cut = at + down + self.between(2_000..=5_000);
+        let length = self.between(15_000..=50_000);
+        self.add(cut, Partition, server, length).from = Some(all(Store));
+        let clients = all(self.pick(&[Node, Node, Scheduler, Controllers]));
+        let at = cut + self.between(length / 3..=length);
+        self.add(at, Kill, clients, 0);
+    }
+
+    /// The API servers restart while a client is away, so that it cannot resume its watches.
+    fn missed_events(&mut self, at: u64) {
+        let role = self.pick(&[Scheduler, Controllers, Node]);
+        let client = self.target(role);
+        let length = 1000 * (4 + self.up_to(30));
+        let kind = self.pick(&[Partition, PartitionOneWay, Pause]);
+        self.add(at, kind, client, length);
+        let at = at + self.between(length / 2..=length);
+        self.add(at, Kill, all(Apiserver), 0);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use balsa_chaos::experiment::Experiment;
+    use balsa_chaos::values::Time;
+
+    use super::*;
+    use crate::nemesis::support;
+
+    #[test]
+    fn a_seed_gives_a_valid_file_with_its_faults_for_any_shape_and_length() {
+        let mut smallest = Shape::with_nodes(1);
+        smallest.members.retain(|member| member.name.ends_with('1'));
+        smallest.members.iter_mut().for_each(|member| member.zone = None);
+        let shapes = [Shape::with_nodes(3), smallest];
+        for seed in 0..300 {
+            let shape = &shapes[seed as usize % 2];
+            let duration = match seed {
+                0..6 => Some(Time::Virtual.longest_run()),
+                6..50 => Some(Duration::from_secs(10)),
+                _ => None,
+            };
+            let experiment = Experiment::parse_in(Time::Virtual, "", source(seed, shape, duration).unwrap().as_bytes()).unwrap();
+            assert_eq!(support::check(&experiment, shape), Ok(()), "{seed}");
+            assert_eq!((experiment.duration.0, experiment.faults), draw(seed, shape, duration));
+        }
+    }
+
+    #[test]
+    fn most_runs_are_short_and_a_tenth_outlast_an_eviction() {
+        let runs = Vec::from_iter((0..1000).map(|seed| draw(seed, &Shape::with_nodes(3), None)));
+        let count = |test: &dyn Fn(&Fault) -> bool| runs.iter().filter(|(_, faults)| faults.iter().any(test)).count();
+        assert!(runs.iter().filter(|(duration, _)| duration.as_secs() <= 180).count() > 750);
+        assert!(count(&|fault| matches!(fault.kind, NodeLost | PowerLoss) && fault.duration() > span(UNTIL_EVICTION).0) > 100);
+        assert!(count(&|fault| fault.duration().as_secs() > 800) > 0);
+        assert!(count(&|fault| (1..10).contains(&fault.duration().as_millis())) > 0);
+        for kind in KINDS.into_iter().filter(|kind| *kind != HuntLeader) {
+            assert!((20..900).contains(&count(&|fault| fault.kind == kind)), "{kind:?}");
+        }
+    }
+
+    #[test]
+    fn an_hour_has_a_fault_for_each_minute() {
+        let (_, faults) = draw(1, &Shape::with_nodes(3), Some(Duration::from_secs(3600)));
+        assert!((60..70).contains(&faults.len()));
+    }
+}
