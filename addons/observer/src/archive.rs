@@ -234,6 +234,17 @@ impl Archive {
         self.make_durable(&mut journal)
     }
 
+    /// Fills a new archive with changes in order, and keeps the exact time of each. A deletion has only a key and a revision.
+    pub fn import(&self, changes: &[(Moment, KeyValue)]) -> Result<()> {
+        let ((first, _), (last, _)) = changes.first().zip(changes.last()).context("the store has no writes")?;
+        let versions = changes.iter().map(|(_, kv)| (kv.key.clone(), version(kv, 0))).collect();
+        self.write(versions, Position { revision: last.revision, compacted: first.revision }, 0)?;
+        let mut times = Times::default();
+        changes.iter().for_each(|(moment, _)| times.add(Line::Moment(*moment)));
+        self.rewrite(&mut self.journal.lock(), times)?;
+        self.flush()
+    }
+
     /// Takes in what a watch told. What is known already is skipped.
     ///
     /// # Errors

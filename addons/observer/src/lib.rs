@@ -11,12 +11,14 @@
 //! | the store's watch | `follow.rs` |
 //! | what processes did, on disk | `steps.rs` |
 //! | start-up | `run.rs` |
+//! | the history of a simulated run | `finished.rs` |
 //! | answers | `serve.rs` |
 //! | pods' steps as OpenTelemetry traces | the crate `balsa_traces` |
 
 #![forbid(unsafe_code)]
 
 mod archive;
+pub mod finished;
 mod follow;
 mod recent;
 mod redact;

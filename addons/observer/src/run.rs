@@ -8,14 +8,11 @@ use balsa_process::grpc::Server;
 use balsa_process::tasks::Tasks;
 use balsa_process::tls::{TlsFiles, TlsIdentity};
 use balsa_process::{health, net};
-use balsa_proto::etcd::etcdserverpb::kv_server::KvServer;
-use balsa_proto::observer::observer_server::ObserverServer;
 use balsa_traces::Traces;
 use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::registry::Registry;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
-use tonic::service::Routes;
 
 use crate::archive::Archive;
 use crate::follow::{Follower, now};
@@ -61,15 +58,9 @@ pub async fn run(config: Config, stop: CancellationToken) -> anyhow::Result<()> 
     let health: health::Health = Arc::new(move || following.borrow().clone());
     let observing = health::serve(observed, identity.clone(), Arc::new(registry), health, stop.clone());
 
-    let is_secure = identity.is_some();
     let traces = config.otlp_endpoint.clone().map(|endpoint| Traces::start(endpoint, stop.clone()));
     let past = serve::Past::new(archive.clone(), steps.clone(), traces, config.keep_secrets, stop.clone());
-    let routes = Routes::default()
-        .add_service(KvServer::with_interceptor(past.clone(), move |request| {
-            serve::identify(request, is_secure).and_then(serve::privileged)
-        }))
-        .add_service(ObserverServer::with_interceptor(past, move |request| serve::identify(request, is_secure)));
-    let answering = Server::new(identity.clone()).serve(answering, routes, stop.clone());
+    let answering = Server::new(identity.clone()).serve(answering, past.routes(identity.is_some()), stop.clone());
 
     let follower = Follower {
         archive: archive.clone(),
@@ -88,7 +79,7 @@ pub async fn run(config: Config, stop: CancellationToken) -> anyhow::Result<()> 
 }
 
 /// The key of the hashes comes from the TLS key, which outlasts a restart and is not in the record. Without TLS it is random.
-fn redactor(identity: Option<&TlsIdentity>) -> anyhow::Result<Redactor> {
+pub(crate) fn redactor(identity: Option<&TlsIdentity>) -> anyhow::Result<Redactor> {
     if let Some(identity) = identity {
         return Ok(Redactor::new(identity.credentials().1.secret_der()));
     }

@@ -4,12 +4,12 @@ use std::convert::Infallible;
 use std::sync::Arc;
 
 use balsa_process::identity::{self, Actor, names};
-use balsa_proto::etcd::etcdserverpb::kv_server::Kv;
+use balsa_proto::etcd::etcdserverpb::kv_server::{Kv, KvServer};
 use balsa_proto::etcd::etcdserverpb::{
     CompactionRequest, CompactionResponse, DeleteRangeRequest, DeleteRangeResponse, PutRequest, PutResponse, RangeRequest,
     RangeResponse, TxnRequest, TxnResponse,
 };
-use balsa_proto::observer::observer_server::Observer;
+use balsa_proto::observer::observer_server::{Observer, ObserverServer};
 use balsa_proto::observer::{
     ChangesRequest, ChangesResponse, FindRequest, FindResponse, HistoryRequest, HistoryResponse, Moment, ReportRequest,
     ReportResponse, Version, find_request::Wanted,
@@ -18,6 +18,7 @@ use balsa_traces::Traces;
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use tokio_util::sync::CancellationToken;
+use tonic::service::Routes;
 use tonic::{Request, Response, Status, Streaming};
 
 use crate::archive::Archive;
@@ -51,6 +52,15 @@ impl Past {
         Self { archive, steps, traces, keep_secrets, stop }
     }
 
+    /// Its gRPC services. With `is_secure` they check each caller's certificate.
+    pub fn routes(self, is_secure: bool) -> Routes {
+        Routes::default()
+            .add_service(KvServer::with_interceptor(self.clone(), move |request| {
+                identify(request, is_secure).and_then(privileged)
+            }))
+            .add_service(ObserverServer::with_interceptor(self, move |request| identify(request, is_secure)))
+    }
+
     async fn on_disk<T: Send + 'static>(
         &self,
         work: impl FnOnce(&Self) -> Result<T, Status> + Send + 'static,
@@ -62,14 +72,14 @@ impl Past {
 }
 
 /// Adds the caller's identity to a request; `None` on a loopback address without TLS.
-pub fn identify(mut request: Request<()>, is_secure: bool) -> Result<Request<()>, Status> {
+fn identify(mut request: Request<()>, is_secure: bool) -> Result<Request<()>, Status> {
     let actor = is_secure.then(|| identity::caller(request.peer_certs().as_deref().map(Vec::as_slice))).transpose()?;
     request.extensions_mut().insert(actor);
     Ok(request)
 }
 
 /// Refuses callers other than API servers, administrators and the page.
-pub fn privileged<T>(request: Request<T>) -> Result<Request<T>, Status> {
+fn privileged<T>(request: Request<T>) -> Result<Request<T>, Status> {
     match request.extensions().get::<Option<Actor>>() {
         Some(None) => Ok(request),
         Some(Some(actor)) if actor.is_privileged() || actor.user == names::PAGE => Ok(request),

@@ -156,6 +156,11 @@ impl Steps {
     pub fn flush(&self) -> Result<()> {
         self.db.flush_wal(true).context("steps")
     }
+
+    /// Moves all steps into table files. Unlike the log they are compressed, and a missing end is noticed.
+    pub fn close(self) -> Result<()> {
+        self.db.flush().context("steps")
+    }
 }
 
 #[cfg(test)]
