@@ -3,20 +3,19 @@
 use std::ffi::OsString;
 
 use anyhow::Result;
-use balsa_cluster::connect::access::Access;
-use balsa_cluster::state::select::Flags;
 use balsa_cluster::support::runtime;
 use balsa_terminal::{Line, Text, eprint};
 use clap::Args;
 use tokio::process::Command;
 
+use crate::source::Source;
 use crate::{child, past};
 
 /// Flags of `at`.
 #[derive(Args, Debug, Clone)]
 pub struct Options {
     #[command(flatten)]
-    cluster: Flags,
+    source: Source,
     /// Time or revision: `-10m` (ago), `14:05`, `2026-12-23T14:05:30`, with or without an offset, or `rev:2207`.
     #[arg(allow_hyphen_values = true)]
     when: String,
@@ -27,13 +26,12 @@ pub struct Options {
 
 /// Runs a command in the past, or serves it. Ends this process with the command's own code.
 pub fn at(options: &Options) -> Result<()> {
-    let layout = &options.cluster.find()?;
-    let access = Access::open(layout)?;
+    let opened = options.source.open()?;
     let runtime = runtime::new()?;
-    let past = past::open(layout, &access, &runtime, &options.when)?;
+    let past = past::open(&opened.layout, &opened.access, &runtime, &options.when)?;
     let folder = tempfile::Builder::new().prefix("balsa-past-").tempdir()?;
     let config = folder.path().join("kubeconfig");
-    balsa_cluster::disk::kubeconfig::write_to(&config, &past.layout, &access.files)?;
+    balsa_cluster::disk::kubeconfig::write_to(&config, &past.layout, &opened.access.files)?;
     let ended = match options.command.split_first() {
         Some((program, arguments)) => {
             runtime.block_on(child::run(Command::new(program).args(arguments).env("KUBECONFIG", &config)))
@@ -52,6 +50,6 @@ pub fn at(options: &Options) -> Result<()> {
     };
     // `exit` runs no destructors, and the folder holds the administrator's key.
     drop(folder);
-    drop((past, access));
+    drop((past, opened));
     std::process::exit(ended?);
 }

@@ -5,7 +5,6 @@ use std::collections::BTreeSet;
 use anyhow::{Context as _, Result, ensure};
 use balsa_cluster::connect::access::Access;
 use balsa_cluster::definition::layout::Layout;
-use balsa_cluster::state::select::Flags;
 use balsa_cluster::support::runtime;
 use balsa_explain::diff::{Change, Entry, decode_hashes, fields, is_detail, is_selected};
 use balsa_explain::lookup::{Found, check_namespace};
@@ -22,6 +21,7 @@ use serde_json::{Value, json};
 
 use crate::lookup;
 use crate::output::{Output, report};
+use crate::source::Source;
 
 /// Flags of `diff`.
 #[derive(Args, Debug, Clone)]
@@ -48,7 +48,7 @@ pub struct Options {
     #[arg(short, long, value_enum, default_value = "text")]
     output: Output,
     #[command(flatten)]
-    cluster: Flags,
+    source: Source,
 }
 
 /// Separates the times from the words that name an object, which begin with a letter or have a slash.
@@ -172,8 +172,8 @@ async fn run(options: &Options, layout: &Layout, access: &Access) -> Result<()> 
 
 pub fn diff(options: &Options) -> Result<()> {
     let _activity = progress::begin("reading the history");
-    let layout = options.cluster.find()?;
-    runtime::new()?.block_on(run(options, &layout, &Access::open(&layout)?))
+    let opened = options.source.open()?;
+    runtime::new()?.block_on(run(options, &opened.layout, &opened.access))
 }
 
 #[cfg(test)]

@@ -9,12 +9,13 @@ use balsa_cluster::connect::tunnel::Tunnel;
 use balsa_cluster::containers::present;
 use balsa_cluster::disk::page_link;
 use balsa_cluster::docker::engine::Engine;
-use balsa_cluster::state::select::Flags;
 use balsa_cluster::{COMPOSE, command};
 use balsa_terminal::{Style, say};
 use clap::Args;
 
 use crate::output::show;
+use crate::services::ServedRun;
+use crate::source::Source;
 
 /// Programs that open a link: on WSL, on Linux desktops, on macOS.
 const OPENERS: [&str; 3] = ["wslview", "xdg-open", "open"];
@@ -26,12 +27,33 @@ pub struct Options {
     #[arg(long)]
     print: bool,
     #[command(flatten)]
-    cluster: Flags,
+    source: Source,
+}
+
+fn start_browser(link: &str) {
+    let start =
+        |program: &str| Command::new(program).arg(link).stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null()).spawn();
+    if !OPENERS.into_iter().any(|program| start(program).is_ok()) {
+        say!("No browser was found: open the link yourself.");
+    }
 }
 
 pub fn open(options: &Options) -> Result<()> {
+    let wants_browser = !options.print && std::io::stdout().is_terminal();
+    if let Some(folder) = &options.source.run {
+        ensure!(command() != COMPOSE, "`open --run` serves the page itself, and no browser can reach this container");
+        let (served, layout) = ServedRun::start(folder)?;
+        return served.page(layout, options.source.run_flag(), &|link| {
+            show(Style::Link.of(link))?;
+            if wants_browser {
+                start_browser(link);
+            }
+            say!("Serving the simulated run until Ctrl-C.");
+            Ok(())
+        });
+    }
     let activity = balsa_terminal::progress::begin("looking for the page");
-    let (layout, engine) = (&options.cluster.find()?, Engine::connect()?);
+    let (layout, engine) = (&options.source.cluster.find()?, Engine::connect()?);
     let (port, link) = (page_link::port(layout)?, page_link::link(layout)?);
     let runs = present::processes(&engine, layout)?.iter().any(|container| container.runs && container.service() == "page");
     ensure!(runs, "{} is not running: `{}` starts it", layout.container("page"), layout.hint("up"));
@@ -42,7 +64,7 @@ pub fn open(options: &Options) -> Result<()> {
         return Ok(());
     }
     let is_elsewhere = !access::has_local_ports(layout);
-    if options.print || !std::io::stdout().is_terminal() {
+    if !wants_browser {
         if is_elsewhere {
             say!("The port is on the engine's machine: `{}` brings it here.", layout.hint("forward"));
         }
@@ -52,11 +74,7 @@ pub fn open(options: &Options) -> Result<()> {
     if let Some(tunnel) = &tunnel {
         tunnel.listen(port, port).with_context(|| format!("cannot listen on port {port}"))?;
     }
-    let start =
-        |program: &str| Command::new(program).arg(&link).stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null()).spawn();
-    if !OPENERS.into_iter().any(|program| start(program).is_ok()) {
-        say!("No browser was found: open the link yourself.");
-    }
+    start_browser(&link);
     if tunnel.is_some() {
         say!("Forwarding port {port} from the engine's machine until Ctrl-C.");
         loop {

@@ -6,7 +6,6 @@ use std::time::Duration;
 use anyhow::{Context as _, Result, bail, ensure};
 use balsa_cluster::connect::access::Access;
 use balsa_cluster::definition::layout::Layout;
-use balsa_cluster::state::select::Flags;
 use balsa_cluster::support::files;
 use balsa_cluster::support::runtime;
 use balsa_explain::facts::Facts;
@@ -22,6 +21,7 @@ use clap::Args;
 
 use crate::lookup;
 use crate::output::{Output, report, show};
+use crate::source::Source;
 
 /// How often `--follow` polls.
 const FOLLOW: Duration = Duration::from_millis(500);
@@ -42,7 +42,7 @@ pub struct Options {
     #[arg(long)]
     all: bool,
     /// Follow new steps until Ctrl-C.
-    #[arg(short, long)]
+    #[arg(short, long, conflicts_with = "run")]
     follow: bool,
     /// The story as it was: `-10m`, `14:05`, `rev:2207`.
     #[arg(long, value_name = "WHEN", allow_hyphen_values = true)]
@@ -57,7 +57,7 @@ pub struct Options {
     #[arg(long, value_name = "URL")]
     otlp: Option<String>,
     #[command(flatten)]
-    cluster: Flags,
+    source: Source,
 }
 
 /// An object in a cluster's history.
@@ -121,8 +121,8 @@ pub fn write_page(layout: &Layout, access: &Access, pod: &str, page: &Path) -> R
 
 pub fn story(options: &Options) -> Result<()> {
     let _activity = progress::begin("reading the history");
-    let layout = options.cluster.find()?;
-    runtime::new()?.block_on(run(options, &layout, &Access::open(&layout)?))
+    let opened = options.source.open()?;
+    runtime::new()?.block_on(run(options, &opened.layout, &opened.access))
 }
 
 async fn run(options: &Options, layout: &Layout, access: &Access) -> Result<()> {

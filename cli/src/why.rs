@@ -7,7 +7,6 @@ use balsa_cluster::connect::access::Access;
 use balsa_cluster::connect::failures::Failure;
 use balsa_cluster::definition::layout::Layout;
 use balsa_cluster::disk::kubeconfig;
-use balsa_cluster::state::select::Flags;
 use balsa_cluster::support::runtime;
 use balsa_explain::facts::Facts;
 use balsa_explain::lookup::{Found, Scope, check_namespace, exists, not_found};
@@ -22,6 +21,7 @@ use serde::Serialize;
 
 use crate::lookup;
 use crate::output::{Output, report};
+use crate::source::Source;
 
 /// Flags of `why`.
 #[derive(Args, Debug, Clone)]
@@ -54,7 +54,7 @@ pub struct Options {
     #[arg(long, value_name = "WHEN", allow_hyphen_values = true)]
     at: Option<String>,
     #[command(flatten)]
-    cluster: Flags,
+    source: Source,
 }
 
 /// A line for each problem in these namespaces, and outside of namespaces.
@@ -199,13 +199,13 @@ async fn run(options: &Options, layout: &Layout, access: &Access) -> Result<u8> 
     report(options.output, &Answer { about_objects: &diagnosis, failing_processes: &processes.failures, same_name }, |_| text)?;
     if diagnosis.verdict == Verdict::NotFound {
         let story = format!("{} story {} {}", balsa_cluster::command(), diagnosis.object.kind, named.path());
-        bail!("{}; `{story}` shows its history", not_found(&named));
+        bail!("{}; `{story}{}` shows its history", not_found(&named), options.source.run_flag());
     }
     Ok(if options.exit_code || options.from.is_some() { diagnosis.verdict.exit_code(&diagnosis.findings) } else { 0 })
 }
 
 pub fn why(options: &Options) -> Result<ExitCode> {
     let _activity = progress::begin("checking objects, logs and processes");
-    let layout = &options.cluster.find()?;
-    runtime::new()?.block_on(run(options, layout, &Access::open(layout)?)).map(ExitCode::from)
+    let opened = options.source.open()?;
+    runtime::new()?.block_on(run(options, &opened.layout, &opened.access)).map(ExitCode::from)
 }

@@ -3,12 +3,13 @@
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use anyhow::{Result, anyhow};
+use anyhow::{Result, anyhow, ensure};
 use balsa_chaos::Site;
 use balsa_cluster::connect::access::Access;
 use balsa_cluster::definition::layout::Layout;
 use balsa_cluster::docker::endpoint::Endpoint;
 use balsa_explain_gather::history::History;
+use balsa_explain_gather::simulated::Run;
 use balsa_explain_gather::{Objects, Sources};
 use balsa_host::machine::engine_socket;
 use tokio::runtime::Handle;
@@ -17,6 +18,10 @@ use tokio::task::JoinHandle;
 pub struct Cluster {
     pub layout: Layout,
     pub access: Access,
+    /// What selects it at the end of a command.
+    pub flags: String,
+    /// A simulated run has only a record.
+    pub run: Option<Run>,
     engine: OnceLock<Endpoint>,
     ready_logs: Arc<balsa_explain_gather::logs::ReadyLogs>,
 }
@@ -32,12 +37,13 @@ pub fn on_thread<T: Send + 'static>(work: impl AsyncFnOnce() -> T + Send + 'stat
 }
 
 impl Cluster {
-    pub fn new(layout: Layout, access: Access) -> Arc<Self> {
-        Arc::new(Self { layout, access, engine: OnceLock::new(), ready_logs: Arc::default() })
+    pub fn new(layout: Layout, access: Access, flags: String) -> Arc<Self> {
+        Arc::new(Self { run: Run::of(&layout), layout, access, flags, engine: OnceLock::new(), ready_logs: Arc::default() })
     }
 
     /// Blocks until the engine was found once.
     fn engine(&self) -> Result<Endpoint> {
+        ensure!(self.run.is_none(), "a simulated run has no engine");
         if let Some(endpoint) = self.engine.get() {
             return Ok(endpoint.clone());
         }
@@ -71,7 +77,7 @@ impl Cluster {
         };
         let mut sources = Sources::open(&self.layout, &self.access, None, objects).await?;
         sources.ready_logs = self.ready_logs.clone();
-        sources.asked_ms = at;
+        sources.asked_ms = at.or(sources.asked_ms);
         // The page has no cluster folder, and the root of its container looks like that of `balsa dev`.
         sources.is_dev = false;
         sources.engine = self.engine().ok();

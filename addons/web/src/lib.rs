@@ -35,6 +35,7 @@ mod tests;
 
 use std::net::SocketAddr;
 use std::path::PathBuf;
+use std::sync::Arc;
 
 use anyhow::{Context as _, Result};
 use axum::serve::ListenerExt as _;
@@ -42,7 +43,10 @@ use balsa_cluster::connect::access::Access;
 use balsa_cluster::connect::machine_roster::refreshed;
 use balsa_cluster::definition::layout::Layout;
 use balsa_cluster::definition::settings::Settings;
+use balsa_cluster::disk::page_link;
 use balsa_process::tls::TlsFiles;
+use futures::future::BoxFuture;
+use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
 
 use crate::cluster::Cluster;
@@ -101,12 +105,30 @@ async fn run(config: Config, stop: CancellationToken) -> Result<()> {
             stop.cancel();
         });
     }
-    let listener =
-        tokio::net::TcpListener::bind(listen).await.map_err(|error| anyhow::anyhow!("cannot listen on {listen}: {error}"))?;
-    let listener = listener.tap_io(|stream| drop(stream.set_nodelay(true)));
+    let listener = TcpListener::bind(listen).await.map_err(|error| anyhow::anyhow!("cannot listen on {listen}: {error}"))?;
     tracing::info!(%listen, "page starting");
+    let flags = layout.flag();
+    serve(listener, Cluster::new(layout, access, flags), token, stop).await
+}
+
+/// Serves the page of a simulated run until `stop`. `flags` select the run in the commands that it shows.
+pub fn serve_run(
+    listener: TcpListener,
+    layout: Layout,
+    flags: String,
+    stop: CancellationToken,
+) -> BoxFuture<'static, Result<()>> {
+    Box::pin(async {
+        let token = Token::new(&std::fs::read_to_string(page_link::token_file(&layout))?)?;
+        let access = Access::direct(&layout)?;
+        serve(listener, Cluster::new(layout, access, flags), token, stop).await
+    })
+}
+
+async fn serve(listener: TcpListener, cluster: Arc<Cluster>, token: Token, stop: CancellationToken) -> Result<()> {
+    let listener = listener.tap_io(|stream| drop(stream.set_nodelay(true)));
     // Streams never end, so nothing is waited for. Faults end when their injectors lose this process.
-    let serving = axum::serve(listener, routes::router(Cluster::new(layout, access), token)).into_future();
+    let serving = axum::serve(listener, routes::router(cluster, token)).into_future();
     Ok(stop.run_until_cancelled(serving).await.transpose().map(drop)?)
 }
 

@@ -13,7 +13,7 @@ use crate::summary::Summary;
 #[derive(Debug, Serialize)]
 #[serde(tag = "type", rename_all = "lowercase")]
 pub enum Message {
-    Hello { cluster: String, flags: String, offers: BTreeMap<&'static str, Vec<Offer>> },
+    Hello { cluster: String, flags: String, simulated: bool, offers: BTreeMap<&'static str, Vec<Offer>> },
     Objects(Update),
     Control(Control),
     Summary(Summary),

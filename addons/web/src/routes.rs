@@ -102,15 +102,17 @@ type Own = State<Arc<Server>>;
 pub fn router(cluster: Arc<Cluster>, token: Token) -> Router {
     let work = Arc::new(Semaphore::new(MAX_WORK));
     let server = Arc::new(Server { cluster, token, live: Mutex::default(), work, healing: tokio::sync::Mutex::default() });
-    let calls = Router::new()
-        .route("/api/stream", post(messages))
-        .route("/api/story", post(story))
+    let changes = Router::new()
         .route("/api/demo", post(create_demo))
         .route("/api/demo/delete", post(delete_demo))
         .route("/api/fault", post(fault))
-        .route("/api/raft", post(raft_record))
         .route("/api/raft/write", post(raft_write))
         .route("/api/heal", post(heal))
+        .route_layer(middleware::from_fn_with_state(server.clone(), guard_change));
+    let calls = changes
+        .route("/api/stream", post(messages))
+        .route("/api/story", post(story))
+        .route("/api/raft", post(raft_record))
         .route_layer(middleware::from_fn_with_state(server.clone(), guard_call))
         .layer(DefaultBodyLimit::max(MAX_BODY_BYTES));
     let with_file = |router: Router<_>, (path, kind, text)| router.route(path, get(([(CONTENT_TYPE, kind)], text)));
@@ -134,6 +136,13 @@ async fn guard_call(State(server): Own, request: Request, next: Next) -> Result<
     Ok(next.run(request).await)
 }
 
+async fn guard_change(State(server): Own, request: Request, next: Next) -> Result<Response, guard::Refusal> {
+    if server.cluster.run.is_some() {
+        return Err((StatusCode::CONFLICT, "this is the history of a simulated run, which cannot be changed"));
+    }
+    Ok(next.run(request).await)
+}
+
 #[derive(Deserialize)]
 struct StreamRequest {
     since: Option<i64>,
@@ -141,11 +150,19 @@ struct StreamRequest {
 }
 
 async fn messages(State(server): Own, Json(StreamRequest { since, at }): Json<StreamRequest>) -> Result<Response, Failure> {
-    let (permit, live, cluster) = (server.permit()?, server.live(), server.cluster.clone());
+    let permit = server.permit()?;
+    let cluster = server.cluster.clone();
     let (sender, mut receiver) = mpsc::channel(64);
     // Decoding a thousand pods would hold up the other streams.
     let sending = on_thread(async move || {
         let (_permit, lines) = (permit, Lines(sender));
+        if let Some(run) = &cluster.run {
+            return tokio::select! {
+                sent = stream::simulated(&cluster, run, at, &lines) => sent,
+                () = lines.0.closed() => Ok(()),
+            };
+        }
+        let live = server.live();
         let Some(at) = at else { return stream::present(&cluster, &live.shared, since, &lines).await };
         let processes = live.shared.observed.borrow().control(&cluster).processes;
         tokio::select! {

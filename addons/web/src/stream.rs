@@ -4,8 +4,9 @@ use std::convert::Infallible;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, anyhow, ensure};
-use balsa_chaos::menu::{self, Active};
+use balsa_chaos::menu::{self, Active, Role};
 use balsa_explain_gather::history::{self, History};
+use balsa_explain_gather::simulated::Run;
 use balsa_keys::envelope;
 use balsa_proto::observer::Change;
 use balsa_proto::steps::{FAULTS, LEADERS};
@@ -15,6 +16,7 @@ use tokio::sync::{mpsc, watch};
 
 use crate::cluster::{Cluster, now};
 use crate::live::Shared;
+use crate::marks::{self, Marks};
 use crate::messages::{Control, Message, Process};
 use crate::objects::{Counts, Picture};
 use crate::stores::{self, Health};
@@ -38,7 +40,8 @@ impl Lines {
     async fn hello(&self, cluster: &Cluster) -> Result<()> {
         self.send(Message::Hello {
             cluster: cluster.layout.cluster.clone(),
-            flags: cluster.layout.flag(),
+            flags: cluster.flags.clone(),
+            simulated: cluster.run.is_some(),
             offers: menu::offers(),
         })
         .await
@@ -230,6 +233,33 @@ pub async fn past(cluster: &Cluster, at: i64, mut processes: Vec<Process>, lines
     lines.send(Message::Summary(summary(Some(picture.counts()), &health, None))).await?;
     let survey = checked(sources.survey("").await);
     lines.send(Message::Summary(summary(Some(picture.counts()), &health, Some(&survey)))).await
+}
+
+/// One moment of a simulated run. Without `at` it is the run's end, with the marks and a clock that stands still.
+pub async fn simulated(cluster: &Cluster, run: &Run, at: Option<i64>, lines: &Lines) -> Result<()> {
+    let end = run.end.as_millisecond();
+    let processes = run.processes.iter().filter_map(|name| Process::new(name, Health::Unknown));
+    let moment = past(cluster, at.unwrap_or(end), processes.filter(|process| process.role != Role::Store).collect(), lines);
+    if at.is_some() {
+        return moment.await;
+    }
+    let marks = async {
+        let sources = cluster.sources(Some(end)).await?;
+        let history = sources.history().await?;
+        let warnings = sources.run(&mut sources.facts(true).await?, |facts| marks::warnings(facts.list("Event", ""))).await?;
+        let marks = marks::marks(&history.steps(FAULTS).await?, &history.steps(LEADERS).await?, &warnings);
+        let first = history.start().await?.map_or(end, |first| first.at_ms);
+        lines.send(Message::Marks(Marks { first, marks, runs: Vec::new() })).await
+    };
+    // The page takes silence for a lost connection.
+    let clock = async {
+        while lines.send(Message::Clock { now: end, current: end, cause: "" }).await.is_ok() {
+            tokio::time::sleep(Duration::from_secs(1)).await;
+        }
+        Ok(())
+    };
+    lines.hello(cluster).await?;
+    tokio::try_join!(clock, moment, marks).map(drop)
 }
 
 #[cfg(test)]

@@ -105,7 +105,8 @@ pub fn summary(counts: Option<Counts>, health: &Health, checked: Option<&Survey>
     };
     let mut parts = troubles(&survey, health);
     if parts.is_empty() {
-        parts.extend(counts.map(|counts| census(counts, if tone == Tone::Good && is_all_ready { "healthy" } else { "ready" })));
+        let is_healthy = tone == Tone::Good && is_all_ready && !health.is_simulated;
+        parts.extend(counts.map(|counts| census(counts, if is_healthy { "healthy" } else { "ready" })));
         if tone == Tone::Unknown {
             parts.push("not everything could be checked".to_owned());
         }

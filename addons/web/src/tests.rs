@@ -31,7 +31,7 @@ fn server() -> Router {
     let layout = Layout { state: folder.path().into(), apiservers: 0, ..Layout::default() };
     pki::make(&layout).expect("certificates");
     let access = Access::direct(&layout).expect("an identity");
-    router(Cluster::new(layout, access), token())
+    router(Cluster::new(layout, access, String::new()), token())
 }
 
 /// With the good headers, but for those that are `changed`; an empty one is left out.

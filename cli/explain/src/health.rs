@@ -158,6 +158,8 @@ pub struct Health {
     pub heal: String,
     /// For a past moment: the time of the last write before it.
     pub last_write_us: Option<i64>,
+    /// The moment is one of a simulated run.
+    pub is_simulated: bool,
     pub not_checked: Vec<String>,
     /// Something in `not_checked` should have answered.
     pub is_incomplete: bool,

@@ -34,8 +34,10 @@ export type Message = Hello | Objects | Control | Summary | Marks | Clock;
 export interface Hello {
   type: "hello";
   cluster: string;
-  /** What selects the cluster in a command: empty, or ` --cluster NAME`. */
+  /** What selects the cluster in a command: empty, ` --cluster NAME` or ` --run FOLDER`. */
   flags: string;
+  /** A run of `balsa sim`: the present is its end, the clock stands still, and calls that would change it get 409. */
+  simulated: boolean;
   offers: Record<Role | "pod", Offer[]>;
 }
 

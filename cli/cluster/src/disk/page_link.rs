@@ -11,7 +11,7 @@ use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use crate::definition::layout::Layout;
 use crate::support::shell::{COMPOSE, command};
 
-fn token_file(layout: &Layout) -> PathBuf {
+pub fn token_file(layout: &Layout) -> PathBuf {
     layout.state.join("pki/page/token")
 }
 

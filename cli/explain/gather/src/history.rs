@@ -15,11 +15,12 @@ use balsa_proto::observer::{
     ChangesRequest, ChangesResponse, FindRequest, FindResponse, HistoryRequest, HistoryResponse, Moment, Step, Version,
 };
 use bytes::Bytes;
-use jiff::Zoned;
 use jiff::tz::TimeZone;
 use serde_json::Value;
 use tonic::transport::Channel;
 use tonic::{Code, Streaming};
+
+use crate::simulated::{self, Run};
 
 /// The largest answer that is accepted, in bytes.
 const MAX_ANSWER: usize = 256 << 20;
@@ -41,16 +42,20 @@ fn message(status: tonic::Status) -> anyhow::Error {
 }
 
 /// A connection to a cluster's observer.
-pub struct History(Channel);
+pub struct History {
+    channel: Channel,
+    run: Option<Run>,
+}
 
 impl History {
     pub async fn connect(layout: &Layout, access: &Access) -> Result<Self> {
         let channel = access.channel(layout.observer_port()).await;
-        channel.map(Self).with_context(|| format!("the observer is unreachable: is {} running?", layout.container("observer")))
+        let history = channel.map(|channel| Self { channel, run: Run::of(layout) });
+        history.with_context(|| format!("the observer is unreachable: is {} running?", layout.container("observer")))
     }
 
     fn store(&self) -> KvClient<Channel> {
-        KvClient::new(self.0.clone()).max_decoding_message_size(MAX_ANSWER)
+        KvClient::new(self.channel.clone()).max_decoding_message_size(MAX_ANSWER)
     }
 
     /// The keys with a prefix that exist at `revision` (0: the newest) and were written later than `after`.
@@ -84,7 +89,7 @@ impl History {
     }
 
     fn observer(&self) -> ObserverClient<Channel> {
-        ObserverClient::new(self.0.clone()).max_decoding_message_size(MAX_ANSWER)
+        ObserverClient::new(self.channel.clone()).max_decoding_message_size(MAX_ANSWER)
     }
 
     async fn find(&self, wanted: Wanted) -> Result<FindResponse> {
@@ -126,7 +131,7 @@ impl History {
 
     /// The recorded moment for a time or revision as the user typed it.
     pub async fn moment(&self, when: &str) -> Result<Moment> {
-        match self.find(time::parse(when, &Zoned::now())?).await? {
+        match self.find(time::parse(when, &simulated::now(self.run.as_ref()))?).await? {
             FindResponse { found: Some(found), .. } => Ok(found),
             FindResponse { first: Some(first), last: Some(last), .. } => {
                 bail!("no history at {when}; available from {} to {}", shown(&first), shown(&last))

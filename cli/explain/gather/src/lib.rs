@@ -5,6 +5,7 @@
 pub mod history;
 pub mod logs;
 pub mod processes;
+pub mod simulated;
 
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
@@ -40,6 +41,7 @@ use tonic::Code;
 use tonic::transport::Channel;
 
 use crate::history::History;
+use crate::simulated::Run;
 
 /// Requests at a time.
 const PARALLEL: usize = 16;
@@ -77,6 +79,8 @@ pub struct Sources<'a> {
     pub asked_ms: Option<i64>,
     /// Whether the cluster's folder is that of `balsa dev`.
     pub is_dev: bool,
+    /// Of a simulated run, there is only the record.
+    simulated: Option<Run>,
     history: OnceCell<History>,
     faults: OnceCell<Result<Vec<Fault>, String>>,
     /// The sources that have timed out, or that a fault has stopped.
@@ -110,13 +114,15 @@ async fn optional(fetch: impl Future<Output = Result<Fact>>) -> Fact {
 impl<'a> Sources<'a> {
     /// `at` is `--at`; without it, `present` says where the objects come from.
     pub async fn open(layout: &'a Layout, access: &'a Access, at: Option<&str>, present: Objects) -> Result<Self> {
+        let simulated = Run::of(layout);
         let mut sources = Self {
             layout,
             access,
             api: access.client(layout).with_limit(TIMEOUT),
             objects: present,
             asked_ms: None,
-            is_dev: matches!(select::content(&layout.state), Ok(Content::Dev)),
+            is_dev: simulated.is_none() && matches!(select::content(&layout.state), Ok(Content::Dev)),
+            simulated,
             history: OnceCell::new(),
             faults: OnceCell::new(),
             silent: RefCell::default(),
@@ -125,9 +131,10 @@ impl<'a> Sources<'a> {
             ready_logs: Arc::default(),
             ready_log_count: Cell::default(),
         };
-        if let Some(when) = at {
+        let end_of_run = (sources.simulated.is_some() && sources.moment().is_none()).then_some("now");
+        if let Some(when) = at.or(end_of_run) {
             sources.objects = Objects::Past(sources.history().await?.moment(when).await?);
-            if let Wanted::AtMs(at_ms) = balsa_explain::time::parse(when, &Zoned::now())? {
+            if let Wanted::AtMs(at_ms) = balsa_explain::time::parse(when, &simulated::now(sources.simulated.as_ref()))? {
                 sources.asked_ms = Some(at_ms);
             }
         }
@@ -140,7 +147,7 @@ impl<'a> Sources<'a> {
 
     /// The time that the answer is about.
     fn at_us(&self) -> i64 {
-        let now_us = Timestamp::now().as_microsecond();
+        let now_us = simulated::now(self.simulated.as_ref()).timestamp().as_microsecond();
         self.moment().map_or(now_us, |moment| self.asked_ms.unwrap_or(moment.at_ms).saturating_mul(1000).min(now_us))
     }
 
@@ -195,6 +202,7 @@ impl<'a> Sources<'a> {
         let (definitions, faults) = tokio::join!(self.list(resource, ""), self.faults());
         let definitions = definitions?;
         let now = match self.moment() {
+            _ if self.simulated.is_some() => Timestamp::from_microsecond(self.at_us())?.to_zoned(TimeZone::system()),
             Some(moment) => Timestamp::from_millisecond(moment.at_ms)?.to_zoned(TimeZone::system()),
             None => Zoned::now(),
         };
@@ -251,7 +259,11 @@ impl<'a> Sources<'a> {
             facts.insert(Need::History(named.resource.key(&named.namespace, &named.name)), Fact::History(Some(timeline.clone())));
         }
         let diagnosis = self.run(&mut facts, |facts| why::diagnose(facts, named)).await?;
-        Ok((diagnosis.context("its deletion fell into a gap of the history")?, facts.now))
+        let mut diagnosis = diagnosis.context("its deletion fell into a gap of the history")?;
+        if self.simulated.is_some() {
+            why::drop_remedies(&mut diagnosis.findings);
+        }
+        Ok((diagnosis, facts.now))
     }
 
     /// Fails only for a list of a built-in kind: without it, objects would seem to be missing.

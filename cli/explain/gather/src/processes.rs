@@ -185,6 +185,7 @@ impl Sources<'_> {
         let faults = self.faults().await;
         let mut health = unchecked(self.layout, self.at_us(), faults.clone().unwrap_or_default());
         health.heal = self.heal();
+        health.is_simulated = self.simulated.is_some();
         if let Err(reason) = faults {
             health.fail(format!("injected faults ({reason})"));
         }

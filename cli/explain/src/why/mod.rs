@@ -54,7 +54,7 @@ use crate::object::{Object, Reference};
 use crate::words::{capitalized, counted};
 use engine::{CAUSE_UNKNOWN, Context};
 pub use finding::{Finding, Severity};
-pub use own_health::{ACTIVE_FAULT, RECENT_FAULT, failing_processes};
+pub use own_health::{ACTIVE_FAULT, RECENT_FAULT, drop_remedies, failing_processes};
 pub use path::Hop;
 #[cfg(test)]
 pub(crate) use rules::RULES;

@@ -11,6 +11,7 @@ pub const ACTIVE_FAULT: &str = "active-fault";
 pub const RECENT_FAULT: &str = "recent-fault";
 /// How long the target of a kill counts as starting again.
 const RESTART_US: i64 = 3_000_000;
+const UNRECORDED_PROCESSES: &str = "the cluster's processes (only faults and leaders are recorded)";
 
 fn placed(finding: Finding, rule: &'static str, kind: &str, name: &str) -> Finding {
     let object = Reference { kind: kind.to_owned(), namespace: String::new(), name: name.to_owned() };
@@ -108,7 +109,18 @@ fn add_gaps(health: &Health, not_checked: &mut Vec<String>) -> bool {
         not_checked.push(format!("{slow} (no answer yet)"));
     }
     not_checked.extend(health.not_checked.iter().cloned());
+    if health.is_simulated {
+        not_checked.push("programs and their traffic (a simulation runs none)".to_owned());
+    }
     health.is_incomplete || !slow.is_empty() || health.processes.values().any(|process| process.state == State::Unknown)
+}
+
+/// For a simulated run: nothing can be done about it, and a command would reach the user's real cluster.
+pub fn drop_remedies(findings: &mut [Finding]) {
+    for finding in findings {
+        finding.remedies.clear();
+        finding.command = None;
+    }
 }
 
 impl Survey {
@@ -120,7 +132,10 @@ impl Survey {
         self.findings.sort_by_key(|finding| finding.severity);
         self.is_incomplete |= add_gaps(health, &mut self.not_checked);
         if health.last_write_us.is_some() {
-            self.not_checked.push("the cluster's processes (only faults and leaders are recorded)".to_owned());
+            self.not_checked.push(UNRECORDED_PROCESSES.to_owned());
+        }
+        if health.is_simulated {
+            drop_remedies(&mut self.findings);
         }
         self.outage = health.outage();
         self.judged()
@@ -146,6 +161,11 @@ impl Diagnosis {
             } else if is_near || fault.hits(&self.object) {
                 added.push(of_fault(health, fault).severity(Severity::Note));
             }
+        }
+        if health.is_simulated {
+            self.not_checked.push(UNRECORDED_PROCESSES.to_owned());
+            drop_remedies(&mut self.findings);
+            drop_remedies(&mut added);
         }
         added.sort_by_key(|finding| finding.severity);
         // The sentence has to state the first finding.

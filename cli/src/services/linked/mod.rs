@@ -6,6 +6,7 @@ mod dev;
 mod envtest;
 mod in_process;
 mod probe;
+mod served_run;
 mod service_flags;
 mod store_tools;
 mod verbs;
@@ -20,6 +21,7 @@ use clap::{Command, CommandFactory as _};
 use super::Service;
 use crate::store_backup;
 pub use checks::check_cni;
+pub use served_run::ServedRun;
 pub use verbs::{Verb, run};
 
 pub const SERVICES: [Service; 9] = [

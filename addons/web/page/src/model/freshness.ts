@@ -19,3 +19,9 @@ export function describeFreshness(now: number, clock: Clock | null, lostAt: numb
   const text = clock.current > 0 ? `Pods and nodes are ${duration(Math.max(1000, age))} old` : "Pods and nodes are not known";
   return { state: "old", text: clock.cause ? `${text}: ${clock.cause}` : text };
 }
+
+/** A simulated run is never live. */
+export function describeSimulated(end: number, past: number | null): Freshness {
+  if (past === null) return { state: "past", text: `Showing ${timeOfDay(end)}, the end of the run` };
+  return { state: "past", text: `Showing ${timeOfDay(past)}, ${duration(end - past)} before the end` };
+}

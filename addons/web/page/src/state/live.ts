@@ -16,6 +16,7 @@ const FADE = 3000;
 
 export const live = signal(EMPTY);
 export const hello = signal<Hello | null>(null);
+export const simulated = computed(() => hello.value?.simulated === true);
 export const marks = signal<Marks | null>(null);
 export const clock = signal<Clock | null>(null);
 /** The server's time, updated every second. */
@@ -132,6 +133,7 @@ export function followCluster() {
 
   // Clock messages move `now` while they come.
   setInterval(() => {
+    if (simulated.value && lostAt.value === null) return;
     if (serverTime() - now.value > 1200 || lostAt.value !== null) now.value = serverTime();
   }, 1000);
 

@@ -1,12 +1,12 @@
 // What the page shows: the played scene, the time of the slider, or the present; filtered.
 import { computed, signal } from "@preact/signals";
 import { timeOfDay } from "../model/format";
-import { describeFreshness, type Freshness } from "../model/freshness";
+import { describeFreshness, describeSimulated, type Freshness } from "../model/freshness";
 import { arrange, type Layout, matches } from "../model/layout";
 import { hasPod, makeCards, sumRequests } from "../model/resources";
 import { podKey } from "../model/snapshot";
 import type { Pod, Resource } from "../protocol";
-import { clock, fading, live, lostAt, now } from "./live";
+import { clock, fading, live, lostAt, now, simulated } from "./live";
 import { moment } from "./moment";
 import { past } from "./past";
 import { playedDeployment, playedPod, scene } from "./player";
@@ -28,13 +28,14 @@ export const replaying = computed(() => sceneTime.value !== undefined);
 /** A scene has no diagnosis. */
 export const summary = computed(() => (replaying.value ? null : snapshot.value.summary));
 export const pastTime = computed(() => past.value?.at);
-export const inPast = computed(() => pastTime.value !== undefined);
+export const inPast = computed(() => simulated.value || pastTime.value !== undefined);
 export const shownTime = computed(() => sceneTime.value ?? pastTime.value ?? now.value);
 export const faults = computed(() => control.value?.faults ?? []);
 
 export const freshness = computed<Freshness>(() => {
   if (sceneTime.value !== undefined && lostAt.value === null)
     return { state: "replay", text: `Replaying ${timeOfDay(sceneTime.value)}` };
+  if (simulated.value && lostAt.value === null) return describeSimulated(now.value, pastTime.value ?? null);
   return describeFreshness(now.value, clock.value, lostAt.value, pastTime.value ?? null);
 });
 export const freshnessState = computed(() => freshness.value.state);

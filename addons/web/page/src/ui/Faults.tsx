@@ -3,7 +3,7 @@ import { useState } from "preact/hooks";
 import { duration } from "../model/format";
 import type { Fault, Offer, Role } from "../protocol";
 import { injectFault } from "../state/actions";
-import { hello } from "../state/live";
+import { hello, simulated } from "../state/live";
 import { faults, inPast, shownTime } from "../state/view";
 import { Command } from "./Command";
 import { moveFocus } from "./focus";
@@ -44,6 +44,7 @@ function OfferItem({ offer, target }: { offer: Offer; target: string }) {
 }
 
 function Offers({ menu, target }: { menu: Role | "pod"; target: string }) {
+  if (simulated.value) return <p class="muted">This simulated run is over, so no fault can be injected.</p>;
   const offers = hello.value?.offers[menu] ?? [];
   return (
     <>

@@ -5,7 +5,7 @@ import { type MarkGroup, mergeMarks } from "../model/marks";
 import type { Mark } from "../protocol";
 import { openRaft } from "../raft/state";
 import { showPresent } from "../state/actions";
-import { marks, now } from "../state/live";
+import { marks, now, simulated } from "../state/live";
 import { goTo, moveBy, wanted } from "../state/past";
 import { sceneTime } from "../state/view";
 import { moveFocus } from "./focus";
@@ -79,8 +79,10 @@ function MarkRows({ start, end }: { start: number; end: number }) {
 }
 
 export function Timeline() {
-  const [minutes, setMinutes] = useState(15);
+  const [chosen, setMinutes] = useState<number>();
+  const minutes = chosen ?? (simulated.value ? Infinity : 15);
   const at = sceneTime.value ?? wanted.value;
+  const present = simulated.value ? "End" : "Live";
   // The slider counts whole seconds.
   const last = Math.floor(now.value / 1000);
   const windowStart = Math.max(marks.value?.first ?? now.value, now.value - minutes * MINUTE);
@@ -94,18 +96,24 @@ export function Timeline() {
       </div>
       <MarkRows start={first * 1000} end={last * 1000} />
       <span class="time-start">from {timeOfDay(first * 1000)}</span>
-      <span class="time-end">to now, {timeOfDay(now.value)}</span>
+      <span class="time-end">
+        to {simulated.value ? "the end" : "now"}, {timeOfDay(now.value)}
+      </span>
       <input
         type="range"
         aria-label="Time shown"
-        aria-valuetext={at === null ? "Live" : timeOfDay(at)}
+        aria-valuetext={at === null ? present : timeOfDay(at)}
         min={first}
         max={last}
         value={at === null ? last : Math.floor(at / 1000)}
         onInput={({ currentTarget: { valueAsNumber: second } }) => (second >= last ? showPresent() : goTo(second * 1000))}
       />
       <div class="time-controls">
-        <select aria-label="Range of the slider" onChange={(event) => setMinutes(Number(event.currentTarget.value))}>
+        <select
+          aria-label="Range of the slider"
+          value={minutes}
+          onChange={(event) => setMinutes(Number(event.currentTarget.value))}
+        >
           <option value="15">Last 15 min</option>
           <option value="60">Last hour</option>
           <option value="Infinity">Whole record</option>
@@ -117,7 +125,7 @@ export function Timeline() {
           +1 min
         </button>
         <button type="button" class="small" aria-pressed={at === null} onClick={showPresent}>
-          Live
+          {present}
         </button>
       </div>
     </section>

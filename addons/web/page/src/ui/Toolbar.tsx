@@ -2,6 +2,7 @@
 import type { Demo } from "../protocol";
 import { createDemo, creatingDemo, deleteDemo } from "../state/actions";
 import type { Lesson } from "../state/lesson";
+import { simulated } from "../state/live";
 import { filter } from "../state/view";
 import { Icon } from "./Icon";
 import { MenuItem, openMenu } from "./Menu";
@@ -30,9 +31,9 @@ function DemoMenu() {
   );
 }
 
-export function Toolbar() {
+function DemoButtons() {
   return (
-    <div class="toolbar">
+    <>
       <button type="button" class="primary" data-demo aria-busy={creatingDemo.value} onClick={() => createDemo("runs")}>
         <Icon name="play" />
         What happens when you create a pod?
@@ -41,6 +42,14 @@ export function Toolbar() {
         More demos
         <Icon name="menu" />
       </button>
+    </>
+  );
+}
+
+export function Toolbar() {
+  return (
+    <div class="toolbar">
+      {!simulated.value && <DemoButtons />}
       <input
         type="search"
         placeholder="Filter"

@@ -2,9 +2,9 @@
 import { effect, signal } from "@preact/signals";
 import type { Freshness } from "../model/freshness";
 import { showPresent } from "../state/actions";
-import { hello } from "../state/live";
+import { hello, simulated } from "../state/live";
 import { recall, remember } from "../state/storage";
-import { freshness } from "../state/view";
+import { freshness, pastTime } from "../state/view";
 import { Icon, type IconName } from "./Icon";
 
 const ICONS: Record<Freshness["state"], IconName> = {
@@ -35,14 +35,14 @@ export function TopBar() {
     <header class="top-bar">
       <img src="/icon.svg" alt="" width="26" height="26" />
       <strong>Balsa</strong>
-      <span class="cluster-name">{hello.value && `cluster ${hello.value.cluster}`}</span>
+      <span class="cluster-name">{simulated.value ? "simulated run" : hello.value && `cluster ${hello.value.cluster}`}</span>
       <span class="age" data-age={state}>
         <Icon name={ICONS[state]} />
         {text}
       </span>
-      {(state === "past" || state === "replay") && (
+      {(pastTime.value !== undefined || state === "replay") && (
         <button type="button" class="small" onClick={showPresent}>
-          Back to live
+          {simulated.value ? "Back to the end" : "Back to live"}
         </button>
       )}
       <button type="button" class="plain" aria-label="Switch between light and dark" title="Light or dark" onClick={toggleTheme}>
