@@ -533,14 +533,15 @@ impl Worker {
 
     /// Starts a write where the API does not say what it should; whether that is so.
     fn write_status(&mut self, plan: &Plan, _now: Timestamp) -> bool {
+        // A write that failed may have been applied. Then none follows, and a time in the past would end every wait at once.
+        self.write_after.take_if(|after| *after <= Instant::now());
         let memory = &self.seen.memory;
         if memory.gone || matches!(plan.stage, Stage::Deleting | Stage::Gone) {
             return false;
         }
         let Some(patch) = patch::status(&self.pod, &plan.status) else { return self.writing };
-        let early = self.write_after.is_some_and(|after| after > Instant::now());
+        let early = self.write_after.is_some();
         if plan.defers_status && !early {
-            self.write_after = None;
             return true;
         }
         if self.writing || early {

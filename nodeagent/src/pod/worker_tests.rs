@@ -560,3 +560,25 @@ async fn containers_that_no_listing_ever_had_are_missed_when_they_are_removed() 
     }
     assert_eq!((bench.restarts(), bench.runtime.list_sandboxes().await.unwrap().len()), (1, 1));
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_worker_rests_after_a_failed_write_that_was_applied() {
+    let bench = Bench::new(json!({ "containers": [{ "name": "c", "image": "fake/run:1" }] })).await;
+    bench.live(Duration::from_secs(5)).await;
+    let right = bench.api.status.lock().clone();
+    *bench.api.down.lock() = true;
+    for status in [PodStatus { phase: Some("Pending".to_owned()), ..right.clone() }, right] {
+        bench.desired.send_replace(Desired { pod: Arc::new(Pod { status: Some(status), ..bench.pod.clone() }), gone: false });
+        bench.live(Duration::from_millis(100)).await;
+    }
+    // Paused time advances only while all tasks wait, so the deadline needs the real clock.
+    let (expire, expired) = tokio::sync::oneshot::channel();
+    std::thread::spawn(move || {
+        std::thread::sleep(Duration::from_secs(30));
+        expire.send(())
+    });
+    tokio::select! {
+        () = bench.live(Duration::from_secs(5)) => {}
+        _ = expired => panic!("the worker is in a busy loop"),
+    }
+}

@@ -77,7 +77,7 @@ async fn start(identity: Option<TlsIdentity>) -> (u16, DropGuard) {
         settings: serde_json::json!({ "maxPods": 110 }),
     };
     let stop = CancellationToken::new();
-    tokio::spawn(serve(Listener::Real(listener), config, stop.clone()));
+    tokio::spawn(serve(balsa_process::net::Listener::Real(listener), config, stop.clone()));
     (port, stop.drop_guard())
 }
 
