@@ -8,7 +8,8 @@ use k8s_openapi::api::core::v1::{Node, Pod};
 use k8s_openapi::api::policy::v1::PodDisruptionBudget;
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 
-use crate::record::{Change, Object, PODS, Record, short};
+use crate::record::{Change, Object, PODS, Part, Record, short};
+use crate::simulated::faults::oldest_view;
 use crate::{Checked, Operation, Problem};
 
 /// A pod at one revision.
@@ -155,14 +156,19 @@ pub fn distinct_addresses(record: &Record, cases: &mut usize) -> Checked {
 /// After the eviction of a ready pod at least `minAvailable` others are left.
 ///
 /// A budget's status lags behind the pods, so a pod counts from the moment it was first ready until it is evicted or gone.
+/// In a simulation, guarded pods also fail and are deleted: such a pod counts until the controllers must have seen that.
 pub fn budgets_kept(record: &Record, cases: &mut usize) -> Checked {
     let mut were_ready = HashSet::new();
+    let mut lost = Vec::new();
     replay(record, |previous, version, state| {
         if is_ready(version.pod) {
             were_ready.insert(version.uid());
         }
         let was_healthy = previous.is_some_and(|previous| !previous.is_deleting() && is_ready(previous.pod));
         if !(was_healthy && version.is_deleting() && version.is_evicted()) {
+            if record.simulated.is_some() && was_healthy && !version.change.is_serving() {
+                lost.push(version);
+            }
             return Ok(());
         }
         for (key, budget) in &state.budgets {
@@ -178,7 +184,9 @@ pub fn budgets_kept(record: &Record, cases: &mut usize) -> Checked {
             *cases += 1;
             let counts = |other: &&Version<'_>| were_ready.contains(other.uid()) && !(other.is_deleting() && other.is_evicted());
             let others = state.pods.values().filter(selects);
-            let left = others.clone().filter(counts).count();
+            let oldest = oldest_view(record, Part::Controllers, version.change.at);
+            let unnoticed = lost.iter().filter(selects).filter(|other| other.change.at >= oldest);
+            let left = others.clone().filter(counts).chain(unnoticed).map(Version::uid).collect::<HashSet<_>>().len();
             if usize::try_from(required).is_ok_and(|required| left < required) {
                 let others =
                     others.map(|other| other.operation(if counts(&other) { "is available" } else { "is not available" }));

@@ -283,8 +283,8 @@ pub struct Simulated {
     pub processes: usize,
     /// Panics, and exits that no fault has caused.
     pub crashes: Vec<Operation>,
-    /// The UIDs of the objects that the user or a fault asked to delete.
-    pub deleted: BTreeSet<String>,
+    /// When the user or a fault asked to delete an object, with its UID.
+    pub deleted: Vec<(Micros, String)>,
     /// The pods among them that were given no grace period.
     pub forced: BTreeSet<String>,
     /// The UIDs of the pods with a container that failed, or that a fault has stopped.

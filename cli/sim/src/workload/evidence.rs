@@ -73,7 +73,7 @@ fn note_pods(simulated: &mut Simulated, changes: &[Change], injection: &Injectio
     let uid = |pod: &Change| pod.uid().to_owned();
     let named = || earlier.clone().rfind(|pod| pod.pod().is_some() && pod.pod_name() == Some(victim)).map(uid);
     match injection.kind {
-        Kind::Delete => simulated.deleted.extend(named()),
+        Kind::Delete => simulated.deleted.extend(named().map(|uid| (injection.from, uid))),
         Kind::Kill => simulated.interrupted.extend(named()),
         Kind::PowerLoss => simulated.interrupted.extend(earlier.filter(|pod| pod.node_name() == Some(victim)).map(uid)),
         _ => {}

@@ -166,7 +166,9 @@ impl Plan {
         // The schedule of faults starts from the seed itself.
         let mut dice = Dice(Xoshiro256PlusPlus::seed_from_u64(!seed));
         let favourite = dice.pick(&Theme::ALL);
-        let rarity = dice.pick(&[2, 3, 5]);
+        let rarity = dice.pick(&[3, 5, 10]);
+        // The controllers count a pod's end in several writes, and only Jobs make pods end by themselves.
+        let favourite = if dice.one_in(6) { Theme::Jobs } else { favourite };
         // Experiments can count on the first two as targets.
         let is_enabled =
             |theme: &Theme| dice.one_in(rarity) || settings.extended || [Theme::Web, Theme::Database, favourite].contains(theme);
@@ -176,12 +178,12 @@ impl Plan {
         Self { themes, favourite, seconds_watched, turns: dice.split(), dice }
     }
 
-    /// Without an end. They come every 2 s at first, and every 30 s from a quarter of an hour on.
+    /// Without an end. They come every 3 s at first, and every 30 s after some minutes.
     pub fn turns(&self) -> impl Iterator<Item = Turn> {
         let mut dice = self.turns.clone();
         let mut millis = 0;
         std::iter::from_fn(move || {
-            millis += dice.below(2 * (millis / 30).clamp(2_000, 30_000));
+            millis += dice.below(2 * (millis / 15).clamp(3_000, 30_000));
             let any = *self.themes.get(dice.below(self.themes.len()))?;
             let theme = dice.pick(&[any, self.favourite]);
             Some(Turn { at: Duration::from_millis(millis as u64), theme, action: dice.pick(theme.actions()), dice: dice.split() })

@@ -124,6 +124,8 @@ impl<'a> Recorder<'a> {
         let mut seen = self.seen.borrow_mut();
         let writes = self.cluster.journal.writes();
         for write in &writes[std::mem::replace(&mut seen.writes_read, writes.len())..] {
+            let object = || write.value.clone().and_then(|value| balsa_keys::envelope::decode(value, 0).ok()).unwrap_or_default();
+            tracing::trace!(target: "writes", at = write.at, revision = write.revision, key = write.key, object = %object(), "stored");
             let (resource, place) = balsa_keys::split_key(&write.key).unwrap_or_default();
             if resource == "leases.coordination.k8s.io" {
                 seen.renewals.insert(balsa_chaos::cluster::short_name(place).to_owned(), write.at);

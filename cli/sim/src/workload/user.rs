@@ -1,7 +1,7 @@
 //! The user: it installs the workloads and changes them. It reads the recorded state, and writes through the API.
 
 use std::cell::RefCell;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
 use std::time::Duration;
 
@@ -10,7 +10,7 @@ use balsa_api::conditions::is_finished;
 use balsa_api::cursor::text;
 use balsa_chaos::cluster::{TIMEOUT, collection, retry};
 use balsa_chaos::workload::pods::rollout;
-use balsa_checks::record::Change;
+use balsa_checks::record::{Change, Micros};
 use balsa_nodeagent::runtime::Runtime as _;
 use balsa_rest::{Client, Method, Request};
 use futures::future::join_all;
@@ -22,6 +22,7 @@ use super::objects::{self, BARE_PODS, DAEMON_LABEL, DEDICATED, MAINTENANCE};
 use super::plan::{Action, Dice, Plan, Theme, Turn};
 use super::recorder::Recorder;
 use crate::cluster::Cluster;
+use crate::journal::now;
 
 /// How long the user waits for a deleted object to go.
 const PATIENCE: Duration = Duration::from_secs(60);
@@ -32,8 +33,10 @@ pub struct User<'a> {
     recorder: &'a Recorder<'a>,
     plan: &'a Plan,
     api: Client,
-    /// The UIDs of what it has asked to delete, whatever the answer.
-    pub deleted: RefCell<BTreeSet<String>>,
+    /// By UID. A second request with another policy would end what the first has promised.
+    policies: RefCell<BTreeMap<String, &'static str>>,
+    /// When it has asked to delete which UID, whatever the answer.
+    pub deleted: RefCell<Vec<(Micros, String)>>,
     /// Those among them without a grace period.
     pub forced: RefCell<BTreeSet<String>>,
 }
@@ -46,7 +49,15 @@ async fn a_while(dice: &mut Dice) {
 impl<'a> User<'a> {
     pub fn new(cluster: &'a Cluster, recorder: &'a Recorder<'a>, plan: &'a Plan) -> Self {
         let api = cluster.api.clone().with_limit(TIMEOUT).repeating_writes();
-        Self { cluster, recorder, plan, api, deleted: RefCell::default(), forced: RefCell::default() }
+        Self {
+            cluster,
+            recorder,
+            plan,
+            api,
+            policies: RefCell::default(),
+            deleted: RefCell::default(),
+            forced: RefCell::default(),
+        }
     }
 
     pub async fn install(&self) -> Result<()> {
@@ -260,20 +271,22 @@ impl<'a> User<'a> {
     async fn delete(&self, object: &Change, dice: &mut Dice) -> Result<()> {
         // A StatefulSet promises nothing for a pod that was deleted by force.
         let is_stateful = object.label("statefulset.kubernetes.io/pod-name").is_some();
+        let cascade =
+            |policy| json!({"propagationPolicy": self.policies.borrow_mut().entry(object.uid().to_owned()).or_insert(policy)});
         let options = match object.kind() {
             "Pod" if !is_stateful && dice.one_in(3) => {
                 self.forced.borrow_mut().insert(object.uid().to_owned());
                 json!({"gracePeriodSeconds": 0})
             }
-            "Deployment" | "StatefulSet" => json!({"propagationPolicy": dice.pick(&["Background", "Foreground", "Orphan"])}),
-            "Job" => json!({"propagationPolicy": dice.pick(&["Background", "Foreground"])}),
+            "Deployment" | "StatefulSet" => cascade(dice.pick(&["Background", "Foreground", "Orphan"])),
+            "Job" => cascade(dice.pick(&["Background", "Foreground"])),
             _ => json!({}),
         };
         self.delete_with(object, options).await
     }
 
     async fn delete_with(&self, object: &Change, mut options: Value) -> Result<()> {
-        self.deleted.borrow_mut().insert(object.uid().to_owned());
+        self.deleted.borrow_mut().push((now(), object.uid().to_owned()));
         options["preconditions"] = json!({"uid": object.uid()});
         self.send(Method::DELETE, object, options).await
     }

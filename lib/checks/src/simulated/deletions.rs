@@ -16,7 +16,13 @@ pub fn have_causes(record: &Record, cases: &mut usize) -> Checked {
         let begins = |object: &&Change| !object.is_deleting() && (step.removes() || step.after.is_deleting());
         let Some(object) = step.before.filter(begins) else { return Ok(()) };
         *cases += 1;
-        if run.deleted.contains(object.uid()) || is_garbage(step, object) || has_cause(step, object) {
+        let needs_grace =
+            object.node_name().is_some() && !object.is_finished() && object.spec().termination_grace_period_seconds > Some(0);
+        if needs_grace && step.after.metadata().deletion_grace_period_seconds <= Some(0) && !run.forced.contains(object.uid()) {
+            return step.violation("is deleted without its grace period", &[object]);
+        }
+        let was_asked = run.deleted.iter().any(|(at, uid)| *at <= step.after.at && uid == object.uid());
+        if was_asked || is_garbage(step, object) || has_cause(step, object) {
             return Ok(());
         }
         let context =

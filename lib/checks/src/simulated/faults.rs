@@ -5,7 +5,7 @@ use crate::record::{Disturbance, Micros, Part, Record, SECOND};
 /// How far a cache may be behind without any fault.
 pub const LAG: Micros = 2 * SECOND;
 /// The time after a fault in which clients give up dead connections, back off and catch up.
-const RECOVERY: Micros = 30 * SECOND;
+pub const RECOVERY: Micros = 30 * SECOND;
 
 fn all(record: &Record) -> &[Disturbance] {
     record.simulated.as_ref().map_or(&[], |run| &run.disturbances)
@@ -25,6 +25,15 @@ pub fn oldest_view(record: &Record, part: Part, at: Micros) -> Micros {
         oldest = fault.from;
     }
     oldest.saturating_sub(LAG)
+}
+
+/// Whether the controllers may have lost the answer to a write that was applied `at`, or had an older request still under way.
+pub fn is_uncertain(record: &Record, at: Micros) -> bool {
+    all(record).iter().filter(|fault| ![Part::Node, Part::Scheduler].contains(&fault.part)).any(|fault| {
+        // The requests of a process that is back have failed or arrived.
+        let aftermath = if fault.is_total && fault.part != Part::Store { LAG } else { RECOVERY };
+        fault.from <= at + LAG && at <= fault.to + aftermath
+    })
 }
 
 /// The longest time between `from` and `to` without any of the faults that matter.

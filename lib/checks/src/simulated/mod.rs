@@ -5,7 +5,7 @@
 //! says how old that state may be.
 
 mod deletions;
-mod faults;
+pub(crate) mod faults;
 mod objects;
 mod progress;
 mod replay;
@@ -25,13 +25,14 @@ const CHECKS: [(u8, &str, Checker); 4] = [
     (10, "the wanted state stays", progress::stays),
 ];
 
-const POD_CHECKS: [(u8, &str, Checker); 12] = [
+const POD_CHECKS: [(u8, &str, Checker); 13] = [
     (3, "a pod is bound to a node that suits it", objects::bound_suitably),
     (3, "a controller creates no surplus pod", replicas::no_surplus),
     (3, "a finished pod stays finished", objects::stays_finished),
     (4, "nothing is deleted without a cause", deletions::have_causes),
     (4, "a healthy pod stays ready", objects::stays_ready),
     (5, "a deletion waits for what depends on the object", deletions::wait_for_dependents),
+    (6, "no pod stays ready on a lost node", progress::lost_pods_marked),
     (6, "a Job counts each pod once", replicas::jobs_count),
     (6, "a rollout keeps to its strategy", replicas::rollouts_bounded),
     (6, "a StatefulSet starts its pods in order", replicas::started_in_order),

@@ -1,14 +1,17 @@
 //! Processes keep running, nodes keep their place, and the cluster keeps moving to its wanted state.
 
-use super::faults::{longest_calm, skew};
-use super::replay::replay;
-use crate::record::{Disturbance, Lapse, Micros, Part, Record, SECOND};
+use super::faults::{RECOVERY, longest_calm, skew};
+use super::replay::{replay, set};
+use super::state::State;
+use crate::record::{Disturbance, Lapse, Micros, Object, Part, Record, SECOND};
 use crate::{Checked, Operation, Problem, seconds};
 
 /// Longer than a change of leader and a controller's longest back-off together.
 const STANDSTILL: Micros = 90 * SECOND;
 /// A node that has been able to reach the API for this long has renewed its Lease, and the controllers have seen that.
 const HEARD_WITHIN: Micros = 35 * SECOND;
+/// The controllers look at all nodes every 5 s.
+const MARKED_WITHIN: Micros = 11 * SECOND;
 
 pub fn no_crash(record: &Record, cases: &mut usize) -> Checked {
     let Some(run) = &record.simulated else { return Ok(()) };
@@ -63,4 +66,36 @@ pub fn nodes_kept(record: &Record, cases: &mut usize) -> Checked {
         }
         Ok(())
     })
+}
+
+/// Services lead to such a pod. It is judged whenever a healthy leader of the controllers renews its Lease.
+pub fn lost_pods_marked(record: &Record, cases: &mut usize) -> Checked {
+    let mut state = State::default();
+    let mut leadership = None;
+    let mut elected = 0;
+    for write in record.archive()? {
+        set(&mut state, &write.key, Some(write).filter(|object| ["Pod", "Node"].contains(&object.kind())));
+        let Object::Lease(lease) = &write.object else { continue };
+        let Some(spec) = lease.spec.as_ref().filter(|_| write.name() == "kube-controller-manager") else { continue };
+        let holder = spec.holder_identity.as_deref().unwrap_or_default();
+        if leadership.replace((holder, &spec.acquire_time)) != Some((holder, &spec.acquire_time)) {
+            elected = write.at;
+        }
+        let matters =
+            |fault: &Disturbance| [Part::Store, Part::Apiserver].contains(&fault.part) || holder.starts_with(&fault.process);
+        let is_old = |at: Micros| at + MARKED_WITHIN < write.at;
+        if !is_old(elected) || longest_calm(record, write.at.saturating_sub(RECOVERY), write.at, &matters) < RECOVERY {
+            continue;
+        }
+        for node in state.select(&|node| node.kind() == "Node" && !node.is_ready() && is_old(node.at)) {
+            let pods = state.pods_on(node);
+            *cases += pods.len();
+            if let Some(pod) = pods.iter().find(|pod| pod.is_ready() && is_old(pod.at)) {
+                let reason = format!("{} is still ready on {}, which is lost", pod.title(), node.name());
+                let operations = [node.operation(format_args!("{} is not Ready", node.name())), write.operation(&reason)];
+                return Err(Problem::violated(reason, operations).about(pod.pod_name().unwrap_or_default()));
+            }
+        }
+    }
+    Ok(())
 }

@@ -32,7 +32,7 @@ pub fn replay<'a>(record: &'a Record, visit: &mut dyn FnMut(&Step<'a, '_>) -> Ch
     Ok(())
 }
 
-fn set<'a>(state: &mut State<'a>, key: &'a str, version: Option<&'a Change>) {
+pub fn set<'a>(state: &mut State<'a>, key: &'a str, version: Option<&'a Change>) {
     match version {
         Some(version) => state.0.insert(key, version),
         None => state.0.remove(key),

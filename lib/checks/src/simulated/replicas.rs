@@ -4,9 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use balsa_api::conditions::{is_finished, job_end};
 
+use super::faults::is_uncertain;
 use super::replay::replay;
 use super::state::count;
-use crate::record::{Change, Part, Record};
+use crate::record::{Change, Micros, Part, Record};
 use crate::{Checked, counted};
 
 /// Pods of Jobs by the Job's UID. Those with one index count as one.
@@ -26,12 +27,13 @@ impl<'a> Tally<'a> {
 /// A controller knows the pods that it has created, unless a fault has cost it an answer.
 pub fn no_surplus(record: &Record, cases: &mut usize) -> Checked {
     let mut succeeded = Tally::default();
-    // When each owner last got a pod.
-    let mut gains = BTreeMap::new();
+    // When each owner last got a pod of which its controller may not know.
+    let mut gains: BTreeMap<&str, Micros> = BTreeMap::new();
     replay(record, &mut |step| {
         let pod = step.after;
         let new_owner = pod.owner().filter(|owner| pod.kind() == "Pod" && step.before.and_then(Change::owner) != Some(owner));
-        let previous_gain = new_owner.and_then(|owner| gains.insert(owner, pod.at));
+        let previous_gain = new_owner.and_then(|owner| gains.get(owner).copied());
+        gains.extend(new_owner.filter(|_| is_uncertain(record, pod.at)).map(|owner| (owner, pod.at)));
         if pod.phase() == "Succeeded" && !pod.is_deleting() {
             succeeded.add(pod, pod.index());
         }

@@ -27,6 +27,7 @@ fn run(script: &str) -> Record {
             _ if fields == ["gone"] => Object::Deleted,
             "Pod" => Object::Pod(from_value(body).unwrap()),
             "Node" => Object::Node(from_value(body).unwrap()),
+            "Lease" => Object::Lease(from_value(body).unwrap()),
             "Budget" => Object::Budget(from_value(body).unwrap()),
             _ => Object::Other { kind: (*kind).into(), metadata: from_value(body["metadata"].clone()).unwrap(), body },
         };
@@ -102,6 +103,7 @@ fn a_check_without_a_case_is_set_aside_only_if_its_promise_has_other_evidence() 
 fn a_deletion_needs_a_cause() {
     let check = |script| tells_apart(deletions::have_causes, "is deleted", script);
     check("ReplicaSet s replicas=<0|1>; Pod p of=s; Pod p deleting");
+    check("Pod p of=none spec.terminationGracePeriodSeconds=5 <|on=n>; Pod p gone");
     check("StatefulSet s replicas=<1|2>; Pod s-1 of=s; Pod s-1 gone");
     check("Job j spec.completions=1 spec.parallelism=1 <spec.suspend=true|>; Pod p of=j; Pod p gone");
     check("Node n; DaemonSet d; Pod p of=d on=n <phase=Failed|>; Pod p gone");
@@ -177,6 +179,26 @@ fn a_node_may_be_lost_only_without_any_api_server() {
     fails(progress::nodes_kept, &record, "could reach a2");
     disturb(&mut record, "a2", Part::Apiserver, 0, 40);
     passes(progress::nodes_kept, &record);
+}
+
+#[test]
+fn a_healthy_leader_marks_the_pods_of_a_lost_node() {
+    let renewal = "Lease kube-controller-manager spec.holderIdentity=c1_x";
+    let [right, mut wrong] = variants(&format!("Node n; Pod p on=n <|is=Ready>; {renewal}; {renewal}; {renewal}"));
+    passes(progress::lost_pods_marked, &right);
+    disturb(&mut wrong, "c2", Part::Controllers, 0, 50);
+    fails(progress::lost_pods_marked, &wrong, "still ready");
+    disturb(&mut wrong, "c1", Part::Controllers, 0, 40);
+    assert_eq!(progress::lost_pods_marked(&wrong, &mut 0), Ok(()));
+}
+
+#[test]
+fn a_surplus_pod_is_excused_only_by_an_answer_that_may_be_lost() {
+    let mut record = run("ReplicaSet s replicas=1; Pod p of=s; Pod q of=s");
+    disturb(&mut record, "a1", Part::Apiserver, 25, 26);
+    fails(replicas::no_surplus, &record, "no further pod");
+    disturb(&mut record, "a1", Part::Apiserver, 20, 21);
+    passes(replicas::no_surplus, &record);
 }
 
 #[test]
