@@ -57,7 +57,7 @@ pub struct Options {
     #[arg(long, global = true)]
     no_shrink: bool,
     /// Virtual time with faults, from 10s to 4h [default: the seed's choice].
-    #[arg(long = "for", value_name = "DURATION")]
+    #[arg(id = "for", long = "for", value_name = "DURATION")]
     duration: Option<Unlimited>,
     /// Rehearse drains and lost nodes with your manifests: a file, a folder, or - for standard input.
     #[arg(long, short, value_name = "PATH")]
