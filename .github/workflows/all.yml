@@ -38,6 +38,9 @@ jobs:
           - lifecycle
           - repair
           - shapes
+          - sim
+          - sim-long
+          - rehearsal
           - snapshots
           - elsewhere
           - applications

@@ -1,0 +1,48 @@
+//! Every kind of fault has an effect, and one without any gives no pass.
+
+use serde_json::Value;
+
+use crate::folder::{Folder, list, text};
+
+const EVERY_KIND: &str = "
+for: 50s
+faults:
+  - {at: 0s, fault: kill, target: {owner: deployment/web, pick: 1}}
+  - {at: 0s, fault: delete, target: 'pod:db-1'}
+  - {at: 1s, fault: drain, target: 'node:all', for: 3s}
+  - {at: 1s, fault: clock-skew, target: 'controllers:leader', by: -5s, for: 3s}
+  - {at: 1s, fault: pause, target: 'scheduler:follower', for: 2ms}
+  - {at: 5s, fault: slow-disk, target: 'store:all', by: 20ms, for: 3s}
+  - {at: 9s, fault: disk-full, target: 'store:follower', for: 3s}
+  - {at: 14s, fault: delay, target: 'store:leader', for: 2s}
+  - {at: 17s, fault: loss, target: 'store:leader', percent: 50, for: 2s}
+  - {at: 20s, fault: partition-one-way, target: 'store:leader', for: 3s}
+  - {at: 25s, fault: partition, target: 'store:leader', from: 'store:follower', for: 3s}
+  - {at: 25s, fault: node-lost, target: 'zone:b', for: 12s}
+  - {at: 25s, fault: silence, target: node1}
+  - {at: 30s, fault: hunt-leader, every: 4s, times: 2}
+  - {at: 40s, fault: kill-all, target: 'apiserver:all', for: 2s}
+  - {at: 45s, fault: power-loss, target: all}
+";
+
+#[test]
+fn every_kind_has_a_measured_effect() {
+    let folder = Folder::new();
+    folder.write("every.yaml", EVERY_KIND);
+    let run = folder.json("sim run every.yaml --seed 1 --report out", 0);
+    assert!(run["faultsWithEffect"] == 17 && run["counts"]["elections"].as_u64() >= Some(4), "{run}");
+    let result: Value = serde_json::from_str(&folder.read("out/result.json")).expect("JSON");
+    let lost = list(&result["faults"]).iter().find(|fault| fault["kind"] == "node-lost").expect("the fault");
+    assert_eq!(list(&lost["victims"]), ["node2"]);
+}
+
+#[test]
+fn a_fault_without_an_effect_gives_no_pass() {
+    let folder = Folder::new();
+    folder.write(
+        "idle.yaml",
+        "for: 9s\nfaults: [{fault: pause, for: 1s}, {fault: partition, target: node1, from: store1, for: 5s}]",
+    );
+    let run = folder.json("sim run idle.yaml --seed 1", 2);
+    assert!(text(&run["headline"]).contains("no packet dropped"), "{run}");
+}

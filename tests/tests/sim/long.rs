@@ -1,0 +1,47 @@
+//! The tests that take hours. `BALSA_TEST_SIM_SEEDS` shortens the 10,000 seeds.
+
+use std::collections::BTreeSet;
+
+use crate::folder::{Folder, list, text};
+
+#[test]
+fn a_hundred_seeds_differ_and_repeat() {
+    let overload = 3 * std::thread::available_parallelism().map_or(1, usize::from);
+    let [alone, together] = [1, overload].map(|jobs| Folder::new().json(&format!("sim --seeds 100 --jobs {jobs}"), 0));
+    assert_eq!(alone["runs"], together["runs"]);
+    assert_eq!(BTreeSet::from_iter(list(&alone["runs"]).iter().map(|run| text(&run["hash"]))).len(), 100);
+}
+
+#[test]
+fn the_ready_made_experiments_pass() {
+    let result = Folder::new().json("sim run all --seed 1", 2);
+    let others = list(&result["runs"]).iter().filter(|run| run["verdict"] != "PASS");
+    assert_eq!(Vec::from_iter(others.map(|run| &run["name"])), ["engine-restart-seed-1"]);
+}
+
+/// The store's bugs have a simulation of their own.
+#[test]
+fn each_planted_bug_is_found_and_shrunk_to_five_faults() {
+    let bugs = Folder::new().json("sim bugs", 0);
+    let names = list(&bugs).iter().map(|bug| text(&bug["name"]));
+    let names = Vec::from_iter(names.filter(|name| !balsa_process::failpoint::PLANTED_BUGS.contains(name)));
+    assert!(names.len() >= 21, "{names:?}");
+    for name in names {
+        let folder = Folder::new();
+        let shrunk = folder.find_and_shrink(&format!("sim --seeds 1000 --plant {name}"));
+        assert!(shrunk["faults"].as_u64() <= Some(5), "{name}: {shrunk}");
+        folder.json(&format!("sim --seed {}", shrunk["seed"]), 0);
+    }
+}
+
+#[test]
+fn ten_thousand_seeds_pass() {
+    let seeds: u64 = std::env::var("BALSA_TEST_SIM_SEEDS").map_or(10_000, |seeds| seeds.parse().expect("a number"));
+    let result = Folder::new().json(&format!("sim --seeds {seeds}"), 0);
+    assert_eq!(result["passed"], seeds);
+    assert!(result["leastFaultsWithEffect"].as_u64() >= Some(5), "{}", result["leastFaultsWithEffect"]);
+    assert!(result["runsOutlastingEviction"].as_u64() >= Some(seeds / 10), "{}", result["runsOutlastingEviction"]);
+    for (name, count) in result["counts"].as_object().expect("counts") {
+        assert!(count.as_u64() > Some(0), "{name}");
+    }
+}
