@@ -44,6 +44,9 @@ use scenario::{Fault, Kind, Outcome};
 pub fn rehearse(files: &[PathBuf], cluster: &Description, seed: u64, output: Output, prints_logs: bool) -> Result<ExitCode> {
     let plan = plan::plan(manifests::read(files, cluster.path.as_deref())?)?;
     let scenarios = scenarios(&cluster.shape);
+    // No scenario touches the control plane, and its further replicas would take much of each run's time.
+    let mut cluster = cluster.clone();
+    cluster.shape.members.dedup_by(|next, first| next.role == first.role && next.role != Role::Node);
     let run = |fault: &Fault| {
         let job = Rehearsal { seed, cluster: cluster.clone(), objects: plan.objects.clone(), fault: fault.clone() };
         child::call(&job, prints_logs)
@@ -56,7 +59,7 @@ pub fn rehearse(files: &[PathBuf], cluster: &Description, seed: u64, output: Out
     ensure!(is_repeated, "this build cannot repeat its runs: the scenarios did not have the same start");
     let row = |(target, fault): &(String, Fault)| Some(Row::new(target, fault, outcomes.get(fault)?.effect.clone()?));
     let rows = scenarios.iter().filter_map(row).collect();
-    let report = Report::new(seed, start, rows, plan.not_checked, [cluster.notes.clone(), plan.notes].concat());
+    let report = Report::new(seed, start, rows, plan.not_checked, [cluster.notes, plan.notes].concat());
     match output {
         Output::Text => balsa_terminal::print(report.text())?,
         Output::Json => balsa_terminal::print_data(&balsa_terminal::json(&report)?)?,

@@ -97,7 +97,7 @@ pub fn census(state: &State, goal: &Goal) -> Census {
         pods.retain(|(_, pod)| !is_terminal(pod));
         let mut wanted = wanted(state, workload);
         // A lost node needs no daemon. It may or may not count as desired, so each of the other pods has to work too.
-        if workload.kind == "DaemonSet" {
+        if workload.kind == "DaemonSet" && !goal.is_every_node_lost {
             let all = pods.len();
             pods.retain(|(_, pod)| !is_on(pod, &goal.lost));
             wanted = wanted.saturating_sub(all - pods.len()).max(pods.len());
