@@ -1,0 +1,9 @@
+//! `balsa sim -f`. Only `real` needs Docker; it and `long` are not in CI.
+
+mod answers;
+#[path = "../shapes/harness.rs"]
+mod harness;
+mod input;
+mod long;
+mod project;
+mod real;
