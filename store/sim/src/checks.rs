@@ -163,7 +163,7 @@ fn watched(heard: &Heard, revisions: &BTreeMap<i64, Vec<Became>>) -> Vec<String>
         });
         let expected: Vec<(i64, Became)> = expected.collect();
         if *events != expected {
-            let at = events.iter().zip(&expected).position(|(a, b)| a != b).unwrap_or(events.len().min(expected.len()));
+            let at = events.iter().zip(&expected).position(|(a, b)| a != b).unwrap_or_else(|| events.len().min(expected.len()));
             wrong.push(format!(
                 "a watcher of {}..{} from {start} to {up_to} heard {} events, not {}; from the {at}th on {:?} instead of {:?}",
                 heard.from,

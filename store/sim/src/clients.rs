@@ -45,6 +45,8 @@ pub struct Notes {
     pub heard: Vec<Heard>,
     /// Values whose write was refused for certain.
     pub refused: Vec<String>,
+    /// Calls that a fault has started. They are in `events` only when they have ended.
+    pub open_calls: Vec<tokio::task::JoinHandle<Option<Outcome>>>,
 }
 
 /// The notes of a run.

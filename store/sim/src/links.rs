@@ -11,6 +11,7 @@ use crate::world::{self, MOST_REPLICAS, millis, name};
 
 thread_local! {
     static FAULTS: RefCell<Vec<Arc<Rule>>> = RefCell::default();
+    static CUT: RefCell<Vec<(usize, usize)>> = RefCell::default();
     static LOSS: RefCell<Option<Arc<Rule>>> = RefCell::default();
 }
 
@@ -32,6 +33,7 @@ fn add(from: usize, to: usize, effect: Effect) -> Arc<Rule> {
 
 pub fn cut_one_way(from: usize, to: usize) {
     add(from, to, Effect::Loss(100));
+    CUT.with_borrow_mut(|cut| cut.push((from, to)));
 }
 
 /// Nothing gets from one side to the other.
@@ -57,6 +59,17 @@ pub fn refuse(from: usize, to: usize) {
 /// Ends all cuts and refusals.
 pub fn mend() {
     FAULTS.take();
+    let cut = CUT.take();
+    // TCP would now deliver all that a cut has held back. Mostly the connections break instead, so that messages are lost.
+    if world::chance(750) {
+        for (from, to) in cut {
+            if let Some(receiver) = world::running(to) {
+                receiver.process.silence(&[name(from)]);
+            }
+            reset(from, name(to));
+            reset(to, name(from));
+        }
+    }
 }
 
 fn reset(number: usize, peer: String) {

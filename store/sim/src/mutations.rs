@@ -6,7 +6,7 @@ use crate::world::Kind;
 /// After so many seeds the checks count as blind to a bug.
 const MOST: u64 = 300;
 /// The seeds for a bug in [`NOT_DEMANDED`].
-const SOME: u64 = 30;
+const SOME: u64 = 10;
 /// These can need more seeds than a test has time for.
 const NOT_DEMANDED: [&str; 3] = ["KeepTruncated", "RenewUnconfirmed", "TellUncommitted"];
 

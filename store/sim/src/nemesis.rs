@@ -25,6 +25,14 @@ async fn restart(number: usize) {
     }
 }
 
+/// Makes sure that a write is under way, whatever the other clients wait for.
+fn start_write(number: usize, notes: &Shared) {
+    let mut client = Client::at(80, number, notes.clone());
+    let put = Op::Put { key: "k1".to_owned(), value: format!("during-a-fault-{}", world::now()), lease: 0 };
+    let write = tokio::spawn(async move { client.ask(Call::one(put), 0).await });
+    notes.lock().open_calls.push(write);
+}
+
 /// One fault, from its beginning to its end.
 async fn fault(notes: &Shared) {
     match world::below(18) {
@@ -44,7 +52,9 @@ async fn fault(notes: &Shared) {
             if world::chance(600) {
                 // With much on its way to the disks.
                 all.iter().for_each(|number| world::set_slow_disk(*number, 400));
-                sleep(millis(100, 1_500)).await;
+                sleep(millis(0, 1_000)).await;
+                start_write(victim(), notes);
+                sleep(millis(100, 500)).await;
             }
             all.iter().copied().for_each(cluster::crash);
             all.iter().for_each(|number| world::set_slow_disk(*number, 0));
@@ -95,7 +105,7 @@ async fn fault(notes: &Shared) {
             world::set_slow_disk(number, 0);
         }
         11..14 => between_two().await,
-        14 => torn_leader().await,
+        14 => torn_leader(notes).await,
         15 | 16 => {
             // It runs and serves its clients, but looks dead to most of its peers.
             let number = victim();
@@ -222,11 +232,12 @@ async fn between_two() {
 }
 
 /// A leader that is cut off while its clients still reach it crashes, and is back when the others have another.
-async fn torn_leader() {
+async fn torn_leader(notes: &Shared) {
     let Some(number) = cluster::leader() else { return };
     world::note(format_args!("store{} leads alone", number + 1));
     let others: Vec<usize> = cluster::present().into_iter().filter(|other| *other != number).collect();
     cut(&[number], &others);
+    start_write(number, notes);
     sleep(millis(20, 400)).await;
     cluster::crash(number);
     sleep(millis(0, 3_000)).await;
@@ -241,6 +252,8 @@ pub async fn run(until: Instant, notes: Shared) {
         fault(&notes).await;
         sleep(millis(0, 1_500)).await;
     }
+    let open_calls = std::mem::take(&mut notes.lock().open_calls);
+    futures::future::join_all(open_calls).await;
 }
 
 /// Ends all faults.

@@ -131,6 +131,15 @@ impl Operator {
         None
     }
 
+    fn may_add_no_show(&self) -> bool {
+        !self.no_show && cluster::size() < world::MOST_REPLICAS
+    }
+
+    async fn add_no_show(&mut self) {
+        let number = cluster::leave_vacant();
+        self.no_show = !matches!(self.add(cluster::url(number), false).await, Told::Refused);
+    }
+
     async fn promote(&mut self, number: usize) {
         let id = cluster::id_of(number);
         for _ in 0..6 {
@@ -218,10 +227,7 @@ impl Operator {
                     self.promote(number).await;
                 }
             }
-            6 if !self.no_show && cluster::size() < world::MOST_REPLICAS => {
-                let number = cluster::leave_vacant();
-                self.no_show = !matches!(self.add(cluster::url(number), false).await, Told::Refused);
-            }
+            6 if self.may_add_no_show() => self.add_no_show().await,
             7 if voters.len() >= 3 && voters.contains(&victim) && !self.confused => self.lose(victim).await,
             8 => {
                 let (from, to) = (cluster::leader(), cluster::id_of(cluster::somebody()));
@@ -252,6 +258,10 @@ impl Operator {
     /// ended. A change that was confirmed must have come true.
     pub async fn finish(&mut self) {
         let until = Instant::now() + Duration::from_secs(60);
+        // During faults, most additions are refused.
+        if self.may_add_no_show() && world::chance(300) {
+            self.add_no_show().await;
+        }
         // Calls whose answer was lost have ended by then.
         sleep(Duration::from_secs(8)).await;
         if world::chance(300) {
