@@ -1,6 +1,5 @@
 //! A client's gRPC call, and what is known of its effect if it gets no answer.
 
-use std::error::Error as _;
 use std::time::Duration;
 
 use balsa_process::{errors, net};
@@ -30,7 +29,7 @@ where
     match tokio::time::timeout(limit, request(channel)).await {
         Ok(Ok(answer)) => Ok(answer),
         Ok(Err(status)) if errors::causes(&status).any(|cause| cause.is::<tonic::ConnectError>()) => Err(Failure::NotSent),
-        Ok(Err(status)) if status.source().is_none() => Err(Failure::Answered(status)),
+        Ok(Err(status)) if errors::causes(&status).count() == 1 => Err(Failure::Answered(status)),
         Ok(Err(_)) => Err(Failure::Lost),
         Err(_) => {
             // The connection may be dead.
