@@ -17,6 +17,7 @@ pub mod http;
 pub mod laptop;
 pub mod module_cycles;
 pub mod page;
+pub mod raw_calls;
 pub mod rules_once;
 pub mod snapshot;
 pub mod tidy;

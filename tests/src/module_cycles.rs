@@ -10,9 +10,10 @@ use crate::tidy::sources;
 type Import = (&'static str, &'static str);
 
 /// The crates that are checked, each with the imports that still run back. Those lists may only shrink.
-const CRATES: [(&str, &[Import]); 10] = [
+const CRATES: [(&str, &[Import]); 11] = [
     ("cli", &[]),
     ("cli/chaos", &[]),
+    ("cli/sim", &[]),
     ("cli/snapshot", &[]),
     ("cli/cluster", &[]),
     ("cli/explain", &[]),

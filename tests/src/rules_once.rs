@@ -38,9 +38,10 @@ const SPELLINGS: [(&str, &[&str]); 7] = [
 ];
 
 /// Parts of statements that have such words and state something else.
-const OTHER_RULES: [&str; 8] = [
+const OTHER_RULES: [&str; 9] = [
     // The restart policy of a whole pod, its default and its allowed values.
     "pod.spec.restartpolicy",
+    "pod.spec().restartpolicy",
     "setdefaulttext(",
     "\"onfailure\"",
     // The validation of all of a Job's conditions, and a CronJob's two limits.

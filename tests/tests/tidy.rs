@@ -47,6 +47,11 @@ fn files_are_read_in_one_sitting() {
 }
 
 #[test]
+fn services_use_the_seam() {
+    none(balsa_tests::raw_calls::findings(&repository()));
+}
+
+#[test]
 fn shared_rules_are_defined_once() {
     none(balsa_tests::rules_once::findings(&repository()));
 }

@@ -29,7 +29,7 @@ where
     match tokio::time::timeout(limit, request(channel)).await {
         Ok(Ok(answer)) => Ok(answer),
         Ok(Err(status)) if errors::causes(&status).any(|cause| cause.is::<tonic::ConnectError>()) => Err(Failure::NotSent),
-        Ok(Err(status)) if errors::causes(&status).count() == 1 => Err(Failure::Answered(status)),
+        Ok(Err(status)) if errors::causes(&status).next().is_none() => Err(Failure::Answered(status)),
         Ok(Err(_)) => Err(Failure::Lost),
         Err(_) => {
             // The connection may be dead.
