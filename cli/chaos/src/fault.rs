@@ -83,6 +83,11 @@ pub enum Kind {
 }
 
 impl Kind {
+    /// Whether it cuts its targets off from their peers.
+    pub fn cuts(self) -> bool {
+        matches!(self, Self::Partition | Self::PartitionOneWay | Self::NodeLost)
+    }
+
     pub fn is_network(self) -> bool {
         matches!(self, Self::Partition | Self::PartitionOneWay | Self::Delay | Self::Loss)
     }

@@ -47,6 +47,9 @@ pub struct Injection {
     pub label: String,
     /// All that it has hit, as `namespace/pod` or a process's name.
     pub victims: Vec<String>,
+    /// In a simulation, for its history: what the victims were cut off from.
+    #[serde(skip)]
+    pub cut_from: Vec<String>,
     pub from: Micros,
     pub to: Micros,
     /// When it was on all its targets. The time in `for` counts from here.
@@ -76,6 +79,7 @@ impl Injection {
             kind: fault.kind,
             label: fault.to_string(),
             victims: Vec::new(),
+            cut_from: Vec::new(),
             from,
             to: from,
             in_place: None,

@@ -50,9 +50,8 @@ pub struct Sides {
 impl Sides {
     /// The names of the targets, and of the peers that a fault of this kind cuts them off from.
     pub fn names(&self, kind: Kind) -> [Vec<String>; 2] {
-        let cuts = matches!(kind, Kind::Partition | Kind::PartitionOneWay | Kind::NodeLost);
         let names = |side: &[Process]| BTreeSet::from_iter(side.iter().map(Process::target)).into_iter().collect();
-        [names(&self.targets), if cuts { names(&self.peers) } else { Vec::new() }]
+        [names(&self.targets), if kind.cuts() { names(&self.peers) } else { Vec::new() }]
     }
 }
 

@@ -104,7 +104,7 @@ fn fault_steps(injection: &Injection, nodes: &[String]) -> Vec<Step> {
             steps.push(Step { object: format!("{resource}/{victim}"), ..fault.clone() });
         }
     }
-    steps.push(Step { object: FAULTS.to_owned(), targets, ..fault });
+    steps.push(Step { object: FAULTS.to_owned(), targets, cut_from: injection.cut_from.clone(), ..fault });
     steps
 }
 

@@ -23,7 +23,7 @@ use crate::{elapsed, world};
 /// A task lets the others go first at one in so many of its turns.
 const YIELD_EVERY: u32 = 25;
 /// Virtual time stands still while any task is ready, so a process that never waits would hang the run.
-const MAX_TURNS_AT_ONE_TIME: u32 = 2_000_000;
+const MAX_TURNS_AT_ONE_TIME: u32 = 200_000;
 
 /// How a process has ended.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -40,6 +40,7 @@ pub enum Exit {
 
 pub struct Process {
     pub machine: Arc<Machine>,
+    started: Duration,
     exit: SetOnce<Exit>,
     state: Mutex<State>,
 }
@@ -58,7 +59,7 @@ struct State {
 
 impl Process {
     pub(crate) fn new(machine: Arc<Machine>) -> Arc<Self> {
-        Arc::new(Self { machine, exit: SetOnce::new(), state: Mutex::default() })
+        Arc::new(Self { machine, started: elapsed(), exit: SetOnce::new(), state: Mutex::default() })
     }
 
     /// Starts a task in it at once. The task goes on if the returned future is dropped.
@@ -200,7 +201,10 @@ impl simulation::Process for Process {
         world::with(|world| world.settings.planted.as_deref() == Some(bug))
     }
 
-    fn report(&self, step: Step) {
+    fn report(&self, mut step: Step) {
+        // An observer does the same with each report.
+        step.began_us -= self.machine.failpoint(balsa_process::failpoint::CLOCK_SKEW.name()) * 1000;
+        step.process_started_us = (crate::EPOCH + self.started).as_micros() as i64;
         if self.exit().is_none() {
             world::with(|world| world.steps.push((self.machine.name.clone(), step)));
         }

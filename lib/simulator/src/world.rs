@@ -13,7 +13,7 @@ pub struct Settings {
     pub seed: u64,
     /// The bug for which `simulation::is_planted` is true.
     pub planted: Option<String>,
-    /// Whether [`take_steps`] has any. The run is the same without.
+    /// Whether [`take_steps`] has any. Services do more to report them, so a seed gives another run without.
     pub keeps_steps: bool,
 }
 

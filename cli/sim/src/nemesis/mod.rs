@@ -95,6 +95,9 @@ async fn attempt(cluster: &Cluster, fault: &Fault, namespace: &str, draw: usize,
     }
     let sides = Sides::choose(cluster, fault, namespace, draw)?;
     injection.victims = sides.names();
+    if fault.kind.cuts() {
+        injection.cut_from.clone_from(&sides.peers);
+    }
     if !fault.target().is_exact() {
         injection.label += &format!(" ({})", injection.victims.join(", "));
     }
