@@ -26,7 +26,7 @@ pub static SLOW_DISK: Failpoint = Failpoint::new("slow-disk");
 /// The place of a bug in [`PLANTED_BUGS`], from 1. Only stores built with the feature `planted-bugs` read it.
 pub static PLANTED_BUG: Failpoint = Failpoint::new("planted-bug");
 
-/// The store's planted bugs. `Mutation` in store/src/sim/mod.rs describes each.
+/// The store's planted bugs. store/sim/src/mutations.rs describes each.
 pub const PLANTED_BUGS: [&str; 19] = [
     "SkipReadIndex",
     "DropWatchEvent",
