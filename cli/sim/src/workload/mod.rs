@@ -1,12 +1,12 @@
 //! The general workloads, and the record that `balsa_checks` judges (docs/guides/SIM.md).
 //!
-//! A seed chooses workloads and a user's actions (`plan.rs`, `objects.rs`), which `user.rs` carries out beside the recording clients
+//! A seed chooses workloads and a user's actions (`draw.rs`, `objects.rs`), which `user.rs` carries out beside the recording clients
 //! of `balsa chaos`. `recorder.rs` follows the journal and the engines, and `settle.rs` waits for the wanted state.
 
 mod counts;
+mod draw;
 mod evidence;
 mod objects;
-mod plan;
 mod recorder;
 mod settle;
 mod user;
@@ -32,8 +32,8 @@ use parking_lot::Mutex;
 use crate::cluster::Cluster;
 use crate::journal::now;
 pub use counts::Counts;
+use draw::Plan;
 pub use objects::NAMESPACE;
-use plan::Plan;
 use recorder::Recorder;
 use settle::Settling;
 use user::User;

@@ -4,7 +4,7 @@ use balsa_chaos::workload::pods::UNREADY;
 use balsa_checks::simulated::state::VERSION;
 use serde_json::{Value, json};
 
-use super::plan::{Dice, Theme};
+use super::draw::{Dice, Theme};
 
 pub const NAMESPACE: &str = "sim";
 /// A taint that nodes keep, and that all pods tolerate.
@@ -107,7 +107,7 @@ fn job_spec(app: &str, seconds: usize, dice: &mut Dice) -> Value {
 
 pub fn job(name: &str, dice: &mut Dice) -> Value {
     let app = Theme::Jobs.app();
-    let mut spec = job_spec(app, dice.pick(&[1, 3, 8, 20]), dice);
+    let mut spec = job_spec(app, dice.pick(&[1, 3, 5, 10]), dice);
     spec["completions"] = json!(1 + dice.below(4));
     spec["parallelism"] = json!(1 + dice.below(3));
     spec["completionMode"] = json!(if dice.one_in(4) { "Indexed" } else { "NonIndexed" });

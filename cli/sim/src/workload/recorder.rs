@@ -14,8 +14,8 @@ use balsa_nodeagent::runtime::fake::FakeRuntime;
 use balsa_nodeagent::runtime::{ContainerState, ContainerStatus, Runtime as _};
 use futures::future::join_all;
 
+use super::draw::Theme;
 use super::objects::NAMESPACE;
-use super::plan::Theme;
 use crate::cluster::Cluster;
 use crate::journal::{Write, now};
 

@@ -13,13 +13,13 @@ use balsa_chaos::workload::pods::rollout;
 use balsa_checks::record::{Change, Micros};
 use balsa_nodeagent::runtime::Runtime as _;
 use balsa_rest::{Client, Method, Request};
-use futures::future::join_all;
+use futures::future::{join, join_all};
 use futures::{FutureExt as _, StreamExt as _, stream};
 use serde_json::{Value, json};
 use tokio::time::{Instant, sleep, sleep_until};
 
+use super::draw::{Action, Dice, Plan, Theme, Turn};
 use super::objects::{self, BARE_PODS, DAEMON_LABEL, DEDICATED, MAINTENANCE};
-use super::plan::{Action, Dice, Plan, Theme, Turn};
 use super::recorder::Recorder;
 use crate::cluster::Cluster;
 use crate::journal::now;
@@ -113,7 +113,7 @@ impl<'a> User<'a> {
             }
             Action::CrashContainer => self.crash(&self.any("Pod", app, dice)?).await,
             Action::EvictAll => self.evict_all(app).await,
-            Action::StartJob => self.start_job(dice).await,
+            Action::StartJobs => self.start_jobs(dice).await,
             Action::ReplacePod => {
                 let pod = objects::bare_pod(dice.below(BARE_PODS), dice);
                 self.replace(self.stored(&pod), &[pod], dice).await
@@ -127,7 +127,7 @@ impl<'a> User<'a> {
             Action::Taint => {
                 let node = main?;
                 self.set_taint(&node, MAINTENANCE, Some(dice.pick(&["NoExecute", "NoExecute", "NoSchedule"]))).await?;
-                a_while(dice).await;
+                join(self.move_bare_pods(&node, dice.split()), a_while(dice)).await;
                 self.set_taint(&node, MAINTENANCE, None).await
             }
             Action::UnlabelNode => {
@@ -198,17 +198,25 @@ impl<'a> User<'a> {
         Ok(())
     }
 
-    /// It takes the name of an earlier Job, which has usually finished.
-    async fn start_job(&self, dice: &mut Dice) -> Result<()> {
-        let first = dice.below(MAX_JOBS);
-        for number in (first..MAX_JOBS).chain(0..first) {
+    /// Each takes the name of an earlier Job, which has usually finished.
+    async fn start_jobs(&self, dice: &mut Dice) -> Result<()> {
+        for number in 0..MAX_JOBS {
             let job = objects::job(&format!("job-{number}"), dice);
             let earlier = self.stored(&job);
-            if earlier.as_ref().is_none_or(|earlier| is_finished(earlier.body())) || dice.one_in(20) {
-                return self.replace(earlier, &[job], dice).await;
+            if dice.one_in(20) || earlier.as_ref().is_none_or(|earlier| is_finished(earlier.body())) {
+                self.replace(earlier, &[job], &mut dice.split()).await?;
             }
         }
         Ok(())
+    }
+
+    /// No controller would create them on another node.
+    async fn move_bare_pods(&self, node: &Change, mut dice: Dice) {
+        for pod in self.all("Pod", Theme::BarePods.app()).into_iter().filter(|pod| pod.node_name() == Some(node.name())) {
+            let successor = objects::bare_pod(pod.ordinal(), &mut dice);
+            // The taint is removed in any case.
+            self.replace(Some(pod), &[successor], &mut dice).await.ok();
+        }
     }
 
     async fn replace(&self, old: Option<Change>, new: &[Value], dice: &mut Dice) -> Result<()> {

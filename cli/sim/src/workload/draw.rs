@@ -64,7 +64,7 @@ pub enum Action {
     Release,
     CrashContainer,
     EvictAll,
-    StartJob,
+    StartJobs,
     /// Deletes a bare pod, and creates another with its name.
     ReplacePod,
     Preempt,
@@ -128,7 +128,7 @@ impl Theme {
             Self::Database => &[DeletePod, DeletePod, DeletePod, RollOut, Scale(3), CrashContainer],
             Self::Claims => &[DeletePod, RollOut, Scale(3), DeleteClaim, Replace],
             Self::Daemons => &[RollOut, DeletePod, UnlabelNode],
-            Self::Jobs => &[StartJob, StartJob, StartJob, StartJob, StartJob, DeletePod, CrashContainer, Hold("suspend")],
+            Self::Jobs => &[StartJobs, StartJobs, StartJobs, StartJobs, StartJobs, DeletePod, CrashContainer, Hold("suspend")],
             Self::Cron => &[DeletePod, Hold("suspend")],
             Self::BarePods => &[ReplacePod],
             Self::Budget => &[EvictAll, EvictAll, RollOut],
