@@ -22,7 +22,8 @@ fn collect_sites(path: &Path, names: &mut BTreeSet<String>) {
 fn each_bug_has_a_site_and_each_site_is_listed_once() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
     let mut sites = BTreeSet::new();
-    for folder in ["apiserver", "controllers", "lib/client", "nodeagent", "scheduler", "store"] {
+    // The store has a list of its own.
+    for folder in ["apiserver", "controllers", "lib/client", "nodeagent", "scheduler"] {
         collect_sites(&root.join(folder), &mut sites);
     }
     let mut listed = Vec::from_iter(super::all().map(|bug| bug.name));
