@@ -46,7 +46,7 @@ pub fn present() -> Vec<usize> {
     world::with(|world| (0..world.places.len()).filter(|number| !world.places[*number].gone).collect())
 }
 
-/// Whether nobody counts on a replica any more.
+/// Whether a replica was removed, or has lost its disk.
 pub fn is_gone(number: usize) -> bool {
     world::with(|world| world.places.get(number).is_none_or(|place| place.gone))
 }

@@ -38,7 +38,7 @@ const MUTATIONS: [(&str, Option<Kind>); 19] = [
     ("RenewUnconfirmed", PROMISE),
     // The leader takes one follower's word for granted.
     ("AckAtMinority", PROMISE),
-    // A write whose answer was lost is tried again.
+    // A write is tried again after its answer was lost.
     ("RetryUnknown", PROMISE),
     // Watchers are not told that a snapshot replaced the state.
     ("SilentSnapshot", PROMISE),
