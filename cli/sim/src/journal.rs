@@ -54,13 +54,18 @@ impl Journal {
     }
 }
 
-/// The first 128 bits of SHA-256 over each write's time, revision, key and value.
+/// SHA-256 over each write's time, revision, key and value.
 fn hash(writes: &[Write]) -> String {
     let mut hasher = Sha256::new();
     for Write { at, revision, key, value } in writes {
         hasher.update(format!("{at} {revision} {key:?} {:?}\n", value.as_ref().map(Bytes::len)));
         hasher.update(value.as_deref().unwrap_or_default());
     }
+    short_digest(hasher)
+}
+
+/// The first 128 bits, in hexadecimal.
+pub fn short_digest(hasher: Sha256) -> String {
     hasher.finalize()[..16].iter().map(|byte| format!("{byte:02x}")).collect()
 }
 

@@ -12,6 +12,7 @@ use serde::Serialize;
 use sha2::{Digest as _, Sha256};
 
 use crate::history;
+use crate::journal::short_digest;
 use crate::run::Summary;
 use crate::workload::Counts;
 
@@ -107,7 +108,7 @@ impl Totals {
         let hashes = String::from_iter(all().map(|run| run.hash.as_deref().unwrap_or("-")));
         Self {
             verdict: all().map(|run| run.verdict).fold(at_best, Verdict::max),
-            hash: Sha256::digest(hashes)[..16].iter().map(|byte| format!("{byte:02x}")).collect(),
+            hash: short_digest(Sha256::new_with_prefix(hashes)),
             passed: count(Verdict::Pass),
             failed: count(Verdict::Fail),
             unknown: count(Verdict::Unknown),
