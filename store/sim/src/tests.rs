@@ -58,6 +58,7 @@ fn seeds_break_no_promise() {
     if let Some((seed, report)) = failed.first() {
         panic!("{}", explain(*seed, report));
     }
+    assert!(calls > 10 * count, "the clients made only {calls} calls in {count} seeds");
 }
 
 #[test]
