@@ -146,7 +146,7 @@ impl Client {
     }
 
     fn move_on(&mut self) {
-        self.at = cluster::somebody();
+        self.at = cluster::any_replica();
     }
 
     /// Calls its replica and notes what comes of it.

@@ -52,7 +52,7 @@ pub fn is_gone(number: usize) -> bool {
 }
 
 /// One of those that are present; now and then one that was removed.
-pub fn somebody() -> usize {
+pub fn any_replica() -> usize {
     let present = present();
     if present.is_empty() || world::chance(20) {
         return world::below(size() as u64) as usize;
@@ -181,7 +181,7 @@ async fn follow_stop(number: usize, handle: Handle) {
     }
 }
 
-/// Everybody who knows who leads a term knows the same.
+/// All replicas must name the same leader for a term.
 async fn follow_leaders(number: usize, replica: Arc<Replica>) {
     let mut leadership = replica.leadership();
     loop {

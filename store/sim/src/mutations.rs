@@ -20,7 +20,7 @@ const MUTATIONS: [(&str, Option<Kind>); 19] = [
     ("AckBeforeSync", PROMISE),
     // Reads do not ask whether the leader still leads.
     ("SkipReadIndex", PROMISE),
-    // Votes are not stored before they are answered; only who leads is.
+    // Votes are not stored before they are answered; only an elected leader is.
     ("LoseVote", PROMISE),
     // Entries that another leader overruled stay on disk.
     ("KeepTruncated", PROMISE),

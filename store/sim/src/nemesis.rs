@@ -15,7 +15,7 @@ const WAKING_MILLIS: u64 = 60;
 
 /// The leader, most of the time.
 fn victim() -> usize {
-    if world::chance(650) { cluster::leader().unwrap_or_else(cluster::somebody) } else { cluster::somebody() }
+    if world::chance(650) { cluster::leader().unwrap_or_else(cluster::any_replica) } else { cluster::any_replica() }
 }
 
 /// Starts a replica again, if it is one that counts.
@@ -74,7 +74,7 @@ async fn fault(notes: &Shared) {
         7 => {
             // Single links, in single directions.
             for _ in 0..=world::below(cluster::present().len() as u64) {
-                let (from, to) = (cluster::somebody(), cluster::somebody());
+                let (from, to) = (cluster::any_replica(), cluster::any_replica());
                 world::note(format_args!("cut {from}->{to}"));
                 cut_one_way(from, to);
             }
@@ -92,7 +92,7 @@ async fn fault(notes: &Shared) {
             running.process.resume_within(WAKING_MILLIS);
         }
         10 => {
-            let number = cluster::somebody();
+            let number = cluster::any_replica();
             world::note(format_args!("store{} has a slow disk", number + 1));
             world::set_slow_disk(number, 20 + world::below(400));
             sleep(millis(500, 3_000)).await;
@@ -115,7 +115,7 @@ async fn fault(notes: &Shared) {
         }
         _ => {
             // Somebody crashes, its peers go on, somebody else crashes before the first has caught up.
-            let (first, second) = (victim(), cluster::somebody());
+            let (first, second) = (victim(), cluster::any_replica());
             cluster::crash(first);
             sleep(millis(500, 3_000)).await;
             restart(first).await;

@@ -78,7 +78,7 @@ async fn ask<T, F: Future<Output = Result<T, Status>>>(at: usize, what: impl FnO
 
 /// The members as some replica knows them; as all must know them if `sure`.
 async fn list(sure: bool) -> Option<Vec<Member>> {
-    let told = ask(cluster::somebody(), |mut service| async move {
+    let told = ask(cluster::any_replica(), |mut service| async move {
         let answer = service.member_list(MemberListRequest { linearizable: sure }).await?;
         Ok(answer.into_inner().members)
     });
@@ -91,7 +91,7 @@ async fn list(sure: bool) -> Option<Vec<Member>> {
 impl Operator {
     async fn add(&mut self, url: String, learner: bool) -> Told<u64> {
         world::note(format_args!("the operator adds {url}{}", if learner { " as a learner" } else { "" }));
-        let told = ask(cluster::somebody(), |mut service| async move {
+        let told = ask(cluster::any_replica(), |mut service| async move {
             let request = MemberAddRequest { peer_ur_ls: vec![url], is_learner: learner };
             let answer = service.member_add(request).await?.into_inner();
             Ok(answer.member.map_or(0, |member| member.id))
@@ -118,7 +118,8 @@ impl Operator {
         }
         let until = Instant::now() + Duration::from_secs(8);
         while Instant::now() < until {
-            if let Ok(Description { cluster_id, members, .. }) = network::describe(&cluster::url(cluster::somebody()), None).await
+            if let Ok(Description { cluster_id, members, .. }) =
+                network::describe(&cluster::url(cluster::any_replica()), None).await
                 && let Some(id) = members.iter().find(|(_, peer)| peer.peer_url == url).map(|(id, _)| *id)
             {
                 return Some(cluster::join(Identity { id, cluster_id, members, begins: false }).await);
@@ -145,7 +146,7 @@ impl Operator {
         for _ in 0..6 {
             sleep(millis(100, 1_000)).await;
             world::note(format_args!("the operator promotes store{}", number + 1));
-            let told = ask(cluster::somebody(), |mut service| async move {
+            let told = ask(cluster::any_replica(), |mut service| async move {
                 service.member_promote(MemberPromoteRequest { id }).await.map(drop)
             });
             match told.await {
@@ -162,7 +163,7 @@ impl Operator {
         world::note(format_args!("the operator removes store{}", number + 1));
         world::with(|world| world.places[number].leaving = true);
         self.added.retain(|added| *added != id);
-        let told = ask(cluster::somebody(), |mut service| async move {
+        let told = ask(cluster::any_replica(), |mut service| async move {
             match service.member_remove(MemberRemoveRequest { id }).await {
                 Err(status) if status.message() == Refusal::MemberNotFound.to_string() => Ok(()),
                 done => done.map(drop),
@@ -217,7 +218,7 @@ impl Operator {
         }
         let voters = surest_voters();
         let present = cluster::present();
-        let victim = cluster::leader().filter(|_| world::chance(400)).unwrap_or_else(cluster::somebody);
+        let victim = cluster::leader().filter(|_| world::chance(400)).unwrap_or_else(cluster::any_replica);
         match world::below(12) {
             0..4 if present.len() < ENOUGH => drop(self.join(false).await),
             4 | 5 if present.len() < ENOUGH => {
@@ -230,7 +231,7 @@ impl Operator {
             6 if self.may_add_no_show() => self.add_no_show().await,
             7 if voters.len() >= 3 && voters.contains(&victim) && !self.confused => self.lose(victim).await,
             8 => {
-                let (from, to) = (cluster::leader(), cluster::id_of(cluster::somebody()));
+                let (from, to) = (cluster::leader(), cluster::id_of(cluster::any_replica()));
                 let transfer = |channel| async move {
                     MaintenanceClient::new(channel).move_leader(MoveLeaderRequest { target_id: to }).await
                 };

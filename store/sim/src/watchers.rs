@@ -55,7 +55,7 @@ async fn connect(number: usize) -> Option<(mpsc::Sender<WatchRequest>, Streaming
 pub async fn watch(me: usize, place: usize, notes: Shared, first: i64) {
     let mut next = first;
     loop {
-        let number = cluster::somebody();
+        let number = cluster::any_replica();
         let heard = notes.lock().heard[place].clone();
         let Some((requests, mut answers)) = connect(number).await else {
             sleep(Duration::from_millis(50)).await;
