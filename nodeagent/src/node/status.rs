@@ -218,7 +218,9 @@ pub fn patch(node: &Node, wanted: &NodeStatus) -> (Value, bool) {
                 .any(|condition| timeless(&old["conditions"], &condition["type"]) != timeless(&json!([condition]), &condition["type"])),
             // Others may have added resources of their own.
             "capacity" | "allocatable" => {
-                value.as_object().into_iter().flatten().any(|(name, amount)| old[key].get(name) != Some(amount))
+                // The API server stores 1024Ki as 1Mi.
+                let read = |amount: &Value| amount.as_str().map(crate::quantity::milli);
+                value.as_object().into_iter().flatten().any(|(name, amount)| read(&old[key][name]) != read(amount))
             }
             // An empty list is stored as none.
             _ => old.get(key).unwrap_or(&json!([])) != value,
@@ -229,6 +231,11 @@ pub fn patch(node: &Node, wanted: &NodeStatus) -> (Value, bool) {
                 list.insert(0, json!({ "$patch": "replace" }));
             }
         }
+    }
+    if !changed {
+        // `node` comes from a cache. A controller may have changed the conditions since, and their old times must not return.
+        let heartbeat = |own: &NodeCondition| json!({"type": own.type_, "lastHeartbeatTime": own.last_heartbeat_time});
+        new = json!({"conditions": Vec::from_iter(wanted.conditions.iter().flatten().map(heartbeat))});
     }
     (json!({ "status": new }), changed)
 }
@@ -250,11 +257,19 @@ mod tests {
     #[test]
     fn a_status_as_the_api_server_stores_it_is_unchanged() {
         let now = Timestamp::from_second(1_700_000_000).unwrap();
+        let seen = || Seen { capacity: [("memory".to_owned(), "8388608Ki".to_owned())].into(), ..seen() };
         let kind = balsa_api::kinds::find("", "v1", "nodes").unwrap();
         let mut stored = json!({"metadata": {"name": "node1"}, "status": status(&seen(), None, now)});
         kind.check(&mut stored).unwrap();
         let node: Node = serde_json::from_value(stored).unwrap();
         assert!(!patch(&node, &status(&seen(), node.status.as_ref(), now)).1, "{:?}", node.status);
+    }
+
+    #[test]
+    fn a_heartbeat_does_not_write_the_cached_conditions_back() {
+        let cached = object(&seen(), Timestamp::UNIX_EPOCH);
+        let (patch, _) = patch(&cached, &status(&seen(), cached.status.as_ref(), Timestamp::from_second(600).unwrap()));
+        assert_eq!(patch["status"]["conditions"][3], json!({"type": "Ready", "lastHeartbeatTime": "1970-01-01T00:10:00Z"}));
     }
 
     #[test]
