@@ -12,6 +12,7 @@ use k8s_openapi::api::core::v1::{Node, Pod, Taint};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use k8s_openapi::jiff::Timestamp;
 use serde_json::json;
+use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
 use super::disruption::Limiter;
@@ -41,6 +42,8 @@ struct Memory {
     health: BTreeMap<String, Health>,
     ready: BTreeMap<String, bool>,
     limiter: Limiter,
+    /// The wall time and the monotonic time of the last look.
+    looked: Option<(Timestamp, Instant)>,
 }
 
 impl NodeLifecycle {
@@ -65,10 +68,16 @@ impl NodeLifecycle {
     }
 
     /// What is remembered now, and for each node what has to be decided.
-    fn look(&self, nodes: &[Arc<Node>]) -> Vec<Observed> {
-        let now = self.context.now();
+    fn look(&self, nodes: &[Arc<Node>], now: Timestamp) -> Vec<Observed> {
         let mut memory = self.memory.lock();
         let memory = &mut *memory;
+        if let Some((then, instant)) = memory.looked.replace((now, Instant::now())) {
+            // A step of the wall clock, as after a suspend, must not count as silence.
+            let step = now.duration_since(time::after(then, instant.elapsed()));
+            for health in memory.health.values_mut() {
+                health.heard_at = health.heard_at.saturating_add(step).unwrap_or(now);
+            }
+        }
         let names: BTreeSet<String> = nodes.iter().filter_map(|node| node.metadata.name.clone()).collect();
         for gone in memory.health.keys().filter(|name| !names.contains(*name)) {
             let about = node_reference(gone, None);
@@ -97,8 +106,8 @@ impl NodeLifecycle {
     }
 
     /// Does for one node what there is to do; the last error, if there were any.
-    async fn keep(&self, observed: Observed) -> Result<(), Error> {
-        let plan = plan::plan(self.grace, &observed, self.context.now());
+    async fn keep(&self, observed: Observed, now: Timestamp) -> Result<(), Error> {
+        let plan = plan::plan(self.grace, &observed, now);
         let why = cause(Self::NAME, &plan.cause(), &observed.node.metadata);
         let mut result = Ok(());
         for action in plan.actions {
@@ -183,7 +192,8 @@ impl Reconciler for NodeLifecycle {
     async fn reconcile(&self, _: &String) -> Result<Option<Duration>, Error> {
         let mut nodes = self.context.nodes.cache().list();
         nodes.sort_by(|a, b| a.metadata.name.cmp(&b.metadata.name));
-        let kept = stream::iter(self.look(&nodes)).map(|observed| self.keep(observed)).buffer_unordered(AT_ONCE);
+        let now = self.context.now();
+        let kept = stream::iter(self.look(&nodes, now)).map(|observed| self.keep(observed, now)).buffer_unordered(AT_ONCE);
         let failed = kept.fold(None, |failed, result| std::future::ready(result.err().or(failed))).await;
         failed.map_or(Ok(None), Err)
     }

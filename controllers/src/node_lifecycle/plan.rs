@@ -1,5 +1,6 @@
 //! Decides what one node's conditions and taints should be, and which of its pods are to be marked not ready.
 
+use std::borrow::Cow;
 use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
@@ -218,7 +219,7 @@ fn pods_to_mark(node: &Node, pods_of_node: &[Arc<Pod>]) -> Vec<Action> {
 /// The decision about one node.
 pub fn plan(grace: Grace, observed: &Observed, now: Timestamp) -> Plan<Action> {
     let mut plan = Plan::default();
-    let mut node = Node::clone(&observed.node);
+    let mut node = Cow::Borrowed(&*observed.node);
     let name = node.metadata.name.clone().unwrap_or_default();
     let never_heard = observed.health.sign == (None, None);
     let borne = if never_heard { grace.starting } else { grace.running };
@@ -227,7 +228,7 @@ pub fn plan(grace: Grace, observed: &Observed, now: Timestamp) -> Plan<Action> {
         let changed = silent_conditions(&node, now);
         if !changed.is_empty() {
             plan.reasons.push(format!("no heartbeat from node {name} for {} s", silence.as_secs()));
-            let conditions = node.status.get_or_insert_default().conditions.get_or_insert_default();
+            let conditions = node.to_mut().status.get_or_insert_default().conditions.get_or_insert_default();
             for condition in &changed {
                 conditions.retain(|present| present.type_ != condition.type_);
                 conditions.push(condition.clone());

@@ -305,6 +305,8 @@ pub struct Disturbance {
     pub to: Micros,
     /// The process is down or paused, so its clients can tell that they need another replica.
     pub is_total: bool,
+    /// Only its wall clock is wrong.
+    pub is_skew: bool,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -64,7 +64,8 @@ fn disturbance(injection: &Injection, process: &str, role: Role) -> Option<Distu
     };
     let Injection { kind, from, to, .. } = *injection;
     let is_total = kind.can_hold_down() || kind == Kind::Pause;
-    (kind != Kind::Drain).then(|| Disturbance { process: process.to_owned(), part, from, to, is_total })
+    let is_skew = kind == Kind::ClockSkew;
+    (kind != Kind::Drain).then(|| Disturbance { process: process.to_owned(), part, from, to, is_total, is_skew })
 }
 
 /// Notes the pods that a fault has deleted or stopped. The victim is a pod or a process.

@@ -51,6 +51,7 @@ pub fn nodes_kept(record: &Record, cases: &mut usize) -> Checked {
         let at = step.after.at;
         let was_reachable = |server: &&String| {
             let matters = |fault: &Disturbance| match fault.part {
+                _ if fault.is_skew => false,
                 Part::Node => fault.process == node.name(),
                 Part::Apiserver => fault.process == **server || !fault.is_total,
                 Part::Store | Part::Controllers => true,

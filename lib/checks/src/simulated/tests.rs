@@ -71,7 +71,7 @@ fn tells_apart(checker: Checker, reason: &str, script: &str) {
 }
 
 fn disturb(record: &mut Record, process: &str, part: Part, from: u64, to: u64) {
-    let fault = Disturbance { process: process.into(), part, from: from * SECOND, to: to * SECOND, is_total: true };
+    let fault = Disturbance { process: process.into(), part, from: from * SECOND, to: to * SECOND, is_total: true, is_skew: false };
     record.simulated.as_mut().unwrap().disturbances.push(fault);
 }
 
