@@ -220,7 +220,7 @@ impl Worker {
                 },
                 Ok(()) = self.orders.changed() => self.take_order(),
                 Some(told) = self.hear.recv() => self.take_told(*told),
-                Some(told) = self.hear_probes.recv() => self.take_probe(told),
+                Some(told) = self.hear_probes.recv() => if !self.take_probe(told) { continue },
                 // What it did it has told before; one that was aborted told nothing.
                 Some(ended) = self.tasks.join_next() => if ended.is_ok() { continue },
                 () = tokio::time::sleep_until(until) => {}
@@ -337,17 +337,18 @@ impl Worker {
         }
     }
 
-    fn take_probe(&mut self, told: Told) {
+    /// Returns whether the answer has changed a result.
+    fn take_probe(&mut self, told: Told) -> bool {
         let Told { key, answer } = told;
-        let Some((_, row, since)) = self.probes.get_mut(&key) else { return };
+        let Some((_, row, since)) = self.probes.get_mut(&key) else { return false };
         let units = view::units(&self.pod);
-        let Some(unit) = units.iter().find(|unit| unit.name() == key.container) else { return };
-        let Some(probe) = key.kind.of(&unit.container) else { return };
+        let Some(unit) = units.iter().find(|unit| unit.name() == key.container) else { return false };
+        let Some(probe) = key.kind.of(&unit.container) else { return false };
         self.shared.probes.note(&self.pod, &key.container, key.kind, answer.word());
         if let Some((reason, text)) = answer.event(key.kind) {
             self.shared.api.event(&self.pod, &unit.field_path(), true, reason, &text);
         }
-        let Some(result) = row.record(probe, &answer) else { return };
+        let Some(result) = row.record(probe, &answer) else { return false };
         if row.is_change(result) {
             // The state that ends here lasted since the last change.
             std::mem::replace(since, Begun::now()).end(|| Step {
@@ -356,15 +357,16 @@ impl Worker {
                 ..report::step(&self.pod, steps::Stage::Probe, &key.container)
             });
         }
-        let Some(memory) = self.seen.memory.containers.get_mut(&key.container) else { return };
+        let Some(memory) = self.seen.memory.containers.get_mut(&key.container) else { return false };
         if memory.probes.id != key.id {
-            return;
+            return false;
         }
-        match key.kind {
-            Kind::Startup => memory.probes.startup = Some(result),
-            Kind::Liveness => memory.probes.liveness = Some(result),
-            Kind::Readiness => memory.probes.readiness = Some(result),
-        }
+        let known = match key.kind {
+            Kind::Startup => &mut memory.probes.startup,
+            Kind::Liveness => &mut memory.probes.liveness,
+            Kind::Readiness => &mut memory.probes.readiness,
+        };
+        known.replace(result) != Some(result)
     }
 
     fn check_stage(&mut self, stage: Stage) {
@@ -540,11 +542,7 @@ impl Worker {
             return false;
         }
         let Some(patch) = patch::status(&self.pod, &plan.status) else { return self.writing };
-        let early = self.write_after.is_some();
-        if plan.defers_status && !early {
-            return true;
-        }
-        if self.writing || early {
+        if plan.defers_status || self.writing || self.write_after.is_some() {
             return true;
         }
         self.writing = true;
