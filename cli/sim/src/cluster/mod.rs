@@ -18,6 +18,7 @@ use k8s_openapi::api::core::v1::Node;
 use tonic::transport::Channel;
 
 use crate::journal::Journal;
+use crate::logs;
 pub use host::{Hold, Host};
 use pki::Pki;
 use program::{REST_PORT, STORE_PORT};
@@ -65,6 +66,19 @@ impl Cluster {
         let ready = self.api.list::<Node>("").await?.iter().filter(balsa_api::pod::is_node_ready).count();
         let all = self.with_role(Role::Node).count();
         ensure!(ready == all, "{ready} of {all} nodes are Ready after the start");
+        Ok(())
+    }
+
+    /// Fails if a process has panicked, or has exited by itself.
+    pub fn check_processes(&self) -> Result<()> {
+        if let Some(panic) = logs::panics().first() {
+            bail!("the simulated {} has a bug: {}", panic.lane, panic.text);
+        }
+        for host in &self.hosts {
+            if let Some((_, cause)) = host.crashes.lock().first() {
+                bail!("the simulated {} has ended: {cause}", host.name());
+            }
+        }
         Ok(())
     }
 

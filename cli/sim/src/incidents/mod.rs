@@ -61,6 +61,7 @@ impl Job for Attempt {
             balsa_simulator::run(Settings { seed: self.seed, planted, keeps_steps: true }, async || {
                 let script = Script::start().await?;
                 let has_symptom = (incident.play)(&script).await;
+                script.cluster.check_processes()?;
                 anyhow::Ok((has_symptom, Recording::take(&script.cluster, &script.injections.take())))
             })??;
         match has_symptom {

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use anyhow::{Context as _, Result, bail};
+use anyhow::{Context as _, Result};
 use balsa_api::cursor::{find, text};
 use balsa_api::pod::is_ready;
 use balsa_chaos::cluster::Role;
@@ -20,7 +20,7 @@ use super::state::{Id, State, WORKLOADS, is_on};
 use crate::child::Job;
 use crate::cluster::{Cluster, Hold};
 use crate::config::Description;
-use crate::{journal, logs};
+use crate::journal;
 
 const SECOND: Micros = 1_000_000;
 const INTERVAL: Duration = Duration::from_secs(1);
@@ -117,7 +117,7 @@ impl Rehearsal {
         let start = run.start(&stored).await?;
         let is_healthy = start.problems.is_empty() && !start.pods.is_empty();
         let effect = if is_healthy { Some(run.suffer(&self.fault, &start).await?) } else { None };
-        run.check_processes()?;
+        run.cluster.check_processes()?;
         Ok(Outcome { start, effect })
     }
 }
@@ -233,19 +233,6 @@ impl Run {
     /// Until then, the pods of a lost node are endpoints.
     fn is_loss_noticed(&self) -> bool {
         self.goal.is_every_node_lost || !self.state.pods.values().any(|pod| is_on(pod, &self.goal.lost) && is_ready(pod))
-    }
-
-    /// The answers of a cluster with a failing process would not be about the manifests.
-    fn check_processes(&self) -> Result<()> {
-        if let Some(panic) = logs::panics().first() {
-            bail!("the simulated {} has a bug: {}", panic.lane, panic.text);
-        }
-        for host in &self.cluster.hosts {
-            if let Some((_, cause)) = host.crashes.lock().first() {
-                bail!("the simulated {} has ended: {cause}", host.name());
-            }
-        }
-        Ok(())
     }
 }
 
