@@ -34,6 +34,8 @@ pub(crate) fn call<J: Job>(job: &J, prints_logs: bool) -> Result<J::Outcome> {
     child.args([VERB, J::NAME]).stdin(input).env_clear().env("TMPDIR", folder.path()).env("TZ", "UTC");
     // The allocator would return pages after a virtual delay, which is at once.
     child.env("MIMALLOC_PURGE_DELAY", "-1");
+    // Huge pages for the C library's heap too.
+    child.env("GLIBC_TUNABLES", "glibc.malloc.hugetlb=1:glibc.malloc.arena_max=1");
     if prints_logs {
         child.env(LOG_VARIABLE, "1").stderr(Stdio::inherit());
         child.envs(["RUST_LOG", "RUST_BACKTRACE"].into_iter().filter_map(|name| Some((name, std::env::var_os(name)?))));
@@ -50,6 +52,7 @@ pub(crate) fn serve<J: Job>() -> Result<()> {
         logs::print();
     }
     logs::record_panics();
+    balsa_process::memory::Profile::Server.tune_allocators();
     let job: J = serde_json::from_reader(std::io::stdin().lock())?;
     let outcome = job.run().map_err(|error| format!("{error:#}"));
     Ok(std::io::stdout().write_all(&serde_json::to_vec(&outcome)?)?)

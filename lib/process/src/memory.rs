@@ -71,6 +71,10 @@ impl Profile {
 
     /// Sets how much free memory this process may keep resident.
     pub fn tune_allocators(self) {
+        // Simulated services share one heap.
+        if crate::simulation::current().is_some() {
+            return;
+        }
         IS_SMALL.store(self == Self::Small, Ordering::Relaxed);
         // By default glibc raises these up to 32 and 64 MiB, and `malloc_trim` does not shorten the heaps of other threads.
         #[cfg(target_env = "gnu")]

@@ -77,8 +77,7 @@ impl Recorder {
 
     /// The id for a write that is worth tracing, unless there were too many lately.
     pub fn next_write(&self) -> Option<u64> {
-        // The mark lengthens the entry, and a simulation must run the same whether it is recorded or not.
-        let shared = self.0.as_ref().filter(|_| balsa_process::simulation::current().is_none())?;
+        let shared = self.0.as_ref()?;
         let now_us = u64::try_from(SystemTime::now().duration_since(UNIX_EPOCH).ok()?.as_micros()).ok()?;
         spend(&mut shared.spent_until_us.lock(), now_us).then_some(now_us)
     }

@@ -138,18 +138,18 @@ impl Database {
         Self(Arc::new(Mutex::new(content)))
     }
 
-    /// All content as one record.
-    pub fn encode(&self) -> Vec<u8> {
+    /// All content as one write.
+    pub fn content(&self) -> Vec<Op> {
         let mut ops = Vec::new();
         for (family, entries) in self.0.lock().families.iter().enumerate() {
             ops.extend(entries.iter().map(|(key, value)| Op::Put(family, key.clone(), value.clone())));
         }
-        wal::record(&ops)
+        ops
     }
 
-    pub fn decode(record: &[u8]) -> Self {
+    pub fn of(content: Vec<Op>) -> Self {
         let database = Self::default();
-        database.write(wal::replay(record), false);
+        database.write(content, false);
         database
     }
 }

@@ -5,6 +5,7 @@ use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 
 use super::database::{Crash, Database};
+use super::wal::{self, Op};
 
 /// The one file in a database's directory.
 const DATABASE: &str = "DATABASE";
@@ -13,6 +14,8 @@ enum File {
     Plain(Vec<u8>),
     /// A database that has been opened.
     Database(Database),
+    /// A copy of a database. It shares the values, since most copies are never read.
+    Checkpoint(Vec<Op>),
 }
 
 #[derive(Default)]
@@ -55,6 +58,7 @@ impl Files {
     pub fn read(&self, path: &Path) -> io::Result<Vec<u8>> {
         match self.0.get(path) {
             Some(File::Plain(content)) => Ok(content.clone()),
+            Some(File::Checkpoint(ops)) => Ok(wal::record(ops)),
             Some(File::Database(_)) => Err(ErrorKind::ResourceBusy.into()),
             None => Err(ErrorKind::NotFound.into()),
         }
@@ -69,7 +73,8 @@ impl Files {
         let path = dir.join(DATABASE);
         let database = match self.0.remove(&path) {
             Some(File::Database(database)) => database,
-            Some(File::Plain(content)) => Database::decode(&content),
+            Some(File::Plain(content)) => Database::of(wal::replay(&content)),
+            Some(File::Checkpoint(ops)) => Database::of(ops),
             None => Database::default(),
         };
         database.make_durable();
@@ -78,7 +83,7 @@ impl Files {
     }
 
     pub fn copy_database(&mut self, database: &Database, dir: &Path) {
-        self.write(&dir.join(DATABASE), database.encode());
+        self.0.insert(dir.join(DATABASE), File::Checkpoint(database.content()));
     }
 
     pub fn crash(&mut self, crash: Crash) {
