@@ -26,6 +26,9 @@ const OWN: &[&str] = &[
 
 /// A strategic merge patch for `/status`; `None` where the API says all of it already.
 pub fn status(pod: &Pod, wanted: &PodStatus) -> Option<Value> {
+    if pod.status.as_ref() == Some(wanted) {
+        return None;
+    }
     let old = serde_json::to_value(pod.status.as_ref()).unwrap_or_default();
     let new = serde_json::to_value(wanted).unwrap_or_default();
     let mut changes = Map::new();

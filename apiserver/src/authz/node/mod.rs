@@ -87,10 +87,12 @@ fn follow(followed: &mut Followed, resource: &'static str, cache: &ResourceCache
     loop {
         match cache.events_after(revision, generation, BATCH) {
             Ok(events) => {
+                // Decoding is expensive, and only an object's last version counts.
+                let last = BTreeMap::from_iter(events.iter().map(|event| ((&event.object.namespace, &event.object.name), event.revision)));
                 for event in &events {
                     if event.deleted {
                         remove(graph, resource, &event.object.namespace, &event.object.name);
-                    } else {
+                    } else if last[&(&event.object.namespace, &event.object.name)] == event.revision {
                         put(graph, resource, &event.object.value());
                     }
                     revision = event.revision;
