@@ -27,6 +27,7 @@ use crate::nemesis::support;
 use crate::rehearsal::{self, Rehearsal};
 use crate::run::{self, Run};
 use crate::search::Search;
+use crate::size::Size;
 use crate::summary::Done;
 use crate::{config, planted};
 
@@ -68,6 +69,9 @@ pub struct Options {
     /// Number of nodes [default: 3].
     #[arg(long, global = true, conflicts_with = "config", value_parser = value_parser!(u8).range(1..))]
     nodes: Option<u8>,
+    /// Size of the cluster and its workload [default: large with --for, --config or an experiment, else the seed's choice].
+    #[arg(long, global = true, value_enum)]
+    size: Option<Size>,
     /// Test the checkers: switch on a bug from `sim bugs`.
     #[arg(long, global = true, value_name = "BUG")]
     plant: Option<String>,
@@ -111,6 +115,7 @@ impl Options {
             ("-f", !self.filename.is_empty()),
             ("--config", self.config.is_some()),
             ("--nodes", self.nodes.is_some()),
+            ("--size", self.size.is_some()),
             ("--plant", self.plant.is_some()),
             ("--report", self.report.is_some()),
             ("--log", self.log),
@@ -235,7 +240,8 @@ fn load(words: &[String], shape: &Shape) -> Result<Vec<(String, Experiment)>> {
 
 fn simulate(options: &Options, words: &[String]) -> Result<ExitCode> {
     let shape = options.shape()?;
-    let experiments = load(words, &shape)?;
+    let experiments = load(words, &shape.at_size(options.size.unwrap_or(Size::Large)))?;
+    let is_specified = !words.is_empty() || options.config.is_some() || options.duration.is_some();
     let is_single = options.seeds.is_none() && experiments.len() <= 1;
     ensure!(is_single || !options.log, "--log needs a single run: give one seed and at most one experiment");
     let runtime = runtime::new()?;
@@ -247,6 +253,7 @@ fn simulate(options: &Options, words: &[String]) -> Result<ExitCode> {
         experiments,
         duration: options.duration.map(|duration| duration.0),
         shape,
+        size: options.size.or(is_specified.then_some(Size::Large)),
         planted: options.plant.clone(),
         flags: options.flags(),
         folder: options.folder()?,

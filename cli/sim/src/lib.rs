@@ -19,5 +19,6 @@ mod run;
 mod schedule;
 mod search;
 mod shrink;
+mod size;
 mod summary;
 mod workload;

@@ -22,6 +22,7 @@ use crate::cluster::Cluster;
 use crate::cluster::shape::Shape;
 use crate::history::Recording;
 use crate::schedule::UNTIL_EVICTION;
+use crate::size::Size;
 use crate::workload::{self, Counts, NAMESPACE};
 use crate::{journal, logs, nemesis};
 
@@ -29,6 +30,7 @@ use crate::{journal, logs, nemesis};
 pub struct Run {
     pub seed: u64,
     pub shape: Shape,
+    pub size: Size,
     pub planted: Option<String>,
     /// Of the experiment.
     pub name: String,
@@ -49,11 +51,14 @@ pub struct Run {
 pub struct Summary {
     pub name: String,
     pub seed: u64,
+    pub size: Size,
     pub verdict: Verdict,
     pub headline: String,
     /// `None` if the cluster did not start, or the run's process died.
     pub hash: Option<String>,
     pub virtual_seconds: f64,
+    /// How many pods existed, on average over the run.
+    pub average_pods: f64,
     pub faults_with_effect: usize,
     /// A node was lost for longer than pods tolerate by default, and pods were evicted from a lost node.
     pub outlasts_eviction: bool,
@@ -85,14 +90,18 @@ pub fn parse(name: &str, source: &[u8]) -> Result<Experiment> {
     Experiment::parse_in(Time::Virtual, name, source)
 }
 
-/// Draws the network's latency and how often the stores make snapshots, and describes them. These are a run's first draws, so they
-/// do not depend on its faults.
+/// Draws the network's latency, the tasks' stalls and how often the stores make snapshots, and describes them. These are a run's
+/// first draws, so they do not depend on its faults.
 fn vary_conditions(shape: &mut Shape) -> String {
     let latency = [1, 1, 3, 10, 30][random_range(0..5)];
     network::set_latency(latency);
     let mut text = format!("packets take up to {latency} ms");
+    if let Some(stall) = [None, Some(20), Some(100)][random_range(0..3)] {
+        balsa_simulator::set_longest_stall(stall);
+        text += &format!("; tasks stall for up to {stall} ms");
+    }
     let is_configured = shape.members.iter().flat_map(|member| &member.flags).any(|flag| flag.starts_with("--snapshot-c"));
-    if !is_configured && let Some(entries) = [None, Some(100), Some(500)][random_range(0..3)] {
+    if !is_configured && let Some(entries) = [None, Some(200), Some(1000)][random_range(0..3)] {
         for store in shape.members.iter_mut().filter(|member| member.role == Role::Store) {
             store.flags.extend([format!("--snapshot-count={entries}"), format!("--snapshot-catchup-entries={}", entries / 10)]);
         }
@@ -119,7 +128,7 @@ impl Run {
         trace.conditions = vary_conditions(&mut shape);
         let cluster = &Cluster::start(&shape).await?;
         let faults = async || nemesis::inject_all(cluster, experiment, NAMESPACE, self.seed).await;
-        let result = workload::run(cluster, experiment, self.seed, faults).await;
+        let result = workload::run(cluster, experiment, self.seed, self.size, faults).await;
         trace.hash = Some(cluster.journal.hash());
         trace.virtual_seconds = journal::now() as f64 / 1e6;
         let injections = result.as_ref().map_or(&[][..], |outcome| &outcome.evidence.injections);
@@ -135,10 +144,12 @@ impl Run {
         let summary = Summary {
             name: self.name.clone(),
             seed: self.seed,
+            size: self.size,
             verdict: report.verdict,
             headline: report.headline() + &reason.map(|reason| format!(": {reason}")).unwrap_or_default(),
             hash: trace.hash.clone(),
             virtual_seconds: trace.virtual_seconds,
+            average_pods: workload::average_pods(&report.record.changes),
             faults_with_effect: report.injections().filter(|fault| fault.shortfall.is_none()).count(),
             outlasts_eviction: trace.counts.evictions_from_lost_nodes > 0 && report.injections().any(loses_node_for_long),
             counts: trace.counts,

@@ -20,6 +20,8 @@ use rand::{RngExt as _, SeedableRng as _};
 
 use crate::cluster::shape::Shape;
 use crate::nemesis::support::KINDS;
+use crate::size::Size;
+use crate::workload::UNTOUCHED;
 
 const ROLES: [Role; 5] = [Store, Apiserver, Scheduler, Controllers, Node];
 /// Without a heartbeat for this long, a node is unreachable.
@@ -31,19 +33,19 @@ const LONGEST_FAULT: u64 = 900_000;
 const LEAST_LIKELY_FAULTS: usize = 7;
 
 /// The text of a seed's experiment. Without a duration, the seed chooses one.
-pub fn source(seed: u64, shape: &Shape, duration: Option<Duration>) -> Result<String> {
+pub fn source(seed: u64, shape: &Shape, size: Size, duration: Option<Duration>) -> Result<String> {
     let mut document = Document(map([("description", format!("The faults of seed {seed}.").into())]));
     // After long faults, back-offs add up to more than the usual minute.
     document.0["thresholds"]["converge"] = "120s".into();
-    if duration.is_some_and(|duration| duration >= span(LONGEST_FAULT).0) {
+    if size == Size::Large && duration.is_some_and(|duration| duration >= span(LONGEST_FAULT).0) {
         document.0["workload"]["extended"] = true.into();
     }
-    let (duration, faults) = draw(seed, shape, duration);
+    let (duration, faults) = draw(seed, shape, size, duration);
     document.set_drawn(duration, &faults);
     Ok(serde_yaml_ng::to_string(&document.0)?)
 }
 
-fn draw(seed: u64, shape: &Shape, duration: Option<Duration>) -> (Duration, Vec<Fault>) {
+fn draw(seed: u64, shape: &Shape, size: Size, duration: Option<Duration>) -> (Duration, Vec<Fault>) {
     let mut planner = Planner::new(seed, shape);
     let count = match duration {
         Some(duration) => {
@@ -51,8 +53,8 @@ fn draw(seed: u64, shape: &Shape, duration: Option<Duration>) -> (Duration, Vec<
             planner.end / 60_000
         }
         None => {
-            planner.choose_length();
-            planner.between(7..=14)
+            planner.choose_length(size);
+            if size == Size::Large { planner.between(7..=14) } else { 0 }
         }
     };
     while planner.faults.len() < count as usize || likely_faults(&planner.faults) < LEAST_LIKELY_FAULTS {
@@ -139,18 +141,20 @@ impl<'a> Planner<'a> {
     }
 
     /// Sets the run's length. A long run begins with the fault that needs it.
-    fn choose_length(&mut self) {
+    fn choose_length(&mut self, size: Size) {
         let at = self.between(1_000..=20_000);
         match self.between(1..=100) {
-            1..=14 => {
+            1..=13 => {
                 // A new leader of the controllers starts the timers again.
-                let length = UNTIL_EVICTION + self.between(20_000..=90_000);
+                let length = UNTIL_EVICTION + self.between(20_000..=50_000);
                 self.end = at + length + 10_000;
                 let kind = self.pick(&[NodeLost, NodeLost, PowerLoss]);
-                let node = self.node_or_zone();
+                // In a small run, the other nodes may have no pod.
+                let node = if size == Size::Small { Target::NodeOf(UNTOUCHED.to_owned()) } else { self.node_or_zone() };
                 self.add(at, kind, node, length);
+                self.hit_controllers_as_they_notice(at);
             }
-            15..=17 => {
+            14 => {
                 let length = self.between(180_000..=LONGEST_FAULT);
                 self.end = at + length + 10_000;
                 let role = self.pick(&ROLES);
@@ -158,7 +162,8 @@ impl<'a> Planner<'a> {
                 let target = self.target(role);
                 self.add(at, kind, target, length);
             }
-            18..=30 => self.end = 1000 * self.between(100..=180),
+            15..=30 => self.end = 1000 * self.between(80..=130),
+            _ if size == Size::Small => self.end = 1000 * self.between(25..=45),
             _ => self.end = 1000 * self.between(60..=100),
         }
     }
@@ -236,7 +241,7 @@ impl<'a> Planner<'a> {
         let target = self.target(role);
         match (self.between(1..=10), role) {
             (1, _) => self.flapping(at, role, target),
-            (2 | 3, Node) => self.unreachable_node(at),
+            (2..=4, Node) if self.end > GRACE_PERIOD => self.unreachable_node(at),
             (2, Apiserver) => self.stale_server(at),
             (3, Apiserver | Scheduler | Controllers) => self.missed_events(at),
             _ => self.chain(at, role, target),
@@ -269,31 +274,42 @@ impl<'a> Planner<'a> {
         }
     }
 
-    /// A node is away past its grace period. The controllers may be slow, and may be hit, at the time when they notice.
+    /// A node is away past its grace period.
     fn unreachable_node(&mut self, at: u64) {
         let length = GRACE_PERIOD + self.between(8_000..=70_000);
         let at = at.min(self.end.saturating_sub(length));
         let kind = self.pick(&[NodeLost, Partition, Pause, PowerLoss, Silence]);
         let node = self.node_or_zone();
         self.add(at, kind, node, length);
+        self.hit_controllers_as_they_notice(at);
+    }
+
+    /// In half of the cases, the controllers are slow when they notice a lost node, and suffer another fault.
+    fn hit_controllers_as_they_notice(&mut self, lost_at: u64) {
+        if self.one_in(2) {
+            return;
+        }
         let leader = Target::Chosen(Some(Controllers), Choice::Leader);
         // The last heartbeat was up to 10 s earlier.
-        let earliest = at + GRACE_PERIOD - 10_000;
+        let earliest = lost_at + GRACE_PERIOD - 10_000;
+        self.add(earliest, Delay, leader.clone(), 25_000).by = Some(Offset(self.between(300..=2_000) as i64));
+        let at = earliest + self.between(5_000..=20_000);
+        let length = self.length();
         if self.one_in(2) {
-            self.add(earliest, Delay, leader.clone(), 25_000).by = Some(Offset(self.between(300..=2_000) as i64));
-            let at = earliest + self.between(5_000..=20_000);
-            let length = self.length();
+            self.add(at, Kill, leader, length);
+        } else {
             self.add_any(at, Controllers, leader, length);
         }
     }
 
     /// An API server loses its clients and then the stores. Restarted clients may come back to its old cache.
     fn stale_server(&mut self, at: u64) {
+        let at = at.min(self.end.saturating_sub(40_000));
         let server = self.named(Apiserver);
         let down = self.between(1_000..=5_000);
         self.add(at, Kill, server.clone(), down);
         let cut = at + down + self.between(2_000..=5_000);
-        let length = self.between(15_000..=50_000);
+        let length = self.between(15_000..=30_000);
         self.add(cut, Partition, server, length).from = Some(all(Store));
         let clients = all(self.pick(&[Node, Node, Scheduler, Controllers]));
         let at = cut + self.between(length / 3..=length);
@@ -333,15 +349,15 @@ mod tests {
                 6..50 => Some(Duration::from_secs(10)),
                 _ => None,
             };
-            let experiment = Experiment::parse_in(Time::Virtual, "", source(seed, shape, duration).unwrap().as_bytes()).unwrap();
+            let experiment = Experiment::parse_in(Time::Virtual, "", source(seed, shape, Size::Large, duration).unwrap().as_bytes()).unwrap();
             assert_eq!(support::check(&experiment, shape), Ok(()), "{seed}");
-            assert_eq!((experiment.duration.0, experiment.faults), draw(seed, shape, duration));
+            assert_eq!((experiment.duration.0, experiment.faults), draw(seed, shape, Size::Large, duration));
         }
     }
 
     #[test]
     fn most_runs_are_short_and_a_tenth_outlast_an_eviction() {
-        let runs = Vec::from_iter((0..1000).map(|seed| draw(seed, &Shape::with_nodes(3), None)));
+        let runs = Vec::from_iter((0..1000).map(|seed| draw(seed, &Shape::with_nodes(3), Size::of_seed(seed), None)));
         let count = |test: &dyn Fn(&Fault) -> bool| runs.iter().filter(|(_, faults)| faults.iter().any(test)).count();
         assert!(runs.iter().filter(|(duration, _)| duration.as_secs() <= 180).count() > 750);
         assert!(count(&|fault| matches!(fault.kind, NodeLost | PowerLoss) && fault.duration() > span(UNTIL_EVICTION).0) > 100);
@@ -354,7 +370,7 @@ mod tests {
 
     #[test]
     fn an_hour_has_a_fault_for_each_minute() {
-        let (_, faults) = draw(1, &Shape::with_nodes(3), Some(Duration::from_secs(3600)));
+        let (_, faults) = draw(1, &Shape::with_nodes(3), Size::Large, Some(Duration::from_secs(3600)));
         assert!((60..70).contains(&faults.len()));
     }
 }

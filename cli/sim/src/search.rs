@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, ensure};
 use balsa_chaos::experiment::Experiment;
-use balsa_chaos::values::shell_word;
+use balsa_chaos::values::{shell_word, word};
 use balsa_checks::Verdict;
 use balsa_terminal::{Screen, progress, warning};
 use parking_lot::Mutex;
@@ -14,6 +14,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::cluster::shape::Shape;
 use crate::run::{self, Run, Summary};
+use crate::size::Size;
 use crate::summary::{Done, Shrunk, Totals};
 use crate::{schedule, shrink};
 
@@ -24,6 +25,8 @@ pub struct Search {
     pub experiments: Vec<(String, Experiment)>,
     pub duration: Option<Duration>,
     pub shape: Shape,
+    /// `None` for each seed's own.
+    pub size: Option<Size>,
     pub planted: Option<String>,
     /// Those that give this shape and this bug, each after a space.
     pub flags: String,
@@ -53,26 +56,33 @@ impl Search {
         self.seeds * self.experiments.len().max(1)
     }
 
+    fn size(&self, seed: u64) -> Size {
+        self.size.unwrap_or(Size::of_seed(seed))
+    }
+
     fn command(&self, words: &str, seed: u64) -> String {
-        format!("{} sim{words} --seed {seed}{}", balsa_cluster::command(), self.flags)
+        format!("{} sim{words} --seed {seed} --size {}{}", balsa_cluster::command(), word(&self.size(seed)), self.flags)
     }
 
     /// The run with this number, which saves nothing.
     fn plan(&self, index: usize) -> Result<Run> {
         let seed = self.first_seed + (index % self.seeds) as u64;
+        let size = self.size(seed);
+        let shape = self.shape.at_size(size);
         let (name, source, words) = match self.experiments.get(index / self.seeds) {
             Some((word, Experiment { name, source, .. })) => {
                 (format!("{name}-seed-{seed}"), source.clone(), format!(" run {}", shell_word(word)))
             }
             None => {
                 let flag = self.duration.map(|duration| format!(" --for {duration:?}")).unwrap_or_default();
-                (format!("seed-{seed}"), schedule::source(seed, &self.shape, self.duration)?, flag)
+                (format!("seed-{seed}"), schedule::source(seed, &shape, size, self.duration)?, flag)
             }
         };
         let Screen { width, has_colour } = Screen::stdout();
         Ok(Run {
             seed,
-            shape: self.shape.clone(),
+            shape,
+            size,
             planted: self.planted.clone(),
             name,
             source,

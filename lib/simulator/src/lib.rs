@@ -20,7 +20,7 @@ use balsa_process::simulation;
 
 pub use libc::{EPOCH, elapsed};
 pub use machine::Machine;
-pub use process::{Exit, Process};
+pub use process::{Exit, Process, set_longest_stall};
 pub use world::{Settings, take_steps};
 
 /// The machine on which the scenario runs, with all tasks that it starts.

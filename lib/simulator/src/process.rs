@@ -5,7 +5,7 @@ use std::io;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::pin::Pin;
 use std::sync::Arc;
-use std::task::{Context, Poll, Waker};
+use std::task::{Context, Poll, Waker, ready};
 use std::time::Duration;
 
 use balsa_chance::{Chance, random_range};
@@ -15,6 +15,7 @@ use futures::future::BoxFuture;
 use parking_lot::Mutex;
 use rand::seq::SliceRandom as _;
 use tokio::sync::{SetOnce, mpsc};
+use tokio::time::Sleep;
 
 use crate::machine::Machine;
 use crate::socket::{self, End};
@@ -22,8 +23,21 @@ use crate::{elapsed, world};
 
 /// A task lets the others go first at one in so many of its turns.
 const YIELD_EVERY: u32 = 25;
+/// One in so many of those turns is a stall, if the run has any.
+const STALL_EVERY: u32 = 10;
 /// Virtual time stands still while any task is ready, so a process that never waits would hang the run.
 const MAX_TURNS_AT_ONE_TIME: u32 = 200_000;
+
+/// From now on a task sometimes waits up to this long for its turn, as a thread does on a busy machine.
+pub fn set_longest_stall(millis: u64) {
+    world::with(|world| world.longest_stall_millis = millis);
+}
+
+fn draw_stall() -> Option<Pin<Box<Sleep>>> {
+    let longest = world::with(|world| world.longest_stall_millis);
+    let stalls = longest > 0 && random_range(0..STALL_EVERY) == 0;
+    stalls.then(|| Box::pin(tokio::time::sleep(Duration::from_millis(random_range(1..=longest)))))
+}
 
 /// How a process has ended.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -176,7 +190,7 @@ impl simulation::Process for Process {
     }
 
     fn adopt(self: Arc<Self>, task: BoxFuture<'static, ()>) -> BoxFuture<'static, ()> {
-        Box::pin(Task { process: self, number: None, work: Some(task) })
+        Box::pin(Task { process: self, number: None, stall: None, work: Some(task) })
     }
 
     fn listen(self: Arc<Self>, port: u16) -> io::Result<mpsc::UnboundedReceiver<Box<dyn Socket>>> {
@@ -223,6 +237,7 @@ struct Task {
     process: Arc<Process>,
     /// From its first turn on.
     number: Option<u64>,
+    stall: Option<Pin<Box<Sleep>>>,
     work: Option<BoxFuture<'static, ()>>,
 }
 
@@ -230,7 +245,7 @@ impl Future for Task {
     type Output = ();
 
     fn poll(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<()> {
-        let Self { process, number, work } = self.get_mut();
+        let Self { process, number, stall, work } = self.get_mut();
         if process.is_in_busy_loop() {
             process.end(Exit::BusyLoop);
         }
@@ -244,7 +259,12 @@ impl Future for Task {
         if process.is_paused() {
             return Poll::Pending;
         }
+        if let Some(timer) = stall {
+            ready!(timer.as_mut().poll(context));
+            *stall = None;
+        }
         if random_range(0..YIELD_EVERY) == 0 {
+            *stall = draw_stall();
             context.waker().wake_by_ref();
             return Poll::Pending;
         }

@@ -72,6 +72,19 @@ fn a_paused_process_answers_after_its_last_pause() {
 }
 
 #[test]
+fn a_stall_delays_a_few_turns() {
+    with_server(async |server, _| {
+        set_longest_stall(100);
+        let mut stalled = 0;
+        for _ in 0..5000 {
+            let start = elapsed();
+            stalled += usize::from(server.run(async { elapsed() }).await.unwrap() > start);
+        }
+        assert!((5..50).contains(&stalled), "{stalled}");
+    });
+}
+
+#[test]
 fn a_partition_delays_bytes_and_loses_none() {
     with_server(async |_, mut stream| {
         let rule = Rule::add(&[CLIENT.to_owned()], &["server".to_owned()], Effect::Loss(100));

@@ -20,6 +20,7 @@ pub struct Settings {
 #[derive(Default)]
 pub struct World {
     pub settings: Settings,
+    pub longest_stall_millis: u64,
     pub machines: Vec<Arc<Machine>>,
     pub steps: Vec<(String, Step)>,
 }

@@ -19,6 +19,7 @@ mod observer;
 mod page;
 mod pods;
 mod scheduler;
+mod sim;
 mod snapshot;
 mod store;
 mod transactions;
@@ -70,6 +71,8 @@ enum Benchmark {
     Snapshot,
     /// `chaos check` of 10,000 and 100,000 transactions, valid and with many anomalies.
     Transactions,
+    /// A simulated hour, beside real time.
+    Sim,
 }
 
 /// Flags of `bench`.
@@ -83,7 +86,7 @@ pub struct Options {
     /// Build profile of the measured programs.
     #[arg(long, value_enum, default_value_t = Profile::Release)]
     profile: Profile,
-    /// The store to measure, in place of one that is built for it; for `store`, `failover`, `keys` and `api`. For `snapshot` and `transactions`, `balsa`.
+    /// The store to measure, in place of one that is built for it; for `store`, `failover`, `keys` and `api`. For `sim`, `snapshot` and `transactions`, `balsa`.
     #[arg(long, value_name = "PROGRAM")]
     program: Option<PathBuf>,
     /// The apiserver to measure, in place of one that is built for it; for `api` and `failover`.
@@ -189,6 +192,9 @@ pub fn bench(options: &Options) -> Result<()> {
     let program = || options.program.clone().map_or_else(|| crate::build::program(options.profile), Ok);
     if wants(Benchmark::Transactions) {
         transactions::measure(&program()?, options.rounds())?;
+    }
+    if wants(Benchmark::Sim) {
+        sim::measure(&program()?, options.rounds())?;
     }
     if wants(Benchmark::Snapshot) {
         snapshot::measure(program()?, options.rounds(), &options.only)?;

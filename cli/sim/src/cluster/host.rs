@@ -25,6 +25,8 @@ const EXIT_AT_POWER_LOSS: i32 = 255;
 /// As measured on Docker (docs/reference/BENCHMARKS.md).
 const SANDBOX_TAKES: Duration = Duration::from_millis(190);
 const START_TAKES: Duration = Duration::from_millis(110);
+/// For the first API server. Requests during its bootstrap are expensive; on a slow network they still come.
+const HEAD_START: Duration = Duration::from_secs(1);
 
 pub struct Host {
     pub member: Member,
@@ -43,11 +45,13 @@ impl Host {
         let machine = Machine::new(&member.name, devices(member, journal));
         let program = program::of(member, machine.address, shape, pki)?;
         let host = Arc::new(Self { member: member.clone(), machine, crashes: Mutex::default(), down: Arc::default() });
-        tokio::spawn(host.clone().supervise(program));
+        let is_early = member.role == Role::Store || (member.role == Role::Apiserver && shape.is_first(member));
+        tokio::spawn(host.clone().supervise(program, if is_early { Duration::ZERO } else { HEAD_START }));
         Ok(host)
     }
 
-    async fn supervise(self: Arc<Self>, program: Program) {
+    async fn supervise(self: Arc<Self>, program: Program, delay: Duration) {
+        tokio::time::sleep(delay).await;
         loop {
             tokio::time::sleep(Duration::from_millis(random_range(100..600))).await;
             if self.down.try_write().is_err() {

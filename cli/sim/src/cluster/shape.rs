@@ -4,6 +4,8 @@ use balsa_chaos::cluster::Role;
 use balsa_cluster::definition::shape::ZONE;
 use serde::{Deserialize, Serialize};
 
+use crate::size::Size;
+
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Shape {
     pub members: Vec<Member>,
@@ -35,6 +37,16 @@ impl Shape {
             }
         }
         Self { members }
+    }
+
+    pub fn at_size(&self, size: Size) -> Self {
+        let is_kept = |member: &&Member| size == Size::Large || member.role != Role::Store || self.is_first(member);
+        Self { members: self.members.iter().filter(is_kept).cloned().collect() }
+    }
+
+    /// Of its role.
+    pub fn is_first(&self, member: &Member) -> bool {
+        self.names(member.role).next() == Some(&member.name)
     }
 
     pub fn names(&self, role: Role) -> impl Iterator<Item = &str> {

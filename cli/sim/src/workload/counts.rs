@@ -1,6 +1,6 @@
 //! What a run has exercised, counted from its record. Pure.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::ops::AddAssign;
 
@@ -58,6 +58,23 @@ impl Counts {
         }
         counts
     }
+}
+
+/// Of those that have not finished, to one decimal.
+pub fn average_pods(changes: &[Change]) -> f64 {
+    let mut pods = BTreeSet::new();
+    let mut pod_time = 0;
+    let mut last = 0;
+    for change in changes {
+        pod_time += pods.len() as u64 * (change.at - last);
+        last = change.at;
+        if change.pod().is_some() && !change.is_finished() {
+            pods.insert(&change.key);
+        } else {
+            pods.remove(&change.key);
+        }
+    }
+    (10 * pod_time / last.max(1)) as f64 / 10.0
 }
 
 fn holder(change: &Change) -> Option<&str> {

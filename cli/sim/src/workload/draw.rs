@@ -9,6 +9,8 @@ use balsa_checks::record::CRON;
 use rand::rngs::Xoshiro256PlusPlus;
 use rand::{RngExt as _, SeedableRng as _};
 
+use crate::size::Size;
+
 /// A source of choices. Each action has its own, so what one finds in the cluster does not change the later ones.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Dice(Xoshiro256PlusPlus);
@@ -46,6 +48,8 @@ pub enum Theme {
     Taints,
     Cascades,
     Tenant,
+    /// Only in an extended workload, which it brings to thirty pods.
+    Crowd,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -73,7 +77,7 @@ pub enum Action {
 }
 
 impl Theme {
-    const ALL: [Self; 12] = [
+    const DRAWN: [Self; 12] = [
         Self::Web,
         Self::Database,
         Self::Claims,
@@ -91,7 +95,7 @@ impl Theme {
     /// The kind of its main object.
     pub fn kind(self) -> &'static str {
         match self {
-            Self::Web | Self::Budget | Self::Priorities | Self::Cascades => "Deployment",
+            Self::Web | Self::Budget | Self::Priorities | Self::Cascades | Self::Crowd => "Deployment",
             Self::Database | Self::Claims => "StatefulSet",
             Self::Daemons => "DaemonSet",
             Self::Jobs => "Job",
@@ -117,6 +121,7 @@ impl Theme {
             Self::Taints => "",
             Self::Cascades => "preview",
             Self::Tenant => "tenant",
+            Self::Crowd => "crowd",
         }
     }
 
@@ -136,6 +141,7 @@ impl Theme {
             Self::Taints => &[Taint],
             Self::Cascades => &[Replace, Replace, RollOut, ReplaceService],
             Self::Tenant => &[Replace, DeletePod],
+            Self::Crowd => &[DeletePod],
         }
     }
 }
@@ -146,6 +152,8 @@ pub struct Plan {
     favourite: Theme,
     /// For how long the settled cluster is watched.
     pub seconds_watched: usize,
+    /// How many nodes have to take a pod of all their free CPU at the end.
+    pub nodes_filled: usize,
     /// For the first objects.
     pub dice: Dice,
     turns: Dice,
@@ -162,28 +170,41 @@ pub struct Turn {
 
 impl Plan {
     /// `extended` has all themes.
-    pub fn draw(seed: u64, settings: &Workload) -> Self {
+    pub fn draw(seed: u64, size: Size, settings: &Workload) -> Self {
         // The schedule of faults starts from the seed itself.
         let mut dice = Dice(Xoshiro256PlusPlus::seed_from_u64(!seed));
-        let favourite = dice.pick(&Theme::ALL);
+        let favourite = dice.pick(&Theme::DRAWN);
         let rarity = dice.pick(&[3, 5, 10]);
         // The controllers count a pod's end in several writes, and only Jobs make pods end by themselves.
         let favourite = if dice.one_in(6) { Theme::Jobs } else { favourite };
-        // Experiments can count on the first two as targets.
-        let is_enabled =
-            |theme: &Theme| dice.one_in(rarity) || settings.extended || [Theme::Web, Theme::Database, favourite].contains(theme);
-        let themes = Theme::ALL.into_iter().filter(is_enabled).filter(|_| settings.pods).collect();
+        let any = dice.pick(&Theme::DRAWN);
+        // Taints need pods to evict.
+        let usual = if favourite == Theme::Taints { Theme::BarePods } else { favourite };
+        let second = dice.pick(&[usual, usual, Theme::Database, any]);
+        let is_enabled = |theme: &Theme| match size {
+            _ if settings.extended || *theme == favourite => true,
+            Size::Small => *theme == second,
+            // Experiments can count on these two as targets.
+            Size::Large => [Theme::Web, Theme::Database].contains(theme) || dice.one_in(rarity),
+        };
+        let themes = Theme::DRAWN.into_iter().filter(is_enabled).chain(settings.extended.then_some(Theme::Crowd));
+        let themes = Vec::from_iter(themes.filter(|_| settings.pods));
+        let nodes_filled = match size {
+            _ if themes.is_empty() => 0,
+            Size::Small if favourite != Theme::Priorities => 1,
+            _ => usize::MAX,
+        };
         // Some runs outlast the timers of five minutes.
-        let seconds_watched = if dice.one_in(20) { 330 } else { 20 };
-        Self { themes, favourite, seconds_watched, turns: dice.split(), dice }
+        let seconds_watched = if dice.one_in(30) { 330 } else { 10 };
+        Self { themes, favourite, seconds_watched, nodes_filled, turns: dice.split(), dice }
     }
 
-    /// Without an end. They come every 3 s at first, and every 30 s after some minutes.
+    /// Without an end. They come every 3 s at first, and every minute after some minutes.
     pub fn turns(&self) -> impl Iterator<Item = Turn> {
         let mut dice = self.turns.clone();
         let mut millis = 0;
         std::iter::from_fn(move || {
-            millis += dice.below(2 * (millis / 15).clamp(3_000, 30_000));
+            millis += dice.below(2 * (millis / 7).clamp(3_000, 60_000));
             let any = *self.themes.get(dice.below(self.themes.len()))?;
             let theme = dice.pick(&[any, self.favourite]);
             Some(Turn { at: Duration::from_millis(millis as u64), theme, action: dice.pick(theme.actions()), dice: dice.split() })
@@ -196,7 +217,7 @@ mod tests {
     use super::*;
 
     fn turns(seed: u64, settings: &Workload) -> Vec<Turn> {
-        Plan::draw(seed, settings).turns().take(50).collect()
+        Plan::draw(seed, Size::Large, settings).turns().take(50).collect()
     }
 
     #[test]
@@ -204,7 +225,7 @@ mod tests {
         let settings = Workload::default();
         assert_eq!(turns(7, &settings), turns(7, &settings));
         let all = Vec::from_iter((0..100).flat_map(|seed| turns(seed, &settings)));
-        for theme in Theme::ALL {
+        for theme in Theme::DRAWN {
             for action in theme.actions() {
                 assert!(all.iter().any(|turn| turn.theme == theme && turn.action == *action), "{theme:?} {action:?}");
             }
@@ -213,7 +234,7 @@ mod tests {
 
     #[test]
     fn an_experiment_can_ask_for_all_workloads_or_none() {
-        assert_eq!(Plan::draw(1, &Workload { extended: true, ..Workload::default() }).themes, Theme::ALL);
+        assert_eq!(Plan::draw(1, Size::Small, &Workload { extended: true, ..Workload::default() }).themes, [&Theme::DRAWN[..], &[Theme::Crowd]].concat());
         assert_eq!(turns(1, &Workload { pods: false, ..Workload::default() }), []);
     }
 }

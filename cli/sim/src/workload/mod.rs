@@ -31,9 +31,10 @@ use parking_lot::Mutex;
 
 use crate::cluster::Cluster;
 use crate::journal::now;
-pub use counts::Counts;
+use crate::size::Size;
+pub use counts::{Counts, average_pods};
 use draw::Plan;
-pub use objects::NAMESPACE;
+pub use objects::{NAMESPACE, UNTOUCHED};
 use recorder::Recorder;
 use settle::Settling;
 use user::User;
@@ -48,6 +49,7 @@ pub async fn run(
     cluster: &Cluster,
     experiment: &Experiment,
     seed: u64,
+    size: Size,
     faults: impl AsyncFnOnce() -> Vec<Injection>,
 ) -> Result<Outcome> {
     let settings = &experiment.workload().context("a simulated experiment needs a workload")?;
@@ -55,13 +57,15 @@ pub async fn run(
     for load in &settings.load {
         balsa_chaos::cluster::store_named(stores, &load.store)?;
     }
-    let plan = Plan::draw(seed, settings);
+    let plan = Plan::draw(seed, size, settings);
     let recorder = &Recorder::new(cluster);
     let user = &User::new(cluster, recorder, &plan);
     let record = Mutex::new(Record { namespace: NAMESPACE.to_owned(), has_pods: settings.pods, ..Record::default() });
     let clock = Clock { start: Instant::now() - elapsed(), wall: jiff::Timestamp::now() - elapsed() };
     let proxy = &Proxy::new(clock, None);
-    let pace = pace(experiment, settings);
+    let pace = pace(experiment, size, settings);
+    // The clients of a small run neither watch pods nor race each other's API writes.
+    let settings = &experiment::Workload { pods: settings.pods && size == Size::Large, ..settings.clone() };
     let clients = Clients { stores, apiservers, settings, namespace: NAMESPACE, seed, clock, pace, proxy, record: &record };
     let settling = Settling { clients: &clients, recorder, user, skew: skew_millis(experiment).unsigned_abs() * 1000 };
 
@@ -103,11 +107,14 @@ async fn beside<T>(work: impl Future<Output = T>, background: LocalBoxFuture<'_,
 }
 
 /// Beside pods, the clients would be most of a run's work at their full pace.
-fn pace(experiment: &Experiment, settings: &experiment::Workload) -> Pace {
+fn pace(experiment: &Experiment, size: Size, settings: &experiment::Workload) -> Pace {
     if !settings.pods {
         return Pace::FULL;
     }
-    let pause = |usual: Duration| usual * (4 * elapsed().as_secs()).clamp(50, 1500) as u32;
+    let pause: fn(Duration) -> Duration = match size {
+        Size::Small => |usual| usual * (20 * elapsed().as_secs()).clamp(200, 5000) as u32,
+        Size::Large => |usual| usual * (4 * elapsed().as_secs()).clamp(50, 5000) as u32,
+    };
     let keeps_interval =
         experiment.thresholds.write_outage.is_some() || settings.interval != experiment::Workload::default().interval;
     Pace { store_pause: if keeps_interval { Pace::FULL.store_pause } else { pause }, pause, patience: 10 }

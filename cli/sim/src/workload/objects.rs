@@ -13,6 +13,8 @@ pub const DEDICATED: &str = "sim.balsa.dev/dedicated";
 pub const MAINTENANCE: &str = "sim.balsa.dev/maintenance";
 /// The label of the nodes that run the DaemonSet.
 pub const DAEMON_LABEL: &str = "sim.balsa.dev/daemon";
+/// A pod that the user leaves alone. It stays on a lost node for the default 300 s.
+pub const UNTOUCHED: &str = "untouched";
 pub const BARE_PODS: usize = 2;
 const PRIORITIES: [(&str, u32); 2] = [("high", 100), ("highest", 200)];
 
@@ -131,6 +133,18 @@ pub fn preemptor(node_millicpus: i64, dice: &mut Dice) -> Value {
     object("Pod", "urgent", &format!("urgent-{}", dice.below(2)), spec)
 }
 
+fn tolerations_of_own_taints() -> Value {
+    json!([DEDICATED, MAINTENANCE].map(|key| json!({"key": key, "operator": "Exists"})))
+}
+
+pub fn untouched() -> Value {
+    let spec = json!({"containers": [container("main", 0)], "tolerations": tolerations_of_own_taints()});
+    let mut pod = object("Pod", UNTOUCHED, UNTOUCHED, spec);
+    // Faults choose among the pods with the label `app`.
+    pod["metadata"]["labels"] = json!({});
+    pod
+}
+
 /// A pod for one node.
 pub fn filler(node: &str, millicpus: i64) -> Value {
     let spec = json!({"containers": [container("main", millicpus)], "nodeSelector": {"kubernetes.io/hostname": node},
@@ -165,7 +179,7 @@ pub fn of(theme: Theme, node_millicpus: i64, dice: &mut Dice) -> Vec<Value> {
             vec![set]
         }
         Theme::Daemons => {
-            pod["tolerations"] = json!([DEDICATED, MAINTENANCE].map(|key| json!({"key": key, "operator": "Exists"})));
+            pod["tolerations"] = tolerations_of_own_taints();
             pod["nodeSelector"] = json!({DAEMON_LABEL: "true"});
             // So it also fits on a full node.
             pod["containers"][0]["resources"] = json!({});
@@ -191,6 +205,7 @@ pub fn of(theme: Theme, node_millicpus: i64, dice: &mut Dice) -> Vec<Value> {
             object("ResourceQuota", app, app, json!({"hard": {"pods": "2"}})),
             replicated("Deployment", app, dice.pick(&[2, 3]), pod, dice),
         ],
+        Theme::Crowd => vec![replicated(kind, app, 10, pod, dice)],
         Theme::Jobs | Theme::Taints => Vec::new(),
     }
 }

@@ -68,11 +68,11 @@ impl<'a> User<'a> {
             }
         }
         self.label_nodes().await?;
-        for theme in &self.plan.themes {
-            for object in objects::of(*theme, self.node_millicpus(), dice) {
-                // A pod is refused until its namespace has a ServiceAccount.
-                retry(PATIENCE, async || self.create(&object).await).await?;
-            }
+        let mut all = Vec::from_iter(self.plan.themes.iter().flat_map(|theme| objects::of(*theme, self.node_millicpus(), dice)));
+        all.extend((!self.plan.themes.is_empty()).then(objects::untouched));
+        for object in all {
+            // A pod is refused until its namespace has a ServiceAccount.
+            retry(PATIENCE, async || self.create(&object).await).await?;
         }
         Ok(())
     }
@@ -151,9 +151,9 @@ impl<'a> User<'a> {
         Ok(())
     }
 
-    /// Asks for all the CPU that is free on each node. A scheduler or an agent that still counts a pod of the past refuses it.
+    /// Asks for all the CPU that is free on a node. A scheduler or an agent that still counts a pod of the past refuses it.
     pub async fn fill_nodes(&self) -> Result<()> {
-        for node in self.all("Node", "").iter().filter(|_| !self.plan.themes.is_empty()) {
+        for node in self.all("Node", "").iter().take(self.plan.nodes_filled) {
             let pods = self.recorder.select(&|pod| pod.node_name() == Some(node.name()) && !pod.is_finished());
             let free = node.amount("cpu") - pods.iter().map(|pod| pod.amount("cpu")).sum::<i64>();
             self.create(&objects::filler(node.name(), free.max(0))).await?;
