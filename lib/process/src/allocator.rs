@@ -22,6 +22,7 @@ unsafe extern "C" {
 #[derive(Debug, Clone, Copy)]
 pub struct Allocator;
 
+#[inline]
 fn is_small(size: usize) -> bool {
     size <= MAX_SMALL
 }

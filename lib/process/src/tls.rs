@@ -171,6 +171,8 @@ impl TlsIdentity {
     /// For a tonic client. The server is checked against the host name in the endpoint's URI.
     pub fn tonic_client(&self) -> ClientTlsConfig {
         ClientTlsConfig::new()
+            // Neither the connect timeout nor pings cover the handshake, and all calls of the channel wait for it.
+            .timeout(crate::accept::PATIENCE)
             .identity(Identity::from_pem(&self.inner.cert_pem, &self.inner.key_pem))
             .ca_certificate(Certificate::from_pem(&self.inner.ca_pem))
     }

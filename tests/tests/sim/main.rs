@@ -6,4 +6,5 @@ mod history;
 mod incidents;
 mod long;
 mod refusals;
+mod regressions;
 mod seeds;
