@@ -217,8 +217,11 @@ async fn a_silent_node_loses_its_pods_and_a_namespace_ends() {
     })
     .await;
 
-    // n2 falls silent; n1 goes on.
+    // n2 falls silent; n1 goes on. Its pods stay ready for as long as it cannot be marked.
+    api.fail("PATCH nodes", 6, ApiError::internal("busy"));
     api.until("the pods of n2 are given up and replaced on n1", |api| {
+        let are_ready = api.list::<Pod>().iter().all(pods::is_ready);
+        assert!(are_ready || !balsa_api::pod::is_node_ready(&api.get::<Node>("", "n2").unwrap()));
         renew(api, "n1");
         run_pods(api, "n1");
         let gone = api.list::<Pod>().iter().filter(|pod| pods::node(pod) == "n2").all(pods::is_terminating);
@@ -263,6 +266,32 @@ async fn a_silent_node_loses_its_pods_and_a_namespace_ends() {
     api.until("the namespace is gone", |api| api.get::<Namespace>("", "doomed").is_none().then_some(())).await;
     assert!(api.list::<ConfigMap>().iter().all(|map| map.metadata.namespace.as_deref() != Some("doomed")));
     leading.end().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_surplus_pod_is_deleted_only_after_its_adoption() {
+    let template = deployment(0, "v1").spec.template;
+    for (group, kind) in [("apps", "ReplicaSet"), ("apps", "StatefulSet"), ("apps", "DaemonSet"), ("batch", "Job")] {
+        let api = FakeApi::start().await;
+        api.put(&namespace("default"));
+        let labels = &template.metadata.as_ref().unwrap().labels;
+        // No owner wants it: the DaemonSet selects other nodes, and the rest have no replicas.
+        api.put(&node("n1"));
+        let mut template = json!(template);
+        template["spec"]["nodeSelector"] = json!({"other": "true"});
+        let spec = json!({"selector": {"matchLabels": labels}, "template": template, "replicas": 0, "parallelism": 0,
+            "podManagementPolicy": "Parallel"});
+        let metadata = |name| json!({"name": name, "namespace": "default", "labels": labels});
+        api.put::<Pod>(&typed(json!({"metadata": metadata("web-0"), "spec": {"nodeName": "n1", "containers": []}})));
+        let resource = balsa_api::kinds::find_kind(group, "v1", kind).unwrap().gvr();
+        api.put_raw(&resource, json!({"metadata": metadata("web"), "spec": spec}));
+        api.fail("PATCH pods", 3, ApiError::modified(&resource, "web-0"));
+        let leading = Leading::start(&api, "1h");
+        let deletion = api.until(kind, |api| api.requests().iter().position(|one| one.starts_with("DELETE pods"))).await;
+        let patches = api.requests()[..deletion].iter().filter(|one| one.starts_with("PATCH pods")).count();
+        assert!(patches > 3, "{kind}: {:?}", api.requests());
+        leading.end().await;
+    }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -149,6 +149,7 @@ impl Reconciler for DaemonSets {
         let mut failed = None;
         for action in std::mem::take(&mut decision.plan.actions) {
             tracing::debug!(%action);
+            let adopts = matches!(action, Action::Adopt { .. });
             match self.act(&set, action, &why).await {
                 Ok(Outcome::Done) => {}
                 Ok(Outcome::Collision) => {
@@ -157,6 +158,7 @@ impl Reconciler for DaemonSets {
                     self.write_status(&set, status, &why).await?;
                     return Ok(Some(Duration::ZERO));
                 }
+                Err(error) if adopts => return Err(error),
                 Err(error) => failed = failed.or(Some(error)),
             }
         }

@@ -84,11 +84,7 @@ impl Deployments {
         let namespace = deployment.metadata.namespace.as_deref().unwrap_or_default();
         match action {
             Action::Adopt { set, patch } => {
-                let name = deployment.metadata.name.as_deref().unwrap_or_default();
-                let live: Deployment = client.get(namespace, name).await?;
-                if live.metadata.uid != deployment.metadata.uid || live.metadata.deletion_timestamp.is_some() {
-                    return Ok(());
-                }
+                self.context.check_adopter(deployment).await?;
                 client.patch::<ReplicaSet>(namespace, &set, "", Patch::Merge(patch), why).await?;
             }
             Action::Release { set, patch } => {

@@ -167,6 +167,9 @@ impl Reconciler for Jobs {
             // Kubernetes counted the pod without waiting for its event.
             decision.plan.requeue_within(Duration::from_millis(1));
         }
+        for adoption in Vec::from_iter(decision.plan.actions.extract_if(.., |action| matches!(action, Action::Adopt { .. }))) {
+            self.act(&job, adoption, &why).await?;
+        }
         let failed = self.act_all(&job, std::mem::take(&mut decision.plan.actions), &why).await;
         if failed.is_some() {
             // The status tells what is, not what was tried.

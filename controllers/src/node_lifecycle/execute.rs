@@ -112,8 +112,11 @@ impl NodeLifecycle {
         let mut result = Ok(());
         for action in plan.actions {
             tracing::debug!(controller = Self::NAME, node = observed.node.metadata.name, %action);
+            let marks_node = matches!(action, Action::SetConditions(_));
             match self.act(&observed.node, action, &why).await {
                 Err(error) if error.is_not_found() => {}
+                // The other actions are for a node that is marked as lost.
+                Err(error) if marks_node => return Err(error),
                 Err(error) => result = Err(error),
                 Ok(()) => {}
             }

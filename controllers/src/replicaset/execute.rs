@@ -176,8 +176,10 @@ impl<F: Flavour> Reconciler for Controller<F> {
         let mut failed = None;
         for action in std::mem::take(&mut plan.actions) {
             tracing::debug!(controller = F::NAME, %key, %action);
-            if let Err(error) = self.act(&set, &desired, action, &why).await {
-                failed = failed.or(Some(error));
+            let adopts = matches!(action, Action::Adopt { .. });
+            match self.act(&set, &desired, action, &why).await {
+                Err((_, error)) if adopts => return Err(error),
+                done => failed = failed.or(done.err()),
             }
         }
         let latest = failed.as_ref().filter(|(reason, _)| reason.starts_with("Failed"));

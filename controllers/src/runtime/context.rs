@@ -218,6 +218,18 @@ impl Context {
         balsa_process::clock::now()
     }
 
+    /// Fails unless an owner may still adopt: it may be terminating, or another may have taken its name. A plan counts on its
+    /// adoptions, so none of its later actions may follow one that has failed.
+    pub async fn check_adopter<K: Object>(&self, owner: &K) -> Result<(), balsa_client::Error> {
+        let cached = owner.metadata();
+        let name = cached.name.as_deref().unwrap_or_default();
+        let live: K = self.client.get(cached.namespace.as_deref().unwrap_or_default(), name).await?;
+        if live.metadata().uid == cached.uid && live.metadata().deletion_timestamp.is_none() {
+            return Ok(());
+        }
+        Err(balsa_client::Error::Api(balsa_client::ApiError::conflict(&balsa_client::resource_of::<K>(), name, "it has been deleted")))
+    }
+
     /// Records an event about an object.
     pub fn note<K: Object>(&self, about: &K, note: &Note) {
         self.note_reference(&object_reference(about), note);

@@ -86,15 +86,10 @@ impl PodControl {
         }
     }
 
-    /// Puts the owner's reference on a pod, if the owner still is what the cache says: it may be going, or another may
-    /// have taken its name.
+    /// Puts the owner's reference on a pod, after [`Context::check_adopter`].
     pub async fn adopt<K: Object>(&self, owner: &K, pod: &str, patch: Value, why: &Cause) -> Result<(), Error> {
-        let (namespace, name, uid) = parts(owner);
-        let live: K = self.context.client.get(namespace, name).await?;
-        let meta = live.metadata();
-        if meta.uid.as_deref() != Some(uid) || meta.deletion_timestamp.is_some() {
-            return Ok(());
-        }
+        let (namespace, ..) = parts(owner);
+        self.context.check_adopter(owner).await?;
         self.patch(namespace, pod, Patch::Merge(patch), why).await
     }
 

@@ -24,10 +24,8 @@ pub async fn write<K: Object>(context: &Context, owner: &K, write: &Write, why: 
     let namespace = owner.metadata().namespace.as_deref().unwrap_or_default();
     match write {
         Write::Adopt { name, patch } => {
-            let live: K = client.get(namespace, owner.metadata().name.as_deref().unwrap_or_default()).await?;
-            if live.metadata().uid == owner.metadata().uid && live.metadata().deletion_timestamp.is_none() {
-                client.patch::<ControllerRevision>(namespace, name, "", Patch::Merge(patch.clone()), why).await?;
-            }
+            context.check_adopter(owner).await?;
+            client.patch::<ControllerRevision>(namespace, name, "", Patch::Merge(patch.clone()), why).await?;
         }
         Write::Create(revision) => match client.create(namespace, &**revision, why).await {
             Err(error) if error.is_already_exists() => {

@@ -171,7 +171,7 @@ impl StatefulSets {
         let mut actions = actions.into_iter().peekable();
         while let Some(first) = actions.next() {
             let mut batch = vec![first];
-            let alone = |action: &Action| matches!(action, Action::Revision(_) | Action::CreateClaims { .. });
+            let alone = |action: &Action| matches!(action, Action::Revision(_) | Action::Adopt { .. } | Action::CreateClaims { .. });
             while parallel && batch.len() < AT_ONCE && !alone(&batch[0]) {
                 match actions.next_if(|action| !alone(action)) {
                     Some(action) => batch.push(action),
