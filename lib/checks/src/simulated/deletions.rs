@@ -1,10 +1,11 @@
 //! Why objects are deleted, and what their removal has to wait for.
 
 use balsa_api::conditions::{Conditions as _, is_finished};
+use balsa_api::cursor::list;
 
 use super::faults::{oldest_view, skew};
 use super::replay::{Step, replay};
-use super::state::count;
+use super::state::{JOB_TRACKING, count};
 use super::wanted::placement::wants_daemon;
 use crate::Checked;
 use crate::record::{Change, Part, Record, SECOND};
@@ -115,12 +116,21 @@ fn is_unwanted_by(step: &Step<'_, '_>, pod: &Change, owner: &Change) -> bool {
             let succeeded = count(&pods, |pod| pod.phase() == "Succeeded").max(owner.number("status.succeeded"));
             let needed = owner.number("spec.completions").saturating_sub(succeeded);
             is_ending
+                || step.recently(&mut |state| has_failed_too_often(owner, &state.children(owner, "Pod")))
                 || owner.is("spec.suspend")
                 || exceeded(needed.min(owner.number("spec.parallelism")))
                 || step.recently(&mut |state| state.children(owner, "Pod").iter().any(|other| other.is_twin_of(pod)))
         }
         _ => false,
     }
+}
+
+/// Then a Job deletes its pods, before it writes the condition.
+fn has_failed_too_often(job: &Change, pods: &[&Change]) -> bool {
+    let limit = job.number("spec.backoffLimit");
+    let is_uncounted = |pod: &Change| pod.has_finalizer(JOB_TRACKING) && (pod.phase() == "Failed" || pod.is_deleting());
+    let failed = job.number("status.failed") + list(job.body(), "status.uncountedTerminatedPods.failed").len();
+    failed + count(pods, is_uncounted) > limit || pods.iter().map(|pod| pod.restarts()).sum::<usize>() >= limit.max(1)
 }
 
 /// A claim outlasts its pods, a namespace its content, and an owner its dependents if it is deleted in the foreground. One that

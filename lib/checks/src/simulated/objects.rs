@@ -43,7 +43,7 @@ pub fn stays_finished(record: &Record, cases: &mut usize) -> Checked {
             finished.entry(pod.uid()).or_insert(pod);
             *cases = finished.len();
         }
-        if pod.spec().restart_policy.as_deref() == Some("Never") && restarts(pod) > 0 {
+        if pod.spec().restart_policy.as_deref() == Some("Never") && pod.restarts() > 0 {
             return step.violation("is restarted, against its restartPolicy", &[]);
         }
         match finished.get(pod.uid()).filter(|first| first.phase() != pod.phase()) {
@@ -60,10 +60,6 @@ pub fn stays_finished(record: &Record, cases: &mut usize) -> Checked {
         }
     }
     Ok(())
-}
-
-fn restarts(pod: &Change) -> i32 {
-    pod.status().container_statuses.iter().flatten().map(|container| container.restart_count).sum()
 }
 
 /// The workloads' probes never fail. A case is a pod that becomes ready.

@@ -6,7 +6,7 @@ use balsa_api::conditions::{is_finished, job_end};
 
 use super::faults::is_uncertain;
 use super::replay::replay;
-use super::state::count;
+use super::state::{JOB_TRACKING, count};
 use crate::record::{Change, Micros, Part, Record};
 use crate::{Checked, counted};
 
@@ -78,7 +78,7 @@ pub fn jobs_count(record: &Record, cases: &mut usize) -> Checked {
         if object.phase() == "Failed" || object.is_deleting() {
             failed.add(object, None);
         }
-        if object.phase() == "Failed" && !object.is_deleting() && object.has_finalizer("batch.kubernetes.io/job-tracking") {
+        if object.phase() == "Failed" && !object.is_deleting() && object.has_finalizer(JOB_TRACKING) {
             surely_failed.add(object, None);
         }
         let Some(before) = step.before.filter(|_| object.kind() == "Job") else { return Ok(()) };
@@ -120,7 +120,9 @@ pub fn rollouts_bounded(record: &Record, cases: &mut usize) -> Checked {
         let wanted = deployment.number("spec.replicas");
         let mut others = step.state.children(deployment, "ReplicaSet");
         others.retain(|other| other.key != set.key);
-        if others.is_empty() || step.recent_versions(deployment).iter().any(|old| old.number("spec.replicas") != wanted) {
+        // As in Kubernetes, a paused Deployment scales its newest ReplicaSet if all are empty, whatever its strategy.
+        let is_scaled = |old: &&Change| old.number("spec.replicas") != wanted || old.is("spec.paused");
+        if others.is_empty() || step.recent_versions(deployment).iter().any(is_scaled) {
             return Ok(());
         }
         *cases += 1;

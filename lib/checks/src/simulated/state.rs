@@ -14,6 +14,8 @@ use crate::record::{Change, Object, short};
 
 /// The annotation in which the templates of one workload differ.
 pub const VERSION: &str = "turn";
+/// The finalizer of a pod that its Job has yet to count.
+pub const JOB_TRACKING: &str = "batch.kubernetes.io/job-tracking";
 
 static NO_METADATA: LazyLock<ObjectMeta> = LazyLock::new(ObjectMeta::default);
 static NO_SPEC: LazyLock<PodSpec> = LazyLock::new(PodSpec::default);
@@ -161,6 +163,12 @@ impl Change {
 
     pub fn is_serving(&self) -> bool {
         self.is_active() && self.is_ready()
+    }
+
+    pub fn restarts(&self) -> usize {
+        let status = self.status();
+        let all = status.container_statuses.iter().chain(&status.init_container_statuses).flatten();
+        all.map(|container| container.restart_count as usize).sum()
     }
 
     /// The reason of its condition `DisruptionTarget`.

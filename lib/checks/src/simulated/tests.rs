@@ -71,7 +71,8 @@ fn tells_apart(checker: Checker, reason: &str, script: &str) {
 }
 
 fn disturb(record: &mut Record, process: &str, part: Part, from: u64, to: u64) {
-    let fault = Disturbance { process: process.into(), part, from: from * SECOND, to: to * SECOND, is_total: true, is_skew: false };
+    let fault =
+        Disturbance { process: process.into(), part, from: from * SECOND, to: to * SECOND, is_total: true, is_skew: false };
     record.simulated.as_mut().unwrap().disturbances.push(fault);
 }
 
@@ -106,6 +107,9 @@ fn a_deletion_needs_a_cause() {
     check("Pod p of=none spec.terminationGracePeriodSeconds=5 <|on=n>; Pod p gone");
     check("StatefulSet s replicas=<1|2>; Pod s-1 of=s; Pod s-1 gone");
     check("Job j spec.completions=1 spec.parallelism=1 <spec.suspend=true|>; Pod p of=j; Pod p gone");
+    check(
+        r#"Job j spec.completions=1 spec.parallelism=1; Pod p of=j status.containerStatuses=[{"restartCount":<1|0>}]; Pod p gone"#,
+    );
     check("Node n; DaemonSet d; Pod p of=d on=n <phase=Failed|>; Pod p gone");
     check(r#"Deployment d deleting <|metadata.finalizers=["orphan"]>; ReplicaSet s of=d replicas=1; ReplicaSet s gone"#);
     check("Node n tainted; Pod p on=n tolerates=<20|30> marked=DeletionByTaintManager; Pod p deleting");

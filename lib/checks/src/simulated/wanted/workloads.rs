@@ -116,7 +116,9 @@ pub fn job(state: &State<'_>, job: &Change) -> Compared {
     let active = count(&pods, Change::is_active);
     let failed = job.number("status.failed");
     if let Some(end) = job_end(job.body()) {
-        require(end == "Complete" || failed > job.number("spec.backoffLimit"), job, "has failed within its backoffLimit")?;
+        // Restarts count too, and the pods that had them are gone.
+        let may_fail = failed > job.number("spec.backoffLimit") || job.text("spec.template.spec.restartPolicy") == "OnFailure";
+        require(end == "Complete" || may_fail, job, "has failed within its backoffLimit")?;
         let ttl = job.number("spec.ttlSecondsAfterFinished") as u64;
         return require(ttl == 0, job, "outlives its TTL").map_err(|difference| difference.after_seconds(ttl));
     }
