@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use anyhow::Result;
 use balsa_chaos::cluster::Role::{self, Apiserver, Controllers, Node, Scheduler, Store};
+use balsa_chaos::experiment::Workload;
 use balsa_chaos::fault::Fault;
 use balsa_chaos::fault::Kind::{self, *};
 use balsa_chaos::pods::{By, Labels, Pick, Pods};
@@ -21,7 +22,7 @@ use rand::{RngExt as _, SeedableRng as _};
 use crate::cluster::shape::Shape;
 use crate::nemesis::support::KINDS;
 use crate::size::Size;
-use crate::workload::UNTOUCHED;
+use crate::workload::{Plan, UNTOUCHED};
 
 const ROLES: [Role; 5] = [Store, Apiserver, Scheduler, Controllers, Node];
 /// Without a heartbeat for this long, a node is unreachable.
@@ -37,12 +38,16 @@ pub fn source(seed: u64, shape: &Shape, size: Size, duration: Option<Duration>) 
     let mut document = Document(map([("description", format!("The faults of seed {seed}.").into())]));
     // After long faults, back-offs add up to more than the usual minute.
     document.0["thresholds"]["converge"] = "120s".into();
-    if size == Size::Large && duration.is_some_and(|duration| duration >= span(LONGEST_FAULT).0) {
+    if is_extended(size, duration) {
         document.0["workload"]["extended"] = true.into();
     }
     let (duration, faults) = draw(seed, shape, size, duration);
     document.set_drawn(duration, &faults);
     Ok(serde_yaml_ng::to_string(&document.0)?)
+}
+
+fn is_extended(size: Size, duration: Option<Duration>) -> bool {
+    size == Size::Large && duration.is_some_and(|duration| duration >= span(LONGEST_FAULT).0)
 }
 
 fn draw(seed: u64, shape: &Shape, size: Size, duration: Option<Duration>) -> (Duration, Vec<Fault>) {
@@ -57,6 +62,8 @@ fn draw(seed: u64, shape: &Shape, size: Size, duration: Option<Duration>) -> (Du
             if size == Size::Large { planner.between(7..=14) } else { 0 }
         }
     };
+    let plan = Plan::draw(seed, size, &Workload { extended: is_extended(size, duration), ..Workload::default() });
+    planner.turns = plan.turns().map(|turn| turn.at.as_millis() as u64).take_while(|at| at + 5_000 < planner.end).collect();
     while planner.faults.len() < count as usize || likely_faults(&planner.faults) < LEAST_LIKELY_FAULTS {
         planner.episode();
     }
@@ -107,6 +114,8 @@ struct Planner<'a> {
     roles: Vec<Role>,
     /// The length of the run.
     end: u64,
+    /// When the user acts.
+    turns: Vec<u64>,
     faults: Vec<Fault>,
 }
 
@@ -119,7 +128,7 @@ impl<'a> Planner<'a> {
         kinds.extend([Kill, Pause].choose(&mut rng));
         let mut roles = Vec::from_iter(ROLES.into_iter().filter(|_| rng.random_ratio(2, 5)));
         roles.extend(ROLES.choose(&mut rng));
-        Self { rng, shape, kinds, roles, end: 0, faults: Vec::new() }
+        Self { rng, shape, kinds, roles, end: 0, turns: Vec::new(), faults: Vec::new() }
     }
 
     fn between(&mut self, range: RangeInclusive<u64>) -> u64 {
@@ -144,9 +153,9 @@ impl<'a> Planner<'a> {
     fn choose_length(&mut self, size: Size) {
         let at = self.between(1_000..=20_000);
         match self.between(1..=100) {
-            1..=13 => {
+            1..=14 => {
                 // A new leader of the controllers starts the timers again.
-                let length = UNTIL_EVICTION + self.between(20_000..=50_000);
+                let length = UNTIL_EVICTION + self.between(40_000..=70_000);
                 self.end = at + length + 10_000;
                 let kind = self.pick(&[NodeLost, NodeLost, PowerLoss]);
                 // In a small run, the other nodes may have no pod.
@@ -154,7 +163,7 @@ impl<'a> Planner<'a> {
                 self.add(at, kind, node, length);
                 self.hit_controllers_as_they_notice(at);
             }
-            14 => {
+            15 => {
                 let length = self.between(180_000..=LONGEST_FAULT);
                 self.end = at + length + 10_000;
                 let role = self.pick(&ROLES);
@@ -162,7 +171,7 @@ impl<'a> Planner<'a> {
                 let target = self.target(role);
                 self.add(at, kind, target, length);
             }
-            15..=30 => self.end = 1000 * self.between(80..=130),
+            16..=30 => self.end = 1000 * self.between(80..=130),
             _ if size == Size::Small => self.end = 1000 * self.between(25..=45),
             _ => self.end = 1000 * self.between(60..=100),
         }
@@ -236,14 +245,21 @@ impl<'a> Planner<'a> {
     }
 
     fn episode(&mut self) {
-        let at = self.between(0..=self.end - 5_000);
+        // Requests are under way for only a moment after the user has acted.
+        let at = match self.turns.choose(&mut self.rng).copied() {
+            Some(turn) if self.one_in(2) => turn + self.up_to(500),
+            _ => self.between(0..=self.end - 5_000),
+        };
         let role = self.pick(&self.roles.clone());
         let target = self.target(role);
-        match (self.between(1..=10), role) {
+        match (self.between(1..=14), role) {
             (1, _) => self.flapping(at, role, target),
             (2..=4, Node) if self.end > GRACE_PERIOD => self.unreachable_node(at),
-            (2, Apiserver) => self.stale_server(at),
+            (2 | 4, Apiserver) => self.stale_server(at),
             (3, Apiserver | Scheduler | Controllers) => self.missed_events(at),
+            (5 | 6, Scheduler | Controllers | Node) => self.slow_client(at, role),
+            (7, Scheduler | Controllers) => self.late_requests(at, role),
+            (8, Scheduler | Controllers | Node) => self.failed_failover(at, role),
             _ => self.chain(at, role, target),
         }
     }
@@ -316,6 +332,31 @@ impl<'a> Planner<'a> {
         self.add(at, Kill, clients, 0);
     }
 
+    /// A role's requests take long, so that others overtake them.
+    fn slow_client(&mut self, at: u64, role: Role) {
+        let length = self.between(10_000..=40_000);
+        self.add(at, Delay, all(role), length).by = Some(Offset(self.between(200..=2_000) as i64));
+    }
+
+    /// A role's requests to the first API server are lost, and the last one is down when they are repeated there.
+    fn failed_failover(&mut self, at: u64, role: Role) {
+        let servers = Vec::from_iter(self.shape.names(Apiserver).map(|name| Target::Named(name.to_owned())));
+        self.add(at, PartitionOneWay, servers[0].clone(), 20_000).from = Some(all(role));
+        let at = at + self.between(4_000..=5_000);
+        let down = self.between(5_000..=7_000);
+        self.add(at, Kill, servers[servers.len() - 1].clone(), down);
+    }
+
+    /// A leader's requests are held up until it has a successor. It is paused, so it cannot cancel them.
+    fn late_requests(&mut self, at: u64, role: Role) {
+        let at = at.min(self.end.saturating_sub(32_000));
+        let leader = Target::Chosen(Some(role), Choice::Leader);
+        let length = self.between(17_000..=24_000);
+        self.add(at, PartitionOneWay, all(Apiserver), length).from = Some(leader.clone());
+        let at = at + self.between(1_000..=4_500);
+        self.add(at, Pause, leader, 30_000);
+    }
+
     /// The API servers restart while a client is away, so that it cannot resume its watches.
     fn missed_events(&mut self, at: u64) {
         let role = self.pick(&[Scheduler, Controllers, Node]);
@@ -349,7 +390,8 @@ mod tests {
                 6..50 => Some(Duration::from_secs(10)),
                 _ => None,
             };
-            let experiment = Experiment::parse_in(Time::Virtual, "", source(seed, shape, Size::Large, duration).unwrap().as_bytes()).unwrap();
+            let experiment =
+                Experiment::parse_in(Time::Virtual, "", source(seed, shape, Size::Large, duration).unwrap().as_bytes()).unwrap();
             assert_eq!(support::check(&experiment, shape), Ok(()), "{seed}");
             assert_eq!((experiment.duration.0, experiment.faults), draw(seed, shape, Size::Large, duration));
         }

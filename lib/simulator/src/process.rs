@@ -23,8 +23,10 @@ use crate::{elapsed, world};
 
 /// A task lets the others go first at one in so many of its turns.
 const YIELD_EVERY: u32 = 25;
-/// One in so many of those turns is a stall, if the run has any.
+/// If the run has stalls, a task has one at one in so many turns.
 const STALL_EVERY: u32 = 10;
+/// It has none for this long after its start or its last one. So busy tasks keep their pace, and quiet ones such as watches drift.
+const BETWEEN_STALLS: Duration = Duration::from_secs(1);
 /// Virtual time stands still while any task is ready, so a process that never waits would hang the run.
 const MAX_TURNS_AT_ONE_TIME: u32 = 200_000;
 
@@ -190,7 +192,7 @@ impl simulation::Process for Process {
     }
 
     fn adopt(self: Arc<Self>, task: BoxFuture<'static, ()>) -> BoxFuture<'static, ()> {
-        Box::pin(Task { process: self, number: None, stall: None, work: Some(task) })
+        Box::pin(Task { process: self, number: None, stall: None, last_stall: elapsed(), work: Some(task) })
     }
 
     fn listen(self: Arc<Self>, port: u16) -> io::Result<mpsc::UnboundedReceiver<Box<dyn Socket>>> {
@@ -238,6 +240,7 @@ struct Task {
     /// From its first turn on.
     number: Option<u64>,
     stall: Option<Pin<Box<Sleep>>>,
+    last_stall: Duration,
     work: Option<BoxFuture<'static, ()>>,
 }
 
@@ -245,7 +248,7 @@ impl Future for Task {
     type Output = ();
 
     fn poll(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<()> {
-        let Self { process, number, stall, work } = self.get_mut();
+        let Self { process, number, stall, last_stall, work } = self.get_mut();
         if process.is_in_busy_loop() {
             process.end(Exit::BusyLoop);
         }
@@ -259,12 +262,15 @@ impl Future for Task {
         if process.is_paused() {
             return Poll::Pending;
         }
+        if stall.is_none() && elapsed() > *last_stall + BETWEEN_STALLS {
+            *stall = draw_stall();
+        }
         if let Some(timer) = stall {
             ready!(timer.as_mut().poll(context));
             *stall = None;
+            *last_stall = elapsed();
         }
         if random_range(0..YIELD_EVERY) == 0 {
-            *stall = draw_stall();
             context.waker().wake_by_ref();
             return Poll::Pending;
         }

@@ -73,12 +73,14 @@ fn a_paused_process_answers_after_its_last_pause() {
 
 #[test]
 fn a_stall_delays_a_few_turns() {
-    with_server(async |server, _| {
+    with_server(async |_, mut stream| {
         set_longest_stall(100);
         let mut stalled = 0;
-        for _ in 0..5000 {
+        for _ in 0..200 {
+            sleep(MINUTE).await;
             let start = elapsed();
-            stalled += usize::from(server.run(async { elapsed() }).await.unwrap() > start);
+            assert_eq!(echo(&mut stream, 2).await, Some(Ok(2)));
+            stalled += usize::from(elapsed() > start + Duration::from_millis(10));
         }
         assert!((5..50).contains(&stalled), "{stalled}");
     });

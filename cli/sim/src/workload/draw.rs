@@ -28,6 +28,10 @@ impl Dice {
         choices[self.below(choices.len())]
     }
 
+    pub fn of_theme(&self, theme: Theme) -> Self {
+        Self(Xoshiro256PlusPlus::seed_from_u64(self.0.clone().random::<u64>() ^ theme as u64))
+    }
+
     pub fn split(&mut self) -> Self {
         Self(Xoshiro256PlusPlus::from_rng(&mut self.0))
     }
@@ -234,7 +238,10 @@ mod tests {
 
     #[test]
     fn an_experiment_can_ask_for_all_workloads_or_none() {
-        assert_eq!(Plan::draw(1, Size::Small, &Workload { extended: true, ..Workload::default() }).themes, [&Theme::DRAWN[..], &[Theme::Crowd]].concat());
+        assert_eq!(
+            Plan::draw(1, Size::Small, &Workload { extended: true, ..Workload::default() }).themes,
+            [&Theme::DRAWN[..], &[Theme::Crowd]].concat()
+        );
         assert_eq!(turns(1, &Workload { pods: false, ..Workload::default() }), []);
     }
 }

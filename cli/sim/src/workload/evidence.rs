@@ -8,10 +8,13 @@ use balsa_chaos::report::Evidence;
 use balsa_chaos::values::micros;
 use balsa_chaos::workload::Term;
 use balsa_checks::Operation;
-use balsa_checks::record::{Change, Claim, Disturbance, Part, Record, Simulated};
+use balsa_checks::record::{Change, Claim, Disturbance, Micros, Part, Record, SECOND, Simulated};
 
 use crate::cluster::Cluster;
 use crate::logs;
+
+/// From a failed write. A store first waits for its connections to close.
+const EXIT_TAKES: Micros = 10 * SECOND;
 
 pub fn complete(cluster: &Cluster, clock: Clock, mut record: Record, injections: Vec<Injection>) -> Evidence {
     let simulated = record.simulated.get_or_insert_default();
@@ -29,11 +32,10 @@ pub fn complete(cluster: &Cluster, clock: Clock, mut record: Record, injections:
         let name = host.name();
         // A store stops when it cannot write its log.
         let is_disk_full = |at| {
-            injections.iter().any(|fault| {
-                fault.kind == Kind::DiskFull
-                    && fault.victims.iter().any(|victim| victim == name)
-                    && (fault.from..=fault.to).contains(&at)
-            })
+            let mut own = injections.iter().filter(|fault| fault.victims.iter().any(|victim| victim == name));
+            // Another fault, such as a pause, can hold the exit up.
+            own.clone().any(|fault| fault.kind == Kind::DiskFull && fault.from <= at)
+                && own.any(|fault| (fault.from..=fault.to + EXIT_TAKES).contains(&at))
         };
         for (at, cause) in host.crashes.lock().iter().filter(|(at, _)| !is_disk_full(*at)) {
             simulated.crashes.push(Operation::at(*at, name, cause));

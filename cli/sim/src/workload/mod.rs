@@ -33,7 +33,7 @@ use crate::cluster::Cluster;
 use crate::journal::now;
 use crate::size::Size;
 pub use counts::{Counts, average_pods};
-use draw::Plan;
+pub use draw::Plan;
 pub use objects::{NAMESPACE, UNTOUCHED};
 use recorder::Recorder;
 use settle::Settling;

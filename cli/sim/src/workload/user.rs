@@ -63,12 +63,12 @@ impl<'a> User<'a> {
     pub async fn install(&self) -> Result<()> {
         let dice = &mut self.plan.dice.clone();
         for node in self.all("Node", "") {
-            if self.plan.themes.contains(&Theme::Taints) && dice.one_in(2) {
+            if self.plan.themes.contains(&Theme::Taints) && !dice.one_in(3) {
                 retry(PATIENCE, async || self.set_taint(&node, DEDICATED, Some("NoExecute")).await).await?;
             }
         }
         self.label_nodes().await?;
-        let mut all = Vec::from_iter(self.plan.themes.iter().flat_map(|theme| objects::of(*theme, self.node_millicpus(), dice)));
+        let mut all = Vec::from_iter(self.plan.themes.iter().flat_map(|theme| self.objects_of(*theme)));
         all.extend((!self.plan.themes.is_empty()).then(objects::untouched));
         for object in all {
             // A pod is refused until its namespace has a ServiceAccount.
@@ -101,9 +101,7 @@ impl<'a> User<'a> {
             Action::Hold(field) => {
                 self.patch_for_a_while(&main?, [true, false].map(|is_held| json!({"spec": {field: is_held}})), dice).await
             }
-            Action::Replace => {
-                self.replace(main.ok(), &objects::of(theme, self.node_millicpus(), &mut self.plan.dice.clone()), dice).await
-            }
+            Action::Replace => self.replace(main.ok(), &self.objects_of(theme), dice).await,
             Action::ReplaceService => self.replace(self.any("Service", app, dice).ok(), &[objects::service(app)], dice).await,
             Action::DeletePod => self.delete(&self.any("Pod", app, dice)?, dice).await,
             Action::DeleteClaim => self.delete(&self.any("PersistentVolumeClaim", app, dice)?, dice).await,
@@ -212,6 +210,9 @@ impl<'a> User<'a> {
 
     /// No controller would create them on another node.
     async fn move_bare_pods(&self, node: &Change, mut dice: Dice) {
+        if dice.one_in(3) {
+            return;
+        }
         for pod in self.all("Pod", Theme::BarePods.app()).into_iter().filter(|pod| pod.node_name() == Some(node.name())) {
             let successor = objects::bare_pod(pod.ordinal(), &mut dice);
             // The taint is removed in any case.
@@ -222,6 +223,9 @@ impl<'a> User<'a> {
     async fn replace(&self, old: Option<Change>, new: &[Value], dice: &mut Dice) -> Result<()> {
         if let Some(old) = old {
             self.delete(&old, dice).await?;
+            if old.pod().is_some() && dice.one_in(2) {
+                self.remove_when_stopped(&old).await?;
+            }
             let is_gone = async || self.recorder.has_removed(&old).then_some(()).context("it is still there");
             retry(PATIENCE, is_gone).await?;
         }
@@ -231,6 +235,15 @@ impl<'a> User<'a> {
         for object in new {
             self.create(object).await?;
         }
+        Ok(())
+    }
+
+    /// An impatient user does not wait for the node to remove a terminating pod.
+    async fn remove_when_stopped(&self, pod: &Change) -> Result<()> {
+        let runs = || !self.recorder.select(&|now| now.uid() == pod.uid() && !now.is_finished()).is_empty();
+        retry(PATIENCE, async || (!runs()).then_some(()).context("it still runs")).await?;
+        // The node may have been faster.
+        self.delete_with(pod, json!({})).await.ok();
         Ok(())
     }
 
@@ -256,6 +269,11 @@ impl<'a> User<'a> {
         self.recorder
             .select(&|object| object.kind() == manifest["kind"] && object.name() == text(manifest, "metadata.name"))
             .pop()
+    }
+
+    /// The same each time, since the checks tell templates apart by their version alone.
+    fn objects_of(&self, theme: Theme) -> Vec<Value> {
+        objects::of(theme, self.node_millicpus(), &mut self.plan.dice.of_theme(theme))
     }
 
     fn node_millicpus(&self) -> i64 {
@@ -287,6 +305,8 @@ impl<'a> User<'a> {
                 json!({"gracePeriodSeconds": 0})
             }
             "Deployment" | "StatefulSet" => cascade(dice.pick(&["Background", "Foreground", "Orphan"])),
+            // The policy with which its TTL would delete it.
+            "Job" if object.number("spec.ttlSecondsAfterFinished") > 0 => cascade("Foreground"),
             "Job" => cascade(dice.pick(&["Background", "Foreground"])),
             _ => json!({}),
         };
