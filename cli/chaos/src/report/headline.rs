@@ -51,6 +51,13 @@ pub fn not_checked(experiment: &Experiment, application: &[Observed], namespaces
     caveats.into_iter().chain(experiment.unchecked.iter().cloned()).chain(gaps).collect()
 }
 
+/// The promises that its workload could check, and that an experiment leaves out.
+pub fn promises_left_out(experiment: &Experiment) -> Option<String> {
+    let left_out = &balsa_checks::promises(experiment.workload()?.pods) - &experiment.promises();
+    let names = balsa_checks::PROMISES.iter().filter(|(number, _)| left_out.contains(number)).map(|(_, name)| *name);
+    (!left_out.is_empty()).then(|| format!("{} (not in `promises`)", Vec::from_iter(names).join(", ")))
+}
+
 /// The kinds of fault about which a run says nothing. Power loss has an entry of its own, since a kill is easily taken for it.
 pub fn faults_not_tried(experiment: &Experiment, injections: &[Injection]) -> Vec<String> {
     let lacks = |kinds: &[Kind]| !injections.iter().any(|fault| fault.is_measured() && kinds.contains(&fault.kind));
@@ -80,10 +87,10 @@ impl Report {
                 return format!("all {count} checks of {subject} held");
             }
             let (operations, end) = (self.record.history.len(), &self.record.end);
-            let settled = seconds(end.settled[1] - end.healed);
-            return format!(
-                "all {count} checks of {subject} held over {operations} operations; settled {settled} after the faults"
-            );
+            let time = seconds(end.settled[1] - end.healed);
+            // Without the promise of convergence, a run can pass unsettled.
+            let state = if end.unsettled.is_empty() { "settled" } else { "NOT settled" };
+            return format!("all {count} checks of {subject} held over {operations} operations; {state} {time} after the faults");
         };
         let check = &finding.check;
         match (problem, self.observed(finding).is_some(), finding.promise) {

@@ -143,6 +143,7 @@ impl Report {
         let faults = writes.recoveries(&injections);
         let mut not_checked = headline::not_checked(experiment, &application, namespaces);
         not_checked.extend(balsa_checks::take_unchecked(&record, &mut findings));
+        not_checked.extend(headline::promises_left_out(experiment));
         not_checked.extend(faults_not_run(&injections));
         not_checked.extend(headline::faults_not_tried(experiment, &injections));
         let judged_in_seconds = began.elapsed().as_secs_f64();
