@@ -16,7 +16,7 @@ use balsa_checks::Verdict;
 use balsa_cluster::disk::index::Index;
 use balsa_cluster::support::{files, runtime};
 use balsa_process::failpoint::PLANTED_BUGS;
-use balsa_terminal::{Line, Output, Style, Text};
+use balsa_terminal::{Line, Output, Style, Text, warning};
 use clap::{Args, Subcommand, value_parser};
 use serde_json::json;
 
@@ -61,7 +61,7 @@ pub struct Options {
     #[arg(id = "for", long = "for", value_name = "DURATION")]
     duration: Option<Unlimited>,
     /// Rehearse drains and lost nodes with your manifests: a file, a folder, or - for standard input.
-    #[arg(long, short, value_name = "PATH")]
+    #[arg(long, short, value_name = "PATH", num_args = 1..)]
     filename: Vec<PathBuf>,
     /// Simulate the cluster of this file for `up --config`.
     #[arg(long, global = true, value_name = "FILE")]
@@ -241,7 +241,9 @@ fn load(words: &[String], shape: &Shape) -> Result<Vec<(String, Experiment)>> {
 fn simulate(options: &Options, words: &[String]) -> Result<ExitCode> {
     let shape = options.shape()?;
     let experiments = load(words, &shape.at_size(options.size.unwrap_or(Size::Large)))?;
-    let is_specified = !words.is_empty() || options.config.is_some() || options.duration.is_some();
+    let plants_in_store = options.plant.as_deref().is_some_and(|bug| PLANTED_BUGS.contains(&bug));
+    ensure!(!plants_in_store || options.size != Some(Size::Small), "a bug in the store needs --size large");
+    let is_specified = plants_in_store || !words.is_empty() || options.config.is_some() || options.duration.is_some();
     let is_single = options.seeds.is_none() && experiments.len() <= 1;
     ensure!(is_single || !options.log, "--log needs a single run: give one seed and at most one experiment");
     let runtime = runtime::new()?;
@@ -267,7 +269,7 @@ fn simulate(options: &Options, words: &[String]) -> Result<ExitCode> {
         let done = search.single()?;
         print_report(options.output, &done);
         print(options.output, &done, done.epilogue())?;
-        return Ok(exit_code(done.summary.verdict));
+        return Ok(conclude(options, done.summary.verdict));
     }
     let totals = search.all()?;
     let mut text = Text::default();
@@ -280,7 +282,14 @@ fn simulate(options: &Options, words: &[String]) -> Result<ExitCode> {
     print(options.output, &totals, text)?;
     report::write(&search.folder.join("junit.xml"), &totals.junit())?;
     report::write(&search.folder.join("summary.json"), &balsa_terminal::json(&totals)?)?;
-    Ok(exit_code(totals.verdict))
+    Ok(conclude(options, totals.verdict))
+}
+
+fn conclude(options: &Options, verdict: Verdict) -> ExitCode {
+    if let Some(bug) = options.plant.as_ref().filter(|_| verdict == Verdict::Pass) {
+        warning!("the planted bug {bug} was not found: it may take hundreds of seeds");
+    }
+    exit_code(verdict)
 }
 
 fn print_report(output: Output, done: &Done) {

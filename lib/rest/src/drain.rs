@@ -86,6 +86,11 @@ impl Drain {
         for node in nodes {
             pods.extend(api.list_where("", &format!("fieldSelector=spec.nodeName%3D{node}")).await?);
         }
+        self.evict_pods(api, &pods, evicted).await
+    }
+
+    /// The same for pods that the caller has listed.
+    pub async fn evict_pods(self, api: &Client, pods: &[Pod], evicted: &mut BTreeSet<String>) -> Result<Remaining> {
         let mut remaining = Remaining::default();
         for pod in pods.iter().filter(|pod| !belongs_to_node(pod)) {
             if self == Self::Fault && (is_terminal(pod) || is_unmanaged(pod)) {

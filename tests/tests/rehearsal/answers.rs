@@ -62,3 +62,19 @@ fn no_fault_is_tried_if_pods_do_not_become_ready() {
         assert!(text(problem, "message").contains("absent") && problem["mayEnd"] == false, "{problem}");
     }
 }
+
+#[test]
+fn a_pod_that_returns_to_the_drained_node_and_an_endpoint_that_stays_on_the_lost_one_fail() {
+    let mut web = deployment("web", 1, "10m");
+    let tolerations = web["spec"]["template"]["spec"]["tolerations"].as_array_mut().expect("a list");
+    tolerations.push(json!({"operator": "Exists", "effect": "NoSchedule", "key": "node.kubernetes.io/unschedulable"}));
+    let mut pinned = with(web.clone(), "nodeSelector", json!({"kubernetes.io/hostname": "node1"}));
+    pinned["metadata"]["name"] = json!("pinned");
+    let mut all_pods = service("web");
+    all_pods["spec"]["publishNotReadyAddresses"] = json!(true);
+    let report = Project::new("nodes: 2", &[web, pinned, all_pods]).rehearse("FAIL");
+    let drain = scenario(&report, "drain", "node2");
+    assert!(seconds(&drain["drainedAfter"]) < 10 && about(drain, "problems", "web-")["cause"] == "onDrainedNode", "{drain}");
+    let lost = scenario(&report, "node-lost", "node2");
+    assert!(lost["verdict"] == "FAIL" && lost["problems"] == json!([]) && lost["services"][0]["down"] == 0, "{lost}");
+}

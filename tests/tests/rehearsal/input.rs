@@ -5,7 +5,7 @@ use std::fs::File;
 use balsa_tests::run;
 use serde_json::json;
 
-use crate::project::{Project, deployment, with};
+use crate::project::{Project, budget, deployment, object, service, with};
 
 /// The webhook would refuse every pod, and the custom resource comes before its definition.
 const CHART: &str = "---
@@ -74,4 +74,26 @@ fn bad_input_is_an_error_with_its_place() {
         let said = run(&mut project.command(path));
         assert!(said.code == 2 && said.err.contains(cause), "{path}: {said:?}");
     }
+}
+
+#[test]
+fn what_refers_to_nothing_is_listed_and_nothing_passes() {
+    let mut local = service("web");
+    local["spec"]["ports"][0]["targetPort"] = json!("htpp");
+    local["spec"]["internalTrafficPolicy"] = json!("Local");
+    let bounds = json!({"maxReplicas": 2, "scaleTargetRef": {"apiVersion": "apps/v1", "kind": "Deployment", "name": "wbe"}});
+    let autoscaler = object("autoscaling/v2", "HorizontalPodAutoscaler", "web", bounds);
+    let web = with(deployment("web", 2, "10m"), "affinity", json!({}));
+    let report = Project::new("nodes: 2", &[web, local, budget("wbe", 2), autoscaler]).rehearse("UNKNOWN");
+    for expected in ["htpp", "internalTrafficPolicy", "selects no running pod", "scales Deployment default/wbe"] {
+        assert!(report["notChecked"].to_string().contains(expected), "{expected}: {report}");
+    }
+}
+
+#[test]
+fn two_objects_without_a_separator_are_refused() {
+    let project = Project::new("", &[deployment("web", 1, "10m")]);
+    project.write("joined.yaml", &"apiVersion: v1\nkind: Namespace\nmetadata: {name: a}\n".repeat(2));
+    let said = run(project.command("manifests").arg("joined.yaml"));
+    assert!(said.code == 2 && said.err.contains("joined.yaml: the document at line 1 has `apiVersion` twice"), "{said:?}");
 }

@@ -15,6 +15,7 @@ fn a_refusal_names_its_cause() {
         ("sim run empty.yaml", "missing field `for`"),
         ("sim run absent.yaml", "nor a readable file"),
         ("sim --plant nothing", "no planted bug"),
+        ("sim --plant SkipSync --size small", "needs --size large"),
         ("sim --for 5h", "limit of 240m"),
         ("sim --for 1s", "at least 10s"),
         ("sim --for 1m run bridge", "--for does not apply"),

@@ -6,7 +6,7 @@ use std::fs::{self, File};
 use std::io::Read;
 use std::path::{Path, PathBuf};
 
-use anyhow::{Context as _, Error, Result, bail, ensure};
+use anyhow::{Context as _, Error, Result, anyhow, bail, ensure};
 use balsa_api::cursor::text;
 use balsa_api::decode;
 use serde::{Deserialize, Serialize};
@@ -124,7 +124,13 @@ fn values(document: &str, lines_before: usize) -> Result<Vec<Value>> {
     }
     // The second attempt fails too, and counts its lines from the start of the file.
     let decoded = decode::yaml(document.as_bytes()).or_else(|_| decode::yaml(("\n".repeat(lines_before) + document).as_bytes()));
-    Ok(vec![decoded.map_err(Error::msg)?.value])
+    let hint = if document.contains("{{") { " (if this is a template, render it first)" } else { "" };
+    let decoded = decoded.map_err(|error| anyhow!("{error}{hint}"))?;
+    // Charts often repeat a label, and kubectl takes the last. At the top, that would lose an object.
+    if let Some(key) = decoded.duplicates.iter().find(|path| !path.contains('.')) {
+        bail!("the document at line {} has `{key}` twice: put `---` between two objects", lines_before + 1);
+    }
+    Ok(vec![decoded.value])
 }
 
 fn add(mut value: Value, source: &str, all: &mut Vec<Manifest>) -> Result<()> {

@@ -17,12 +17,16 @@ pub enum Health {
     Down,
 }
 
-/// Of the endpoints that get connections, those work that have a Ready pod on a node that is not lost.
-pub fn health(state: &State, service: &Id, lost: &[String]) -> Health {
+pub fn slices<'a>(state: &'a State, service: &'a Id) -> impl Iterator<Item = &'a Value> {
     let slices = state.all("EndpointSlice").filter(|(id, slice)| {
         id.namespace == service.namespace && find(slice, "metadata.labels")["kubernetes.io/service-name"] == service.name
     });
-    let endpoints = Vec::from_iter(slices.flat_map(|(_, slice)| list(slice, "endpoints")));
+    slices.map(|(_, slice)| slice)
+}
+
+/// Of the endpoints that get connections, those work that have a Ready pod on a node that is not lost.
+pub fn health(state: &State, service: &Id, lost: &[String]) -> Health {
+    let endpoints = Vec::from_iter(slices(state, service).flat_map(|slice| list(slice, "endpoints")));
     let is = |endpoint: &Value, condition: &str| endpoint["conditions"][condition] == true;
     // Without a ready endpoint the proxy uses terminating ones that still serve. DNS, for a headless Service, does not.
     let is_headless = text(state.get(service), "spec.clusterIP") == "None";

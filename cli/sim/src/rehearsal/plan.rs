@@ -197,7 +197,10 @@ impl Plan {
             let least = bounds["minReplicas"].as_i64().unwrap_or(1);
             let most = bounds["maxReplicas"].as_i64().unwrap_or(least);
             let found = self.objects.iter_mut().find(|one| one.is_built_in && Id::of(&one.manifest.object) == target);
-            let Some(spec) = found.and_then(|one| one.manifest.object.get_mut("spec")?.as_object_mut()) else { continue };
+            let Some(spec) = found.and_then(|one| one.manifest.object.get_mut("spec")?.as_object_mut()) else {
+                self.not_checked.push(format!("{} scales {target}, which is not among the workloads.", Id::of(&autoscaler)));
+                continue;
+            };
             let replicas = spec.get("replicas").and_then(Value::as_i64).unwrap_or(1);
             // An autoscaler leaves a target with 0 replicas alone.
             if replicas > 0 {

@@ -1,7 +1,7 @@
 //! Which of the user's pods do not run, why, and whether waiting could help. Pure.
 
 use balsa_api::builtin_storage::is_builtin;
-use balsa_api::conditions::job_end;
+use balsa_api::conditions::{Conditions as _, job_end};
 use balsa_api::cursor::{find, text};
 use balsa_api::pod::{budget_selects, condition, is_ready, is_terminal};
 use balsa_checks::counted;
@@ -22,6 +22,7 @@ pub enum Cause {
     Terminating,
     Unschedulable,
     OnLostNode,
+    OnDrainedNode,
     NotReady,
     Missing,
 }
@@ -59,6 +60,8 @@ impl Problem {
 pub struct Goal {
     pub workloads: Vec<Id>,
     pub lost: Vec<String>,
+    /// Once the drain has finished.
+    pub drained: Vec<String>,
     /// The node controller evicts no pod then.
     pub is_every_node_lost: bool,
     pub has_fault_begun: bool,
@@ -102,6 +105,10 @@ pub fn census(state: &State, goal: &Goal) -> Census {
             pods.retain(|(_, pod)| !is_on(pod, &goal.lost));
             wanted = wanted.saturating_sub(all - pods.len()).max(pods.len());
         }
+        for (id, pod) in pods.iter().filter(|(_, pod)| workload.kind != "DaemonSet" && is_on(pod, &goal.drained)) {
+            let message = format!("has come to the drained {}: it tolerates the cordon, or names the node", node_of(pod));
+            census.problems.push(Problem::new(id, Cause::OnDrainedNode, message));
+        }
         let works = |pod: &Pod| is_ready(pod) && pod.metadata.deletion_timestamp.is_none() && !is_on(pod, &goal.lost);
         let (working, others): (Vec<_>, Vec<_>) = pods.into_iter().partition(|(_, pod)| works(pod));
         census.working.extend(working.iter().map(|(id, pod)| ((*id).clone(), node_of(pod).to_owned())));
@@ -122,7 +129,7 @@ fn of_workload(state: &State, goal: &Goal, workload: &Id, missing: usize) -> Pro
     let reason = warning.map(|message| format!(": {message}")).unwrap_or_default();
     if workload.kind == "Pod" {
         Problem::new(workload, Cause::NoController, format!("has ended, and has no controller to replace it{reason}"))
-    } else if job_end(state.get(workload)).is_some() {
+    } else if job_end(state.get(workload)).is_some() || state.get(workload).statuses("FailureTarget").next().is_some() {
         Problem::new(workload, Cause::Missing, format!("has failed{reason}"))
     } else {
         // A controller that could create its pods before the fault may do so again, as when their quota is released.
@@ -238,11 +245,21 @@ pub fn blockers(state: &State, nodes: &[String], remaining: &Remaining) -> Vec<P
     all
 }
 
+pub fn guards_a_pod(state: &State, id: &Id) -> bool {
+    let Some(budget) = state.budgets.get(id) else { return false };
+    let mut running = state.pods.iter().filter(|(name, pod)| name.namespace == id.namespace && !is_terminal(pod));
+    running.any(|(_, pod)| budget_selects(budget, pod.metadata.labels.as_ref()))
+}
+
 fn refused(state: &State, id: &Id, pod: &Pod, message: &str) -> Problem {
     let mut problem = Problem::new(id, Cause::EvictionRefused, format!("blocks the drain: {message}"));
     for (name, budget) in &state.budgets {
         if name.namespace == id.namespace && budget_selects(budget, pod.metadata.labels.as_ref()) {
             let status = budget.status.clone().unwrap_or_default();
+            if status.expected_pods.unwrap_or(0) == 0 {
+                problem.add(name, "expects no pods, so it allows no eviction");
+                continue;
+            }
             let needed = counted(status.desired_healthy.unwrap_or(0), "healthy pod");
             problem.add(name, &format!("needs {needed} and has {}", status.current_healthy.unwrap_or(0)));
         }

@@ -46,7 +46,7 @@ impl Row {
             Verdict::Fail
         } else if !effect.decided {
             Verdict::Unknown
-        } else if effect.ready_after.is_some() {
+        } else if effect.ready_after.is_some() && effect.services.iter().all(|outage| outage.at_end == Health::Up) {
             Verdict::Pass
         } else {
             Verdict::Fail

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use anyhow::{Context as _, Result};
-use balsa_api::cursor::{find, text};
+use balsa_api::cursor::{find, list, text};
 use balsa_api::pod::is_ready;
 use balsa_chaos::cluster::Role;
 use balsa_checks::record::Micros;
@@ -13,7 +13,7 @@ use balsa_simulator::Settings;
 use serde::{Deserialize, Serialize};
 
 use super::install::install;
-use super::outage::{Health, Outage, health};
+use super::outage::{Health, Outage, health, slices};
 use super::plan::Planned;
 use super::problems::{self, Census, Goal, Problem};
 use super::state::{Id, State, WORKLOADS, is_on};
@@ -177,6 +177,11 @@ impl Run {
         if start.problems.is_empty() {
             stored.iter().for_each(|id| start.classify(&self.state, id));
         }
+        if self.state.all("PersistentVolume").any(|(_, volume)| volume["spec"]["nodeAffinity"].is_null()) {
+            start
+                .notes
+                .push("Volumes move between nodes at once. A cloud's disk takes minutes, and stays in its zone.".to_owned());
+        }
         self.goal.workloads.retain(|workload| problems::wanted(&self.state, workload) > 0);
         Ok(start)
     }
@@ -189,11 +194,19 @@ impl Run {
         let _holds = self.begin(fault).await?;
         let pods_hit = start.pods.values().filter(|node| fault.nodes.contains(node)).count();
         let mut effect = Effect { pods_hit, ..Effect::default() };
+        // kubectl lists the pods once. A replacement that comes to the same node is not evicted.
+        let on_nodes = self.state.pods.values().filter(|pod| is_on(pod, &fault.nodes));
+        let listed = BTreeSet::from_iter(on_nodes.map(|pod| pod.metadata.uid.clone()));
         while !effect.decided && !self.has_reached(&limit) {
             let is_draining = fault.kind == Kind::Drain && effect.drained_after.is_none();
             let mut remaining = Remaining::default();
             if is_draining {
-                remaining = Drain::Fault.evict(&self.cluster.api, &fault.nodes, &mut BTreeSet::new()).await?;
+                self.look()?;
+                let left = Vec::from_iter(self.state.pods.values().filter(|pod| listed.contains(&pod.metadata.uid)).cloned());
+                remaining = Drain::Fault.evict_pods(&self.cluster.api, &left, &mut BTreeSet::new()).await?;
+                if remaining == Remaining::default() {
+                    self.goal.drained.clone_from(&fault.nodes);
+                }
             }
             effect.problems = self.look()?.problems;
             effect.ended_after = journal::now() - began;
@@ -249,7 +262,13 @@ impl Start {
             "Service" if find(object, "spec.selector").is_null() || text(object, "spec.type") == "ExternalName" => {
                 self.notes.push(format!("{id} is not measured: it does not select pods."));
             }
-            "Service" if health(state, id, &[]) == Health::Up => self.services.push(id.clone()),
+            "Service" if health(state, id, &[]) == Health::Up => {
+                self.services.push(id.clone());
+                self.check_routes(state, id);
+            }
+            "PodDisruptionBudget" if !problems::guards_a_pod(state, id) => {
+                self.not_checked.push(format!("{id} selects no running pod: check its namespace and its selector."));
+            }
             "Service" => self.not_checked.push(format!("{id} has no endpoint before any fault.")),
             "PersistentVolumeClaim" => {
                 self.not_checked.extend(problems::unprovisioned(state, id).map(|why| format!("{id} {why}.")))
@@ -258,6 +277,26 @@ impl Start {
                 self.notes.push(format!("{id} has no running pod when the faults begin."));
             }
             _ => {}
+        }
+    }
+
+    /// A Service with endpoints may still not reach them.
+    fn check_routes(&mut self, state: &State, id: &Id) {
+        let service = state.get(id);
+        for port in list(service, "spec.ports") {
+            let mut served = slices(state, id).flat_map(|slice| list(slice, "ports"));
+            if !served.any(|other| text(other, "name") == text(port, "name")) {
+                self.not_checked
+                    .push(format!("{id} has no endpoint for its targetPort {} before any fault.", port["targetPort"]));
+            }
+        }
+        if text(service, "spec.internalTrafficPolicy") == "Local" {
+            self.not_checked
+                .push(format!("{id} has internalTrafficPolicy Local: whether each node has an endpoint is not measured."));
+        }
+        if text(service, "spec.externalTrafficPolicy") == "Local" {
+            self.notes
+                .push(format!("{id} has externalTrafficPolicy Local: add the time in which your load balancer changes nodes."));
         }
     }
 }
