@@ -31,7 +31,7 @@ const GRACE_PERIOD: u64 = 50_000;
 pub const UNTIL_EVICTION: u64 = GRACE_PERIOD + 300_000;
 const LONGEST_FAULT: u64 = 900_000;
 /// Five faults have to take effect, and even a likely one can miss.
-const LEAST_LIKELY_FAULTS: usize = 7;
+const LEAST_LIKELY_FAULTS: usize = 6;
 
 /// The text of a seed's experiment. Without a duration, the seed chooses one.
 pub fn source(seed: u64, shape: &Shape, size: Size, duration: Option<Duration>) -> Result<String> {
@@ -64,6 +64,9 @@ fn draw(seed: u64, shape: &Shape, size: Size, duration: Option<Duration>) -> (Du
     };
     let plan = Plan::draw(seed, size, &Workload { extended: is_extended(size, duration), ..Workload::default() });
     planner.turns = plan.turns().map(|turn| turn.at.as_millis() as u64).take_while(|at| at + 5_000 < planner.end).collect();
+    if size == Size::Small && duration.is_none() && planner.one_in(2) {
+        planner.single_episode();
+    }
     while planner.faults.len() < count as usize || likely_faults(&planner.faults) < LEAST_LIKELY_FAULTS {
         planner.episode();
     }
@@ -244,6 +247,33 @@ impl<'a> Planner<'a> {
         fault.clone()
     }
 
+    /// At most one episode, and short faults of node agents. Many faults of the control plane would keep it down, spoil each other's
+    /// timing, and excuse any decision on an old state.
+    fn single_episode(&mut self) {
+        let turn = self.turns.get(self.rng.random_range(0..3)).copied().unwrap_or(0);
+        let at = turn + self.up_to(20);
+        self.end = self.end.max(at + 35_000);
+        let leader = self.pick(&[Scheduler, Scheduler, Controllers]);
+        let client = self.pick(&[Controllers, Controllers, Node]);
+        match self.between(1..=12) {
+            1..=3 => self.slow_client(at, client),
+            4 | 5 => self.late_requests(at, leader),
+            6 | 7 => self.failed_failover(at, leader),
+            8 => self.stale_server(at),
+            9 => self.missed_events(at),
+            10 => self.episode(),
+            _ => {}
+        }
+        let kind = self.pick(&[Kill, Pause]);
+        while likely_faults(&self.faults) < LEAST_LIKELY_FAULTS {
+            // A long fault may keep the nodes down until shortly before the end.
+            let at = self.between(0..=self.end);
+            let node = self.named(Node);
+            let length = self.up_to(8_000);
+            self.add(at, kind, node, length);
+        }
+    }
+
     fn episode(&mut self) {
         // Requests are under way for only a moment after the user has acted.
         let at = match self.turns.choose(&mut self.rng).copied() {
@@ -342,8 +372,8 @@ impl<'a> Planner<'a> {
     fn failed_failover(&mut self, at: u64, role: Role) {
         let servers = Vec::from_iter(self.shape.names(Apiserver).map(|name| Target::Named(name.to_owned())));
         self.add(at, PartitionOneWay, servers[0].clone(), 20_000).from = Some(all(role));
-        let at = at + self.between(4_000..=5_000);
-        let down = self.between(5_000..=7_000);
+        let at = at + self.between(4_500..=5_000);
+        let down = self.between(4_500..=6_000);
         self.add(at, Kill, servers[servers.len() - 1].clone(), down);
     }
 
@@ -353,7 +383,7 @@ impl<'a> Planner<'a> {
         let leader = Target::Chosen(Some(role), Choice::Leader);
         let length = self.between(17_000..=24_000);
         self.add(at, PartitionOneWay, all(Apiserver), length).from = Some(leader.clone());
-        let at = at + self.between(1_000..=4_500);
+        let at = at + self.between(2_000..=4_500);
         self.add(at, Pause, leader, 30_000);
     }
 

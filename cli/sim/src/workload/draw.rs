@@ -179,12 +179,12 @@ impl Plan {
         let mut dice = Dice(Xoshiro256PlusPlus::seed_from_u64(!seed));
         let favourite = dice.pick(&Theme::DRAWN);
         let rarity = dice.pick(&[3, 5, 10]);
-        // The controllers count a pod's end in several writes, and only Jobs make pods end by themselves.
-        let favourite = if dice.one_in(6) { Theme::Jobs } else { favourite };
+        // The controllers count a pod's end in several writes, and only Jobs make pods end by themselves. Only taints make
+        // them race the user for a pod.
+        let favourite = if dice.one_in(4) { dice.pick(&[Theme::Jobs, Theme::Taints]) } else { favourite };
         let any = dice.pick(&Theme::DRAWN);
-        // Taints need pods to evict.
-        let usual = if favourite == Theme::Taints { Theme::BarePods } else { favourite };
-        let second = dice.pick(&[usual, usual, Theme::Database, any]);
+        let second =
+            if favourite == Theme::Taints { Theme::BarePods } else { dice.pick(&[favourite, favourite, Theme::Database, any]) };
         let is_enabled = |theme: &Theme| match size {
             _ if settings.extended || *theme == favourite => true,
             Size::Small => *theme == second,

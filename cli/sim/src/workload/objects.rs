@@ -42,7 +42,7 @@ fn pod_spec(millicpus: i64, dice: &mut Dice) -> Value {
     let toleration =
         |key, seconds| json!({"key": key, "operator": "Exists", "effect": "NoExecute", "tolerationSeconds": seconds});
     let mut tolerations = vec![toleration(DEDICATED, None)];
-    if !dice.one_in(3) {
+    if dice.one_in(2) {
         tolerations.push(toleration(MAINTENANCE, dice.pick(&[Some(5), Some(20), Some(60), None])));
     }
     // The others get Kubernetes' 300 s.
@@ -206,6 +206,12 @@ pub fn of(theme: Theme, node_millicpus: i64, dice: &mut Dice) -> Vec<Value> {
             replicated("Deployment", app, dice.pick(&[2, 3]), pod, dice),
         ],
         Theme::Crowd => vec![replicated(kind, app, 10, pod, dice)],
-        Theme::Jobs | Theme::Taints => Vec::new(),
+        Theme::Taints => {
+            pod["tolerations"] = tolerations_of_own_taints();
+            pod["tolerations"][1] =
+                json!({"key": MAINTENANCE, "operator": "Exists", "effect": "NoExecute", "tolerationSeconds": 10});
+            vec![replicated("Deployment", "tolerant", 2, pod, dice)]
+        }
+        Theme::Jobs => Vec::new(),
     }
 }

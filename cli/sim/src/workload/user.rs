@@ -210,9 +210,6 @@ impl<'a> User<'a> {
 
     /// No controller would create them on another node.
     async fn move_bare_pods(&self, node: &Change, mut dice: Dice) {
-        if dice.one_in(3) {
-            return;
-        }
         for pod in self.all("Pod", Theme::BarePods.app()).into_iter().filter(|pod| pod.node_name() == Some(node.name())) {
             let successor = objects::bare_pod(pod.ordinal(), &mut dice);
             // The taint is removed in any case.

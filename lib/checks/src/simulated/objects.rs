@@ -81,12 +81,18 @@ pub fn stays_ready(record: &Record, cases: &mut usize) -> Checked {
 pub fn within_quota(record: &Record, cases: &mut usize) -> Checked {
     replay(record, &mut |step| {
         let pod = step.after;
-        // As in Kubernetes, a recount misses a pod that is admitted and not yet stored.
+        // As in Kubernetes, a recount misses a pod that is admitted and not yet in its cache. So a pod is not judged after a
+        // fault, or just after the count was lowered.
         if step.before.is_some() || pod.kind() != "Pod" || step.is_disturbed(Part::Controllers) {
             return Ok(());
         }
         for quota in step.state.all("ResourceQuota").into_iter().filter(|quota| quota.namespace() == pod.namespace()) {
             let Ok(most) = quota.text("status.hard.pods").parse::<usize>() else { continue };
+            let used = |version: &Change| version.text("status.used.pods").parse::<usize>().ok();
+            let versions = step.recent_versions(quota);
+            if versions.windows(2).any(|pair| used(pair[0]) < used(pair[1])) {
+                continue;
+            }
             *cases += 1;
             let pods = step.state.pods_in(pod.namespace());
             if count(&pods, Change::is_active) >= most && !step.recently(&mut |state| state.with_uid(quota.uid()).is_none()) {
