@@ -255,7 +255,7 @@ fn simulate(options: &Options, words: &[String]) -> Result<ExitCode> {
         experiments,
         duration: options.duration.map(|duration| duration.0),
         shape,
-        size: options.size.or(is_specified.then_some(Size::Large)),
+        size: options.size.or_else(|| is_specified.then_some(Size::Large)),
         planted: options.plant.clone(),
         flags: options.flags(),
         folder: options.folder()?,

@@ -57,7 +57,7 @@ impl Search {
     }
 
     fn size(&self, seed: u64) -> Size {
-        self.size.unwrap_or(Size::of_seed(seed))
+        self.size.unwrap_or_else(|| Size::of_seed(seed))
     }
 
     fn command(&self, words: &str, seed: u64) -> String {
