@@ -4,7 +4,7 @@ use std::collections::HashMap;
 
 use super::faults::{LAG, oldest_view};
 use super::replay::replay;
-use super::state::count;
+use super::state::{State, count};
 use super::wanted::placement::{admits, has_claims, repels};
 use crate::containers::{operation, sightings};
 use crate::record::{Change, Part, Record};
@@ -72,6 +72,11 @@ pub fn stays_ready(record: &Record, cases: &mut usize) -> Checked {
         let Some(before) = step.before.filter(|before| is_healthy && before.is_ready() != pod.is_ready()) else { return Ok(()) };
         *cases += usize::from(pod.is_ready());
         if pod.is_ready() || step.recently(&mut |state| state.node_of(pod).is_none_or(|node| !node.is_ready())) {
+            return Ok(());
+        }
+        // As with the kubelet, a status that has timed out can be stored after the next one, until the agent corrects it.
+        let was_unready = &mut |state: &State<'_>| state.with_uid(pod.uid()).is_some_and(|old| !old.is_ready());
+        if step.is_disturbed(Part::Node) && step.since(step.oldest_view(Part::Node), was_unready) {
             return Ok(());
         }
         step.violation("is no longer ready, although its containers and its node are healthy", &[before])

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use balsa_api::conditions::{is_finished, job_end};
 
 use super::faults::is_uncertain;
-use super::replay::replay;
+use super::replay::{Step, replay};
 use super::state::{JOB_TRACKING, count};
 use crate::record::{Change, Micros, Part, Record};
 use crate::{Checked, counted};
@@ -22,6 +22,11 @@ impl<'a> Tally<'a> {
     fn of(&self, job: &Change) -> usize {
         self.0.get(job.uid()).map_or(0, BTreeSet::len)
     }
+}
+
+/// As in Kubernetes, a pod that ends just as its Job is suspended may not be counted.
+fn was_suspended(step: &Step<'_, '_>, job: &Change) -> bool {
+    step.versions(job).iter().any(|version| version.is("spec.suspend"))
 }
 
 /// A controller knows the pods that it has created, unless a fault has cost it an answer.
@@ -50,8 +55,9 @@ pub fn no_surplus(record: &Record, cases: &mut usize) -> Checked {
             "StatefulSet" => pod.ordinal() >= most("spec.replicas"),
             "DaemonSet" => others.iter().any(|other| other.daemon_node() == pod.daemon_node()),
             "Job" => {
+                let done = if was_suspended(step, owner) { 0 } else { succeeded.of(owner) };
                 others.len() >= most("spec.parallelism")
-                    || others.len() + succeeded.of(owner) >= owner.number("spec.completions")
+                    || others.len() + done >= owner.number("spec.completions")
                     || others.iter().any(|other| other.is_twin_of(pod))
             }
             _ => return Ok(()),
@@ -84,8 +90,8 @@ pub fn jobs_count(record: &Record, cases: &mut usize) -> Checked {
         let Some(before) = step.before.filter(|_| object.kind() == "Job") else { return Ok(()) };
         *cases += 1;
         let is_complete = job_end(object.body()) == Some("Complete") && !is_finished(before.body());
-        let counters =
-            [("succeeded", &succeeded, object.number("spec.completions")), ("failed", &failed, surely_failed.of(object))];
+        let least_failed = if was_suspended(step, object) { 0 } else { surely_failed.of(object) };
+        let counters = [("succeeded", &succeeded, object.number("spec.completions")), ("failed", &failed, least_failed)];
         for (counter, tally, least_at_end) in counters {
             let path = format!("status.{counter}");
             let claimed = object.number(&path);
