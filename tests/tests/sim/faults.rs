@@ -51,7 +51,10 @@ fn a_fault_without_an_effect_gives_no_pass() {
 fn a_pass_without_convergence_does_not_claim_it() {
     let folder = Folder::new();
     let faults = "faults: [{fault: kill, target: 'controllers:all', for: 5s}]";
-    folder.write("narrow.yaml", &format!("for: 5s\npromises: [durability]\nthresholds: {{converge: 1ms}}\n{faults}"));
+    folder.write(
+        "narrow.yaml",
+        &format!("for: 5s\nworkload: {{pods: false}}\npromises: [durability]\nthresholds: {{converge: 1ms}}\n{faults}"),
+    );
     let run = folder.json("sim run narrow.yaml --seed 1 --size small --report out", 0);
     assert!(text(&run["headline"]).contains("NOT settled"), "{run}");
     assert!(folder.read("out/result.json").contains("convergence (not in `promises`)"));

@@ -10,7 +10,9 @@ fn passes(experiment: &str) {
 
 #[test]
 fn a_client_reconnects_after_its_server_loses_power_in_the_tls_handshake() {
-    passes("{for: 20s, faults: [{fault: pause, target: store1, for: 20s}, {at: 19s, fault: power-loss, target: store1}]}");
+    passes(
+        "{for: 20s, promises: [convergence], faults: [{fault: pause, target: store1, for: 20s}, {at: 19s, fault: power-loss, target: store1}]}",
+    );
 }
 
 #[test]
