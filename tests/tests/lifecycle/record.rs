@@ -12,7 +12,9 @@ use serde_json::json;
 fn plain_up_brings_back_the_cluster_that_was_there() {
     let laptop = Laptop::new("balsa-test-shape");
     let elsewhere = laptop.home.join("elsewhere");
-    laptop.ok("up", &[&SMALL[..], &["--state", "../elsewhere", "--api-port", "5443", "--store-port", "5379"]].concat());
+    // No default port: other tests could take it while the record is damaged.
+    let ports = ["--api-port=5443", "--store-port=5379", "--http-port=5080", "--https-port=5081", "--page-port=5082"];
+    laptop.ok("up", &[&SMALL[..], &["--state", "../elsewhere"], &ports].concat());
     laptop.until(&["create", "configmap", "precious"], "created");
     laptop.has_stores(1);
     assert!(laptop.ok("down", &[]).contains("`balsa up --cluster balsa-test-shape` restarts it"));
