@@ -15,6 +15,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use balsa_api::meta::GroupVersionResource;
 use balsa_api::status::ApiError;
+use balsa_process::identity::names;
 use balsa_process::lock::Mutex;
 
 use crate::authn::Caller;
@@ -74,7 +75,7 @@ impl Authorizer {
         }
         let objects = |plural: &str| -> Vec<serde_json::Value> {
             let cache = self.caches.resource(GROUP, plural);
-            cache.map(|cache| cache.list("").iter().map(|object| object.value()).collect()).unwrap_or_default()
+            cache.map(|cache| cache.list("").iter().map(|object| object.lean_value()).collect()).unwrap_or_default()
         };
         let [cluster_roles, cluster_bindings, roles, bindings] = RESOURCES.map(objects);
         let made = Arc::new(Policy::new(&cluster_roles, &cluster_bindings, &roles, &bindings));
@@ -84,6 +85,10 @@ impl Authorizer {
 
     /// What the authorizers say.
     pub fn decide(&self, caller: &Caller, attributes: &Attributes) -> Decision {
+        // While roles are being created, each use of the policy builds it again.
+        if caller.is_in(names::MASTERS) {
+            return Decision::Allowed(String::new());
+        }
         let mut reason = String::new();
         if let Some(node) = caller.node() {
             match self.nodes.decide(node, attributes) {

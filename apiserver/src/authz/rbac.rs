@@ -98,16 +98,16 @@ impl Rule {
         if !attributes.path.is_empty() {
             return self.paths.iter().any(|path| path_matches(path, &attributes.path));
         }
-        let full = if attributes.subresource.is_empty() {
-            attributes.resource.clone()
-        } else {
-            format!("{}/{}", attributes.resource, attributes.subresource)
+        let Attributes { resource, subresource, .. } = attributes;
+        let is_asked = |own: &str| {
+            if subresource.is_empty() {
+                return own == resource;
+            }
+            let parent = own.strip_suffix(subresource.as_str()).and_then(|rest| rest.strip_suffix('/'));
+            parent.is_some_and(|parent| parent == "*" || parent == resource)
         };
-        let any_resource = format!("*/{}", attributes.subresource);
         has(&self.groups, &attributes.group)
-            && self.resources.iter().any(|own| {
-                own == "*" || *own == full || (!attributes.subresource.is_empty() && *own == any_resource)
-            })
+            && self.resources.iter().any(|own| own == "*" || is_asked(own))
             && (self.names.is_empty() || self.names.contains(&attributes.name))
     }
 }

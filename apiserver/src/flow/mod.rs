@@ -91,7 +91,7 @@ impl FlowControl {
         }
         let objects = |plural: &str| -> Vec<serde_json::Value> {
             let cache = self.caches.resource(GROUP, plural);
-            cache.map(|cache| cache.list("").iter().map(|object| object.value()).collect()).unwrap_or_default()
+            cache.map(|cache| cache.list("").iter().map(|object| object.lean_value()).collect()).unwrap_or_default()
         };
         let [schemas, levels] = RESOURCES.map(objects);
         state.configuration = Arc::new(Configuration::new(&schemas, &levels, &self.limits));

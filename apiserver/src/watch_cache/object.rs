@@ -3,6 +3,8 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
 
+use balsa_api::decode::lean::without_managed_fields;
+use balsa_api::decode::stored;
 use balsa_api::kind::Kind;
 use balsa_api::protobuf::{self, Encoded};
 use balsa_process::lock::Mutex;
@@ -119,18 +121,21 @@ impl Object {
 
     /// The object decoded.
     pub fn value(&self) -> Value {
-        balsa_api::decode::stored::read(&self.json).unwrap_or_default()
+        stored::read(&self.json).unwrap_or_default()
+    }
+
+    /// The same without its managed fields, which take up to half of the time.
+    pub fn lean_value(&self) -> Value {
+        stored::read(&without_managed_fields(&self.json)).unwrap_or_default()
     }
 
     /// The same state under another revision: what a deletion or the leaving of a selection shows.
     pub fn at(&self, revision: u64) -> Self {
-        let mut value = self.value();
-        envelope::set_revision(&mut value, revision);
         Self {
             namespace: self.namespace.clone(),
             name: self.name.clone(),
             revision,
-            json: encoded(&value),
+            json: envelope::outline_of_json(&self.json, revision).map_or_else(|_| self.json.clone(), |(json, _)| json),
             labels: self.labels.clone(),
             fields: self.fields.clone(),
             shown: Mutex::default(),

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, anyhow};
+use balsa_api::decode::lean::without_managed_fields;
 use balsa_checks::history::etcd::text;
 use balsa_checks::record::{Change, Object, PODS};
 use balsa_keys::{prefix_end, resource_prefix};
@@ -27,15 +28,12 @@ pub fn decode(key: &str, value: &[u8]) -> Result<Object> {
         return Ok(Object::Value(text(value)));
     }
     let stored = balsa_proto::api::Object::decode(value).with_context(|| format!("{key} is encrypted or damaged"))?;
+    let body = without_managed_fields(&stored.body);
     Ok(match stored.kind.as_str() {
-        "Pod" => {
-            let mut pod: Box<k8s_openapi::api::core::v1::Pod> = from_slice(&stored.body)?;
-            pod.metadata.managed_fields = None;
-            Object::Pod(pod)
-        }
-        "Node" => Object::Node(from_slice(&stored.body)?),
-        "Lease" => Object::Lease(from_slice(&stored.body)?),
-        "PodDisruptionBudget" => Object::Budget(from_slice(&stored.body)?),
+        "Pod" => Object::Pod(from_slice(&body)?),
+        "Node" => Object::Node(from_slice(&body)?),
+        "Lease" => Object::Lease(from_slice(&body)?),
+        "PodDisruptionBudget" => Object::Budget(from_slice(&body)?),
         "PodTemplate" => Object::Tokens(writes::tokens(from_slice(&stored.body)?)),
         _ => Object::Value(
             from_slice::<ConfigMap>(&stored.body)?.data.and_then(|mut data| data.remove("value")).unwrap_or_default(),

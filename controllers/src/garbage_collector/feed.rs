@@ -38,7 +38,7 @@ struct Envelope {
 
 impl Decode for Metadata {
     fn decode(body: &[u8]) -> Result<Self, Error> {
-        let lean = balsa_client::without_managed_fields(body);
+        let lean = balsa_api::decode::lean::without_managed_fields(body);
         let envelope: Envelope = serde_json::from_slice(&lean).map_err(|error| Error::Decode(error.to_string()))?;
         let mut metadata = envelope.metadata;
         metadata.annotations = None;

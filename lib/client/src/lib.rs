@@ -19,7 +19,6 @@ mod error;
 pub mod events;
 pub mod informer;
 pub mod leader;
-mod lean;
 mod metrics;
 mod object;
 #[cfg(feature = "test-util")]
@@ -35,7 +34,6 @@ pub use balsa_api::status::ApiError;
 pub use crate::client::{Client, ClientConfig};
 pub use crate::error::{Error, Result};
 pub use crate::events::object_reference;
-pub use crate::lean::without_managed_fields;
 pub use crate::object::{
     Cause, Decode, DeleteOptions, Deleted, DynamicObject, Identity, ListOf, ListParams, Object, Patch, WatchEvent, WatchParams,
     metadata_of, resource_of, revision_of,

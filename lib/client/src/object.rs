@@ -4,6 +4,7 @@
 
 use std::fmt::Debug;
 
+use balsa_api::decode::lean::without_managed_fields;
 use balsa_api::decode::stored;
 use balsa_api::meta::GroupVersionResource;
 use balsa_proto::api as wire;
@@ -14,7 +15,6 @@ use serde_json::Value;
 
 use crate::complete::complete;
 use crate::error::{Error, Result};
-use crate::lean::without_managed_fields;
 
 /// Any Kubernetes object of `k8s-openapi` that has metadata.
 pub trait Object:
@@ -80,12 +80,12 @@ impl<K: Object> Decode for K {
     fn decode(body: &[u8]) -> Result<Self> {
         let lean = without_managed_fields(body);
         let body = lean.as_ref();
-        serde_json::from_slice(body).or_else(|error| {
+        stored::parse(body).or_else(|error| {
             let wrong = |error: serde_json::Error| Error::Decode(format!("{}: {error}", K::KIND));
             let Ok(mut value) = stored::read(body) else { return Err(wrong(error)) };
             complete(&mut value, (K::GROUP, K::VERSION, K::KIND));
             // As text again: reading a `Value` would compile a second deserializer for every kind.
-            serde_json::from_slice(&encode(&value)?).map_err(wrong)
+            stored::parse(&encode(&value)?).map_err(wrong)
         })
     }
 
@@ -327,5 +327,12 @@ mod tests {
         assert_eq!(conditions.len(), 1);
         assert!(conditions[0].last_transition_time.0.to_string().starts_with("0001-01-01"));
         assert!(Service::decode(b"{\"spec\": 3}").is_err());
+    }
+
+    #[test]
+    fn objects_are_read_without_it() {
+        let body = json!({"metadata": {"name": "p", "managedFields": [{"manager": "m"}]}, "spec": {"containers": []}}).to_string();
+        let pod = k8s_openapi::api::core::v1::Pod::decode(body.as_bytes()).unwrap();
+        assert_eq!((pod.metadata.name.as_deref(), pod.metadata.managed_fields), (Some("p"), None));
     }
 }

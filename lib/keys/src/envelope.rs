@@ -117,18 +117,26 @@ fn malformed(error: impl std::fmt::Display) -> Malformed {
     Malformed(error.to_string())
 }
 
+/// The only list that a field selector reads.
+const SELECTED_LIST: &str = "podIPs";
+
 /// The members of a JSON object, not parsed further.
 type Members<'a> = BTreeMap<String, &'a RawValue>;
 
-/// The text of what [`decode`] returns, and an outline for selectors: the object without the lists directly in its metadata and
-/// spec. Those are most of an object, and are copied without being parsed.
+/// The text of what [`decode`] returns, and an outline for selectors: the object without the lists directly in its metadata, spec
+/// and status. Those are most of an object, and are copied without being parsed.
 pub fn outline(value: Bytes, revision: u64) -> Result<(Bytes, Value), Malformed> {
     let body = api::Object::decode(value).map_err(malformed)?.body;
+    outline_of_json(&body, revision)
+}
+
+/// As [`outline`], for an object without its envelope.
+pub fn outline_of_json(body: &[u8], revision: u64) -> Result<(Bytes, Value), Malformed> {
     let read = || {
-        let mut members: Members<'_> = serde_json::from_slice(&body)?;
+        let mut members: Members<'_> = stored::parse(body)?;
         let (version, mut outline, mut metadata) = (to_raw_value(&revision.to_string())?, serde_json::Map::new(), None);
         for (name, text) in &members {
-            if !matches!(name.as_str(), "metadata" | "spec") || !text.get().starts_with('{') {
+            if !matches!(name.as_str(), "metadata" | "spec" | "status") || !text.get().starts_with('{') {
                 outline.insert(name.clone(), stored::read(text.get().as_bytes())?);
                 continue;
             }
@@ -137,7 +145,7 @@ pub fn outline(value: Bytes, revision: u64) -> Result<(Bytes, Value), Malformed>
                 inner.insert(VERSION.to_owned(), &version);
                 metadata = Some(to_raw_value(&inner)?);
             }
-            let kept = inner.into_iter().filter(|(_, text)| !text.get().starts_with('['));
+            let kept = inner.into_iter().filter(|(name, text)| name == SELECTED_LIST || !text.get().starts_with('['));
             let parsed = kept.map(|(name, text)| Ok((name, stored::read(text.get().as_bytes())?)));
             outline.insert(name.clone(), Value::Object(parsed.collect::<serde_json::Result<_>>()?));
         }
@@ -188,7 +196,7 @@ mod tests {
     fn an_outline_comes_with_the_text_of_the_decoded_object() {
         let pod = serde_json::json!({
             "metadata": {"name": "a", "uid": "u", "labels": {"x": "y"}, "finalizers": ["f"]},
-            "spec": {"nodeName": "n", "containers": [{"name": "c"}]}, "status": {"podIPs": [{"ip": "::1"}]},
+            "spec": {"nodeName": "n", "containers": [{"name": "c"}]}, "status": {"podIPs": [{"ip": "::1"}], "conditions": []},
         });
         let odd = serde_json::json!({"metadata": {}, "spec": [1.5, null], "a\"\n": {"metadata": {}}});
         let read = |object: &Value| {
@@ -200,7 +208,7 @@ mod tests {
         assert_eq!(read(&odd)["spec"], odd["spec"]);
         let expected = serde_json::json!({
             "metadata": {"name": "a", "uid": "u", "labels": {"x": "y"}, "resourceVersion": "7"},
-            "spec": {"nodeName": "n"}, "status": pod["status"],
+            "spec": {"nodeName": "n"}, "status": {"podIPs": [{"ip": "::1"}]},
         });
         assert_eq!(read(&pod), expected);
     }

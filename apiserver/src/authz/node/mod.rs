@@ -93,7 +93,7 @@ fn follow(followed: &mut Followed, resource: &'static str, cache: &ResourceCache
                     if event.deleted {
                         remove(graph, resource, &event.object.namespace, &event.object.name);
                     } else if last[&(&event.object.namespace, &event.object.name)] == event.revision {
-                        put(graph, resource, &event.object.value());
+                        put(graph, resource, &event.object.lean_value());
                     }
                     revision = event.revision;
                 }
@@ -105,7 +105,7 @@ fn follow(followed: &mut Followed, resource: &'static str, cache: &ResourceCache
             Err(_) => {
                 let snapshot = cache.snapshot();
                 graph.clear(resource);
-                snapshot.objects.values().for_each(|object| put(graph, resource, &object.value()));
+                snapshot.objects.values().for_each(|object| put(graph, resource, &object.lean_value()));
                 (generation, revision) = (snapshot.generation, snapshot.revision);
                 break;
             }

@@ -4,6 +4,7 @@
 //! Never recurses deeper than [`MAX_DEPTH`] and never panics, whatever the bytes are.
 
 mod json;
+pub mod lean;
 mod lines;
 pub mod stored;
 mod yaml;

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use serde::Deserialize;
 use serde_json::Value;
 use serde_json::value::RawValue;
 
@@ -25,8 +26,13 @@ pub fn read(json: &[u8]) -> serde_json::Result<Value> {
     read_within(json, MAX_EXTRA_DEPTH)
 }
 
+/// As `serde_json::from_slice`, but checks the encoding once and not for each string.
+pub fn parse<'a, T: Deserialize<'a>>(json: &'a [u8]) -> serde_json::Result<T> {
+    serde_json::from_str(str::from_utf8(json).map_err(serde::de::Error::custom)?)
+}
+
 fn read_within(json: &[u8], extra_depth: usize) -> serde_json::Result<Value> {
-    let error = match serde_json::from_slice(json) {
+    let error = match parse(json) {
         Ok(value) => return Ok(value),
         Err(error) => error,
     };

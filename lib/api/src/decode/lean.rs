@@ -164,12 +164,4 @@ mod tests {
             cut(&text);
         }
     }
-
-    #[test]
-    fn objects_are_read_without_it() {
-        use crate::object::Decode as _;
-        let body = json!({"metadata": {"name": "p", "managedFields": [{"manager": "m"}]}, "spec": {"containers": []}}).to_string();
-        let pod = k8s_openapi::api::core::v1::Pod::decode(body.as_bytes()).unwrap();
-        assert_eq!((pod.metadata.name.as_deref(), pod.metadata.managed_fields), (Some("p"), None));
-    }
 }
