@@ -60,8 +60,8 @@ pub type ApiResult<T> = Result<T, ApiFailure>;
 /// The API server as pods need it.
 #[async_trait]
 pub trait PodApi: Send + Sync + 'static {
-    /// Writes a strategic merge patch to the pod's status.
-    async fn patch_status(&self, pod: &Pod, patch: Value, why: &str) -> ApiResult<()>;
+    /// Writes a strategic merge patch to the pod's status, and returns the pod's revision.
+    async fn patch_status(&self, pod: &Pod, patch: Value, why: &str) -> ApiResult<u64>;
     /// Deletes the object at once, if it is still this one.
     async fn delete_pod(&self, pod: &Pod, why: &str) -> ApiResult<()>;
     /// Reads a ConfigMap.
@@ -126,11 +126,10 @@ fn missing<T>(kind: &str, name: &str, result: balsa_client::Result<T>) -> ApiRes
 
 #[async_trait]
 impl PodApi for RealApi {
-    async fn patch_status(&self, pod: &Pod, patch: Value, why: &str) -> ApiResult<()> {
+    async fn patch_status(&self, pod: &Pod, patch: Value, why: &str) -> ApiResult<u64> {
         let (namespace, name) = names(pod);
         let cause = Cause::new(why).seen(&pod.metadata);
-        self.client.patch::<Pod>(namespace, name, "status", Patch::Strategic(patch), &cause).await?;
-        Ok(())
+        Ok(self.client.patch_status::<Pod>(namespace, name, Patch::Strategic(patch), &cause).await?)
     }
 
     async fn delete_pod(&self, pod: &Pod, why: &str) -> ApiResult<()> {

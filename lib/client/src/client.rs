@@ -158,6 +158,11 @@ impl Client {
         self.patch_as(&resource_of::<K>(), ns, name, subresource, &patch, cause).await
     }
 
+    /// Patches an object's status, and returns only its revision.
+    pub async fn patch_status<K: Object>(&self, ns: &str, name: &str, patch: Patch, cause: &Cause) -> Result<u64> {
+        Ok(self.send_patch(&resource_of::<K>(), (ns, name), "status", &patch, cause).await?.revision)
+    }
+
     /// Deletes an object.
     pub async fn delete<K: Object>(
         &self,
@@ -359,6 +364,17 @@ impl Client {
         patch: &Patch,
         cause: &Cause,
     ) -> Result<K> {
+        decode_object(&self.send_patch(resource, (ns, name), subresource, patch, cause).await?)
+    }
+
+    async fn send_patch(
+        &self,
+        resource: &GroupVersionResource,
+        (ns, name): (&str, &str),
+        subresource: &str,
+        patch: &Patch,
+        cause: &Cause,
+    ) -> Result<wire::Object> {
         let (kind, body) = patch.to_wire()?;
         let request = wire::PatchRequest {
             resource: wire_resource(resource),
@@ -375,7 +391,7 @@ impl Client {
         let begun = Begun::now();
         let answer = self.endpoints.patch(&request, self.deadline, repeat_if(patch.is_repeatable())).await;
         steps::written(begun, (resource, ns, name), Verb::Update, cause, answer.as_ref().map(|object| object.revision));
-        decode_object(&answer?)
+        answer
     }
 
     pub(crate) async fn delete_as<K: Decode>(

@@ -28,7 +28,7 @@ use super::plan::{Action, Plan, PodEvent, plan};
 use super::resize::{Allocation, Checkpoint};
 use super::supervise::Subtasks;
 use super::timings::Start;
-use super::{patch, report};
+use super::report;
 use crate::api::ApiFailure;
 use crate::clock;
 use crate::probe::{Kind, ProbeKey};
@@ -44,6 +44,8 @@ const REFRESH: Duration = Duration::from_secs(45);
 
 #[path = "last_words.rs"]
 mod last_words;
+#[path = "status_write.rs"]
+mod status_write;
 
 /// What the pod should be.
 #[derive(Debug, Clone)]
@@ -68,7 +70,7 @@ pub struct Inbox {
 enum Told2 {
     Done { op: Op, token: u64, outcome: Outcome },
     Progress { container: String, text: String },
-    Written { status: PodStatus, result: Result<(), ApiFailure> },
+    Written { status: PodStatus, result: Result<u64, ApiFailure> },
     Refreshed,
 }
 
@@ -179,7 +181,7 @@ impl Worker {
         self.shared.timings.note_start(&mut self.start, &plan.status);
         self.tell_events(&plan);
         self.keep_probes(&plan);
-        let unwritten = self.write_status(&plan, now);
+        let unwritten = self.write_status(&plan);
         for action in plan.actions {
             self.start(action, unwritten, now);
         }
@@ -531,49 +533,6 @@ impl Worker {
             pod_ip: pod_ip.map(ToString::to_string).unwrap_or_default(),
             splay: self.shared.splay(),
         })
-    }
-
-    /// Starts a write where the API does not say what it should; whether that is so.
-    fn write_status(&mut self, plan: &Plan, _now: Timestamp) -> bool {
-        // A write that failed may have been applied. Then none follows, and a time in the past would end every wait at once.
-        self.write_after.take_if(|after| *after <= Instant::now());
-        let memory = &self.seen.memory;
-        if memory.gone || matches!(plan.stage, Stage::Deleting | Stage::Gone) {
-            return false;
-        }
-        let Some(patch) = patch::status(&self.pod, &plan.status) else { return self.writing };
-        if plan.defers_status || self.writing || self.write_after.is_some() {
-            return true;
-        }
-        self.writing = true;
-        let (api, pod, told, status) = (self.shared.api.clone(), self.pod.clone(), self.told.clone(), plan.status.clone());
-        let why = format!("status report at the agent's stage {}", plan.stage);
-        self.tasks.spawn(async move {
-            let result = api.patch_status(&pod, patch, &why).await;
-            let _ = told.send(Box::new(Told2::Written { status, result })).await;
-        });
-        true
-    }
-
-    fn written(&mut self, status: PodStatus, result: Result<(), ApiFailure>) {
-        self.writing = false;
-        match result {
-            Ok(()) => {
-                self.pod = Arc::new(patch::applied(&self.pod, &status));
-                (self.write_after, self.write_failures) = (None, 0);
-            }
-            // The object (or this one of its name) is gone; the watch will say so.
-            Err(ApiFailure::NotFound(_) | ApiFailure::Conflict(_)) if view::is_deleted(&self.pod) => {
-                self.seen.memory.gone = true;
-            }
-            Err(ApiFailure::Other(_)) if is_planted("failed-status-not-resent") => self.written(status, Ok(())),
-            Err(error) => {
-                self.write_failures += 1;
-                let wait = Duration::from_millis(250).saturating_mul(1 << self.write_failures.min(6));
-                tracing::warn!(%error, "cannot update pod status, retrying");
-                self.write_after = Some(Instant::now() + wait.min(Duration::from_secs(10)));
-            }
-        }
     }
 
     /// Brings volumes up to date, now and then.

@@ -32,6 +32,8 @@ mod admission_tests;
 mod image_change_tests;
 #[path = "preparation_tests.rs"]
 mod preparation_tests;
+#[path = "status_write_tests.rs"]
+mod status_write_tests;
 
 /// One pod in an API server of its own.
 #[derive(Default)]
@@ -40,6 +42,8 @@ struct FakeApi {
     events: Mutex<Vec<String>>,
     deleted: Mutex<bool>,
     down: Mutex<bool>,
+    /// While a test holds it, writes are applied and not answered.
+    answers: tokio::sync::Mutex<()>,
     maps: Mutex<Vec<ConfigMap>>,
     secrets: Mutex<Vec<Secret>>,
     node: Option<Node>,
@@ -47,7 +51,7 @@ struct FakeApi {
 
 #[async_trait]
 impl PodApi for FakeApi {
-    async fn patch_status(&self, pod: &Pod, patch: Value, _: &str) -> ApiResult<()> {
+    async fn patch_status(&self, pod: &Pod, patch: Value, _: &str) -> ApiResult<u64> {
         if *self.down.lock() {
             return Err(ApiFailure::Other("connection refused".to_owned()));
         }
@@ -61,7 +65,8 @@ impl PodApi for FakeApi {
             }
         }
         *self.status.lock() = serde_json::from_value(value).unwrap();
-        Ok(())
+        drop(self.answers.lock().await);
+        Ok(balsa_client::revision_of(&pod.metadata) + 1)
     }
 
     async fn delete_pod(&self, _: &Pod, _: &str) -> ApiResult<()> {
@@ -559,26 +564,4 @@ async fn containers_that_no_listing_ever_had_are_missed_when_they_are_removed() 
         assert!(manager.list().await);
     }
     assert_eq!((bench.restarts(), bench.runtime.list_sandboxes().await.unwrap().len()), (1, 1));
-}
-
-#[tokio::test(start_paused = true)]
-async fn a_worker_rests_after_a_failed_write_that_was_applied() {
-    let bench = Bench::new(json!({ "containers": [{ "name": "c", "image": "fake/run:1" }] })).await;
-    bench.live(Duration::from_secs(5)).await;
-    let right = bench.api.status.lock().clone();
-    *bench.api.down.lock() = true;
-    for status in [PodStatus { phase: Some("Pending".to_owned()), ..right.clone() }, right] {
-        bench.desired.send_replace(Desired { pod: Arc::new(Pod { status: Some(status), ..bench.pod.clone() }), gone: false });
-        bench.live(Duration::from_millis(100)).await;
-    }
-    // Paused time advances only while all tasks wait, so the deadline needs the real clock.
-    let (expire, expired) = tokio::sync::oneshot::channel();
-    std::thread::spawn(move || {
-        std::thread::sleep(Duration::from_secs(30));
-        expire.send(())
-    });
-    tokio::select! {
-        () = bench.live(Duration::from_secs(5)) => {}
-        _ = expired => panic!("the worker is in a busy loop"),
-    }
 }

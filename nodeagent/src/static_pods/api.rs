@@ -32,7 +32,7 @@ impl MirrorApi {
 
 #[async_trait]
 impl PodApi for MirrorApi {
-    async fn patch_status(&self, pod: &Pod, mut patch: Value, why: &str) -> ApiResult<()> {
+    async fn patch_status(&self, pod: &Pod, mut patch: Value, why: &str) -> ApiResult<u64> {
         if !view::is_static(pod) {
             return self.inner.patch_status(pod, patch, why).await;
         }

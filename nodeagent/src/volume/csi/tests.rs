@@ -187,8 +187,8 @@ struct Pods;
 
 #[async_trait]
 impl PodApi for Pods {
-    async fn patch_status(&self, _: &Pod, _: Value, _: &str) -> ApiResult<()> {
-        Ok(())
+    async fn patch_status(&self, _: &Pod, _: Value, _: &str) -> ApiResult<u64> {
+        Ok(1)
     }
     async fn delete_pod(&self, _: &Pod, _: &str) -> ApiResult<()> {
         Ok(())

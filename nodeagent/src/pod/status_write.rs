@@ -1,0 +1,68 @@
+//! Writes a pod's status: one request at a time, with a back-off after a failure.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use balsa_client::revision_of;
+use balsa_process::simulation::is_planted;
+use k8s_openapi::api::core::v1::PodStatus;
+use tokio::time::Instant;
+
+use super::{Told2, Worker};
+use crate::api::ApiFailure;
+use crate::pod::life::Stage;
+use crate::pod::patch;
+use crate::pod::plan::Plan;
+use crate::view;
+
+impl Worker {
+    /// Starts a write where the API does not say what it should; whether that is so.
+    pub(super) fn write_status(&mut self, plan: &Plan) -> bool {
+        // A write that failed may have been applied. Then none follows, and a time in the past would end every wait at once.
+        self.write_after.take_if(|after| *after <= Instant::now());
+        let memory = &self.seen.memory;
+        if memory.gone || matches!(plan.stage, Stage::Deleting | Stage::Gone) {
+            return false;
+        }
+        if self.writing {
+            return true;
+        }
+        let Some(patch) = patch::status(&self.pod, &plan.status) else { return false };
+        if plan.defers_status || self.write_after.is_some() {
+            return true;
+        }
+        self.writing = true;
+        let (api, pod, told, status) = (self.shared.api.clone(), self.pod.clone(), self.told.clone(), plan.status.clone());
+        let why = format!("status report at the agent's stage {}", plan.stage);
+        self.tasks.spawn(async move {
+            let result = api.patch_status(&pod, patch, &why).await;
+            let _ = told.send(Box::new(Told2::Written { status, result })).await;
+        });
+        true
+    }
+
+    pub(super) fn written(&mut self, status: PodStatus, result: Result<u64, ApiFailure>) {
+        self.writing = false;
+        match result {
+            Ok(revision) => {
+                // The watch may already have brought a later write, such as the node controller's.
+                let is_overtaken = revision < revision_of(&self.pod.metadata) && !view::is_static(&self.pod);
+                if !is_overtaken {
+                    self.pod = Arc::new(patch::applied(&self.pod, &status));
+                }
+                (self.write_after, self.write_failures) = (None, 0);
+            }
+            // The object (or this one of its name) is gone; the watch will say so.
+            Err(ApiFailure::NotFound(_) | ApiFailure::Conflict(_)) if view::is_deleted(&self.pod) => {
+                self.seen.memory.gone = true;
+            }
+            Err(ApiFailure::Other(_)) if is_planted("failed-status-not-resent") => self.written(status, Ok(u64::MAX)),
+            Err(error) => {
+                self.write_failures += 1;
+                let wait = Duration::from_millis(250).saturating_mul(1 << self.write_failures.min(6));
+                tracing::warn!(%error, "cannot update pod status, retrying");
+                self.write_after = Some(Instant::now() + wait.min(Duration::from_secs(10)));
+            }
+        }
+    }
+}

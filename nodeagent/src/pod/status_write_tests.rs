@@ -1,0 +1,43 @@
+//! Status writes with a late answer, or none.
+
+use super::*;
+
+#[tokio::test(start_paused = true)]
+async fn a_worker_rests_after_a_failed_write_that_was_applied() {
+    let bench = Bench::new(json!({ "containers": [{ "name": "c", "image": "fake/run:1" }] })).await;
+    bench.live(Duration::from_secs(5)).await;
+    let right = bench.api.status.lock().clone();
+    *bench.api.down.lock() = true;
+    for status in [PodStatus { phase: Some("Pending".to_owned()), ..right.clone() }, right] {
+        bench.desired.send_replace(Desired { pod: Arc::new(Pod { status: Some(status), ..bench.pod.clone() }), gone: false });
+        bench.live(Duration::from_millis(100)).await;
+    }
+    // Paused time advances only while all tasks wait, so the deadline needs the real clock.
+    let (expire, expired) = tokio::sync::oneshot::channel();
+    std::thread::spawn(move || {
+        std::thread::sleep(Duration::from_secs(30));
+        expire.send(())
+    });
+    tokio::select! {
+        () = bench.live(Duration::from_secs(5)) => {}
+        _ = expired => panic!("the worker is in a busy loop"),
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_late_answer_does_not_hide_a_newer_status() {
+    let bench = Bench::new(json!({ "containers": [{ "name": "c", "image": "fake/run:1" }] })).await;
+    bench.live(Duration::from_secs(5)).await;
+    let held = bench.api.answers.lock().await;
+    // The worker's correction gets the revision between these two.
+    for revision in ["0", "2"] {
+        let mut pod = bench.pod.clone();
+        bench.api.status.lock().phase = Some("Pending".to_owned());
+        pod.status = Some(bench.api.status.lock().clone());
+        pod.metadata.resource_version = Some(revision.to_owned());
+        bench.desired.send_replace(Desired { pod: Arc::new(pod), gone: false });
+        bench.live(Duration::from_millis(100)).await;
+    }
+    drop(held);
+    bench.until("the second correction", phase("Running")).await;
+}
