@@ -30,14 +30,8 @@ pub fn complete(cluster: &Cluster, clock: Clock, mut record: Record, injections:
     let mut claims = Vec::new();
     for host in &cluster.hosts {
         let name = host.name();
-        // A store stops when it cannot write its log.
-        let is_disk_full = |at| {
-            let mut own = injections.iter().filter(|fault| fault.victims.iter().any(|victim| victim == name));
-            // Another fault, such as a pause, can hold the exit up.
-            own.clone().any(|fault| fault.kind == Kind::DiskFull && fault.from <= at)
-                && own.any(|fault| (fault.from..=fault.to + EXIT_TAKES).contains(&at))
-        };
-        for (at, cause) in host.crashes.lock().iter().filter(|(at, _)| !is_disk_full(*at)) {
+        let own = Vec::from_iter(injections.iter().filter(|fault| fault.victims.iter().any(|victim| victim == name)));
+        for (at, cause) in host.crashes.lock().iter().filter(|(at, _)| !follows_full_disk(&own, *at)) {
             simulated.crashes.push(Operation::at(*at, name, cause));
         }
         for (term, since) in host.store().map(|store| store.terms_led()).unwrap_or_default() {
@@ -53,6 +47,15 @@ pub fn complete(cluster: &Cluster, clock: Clock, mut record: Record, injections:
         .collect();
     record.claims = Some(claims);
     Evidence { record, injections, terms, application: Default::default() }
+}
+
+/// A store stops when it cannot write its log. Its other faults, such as a pause, can hold that exit up.
+fn follows_full_disk(faults: &[&Injection], exit: Micros) -> bool {
+    let mut since = exit;
+    while let Some(fault) = faults.iter().find(|fault| fault.from < since && since <= fault.to + EXIT_TAKES) {
+        since = fault.from;
+    }
+    faults.iter().any(|fault| fault.kind == Kind::DiskFull && (since..=exit).contains(&fault.from))
 }
 
 fn disturbance(injection: &Injection, process: &str, role: Role) -> Option<Disturbance> {

@@ -128,9 +128,11 @@ fn is_unwanted_by(step: &Step<'_, '_>, pod: &Change, owner: &Change) -> bool {
 /// Then a Job deletes its pods, before it writes the condition.
 fn has_failed_too_often(job: &Change, pods: &[&Change]) -> bool {
     let limit = job.number("spec.backoffLimit");
-    let is_uncounted = |pod: &Change| pod.has_finalizer(JOB_TRACKING) && (pod.phase() == "Failed" || pod.is_deleting());
-    let failed = job.number("status.failed") + list(job.body(), "status.uncountedTerminatedPods.failed").len();
-    failed + count(pods, is_uncounted) > limit || pods.iter().map(|pod| pod.restarts()).sum::<usize>() >= limit.max(1)
+    let listed = list(job.body(), "status.uncountedTerminatedPods.failed");
+    let tracked = pods.iter().filter(|pod| pod.has_finalizer(JOB_TRACKING) && (pod.phase() == "Failed" || pod.is_deleting()));
+    let unlisted = tracked.filter(|pod| listed.iter().all(|uid| uid != pod.uid())).count();
+    job.number("status.failed") + listed.len() + unlisted > limit
+        || pods.iter().map(|pod| pod.restarts()).sum::<usize>() >= limit.max(1)
 }
 
 /// A claim outlasts its pods, a namespace its content, and an owner its dependents if it is deleted in the foreground. One that

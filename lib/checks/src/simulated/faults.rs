@@ -18,8 +18,13 @@ pub fn skew(record: &Record) -> Micros {
 
 /// The time of the oldest state on which a part of the control plane may have decided a write that was applied `at`.
 pub fn oldest_view(record: &Record, part: Part, at: Micros) -> Micros {
+    oldest_view_under(record, at, &|fault| fault.part == part)
+}
+
+/// The same for a process that only some faults hit, besides those of the stores and API servers.
+pub fn oldest_view_under(record: &Record, at: Micros, hits: &dyn Fn(&Disturbance) -> bool) -> Micros {
     let mut oldest = at;
-    let matters = |fault: &&Disturbance| [Part::Store, Part::Apiserver, part].contains(&fault.part);
+    let matters = |fault: &&Disturbance| [Part::Store, Part::Apiserver].contains(&fault.part) || hits(fault);
     while let Some(fault) = all(record).iter().filter(matters).find(|fault| fault.from < oldest && oldest <= fault.to + RECOVERY)
     {
         oldest = fault.from;

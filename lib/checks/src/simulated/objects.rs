@@ -2,7 +2,7 @@
 
 use std::collections::HashMap;
 
-use super::faults::{LAG, oldest_view};
+use super::faults::{LAG, oldest_view, oldest_view_under};
 use super::replay::replay;
 use super::state::{State, count};
 use super::wanted::placement::{admits, has_claims, repels};
@@ -76,7 +76,8 @@ pub fn stays_ready(record: &Record, cases: &mut usize) -> Checked {
         }
         // As with the kubelet, a status that has timed out can be stored after the next one, until the agent corrects it.
         let was_unready = &mut |state: &State<'_>| state.with_uid(pod.uid()).is_some_and(|old| !old.is_ready());
-        if step.is_disturbed(Part::Node) && step.since(step.oldest_view(Part::Node), was_unready) {
+        let oldest = oldest_view_under(record, pod.at, &|fault| pod.node_name() == Some(&fault.process));
+        if oldest + LAG < pod.at && step.since(oldest, was_unready) {
             return Ok(());
         }
         step.violation("is no longer ready, although its containers and its node are healthy", &[before])

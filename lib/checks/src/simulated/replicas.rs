@@ -7,7 +7,7 @@ use balsa_api::conditions::{is_finished, job_end};
 use super::faults::is_uncertain;
 use super::replay::{Step, replay};
 use super::state::{JOB_TRACKING, count};
-use crate::record::{Change, Micros, Part, Record};
+use crate::record::{Change, Micros, Part, Record, SECOND};
 use crate::{Checked, counted};
 
 /// Pods of Jobs by the Job's UID. Those with one index count as one.
@@ -19,14 +19,25 @@ impl<'a> Tally<'a> {
         self.0.entry(pod.owner().unwrap_or_default()).or_default().insert(identity.unwrap_or_else(|| pod.uid()));
     }
 
+    fn remove(&mut self, pod: &'a Change, identity: Option<&'a str>) {
+        self.0.entry(pod.owner().unwrap_or_default()).or_default().remove(identity.unwrap_or_else(|| pod.uid()));
+    }
+
     fn of(&self, job: &Change) -> usize {
         self.0.get(job.uid()).map_or(0, BTreeSet::len)
     }
 }
 
-/// As in Kubernetes, a pod that ends just as its Job is suspended may not be counted.
-fn was_suspended(step: &Step<'_, '_>, job: &Change) -> bool {
-    step.versions(job).iter().any(|version| version.is("spec.suspend"))
+/// The pod that this write stops tracking for a suspended Job. As in Kubernetes, it is not counted if it has only just ended.
+fn dropped_by_suspension<'a>(step: &Step<'a, '_>) -> Option<&'a Change> {
+    let pod = step.before.filter(|pod| pod.has_finalizer(JOB_TRACKING) && !step.after.has_finalizer(JOB_TRACKING))?;
+    let job = step.state.owner_of(pod)?;
+    step.recent_versions(job).iter().any(|version| version.is("spec.suspend")).then_some(pod)
+}
+
+/// Whether the controllers may have seen a pod with other labels than its owner selects.
+fn was_relabelled(step: &Step<'_, '_>, pod: &Change) -> bool {
+    step.recent_versions(pod).iter().any(|version| version.label("app") != pod.label("app"))
 }
 
 /// A controller knows the pods that it has created, unless a fault has cost it an answer.
@@ -39,8 +50,11 @@ pub fn no_surplus(record: &Record, cases: &mut usize) -> Checked {
         let new_owner = pod.owner().filter(|owner| pod.kind() == "Pod" && step.before.and_then(Change::owner) != Some(owner));
         let previous_gain = new_owner.and_then(|owner| gains.get(owner).copied());
         gains.extend(new_owner.filter(|_| is_uncertain(record, pod.at)).map(|owner| (owner, pod.at)));
-        if pod.phase() == "Succeeded" && !pod.is_deleting() {
+        if pod.phase() == "Succeeded" && !pod.is_deleting() && pod.has_finalizer(JOB_TRACKING) {
             succeeded.add(pod, pod.index());
+        }
+        if let Some(dropped) = dropped_by_suspension(step) {
+            succeeded.remove(dropped, dropped.index());
         }
         let Some(owner) = step.creator_of("Pod") else { return Ok(()) };
         let oldest = step.oldest_view(Part::Controllers);
@@ -49,15 +63,14 @@ pub fn no_surplus(record: &Record, cases: &mut usize) -> Checked {
         }
         let most = |path| step.recent_versions(owner).iter().map(|version| version.number(path)).max().unwrap_or(0);
         let mut others = step.state.children(owner, "Pod");
-        others.retain(|other| other.is_active());
+        others.retain(|other| other.is_active() && !was_relabelled(step, other));
         let is_surplus = match owner.kind() {
             "ReplicaSet" => others.len() >= most("spec.replicas"),
             "StatefulSet" => pod.ordinal() >= most("spec.replicas"),
             "DaemonSet" => others.iter().any(|other| other.daemon_node() == pod.daemon_node()),
             "Job" => {
-                let done = if was_suspended(step, owner) { 0 } else { succeeded.of(owner) };
                 others.len() >= most("spec.parallelism")
-                    || others.len() + done >= owner.number("spec.completions")
+                    || others.len() + succeeded.of(owner) >= owner.number("spec.completions")
                     || others.iter().any(|other| other.is_twin_of(pod))
             }
             _ => return Ok(()),
@@ -87,10 +100,13 @@ pub fn jobs_count(record: &Record, cases: &mut usize) -> Checked {
         if object.phase() == "Failed" && !object.is_deleting() && object.has_finalizer(JOB_TRACKING) {
             surely_failed.add(object, None);
         }
+        if let Some(dropped) = dropped_by_suspension(step) {
+            surely_failed.remove(dropped, None);
+        }
         let Some(before) = step.before.filter(|_| object.kind() == "Job") else { return Ok(()) };
         *cases += 1;
         let is_complete = job_end(object.body()) == Some("Complete") && !is_finished(before.body());
-        let least_failed = if was_suspended(step, object) { 0 } else { surely_failed.of(object) };
+        let least_failed = surely_failed.of(object);
         let counters = [("succeeded", &succeeded, object.number("spec.completions")), ("failed", &failed, least_failed)];
         for (counter, tally, least_at_end) in counters {
             let path = format!("status.{counter}");
@@ -142,10 +158,16 @@ pub fn rollouts_bounded(record: &Record, cases: &mut usize) -> Checked {
         } else if size > old_size {
             total <= wanted + bound("maxSurge")
         } else {
-            step.recently(&mut |state| {
-                let serving = |set| count(&state.children(set, "Pod"), Change::is_serving);
-                serving(set) <= size || size + others.iter().map(|other| serving(other)).sum::<usize>() >= least
-            })
+            // Pods that are not yet available may always go.
+            let ready_by = step.oldest_view(Part::Controllers).saturating_sub(set.number("spec.minReadySeconds") as u64 * SECOND);
+            let mut available = step.state.children(set, "Pod");
+            available
+                .retain(|pod| !step.since(ready_by, &mut |state| !state.with_uid(pod.uid()).is_some_and(Change::is_serving)));
+            available.len() <= size
+                || step.recently(&mut |state| {
+                    let serving = |set| count(&state.children(set, "Pod"), Change::is_serving);
+                    serving(set) <= size || size + others.iter().map(|other| serving(other)).sum::<usize>() >= least
+                })
         };
         if is_kept {
             return Ok(());

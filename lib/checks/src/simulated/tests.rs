@@ -47,6 +47,8 @@ fn set(object: &mut Value, field: &str) {
         "of" => ("metadata.ownerReferences", json!([{"uid": text, "controller": true}])),
         "is" => ("status.conditions", json!([{"type": text, "status": "True"}])),
         "marked" => ("status.conditions", json!([{"type": "DisruptionTarget", "status": "True", "reason": text}])),
+        "tracked" => ("metadata.finalizers", json!([state::JOB_TRACKING])),
+        "untracked" => ("metadata.finalizers", json!([])),
         "tainted" => ("spec.taints", json!([{"key": "k", "effect": "NoExecute"}])),
         "tolerates" => ("spec.tolerations", json!([{"operator": "Exists", "tolerationSeconds": value}])),
         "cpu" => ("spec.containers", json!([{"resources": {"requests": {"cpu": text}}}])),
@@ -140,7 +142,11 @@ fn controllers_create_what_is_needed_and_in_order() {
     let surplus = |script| tells_apart(replicas::no_surplus, "needs no further pod", script);
     surplus("ReplicaSet s replicas=1; Pod p of=s <deleting|>; Pod q of=s");
     surplus("DaemonSet d; Pod p of=d on=n; Pod q of=d on=<m|n>");
-    surplus("Job j spec.completions=1 spec.parallelism=1; Pod p of=j phase=<Failed|Succeeded>; Pod p gone; Pod q of=j");
+    surplus("Job j spec.completions=1 spec.parallelism=1; Pod p of=j tracked phase=<Failed|Succeeded>; Pod p gone; Pod q of=j");
+    surplus(
+        "Job j spec.completions=1 spec.parallelism=1 spec.suspend=true; Job j spec.suspend=<true|false>; \
+        Pod p of=j tracked phase=Succeeded; Pod p untracked; Job j spec.suspend=false; Pod q of=j",
+    );
     let ordered = "StatefulSet s spec.podManagementPolicy=OrderedReady; Pod s-0 of=s <is=Ready|>; Pod s-1 of=s";
     tells_apart(replicas::started_in_order, "before s-0", ordered);
     let forbidden = "CronJob c spec.concurrencyPolicy=Forbid; Job a of=c <is=Complete|>; Job b of=c";
@@ -161,6 +167,7 @@ fn a_rollout_keeps_its_bounds() {
     let check = |script| tells_apart(replicas::rollouts_bounded, "against the strategy", &format!("{start}; {script}"));
     check("ReplicaSet b of=d replicas=<1|2>");
     check("ReplicaSet b of=d replicas=1; Pod q of=b <is=Ready|>; ReplicaSet a replicas=0");
+    check("ReplicaSet b of=d replicas=1; ReplicaSet a replicas=0 spec.minReadySeconds=<30|5>");
     check("Deployment d spec.strategy.type=Recreate; Pod p <gone|deleting>; ReplicaSet b of=d replicas=1");
 }
 
@@ -203,6 +210,35 @@ fn a_surplus_pod_is_excused_only_by_an_answer_that_may_be_lost() {
     fails(replicas::no_surplus, &record, "no further pod");
     disturb(&mut record, "a1", Part::Apiserver, 20, 21);
     passes(replicas::no_surplus, &record);
+}
+
+#[test]
+fn a_pod_may_be_replaced_if_its_controller_saw_it_without_its_label() {
+    let mut record = run("ReplicaSet s replicas=1; Pod p of=s; Pod p metadata.labels.app=a; Pod q of=s");
+    fails(replicas::no_surplus, &record, "no further pod");
+    disturb(&mut record, "c1", Part::Controllers, 25, 39);
+    passes(replicas::no_surplus, &record);
+}
+
+#[test]
+fn a_late_status_is_excused_only_by_a_fault_on_its_way() {
+    let mut record = run("Node n is=Ready; Pod p on=n spec.restartPolicy=Always; Pod p is=Ready; Pod p is=Initialized");
+    disturb(&mut record, "m", Part::Node, 25, 35);
+    disturb(&mut record, "n", Part::Node, 35, 36);
+    fails(objects::stays_ready, &record, "no longer ready");
+    disturb(&mut record, "n", Part::Node, 25, 26);
+    passes(objects::stays_ready, &record);
+}
+
+#[test]
+fn only_a_leader_that_was_held_up_may_start_a_job_again() {
+    let of =
+        |uid| format!("metadata.ownerReferences={}", json!([{"kind": "Job", "name": "cron-1", "uid": uid, "controller": true}]));
+    let mut record = run(&format!("Job a; Pod p {} phase=Succeeded; Job b; Pod q {}", of("a"), of("b")));
+    disturb(&mut record, "c1", Part::Controllers, 15, 29);
+    fails(crate::controllers::one_job_per_time, &record, "twice");
+    disturb(&mut record, "c1", Part::Controllers, 5, 29);
+    passes(crate::controllers::one_job_per_time, &record);
 }
 
 #[test]
