@@ -77,20 +77,34 @@ fn draw(seed: u64, shape: &Shape, size: Size, duration: Option<Duration>) -> (Du
 /// Counts the faults that do not depend on pods or on a packet at the right moment, and that will find their target running.
 fn likely_faults(faults: &[Fault]) -> usize {
     let keeps_down = |earlier: &Fault, fault: &Fault| {
-        let may_be_same = match (earlier.target(), fault.target()) {
-            (Target::Named(one), Target::Named(other)) => one == other,
-            (one, other) => one.role().is_none() || one.role() == other.role(),
-        };
         let lasts = earlier.at.0 <= fault.at.0 && earlier.at.0 + earlier.duration() > fault.at.0 + Duration::from_secs(30);
-        earlier.kind.can_hold_down() && may_be_same && lasts
+        earlier.kind.can_hold_down() && may_share_target(earlier, fault) && lasts
+    };
+    // A process that runs sends a packet within 10 s.
+    let meets_packet = |fault: &Fault| {
+        let stops = faults.iter().filter(|other| other.kind.can_hold_down() || other.kind == Pause);
+        let stopped: Duration = stops.filter(|stop| may_share_target(stop, fault)).map(|stop| overlap(stop, fault)).sum();
+        fault.duration() >= stopped + Duration::from_secs(10)
     };
     let is_likely = |fault: &&Fault| match fault.kind {
         _ if faults.iter().any(|earlier| earlier != *fault && keeps_down(earlier, fault)) => false,
         Kill | KillAll | PowerLoss | Pause | NodeLost | ClockSkew => fault.target().pods().is_none(),
-        Partition | Delay => fault.from.is_none() && fault.duration().as_secs() >= 10,
+        Partition | Delay => fault.from.is_none() && meets_packet(fault),
         _ => false,
     };
     faults.iter().filter(is_likely).count()
+}
+
+fn may_share_target(one: &Fault, other: &Fault) -> bool {
+    match (one.target(), other.target()) {
+        (Target::Named(one), Target::Named(other)) => one == other,
+        (one, other) => one.role().is_none() || one.role() == other.role(),
+    }
+}
+
+fn overlap(one: &Fault, other: &Fault) -> Duration {
+    let end = |fault: &Fault| fault.at.0 + fault.duration();
+    end(one).min(end(other)).saturating_sub(one.at.0.max(other.at.0))
 }
 
 fn span(millis: u64) -> Span {
@@ -420,10 +434,11 @@ mod tests {
                 6..50 => Some(Duration::from_secs(10)),
                 _ => None,
             };
+            let size = if seed % 4 < 2 { Size::Large } else { Size::Small };
             let experiment =
-                Experiment::parse_in(Time::Virtual, "", source(seed, shape, Size::Large, duration).unwrap().as_bytes()).unwrap();
+                Experiment::parse_in(Time::Virtual, "", source(seed, shape, size, duration).unwrap().as_bytes()).unwrap();
             assert_eq!(support::check(&experiment, shape), Ok(()), "{seed}");
-            assert_eq!((experiment.duration.0, experiment.faults), draw(seed, shape, Size::Large, duration));
+            assert_eq!((experiment.duration.0, experiment.faults), draw(seed, shape, size, duration));
         }
     }
 
@@ -437,6 +452,17 @@ mod tests {
         assert!(count(&|fault| (1..10).contains(&fault.duration().as_millis())) > 0);
         for kind in KINDS.into_iter().filter(|kind| *kind != HuntLeader) {
             assert!((20..900).contains(&count(&|fault| fault.kind == kind)), "{kind:?}");
+        }
+    }
+
+    #[test]
+    fn a_delay_of_a_paused_process_is_not_counted_on() {
+        let shape = Shape::with_nodes(3);
+        for (paused, expected) in [(Node, 1), (Scheduler, 2)] {
+            let mut planner = Planner { end: 60_000, ..Planner::new(1, &shape) };
+            planner.add(0, Pause, all(paused), 25_000);
+            planner.add(10_000, Delay, all(Node), 20_000);
+            assert_eq!(likely_faults(&planner.faults), expected);
         }
     }
 
