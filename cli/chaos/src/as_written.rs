@@ -54,7 +54,7 @@ pub fn faults_worked(injections: &[Injection]) -> Finding {
     Finding {
         promise: None,
         check: "the faults took effect".to_owned(),
-        cases: measured,
+        cases: injections.iter().filter(|injection| injection.is_measured() && injection.shortfall.is_none()).count(),
         problem: reason.map(Problem::Undecided),
     }
 }

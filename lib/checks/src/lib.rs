@@ -258,14 +258,14 @@ fn converged(record: &Record, cases: &mut usize) -> Checked {
     *cases = 1;
     let (deadline, after) = (end.healed + end.limit, |at: Micros| seconds(at.saturating_sub(end.healed)));
     if let Some(first) = end.unsettled.first() {
-        let healed = Operation::at(end.healed, "chaos", "the last fault ends");
+        let healed = Operation::at(end.healed, "chaos", "the experiment ends");
         let open = end.unsettled.iter().take(MAX_OPERATIONS - 1).rev().map(|what| Operation::at(end.at, "cluster", what));
-        let reason = format!("{} after the last fault: {first}", after(end.at));
+        let reason = format!("{} after the experiment's end: {first}", after(end.at));
         return Err(Problem::violated(reason, std::iter::once(healed).chain(open)));
     }
     if end.settled[1] > deadline {
         let ([earliest, latest], limit) = (end.settled.map(after), seconds(end.limit));
-        let reason = format!("it settled between {earliest} and {latest} after the last fault, and the limit is {limit}");
+        let reason = format!("it settled between {earliest} and {latest} after the experiment's end, and the limit is {limit}");
         return Err(Problem::Undecided(reason));
     }
     Ok(())

@@ -152,7 +152,7 @@ pub struct Container {
 /// The final reads.
 #[derive(Debug, Clone, Default)]
 pub struct End {
-    /// When the last fault ended.
+    /// When the last fault and the experiment's `for` had ended.
     pub healed: Micros,
     /// The time that the cluster has to settle.
     pub limit: Micros,

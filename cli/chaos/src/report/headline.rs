@@ -90,7 +90,9 @@ impl Report {
             let time = seconds(end.settled[1] - end.healed);
             // Without the promise of convergence, a run can pass unsettled.
             let state = if end.unsettled.is_empty() { "settled" } else { "NOT settled" };
-            return format!("all {count} checks of {subject} held over {operations} operations; {state} {time} after the faults");
+            return format!(
+                "all {count} checks of {subject} held over {operations} operations; {state} {time} after the experiment's end"
+            );
         };
         let check = &finding.check;
         match (problem, self.observed(finding).is_some(), finding.promise) {

@@ -144,6 +144,9 @@ impl Report {
         let mut not_checked = headline::not_checked(experiment, &application, namespaces);
         not_checked.extend(balsa_checks::take_unchecked(&record, &mut findings));
         not_checked.extend(headline::promises_left_out(experiment));
+        if experiment.thresholds.write_outage.is_some() {
+            not_checked.push("write outages of the API servers alone".to_owned());
+        }
         not_checked.extend(faults_not_run(&injections));
         not_checked.extend(headline::faults_not_tried(experiment, &injections));
         let judged_in_seconds = began.elapsed().as_secs_f64();
