@@ -84,10 +84,34 @@ fn what_refers_to_nothing_is_listed_and_nothing_passes() {
     let bounds = json!({"maxReplicas": 2, "scaleTargetRef": {"apiVersion": "apps/v1", "kind": "Deployment", "name": "wbe"}});
     let autoscaler = object("autoscaling/v2", "HorizontalPodAutoscaler", "web", bounds);
     let web = with(deployment("web", 2, "10m"), "affinity", json!({}));
-    let report = Project::new("nodes: 2", &[web, local, budget("wbe", 2), autoscaler]).rehearse("UNKNOWN");
-    for expected in ["htpp", "internalTrafficPolicy", "selects no running pod", "scales Deployment default/wbe"] {
+    let empty = object("v1", "Service", "empty", json!({"ports": [{"port": 80}]}));
+    let backend = json!({"defaultBackend": {"service": {"name": "wbe", "port": {"number": 80}}}});
+    let ingress = object("networking.k8s.io/v1", "Ingress", "web", backend);
+    let objects = [web, local, budget("wbe", 2), autoscaler, empty, ingress, daemon_on("node9")];
+    let report = Project::new("nodes: 2", &objects).rehearse("UNKNOWN");
+    for expected in [
+        "htpp",
+        "internalTrafficPolicy",
+        "selects no running pod",
+        "scales Deployment default/wbe",
+        "empty has no endpoint",
+        "leads to Service default/wbe",
+        "fits no node",
+    ] {
         assert!(report["notChecked"].to_string().contains(expected), "{expected}: {report}");
     }
+}
+
+fn daemon_on(node: &str) -> serde_json::Value {
+    let like = with(deployment("agent", 1, "10m"), "nodeSelector", json!({"kubernetes.io/hostname": node}));
+    object("apps/v1", "DaemonSet", "agent", json!({"selector": like["spec"]["selector"], "template": like["spec"]["template"]}))
+}
+
+#[test]
+fn a_daemon_set_that_loses_its_only_node_fails() {
+    let daemon = with(daemon_on("node2"), "volumes", json!([{"name": "data", "hostPath": {"path": "/data"}}]));
+    let report = Project::new("nodes: 2", &[daemon]).rehearse("FAIL").to_string();
+    assert!(report.contains("has pods on lost nodes only") && report.contains("has a hostPath"), "{report}");
 }
 
 #[test]

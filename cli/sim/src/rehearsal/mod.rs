@@ -8,11 +8,13 @@
 //! | which of them are applied, in what order, and what cannot work (pure) | `plan.rs` |
 //! | the requests that create them | `install.rs` |
 //! | one run: the start, the fault, and its end | `scenario.rs` |
+//! | what the scenarios cannot check | `coverage.rs` |
 //! | the cluster's objects, from the journal (pure) | `state.rs` |
 //! | which pods are missing, why, and whether waiting could help (pure) | `problems.rs` |
 //! | how long a Service has no endpoint that works (pure) | `outage.rs` |
 //! | verdicts, text and JSON (pure) | `report.rs` |
 
+mod coverage;
 mod install;
 mod manifests;
 mod outage;

@@ -104,6 +104,9 @@ pub fn census(state: &State, goal: &Goal) -> Census {
             let all = pods.len();
             pods.retain(|(_, pod)| !is_on(pod, &goal.lost));
             wanted = wanted.saturating_sub(all - pods.len()).max(pods.len());
+            if all > 0 && wanted == 0 {
+                census.problems.push(Problem::new(workload, Cause::Missing, "has pods on lost nodes only"));
+            }
         }
         for (id, pod) in pods.iter().filter(|(_, pod)| workload.kind != "DaemonSet" && is_on(pod, &goal.drained)) {
             let message = format!("has come to the drained {}: it tolerates the cordon, or names the node", node_of(pod));

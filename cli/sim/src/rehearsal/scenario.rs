@@ -4,7 +4,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use anyhow::{Context as _, Result};
-use balsa_api::cursor::{find, list, text};
 use balsa_api::pod::is_ready;
 use balsa_chaos::cluster::Role;
 use balsa_checks::record::Micros;
@@ -13,7 +12,7 @@ use balsa_simulator::Settings;
 use serde::{Deserialize, Serialize};
 
 use super::install::install;
-use super::outage::{Health, Outage, health, slices};
+use super::outage::{Outage, health};
 use super::plan::Planned;
 use super::problems::{self, Census, Goal, Problem};
 use super::state::{Id, State, WORKLOADS, is_on};
@@ -252,51 +251,4 @@ impl Run {
 /// `quiet` is the time since the last change of an object.
 pub fn is_decided(problems: &[Problem], quiet: Micros) -> bool {
     if problems.is_empty() { quiet >= STEADY } else { quiet >= STUCK && !problems.iter().any(|problem| problem.may_end) }
-}
-
-impl Start {
-    /// Finds out whether the scenarios can say anything about one of the user's objects.
-    fn classify(&mut self, state: &State, id: &Id) {
-        let object = state.get(id);
-        match id.kind.as_str() {
-            "Service" if find(object, "spec.selector").is_null() || text(object, "spec.type") == "ExternalName" => {
-                self.notes.push(format!("{id} is not measured: it does not select pods."));
-            }
-            "Service" if health(state, id, &[]) == Health::Up => {
-                self.services.push(id.clone());
-                self.check_routes(state, id);
-            }
-            "PodDisruptionBudget" if !problems::guards_a_pod(state, id) => {
-                self.not_checked.push(format!("{id} selects no running pod: check its namespace and its selector."));
-            }
-            "Service" => self.not_checked.push(format!("{id} has no endpoint before any fault.")),
-            "PersistentVolumeClaim" => {
-                self.not_checked.extend(problems::unprovisioned(state, id).map(|why| format!("{id} {why}.")))
-            }
-            kind if WORKLOADS.contains(&kind) && problems::wanted(state, id) == 0 => {
-                self.notes.push(format!("{id} has no running pod when the faults begin."));
-            }
-            _ => {}
-        }
-    }
-
-    /// A Service with endpoints may still not reach them.
-    fn check_routes(&mut self, state: &State, id: &Id) {
-        let service = state.get(id);
-        for port in list(service, "spec.ports") {
-            let mut served = slices(state, id).flat_map(|slice| list(slice, "ports"));
-            if !served.any(|other| text(other, "name") == text(port, "name")) {
-                self.not_checked
-                    .push(format!("{id} has no endpoint for its targetPort {} before any fault.", port["targetPort"]));
-            }
-        }
-        if text(service, "spec.internalTrafficPolicy") == "Local" {
-            self.not_checked
-                .push(format!("{id} has internalTrafficPolicy Local: whether each node has an endpoint is not measured."));
-        }
-        if text(service, "spec.externalTrafficPolicy") == "Local" {
-            self.notes
-                .push(format!("{id} has externalTrafficPolicy Local: add the time in which your load balancer changes nodes."));
-        }
-    }
 }

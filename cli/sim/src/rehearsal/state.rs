@@ -17,8 +17,16 @@ use crate::journal::Write;
 
 /// The kinds that stand for pods.
 pub const WORKLOADS: [&str; 7] = ["DaemonSet", "Deployment", "Job", "Pod", "ReplicaSet", "ReplicationController", "StatefulSet"];
-const OTHER_KINDS: [&str; 7] =
-    ["EndpointSlice", "Event", "PersistentVolume", "PersistentVolumeClaim", "PodDisruptionBudget", "Service", "StorageClass"];
+const OTHER_KINDS: [&str; 8] = [
+    "EndpointSlice",
+    "Event",
+    "Ingress",
+    "PersistentVolume",
+    "PersistentVolumeClaim",
+    "PodDisruptionBudget",
+    "Service",
+    "StorageClass",
+];
 
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Id {

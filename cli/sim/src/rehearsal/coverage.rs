@@ -1,0 +1,82 @@
+//! Which of the user's objects the scenarios can say something about. Pure.
+
+use std::collections::BTreeSet;
+
+use balsa_api::cursor::{find, list, text};
+
+use super::outage::{Health, health, slices};
+use super::problems;
+use super::scenario::Start;
+use super::state::{Id, State, WORKLOADS};
+
+/// Whether a Service stands for a name, or for endpoints that the manifests list.
+fn leads_elsewhere(state: &State, id: &Id) -> bool {
+    let service = state.get(id);
+    let has_listed_endpoints = find(service, "spec.selector").is_null() && slices(state, id).next().is_some();
+    has_listed_endpoints || text(service, "spec.type") == "ExternalName"
+}
+
+impl Start {
+    pub(super) fn classify(&mut self, state: &State, id: &Id) {
+        let object = state.get(id);
+        if list(object, "spec.template.spec.volumes").iter().any(|volume| volume["hostPath"].is_object()) {
+            self.notes.push(format!("{id} has a hostPath, which is assumed to exist on every node. Its data does not move."));
+        }
+        match id.kind.as_str() {
+            "Service" if leads_elsewhere(state, id) => {
+                self.notes.push(format!("{id} is not measured: it does not select pods."));
+            }
+            "Service" if health(state, id, &[]) == Health::Up => {
+                self.services.push(id.clone());
+                self.check_routes(state, id);
+            }
+            "PodDisruptionBudget" if !problems::guards_a_pod(state, id) => {
+                self.not_checked.push(format!("{id} selects no running pod: check its namespace and its selector."));
+            }
+            "Service" => self.not_checked.push(format!("{id} has no endpoint before any fault.")),
+            "PersistentVolumeClaim" => {
+                self.not_checked.extend(problems::unprovisioned(state, id).map(|why| format!("{id} {why}.")))
+            }
+            "Ingress" => self.check_backends(state, id),
+            "DaemonSet" if problems::wanted(state, id) == 0 => {
+                self.not_checked.push(format!("{id} fits no node: check its nodeSelector, affinity and tolerations."));
+            }
+            kind if WORKLOADS.contains(&kind) && problems::wanted(state, id) == 0 => {
+                self.notes.push(format!("{id} has no running pod when the faults begin."));
+            }
+            _ => {}
+        }
+    }
+
+    fn check_backends(&mut self, state: &State, id: &Id) {
+        let ingress = state.get(id);
+        let paths = list(ingress, "spec.rules").iter().flat_map(|rule| list(rule, "http.paths"));
+        let backends = paths.map(|path| &path["backend"]).chain([find(ingress, "spec.defaultBackend")]);
+        for name in BTreeSet::from_iter(backends.filter_map(|backend| find(backend, "service.name").as_str())) {
+            let service = Id::new("Service", &id.namespace, name);
+            if state.get(&service).is_null() {
+                self.not_checked.push(format!("{id} leads to {service}, which is not in the manifests."));
+            }
+        }
+    }
+
+    /// A Service with endpoints may still not reach them.
+    fn check_routes(&mut self, state: &State, id: &Id) {
+        let service = state.get(id);
+        for port in list(service, "spec.ports") {
+            let mut served = slices(state, id).flat_map(|slice| list(slice, "ports"));
+            if !served.any(|other| text(other, "name") == text(port, "name")) {
+                self.not_checked
+                    .push(format!("{id} has no endpoint for its targetPort {} before any fault.", port["targetPort"]));
+            }
+        }
+        if text(service, "spec.internalTrafficPolicy") == "Local" {
+            self.not_checked
+                .push(format!("{id} has internalTrafficPolicy Local: whether each node has an endpoint is not measured."));
+        }
+        if text(service, "spec.externalTrafficPolicy") == "Local" {
+            self.notes
+                .push(format!("{id} has externalTrafficPolicy Local: add the time in which your load balancer changes nodes."));
+        }
+    }
+}
