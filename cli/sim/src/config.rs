@@ -2,7 +2,7 @@
 //!
 //! The processes and their flags are taken from the containers of `up`, and the Node objects get the same patches.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -40,6 +40,9 @@ const FLAGS_OF_UP: [&str; 9] = [
 ];
 /// The starts of the flags that would reach outside the simulation, or make its writes unreadable.
 const NOT_SIMULATED: [&str; 4] = ["audit-", "oidc-", "pod-manifest-path", ENCRYPTION];
+/// The starts of the controllers' flags that change when nodes are lost and pods are deleted.
+const ASSUMED_BY_CHECKS: [&str; 5] =
+    ["--node-", "--secondary-node-", "--large-cluster-", "--unhealthy-zone-", "--terminated-pod-"];
 
 /// A [`Shape`], and what the flags of its processes cannot say.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
@@ -66,7 +69,14 @@ pub fn describe(path: Option<&Path>, nodes: Option<u8>) -> Result<Description> {
 
 /// The processes alone, for a run with the built-in workloads. It prints what is assumed or left out.
 pub fn shape(path: &Path) -> Result<Shape> {
-    let description = describe(Some(path), None)?;
+    let mut description = describe(Some(path), None)?;
+    let mut left_out = BTreeSet::new();
+    for member in description.shape.members.iter_mut().filter(|member| member.role == Role::Controllers) {
+        left_out.extend(member.flags.extract_if(.., |flag| ASSUMED_BY_CHECKS.iter().any(|start| flag.starts_with(start))));
+    }
+    for flag in left_out {
+        warning!("--config: {flag} applies only with -f, since the checks of a run assume its default");
+    }
     description.notes.iter().for_each(|note| say!("{note}"));
     let needs_patches = description.nodes.values().any(|node| !node.labels.is_empty() || !node.resources.is_empty());
     if needs_patches || !description.files.is_empty() {

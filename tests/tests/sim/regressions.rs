@@ -22,3 +22,12 @@ fn a_step_of_the_controllers_clock_loses_no_node() {
         {at: 45s, fault: clock-skew, target: 'controllers:leader', by: 5m, for: 20s}]}",
     );
 }
+
+#[test]
+fn a_grace_period_that_the_checks_do_not_know_is_left_out() {
+    let folder = Folder::new();
+    folder.write("cluster.yaml", "{version: 1, set: {controllers: {node-monitor-grace-period: 5m}}}");
+    folder.write("faults.yaml", "{for: 190s, promises: [convergence], faults: [{fault: node-lost, target: node1, for: 190s}]}");
+    let said = folder.balsa("sim run faults.yaml --config cluster.yaml --size small --seed 1 --no-shrink");
+    assert!(said.success && said.err.contains("applies only with -f"), "{}{}", said.out, said.err);
+}

@@ -12,6 +12,7 @@ use balsa_cluster::support::runtime;
 use balsa_explain_gather::simulated::{HISTORY, RECORD, Run};
 use balsa_process::identity::{Actor, names};
 use balsa_process::pki::{signing_key_pem, write_private};
+use balsa_terminal::say;
 use tempfile::TempDir;
 use tokio::net::TcpListener;
 use tokio::runtime::Runtime;
@@ -33,6 +34,9 @@ impl ServedRun {
         ensure!(folder.is_dir(), "--run {}: there is no such folder", folder.display());
         ensure!(history.is_dir(), "--run {}: it has no history; give the folder that `sim` has printed", folder.display());
         let run = Run::read(&history)?;
+        if let Some(verdict) = verdict_other_than_pass(folder) {
+            say!("the verdict of this run is {verdict}, for reasons that its history may not show: see its report.html");
+        }
         let state = tempfile::Builder::new().prefix("balsa-run-").tempdir().context("cannot create a temporary folder")?;
         run.write(state.path())?;
 
@@ -73,6 +77,13 @@ impl ServedRun {
             balsa_web::serve_run(listener, layout, flags, stop).await
         })
     }
+}
+
+/// The run of an incident has no verdict.
+fn verdict_other_than_pass(folder: &Path) -> Option<&'static str> {
+    let path = Some(folder.join("result.json")).filter(|path| path.is_file())?;
+    let result: serde_json::Value = serde_json::from_slice(&fs::read(path).ok()?).ok()?;
+    ["FAIL", "UNKNOWN"].into_iter().find(|verdict| result["verdict"] == *verdict)
 }
 
 /// A run may come from someone else, so links are not followed. The copy is writable, also if the run is not.
