@@ -177,8 +177,9 @@ mod tests {
     use super::*;
 
     fn done(verdict: Verdict) -> Done {
-        let summary = serde_json::json!({"name": "a", "seed": 1, "size": "small", "verdict": verdict, "headline": "", "virtualSeconds": 1,
-            "faultsWithEffect": 5, "outlastsEviction": false, "counts": Counts::default(), "failedChecks": [], "command": ""});
+        let summary = serde_json::json!({"name": "a", "seed": 1, "size": "small", "verdict": verdict, "headline": "",
+            "virtualSeconds": 1, "averagePods": 1, "faultsWithEffect": 5, "outlastsEviction": false,
+            "counts": Counts::default(), "failedChecks": [], "command": ""});
         Done::new(serde_json::from_value(summary).unwrap())
     }
 

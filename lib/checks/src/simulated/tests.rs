@@ -142,10 +142,12 @@ fn controllers_create_what_is_needed_and_in_order() {
     let surplus = |script| tells_apart(replicas::no_surplus, "needs no further pod", script);
     surplus("ReplicaSet s replicas=1; Pod p of=s <deleting|>; Pod q of=s");
     surplus("DaemonSet d; Pod p of=d on=n; Pod q of=d on=<m|n>");
-    surplus("Job j spec.completions=1 spec.parallelism=1; Pod p of=j tracked phase=<Failed|Succeeded>; Pod p gone; Pod q of=j");
+    surplus(
+        "Job j spec.completions=1 spec.parallelism=1; Pod p of=j tracked; Pod p phase=<Failed|Succeeded>; Pod p gone; Pod q of=j",
+    );
     surplus(
         "Job j spec.completions=1 spec.parallelism=1 spec.suspend=true; Job j spec.suspend=<true|false>; \
-        Pod p of=j tracked phase=Succeeded; Pod p untracked; Job j spec.suspend=false; Pod q of=j",
+        Pod p of=j tracked; Pod p phase=Succeeded; Pod p untracked; Job j spec.suspend=false; Pod q of=j",
     );
     let ordered = "StatefulSet s spec.podManagementPolicy=OrderedReady; Pod s-0 of=s <is=Ready|>; Pod s-1 of=s";
     tells_apart(replicas::started_in_order, "before s-0", ordered);
@@ -232,9 +234,14 @@ fn a_late_status_is_excused_only_by_a_fault_on_its_way() {
 
 #[test]
 fn only_a_leader_that_was_held_up_may_start_a_job_again() {
-    let of =
-        |uid| format!("metadata.ownerReferences={}", json!([{"kind": "Job", "name": "cron-1", "uid": uid, "controller": true}]));
+    let of = |uid| {
+        format!(
+            "metadata.namespace=ns metadata.ownerReferences={}",
+            json!([{"kind": "Job", "name": "cron-1", "uid": uid, "controller": true}])
+        )
+    };
     let mut record = run(&format!("Job a; Pod p {} phase=Succeeded; Job b; Pod q {}", of("a"), of("b")));
+    record.namespace = "ns".to_owned();
     disturb(&mut record, "c1", Part::Controllers, 15, 29);
     fails(crate::controllers::one_job_per_time, &record, "twice");
     disturb(&mut record, "c1", Part::Controllers, 5, 29);
