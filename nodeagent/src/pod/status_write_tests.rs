@@ -22,6 +22,7 @@ async fn a_worker_rests_after_a_failed_write_that_was_applied() {
         () = bench.live(Duration::from_secs(5)) => {}
         _ = expired => panic!("the worker is in a busy loop"),
     }
+    assert!(!bench.worker.is_finished(), "the worker has ended");
 }
 
 #[tokio::test(start_paused = true)]

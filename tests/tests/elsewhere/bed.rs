@@ -221,8 +221,10 @@ impl Bed {
     /// No container, volume, network, cgroup or file of a cluster is left.
     pub fn check_clean(&self) {
         assert_eq!(self.try_type("docker ps -a --format '{{.Names}}'; docker volume ls -q; ls -A ~/.local/share").out, "");
+        let networks = self.try_type("docker network ls -q -f type=custom");
+        assert!(networks.success, "the engine does not answer: {}", networks.err);
         // Docker can miscount a network's endpoints when containers are killed at once. No command can remove it then.
-        for network in self.try_type("docker network ls -q -f type=custom").out.lines() {
+        for network in networks.out.lines() {
             let said = self.try_type(&format!("docker network inspect {network}; docker network rm {network}"));
             assert!(said.err.contains("has active endpoints"), "a network is left: {}{}", said.out, said.err);
         }
