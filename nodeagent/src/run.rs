@@ -253,7 +253,8 @@ async fn manage_pods(
     agent: Arc<NodeAgent>,
     stop: CancellationToken,
 ) {
-    if let Some(fake) = fake {
+    // An engine that has outlived an agent keeps its range, so the next agent starts without the API, as on a real node.
+    if let Some(fake) = fake.filter(|fake| !fake.is_pool_set()) {
         let Some(pool) = stop.run_until_cancelled(fake_addresses::pool(&agent.nodes, &agent.name)).await else { return };
         fake.set_pool(pool);
     }

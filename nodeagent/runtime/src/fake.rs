@@ -87,6 +87,7 @@ pub struct FakeRuntime {
 struct World {
     made: u64,
     addresses: Allocator,
+    is_pool_set: bool,
     sandboxes: BTreeMap<String, Sandbox>,
     containers: BTreeMap<String, Container>,
     images: BTreeMap<String, ImageInfo>,
@@ -120,7 +121,14 @@ impl FakeRuntime {
 
     /// Replaces [`FakeConfig::pool`]. Addresses that are in use stay so.
     pub fn set_pool(&self, pool: Pool) {
-        self.world.lock().addresses.set_pool(pool);
+        let mut world = self.world.lock();
+        world.addresses.set_pool(pool);
+        world.is_pool_set = true;
+    }
+
+    /// Whether [`Self::set_pool`] was called.
+    pub fn is_pool_set(&self) -> bool {
+        self.world.lock().is_pool_set
     }
 
     /// Queues a failure for the next call of a trait method, such as `start_container`.

@@ -59,3 +59,13 @@ fn a_pass_without_convergence_does_not_claim_it() {
     assert!(text(&run["headline"]).contains("NOT settled"), "{run}");
     assert!(folder.read("out/result.json").contains("convergence (not in `promises`)"));
 }
+
+#[test]
+fn an_agent_that_restarts_without_the_api_keeps_its_pods() {
+    let folder = Folder::new();
+    let faults = "[{fault: kill, target: 'apiserver:all', for: 20s}, {at: 2s, fault: kill, target: 'node:all'}]";
+    folder.write("restart.yaml", &format!("for: 20s\nfaults: {faults}"));
+    let line = "sim run restart.yaml --seed 1 --size small --no-shrink";
+    folder.json(&format!("{line} --report right"), 0);
+    folder.json(&format!("{line} --report wrong --plant orphans-removed-unsynced"), 1);
+}
