@@ -6,7 +6,7 @@ use balsa_api::pod::controller_of;
 
 use crate::pods::Version;
 use crate::record::{CRON, Part, Record, VolumeReading, short};
-use crate::simulated::faults::{LAG, oldest_view};
+use crate::simulated::faults::{LAG, is_held_up, oldest_view};
 use crate::{Checked, Operation, Problem, counted};
 
 /// The workload's pods that have a controller of this kind, each with that controller's name and UID.
@@ -70,7 +70,7 @@ pub fn one_daemon_per_node(record: &Record, cases: &mut usize) -> Checked {
 fn is_late_creation(record: &Record, first_uid: &str, second_uid: &str) -> bool {
     let created = |uid| record.changes.iter().find(|job| job.kind() == "Job" && job.uid() == uid).map(|job| job.at);
     let Some((first, second)) = created(first_uid).zip(created(second_uid)) else { return false };
-    oldest_view(record, Part::Controllers, second) + LAG <= first
+    is_held_up(record, Part::Controllers, first) && oldest_view(record, Part::Controllers, second) + LAG <= first
 }
 
 /// A Job's name has its scheduled time. A case is a time for which a pod succeeded.

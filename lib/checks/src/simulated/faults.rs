@@ -32,6 +32,11 @@ pub fn oldest_view_under(record: &Record, at: Micros, hits: &dyn Fn(&Disturbance
     oldest.saturating_sub(LAG)
 }
 
+/// Whether a process of this part had a fault of its own `at`, other than a wrong clock.
+pub fn is_held_up(record: &Record, part: Part, at: Micros) -> bool {
+    all(record).iter().any(|fault| fault.part == part && !fault.is_skew && (fault.from..=fault.to).contains(&at))
+}
+
 /// Whether the controllers may have lost the answer to a write that was applied `at`, or had an older request still under way.
 pub fn is_uncertain(record: &Record, at: Micros) -> bool {
     all(record).iter().filter(|fault| ![Part::Node, Part::Scheduler].contains(&fault.part)).any(|fault| {

@@ -43,6 +43,7 @@ fn was_relabelled(step: &Step<'_, '_>, pod: &Change) -> bool {
 /// A controller knows the pods that it has created, unless a fault has cost it an answer.
 pub fn no_surplus(record: &Record, cases: &mut usize) -> Checked {
     let mut succeeded = Tally::default();
+    let mut dropped_uids = BTreeSet::new();
     // When each owner last got a pod of which its controller may not know.
     let mut gains: BTreeMap<&str, Micros> = BTreeMap::new();
     replay(record, &mut |step| {
@@ -50,11 +51,12 @@ pub fn no_surplus(record: &Record, cases: &mut usize) -> Checked {
         let new_owner = pod.owner().filter(|owner| pod.kind() == "Pod" && step.before.and_then(Change::owner) != Some(owner));
         let previous_gain = new_owner.and_then(|owner| gains.get(owner).copied());
         gains.extend(new_owner.filter(|_| is_uncertain(record, pod.at)).map(|owner| (owner, pod.at)));
-        if pod.phase() == "Succeeded" && !pod.is_deleting() && pod.has_finalizer(JOB_TRACKING) {
+        if pod.phase() == "Succeeded" && !pod.is_deleting() && !dropped_uids.contains(pod.uid()) {
             succeeded.add(pod, pod.index());
         }
         if let Some(dropped) = dropped_by_suspension(step) {
             succeeded.remove(dropped, dropped.index());
+            dropped_uids.insert(dropped.uid());
         }
         let Some(owner) = step.creator_of("Pod") else { return Ok(()) };
         let oldest = step.oldest_view(Part::Controllers);

@@ -149,6 +149,10 @@ fn controllers_create_what_is_needed_and_in_order() {
         "Job j spec.completions=1 spec.parallelism=1 spec.suspend=true; Job j spec.suspend=<true|false>; \
         Pod p of=j tracked; Pod p phase=Succeeded; Pod p untracked; Job j spec.suspend=false; Pod q of=j",
     );
+    surplus(
+        "Job j spec.completions=1 spec.parallelism=1 spec.suspend=<true|false>; \
+        Pod p of=j tracked; Pod p untracked; Pod p phase=Succeeded; Job j spec.suspend=false; Pod q of=j",
+    );
     let ordered = "StatefulSet s spec.podManagementPolicy=OrderedReady; Pod s-0 of=s <is=Ready|>; Pod s-1 of=s";
     tells_apart(replicas::started_in_order, "before s-0", ordered);
     let forbidden = "CronJob c spec.concurrencyPolicy=Forbid; Job a of=c <is=Complete|>; Job b of=c";
@@ -242,6 +246,7 @@ fn only_a_leader_that_was_held_up_may_start_a_job_again() {
     };
     let mut record = run(&format!("Job a; Pod p {} phase=Succeeded; Job b; Pod q {}", of("a"), of("b")));
     record.namespace = "ns".to_owned();
+    disturb(&mut record, "a1", Part::Apiserver, 5, 29);
     disturb(&mut record, "c1", Part::Controllers, 15, 29);
     fails(crate::controllers::one_job_per_time, &record, "twice");
     disturb(&mut record, "c1", Part::Controllers, 5, 29);
