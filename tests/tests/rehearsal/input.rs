@@ -85,9 +85,11 @@ fn what_refers_to_nothing_is_listed_and_nothing_passes() {
     let autoscaler = object("autoscaling/v2", "HorizontalPodAutoscaler", "web", bounds);
     let web = with(deployment("web", 2, "10m"), "affinity", json!({}));
     let empty = object("v1", "Service", "empty", json!({"ports": [{"port": 80}]}));
+    let metadata = json!({"name": "empty", "labels": {"kubernetes.io/service-name": "empty"}});
+    let slice = json!({"apiVersion": "discovery.k8s.io/v1", "kind": "EndpointSlice", "metadata": metadata, "addressType": "IPv4", "endpoints": []});
     let backend = json!({"defaultBackend": {"service": {"name": "wbe", "port": {"number": 80}}}});
     let ingress = object("networking.k8s.io/v1", "Ingress", "web", backend);
-    let objects = [web, local, budget("wbe", 2), autoscaler, empty, ingress, daemon_on("node9")];
+    let objects = [web, local, budget("wbe", 2), autoscaler, empty, slice, ingress, daemon_on("node9")];
     let report = Project::new("nodes: 2", &objects).rehearse("UNKNOWN");
     for expected in [
         "htpp",

@@ -12,7 +12,8 @@ use super::state::{Id, State, WORKLOADS};
 /// Whether a Service stands for a name, or for endpoints that the manifests list.
 fn leads_elsewhere(state: &State, id: &Id) -> bool {
     let service = state.get(id);
-    let has_listed_endpoints = find(service, "spec.selector").is_null() && slices(state, id).next().is_some();
+    let has_listed_endpoints =
+        find(service, "spec.selector").is_null() && slices(state, id).any(|slice| !list(slice, "endpoints").is_empty());
     has_listed_endpoints || text(service, "spec.type") == "ExternalName"
 }
 
