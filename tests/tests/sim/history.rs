@@ -52,6 +52,8 @@ fn a_run_is_read_by_several_commands_at_once_and_says_what_it_lacks() {
         let gaps = folder.json(line, 0)["not_checked"].to_string();
         assert!(gaps.contains("a simulation runs none") && gaps.contains("the cluster's processes"), "{gaps}");
     }
+    folder.write("run/result.json", r#"{"verdict": "FA"#);
+    assert!(folder.balsa("why --run run").err.contains("cannot read the verdict"));
     folder.write("run/result.json", r#"{"verdict": "FAIL"}"#);
     assert!(folder.balsa("why --run run").err.contains("the verdict of this run is FAIL"));
     let during = folder.json("why --at -35s --run run", 3);

@@ -34,8 +34,12 @@ impl ServedRun {
         ensure!(folder.is_dir(), "--run {}: there is no such folder", folder.display());
         ensure!(history.is_dir(), "--run {}: it has no history; give the folder that `sim` has printed", folder.display());
         let run = Run::read(&history)?;
-        if let Some(verdict) = verdict_other_than_pass(folder) {
-            say!("the verdict of this run is {verdict}, for reasons that its history may not show: see its report.html");
+        match verdict_other_than_pass(folder) {
+            Ok(Some(verdict)) => {
+                say!("the verdict of this run is {verdict}, for reasons that its history may not show: see its report.html");
+            }
+            Ok(None) => {}
+            Err(error) => say!("cannot read the verdict of this run from its result.json: {error}"),
         }
         let state = tempfile::Builder::new().prefix("balsa-run-").tempdir().context("cannot create a temporary folder")?;
         run.write(state.path())?;
@@ -80,10 +84,14 @@ impl ServedRun {
 }
 
 /// The run of an incident has no verdict.
-fn verdict_other_than_pass(folder: &Path) -> Option<&'static str> {
-    let path = Some(folder.join("result.json")).filter(|path| path.is_file())?;
-    let result: serde_json::Value = serde_json::from_slice(&fs::read(path).ok()?).ok()?;
-    ["FAIL", "UNKNOWN"].into_iter().find(|verdict| result["verdict"] == *verdict)
+fn verdict_other_than_pass(folder: &Path) -> Result<Option<&'static str>> {
+    let path = folder.join("result.json");
+    if !path.is_file() {
+        return Ok(None);
+    }
+    let result: serde_json::Value = serde_json::from_slice(&fs::read(path)?)?;
+    ensure!(result["verdict"].is_string(), "it has none");
+    Ok(["FAIL", "UNKNOWN"].into_iter().find(|verdict| result["verdict"] == *verdict))
 }
 
 /// A run may come from someone else, so links are not followed. The copy is writable, also if the run is not.
