@@ -36,18 +36,21 @@ impl Worker {
         let why = format!("status report at the agent's stage {}", plan.stage);
         self.tasks.spawn(async move {
             let result = api.patch_status(&pod, patch, &why).await;
-            let _ = told.send(Box::new(Told2::Written { status, result })).await;
+            let _ = told.send(Box::new(Told2::Written { status, based_on: revision_of(&pod.metadata), result })).await;
         });
         true
     }
 
-    pub(super) fn written(&mut self, status: PodStatus, result: Result<u64, ApiFailure>) {
+    /// `based_on` is the revision of the pod from which the patch was made.
+    pub(super) fn written(&mut self, status: PodStatus, based_on: u64, result: Result<u64, ApiFailure>) {
         self.writing = false;
         match result {
             Ok(revision) => {
-                // The watch may already have brought a later write, such as the node controller's.
-                let is_overtaken = revision < revision_of(&self.pod.metadata) && !view::is_static(&self.pod);
-                if !is_overtaken {
+                // What the watch has brought of this write or a later one stands. It can differ from `status`, because a patch has
+                // only the changed fields, and another write may have come before it.
+                let watched = revision_of(&self.pod.metadata);
+                let is_watched = watched >= revision && watched > based_on && !view::is_static(&self.pod);
+                if !is_watched {
                     self.pod = Arc::new(patch::applied(&self.pod, &status));
                 }
                 (self.write_after, self.write_failures) = (None, 0);
@@ -56,7 +59,7 @@ impl Worker {
             Err(ApiFailure::NotFound(_) | ApiFailure::Conflict(_)) if view::is_deleted(&self.pod) => {
                 self.seen.memory.gone = true;
             }
-            Err(ApiFailure::Other(_)) if is_planted("failed-status-not-resent") => self.written(status, Ok(u64::MAX)),
+            Err(ApiFailure::Other(_)) if is_planted("failed-status-not-resent") => self.written(status, based_on, Ok(u64::MAX)),
             Err(error) => {
                 self.write_failures += 1;
                 let wait = Duration::from_millis(250).saturating_mul(1 << self.write_failures.min(6));
