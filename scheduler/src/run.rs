@@ -101,7 +101,7 @@ pub async fn run(config: Config, stop: CancellationToken) -> anyhow::Result<()> 
     let routes = Routes::new(SchedulerServer::new(explanations.clone()));
     let explaining = Server::new(tls.clone()).serve(explained, routes, stop.clone());
 
-    // Standby replicas run their informers too, so that they can take over at once.
+    // Standby replicas run these informers too, so that they only have to list the pods when they take over.
     let inputs = Inputs::start(&client, &stop);
     let recorder = |name: &str| EventRecorder::new(client.clone(), name, "");
     let names = settings.profiles.all().map(|profile| profile.scheduler_name.clone());

@@ -99,11 +99,12 @@ impl Driver {
     /// Schedules until leadership is lost.
     async fn run(&mut self, inputs: &Inputs) {
         let lost = self.lost.clone();
+        let pods = inputs::follow_pods(&self.out.client, &lost);
         tokio::select! {
             () = lost.cancelled() => return,
-            () = inputs.synced() => {}
+            () = inputs.synced(&pods) => {}
         }
-        let mut events = inputs.events();
+        let mut events = inputs.events(&pods);
         loop {
             while let Some(Some(event)) = events.next().now_or_never() {
                 self.try_event(event);

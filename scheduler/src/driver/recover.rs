@@ -16,7 +16,7 @@ use crate::conditions::Waiting;
 use crate::config::Settings;
 use crate::queue::Queued;
 
-/// The pause before a new driver starts, in which the informers hear of the old one's last bindings.
+/// The pause before a new driver starts, in which the old one's last bindings are stored.
 const RESTART_PAUSE: Duration = Duration::from_millis(500);
 /// Each attempt that panics again holds up all pods for [`RESTART_PAUSE`], so attempts are rare.
 const FIRST_RETRY: Duration = Duration::from_secs(10);
