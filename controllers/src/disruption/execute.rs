@@ -8,6 +8,7 @@ use k8s_openapi::api::core::v1::Pod;
 use k8s_openapi::api::policy::v1::PodDisruptionBudget;
 use tokio_util::sync::CancellationToken;
 
+use super::evictions::Evictions;
 use super::{observe, plan};
 use crate::common::{Key, Note, owners, pods};
 use crate::runtime::context::cause;
@@ -16,6 +17,7 @@ use crate::runtime::{Context, Reconciler, Workers, synced};
 /// The disruption controller.
 pub struct Disruption {
     context: Context,
+    evictions: Evictions,
 }
 
 impl Disruption {
@@ -24,7 +26,7 @@ impl Disruption {
         if !synced!(context, stop, [disruption_budgets, pods, replica_sets, replication_controllers, deployments, definitions]).await {
             return;
         }
-        let controller = Arc::new(Self { context: context.clone() });
+        let controller = Arc::new(Self { context: context.clone(), evictions: Evictions::default() });
         let mut workers = Workers::default();
         workers.feed(&context.disruption_budgets, |change| change.new.iter().map(|budget| Key::of(&budget.metadata)).collect());
         let own = context.clone();
@@ -86,8 +88,11 @@ impl Reconciler for Disruption {
     const NAME: &'static str = "disruption";
 
     async fn reconcile(&self, key: &Key) -> Result<Option<Duration>, Error> {
-        let Some(budget) = self.context.disruption_budgets.cache().get(&key.namespace, &key.name) else { return Ok(None) };
-        let observed = observe::observe(&self.context, &budget).await?;
+        let Some(budget) = self.context.disruption_budgets.cache().get(&key.namespace, &key.name) else {
+            self.evictions.forget(key);
+            return Ok(None);
+        };
+        let observed = observe::observe(&self.context, &budget, &self.evictions).await?;
         let outcome = plan::plan(&budget, &observed);
         for name in &outcome.not_deleted {
             if let Some(pod) = observed.pods.iter().find(|pod| pods::name(pod) == name) {

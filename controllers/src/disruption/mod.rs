@@ -7,6 +7,7 @@
 //! Limits: a scale is known of ReplicaSets, Deployments, ReplicationControllers, StatefulSets and custom resources that have
 //! one; a change of the latter is seen when one of its pods changes.
 
+pub mod evictions;
 pub mod execute;
 pub mod observe;
 pub mod plan;

@@ -9,7 +9,9 @@ use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::Pod;
 use k8s_openapi::api::policy::v1::PodDisruptionBudget;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
+use tokio::time::Instant;
 
+use super::evictions::Evictions;
 use super::plan::{Observed, Scale};
 use crate::common::{Key, owners};
 use crate::runtime::Context;
@@ -22,7 +24,7 @@ pub fn budgets_of(context: &Context, pod: &Pod) -> Vec<Key> {
 }
 
 /// Looks at the caches; at the API server for controllers that are not cached.
-pub async fn observe(context: &Context, budget: &PodDisruptionBudget) -> Result<Observed, Error> {
+pub async fn observe(context: &Context, budget: &PodDisruptionBudget, evictions: &Evictions) -> Result<Observed, Error> {
     let namespace = budget.metadata.namespace.as_deref().unwrap_or_default();
     let mut pods = context.pods.cache().by_namespace(namespace);
     pods.retain(|pod: &Arc<Pod>| budget_selects(budget, pod.metadata.labels.as_ref()));
@@ -34,7 +36,7 @@ pub async fn observe(context: &Context, budget: &PodDisruptionBudget) -> Result<
             scales.insert(owner.uid.clone(), scale);
         }
     }
-    Ok(Observed { pods, scales, now: context.now() })
+    Ok(Observed { pods, scales, eviction_ages: evictions.ages(budget, Instant::now()), now: context.now() })
 }
 
 /// What a controller wants; of a ReplicaSet what its Deployment wants. `None`: it is not there, or has no scale.

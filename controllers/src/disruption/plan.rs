@@ -33,6 +33,8 @@ pub struct Observed {
     pub pods: Vec<Arc<Pod>>,
     /// What the pods' controllers want, by the controllers' UIDs. One that is missing was not found.
     pub scales: BTreeMap<String, Scale>,
+    /// For how long each entry of `disruptedPods` has been known, by the pod's name.
+    pub eviction_ages: BTreeMap<String, Duration>,
     /// The time.
     pub now: Timestamp,
 }
@@ -82,7 +84,7 @@ pub fn plan(budget: &PodDisruptionBudget, observed: &Observed) -> Outcome {
         outcome.notes.push(Note::warning("UnmanagedPods", text));
     }
     let disrupted = disrupted(&before, observed, &mut outcome);
-    let going = |pod: &Pod| disrupted.get(pods::name(pod)).is_some_and(|at| time::after(at.0, DELETION_TIMEOUT) > observed.now);
+    let going = |pod: &Pod| disrupted.contains_key(pods::name(pod));
     let healthy = observed.pods.iter().filter(|pod| !pods::is_terminating(pod) && !going(pod) && pods::is_ready(pod)).count();
     let healthy = i32::try_from(healthy).unwrap_or(i32::MAX);
     // Without expected pods nothing is allowed: the first ones may come before this is run again.
@@ -164,11 +166,11 @@ fn disrupted(before: &PodDisruptionBudgetStatus, observed: &Observed, outcome: &
     let mut still = BTreeMap::new();
     for pod in observed.pods.iter().filter(|pod| !pods::is_terminating(pod)) {
         let Some(at) = noted.get(pods::name(pod)) else { continue };
-        let due = time::after(at.0, DELETION_TIMEOUT);
-        if due < observed.now {
+        let age = observed.eviction_ages.get(pods::name(pod)).copied().unwrap_or_default();
+        if age >= DELETION_TIMEOUT {
             outcome.not_deleted.push(pods::name(pod).to_owned());
         } else {
-            outcome.plan.requeue_within(time::since(observed.now, due) + Duration::from_millis(10));
+            outcome.plan.requeue_within(DELETION_TIMEOUT.saturating_sub(age));
             still.insert(pods::name(pod).to_owned(), at.clone());
         }
     }
@@ -231,7 +233,8 @@ mod tests {
         let ready_pods = (0..ready).map(|number| pod(&name(number)).ready_since(0).owned_by("rs").arc());
         let other = (ready..ready + unready).map(|number| pod(&name(number)).owned_by("rs").arc());
         let scale = Scale { uid: "deployment".to_owned(), replicas: 10 };
-        Observed { pods: ready_pods.chain(other).collect(), scales: [("rs".to_owned(), scale)].into(), now: at(100) }
+        let scales = [("rs".to_owned(), scale)].into();
+        Observed { pods: ready_pods.chain(other).collect(), scales, eviction_ages: BTreeMap::new(), now: at(100) }
     }
 
     fn numbers(spec: Value, observed: &Observed) -> (i32, i32, i32, i32) {
@@ -304,7 +307,9 @@ mod tests {
         assert_eq!(status.observed_generation, Some(2));
         let settled = budget(json!({"minAvailable": 3}), serde_json::to_value(&status).unwrap());
         assert!(plan(&settled, &world).plan.is_quiet(), "the same status is not written again");
-        let late = Observed { now: at(500), ..world };
+        let skewed = Observed { now: at(500), ..world.clone() };
+        assert!(plan(&settled, &skewed).plan.is_quiet(), "a clock that is ahead ends no eviction");
+        let late = Observed { eviction_ages: [("p0".to_owned(), DELETION_TIMEOUT)].into(), ..world };
         let outcome = plan(&settled, &late);
         assert_eq!(outcome.not_deleted, ["p0"]);
         assert_eq!(outcome.plan.status.unwrap().disruptions_allowed, Some(2));
