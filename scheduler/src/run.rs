@@ -18,7 +18,7 @@ use tokio_util::sync::CancellationToken;
 use tonic::service::Routes;
 
 use crate::config::Settings;
-use crate::driver::{self, Inputs, Outputs};
+use crate::driver::{self, Outputs};
 use crate::explain::Explanations;
 use crate::metrics::Metrics;
 
@@ -101,8 +101,6 @@ pub async fn run(config: Config, stop: CancellationToken) -> anyhow::Result<()> 
     let routes = Routes::new(SchedulerServer::new(explanations.clone()));
     let explaining = Server::new(tls.clone()).serve(explained, routes, stop.clone());
 
-    // Standby replicas run these informers too, so that they only have to list the pods when they take over.
-    let inputs = Inputs::start(&client, &stop);
     let recorder = |name: &str| EventRecorder::new(client.clone(), name, "");
     let names = settings.profiles.all().map(|profile| profile.scheduler_name.clone());
     let outputs = Outputs {
@@ -112,7 +110,7 @@ pub async fn run(config: Config, stop: CancellationToken) -> anyhow::Result<()> 
         explanations: explanations.clone(),
     };
     let leading = leader::run(client.clone(), election, stop.clone(), move |lost| {
-        let scheduling = driver::lead(outputs.clone(), settings.clone(), inputs.clone(), lost);
+        let scheduling = driver::lead(outputs.clone(), settings.clone(), lost);
         let (metrics, explanations) = (metrics.clone(), explanations.clone());
         async move {
             metrics.leading(true);

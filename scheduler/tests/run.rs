@@ -201,19 +201,19 @@ async fn many_pods_fill_the_nodes_and_never_more_and_a_second_copy_takes_over() 
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_new_leader_counts_a_binding_that_its_watch_has_not_brought() {
+async fn a_new_leader_knows_what_no_watch_has_brought() {
     let fake = FakeApi::start().await;
     fake.put(&pod("waiting", json!({})));
     let first = start(&fake, "scheduler1");
     fake.until("the first leads", |fake| condition(fake, "waiting")).await;
     let second = start(&fake, "scheduler2");
-    let watches = |fake: &FakeApi| fake.requests().iter().filter(|request| request.starts_with("WATCH nodes")).count();
-    fake.until("the standby watches", |fake| (watches(fake) == 2).then_some(())).await;
+    fake.until("the second stands by", |fake| fake.requests().into_iter().find(|request| request.starts_with("WATCH leases"))).await;
 
     fake.hold("pods");
+    fake.hold("nodes");
     fake.put(&pod("placed", json!({"nodeName": "n1"})));
-    first.stop().await;
     fake.put(&node("n1", "1"));
+    first.stop().await;
     let refusal = |fake: &FakeApi| condition(fake, "waiting")?.message.filter(|message| message.contains("Insufficient cpu"));
     fake.until("the second decides", |fake| node_of(fake, "waiting").or_else(|| refusal(fake))).await;
     assert_eq!(node_of(&fake, "waiting"), None);

@@ -35,29 +35,30 @@ macro_rules! inputs {
             }
         }
 
-        /// What the scheduler follows also as a standby.
-        #[derive(Clone)]
-        pub(crate) struct Inputs {
+        /// What the scheduler follows.
+        pub(super) struct Inputs {
+            pods: Informer<PodInfo>,
             $($field: Informer<$kind>,)*
         }
 
         impl Inputs {
-            /// Starts to follow everything but pods.
-            pub(crate) fn start(client: &Client, stop: &CancellationToken) -> Self {
+            /// Starts to follow everything.
+            pub(super) fn start(client: &Client, stop: &CancellationToken) -> Self {
                 Self {
+                    pods: Informer::start_as(client.clone(), resource_of::<Pod>(), Scope::fields(RUNNING), stop.clone()),
                     $($field: Informer::start(client.clone(), Scope::all(), stop.clone()),)*
                 }
             }
 
             /// Returns when everything is known.
-            pub(super) async fn synced(&self, pods: &Informer<PodInfo>) {
+            pub(super) async fn synced(&self) {
                 $(self.$field.synced().await;)*
-                pods.synced().await;
+                self.pods.synced().await;
             }
 
             /// The present state, and every change from now on.
-            pub(super) fn events(&self, pods: &Informer<PodInfo>) -> SelectAll<BoxStream<'static, Event>> {
-                let pods = pods.subscribe().map(|change| Event::Pod(Box::new(change))).boxed();
+            pub(super) fn events(&self) -> SelectAll<BoxStream<'static, Event>> {
+                let pods = self.pods.subscribe().map(|change| Event::Pod(Box::new(change))).boxed();
                 let others = [$(self.$field.subscribe().map(|change| Event::$kind(Box::new(change))).boxed(),)*];
                 select_all(others.into_iter().chain([pods]))
             }
@@ -72,11 +73,6 @@ fn subject<K: Decode>(change: &Change<K>) -> (Arc<str>, bool) {
 
 /// Pods that are over use nothing and are not followed: they are gone for the scheduler.
 const RUNNING: &str = "status.phase!=Succeeded,status.phase!=Failed";
-
-/// Each leader lists the pods anew. A standby's watch may lag behind the last leader's bindings, and their places would be given twice.
-pub(super) fn follow_pods(client: &Client, stop: &CancellationToken) -> Informer<PodInfo> {
-    Informer::start_as(client.clone(), resource_of::<Pod>(), Scope::fields(RUNNING), stop.clone())
-}
 
 /// Pods are kept parsed: the object of one that has a node is not kept at all.
 impl Decode for PodInfo {

@@ -35,7 +35,7 @@ use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
 use self::bind::Assumed;
-pub(crate) use self::inputs::Inputs;
+use self::inputs::Inputs;
 use self::preempt::Preempting;
 pub(crate) use self::recover::lead;
 use self::recover::Failures;
@@ -97,14 +97,16 @@ impl Driver {
     }
 
     /// Schedules until leadership is lost.
-    async fn run(&mut self, inputs: &Inputs) {
+    async fn run(&mut self) {
         let lost = self.lost.clone();
-        let pods = inputs::follow_pods(&self.out.client, &lost);
+        // Each leader lists everything anew. After the fault that has caused an election, a standby's watches may lag: it would give
+        // the places of the last bindings twice, or bind a pod to the volume of a deleted claim.
+        let inputs = Inputs::start(&self.out.client, &lost);
         tokio::select! {
             () = lost.cancelled() => return,
-            () = inputs.synced(&pods) => {}
+            () = inputs.synced() => {}
         }
-        let mut events = inputs.events(&pods);
+        let mut events = inputs.events();
         loop {
             while let Some(Some(event)) = events.next().now_or_never() {
                 self.try_event(event);

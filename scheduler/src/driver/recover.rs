@@ -11,7 +11,7 @@ use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
 use super::inputs::Event;
-use super::{Driver, Inputs, Outputs};
+use super::{Driver, Outputs};
 use crate::conditions::Waiting;
 use crate::config::Settings;
 use crate::queue::Queued;
@@ -59,12 +59,12 @@ impl Failures {
 }
 
 /// Schedules until leadership is `lost`.
-pub(crate) async fn lead(out: Outputs, settings: Settings, inputs: Inputs, lost: CancellationToken) {
+pub(crate) async fn lead(out: Outputs, settings: Settings, lost: CancellationToken) {
     let mut failures = Failures::default();
     loop {
         let driver_ends = lost.child_token();
         let Some(mut driver) = Driver::new(out.clone(), &settings, driver_ends.clone(), failures) else { return };
-        let Err(panic) = panic::contain(Unit::Scheduler, Box::pin(driver.run(&inputs))).await else { return };
+        let Err(panic) = panic::contain(Unit::Scheduler, Box::pin(driver.run())).await else { return };
         driver_ends.cancel();
         failures = std::mem::take(&mut driver.failures);
         drop(driver);
