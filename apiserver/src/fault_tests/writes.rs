@@ -185,6 +185,16 @@ async fn two_evictions_of_one_pod_take_one_disruption() {
 }
 
 #[tokio::test]
+async fn a_pod_that_becomes_ready_during_its_eviction_takes_a_disruption() {
+    let world = World::start().await;
+    let status = json!({"status": {"phase": "Running", "conditions": [{"type": "Ready", "status": "True"}]}});
+    let ready = request(Verb::MergePatch, "pods/pending/status", status);
+    let eviction = workload::eviction(NAMESPACE, "pending");
+    world.send(&eviction, "EvictionByEvictionAPI", Fault::DelayAnswer, world.other().must(&ready)).await;
+    assert_eq!(world.get("poddisruptionbudgets.policy/budget").await["status"]["disruptionsAllowed"], 999);
+}
+
+#[tokio::test]
 async fn a_resize_that_meets_a_conflict_charges_the_quota_once() {
     let world = World::start().await;
     let spec = |cpu: &str| json!({"containers": [{"name": "c", "image": "i", "resources": {"requests": {"cpu": cpu}}}]});

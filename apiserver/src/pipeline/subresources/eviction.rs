@@ -179,9 +179,10 @@ impl Api {
             value::set_condition(&mut pod, condition, call.now);
             Ok(pod)
         };
-        self.modify(call, Write { target, part: Part::Status, by_rules: false }, &marked).await?;
-        let preconditions =
-            Preconditions { uid: Some(value::uid(pod).to_owned()), version: None };
+        let written = self.modify(call, Write { target, part: Part::Status, by_rules: false }, &marked).await?;
+        // A pod that is evicted without a budget must not become healthy between the two writes either.
+        let version = matches!(guard, Guard::Unhealthy(_)).then(|| written.revision.to_string());
+        let preconditions = Preconditions { uid: Some(value::uid(pod).to_owned()), version };
         let options = DeleteOptions { preconditions, ..options.clone() };
         self.delete(call, target, &options).await?;
         Ok(())
