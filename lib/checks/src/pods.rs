@@ -10,6 +10,7 @@ use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 
 use crate::record::{Change, Object, PODS, Part, Record, short};
 use crate::simulated::faults::oldest_view;
+use crate::simulated::late_bindings::may_have_crossed;
 use crate::{Checked, Operation, Problem};
 
 /// A pod at one revision.
@@ -129,7 +130,12 @@ pub fn within_allocatable(record: &Record, cases: &mut usize) -> Checked {
             let shares = placed.iter().filter_map(|(version, requests)| Some((version, requests.get(resource)?)));
             let total = shares.clone().fold(Quantity::ZERO, |total, (_, share)| total.plus(share));
             let limit = allocatable.get(resource).map_or(Quantity::ZERO, |limit| Quantity::lenient(&limit.0));
-            if total.nanos() > limit.nanos() {
+            let known_total = || {
+                let is_known =
+                    |other: &Version<'_>| other.uid() == bound.uid() || !may_have_crossed(record, bound.change, other.change);
+                shares.clone().filter(|(other, _)| is_known(other)).fold(Quantity::ZERO, |total, (_, share)| total.plus(share))
+            };
+            if total.nanos() > limit.nanos() && known_total().nanos() > limit.nanos() {
                 let operations =
                     shares.map(|(version, share)| version.operation(format_args!("is on {node} with {share} {resource}")));
                 return Err(Problem::violated(

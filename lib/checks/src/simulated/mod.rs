@@ -6,6 +6,7 @@
 
 mod deletions;
 pub(crate) mod faults;
+pub(crate) mod late_bindings;
 mod objects;
 mod progress;
 mod replay;

@@ -254,6 +254,29 @@ fn only_a_leader_that_was_held_up_may_start_a_job_again() {
 }
 
 #[test]
+fn a_node_may_be_overcommitted_only_by_a_late_binding_that_it_does_not_run() {
+    let check = crate::pods::within_allocatable;
+    let start = r#"Node n status.allocatable={"cpu":"1","pods":"9"}; Lease kube-scheduler spec.holderIdentity=a"#;
+    let pods = "Pod p cpu=1; Pod q cpu=1";
+    let election = "Lease kube-scheduler spec.holderIdentity=b";
+    let first = "Pod p on=n phase=Running";
+    for script in [
+        format!("{pods}; <{election};|> {first}; Pod q on=n"),
+        format!("{pods}; Lease kube-scheduler spec.renewTime=1970-01-01T00:00:<12|04>.000000Z; {first}; Pod q on=n"),
+        format!("{pods}; <{election}; {first}|{first}; {election}>; Pod q on=n"),
+        format!("<{pods}; {election}|{election}; {pods}>; {first}; Pod q on=n"),
+        format!("{pods}; {election}; {first}; Pod q on=n; Pod q phase=<Failed|Running>"),
+    ] {
+        let [mut right, mut wrong] = variants(&format!("{start}; {script}"));
+        fails(check, &right, "request 2 cpu");
+        disturb(&mut right, "a", Part::Scheduler, 25, 70);
+        passes(check, &right);
+        disturb(&mut wrong, "a", Part::Scheduler, 25, 70);
+        fails(check, &wrong, "request 2 cpu");
+    }
+}
+
+#[test]
 fn crashes_relapses_and_standstills_fail() {
     let difference = Difference { text: "stuck".into(), node: Some("n".into()), ..Difference::default() };
     let lapses = vec![Lapse { difference, from: 0, to: 150 * SECOND }];
