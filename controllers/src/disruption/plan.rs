@@ -269,7 +269,7 @@ mod tests {
     #[test]
     fn pods_of_nobodys_are_told() {
         let pods = vec![pod("stray").ready_since(0).arc()];
-        let world = Observed { pods, scales: BTreeMap::new(), now: at(100) };
+        let world = Observed { pods, scales: BTreeMap::new(), eviction_ages: BTreeMap::new(), now: at(100) };
         let outcome = plan(&budget(json!({"maxUnavailable": 1, "selector": {"matchLabels": {"app": "web"}}}), Value::Null), &world);
         let wanted = "Pods selected by this PodDisruptionBudget (selector: &LabelSelector{MatchLabels:map[string]string{app: web,},\
                       MatchExpressions:[]LabelSelectorRequirement{},}) were found to be unmanaged. ";
