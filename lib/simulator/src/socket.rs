@@ -13,10 +13,10 @@ use parking_lot::Mutex;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::time::{Instant, Sleep, sleep};
 
-use crate::elapsed;
 use crate::machine::Machine;
 use crate::network::{is_refused, travel};
 use crate::process::Process;
+use crate::{elapsed, world};
 
 /// The seconds between attempts to connect.
 const SYN_WAITS: [u64; 7] = [1, 2, 4, 8, 16, 32, 64];
@@ -203,6 +203,9 @@ impl AsyncRead for Socket {
                 ready!(timer.as_mut().poll(context));
             } else {
                 first.transmit(&end.remote, &end.local);
+                if first.retry.is_none() && matches!(first.content, Content::Data(_)) {
+                    world::with(|world| world.last_retransmission = Some(first.due));
+                }
             }
         }
         let data = match &mut first.content {

@@ -93,7 +93,10 @@ fn a_partition_delays_bytes_and_loses_none() {
         assert_eq!(echo(&mut stream, 2).await, None);
         assert_eq!(rule.hits(), 9);
         drop(rule);
+        let healed = crate::elapsed();
+        assert_eq!(crate::last_retransmission(), None);
         assert_eq!(echo(&mut stream, 3).await, Some(Ok(2)));
+        assert!(crate::last_retransmission() > Some(healed));
         assert_eq!(stream.read_u8().await.unwrap(), 3);
     });
 }

@@ -3,6 +3,7 @@
 use std::cell::RefCell;
 use std::mem::ManuallyDrop;
 use std::sync::Arc;
+use std::time::Duration;
 
 use balsa_process::steps::Step;
 
@@ -21,6 +22,7 @@ pub struct Settings {
 pub struct World {
     pub settings: Settings,
     pub longest_stall_millis: u64,
+    pub last_retransmission: Option<Duration>,
     pub machines: Vec<Arc<Machine>>,
     pub steps: Vec<(String, Step)>,
 }
@@ -36,6 +38,11 @@ pub fn begin(settings: Settings) {
 
 pub fn with<T>(work: impl FnOnce(&mut World) -> T) -> T {
     WORLD.with_borrow_mut(|world| work(world))
+}
+
+/// When data that had been lost last arrived. That can be minutes after the end of its fault.
+pub fn last_retransmission() -> Option<Duration> {
+    with(|world| world.last_retransmission)
 }
 
 /// What the processes have reported for the observer, each with the name of its machine.

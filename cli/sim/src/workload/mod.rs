@@ -73,7 +73,7 @@ pub async fn run(
         move_leader(stores, experiment).await?;
         prepare_clients(&cluster.api, &stores[0].1, NAMESPACE, settings).await?;
         user.install().await?;
-        settling.await_start().await;
+        settling.await_wanted_state().await;
         let start = revision(&stores[0].1).await?;
         let began = now();
         let disturbed = async {
@@ -88,7 +88,8 @@ pub async fn run(
         }
         anyhow::Ok((injections, end, simulated, audit::digests(&clients).await))
     };
-    let (injections, end, simulated, digests) = beside(phases.boxed_local(), recorder.run().boxed_local()).await?;
+    let recording = recorder.run(async || user.delete_stranded_pods().await);
+    let (injections, end, simulated, digests) = beside(phases.boxed_local(), recording.boxed_local()).await?;
 
     let simulated = Simulated { deleted: user.deleted.take(), forced: user.forced.take(), ..simulated };
     let mut record = Record { end, digests: Some(digests), skew_millis: skew_millis(experiment), ..record.into_inner() };

@@ -8,6 +8,7 @@ use std::time::Duration;
 use anyhow::Result;
 use balsa_chaos::archive;
 use balsa_checks::record::{Change, Container, Difference, Extended, Lapse, Micros, Object, Record, Sample};
+use balsa_checks::simulated::late_bindings::is_stranded;
 use balsa_checks::simulated::state::State;
 use balsa_checks::simulated::wanted::{self, Look};
 use balsa_nodeagent::runtime::fake::FakeRuntime;
@@ -151,6 +152,12 @@ impl<'a> Recorder<'a> {
         seen.current.values().map(|index| &seen.changes[*index]).filter(|object| test(object)).cloned().collect()
     }
 
+    /// The pods that [`is_stranded`] is true for.
+    pub fn stranded_pods(&self) -> Vec<Change> {
+        let seen = self.caught_up();
+        seen.state().all("Pod").into_iter().filter(|pod| is_stranded(&seen.changes, pod)).cloned().collect()
+    }
+
     pub fn has_removed(&self, object: &Change) -> bool {
         let seen = self.caught_up();
         seen.current.get(&object.key).is_none_or(|index| seen.changes[*index].uid() != object.uid())
@@ -195,11 +202,12 @@ impl<'a> Recorder<'a> {
     }
 
     /// Records until it is dropped.
-    pub async fn run(&self) -> Infallible {
+    pub async fn run(&self, after_each_look: impl AsyncFn()) -> Infallible {
         let looks = async {
             loop {
                 tokio::time::sleep(LOOK_EVERY).await;
                 self.look();
+                after_each_look().await;
             }
         };
         futures::future::join(looks, join_all(self.engines().map(|(node, engine)| self.follow(node, engine)))).await.0

@@ -8,6 +8,7 @@ use balsa_chaos::settle::{lagging_watchers, not_serving};
 use balsa_chaos::workload::Clients;
 use balsa_checks::Operation;
 use balsa_checks::record::{End, Lapse, Micros, SECOND};
+use balsa_simulator::{elapsed, last_retransmission};
 use tokio::time::sleep;
 
 use super::recorder::Recorder;
@@ -15,6 +16,7 @@ use super::user::User;
 use crate::journal::now;
 
 const INTERVAL: Duration = Duration::from_secs(1);
+const WATCH_EVERY_SECONDS: usize = 5;
 /// The time for pods to start or stop in a healthy cluster.
 const HEALTHY_LIMIT: Micros = 60 * SECOND;
 /// Grace periods and back-offs that follow each other for longer than this do not end.
@@ -28,8 +30,8 @@ pub struct Settling<'a> {
 }
 
 impl Settling<'_> {
-    /// A workload that does not start is left to the checks.
-    pub async fn await_start(&self) {
+    /// If it is not reached, that is left to the checks.
+    pub async fn await_wanted_state(&self) {
         let deadline = now() + HEALTHY_LIMIT;
         while !self.recorder.look().is_empty() && now() < deadline {
             sleep(INTERVAL).await;
@@ -105,12 +107,23 @@ impl Settling<'_> {
 
     /// Returns for how many seconds it has watched, and what went wrong then.
     pub async fn watch(&self, seconds: usize) -> (usize, Vec<Operation>) {
-        const STEP: usize = 5;
+        loop {
+            let (watched, relapses) = self.watch_until_relapse(seconds).await;
+            // A request that a fault has held up may have just arrived, even from a process that is gone.
+            let since = elapsed().saturating_sub(Duration::from_secs(WATCH_EVERY_SECONDS as u64) + INTERVAL);
+            if relapses.is_empty() || last_retransmission().is_none_or(|at| at < since) {
+                return (watched, relapses);
+            }
+            self.await_wanted_state().await;
+        }
+    }
+
+    async fn watch_until_relapse(&self, seconds: usize) -> (usize, Vec<Operation>) {
         let pods =
             || self.recorder.select(&|object| object.pod().is_some()).into_iter().map(|pod| (pod.title(), pod.uid().to_owned()));
         let settled = BTreeSet::from_iter(pods());
-        for watched in (STEP..=seconds).step_by(STEP) {
-            sleep(Duration::from_secs(STEP as u64)).await;
+        for watched in (WATCH_EVERY_SECONDS..=seconds).step_by(WATCH_EVERY_SECONDS) {
+            sleep(Duration::from_secs(WATCH_EVERY_SECONDS as u64)).await;
             let mut found = Vec::from_iter(self.recorder.look().into_iter().map(|Lapse { difference, .. }| difference.text));
             found.extend(settled.symmetric_difference(&pods().collect()).map(|(pod, _)| format!("{pod} has come or gone")));
             if !found.is_empty() {

@@ -149,6 +149,14 @@ impl<'a> User<'a> {
         Ok(())
     }
 
+    /// In Kubernetes too, only the user can get such a pod scheduled again.
+    pub async fn delete_stranded_pods(&self) {
+        for pod in self.recorder.stranded_pods() {
+            let result = self.delete_with(&pod, json!({})).await;
+            tracing::info!(pod = pod.name(), ?result, "user deletes a pod that has lost its claim");
+        }
+    }
+
     /// Asks for all the CPU that is free on a node. A scheduler or an agent that still counts a pod of the past refuses it.
     pub async fn fill_nodes(&self) -> Result<()> {
         for node in self.all("Node", "").iter().take(self.plan.nodes_filled) {

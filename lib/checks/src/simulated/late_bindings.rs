@@ -1,4 +1,4 @@
-//! Bindings that arrive after their scheduler has lost its Lease. As in Kubernetes, the API server accepts them.
+//! Bindings that arrive after the state on which they were decided has changed. As in Kubernetes, the API server accepts them.
 
 use super::faults::{LAG, oldest_view};
 use crate::record::{Change, Micros, Object, Part, Record};
@@ -34,4 +34,23 @@ pub fn may_have_crossed(record: &Record, binding: &Change, other: &Change) -> bo
     let was_held_up = oldest_view(record, Part::Scheduler, binding.at) + LAG < start;
     let both_ran = pods.iter().all(|pod| pod.iter().any(|version| ["Running", "Succeeded"].contains(&version.phase())));
     was_pending && was_held_up && !both_ran
+}
+
+/// Whether a pod's claim was removed while its binding was on the way. The claim's successor waits for a scheduler's choice, so the
+/// pod never starts.
+pub fn is_stranded(changes: &[Change], pod: &Change) -> bool {
+    if pod.phase() != "Pending" || pod.is_deleting() || pod.claims().is_empty() {
+        return false;
+    }
+    let versions = || changes.iter().filter(|version| version.uid() == pod.uid());
+    let Some(created) = versions().next() else { return false };
+    let Some(bound) = versions().find(|version| version.node_name().is_some()) else { return false };
+    pod.claims().iter().any(|name| {
+        let is_named = |claim: &&Change| {
+            claim.kind() == "PersistentVolumeClaim" && claim.namespace() == pod.namespace() && claim.name() == name
+        };
+        let Some(claim) = changes.iter().rfind(is_named) else { return false };
+        let mut removals = changes.iter().filter(|write| write.key == claim.key && matches!(write.object, Object::Deleted));
+        claim.text("spec.volumeName").is_empty() && removals.any(|removal| (created.at..=bound.at + LAG).contains(&removal.at))
+    })
 }

@@ -6,7 +6,7 @@
 
 mod deletions;
 pub(crate) mod faults;
-pub(crate) mod late_bindings;
+pub mod late_bindings;
 mod objects;
 mod progress;
 mod replay;

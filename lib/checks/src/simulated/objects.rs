@@ -25,6 +25,15 @@ pub fn bound_suitably(record: &Record, cases: &mut usize) -> Checked {
         if !step.since(oldest, &mut |state| has_claims(state, node, pod)) {
             return step.violation(&format!("is bound to {}, but its volume is elsewhere", node.name()), &[]);
         }
+        for name in pod.claims() {
+            let had_volume = step.since(oldest_view(record, Part::Scheduler, pod.at), &mut |state| {
+                let claim = state.get("PersistentVolumeClaim", pod.namespace(), &name);
+                claim.is_some_and(|claim| !claim.text("spec.volumeName").is_empty())
+            });
+            if !had_volume {
+                return step.violation(&format!("is bound before its claim {name} has a volume"), &[]);
+            }
+        }
         match step.state.pods_on(node).into_iter().find(|other| repels(pod, other)) {
             Some(other) => {
                 step.violation(&format!("is bound to {}, which it cannot share with {}", node.name(), other.name()), &[other])

@@ -277,6 +277,18 @@ fn a_node_may_be_overcommitted_only_by_a_late_binding_that_it_does_not_run() {
 }
 
 #[test]
+fn only_a_late_binding_may_strand_a_pod_with_a_replaced_claim() {
+    let start = "Node n; PersistentVolumeClaim c spec.volumeName=v; Pod p claim=c phase=Pending";
+    let replacement = "PersistentVolumeClaim c gone; PersistentVolumeClaim c spec.volumeName=null";
+    let [mut late, timely] = variants(&format!("{start}; <{replacement}; Pod p on=n|Pod p on=n; {replacement}>"));
+    assert!(late_bindings::is_stranded(&late.changes, &late.changes[5]));
+    assert!(!late_bindings::is_stranded(&timely.changes, &timely.changes[3]));
+    fails(objects::bound_suitably, &late, "before its claim c has a volume");
+    disturb(&mut late, "s1", Part::Scheduler, 35, 55);
+    passes(objects::bound_suitably, &late);
+}
+
+#[test]
 fn crashes_relapses_and_standstills_fail() {
     let difference = Difference { text: "stuck".into(), node: Some("n".into()), ..Difference::default() };
     let lapses = vec![Lapse { difference, from: 0, to: 150 * SECOND }];
