@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use balsa_client::revision_of;
 use balsa_process::simulation::is_planted;
-use k8s_openapi::api::core::v1::PodStatus;
+use k8s_openapi::api::core::v1::{Pod, PodStatus};
 use tokio::time::Instant;
 
 use super::{Told2, Worker};
@@ -14,6 +14,17 @@ use crate::pod::life::Stage;
 use crate::pod::patch;
 use crate::pod::plan::Plan;
 use crate::view;
+
+/// Whether the watch has brought the write with this revision, or a later one, since its patch was made.
+fn is_watched(pod: &Pod, based_on: &Pod, revision: u64) -> bool {
+    // It has its mirror's status, but not its revision. Keeping an older status only costs another patch.
+    if view::is_static(pod) {
+        return pod.status != based_on.status;
+    }
+    let watched = revision_of(&pod.metadata);
+    // A patch that changes nothing has the old revision, and must not be sent for ever.
+    watched >= revision && watched > revision_of(&based_on.metadata)
+}
 
 impl Worker {
     /// Starts a write where the API does not say what it should; whether that is so.
@@ -36,21 +47,19 @@ impl Worker {
         let why = format!("status report at the agent's stage {}", plan.stage);
         self.tasks.spawn(async move {
             let result = api.patch_status(&pod, patch, &why).await;
-            let _ = told.send(Box::new(Told2::Written { status, based_on: revision_of(&pod.metadata), result })).await;
+            let _ = told.send(Box::new(Told2::Written { status, based_on: pod, result })).await;
         });
         true
     }
 
-    /// `based_on` is the revision of the pod from which the patch was made.
-    pub(super) fn written(&mut self, status: PodStatus, based_on: u64, result: Result<u64, ApiFailure>) {
+    /// `based_on` is the pod from which the patch was made.
+    pub(super) fn written(&mut self, status: PodStatus, based_on: &Pod, result: Result<u64, ApiFailure>) {
         self.writing = false;
         match result {
             Ok(revision) => {
                 // What the watch has brought of this write or a later one stands. It can differ from `status`, because a patch has
                 // only the changed fields, and another write may have come before it.
-                let watched = revision_of(&self.pod.metadata);
-                let is_watched = watched >= revision && watched > based_on && !view::is_static(&self.pod);
-                if !is_watched {
+                if !is_watched(&self.pod, based_on, revision) {
                     self.pod = Arc::new(patch::applied(&self.pod, &status));
                 }
                 (self.write_after, self.write_failures) = (None, 0);

@@ -70,7 +70,7 @@ pub struct Inbox {
 enum Told2 {
     Done { op: Op, token: u64, outcome: Outcome },
     Progress { container: String, text: String },
-    Written { status: PodStatus, based_on: u64, result: Result<u64, ApiFailure> },
+    Written { status: PodStatus, based_on: Arc<Pod>, result: Result<u64, ApiFailure> },
     Refreshed,
 }
 
@@ -334,7 +334,7 @@ impl Worker {
                     memory.progress = text;
                 }
             }
-            Told2::Written { status, based_on, result } => self.written(status, based_on, result),
+            Told2::Written { status, based_on, result } => self.written(status, &based_on, result),
             Told2::Refreshed => {}
         }
     }
