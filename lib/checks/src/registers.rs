@@ -91,6 +91,13 @@ pub fn durable(record: &Record, cases: &mut usize) -> Checked {
             ));
         }
     }
+    // A simulation archives writes as they are applied, so only stores that go on show that they have kept them.
+    let has_gone_on = record.end.unsettled.is_empty() || archive.last().is_some_and(|change| change.at >= record.end.healed);
+    if record.simulated.is_some() && !has_gone_on {
+        return Err(Problem::Undecided(
+            "the stores took no write after the faults, so what they have kept is unknown".to_owned(),
+        ));
+    }
     Ok(())
 }
 

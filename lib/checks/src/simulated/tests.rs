@@ -289,6 +289,16 @@ fn only_a_late_binding_may_strand_a_pod_with_a_replaced_claim() {
 }
 
 #[test]
+fn stores_that_never_come_back_do_not_pass_as_durable() {
+    let mut record = run("Node n; Node n");
+    record.end.unsettled.push("store1 does not answer".to_owned());
+    record.end.healed = 15 * SECOND;
+    assert_eq!(crate::registers::durable(&record, &mut 0), Ok(()));
+    record.end.healed = 25 * SECOND;
+    assert!(matches!(crate::registers::durable(&record, &mut 0), Err(crate::Problem::Undecided(_))));
+}
+
+#[test]
 fn crashes_relapses_and_standstills_fail() {
     let difference = Difference { text: "stuck".into(), node: Some("n".into()), ..Difference::default() };
     let lapses = vec![Lapse { difference, from: 0, to: 150 * SECOND }];
