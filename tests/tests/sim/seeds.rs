@@ -2,7 +2,7 @@
 
 use crate::folder::{Folder, text};
 
-/// With the bug, the stores lose acknowledged writes whatever the timing.
+/// With the bug, about a third of the seeds lose acknowledged writes. The pause comes later, so it does not change what the disks keep.
 const POWER_LOSS: &str = "
 for: 5s
 workload: {pods: false, interval: 500ms}
@@ -10,7 +10,7 @@ promises: [durability]
 thresholds: {converge: 5s}
 faults:
   - {at: 3s, fault: power-loss, target: 'store:all'}
-  - {at: 1s, fault: pause, target: node1, for: 1s}
+  - {at: 4s, fault: pause, target: node1, for: 1s}
 ";
 
 #[test]
@@ -31,7 +31,7 @@ fn each_seed_has_its_own_hash_also_under_load_and_with_logs_and_a_history() {
 fn a_planted_bug_is_found_and_shrunk_to_its_fault() {
     let folder = Folder::new();
     folder.write("power.yaml", POWER_LOSS);
-    let shrunk = folder.find_and_shrink("sim run power.yaml --seeds 10 --jobs 1 --plant SkipSync");
+    let shrunk = folder.find_and_shrink("sim run power.yaml --seeds 30 --jobs 1 --plant SkipSync");
     assert!(shrunk["faults"] == 1 && text(&shrunk["source"]).contains("power-loss"), "{shrunk}");
     folder.json(&format!("sim run {} --seed {}", text(&shrunk["file"]), shrunk["seed"]), 0);
 }
