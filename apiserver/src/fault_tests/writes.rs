@@ -190,7 +190,8 @@ async fn a_pod_that_becomes_ready_during_its_eviction_takes_a_disruption() {
     let status = json!({"status": {"phase": "Running", "conditions": [{"type": "Ready", "status": "True"}]}});
     let ready = request(Verb::MergePatch, "pods/pending/status", status);
     let eviction = workload::eviction(NAMESPACE, "pending");
-    world.send(&eviction, "EvictionByEvictionAPI", Fault::DelayAnswer, world.other().must(&ready)).await;
+    let answer = world.send(&eviction, "EvictionByEvictionAPI", Fault::DelayAnswer, world.other().must(&ready)).await;
+    assert_eq!(answer.code, 201, "{answer:?}");
     assert_eq!(world.get("poddisruptionbudgets.policy/budget").await["status"]["disruptionsAllowed"], 999);
 }
 

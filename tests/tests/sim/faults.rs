@@ -67,5 +67,6 @@ fn an_agent_that_restarts_without_the_api_keeps_its_pods() {
     folder.write("restart.yaml", &format!("for: 20s\nfaults: {faults}"));
     let line = "sim run restart.yaml --seed 1 --size small --no-shrink";
     folder.json(&format!("{line} --report right"), 0);
-    folder.json(&format!("{line} --report wrong --plant orphans-removed-unsynced"), 1);
+    let planted = folder.json(&format!("{line} --report wrong --plant orphans-removed-unsynced"), 1);
+    assert!(list(&planted["failedChecks"]).iter().any(|check| check == "running containers are not restarted"), "{planted}");
 }
