@@ -76,7 +76,11 @@ pub async fn run(config: Config, stop: CancellationToken) -> anyhow::Result<()> 
 /// Starts a replica; it listens when this returns. One without data first waits for its peers.
 // Boxed, so that it is compiled once in this crate instead of in each caller.
 pub fn start(config: Config, stop: CancellationToken) -> BoxFuture<'static, anyhow::Result<Handle>> {
-    Box::pin(assemble(config, stop))
+    Box::pin(async move {
+        let stop = stop.child_token();
+        // Connections have tasks of their own. A peer that kept one would never reach the next replica on this port.
+        assemble(config, stop.clone()).await.inspect_err(|_| stop.cancel())
+    })
 }
 
 async fn assemble(config: Config, stop: CancellationToken) -> anyhow::Result<Handle> {
@@ -85,7 +89,6 @@ async fn assemble(config: Config, stop: CancellationToken) -> anyhow::Result<Han
         simulation::device::<simulated::Device>().context("the simulated machine has no disk for a store")?;
     }
     let signer = jwt::of_flag(&config.auth_token)?;
-    let stop = stop.child_token();
     let identity = config.tls.as_ref().map(|files| files.load()).transpose()?;
     config.memory.profile.tune_allocators();
     balsa_process::steps::start(&config.steps, &config.name, identity.as_ref(), stop.clone())?;

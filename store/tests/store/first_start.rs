@@ -5,8 +5,11 @@ use std::time::Duration;
 use balsa_proto::etcd::etcdserverpb::{
     MemberAddRequest, MemberListRequest, MemberPromoteRequest, MemberRemoveRequest, MoveLeaderRequest,
 };
+use balsa_proto::raft::Payload;
+use balsa_proto::raft::raft_client::RaftClient;
 use balsa_store::Config;
 use balsa_store::config::ClusterState;
+use balsa_store::peers::NO_DATA;
 use tokio_util::sync::CancellationToken;
 
 use crate::support::{Client, Cluster, configs, eventually};
@@ -140,4 +143,21 @@ async fn two_of_three_form_the_cluster_and_the_third_joins_late() {
     put(&cluster, 1, "early").await;
     cluster.run(0).await;
     assert_holds(&cluster, 0, "early").await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_peer_that_called_during_a_failed_start_reaches_the_next_one() {
+    let mut cluster = stopped();
+    let config = cluster.configs[0].clone();
+    let url = format!("http://{}", config.listen_peer);
+    let taken_port = std::net::TcpListener::bind(config.listen_client).unwrap();
+    let start = tokio::spawn(balsa_store::start(config, CancellationToken::new()));
+    let mut peer = eventually("its peer port is open", async || RaftClient::connect(url.clone()).await.ok()).await;
+    assert_eq!(peer.describe(Payload::default()).await.unwrap_err().code(), NO_DATA);
+
+    cluster.run_together(&[1, 2]).await;
+    assert!(start.await.unwrap().is_err(), "it started without its client port");
+    drop(taken_port);
+    cluster.run(0).await;
+    eventually("the new replica answers", async || peer.describe(Payload::default()).await.ok()).await;
 }
