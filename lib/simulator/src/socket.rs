@@ -204,7 +204,7 @@ impl AsyncRead for Socket {
             } else {
                 first.transmit(&end.remote, &end.local);
                 if first.retry.is_none() && matches!(first.content, Content::Data(_)) {
-                    world::with(|world| world.last_retransmission = Some(first.due));
+                    world::with(|world| world.retransmissions.push(first.due));
                 }
             }
         }

@@ -94,9 +94,9 @@ fn a_partition_delays_bytes_and_loses_none() {
         assert_eq!(rule.hits(), 9);
         drop(rule);
         let healed = crate::elapsed();
-        assert_eq!(crate::last_retransmission(), None);
+        assert!(crate::retransmissions().is_empty());
         assert_eq!(echo(&mut stream, 3).await, Some(Ok(2)));
-        assert!(crate::last_retransmission() > Some(healed));
+        assert!(crate::retransmissions()[0] > healed);
         assert_eq!(stream.read_u8().await.unwrap(), 3);
     });
 }

@@ -22,7 +22,7 @@ pub struct Settings {
 pub struct World {
     pub settings: Settings,
     pub longest_stall_millis: u64,
-    pub last_retransmission: Option<Duration>,
+    pub retransmissions: Vec<Duration>,
     pub machines: Vec<Arc<Machine>>,
     pub steps: Vec<(String, Step)>,
 }
@@ -40,9 +40,9 @@ pub fn with<T>(work: impl FnOnce(&mut World) -> T) -> T {
     WORLD.with_borrow_mut(|world| work(world))
 }
 
-/// When data that had been lost last arrived. That can be minutes after the end of its fault.
-pub fn last_retransmission() -> Option<Duration> {
-    with(|world| world.last_retransmission)
+/// When data that had been lost arrived. That can be minutes after the end of its fault.
+pub fn retransmissions() -> Vec<Duration> {
+    with(|world| world.retransmissions.clone())
 }
 
 /// What the processes have reported for the observer, each with the name of its machine.

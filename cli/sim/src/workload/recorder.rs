@@ -172,6 +172,13 @@ impl<'a> Recorder<'a> {
             .map_or(0, |change| change.revision)
     }
 
+    /// When an object other than a Lease was first written, from a time on.
+    pub fn first_change_since(&self, since: Micros) -> Option<Micros> {
+        let seen = self.caught_up();
+        let is_object = |change: &Change| change.key.starts_with(balsa_keys::ROOT) && !matches!(change.object, Object::Lease(_));
+        seen.changes.iter().find(|change| change.at >= since && is_object(change)).map(|change| change.at)
+    }
+
     /// When a Lease was last written.
     pub fn renewed(&self, lease: &str) -> Micros {
         self.caught_up().renewals.get(lease).copied().unwrap_or(0)

@@ -5,10 +5,11 @@ use std::time::Duration;
 
 use balsa_chaos::cluster::{Role, short_name};
 use balsa_chaos::settle::{lagging_watchers, not_serving};
+use balsa_chaos::values::micros;
 use balsa_chaos::workload::Clients;
 use balsa_checks::Operation;
 use balsa_checks::record::{End, Lapse, Micros, SECOND};
-use balsa_simulator::{elapsed, last_retransmission};
+use balsa_simulator::retransmissions;
 use tokio::time::sleep;
 
 use super::recorder::Recorder;
@@ -21,6 +22,8 @@ const WATCH_EVERY_SECONDS: usize = 5;
 const HEALTHY_LIMIT: Micros = 60 * SECOND;
 /// Grace periods and back-offs that follow each other for longer than this do not end.
 const LONGEST_WAIT: Micros = 1800 * SECOND;
+/// The time from the arrival of a request to its write, in a healthy cluster.
+const STORED_WITHIN: Micros = SECOND / 2;
 
 pub struct Settling<'a> {
     pub clients: &'a Clients<'a>,
@@ -109,9 +112,8 @@ impl Settling<'_> {
     pub async fn watch(&self, seconds: usize) -> (usize, Vec<Operation>) {
         loop {
             let (watched, relapses) = self.watch_until_relapse(seconds).await;
-            // A request that a fault has held up may have just arrived, even from a process that is gone.
-            let since = elapsed().saturating_sub(Duration::from_secs(WATCH_EVERY_SECONDS as u64) + INTERVAL);
-            if relapses.is_empty() || last_retransmission().is_none_or(|at| at < since) {
+            let last_look = now().saturating_sub(WATCH_EVERY_SECONDS as Micros * SECOND);
+            if relapses.is_empty() || !is_late_request(self.recorder.first_change_since(last_look), &retransmissions()) {
                 return (watched, relapses);
             }
             self.await_wanted_state().await;
@@ -131,5 +133,25 @@ impl Settling<'_> {
             }
         }
         (seconds, Vec::new())
+    }
+}
+
+/// Whether a change may come from a request that a fault has held up. That can arrive even after its process is gone.
+fn is_late_request(changed: Option<Micros>, retransmissions: &[Duration]) -> bool {
+    let Some(changed) = changed else { return false };
+    retransmissions.iter().map(|arrived| micros(*arrived)).any(|arrived| (arrived..=arrived + STORED_WITHIN).contains(&changed))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_change_just_after_a_retransmission_is_a_late_request() {
+        let arrivals = [10, 20].map(Duration::from_secs);
+        assert!(is_late_request(Some(10 * SECOND + 5000), &arrivals));
+        for changed in [None, Some(10 * SECOND - 1), Some(11 * SECOND)] {
+            assert!(!is_late_request(changed, &arrivals), "{changed:?}");
+        }
     }
 }
