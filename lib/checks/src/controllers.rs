@@ -6,7 +6,8 @@ use balsa_api::pod::controller_of;
 
 use crate::pods::Version;
 use crate::record::{CRON, Part, Record, VolumeReading, short};
-use crate::simulated::faults::{LAG, is_held_up, oldest_view};
+use crate::simulated::faults::{LAG, held_up, oldest_view};
+use crate::simulated::leaders::{CONTROLLERS, has_led};
 use crate::{Checked, Operation, Problem, counted};
 
 /// The workload's pods that have a controller of this kind, each with that controller's name and UID.
@@ -70,7 +71,8 @@ pub fn one_daemon_per_node(record: &Record, cases: &mut usize) -> Checked {
 fn is_late_creation(record: &Record, first_uid: &str, second_uid: &str) -> bool {
     let created = |uid| record.changes.iter().find(|job| job.kind() == "Job" && job.uid() == uid).map(|job| job.at);
     let Some((first, second)) = created(first_uid).zip(created(second_uid)) else { return false };
-    is_held_up(record, Part::Controllers, first) && oldest_view(record, Part::Controllers, second) + LAG <= first
+    let oldest = oldest_view(record, Part::Controllers, second);
+    oldest + LAG <= first && held_up(record, first).any(|process| has_led(record, CONTROLLERS, process, &(oldest..=second)))
 }
 
 /// A Job's name has its scheduled time. A case is a time for which a pod succeeded.

@@ -294,6 +294,8 @@ pub struct Simulated {
     pub seconds_watched: usize,
     /// What went wrong in that time.
     pub relapses: Vec<Operation>,
+    /// The revision of each of the clients' keys, as read at the end. `None` if no store answered.
+    pub kept: Option<BTreeMap<String, i64>>,
 }
 
 /// A fault at one process.

@@ -91,12 +91,24 @@ pub fn durable(record: &Record, cases: &mut usize) -> Checked {
             ));
         }
     }
-    // A simulation archives writes as they are applied, so only stores that go on show that they have kept them.
-    let has_gone_on = record.end.unsettled.is_empty() || archive.last().is_some_and(|change| change.at >= record.end.healed);
-    if record.simulated.is_some() && !has_gone_on {
-        return Err(Problem::Undecided(
-            "the stores took no write after the faults, so what they have kept is unknown".to_owned(),
-        ));
+    kept_to_the_end(record)
+}
+
+/// A simulation archives writes as they are applied, so only a read at the end shows that the stores have kept them.
+fn kept_to_the_end(record: &Record) -> Checked {
+    let Some(simulated) = &record.simulated else { return Ok(()) };
+    let Some(kept) = &simulated.kept else {
+        return Err(Problem::Undecided("no store answered at the end, so what they have kept is unknown".to_owned()));
+    };
+    for write in record.history.iter().filter_map(access).filter(|access| access.writes.is_some()) {
+        let Some((revision, value)) = write.result else { continue };
+        if kept.get(write.key).is_none_or(|last| *last < revision) {
+            let read = Operation::at(record.end.at, "store", format!("{} is absent or older at the end", short(write.key)));
+            return Err(Problem::violated(
+                format!("the acknowledged write of {value} was lost"),
+                [write.operation(record), read],
+            ));
+        }
     }
     Ok(())
 }

@@ -1,13 +1,17 @@
 //! `workload.audit`: collects the stores' claims to lead, the hashes of their data, and their restarts.
 
+use std::collections::BTreeMap;
+
 use anyhow::Result;
 use balsa_checks::Operation;
+use balsa_checks::history::etcd::text;
 use balsa_checks::record::{Claim, Digest, Restarts};
-use balsa_proto::etcd::etcdserverpb::{HashKvRequest, maintenance_client::MaintenanceClient};
-use futures::future::join_all;
+use balsa_keys::prefix_end;
+use balsa_proto::etcd::etcdserverpb::{HashKvRequest, RangeRequest, kv_client::KvClient, maintenance_client::MaintenanceClient};
+use futures::future::{join_all, try_join_all};
 use tokio::time::{sleep, timeout};
 
-use super::{BACKOFF, CALL_TIMEOUT, Clients, revision};
+use super::{BACKOFF, CALL_TIMEOUT, Clients, key_prefix, registry_prefix, revision};
 use crate::cluster::{Cluster, Role, leading_term};
 use crate::fault::Kind;
 use crate::nemesis::Injection;
@@ -46,6 +50,27 @@ pub async fn digests(clients: &Clients<'_>) -> Vec<Digest> {
         }
     }
     digests
+}
+
+/// The revision of each key that a client has written, from the first store that responds.
+pub async fn read_back(clients: &Clients<'_>) -> Option<BTreeMap<String, i64>> {
+    let prefixes = [key_prefix(clients.namespace), registry_prefix(clients.namespace, "configmaps")];
+    for (_, store) in clients.stores {
+        let reads = prefixes.iter().map(async |prefix| {
+            let request = RangeRequest {
+                key: prefix.clone().into(),
+                range_end: prefix_end(prefix).into(),
+                keys_only: true,
+                ..Default::default()
+            };
+            KvClient::new(store.clone()).range(request).await
+        });
+        if let Ok(Ok(responses)) = timeout(CALL_TIMEOUT, try_join_all(reads)).await {
+            let found = responses.into_iter().flat_map(|response| response.into_inner().kvs);
+            return Some(found.map(|kv| (text(&kv.key), kv.mod_revision)).collect());
+        }
+    }
+    None
 }
 
 /// How often the engine has restarted each store.

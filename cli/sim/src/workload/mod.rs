@@ -86,7 +86,9 @@ pub async fn run(
         if end.unsettled.is_empty() {
             (simulated.seconds_watched, simulated.relapses) = settling.watch(plan.seconds_watched).await;
         }
-        anyhow::Ok((injections, end, simulated, audit::digests(&clients).await))
+        let digests = audit::digests(&clients).await;
+        simulated.kept = audit::read_back(&clients).await;
+        anyhow::Ok((injections, end, simulated, digests))
     };
     let recording = recorder.run(async || user.delete_stranded_pods().await);
     let (injections, end, simulated, digests) = beside(phases.boxed_local(), recording.boxed_local()).await?;

@@ -32,9 +32,12 @@ pub fn oldest_view_under(record: &Record, at: Micros, hits: &dyn Fn(&Disturbance
     oldest.saturating_sub(LAG)
 }
 
-/// Whether a process of this part had a fault of its own `at`, other than a wrong clock.
-pub fn is_held_up(record: &Record, part: Part, at: Micros) -> bool {
-    all(record).iter().any(|fault| fault.part == part && !fault.is_skew && (fault.from..=fault.to).contains(&at))
+/// The processes that had a fault of their own `at`, other than a wrong clock.
+pub fn held_up(record: &Record, at: Micros) -> impl Iterator<Item = &str> {
+    all(record)
+        .iter()
+        .filter(move |fault| !fault.is_skew && (fault.from..=fault.to).contains(&at))
+        .map(|fault| fault.process.as_str())
 }
 
 /// Whether the controllers may have lost the answer to a write that was applied `at`, or had an older request still under way.

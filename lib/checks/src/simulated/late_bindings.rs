@@ -1,39 +1,21 @@
 //! Bindings that arrive after the state on which they were decided has changed. As in Kubernetes, the API server accepts them.
 
 use super::faults::{LAG, oldest_view};
-use crate::record::{Change, Micros, Object, Part, Record};
+use super::leaders::{SCHEDULER, term_start};
+use crate::record::{Change, Object, Part, Record};
 
-/// A leader steps down if it cannot renew its Lease for this long.
-const RENEW_DEADLINE_SECONDS: i64 = 10;
-
-/// When the newest term of a scheduler began, up to `at`.
-fn term_start(record: &Record, at: Micros) -> Option<Micros> {
-    let mut start = None;
-    let mut previous = None;
-    for write in record.changes.iter().take_while(|write| write.at <= at).filter(|write| write.name() == "kube-scheduler") {
-        let Object::Lease(lease) = &write.object else { continue };
-        let spec = lease.spec.as_ref()?;
-        let holder = spec.holder_identity.as_deref();
-        let renewed = spec.renew_time.as_ref().map_or(0, |time| time.0.as_second());
-        if previous.is_some_and(|(old_holder, old_time)| old_holder != holder || renewed - old_time >= RENEW_DEADLINE_SECONDS) {
-            start = Some(write.at);
-        }
-        previous = Some((holder, renewed));
-    }
-    start
-}
-
-/// Whether one of two pods on a node may have been placed in the term before the other's, and the node ran only one of them.
+/// Whether one of two pods on a node may have been placed in the term before the other's, and the node refused one of them.
 /// A leader must know every binding that was stored before its term.
 pub fn may_have_crossed(record: &Record, binding: &Change, other: &Change) -> bool {
-    let Some(start) = term_start(record, binding.at) else { return false };
+    let Some(start) = term_start(record, SCHEDULER, binding.at) else { return false };
     let versions = |pod: &Change| Vec::from_iter(record.changes.iter().filter(|version| version.uid() == pod.uid()));
     let pods = [versions(binding), versions(other)];
     let before_term = Vec::from_iter(pods.iter().flatten().filter(|version| version.at < start));
     let was_pending = !before_term.is_empty() && before_term.iter().all(|version| version.node_name().is_none());
     let was_held_up = oldest_view(record, Part::Scheduler, binding.at) + LAG < start;
-    let both_ran = pods.iter().all(|pod| pod.iter().any(|version| ["Running", "Succeeded"].contains(&version.phase())));
-    was_pending && was_held_up && !both_ran
+    let was_refused =
+        pods.iter().flatten().any(|version| version.status().reason.as_ref().is_some_and(|reason| reason.starts_with("OutOf")));
+    was_pending && was_held_up && was_refused
 }
 
 /// Whether a pod's claim was removed while its binding was on the way. The claim's successor waits for a scheduler's choice, so the

@@ -7,6 +7,7 @@
 mod deletions;
 pub(crate) mod faults;
 pub mod late_bindings;
+pub(crate) mod leaders;
 mod objects;
 mod progress;
 mod replay;

@@ -1,6 +1,7 @@
 //! Processes keep running, nodes keep their place, and the cluster keeps moving to its wanted state.
 
 use super::faults::{RECOVERY, longest_calm, skew};
+use super::leaders::CONTROLLERS;
 use super::replay::{replay, set};
 use super::state::State;
 use crate::record::{Disturbance, Lapse, Micros, Object, Part, Record, SECOND};
@@ -77,7 +78,7 @@ pub fn lost_pods_marked(record: &Record, cases: &mut usize) -> Checked {
     for write in record.archive()? {
         set(&mut state, &write.key, Some(write).filter(|object| ["Pod", "Node"].contains(&object.kind())));
         let Object::Lease(lease) = &write.object else { continue };
-        let Some(spec) = lease.spec.as_ref().filter(|_| write.name() == "kube-controller-manager") else { continue };
+        let Some(spec) = lease.spec.as_ref().filter(|_| write.name() == CONTROLLERS) else { continue };
         let holder = spec.holder_identity.as_deref().unwrap_or_default();
         if leadership.replace((holder, &spec.acquire_time)) != Some((holder, &spec.acquire_time)) {
             elected = write.at;

@@ -6,9 +6,10 @@ use serde_json::{Value, from_value, json};
 
 use super::state::State;
 use super::*;
+use crate::history::{Answer, Call, Event, Op, Outcome};
 use crate::record::*;
 use crate::tests::{fails, passes};
-use crate::{Operation, Verdict};
+use crate::{Operation, Problem, Verdict};
 
 /// A write every 10 s, each as `Kind name path=value …`, or `Kind name gone`. An object's UID is its name.
 fn run(script: &str) -> Record {
@@ -244,28 +245,32 @@ fn only_a_leader_that_was_held_up_may_start_a_job_again() {
             json!([{"kind": "Job", "name": "cron-1", "uid": uid, "controller": true}])
         )
     };
-    let mut record = run(&format!("Job a; Pod p {} phase=Succeeded; Job b; Pod q {}", of("a"), of("b")));
+    let lease = "Lease kube-controller-manager spec.holderIdentity=c1_x";
+    let mut record = run(&format!("{lease}; Job a; Pod p {} phase=Succeeded; Job b; Pod q {}", of("a"), of("b")));
     record.namespace = "ns".to_owned();
-    disturb(&mut record, "a1", Part::Apiserver, 5, 29);
-    disturb(&mut record, "c1", Part::Controllers, 15, 29);
+    disturb(&mut record, "a1", Part::Apiserver, 15, 39);
+    disturb(&mut record, "c1", Part::Controllers, 25, 39);
+    disturb(&mut record, "c2", Part::Controllers, 15, 39);
     fails(crate::controllers::one_job_per_time, &record, "twice");
-    disturb(&mut record, "c1", Part::Controllers, 5, 29);
+    disturb(&mut record, "c1", Part::Controllers, 15, 39);
     passes(crate::controllers::one_job_per_time, &record);
 }
 
 #[test]
-fn a_node_may_be_overcommitted_only_by_a_late_binding_that_it_does_not_run() {
+fn a_node_may_be_overcommitted_only_by_a_late_binding_that_it_refuses() {
     let check = crate::pods::within_allocatable;
     let start = r#"Node n status.allocatable={"cpu":"1","pods":"9"}; Lease kube-scheduler spec.holderIdentity=a"#;
     let pods = "Pod p cpu=1; Pod q cpu=1";
     let election = "Lease kube-scheduler spec.holderIdentity=b";
     let first = "Pod p on=n phase=Running";
+    let second = "Pod q on=n; Pod q phase=Failed status.reason=OutOfcpu";
     for script in [
-        format!("{pods}; <{election};|> {first}; Pod q on=n"),
-        format!("{pods}; Lease kube-scheduler spec.renewTime=1970-01-01T00:00:<12|04>.000000Z; {first}; Pod q on=n"),
-        format!("{pods}; <{election}; {first}|{first}; {election}>; Pod q on=n"),
-        format!("<{pods}; {election}|{election}; {pods}>; {first}; Pod q on=n"),
-        format!("{pods}; {election}; {first}; Pod q on=n; Pod q phase=<Failed|Running>"),
+        format!("{pods}; <{election};|> {first}; {second}"),
+        format!("{pods}; Lease kube-scheduler spec.renewTime=1970-01-01T00:00:<12|04>.000000Z; {first}; {second}"),
+        format!("{pods}; <{election}; {first}|{first}; {election}>; {second}"),
+        format!("<{pods}; {election}|{election}; {pods}>; {first}; {second}"),
+        format!("{pods}; {election}; {first}; <{second}|Pod q on=n phase=Running>"),
+        format!("{pods}; {election}; {first}; <{second}|Pod q on=n>"),
     ] {
         let [mut right, mut wrong] = variants(&format!("{start}; {script}"));
         fails(check, &right, "request 2 cpu");
@@ -289,13 +294,24 @@ fn only_a_late_binding_may_strand_a_pod_with_a_replaced_claim() {
 }
 
 #[test]
-fn stores_that_never_come_back_do_not_pass_as_durable() {
-    let mut record = run("Node n; Node n");
-    record.end.unsettled.push("store1 does not answer".to_owned());
-    record.end.healed = 15 * SECOND;
-    assert_eq!(crate::registers::durable(&record, &mut 0), Ok(()));
-    record.end.healed = 25 * SECOND;
-    assert!(matches!(crate::registers::durable(&record, &mut 0), Err(crate::Problem::Undecided(_))));
+fn a_write_is_durable_only_if_the_stores_still_have_it_at_the_end() {
+    let judged = |kept: Option<&[i64]>| {
+        let call = Call::one(Op::Put { key: "k".into(), value: "a".into(), lease: 0 });
+        let outcome = Outcome::Done { revision: 5, succeeded: true, answers: vec![Answer::Put] };
+        let kept = kept.map(|revisions| revisions.iter().map(|revision| ("k".to_owned(), *revision)).collect());
+        let record = Record {
+            history: vec![Event { client: 0, called: 1, returned: 3, call, outcome }],
+            changes: vec![Change { revision: 5, at: 2, key: "k".into(), object: Object::Value("a".into()) }],
+            simulated: Some(Simulated { kept, ..Simulated::default() }),
+            ..Record::default()
+        };
+        crate::registers::durable(&record, &mut 0)
+    };
+    assert_eq!(judged(Some(&[5])), Ok(()));
+    assert_eq!(judged(Some(&[6])), Ok(()));
+    assert!(matches!(judged(Some(&[4])), Err(Problem::Violated { .. })));
+    assert!(matches!(judged(Some(&[])), Err(Problem::Violated { .. })));
+    assert!(matches!(judged(None), Err(Problem::Undecided(_))));
 }
 
 #[test]
