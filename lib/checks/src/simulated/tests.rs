@@ -257,7 +257,7 @@ fn only_a_leader_that_was_held_up_may_start_a_job_again() {
 }
 
 #[test]
-fn a_node_may_be_overcommitted_only_by_a_late_binding_that_it_refuses() {
+fn a_node_may_be_overcommitted_only_by_a_late_binding_that_it_does_not_run() {
     let check = crate::pods::within_allocatable;
     let start = r#"Node n status.allocatable={"cpu":"1","pods":"9"}; Lease kube-scheduler spec.holderIdentity=a"#;
     let pods = "Pod p cpu=1; Pod q cpu=1";
@@ -271,6 +271,7 @@ fn a_node_may_be_overcommitted_only_by_a_late_binding_that_it_refuses() {
         format!("<{pods}; {election}|{election}; {pods}>; {first}; {second}"),
         format!("{pods}; {election}; {first}; <{second}|Pod q on=n phase=Running>"),
         format!("{pods}; {election}; {first}; <{second}|Pod q on=n>"),
+        format!("{pods}; {election}; {first}; Pod q on=n phase=<Pending|Running>; Pod q deleting"),
     ] {
         let [mut right, mut wrong] = variants(&format!("{start}; {script}"));
         fails(check, &right, "request 2 cpu");
