@@ -39,7 +39,8 @@ fn is_garbage(step: &Step<'_, '_>, object: &Change) -> bool {
 
 fn has_cause(step: &Step<'_, '_>, object: &Change) -> bool {
     match object.kind() {
-        "Pod" => is_unwanted(step, object) || is_disrupted(step, object),
+        // In this order: to rule out its controller takes every recent version of it in every recent state.
+        "Pod" => is_disrupted(step, object) || is_unwanted(step, object),
         "ReplicaSet" => step.recent_versions(object).iter().any(|set| set.number("spec.replicas") == 0),
         "Job" => {
             let is_replaced = step.state.owner_of(object).is_some_and(|cron| cron.text("spec.concurrencyPolicy") == "Replace");
