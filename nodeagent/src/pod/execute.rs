@@ -108,7 +108,7 @@ impl Executor {
             admission = self.shared.admit_to(&self.pod, &node);
         }
         if admission == Admission::Pending {
-            return Outcome::Failed("waiting for preempted pods to terminate".to_owned());
+            return Outcome::Failed("waiting for preempted or deleted pods to terminate".to_owned());
         }
         if let Admission::Rejected { reason, message } = &admission {
             self.event(None, true, reason, message.trim_start_matches("Pod was rejected: "));

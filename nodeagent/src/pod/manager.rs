@@ -195,7 +195,7 @@ impl Manager {
         let _ = handle.desired.send(Desired { pod, gone: false });
     }
 
-    fn changed(&mut self, change: Change<Pod>) {
+    pub(super) fn changed(&mut self, change: Change<Pod>) {
         let (old, new) = (change.old, change.new);
         let old = old.filter(|old| !view::is_mirror(old));
         if let Some(mirror) = new.as_ref().filter(|new| view::is_mirror(new)) {
@@ -205,6 +205,8 @@ impl Manager {
             let is_another = |new: &Arc<Pod>| view::uid(new) != view::uid(&old) && !is_planted("replaced-pod-runs-on");
             let replaced = new.as_ref().is_none_or(is_another);
             if replaced && let Some(handle) = self.handles.get(view::uid(&old)) {
+                // Not left to its worker, which may run after that of the next pod.
+                self.shared.gone.lock().insert(view::uid(&old).to_owned());
                 // Fails only where the worker has ended.
                 let _ = handle.desired.send(Desired { pod: old, gone: true });
             }
@@ -242,6 +244,7 @@ impl Manager {
         match done {
             Ok(uid) => {
                 self.handles.remove(&uid);
+                self.shared.gone.lock().remove(&uid);
             }
             Err(error) => tracing::error!(%error, "pod worker exited unexpectedly"),
         }

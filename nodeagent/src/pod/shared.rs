@@ -100,6 +100,8 @@ pub struct Shared {
     facts: RwLock<Facts>,
     /// Pods that the node has taken and that have not ended, by UID.
     taken: Mutex<BTreeMap<String, Arc<Pod>>>,
+    /// The UIDs of pods that are gone from the API and still have a worker, as after a forced deletion.
+    pub(super) gone: Mutex<BTreeSet<String>>,
     /// Every pod that has a worker, as last reported, by UID.
     reported: RwLock<BTreeMap<String, Arc<Pod>>>,
     /// Pods that want the next listing in any case.
@@ -134,6 +136,7 @@ impl Shared {
             orders: Orders::default(),
             facts: RwLock::new(facts),
             taken: Mutex::default(),
+            gone: Mutex::default(),
             reported: RwLock::default(),
             again: Mutex::default(),
             began: Instant::now(),
@@ -199,11 +202,17 @@ impl Shared {
         let mut taken = self.taken.lock();
         let uid = view::uid(pod);
         let others: Vec<&Pod> = taken.iter().filter(|(other, _)| *other != uid).map(|(_, pod)| pod.as_ref()).collect();
-        let admission = admission::admit(pod, node, &others, &policy);
-        if matches!(&admission, Admission::Rejected { reason, .. } if reason.starts_with("OutOf")) && self.make_room(pod, node, &others) {
+        // The scheduler no longer counts pods that are gone. If they caused a rejection, it would send each replacement here too.
+        let staying: Vec<&Pod> = others.iter().copied().filter(|other| !self.gone.lock().contains(view::uid(other))).collect();
+        let admission = admission::admit(pod, node, &staying, &policy);
+        if matches!(&admission, Admission::Rejected { reason, .. } if reason.starts_with("OutOf")) && self.make_room(pod, node, &staying) {
             return Admission::Pending;
         }
         if admission == Admission::Accepted {
+            // Their containers hold memory and host ports until they stop.
+            if staying.len() < others.len() && admission::admit(pod, node, &others, &policy) != Admission::Accepted {
+                return Admission::Pending;
+            }
             taken.insert(uid.to_owned(), pod.clone());
         }
         admission
