@@ -4,6 +4,7 @@ use balsa_client::informer::Change;
 
 use super::*;
 use crate::pod::manager::Manager;
+use crate::runtime::ContainerState;
 
 #[tokio::test(start_paused = true)]
 async fn a_rejected_pod_never_gets_conditions_or_containers() {
@@ -40,9 +41,14 @@ async fn a_pod_waits_for_the_room_of_one_that_was_deleted_by_force() {
         });
         let bench = Bench::new(json!({ "containers": [{ "name": "c", "image": "app:1" }] })).await;
         let is_active = |uid: &str| bench.shared.active().iter().any(|pod| view::uid(pod) == uid);
+        let is_running = async |uid: &str| {
+            let containers = bench.runtime.list_containers().await.unwrap();
+            containers.iter().any(|one| one.pod.uid == uid && matches!(one.state, ContainerState::Running { .. }))
+        };
         let mut manager = Manager::new(bench.shared.clone());
         manager.desire(old.clone());
         bench.live(Duration::from_secs(5)).await;
+        assert!(is_running("old").await);
         assert!(matches!(bench.shared.admit(&new), Admission::Rejected { .. }));
 
         manager.changed(Change { old: Some(old), new: None, merged: false });
@@ -50,5 +56,8 @@ async fn a_pod_waits_for_the_room_of_one_that_was_deleted_by_force() {
         manager.desire(new);
         bench.until("the new pod is admitted", |_| is_active("new")).await;
         assert!(!is_active("old"));
+        assert!(!is_running("old").await);
+        bench.live(Duration::from_secs(5)).await;
+        assert!(is_running("new").await);
     }
 }
