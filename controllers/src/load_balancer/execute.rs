@@ -112,6 +112,10 @@ impl Reconciler for LoadBalancers {
     type Key = String;
     const NAME: &'static str = "service-load-balancer";
 
+    fn objects_scanned(&self) -> usize {
+        self.context.nodes.cache().len()
+    }
+
     async fn reconcile(&self, _: &String) -> Result<Option<Duration>, Error> {
         let services: Vec<_> = self.context.services.cache().list().into_iter().filter(|service| is_ours(service)).collect();
         let plan = match self.ranges() {

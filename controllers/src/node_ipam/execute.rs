@@ -42,6 +42,10 @@ impl Reconciler for NodeIpam {
     type Key = String;
     const NAME: &'static str = "node-ipam";
 
+    fn objects_scanned(&self) -> usize {
+        self.context.nodes.cache().len()
+    }
+
     async fn reconcile(&self, _: &String) -> Result<Option<Duration>, Error> {
         let mut in_flight = self.in_flight.lock().await;
         let plan = plan::plan(self.cluster, &observe::observe(&self.context, &mut in_flight));

@@ -192,6 +192,10 @@ impl Reconciler for NodeLifecycle {
     type Key = String;
     const NAME: &'static str = "node-lifecycle";
 
+    fn objects_scanned(&self) -> usize {
+        self.context.nodes.cache().len()
+    }
+
     async fn reconcile(&self, _: &String) -> Result<Option<Duration>, Error> {
         let mut nodes = self.context.nodes.cache().list();
         nodes.sort_by(|a, b| a.metadata.name.cmp(&b.metadata.name));

@@ -34,6 +34,19 @@ pub trait Reconciler: Send + Sync + 'static {
 
     /// Observes, plans, executes. `Ok(Some(delay))`: look again after that long although nothing changed.
     fn reconcile(&self, key: &Self::Key) -> impl Future<Output = Result<Option<Duration>, balsa_client::Error>> + Send;
+
+    /// How many objects each reconcile reads, if one key stands for all of them. The worker then pauses after each.
+    fn objects_scanned(&self) -> usize {
+        0
+    }
+}
+
+/// Without a pause, a stream of changes to thousands of nodes would keep a core busy with one scan for each change.
+fn pause_after_scan(objects: usize) -> Option<Duration> {
+    const PER_HUNDRED: Duration = Duration::from_millis(20);
+    const LONGEST: Duration = Duration::from_secs(2);
+    let hundreds = u32::try_from(objects / 100).unwrap_or(u32::MAX);
+    (hundreds > 0).then(|| LONGEST.min(PER_HUNDRED * hundreds))
 }
 
 /// What one controller works on, and who brings it. Dropping it ends them all.
@@ -97,6 +110,9 @@ impl<T: Ord + Clone + Display + Send + Sync + 'static> Workers<T> {
                     let span = tracing::error_span!("reconcile", controller = R::NAME, %key);
                     reconcile_one(&*reconciler, &queue, &key, &metrics).instrument(span).await;
                     queue.done(&key);
+                    if let Some(pause) = pause_after_scan(reconciler.objects_scanned()) {
+                        stop.run_until_cancelled(tokio::time::sleep(pause)).await;
+                    }
                 }
             });
         }
@@ -146,6 +162,56 @@ async fn reconcile_one<R: Reconciler>(reconciler: &R, queue: &WorkQueue<R::Key>,
                 tracing::warn!(%error, "reconcile failed, retrying");
             }
             queue.add_rate_limited(key.clone());
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::atomic::{AtomicUsize, Ordering};
+
+    use prometheus_client::registry::Registry;
+
+    use super::*;
+
+    struct Scanner {
+        objects: usize,
+        scans: AtomicUsize,
+    }
+
+    impl Reconciler for Scanner {
+        type Key = u8;
+        const NAME: &'static str = "scanner";
+
+        async fn reconcile(&self, _: &u8) -> Result<Option<Duration>, balsa_client::Error> {
+            self.scans.fetch_add(1, Ordering::Relaxed);
+            Ok(None)
+        }
+
+        fn objects_scanned(&self) -> usize {
+            self.objects
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn changes_share_a_scan_only_in_a_large_cluster() {
+        // The changes take 2.5 s, and one scan follows the last of them.
+        for (objects, expected) in [(99, 250), (5_000, 4), (1_000_000, 3)] {
+            let scanner = Arc::new(Scanner { objects, scans: AtomicUsize::new(0) });
+            let metrics = Metrics::register(&mut Registry::default());
+            let stop = CancellationToken::new();
+            let workers = Workers::default();
+            let queue = workers.queue.clone();
+            let changes = async {
+                for _ in 0..250 {
+                    queue.add(0);
+                    tokio::time::sleep(Duration::from_millis(10)).await;
+                }
+                tokio::time::sleep(Duration::from_secs(10)).await;
+                stop.cancel();
+            };
+            tokio::join!(workers.run(scanner.clone(), 1, &metrics, &stop), changes);
+            assert_eq!(scanner.scans.load(Ordering::Relaxed), expected, "{objects} objects");
         }
     }
 }
