@@ -60,7 +60,7 @@ pub struct Engine {
     pub(crate) needs_root_mount: OnceLock<bool>,
     /// What the probe has measured, if it has run.
     pub(crate) lacks: OnceLock<Lacks>,
-    /// Set once this connection has made the images, which takes a hash of the whole program.
+    /// Set once this connection has made the images, which may take a hash of the whole program.
     pub(crate) images: OnceLock<Made>,
 }
 

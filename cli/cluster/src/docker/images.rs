@@ -2,16 +2,18 @@
 //! registry are needed. A command without services takes the [`carried`] program instead.
 //!
 //! All services are one program, and their images share the layer that holds it. An image carries a fingerprint of its content as
-//! a label and is left alone while that has not changed.
+//! a label and is left alone while that has not changed. A package finds that out from an [`Inventory`], without reading itself.
 //!
 //! Each installation of the program has its own tag, which its clusters run from. The tag `1`, which pods and Compose use, follows
 //! the last `up`; an image that loses it keeps a name.
 
+use std::collections::BTreeMap;
 use std::io::Read as _;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, Result, bail};
 use bytes::Bytes;
+use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use sha2::{Digest as _, Sha256};
 
@@ -29,6 +31,10 @@ pub const SERVICES: [&str; 9] =
 const FINGERPRINT: &str = "balsa.fingerprint";
 /// The label of the helpers' image that holds the program's [`build_id`].
 const BUILD: &str = "balsa.build";
+/// The label of the helpers' image that holds a package's [`Inventory`].
+const INVENTORY: &str = "balsa.inventory";
+/// The repository of the helpers' image.
+const HELPER: &str = "balsa/nodeagent";
 /// The search path in containers, for `docker exec`.
 const PATH: &str = "PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
 /// mimalloc would touch two huge pages before `main` can switch them off, which is most of a small service's memory.
@@ -55,7 +61,7 @@ pub fn own_tag() -> String {
 
 /// The image of short-lived containers that run this program's own verbs.
 pub fn helper_image() -> String {
-    format!("balsa/nodeagent:{}", own_tag())
+    format!("{HELPER}:{}", own_tag())
 }
 
 /// The carried program's hash, or the one that the linker has given this program, if it has one of the usual size near its start.
@@ -70,12 +76,50 @@ fn build_id() -> Option<String> {
     start.windows(NOTE.len() + 20).find_map(|window| window.strip_prefix(NOTE)).map(hex)
 }
 
-/// Makes the images unless [`helper_image`] has this program. That is quicker than [`make`], which reads and hashes all of it.
+/// Makes the images unless [`helper_image`] has this program. That is quicker than [`make`], which may read and hash all of it.
 pub fn ensure_helper(engine: &Engine) -> Result<()> {
     if build_id().is_some_and(|own| engine.image_label(&helper_image(), BUILD) == Some(own)) {
         return Ok(());
     }
     make(engine, None, &|_| {}).map(drop)
+}
+
+/// Identifies all that the images are made from. `None` unless this is a package: other builds take files of this machine.
+fn sources() -> Option<String> {
+    // The build id of a carried program covers its tools.
+    let is_carried = carried::REQUIRED_VERSION.get().is_some();
+    let tools = if is_carried { String::new() } else { tools::embedded_checksum(&own_path().ok()?).ok()?? };
+    let roots = hex(&Sha256::digest(root_certificates().unwrap_or_default()));
+    Some(format!("{} {tools} {roots}", build_id()?))
+}
+
+/// The images that were made together with the helpers' image, and from what.
+#[derive(Serialize, Deserialize)]
+struct Inventory {
+    sources: String,
+    /// By repository.
+    fingerprints: BTreeMap<String, String>,
+}
+
+impl Inventory {
+    /// Labels the helpers' image with the fingerprints of the others.
+    fn attach(sources: String, images: &mut [Image<'_>]) {
+        let others = images.iter().filter(|image| image.repository() != HELPER);
+        let fingerprints = others.map(|image| (image.repository().to_owned(), image.config().1)).collect();
+        if let Some(helper) = images.iter_mut().find(|image| image.repository() == HELPER) {
+            helper.run["Labels"][INVENTORY] = json!(Self { sources, fingerprints }).to_string().into();
+        }
+    }
+
+    /// The repositories of all images, if each is there as it was made from `sources`. `label` reads a label of a repository's image.
+    fn unchanged(sources: &str, label: impl Fn(&str, &str) -> Option<String>) -> Option<Vec<String>> {
+        let inventory: Self = serde_json::from_str(&label(HELPER, INVENTORY)?).ok()?;
+        let is_there = |(repository, wanted): (&String, &String)| label(repository, FINGERPRINT).as_ref() == Some(wanted);
+        if inventory.sources != sources || !inventory.fingerprints.iter().all(is_there) {
+            return None;
+        }
+        Some(inventory.fingerprints.into_keys().chain([HELPER.to_owned()]).collect())
+    }
 }
 
 /// Files as a layer of images.
@@ -101,6 +145,10 @@ struct Image<'l> {
 }
 
 impl Image<'_> {
+    fn repository(&self) -> &str {
+        self.name.split(':').next().unwrap_or(&self.name)
+    }
+
     /// The image's configuration and its fingerprint.
     fn config(&self) -> (String, String) {
         let digests: Vec<String> = self.layers.iter().map(|layer| format!("sha256:{}", layer.digest)).collect();
@@ -166,6 +214,10 @@ fn archive(images: &[&Image<'_>]) -> Result<Vec<Bytes>> {
 const ROOTS: [&str; 4] =
     ["/etc/ssl/certs/ca-certificates.crt", "/etc/pki/tls/certs/ca-bundle.crt", "/etc/ssl/ca-bundle.pem", "/etc/ssl/cert.pem"];
 
+fn root_certificates() -> Option<Vec<u8>> {
+    ROOTS.iter().find_map(|path| std::fs::read(path).ok())
+}
+
 /// The program under all its names, with the libraries that it needs where it is not static, and this machine's root certificates.
 fn program(content: &[u8], libraries: &[PathBuf]) -> Result<Layer> {
     let mut layer = Builder::default();
@@ -177,7 +229,7 @@ fn program(content: &[u8], libraries: &[PathBuf]) -> Result<Layer> {
         let content = std::fs::read(library).with_context(|| format!("{}", library.display()))?;
         layer.file(&library.to_string_lossy(), &content, 0o755)?;
     }
-    if let Some(roots) = ROOTS.iter().find_map(|path| std::fs::read(path).ok()) {
+    if let Some(roots) = root_certificates() {
         layer.file(ROOTS[0], &roots, 0o644)?;
     }
     layer.folder("tmp", 0o1777)?;
@@ -293,6 +345,24 @@ pub fn make(engine: &Engine, real_etcd: Option<&Path>, say: &dyn Fn(&str)) -> Re
     if let Some(made) = engine.images.get().filter(|_| real_etcd.is_none()) {
         return Ok(made.clone());
     }
+    let tag = own_tag();
+    let sources = sources();
+    let label = |repository: &str, label: &str| engine.image_label(&format!("{repository}:{tag}"), label);
+    let unchanged = sources.as_deref().and_then(|sources| Inventory::unchanged(sources, label));
+    let made = if let Some(repositories) = unchanged.filter(|_| real_etcd.is_none()) {
+        for repository in repositories {
+            share(engine, &format!("{repository}:{tag}"), &repository, &[])?;
+        }
+        Made { note: "unchanged".to_owned(), replaced: Vec::new() }
+    } else {
+        load_changed(engine, sources, real_etcd, say)?
+    };
+    engine.images.get_or_init(|| made.clone());
+    Ok(made)
+}
+
+/// Builds all images in memory, and loads those that the engine lacks.
+fn load_changed(engine: &Engine, sources: Option<String>, real_etcd: Option<&Path>, say: &dyn Fn(&str)) -> Result<Made> {
     say("reading this program");
     let Layers { program, on_node, userland, pause } = Layers::read(say)?;
     let etcd = real_etcd.map(etcd).transpose()?;
@@ -312,6 +382,10 @@ pub fn make(engine: &Engine, real_etcd: Option<&Path>, say: &dyn Fn(&str)) -> Re
     images.push(image("toolbox", json!({"Entrypoint": ["/balsa"], "Env": [PATH]}), vec![&program]));
     images.push(image("pause", json!({"Entrypoint": ["/pause"]}), vec![&pause]));
     images.push(image("busybox", json!({"Cmd": ["sh"], "Env": [PATH]}), vec![&userland]));
+    // Without etcd's image, so that the helpers' image is the same for all clusters.
+    if let Some(sources) = sources {
+        Inventory::attach(sources, &mut images);
+    }
     images.extend(etcd.as_ref().map(|layer| image("etcd", json!({"Entrypoint": ["/etcd"]}), vec![layer])));
     let changed: Vec<&Image<'_>> = images
         .iter()
@@ -325,12 +399,10 @@ pub fn make(engine: &Engine, real_etcd: Option<&Path>, say: &dyn Fn(&str)) -> Re
         note = format!("{} built, {} MB", changed.len(), parts.iter().map(Bytes::len).sum::<usize>() / 1_000_000);
         engine.load(parts)?;
     }
-    for Image { name, .. } in &images {
-        share(engine, name, name.split(':').next().unwrap_or(name), &replaced)?;
+    for image in &images {
+        share(engine, &image.name, image.repository(), &replaced)?;
     }
-    let made = Made { note, replaced };
-    engine.images.get_or_init(|| made.clone());
-    Ok(made)
+    Ok(Made { note, replaced })
 }
 
 /// Moves the shared tag of `repository` to one of our images. An image of another version that would be left without a name gets `kept-ID`.
@@ -375,6 +447,26 @@ mod tests {
         let manifest: Value = serde_json::from_str(&manifest).expect("JSON");
         assert_eq!(manifest[1]["RepoTags"], json!(["docker.io/x/two:1"]));
         assert_eq!(manifest[0]["Layers"], manifest[1]["Layers"]);
+    }
+
+    #[test]
+    fn images_are_unchanged_only_with_the_same_sources_and_all_fingerprints() {
+        let unchanged = |sources: &str, present: &[Image<'_>]| {
+            Inventory::unchanged(sources, |repository, label| {
+                let image = present.iter().find(|image| image.repository() == repository)?;
+                let config: Value = serde_json::from_str(&image.config().0).ok()?;
+                config["config"]["Labels"][label].as_str().map(str::to_owned)
+            })
+        };
+        let repositories = ["balsa/pause", HELPER];
+        let mut images = repositories.map(|name| Image { name: format!("{name}:tag"), run: json!({}), layers: Vec::new() });
+        assert_eq!(unchanged("a", &images), None, "made by an earlier version");
+        Inventory::attach("a".to_owned(), &mut images);
+        assert_eq!(unchanged("a", &images).unwrap_or_default(), repositories);
+        assert_eq!(unchanged("b", &images), None, "made by another build");
+        assert_eq!(unchanged("a", &images[1..]), None, "one was removed");
+        images[0].run["Cmd"] = json!(["sh"]);
+        assert_eq!(unchanged("a", &images), None, "one was replaced");
     }
 
     #[test]

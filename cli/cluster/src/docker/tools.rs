@@ -15,7 +15,7 @@ use balsa_host::needs::{Need, Packages, ensure};
 use balsa_host::run;
 
 use crate::docker::busybox;
-use crate::support::archive::{Builder, gzip};
+use crate::support::archive::{Builder, gzip, hex};
 
 /// Ends a program that carries tools; before it stands their size.
 const MARK: &[u8; 16] = b"balsa-tools-v1\0\n";
@@ -145,14 +145,21 @@ pub fn separate(program: &[u8]) -> Result<(&[u8], Tools)> {
     Ok((&program[..start], tools))
 }
 
+/// Identifies the tools that a program carries, from its last bytes.
+pub fn embedded_checksum(program: &Path) -> Result<Option<String>> {
+    // gzip ends with the CRC and the size of its content, in 8 bytes. The compressed size takes another 8.
+    let mut end = [0; 16 + MARK.len()];
+    let file = std::fs::File::open(program)?;
+    let offset = file.metadata()?.len().saturating_sub(end.len() as u64);
+    file.read_exact_at(&mut end, offset)?;
+    Ok(end.strip_suffix(MARK).map(hex))
+}
+
 /// Those that this program carries, else this machine's, which are installed where they are missing and this user may.
 pub fn tools(say: &dyn Fn(&str)) -> Result<Tools> {
     let path = std::env::current_exe().context("cannot locate this program")?;
-    let file = std::fs::File::open(&path).with_context(|| format!("{}", path.display()))?;
-    let mut end = [0; MARK.len()];
-    file.read_exact_at(&mut end, file.metadata()?.len().saturating_sub(MARK.len() as u64))?;
     // This saves reading all of a program that carries nothing.
-    if end != *MARK {
+    if embedded_checksum(&path).with_context(|| format!("{}", path.display()))?.is_none() {
         return Tools::of_machine(say);
     }
     let own = std::fs::read(&path).with_context(|| format!("{}", path.display()))?;
@@ -285,6 +292,22 @@ mod tests {
         assert_eq!(tools.notices().next(), Some(("busybox-static", b"GPL".as_slice())));
         assert!(embedded(b"program").expect("readable").is_none());
         assert_eq!(payload_start(&[&[255u8; 8][..], MARK].concat()), None, "a size that cannot be");
+    }
+
+    #[test]
+    fn the_checksum_changes_with_a_tool() -> Result<()> {
+        let file = tempfile::NamedTempFile::new()?;
+        let checksum = |program: Vec<u8>| {
+            std::fs::write(&file, program)?;
+            embedded_checksum(file.path())
+        };
+        assert_eq!(checksum(vec![0; 100])?, None);
+        let mut tools = some();
+        let first = checksum(embed(vec![0; 100], &tools)?)?;
+        assert_eq!(checksum(embed(vec![0; 100], &tools)?)?, first);
+        tools.files[0].content = b"c".to_vec();
+        assert_ne!(checksum(embed(vec![0; 100], &tools)?)?, first);
+        Ok(())
     }
 
     #[test]
