@@ -88,6 +88,10 @@ refusals! {
     DuplicateKey = InvalidArgument, "etcdserver: duplicate key given in txn request";
     /// A sort order or target that does not exist.
     InvalidSortOption = InvalidArgument, "etcdserver: invalid sort option";
+    /// A streamed range in another order than that of its keys.
+    SortedStream = Unimplemented, "RangeStream does not support custom sort orders";
+    /// A streamed range with a minimum or maximum revision.
+    FilteredStream = Unimplemented, "RangeStream does not support revision filters";
     /// A request past the size limit.
     RequestTooLarge = InvalidArgument, "etcdserver: request is too large";
     /// A revision that compaction removed.

@@ -7,7 +7,7 @@ use balsa_process::identity::{self, Actor, names};
 use balsa_proto::etcd::etcdserverpb::kv_server::{Kv, KvServer};
 use balsa_proto::etcd::etcdserverpb::{
     CompactionRequest, CompactionResponse, DeleteRangeRequest, DeleteRangeResponse, PutRequest, PutResponse, RangeRequest,
-    RangeResponse, TxnRequest, TxnResponse,
+    RangeResponse, RangeStreamResponse, TxnRequest, TxnResponse,
 };
 use balsa_proto::observer::observer_server::{Observer, ObserverServer};
 use balsa_proto::observer::{
@@ -105,6 +105,12 @@ impl Kv for Past {
     async fn range(&self, request: Request<RangeRequest>) -> Result<Response<RangeResponse>, Status> {
         let request = request.into_inner();
         self.on_disk(move |own| own.archive.range(&request)).await.map(Response::new)
+    }
+
+    type RangeStreamStream = tokio_stream::Empty<Result<RangeStreamResponse, Status>>;
+
+    async fn range_stream(&self, _: Request<RangeRequest>) -> Result<Response<Self::RangeStreamStream>, Status> {
+        Err(Status::unimplemented("the observer does not stream ranges: use Range"))
     }
 
     async fn put(&self, _: Request<PutRequest>) -> Result<Response<PutResponse>, Status> {

@@ -10,7 +10,7 @@ use balsa_proto::etcd::etcdserverpb::kv_client::KvClient;
 use balsa_proto::etcd::etcdserverpb::kv_server::{Kv, KvServer};
 use balsa_proto::etcd::etcdserverpb::{
     CompactionRequest, CompactionResponse, DeleteRangeRequest, DeleteRangeResponse, PutRequest, PutResponse, RangeRequest,
-    RangeResponse, TxnRequest, TxnResponse,
+    RangeResponse, RangeStreamResponse, TxnRequest, TxnResponse,
 };
 use futures::future::BoxFuture;
 use tokio_util::task::TaskTracker;
@@ -172,6 +172,12 @@ impl Kv for Link {
 
     async fn txn(&self, request: Request<TxnRequest>) -> Answer<TxnResponse> {
         self.carry(Call::Write, request.into_inner(), |mut store, request| async move { store.txn(request).await }).await
+    }
+
+    type RangeStreamStream = tokio_stream::Empty<Result<RangeStreamResponse, Status>>;
+
+    async fn range_stream(&self, _: Request<RangeRequest>) -> Answer<Self::RangeStreamStream> {
+        Err(Status::unimplemented("range_stream"))
     }
 
     async fn put(&self, request: Request<PutRequest>) -> Answer<PutResponse> {

@@ -60,6 +60,12 @@ impl Kv for Member {
         self.refusals.lock().pop().map_or(Ok(done), Err)
     }
 
+    type RangeStreamStream = tokio_stream::Empty<Result<RangeStreamResponse, Status>>;
+
+    async fn range_stream(&self, _: Request<RangeRequest>) -> Answer<Self::RangeStreamStream> {
+        Err(Status::unimplemented("range_stream"))
+    }
+
     async fn put(&self, _: Request<PutRequest>) -> Answer<PutResponse> {
         Err(Status::unimplemented("put"))
     }

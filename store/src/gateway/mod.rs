@@ -231,7 +231,8 @@ mod tests {
             methods().unwrap().values().map(|method| method.full_name().to_owned()).collect();
         let pool = DescriptorPool::decode(balsa_proto::etcd::DESCRIPTORS).unwrap();
         for method in pool.services().flat_map(|service| service.methods().collect::<Vec<_>>()) {
-            assert!(known.contains(method.full_name()), "{}", method.full_name());
+            // etcd's gateway has no path for this one either.
+            assert_eq!(known.contains(method.full_name()), method.name() != "RangeStream", "{}", method.full_name());
         }
     }
 }

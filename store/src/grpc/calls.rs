@@ -22,7 +22,9 @@ macro_rules! methods {
 }
 
 methods! {
-    "etcdserverpb.KV" { Range = "unary", Put = "unary", DeleteRange = "unary", Txn = "unary", Compact = "unary" }
+    "etcdserverpb.KV" {
+        Range = "unary", RangeStream = "server_stream", Put = "unary", DeleteRange = "unary", Txn = "unary", Compact = "unary",
+    }
     "etcdserverpb.Watch" { Watch = "bidi_stream" }
     "etcdserverpb.Lease" {
         LeaseGrant = "unary", LeaseRevoke = "unary", LeaseKeepAlive = "bidi_stream", LeaseTimeToLive = "unary",

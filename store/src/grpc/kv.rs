@@ -6,10 +6,11 @@ use balsa_proto::etcd::etcdserverpb::kv_server::Kv;
 use balsa_process::steps::{Begun, Stage, Step, is_on, is_reported};
 use balsa_proto::etcd::etcdserverpb::{
     CompactionRequest, CompactionResponse, DeleteRangeRequest, DeleteRangeResponse, PutRequest, PutResponse,
-    RangeRequest, RangeResponse, ResponseHeader, TxnRequest, TxnResponse,
+    RangeRequest, RangeResponse, RangeStreamResponse, ResponseHeader, TxnRequest, TxnResponse,
 };
 use balsa_proto::etcd::etcdserverpb::compare::TargetUnion;
 use balsa_proto::steps::TRACED_KEY;
+use futures::stream::{self, BoxStream, StreamExt as _, TryStreamExt as _};
 use tonic::{Request, Response, Status};
 
 use super::calls::Method;
@@ -18,12 +19,15 @@ use crate::command::{Command, Outcome};
 use crate::disk::view::DiskView;
 use crate::error::Refusal;
 use crate::ledger::admit;
+use crate::mvcc::cursor::{Chunk, Cursor};
 use crate::mvcc::{check, range, txn};
 use crate::replica::Replica;
 use crate::replica::applied::flag;
 
 /// How long a replica that is behind a client may take to catch up.
 const CATCH_UP: Duration = Duration::from_secs(1);
+
+type Chunks = BoxStream<'static, Result<RangeStreamResponse, Status>>;
 
 /// Reads without blocking the runtime: a key at once, anything larger on a thread for it.
 async fn read<T: Send + 'static>(
@@ -86,6 +90,35 @@ impl Service {
         self.still_permitted(permitted_at)?;
         self.fill(&mut response.header);
         Ok(response)
+    }
+
+    /// The first chunk is read at once, and each further one when the connection has room for it.
+    async fn get_in_chunks(&self, caller: &Caller, request: RangeRequest) -> Result<Chunks, Status> {
+        let cursor = Cursor::new(request.clone())?;
+        if !request.serializable {
+            self.replica.linearize().await?;
+        }
+        let permitted_at = self.permit(|ledger| admit::admit_range(ledger, &request, caller.as_ref()))?;
+        let (first, rest) = match self.read_chunk(cursor.clone(), permitted_at).await {
+            Err(status) if request.serializable && self.caught_up(&status).await => self.read_chunk(cursor, permitted_at).await,
+            done => done,
+        }?;
+        let rest = stream::try_unfold((self.clone(), rest), move |(service, cursor)| async move {
+            let Some(cursor) = cursor else { return Ok::<_, Status>(None) };
+            let (response, rest) = service.read_chunk(cursor, permitted_at).await?;
+            Ok(Some((response, (service, rest))))
+        });
+        let responses = stream::iter([Ok(first)]).chain(rest);
+        Ok(responses.map_ok(|response| RangeStreamResponse { range_response: Some(response) }).boxed())
+    }
+
+    async fn read_chunk(&self, cursor: Cursor, permitted_at: Option<u64>) -> Result<Chunk, Status> {
+        let (mut response, rest) = read(&self.replica, false, move |view| cursor.read(view, view.position()?)).await?;
+        self.still_permitted(permitted_at)?;
+        if rest.is_none() {
+            self.fill(&mut response.header);
+        }
+        Ok((response, rest))
     }
 
     /// Looks at permissions, while auth is on; says at which auth revision.
@@ -197,6 +230,17 @@ impl Kv for Service {
             let local = request.get_ref().serializable;
             let caller = if local { self.caller_of_any(&request).await? } else { self.caller(&request).await? };
             self.get(&caller, request.into_inner()).await
+        })
+        .await
+    }
+
+    type RangeStreamStream = Chunks;
+
+    async fn range_stream(&self, request: Request<RangeRequest>) -> Result<Response<Chunks>, Status> {
+        self.call(Method::RangeStream, async {
+            let caller = self.caller(&request).await?;
+            self.needs_leader(&request)?;
+            self.get_in_chunks(&caller, request.into_inner()).await
         })
         .await
     }

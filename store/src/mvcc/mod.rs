@@ -7,6 +7,7 @@
 //! several changes of one command share it (`main`) and are told apart by `sub`.
 
 pub mod check;
+pub mod cursor;
 pub mod memory;
 pub mod range;
 pub mod txn;

@@ -32,21 +32,14 @@ pub fn range(view: &impl View, request: &RangeRequest, position: Position) -> Re
     let order = SortOrder::try_from(request.sort_order).map_err(|_| Refusal::InvalidSortOption)?;
     let target = SortTarget::try_from(request.sort_target).map_err(|_| Refusal::InvalidSortOption)?;
     let keys = KeyRange::new(&request.key, &request.range_end);
-    let sorts = order == SortOrder::Descend || target != SortTarget::Key;
     // Without an order etcd takes the first keys up to the limit, and one, and sorts those by the target.
     let takes_first = order == SortOrder::None || (order == SortOrder::Ascend && target == SortTarget::Key);
-    let filters = [
-        request.min_mod_revision,
-        request.max_mod_revision,
-        request.min_create_revision,
-        request.max_create_revision,
-    ];
     if request.count_only {
         return Ok(RangeResponse { header, count: view.count(&keys, at)?, ..RangeResponse::default() });
     }
     // Such a read may stop at its limit, unless it filters: what is behind it is counted, not read.
     let keep = match usize::try_from(request.limit) {
-        Ok(limit) if limit > 0 && takes_first && filters == [0; 4] => limit.saturating_add(1),
+        Ok(limit) if limit > 0 && takes_first && !is_filtered(request) => limit.saturating_add(1),
         _ => usize::MAX,
     };
     let keys_only = request.keys_only && target != SortTarget::Value;
@@ -61,7 +54,7 @@ pub fn range(view: &impl View, request: &RangeRequest, position: Position) -> Re
     if kvs.len() >= keep {
         count = view.count(&keys, at)?;
     }
-    if sorts {
+    if is_sorted(request) {
         sort(&mut kvs, order, target);
     }
     let mut more = false;
@@ -76,6 +69,16 @@ pub fn range(view: &impl View, request: &RangeRequest, position: Position) -> Re
         kvs.iter_mut().for_each(|kv| kv.value.clear());
     }
     Ok(RangeResponse { header, kvs, more, count })
+}
+
+/// Whether it asks for another order than that of the keys.
+pub(super) fn is_sorted(request: &RangeRequest) -> bool {
+    request.sort_order() == SortOrder::Descend || request.sort_target() != SortTarget::Key
+}
+
+/// Whether it has a minimum or maximum revision.
+pub(super) fn is_filtered(request: &RangeRequest) -> bool {
+    [request.min_mod_revision, request.max_mod_revision, request.min_create_revision, request.max_create_revision] != [0; 4]
 }
 
 fn passes(request: &RangeRequest, modified: i64, created: i64) -> bool {

@@ -82,6 +82,8 @@ async fn who_may_do_what_is_decided_by_roles() {
     assert_eq!(client.kv.range(by(&alice, get("a/", "a0"))).await.unwrap().into_inner().kvs.len(), 2);
     denied(client.kv.range(by(&alice, get("b/1", ""))).await.map(drop), "a key outside");
     denied(client.kv.range(by(&alice, get("a/", "b"))).await.map(drop), "more than is granted");
+    client.kv.range_stream(by(&alice, get("a/", "a0"))).await.unwrap();
+    denied(client.kv.range_stream(by(&alice, get("a/", "b"))).await.map(drop), "a stream of more than is granted");
     denied(client.kv.put(by(&alice, put("a/1"))).await.map(drop), "only reading is granted");
     let hidden = RequestOp { request: Some(Op::RequestPut(put("b/1"))) };
     let read = RequestOp { request: Some(Op::RequestRange(get("a/1", ""))) };

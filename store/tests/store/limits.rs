@@ -36,7 +36,7 @@ async fn services_are_listed_and_described_by_reflection() {
     let file = prost_types::FileDescriptorProto::decode(files.file_descriptor_proto[0].as_slice()).unwrap();
     let service = file.service.iter().find(|service| service.name() == "KV").unwrap();
     let methods: Vec<&str> = service.method.iter().map(|method| method.name()).collect();
-    assert_eq!(methods, ["Range", "Put", "DeleteRange", "Txn", "Compact"]);
+    assert_eq!(methods, ["Range", "RangeStream", "Put", "DeleteRange", "Txn", "Compact"]);
     let unknown = ask(MessageRequest::FileContainingSymbol("no.Such".to_owned())).await.unwrap_err();
     assert_eq!(unknown.code(), Code::NotFound);
     // Older tools know only the version before.

@@ -26,6 +26,7 @@ mod offline;
 mod partitions;
 mod process;
 mod properties;
+mod range_stream;
 mod recorded;
 mod semantics;
 mod spaces;
