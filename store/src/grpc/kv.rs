@@ -78,12 +78,17 @@ impl Service {
             && matches!(tokio::time::timeout(CATCH_UP, self.replica.linearize()).await, Ok(Ok(())))
     }
 
-    async fn get_once(&self, caller: &Caller, request: RangeRequest) -> Result<RangeResponse, Status> {
-        check::range(&request)?;
+    /// Waits for committed writes unless the read is serializable, then checks its permission as [`Self::permit`] does.
+    async fn prepare_range(&self, caller: &Caller, request: &RangeRequest) -> Result<Option<u64>, Status> {
         if !request.serializable {
             self.replica.linearize().await?;
         }
-        let permitted_at = self.permit(|ledger| admit::admit_range(ledger, &request, caller.as_ref()))?;
+        self.permit(|ledger| admit::admit_range(ledger, request, caller.as_ref()))
+    }
+
+    async fn get_once(&self, caller: &Caller, request: RangeRequest) -> Result<RangeResponse, Status> {
+        check::range(&request)?;
+        let permitted_at = self.prepare_range(caller, &request).await?;
         let small = request.range_end.is_empty();
         let mut response =
             read(&self.replica, small, move |view| range::range(view, &request, view.position()?)).await?;
@@ -95,10 +100,7 @@ impl Service {
     /// The first chunk is read at once, and each further one when the connection has room for it.
     async fn get_in_chunks(&self, caller: &Caller, request: RangeRequest) -> Result<Chunks, Status> {
         let cursor = Cursor::new(request.clone())?;
-        if !request.serializable {
-            self.replica.linearize().await?;
-        }
-        let permitted_at = self.permit(|ledger| admit::admit_range(ledger, &request, caller.as_ref()))?;
+        let permitted_at = self.prepare_range(caller, &request).await?;
         let (first, rest) = match self.read_chunk(cursor.clone(), permitted_at).await {
             Err(status) if request.serializable && self.caught_up(&status).await => self.read_chunk(cursor, permitted_at).await,
             done => done,

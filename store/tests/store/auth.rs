@@ -14,6 +14,7 @@ use tonic::{Code, Request, Status};
 
 use crate::faults::signal;
 use crate::process::{leader, start_three};
+use crate::range_stream::merge;
 use crate::support::{Client, Cluster, eventually, single};
 
 /// With a token.
@@ -82,7 +83,7 @@ async fn who_may_do_what_is_decided_by_roles() {
     assert_eq!(client.kv.range(by(&alice, get("a/", "a0"))).await.unwrap().into_inner().kvs.len(), 2);
     denied(client.kv.range(by(&alice, get("b/1", ""))).await.map(drop), "a key outside");
     denied(client.kv.range(by(&alice, get("a/", "b"))).await.map(drop), "more than is granted");
-    client.kv.range_stream(by(&alice, get("a/", "a0"))).await.unwrap();
+    assert_eq!(merge(client.kv.range_stream(by(&alice, get("a/", "a0"))).await).await.unwrap().into_inner().kvs.len(), 2);
     denied(client.kv.range_stream(by(&alice, get("a/", "b"))).await.map(drop), "a stream of more than is granted");
     denied(client.kv.put(by(&alice, put("a/1"))).await.map(drop), "only reading is granted");
     let hidden = RequestOp { request: Some(Op::RequestPut(put("b/1"))) };

@@ -11,7 +11,7 @@ const KEYS: i64 = 60;
 const VALUE_BYTES: usize = 400_000;
 
 /// Joins the chunks, of which only the last may have more than keys.
-async fn merge(stream: Result<Response<Streaming<RangeStreamResponse>>, Status>) -> Result<Response<RangeResponse>, Status> {
+pub async fn merge(stream: Result<Response<Streaming<RangeStreamResponse>>, Status>) -> Result<Response<RangeResponse>, Status> {
     let mut stream = stream?.into_inner();
     let mut whole = RangeResponse::default();
     while let Some(message) = stream.message().await? {
