@@ -13,6 +13,15 @@ pub struct At<'a> {
     pub path: String,
     /// What stands there.
     pub value: &'a Value,
+    /// If false, the paths below this place stay empty.
+    has_paths: bool,
+}
+
+/// What `check` finds in an object. Most objects are valid, so paths are built only in a second run, if the first has found anything.
+/// `check` may use paths in its messages, but must not decide by them.
+pub fn findings<T>(object: &Value, check: impl Fn(&At<'_>) -> Vec<T>) -> Vec<T> {
+    let without_paths = At { has_paths: false, ..At::root(object) };
+    if check(&without_paths).is_empty() { Vec::new() } else { check(&At::root(object)) }
 }
 
 /// Every place that is looked at has its path: this is hot, and formatting costs several times as much.
@@ -34,17 +43,22 @@ pub fn member<'a>(object: &'a Value, name: &str) -> Option<&'a Value> {
 impl<'a> At<'a> {
     /// The object itself.
     pub fn root(value: &'a Value) -> Self {
-        Self { path: String::new(), value }
+        Self::new(String::new(), value)
     }
 
     /// A value at a path of the caller's choice.
     pub fn new(path: impl Into<String>, value: &'a Value) -> Self {
-        Self { path: path.into(), value }
+        Self { path: path.into(), value, has_paths: true }
+    }
+
+    fn child(&self, value: &'a Value, path: impl FnOnce() -> String) -> Self {
+        let path = if self.has_paths { path() } else { String::new() };
+        Self { path, value, has_paths: self.has_paths }
     }
 
     /// A member.
     pub fn get(&self, name: &str) -> Self {
-        Self { path: self.sub(name), value: member(self.value, name).unwrap_or(&NULL) }
+        self.child(member(self.value, name).unwrap_or(&NULL), || self.sub(name))
     }
 
     /// Whether a member is set. Unlike [`Self::get`], this builds no path.
@@ -54,7 +68,7 @@ impl<'a> At<'a> {
 
     /// A member of a member; the path is written with dots.
     pub fn at(&self, path: &str) -> Self {
-        Self { path: self.sub(path), value: find(self.value, path) }
+        self.child(find(self.value, path), || self.sub(path))
     }
 
     /// The path of a member.
@@ -70,18 +84,14 @@ impl<'a> At<'a> {
     /// The items of a list; none where it is no list.
     pub fn items(&self) -> impl Iterator<Item = Self> + use<'a> {
         let items: &'a [Value] = self.value.as_array().map_or(&[], Vec::as_slice);
-        let path = if items.is_empty() { String::new() } else { self.path.clone() };
-        items.iter().enumerate().map(move |(index, value)| Self { path: joined(&[&path, "[", &index.to_string(), "]"]), value })
+        let list = if items.is_empty() { Self::root(&NULL) } else { self.clone() };
+        items.iter().enumerate().map(move |(index, value)| list.child(value, || list.key(&index.to_string())))
     }
 
     /// The entries of a map, with paths as in `limits[cpu]`.
     pub fn entries(&self) -> impl Iterator<Item = (&'a str, Self)> + use<'a> {
-        let path = self.path.clone();
-        self.value
-            .as_object()
-            .into_iter()
-            .flatten()
-            .map(move |(key, value)| (key.as_str(), Self { path: joined(&[&path, "[", key, "]"]), value }))
+        let map = self.clone();
+        self.value.as_object().into_iter().flatten().map(move |(key, value)| (key.as_str(), map.child(value, || map.key(key))))
     }
 
     /// Text; empty where there is none.
@@ -159,7 +169,17 @@ pub fn text<'a>(object: &'a Value, path: &str) -> &'a str {
 
 /// The value at a path such as `status.phase`; null where there is none.
 pub fn find<'a>(object: &'a Value, path: &str) -> &'a Value {
-    path.split('.').try_fold(object, member).unwrap_or(&NULL)
+    steps(path, b'.').try_fold(object, member).unwrap_or(&NULL)
+}
+
+/// As `str::split` for an ASCII separator. That is made for long texts, and takes several times as long on a path.
+pub fn steps(path: &str, separator: u8) -> impl Iterator<Item = &str> {
+    let mut start = 0;
+    path.as_bytes().split(move |byte| *byte == separator).map(move |step| {
+        let step = &path[start..start + step.len()];
+        start += step.len() + 1;
+        step
+    })
 }
 
 /// The items at a path; none where there is no list.

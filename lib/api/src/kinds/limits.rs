@@ -243,7 +243,7 @@ fn scope_selector(findings: &mut Findings, spec: &At<'_>) {
     let all = spec.at("scopeSelector.matchExpressions");
     let mut named = Vec::new();
     for one in all.items() {
-        let part = |name: &str| At { path: all.sub(name), value: one.get(name).value };
+        let part = |name: &str| At::new(all.sub(name), one.get(name).value);
         let (scope, operator, values) = (part("scopeName"), part("operator"), part("values"));
         if !SCOPES.contains(&scope.str()) {
             findings.push(scope.invalid("unsupported scope"));
@@ -267,7 +267,7 @@ fn scope_selector(findings: &mut Findings, spec: &At<'_>) {
         }
         named.push(scope.str());
     }
-    conflicting(findings, &named, &At { path: all.path.clone(), value: spec.get("scopes").value });
+    conflicting(findings, &named, &At::new(all.path.clone(), spec.get("scopes").value));
 }
 
 /// A selector as Kubernetes prints it: with the names of its own types.

@@ -38,6 +38,8 @@ mod workload_status;
 
 use std::sync::OnceLock;
 
+use rustc_hash::FxHashMap;
+
 pub use definition::{ALL_VERBS, Definition, NAME as NAME_COLUMN, SCALE};
 
 use crate::kind::Kind;
@@ -120,7 +122,9 @@ pub fn all() -> &'static [&'static dyn Kind] {
 
 /// A kind by group, version and plural, as URLs name it.
 pub fn find(group: &str, version: &str, plural: &str) -> Option<&'static dyn Kind> {
-    all().binary_search_by(|kind| sort_key(*kind).cmp(&(group, plural, version))).ok().map(|index| all()[index])
+    static BY_URL: OnceLock<FxHashMap<(&str, &str, &str), &dyn Kind>> = OnceLock::new();
+    let by_url = BY_URL.get_or_init(|| all().iter().map(|kind| (sort_key(*kind), *kind)).collect());
+    by_url.get(&(group, plural, version)).copied()
 }
 
 fn sort_key(kind: &dyn Kind) -> (&str, &str, &str) {

@@ -347,12 +347,15 @@ pub fn changed(new: &Value, old: &Value, shape: Shape<'_>) -> Set {
         // What was in it has gone, and nothing has come.
         (_, Value::Null, Value::Object(_) | Value::Array(_)) if !matches!(shape, Shape::Atomic) => Set::default(),
         (_, Value::Object(new), Value::Object(old)) if shape.has_members() => {
-            let children = new.iter().filter_map(|(name, below)| {
+            let mut children = BTreeMap::new();
+            for (name, below) in new {
                 let shape = member(shape, name);
                 let set = old.get(name).map_or_else(|| of_new(below, shape), |old| changed(below, old, shape));
-                (!set.is_empty()).then(|| (["f:", name].concat(), set))
-            });
-            Set { member: false, children: children.collect() }
+                if !set.is_empty() {
+                    children.insert(["f:", name].concat(), set);
+                }
+            }
+            Set { member: false, children }
         }
         (Shape::ListMap(..) | Shape::CustomList(_), Value::Array(new), Value::Array(old)) => {
             let mut children = BTreeMap::new();

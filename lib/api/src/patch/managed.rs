@@ -36,6 +36,11 @@ pub(super) struct Entry {
 
 /// The object without the fields that never have an owner.
 pub(super) fn stripped(object: &Value) -> Value {
+    stripped_without(object, &[])
+}
+
+/// The same, also without these members.
+fn stripped_without(object: &Value, skipped: &[&str]) -> Value {
     const META: [&str; 11] = [
         "name",
         "namespace",
@@ -50,11 +55,14 @@ pub(super) fn stripped(object: &Value) -> Value {
         "deletionGracePeriodSeconds",
     ];
     let without = |map: &Map<String, Value>, names: &[&str]| -> Map<String, Value> {
-        let kept = map.iter().filter(|(name, _)| !names.contains(&name.as_str()));
-        kept.map(|(name, value)| (name.clone(), value.clone())).collect()
+        let mut kept = Map::new();
+        for (name, value) in map.iter().filter(|(name, _)| !names.contains(&name.as_str())) {
+            kept.insert(name.clone(), value.clone());
+        }
+        kept
     };
     let Value::Object(map) = object else { return object.clone() };
-    let mut out = without(map, &["apiVersion", "kind", "metadata"]);
+    let mut out = without(map, &[&["apiVersion", "kind", "metadata"], skipped].concat());
     match map.get("metadata") {
         Some(Value::Object(meta)) => {
             let meta = without(meta, &META);
@@ -201,15 +209,19 @@ pub fn track(kind: &dyn Kind, old: Option<&Value>, new: &mut Value, writer: Writ
         write(new, Vec::new());
         return;
     }
-    let (api_version, ignored) = (text(new, "apiVersion").to_owned(), ignored(kind, writer.subresource));
+    let api_version = text(new, "apiVersion").to_owned();
+    let mut skipped = ignored(kind, writer.subresource).to_vec();
+    if let Some(old) = old {
+        // Most updates leave one of these as it is, and then none of its fields changes its owner.
+        skipped.extend(["spec", "status", "data"].into_iter().filter(|name| old.get(name) == new.get(name)));
+    }
     // The spec is most of an object, so it is moved to `after` and back instead of being copied.
     let spec = new.get_mut("spec").map(Value::take);
-    let (mut after, mut before) = (stripped(new), old.map_or_else(|| stripped(&blank(kind)), stripped));
-    for state in [&mut after, &mut before] {
-        if let Value::Object(state) = state {
-            ignored.iter().for_each(|name| drop(state.remove(*name)));
-        }
-    }
+    let mut after = stripped_without(new, &skipped);
+    let mut before = match old {
+        Some(old) => stripped_without(old, &skipped),
+        None => stripped_without(&blank(kind), &skipped),
+    };
     if let Some(spec) = spec {
         *after.get_mut("spec").unwrap_or_else(|| &mut new["spec"]) = spec;
     }

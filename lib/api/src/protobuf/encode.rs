@@ -119,6 +119,11 @@ impl Backwards {
     }
 
     fn varint(&mut self, value: u64) {
+        if value < 0x80 && self.start > 0 {
+            self.start -= 1;
+            self.bytes[self.start] = value as u8;
+            return;
+        }
         let mut bytes = [0u8; 10];
         encode_varint(value, &mut &mut bytes[..]);
         self.put(&bytes[..encoded_len_varint(value)]);
@@ -171,6 +176,8 @@ struct Encoder {
 
 impl Encoder {
     fn message(&self, message: &Message, map: &Map<String, Value>, out: &mut Backwards) {
+        // Most fields are absent. A scan rejects nearly every member by its length, while the map would compare bytes.
+        let members = Vec::from_iter(map.iter().map(|(name, value)| (name.as_str(), value)));
         for field in message.fields.iter().rev().filter(|field| field.number != 0) {
             if let (true, Type::Message(index)) = (field.inline, &field.r#type) {
                 let end = out.len();
@@ -178,7 +185,8 @@ impl Encoder {
                 out.close(field.number, end);
                 continue;
             }
-            self.field(field, map.get(field.json).unwrap_or(&Value::Null), out);
+            let member = members.iter().find(|(name, _)| *name == field.json);
+            self.field(field, member.map_or(&Value::Null, |(_, value)| value), out);
         }
     }
 

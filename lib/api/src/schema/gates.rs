@@ -53,17 +53,21 @@ fn gated_inner(field: &Field) -> Option<&'static Message> {
 /// The disabled features that an object uses.
 fn used(value: &Value, message: &Message) -> BTreeSet<&'static str> {
     let mut gates = BTreeSet::new();
+    add_used(&mut gates, value, message);
+    gates
+}
+
+fn add_used(gates: &mut BTreeSet<&'static str>, value: &Value, message: &Message) {
     for (name, child) in value.as_object().into_iter().flatten() {
         let Some(field) = message.json.get(name.as_str()) else { continue };
         gates.extend(gate(field));
         let Some(inner) = gated_inner(field) else { continue };
         match (&field.r#type, child) {
-            (Type::List { .. }, Value::Array(items)) => gates.extend(items.iter().flat_map(|item| used(item, inner))),
-            (Type::Map(_), Value::Object(entries)) => gates.extend(entries.values().flat_map(|entry| used(entry, inner))),
-            _ => gates.extend(used(child, inner)),
+            (Type::List { .. }, Value::Array(items)) => items.iter().for_each(|item| add_used(gates, item, inner)),
+            (Type::Map(_), Value::Object(entries)) => entries.values().for_each(|entry| add_used(gates, entry, inner)),
+            _ => add_used(gates, child, inner),
         }
     }
-    gates
 }
 
 fn retain(value: &mut Value, message: &Message, keep: &dyn Fn(&str) -> bool) {

@@ -148,7 +148,7 @@ impl Message {
 #[derive(Debug)]
 pub struct Schema {
     messages: Vec<Message>,
-    by_name: BTreeMap<&'static str, usize>,
+    by_name: FxHashMap<&'static str, usize>,
     enums: BTreeMap<&'static str, Vec<&'static str>>,
 }
 
@@ -228,7 +228,7 @@ impl Schema {
     }
 
     fn parse(table: &'static str) -> Self {
-        let mut by_name = BTreeMap::new();
+        let mut by_name = FxHashMap::default();
         for (index, line) in table.lines().filter(|line| line.starts_with("T ")).enumerate() {
             let name = line[2..].split(' ').next().unwrap_or_default();
             by_name.insert(name, index);
@@ -274,7 +274,7 @@ fn open(messages: &[Message], index: usize) -> FxHashMap<&'static str, Field> {
     out
 }
 
-fn parse_type(text: &'static str, by_name: &BTreeMap<&'static str, usize>) -> Option<(Type, bool)> {
+fn parse_type(text: &'static str, by_name: &FxHashMap<&'static str, usize>) -> Option<(Type, bool)> {
     if let Some(rest) = text.strip_prefix('*') {
         return parse_type(rest, by_name).map(|(r#type, _)| (r#type, true));
     }
@@ -317,7 +317,7 @@ fn parse_type(text: &'static str, by_name: &BTreeMap<&'static str, usize>) -> Op
     Some((parsed, false))
 }
 
-fn parse_field(line: &'static str, by_name: &BTreeMap<&'static str, usize>) -> Option<Field> {
+fn parse_field(line: &'static str, by_name: &FxHashMap<&'static str, usize>) -> Option<Field> {
     let mut parts = line.splitn(4, '|');
     let (json, number, text, flags) = (parts.next()?, parts.next()?, parts.next()?, parts.next()?);
     let (r#type, pointer) = parse_type(text, by_name)?;

@@ -76,7 +76,7 @@ fn restart_rules(findings: &mut Findings, container: &At<'_>) {
 fn hooks_and_probes(findings: &mut Findings, container: &At<'_>, context: &Context<'_>) {
     lifecycle(findings, &container.get("lifecycle"), context);
     for name in ["livenessProbe", "readinessProbe", "startupProbe"] {
-        probe(findings, &container.get(name), context);
+        probe(findings, name, &container.get(name), context);
     }
 }
 
@@ -347,7 +347,7 @@ fn devices(findings: &mut Findings, container: &At<'_>, context: &Context<'_>) {
     }
 }
 
-fn probe(findings: &mut Findings, probe: &At<'_>, context: &Context<'_>) {
+fn probe(findings: &mut Findings, field: &str, probe: &At<'_>, context: &Context<'_>) {
     if !probe.is_set() {
         return;
     }
@@ -359,7 +359,7 @@ fn probe(findings: &mut Findings, probe: &At<'_>, context: &Context<'_>) {
     if grace.int().is_some_and(|seconds| seconds <= 0) {
         findings.push(grace.invalid("must be greater than 0"));
     }
-    if probe.path.ends_with("readinessProbe") {
+    if field == "readinessProbe" {
         if grace.is_set() {
             findings.push(grace.invalid("must not be set for readinessProbes"));
         }

@@ -20,7 +20,7 @@ pub mod warnings;
 use serde_json::{Value, json};
 
 use super::definition::{Definition, PLAIN, names, status_of};
-use crate::cursor::{At, list, text};
+use crate::cursor::{self, At, list, text};
 use crate::field::FieldError;
 use crate::kind::Subresource;
 
@@ -92,9 +92,11 @@ fn prepare_create(pod: &mut Value) {
 }
 
 fn validate(pod: &Value) -> Vec<FieldError> {
-    let mut findings = Vec::new();
-    spec::validate(&mut findings, &At::root(pod).get("spec"), true);
-    findings
+    cursor::findings(pod, |pod| {
+        let mut findings = Vec::new();
+        spec::validate(&mut findings, &pod.get("spec"), true);
+        findings
+    })
 }
 
 fn created(pod: &Value) -> Vec<FieldError> {
@@ -116,15 +118,16 @@ fn warned(pod: &Value, old: Option<&Value>) -> Vec<String> {
     if old.is_some() {
         return Vec::new();
     }
-    let pod = At::root(pod);
-    let mut out = warnings::name(&pod, "the Pod's hostname");
-    out.extend(warnings::template(&pod));
-    out
+    cursor::findings(pod, |pod| {
+        let mut out = warnings::name(pod, "the Pod's hostname");
+        out.extend(warnings::template(pod));
+        out
+    })
 }
 
 fn selectable(pod: &Value, field: &str) -> String {
     match field {
-        "spec.hostNetwork" => (crate::cursor::find(pod, field) == &Value::Bool(true)).to_string(),
+        "spec.hostNetwork" => (cursor::find(pod, field) == &Value::Bool(true)).to_string(),
         "status.podIP" | "status.podIPs" => match text(pod, "status.podIP") {
             "" => list(pod, "status.podIPs").first().map_or("", |first| text(first, "ip")).to_owned(),
             ip => ip.to_owned(),

@@ -196,7 +196,7 @@ fn extended_claim(findings: &mut Findings, at: &At<'_>, pod: &Value) {
             Some(_) => {}
         }
         // Its path has no index.
-        let request = At { path: at.sub("requestName"), value: mapping.get("requestName").value };
+        let request = At::new(at.sub("requestName"), mapping.get("requestName").value);
         each(findings, &request, &label_problems(request.str()));
         if !seen.insert([name.str(), resource.str(), request.str()]) {
             findings.extend([name, resource, mapping.get("requestName")].map(|at| at.duplicate()));
