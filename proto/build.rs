@@ -2,13 +2,14 @@
 
 use std::io::Error;
 
-const FILES: [&str; 13] = [
+const FILES: [&str; 14] = [
     "etcd/kv.proto",
     "etcd/rpc.proto",
     "etcd/auth.proto",
     "etcd/lock.proto",
     "etcd/election.proto",
     "balsa/store.proto",
+    "balsa/batch.proto",
     "balsa/raft.proto",
     "balsa/api.proto",
     "balsa/node.proto",

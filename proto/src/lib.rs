@@ -34,7 +34,7 @@ pub mod etcd {
     pub const DESCRIPTORS: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/etcd.bin"));
 }
 
-/// What the store replicates besides keys.
+/// What the store replicates besides keys, and its batches of transactions.
 pub use etcd::balsastorepb as store;
 
 /// Between replicas of the store.

@@ -19,6 +19,7 @@ use hyper_util::rt::{TokioIo, TokioTimer};
 use hyper_util::server::conn::auto::Builder;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio_util::sync::CancellationToken;
+use tokio_util::task::TaskTracker;
 use tonic::transport::server::Connected;
 use tower::ServiceExt as _;
 
@@ -38,6 +39,8 @@ pub struct Routes {
     /// Called without the router.
     pub kv: KvServer<Service>,
     pub others: axum::Router,
+    /// Counts the open connections.
+    pub clients: TaskTracker,
 }
 
 impl Routes {
@@ -80,6 +83,7 @@ async fn connection<T>(stream: T, routes: Arc<Routes>, stop: CancellationToken)
 where
     T: AsyncRead + AsyncWrite + Connected + Send + Unpin + 'static,
 {
+    let _counted = routes.clients.token();
     let peer = stream.connect_info();
     let service = service_fn(move |mut request: Request<Incoming>| {
         request.extensions_mut().insert(peer.clone());

@@ -104,7 +104,9 @@ fn appends(
     requests: impl Stream<Item = AppendRequest> + Send + 'static,
 ) -> BoxStream<'static, Result<AppendResponse, Status>> {
     let open = replica.append_stream_opened();
-    server::appends(replica.raft(), requests, move || open.accepted())
+    let clients = replica.clients().clone();
+    let answers = server::appends(replica.raft(), requests, move || open.accepted());
+    answers.map(move |answer| Ok(AppendResponse { has_no_clients: clients.is_empty(), ..answer? })).boxed()
 }
 
 /// Serves a rare call.

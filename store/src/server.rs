@@ -15,6 +15,7 @@ use balsa_proto::etcd::etcdserverpb::{
 use balsa_proto::etcd::v3electionpb::election_server::ElectionServer;
 use balsa_proto::etcd::v3lockpb::lock_server::LockServer;
 use balsa_proto::raft::raft_server::RaftServer;
+use balsa_proto::store::batch_server::BatchServer;
 use prometheus_client::registry::Registry;
 use tokio::sync::watch;
 use tokio_rustls::TlsAcceptor;
@@ -54,6 +55,7 @@ pub(crate) async fn serve_clients(
     }
     routes = routes
         .add_service(kv.clone())
+        .add_service(BatchServer::new(service.clone()).max_decoding_message_size(largest))
         .add_service(WatchServer::new(service.clone()).max_decoding_message_size(largest))
         .add_service(LeaseServer::new(service.clone()).max_decoding_message_size(largest))
         .add_service(LockServer::new(service.clone()).max_decoding_message_size(largest))
@@ -63,7 +65,8 @@ pub(crate) async fn serve_clients(
         .add_service(MaintenanceServer::new(service.clone()));
     let services = routes.into_axum_router();
     let gateway = if is_real { gateway::routes(services.clone(), largest)? } else { axum::Router::new() };
-    let routes = connections::Routes { kv, others: http::routes(service, registry).merge(gateway).merge(services).with_state(()) };
+    let others = http::routes(service, registry).merge(gateway).merge(services).with_state(());
+    let routes = connections::Routes { kv, others, clients: replica.clients().clone() };
     let serving = async {
         match identity {
             None => connections::serve(accept::plain(listener), routes, &stop).await,

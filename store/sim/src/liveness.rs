@@ -178,6 +178,24 @@ fn three_of_five_elect_a_leader_while_the_old_one_still_reaches_one_of_them() {
 }
 
 #[test]
+fn a_quorum_that_returns_is_used_at_once() {
+    check(3, async |quiet| {
+        quiet.calm().await?;
+        quiet.followers.iter().copied().for_each(cluster::crash);
+        // After this write only the leader has the longest log, so no follower could take over.
+        futures::join!(quiet.write(0, quiet.leader), sleep(millis(2_000, 9_000)));
+        cluster::start(quiet.followers[0]).await;
+        let returned = world::now();
+        let is_written = quiet.write(1, quiet.leader).await;
+        let waited = world::now() - returned;
+        if !is_written || waited > 1_000 {
+            world::halt(format!("the write takes {waited} ms; acknowledged: {is_written}"));
+        }
+        Some(())
+    });
+}
+
+#[test]
 fn the_first_leader_is_replaced_although_it_replicated_nothing() {
     let block_replication = || world::with(|world| world.replication_blocked = true);
     check_after(block_replication, 3, async |quiet| {

@@ -2,6 +2,7 @@
 //! keys is decided in [`crate::mvcc`], who may do it in [`crate::ledger`].
 
 pub mod auth;
+mod batch;
 pub mod calls;
 pub mod caller;
 pub mod cluster;

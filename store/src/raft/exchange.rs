@@ -25,6 +25,8 @@ const PATIENCE: Duration = Duration::from_secs(3);
 const WAITING: usize = 2;
 /// How long a commit notice is deferred, if the one before it was followed by an append this soon.
 const DEFER: Duration = Duration::from_millis(1);
+/// The same for a peer without clients, where no watch or read waits for the notice.
+const DEFER_WITHOUT_CLIENTS: Duration = Duration::from_millis(10);
 
 type Request = AppendEntriesRequest<TypeConfig>;
 type Requests = BoxStream<'static, Request>;
@@ -60,19 +62,25 @@ impl Taken {
 struct Notices {
     /// When the last one was taken.
     last: Option<Instant>,
-    /// Whether the last append came within [`DEFER`] of a notice.
+    /// Whether the last append came within [`Self::delay`] of a notice.
     is_busy: bool,
+    /// From the peer's last answer.
+    has_no_clients: bool,
     deferred: Option<Taken>,
 }
 
 impl Notices {
+    fn delay(&self) -> Duration {
+        if self.has_no_clients { DEFER_WITHOUT_CLIENTS } else { DEFER }
+    }
+
     /// Sends or defers a request.
     fn pass(&mut self, taken: Taken) {
         let is_notice = taken.request.entries.is_empty() && taken.request.leader_commit == taken.request.previous;
         if is_notice {
             self.last = Some(Instant::now());
         } else if let Some(last) = self.last.take() {
-            self.is_busy = last.elapsed() < DEFER;
+            self.is_busy = last.elapsed() < self.delay();
         }
         if is_notice && self.is_busy { self.deferred = Some(taken) } else { taken.send() }
     }
@@ -80,7 +88,7 @@ impl Notices {
     /// Returns when the deferred notice has to go out.
     async fn due(&self) {
         match self.last.filter(|_| self.deferred.is_some()) {
-            Some(last) => sleep_until(last + DEFER).await,
+            Some(last) => sleep_until(last + self.delay()).await,
             None => std::future::pending().await,
         }
     }
@@ -114,9 +122,11 @@ impl Exchange {
                 biased;
                 answer = self.answers.next() => {
                     let answer = match answer? {
-                        Ok(answer) => codec::from_wire_append_result(answer),
+                        Ok(answer) => answer,
                         Err(status) => return Some((Err(unreachable(status)), None)),
                     };
+                    self.notices.has_no_clients = answer.has_no_clients;
+                    let answer = codec::from_wire_append_result(answer);
                     self.unanswered.answered();
                     let rest = answer.is_ok().then_some(self);
                     return Some((Ok(answer), rest));
@@ -238,6 +248,28 @@ mod tests {
         tokio::time::sleep(3 * DEFER).await;
         assert_eq!(messages(None), 1, "the last notice is only late");
         assert_eq!([request(7, 8), notice(8)].map(|request| messages(Some(request))), [1, 1], "after a pause none is deferred");
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn only_a_peer_without_clients_gets_no_notices_between_slower_writes() {
+        for (has_no_clients, expected) in [(false, 8), (true, 5)] {
+            let (exchange, ask, mut sent, answer) = exchange();
+            let mut told = Box::pin(exchange.answers());
+            let mut messages = 0;
+            for index in 5..9 {
+                let notice = Request { leader_commit: request(index, index).prev_log_id, ..request(index, index) };
+                for (next, pause) in [(request(index - 1, index), Duration::ZERO), (notice, 4 * DEFER)] {
+                    ask.try_send(next).unwrap();
+                    assert!(tokio::time::timeout(pause, told.next()).await.is_err());
+                    if sent.try_recv().is_ok() {
+                        messages += 1;
+                        answer.try_send(Ok(wire::AppendResponse { has_no_clients, ..matched(index).unwrap() })).unwrap();
+                        assert!(told.next().await.is_some());
+                    }
+                }
+            }
+            assert_eq!(messages, expected);
+        }
     }
 
     #[tokio::test]

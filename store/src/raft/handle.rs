@@ -89,6 +89,14 @@ impl Seen<'_> {
         self.0.heartbeat.as_ref()?.get(&id)?.as_ref().map(|at| at.elapsed())
     }
 
+    /// At the leader `me`: how long ago it sent the newest message that a quorum has acknowledged.
+    pub fn silence_of_quorum(self, me: u64) -> Duration {
+        if self.0.membership_config.voter_ids().all(|id| id == me) {
+            return Duration::ZERO;
+        }
+        self.0.last_quorum_acked.as_ref().map_or(Duration::MAX, |at| at.elapsed())
+    }
+
     /// At the leader `me`: the longest that another member has been silent.
     pub fn longest_silence(self, me: u64) -> Duration {
         let others = self.0.membership_config.nodes().filter(|(id, _)| **id != me);

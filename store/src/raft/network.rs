@@ -9,7 +9,7 @@ use std::time::Duration;
 use balsa_process::tls::TlsIdentity;
 use balsa_proto::raft as wire;
 use bytes::Bytes;
-use futures::future::BoxFuture;
+use futures::future::{BoxFuture, FutureExt as _};
 use futures::stream::{BoxStream, Stream, StreamExt as _};
 use openraft::OptionalSend;
 use openraft::error::{NetworkError, RPCError, ReplicationClosed, StreamingError, Unreachable};
@@ -21,7 +21,7 @@ use openraft::raft::{
 use parking_lot::Mutex;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-use tokio::sync::mpsc;
+use tokio::sync::{mpsc, watch};
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::Status;
 
@@ -79,13 +79,27 @@ pub struct Network {
     transport: Transport,
     /// Peers that did not take the last append stream.
     silent: Arc<Mutex<BTreeSet<u64>>>,
+    /// Whether appends, heartbeats and new snapshots wait.
+    is_paused: watch::Sender<bool>,
     recorder: Recorder,
 }
 
 impl Network {
     /// Connects to nobody yet.
     pub fn new(me: u64, cluster: u64, identity: Option<TlsIdentity>) -> Self {
-        Self { me, transport: Transport::new(me, cluster, identity), silent: Arc::default(), recorder: Recorder::default() }
+        let transport = Transport::new(me, cluster, identity);
+        Self { me, transport, silent: Arc::default(), is_paused: watch::Sender::new(false), recorder: Recorder::default() }
+    }
+
+    /// Holds back every message that would renew this leader's lease at a peer, or lets them pass again.
+    pub fn pause_replication(&self, is_paused: bool) {
+        self.is_paused.send_replace(is_paused);
+    }
+
+    /// Returns when replication is not paused.
+    fn resumed(&self) -> impl Future<Output = ()> + use<> {
+        let mut is_paused = self.is_paused.subscribe();
+        async move { drop(is_paused.wait_for(|is_paused| !is_paused).await) }
     }
 
     /// The same with a recorder, which knows these members to begin with.
@@ -190,10 +204,12 @@ impl Link {
 
     /// Appends, and their answers in the same order. The call is made with the first request: openraft paces the
     /// requests after failures, so that a peer which is down is not asked in a busy loop.
-    fn append<S>(&self, mut input: S) -> BoxStream<'static, Appended>
+    fn append<S>(&self, input: S) -> BoxStream<'static, Appended>
     where
         S: Stream<Item = AppendEntriesRequest<TypeConfig>> + OptionalSend + Unpin + 'static,
     {
+        let network = self.network.clone();
+        let mut input = input.then(move |request| network.resumed().map(|()| request)).boxed();
         let (network, to, name, lane) = (self.network.clone(), self.to.clone(), self.name.clone(), self.lane);
         let begun = async move {
             let Some(first) = input.next().await else { return futures::stream::empty().boxed() };
@@ -316,7 +332,7 @@ impl RaftNetworkV2<TypeConfig> for Link {
         tokio::select! {
             biased;
             closed = cancel => Err(StreamingError::Closed(closed)),
-            answer = call => Ok(SnapshotResponse::new(codec::from_json(&answer.map_err(unreachable)?).map_err(unreachable)?)),
+            answer = self.network.resumed().then(|()| call) => Ok(SnapshotResponse::new(codec::from_json(&answer.map_err(unreachable)?).map_err(unreachable)?)),
         }
     }
 

@@ -23,9 +23,6 @@ pub(crate) fn raft_config(config: &Config, cluster_id: u64) -> anyhow::Result<op
         enable_tick: false,
         // A restarted leader would campaign without a pre-vote, and could disturb its successor.
         enable_leader_restore: Some(false),
-        // A leader without a quorum pauses its heartbeats, or a follower that it still reaches would vote for no other.
-        // The follower's lease and the longest election timeout take four; one more for the election itself.
-        quorum_loss_probe_interval: Some(5 * config.election_timeout),
         ..openraft::Config::default()
     };
     raft.validate().context("invalid Raft configuration")

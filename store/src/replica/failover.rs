@@ -180,7 +180,7 @@ impl Replica {
     }
 
     /// None while the membership is joint: that needs two quorums, and is left to openraft.
-    fn voters(&self) -> Vec<u64> {
+    pub(super) fn voters(&self) -> Vec<u64> {
         handle::look(&self.raft, |seen| if seen.is_between_memberships() { Vec::new() } else { seen.newest_members().1 })
     }
 
@@ -246,6 +246,16 @@ impl Replica {
             self.network.recorder().election(suspect.term + 1, event, suspect.leader);
         }
         is_gone
+    }
+
+    /// Whether a member answers a probe about itself, whatever it says.
+    pub(super) async fn answers(&self, id: u64) -> bool {
+        if id == self.id {
+            return true;
+        }
+        let Some(to) = self.address(id) else { return false };
+        let itself = Suspect { leader: id, term: 0 };
+        self.network.ask::<Opinion>(&to, Rare::Suspect, &itself, self.timeouts().probe()).await.is_ok()
     }
 
     async fn probe(&self, suspect: Suspect, deadline: Instant) -> Probe {

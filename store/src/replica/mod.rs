@@ -8,6 +8,7 @@ mod leases;
 mod members;
 mod membership;
 mod propose;
+mod quorum;
 mod quota;
 mod reads;
 pub mod reconfigure;
@@ -33,6 +34,7 @@ use prost::Message as _;
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
+use tokio_util::task::TaskTracker;
 use tonic::{Code, Status};
 
 pub use applied::Applied;
@@ -83,6 +85,7 @@ pub struct Replica {
     reconfigured: tokio::sync::Notify,
     suspicion: failover::Suspicion,
     heard: Arc<silence::Heard>,
+    clients: TaskTracker,
     removed: AtomicBool,
     metrics: Metrics,
     stop: CancellationToken,
@@ -121,16 +124,17 @@ impl Replica {
         let leadership = watch::Sender::new(Leadership::default());
         let voters = members.keys().copied().collect();
         let members = RwLock::new(Arc::new(Membership { peers: members, voters }));
-        let (reconfiguring, checkpointing, reconfigured, suspicion, heard) = Default::default();
+        let (reconfiguring, checkpointing, reconfigured, suspicion, heard, clients) = Default::default();
         let replica = Arc::new(Self {
             config, id, cluster_id, members, raft, network, applied, leadership, reads, writes, client_url, reconfiguring,
-            checkpointing, reconfigured, suspicion, heard,
+            checkpointing, reconfigured, suspicion, heard, clients,
             removed: AtomicBool::new(false), metrics, stop,
         });
         task::spawn(replica.clone().confirm_reads(waiting));
         task::spawn(replica.clone().follow_raft());
         task::spawn(replica.clone().run_timers());
         task::spawn(replica.clone().watch_leader());
+        task::spawn(replica.clone().watch_quorum());
         task::spawn(replica.clone().publish());
         task::spawn(replica.clone().finish_changes());
         task::spawn(replica.clone().watch_quota());
@@ -160,6 +164,11 @@ impl Replica {
     /// Whether peers and clients need certificates.
     pub fn uses_tls(&self) -> bool {
         self.config.tls.is_some()
+    }
+
+    /// Counts the open connections of the client port.
+    pub fn clients(&self) -> &TaskTracker {
+        &self.clients
     }
 
     /// Consensus.

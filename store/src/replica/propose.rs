@@ -64,7 +64,8 @@ impl Replica {
                 }
             } else {
                 self.network.recorder().write(&command, Event::Forwarded, Some(leader));
-                match self.forward(leader, Kind::Propose, command.clone(), deadline).await {
+                // Boxed, so that the futures of the leader's writes stay small.
+                match Box::pin(self.forward(leader, Kind::Propose, command.clone(), deadline)).await {
                     Ok(data) => return Outcome::decode(data).map_err(internal),
                     Err(status) if is_not_leader(&status) || never_sent(&status) => self.pause(leader, deadline).await?,
                     Err(status) => return Err(transport(status)),
@@ -74,7 +75,7 @@ impl Replica {
     }
 
     pub(super) async fn propose_here(&self, command: Bytes, deadline: Instant) -> Result<Outcome, Status> {
-        match tokio::time::timeout_at(deadline, handle::write(&self.raft, Encoded(command))).await {
+        match tokio::time::timeout_at(deadline, std::pin::pin!(handle::write(&self.raft, Encoded(command)))).await {
             Ok(written) => Ok(written?),
             Err(_) => Err(Refusal::Timeout.into()),
         }

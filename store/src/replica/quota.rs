@@ -69,7 +69,8 @@ impl Replica {
         }
         if !self.applied.ledger().is_raised(AlarmType::Nospace) {
             tracing::warn!(quota = self.config.quota(), "quota exceeded; raising the alarm NOSPACE");
-            self.raise(AlarmType::Nospace).await?;
+            // Boxed, or every write would carry the future of a second one.
+            Box::pin(self.raise(AlarmType::Nospace)).await?;
         }
         Err(Refusal::NoSpace.into())
     }

@@ -4,6 +4,7 @@
 #![allow(clippy::unwrap_used, reason = "tests")]
 
 mod auth;
+mod batch;
 mod beside_etcd;
 mod causes;
 mod cluster;

@@ -13,6 +13,7 @@ use balsa_proto::etcd::etcdserverpb::{
 };
 use balsa_proto::etcd::v3electionpb::election_client::ElectionClient;
 use balsa_proto::etcd::v3lockpb::lock_client::LockClient;
+use balsa_proto::store::batch_client::BatchClient;
 use balsa_store::replica::Replica;
 use balsa_store::{Config, Handle};
 use tokio::sync::mpsc;
@@ -152,6 +153,7 @@ pub async fn eventually<T>(what: &str, mut ask: impl AsyncFnMut() -> Option<T>) 
 #[derive(Clone)]
 pub struct Client {
     pub kv: KvClient<Channel>,
+    pub batch: BatchClient<Channel>,
     pub lease: LeaseClient<Channel>,
     pub watch: WatchClient<Channel>,
     pub maintenance: MaintenanceClient<Channel>,
@@ -187,6 +189,7 @@ impl Client {
     pub fn over(channel: Channel) -> Self {
         Self {
             kv: KvClient::new(channel.clone()),
+            batch: BatchClient::new(channel.clone()),
             lease: LeaseClient::new(channel.clone()),
             watch: WatchClient::new(channel.clone()),
             maintenance: MaintenanceClient::new(channel.clone()),
