@@ -129,7 +129,9 @@ impl Db {
     /// For the observer's archive, which is never simulated.
     pub fn iterator_cf<'a>(&self, family: Family<'a>, mode: IteratorMode<'_>) -> Entries<'a> {
         match family {
-            Family::Rocks(db, family) => Box::new(db.iterator_cf(family, mode).map(|entry| entry.map_err(Fault::from))),
+            Family::Rocks(db, family) => {
+                Box::new(db.iterator_cf_opt(family, read_options(None), mode).map(|entry| entry.map_err(Fault::from)))
+            }
             Family::Simulated(..) => {
                 Box::new(std::iter::once(Err(Fault("a simulated database has only raw iterators".to_owned()))))
             }
@@ -141,6 +143,8 @@ type Entries<'a> = Box<dyn Iterator<Item = Result<(Box<[u8]>, Box<[u8]>), Fault>
 
 fn read_options(snapshot: Option<&Snapshot<'_>>) -> ReadOptions {
     let mut options = ReadOptions::default();
+    // Without this, a seek among the versions may skip the files that lack its key.
+    options.set_total_order_seek(true);
     if let Some(snapshot) = snapshot {
         options.set_snapshot(snapshot);
     }
@@ -162,9 +166,19 @@ impl<'a> Family<'a> {
 
     /// Over the keys below `upper`.
     pub fn raw_iterator(self, snapshot: Option<&'a Snapshot<'a>>, upper: Option<Vec<u8>>) -> RawIterator<'a> {
+        self.iterator_with(read_options(snapshot), upper)
+    }
+
+    /// For seeking a version of one key, which ends before `upper`. It uses the filters of [`super::options::versions_family`].
+    pub fn versions_iterator(self, snapshot: Option<&'a Snapshot<'a>>, upper: Vec<u8>) -> RawIterator<'a> {
+        let mut options = read_options(snapshot);
+        options.set_total_order_seek(false);
+        self.iterator_with(options, Some(upper))
+    }
+
+    fn iterator_with(self, mut options: ReadOptions, upper: Option<Vec<u8>>) -> RawIterator<'a> {
         match self {
             Self::Rocks(db, family) => {
-                let mut options = read_options(snapshot);
                 if let Some(upper) = upper {
                     options.set_iterate_upper_bound(upper);
                 }
@@ -213,6 +227,11 @@ pub struct WriteBatch {
 }
 
 impl WriteBatch {
+    /// With room for about so many bytes.
+    pub fn with_capacity(bytes: usize) -> Self {
+        Self { rocks: rocksdb::WriteBatch::with_capacity_bytes(bytes), simulated: Vec::new() }
+    }
+
     pub fn put_cf(&mut self, family: Family<'_>, key: impl AsRef<[u8]>, value: impl AsRef<[u8]>) {
         self.put_slices(family, key.as_ref(), value.as_ref());
     }

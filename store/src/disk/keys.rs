@@ -61,6 +61,11 @@ pub fn split(encoded: &[u8]) -> Result<(&[u8], i64, i64), Fault> {
     Ok((prefix, number(main)?, number(sub)?))
 }
 
+/// The prefix of an encoded version.
+pub fn without_revision(encoded: &[u8]) -> &[u8] {
+    split(encoded).map_or(encoded, |(prefix, ..)| prefix)
+}
+
 /// The user key of a prefix.
 pub fn user_key(prefix: &[u8]) -> Result<Bytes, Fault> {
     let body = prefix.strip_suffix(&[0, 1]).ok_or_else(|| Fault("the state holds a malformed key".to_owned()))?;

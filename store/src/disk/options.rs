@@ -1,8 +1,9 @@
 //! How the two databases are tuned: memory use is bounded, checksums are always verified.
 
-use rocksdb::{BlockBasedOptions, Cache, DBCompressionType, DBRecoveryMode, Options};
+use rocksdb::{BlockBasedOptions, Cache, DBCompressionType, DBRecoveryMode, Options, SliceTransform};
 
 use super::engine::Db;
+use super::keys;
 use super::sizes::Sizes;
 
 /// Memtables per column family. More than one exists only while flushes lag; without spare ones writes would stall then.
@@ -80,5 +81,14 @@ pub fn state_family(cache: &Cache, sizes: Sizes) -> Options {
     options.set_max_write_buffer_number(BUFFERS);
     options.set_compression_type(DBCompressionType::Lz4);
     options.set_level_compaction_dynamic_level_bytes(true);
+    options
+}
+
+/// The family of the keys' versions. Its Bloom filters also hold each key without the revision, so that a new key is found absent without
+/// a search. RocksDB does not use them for that in files that were written without this transform.
+pub fn versions_family(cache: &Cache, sizes: Sizes) -> Options {
+    let mut options = state_family(cache, sizes);
+    options.set_prefix_extractor(SliceTransform::create("balsa.key", keys::without_revision, None));
+    options.set_memtable_prefix_bloom_ratio(0.01);
     options
 }

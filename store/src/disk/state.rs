@@ -103,7 +103,8 @@ pub fn decode_position(stored: &[u8]) -> Result<Position, Fault> {
 /// Opens a state directory; also what checks a received snapshot.
 pub fn open(dir: &Path, cache: &Cache, sizes: Sizes) -> Result<Opened, Fault> {
     failure::check_current(dir)?;
-    let families = FAMILIES.iter().map(|name| ColumnFamilyDescriptor::new(*name, options::state_family(cache, sizes)));
+    let options_of = |name| if name == KEYS { options::versions_family(cache, sizes) } else { options::state_family(cache, sizes) };
+    let families = FAMILIES.into_iter().map(|name| ColumnFamilyDescriptor::new(name, options_of(name)));
     let db = match Db::simulated(dir, &FAMILIES) {
         Some(db) => db,
         None => rocksdb::DB::open_cf_descriptors(&options::state(sizes), dir, families)
@@ -236,7 +237,8 @@ impl State {
         let db = opened.db();
         let (versions, revisions) = (family(db, KEYS)?, family(db, REVISIONS)?);
         let (leases, attached, meta) = (family(db, LEASES)?, family(db, ATTACHED)?, family(db, META)?);
-        let mut write = WriteBatch::default();
+        let bytes = batch.changes.changes.iter().map(|change| 2 * change.key.len() + change.version.value.len() + 100);
+        let mut write = WriteBatch::with_capacity(bytes.sum::<usize>() + 256);
         for change in &batch.changes.changes {
             let version = &change.version;
             write.put_cf(versions, keys::version(&change.key, version.main, version.sub), keys::encode_version(version));

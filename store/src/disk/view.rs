@@ -121,7 +121,7 @@ fn decode_lease(stored: &[u8]) -> Result<LeaseRecord, Fault> {
 impl View for DiskView<'_> {
     fn newest(&self, key: &[u8], at: i64) -> Result<Option<Version>, Fault> {
         let prefix = keys::prefix(key);
-        let mut iterator = self.iterator(KEYS, Some(keys::past(&prefix)))?;
+        let mut iterator = family(self.db, KEYS)?.versions_iterator(self.snapshot, keys::past(&prefix));
         iterator.seek(keys::at_or_below(&prefix, at));
         match (iterator.key(), iterator.value()) {
             (Some(encoded), Some(stored)) => {
