@@ -12,7 +12,9 @@ use balsa_proto::etcd::etcdserverpb::{
     CompactionRequest, CompactionResponse, DeleteRangeRequest, DeleteRangeResponse, PutRequest, PutResponse, RangeRequest,
     RangeResponse, RangeStreamResponse, TxnRequest, TxnResponse,
 };
-use futures::future::BoxFuture;
+use balsa_proto::store::batch_server::{Batch, BatchServer};
+use balsa_proto::store::{TxnOutcome, TxnsRequest, TxnsResponse};
+use futures::future::{BoxFuture, join_all};
 use tokio_util::task::TaskTracker;
 use tonic::transport::Channel;
 use tonic::{Request, Response, Status};
@@ -89,7 +91,8 @@ impl Faults {
                 Err(error) => Status::unavailable(error.to_string()).into_http(),
             }
         };
-        let router = tonic::service::Routes::new(KvServer::new(link)).into_axum_router().fallback(pass);
+        let routes = tonic::service::Routes::new(KvServer::new(link.clone())).add_service(BatchServer::new(link));
+        let router = routes.into_axum_router().fallback(pass);
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.expect("a port");
         let url = format!("http://{}", listener.local_addr().expect("an address"));
         let listener = listener.tap_io(|stream| stream.set_nodelay(true).expect("TCP_NODELAY"));
@@ -100,6 +103,7 @@ impl Faults {
 
 type Answer<T> = Result<Response<T>, Status>;
 
+#[derive(Clone)]
 struct Link {
     faults: Faults,
     store: KvClient<Channel>,
@@ -190,5 +194,20 @@ impl Kv for Link {
 
     async fn compact(&self, request: Request<CompactionRequest>) -> Answer<CompactionResponse> {
         self.store.clone().compact(request.into_inner()).await
+    }
+}
+
+#[async_trait]
+impl Batch for Link {
+    /// Each transaction meets its own faults.
+    async fn txns(&self, request: Request<TxnsRequest>) -> Answer<TxnsResponse> {
+        let carry = |request| async move {
+            match self.txn(Request::new(request)).await {
+                Ok(response) => TxnOutcome { response: Some(response.into_inner()), ..TxnOutcome::default() },
+                Err(status) => TxnOutcome { response: None, code: status.code().into(), message: status.message().to_owned() },
+            }
+        };
+        let outcomes = join_all(request.into_inner().requests.into_iter().map(carry)).await;
+        Ok(Response::new(TxnsResponse { outcomes }))
     }
 }

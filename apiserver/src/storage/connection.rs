@@ -1,5 +1,7 @@
 //! A gRPC channel that connects once. tonic's own reconnects unnoticed, and the process behind an address may then be another.
 
+use std::sync::Arc;
+
 use balsa_process::cork::Corked;
 use balsa_process::tls::{self, TlsIdentity};
 use balsa_process::{net, task};
@@ -12,6 +14,8 @@ use tokio_util::sync::CancellationToken;
 use tonic::transport::{Channel, Endpoint};
 use tower::BoxError;
 
+use super::batch::Batcher;
+
 /// Where a store member listens.
 pub struct Address {
     /// As in `--store-endpoints`.
@@ -20,10 +24,11 @@ pub struct Address {
 }
 
 /// See the module.
-#[derive(Clone)]
 pub struct Connection {
     /// Once its connection is lost, every call fails without being sent.
     pub channel: Channel,
+    /// Sends the transactions that write.
+    pub batcher: Arc<Batcher>,
     closed: CancellationToken,
 }
 
@@ -61,7 +66,8 @@ impl Address {
             }
             async move { connecting.ok_or("the connection is closed")?.await.map(Corked::until_read).map(TokioIo::new) }
         });
-        Connection { channel: self.endpoint.connect_with_connector_lazy(connector), closed }
+        let channel = self.endpoint.connect_with_connector_lazy(connector);
+        Connection { batcher: Arc::new(Batcher::new(channel.clone())), channel, closed }
     }
 }
 

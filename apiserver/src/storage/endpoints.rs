@@ -47,15 +47,15 @@ struct Shared {
 
 #[derive(Default)]
 struct Slot {
-    verified: RwLock<Option<Connection>>,
-    connecting: Newest<Result<Connection, String>>,
+    verified: RwLock<Option<Arc<Connection>>>,
+    connecting: Newest<Result<Arc<Connection>, String>>,
     /// The newest Raft term in its answers.
     term: AtomicU64,
     checking: Newest<()>,
 }
 
 impl Slot {
-    fn open(&self) -> Option<Connection> {
+    fn open(&self) -> Option<Arc<Connection>> {
         self.verified.read().clone().filter(|connection| !connection.is_closed())
     }
 }
@@ -91,7 +91,7 @@ impl Endpoints {
     pub async fn revision_seen(&self) -> StoreResult<u64> {
         match self.pin().position() {
             Some(known) => Ok(known.revision),
-            None => self.call(|member| std::future::ready(Ok(member.known.revision))).await.result,
+            None => Box::pin(self.call(|member| std::future::ready(Ok(member.known.revision)))).await.result,
         }
     }
 
@@ -114,7 +114,7 @@ impl Endpoints {
         Ok(Member { endpoints: self.clone(), index, connection, known })
     }
 
-    async fn reconnect(&self, index: usize) -> Result<Connection, String> {
+    async fn reconnect(&self, index: usize) -> Result<Arc<Connection>, String> {
         let slot = &self.0.slots[index];
         if let Some(connection) = slot.open() {
             return Ok(connection);
@@ -122,7 +122,7 @@ impl Endpoints {
         if self.0.current.load(Ordering::Relaxed) != index {
             return Err(format!("{} is not usable", self.pin().url(index)));
         }
-        let verified = self.pin().connect(index).await.inspect_err(|_| self.leave(index));
+        let verified = self.pin().connect(index).await.map(Arc::new).inspect_err(|_| self.leave(index));
         *slot.verified.write() = verified.clone().ok();
         verified
     }
@@ -138,12 +138,13 @@ impl Endpoints {
                 Err(failure) => failure,
                 Ok(member) => {
                     let index = member.index;
-                    let status =
-                        match tokio::time::timeout(timeouts.attempt, member.unless_left_behind(what(member.clone()))).await {
-                            Ok(Ok(answer)) => break Ok(answer),
-                            Ok(Err(status)) => status,
-                            Err(_) => Status::deadline_exceeded("request timed out"),
-                        };
+                    // Pinned here, or each future around it would hold a copy.
+                    let attempt = std::pin::pin!(what(member.clone()));
+                    let status = match tokio::time::timeout(timeouts.attempt, member.unless_left_behind(attempt)).await {
+                        Ok(Ok(answer)) => break Ok(answer),
+                        Ok(Err(status)) => status,
+                        Err(_) => Status::deadline_exceeded("request timed out"),
+                    };
                     match classify(&status) {
                         Failure::NotServed => {}
                         Failure::Unanswered => unanswered = true,
@@ -217,7 +218,7 @@ fn classify(status: &Status) -> Failure {
 pub struct Member {
     endpoints: Endpoints,
     index: usize,
-    connection: Connection,
+    connection: Arc<Connection>,
     /// What was known of the store before anything was sent.
     known: Position,
 }
@@ -287,7 +288,7 @@ impl Member {
             Some(connection) => connection,
             None => {
                 let connection = self.endpoints.pin().connect(index).await.ok()?;
-                slots[index].verified.write().insert(connection).clone()
+                slots[index].verified.write().insert(Arc::new(connection)).clone()
             }
         };
         Some(Self { index, connection, ..self.clone() })
@@ -321,7 +322,7 @@ impl Member {
 
     /// One attempt of a transaction that writes.
     pub async fn txn(self, request: TxnRequest) -> Result<TxnResponse, Status> {
-        let response = self.kv().txn(request).await?.into_inner();
+        let response = self.connection.batcher.txn(request).await?;
         self.accept(response.header.as_ref(), true, None)?;
         Ok(response)
     }

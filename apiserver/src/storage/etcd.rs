@@ -211,10 +211,10 @@ impl Store for EtcdStore {
     async fn put(&self, key: &str, value: Bytes, expected: u64, ttl: Option<u32>) -> StoreResult<Written> {
         for fresh_lease in [false, true] {
             let lease = match ttl {
-                Some(ttl) => self.lease(ttl).await?,
+                Some(ttl) => Box::pin(self.lease(ttl)).await?,
                 None => 0,
             };
-            match self.in_time(self.endpoints.put(key, value.clone(), expected, lease)).await {
+            match self.in_time(std::pin::pin!(self.endpoints.put(key, value.clone(), expected, lease))).await {
                 // The shared lease is gone (a store that was restored, say): once more with a new one.
                 Err(StoreError::Refused(text)) if ttl.is_some() && !fresh_lease && text.contains("lease") => {
                     self.forget_lease();

@@ -10,6 +10,8 @@ use balsa_proto::etcd::etcdserverpb::kv_server::{Kv, KvServer};
 use balsa_proto::etcd::etcdserverpb::lease_server::{Lease, LeaseServer};
 use balsa_proto::etcd::etcdserverpb::watch_server::{Watch, WatchServer};
 use balsa_proto::etcd::etcdserverpb::*;
+use balsa_proto::store::batch_server::{Batch, BatchServer};
+use balsa_proto::store::{TxnOutcome, TxnsRequest, TxnsResponse};
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use tokio_util::sync::CancellationToken;
@@ -34,6 +36,10 @@ struct Member {
     leases: AtomicI64,
     /// Elections after the first.
     elections: AtomicU64,
+    /// The size of each batch that has arrived.
+    batches: Mutex<Vec<usize>>,
+    /// The answer to every batch.
+    batch_failure: Mutex<Option<Status>>,
 }
 
 struct Opened {
@@ -76,6 +82,24 @@ impl Kv for Member {
 
     async fn compact(&self, _: Request<CompactionRequest>) -> Answer<CompactionResponse> {
         Err(Status::unimplemented("compact"))
+    }
+}
+
+#[async_trait]
+impl Batch for Member {
+    /// A write gets the revision after the one that it expects.
+    async fn txns(&self, request: Request<TxnsRequest>) -> Answer<TxnsResponse> {
+        let requests = request.into_inner().requests;
+        self.batches.lock().push(requests.len());
+        if let Some(status) = self.batch_failure.lock().clone() {
+            return Err(status);
+        }
+        let outcome = |request: &TxnRequest| {
+            let Some(compare::TargetUnion::ModRevision(expected)) = request.compare[0].target_union else { panic!("no guard") };
+            let response = TxnResponse { header: header(expected + 1), succeeded: true, ..Default::default() };
+            TxnOutcome { response: Some(response), ..Default::default() }
+        };
+        Ok(Response::new(TxnsResponse { outcomes: requests.iter().map(outcome).collect() }))
     }
 }
 
@@ -142,6 +166,7 @@ fn cluster_with<const N: usize>(timeouts: Timeouts) -> ([Arc<Member>; N], EtcdSt
         let url = format!("http://{}", incoming.local_addr().expect("an address"));
         let server = Server::builder()
             .add_service(KvServer::from_arc(member.clone()))
+            .add_service(BatchServer::from_arc(member.clone()))
             .add_service(LeaseServer::from_arc(member.clone()))
             .add_service(WatchServer::from_arc(member));
         tokio::spawn(server.serve_with_incoming(incoming));
@@ -241,5 +266,39 @@ async fn a_lease_is_shared_by_a_thousand_writes_at_most() {
     for write in 0..1_001 {
         store.put("k", "v".into(), 0, Some(3_600)).await.expect("written");
         assert_eq!(member.leases.load(Ordering::SeqCst), 1 + write / 1_000);
+    }
+}
+
+/// Writes that are ready at the same moment, and expect these revisions.
+async fn put_together(store: &EtcdStore, expected: std::ops::Range<u64>) -> Vec<super::StoreResult<super::Written>> {
+    store.revision().await.expect("a connection");
+    futures::future::join_all(expected.map(|revision| store.put("k", "v".into(), revision, None))).await
+}
+
+#[tokio::test]
+async fn writes_of_one_moment_share_calls_and_get_their_own_outcomes() {
+    let ([member], store) = cluster();
+    for (written, next) in put_together(&store, 10..30).await.into_iter().zip(11..) {
+        assert!(matches!(written, Ok(super::Written::Done(revision)) if revision == next), "{written:?}");
+    }
+    assert_eq!(*member.batches.lock(), [16, 4]);
+}
+
+#[tokio::test]
+async fn a_store_without_batches_is_asked_for_one_only_once() {
+    let ([member], store) = cluster();
+    *member.batch_failure.lock() = Some(Status::unimplemented("unknown service"));
+    for _ in 0..2 {
+        assert!(put_together(&store, 1..4).await.iter().all(Result::is_ok));
+    }
+    assert_eq!(*member.batches.lock(), [3]);
+}
+
+#[tokio::test]
+async fn a_batch_that_fails_leaves_the_outcome_of_each_write_unknown() {
+    let ([member], store) = cluster();
+    *member.batch_failure.lock() = Some(Status::internal("a panic"));
+    for written in put_together(&store, 1..4).await {
+        assert!(matches!(written, Err(super::StoreError::OutcomeUnknown(_))), "{written:?}");
     }
 }

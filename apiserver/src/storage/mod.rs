@@ -3,6 +3,7 @@
 //! What is asked of a store is little, and all of it is standard etcd v3: read a key or a range (at a revision),
 //! transactions guarded by a key's last modification, a watch, compaction.
 
+mod batch;
 pub mod compactor;
 mod connection;
 pub mod encryption;

@@ -107,7 +107,10 @@ impl Endpoints {
         }
         let current = found(response);
         let applied = match search {
-            Some(search) => self.search(key, search, revision, current.as_ref()).await.map_err(|error| unknown(&error))?,
+            // Boxed, so that the futures of the many writes without a conflict stay small.
+            Some(search) => {
+                Box::pin(self.search(key, search, revision, current.as_ref())).await.map_err(|error| unknown(&error))?
+            }
             None if called.unanswered => return Err(StoreError::OutcomeUnknown("an answer of the store was lost".to_owned())),
             None => None,
         };
