@@ -70,5 +70,7 @@ pub use run::{check, run};
 /// # Errors
 /// What ended it before it was asked to stop.
 pub fn main(arguments: Vec<std::ffi::OsString>) -> anyhow::Result<()> {
-    balsa_process::service::main_with_workers(arguments, |config: &Config| config.memory.profile.workers(), run)
+    // Unlike the store's replicas, one API server often gets all the requests.
+    let workers = |config: &Config| config.memory.profile.workers().max(balsa_process::memory::default_workers());
+    balsa_process::service::main_with_workers(arguments, workers, run)
 }

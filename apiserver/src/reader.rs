@@ -134,7 +134,7 @@ impl Reader {
     /// A cached object as this kind shows it.
     pub async fn show_one(&self, kind: &dyn Kind, object: Arc<Object>) -> ApiResult<Found> {
         let object = self.shown(kind, object).await?;
-        Ok(Found { value: object.value(), revision: object.revision })
+        Ok(Found::new(object.value(), object.revision))
     }
 
     /// A cached object as this kind shows it, encoded.
@@ -150,7 +150,7 @@ impl Reader {
         let Some(custom) = kind.custom() else { return decode(kind, entry) };
         let value = envelope::decode(entry.value.clone(), entry.revision).map_err(|error| store_error(error.into()))?;
         let value = show_values(&self.converter, custom, vec![value]).await?.pop().ok_or_else(lost)?;
-        Ok(Found { value, revision: entry.revision })
+        Ok(Found::new(value, entry.revision))
     }
 
     /// An object of this kind as the store holds it.
@@ -196,7 +196,7 @@ pub fn too_large(asked: u64, current: u64) -> ApiError {
 /// Decodes what the store holds, as the kind shows it.
 pub fn decode(kind: &dyn Kind, entry: &Entry) -> ApiResult<Found> {
     let value = envelope::decode(entry.value.clone(), entry.revision).map_err(|error| store_error(error.into()))?;
-    Ok(Found { value: faces::from_stored(kind, value), revision: entry.revision })
+    Ok(Found::new(faces::from_stored(kind, value), entry.revision))
 }
 
 /// Encodes an object for the store.

@@ -32,6 +32,8 @@ pub struct Call {
     pub manager: String,
     /// Whether this is a server-side apply, which tracks field ownership itself.
     pub applies: bool,
+    /// Whether the response can reuse the text that goes to the store.
+    pub answers_in_json: bool,
     /// Unknown and duplicate fields.
     pub field_validation: FieldValidation,
     /// When the request came in.
@@ -64,6 +66,7 @@ impl Call {
             dry_run: false,
             manager: "kube-apiserver".to_owned(),
             applies: false,
+            answers_in_json: false,
             field_validation: FieldValidation::Ignore,
             now: balsa_process::clock::now(),
             warnings: Mutex::default(),
@@ -94,6 +97,15 @@ pub struct Found {
     pub value: Value,
     /// Its revision.
     pub revision: u64,
+    /// The text of `value`, if an update has encoded it already.
+    pub json: Option<bytes::Bytes>,
+}
+
+impl Found {
+    /// An object that is not encoded.
+    pub fn new(value: Value, revision: u64) -> Self {
+        Self { value, revision, json: None }
+    }
 }
 
 /// How an object of this kind is addressed.

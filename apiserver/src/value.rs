@@ -8,7 +8,7 @@ use serde_json::{Map, Value, json};
 /// [`Value::pointer`], which allocates twice for each step, for the usual pointers without escapes.
 pub fn at<'a>(object: &'a Value, pointer: &str) -> Option<&'a Value> {
     let Some(steps) = pointer.strip_prefix('/').filter(|steps| !steps.contains('~')) else { return object.pointer(pointer) };
-    steps.split('/').try_fold(object, |value, step| match value {
+    balsa_api::cursor::steps(steps, b'/').try_fold(object, |value, step| match value {
         Value::Array(items) => items.get(step.parse::<usize>().ok()?),
         other => balsa_api::cursor::member(other, step),
     })

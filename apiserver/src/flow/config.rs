@@ -82,8 +82,8 @@ fn number(object: &Value, pointer: &str) -> Option<u64> {
     object.pointer(pointer).and_then(Value::as_u64)
 }
 
-fn any(list: &[String], wanted: &str) -> bool {
-    list.iter().any(|own| own == "*" || own == wanted)
+fn any(list: &Value, wanted: &str) -> bool {
+    list.as_array().into_iter().flatten().any(|own| own == "*" || own == wanted)
 }
 
 /// The objects that every cluster begins with, of one kind.
@@ -221,7 +221,7 @@ fn fits(rule: &Value, caller: &Caller, asked: &Attributes) -> bool {
     if !asked.path.is_empty() {
         return list("nonResourceRules").any(|rule| {
             let paths = value::strings(rule, "/nonResourceURLs");
-            any(&value::strings(rule, "/verbs"), &asked.verb)
+            any(&rule["verbs"], &asked.verb)
                 && paths.iter().any(|path| path_fits(path, &asked.path))
         });
     }
@@ -234,12 +234,12 @@ fn fits(rule: &Value, caller: &Caller, asked: &Attributes) -> bool {
         let scope = if asked.namespace.is_empty() {
             rule.get("clusterScope").and_then(Value::as_bool).unwrap_or_default()
         } else {
-            any(&value::strings(rule, "/namespaces"), &asked.namespace)
+            any(&rule["namespaces"], &asked.namespace)
         };
         scope
-            && any(&value::strings(rule, "/verbs"), &asked.verb)
-            && any(&value::strings(rule, "/apiGroups"), &asked.group)
-            && any(&value::strings(rule, "/resources"), &full)
+            && any(&rule["verbs"], &asked.verb)
+            && any(&rule["apiGroups"], &asked.group)
+            && any(&rule["resources"], &full)
     })
 }
 

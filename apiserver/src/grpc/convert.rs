@@ -41,7 +41,7 @@ pub fn envelope(kind: &dyn Kind, found: Found) -> Object {
         namespace: value::namespace(&found.value).to_owned(),
         name: value::name(&found.value).to_owned(),
         revision: found.revision,
-        body: serde_json::to_vec(&found.value).unwrap_or_default().into(),
+        body: found.json.unwrap_or_else(|| serde_json::to_vec(&found.value).unwrap_or_default().into()),
     }
 }
 

@@ -143,6 +143,7 @@ fn call(caller: Caller, cause: Option<pb::Cause>, dry_run: bool, manager: String
         dry_run,
         manager,
         applies: false,
+        answers_in_json: true,
         field_validation: FieldValidation::Ignore,
         now: balsa_process::clock::now(),
         warnings: balsa_process::lock::Mutex::default(),

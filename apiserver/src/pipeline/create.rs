@@ -16,9 +16,9 @@ use super::read::Seen;
 use super::{Api, rules, steps};
 use crate::admission;
 use crate::allocation::Fate;
-use crate::request::{Call, Found, Operation, Review, Target, store_error};
+use crate::request::{Call, Found, Operation, Review, Target};
+use crate::storage::Written;
 use crate::storage::envelope::{self, Unversioned};
-use crate::storage::{Written, faces};
 use crate::value;
 use crate::watch_cache::object::Object;
 
@@ -46,18 +46,18 @@ pub(super) fn refuse_terminating(kind: &dyn Kind) -> ApiResult<()> {
 
 /// A new object while the store writes it.
 enum Pending {
-    AsStored(Unversioned),
-    /// The store gets another version of it.
-    Converted(Value),
+    Text(Unversioned),
+    /// The store gets another version of it, or the client another encoding.
+    Value(Value),
 }
 
 impl Pending {
     fn written(self, target: Target<'_>, revision: u64) -> Seen {
         match self {
-            Self::AsStored(text) => Seen::Cached(Object::answer(target.namespace, target.name, revision, text.at(revision)).into()),
-            Self::Converted(mut value) => {
+            Self::Text(text) => Seen::Cached(Object::answer(target.namespace, target.name, revision, text.at(revision)).into()),
+            Self::Value(mut value) => {
                 envelope::set_revision(&mut value, revision);
-                Seen::Read(Found { value, revision })
+                Seen::Read(Found::new(value, revision))
             }
         }
     }
@@ -181,19 +181,19 @@ impl Api {
         };
         if call.dry_run {
             let taken = self.fetch(target).await?.map(|found| found.value);
-            return if taken.is_some() { Err(exists(taken)) } else { Ok(Seen::Read(Found { value: object, revision: 0 })) };
+            return if taken.is_some() { Err(exists(taken)) } else { Ok(Seen::Read(Found::new(object, 0))) };
         }
-        let (kind, uid) = (target.kind, value::uid(&object).to_owned());
-        let (bytes, pending) = if kind.custom().is_some() || faces::is_converted(kind) {
-            (self.close(kind, &object).await?, Pending::Converted(object))
-        } else {
-            let (names, text) = (kind.names(), Unversioned::of(&object));
-            // Before the wait, so that the next request reuses this memory while the processor still caches it.
-            drop(object);
-            (envelope::wrap(names.group, names.version, names.kind, target.namespace, target.name, &text), Pending::AsStored(text))
+        let uid = value::uid(&object).to_owned();
+        let mut encoded = self.encode_for_put(target, &object).await?;
+        let pending = match encoded.text.take() {
+            Some(text) if call.answers_in_json => {
+                // Before the wait, so that the next request reuses this memory while the processor still caches it.
+                drop(object);
+                Pending::Text(text)
+            }
+            _ => Pending::Value(object),
         };
-        let written = self.store.put(&target.key(), bytes, 0, ttl(target.kind)).await;
-        match written.map_err(store_error)? {
+        match self.put(target, &encoded, 0).await? {
             Written::Done(revision) => {
                 tracing::debug!(
                     key = target.key(), revision, user = call.caller.user, cause = call.cause, "created"

@@ -47,7 +47,7 @@ impl Api {
                     Outcome::Mark(new) => (new, false),
                 };
                 if call.dry_run || options.dry_run {
-                    return Ok(Deleted { found: Found { value: new, revision: old.revision }, gone });
+                    return Ok(Deleted { found: Found::new(new, old.revision), gone });
                 }
                 match self.carry_out(target, &old, &new, gone).await? {
                     Written::Done(revision) => {
@@ -59,7 +59,7 @@ impl Api {
                         let verb = if gone { Verb::Delete } else { Verb::MarkDeleted };
                         steps::written(call, target, verb, crate::value::uid(&new), revision);
                         envelope::set_revision(&mut new, revision);
-                        return Ok(Deleted { found: Found { value: new, revision }, gone });
+                        return Ok(Deleted { found: Found::new(new, revision), gone });
                     }
                     Written::Conflict(Some(entry)) => current = Some(self.open(target.kind, &entry).await?),
                     Written::Conflict(None) => current = None,

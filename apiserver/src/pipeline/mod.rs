@@ -13,6 +13,7 @@ pub mod legacy_token;
 pub mod list;
 mod managers;
 pub mod patch;
+mod put;
 pub mod read;
 pub mod rules;
 mod steps;

@@ -47,7 +47,7 @@ impl Seen {
     /// The object decoded.
     pub fn found(self) -> Found {
         match self {
-            Self::Cached(object) => Found { value: object.value(), revision: object.revision },
+            Self::Cached(object) => Found::new(object.value(), object.revision),
             Self::Read(found) => found,
         }
     }

@@ -7,7 +7,6 @@ use futures::future::BoxFuture;
 use serde_json::Value;
 
 use super::body::{self, Body};
-use super::create::ttl;
 use super::{Api, rules, steps};
 use crate::admission;
 use crate::allocation::{Claims, Fate};
@@ -138,15 +137,16 @@ impl Api {
         }
         let gone = rules::is_released(kind, &new, &old.value);
         if call.dry_run {
-            return self.unchanged(call, target, &Found { value: new, revision: old.revision }).await;
+            return self.unchanged(call, target, &Found::new(new, old.revision)).await;
         }
         let key = target.key();
-        let written = if gone {
-            self.store.delete(&key, old.revision).await
+        let (written, text) = if gone {
+            (self.store.delete(&key, old.revision).await.map_err(store_error)?, None)
         } else {
-            self.store.put(&key, self.close(kind, &new).await?, old.revision, ttl(kind)).await
+            let encoded = self.encode_for_put(target, &new).await?;
+            (self.put(target, &encoded, old.revision).await?, encoded.text)
         };
-        match written.map_err(store_error)? {
+        match written {
             Written::Done(revision) => {
                 tracing::debug!(key, revision, gone, user = call.caller.user, cause = call.cause, "changed");
                 steps::written(call, target, if gone { Verb::Delete } else { Verb::Update }, value::uid(&new), revision);
@@ -155,7 +155,8 @@ impl Api {
                 }
                 envelope::set_revision(&mut new, revision);
                 self.hear_definition(kind, revision).await;
-                Ok(Attempt::Done(Found { value: new, revision }))
+                let json = text.filter(|_| call.answers_in_json).map(|text| text.at(revision));
+                Ok(Attempt::Done(Found { value: new, revision, json }))
             }
             Written::Conflict(Some(entry)) => Ok(Attempt::Lost(Some(self.open(target.kind, &entry).await?))),
             Written::Conflict(None) => Ok(Attempt::Lost(None)),

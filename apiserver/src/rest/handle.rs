@@ -1,4 +1,6 @@
 //! One REST request: parse path and query → authenticate → impersonate → audit → flow control → authorize → handler.
+//!
+//! A request's future is as large as its largest branch, and is copied for each request. So the rarer branches are boxed.
 
 #![expect(clippy::result_large_err, reason = "ApiError is the error type of the whole API")]
 
@@ -19,7 +21,7 @@ use serde_json::Value;
 use tracing::Instrument as _;
 
 use super::answer::{self, Answer};
-use super::negotiate::{self, Accepted, header_text};
+use super::negotiate::{self, Accepted, Form, header_text};
 use super::route::{self, ResourcePath, Route};
 use super::{Exchange, Peer, Rest, capture, effort, injected, resource, unread};
 use crate::audit::Origin;
@@ -128,8 +130,8 @@ impl Rest {
             if asked.path.is_empty() && asked.subresource != "proxy" {
                 super::options::check(&asked.verb, is_apply(&parts), &query)?;
             }
-            let call = call(&parts, &query, caller, now)?;
-            let body = if captures { capture::request(&trail, &parts, body).await? } else { body };
+            let call = call(&parts, &query, accepted.form, caller, now)?;
+            let body = if captures { Box::pin(capture::request(&trail, &parts, body)).await? } else { body };
             let exchange = exchange(&parts, route, query, accepted, call);
             let serve = || self.with_flow_control(&exchange, &asked, Request::from_parts(parts, body));
             let answered = injected::around(&exchange.call.caller, &asked, serve).await;
@@ -191,9 +193,9 @@ impl Rest {
         }
         match route {
             Route::Resource(path) => match self.remote(&path.group, &path.version) {
-                Some(remote) => self.delegate(exchange, asked, &remote, request).await,
+                Some(remote) => Box::pin(self.delegate(exchange, asked, &remote, request)).await,
                 None if resource_metrics::is_ours(&path.group, &path.version) => {
-                    self.resource_metrics(exchange, path, asked).await
+                    Box::pin(self.resource_metrics(exchange, path, asked)).await
                 }
                 None => self.resource(exchange, path, asked, request).await,
             },
@@ -202,7 +204,7 @@ impl Rest {
                 if let Route::Version(group, version) = route
                     && let Some(remote) = self.remote(group, version)
                 {
-                    return Ok(self.pass_on(exchange, &remote, request).await);
+                    return Ok(Box::pin(self.pass_on(exchange, &remote, request)).await);
                 }
                 if exchange.method != Method::GET && exchange.method != Method::HEAD {
                     return Ok(
@@ -210,7 +212,7 @@ impl Rest {
                     );
                 }
                 let etag = header_text(request.headers(), header::IF_NONE_MATCH).to_owned();
-                Ok(self.document(exchange, route, &etag).await?.into_response(exchange.accepted))
+                Ok(Box::pin(self.document(exchange, route, &etag)).await?.into_response(exchange.accepted))
             }
         }
     }
@@ -225,7 +227,7 @@ impl Rest {
         if resource::is_proxy(path) {
             // A method without a verb needs the wildcard permission.
             self.api.authorize(&exchange.call.caller, asked).await?;
-            return self.proxy(exchange, path, request).await;
+            return Box::pin(self.proxy(exchange, path, request)).await;
         }
         let verb = asked.verb.as_str();
         if verb.is_empty() {
@@ -234,12 +236,13 @@ impl Rest {
         self.api.authorize(&exchange.call.caller, asked).await?;
         panic::planted(Unit::Request, &path.name);
         if verb == "watch" {
-            return self.start_watch(exchange, path, request).await;
+            return Box::pin(self.start_watch(exchange, path, request)).await;
         }
         if resource::is_stream(path) {
-            return self.stream(exchange, path, asked, request).await;
+            return Box::pin(self.stream(exchange, path, asked, request)).await;
         }
-        let answered = tokio::time::timeout(DEADLINE, self.answer(exchange, path, verb, request.into_body())).await;
+        let answering = pin!(self.answer(exchange, path, verb, request.into_body()));
+        let answered = tokio::time::timeout(DEADLINE, answering).await;
         let timed_out = "request timed out waiting for the store or a webhook";
         let is_read = exchange.method.is_safe();
         let answer =
@@ -309,7 +312,7 @@ fn content_type(request: &Parts) -> String {
 }
 
 /// The caller and the write options.
-fn call(request: &Parts, query: &Query, caller: Caller, now: Timestamp) -> ApiResult<Call> {
+fn call(request: &Parts, query: &Query, form: Form, caller: Caller, now: Timestamp) -> ApiResult<Call> {
     let agent = header_text(&request.headers, header::USER_AGENT);
     let is_apply = is_apply(request);
     let manager = match query.get("fieldManager") {
@@ -322,6 +325,7 @@ fn call(request: &Parts, query: &Query, caller: Caller, now: Timestamp) -> ApiRe
         dry_run: dry_run(query)?,
         manager,
         applies: is_apply,
+        answers_in_json: form == Form::Json,
         field_validation: field_validation(query)?,
         now,
         warnings: Mutex::default(),

@@ -170,7 +170,7 @@ impl Rest {
         let kind = &*found;
         warn_deprecated(&exchange.call, kind);
         if !path.subresource.is_empty() {
-            return self.subresource(exchange, path, &found, verb, body).await;
+            return Box::pin(self.subresource(exchange, path, &found, verb, body)).await;
         }
         if !kind.verbs().contains(&verb) {
             return Err(ApiError::method_not_allowed(&kind.gvr()));
@@ -182,11 +182,11 @@ impl Rest {
             self.shown(exchange, &found, true)?;
         }
         let one = |state: Found, status: StatusCode| -> ApiResult<Answer> {
-            Ok(self.shown(exchange, &found, true)?.one(status, state.value))
+            Ok(self.shown(exchange, &found, true)?.found(status, state))
         };
         match verb {
             "get" | "list" if path.group.is_empty() && path.resource == "componentstatuses" => {
-                self.component_statuses(exchange, path, &found).await
+                Box::pin(self.component_statuses(exchange, path, &found)).await
             }
             "get" => {
                 let shown = self.shown(exchange, &found, true)?;
@@ -195,7 +195,7 @@ impl Rest {
             }
             "list" => {
                 let shown = self.shown(exchange, &found, true)?;
-                let listed = api.list(kind, &list_query(kind, path, &exchange.query)?).await?;
+                let listed = Box::pin(api.list(kind, &list_query(kind, path, &exchange.query)?)).await?;
                 Ok(blocking::run_if(effort::is_heavy_answer(&shown, &listed.items), || shown.list(listed)))
             }
             "create" => {
@@ -204,7 +204,7 @@ impl Rest {
                 let bytes = decode::read(body).await?;
                 let decoded = decode::body(&exchange.content_type, &bytes)?;
                 if !is_stored {
-                    return self.unstored(exchange, path, kind, decoded).await;
+                    return Box::pin(self.unstored(exchange, path, kind, decoded)).await;
                 }
                 if kind.namespaced() && path.namespace.is_empty() {
                     return Err(ApiError::method_not_allowed(&kind.gvr()));
@@ -214,12 +214,12 @@ impl Rest {
             "update" => {
                 let bytes = decode::read(body).await?;
                 let decoded = decode::body(&exchange.content_type, &bytes)?;
-                let (state, created) = api.replace(call, target, Part::Main, decoded).await?;
+                let (state, created) = Box::pin(api.replace(call, target, Part::Main, decoded)).await?;
                 one(state, if created { StatusCode::CREATED } else { StatusCode::OK })
             }
             "patch" => {
                 let patch = Patch { format: patch_format(exchange, kind)?, bytes: decode::read(body).await? };
-                let (state, created) = api.patch(call, target, Part::Main, &patch).await?;
+                let (state, created) = Box::pin(api.patch(call, target, Part::Main, &patch)).await?;
                 one(state, if created { StatusCode::CREATED } else { StatusCode::OK })
             }
             "delete" => {
@@ -227,7 +227,7 @@ impl Rest {
                 if (kind.names().group, kind.names().plural) == ("batch", "jobs") && options.propagation.is_none() {
                     call.warn(JOB_ORPHANS.to_owned());
                 }
-                let deleted = api.delete(call, target, &options).await?;
+                let deleted = Box::pin(api.delete(call, target, &options)).await?;
                 if !deleted.gone || kind.delete_returns_object() {
                     return one(deleted.found, StatusCode::OK);
                 }
@@ -239,7 +239,7 @@ impl Rest {
             }
             _ => {
                 let options = self.delete_options(exchange, body).await?;
-                let listed = api.delete_collection(call, kind, &list_query(kind, path, &exchange.query)?, &options).await?;
+                let listed = Box::pin(api.delete_collection(call, kind, &list_query(kind, path, &exchange.query)?, &options)).await?;
                 Ok(self.shown(exchange, &found, true)?.list(listed))
             }
         }
@@ -346,7 +346,7 @@ impl Rest {
                 let shown = self.shown(exchange, found, true)?;
                 let _ = name;
                 let state = api.get(target, Version::parse(exchange.query.get("resourceVersion"))?).await?;
-                Ok(shown.one(StatusCode::OK, state.value))
+                Ok(shown.found(StatusCode::OK, state))
             }
             (name, "update" | "patch") => {
                 let part = if name == "status" { Part::Status } else { Part::Other(name) };
@@ -356,7 +356,7 @@ impl Rest {
                 } else {
                     api.patch(call, target, part, &Patch { format: patch_format(exchange, kind)?, bytes }).await?
                 };
-                Ok(self.shown(exchange, found, true)?.one(StatusCode::OK, state.value))
+                Ok(self.shown(exchange, found, true)?.found(StatusCode::OK, state))
             }
             _ => Err(ApiError::method_not_allowed(&kind.gvr())),
         }

@@ -16,6 +16,7 @@ use super::content::{Content, Items, List, written};
 use super::negotiate::{Form, META, View};
 use crate::pipeline::list::Listed;
 use crate::pipeline::read::Seen;
+use crate::request::Found;
 use crate::watch_cache::object::Object;
 
 /// A way of showing.
@@ -74,6 +75,14 @@ impl Shown {
             View::Table(version) => dated(table::of_scale(&scale, self.include, self.now), version),
         };
         Answer::value(StatusCode::OK, shown)
+    }
+
+    /// One object, with the text that an update has left.
+    pub fn found(&self, status: StatusCode, found: Found) -> Answer {
+        match found.json {
+            Some(json) if self.view == View::Plain => Answer::json(status, json),
+            _ => self.one(status, found.value),
+        }
     }
 
     /// One object as it was read: what is encoded already goes out as it is.

@@ -138,6 +138,9 @@ async fn follow(caches: &Caches, store: &dyn Store, revision: u64) {
 
 /// A stored value as this cache holds it.
 pub(super) fn cached(cache: &ResourceCache, entry: &Entry) -> Result<Object, StoreError> {
+    if let Some(object) = cache.own_writes.take(entry) {
+        return Ok(object);
+    }
     let decoded = panic::catch(Unit::Decoder, || match cache.kind {
         Some(kind) => Object::from_entry(kind, entry),
         None => Object::as_stored(entry),

@@ -8,6 +8,7 @@ pub mod buckets;
 pub mod changes;
 pub mod feed;
 pub mod object;
+mod own_writes;
 pub mod replay;
 pub mod retention;
 pub mod selection;
@@ -23,10 +24,12 @@ use std::time::Duration;
 use balsa_api::kind::Kind;
 use balsa_process::lock::{RwLock, WriteGuard};
 use imbl::OrdMap;
+use rustc_hash::FxHashMap;
 use tokio::sync::watch;
 
 use buckets::{Buckets, Key};
 use object::Object;
+use own_writes::OwnWrites;
 use window::{Event, TooOld, Window};
 
 /// Events kept per resource at most; [`retention`] drops old ones sooner.
@@ -39,6 +42,8 @@ pub type Objects = OrdMap<String, Arc<Object>>;
 pub struct ResourceCache {
     /// The kind whose objects these are; `None`: a custom resource's, as they are stored.
     pub kind: Option<&'static dyn Kind>,
+    /// The writes of this API server that the watch has yet to report.
+    pub own_writes: OwnWrites,
     state: RwLock<State>,
     /// The revision of the newest event; wakes the watchers.
     changed: watch::Sender<u64>,
@@ -72,6 +77,7 @@ impl ResourceCache {
     fn new(kind: Option<&'static dyn Kind>, progress: watch::Receiver<u64>, since: u64) -> Self {
         Self {
             kind,
+            own_writes: OwnWrites::default(),
             state: RwLock::new(State {
                 objects: Objects::new(),
                 live_bytes: 0,
@@ -104,6 +110,10 @@ impl ResourceCache {
 
     /// All objects of a namespace; of all namespaces for an empty one.
     pub fn list(&self, namespace: &str) -> Vec<Arc<Object>> {
+        // Every create asks for quotas and limits, and most clusters have none.
+        if self.state.read().objects.is_empty() {
+            return Vec::new();
+        }
         select_namespace(&self.snapshot().objects, namespace).map(|(_, object)| object.clone()).collect()
     }
 
@@ -225,7 +235,7 @@ pub fn select_namespace<'a>(
 /// All resources.
 pub struct Caches {
     /// By `plural` or `plural.group`.
-    resources: BTreeMap<String, Arc<ResourceCache>>,
+    resources: FxHashMap<String, Arc<ResourceCache>>,
     /// Those of custom resources, which come and go.
     custom: RwLock<Custom>,
     /// The revision up to which all resources are complete; 0: not loaded yet.

@@ -49,6 +49,7 @@ pub fn wrap(group: &str, version: &str, kind: &str, namespace: &str, name: &str,
 }
 
 /// The JSON of an object without its resourceVersion, which the store gives it.
+#[derive(Clone)]
 pub struct Unversioned {
     text: Bytes,
     /// The end of the metadata's members that sort before the resourceVersion.

@@ -68,7 +68,11 @@ impl Policy {
             },
             minor: version.and_then(|version| version.strip_prefix("v1.")?.parse().ok()),
         };
-        let label = |name: &str| value::label(namespace, &format!("pod-security.kubernetes.io/{name}"));
+        let labels = namespace["metadata"]["labels"].as_object();
+        let label = |name: &str| {
+            let (_, text) = labels?.iter().find(|(key, _)| key.strip_prefix("pod-security.kubernetes.io/") == Some(name))?;
+            text.as_str()
+        };
         let enforce = standard(label("enforce"), label("enforce-version"));
         let audit = standard(label("audit"), label("audit-version"));
         // Without a level of its own, a workload is warned of what will refuse its pods.

@@ -67,6 +67,6 @@ impl Api {
         change: crate::request::Change<'_>,
     ) -> ApiResult<Found> {
         let found = self.modify(call, Write { target, part: Part::Other("scale"), by_rules: true }, change).await?;
-        Ok(Found { value: view(target.kind, &found.value), revision: found.revision })
+        Ok(Found::new(view(target.kind, &found.value), found.revision))
     }
 }
