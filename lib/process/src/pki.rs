@@ -73,7 +73,7 @@ pub enum KeyKind {
 
 impl KeyKind {
     /// A new key, PEM.
-    fn generate(self) -> Result<String, rcgen::Error> {
+    pub fn generate(self) -> Result<String, rcgen::Error> {
         match self {
             Self::Ecdsa => Ok(KeyPair::generate()?.serialize_pem()),
             Self::Rsa => {
@@ -225,12 +225,18 @@ impl Authority {
     /// Issues a leaf for `actor`, good as client and, under each of `hosts` (names or addresses), as server.
     /// Returns certificate and key, PEM. An actor with more than one group is refused.
     pub fn issue(&self, actor: &Actor, hosts: &[String]) -> Result<(String, String), PkiError> {
-        self.issue_with(KeyKind::Ecdsa, actor, hosts)
+        self.issue_with(KeyKind::Ecdsa, None, actor, hosts)
     }
 
-    fn issue_with(&self, kind: KeyKind, actor: &Actor, hosts: &[String]) -> Result<(String, String), PkiError> {
+    fn issue_with(
+        &self,
+        kind: KeyKind,
+        prepared_key: Option<String>,
+        actor: &Actor,
+        hosts: &[String],
+    ) -> Result<(String, String), PkiError> {
         let error = || certificate_error(&actor.user);
-        let key_pem = kind.generate().map_err(error())?;
+        let key_pem = prepared_key.map_or_else(|| kind.generate(), Ok).map_err(error())?;
         let key = kind.read(&key_pem).map_err(error())?;
         let mut params = CertificateParams::new(hosts.to_vec()).map_err(error())?;
         params.distinguished_name.push(DnType::CommonName, actor.user.clone());
@@ -271,7 +277,11 @@ impl Authority {
         if !self.is_current(kind, &files, hosts) {
             let mut all = hosts.to_vec();
             all.extend(["localhost", "127.0.0.1", "::1"].map(str::to_owned));
-            let (certificate, key) = self.issue_with(kind, actor, &all)?;
+            let prepared = dir.join(prepared_key_file(name));
+            let prepared_key = fs::read_to_string(&prepared).ok();
+            // Mostly there is none.
+            fs::remove_file(prepared).ok();
+            let (certificate, key) = self.issue_with(kind, prepared_key, actor, &all)?;
             write_private(&files.key, &key)?;
             replace_file(&files.cert, &certificate, 0o644)?;
         }
@@ -293,6 +303,11 @@ impl Authority {
         };
         inspect(&pem, fits) == Some(true) && is_valid_for(&pem, hosts) && !is_due_for_renewal(&pem, self.now)
     }
+}
+
+/// The file with a key that was made ahead of time. The next certificate of that name takes it.
+pub fn prepared_key_file(name: &str) -> String {
+    format!("{name}.next.key")
 }
 
 /// A new EC P-256 private key, PKCS#8 PEM: what signs service-account tokens (ES256).
@@ -368,6 +383,20 @@ mod tests {
         assert_eq!(ends("2044-06-01T00:00:00Z"), ["2046-01-01T00:00:00Z"; 2]);
         assert_eq!(ends("2045-06-01T00:00:00Z"), ["2065-01-01T00:00:00Z"; 2]);
         assert_eq!(fs::read(dir.path().join("ca.key")).unwrap(), key);
+    }
+
+    #[test]
+    fn a_prepared_key_is_used_once() {
+        let dir = tempfile::tempdir().unwrap();
+        let authority = Authority::open_or_create(dir.path()).unwrap();
+        let key = KeyKind::Ecdsa.generate().unwrap();
+        fs::write(dir.path().join(prepared_key_file("u")), &key).unwrap();
+        let key_for = |host: &str| {
+            let files = authority.issue_files(dir.path(), "u", &Actor { user: "u".into(), groups: vec![] }, &[host.to_owned()]);
+            fs::read_to_string(files.unwrap().key).unwrap()
+        };
+        assert_eq!(key_for("a"), key);
+        assert_ne!(key_for("b"), key);
     }
 
     #[test]

@@ -16,7 +16,7 @@ mod private_files;
 pub mod spec;
 pub mod summary;
 
-use std::cell::Cell;
+use std::cell::{Cell, OnceCell};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, anyhow};
@@ -26,7 +26,8 @@ use balsa_terminal::say;
 use bollard::errors::Error as EngineError;
 use bollard::models::{Ipam, IpamConfig, NetworkCreateRequest};
 use bollard::query_parameters::{CreateContainerOptionsBuilder, StopContainerOptionsBuilder};
-use futures::future::{join_all, try_join_all};
+use futures::future::join_all;
+use futures::stream::{self, StreamExt as _};
 
 use crate::definition::layout::Layout;
 use crate::definition::machine::STORE_CLIENT;
@@ -44,6 +45,9 @@ pub const STANDBY: &str = "pods-standby";
 const MTU: &str = "com.docker.network.driver.mtu";
 /// Seconds that a process gets to end by itself.
 const GRACE: i32 = 10;
+
+/// Or one for each core. More are no faster, and would delay the containers that others wait for.
+const STARTS_AT_ONCE: usize = 4;
 
 /// An error: the engine cannot give the cluster something that seemed free.
 #[derive(Debug)]
@@ -145,29 +149,35 @@ fn apply(engine: &Engine, wanted: &[Wanted], present: &[Present]) -> Result<usiz
     engine.call("cannot start the containers", async |api| {
         let removed: Vec<String> = changes.iter().filter_map(Change::removed).collect();
         remove_in_order(api, present.iter().filter(|container| removed.contains(&container.id))).await?;
-        let create = |wanted: &Wanted| {
-            let options = CreateContainerOptionsBuilder::default().name(&wanted.name).build();
-            let body = wanted.body.clone();
-            async move { api.create_container(Some(options), body).await }
-        };
-        try_join_all(changes.iter().filter_map(|change| change.created(wanted)).map(create)).await?;
-        let (all, create) = (wanted, &create);
-        let start = |name| async move {
-            let started = api.start_container(name, None).await;
-            let known = all.iter().find(|wanted| wanted.name == name);
-            match (started, known) {
-                (Err(error), Some(wanted)) if is_left_behind(&error) => {
-                    stop_and_remove(api, name).await?;
-                    create(wanted).await?;
-                    api.start_container(name, None).await
-                }
-                (started, _) => started,
+        // After an error no further container is begun, but those under way are awaited: the caller may remove them all next.
+        let failure = OnceCell::new();
+        let starts = plan::start_order(&changes, wanted).into_iter().take_while(|_| failure.get().is_none());
+        let start = async |(container, is_new)| {
+            if let Err(error) = start_one(api, container, is_new).await {
+                failure.set(error).ok();
             }
         };
-        try_join_all(changes.iter().filter_map(|change| change.started(wanted)).map(start)).await?;
-        Ok(())
+        let cores = usize::try_from(engine.info.ncpu.unwrap_or_default()).unwrap_or_default();
+        stream::iter(starts).for_each_concurrent(cores.max(STARTS_AT_ONCE), &start).await;
+        failure.into_inner().map_or(Ok(()), Err)
     })?;
     Ok(made)
+}
+
+async fn start_one(api: &Api, container: &Wanted, is_new: bool) -> Result<(), EngineError> {
+    let Wanted { name, body, .. } = container;
+    let create = || api.create_container(Some(CreateContainerOptionsBuilder::default().name(name).build()), body.clone());
+    if is_new {
+        create().await?;
+    }
+    match api.start_container(name, None).await {
+        Err(error) if is_left_behind(&error) => {
+            stop_and_remove(api, name).await?;
+            create().await?;
+            api.start_container(name, None).await
+        }
+        started => started,
+    }
 }
 
 /// Starts the containers that have exited since [`start`] saw them run: a killed `down` may still have been stopping them.

@@ -42,19 +42,27 @@ impl Change {
     pub fn removed(&self) -> Option<String> {
         if let Self::Remove(id) = self { Some(id.clone()) } else { None }
     }
+}
 
-    /// The container to be made, where this makes one.
-    pub fn created<'w>(&self, wanted: &'w [Wanted]) -> Option<&'w Wanted> {
-        if let Self::Create(index) = self { wanted.get(*index) } else { None }
-    }
+/// `store` of `balsa-store2`, and `net` of `balsa-node1-net`.
+fn role(name: &str) -> &str {
+    name.rsplit('-').next().unwrap_or_default().trim_end_matches(|last: char| last.is_ascii_digit())
+}
 
-    /// The container to be started, where this starts one.
-    pub fn started<'w>(&self, wanted: &'w [Wanted]) -> Option<&'w str> {
-        match self {
-            Self::Create(index) | Self::Start(index) => wanted.get(*index).map(|wanted| wanted.name.as_str()),
-            Self::Remove(_) => None,
+/// The containers to start, each with whether it has to be created. Those that nodes need to become Ready are first, so that
+/// elections and registrations happen while the engine starts the rest.
+pub fn start_order<'w>(changes: &[Change], wanted: &'w [Wanted]) -> Vec<(&'w Wanted, bool)> {
+    let mut starts = Vec::new();
+    for change in changes {
+        match change {
+            Change::Create(index) => starts.push((&wanted[*index], true)),
+            Change::Start(index) => starts.push((&wanted[*index], false)),
+            Change::Remove(_) => {}
         }
     }
+    const FIRST: [&str; 6] = ["store", "observer", "apiserver", "net", "controllers", "node"];
+    starts.sort_by_key(|(container, _)| FIRST.iter().position(|first| *first == role(&container.name)).unwrap_or(FIRST.len()));
+    starts
 }
 
 /// The order of stopping: clients before the services that they call; the containers of one wave stop together.
@@ -64,8 +72,7 @@ impl Change {
 pub fn stop_waves<'p>(containers: impl Iterator<Item = &'p Present>) -> [Vec<&'p Present>; 3] {
     let mut waves: [Vec<&Present>; 3] = Default::default();
     for container in containers {
-        let role = container.name.rsplit('-').next().unwrap_or_default().trim_end_matches(|last: char| last.is_ascii_digit());
-        let wave = match role {
+        let wave = match role(&container.name) {
             "store" | "observer" => 2,
             "apiserver" | "net" => 1,
             _ => 0,
@@ -130,6 +137,17 @@ mod tests {
         ];
         assert_eq!(plan(&all, &there), expected);
         assert!(plan(&all[..1], &there[..1]).is_empty());
+    }
+
+    #[test]
+    fn services_start_before_their_clients() {
+        let names = ["c-page", "c-node1", "c-node1-net", "c-controllers1", "c-apiserver1", "c-store1", "c-store2"];
+        let all = names.map(|name| wanted(name, "1"));
+        let changes = plan(&all, &[present("c-store1", "1", false), present("c-store2", "1", true)]);
+        let (order, is_new): (Vec<_>, Vec<_>) = start_order(&changes, &all).into_iter().unzip();
+        let order = Vec::from_iter(order.iter().map(|container| container.name.as_str()));
+        assert_eq!(order, ["c-store1", "c-apiserver1", "c-node1-net", "c-controllers1", "c-node1", "c-page"]);
+        assert_eq!(is_new, [false, true, true, true, true, true]);
     }
 
     #[test]

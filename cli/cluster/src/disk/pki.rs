@@ -10,7 +10,7 @@ use std::path::Path;
 use anyhow::{Context as _, Result, ensure};
 use balsa_api::cidr::Cidr;
 use balsa_process::identity::{Actor, names};
-use balsa_process::pki::{Authority, KeyKind, signing_key_pem, write_private};
+use balsa_process::pki::{Authority, KeyKind, prepared_key_file, signing_key_pem, write_private};
 use balsa_process::tls::{TlsFiles, TlsIdentity};
 
 use crate::definition::layout::Layout;
@@ -111,6 +111,11 @@ pub fn write_keys(state: &Path, files: &BTreeMap<String, String>) -> Result<()> 
 fn container_addresses(layout: &Layout) -> Vec<String> {
     let Some(subnet) = layout.node_cidr.as_ref().and_then(|text| text.parse::<Cidr>().ok()) else { return Vec::new() };
     (1..=254).filter_map(|offset| subnet.at(offset)).map(|address| address.to_string()).collect()
+}
+
+/// A key for [`issue_admin`], as an entry for [`write_keys`]. It takes far longer than all other keys together.
+pub fn prepare_admin_key() -> Option<(String, String)> {
+    Some((prepared_key_file("admin"), KeyKind::Rsa.generate().ok()?))
 }
 
 /// The identity that the verbs use, and that goes into kubeconfigs.

@@ -19,7 +19,7 @@ use crate::definition::layout::{Layout, number_of};
 use crate::definition::settings::Settings;
 use crate::disk::folder::{Content, Saved};
 use crate::disk::stores::{Source, peer_url};
-use crate::disk::{kubeconfig, preflight};
+use crate::disk::{kubeconfig, pki, preflight};
 use crate::docker::engine::{Engine, Made};
 use crate::docker::images;
 use crate::docker::probe;
@@ -318,6 +318,8 @@ impl OnOneEngine<'_> {
             say!("The data of store{number} is damaged: {damage}");
         }
         vanished::warn(facts)?;
+        // Made while the engine starts the containers of the probe and of the volume.
+        let mut admin_key = (facts.content == Content::Empty).then(|| std::thread::spawn(pki::prepare_admin_key));
         self.images.make(layout.etcd.as_deref())?;
         if facts.own().any(|container| container.runs && container.service() == "node1") {
             // They are kept, because a later step may remove the containers that have them.
@@ -335,6 +337,9 @@ impl OnOneEngine<'_> {
                 && !is_prepared
             {
                 // The record is written, and the first containers are due.
+                if let Some(key) = admin_key.take().and_then(|thread| thread.join().ok()?) {
+                    self.state.call::<()>(Request::WriteKeys([key].into()))?;
+                }
                 prepare(self.state, first, stores, facts.subnets.own, progress)?;
                 is_prepared = true;
             }

@@ -173,7 +173,9 @@ impl<'e> State<'e> {
         } else {
             HostConfig { binds, security_opt: Some(vec![NO_LABELS.to_owned()]), ..HostConfig::default() }
         };
-        exclusive_session(self.engine, &self.place, helper(&self.image, &["state"], &[], host))
+        // Even for the network "none", Docker runs a slow hook at the start.
+        let body = ContainerCreateBody { network_disabled: Some(true), ..helper(&self.image, &["state"], &[], host) };
+        exclusive_session(self.engine, &self.place, body)
     }
 
     fn with_session<T>(&self, work: impl FnOnce(&mut Session) -> Result<T>) -> Result<T> {
