@@ -11,6 +11,7 @@ use etcd::request_op::Request;
 use etcd::response_op::Response;
 use tonic::Status;
 
+use crate::range_stream::merge;
 use crate::support::{Client, eventually, own_addresses, single};
 
 /// Requests of one run, and runs.
@@ -96,6 +97,16 @@ impl Drawn {
         }
     }
 
+    /// Mostly in key order, since other orders are refused.
+    fn streamed_range(&mut self, newest: i64) -> etcd::RangeRequest {
+        let request = self.range(newest);
+        // With a target but no order, etcd sorts each chunk by itself, and this store refuses.
+        if request.sort_order != 0 && self.one_in(4) {
+            return request;
+        }
+        etcd::RangeRequest { sort_order: self.choice(2), sort_target: 0, ..request }
+    }
+
     fn put(&mut self) -> etcd::PutRequest {
         let (ignore_value, ignore_lease) = (self.one_in(8), self.one_in(8));
         let value = if ignore_value && !self.one_in(10) { "" } else { ["", "1", "2", "3", "longer"][self.below(5)] };
@@ -164,6 +175,7 @@ fn plain_txn(response: &mut etcd::TxnResponse) {
 #[derive(Debug, Clone)]
 enum Asked {
     Range(etcd::RangeRequest),
+    RangeStream(etcd::RangeRequest),
     Put(etcd::PutRequest),
     Delete(etcd::DeleteRangeRequest),
     Txn(etcd::TxnRequest),
@@ -173,8 +185,9 @@ enum Asked {
     TimeToLive(etcd::LeaseTimeToLiveRequest),
 }
 
-fn draw(drawn: &mut Drawn, newest: i64) -> Asked {
+fn draw(drawn: &mut Drawn, newest: i64, has_streams: bool) -> Asked {
     match drawn.below(100) {
+        0..10 if has_streams => Asked::RangeStream(drawn.streamed_range(newest)),
         0..30 => Asked::Range(drawn.range(newest)),
         30..55 => Asked::Put(drawn.put()),
         55..63 => Asked::Delete(drawn.delete()),
@@ -206,6 +219,7 @@ macro_rules! plainly {
 async fn ask(client: &mut Client, asked: Asked) -> String {
     match asked {
         Asked::Range(request) => plainly!(client.kv.range(request)),
+        Asked::RangeStream(request) => plainly!(merge(client.kv.range_stream(request).await)),
         Asked::Put(request) => plainly!(client.kv.put(request)),
         Asked::Delete(request) => plainly!(client.kv.delete_range(request)),
         Asked::Txn(request) => shown(client.kv.txn(request).await.map(|response| {
@@ -225,6 +239,16 @@ async fn ask(client: &mut Client, asked: Asked) -> String {
             response
         })),
     }
+}
+
+/// The two answers in which this store follows etcd 3.6; see docs/CONFORMANCE.md.
+fn is_change_of_37(asked: &Asked, ours: &str, theirs: &str) -> bool {
+    let without_leases = |answer: &str| {
+        (1..5).fold(answer.to_owned(), |answer, id| answer.replace(&format!("b\"\", lease: {id}"), "b\"\", lease: 0"))
+    };
+    let lacks_leases = format!("{asked:?}").contains("keys_only: true") && without_leases(ours) == without_leases(theirs);
+    let names_lease = matches!(asked, Asked::Txn(_)) && ours.ends_with("key not found") && theirs.ends_with("lease not found");
+    lacks_leases || names_lease
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -250,11 +274,13 @@ async fn random_requests_are_answered_as_etcd_answers_them() {
         eventually("etcd answers", async || theirs.get("k").await.ok()).await;
         let (_dir, handle, mut ours) = single(|_| ()).await;
         eventually("the store answers", async || ours.get("k").await.ok()).await;
+        let version = theirs.maintenance.status(etcd::StatusRequest {}).await.unwrap().into_inner().version;
+        let is_37 = version.starts_with("3.7.");
         let (mut drawn, mut newest, mut differences) = (Drawn(seed), 1, Vec::new());
         for step in 0..STEPS {
-            let asked = draw(&mut drawn, newest);
+            let asked = draw(&mut drawn, newest, is_37);
             let (expected, answer) = tokio::join!(ask(&mut theirs, asked.clone()), ask(&mut ours, asked.clone()));
-            if answer != expected {
+            if answer != expected && !(is_37 && is_change_of_37(&asked, &answer, &expected)) {
                 differences.push(format!("seed {seed}, step {step}: {asked:?}\n  etcd: {expected}\n  here: {answer}"));
             }
             let now = theirs.range(etcd::RangeRequest { key: "none".into(), count_only: true, ..Default::default() });

@@ -45,6 +45,7 @@ const CASES: &[Case] = &[
     ("member remove", members),
     ("member update", members),
     ("move-leader", move_leader),
+    ("options", help),
     ("put", keys),
     ("role add", users),
     ("role delete", users),
@@ -68,8 +69,25 @@ const CASES: &[Case] = &[
     ("watch", watch),
 ];
 
+/// The commands on one page of etcdctl 3.7's help, which has them in groups.
+fn names_in(help: &str) -> Vec<&str> {
+    let is_group = |title: &str| title.ends_with(" commands") || title == "Available Commands:";
+    let groups = help.split("\n\n").filter_map(|section| section.split_once('\n')).filter(|(title, _)| is_group(title));
+    groups.flat_map(|(_, lines)| lines.lines()).filter_map(|line| line.split_whitespace().next()).collect()
+}
+
+fn with_subcommands(ctl: &Ctl, name: &str) -> Vec<String> {
+    let help = ctl.first(&[name, "--help"]);
+    let subcommands = Vec::from_iter(names_in(&help).iter().map(|subcommand| format!("{name} {subcommand}")));
+    if subcommands.is_empty() { vec![name.to_owned()] } else { subcommands }
+}
+
 /// The commands that the help lists.
-fn listed(help: &str) -> Vec<String> {
+fn listed(ctl: &Ctl) -> Vec<String> {
+    let help = ctl.first(&["help"]);
+    if !help.contains("COMMANDS:") {
+        return names_in(&help).into_iter().flat_map(|name| with_subcommands(ctl, name)).collect();
+    }
     let lines = help.lines().skip_while(|line| !line.starts_with("COMMANDS:")).skip(1);
     let lines = lines.take_while(|line| line.starts_with(|c: char| c.is_whitespace()) && !line.trim().is_empty());
     lines.filter_map(|line| line.trim().split('\t').next()).map(|name| name.trim().to_owned()).collect()
@@ -82,7 +100,7 @@ async fn every_command_of_the_help_works() {
 }
 
 fn every_command(ctl: &Ctl) {
-    let listed = listed(&ctl.first(&["help"]));
+    let listed = listed(ctl);
     assert!(listed.len() > 40, "the help was not understood: {listed:?}");
     let unknown: Vec<_> = listed.iter().filter(|name| !CASES.iter().any(|(known, _)| known == name)).collect();
     assert!(unknown.is_empty(), "etcdctl has commands that no test knows: {unknown:?}");
