@@ -64,12 +64,6 @@ pub fn systems(store: &Store) -> Result<Vec<(System, PathBuf)>> {
     Ok(systems)
 }
 
-/// Of a measured service. Like its peer, it may use all cores, unless the caller has chosen a memory profile.
-pub fn environment() -> [(&'static str, String); 2] {
-    const PROFILE: &str = "BALSA_MEMORY_PROFILE";
-    [("RUST_LOG", "warn".to_owned()), (PROFILE, std::env::var(PROFILE).unwrap_or_else(|_| "server".to_owned()))]
-}
-
 /// As root, each member runs with a group id of its own, by which a firewall rule finds its sockets.
 pub fn group(index: usize) -> Option<u32> {
     // Root in a user namespace lacks such ids.
@@ -84,7 +78,7 @@ impl Running {
     /// Starts a measured service, with its output in `log`.
     pub fn start(mut command: Command, arguments: &str, log: &Path) -> Result<Self> {
         let log = fs::File::create(log)?;
-        command.args(arguments.split_whitespace()).envs(environment());
+        command.args(arguments.split_whitespace()).env("RUST_LOG", "warn");
         command.stdin(Stdio::null()).stdout(log.try_clone()?).stderr(log);
         command.spawn().map(Self).with_context(|| format!("cannot start {}", command.get_program().display()))
     }

@@ -23,6 +23,7 @@ mod sim;
 mod snapshot;
 mod store;
 mod transactions;
+mod up;
 mod why;
 mod workloads;
 
@@ -45,6 +46,10 @@ enum Benchmark {
     SchedulerFailover,
     /// The API server, beside kube-apiserver.
     Api,
+    /// Pods created by a client in Go, as JSON and as protobuf, beside kube-apiserver.
+    Creates,
+    /// `up` of a new cluster, beside as many empty containers and `--baseline`.
+    Up,
     /// Pods per second and their latency by workload, beside kube-scheduler.
     Scheduler,
     /// Many Deployments, beside kube-controller-manager.
@@ -86,12 +91,16 @@ pub struct Options {
     /// Build profile of the measured programs.
     #[arg(long, value_enum, default_value_t = Profile::Release)]
     profile: Profile,
-    /// The store to measure, in place of one that is built for it; for `store`, `failover`, `keys` and `api`. For `sim`, `snapshot` and `transactions`, `balsa`.
+    /// The store to measure, in place of one that is built for it; for `store`, `failover`, `keys`, `api` and `creates`.
+    /// For `sim`, `snapshot`, `transactions` and `up`, `balsa`.
     #[arg(long, value_name = "PROGRAM")]
     program: Option<PathBuf>,
-    /// The apiserver to measure, in place of one that is built for it; for `api` and `failover`.
+    /// The apiserver to measure, in place of one that is built for it; for `api`, `creates` and `failover`.
     #[arg(long, value_name = "PROGRAM")]
     apiserver: Option<PathBuf>,
+    /// The `balsa` of an earlier release, which `up` measures too.
+    #[arg(long, value_name = "PROGRAM")]
+    baseline: Option<PathBuf>,
     /// Puts per measurement.
     #[arg(long, default_value_t = 20_000)]
     puts: u64,
@@ -131,7 +140,7 @@ pub struct Options {
     /// Replicas per Deployment.
     #[arg(long, default_value_t = 10)]
     replicas: usize,
-    /// Members of the store for `api`, `scheduler` and `controllers`, the same number for both sides.
+    /// Members of the store for `api`, `creates`, `scheduler` and `controllers`, the same number for both sides.
     #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u16).range(1..=5))]
     members: u16,
     /// A folder with our programs, in place of building them; for `scheduler` and `controllers`.
@@ -180,6 +189,9 @@ pub fn bench(options: &Options) -> Result<()> {
         };
         api::measure(&store(), options.apiserver.clone(), amounts)?;
     }
+    if wants(Benchmark::Creates) {
+        api::creates::measure(&store(), options.apiserver.clone(), options.members, options.rounds())?;
+    }
     if wants(Benchmark::Ingress) {
         ingress::measure(options.profile, options.rounds())?;
     }
@@ -198,6 +210,9 @@ pub fn bench(options: &Options) -> Result<()> {
     }
     if wants(Benchmark::Snapshot) {
         snapshot::measure(program()?, options.rounds(), &options.only)?;
+    }
+    if wants(Benchmark::Up) {
+        up::measure(&program()?, options.baseline.as_deref(), options.rounds())?;
     }
     clusters(options)?;
     if wants(Benchmark::Node) {

@@ -48,7 +48,8 @@ fn with_benchmark(program: &Path, members: &Members, puts: u64, only: &[String],
     let key = |number: u64| if number == RANGE_KEYS { "foo".to_owned() } else { format!("r/{number:05}") };
     runtime.block_on(load::batches(&leader, 100, RANGE_KEYS + 1, 1, key, &[b'v'; 256]))?;
     for workload in workloads::ALL.iter().filter(|workload| is_wanted(only, workload.name)) {
-        print(workload.measure(program, members, puts)?);
+        let leader = runtime.block_on(load::leader(&members.endpoints))?;
+        print(workload.measure(program, members, &leader, puts)?);
     }
     Ok(())
 }

@@ -88,14 +88,13 @@ fn summaries(printed: &str) -> Vec<Summary> {
 
 impl Workload {
     /// Runs it against `members` and gives one line of figures. `puts` scales the number of operations.
-    pub fn measure(&self, benchmark: &Path, members: &Members, puts: u64) -> Result<Value> {
+    pub fn measure(&self, benchmark: &Path, members: &Members, leader: &str, puts: u64) -> Result<Value> {
         let total = (puts * self.share / 100).max(100);
-        let endpoints: Vec<&str> = members.endpoints.iter().map(|url| url.trim_start_matches("http://")).collect();
         let (servers_before, client_before) = (members.cpu_micros(), children_cpu_micros());
         let total_word = total.to_string();
         let printed = run::output(
             Command::new(benchmark)
-                .args(["--endpoints", &endpoints.join(","), "--target-leader"])
+                .args(["--endpoints", leader])
                 .args(["--clients", &self.clients.to_string(), "--conns", &self.clients.min(CONNECTIONS).to_string()])
                 .args(self.words.split(' ').map(|word| if word == "TOTAL" { &total_word } else { word })),
         )?;

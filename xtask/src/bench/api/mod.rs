@@ -5,6 +5,7 @@
 //! certificate of an administrator.
 
 pub mod client;
+pub mod creates;
 pub mod system;
 mod work;
 

@@ -77,6 +77,8 @@ pub struct System {
     folder: PathBuf,
     /// Where the API is served; gRPC, where there is any, at the next one, and six more are free.
     pub port: u16,
+    /// An administrator's bearer token.
+    pub token: String,
     /// From the start of the API server's process until it is ready.
     pub ready_ms: f64,
 }
@@ -118,10 +120,14 @@ impl System {
                 key.display()
             ),
         };
+        let token = balsa_api::names::new_uid();
+        let tokens = pki.join("tokens.csv");
+        write_private(&tokens, &format!("{token},bench,bench,{}\n", names::MASTERS))?;
+        let arguments = format!("{arguments} --token-auth-file={}", tokens.display());
         let started = Instant::now();
         let apiserver = Running::start(Command::new(&programs.apiserver), &arguments, &folder.join("apiserver.log"))?;
         let folder = folder.to_owned();
-        let mut system = Self { apiserver, stores, admin, authority, folder, port, ready_ms: 0.0 };
+        let mut system = Self { apiserver, stores, admin, authority, folder, port, token, ready_ms: 0.0 };
         loop {
             if system.is_ready().await {
                 system.ready_ms = started.elapsed().as_secs_f64() * 1e3;

@@ -68,7 +68,7 @@ pub async fn all(system: &System, amounts: Amounts, print: Print<'_>) -> Result<
 }
 
 /// Gives its path.
-async fn make_namespace(system: &System, name: &str) -> Result<String> {
+pub(super) async fn make_namespace(system: &System, name: &str) -> Result<String> {
     let client = system.connect().await?;
     let path = format!("/api/v1/namespaces/{name}");
     client.done("POST", "/api/v1/namespaces", Some(json!({"metadata": {"name": name}}).to_string())).await?;

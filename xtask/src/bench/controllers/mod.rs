@@ -115,7 +115,7 @@ async fn one(side: &Side, hollow: bool, amounts: Amounts, print: &dyn Fn(Value))
         until("leases have their namespace", || is_there(&load, "/api/v1/namespaces/kube-node-lease")).await?;
         Kubelets::of(&cluster.system, &load, amounts.nodes).await?
     };
-    until("all nodes take pods", || async { usable_nodes(&load).await.is_ok_and(|usable| usable >= amounts.nodes) }).await?;
+    until("all nodes take pods", || all_nodes(&load, amounts.nodes, takes_pods)).await?;
     let before = Moment::now(&cluster, &load).await;
     print(json!({"what": "nodes", "seconds": started.elapsed().as_secs_f64(), "rss_mib": before.usage.resident()}));
 
@@ -139,9 +139,12 @@ async fn one(side: &Side, hollow: bool, amounts: Amounts, print: &dyn Fn(Value))
     let after = Moment::now(&cluster, &load).await;
     print(after.figures(&full, "all-gone", (gone - begun).as_secs_f64(), pods));
     // What everything costs while nothing happens, heartbeats included.
-    tokio::time::sleep(Duration::from_secs(20)).await;
+    let has_range = |node: &Value| node["spec"]["podCIDR"].is_string();
+    until("all nodes have a pod range", || all_nodes(&load, amounts.nodes, has_range)).await?;
+    let settled = Moment::now(&cluster, &load).await;
+    tokio::time::sleep(Duration::from_secs(60)).await;
     let idle = Moment::now(&cluster, &load).await;
-    print(idle.figures(&after, "idle", (idle.at - after.at).as_secs_f64(), 1));
+    print(idle.figures(&settled, "idle", (idle.at - settled.at).as_secs_f64(), 1));
     cluster.check()
 }
 
@@ -165,14 +168,17 @@ async fn is_there(load: &Load, path: &str) -> bool {
     load.client().call("GET", path, None).await.is_ok_and(|answer| answer.code == 200)
 }
 
-/// Nodes that are Ready and have no taint.
-async fn usable_nodes(load: &Load) -> Result<usize> {
-    let list = load.client().done("GET", "/api/v1/nodes?resourceVersion=0", None).await?;
-    let list: Value = serde_json::from_slice(&list)?;
-    let usable = |node: &&Value| balsa_api::pod::is_ready(node) && node["spec"]["taints"].as_array().is_none_or(Vec::is_empty);
+fn takes_pods(node: &Value) -> bool {
+    balsa_api::pod::is_ready(node) && node["spec"]["taints"].as_array().is_none_or(Vec::is_empty)
+}
+
+/// Whether `count` nodes meet the condition.
+async fn all_nodes(load: &Load, count: usize, condition: fn(&Value) -> bool) -> bool {
+    let list = load.client().done("GET", "/api/v1/nodes?resourceVersion=0", None).await.unwrap_or_default();
+    let list: Value = serde_json::from_slice(&list).unwrap_or_default();
     // A list of thousands of nodes is no light thing to ask for: not twenty times a second.
     tokio::time::sleep(Duration::from_millis(200)).await;
-    Ok(list["items"].as_array().into_iter().flatten().filter(usable).count())
+    list["items"].as_array().into_iter().flatten().filter(|node| condition(node)).count() >= count
 }
 
 fn deployments() -> String {
