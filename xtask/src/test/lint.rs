@@ -96,10 +96,13 @@ fn go(root: &Path, summary: &Summary) -> Result<()> {
         summary.skip("lint of the Go files", &"Go is not installed");
         return Ok(());
     }
-    let folders = ["tests/porcupine", "labs/kit/node", "labs/kit", "labs/solutions", "labs/tests/etcd"];
+    let create_pods = "tests/peers/kubernetes/create-pods";
+    let folders = ["tests/porcupine", "labs/kit/node", "labs/kit", "labs/solutions", "labs/tests/etcd", create_pods];
     let diff = run::output(Command::new("gofmt").arg("-d").args(folders).current_dir(root))?;
     ensure!(diff.is_empty(), "not formatted:\n{diff}");
     run::inherit(Command::new("go").args(["vet", "./..."]).current_dir(root.join(folders[0])))?;
+    // With these flags it shares compiled packages with the tests' clients.
+    run::inherit(Command::new("go").arg("vet").env("GOFLAGS", super::builds::go_flags()).current_dir(root.join(create_pods)))?;
     Ok(run::inherit(Command::new("go").args(["vet", "main.go", "lab.go"]).current_dir(root.join(folders[1])))?)
 }
 
