@@ -60,8 +60,14 @@ pub fn start_order<'w>(changes: &[Change], wanted: &'w [Wanted]) -> Vec<(&'w Wan
             Change::Remove(_) => {}
         }
     }
-    const FIRST: [&str; 6] = ["store", "observer", "apiserver", "net", "controllers", "node"];
-    starts.sort_by_key(|(container, _)| FIRST.iter().position(|first| *first == role(&container.name)).unwrap_or(FIRST.len()));
+    starts.sort_by_key(|(container, _)| match role(&container.name) {
+        "store" | "observer" => 0,
+        "apiserver" => 1,
+        "net" | "controllers" => 2,
+        // `up` returns when the nodes are Ready. Schedulers, the page and the Ingress proxy should serve by then.
+        "node" => 4,
+        _ => 3,
+    });
     starts
 }
 
@@ -146,7 +152,7 @@ mod tests {
         let changes = plan(&all, &[present("c-store1", "1", false), present("c-store2", "1", true)]);
         let (order, is_new): (Vec<_>, Vec<_>) = start_order(&changes, &all).into_iter().unzip();
         let order = Vec::from_iter(order.iter().map(|container| container.name.as_str()));
-        assert_eq!(order, ["c-store1", "c-apiserver1", "c-node1-net", "c-controllers1", "c-node1", "c-page"]);
+        assert_eq!(order, ["c-store1", "c-apiserver1", "c-node1-net", "c-controllers1", "c-page", "c-node1"]);
         assert_eq!(is_new, [false, true, true, true, true, true]);
     }
 
