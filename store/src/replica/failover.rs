@@ -65,7 +65,7 @@ struct Timeouts {
 impl Timeouts {
     /// How long a leader may take to answer a probe.
     fn probe(self) -> Duration {
-        self.election * 3 / 8
+        self.election / 4
     }
 
     /// `silence` is the age of the leader's last message when the probe has ended.
@@ -283,8 +283,8 @@ mod tests {
         let (timeouts, ms) = (Timeouts { election: Duration::from_millis(800) }, Duration::from_millis);
         assert!(timeouts.is_gone(Probe::Refused, ms(0)) && timeouts.is_gone(Probe::Resigned, ms(0)));
         assert!(!timeouts.is_gone(Probe::Leads, ms(5_000)), "it answers");
-        assert!(!timeouts.is_gone(Probe::Unanswered, ms(1_099)), "its messages arrive");
-        assert!(timeouts.is_gone(Probe::Unanswered, ms(1_100)));
+        assert!(!timeouts.is_gone(Probe::Unanswered, ms(999)), "its messages arrive");
+        assert!(timeouts.is_gone(Probe::Unanswered, ms(1_000)));
         assert_eq!([300, 800, 1_600].map(|silence| timeouts.wait(ms(silence))), [500, 100, 800].map(ms));
     }
 
