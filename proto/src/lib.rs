@@ -4,6 +4,8 @@
 
 #![allow(clippy::all, clippy::pedantic, missing_docs, reason = "generated code")]
 
+mod batch;
+
 /// etcd v3: what clients of the store speak.
 pub mod etcd {
     /// Keys, values, events.

@@ -201,12 +201,7 @@ impl Kv for Link {
 impl Batch for Link {
     /// Each transaction meets its own faults.
     async fn txns(&self, request: Request<TxnsRequest>) -> Answer<TxnsResponse> {
-        let carry = |request| async move {
-            match self.txn(Request::new(request)).await {
-                Ok(response) => TxnOutcome { response: Some(response.into_inner()), ..TxnOutcome::default() },
-                Err(status) => TxnOutcome { response: None, code: status.code().into(), message: status.message().to_owned() },
-            }
-        };
+        let carry = |request| async move { TxnOutcome::of(self.txn(Request::new(request)).await) };
         let outcomes = join_all(request.into_inner().requests.into_iter().map(carry)).await;
         Ok(Response::new(TxnsResponse { outcomes }))
     }

@@ -7,7 +7,6 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use balsa_process::lock::Mutex;
 use balsa_process::task;
-use balsa_proto::etcd::etcdserverpb::kv_client::KvClient;
 use balsa_proto::etcd::etcdserverpb::{TxnRequest, TxnResponse};
 use balsa_proto::store::batch_client::BatchClient;
 use balsa_proto::store::{TxnOutcome, TxnsRequest};
@@ -16,7 +15,7 @@ use tokio::sync::oneshot;
 use tonic::transport::Channel;
 use tonic::{Code, Status};
 
-use super::etcd::MAX_MESSAGE_BYTES;
+use super::etcd::{MAX_MESSAGE_BYTES, kv_client};
 
 /// A batch of this size leaves at once, so that the store works on it while the next is prepared.
 const FULL: usize = 16;
@@ -54,7 +53,7 @@ impl Batcher {
                 Err(_) => return Err(Status::unavailable("the store did not answer a transaction of a batch")),
             }
         }
-        let mut client = KvClient::new(self.channel.clone()).max_decoding_message_size(MAX_MESSAGE_BYTES);
+        let mut client = kv_client(self.channel.clone());
         // Boxed, so that the futures of batched writes stay small.
         Ok(Box::pin(client.txn(request)).await?.into_inner())
     }
@@ -111,5 +110,5 @@ impl Batcher {
 }
 
 fn reply_of(outcome: TxnOutcome) -> Reply {
-    Reply::Done(outcome.response.ok_or_else(|| Status::new(outcome.code.into(), outcome.message)))
+    Reply::Done(outcome.into_result())
 }

@@ -18,7 +18,7 @@ use tonic::transport::Channel;
 use tonic::{Code, Status};
 
 use super::connection::{Address, Connection};
-use super::etcd::{MAX_MESSAGE_BYTES, Timeouts, is_retryable, is_wrong_member, revision_request, translate};
+use super::etcd::{Timeouts, is_retryable, is_wrong_member, kv_client, revision_request, translate};
 use super::identity::Position;
 use super::newest::Newest;
 use super::pin::Pin;
@@ -328,6 +328,6 @@ impl Member {
     }
 
     fn kv(&self) -> KvClient<Channel> {
-        KvClient::new(self.channel()).max_decoding_message_size(MAX_MESSAGE_BYTES)
+        kv_client(self.channel())
     }
 }

@@ -17,6 +17,7 @@ use balsa_proto::etcd::mvccpb::{KeyValue, event::EventType};
 use bytes::Bytes;
 use tokio::sync::mpsc;
 use tonic::metadata::MetadataValue;
+use tonic::transport::Channel;
 use tonic::{Code, Status};
 
 use super::endpoints::{Endpoints, Member};
@@ -29,6 +30,10 @@ const QUIET: Duration = Duration::from_millis(4_500);
 const LEASE_WRITES: u32 = 1_000;
 /// The largest answer accepted: a full range of a large cluster.
 pub(super) const MAX_MESSAGE_BYTES: usize = 512 << 20;
+
+pub(super) fn kv_client(channel: Channel) -> KvClient<Channel> {
+    KvClient::new(channel).max_decoding_message_size(MAX_MESSAGE_BYTES)
+}
 
 /// How long the store is waited for.
 #[derive(Debug, Clone, Copy)]

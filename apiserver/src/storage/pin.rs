@@ -7,7 +7,6 @@ use std::time::Duration;
 
 use balsa_process::errors::error_chain;
 use balsa_process::lock::{Mutex, RwLock};
-use balsa_proto::etcd::etcdserverpb::kv_client::KvClient;
 use balsa_proto::etcd::etcdserverpb::{RangeRequest, RangeResponse, ResponseHeader};
 use balsa_proto::etcd::mvccpb::KeyValue;
 use futures::future::join_all;
@@ -15,7 +14,7 @@ use tokio::sync::Notify;
 use tonic::{Code, Status};
 
 use super::connection::{Address, Connection};
-use super::etcd::{MAX_MESSAGE_BYTES, revision_of, revision_request};
+use super::etcd::{kv_client, revision_of, revision_request};
 use super::identity::{self, Fingerprint, Mismatch, Position, Unusable, Verdict};
 use super::newest::Newest;
 
@@ -117,7 +116,7 @@ impl Pin {
     }
 
     async fn read(&self, connection: &Connection, request: RangeRequest) -> Result<RangeResponse, Status> {
-        let mut client = KvClient::new(connection.channel.clone()).max_decoding_message_size(MAX_MESSAGE_BYTES);
+        let mut client = kv_client(connection.channel.clone());
         let answer = tokio::time::timeout(self.timeout, client.range(request)).await;
         Ok(answer.map_err(|_| Status::deadline_exceeded("request timed out"))??.into_inner())
     }

@@ -19,12 +19,8 @@ impl Batch for Service {
         if requests.len() > MAX_TXNS {
             return Err(Status::invalid_argument(format!("a batch has at most {MAX_TXNS} transactions, not {}", requests.len())));
         }
-        let run = |request| async move {
-            match self.call(Method::Txn, std::pin::pin!(self.transact(caller, request))).await {
-                Ok(response) => TxnOutcome { response: Some(response.into_inner()), ..TxnOutcome::default() },
-                Err(status) => TxnOutcome { response: None, code: status.code().into(), message: status.message().to_owned() },
-            }
-        };
+        let run =
+            |request| async move { TxnOutcome::of(self.call(Method::Txn, std::pin::pin!(self.transact(caller, request))).await) };
         let running = FuturesOrdered::from_iter(requests.into_iter().map(run));
         Ok(Response::new(TxnsResponse { outcomes: running.collect().await }))
     }
