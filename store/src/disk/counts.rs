@@ -163,25 +163,25 @@ struct Update<'a> {
     view: &'a DiskView<'a>,
     stored: Stored<'a>,
     /// Keys that came into being (1) or are gone (-1).
-    born: BTreeMap<Bytes, i64>,
+    born: &'a BTreeMap<&'a [u8], i64>,
     /// Counts that are no longer as on disk; `None`: no such bucket any more.
     fresh: BTreeMap<Vec<u8>, Option<i64>>,
 }
 
 /// Writes into `batch` what `changes` do to the counts, on top of what `view` still is.
 pub fn update(view: &DiskView<'_>, changes: &[Change], batch: &mut WriteBatch) -> Result<(), Fault> {
-    let mut lives: BTreeMap<Bytes, (bool, bool)> = BTreeMap::new();
+    let mut lives: BTreeMap<&[u8], (bool, bool)> = BTreeMap::new();
     for change in changes {
         let now = !change.version.is_tombstone();
-        let lives = lives.entry(change.key.clone()).or_insert((change.previous.is_some(), now));
+        let lives = lives.entry(&change.key).or_insert((change.previous.is_some(), now));
         lives.1 = now;
     }
     let born = lives.into_iter().filter(|(_, (before, now))| before != now);
-    let born: BTreeMap<Bytes, i64> = born.map(|(key, (_, now))| (key, if now { 1 } else { -1 })).collect();
+    let born: BTreeMap<&[u8], i64> = born.map(|(key, (_, now))| (key, if now { 1 } else { -1 })).collect();
     if born.is_empty() {
         return Ok(());
     }
-    let mut update = Update { view, stored: Stored(view.all(COUNTS)?), born, fresh: BTreeMap::new() };
+    let mut update = Update { view, stored: Stored(view.all(COUNTS)?), born: &born, fresh: BTreeMap::new() };
     for level in 1..=LEVELS {
         update.add(level)?;
         update.divide(level)?;
@@ -224,17 +224,13 @@ impl Update<'_> {
 
     /// Counts the keys that came and went in the buckets that there are.
     fn add(&mut self, level: u8) -> Result<(), Fault> {
-        let born: Vec<(Bytes, i64)> = self.born.iter().map(|(key, change)| (key.clone(), *change)).collect();
-        let mut current: Option<Bucket> = None;
-        for (key, change) in born {
-            let same = current.as_ref().is_some_and(|(end, _)| end.as_ref().is_none_or(|end| key <= *end));
-            if !same {
-                current = Some(self.bucket(level, &key)?);
+        let mut born = self.born.iter().peekable();
+        while let Some((first, _)) = born.peek() {
+            let (end, mut count) = self.bucket(level, first)?;
+            while let Some((_, change)) = born.next_if(|(key, _)| end.as_deref().is_none_or(|end| **key <= end)) {
+                count += change;
             }
-            if let Some((end, count)) = &mut current {
-                *count += change;
-                self.fresh.insert(place(level, end.as_deref()), Some(*count));
-            }
+            self.fresh.insert(place(level, end.as_deref()), Some(count));
         }
         Ok(())
     }
@@ -243,17 +239,16 @@ impl Update<'_> {
     /// key to the first, so that what is behind a new end is looked through once.
     fn divide(&mut self, level: u8) -> Result<(), Fault> {
         let ends = self.born.iter().rev().filter(|(key, _)| self::level(key) >= level);
-        let ends: Vec<(Bytes, i64)> = ends.map(|(key, change)| (key.clone(), *change)).collect();
-        for (key, change) in ends {
-            let here = place(level, Some(&key));
-            let (next, count) = self.bucket(level, &successor(&key))?;
+        for (&key, &change) in ends {
+            let here = place(level, Some(key));
+            let (next, count) = self.bucket(level, &successor(key))?;
             let there = place(level, next.as_deref());
             if change > 0 {
-                let behind = self.between(level, &key, next.as_deref())?;
+                let behind = self.between(level, key, next.as_deref())?;
                 self.fresh.insert(here, Some(count - behind));
                 self.fresh.insert(there, Some(behind));
             } else {
-                let (_, gone) = self.bucket(level, &key)?;
+                let (_, gone) = self.bucket(level, key)?;
                 self.fresh.insert(here, None);
                 self.fresh.insert(there, Some(count + gone));
             }
@@ -269,7 +264,7 @@ impl Update<'_> {
                 Some(end) => KeyRange { start, end: End::Before(end) },
                 None => KeyRange { start, end: End::Unbounded },
             };
-            let born = self.born.range(range.start.clone()..).take_while(|(key, _)| range.contains(key));
+            let born = self.born.range(&range.start[..]..).take_while(|(key, _)| range.contains(key));
             let born: i64 = born.map(|(_, change)| change).sum();
             return Ok(born + mvcc::walk(self.view, &range, i64::MAX)?);
         }

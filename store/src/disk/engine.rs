@@ -169,11 +169,12 @@ impl<'a> Family<'a> {
         self.iterator_with(read_options(snapshot), upper)
     }
 
-    /// For seeking a version of one key, which ends before `upper`. It uses the filters of [`super::options::versions_family`].
-    pub fn versions_iterator(self, snapshot: Option<&'a Snapshot<'a>>, upper: Vec<u8>) -> RawIterator<'a> {
+    /// For seeking the versions of single keys. It uses the filters of [`super::options::versions_family`].
+    pub fn versions_iterator(self, snapshot: Option<&'a Snapshot<'a>>) -> RawIterator<'a> {
         let mut options = read_options(snapshot);
         options.set_total_order_seek(false);
-        self.iterator_with(options, Some(upper))
+        options.set_prefix_same_as_start(true);
+        self.iterator_with(options, None)
     }
 
     fn iterator_with(self, mut options: ReadOptions, upper: Option<Vec<u8>>) -> RawIterator<'a> {

@@ -344,13 +344,14 @@ impl Writer {
         let entries = family(&self.db, ENTRIES)?;
         match request {
             Request::Append { first, entries: new, done: then } => {
+                let mut stored = Vec::new();
                 for (index, entry) in (first..).zip(new) {
                     let crc = checksum(index, &entry).to_be_bytes();
                     *bytes += entry.len();
-                    let mut stored = Vec::with_capacity(4 + entry.len());
+                    stored.clear();
                     stored.extend_from_slice(&crc);
                     stored.extend_from_slice(&entry);
-                    batch.put_cf(entries, index.to_be_bytes(), stored);
+                    batch.put_cf(entries, index.to_be_bytes(), &stored);
                 }
                 done.push(then);
             }

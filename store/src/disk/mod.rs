@@ -7,6 +7,7 @@
 //! - `STATE`: the name of the state directory that counts, replaced atomically when a snapshot is installed.
 //! - `FORMAT`: the version of all this ([`mod@format`]).
 
+pub mod batch_view;
 pub mod checkpoint;
 mod failure;
 mod faults;

@@ -22,6 +22,8 @@ fn common(sizes: Sizes) -> Options {
     // The limit is divided among the shards, 64 by default.
     options.set_table_cache_num_shard_bits(0);
     options.set_max_background_jobs(2);
+    // Its initial size. A larger limit makes each new file grow its buffer on fresh pages.
+    options.set_writable_file_max_buffer_size(64 << 10);
     options.set_stats_dump_period_sec(0);
     options
 }
@@ -40,6 +42,8 @@ pub fn log(sizes: Sizes) -> Options {
 pub fn log_family(sizes: Sizes) -> Options {
     let mut table = BlockBasedOptions::default();
     table.disable_cache();
+    // Entries are read in order, and a flush pays for each block.
+    table.set_block_size(64 << 10);
     let mut options = Options::default();
     options.set_block_based_table_factory(&table);
     options.set_write_buffer_size(sizes.log_buffer);

@@ -118,21 +118,25 @@ fn decode_lease(stored: &[u8]) -> Result<LeaseRecord, Fault> {
     lease.map_err(|_| Fault("the state holds a malformed lease".to_owned()))
 }
 
+/// [`View::newest`], with an iterator of [`Family::versions_iterator`].
+pub(super) fn seek_version(iterator: &mut RawIterator<'_>, key: &[u8], at: i64) -> Result<Option<Version>, Fault> {
+    let target = keys::version(key, at, i64::MAX);
+    iterator.seek(&target);
+    let (Some(encoded), Some(stored)) = (iterator.key(), iterator.value()) else {
+        iterator.status()?;
+        return Ok(None);
+    };
+    let (prefix, main, sub) = keys::split(encoded)?;
+    // A database that was opened read-only, or a simulated one, goes on to the next key.
+    if prefix != keys::without_revision(&target) {
+        return Ok(None);
+    }
+    Ok(Some(keys::decode_version(main, sub, stored, false)?))
+}
+
 impl View for DiskView<'_> {
     fn newest(&self, key: &[u8], at: i64) -> Result<Option<Version>, Fault> {
-        let prefix = keys::prefix(key);
-        let mut iterator = family(self.db, KEYS)?.versions_iterator(self.snapshot, keys::past(&prefix));
-        iterator.seek(keys::at_or_below(&prefix, at));
-        match (iterator.key(), iterator.value()) {
-            (Some(encoded), Some(stored)) => {
-                let (_, main, sub) = keys::split(encoded)?;
-                Ok(Some(keys::decode_version(main, sub, stored, false)?))
-            }
-            _ => {
-                iterator.status()?;
-                Ok(None)
-            }
-        }
+        seek_version(&mut family(self.db, KEYS)?.versions_iterator(self.snapshot), key, at)
     }
 
     fn scan(&self, range: &KeyRange, at: i64, keys_only: bool, visit: Visit<'_>) -> Result<(), Fault> {

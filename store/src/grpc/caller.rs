@@ -1,5 +1,5 @@
 //! Who calls, and whether this replica may answer. While auth is off and nothing else is out of the ordinary, this is
-//! a look for a token and a few loads.
+//! a look for a token and a few loads. The rare waits are boxed, so that the future of every call stays small.
 
 use balsa_process::identity::Actor;
 use tonic::{Request, Status};
@@ -33,7 +33,7 @@ impl Service {
         let off = || self.replica.applied().flags() & flag::AUTH == 0;
         if off() && given.is_some() {
             // Whoever has a token was told that auth is on; this replica may not have heard of it yet.
-            self.replica.linearize().await?;
+            Box::pin(self.replica.linearize()).await?;
         }
         if off() {
             return Ok(None);
@@ -53,7 +53,7 @@ impl Service {
             return Ok(who);
         }
         // Given out by another replica a moment ago, perhaps.
-        self.replica.linearize().await?;
+        Box::pin(self.replica.linearize()).await?;
         self.replica.token_owner(token).ok_or_else(|| Refusal::InvalidAuthToken.into())
     }
 
@@ -92,7 +92,7 @@ impl Service {
     /// Reads as the store itself.
     pub(crate) async fn probe(&self, request: balsa_proto::etcd::etcdserverpb::RangeRequest) -> Result<(), Status> {
         if !request.serializable {
-            self.replica.linearize().await?;
+            Box::pin(self.replica.linearize()).await?;
         }
         let read = |view: &crate::disk::view::DiskView<'_>| crate::mvcc::range::range(view, &request, view.position()?);
         Ok(self.replica.state().read(read).map(drop)?)

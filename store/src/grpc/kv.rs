@@ -1,5 +1,6 @@
 //! The KV service.
 
+use std::pin::pin;
 use std::time::Duration;
 
 use balsa_proto::etcd::etcdserverpb::kv_server::Kv;
@@ -228,12 +229,12 @@ impl Service {
 #[tonic::async_trait]
 impl Kv for Service {
     async fn range(&self, request: Request<RangeRequest>) -> Result<Response<RangeResponse>, Status> {
-        self.call(Method::Range, async {
+        let work = pin!(async {
             let local = request.get_ref().serializable;
             let caller = if local { self.caller_of_any(&request).await? } else { self.caller(&request).await? };
             self.get(&caller, request.into_inner()).await
-        })
-        .await
+        });
+        self.call(Method::Range, work).await
     }
 
     type RangeStreamStream = Chunks;
@@ -248,11 +249,11 @@ impl Kv for Service {
     }
 
     async fn put(&self, request: Request<PutRequest>) -> Result<Response<PutResponse>, Status> {
-        self.call(Method::Put, async {
+        let work = pin!(async {
             let caller = self.caller(&request).await?;
             self.set(&caller, request.into_inner()).await
-        })
-        .await
+        });
+        self.call(Method::Put, work).await
     }
 
     async fn delete_range(
@@ -267,11 +268,11 @@ impl Kv for Service {
     }
 
     async fn txn(&self, request: Request<TxnRequest>) -> Result<Response<TxnResponse>, Status> {
-        self.call(Method::Txn, async {
+        let work = pin!(async {
             let caller = self.caller(&request).await?;
             self.transact(&caller, request.into_inner()).await
-        })
-        .await
+        });
+        self.call(Method::Txn, work).await
     }
 
     async fn compact(&self, request: Request<CompactionRequest>) -> Result<Response<CompactionResponse>, Status> {

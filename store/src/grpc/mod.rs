@@ -50,7 +50,7 @@ impl Service {
         Self { signer: signer.map(Arc::new), ..Self::new(replica) }
     }
 
-    /// Does a call and counts it.
+    /// Does a call and counts it. Frequent calls pin `work` first: an argument that is awaited takes its space twice.
     async fn call<T>(&self, method: Method, work: impl Future<Output = Result<T, Status>>) -> Result<Response<T>, Status> {
         let calls = &self.replica.metrics().calls;
         calls.started(method);

@@ -15,7 +15,7 @@ use super::{LogId, Members, Membership, TypeConfig, codec};
 use crate::command::{Command, Outcome};
 use crate::disk::checkpoint::{self, SnapshotDir};
 use crate::disk::state::{APPLIED, Batch, MEMBERSHIP, State};
-use crate::disk::view::DiskView;
+use crate::disk::batch_view::BatchView;
 use crate::error::Fault;
 use crate::ledger::Ledger;
 use crate::mvcc::Position;
@@ -113,7 +113,7 @@ impl StateMachine {
 
     pub(super) fn apply_batch(&mut self, batch: Vec<EntryResponder<TypeConfig>>) -> Result<(), Fault> {
         let opened = self.state.current();
-        let view = DiskView::newest_of(opened.db());
+        let view = BatchView::new(opened.db())?;
         let mut writer = Writer::with_ledger(&view, self.position, self.ledger.clone());
         let mut answers: Vec<(Responder, Outcome)> = Vec::with_capacity(batch.len());
         let mut membership = None;

@@ -82,6 +82,9 @@ impl Replica {
     }
 
     pub(super) async fn await_leader(&self, deadline: Instant) -> Result<u64, Status> {
+        if let Some(leader) = self.leadership.borrow().leader {
+            return Ok(leader);
+        }
         let mut leadership = self.leadership.subscribe();
         let known = tokio::select! {
             biased;
