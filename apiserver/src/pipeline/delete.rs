@@ -70,12 +70,10 @@ impl Api {
     }
 
     async fn carry_out(&self, target: Target<'_>, old: &Found, new: &Value, gone: bool) -> ApiResult<Written> {
-        let key = target.key();
         if !gone {
-            let ttl = super::create::ttl(target.kind);
-            return self.store.put(&key, self.close(target.kind, new).await?, old.revision, ttl).await.map_err(store_error);
+            return self.put(target, &self.encode_for_put(target, new).await?, old.revision).await;
         }
-        self.store.delete(&key, old.revision).await.map_err(store_error)
+        self.store.delete(&target.key(), old.revision).await.map_err(store_error)
     }
 
     /// Deletes everything that a query selects. Returns what was selected.

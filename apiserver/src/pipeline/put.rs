@@ -9,7 +9,6 @@ use super::create::ttl;
 use crate::request::{Target, store_error};
 use crate::storage::envelope::{self, Unversioned};
 use crate::storage::{Written, faces};
-use crate::watch_cache::object::Object;
 
 /// An object that is ready for the store.
 pub(super) struct Encoded {
@@ -30,7 +29,7 @@ impl Api {
         let names = kind.names();
         let text = Unversioned::of(object);
         let stored = envelope::wrap(names.group, names.version, names.kind, target.namespace, target.name, &text);
-        self.cache(kind)?.own_writes.expect(&stored, &text, Object::for_selectors(kind, object));
+        self.cache(kind)?.own_writes.expect(&stored, &text, kind, object);
         Ok(Encoded { stored, text: Some(text) })
     }
 

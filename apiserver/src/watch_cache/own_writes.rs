@@ -5,8 +5,10 @@
 
 use std::collections::VecDeque;
 
+use balsa_api::kind::Kind;
 use balsa_process::lock::Mutex;
 use bytes::Bytes;
+use serde_json::Value;
 
 use super::object::Object;
 use crate::storage::Entry;
@@ -29,10 +31,11 @@ pub struct OwnWrites(Mutex<VecDeque<Write>>);
 
 impl OwnWrites {
     /// To be called before the write is sent: its event may come before its response.
-    pub fn expect(&self, stored: &Bytes, text: &Unversioned, object: Object) {
+    pub fn expect(&self, stored: &Bytes, text: &Unversioned, kind: &dyn Kind, value: &Value) {
         if stored.len() > MAX_BYTES {
             return;
         }
+        let object = Object::for_selectors(kind, value);
         let mut writes = self.0.lock();
         if writes.len() == MAX_WRITES {
             writes.pop_front();
@@ -76,7 +79,7 @@ mod tests {
         });
         let text = Unversioned::of(&pod);
         let stored = envelope::wrap("", "v1", "Pod", "n", "a", &text);
-        writes.expect(&stored, &text, Object::for_selectors(&POD, &pod));
+        writes.expect(&stored, &text, &POD, &pod);
         Entry { key: String::new(), value: stored, revision: 7 }
     }
 
