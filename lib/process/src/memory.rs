@@ -19,6 +19,8 @@ const IDLE_RELEASE_EVERY: Duration = Duration::from_secs(60);
 const IDLE_DIVISOR: u32 = 100;
 /// Most worker threads without the profile `server`. Each has a heap of its own.
 const MAX_WORKERS: usize = 4;
+/// How long an unused thread waits for blocking work. Until it ends, no other thread can use the free blocks of its heap.
+pub(crate) const SPARE_THREAD_LIFETIME: Duration = Duration::from_millis(100);
 
 /// Counts the periods; each thread collects its own heap once in each.
 static PERIOD: AtomicU64 = AtomicU64::new(0);

@@ -75,6 +75,7 @@ where
     if std::env::var_os("TOKIO_WORKER_THREADS").is_none() {
         builder.worker_threads(workers);
     }
+    builder.thread_keep_alive(memory::SPARE_THREAD_LIFETIME);
     let runtime = builder.enable_all().on_thread_park(memory::release_thread).build();
     runtime.context("cannot start the runtime's threads")?.block_on(async {
         failpoint::follow()?;

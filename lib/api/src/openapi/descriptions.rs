@@ -1,17 +1,22 @@
 //! What the types' fields mean, for people: taken from the schemas of `k8s-openapi`.
 
-use std::sync::OnceLock;
+use std::sync::LazyLock;
 
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
 use k8s_openapi::kube_aggregator::pkg::apis::apiregistration::v1::APIService;
 use k8s_openapi::schemars::SchemaGenerator;
 use k8s_openapi::schemars::generate::SchemaSettings;
+use rustc_hash::FxHashMap;
 use serde_json::{Map, Value};
 
 /// The description of a type (`io.k8s.api.core.v1.Pod`) and of its properties.
-pub(super) fn of(name: &str) -> Option<&'static Value> {
-    static ALL: OnceLock<Map<String, Value>> = OnceLock::new();
-    ALL.get_or_init(collect).get(name)
+pub(super) fn of(name: &str) -> Option<Value> {
+    // One text with a line for each type: as trees they would keep several MiB resident.
+    static TEXT: LazyLock<String> =
+        LazyLock::new(|| collect().iter().map(|(name, schema)| format!("{name} {schema}\n")).collect());
+    static BY_NAME: LazyLock<FxHashMap<&str, &str>> =
+        LazyLock::new(|| TEXT.lines().filter_map(|line| line.split_once(' ')).collect());
+    serde_json::from_str(BY_NAME.get(name)?).ok()
 }
 
 macro_rules! collect {

@@ -168,6 +168,7 @@ impl Builder {
     fn message(&mut self, message: &'static Message) {
         let name = full_name(message);
         let told = descriptions::of(&name);
+        let told = told.as_ref();
         let mut properties = Map::new();
         for (json, field) in &message.json {
             let mut property = self.property(field);
