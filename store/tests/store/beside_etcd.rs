@@ -247,7 +247,8 @@ fn is_change_of_37(asked: &Asked, ours: &str, theirs: &str) -> bool {
         (1..5).fold(answer.to_owned(), |answer, id| answer.replace(&format!("b\"\", lease: {id}"), "b\"\", lease: 0"))
     };
     let lacks_leases = format!("{asked:?}").contains("keys_only: true") && without_leases(ours) == without_leases(theirs);
-    let names_lease = matches!(asked, Asked::Txn(_)) && ours.ends_with("key not found") && theirs.ends_with("lease not found");
+    let keeps_value = matches!(asked, Asked::Txn(_)) && format!("{asked:?}").contains("ignore_value: true");
+    let names_lease = keeps_value && ours.ends_with("key not found") && theirs.ends_with("lease not found");
     lacks_leases || names_lease
 }
 

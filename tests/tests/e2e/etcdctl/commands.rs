@@ -45,7 +45,7 @@ const CASES: &[Case] = &[
     ("member remove", members),
     ("member update", members),
     ("move-leader", move_leader),
-    ("options", help),
+    ("options", options),
     ("put", keys),
     ("role add", users),
     ("role delete", users),
@@ -372,6 +372,10 @@ fn completion(ctl: &Ctl) {
 
 fn help(ctl: &Ctl) {
     assert!(ctl.first(&["help", "put"]).contains("Puts the given key"));
+}
+
+fn options(ctl: &Ctl) {
+    assert!(ctl.first(&["options"]).contains("--endpoints"));
 }
 
 fn version(ctl: &Ctl) {
