@@ -65,6 +65,13 @@ pub fn isolate(command: &mut Command) -> &mut Command {
     command
 }
 
+/// A command for one cluster that runs in `folder`, so that neither the checkout nor the user's kubeconfig gets the cluster.
+pub fn in_folder(program: &Path, folder: &Path, cluster: &str) -> Command {
+    let mut command = Command::new(program);
+    isolate(&mut command).current_dir(folder).env("KUBECONFIG", folder.join("kubeconfig")).env("BALSA_CLUSTER", cluster);
+    command
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -8,7 +8,7 @@ use anyhow::{Context as _, Result, bail};
 use balsa_proto::etcd::etcdserverpb::kv_client::KvClient;
 use balsa_proto::etcd::etcdserverpb::maintenance_client::MaintenanceClient;
 use balsa_proto::etcd::etcdserverpb::request_op::Request as Operation;
-use balsa_proto::etcd::etcdserverpb::{PutRequest, RangeRequest, RequestOp, StatusRequest, TxnRequest};
+use balsa_proto::etcd::etcdserverpb::{PutRequest, RequestOp, StatusRequest, TxnRequest};
 use bytes::Bytes;
 use tonic::transport::{Channel, Endpoint};
 
@@ -80,11 +80,4 @@ pub async fn batches(
         finished.context("a client panicked")?.context("a transaction failed")?;
     }
     Ok(())
-}
-
-/// A linearizable get; fails unless the key is there.
-pub async fn get(endpoint: &str, key: &str) -> Result<()> {
-    let mut kv = KvClient::new(connect(endpoint).await?);
-    let answer = kv.range(RangeRequest { key: Bytes::copy_from_slice(key.as_bytes()), ..RangeRequest::default() }).await?;
-    if answer.into_inner().count == 1 { Ok(()) } else { bail!("{key} is gone") }
 }

@@ -6,7 +6,6 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 
 use anyhow::{Context as _, Result};
-use balsa_host::run;
 
 use super::figures::cpu_micros;
 use crate::build::{self, Profile};
@@ -139,17 +138,6 @@ impl Members {
             members.endpoints.push(format!("http://127.0.0.1:{client}"));
         }
         Ok(members)
-    }
-
-    /// Ends all members as an administrator would and waits until they are gone.
-    pub fn stop(mut self) -> Result<()> {
-        for child in &mut self.children {
-            run::output(Command::new("kill").arg(child.0.id().to_string()))?;
-        }
-        for child in &mut self.children {
-            child.0.wait()?;
-        }
-        Ok(())
     }
 
     /// Each member's name, which is also that of its data directory, and its process id.

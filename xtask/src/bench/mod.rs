@@ -10,12 +10,10 @@ mod day;
 mod failover;
 mod figures;
 mod ingress;
-mod keys;
 mod load;
 mod members;
 mod memory;
 mod node;
-mod observer;
 mod page;
 mod pods;
 mod scheduler;
@@ -60,12 +58,8 @@ enum Benchmark {
     Pods,
     /// The memory of every process. Needs a running cluster.
     Memory,
-    /// Memory and start-up of one store member with many keys.
-    Keys,
     /// Memory, disk and CPU over rounds of ordinary use. Needs a running cluster.
     Day,
-    /// The observer's cost, on two clusters of its own.
-    Observer,
     /// Requests through the Ingress proxy, beside Traefik.
     Ingress,
     /// The time of `why` in a cluster of fake pods, and with ten times as many, beside `kubectl get pods`.
@@ -91,7 +85,7 @@ pub struct Options {
     /// Build profile of the measured programs.
     #[arg(long, value_enum, default_value_t = Profile::Release)]
     profile: Profile,
-    /// The store to measure, in place of one that is built for it; for `store`, `failover`, `keys`, `api` and `creates`.
+    /// The store to measure, in place of one that is built for it; for `store`, `failover`, `api` and `creates`.
     /// For `sim`, `snapshot`, `transactions` and `up`, `balsa`.
     #[arg(long, value_name = "PROGRAM")]
     program: Option<PathBuf>,
@@ -116,16 +110,13 @@ pub struct Options {
     /// Only the workloads of `store`, `failover`, `scheduler` or `snapshot` with this name prefix, or `create-pod` of `api`; default: all.
     #[arg(long, value_name = "NAME")]
     only: Vec<String>,
-    /// Keys for `keys`.
-    #[arg(long, default_value_t = 10_000_000)]
-    keys: u64,
     /// Pods that `api` creates and lists.
     #[arg(long, default_value_t = 10_000)]
     api_pods: u64,
     /// Watchers of `api`.
     #[arg(long, default_value_t = 1_000)]
     watchers: usize,
-    /// Pods to create: one after the other for `pods` (20 by default), at once for `node` (100), `observer` (20), `why` and `page` (1000).
+    /// Pods to create: one after the other for `pods` (20 by default), at once for `node` (100), `why` and `page` (1000).
     #[arg(long)]
     pods: Option<u32>,
     /// Numbers of nodes for `scheduler`, each measured; of nodes for `controllers`, the first of them.
@@ -176,9 +167,6 @@ pub fn bench(options: &Options) -> Result<()> {
     if wants(Benchmark::SchedulerFailover) {
         failover::scheduler::measure(&options.cluster.find()?, options.rounds())?;
     }
-    if wants(Benchmark::Keys) {
-        keys::measure(&store(), options.keys)?;
-    }
     if wants(Benchmark::Api) {
         let amounts = api::Amounts {
             pods: options.api_pods.max(1),
@@ -221,9 +209,6 @@ pub fn bench(options: &Options) -> Result<()> {
     if wants(Benchmark::Day) {
         let amounts = day::Amounts { rounds: options.rounds.unwrap_or(10), kill_every: options.kill_every, idle: options.idle };
         day::measure(&options.cluster.find()?, &amounts, options.alone)?;
-    }
-    if wants(Benchmark::Observer) {
-        observer::measure(&options.cluster.settings()?, options.pods.unwrap_or(20) as usize, options.rounds())?;
     }
     if wants(Benchmark::Pods) {
         pods::measure(&options.cluster.find()?, options.pods.unwrap_or(20))?;

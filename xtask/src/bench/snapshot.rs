@@ -53,10 +53,8 @@ struct Balsa {
 
 impl Balsa {
     fn command(&self, words: &[&str]) -> Command {
-        let mut command = Command::new(&self.program);
-        // Neither the checkout's folder nor the user's kubeconfig gets the cluster.
-        program::isolate(&mut command).current_dir(&self.folder).env("KUBECONFIG", self.folder.path().join("kubeconfig"));
-        command.env("BALSA_CLUSTER", NAME).args(words);
+        let mut command = program::in_folder(&self.program, self.folder.path(), NAME);
+        command.args(words);
         command
     }
 

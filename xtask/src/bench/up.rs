@@ -1,10 +1,9 @@
 //! `bench up`: a new default cluster with its images present, beside as many empty containers, and beside an earlier release.
 
 use std::path::Path;
-use std::process::Command;
 use std::time::Instant;
 
-use anyhow::Result;
+use anyhow::{Result, ensure};
 use balsa_cluster::docker::engine::{self, Engine, force_remove};
 use balsa_host::run;
 use bollard::models::{ContainerCreateBody, HostConfig, NetworkCreateRequest};
@@ -41,18 +40,16 @@ pub fn measure(program: &Path, baseline: Option<&Path>, rounds: u32) -> Result<(
 fn new_cluster(program: &Path, name: &str) -> Result<(f64, usize)> {
     let program = std::path::absolute(program)?;
     let folder = tempfile::tempdir()?;
-    let balsa = |words: &[&str]| {
-        let mut command = Command::new(&program);
-        program::isolate(&mut command).current_dir(&folder).env("KUBECONFIG", folder.path().join("kubeconfig"));
-        run::output(command.env("BALSA_CLUSTER", name).args(words))
-    };
+    let balsa = |words: &[&str]| run::output(program::in_folder(&program, folder.path(), name).args(words));
     let started = Instant::now();
     let up = balsa(&["up"]);
     let seconds = started.elapsed().as_secs_f64();
     let running = run::output(&mut engine::docker(&["ps", "--quiet", &format!("--filter=name={name}-")]));
     let down = balsa(&["down", "--wipe", "--grace=0"]);
     up.and(down)?;
-    Ok((seconds, running?.lines().count()))
+    let containers = running?.lines().count();
+    ensure!(containers > 0, "`up` succeeded, but no container is named {name}-…");
+    Ok((seconds, containers))
 }
 
 /// The seconds for a network and `count` containers in it, all at once. They have no ports and no volumes.

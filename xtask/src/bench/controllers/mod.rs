@@ -144,8 +144,9 @@ async fn one(side: &Side, hollow: bool, amounts: Amounts, print: &dyn Fn(Value))
     let settled = Moment::now(&cluster, &load).await;
     tokio::time::sleep(Duration::from_secs(60)).await;
     let idle = Moment::now(&cluster, &load).await;
+    cluster.check()?;
     print(idle.figures(&settled, "idle", (idle.at - settled.at).as_secs_f64(), 1));
-    cluster.check()
+    Ok(())
 }
 
 /// Polls until the condition holds, and returns when it did.
