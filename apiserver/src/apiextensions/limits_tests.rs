@@ -1,4 +1,4 @@
-//! Definitions and custom resources at the limits of depth and time.
+//! Definitions and custom resources at the limits of depth, time and precision.
 
 use serde_json::{Value, json};
 
@@ -66,6 +66,30 @@ async fn nothing_is_stored_deeper_than_it_can_be_read() {
     let deepen = json!([{"op": "add", "path": format!("/spec{}", "/a".repeat(100)), "value": free("", 100)["spec"]}]);
     assert_eq!(server.patch(&format!("{FREES}/deep"), "json-patch+json", deepen).await.0, 400);
     assert_eq!(server.get(&format!("{FREES}/deep")).await.1["spec"], free("", 121)["spec"]);
+}
+
+#[tokio::test]
+async fn a_number_is_stored_to_its_last_digit() {
+    let server = Server::start().await;
+    install(&server, definition(json!({}), json!([]))).await;
+    let numbers = Value::from_iter((1..1000).map(|numerator| f64::from(numerator) / 1009.0));
+    server.create(FREES, json!({"metadata": {"name": "a"}, "spec": numbers})).await;
+    assert_eq!(server.get(&format!("{FREES}/a")).await.1["spec"], numbers);
+}
+
+#[tokio::test]
+async fn a_key_that_the_parser_reserves_is_refused() {
+    let server = Server::start().await;
+    install(&server, definition(json!({}), json!([]))).await;
+    let reserved = json!({"$serde_json::private::RawValue": "1"});
+    let (code, refused) = server.post(FREES, json!({"metadata": {"name": "a"}, "spec": [reserved]})).await;
+    assert_eq!(code, 400);
+    assert_eq!(refused["message"], r#"the object has the key "$serde_json::private::RawValue", which is reserved"#);
+
+    server.create(FREES, free("a", 1)).await;
+    assert_eq!(server.patch(&format!("{FREES}/a"), "merge-patch+json", json!({"spec": reserved})).await.0, 400);
+    let class = json!({"metadata": {"name": "a"}, "provisioner": "example.com/a", "parameters": reserved});
+    assert_eq!(server.post("/apis/storage.k8s.io/v1/storageclasses", class).await.1["message"], refused["message"]);
 }
 
 #[tokio::test]

@@ -161,7 +161,7 @@ impl Api {
 
     async fn admit_new(&self, review: &Review<'_>, object: &Value) -> ApiResult<()> {
         let Review { call, target, .. } = *review;
-        rules::check_depth(object, None)?;
+        rules::check_readable(object, None)?;
         let findings = target.kind.validate_create(object);
         if !findings.is_empty() {
             return Err(ApiError::invalid(&target.kind.gvk(), target.name, &findings));

@@ -111,8 +111,11 @@ pub fn is_released(kind: &dyn Kind, new: &Value, old: &Value) -> bool {
     waited && grace == 0
 }
 
-/// Refuses an object that is too deep as it would be stored. One that is so already may stay so, or its finalizers could not go.
-pub fn check_depth(new: &Value, old: Option<&Value>) -> ApiResult<()> {
+/// Refuses an object that would not be read back as it is. One that is so already may stay so, or its finalizers could not go.
+pub fn check_readable(new: &Value, old: Option<&Value>) -> ApiResult<()> {
+    if stored::has_reserved_key(new) && !old.is_some_and(stored::has_reserved_key) {
+        return Err(ApiError::bad_request(format!("the object has the key {:?}, which is reserved", stored::RESERVED_KEY)));
+    }
     let depth = stored::depth(new);
     if depth <= stored::MAX_DEPTH || old.is_some_and(|old| depth <= stored::depth(old)) {
         return Ok(());

@@ -207,7 +207,7 @@ impl Api {
 
     async fn admit_changed(&self, review: &Review<'_>, part: Part<'_>, new: &Value, old: &Value) -> ApiResult<()> {
         let Review { call, target, .. } = *review;
-        rules::check_depth(new, Some(old))?;
+        rules::check_readable(new, Some(old))?;
         let mut findings = rules::check_finalizers(new, old);
         findings.extend(target.kind.validate_update(new, old, part));
         if !findings.is_empty() {

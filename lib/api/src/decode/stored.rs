@@ -1,4 +1,4 @@
-//! How deep a stored object may be, and the reader for those that earlier releases stored deeper.
+//! What a stored object may hold, and the reader for those that earlier releases stored too deep.
 
 use std::collections::BTreeMap;
 
@@ -11,6 +11,18 @@ pub const MAX_DEPTH: usize = 127;
 
 /// Further levels that [`read`] accepts. A JSON patch could reach twice [`MAX_DEPTH`], and managed fields add five.
 const MAX_EXTRA_DEPTH: usize = 160;
+
+/// `serde_json` reads a map with this key as the JSON in the key's string. Such an object would change after its validation.
+pub const RESERVED_KEY: &str = "$serde_json::private::RawValue";
+
+/// Whether any map in a value has [`RESERVED_KEY`].
+pub fn has_reserved_key(value: &Value) -> bool {
+    match value {
+        Value::Array(items) => items.iter().any(has_reserved_key),
+        Value::Object(members) => members.iter().any(|(key, member)| key == RESERVED_KEY || has_reserved_key(member)),
+        _ => false,
+    }
+}
 
 /// The levels of lists and maps in a value: 0 for a scalar.
 pub fn depth(value: &Value) -> usize {
