@@ -17,7 +17,6 @@ use serde_json::json;
 
 use super::figures::{cpu_micros, percentile, print_line};
 use super::memory;
-use crate::build::{self, Profile};
 
 const HOST: &str = "web.localhost";
 const CLIENTS: usize = 16;
@@ -34,7 +33,7 @@ fn answer(mut stream: TcpStream) -> std::io::Result<()> {
 }
 
 /// Ours and Traefik, each with its address.
-fn start(profile: Profile, folder: &Path, backend: SocketAddr) -> Result<[(&'static str, Background, String); 2]> {
+fn start(program: &Path, folder: &Path, backend: SocketAddr) -> Result<[(&'static str, Background, String); 2]> {
     let (table, routes, addresses) = (folder.join("table.json"), folder.join("routes.yaml"), [free_address()?, free_address()?]);
     let mut traefik = Command::new(run::find("traefik").context("traefik is not on PATH; conda-forge has it")?);
     traefik.args(["--global.checknewversion=false", "--global.sendanonymoususage=false"]);
@@ -44,8 +43,8 @@ fn start(profile: Profile, folder: &Path, backend: SocketAddr) -> Result<[(&'sta
     let router = json!({"web": {"rule": format!("Host(`{HOST}`)"), "service": "web"}});
     let service = json!({"web": {"loadBalancer": {"servers": [{"url": format!("http://{backend}")}]}}});
     std::fs::write(routes, json!({"http": {"routers": router, "services": service}}).to_string())?;
-    let mut ours = Command::new(&build::binaries(&["balsa-ingress"], profile)?[0]);
-    ours.arg("--table").arg(&table).args([&format!("--http={}", addresses[0]), "--https=127.0.0.1:0"]);
+    let mut ours = Command::new(program);
+    ours.args(["ingress", "--table"]).arg(&table).args([&format!("--http={}", addresses[0]), "--https=127.0.0.1:0"]);
     let route = json!({"host": HOST, "path": "/", "exact": false, "backend": backend.to_string()});
     std::fs::write(table, json!({"routes": [route], "certificates": []}).to_string())?;
     Ok([("balsa", ours, addresses[0]), ("traefik", traefik, addresses[1])].map(|(name, mut command, address)| {
@@ -74,11 +73,11 @@ fn round(address: &str) -> Result<Vec<f64>> {
 }
 
 /// Measures and prints.
-pub fn measure(profile: Profile, rounds: u32) -> Result<()> {
+pub fn measure(program: &Path, rounds: u32) -> Result<()> {
     let (listener, folder) = (TcpListener::bind("127.0.0.1:0")?, tempfile::tempdir()?);
     let backend = listener.local_addr()?;
     std::thread::spawn(move || listener.incoming().flatten().for_each(|stream| drop(std::thread::spawn(|| answer(stream)))));
-    let sides = start(profile, folder.path(), backend)?;
+    let sides = start(program, folder.path(), backend)?;
     for number in 0..rounds as usize {
         let mut rates = [0.0; 2];
         // Each side comes first equally often.

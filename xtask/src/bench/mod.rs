@@ -86,7 +86,7 @@ pub struct Options {
     #[arg(long, value_enum, default_value_t = Profile::Release)]
     profile: Profile,
     /// The store to measure, in place of one that is built for it; for `store`, `failover`, `api` and `creates`.
-    /// For `sim`, `snapshot`, `transactions` and `up`, `balsa`.
+    /// For `ingress`, `sim`, `snapshot`, `transactions`, `up` and `why`, `balsa`.
     #[arg(long, value_name = "PROGRAM")]
     program: Option<PathBuf>,
     /// The apiserver to measure, in place of one that is built for it; for `api`, `creates` and `failover`.
@@ -180,16 +180,16 @@ pub fn bench(options: &Options) -> Result<()> {
     if wants(Benchmark::Creates) {
         api::creates::measure(&store(), options.apiserver.clone(), options.members, options.rounds())?;
     }
+    let program = || options.program.clone().map_or_else(|| crate::build::program(options.profile), Ok);
     if wants(Benchmark::Ingress) {
-        ingress::measure(options.profile, options.rounds())?;
+        ingress::measure(&program()?, options.rounds())?;
     }
     if wants(Benchmark::Why) {
-        why::measure(options.profile, options.pods.unwrap_or(1000) as usize, options.rounds())?;
+        why::measure(&program()?, options.pods.unwrap_or(1000) as usize, options.rounds())?;
     }
     if wants(Benchmark::Page) {
         page::measure(options.pods.unwrap_or(1000))?;
     }
-    let program = || options.program.clone().map_or_else(|| crate::build::program(options.profile), Ok);
     if wants(Benchmark::Transactions) {
         transactions::measure(&program()?, options.rounds())?;
     }

@@ -16,7 +16,6 @@ use serde_json::{Value, json};
 use super::api::client::Client;
 use super::figures::{percentile, print_line};
 use super::members::Running;
-use crate::build::{self, Profile};
 use crate::program::isolate;
 
 const REPLICAS: usize = 10;
@@ -192,7 +191,6 @@ fn measure_one(program: &Path, pods: usize, rounds: u32) -> Result<()> {
 }
 
 /// Measures with this many pods, and with ten times as many.
-pub fn measure(profile: Profile, pods: usize, rounds: u32) -> Result<()> {
-    let program = build::program(profile)?;
-    [pods, 10 * pods].into_iter().try_for_each(|pods| measure_one(&program, pods, rounds))
+pub fn measure(program: &Path, pods: usize, rounds: u32) -> Result<()> {
+    [pods, 10 * pods].into_iter().try_for_each(|pods| measure_one(program, pods, rounds))
 }
