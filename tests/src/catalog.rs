@@ -50,7 +50,7 @@ pub const GROUPS: &[(&str, &str)] = &[
     ("macos", "The command for macOS compiles and links, for both processors"),
     ("client", "`elsewhere` with the command as it is built for macOS, but for Linux, and the program that its package carries"),
     ("compose-build", "Compose with its build, on base images that are made here"),
-    ("install", "`cargo install --git`, with and without --locked; then `up` and the tour with that program"),
+    ("install", "`cargo install --git`, with and without --locked; then the tour and the tutorial with that program"),
     ("small-memory", "The first build with eight jobs wanted, under limits of 3, 2 and 1 GiB"),
     ("machine", "The packages on emulated machines; takes hours"),
     ("machines-long", "A cluster of several machines: lost machines, conformance, an emulated machine that reboots"),
