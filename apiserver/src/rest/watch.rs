@@ -145,8 +145,24 @@ fn write_event(form: Form, (word, object): &Event, out: &mut BytesMut) {
     out.put_slice(b"{\"type\":\"");
     out.put_slice(word.as_bytes());
     out.put_slice(b"\",\"object\":");
-    out.put_slice(object);
+    put_on_one_line(object, out);
     out.put_slice(b"}\n");
+}
+
+/// Escapes U+2028 and U+2029, as Go does: Python's HTTP clients end a line at them.
+fn put_on_one_line(json: &[u8], out: &mut BytesMut) {
+    let mut written = 0;
+    for start in memchr::memchr_iter(0xE2, json) {
+        let escape = match json[start..] {
+            [_, 0x80, 0xA8, ..] => br"\u2028",
+            [_, 0x80, 0xA9, ..] => br"\u2029",
+            _ => continue,
+        };
+        out.put_slice(&json[written..start]);
+        out.put_slice(escape);
+        written = start + '\u{2028}'.len_utf8();
+    }
+    out.put_slice(&json[written..]);
 }
 
 fn message(form: Form, event: &Event) -> Message {
@@ -280,6 +296,16 @@ impl Events {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn an_event_has_no_line_separators() {
+        let object = serde_json::json!({"\u{2028}": "\\\u{2029}\u{2028} … \u{2027}"});
+        let mut out = BytesMut::new();
+        write_event(Form::Json, &("ADDED", object.to_string().into()), &mut out);
+        let line = std::str::from_utf8(&out).unwrap();
+        assert!(!line.contains(['\u{2028}', '\u{2029}']), "{line}");
+        assert_eq!(serde_json::from_str::<serde_json::Value>(line).unwrap()["object"], object);
+    }
 
     #[test]
     fn where_watches_begin() {
