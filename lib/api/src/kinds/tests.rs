@@ -221,6 +221,35 @@ fn updated(old: &Value, part: Part<'_>, change: impl FnOnce(&mut Value)) -> (Val
     (new, findings)
 }
 
+/// The list is from the status strategies in Kubernetes' `pkg/registry`.
+#[test]
+fn the_status_of_some_kinds_cannot_change_labels() {
+    let protected = [
+        "APIService",
+        "CSINode",
+        "Deployment",
+        "DeviceTaintRule",
+        "FlowSchema",
+        "PodCertificateRequest",
+        "PriorityLevelConfiguration",
+        "ResourceClaim",
+        "ServiceCIDR",
+        "StorageVersionMigration",
+        "ValidatingAdmissionPolicy",
+        "VolumeAttachment",
+    ];
+    for kind in all() {
+        if !kind.subresources().iter().any(|subresource| subresource.name == "status") {
+            continue;
+        }
+        let old = json!({"metadata": {"name": "x", "labels": {"a": "old"}}});
+        let mut new = json!({"metadata": {"name": "x", "labels": {"a": "new"}}});
+        kind.prepare_update(&mut new, &old, Part::Status);
+        let name = kind.names().kind;
+        assert_eq!(new["metadata"]["labels"]["a"] == "old", protected.contains(&name), "{name}");
+    }
+}
+
 #[test]
 fn what_of_a_pod_may_change() {
     let full = json!({"cpu": "1", "memory": "1Gi"});

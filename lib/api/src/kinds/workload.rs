@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 
 use super::definition::{Definition, NAME, PLAIN, SCALE, column, names, status_of, typed, wide};
 use super::{pod, show, workload_status};
-use crate::cursor::{At, find, list, make_object, set_default, set_default_text, text};
+use crate::cursor::{At, find, list, make_object, set_default, set_default_text, take_over, text};
 use crate::field::FieldError;
 use crate::kind::{Part, TypeMismatch};
 use crate::validate::text::{label_problems, percent_problems};
@@ -40,6 +40,9 @@ pub static DEPLOYMENT: Definition = Definition {
         let changed = find(new, "metadata.annotations") != find(old, "metadata.annotations");
         if part == Part::Main && changed {
             new["metadata"]["generation"] = (show::number(old, "metadata.generation") + 1).into();
+        }
+        if part == Part::Status {
+            take_over(make_object(new, "metadata"), find(old, "metadata"), "labels");
         }
     },
     validate: deployment,
