@@ -223,6 +223,23 @@ async fn status_scale_and_generation() {
 }
 
 #[tokio::test]
+async fn a_whole_float_is_an_integer() {
+    let server = Server::start().await;
+    install(&server, definition()).await;
+    let mut object = tab("a");
+    object["spec"]["replicas"] = json!(3.0);
+    object["spec"]["extra"] = json!({"numbers": [-2.0, 2.5, 1e30]});
+    let created = server.create(TABS, object.clone()).await;
+    assert_eq!(created["spec"]["replicas"], json!(3));
+    assert_eq!(created["spec"]["extra"]["numbers"], json!([-2, 2.5, 1e30]));
+
+    // The same values from another manager are no conflict, and no change.
+    let (code, applied) = server.patch(&format!("{TABS}/a?fieldManager=other"), "apply-patch+yaml", object).await;
+    assert_eq!(code, 200, "{applied}");
+    assert_eq!(applied["metadata"]["generation"], 1);
+}
+
+#[tokio::test]
 async fn lists_watches_and_tables() {
     let server = Server::start().await;
     install(&server, definition()).await;

@@ -4,6 +4,24 @@ use serde_json::Value;
 
 use super::schema::{Additional, Schema};
 
+/// Up to here a float holds every integer.
+const MAX_EXACT: f64 = (1_u64 << 53) as f64;
+
+/// Turns `3.0` into `3`, as Go's encoder does. Go's clients cannot decode the first into an integer field.
+pub fn whole_numbers(value: &mut Value) {
+    match value {
+        Value::Object(map) => map.values_mut().for_each(whole_numbers),
+        Value::Array(items) => items.iter_mut().for_each(whole_numbers),
+        Value::Number(number) if number.is_f64() => {
+            let float = number.as_f64().unwrap_or_default();
+            if float.fract() == 0.0 && float.abs() <= MAX_EXACT {
+                *value = (float as i64).into();
+            }
+        }
+        _ => {}
+    }
+}
+
 /// Drops nulls that are neither allowed nor replaced by a default.
 pub fn prune_nulls(value: &mut Value, schema: Option<&Schema>) {
     match value {

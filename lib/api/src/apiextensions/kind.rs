@@ -228,6 +228,7 @@ impl CustomKind {
     fn fill(&self, object: &mut Value) {
         defaulting::prune_nulls(object, Some(&self.schema));
         defaulting::default(object, &self.schema);
+        defaulting::whole_numbers(object);
     }
 
     /// Replicas must be numbers that a scale can show.

@@ -23,6 +23,10 @@ const MAX_ANNOTATIONS: usize = 256 << 10;
 /// The part of a configuration that this way of writing can touch.
 fn touchable(kind: &dyn Kind, config: &Value, subresource: &str) -> Value {
     let mut out = config.clone();
+    if kind.custom().is_some() {
+        // Otherwise 3.0 would conflict with the stored 3.
+        crate::apiextensions::defaulting::whole_numbers(&mut out);
+    }
     if let Value::Object(map) = &mut out {
         ignored(kind, subresource).iter().for_each(|name| drop(map.remove(*name)));
         if subresource == "status" {
