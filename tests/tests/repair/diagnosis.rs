@@ -149,3 +149,36 @@ fn a_ready_condition_does_not_count_while_the_agent_does_not_answer() {
     frozen.iter().for_each(|service| signal(&laptop, service, "-CONT"));
     laptop.ok("up", &[]);
 }
+
+#[test]
+fn disconnected_processes_are_reported_and_up_replaces_them() {
+    let laptop = cluster("store-disconnected");
+    let network = format!("{}_cluster", laptop.name);
+    let services = ["door", "controllers2", "scheduler1", "store3", "node1-net"];
+    for service in services {
+        let said = docker(&["network", "disconnect", &network, &format!("{}-{service}", laptop.name)]);
+        assert!(said.success, "{}", said.err);
+    }
+    let answer = assert_reported(&laptop, 3, &["door is disconnected", "controllers2 is disconnected", "repair: `balsa up"]);
+    assert_eq!(answer["failing_processes"].as_array().map(Vec::len), Some(services.len()));
+    assert_eq!(answer["failing_processes"][0]["state"], "disconnected");
+
+    laptop.ok("up", &[]);
+    for service in services {
+        assert!(inspect(&laptop, service, "{{json .NetworkSettings.Networks}}").contains(&network), "{service}");
+    }
+    laptop.ok("status", &[]);
+    laptop.has_stores(3);
+}
+
+#[test]
+fn up_needs_one_scheduler_that_answers() {
+    let laptop = cluster("store-schedulers");
+    signal(&laptop, "scheduler1", "-STOP");
+    laptop.ok("up", &[]);
+    signal(&laptop, "scheduler2", "-STOP");
+    laptop.refused("up", &["--wait=10"], "a scheduler");
+    signal(&laptop, "scheduler1", "-CONT");
+    signal(&laptop, "scheduler2", "-CONT");
+    laptop.ok("up", &[]);
+}

@@ -153,14 +153,19 @@ impl Process {
     pub fn control_plane(layout: &Layout) -> Vec<Self> {
         let mut all: Vec<Self> = layout.store_numbers().into_iter().map(Self::Store).collect();
         all.extend(layout.apiserver_ports().into_iter().map(|(name, port)| Self::Apiserver(name, port)));
-        let machine = layout.machine.as_ref();
-        let numbers = machine.map_or_else(|| vec![1, 2], |own| own.membership.control_planes.keys().copied().collect());
-        let schedulers = numbers.into_iter().zip(layout.scheduler_ports());
-        all.extend(schedulers.map(|(number, port)| Self::Listener(format!("scheduler{number}"), port)));
-        if !layout.no_observer && machine.is_none_or(|own| own.founder().is_some()) {
+        all.extend(Self::schedulers(layout));
+        if !layout.no_observer && layout.machine.as_ref().is_none_or(|own| own.founder().is_some()) {
             all.push(Self::Listener("observer".to_owned(), layout.observer_port()));
         }
         all
+    }
+
+    /// Those of all machines.
+    pub fn schedulers(layout: &Layout) -> Vec<Self> {
+        let machine = layout.machine.as_ref();
+        let numbers = machine.map_or_else(|| vec![1, 2], |own| own.membership.control_planes.keys().copied().collect());
+        let schedulers = numbers.into_iter().zip(layout.scheduler_ports());
+        schedulers.map(|(number, port)| Self::Listener(format!("scheduler{number}"), port)).collect()
     }
 
     /// Its name in [`Layout::services`], if it runs on this engine.

@@ -3,14 +3,15 @@
 use std::time::{Duration, Instant};
 
 use anyhow::Result;
+use futures::future::select_ok;
 
 use crate::connect::access::Access;
 use crate::connect::failures::{self, Cause, Failure};
-use crate::connect::health;
+use crate::connect::health::{self, Process};
 use crate::definition::layout::{Layout, number_of};
 use crate::disk::folder::Content;
 use crate::disk::stores::Examined;
-use crate::docker::engine::Engine;
+use crate::docker::engine::{Engine, force_remove};
 use crate::lifecycle::context::Run;
 use crate::plan::Facts;
 use crate::state::{Request, State};
@@ -63,6 +64,7 @@ pub fn is_leaderless(layout: &Layout, failures: &[Failure]) -> Result<bool> {
 }
 
 /// Resumes paused processes, and stops restart loops for a new start: the cause may be gone, and the engine waits up to a minute.
+/// Removes disconnected containers, which get their aliases and ports back when they are created again.
 pub fn reset(engine: &Engine, layout: &Layout, failures: &[Failure]) {
     for failure in failures {
         let name = layout.container(&failure.service);
@@ -70,12 +72,13 @@ pub fn reset(engine: &Engine, layout: &Layout, failures: &[Failure]) {
         let _best_effort = engine.block_on(async |api| match failure.state {
             failures::State::Paused => api.unpause_container(&name).await,
             failures::State::Restarting => api.stop_container(&name, None).await,
+            failures::State::Disconnected => force_remove(api, &name).await,
             failures::State::Missing | failures::State::Stopped => Ok(()),
         });
     }
 }
 
-/// Waits until every store and the observer answer, and no process fails.
+/// Waits until every store, the observer and a scheduler answer, and no process fails.
 pub fn await_sound(run: &Run<'_>, had_failures: bool, say: &dyn Fn(&str)) -> Result<()> {
     let Run { engine, layout, runtime, .. } = run;
     // A machine of several checks only its own processes.
@@ -100,6 +103,16 @@ pub fn await_sound(run: &Run<'_>, had_failures: bool, say: &dyn Fn(&str)) -> Res
         if has_observer && let Err(cause) = runtime.block_on(run.access()?.channel(layout.observer_port())) {
             return Ok(Some(format!("the observer ({cause:#})")));
         }
+        if machine.is_none() && !runtime.block_on(has_scheduler(layout, run.access()?)) {
+            return Ok(Some("a scheduler that answers".to_owned()));
+        }
         Ok(failures::of(engine, layout)?.first().map(|failure| failure.service.clone()))
     })
+}
+
+/// One is enough: a fault may be active on the other.
+async fn has_scheduler(layout: &Layout, access: &Access) -> bool {
+    let schedulers = Process::schedulers(layout);
+    let answers = schedulers.iter().map(|scheduler| Box::pin(scheduler.answers(layout, access)));
+    select_ok(answers).await.is_ok()
 }

@@ -1,4 +1,4 @@
-//! The processes of a cluster on this engine that are stopped, paused, missing or in a restart loop, each with its repair.
+//! The processes of a cluster on this engine that are stopped, paused, missing, disconnected or in a restart loop, each with its repair.
 //!
 //! A sound cluster costs one list of containers. Only those that do not run, or have just started, are inspected.
 
@@ -42,6 +42,8 @@ pub enum State {
     Missing,
     Stopped,
     Paused,
+    /// It runs, but was taken off the cluster's network.
+    Disconnected,
     /// It ends soon after each start. It may be running at this moment.
     Restarting,
 }
@@ -70,6 +72,7 @@ impl Failure {
             State::Missing => "is not running: it has no container",
             State::Stopped => "is not running",
             State::Paused => "is paused",
+            State::Disconnected => "is disconnected from the cluster's network",
             State::Restarting => "keeps restarting",
         };
         let restarts = match self.restarts {
@@ -110,6 +113,7 @@ impl Failure {
             (Cause::LaterVersion, _) => format!("run `{start}` with the newer version"),
             (Cause::OutOfMemory, _) => format!("give the engine more memory or run fewer pods, then run `{start}`"),
             (Cause::Unknown, State::Paused) => format!("`docker unpause {container}` resumes it"),
+            (Cause::Unknown, State::Disconnected) => format!("`{up}` replaces its container"),
             (Cause::Unknown, State::Restarting) => format!("remove the cause that `docker logs {container}` shows"),
             (Cause::Unknown, State::Missing | State::Stopped) => format!("`{start}` starts it"),
         }
@@ -133,10 +137,10 @@ pub async fn ask(api: &Api, layout: &Layout) -> Result<Vec<Failure>, EngineError
     let mut own = HashMap::new();
     let mut is_composed = false;
     for listed in api.list_containers(Some(options)).await? {
-        let is_suspicious = is_suspicious(&listed);
+        let impression = impression(&listed, &layout.network());
         if let Some(container) = present::container(listed).filter(|found| found.cluster() == Some(&layout.cluster)) {
             is_composed |= !container.labels.contains_key(CONFIG);
-            own.insert(container.service().to_owned(), (container.id, is_suspicious));
+            own.insert(container.service().to_owned(), (container.id, impression));
         }
     }
     let own = &own;
@@ -145,16 +149,33 @@ pub async fn ask(api: &Api, layout: &Layout) -> Result<Vec<Failure>, EngineError
             // Compose may run without the page.
             None if is_composed && service == "page" => Ok(None),
             None => Ok(Some(Failure::new(&service, State::Missing))),
-            Some((id, true)) => examine(api, &service, id).await,
-            Some((_, false)) => Ok(None),
+            Some((_, Impression::Disconnected)) => Ok(Some(Failure::new(&service, State::Disconnected))),
+            Some((id, Impression::Suspicious)) => examine(api, &service, id).await,
+            Some((_, Impression::Sound)) => Ok(None),
         }
     });
     Ok(try_join_all(checks).await?.into_iter().flatten().collect())
 }
 
-/// The list has a container's uptime only in words, which count seconds during the first minute.
-fn is_suspicious(listed: &ContainerSummary) -> bool {
-    !is_running(listed) || listed.status.as_deref().is_none_or(|status| status.contains("second"))
+/// What the engine's list tells of a container.
+enum Impression {
+    Sound,
+    Suspicious,
+    Disconnected,
+}
+
+fn impression(listed: &ContainerSummary, network: &str) -> Impression {
+    if !is_running(listed) {
+        return Impression::Suspicious;
+    }
+    let mode = listed.host_config.as_ref().and_then(|host| host.network_mode.as_deref());
+    let connected = listed.network_settings.as_ref().and_then(|settings| settings.networks.as_ref());
+    if mode == Some(network) && connected.is_some_and(|networks| !networks.contains_key(network)) {
+        return Impression::Disconnected;
+    }
+    // The list has a container's uptime only in words, which count seconds during the first minute.
+    let is_young = listed.status.as_deref().is_none_or(|status| status.contains("second"));
+    if is_young { Impression::Suspicious } else { Impression::Sound }
 }
 
 async fn examine(api: &Api, service: &str, id: &str) -> Result<Option<Failure>, EngineError> {
