@@ -2,6 +2,7 @@
 //! which have to stay as they are.
 
 use std::collections::BTreeMap;
+use std::ffi::OsStr;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
@@ -103,8 +104,15 @@ impl Laptop {
 
     /// `balsa WORDS`, typed in the project folder.
     pub fn program(&self, words: &[&str]) -> Command {
-        let mut command = Command::new(std::env::var_os("BALSA_TEST_PROGRAM").expect("run `cargo balsa test lifecycle`"));
-        command.args(words).current_dir(self.project()).stdin(Stdio::null());
+        let mut command = self.start(std::env::var_os("BALSA_TEST_PROGRAM").expect("run `cargo balsa test lifecycle`"));
+        command.args(words);
+        command
+    }
+
+    /// Any program, in the project folder and with this user's variables.
+    pub fn start(&self, program: impl AsRef<OsStr>) -> Command {
+        let mut command = Command::new(program);
+        command.current_dir(self.project()).stdin(Stdio::null());
         command.env("XDG_DATA_HOME", base()).env("KUBECONFIG", self.home.join("config"));
         for name in ["BALSA_COMMAND", "BALSA_CLUSTER", "BALSA_STATE_DIR", "BALSA_ETCD"] {
             command.env_remove(name);

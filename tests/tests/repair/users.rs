@@ -26,8 +26,12 @@ fn a_user_can_go_on_after_root_and_repairs_without_root() {
     }
     let laptop = Laptop::new("repair-owner");
     chown(&laptop.home, Some(USER), None).unwrap();
+    // The build may be in a home folder that the other user cannot enter.
+    let program = laptop.home.join("balsa");
+    fs::copy(laptop.program(&[]).get_program(), &program).unwrap();
     let root = |verb: &str, words: &[&str]| {
-        let mut command = laptop.command(verb, words);
+        let mut command = laptop.start(&program);
+        command.args([verb, "--cluster", &laptop.name]).args(words);
         command.current_dir(&laptop.home).env("HOME", &laptop.home).env_remove("XDG_DATA_HOME").env_remove("KUBECONFIG");
         command
     };

@@ -1,7 +1,6 @@
 //! The code of docs/guides/TESTING-WITH-SNAPSHOTS.md, taken from that page.
 
 use std::fs;
-use std::process::Command;
 
 use balsa_tests::laptop::Laptop;
 use balsa_tests::snapshot::Snapshot;
@@ -24,15 +23,8 @@ fn write_files(laptop: &Laptop) {
 /// Runs a line in the project's folder, with the program under test as `balsa`.
 fn type_in(laptop: &Laptop, line: &str) -> String {
     let balsa = laptop.program(&[]);
-    let mut shell = Command::new("sh");
-    for (name, value) in balsa.get_envs() {
-        match value {
-            Some(value) => shell.env(name, value),
-            None => shell.env_remove(name),
-        };
-    }
     let script = format!(r#"PATH="$(dirname "$0"):$PATH"; {line}"#);
-    let said = run(shell.args(["-c", &script]).arg(balsa.get_program()).current_dir(laptop.project()));
+    let said = run(laptop.start("sh").args(["-c", &script]).arg(balsa.get_program()));
     assert!(said.success, "{line}: {}{}", said.out, said.err);
     said.out
 }

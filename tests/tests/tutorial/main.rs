@@ -1,7 +1,6 @@
 //! The tutorial as its reader follows it: in an empty folder, from `balsa up` to `balsa down`.
 
 use std::fs;
-use std::process::Command;
 
 use balsa_tests::laptop::Laptop;
 use balsa_tests::{kubectl_program, transcript};
@@ -31,14 +30,8 @@ fn every_command_prints_what_the_tutorial_shows() {
 
     let balsa = laptop.program(&[]);
     let commands = transcript::follow(&page, |line| {
-        let mut shell = Command::new("bash");
+        let mut shell = laptop.start("bash");
         shell.arg("-c").arg(format!("{FUNCTIONS}; {} 2>&1", with_own_port(&laptop, line))).current_dir(folder.path());
-        for (name, value) in balsa.get_envs() {
-            match value {
-                Some(value) => shell.env(name, value),
-                None => shell.env_remove(name),
-            };
-        }
         shell.env("BALSA", balsa.get_program()).env("KUBECTL", kubectl_program());
         shell.env("BALSA_CLUSTER", &laptop.name).env("no_proxy", "*");
         shell
