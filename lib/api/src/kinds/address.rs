@@ -6,7 +6,7 @@ use std::net::IpAddr;
 
 use serde_json::Value;
 
-use super::definition::{Definition, NAME, PLAIN, column, keep_metadata, names, status_of};
+use super::definition::{Definition, NAME, PLAIN, column, names, status_of};
 use super::show;
 use crate::cursor::{At, find, list, text};
 use crate::field::FieldError;
@@ -60,11 +60,7 @@ pub static SERVICE_CIDR: Definition = Definition {
     namespaced: false,
     subresources: &[status_of("networking.k8s.io", "v1", "ServiceCIDR")],
     status: true,
-    prepare_update: |new, old, part| {
-        if part == Part::Status {
-            keep_metadata(new, old);
-        }
-    },
+    status_keeps_metadata: true,
     validate_create_only: |object| networks(&At::root(object).at("spec.cidrs")),
     validate_update: |new, old, part| if part == Part::Main { networks_update(new, old) } else { Vec::new() },
     columns: &[NAME, column("CIDRs"), column("Age")],

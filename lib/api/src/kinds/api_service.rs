@@ -3,7 +3,7 @@
 
 use serde_json::{Value, json};
 
-use super::definition::{Definition, NAME, PLAIN, column, keep_metadata, names, status_of};
+use super::definition::{Definition, NAME, PLAIN, column, names, status_of};
 use super::show;
 use crate::cursor::{At, find, list, object_mut, set_default, text};
 use crate::field::FieldError;
@@ -26,11 +26,7 @@ pub static API_SERVICE: Definition = Definition {
             set_default(service, "port", 443);
         }
     },
-    prepare_update: |new, old, part| {
-        if part == Part::Status {
-            keep_metadata(new, old);
-        }
-    },
+    status_keeps_metadata: true,
     validate,
     validate_update: |new, _, part| {
         let mut findings = Vec::new();

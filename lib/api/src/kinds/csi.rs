@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 
 use serde_json::{Value, json};
 
-use super::definition::{Definition, NAME, PLAIN, column, keep_metadata, names, status_of, typed};
+use super::definition::{Definition, NAME, PLAIN, column, names, status_of, typed};
 use super::show;
 use crate::cursor::{At, find, list, make_object, set_default, text};
 use crate::field::FieldError;
@@ -28,11 +28,7 @@ pub static CSI_NODE: Definition = Definition {
     namespaced: false,
     subresources: &[super::definition::status_of("storage.k8s.io", "v1", "CSINode")],
     status: true,
-    prepare_update: |new, old, part| {
-        if part == crate::kind::Part::Status {
-            super::definition::keep_metadata(new, old);
-        }
-    },
+    status_keeps_metadata: true,
     delete_returns_object: true,
     unconditional_update: false,
     validate: |object| node_drivers(&At::root(object).at("spec.drivers")),
@@ -134,11 +130,7 @@ pub static VOLUME_ATTACHMENT: Definition = Definition {
     status: true,
     delete_returns_object: true,
     unconditional_update: false,
-    prepare_update: |new, old, part| {
-        if part == Part::Status {
-            keep_metadata(new, old);
-        }
-    },
+    status_keeps_metadata: true,
     validate: |object| attachment(&At::root(object).get("spec")),
     validate_update: |new, old, part| {
         let mut findings = Vec::new();

@@ -33,6 +33,8 @@ pub struct Definition {
     pub generation: bool,
     /// Its status is written through `/status` only.
     pub status: bool,
+    /// A write to `/status` cannot change labels, annotations or other metadata.
+    pub status_keeps_metadata: bool,
     /// A creator may give the status too.
     pub create_status: bool,
     /// See [`Kind::unconditional_update`].
@@ -129,6 +131,7 @@ pub const PLAIN: Definition = Definition {
     name_rule: NameRule::Subdomain,
     generation: false,
     status: false,
+    status_keeps_metadata: false,
     create_status: false,
     unconditional_update: true,
     create_on_update: false,
@@ -186,7 +189,7 @@ fn same_main(new: &Value, old: &Value) -> bool {
 }
 
 /// Takes over all metadata but the managed fields: for kinds whose `/status` changes the status alone.
-pub fn keep_metadata(new: &mut Value, old: &Value) {
+fn keep_metadata(new: &mut Value, old: &Value) {
     let fields = new.pointer("/metadata/managedFields").cloned();
     take_over(new, old, "metadata");
     if let (Some(fields), Some(Value::Object(metadata))) = (fields, new.get_mut("metadata")) {
@@ -312,6 +315,9 @@ impl Kind for Definition {
                     .collect();
                 for key in keys {
                     take_over(new, old, &key);
+                }
+                if self.status_keeps_metadata {
+                    keep_metadata(new, old);
                 }
             }
             Part::Other(_) => {}

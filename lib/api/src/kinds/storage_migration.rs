@@ -2,7 +2,7 @@
 
 use serde_json::Value;
 
-use super::definition::{Definition, PLAIN, column, keep_metadata, names, status_of};
+use super::definition::{Definition, PLAIN, column, names, status_of};
 use super::show;
 use crate::cursor::{At, list, text};
 use crate::field::FieldError;
@@ -23,11 +23,7 @@ pub static STORAGE_VERSION_MIGRATION: Definition = Definition {
     subresources: &[status_of("storagemigration.k8s.io", "v1", "StorageVersionMigration")],
     status: true,
     unconditional_update: false,
-    prepare_update: |new, old, part| {
-        if part == Part::Status {
-            keep_metadata(new, old);
-        }
-    },
+    status_keeps_metadata: true,
     validate,
     validate_update: |new, old, part| {
         if part == Part::Status {

@@ -238,16 +238,24 @@ fn the_status_of_some_kinds_cannot_change_labels() {
         "ValidatingAdmissionPolicy",
         "VolumeAttachment",
     ];
+    let mut keep_labels = Vec::new();
     for kind in all() {
         if !kind.subresources().iter().any(|subresource| subresource.name == "status") {
             continue;
         }
-        let old = json!({"metadata": {"name": "x", "labels": {"a": "old"}}});
-        let mut new = json!({"metadata": {"name": "x", "labels": {"a": "new"}}});
+        let old = json!({"metadata": {"name": "x", "labels": {"a": "old"}, "annotations": {"a": "old"}}});
+        let mut new = json!({"metadata": {"name": "x", "labels": {"a": "new"}, "annotations": {"a": "new"}}});
         kind.prepare_update(&mut new, &old, Part::Status);
         let name = kind.names().kind;
-        assert_eq!(new["metadata"]["labels"]["a"] == "old", protected.contains(&name), "{name}");
+        if new["metadata"]["labels"]["a"] == "old" {
+            keep_labels.push(name);
+        }
+        // The Deployment controller writes the revision annotation through the status.
+        let keeps_annotations = protected.contains(&name) && name != "Deployment";
+        assert_eq!(new["metadata"]["annotations"]["a"] == "old", keeps_annotations, "{name}");
     }
+    keep_labels.sort_unstable();
+    assert_eq!(keep_labels, protected);
 }
 
 #[test]

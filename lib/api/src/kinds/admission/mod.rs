@@ -9,7 +9,7 @@ pub(crate) mod webhook;
 
 use serde_json::{Value, json};
 
-use super::definition::{Definition, NAME, PLAIN, column, keep_metadata, names, status_of, typed};
+use super::definition::{Definition, NAME, PLAIN, column, names, status_of, typed};
 use super::show;
 use crate::cursor::{find, items_mut, list, object_mut, set_default, text};
 use crate::kind::{Column, Part};
@@ -79,11 +79,7 @@ static VALIDATING_ADMISSION_POLICY: Definition = Definition {
     subresources: &[status_of(GROUP, "v1", "ValidatingAdmissionPolicy")],
     status: true,
     default: policy_defaults,
-    prepare_update: |new, old, part| {
-        if part == Part::Status {
-            keep_metadata(new, old);
-        }
-    },
+    status_keeps_metadata: true,
     validate: policy::validating,
     validate_update: |new, _, part| if part == Part::Status { policy::status(new) } else { Vec::new() },
     columns: &[NAME, typed("Validations", "integer"), column("ParamKind"), column("Age")],

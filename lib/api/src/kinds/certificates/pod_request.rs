@@ -16,7 +16,7 @@ use x509_parser::x509::SubjectPublicKeyInfo;
 use crate::cursor::{At, find, list, make_object, set_default, text};
 use crate::field::FieldError;
 use crate::kind::Part;
-use crate::kinds::definition::{Definition, NAME, PLAIN, column, keep_metadata, names, status_of, wide};
+use crate::kinds::definition::{Definition, NAME, PLAIN, column, names, status_of, wide};
 use crate::kinds::{show, signer};
 use crate::validate::text::subdomain_problems;
 use crate::validate::{conditions, each, needed, unchanged};
@@ -37,11 +37,7 @@ pub static POD_CERTIFICATE_REQUEST: Definition = Definition {
     status: true,
     unconditional_update: false,
     default: |object| set_default(make_object(object, "spec"), "maxExpirationSeconds", 24 * 3600),
-    prepare_update: |new, old, part| {
-        if part == Part::Status {
-            keep_metadata(new, old);
-        }
-    },
+    status_keeps_metadata: true,
     validate_create_only: spec,
     validate_update: |new, old, part| {
         if part == Part::Status {

@@ -10,7 +10,7 @@ mod words;
 
 use serde_json::Value;
 
-use super::definition::{Definition, NAME, PLAIN, column, keep_metadata, names, status_of};
+use super::definition::{Definition, NAME, PLAIN, column, names, status_of};
 use super::show;
 use crate::cursor::{At, find, items_mut, list, object_mut, set_default_number, set_default_text, text};
 use crate::field::FieldError;
@@ -57,9 +57,9 @@ pub static RESOURCE_CLAIM: Definition = Definition {
             claim_defaults(spec);
         }
     },
+    status_keeps_metadata: true,
     prepare_update: |new, old, part| {
         if part == Part::Status {
-            keep_metadata(new, old);
             claim::drop_given_back(new, old);
         }
     },

@@ -7,7 +7,7 @@ use super::{GROUP, words};
 use crate::cursor::{At, text};
 use crate::field::FieldError;
 use crate::kind::Part;
-use crate::kinds::definition::{Definition, NAME, PLAIN, column, keep_metadata, names, status_of};
+use crate::kinds::definition::{Definition, NAME, PLAIN, column, names, status_of};
 use crate::kinds::show;
 use crate::validate::{at_most, conditions};
 
@@ -21,11 +21,7 @@ pub static DEVICE_TAINT_RULE: Definition = Definition {
     status: true,
     generation: true,
     unconditional_update: false,
-    prepare_update: |new, old, part| {
-        if part == Part::Status {
-            keep_metadata(new, old);
-        }
-    },
+    status_keeps_metadata: true,
     validate,
     validate_update: |new, _, part| {
         let (mut findings, at) = (Vec::new(), At::root(new).at("status.conditions"));

@@ -6,7 +6,7 @@ mod rules;
 
 use serde_json::Value;
 
-use super::definition::{Definition, NAME, PLAIN, column, keep_metadata, names, status_of};
+use super::definition::{Definition, NAME, PLAIN, column, names, status_of};
 use super::show;
 use crate::cursor::{find, list, make_object, object_mut, set_default, set_default_number, text};
 use crate::kind::Part;
@@ -21,11 +21,7 @@ pub static FLOW_SCHEMA: Definition = Definition {
     generation: true,
     status: true,
     default: |object| set_default_number(make_object(object, "spec"), "matchingPrecedence", 1000),
-    prepare_update: |new, old, part| {
-        if part == Part::Status {
-            keep_metadata(new, old);
-        }
-    },
+    status_keeps_metadata: true,
     validate: rules::flow_schema,
     validate_update: |new, _, part| if part == Part::Status { rules::conditions(new) } else { Vec::new() },
     columns: &[
@@ -61,11 +57,7 @@ pub static PRIORITY_LEVEL: Definition = Definition {
     generation: true,
     status: true,
     default: priority_level_defaults,
-    prepare_update: |new, old, part| {
-        if part == Part::Status {
-            keep_metadata(new, old);
-        }
-    },
+    status_keeps_metadata: true,
     validate: rules::priority_level,
     validate_update: |new, _, part| if part == Part::Status { rules::conditions(new) } else { Vec::new() },
     columns: &[
