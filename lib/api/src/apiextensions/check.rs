@@ -112,7 +112,7 @@ fn check_type(path: &str, schema: &Schema, value: &Value) -> Option<FieldError> 
     if value.is_null() {
         return (!types.is_empty() && !schema.nullable).then(|| mismatch(path, &types.join(","), "null"));
     }
-    let whole = value.as_f64().is_some_and(|number| value.is_f64() && number.fract() == 0.0 && number.abs() < 9.1e15);
+    let whole = value.is_f64() && value.as_f64().and_then(crate::decode::whole_number).is_some();
     let numbers = (whole && types.contains(&"integer")) || (found == "integer" && types.contains(&"number"));
     let text_like = matches!(value, Value::String(_) | Value::Array(_));
     let fits = types.contains(&found) || numbers;

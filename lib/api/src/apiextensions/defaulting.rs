@@ -3,9 +3,7 @@
 use serde_json::Value;
 
 use super::schema::{Additional, Schema};
-
-/// Up to here a float holds every integer.
-const MAX_EXACT: f64 = (1_u64 << 53) as f64;
+use crate::decode::whole_number;
 
 /// Turns `3.0` into `3`, as Go's encoder does. Go's clients cannot decode the first into an integer field.
 pub fn whole_numbers(value: &mut Value) {
@@ -13,9 +11,8 @@ pub fn whole_numbers(value: &mut Value) {
         Value::Object(map) => map.values_mut().for_each(whole_numbers),
         Value::Array(items) => items.iter_mut().for_each(whole_numbers),
         Value::Number(number) if number.is_f64() => {
-            let float = number.as_f64().unwrap_or_default();
-            if float.fract() == 0.0 && float.abs() <= MAX_EXACT {
-                *value = (float as i64).into();
+            if let Some(whole) = number.as_f64().and_then(whole_number) {
+                *value = whole.into();
             }
         }
         _ => {}

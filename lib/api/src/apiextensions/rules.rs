@@ -139,9 +139,8 @@ fn value(json: &Value, schema: &Schema) -> Cel {
     match (schema.r#type.as_str(), schema.rules.format.as_str()) {
         _ if schema.int_or_string => Cel::from(json),
         ("number", _) => json.as_f64().map_or_else(|| Cel::from(json), Cel::Double),
-        ("integer", _) => match json.as_f64() {
-            #[expect(clippy::cast_possible_truncation, reason = "a whole number written as a float")]
-            Some(number) if json.is_f64() && number.fract() == 0.0 => Cel::Int(number as i64),
+        ("integer", _) => match json.as_f64().and_then(crate::decode::whole_number) {
+            Some(whole) if json.is_f64() => Cel::Int(whole),
             _ => Cel::from(json),
         },
         ("string", "byte") => match text.and_then(|text| STANDARD.decode(text).ok()) {

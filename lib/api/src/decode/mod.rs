@@ -24,6 +24,12 @@ use crate::status::ApiError;
 /// How deep lists and maps may be nested.
 pub const MAX_DEPTH: usize = 128;
 
+/// `3.0` as `3`. `None` for a fraction, and beyond the range in which a float holds every integer.
+pub(crate) fn whole_number(float: f64) -> Option<i64> {
+    const MAX_EXACT: f64 = (1_u64 << 53) as f64;
+    (float.fract() == 0.0 && float.abs() <= MAX_EXACT).then_some(float as i64)
+}
+
 /// A body that was read.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Decoded {

@@ -180,9 +180,8 @@ impl<'de> Visitor<'de> for Seed<'_> {
         Ok(value.into())
     }
     fn visit_f64<E: serde::de::Error>(self, value: f64) -> Result<Value, E> {
-        #[expect(clippy::cast_possible_truncation, reason = "checked to be whole and in range")]
-        if value.fract() == 0.0 && value.abs() < 9.0e15 {
-            return Ok((value as i64).into());
+        if let Some(whole) = super::whole_number(value) {
+            return Ok(whole.into());
         }
         Number::from_f64(value).map(Value::Number).ok_or_else(|| E::custom("not a finite number"))
     }
