@@ -37,7 +37,13 @@ const MAX_SCANNED: usize = 32;
 /// [`Value::get`], but faster on small maps: a test for equality rejects most keys by their length, a search compares their bytes.
 pub fn member<'a>(object: &'a Value, name: &str) -> Option<&'a Value> {
     let map = object.as_object()?;
-    if map.len() > MAX_SCANNED { map.get(name) } else { map.iter().find(|(key, _)| *key == name).map(|(_, value)| value) }
+    if map.len() > MAX_SCANNED { map.get(name) } else { map.iter().find(|(key, _)| is_same_key(key, name)).map(|(_, value)| value) }
+}
+
+/// `==`, without a call of `memcmp` for most keys that only have the same length.
+#[inline]
+pub(crate) fn is_same_key(one: &str, other: &str) -> bool {
+    one.len() == other.len() && one.as_bytes().first() == other.as_bytes().first() && one == other
 }
 
 impl<'a> At<'a> {

@@ -7,10 +7,11 @@
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
-use prost::encoding::{encode_varint, encoded_len_varint};
+use prost::encoding::{decode_varint, encode_varint, encoded_len_varint};
 use serde_json::{Map, Value};
 
 use super::MAGIC;
+use crate::cursor::is_same_key;
 use crate::meta::split_api_version;
 use crate::time::Time;
 use crate::schema::{Field, Instead, Message, Schema, Type, schema};
@@ -29,6 +30,42 @@ impl Encoded {
     pub fn message(&self) -> &[u8] {
         &self.body[self.start..self.body.len() - ENVELOPE_FOOT.len()]
     }
+
+    /// The same object with this resourceVersion. `None` if it does not begin with an ObjectMeta.
+    pub fn at(&self, revision: u64) -> Option<Self> {
+        const RESOURCE_VERSION: u32 = 6;
+        let (type_meta, _) = split_field(&self.body[MAGIC.len()..], 1)?;
+        let (metadata, after_metadata) = split_field(self.message(), 1)?;
+        // The fields up to it are strings, which are written even if they are empty.
+        let mut from_version = metadata;
+        for number in 1..RESOURCE_VERSION {
+            (_, from_version) = split_field(from_version, number)?;
+        }
+        let (_, after_version) = split_field(from_version, RESOURCE_VERSION)?;
+
+        let mut out = Backwards::with_room(self.body.len() + 32);
+        out.put(ENVELOPE_FOOT);
+        out.put(after_metadata);
+        let metadata_end = out.len();
+        out.put(after_version);
+        out.text(RESOURCE_VERSION, &revision.to_string());
+        out.put(&metadata[..metadata.len() - from_version.len()]);
+        out.close(1, metadata_end);
+        let from_message = out.len();
+        out.close(2, ENVELOPE_FOOT.len());
+        out.bytes(1, type_meta);
+        out.put(MAGIC);
+        Some(Self { start: out.len() - from_message, body: out.finish().into() })
+    }
+}
+
+/// The content of the first field and the bytes after it, if it is a string or message with this number.
+fn split_field(mut bytes: &[u8], number: u32) -> Option<(&[u8], &[u8])> {
+    if decode_varint(&mut bytes).ok()? != u64::from(number) << 3 | BYTES {
+        return None;
+    }
+    let length = usize::try_from(decode_varint(&mut bytes).ok()?).ok()?;
+    bytes.split_at_checked(length)
 }
 
 /// Behind an envelope's message: no content encoding, no content type.
@@ -44,7 +81,7 @@ pub fn encode(object: &Value) -> Option<Encoded> {
     }
     let (group, version) = split_api_version(api_version);
     let message = schema().of_kind(group, version, kind)?;
-    let mut out = Backwards::default();
+    let mut out = Backwards::with_room(2 << 10);
     out.put(ENVELOPE_FOOT);
     Encoder { schema: schema() }.message(message, object.as_object()?, &mut out);
     let size = out.len() - ENVELOPE_FOOT.len();
@@ -102,6 +139,10 @@ struct Backwards {
 }
 
 impl Backwards {
+    fn with_room(room: usize) -> Self {
+        Self { bytes: vec![0; room], start: room }
+    }
+
     fn len(&self) -> usize {
         self.bytes.len() - self.start
     }
@@ -185,7 +226,7 @@ impl Encoder {
                 out.close(field.number, end);
                 continue;
             }
-            let member = members.iter().find(|(name, _)| *name == field.json);
+            let member = members.iter().find(|(name, _)| is_same_key(name, field.json));
             self.field(field, member.map_or(&Value::Null, |(_, value)| value), out);
         }
     }
@@ -312,6 +353,23 @@ mod tests {
     fn round(object: Value) {
         let encoded = encode(&object).expect("a built-in type");
         assert_eq!(decode(&encoded.body).expect("decodes"), object);
+    }
+
+    #[test]
+    fn a_revision_goes_into_the_bytes_as_into_the_value() {
+        for kind in crate::kinds::all().iter().filter(|kind| kind.verbs().contains(&"watch")) {
+            // The lengths of metadata and message pass 127, and then take another byte.
+            for length in 0..130 {
+                let metadata = serde_json::json!({"name": "n".repeat(length), "uid": "u", "labels": {"a": "b"}});
+                let mut object = serde_json::json!({"metadata": metadata});
+                kind.check(&mut object).expect("an object of its kind");
+                let unversioned = encode(&object).expect("a built-in kind");
+                for revision in [7, u64::MAX] {
+                    object["metadata"]["resourceVersion"] = revision.to_string().into();
+                    assert_eq!(unversioned.at(revision), encode(&object), "{object}");
+                }
+            }
+        }
     }
 
     #[test]
