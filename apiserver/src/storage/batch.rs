@@ -1,9 +1,10 @@
-//! Sends the transactions that are ready at the same moment in one call, if the store is Balsa's. None waits for a timer.
+//! Sends the transactions that are ready at the same moment in one call, if the store is Balsa's.
 //!
 //! They stay independent: each has its own revision, outcome and retries.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
 
 use balsa_process::lock::Mutex;
 use balsa_process::task;
@@ -19,6 +20,8 @@ use super::etcd::{MAX_MESSAGE_BYTES, kv_client};
 
 /// A batch of this size leaves at once, so that the store works on it while the next is prepared.
 const FULL: usize = 16;
+/// How long a batch that is not full waits for the response to the previous one. That may never come, as when the leader fails.
+const MAX_DELAY: Duration = Duration::from_millis(2);
 /// A larger transaction gets a call of its own. A full batch stays below the 512 KiB that every store accepts.
 const MAX_BYTES: usize = 16 << 10;
 
@@ -35,13 +38,15 @@ enum Reply {
 pub struct Batcher {
     channel: Channel,
     waiting: Mutex<Vec<Waiting>>,
+    /// Held while a batch that was not full is at the store. The next one grows meanwhile, which saves syncs and Raft messages.
+    in_flight: tokio::sync::Mutex<()>,
     /// The store is etcd or an older release of Balsa.
     is_unsupported: AtomicBool,
 }
 
 impl Batcher {
     pub fn new(channel: Channel) -> Self {
-        Self { channel, waiting: Mutex::default(), is_unsupported: AtomicBool::new(false) }
+        Self { channel, waiting: Mutex::default(), in_flight: Default::default(), is_unsupported: AtomicBool::new(false) }
     }
 
     /// One attempt of a transaction.
@@ -69,8 +74,9 @@ impl Batcher {
             task::spawn(async move {
                 // Requests that are ready to run add their transactions first.
                 tokio::task::yield_now().await;
+                let _in_flight = tokio::time::timeout(MAX_DELAY, this.in_flight.lock()).await;
                 let batch = std::mem::take(&mut *this.waiting.lock());
-                this.send(batch).await;
+                this.clone().send(batch).await;
             });
         }
         receiver

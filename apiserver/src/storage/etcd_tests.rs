@@ -30,7 +30,7 @@ type Answer<T> = Result<Response<T>, Status>;
 struct Member {
     /// Answers to the next transactions, the last one first.
     refusals: Mutex<Vec<Status>>,
-    /// Reads wait while this is held.
+    /// Reads and batches wait while this is held.
     quorum: tokio::sync::Mutex<()>,
     watches: Mutex<Vec<Opened>>,
     leases: AtomicI64,
@@ -91,6 +91,7 @@ impl Batch for Member {
     async fn txns(&self, request: Request<TxnsRequest>) -> Answer<TxnsResponse> {
         let requests = request.into_inner().requests;
         self.batches.lock().push(requests.len());
+        let _quorum = self.quorum.lock().await;
         if let Some(status) = self.batch_failure.lock().clone() {
             return Err(status);
         }
@@ -282,6 +283,25 @@ async fn writes_of_one_moment_share_calls_and_get_their_own_outcomes() {
         assert!(matches!(written, Ok(super::Written::Done(revision)) if revision == next), "{written:?}");
     }
     assert_eq!(*member.batches.lock(), [16, 4]);
+}
+
+#[tokio::test]
+async fn a_batch_without_a_response_does_not_block_later_writes() {
+    let ([member], store) = cluster();
+    store.revision().await.expect("a connection");
+    let _no_quorum = member.quorum.lock().await;
+    let stuck = futures::future::join_all([1, 2].map(|revision| store.put("k", "v".into(), revision, None)));
+    let later = async {
+        while member.batches.lock().is_empty() {
+            tokio::time::sleep(Duration::from_millis(1)).await;
+        }
+        store.put("later", "v".into(), 1, None).await
+    };
+    tokio::select! {
+        outcomes = stuck => panic!("the batch has ended first: {outcomes:?}"),
+        written = later => assert!(written.is_ok(), "{written:?}"),
+    }
+    assert_eq!(*member.batches.lock(), [2], "the batch has not timed out");
 }
 
 #[tokio::test]
