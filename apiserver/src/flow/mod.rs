@@ -27,7 +27,7 @@ use tokio::sync::oneshot;
 use crate::authn::Caller;
 use crate::authz::rbac::Attributes;
 use crate::metrics::timing::Wait;
-use crate::watch_cache::Caches;
+use crate::watch_cache::{Caches, ResourceCache};
 use config::{Configuration, Limits};
 use machine::{Arrival, Machine, Ticket, Why};
 
@@ -52,6 +52,8 @@ struct State {
 /// See the module.
 pub struct FlowControl {
     caches: Arc<Caches>,
+    /// The caches of [`RESOURCES`].
+    sources: Vec<Arc<ResourceCache>>,
     limits: Limits,
     state: Arc<Mutex<State>>,
 }
@@ -80,12 +82,12 @@ impl FlowControl {
         let configuration = Arc::new(Configuration::new(&[], &[], &limits));
         let machine = Machine::new(&configuration.levels);
         let state = State { machine, configuration, made_from: Vec::new(), waiting: BTreeMap::new() };
-        Self { caches, limits, state: Arc::new(Mutex::new(state)) }
+        let sources = RESOURCES.iter().filter_map(|plural| caches.resource(GROUP, plural).cloned()).collect();
+        Self { caches, sources, limits, state: Arc::new(Mutex::new(state)) }
     }
 
     fn refresh(&self, state: &mut State) {
-        let caches: Vec<_> = RESOURCES.iter().filter_map(|plural| self.caches.resource(GROUP, plural)).collect();
-        let versions: Vec<(u64, u64)> = caches.iter().map(|cache| cache.version()).collect();
+        let versions: Vec<(u64, u64)> = self.sources.iter().map(|cache| cache.version()).collect();
         if versions == state.made_from {
             return;
         }

@@ -274,7 +274,7 @@ impl Caches {
 
     /// A resource's cache.
     pub fn resource(&self, group: &str, plural: &str) -> Option<&Arc<ResourceCache>> {
-        self.resources.get(&resource_name(group, plural))
+        if group.is_empty() { self.resources.get(plural) } else { self.resources.get(&resource_name(group, plural)) }
     }
 
     /// The cache of a custom resource.

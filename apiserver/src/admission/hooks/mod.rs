@@ -26,6 +26,7 @@ use super::context::Context;
 use crate::dial::Dial;
 use crate::request::{DeleteOptions, Review};
 use crate::scale;
+use crate::watch_cache::ResourceCache;
 use policy::compiled::{MutatingPolicy, ValidatingPolicy};
 use request::{Asked, is_exempt};
 use rounds::Rounds;
@@ -55,6 +56,8 @@ struct Ready {
 #[derive(Default)]
 pub struct Hooks {
     ready: Mutex<Option<(Vec<(u64, u64)>, Arc<Ready>)>>,
+    /// Those of [`RESOURCES`], which every write checks twice.
+    caches: OnceLock<[Option<Arc<ResourceCache>>; 6]>,
     dial: OnceLock<Weak<dyn Dial>>,
 }
 
@@ -70,7 +73,8 @@ impl Hooks {
     }
 
     fn ready(&self, cx: &Context<'_>) -> Arc<Ready> {
-        let caches = RESOURCES.map(|plural| cx.reader.caches.resource(GROUP, plural));
+        let caches = self.caches.get_or_init(|| RESOURCES.map(|plural| cx.reader.caches.resource(GROUP, plural).cloned()));
+        let caches = caches.each_ref().map(Option::as_ref);
         let versions: Vec<(u64, u64)> = caches.iter().flatten().map(|cache| cache.version()).collect();
         let mut ready = self.ready.lock();
         if let Some((of, ready)) = ready.as_ref()
