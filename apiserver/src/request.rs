@@ -32,8 +32,8 @@ pub struct Call {
     pub manager: String,
     /// Whether this is a server-side apply, which tracks field ownership itself.
     pub applies: bool,
-    /// Whether the response can reuse the text that goes to the store.
-    pub answers_in_json: bool,
+    /// The encoding of the response.
+    pub response: Encoding,
     /// Unknown and duplicate fields.
     pub field_validation: FieldValidation,
     /// When the request came in.
@@ -66,7 +66,7 @@ impl Call {
             dry_run: false,
             manager: "kube-apiserver".to_owned(),
             applies: false,
-            answers_in_json: false,
+            response: Encoding::Other,
             field_validation: FieldValidation::Ignore,
             now: balsa_process::clock::now(),
             warnings: Mutex::default(),
@@ -88,6 +88,15 @@ impl Call {
             warnings.push(text);
         }
     }
+}
+
+/// The encodings in which a write can prepare its response.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Encoding {
+    Json,
+    Protobuf,
+    /// The caller needs the decoded object.
+    Other,
 }
 
 /// One object with its revision.

@@ -7,6 +7,8 @@
 
 pub mod convert;
 #[cfg(test)]
+mod encoding_tests;
+#[cfg(test)]
 mod limits_tests;
 pub mod present;
 #[cfg(test)]

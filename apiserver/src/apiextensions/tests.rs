@@ -32,7 +32,7 @@ fn schema() -> Value {
         "status": {"type": "object", "properties": {"replicas": {"type": "integer"}, "selector": {"type": "string"}, "phase": {"type": "string"}}}}})
 }
 
-fn definition() -> Value {
+pub(super) fn definition() -> Value {
     json!({"apiVersion": "apiextensions.k8s.io/v1", "kind": "CustomResourceDefinition",
         "metadata": {"name": "crontabs.stable.example.com"},
         "spec": {"group": "stable.example.com", "scope": "Namespaced",
@@ -45,7 +45,7 @@ fn definition() -> Value {
                     {"name": "Replicas", "type": "integer", "jsonPath": ".spec.replicas", "priority": 1}]}]}})
 }
 
-fn tab(name: &str) -> Value {
+pub(super) fn tab(name: &str) -> Value {
     json!({"apiVersion": "stable.example.com/v1", "kind": "CronTab", "metadata": {"name": name}, "spec": {"cron": "* * * * 5"}})
 }
 

@@ -7,6 +7,7 @@ use tonic::metadata::{MetadataMap, MetadataValue};
 use tonic::{Code, Status};
 
 use crate::pipeline::Api;
+use crate::pipeline::read::Seen;
 use crate::request::Found;
 use crate::rest::watch::too_old;
 use crate::value;
@@ -56,6 +57,14 @@ pub fn shared(kind: &dyn Kind, object: &Cached) -> Object {
         name: object.name.clone(),
         revision: object.revision,
         body: object.json.clone(),
+    }
+}
+
+/// [`shared`] if it is encoded already, else [`envelope`].
+pub fn of_seen(kind: &dyn Kind, seen: Seen) -> Object {
+    match seen {
+        Seen::Cached(object) => shared(kind, &object),
+        Seen::Read(found) => envelope(kind, found),
     }
 }
 

@@ -42,13 +42,13 @@ use crate::pipeline::patch::{Format, Patch};
 use crate::pipeline::read::{Seen, Version};
 use crate::pipeline::subresources::review;
 use crate::pipeline::Api;
-use crate::request::{Call, DeleteOptions, FieldValidation, Preconditions, Propagation, Target};
+use crate::request::{Call, DeleteOptions, Encoding, FieldValidation, Preconditions, Propagation, Target};
 use crate::rest::Rest;
 use crate::rest::watch::WatchQuery;
 use crate::scale;
 use crate::value;
 use crate::watch_cache::selection::Selection;
-use convert::{Asked, envelope, shared, status};
+use convert::{Asked, envelope, of_seen, shared, status};
 use elsewhere::Elsewhere;
 
 /// Events on their way to one watcher.
@@ -143,7 +143,7 @@ fn call(caller: Caller, cause: Option<pb::Cause>, dry_run: bool, manager: String
         dry_run,
         manager,
         applies: false,
-        answers_in_json: true,
+        response: Encoding::Json,
         field_validation: FieldValidation::Ignore,
         now: balsa_process::clock::now(),
         warnings: balsa_process::lock::Mutex::default(),
@@ -217,10 +217,7 @@ impl Service {
         let target = Target { kind: &*asked.kind, namespace: &asked.namespace, name: &request.name };
         let answered = match request.subresource.as_str() {
             "" if review::is_review(&*asked.kind) => self.api.review(&call, &*asked.kind, &asked.namespace, body.value).await?,
-            "" => match self.api.create(&call, &*asked.kind, &asked.namespace, body).await? {
-                Seen::Cached(object) => return Ok(shared(&*asked.kind, &object)),
-                Seen::Read(found) => return Ok(envelope(&*asked.kind, found)),
-            },
+            "" => return Ok(of_seen(&*asked.kind, self.api.create(&call, &*asked.kind, &asked.namespace, body).await?)),
             "token" => self.api.request_token(&call, target, &body.value).await?,
             "binding" => return Ok(envelope(&*asked.kind, self.api.bind(&call, target, &body.value).await?)),
             "eviction" => {
@@ -246,10 +243,10 @@ impl Service {
         let body: Body = decode::text(&request.body)?;
         from.trail.lock().request(|| Some(body.value.clone()));
         let found = match request.subresource.as_str() {
-            "scale" => self.api.replace_scale(&call, target, &body.value).await?,
+            "scale" => Seen::Read(self.api.replace_scale(&call, target, &body.value).await?),
             subresource => self.api.replace(&call, target, asked.part(subresource)?, body).await?.0,
         };
-        Ok(envelope(&*asked.kind, found))
+        Ok(of_seen(&*asked.kind, found))
     }
 
     async fn patch_one(&self, from: From, request: PatchRequest) -> Result<Object, ApiError> {
@@ -268,10 +265,10 @@ impl Service {
         let patch = Patch { format, bytes: request.patch };
         from.trail.lock().request(|| decode::text(&patch.bytes).ok().map(|body| body.value));
         let found = match request.subresource.as_str() {
-            "scale" => self.api.patch_scale(&call, target, &patch).await?,
+            "scale" => Seen::Read(self.api.patch_scale(&call, target, &patch).await?),
             subresource => self.api.patch(&call, target, asked.part(subresource)?, &patch).await?.0,
         };
-        Ok(envelope(&*asked.kind, found))
+        Ok(of_seen(&*asked.kind, found))
     }
 
     async fn delete_one(&self, from: From, request: DeleteRequest) -> Result<DeleteResponse, ApiError> {

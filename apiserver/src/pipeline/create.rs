@@ -4,7 +4,7 @@ use std::ops::Range;
 
 use balsa_api::field::FieldError;
 use balsa_api::kind::Kind;
-use balsa_api::names;
+use balsa_api::{names, protobuf};
 use balsa_api::status::{ApiError, ApiResult};
 use balsa_process::steps::Verb;
 use futures::future::BoxFuture;
@@ -16,7 +16,7 @@ use super::read::Seen;
 use super::{Api, rules, steps};
 use crate::admission;
 use crate::allocation::Fate;
-use crate::request::{Call, Found, Operation, Review, Target};
+use crate::request::{Call, Encoding, Found, Operation, Review, Target};
 use crate::storage::Written;
 use crate::storage::envelope::{self, Unversioned};
 use crate::value;
@@ -46,15 +46,28 @@ pub(super) fn refuse_terminating(kind: &dyn Kind) -> ApiResult<()> {
 
 /// A new object while the store writes it.
 enum Pending {
-    Text(Unversioned),
-    /// The store gets another version of it, or the client another encoding.
+    /// With its protobuf, if the client wants that.
+    Text(Unversioned, Option<protobuf::Encoded>),
+    /// The store gets another version of it, or the caller needs the value.
     Value(Value),
 }
 
 impl Pending {
+    /// Frees `object` before the wait if it can, so that the next request reuses this memory while the processor still caches it.
+    fn new(object: Value, text: Option<Unversioned>, response: Encoding) -> Self {
+        match (text, response) {
+            (Some(text), Encoding::Json) => Self::Text(text, None),
+            (Some(text), Encoding::Protobuf) => Self::Text(text, protobuf::encode(&object)),
+            _ => Self::Value(object),
+        }
+    }
+
     fn written(self, target: Target<'_>, revision: u64) -> Seen {
         match self {
-            Self::Text(text) => Seen::Cached(Object::answer(target.namespace, target.name, revision, text.at(revision)).into()),
+            Self::Text(text, protobuf) => {
+                let protobuf = protobuf.and_then(|encoded| encoded.at(revision));
+                Seen::Cached(Object::answer(target.namespace, target.name, revision, text.at(revision), protobuf).into())
+            }
             Self::Value(mut value) => {
                 envelope::set_revision(&mut value, revision);
                 Seen::Read(Found::new(value, revision))
@@ -185,14 +198,7 @@ impl Api {
         }
         let uid = value::uid(&object).to_owned();
         let mut encoded = self.encode_for_put(target, &object).await?;
-        let pending = match encoded.text.take() {
-            Some(text) if call.answers_in_json => {
-                // Before the wait, so that the next request reuses this memory while the processor still caches it.
-                drop(object);
-                Pending::Text(text)
-            }
-            _ => Pending::Value(object),
-        };
+        let pending = Pending::new(object, encoded.text.take(), call.response);
         match self.put(target, &encoded, 0).await? {
             Written::Done(revision) => {
                 tracing::debug!(

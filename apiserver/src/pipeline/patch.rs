@@ -7,9 +7,10 @@ use bytes::Bytes;
 use serde_json::Value;
 
 use super::body::{self, Body};
+use super::read::Seen;
 use super::update::part_name;
 use super::{Api, rules};
-use crate::request::{Call, FieldValidation, Found, Preconditions, Target, Write};
+use crate::request::{Call, FieldValidation, Preconditions, Target, Write};
 use crate::value;
 
 /// The format of a patch.
@@ -93,7 +94,7 @@ impl Parsed {
 
 impl Api {
     /// Patches one object. True: it was created (apply only).
-    pub async fn patch(&self, call: &Call, target: Target<'_>, part: Part<'_>, patch: &Patch) -> ApiResult<(Found, bool)> {
+    pub async fn patch(&self, call: &Call, target: Target<'_>, part: Part<'_>, patch: &Patch) -> ApiResult<(Seen, bool)> {
         let parsed = patch.parse()?;
         let write = Write { target, part, by_rules: true };
         if let Format::Apply { force } = parsed.format {
@@ -107,7 +108,7 @@ impl Api {
             same_identity(target, &new)?;
             Ok(new)
         };
-        Ok((self.modify(call, write, &change).await?, false))
+        Ok((Seen::Read(self.modify(call, write, &change).await?), false))
     }
 
     fn check_patched(&self, call: &Call, target: Target<'_>, new: Value) -> ApiResult<Value> {
@@ -119,7 +120,7 @@ impl Api {
         })
     }
 
-    async fn server_side_apply(&self, call: &Call, write: Write<'_>, parsed: Parsed, force: bool) -> ApiResult<(Found, bool)> {
+    async fn server_side_apply(&self, call: &Call, write: Write<'_>, parsed: Parsed, force: bool) -> ApiResult<(Seen, bool)> {
         let Write { target, part, .. } = write;
         let kind = target.kind;
         if call.manager.is_empty() {
@@ -144,7 +145,7 @@ impl Api {
         for key in ["resourceVersion", "uid", "creationTimestamp", "generation"] {
             value::metadata(&mut config).remove(key);
         }
-        let mut named = config.clone();
+        let mut named = serde_json::json!({"metadata": {"name": value::name(&config), "namespace": value::namespace(&config)}});
         body::name_matches(&mut named, target.name)?;
         body::place_in(kind, &mut named, target.namespace)?;
         let change = |old: &Value| {

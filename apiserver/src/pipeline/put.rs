@@ -9,11 +9,12 @@ use super::create::ttl;
 use crate::request::{Target, store_error};
 use crate::storage::envelope::{self, Unversioned};
 use crate::storage::{Written, faces};
+use crate::value;
 
 /// An object that is ready for the store.
 pub(super) struct Encoded {
     stored: Bytes,
-    /// `None` if the store may get another version of the object than the client sees.
+    /// `None` if the store gets another version of the object than the client sees.
     pub(super) text: Option<Unversioned>,
 }
 
@@ -21,7 +22,9 @@ impl Api {
     /// Also tells the watch cache to expect it.
     pub(super) async fn encode_for_put(&self, target: Target<'_>, object: &Value) -> ApiResult<Encoded> {
         let kind = target.kind;
-        if kind.custom().is_some() || faces::is_converted(kind) {
+        let is_other_version =
+            kind.custom().is_some_and(|custom| value::text(object, "/apiVersion") != custom.storage_api_version());
+        if is_other_version || faces::is_converted(kind) {
             // Boxed, so that the futures of other writes stay small.
             let stored = Box::pin(self.close(kind, object)).await?;
             return Ok(Encoded { stored, text: None });
@@ -29,7 +32,8 @@ impl Api {
         let names = kind.names();
         let text = Unversioned::of(object);
         let stored = envelope::wrap(names.group, names.version, names.kind, target.namespace, target.name, &text);
-        self.cache(kind)?.own_writes.expect(&stored, &text, kind, object);
+        let cache = self.cache(kind)?;
+        cache.own_writes.expect(&stored, &text, cache.kind, object);
         Ok(Encoded { stored, text: Some(text) })
     }
 

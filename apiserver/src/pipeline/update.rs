@@ -7,10 +7,11 @@ use futures::future::BoxFuture;
 use serde_json::Value;
 
 use super::body::{self, Body};
+use super::read::Seen;
 use super::{Api, rules, steps};
 use crate::admission;
 use crate::allocation::{Claims, Fate};
-use crate::request::{Call, Change, Found, Operation, Review, Target, Write, is_outcome_unknown, store_error};
+use crate::request::{Call, Change, Encoding, Found, Operation, Review, Target, Write, is_outcome_unknown, store_error};
 use crate::storage::{Written, envelope};
 use crate::value;
 
@@ -28,7 +29,7 @@ pub fn part_name(part: Part<'_>) -> &str {
 
 impl Api {
     /// PUT: the whole object. True: it was created.
-    pub async fn replace(&self, call: &Call, target: Target<'_>, part: Part<'_>, body: Body) -> ApiResult<(Found, bool)> {
+    pub async fn replace(&self, call: &Call, target: Target<'_>, part: Part<'_>, body: Body) -> ApiResult<(Seen, bool)> {
         let mut object = body::check(call, target.kind, body)?;
         body::place_in(target.kind, &mut object, target.namespace)?;
         body::name_matches(&mut object, target.name)?;
@@ -54,17 +55,17 @@ impl Api {
         write: Write<'_>,
         change: Change<'_>,
         new: impl Fn(ApiError) -> ApiResult<Value>,
-    ) -> ApiResult<(Found, bool)> {
+    ) -> ApiResult<(Seen, bool)> {
         let Write { target, part, .. } = write;
         for _ in 0..ATTEMPTS {
             let object = match self.modify(call, write, change).await {
                 Err(error) if error.is_not_found() && error.details.kind == target.kind.names().plural && part == Part::Main => new(error)?,
-                outcome => return Ok((outcome?, false)),
+                outcome => return Ok((Seen::Read(outcome?), false)),
             };
             match self.create_checked(call, target.kind, target.namespace, object).await {
                 // Another request has created it since.
                 Err(error) if error.is_already_exists() => {}
-                outcome => return Ok((outcome?.found(), true)),
+                outcome => return Ok((outcome?, true)),
             }
         }
         Err(ApiError::modified(&target.kind.gvr(), target.name))
@@ -155,7 +156,7 @@ impl Api {
                 }
                 envelope::set_revision(&mut new, revision);
                 self.hear_definition(kind, revision).await;
-                let json = text.filter(|_| call.answers_in_json).map(|text| text.at(revision));
+                let json = text.filter(|_| call.response == Encoding::Json).map(|text| text.at(revision));
                 Ok(Attempt::Done(Found { value: new, revision, json }))
             }
             Written::Conflict(Some(entry)) => Ok(Attempt::Lost(Some(self.open(target.kind, &entry).await?))),

@@ -29,7 +29,7 @@ use crate::audit::policy::Level;
 use crate::authn::Caller;
 use crate::authz::rbac::Attributes;
 use crate::metrics::timing::timed;
-use crate::request::{Call, FieldValidation, outcome_unknown, store_error};
+use crate::request::{Call, Encoding, FieldValidation, outcome_unknown, store_error};
 use crate::resource_metrics;
 
 /// Characters of a client's own Audit-ID that are kept.
@@ -325,7 +325,11 @@ fn call(request: &Parts, query: &Query, form: Form, caller: Caller, now: Timesta
         dry_run: dry_run(query)?,
         manager,
         applies: is_apply,
-        answers_in_json: form == Form::Json,
+        response: match form {
+            Form::Json => Encoding::Json,
+            Form::Protobuf => Encoding::Protobuf,
+            Form::Yaml => Encoding::Other,
+        },
         field_validation: field_validation(query)?,
         now,
         warnings: Mutex::default(),

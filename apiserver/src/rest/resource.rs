@@ -22,10 +22,10 @@ use crate::pipeline::body::{self, Body};
 use crate::pipeline::decode;
 use crate::pipeline::list::{ListQuery, Listed};
 use crate::pipeline::patch::{Format, Patch};
-use crate::pipeline::read::Version;
+use crate::pipeline::read::{Seen, Version};
 use crate::pipeline::subresources::{eviction, review};
 use crate::pipeline::Api;
-use crate::request::{Call, DeleteOptions, Found, Target};
+use crate::request::{Call, DeleteOptions, Target};
 use crate::scale;
 use crate::streaming::upgrade::{self, Wish};
 use crate::streaming::{StreamKind, StreamTarget};
@@ -181,8 +181,8 @@ impl Rest {
             // A request for a form that does not exist is refused before the write, not after it.
             self.shown(exchange, &found, true)?;
         }
-        let one = |state: Found, status: StatusCode| -> ApiResult<Answer> {
-            Ok(self.shown(exchange, &found, true)?.found(status, state))
+        let one = |state: Seen, status: StatusCode| -> ApiResult<Answer> {
+            Ok(self.shown(exchange, &found, true)?.seen(status, state))
         };
         match verb {
             "get" | "list" if path.group.is_empty() && path.resource == "componentstatuses" => {
@@ -229,7 +229,7 @@ impl Rest {
                 }
                 let deleted = Box::pin(api.delete(call, target, &options)).await?;
                 if !deleted.gone || kind.delete_returns_object() {
-                    return one(deleted.found, StatusCode::OK);
+                    return one(Seen::Read(deleted.found), StatusCode::OK);
                 }
                 let mut details = json!({"name": target.name, "kind": kind.names().plural, "uid": value::uid(&deleted.found.value)});
                 if !kind.names().group.is_empty() {
@@ -345,8 +345,8 @@ impl Rest {
             (name, "get") => {
                 let shown = self.shown(exchange, found, true)?;
                 let _ = name;
-                let state = api.get(target, Version::parse(exchange.query.get("resourceVersion"))?).await?;
-                Ok(shown.found(StatusCode::OK, state))
+                let state = api.see(target, Version::parse(exchange.query.get("resourceVersion"))?).await?;
+                Ok(shown.seen(StatusCode::OK, state))
             }
             (name, "update" | "patch") => {
                 let part = if name == "status" { Part::Status } else { Part::Other(name) };
@@ -356,7 +356,7 @@ impl Rest {
                 } else {
                     api.patch(call, target, part, &Patch { format: patch_format(exchange, kind)?, bytes }).await?
                 };
-                Ok(self.shown(exchange, found, true)?.found(StatusCode::OK, state))
+                Ok(self.shown(exchange, found, true)?.seen(StatusCode::OK, state))
             }
             _ => Err(ApiError::method_not_allowed(&kind.gvr())),
         }

@@ -77,18 +77,11 @@ impl Shown {
         Answer::value(StatusCode::OK, shown)
     }
 
-    /// One object, with the text that an update has left.
-    pub fn found(&self, status: StatusCode, found: Found) -> Answer {
-        match found.json {
-            Some(json) if self.view == View::Plain => Answer::json(status, json),
-            _ => self.one(status, found.value),
-        }
-    }
-
     /// One object as it was read: what is encoded already goes out as it is.
     pub fn seen(&self, status: StatusCode, seen: Seen) -> Answer {
         match seen {
             Seen::Cached(object) if self.view == View::Plain => Answer { status, ..self.encoded(self.whole(&object)) },
+            Seen::Read(Found { json: Some(json), .. }) if self.view == View::Plain => Answer::json(status, json),
             seen => self.one(status, seen.found().value),
         }
     }

@@ -70,13 +70,14 @@ impl Object {
     }
 
     /// Names, labels and fields of an object that has neither a revision nor a text yet.
-    pub fn for_selectors(kind: &dyn Kind, value: &Value) -> Self {
-        Self::new(Some(kind), Bytes::new(), value, 0)
+    pub fn for_selectors(kind: Option<&dyn Kind>, value: &Value) -> Self {
+        Self::new(kind, Bytes::new(), value, 0)
     }
 
     /// For an answer only: selectors find neither labels nor fields in it.
-    pub fn answer(namespace: &str, name: &str, revision: u64, json: Bytes) -> Self {
-        Self { namespace: namespace.to_owned(), name: name.to_owned(), ..Self::new(None, json, &Value::Null, revision) }
+    pub fn answer(namespace: &str, name: &str, revision: u64, json: Bytes, protobuf: Option<Encoded>) -> Self {
+        let protobuf = if protobuf.is_some() { OnceLock::from(protobuf) } else { OnceLock::new() };
+        Self { namespace: namespace.to_owned(), name: name.to_owned(), protobuf, ..Self::new(None, json, &Value::Null, revision) }
     }
 
     /// From what the store holds.

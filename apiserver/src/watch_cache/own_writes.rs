@@ -14,9 +14,9 @@ use super::object::Object;
 use crate::storage::Entry;
 use crate::storage::envelope::Unversioned;
 
-/// These bound the memory while the watch lags.
+/// These bound the memory of all writes together while the watch lags.
 const MAX_WRITES: usize = 128;
-const MAX_BYTES: usize = 16 << 10;
+const MAX_BYTES: usize = 2 << 20;
 
 struct Write {
     stored: Bytes,
@@ -30,17 +30,14 @@ struct Write {
 pub struct OwnWrites(Mutex<VecDeque<Write>>);
 
 impl OwnWrites {
-    /// To be called before the write is sent: its event may come before its response.
-    pub fn expect(&self, stored: &Bytes, text: &Unversioned, kind: &dyn Kind, value: &Value) {
-        if stored.len() > MAX_BYTES {
-            return;
-        }
+    /// To be called before the write is sent: its event may come before its response. `kind` is that of the cache.
+    pub fn expect(&self, stored: &Bytes, text: &Unversioned, kind: Option<&dyn Kind>, value: &Value) {
         let object = Object::for_selectors(kind, value);
         let mut writes = self.0.lock();
-        if writes.len() == MAX_WRITES {
+        writes.push_back(Write { stored: stored.clone(), text: text.clone(), object });
+        while writes.len() > MAX_WRITES || writes.iter().map(|write| write.stored.len()).sum::<usize>() > MAX_BYTES {
             writes.pop_front();
         }
-        writes.push_back(Write { stored: stored.clone(), text: text.clone(), object });
     }
 
     /// For a write that has failed.
@@ -79,7 +76,7 @@ mod tests {
         });
         let text = Unversioned::of(&pod);
         let stored = envelope::wrap("", "v1", "Pod", "n", "a", &text);
-        writes.expect(&stored, &text, &POD, &pod);
+        writes.expect(&stored, &text, Some(&POD), &pod);
         Entry { key: String::new(), value: stored, revision: 7 }
     }
 
@@ -90,6 +87,22 @@ mod tests {
         assert!(writes.take(&expect_pod(&OwnWrites::default())).is_none(), "another server's write");
         assert_eq!(format!("{:?}", writes.take(&event)), format!("{:?}", Object::from_entry(&POD, &event).ok()));
         assert!(writes.take(&event).is_none());
+    }
+
+    #[test]
+    fn large_custom_resources_are_kept_up_to_a_total_size() {
+        let writes = OwnWrites::default();
+        let object = json!({"metadata": {"name": "a", "labels": {"l": "x"}}, "spec": "x".repeat(MAX_BYTES / 3)});
+        let text = Unversioned::of(&object);
+        let events = [1, 2, 3].map(|revision| {
+            let stored = envelope::wrap("example.com", "v1", "Large", "", "a", &text);
+            writes.expect(&stored, &text, None, &object);
+            Entry { key: String::new(), value: stored, revision }
+        });
+        assert!(writes.take(&events[0]).is_none());
+        for event in &events[1..] {
+            assert!(format!("{:?}", writes.take(event)) == format!("{:?}", Object::as_stored(event).ok()));
+        }
     }
 
     #[test]
