@@ -2,6 +2,7 @@
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
+use std::sync::OnceLock;
 
 use balsa_host::run;
 use sha2::{Digest as _, Sha256};
@@ -12,6 +13,7 @@ use crate::support::archive::hex;
 const SCRIPT: &str = include_str!("../../../../deploy/busybox.sh");
 
 /// A folder with the program and its licence.
+#[derive(Clone)]
 pub struct Built(PathBuf);
 
 impl Built {
@@ -40,6 +42,12 @@ fn folder(home: &Path) -> PathBuf {
 /// The one that is kept, else one made now. `None` outside a checkout, where a first cluster would wait a minute for it, and where
 /// it cannot be made (no network, no compiler); `say` tells why.
 pub fn built(say: &dyn Fn(&str)) -> Option<Built> {
+    // A failed download may have taken long, so a command tries only once.
+    static BUILT: OnceLock<Option<Built>> = OnceLock::new();
+    BUILT.get_or_init(|| find_or_build(say)).clone()
+}
+
+fn find_or_build(say: &dyn Fn(&str)) -> Option<Built> {
     let folder = folder(&PathBuf::from(std::env::var_os("HOME")?));
     if !folder.join("busybox").exists() {
         balsa_host::repository()?;

@@ -2,7 +2,7 @@
 //! registry are needed. A command without services takes the [`carried`] program instead.
 //!
 //! All services are one program, and their images share the layer that holds it. An image carries a fingerprint of its content as
-//! a label and is left alone while that has not changed. A package finds that out from an [`Inventory`], without reading itself.
+//! a label and is left alone while that has not changed. An [`Inventory`] tells that without reading the program or its tools.
 //!
 //! Each installation of the program has its own tag, which its clusters run from. The tag `1`, which pods and Compose use, follows
 //! the last `up`; an image that loses it keeps a name.
@@ -31,7 +31,7 @@ pub const SERVICES: [&str; 9] =
 const FINGERPRINT: &str = "balsa.fingerprint";
 /// The label of the helpers' image that holds the program's [`build_id`].
 const BUILD: &str = "balsa.build";
-/// The label of the helpers' image that holds a package's [`Inventory`].
+/// The label of the helpers' image that holds the [`Inventory`].
 const INVENTORY: &str = "balsa.inventory";
 /// The repository of the helpers' image.
 const HELPER: &str = "balsa/nodeagent";
@@ -84,13 +84,14 @@ pub fn ensure_helper(engine: &Engine) -> Result<()> {
     make(engine, None, &|_| {}).map(drop)
 }
 
-/// Identifies all that the images are made from. `None` unless this is a package: other builds take files of this machine.
-fn sources() -> Option<String> {
+/// Identifies all that the images are made from. `None` if the linker has given this program no build id.
+fn sources(say: &dyn Fn(&str)) -> Result<Option<String>> {
+    let Some(build) = build_id() else { return Ok(None) };
     // The build id of a carried program covers its tools.
     let is_carried = carried::REQUIRED_VERSION.get().is_some();
-    let tools = if is_carried { String::new() } else { tools::embedded_checksum(&own_path().ok()?).ok()?? };
+    let tools = if is_carried { String::new() } else { tools::identify(&own_path()?, say)? };
     let roots = hex(&Sha256::digest(root_certificates().unwrap_or_default()));
-    Some(format!("{} {tools} {roots}", build_id()?))
+    Ok(Some(format!("{build} {tools} {roots}")))
 }
 
 /// The images that were made together with the helpers' image, and from what.
@@ -144,7 +145,12 @@ struct Image<'l> {
     layers: Vec<&'l Layer>,
 }
 
-impl Image<'_> {
+impl<'l> Image<'l> {
+    /// With this installation's tag.
+    fn own(name: &str, run: Value, layers: Vec<&'l Layer>) -> Self {
+        Self { name: format!("balsa/{name}:{}", own_tag()), run, layers }
+    }
+
     fn repository(&self) -> &str {
         self.name.split(':').next().unwrap_or(&self.name)
     }
@@ -346,47 +352,53 @@ pub fn make(engine: &Engine, real_etcd: Option<&Path>, say: &dyn Fn(&str)) -> Re
         return Ok(made.clone());
     }
     let tag = own_tag();
-    let sources = sources();
+    let sources = sources(say)?;
     let label = |repository: &str, label: &str| engine.image_label(&format!("{repository}:{tag}"), label);
     let unchanged = sources.as_deref().and_then(|sources| Inventory::unchanged(sources, label));
-    let made = if let Some(repositories) = unchanged.filter(|_| real_etcd.is_none()) {
+    let etcd_layer = real_etcd.map(etcd).transpose()?;
+    // It is not in the inventory, so that the helpers' image is the same for all clusters.
+    let mut images =
+        Vec::from_iter(etcd_layer.iter().map(|layer| Image::own("etcd", json!({"Entrypoint": ["/etcd"]}), vec![layer])));
+    let layers;
+    if let Some(repositories) = unchanged {
         for repository in repositories {
             share(engine, &format!("{repository}:{tag}"), &repository, &[])?;
         }
-        Made { note: "unchanged".to_owned(), replaced: Vec::new() }
     } else {
-        load_changed(engine, sources, real_etcd, say)?
-    };
+        say("reading this program");
+        layers = Layers::read(say)?;
+        images.extend(own_images(&layers, sources));
+    }
+    let made = load_changed(engine, &images, say)?;
     engine.images.get_or_init(|| made.clone());
     Ok(made)
 }
 
-/// Builds all images in memory, and loads those that the engine lacks.
-fn load_changed(engine: &Engine, sources: Option<String>, real_etcd: Option<&Path>, say: &dyn Fn(&str)) -> Result<Made> {
-    say("reading this program");
-    let Layers { program, on_node, userland, pause } = Layers::read(say)?;
-    let etcd = real_etcd.map(etcd).transpose()?;
+/// All images but etcd's.
+fn own_images(layers: &Layers, sources: Option<String>) -> Vec<Image<'_>> {
+    let Layers { program, on_node, userland, pause } = layers;
     let mut images = Vec::new();
-    let tag = own_tag();
-    let image = |name: &str, run: Value, layers: Vec<_>| Image { name: format!("balsa/{name}:{tag}"), run, layers };
     for service in SERVICES {
         let mut run = json!({"Entrypoint": [format!("/balsa-{service}")], "Env": [PATH, NO_HUGE_PAGES]});
-        let mut layers = vec![&program];
+        let mut layers = vec![program];
         if service == "nodeagent" {
-            layers.push(&on_node);
+            layers.push(on_node);
             run["Labels"][BUILD] = json!(build_id().unwrap_or_default());
         }
-        images.push(image(service, run, layers));
+        images.push(Image::own(service, run, layers));
     }
     // For the verbs in a release's Compose file. A clone's file builds it with kubectl and Python.
-    images.push(image("toolbox", json!({"Entrypoint": ["/balsa"], "Env": [PATH]}), vec![&program]));
-    images.push(image("pause", json!({"Entrypoint": ["/pause"]}), vec![&pause]));
-    images.push(image("busybox", json!({"Cmd": ["sh"], "Env": [PATH]}), vec![&userland]));
-    // Without etcd's image, so that the helpers' image is the same for all clusters.
+    images.push(Image::own("toolbox", json!({"Entrypoint": ["/balsa"], "Env": [PATH]}), vec![program]));
+    images.push(Image::own("pause", json!({"Entrypoint": ["/pause"]}), vec![pause]));
+    images.push(Image::own("busybox", json!({"Cmd": ["sh"], "Env": [PATH]}), vec![userland]));
     if let Some(sources) = sources {
         Inventory::attach(sources, &mut images);
     }
-    images.extend(etcd.as_ref().map(|layer| image("etcd", json!({"Entrypoint": ["/etcd"]}), vec![layer])));
+    images
+}
+
+/// Loads the images that the engine lacks.
+fn load_changed(engine: &Engine, images: &[Image<'_>], say: &dyn Fn(&str)) -> Result<Made> {
     let changed: Vec<&Image<'_>> = images
         .iter()
         .filter(|image| engine.image_label(&image.name, FINGERPRINT).is_none_or(|there| there != image.config().1))
@@ -399,7 +411,7 @@ fn load_changed(engine: &Engine, sources: Option<String>, real_etcd: Option<&Pat
         note = format!("{} built, {} MB", changed.len(), parts.iter().map(Bytes::len).sum::<usize>() / 1_000_000);
         engine.load(parts)?;
     }
-    for image in &images {
+    for image in images {
         share(engine, &image.name, image.repository(), &replaced)?;
     }
     Ok(Made { note, replaced })

@@ -6,13 +6,14 @@
 
 use std::collections::BTreeSet;
 use std::io::Read as _;
-use std::os::unix::fs::FileExt as _;
+use std::os::unix::fs::{FileExt as _, MetadataExt as _};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use anyhow::{Context as _, Result};
 use balsa_host::needs::{Need, Packages, ensure};
 use balsa_host::run;
+use sha2::{Digest as _, Sha256};
 
 use crate::docker::busybox;
 use crate::support::archive::{Builder, gzip, hex};
@@ -146,7 +147,7 @@ pub fn separate(program: &[u8]) -> Result<(&[u8], Tools)> {
 }
 
 /// Identifies the tools that a program carries, from its last bytes.
-pub fn embedded_checksum(program: &Path) -> Result<Option<String>> {
+fn embedded_checksum(program: &Path) -> Result<Option<String>> {
     // gzip ends with the CRC and the size of its content, in 8 bytes. The compressed size takes another 8.
     let mut end = [0; 16 + MARK.len()];
     let file = std::fs::File::open(program)?;
@@ -169,9 +170,35 @@ pub fn tools(say: &dyn Fn(&str)) -> Result<Tools> {
     }
 }
 
-impl Tools {
-    /// Collects those of this machine.
-    pub fn of_machine(say: &dyn Fn(&str)) -> Result<Self> {
+/// Identifies what [`tools`] returns, and the libraries of `program`, without reading them.
+pub fn identify(program: &Path, say: &dyn Fn(&str)) -> Result<String> {
+    if let Some(checksum) = embedded_checksum(program).with_context(|| program.display().to_string())? {
+        return Ok(checksum);
+    }
+    let installed = Installed::find(say)?.sources.into_iter().map(|(_, source)| source);
+    sizes_and_times(installed.chain(libraries_of(program)))
+}
+
+fn sizes_and_times(files: impl Iterator<Item = PathBuf>) -> Result<String> {
+    let mut hash = Sha256::new();
+    for file in files {
+        let found = std::fs::metadata(&file).with_context(|| file.display().to_string())?;
+        hash.update(format!("{} {}.{}\n", found.len(), found.mtime(), found.mtime_nsec()));
+    }
+    Ok(hex(&hash.finalize()))
+}
+
+/// Where this machine has the tools.
+struct Installed {
+    /// Each file's path in an image, and on this machine.
+    sources: Vec<(String, PathBuf)>,
+    busybox: PathBuf,
+    built: Option<busybox::Built>,
+}
+
+impl Installed {
+    /// Installs or builds what is missing.
+    fn find(say: &dyn Fn(&str)) -> Result<Self> {
         ensure(&NEEDS.iter().collect::<Vec<_>>(), say)?;
         let cni = cni_folder().context("no CNI plugins on this machine")?;
         let nft = run::find("nft").context("no nft on this machine")?;
@@ -193,6 +220,14 @@ impl Tools {
         sources.push(("/usr/sbin/nft".to_owned(), nft));
         sources.push(("/bin/busybox".to_owned(), busybox.clone()));
         sources.extend(libraries.into_iter().map(|library| (library.display().to_string(), library)));
+        Ok(Self { sources, busybox, built })
+    }
+}
+
+impl Tools {
+    /// Collects those of this machine.
+    pub fn of_machine(say: &dyn Fn(&str)) -> Result<Self> {
+        let Installed { sources, busybox, built } = Installed::find(say)?;
         let read = |(path, source): &(String, PathBuf)| {
             let content = std::fs::read(source).with_context(|| format!("{}", source.display()))?;
             Ok(File { path: path.clone(), content, mode: 0o755 })
@@ -281,6 +316,21 @@ mod tests {
         let files =
             vec![file("/bin/busybox", "b"), file("/usr/sbin/nft", "n"), file("/usr/share/doc/third-party/busybox-static", "GPL")];
         Tools { files, applets: vec!["sh".to_owned(), "ls".to_owned()] }
+    }
+
+    #[test]
+    fn a_tool_with_another_size_or_time_is_noticed() -> Result<()> {
+        let file = tempfile::NamedTempFile::new()?;
+        let identity = |text: &str, seconds| {
+            std::fs::write(&file, text)?;
+            file.as_file().set_modified(std::time::UNIX_EPOCH + std::time::Duration::from_secs(seconds))?;
+            sizes_and_times(std::iter::once(file.path().to_owned()))
+        };
+        let first = identity("1.0", 1)?;
+        assert_eq!(identity("1.0", 1)?, first);
+        assert_ne!(identity("1.1", 2)?, first);
+        assert_ne!(identity("1.10", 1)?, first);
+        Ok(())
     }
 
     #[test]
