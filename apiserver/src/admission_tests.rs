@@ -5,10 +5,14 @@ use std::sync::Arc;
 use axum::body::Body;
 use http::{Method, Request};
 use serde_json::{Value, json};
+use tokio_util::sync::CancellationToken;
 
+use crate::request::Call;
 use crate::rest::Peer;
+use crate::startup_tests::unloaded_api;
 use crate::storage::{Store as _, envelope, resource_prefix};
 use crate::tests::Server;
+use crate::watch_cache::feed;
 
 const NAMESPACE: &str = "/api/v1/namespaces/default";
 const PODS: &str = "/api/v1/namespaces/default/pods";
@@ -38,6 +42,34 @@ async fn warnings(server: &Server, method: Method, path: &str, body: Value) -> (
     let response = server.send(Peer::Loopback, request.body(Body::from(body.to_string())).unwrap()).await;
     let texts = response.headers().get_all("warning").iter().map(|text| text.to_str().unwrap().replace('\\', ""));
     (response.status().as_u16(), texts.collect())
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_new_namespaces_quota_holds_on_a_server_with_a_lagging_cache() {
+    let server = Server::start().await;
+    let lagging = unloaded_api(server.store.clone());
+    let feed = || tokio::spawn(feed::run(lagging.caches.clone(), server.store.clone(), CancellationToken::new()));
+    let kind = balsa_api::kinds::find("", "v1", "configmaps").unwrap();
+    // Before the namespace's creation, so that it counts as new however slow the machine is.
+    let call = Call::internal("test");
+    let create = |name: &str| lagging.create(&call, kind, "new", json!({"metadata": {"name": name}}).into());
+    server.create("/api/v1/namespaces", json!({"metadata": {"name": "new"}})).await;
+
+    let feeding = feed();
+    create("first").await.unwrap();
+    feeding.abort();
+    for name in ["second", "third"] {
+        create(name).await.expect("a write right after another does not wait for the cache");
+    }
+
+    let quotas = balsa_api::kinds::find("", "v1", "resourcequotas").unwrap();
+    let quota = json!({"metadata": {"name": "q"}, "spec": {"hard": {"configmaps": "3"}}});
+    server.rest.api.create(&call, quotas, "new", quota.into()).await.unwrap();
+    let status = json!({"status": {"hard": {"configmaps": "3"}, "used": {"configmaps": "3"}}});
+    assert_eq!(server.patch("/api/v1/namespaces/new/resourcequotas/q/status", MERGE, status).await.0, 200);
+    assert_eq!(create("fourth").await.unwrap_err().code, 504, "it waits for the cache");
+    feed();
+    assert_eq!(create("fourth").await.unwrap_err().code, 403);
 }
 
 #[tokio::test]

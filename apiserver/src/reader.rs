@@ -7,8 +7,10 @@ use std::time::Duration;
 
 use balsa_api::kind::{Kind, KindRef};
 use balsa_api::status::{ApiError, ApiResult};
+use balsa_process::lock::Mutex;
 use bytes::Bytes;
 use serde_json::Value;
+use tokio::time::Instant;
 
 use crate::apiextensions::convert::Converter;
 use crate::apiextensions::present::{Lens, show, show_values};
@@ -35,12 +37,20 @@ pub struct Reader {
     pub kinds: Arc<Kinds>,
     /// Converts custom resources between versions.
     pub converter: Arc<Converter>,
+    /// The caches have every write that the store had acknowledged by then.
+    caught_up: Mutex<Option<Instant>>,
 }
 
 impl Reader {
     /// A reader over a store and its caches.
     pub fn new(store: Arc<dyn Store>, caches: Arc<Caches>) -> Self {
-        Self { store, kinds: Arc::new(Kinds::new(caches.clone())), caches, converter: Arc::default() }
+        Self {
+            store,
+            kinds: Arc::new(Kinds::new(caches.clone())),
+            caches,
+            converter: Arc::default(),
+            caught_up: Mutex::default(),
+        }
     }
 
     /// The cache of a kind's objects.
@@ -101,6 +111,18 @@ impl Reader {
     pub async fn catch_up(&self) -> ApiResult<()> {
         let now = self.store.revision().await.map_err(store_error)?;
         self.wait_until_fresh(now).await
+    }
+
+    /// Waits until the caches have all that the store had `max_lag` ago. Under load, most calls return without a read.
+    pub async fn catch_up_within(&self, max_lag: Duration) -> ApiResult<()> {
+        let started = Instant::now();
+        if self.caught_up.lock().is_some_and(|then| started < then + max_lag) {
+            return Ok(());
+        }
+        self.catch_up().await?;
+        let mut caught_up = self.caught_up.lock();
+        *caught_up = caught_up.max(Some(started));
+        Ok(())
     }
 
     /// Waits until the caches have reached `revision`.

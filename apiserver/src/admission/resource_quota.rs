@@ -3,6 +3,7 @@
 
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 use std::sync::Arc;
+use std::time::Duration;
 
 use balsa_api::kind::Part;
 use balsa_api::pod::is_pod_level_resource;
@@ -20,13 +21,25 @@ use crate::value;
 /// Namespaces younger than this are new.
 const NEW: SignedDuration = SignedDuration::from_secs(3);
 
+/// How far the cache may lag when a write to a new namespace is admitted. [`wait_until_in_force`] makes up for it, so the rare
+/// creation of a quota pays in place of a store read for every other write.
+const MAX_LAG: Duration = Duration::from_millis(50);
+
+/// Delays the response for a new namespace's quota or LimitRange, until [`wait_for_first_quotas`] finds it on every API server.
+pub async fn wait_until_in_force(cx: &Context<'_>, review: &Review<'_>) {
+    let is_limit = review.creates("resourcequotas") || review.creates("limitranges");
+    if is_limit && is_new(cx, review.target.namespace, review.call.now).unwrap_or(true) {
+        tokio::time::sleep(MAX_LAG).await;
+    }
+}
+
 /// In a new namespace without quotas, waits for those that the cache may lack. A create does so before admission, while its
 /// object is still small.
 pub async fn wait_for_first_quotas(cx: &Context<'_>, review: &Review<'_>) -> ApiResult<()> {
     let Some(kind) = balsa_api::kinds::find("", "v1", "resourcequotas") else { return Ok(()) };
     let (target, is_enabled) = (review.target, cx.has(PlugIn::ResourceQuota));
     let has_none = is_enabled && target.kind.namespaced() && cx.reader.cache(kind)?.list(target.namespace).is_empty();
-    if has_none && is_new(cx, target.namespace, review.call.now)? { cx.reader.catch_up().await } else { Ok(()) }
+    if has_none && is_new(cx, target.namespace, review.call.now)? { cx.reader.catch_up_within(MAX_LAG).await } else { Ok(()) }
 }
 
 /// Held while a request is charged: concurrent writes to one quota would conflict until some run out of attempts, and of

@@ -169,6 +169,7 @@ impl Api {
         };
         let fate = outcome.as_ref().map_or_else(Fate::of_error, |_| Fate::Written);
         self.allocator().settle(claims, fate).await;
+        admission::resource_quota::wait_until_in_force(&self.admission(), &review).await;
         outcome
     }
 
