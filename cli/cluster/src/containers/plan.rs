@@ -63,8 +63,10 @@ pub fn start_order<'w>(changes: &[Change], wanted: &'w [Wanted]) -> Vec<(&'w Wan
     starts.sort_by_key(|(container, _)| match role(&container.name) {
         "store" | "observer" => 0,
         "apiserver" => 1,
+        // The second replicas stand by. They start while the nodes register.
+        "controllers" | "scheduler" if container.name.ends_with('2') => 5,
         "net" | "controllers" => 2,
-        // `up` returns when the nodes are Ready. Schedulers, the page and the Ingress proxy should serve by then.
+        // `up` returns when the nodes are Ready. A scheduler, the page and the Ingress proxy should serve by then.
         "node" => 4,
         _ => 3,
     });
@@ -147,13 +149,14 @@ mod tests {
 
     #[test]
     fn services_start_before_their_clients() {
-        let names = ["c-page", "c-node1", "c-node1-net", "c-controllers1", "c-apiserver1", "c-store1", "c-store2"];
+        let names =
+            ["c-controllers2", "c-page", "c-node1", "c-node1-net", "c-controllers1", "c-apiserver1", "c-store1", "c-store2"];
         let all = names.map(|name| wanted(name, "1"));
         let changes = plan(&all, &[present("c-store1", "1", false), present("c-store2", "1", true)]);
         let (order, is_new): (Vec<_>, Vec<_>) = start_order(&changes, &all).into_iter().unzip();
         let order = Vec::from_iter(order.iter().map(|container| container.name.as_str()));
-        assert_eq!(order, ["c-store1", "c-apiserver1", "c-node1-net", "c-controllers1", "c-page", "c-node1"]);
-        assert_eq!(is_new, [false, true, true, true, true, true]);
+        assert_eq!(order, ["c-store1", "c-apiserver1", "c-node1-net", "c-controllers1", "c-page", "c-node1", "c-controllers2"]);
+        assert_eq!(is_new, [false, true, true, true, true, true, true]);
     }
 
     #[test]

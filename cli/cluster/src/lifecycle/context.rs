@@ -107,7 +107,8 @@ impl Run<'_> {
                 containers::revive(self.engine, self.layout)?;
                 revived = Instant::now();
             }
-            std::thread::sleep(Duration::from_millis(100));
+            // Most waits are short.
+            std::thread::sleep((started.elapsed() / 10).clamp(Duration::from_millis(25), Duration::from_millis(100)));
         }
         Ok(())
     }

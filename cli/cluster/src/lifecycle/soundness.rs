@@ -103,16 +103,18 @@ pub fn await_sound(run: &Run<'_>, had_failures: bool, say: &dyn Fn(&str)) -> Res
         if has_observer && let Err(cause) = runtime.block_on(run.access()?.channel(layout.observer_port())) {
             return Ok(Some(format!("the observer ({cause:#})")));
         }
-        if machine.is_none() && !runtime.block_on(has_scheduler(layout, run.access()?)) {
-            return Ok(Some("a scheduler that answers".to_owned()));
+        if machine.is_none()
+            && let Err(cause) = runtime.block_on(any_scheduler(layout, run.access()?))
+        {
+            return Ok(Some(format!("a scheduler ({cause})")));
         }
         Ok(failures::of(engine, layout)?.first().map(|failure| failure.service.clone()))
     })
 }
 
 /// One is enough: a fault may be active on the other.
-async fn has_scheduler(layout: &Layout, access: &Access) -> bool {
+async fn any_scheduler(layout: &Layout, access: &Access) -> Result<(), String> {
     let schedulers = Process::schedulers(layout);
     let answers = schedulers.iter().map(|scheduler| Box::pin(scheduler.answers(layout, access)));
-    select_ok(answers).await.is_ok()
+    select_ok(answers).await.map(drop)
 }
