@@ -40,7 +40,9 @@ pub fn measure(program: &Path, baseline: Option<&Path>, rounds: u32) -> Result<(
 fn new_cluster(program: &Path, name: &str) -> Result<(f64, usize)> {
     let program = std::path::absolute(program)?;
     let folder = tempfile::tempdir()?;
-    let balsa = |words: &[&str]| run::output(program::in_folder(&program, folder.path(), name).args(words));
+    // With RUST_BACKTRACE, the first error that a static program handles takes 0.2 s to sort its unwind tables.
+    let balsa =
+        |words: &[&str]| run::output(program::in_folder(&program, folder.path(), name).env_remove("RUST_BACKTRACE").args(words));
     let started = Instant::now();
     let up = balsa(&["up"]);
     let seconds = started.elapsed().as_secs_f64();
