@@ -1,5 +1,7 @@
 //! `history` checks on tiny databases, each sound or broken in one way.
 
+use std::collections::BTreeSet;
+
 use balsa_tests::chaos::{Bench, Run};
 
 const DATABASES: &str = include_str!("histories.yaml");
@@ -8,6 +10,25 @@ const ALL: &str = "owner: statefulset/db";
 const CRASH: &str = "{at: 2s, fault: kill, target: {pod: db-0, container: db}}";
 /// Spares the wait for a system that never recovers.
 const SOON: &str = ", expect: {within: 15s}";
+/// A sound logger that ignores SIGTERM. All of its pods use one file.
+const SLOW_TO_STOP: &str = r#"
+apiVersion: apps/v1
+kind: Deployment
+metadata: {name: logger}
+spec:
+  selector: {matchLabels: {app: logger}}
+  template:
+    metadata: {labels: {app: logger}}
+    spec:
+      hostname: logger
+      terminationGracePeriodSeconds: 60
+      volumes: [{name: clients, configMap: {name: clients}}, {name: data, persistentVolumeClaim: {claimName: data}}]
+      containers:
+        - name: logger
+          image: "balsa/busybox:1"
+          command: [sh, /clients/logger, sound]
+          volumeMounts: [{name: clients, mountPath: /clients}, {name: data, mountPath: /data}]
+"#;
 
 /// Each logger is a further container.
 fn deploy(name: &str, loggers: &[&str]) -> Bench {
@@ -79,6 +100,19 @@ fn killed_clients_and_lagging_replicas_pass() {
     ];
     let faults = "{at: 2s, fault: kill, target: {pod: db-0}}, {at: 15s, fault: delete, target: {pod: db-0}}";
     judge(&bench, 16, faults, &checks).expect(0, &["did not start, or was killed"]);
+}
+
+#[test]
+fn a_deleted_pod_may_log_beside_its_replacements() {
+    let bench = Bench::new("overlap");
+    bench.deploy(&format!("{DATABASES}---\n{SLOW_TO_STOP}"), "deployment/logger");
+    let check = ("name: log, history: {owner: deployment/logger, model: set}".to_owned(), "PASS");
+    let faults = ["2s", "9s"].map(|at| format!("{{at: {at}, fault: delete, target: {{owner: deployment/logger}}}}"));
+    let run = judge(&bench, 10, &faults.join(", "), &[check]);
+    let history = run.file("check1-history.edn");
+    let writers = history.lines().filter(|line| line.contains(":f :add")).filter_map(|line| line.split(":process ").nth(1));
+    let writers: BTreeSet<&str> = writers.filter_map(|rest| rest.split([',', ' ', '}']).next()).collect();
+    assert_eq!(writers.len(), 3, "each pod's log is read: {history}");
 }
 
 #[test]

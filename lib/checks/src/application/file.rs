@@ -83,7 +83,7 @@ pub fn parse(model: Model, text: &str) -> Result<History, String> {
             line.key = key.take();
             line.value = value.take();
         }
-        log.add(at, line, Some(number)).map_err(|cause| format!("line {number}: {cause}"))?;
+        log.add(0, at, line, Some(number)).map_err(|cause| format!("line {number}: {cause}"))?;
     }
     Ok(log.history)
 }

@@ -80,7 +80,7 @@ fn history(rules: Rules, operations: &str) -> Result<History, String> {
             [f, value, kind, ref node @ ..] => {
                 let node = json!(node.first());
                 for kind in ["invoke", kind].into_iter().filter(|kind| *kind != "hangs") {
-                    log.push(at, &format!("{{\"type\": \"{kind}\", \"f\": \"{f}\", \"value\": {value}, \"node\": {node}, \"error\": \"E\\n{at}\"}}\r"))?;
+                    log.push(0, at, &format!("{{\"type\": \"{kind}\", \"f\": \"{f}\", \"value\": {value}, \"node\": {node}, \"error\": \"E\\n{at}\"}}\r"))?;
                 }
             }
             _ => panic!("{operation}"),
@@ -108,6 +108,46 @@ fn expect(rules: Rules, cases: &[(&str, &str)]) {
         let found = history(rules, operations).map_or_else(|refusal| refusal, |history| verdict(history.check(rules, &mut 0)));
         assert!(found.contains(expected), "{operations}: {found}");
     }
+}
+
+/// Lines such as `1 30 invoke add 7`: the stream, the time, and the fields. `1 closed` ends a stream.
+fn merged(rules: Rules, lines: &str) -> History {
+    let mut log = Log::new(rules.model());
+    for line in lines.split("; ") {
+        match line.split(' ').collect::<Vec<_>>()[..] {
+            [stream, "closed"] => log.close(stream.parse().unwrap()),
+            [stream, at, kind, f, value] => {
+                let text = format!(r#"{{"type": "{kind}", "f": "{f}", "value": {value}}}"#);
+                log.push(stream.parse().unwrap(), at.parse().unwrap(), &text).unwrap();
+            }
+            _ => panic!("{line}"),
+        }
+    }
+    log.history
+}
+
+#[test]
+fn the_logs_of_a_pod_and_its_replacement_are_merged_by_time() {
+    let old = "0 10 invoke add 1; 0 20 ok add 1; 0 50 invoke read null";
+    let new = "1 30 invoke add 2; 1 40 ok add 2; 1 70 invoke add 3; 1 80 ok add 3; 1 90 invoke read null; 1 95 ok read [1,2,3]";
+    // The old pod's open operations are behind the new one's first, which arrives later.
+    let history = merged(Rules::Set, &format!("{old}; {new}; 0 60 ok read [1,2]; 0 65 invoke add 4; 0 closed"));
+    let times = Vec::from_iter(history.accesses.iter().map(|access| (access.called, access.returned)));
+    assert_eq!(times, [(10, 20), (30, 40), (50, 60), (65, 66), (70, 80), (90, 95)]);
+    assert_eq!(verdict(history.check(Rules::Set, &mut 0)), "PASS");
+}
+
+#[test]
+fn a_violation_is_in_doubt_only_while_two_containers_ran() {
+    let judge = |lines: &str| verdict(merged(REGISTER, lines).check(REGISTER, &mut 0));
+    let old = "0 10 invoke write 1; 0 20 ok write 1; 0 50 invoke write 2; 0 60 ok write 2";
+    let overlapping = "1 30 invoke read null; 1 40 ok read 1";
+    let stale = "1 70 invoke read null; 1 80 ok read 1";
+    assert!(judge(&format!("{old}; 0 closed; {stale}")).starts_with("FAIL: stale read"));
+    assert!(judge(&format!("{old}; {overlapping}; {stale}")).starts_with("UNKNOWN: stale read"));
+    let later =
+        "1 70 invoke write 3; 1 75 ok write 3; 1 80 invoke write 4; 1 85 ok write 4; 1 90 invoke read null; 1 95 ok read 3";
+    assert!(judge(&format!("{old}; {overlapping}; {later}")).starts_with("FAIL: stale read"));
 }
 
 #[test]
@@ -328,7 +368,7 @@ fn damaged_files_and_logs_are_refused_or_judged() {
         }
         let text = String::from_utf8_lossy(&bytes);
         let mut log = Log::new(rules.model());
-        text.lines().try_for_each(|line| log.push(0, line)).ok();
+        text.lines().try_for_each(|line| log.push(0, 0, line)).ok();
         log.history.check(*rules, &mut 0).ok();
         match file::parse(rules.model(), &text) {
             Ok(history) => judged += usize::from(!verdict(history.check(*rules, &mut 0)).starts_with("UNKNOWN")),

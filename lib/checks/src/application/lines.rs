@@ -1,6 +1,6 @@
 //! The lines of a user's client (docs/reference/HISTORIES.md): answers to requests, or a log of its own operations.
 
-use std::collections::{HashMap, HashSet};
+use std::collections::{BTreeMap, HashMap, HashSet};
 
 use serde::Deserialize;
 use serde_json::Value;
@@ -133,60 +133,69 @@ pub fn answer(model: Model, text: &str, access: &mut Access) -> Result<(), Strin
     Line { value: as_numbers(line.value), ..line }.complete(model, access)
 }
 
-/// Reads the log of a client that chooses its own operations. The order of the lines counts; their times only place them in the run.
+/// What one container of a client has printed so far.
+#[derive(Default)]
+struct Stream {
+    /// The clients' numbers, by `process` and `node`.
+    clients: HashMap<(Value, Value), usize>,
+    /// By `process`: the client and the time of the call that has not ended. Another stream's calls can move its index.
+    open: HashMap<Value, (usize, Micros)>,
+    now: Micros,
+}
+
+/// Reads the log of a client that chooses its own operations. It has a stream for each of the client's containers. Within a stream
+/// the order of the lines counts. Streams are merged by the lines' times, because a pod may still run when its replacement starts.
 pub struct Log {
     model: Model,
     pub history: History,
-    /// The clients' numbers, by `process` and `node`.
-    clients: HashMap<(Value, Value), usize>,
-    /// By `process`: its operation that has not ended.
-    open: HashMap<Value, usize>,
+    streams: BTreeMap<usize, Stream>,
     written: HashSet<(Value, Value)>,
-    now: Micros,
 }
 
 impl Log {
     pub fn new(model: Model) -> Self {
-        let history = History::default();
-        Self { model, history, clients: HashMap::new(), open: HashMap::new(), written: HashSet::new(), now: 0 }
+        Self { model, history: History::default(), streams: BTreeMap::new(), written: HashSet::new() }
     }
 
-    pub fn push(&mut self, at: Micros, text: &str) -> Result<(), String> {
+    pub fn push(&mut self, stream: usize, at: Micros, text: &str) -> Result<(), String> {
         if text.trim().is_empty() {
             return Ok(());
         }
-        self.add(at, Line::parse(text)?, None)
+        self.add(stream, at, Line::parse(text)?, None)
     }
 
-    /// The client has exited, so its open operations get no answer. The next lines are those of its successor.
-    pub fn restart(&mut self) {
-        self.now += 1;
-        self.clients.clear();
-        for (_, index) in self.open.drain() {
-            let access = &mut self.history.accesses[index];
-            access.returned = self.now;
-            access.error = Some("the client exited".to_owned());
+    /// The stream's container has exited, so its open operations get no answer.
+    pub fn close(&mut self, stream: usize) {
+        let Stream { open, now, .. } = self.streams.remove(&stream).unwrap_or_default();
+        for call in open.into_values() {
+            if let Some(access) = find(&mut self.history, call) {
+                access.returned = now + 1;
+                access.error = Some("the client exited".to_owned());
+            }
         }
     }
 
     /// `number` is that of the line, if it is from a file.
-    pub(super) fn add(&mut self, at: Micros, line: Line, number: Option<usize>) -> Result<(), String> {
-        self.now = at.max(self.now + 1);
+    pub(super) fn add(&mut self, stream: usize, at: Micros, line: Line, number: Option<usize>) -> Result<(), String> {
+        let own = self.streams.entry(stream).or_default();
+        own.now = at.max(own.now + 1);
+        let now = own.now;
+        self.history.streams.entry(stream).or_insert(now..now).end = now;
         if line.kind != Type::Invoke {
-            let index = self.open.remove(&line.process).ok_or("its process has invoked nothing")?;
-            let access = &mut self.history.accesses[index];
-            access.returned = self.now;
+            let call = own.open.remove(&line.process);
+            let access = call.and_then(|call| find(&mut self.history, call)).ok_or("its process has invoked nothing")?;
+            access.returned = now;
             return line.complete(self.model, access);
         }
         let function = line.function(self.model)?;
-        if self.open.contains_key(&line.process) {
+        if own.open.contains_key(&line.process) {
             return Err("its process has not completed its last operation".to_owned());
         }
         if self.history.accesses.len() >= MAX_ACCESSES {
             return Err(format!("more than the limit of {MAX_ACCESSES} operations"));
         }
-        let client = self.client(&line);
-        let access = Access { key: line.key, line: number, ..Access::new(client, function, line.value, self.now) };
+        let client = own.client(&mut self.history, &line);
+        let access = Access { key: line.key, line: number, ..Access::new(client, function, line.value, now) };
         // Jepsen's tests of registers use a few values again and again.
         let may_repeat = number.is_some() && self.model == Model::Register;
         for (key, value) in access.steps().filter_map(Step::written).filter(|_| !may_repeat) {
@@ -195,13 +204,21 @@ impl Log {
                 return Err(format!("each {name} needs a `value` of its own"));
             }
         }
-        self.open.insert(line.process, self.history.accesses.len());
-        self.history.accesses.push(access);
+        own.open.insert(line.process, (client, now));
+        let index = self.history.accesses.partition_point(|earlier| earlier.called <= now);
+        self.history.accesses.insert(index, access);
         Ok(())
     }
+}
 
-    fn client(&mut self, line: &Line) -> usize {
-        let history = &mut self.history;
+/// The operation that a client has called at this time.
+fn find(history: &mut History, (client, called): (usize, Micros)) -> Option<&mut Access> {
+    let first = history.accesses.partition_point(|access| access.called < called);
+    history.accesses[first..].iter_mut().find(|access| access.client == client)
+}
+
+impl Stream {
+    fn client(&mut self, history: &mut History, line: &Line) -> usize {
         *self.clients.entry((line.process.clone(), line.node.clone())).or_insert_with(|| {
             let number = history.clients.len();
             let mut name = if line.process.is_null() { "client".to_owned() } else { format!("process {}", short(&line.process)) };

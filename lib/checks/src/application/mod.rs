@@ -22,6 +22,7 @@ mod tests;
 pub mod transactions;
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 
 use balsa_checks_list::transactions::{end_of, short};
 use serde::Deserialize;
@@ -165,6 +166,8 @@ pub struct History {
     pub replicas: BTreeMap<usize, String>,
     /// In the order of their calls.
     pub accesses: Vec<Access>,
+    /// Of a log: from the first to the last line of each of its streams.
+    pub streams: BTreeMap<usize, Range<Micros>>,
     /// The start of the run. A history may begin earlier.
     pub origin: Micros,
     /// `None` for a file, which does not say when its faults ended.
@@ -196,8 +199,24 @@ impl History {
             Rules::List => list::check(self),
             Rules::ListAppend(isolation) => transactions::check(self, isolation),
         };
+        let model = model.map_err(|problem| self.doubt_overlap(problem));
         // A loss is named first: it also causes anomalies in transactions, which are harder to read.
         worst([durability::check(self, rules), model, recovery::check(self, rules)])
+    }
+
+    /// The engine stamps a line when it reads it, which may be late. So the order of two containers' lines proves no violation.
+    fn doubt_overlap(&self, problem: Problem) -> Problem {
+        let Problem::Violated(example) = &problem else { return problem };
+        let is_in_overlap = |operation: &Operation| {
+            let covers =
+                |stream: &&Range<Micros>| self.in_run(stream.start) <= operation.to && operation.from <= self.in_run(stream.end);
+            self.streams.values().filter(covers).count() > 1
+        };
+        if !example.operations.iter().any(is_in_overlap) {
+            return problem;
+        }
+        let doubt = "but two of the client's containers ran at that time, and their logs have no reliable order";
+        Problem::Undecided(format!("{}; {doubt}", example.reason))
     }
 
     /// The part of [`Self::check`] that further operations can still satisfy.

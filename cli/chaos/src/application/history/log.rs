@@ -1,6 +1,7 @@
 //! `history` without a command: the user's client runs by itself, and prints its operations to its pod's log.
 
 use std::cell::{Cell, RefCell};
+use std::rc::Rc;
 
 use anyhow::{Context as _, Result, anyhow, bail, ensure};
 use async_trait::async_trait;
@@ -8,8 +9,10 @@ use balsa_checks::Checked;
 use balsa_checks::application::lines::Log;
 use balsa_checks::application::{Ending, recovery};
 use balsa_checks::record::Micros;
+use bollard::errors::Error as EngineError;
 use bollard::query_parameters::LogsOptionsBuilder;
 use futures::StreamExt as _;
+use futures::stream::FuturesUnordered;
 use jiff::Timestamp;
 use tokio::time::sleep;
 
@@ -31,13 +34,8 @@ pub struct Logged<'a> {
     context: Context<'a>,
     demands: Demands<'a>,
     replicas: Replicas<'a>,
-    /// The container that is being read, and how many of its lines are in `log`.
-    container: RefCell<Process>,
-    lines: Cell<usize>,
-    /// The time of its first line.
-    first_line: Cell<Micros>,
-    /// The UID of that container's pod, and its restart count.
-    attempt: RefCell<(String, u32)>,
+    /// The client's containers, in the order of their starts. A deleted pod may still run beside its replacement.
+    sources: RefCell<Vec<Rc<Source>>>,
     log: RefCell<Log>,
     /// How far the engine's clock is ahead of this machine's, in microseconds.
     skew: i64,
@@ -45,11 +43,46 @@ pub struct Logged<'a> {
     defect: RefCell<Option<String>>,
 }
 
-async fn attempt(context: Context<'_>, container: &Process) -> Result<(String, u32)> {
-    let config = context.cluster.docker.inspect_container(&container.container, None).await?.config;
-    let mut labels = config.and_then(|config| config.labels).unwrap_or_default();
-    let restarts = labels.get("balsa.attempt").and_then(|count| count.parse().ok());
-    labels.remove("balsa.pod.uid").zip(restarts).context("the client's container is not a pod's")
+/// One container of the client.
+struct Source {
+    container: Process,
+    /// Its index among the sources, and its stream in the log.
+    stream: usize,
+    pod_uid: String,
+    restarts: u32,
+    /// How many of its lines are in the log.
+    lines: Cell<usize>,
+    /// The time of its first line.
+    first_line: Cell<Micros>,
+    is_closed: Cell<bool>,
+}
+
+impl Source {
+    async fn new(context: Context<'_>, container: Process, stream: usize) -> Result<Rc<Self>> {
+        let config = context.cluster.docker.inspect_container(&container.container, None).await?.config;
+        let mut labels = config.and_then(|config| config.labels).unwrap_or_default();
+        let restarts = labels.get("balsa.attempt").and_then(|count| count.parse().ok());
+        let (pod_uid, restarts) =
+            labels.remove("balsa.pod.uid").zip(restarts).context("the client's container is not a pod's")?;
+        Ok(Rc::new(Self {
+            container,
+            stream,
+            pod_uid,
+            restarts,
+            lines: Cell::new(0),
+            first_line: Cell::new(0),
+            is_closed: Cell::new(false),
+        }))
+    }
+
+    /// `None` while the engine does not answer.
+    async fn runs(&self, context: Context<'_>) -> Option<bool> {
+        match context.cluster.docker.inspect_container(&self.container.container, None).await {
+            Ok(found) => found.state?.running,
+            Err(EngineError::DockerResponseServerError { status_code: 404, .. }) => Some(false),
+            Err(_) => None,
+        }
+    }
 }
 
 pub(super) async fn start<'a>(context: Context<'a>, pods: Pods, demands: Demands<'a>) -> Result<Logged<'a>> {
@@ -57,23 +90,19 @@ pub(super) async fn start<'a>(context: Context<'a>, pods: Pods, demands: Demands
     let [pod] = &Vec::from_iter(replicas.names())[..] else {
         bail!("{} pods match, and only one pod's log has a reliable order: name one, or give a `command`", replicas.count())
     };
-    let container = replicas.container(pod).await?;
-    let attempt = attempt(context, &container).await?;
+    let first = Source::new(context, replicas.container(pod).await?, 0).await?;
     let engine: Timestamp = context.cluster.docker.info().await?.system_time.unwrap_or_default().parse()?;
     let logged = Logged {
         context,
         replicas,
-        container: RefCell::new(container),
-        lines: Cell::new(0),
-        first_line: Cell::new(0),
-        attempt: RefCell::new(attempt),
+        sources: RefCell::new(vec![first.clone()]),
         log: RefCell::new(Log::new(demands.rules.model())),
         demands,
         skew: engine.as_microsecond() - Timestamp::now().as_microsecond(),
         defect: RefCell::default(),
     };
     let has_read = async || {
-        let result = logged.read(false).await;
+        let result = logged.read(&first, false).await;
         ensure!(result.is_err() || logged.log.borrow().history.reads().next().is_some(), "the log has no read that succeeded");
         // A wrong line stays wrong, so it is not retried.
         Ok(result)
@@ -83,9 +112,9 @@ pub(super) async fn start<'a>(context: Context<'a>, pods: Pods, demands: Demands
 }
 
 impl Logged<'_> {
-    /// Adds the new lines of the container's standard output; with `follow`, until it exits. A last line that was cut off is left out.
-    async fn read(&self, follow: bool) -> Result<()> {
-        let container = self.container.borrow().clone();
+    /// Adds the new lines of a container's standard output; with `follow`, until it exits. A last line that was cut off is left out.
+    async fn read(&self, source: &Source, follow: bool) -> Result<()> {
+        let container = &source.container;
         let pod = container.short_name();
         let options = LogsOptionsBuilder::default().stdout(true).timestamps(true).follow(follow).build();
         let mut parts = self.context.cluster.docker.logs(&container.container, Some(options));
@@ -111,13 +140,13 @@ impl Logged<'_> {
             }
             number += 1;
             if number == 1 {
-                let is_same = self.first_line.replace(at) == at;
-                ensure!(is_same || self.lines.get() == 0, "the log of pod {pod} was rotated during the run");
+                let is_same = source.first_line.replace(at) == at;
+                ensure!(is_same || source.lines.get() == 0, "the log of pod {pod} was rotated during the run");
             }
-            if number > self.lines.get() {
-                self.lines.set(number);
+            if number > source.lines.get() {
+                source.lines.set(number);
                 let text = String::from_utf8_lossy(&line);
-                let pushed = self.log.borrow_mut().push(at, &text);
+                let pushed = self.log.borrow_mut().push(source.stream, at, &text);
                 pushed.map_err(|cause| anyhow!("line {number} of the log of pod {pod}: {cause}: {:.100}", text.trim()))?;
             }
             line.clear();
@@ -125,35 +154,60 @@ impl Logged<'_> {
         Ok(())
     }
 
-    /// The container that runs now, with its [`attempt`].
-    async fn running(&self) -> Option<(Process, (String, u32))> {
-        self.replicas.refresh().await;
-        let container = self.replicas.container(&self.replicas.name(0)?).await.ok()?;
-        let attempt = attempt(self.context, &container).await.ok()?;
-        Some((container, attempt))
+    /// Reads a container's log until it has exited and has a successor.
+    async fn read_until_replaced(&self, source: Rc<Source>) -> Result<()> {
+        self.read(&source, true).await?;
+        loop {
+            sleep(POLL).await;
+            let has_successor = source.stream + 1 < self.sources.borrow().len();
+            match source.runs(self.context).await {
+                Some(true) => self.read(&source, true).await?,
+                Some(false) if has_successor => break,
+                _ => {}
+            }
+        }
+        // The stream may have ended before the last lines.
+        self.read(&source, false).await?;
+        self.log.borrow_mut().close(source.stream);
+        source.is_closed.set(true);
+        Ok(())
     }
 
-    /// Reads the log of one container after the other.
-    async fn read_containers(&self) -> Result<()> {
+    /// The container of the client's newest pod, if it runs and is not a source yet.
+    async fn new_source(&self) -> Option<Rc<Source>> {
+        self.replicas.refresh().await;
+        let container = self.replicas.container(&self.replicas.name(0)?).await.ok()?;
+        if self.sources.borrow().iter().any(|known| known.container.container == container.container) {
+            return None;
+        }
+        let stream = self.sources.borrow().len();
+        Source::new(self.context, container, stream).await.ok()
+    }
+
+    /// Waits for the client's next container, and adds it to the sources.
+    async fn next_source(&self) -> Result<Rc<Source>> {
         loop {
-            self.read(true).await?;
-            let (next, (pod, restarts)) = loop {
-                sleep(POLL).await;
-                if let Some(running) = self.running().await {
-                    break running;
-                }
-            };
-            if next.container == self.container.borrow().container {
-                continue;
+            sleep(POLL).await;
+            let Some(next) = self.new_source().await else { continue };
+            let mut sources = self.sources.borrow_mut();
+            let previous = sources.iter().rfind(|known| known.pod_uid == next.pod_uid);
+            let expected = previous.map_or(0, |previous| previous.restarts + 1);
+            ensure!(next.restarts == expected, "one of the client's containers exited before it was read, so the log has a gap");
+            sources.push(next.clone());
+            return Ok(next);
+        }
+    }
+
+    /// Continues where an earlier call was dropped.
+    async fn read_containers(&self) -> Result<()> {
+        let mut open = self.sources.borrow().clone();
+        open.retain(|source| !source.is_closed.get());
+        let mut readers = FuturesUnordered::from_iter(open.into_iter().map(|source| self.read_until_replaced(source)));
+        loop {
+            tokio::select! {
+                Some(result) = readers.next() => result?,
+                next = self.next_source() => readers.push(self.read_until_replaced(next?)),
             }
-            // The stream may have ended before the last lines.
-            self.read(false).await?;
-            let (old_pod, old_restarts) = self.attempt.replace((pod.clone(), restarts));
-            let expected = if pod == old_pod { old_restarts + 1 } else { 0 };
-            ensure!(restarts == expected, "one of the client's containers exited before it was read, so the log has a gap");
-            self.log.borrow_mut().restart();
-            self.container.replace(next);
-            self.lines.set(0);
         }
     }
 
