@@ -32,8 +32,8 @@ pub struct Call {
     pub manager: String,
     /// Whether this is a server-side apply, which tracks field ownership itself.
     pub applies: bool,
-    /// The encoding of the response.
-    pub response: Encoding,
+    /// The form of the response, which a write may prepare. `None` if the caller needs the decoded object.
+    pub response: Option<Form>,
     /// Unknown and duplicate fields.
     pub field_validation: FieldValidation,
     /// When the request came in.
@@ -66,7 +66,7 @@ impl Call {
             dry_run: false,
             manager: "kube-apiserver".to_owned(),
             applies: false,
-            response: Encoding::Other,
+            response: None,
             field_validation: FieldValidation::Ignore,
             now: balsa_process::clock::now(),
             warnings: Mutex::default(),
@@ -90,13 +90,16 @@ impl Call {
     }
 }
 
-/// The encodings in which a write can prepare its response.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Encoding {
+/// What an answer is written in.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub enum Form {
+    /// `application/json`
+    #[default]
     Json,
+    /// `application/yaml`
+    Yaml,
+    /// `application/vnd.kubernetes.protobuf`
     Protobuf,
-    /// The caller needs the decoded object.
-    Other,
 }
 
 /// One object with its revision.

@@ -25,7 +25,8 @@ const NEW: SignedDuration = SignedDuration::from_secs(3);
 /// creation of a quota pays in place of a store read for every other write.
 const MAX_LAG: Duration = Duration::from_millis(50);
 
-/// Delays the response for a new namespace's quota or LimitRange, until [`wait_for_first_quotas`] finds it on every API server.
+/// Delays the response for a new namespace's quota or LimitRange, until [`wait_for_first_quotas`] finds it on every API server. That
+/// waits only while the namespace has no quota, so a later limit takes effect as the caches receive it, as in Kubernetes.
 pub async fn wait_until_in_force(cx: &Context<'_>, review: &Review<'_>) {
     let is_limit = review.creates("resourcequotas") || review.creates("limitranges");
     if is_limit && is_new(cx, review.target.namespace, review.call.now).unwrap_or(true) {

@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use super::tests::{definition, install, tab};
 use crate::pipeline::patch::{Format, Patch};
 use crate::pipeline::read::{Seen, Version};
-use crate::request::{Call, Encoding, Target};
+use crate::request::{Call, Form, Target};
 use crate::tests::Server;
 
 /// Compares the response with the writer's cache, and with that of a server which had to parse the event.
@@ -25,7 +25,7 @@ async fn write_in_every_way(servers: &[Server; 2], group: &str, plural: &str, mu
     let api = &servers[0].rest.api;
     let kind = api.kind(group, "v1", plural).await.unwrap();
     let target = |name| Target { kind: &*kind, namespace: "default", name };
-    let call = |applies| Call { response: Encoding::Json, applies, manager: "test".to_owned(), ..Call::internal("test") };
+    let call = |applies| Call { response: Some(Form::Json), applies, manager: "test".to_owned(), ..Call::internal("test") };
 
     object["metadata"] = json!({"name": "posted"});
     let created = api.create(&call(false), &*kind, "default", object.clone().into()).await.unwrap();

@@ -42,7 +42,7 @@ use crate::pipeline::patch::{Format, Patch};
 use crate::pipeline::read::{Seen, Version};
 use crate::pipeline::subresources::review;
 use crate::pipeline::Api;
-use crate::request::{Call, DeleteOptions, Encoding, FieldValidation, Preconditions, Propagation, Target};
+use crate::request::{Call, DeleteOptions, FieldValidation, Form, Preconditions, Propagation, Target};
 use crate::rest::Rest;
 use crate::rest::watch::WatchQuery;
 use crate::scale;
@@ -143,7 +143,7 @@ fn call(caller: Caller, cause: Option<pb::Cause>, dry_run: bool, manager: String
         dry_run,
         manager,
         applies: false,
-        response: Encoding::Json,
+        response: Some(Form::Json),
         field_validation: FieldValidation::Ignore,
         now: balsa_process::clock::now(),
         warnings: balsa_process::lock::Mutex::default(),

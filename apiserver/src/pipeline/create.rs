@@ -16,7 +16,7 @@ use super::read::Seen;
 use super::{Api, rules, steps};
 use crate::admission;
 use crate::allocation::Fate;
-use crate::request::{Call, Encoding, Found, Operation, Review, Target};
+use crate::request::{Call, Form, Found, Operation, Review, Target};
 use crate::storage::Written;
 use crate::storage::envelope::{self, Unversioned};
 use crate::value;
@@ -54,10 +54,10 @@ enum Pending {
 
 impl Pending {
     /// Frees `object` before the wait if it can, so that the next request reuses this memory while the processor still caches it.
-    fn new(object: Value, text: Option<Unversioned>, response: Encoding) -> Self {
+    fn new(object: Value, text: Option<Unversioned>, response: Option<Form>) -> Self {
         match (text, response) {
-            (Some(text), Encoding::Json) => Self::Text(text, None),
-            (Some(text), Encoding::Protobuf) => Self::Text(text, protobuf::encode(&object)),
+            (Some(text), Some(Form::Json)) => Self::Text(text, None),
+            (Some(text), Some(Form::Protobuf)) => Self::Text(text, protobuf::encode(&object)),
             _ => Self::Value(object),
         }
     }
@@ -169,7 +169,9 @@ impl Api {
         };
         let fate = outcome.as_ref().map_or_else(Fate::of_error, |_| Fate::Written);
         self.allocator().settle(claims, fate).await;
-        admission::resource_quota::wait_until_in_force(&self.admission(), &review).await;
+        if outcome.is_ok() && !call.dry_run {
+            admission::resource_quota::wait_until_in_force(&self.admission(), &review).await;
+        }
         outcome
     }
 

@@ -11,7 +11,7 @@ use super::read::Seen;
 use super::{Api, rules, steps};
 use crate::admission;
 use crate::allocation::{Claims, Fate};
-use crate::request::{Call, Change, Encoding, Found, Operation, Review, Target, Write, is_outcome_unknown, store_error};
+use crate::request::{Call, Change, Form, Found, Operation, Review, Target, Write, is_outcome_unknown, store_error};
 use crate::storage::{Written, envelope};
 use crate::value;
 
@@ -156,7 +156,7 @@ impl Api {
                 }
                 envelope::set_revision(&mut new, revision);
                 self.hear_definition(kind, revision).await;
-                let json = text.filter(|_| call.response == Encoding::Json).map(|text| text.at(revision));
+                let json = text.filter(|_| call.response == Some(Form::Json)).map(|text| text.at(revision));
                 Ok(Attempt::Done(Found { value: new, revision, json }))
             }
             Written::Conflict(Some(entry)) => Ok(Attempt::Lost(Some(self.open(target.kind, &entry).await?))),

@@ -9,7 +9,8 @@ use http::{HeaderName, HeaderValue, Response, StatusCode, header};
 use serde_json::{Value, json};
 
 use super::content::{Content, written};
-use super::negotiate::{Accepted, Form};
+use super::negotiate::Accepted;
+use crate::request::Form;
 
 /// An answer with a body in one piece.
 #[derive(Debug)]

@@ -15,7 +15,7 @@ use flate2::write::GzEncoder;
 use futures::stream;
 use serde_json::Value;
 
-use super::negotiate::Form;
+use crate::request::Form;
 use crate::watch_cache::object::Object;
 
 /// From this size on content is compressed for who takes it, and lists are sent in chunks.

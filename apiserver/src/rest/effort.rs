@@ -2,9 +2,10 @@
 
 use std::sync::Arc;
 
-use super::negotiate::{Form, View};
+use super::negotiate::View;
 use super::view::Shown;
 use crate::authz::rbac::Attributes;
+use crate::request::Form;
 use crate::watch_cache::object::Object;
 
 /// So much JSON takes some milliseconds to parse, check or convert.

@@ -21,7 +21,7 @@ use serde_json::Value;
 use tracing::Instrument as _;
 
 use super::answer::{self, Answer};
-use super::negotiate::{self, Accepted, Form, header_text};
+use super::negotiate::{self, Accepted, header_text};
 use super::route::{self, ResourcePath, Route};
 use super::{Exchange, Peer, Rest, capture, effort, injected, resource, unread};
 use crate::audit::Origin;
@@ -29,7 +29,7 @@ use crate::audit::policy::Level;
 use crate::authn::Caller;
 use crate::authz::rbac::Attributes;
 use crate::metrics::timing::timed;
-use crate::request::{Call, Encoding, FieldValidation, outcome_unknown, store_error};
+use crate::request::{Call, FieldValidation, Form, outcome_unknown, store_error};
 use crate::resource_metrics;
 
 /// Characters of a client's own Audit-ID that are kept.
@@ -325,11 +325,7 @@ fn call(request: &Parts, query: &Query, form: Form, caller: Caller, now: Timesta
         dry_run: dry_run(query)?,
         manager,
         applies: is_apply,
-        response: match form {
-            Form::Json => Encoding::Json,
-            Form::Protobuf => Encoding::Protobuf,
-            Form::Yaml => Encoding::Other,
-        },
+        response: Some(form),
         field_validation: field_validation(query)?,
         now,
         warnings: Mutex::default(),

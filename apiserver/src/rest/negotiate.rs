@@ -5,6 +5,8 @@ use balsa_api::protobuf;
 use balsa_api::status::{ApiError, ApiResult};
 use http::{HeaderMap, header};
 
+use crate::request::Form;
+
 /// How objects are shown.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum View {
@@ -20,18 +22,6 @@ pub enum View {
 pub const META: &str = "meta.k8s.io/v1";
 /// The one before, which clients still ask for.
 pub const META_BETA: &str = "meta.k8s.io/v1beta1";
-
-/// What an answer is written in.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub enum Form {
-    /// `application/json`
-    #[default]
-    Json,
-    /// `application/yaml`
-    Yaml,
-    /// `application/vnd.kubernetes.protobuf`
-    Protobuf,
-}
 
 impl Form {
     fn of(media: &str) -> Option<Self> {

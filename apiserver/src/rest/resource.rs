@@ -11,7 +11,7 @@ use http::{Request, Response, StatusCode};
 use serde_json::{Value, json};
 
 use super::answer::{Answer, success};
-use super::negotiate::{Form, no_stream, view};
+use super::negotiate::{no_stream, view};
 use super::route::ResourcePath;
 use super::view::Shown;
 use super::watch::WatchQuery;
@@ -25,7 +25,7 @@ use crate::pipeline::patch::{Format, Patch};
 use crate::pipeline::read::{Seen, Version};
 use crate::pipeline::subresources::{eviction, review};
 use crate::pipeline::Api;
-use crate::request::{Call, DeleteOptions, Target};
+use crate::request::{Call, DeleteOptions, Form, Target};
 use crate::scale;
 use crate::streaming::upgrade::{self, Wish};
 use crate::streaming::{StreamKind, StreamTarget};

@@ -13,10 +13,10 @@ use serde_json::{Value, json};
 
 use super::answer::Answer;
 use super::content::{Content, Items, List, written};
-use super::negotiate::{Form, META, View};
+use super::negotiate::{META, View};
 use crate::pipeline::list::Listed;
 use crate::pipeline::read::Seen;
-use crate::request::Found;
+use crate::request::{Form, Found};
 use crate::watch_cache::object::Object;
 
 /// A way of showing.

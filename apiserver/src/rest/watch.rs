@@ -21,10 +21,10 @@ use http::{HeaderValue, Response, header};
 use tokio_tungstenite::tungstenite::Message;
 
 use super::effort;
-use super::negotiate::Form;
 use super::view::Shown;
 use crate::pipeline::Api;
 use crate::pipeline::read::Version;
+use crate::request::Form;
 use crate::watch_cache::replay::Replay;
 use crate::watch_cache::selection::Selection;
 use crate::watch_cache::watcher::{Notice, Start, Watcher};
