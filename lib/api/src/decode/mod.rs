@@ -214,6 +214,15 @@ mod tests {
     }
 
     #[test]
+    fn a_float_is_whole_only_while_it_is_exact() {
+        let largest = 1_i64 << 53;
+        for (float, whole) in [(3.0, Some(3)), (3.5, None), (-(largest as f64), Some(-largest)), (largest as f64 + 2.0, None)] {
+            assert_eq!(whole_number(float), whole, "{float}");
+        }
+        assert_eq!([f64::NAN, f64::INFINITY].map(whole_number), [None, None]);
+    }
+
+    #[test]
     fn refuses_without_harm() {
         for depth in [200, 100_000] {
             assert!(json("[".repeat(depth).as_bytes()).is_err());
