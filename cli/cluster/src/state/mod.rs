@@ -57,6 +57,8 @@ pub enum Request {
     ControlPlanes,
     MakeCertificates(Settings),
     WriteKeys(std::collections::BTreeMap<String, String>),
+    /// See [`volume::read_copied`].
+    ReadCopied,
     InstallCni(Settings),
     /// See [`logins::change`].
     ChangeLogins(logins::Changes),
@@ -91,6 +93,7 @@ fn execute(state: &Path, request: Request, tools: Option<&Tools>) -> Result<Valu
         Request::MakeCertificates(settings) => json!(pki::make(&here(settings)).map(drop)?),
         Request::ChangeLogins(changes) => json!(logins::change(state, changes)?),
         Request::WriteKeys(files) => json!(pki::write_keys(state, &files)?),
+        Request::ReadCopied => json!(volume::read_copied(state)?),
         Request::InstallCni(settings) => json!(cni::install(&here(settings))?),
     })
 }
@@ -218,7 +221,7 @@ impl<'e> State<'e> {
     /// Brings the user's copy of the record and the keys up to date.
     pub fn update_copy(&self) -> Result<()> {
         if self.place.in_volume {
-            self.with_session(|session| volume::copy(self.engine, &self.place, &session.id))?;
+            volume::write_copy(self.engine, &self.place, &self.call(Request::ReadCopied)?)?;
         }
         Ok(())
     }

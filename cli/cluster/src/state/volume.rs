@@ -2,10 +2,10 @@
 //!
 //! The volume is laid out as a cluster's folder is. The copy may be deleted at any time: it is read again from a container.
 
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 use std::fs;
-use std::io::Read as _;
-use std::path::{Component, Path};
+use std::io::ErrorKind;
+use std::path::{Component, Path, PathBuf};
 
 use anyhow::{Context as _, Result, ensure};
 use balsa_process::pki::is_in_last_third;
@@ -25,6 +25,12 @@ use crate::disk::{kubeconfig, pki};
 use crate::docker::engine::{Engine, force_remove, ignore_missing};
 use crate::docker::session::{NO_LABELS, Session, helper};
 use crate::support::files;
+
+/// What the user's copy has of the volume.
+const COPIED: [&str; 2] = [RECORD, "pki"];
+
+/// Texts by their paths in the volume.
+pub type Files = BTreeMap<PathBuf, String>;
 
 /// The volume with this cluster's volume name, with or without our labels.
 pub fn find(engine: &Engine, layout: &Layout) -> Result<Option<Volume>> {
@@ -119,20 +125,57 @@ fn copy_with_helper(engine: &Engine, layout: &Layout, source: &Container) -> Res
 /// Copies the record and the keys from a container that has the volume. Returns whether it had both.
 ///
 /// The container must not mount `/`: on Docker 20.10 each download from it doubles the machine's mounts.
-pub fn copy(engine: &Engine, layout: &Layout, container: &str) -> Result<bool> {
-    let local = &layout.state;
-    files::create_folder(local).with_context(|| format!("cannot create {}", local.display()))?;
-    note_current(engine, layout, &[])?;
-    for name in [RECORD, "pki"] {
+fn copy(engine: &Engine, layout: &Layout, container: &str) -> Result<bool> {
+    let mut found = Files::new();
+    for name in COPIED {
         let options = DownloadFromContainerOptionsBuilder::default().path(&format!("{MOUNT}/{name}")).build();
         let parts = engine.call("reading the cluster's volume", async |api| {
             match api.download_from_container(container, Some(options)).try_collect::<Vec<_>>().await {
-                Err(EngineError::DockerResponseServerError { status_code: 404, .. }) => Ok(None),
-                other => other.map(Some),
+                Err(EngineError::DockerResponseServerError { status_code: 404, .. }) => Ok(Vec::new()),
+                other => other,
             }
         })?;
-        let Some(parts) = parts else { return Ok(false) };
-        unpack(&parts.concat(), local).with_context(|| format!("cannot copy {name} to {}", local.display()))?;
+        found.extend(unpack(&parts.concat()).with_context(|| format!("cannot read {name} in the cluster's volume"))?);
+    }
+    write_copy(engine, layout, &found)
+}
+
+/// What [`copy`] takes, read by a process that has the volume mounted. That saves the engine's two slow downloads.
+pub fn read_copied(state: &Path) -> Result<Files> {
+    let mut found = Files::new();
+    let mut pending = Vec::from(COPIED.map(PathBuf::from));
+    while let Some(name) = pending.pop() {
+        let path = state.join(&name);
+        match fs::symlink_metadata(&path) {
+            Ok(kind) if kind.is_dir() => pending.extend(files::names(&path)?.iter().map(|child| name.join(child))),
+            Ok(kind) if kind.is_file() => {
+                found.insert(name, pki::read(&path)?);
+            }
+            Err(error) if error.kind() != ErrorKind::NotFound => return Err(error).context(path.display().to_string()),
+            _ => {}
+        }
+    }
+    Ok(found)
+}
+
+/// Writes the files that differ, for this user alone. Returns whether they include the record and this machine's identity.
+pub fn write_copy(engine: &Engine, layout: &Layout, found: &Files) -> Result<bool> {
+    let local = &layout.state;
+    files::create_folder(local).with_context(|| format!("cannot create {}", local.display()))?;
+    note_current(engine, layout, &[])?;
+    for (name, text) in found {
+        ensure!(
+            name.components().all(|part| matches!(part, Component::Normal(_))),
+            "the engine sent the path {}",
+            name.display()
+        );
+        let path = local.join(name);
+        if fs::read_to_string(&path).ok().as_ref() != Some(text) {
+            files::replace(&path, text, 0o600)?;
+        }
+    }
+    if !COPIED.iter().all(|part| found.keys().any(|name| name.starts_with(part))) {
+        return Ok(false);
     }
     let recorded =
         Layout { state: local.clone(), ..Layout::new(crate::definition::settings::Settings::read(&local.join(RECORD))?) };
@@ -143,23 +186,37 @@ pub fn copy(engine: &Engine, layout: &Layout, container: &str) -> Result<bool> {
     kubeconfig::write_own(&recorded, &admin).map(|()| true)
 }
 
-/// Writes the files of an archive that differ, for this user alone.
-fn unpack(archive: &[u8], local: &Path) -> Result<()> {
+fn unpack(archive: &[u8]) -> Result<Files> {
+    let mut found = Files::new();
     for entry in tar::Archive::new(archive).entries()? {
         let mut entry = entry?;
-        let name = entry.path()?.into_owned();
-        ensure!(
-            name.components().all(|part| matches!(part, Component::Normal(_))),
-            "the engine sent the path {}",
-            name.display()
-        );
         if entry.header().entry_type().is_file() {
-            let (path, mut text) = (local.join(name), String::new());
-            entry.read_to_string(&mut text)?;
-            if fs::read_to_string(&path).ok().as_ref() != Some(&text) {
-                files::replace(&path, &text, 0o600)?;
-            }
+            found.insert(entry.path()?.into_owned(), std::io::read_to_string(&mut entry)?);
         }
     }
-    Ok(())
+    Ok(found)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_mounted_volume_gives_the_same_copy_as_a_download() -> Result<()> {
+        let state = tempfile::tempdir()?;
+        assert!(read_copied(state.path())?.is_empty() && unpack(&[])?.is_empty());
+        for name in [RECORD, "pki/ca.crt", "pki/store1/tls.key", "data/voters"] {
+            folder::write(&state.path().join(name), name)?;
+        }
+        std::os::unix::fs::symlink("../data", state.path().join("pki/link"))?;
+        let mut archive = tar::Builder::new(Vec::new());
+        archive.follow_symlinks(false);
+        archive.append_path_with_name(state.path().join(RECORD), RECORD)?;
+        archive.append_dir_all("pki", state.path().join("pki"))?;
+
+        let found = read_copied(state.path())?;
+        assert_eq!(Vec::from_iter(found.values()), [RECORD, "pki/ca.crt", "pki/store1/tls.key"]);
+        assert_eq!(found, unpack(&archive.into_inner()?)?);
+        Ok(())
+    }
 }
