@@ -110,7 +110,7 @@ fn expect(rules: Rules, cases: &[(&str, &str)]) {
     }
 }
 
-/// Lines such as `1 30 invoke add 7`: the stream, the time, and the fields. `1 closed` ends a stream.
+/// Lines such as `1 30 invoke add 7`: the stream, the time in ms, and the fields. `1 closed` ends a stream.
 fn merged(rules: Rules, lines: &str) -> History {
     let mut log = Log::new(rules.model());
     for line in lines.split("; ") {
@@ -118,7 +118,7 @@ fn merged(rules: Rules, lines: &str) -> History {
             [stream, "closed"] => log.close(stream.parse().unwrap()),
             [stream, at, kind, f, value] => {
                 let text = format!(r#"{{"type": "{kind}", "f": "{f}", "value": {value}}}"#);
-                log.push(stream.parse().unwrap(), at.parse().unwrap(), &text).unwrap();
+                log.push(stream.parse().unwrap(), at.parse::<Micros>().unwrap() * 1000, &text).unwrap();
             }
             _ => panic!("{line}"),
         }
@@ -132,21 +132,33 @@ fn the_logs_of_a_pod_and_its_replacement_are_merged_by_time() {
     let new = "1 30 invoke add 2; 1 40 ok add 2; 1 70 invoke add 3; 1 80 ok add 3; 1 90 invoke read null; 1 95 ok read [1,2,3]";
     // The old pod's open operations are behind the new one's first, which arrives later.
     let history = merged(Rules::Set, &format!("{old}; {new}; 0 60 ok read [1,2]; 0 65 invoke add 4; 0 closed"));
-    let times = Vec::from_iter(history.accesses.iter().map(|access| (access.called, access.returned)));
+    let times = Vec::from_iter(history.accesses.iter().map(|access| (access.called / 1000, access.returned.div_ceil(1000))));
     assert_eq!(times, [(10, 20), (30, 40), (50, 60), (65, 66), (70, 80), (90, 95)]);
     assert_eq!(verdict(history.check(Rules::Set, &mut 0)), "PASS");
 }
 
 #[test]
+fn a_late_timestamp_in_an_overlap_is_no_violation() {
+    let judge = |added: Micros| {
+        let old = "0 10 invoke add 1; 0 20 ok add 1; 0 50 invoke read null; 0 60 ok read [1,2]; 0 900 invoke add 3";
+        let new = format!("1 30 invoke read null; 1 40 ok read [1]; 1 {added} invoke add 2; 1 {added} ok add 2");
+        let last_read = "1 950 invoke read null; 1 960 ok read [1,2]";
+        verdict(merged(Rules::Set, &format!("{old}; {new}; {last_read}")).check(Rules::Set, &mut 0))
+    };
+    assert_eq!(judge(62), "PASS");
+    assert!(judge(500).starts_with("UNKNOWN: the set has 1 element that no client added"), "{}", judge(500));
+}
+
+#[test]
 fn a_violation_is_in_doubt_only_while_two_containers_ran() {
     let judge = |lines: &str| verdict(merged(REGISTER, lines).check(REGISTER, &mut 0));
-    let old = "0 10 invoke write 1; 0 20 ok write 1; 0 50 invoke write 2; 0 60 ok write 2";
+    let old = "0 10 invoke write 1; 0 20 ok write 1; 0 500 invoke write 2; 0 600 ok write 2";
     let overlapping = "1 30 invoke read null; 1 40 ok read 1";
-    let stale = "1 70 invoke read null; 1 80 ok read 1";
+    let stale = "1 601 invoke read null; 1 602 ok read 1";
     assert!(judge(&format!("{old}; 0 closed; {stale}")).starts_with("FAIL: stale read"));
     assert!(judge(&format!("{old}; {overlapping}; {stale}")).starts_with("UNKNOWN: stale read"));
-    let later =
-        "1 70 invoke write 3; 1 75 ok write 3; 1 80 invoke write 4; 1 85 ok write 4; 1 90 invoke read null; 1 95 ok read 3";
+    let writes = "1 700 invoke write 3; 1 701 ok write 3; 1 702 invoke write 4; 1 703 ok write 4";
+    let later = format!("{writes}; 1 704 invoke read null; 1 705 ok read 3");
     assert!(judge(&format!("{old}; {overlapping}; {later}")).starts_with("FAIL: stale read"));
 }
 

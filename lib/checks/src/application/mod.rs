@@ -14,6 +14,7 @@ pub mod file;
 mod history_tests;
 pub mod lines;
 mod list;
+mod overlap;
 pub mod recovery;
 mod register;
 mod set;
@@ -193,30 +194,18 @@ impl History {
     /// Counts the operations that it examines in `cases`.
     pub fn check(&self, rules: Rules, cases: &mut usize) -> Checked {
         *cases = self.successes().filter(|access| rules != Rules::Set || access.is_write()).count();
-        let model = match rules {
-            Rules::Register { .. } => register::check(self),
-            Rules::Set => set::check(self),
-            Rules::List => list::check(self),
-            Rules::ListAppend(isolation) => transactions::check(self, isolation),
-        };
-        let model = model.map_err(|problem| self.doubt_overlap(problem));
+        let model = overlap::check(self, |history| history.check_model(rules));
         // A loss is named first: it also causes anomalies in transactions, which are harder to read.
         worst([durability::check(self, rules), model, recovery::check(self, rules)])
     }
 
-    /// The engine stamps a line when it reads it, which may be late. So the order of two containers' lines proves no violation.
-    fn doubt_overlap(&self, problem: Problem) -> Problem {
-        let Problem::Violated(example) = &problem else { return problem };
-        let is_in_overlap = |operation: &Operation| {
-            let covers =
-                |stream: &&Range<Micros>| self.in_run(stream.start) <= operation.to && operation.from <= self.in_run(stream.end);
-            self.streams.values().filter(covers).count() > 1
-        };
-        if !example.operations.iter().any(is_in_overlap) {
-            return problem;
+    fn check_model(&self, rules: Rules) -> Checked {
+        match rules {
+            Rules::Register { .. } => register::check(self),
+            Rules::Set => set::check(self),
+            Rules::List => list::check(self),
+            Rules::ListAppend(isolation) => transactions::check(self, isolation),
         }
-        let doubt = "but two of the client's containers ran at that time, and their logs have no reliable order";
-        Problem::Undecided(format!("{}; {doubt}", example.reason))
     }
 
     /// The part of [`Self::check`] that further operations can still satisfy.
