@@ -50,6 +50,26 @@ fn expect(run: &Run, checks: &[(&str, Option<&str>)]) {
 }
 
 #[test]
+fn a_client_that_stays_with_a_deleted_pod_fails_after_its_exit() {
+    let bench = Bench::new("stays-with-deleted");
+    web(&bench, "server", 1, "true", json!({"lifecycle": {"preStop": {"sleep": {"seconds": 25}}}}));
+    web(&bench, "client", 1, "true", json!({}));
+    let address = bench.kubectl("get pods -l app=server -o jsonpath={.items[0].status.podIP}");
+    let experiment = "
+        for: 5s
+        checks:
+          - name: fixed address
+            exec: {pods: app=client, every: 1s, command: [timeout, '1', wget, -qO-, 'ADDRESS:8080']}
+            when: during
+            expect: {success: 0%, within: 10s}
+        faults:
+          - {at: 4s, fault: delete, target: {owner: deployment/server}}
+    ";
+    let run = bench.run_text(&experiment.replace("ADDRESS", address.trim()));
+    expect(&run, &[("fixed address", Some("attempts failed"))]);
+}
+
+#[test]
 fn no_limit_is_lax_enough_for_an_application_that_stays_broken() {
     let bench = Bench::new("stays-broken");
     web(&bench, "dead", 1, "crashed && { sleep 9999 & wait; }", json!({}));

@@ -21,8 +21,27 @@ spec:
     metadata: {labels: {app: logger}}
     spec:
       hostname: logger
-      terminationGracePeriodSeconds: 60
+      terminationGracePeriodSeconds: 25
       volumes: [{name: clients, configMap: {name: clients}}, {name: data, persistentVolumeClaim: {claimName: data}}]
+      containers:
+        - name: logger
+          image: "balsa/busybox:1"
+          command: [sh, /clients/logger, sound]
+          volumeMounts: [{name: clients, mountPath: /clients}, {name: data, mountPath: /data}]
+"#;
+
+/// Ignores SIGTERM for longer than `within`, and then loses its data.
+const SLOW_TO_FORGET: &str = r#"
+apiVersion: apps/v1
+kind: StatefulSet
+metadata: {name: slow}
+spec:
+  selector: {matchLabels: {app: slow}}
+  template:
+    metadata: {labels: {app: slow}}
+    spec:
+      terminationGracePeriodSeconds: 60
+      volumes: [{name: clients, configMap: {name: clients}}, {name: data, emptyDir: {}}]
       containers:
         - name: logger
           image: "balsa/busybox:1"
@@ -111,8 +130,21 @@ fn a_deleted_pod_may_log_beside_its_replacements() {
     let run = judge(&bench, 10, &faults.join(", "), &[check]);
     let history = run.file("check1-history.edn");
     let writers = history.lines().filter(|line| line.contains(":f :add")).filter_map(|line| line.split(":process ").nth(1));
-    let writers: BTreeSet<&str> = writers.filter_map(|rest| rest.split([',', ' ', '}']).next()).collect();
-    assert_eq!(writers.len(), 3, "each pod's log is read: {history}");
+    let writers: Vec<&str> = writers.filter_map(|rest| rest.split([',', ' ', '}']).next()).collect();
+    assert_eq!(BTreeSet::from_iter(&writers).len(), 3, "each pod's log is read: {history}");
+    let first_of_third = writers.iter().position(|writer| *writer == writers[writers.len() - 1]).expect("a writer");
+    assert_eq!(BTreeSet::from_iter(&writers[first_of_third..]).len(), 3, "all three are read at one time: {history}");
+}
+
+#[test]
+fn the_verdict_waits_for_the_exit_of_a_deleted_pod() {
+    let bench = Bench::new("slow-to-forget");
+    bench.deploy(&format!("{DATABASES}---\n{SLOW_TO_FORGET}"), "statefulset/slow");
+    let checks = [
+        (client("pod: slow-0", "set", "sound") + SOON, "were lost"),
+        ("name: log, history: {pod: slow-0, model: set}".to_owned() + SOON, "were lost"),
+    ];
+    judge(&bench, 5, "{at: 4s, fault: delete, target: {pod: slow-0}}", &checks).expect(1, &[]);
 }
 
 #[test]

@@ -2,6 +2,7 @@
 
 pub mod advice;
 mod command;
+mod deletions;
 pub mod discover;
 pub mod harm;
 mod history;
@@ -32,7 +33,7 @@ use serde::Serialize;
 use tokio::sync::Mutex;
 
 use crate::clock::Clock;
-use crate::cluster::Cluster;
+use crate::cluster::{Cluster, short_name};
 use crate::experiment::Advice;
 use crate::experiment::Experiment;
 use crate::experiment::check::Check;
@@ -232,9 +233,18 @@ impl<'a> Application<'a> {
         self.await_judgements(clock, healed, true).await
     }
 
+    /// What a check has seen while a deleted pod still ran may not last.
+    fn check_exits(&self, healed: Micros) -> Checked {
+        match self.tracker.deletions().terminating(healed) {
+            Some(pod) => Err(Problem::Undecided(format!("the deleted pod {} was still terminating", short_name(pod)))),
+            None => Ok(()),
+        }
+    }
+
     pub async fn finish(self, clock: Clock, healed: Micros, injections: &[Injection]) -> Outcome {
         let finished = self.monitors.iter().map(async |(name, monitor)| {
             let (observed, checked) = monitor.finish(clock, healed, injections).await;
+            let checked = checked.and_then(|()| self.check_exits(healed));
             let finding = Finding { promise: None, check: name.clone(), cases: observed.cases, problem: checked.err() };
             (Observed { check: name.clone(), ..observed }, finding)
         });

@@ -83,6 +83,8 @@ pub struct Moment<'a> {
     pub healed: Micros,
     /// Until when a container that ended during the faults waited for its restart.
     pub back_off: Micros,
+    /// Until when a deleted pod ran. The application may have depended on it.
+    pub last_exit: Micros,
     /// Another fault follows.
     pub is_between_faults: bool,
     pub load: &'a Load,
@@ -156,7 +158,8 @@ impl Recovery {
         let stable = if moment.is_between_faults {
             self.last.as_ref().map_or(0, |last| last.at).max(moment.healed) + BETWEEN_FAULTS
         } else {
-            self.stable_at.max(moment.healed + self.stable_for.unwrap_or(AFTER_FAULT))
+            let after_faults = moment.healed.max(moment.last_exit);
+            self.stable_at.max(after_faults + self.stable_for.unwrap_or(AFTER_FAULT))
         };
         stable.max(self.survived_at)
     }
@@ -271,6 +274,11 @@ mod tests {
 
     /// Observes once a second until the judgement is final. The last fault ends at 10 s; `works` gives `None` for no observation.
     fn verdict(expect: &str, demand: f64, back_off: u64, works: impl Fn(u64) -> Option<bool>) -> Verdict {
+        verdict_with_exit(expect, demand, back_off, 0, works)
+    }
+
+    /// A deleted pod runs until the second `exit`.
+    fn verdict_with_exit(expect: &str, demand: f64, back_off: u64, exit: u64, works: impl Fn(u64) -> Option<bool>) -> Verdict {
         let mut recovery = Recovery::new(&serde_yaml_ng::from_str(expect).unwrap(), 0).allowing_relapses();
         let load = &constant(demand);
         for second in 0..1000 {
@@ -280,8 +288,9 @@ mod tests {
                 Some(false) => recovery.failed(Trouble { at: now, stable_for: AFTER_START, ..Trouble::default() }),
                 None => {}
             }
-            let moment =
-                Moment { now, healed: 10 * SECOND, back_off: now.min(back_off * SECOND), is_between_faults: false, load };
+            let back_off = now.min(back_off * SECOND);
+            let last_exit = now.min(exit * SECOND);
+            let moment = Moment { now, healed: 10 * SECOND, back_off, last_exit, is_between_faults: false, load };
             match recovery.judge(moment, "") {
                 Judgement { is_final: false, .. } => {}
                 Judgement { result: Ok(_), .. } => return Pass,
@@ -304,6 +313,13 @@ mod tests {
         assert_eq!(verdict("{stableFor: 40s}", 1.0, 0, |second| Some(second < 45)), Fail);
         assert_eq!(verdict("{}", 1.0, 0, |second| Some(true).filter(|_| second < 12)), Unknown);
         assert_eq!(verdict("{}", 1.0, 0, |_| None), Unknown);
+    }
+
+    #[test]
+    fn it_has_to_work_after_the_exit_of_a_deleted_pod() {
+        assert_eq!(verdict_with_exit("{}", 1.0, 0, 40, |second| Some(second < 40)), Fail);
+        assert_eq!(verdict_with_exit("{}", 1.0, 0, 40, |second| Some(!(40..45).contains(&second))), Pass);
+        assert_eq!(verdict_with_exit("{within: 5s}", 1.0, 0, 40, |_| Some(true)), Pass);
     }
 
     #[test]

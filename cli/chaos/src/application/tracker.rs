@@ -15,6 +15,7 @@ use futures::channel::mpsc;
 use k8s_openapi::api::core::v1::Pod;
 
 use super::POLL;
+use super::deletions::Deletions;
 use super::lanes::{self, Lane, Log};
 use super::load::Load;
 use super::recovery::{Judgement, Moment, Recovered, Recovery, without_new_errors};
@@ -50,6 +51,7 @@ pub struct Tracker<'a> {
     ended: RefCell<BTreeSet<String>>,
     /// By the time at which containers ended, the last time that one of them was seen in its restart back-off.
     back_offs: RefCell<BTreeMap<Micros, Micros>>,
+    deletions: RefCell<Deletions>,
     load: RefCell<Load>,
     gauge: RefCell<Option<Injector<'a>>>,
 }
@@ -59,26 +61,39 @@ fn engine_id(id: Option<&String>) -> Option<&str> {
     id?.rsplit('/').next().filter(|id| !id.is_empty())
 }
 
+async fn list_pods(cluster: &Cluster, namespaces: &BTreeSet<String>) -> Result<Vec<Pod>> {
+    let mut pods = Vec::new();
+    for namespace in namespaces {
+        pods.extend(cluster.list::<Pod>(namespace).await?);
+    }
+    Ok(pods)
+}
+
 impl<'a> Tracker<'a> {
     pub async fn new(cluster: &'a Cluster, experiment: &Experiment) -> Result<Self> {
         let own = experiment.namespace().unwrap_or_default();
         let targets = experiment.faults.iter().filter_map(|fault| fault.target.as_ref()?.pods());
+        let namespaces = targets.map(|pods| pods.namespace(own)).chain([own]).map(str::to_owned).collect();
         let mut workloads: BTreeMap<Option<String>, Vec<Pod>> = BTreeMap::new();
+        let mut deletions = Deletions::default();
         if !experiment.checks.is_empty() {
-            for pod in cluster.list::<Pod>(own).await? {
+            let pods = list_pods(cluster, &namespaces).await?;
+            deletions = Deletions::new(&pods);
+            for pod in pods.into_iter().filter(|pod| pod.metadata.namespace.as_deref() == Some(own)) {
                 workloads.entry(controller_of(&pod.metadata).map(|owner| owner.uid.clone())).or_default().push(pod);
             }
         }
         Ok(Self {
             cluster,
             longest_recovery: workloads.values().map(|pods| time_to_recover(pods)).max().unwrap_or(0),
-            namespaces: targets.map(|pods| pods.namespace(own)).chain([own]).map(str::to_owned).collect(),
+            namespaces,
             latest: RefCell::default(),
             unready_before: Cell::default(),
             lanes: RefCell::default(),
             followed: RefCell::default(),
             ended: RefCell::default(),
             back_offs: RefCell::default(),
+            deletions: deletions.into(),
             load: RefCell::default(),
             gauge: RefCell::default(),
         })
@@ -126,10 +141,8 @@ impl<'a> Tracker<'a> {
     /// Returns the containers that are new.
     async fn look(&self, clock: Clock) -> Result<Vec<Followed>> {
         let at = clock.now();
-        let mut pods = Vec::new();
-        for namespace in &self.namespaces {
-            pods.extend(self.cluster.list::<Pod>(namespace).await?);
-        }
+        let mut pods = list_pods(self.cluster, &self.namespaces).await?;
+        self.deletions.borrow_mut().look(at..clock.now(), &pods);
         let mut lanes = self.lanes.borrow_mut();
         lanes::note(&mut lanes, at, &pods);
         let mut new = Vec::new();
@@ -211,6 +224,10 @@ impl<'a> Tracker<'a> {
         Some(self.unready(pods)) <= self.unready_before.get() && !self.is_stale(&self.latest.borrow().1)
     }
 
+    pub fn deletions(&self) -> Ref<'_, Deletions> {
+        self.deletions.borrow()
+    }
+
     pub fn load(&self) -> Ref<'_, Load> {
         self.load.borrow()
     }
@@ -221,7 +238,9 @@ impl<'a> Tracker<'a> {
     }
 
     pub fn judge(&self, recovery: &Recovery, clock: Clock, healed: Micros, is_between_faults: bool, lane: &str) -> Judgement {
-        let moment = Moment { now: clock.now(), healed, back_off: self.back_off(healed), is_between_faults, load: &self.load() };
+        let now = clock.now();
+        let last_exit = self.deletions().last_exit(healed, now);
+        let moment = Moment { now, healed, back_off: self.back_off(healed), last_exit, is_between_faults, load: &self.load() };
         recovery.judge(moment, lane)
     }
 

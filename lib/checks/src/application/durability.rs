@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use serde_json::Value;
 
 use super::transactions::Step;
-use super::{Access, Function, History, Isolation, Rules, short, undecided};
+use super::{Access, Ending, Function, History, Isolation, Rules, short, undecided};
 use crate::record::{Micros, SECOND};
 use crate::{Checked, Operation, Problem, counted};
 
@@ -141,7 +141,7 @@ pub(super) fn check(history: &History, rules: Rules) -> Checked {
         return Err(counterexample(history, reason, lost, reads));
     }
     let is_compared = |fact: &Fact| replicas.values().any(|reads| fact.is_in(reads).is_some());
-    let healed = history.ending.as_ref().map_or(0, |ending| ending.healed);
+    let healed = history.ending.as_ref().map_or(0, Ending::after_faults);
     let unread = facts.iter().filter(|fact| !fact.key.is_null() && fact.proof.called <= healed && !is_compared(fact));
     let unread: BTreeSet<String> = unread.map(|fact| short(fact.key)).collect();
     match unread.first() {

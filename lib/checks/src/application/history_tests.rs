@@ -68,7 +68,7 @@ fn a_search_that_is_cut_short_decides_nothing() {
 }
 
 /// Operations such as `add 1 ok` or `read [1] ok db-1`, a second apart. The run begins after the first. `heal` is the end of the
-/// last fault, and the last reads begin after `cutoff`, or else with the reads at the end.
+/// last fault, `exit` that of a deleted pod, and the last reads begin after `cutoff`, or else with the reads at the end.
 fn history(rules: Rules, operations: &str) -> Result<History, String> {
     let mut log = Log::new(rules.model());
     let mut ending = Ending::default();
@@ -76,6 +76,7 @@ fn history(rules: Rules, operations: &str) -> Result<History, String> {
     for (at, operation) in (1..).map(|second| second * SECOND).zip(operations.split("; ")) {
         match operation.split(' ').collect::<Vec<_>>()[..] {
             ["heal"] => ending.healed = at,
+            ["exit"] => ending.last_exit = at,
             ["cutoff"] => cutoff = Some(at),
             [f, value, kind, ref node @ ..] => {
                 let node = json!(node.first());
@@ -88,8 +89,8 @@ fn history(rules: Rules, operations: &str) -> Result<History, String> {
     }
     let history = History { origin: SECOND + 2, ..log.history };
     let last_write = history.accesses.iter().rfind(|access| access.is_write()).map_or(0, |write| write.returned);
-    ending.since = ending.healed;
-    ending.cutoff = cutoff.unwrap_or_else(|| last_write.max(ending.healed));
+    ending.since = ending.after_faults();
+    ending.cutoff = cutoff.unwrap_or_else(|| last_write.max(ending.since));
     ending.readers = recovery::readers_of_log(&history, ending.healed, 0);
     Ok(History { ending: Some(ending), ..history })
 }
@@ -147,6 +148,14 @@ fn a_late_timestamp_in_an_overlap_is_no_violation() {
     };
     assert_eq!(judge(62), "PASS");
     assert!(judge(500).starts_with("UNKNOWN: the set has 1 element that no client added"), "{}", judge(500));
+}
+
+#[test]
+fn a_write_that_is_lost_in_an_overlap_is_a_violation() {
+    let old = "0 10 invoke add 1; 0 20 ok add 1; 0 50 invoke add 3; 0 60 ok add 3";
+    let new = "1 30 invoke add 2; 1 40 ok add 2; 1 900 invoke read null; 1 910 ok read [1,2]";
+    let found = verdict(merged(Rules::Set, &format!("{old}; {new}")).check(Rules::Set, &mut 0));
+    assert_eq!(found, "FAIL: 1 of 3 acknowledged writes were lost: 3");
 }
 
 #[test]
@@ -248,6 +257,25 @@ fn every_model_has_to_work_after_the_last_fault() {
         }
         expect(rules, &[(&format!("{write_1} info; {read_1} ok"), "UNKNOWN: no write ever succeeded")]);
     }
+}
+
+#[test]
+fn a_terminating_pod_does_not_show_a_recovery() {
+    let cases = [
+        ("add 1 ok; heal; add 2 ok; exit; add 3 ok; read [1,2,3] ok", "PASS"),
+        ("add 1 ok; heal; add 2 ok; exit; read [1,2] ok", "UNKNOWN: no write succeeded after the last fault"),
+        ("add 1 ok; heal; add 2 ok; exit; add 3 fail; read [1,2] ok", "FAIL: no write succeeded later than 1.0 s after"),
+    ];
+    expect(Rules::Set, &cases);
+
+    let deadline = |after: &str| {
+        let history = history(Rules::Set, &format!("add 1 ok; heal; {after}")).unwrap();
+        verdict(recovery::check_deadline(&history, Rules::Set, 3 * SECOND))
+    };
+    assert_eq!(deadline("add 2 ok; add 3 ok; add 4 ok; exit; add 5 ok"), "PASS");
+    let outage = "FAIL: no write succeeded for 4.0 s while a deleted pod was replaced, and the limit is 3.0 s";
+    assert_eq!(deadline("add 2 ok; add 3 fail; exit; add 4 fail; add 5 ok"), outage);
+    assert!(deadline("add 2 fail; add 3 fail; add 4 fail; add 5 ok; exit; add 6 ok").starts_with("FAIL: the first write"));
 }
 
 #[test]

@@ -149,6 +149,8 @@ pub struct Access {
 pub struct Ending {
     /// The end of the last fault.
     pub healed: Micros,
+    /// When the last of the pods that were deleted until then had exited.
+    pub last_exit: Micros,
     /// From here on, the system has to work.
     pub since: Micros,
     /// The last reads begin after this time, and must have all that was acknowledged or read before it.
@@ -157,6 +159,13 @@ pub struct Ending {
     pub readers: BTreeSet<String>,
     /// The replicas that each have to accept a write again.
     pub writers: BTreeSet<String>,
+}
+
+impl Ending {
+    /// Only later operations show the effect of all faults: a deleted pod may serve until it exits.
+    pub fn after_faults(&self) -> Micros {
+        self.healed.max(self.last_exit)
+    }
 }
 
 #[derive(Debug, Clone, Default)]
@@ -227,7 +236,7 @@ impl History {
     pub fn caveat(&self, rules: Rules) -> Option<String> {
         match rules {
             Rules::Register { .. } => {
-                let healed = self.ending.as_ref()?.healed;
+                let healed = self.ending.as_ref()?.after_faults();
                 let written = self.successes().filter(|access| access.called <= healed);
                 let mut unread: BTreeSet<String> = written.map(|access| access.key.to_string()).collect();
                 for read in self.reads().filter(|read| read.called > healed) {

@@ -34,6 +34,18 @@ impl Need<'_> {
         later.iter().find(|access| access.is_ok() && self.covers(history, access))
     }
 
+    /// Its first success after a time, if that took longer than `within` although it was tried.
+    fn late_success<'h>(&self, history: &'h History, after: Micros, within: Micros) -> Option<&'h Access> {
+        let deadline = after + within;
+        let success = self.first_success(history, after).filter(|first| first.returned > deadline)?;
+        // A read may also be late because reads are rare.
+        let is_overdue = |access: &Access| {
+            let is_late = access.returned > deadline && (!access.is_ok() || access.called <= deadline);
+            is_late && access.called <= success.called && self.covers(history, access)
+        };
+        (self.function == Function::Write || history.accesses.iter().any(is_overdue)).then_some(success)
+    }
+
     /// Whether it has succeeded after a time, and has not stopped again while other checks prolonged the run.
     fn is_met(&self, history: &History, since: Micros) -> bool {
         let latest = history.accesses.iter().rev().filter(|access| self.covers(history, access));
@@ -62,7 +74,7 @@ impl Need<'_> {
         let failures: Vec<&Access> = own.into_iter().filter(|access| access.called > worked_until).collect();
         let Some(last) = failures.last().filter(|last| last.returned > since || last.is_open()) else {
             // A client that logs its own operations may have finished its writes.
-            if !is_read && worked_until > ending.healed {
+            if !is_read && worked_until > ending.after_faults() {
                 return Ok(());
             }
             return undecided(format!("no {name} succeeded after the last fault, and none was tried at the end"));
@@ -132,24 +144,25 @@ pub fn first_write(history: &History, healed: Micros) -> Option<Micros> {
 }
 
 /// A violation if a needed kind of operation was tried in time, but did not succeed within this time after the last fault.
+/// If it succeeded while a deleted pod was terminating, the same time runs again from the last such success.
 pub fn check_deadline(history: &History, rules: Rules, within: Micros) -> Checked {
     let Some(ending) = &history.ending else { return Ok(()) };
-    let deadline = ending.healed + within;
+    let limit = seconds(within);
     for need in needs(ending, rules) {
-        let Some(success) = need.first_success(history, ending.healed).filter(|first| first.returned > deadline) else {
-            continue;
-        };
-        // A read may also be late because reads are rare.
-        let is_overdue = |access: &Access| {
-            let is_late = access.returned > deadline && (!access.is_ok() || access.called <= deadline);
-            is_late && access.called <= success.called && need.covers(history, access)
-        };
-        if need.function == Function::Write || history.accesses.iter().any(is_overdue) {
+        let name = need.name();
+        if let Some(success) = need.late_success(history, ending.healed, within) {
             let took = seconds(success.returned - ending.healed);
-            let limit = seconds(within);
-            let reason = format!("the first {} succeeded {took} after the last fault, and the limit is {limit}", need.name());
+            let reason = format!("the first {name} succeeded {took} after the last fault, and the limit is {limit}");
             let healed = Operation::at(history.in_run(ending.healed), "chaos", "the last fault ends");
             return Err(Problem::violated(reason, [healed, history.operation(success)]));
+        }
+        let is_before_exit = |access: &&Access| (ending.healed..ending.last_exit).contains(&access.called);
+        if let Some(last) = history.successes().filter(is_before_exit).rfind(|access| need.covers(history, access))
+            && let Some(success) = need.late_success(history, last.called, within)
+        {
+            let took = seconds(success.returned - last.called);
+            let reason = format!("no {name} succeeded for {took} while a deleted pod was replaced, and the limit is {limit}");
+            return Err(Problem::violated(reason, [history.operation(last), history.operation(success)]));
         }
     }
     Ok(())

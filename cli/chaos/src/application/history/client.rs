@@ -19,7 +19,7 @@ use super::catch_up::Next;
 use super::generator::{Generator, KEYS_PER_RUN, Request};
 use super::replicas::Replicas;
 use super::session::{End, Session};
-use super::{Demands, SHORT_WAIT, proof_time};
+use super::{Demands, SHORT_WAIT};
 use crate::application::{Context, Monitor, Observed, POLL, STEADY};
 use crate::clock::Clock;
 use crate::cluster::retry;
@@ -251,11 +251,11 @@ impl<'a> Clients<'a> {
     }
 
     /// Sets what the history has to show if the run ends now.
-    fn set_ending(&self, healed: Micros, since: Micros) {
+    fn set_ending(&self, ending: Ending) {
         let mut history = self.history.borrow_mut();
         let readers = self.replicas.names();
         let writers = if recovery::all_wrote(&history) { readers.clone() } else { Default::default() };
-        history.ending = Some(Ending { healed: history.origin + healed, since, cutoff: since, readers, writers });
+        history.ending = Some(Ending { readers, writers, ..ending });
     }
 
     /// Reads everything from every pod. The clients are new ones, which have cached nothing.
@@ -302,9 +302,9 @@ impl Monitor for Clients<'_> {
     async fn recover(&self, clock: Clock, healed: Micros) {
         let has_recovered = async |earliest| {
             self.replicas.refresh().await;
-            let since = proof_time(&self.history.borrow(), healed, earliest);
-            self.phase.set(Phase::Recovery(since));
-            self.set_ending(healed, since);
+            let ending = self.demands.ending(&self.history.borrow(), clock, healed, earliest);
+            self.phase.set(Phase::Recovery(ending.since));
+            self.set_ending(ending);
             self.has_defect() || recovery::works(&self.history.borrow(), self.demands.rules)
         };
         self.demands.wait(clock, healed, has_recovered).await;

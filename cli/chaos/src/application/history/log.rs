@@ -16,9 +16,9 @@ use futures::stream::FuturesUnordered;
 use jiff::Timestamp;
 use tokio::time::sleep;
 
+use super::Demands;
 use super::catch_up::Next;
 use super::replicas::Replicas;
-use super::{Demands, proof_time};
 use crate::application::{Context, Monitor, Observed, POLL, STEADY};
 use crate::clock::Clock;
 use crate::cluster::{Process, retry};
@@ -255,8 +255,7 @@ impl Monitor for Logged<'_> {
             // A process that has been silent for half of the time allowed is taken to have ended.
             let active_since = origin + clock.now() - self.demands.patience(began, clock.now()) / 2;
             let readers = recovery::readers_of_log(history, origin + healed, active_since);
-            let since = proof_time(history, healed, earliest);
-            history.ending = Some(Ending { healed: origin + healed, since, cutoff: since, readers, ..Ending::default() });
+            history.ending = Some(Ending { readers, ..self.demands.ending(history, clock, healed, earliest) });
             self.defect.borrow().is_some() || recovery::works(history, self.demands.rules)
         };
         self.demands.wait(clock, healed, has_recovered).await;

@@ -12,7 +12,7 @@ use std::rc::Rc;
 
 use anyhow::{Result, anyhow};
 use balsa_checks::application::availability::Limits;
-use balsa_checks::application::{History, Rules, figures, recovery, worst};
+use balsa_checks::application::{Ending, History, Rules, figures, recovery, worst};
 use balsa_checks::record::{Micros, SECOND};
 use balsa_checks::{Checked, Problem};
 
@@ -54,14 +54,17 @@ pub(super) async fn start<'a>(
     Ok(Box::new(client::start(context, client, pods, demands).await?))
 }
 
-/// The time of the history after which the system has to work: not before `earliest`, and a while after its first write since the
-/// last fault, so that working for a moment is not enough. The arguments are times of the run.
-fn proof_time(history: &History, healed: Micros, earliest: Micros) -> Micros {
-    let first_write = recovery::first_write(history, history.origin + healed).unwrap_or(0);
-    history.origin + earliest.max(healed + first_write + AFTERMATH)
-}
-
 impl Demands<'_> {
+    /// The system has to work not before `earliest`, and a while after its first write since the faults, so that working for a
+    /// moment is not enough. The arguments are times of the run.
+    fn ending(&self, history: &History, clock: Clock, healed: Micros, earliest: Micros) -> Ending {
+        let last_exit = history.origin + self.tracker.deletions().last_exit(healed, clock.now());
+        let ending = Ending { healed: history.origin + healed, last_exit, ..Ending::default() };
+        let first_write = recovery::first_write(history, ending.after_faults()).unwrap_or(0);
+        let since = (history.origin + earliest).max(ending.after_faults() + first_write + AFTERMATH);
+        Ending { since, cutoff: since, ..ending }
+    }
+
     /// How long the system gets to work again, and then its replicas to catch up. On a busy machine it is longer.
     fn patience(&self, from: Micros, to: Micros) -> Micros {
         let default = WITHIN.max(self.tracker.longest_recovery()).max(self.limits.outage.unwrap_or(0));
@@ -69,13 +72,15 @@ impl Demands<'_> {
         (self.within.unwrap_or(default).max(SHORT_WAIT) as f64 * stretch) as Micros
     }
 
-    /// Waits until a condition holds or the system has had its time, which begins after the back-off of killed containers.
-    /// A pod that comes back can still do harm, so `is_done` gets the time of the run before which successes do not count.
+    /// Waits until a condition holds or the system has had its time, which begins after the back-off of killed containers and
+    /// the exit of deleted pods. A pod that comes back can still do harm, so `is_done` gets the time of the run before which
+    /// successes do not count.
     async fn wait(&self, clock: Clock, healed: Micros, is_done: impl AsyncFn(Micros) -> bool) {
-        let began = clock.now();
+        let mut began = clock.now();
         let mut pods_back = None;
         loop {
             let now = clock.now();
+            began = began.max(self.tracker.deletions().last_exit(healed, now));
             // The API needs a moment to show what the last fault has done.
             if pods_back.is_none() && now >= healed + SECOND && self.tracker.is_ready_except(&[]) {
                 pods_back = Some(now + AFTERMATH);
@@ -83,7 +88,7 @@ impl Demands<'_> {
             // A system that recovers just in time still has to show that it keeps working.
             let deadline = began.max(self.tracker.back_off(healed)) + self.patience(began, now) + 2 * AFTERMATH;
             let is_over = now >= deadline.max(pods_back.map_or(0, |back| back + 2 * SHORT_WAIT));
-            if is_done(pods_back.unwrap_or(began)).await && pods_back.is_some() || is_over {
+            if is_done(pods_back.unwrap_or(0).max(began)).await && pods_back.is_some() || is_over {
                 return;
             }
             tokio::time::sleep(2 * POLL).await;
