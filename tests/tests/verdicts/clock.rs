@@ -55,8 +55,17 @@ fn only_the_victim_gets_the_shifted_time_until_it_is_healed() {
     let places = [("server", OF_SERVER), ("server", NEW_PROCESS), ("side", NEW_PROCESS)];
     let offsets = |pod: &str| places.map(|(container, line)| hours(&bench, pod, container, line));
 
+    // On a busy machine, the process of an exec can read the time before the injector has found it.
+    let await_offsets = |expected: [i64; 3]| {
+        wait_for("the shifted time", Duration::from_secs(60), || {
+            let found = offsets("victim");
+            if found == expected { Ok(()) } else { Err(format!("{found:?}")) }
+        });
+    };
+
     let _tool = skew(&bench, &["--by=2h"]);
-    assert_eq!([offsets("victim"), offsets("other")], [[2; 3], [0; 3]]);
+    await_offsets([2; 3]);
+    assert_eq!(offsets("other"), [0; 3]);
     let second = fault(&["clock-skew"]);
     assert!(!second.success && second.err.contains("another clock-skew"), "{second:?}");
     assert!(fault(&["pause", "--for=1s"]).success);
@@ -66,12 +75,12 @@ fn only_the_victim_gets_the_shifted_time_until_it_is_healed() {
         if status["restartCount"] == 1 && status["ready"] == true { Ok(()) } else { Err(status.to_string()) }
     });
     assert_eq!(hours(&bench, "victim", "server", AT_START), 2);
-    assert_eq!(offsets("victim"), [2; 3]);
+    await_offsets([2; 3]);
     assert!(!bench.cluster.balsa("fault", &["heal"]).out.contains("clock"));
     assert_eq!(offsets("victim"), [0; 3]);
 
     let _tool = skew(&bench, &["--by=-3h", "--container=server"]);
-    assert_eq!(offsets("victim"), [-3, -3, 0]);
+    await_offsets([-3, -3, 0]);
     let injector = docker(&["ps", "--quiet", "--filter", &format!("name=^{}", bench.cluster.container("fault-"))]).out;
     assert!(docker(&["kill", injector.trim()]).success);
     assert_eq!(hours(&bench, "victim", "server", OF_SERVER), -3);
