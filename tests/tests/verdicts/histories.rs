@@ -148,6 +148,14 @@ fn the_verdict_waits_for_the_exit_of_a_deleted_pod() {
 }
 
 #[test]
+fn no_further_fault_replaces_a_database_that_has_not_recovered() {
+    let bench = deploy("stays-full", &["full"]);
+    let faults = format!("{CRASH}, {{at: 3s, fault: delete, target: {{{ONE}}}, afterRecovery: true}}");
+    let run = judge(&bench, 5, &faults, &[(logger("full") + SOON, "failed: no room")]);
+    run.expect(1, &["had not recovered from the fault before"]);
+}
+
+#[test]
 fn swaps_and_outages_are_judged() {
     let bench = deploy("swaps", &[]);
     let checks = [

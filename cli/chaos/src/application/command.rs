@@ -316,7 +316,9 @@ impl Monitor for Command<'_> {
             None => self.at_end(clock, healed, within).await,
             // What succeeded in time must still succeed.
             Some((early, Ok(()))) => {
-                let (last, checked) = self.at_end(clock, healed, within).await;
+                // The exit of a deleted pod may come after `within`, and gets that time again.
+                let terminated_for = self.tracker.deletions().last_exit(healed, clock.now()).saturating_sub(healed);
+                let (last, checked) = self.at_end(clock, healed, terminated_for + within).await;
                 (Observed { caveat: early.caveat, ..last }, checked)
             }
             Some(failed) => failed,

@@ -137,6 +137,11 @@ trait Monitor {
         await_recovery(clock, healed, 0, || true).await;
     }
 
+    /// After [`Self::recover`], for a check without a [`Self::recovery`]: whether it has seen that the application stays broken.
+    fn has_failed(&self) -> bool {
+        false
+    }
+
     /// What it would say now about the recovery. The run goes on until that is final for all checks at once.
     fn recovery(&self, _clock: Clock, _healed: Micros, _is_between_faults: bool) -> Option<Judgement> {
         None
@@ -230,7 +235,8 @@ impl<'a> Application<'a> {
     pub async fn recovers_between_faults(&self, clock: Clock, healed: Micros) -> bool {
         let others = self.monitors.iter().filter(|(_, monitor)| monitor.recovery(clock, healed, true).is_none());
         join_all(others.map(|(_, monitor)| monitor.recover(clock, healed))).await;
-        self.await_judgements(clock, healed, true).await
+        let has_failed = self.monitors.iter().any(|(_, monitor)| monitor.has_failed());
+        !has_failed && self.await_judgements(clock, healed, true).await
     }
 
     /// What a check has seen while a deleted pod still ran may not last.

@@ -155,10 +155,10 @@ impl Recovery {
 
     /// The time until which it has to work.
     fn proven_at(&self, moment: Moment<'_>) -> Micros {
+        let after_faults = moment.healed.max(moment.last_exit);
         let stable = if moment.is_between_faults {
-            self.last.as_ref().map_or(0, |last| last.at).max(moment.healed) + BETWEEN_FAULTS
+            self.last.as_ref().map_or(0, |last| last.at).max(after_faults) + BETWEEN_FAULTS
         } else {
-            let after_faults = moment.healed.max(moment.last_exit);
             self.stable_at.max(after_faults + self.stable_for.unwrap_or(AFTER_FAULT))
         };
         stable.max(self.survived_at)
@@ -171,10 +171,18 @@ impl Recovery {
         Some(evidence).filter(|_| *last >= self.proven_at(moment))
     }
 
+    /// The limit runs from the last fault, and again from new trouble that comes with the termination of a deleted pod.
+    fn limit_begins(&self, moment: Moment<'_>) -> Micros {
+        let Moment { healed, last_exit, .. } = moment;
+        let is_from_exit = last_exit > healed && (healed..=last_exit + AFTER_FAULT).contains(&self.unstable_since);
+        if is_from_exit { self.unstable_since } else { healed }
+    }
+
     /// The problem if the last trouble was beyond the limit. The application's own time counts from `start`.
     fn lateness(&self, moment: Moment<'_>, start: Micros, lane: &str) -> Option<Problem> {
         let Moment { healed, load, .. } = moment;
-        let trouble = self.last.as_ref().filter(|last| last.at > self.limit + if self.is_given { healed } else { start })?;
+        let begins = if self.is_given { self.limit_begins(moment) } else { start };
+        let trouble = self.last.as_ref().filter(|last| last.at > begins + self.limit)?;
         let after = seconds(trouble.at - healed);
         let reason = format!("{}, {after} after the last fault, and the limit is {}", trouble.text, seconds(self.limit));
         if trouble.at <= start + self.limit {
@@ -197,13 +205,14 @@ impl Recovery {
     /// `lane` names the check in a counterexample.
     pub fn judge(&self, moment: Moment<'_>, lane: &str) -> Judgement {
         let relapse = if self.allows_relapses { self.unstable_since } else { 0 };
-        let start = moment.healed.max(moment.back_off).max(relapse);
+        let begins = self.limit_begins(moment);
+        let start = begins.max(moment.back_off).max(relapse);
         let evidence = self.evidence(moment);
         let result = match (self.lateness(moment, start, lane), evidence) {
             // A default limit only says how long to wait.
             (Some(Problem::Undecided(_)), Some(evidence)) if !self.is_given => Ok(evidence),
             (Some(problem), _) => Err(problem),
-            (None, Some(evidence)) if self.is_given && evidence.after > self.limit => {
+            (None, Some(evidence)) if self.is_given && moment.healed + evidence.after > begins + self.limit => {
                 Err(Problem::Undecided(format!("it was not observed {} after the last fault", seconds(self.limit))))
             }
             (None, Some(evidence)) => Ok(evidence),
@@ -320,6 +329,26 @@ mod tests {
         assert_eq!(verdict_with_exit("{}", 1.0, 0, 40, |second| Some(second < 40)), Fail);
         assert_eq!(verdict_with_exit("{}", 1.0, 0, 40, |second| Some(!(40..45).contains(&second))), Pass);
         assert_eq!(verdict_with_exit("{within: 5s}", 1.0, 0, 40, |_| Some(true)), Pass);
+    }
+
+    #[test]
+    fn trouble_at_the_exit_of_a_deleted_pod_gets_the_limit_again() {
+        let with_outage =
+            |time: Range<u64>| verdict_with_exit("{within: 5s}", 1.0, 0, 40, |second| Some(!time.contains(&second)));
+        assert_eq!([41..44, 25..28].map(with_outage), [Pass; 2]);
+        assert_eq!([41..48, 25..32, 10..17].map(with_outage), [Fail; 3]);
+    }
+
+    #[test]
+    fn the_next_fault_waits_for_the_exit_of_a_deleted_pod() {
+        let mut recovery = Recovery::new(&Expect::default(), 0);
+        (0..=30).for_each(|second| recovery.succeeded(second * SECOND));
+        let load = &constant(1.0);
+        let is_over = |last_exit| {
+            let moment = Moment { now: 30 * SECOND, healed: 10 * SECOND, back_off: 0, last_exit, is_between_faults: true, load };
+            recovery.judge(moment, "").is_final
+        };
+        assert!(is_over(20 * SECOND) && !is_over(30 * SECOND));
     }
 
     #[test]

@@ -275,6 +275,11 @@ fn a_terminating_pod_does_not_show_a_recovery() {
     assert_eq!(deadline("add 2 ok; add 3 ok; add 4 ok; exit; add 5 ok"), "PASS");
     let outage = "FAIL: no write succeeded for 4.0 s while a deleted pod was replaced, and the limit is 3.0 s";
     assert_eq!(deadline("add 2 ok; add 3 fail; exit; add 4 fail; add 5 ok"), outage);
+    assert_eq!(
+        deadline("add 2 ok; add 3 fail; add 4 fail; add 5 fail; add 6 ok; exit; add 7 ok"),
+        outage,
+        "a sidecar exits last"
+    );
     assert!(deadline("add 2 fail; add 3 fail; add 4 fail; add 5 ok; exit; add 6 ok").starts_with("FAIL: the first write"));
 }
 

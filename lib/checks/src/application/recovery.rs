@@ -131,6 +131,11 @@ pub fn works(history: &History, rules: Rules) -> bool {
     history.ending.as_ref().is_some_and(is_met)
 }
 
+/// Whether a needed kind of operation was tried since [`Ending::since`], and did not succeed.
+pub fn has_failed(history: &History, rules: Rules) -> bool {
+    matches!(check(history, rules), Err(Problem::Violated(_)))
+}
+
 /// Whether every replica has answered a read since [`Ending::cutoff`].
 pub fn has_last_reads(history: &History) -> bool {
     let Some(ending) = &history.ending else { return false };
@@ -144,7 +149,7 @@ pub fn first_write(history: &History, healed: Micros) -> Option<Micros> {
 }
 
 /// A violation if a needed kind of operation was tried in time, but did not succeed within this time after the last fault.
-/// If it succeeded while a deleted pod was terminating, the same time runs again from the last such success.
+/// While a deleted pod terminates, that time runs again from each success: any of its containers may be the one that serves.
 pub fn check_deadline(history: &History, rules: Rules, within: Micros) -> Checked {
     let Some(ending) = &history.ending else { return Ok(()) };
     let limit = seconds(within);
@@ -157,12 +162,12 @@ pub fn check_deadline(history: &History, rules: Rules, within: Micros) -> Checke
             return Err(Problem::violated(reason, [healed, history.operation(success)]));
         }
         let is_before_exit = |access: &&Access| (ending.healed..ending.last_exit).contains(&access.called);
-        if let Some(last) = history.successes().filter(is_before_exit).rfind(|access| need.covers(history, access))
-            && let Some(success) = need.late_success(history, last.called, within)
-        {
-            let took = seconds(success.returned - last.called);
-            let reason = format!("no {name} succeeded for {took} while a deleted pod was replaced, and the limit is {limit}");
-            return Err(Problem::violated(reason, [history.operation(last), history.operation(success)]));
+        for last in history.successes().filter(is_before_exit).filter(|access| need.covers(history, access)) {
+            if let Some(success) = need.late_success(history, last.called, within) {
+                let took = seconds(success.returned - last.called);
+                let reason = format!("no {name} succeeded for {took} while a deleted pod was replaced, and the limit is {limit}");
+                return Err(Problem::violated(reason, [history.operation(last), history.operation(success)]));
+            }
         }
     }
     Ok(())

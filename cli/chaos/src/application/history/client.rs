@@ -311,6 +311,10 @@ impl Monitor for Clients<'_> {
         self.phase.set(Phase::Faults);
     }
 
+    fn has_failed(&self) -> bool {
+        recovery::has_failed(&self.history.borrow(), self.demands.rules)
+    }
+
     async fn finish(&self, clock: Clock, healed: Micros, _: &[Injection]) -> (Observed, Checked) {
         self.phase.set(Phase::Quiet);
         let began = self.now();

@@ -261,6 +261,10 @@ impl Monitor for Logged<'_> {
         self.demands.wait(clock, healed, has_recovered).await;
     }
 
+    fn has_failed(&self) -> bool {
+        recovery::has_failed(&self.log.borrow().history, self.demands.rules)
+    }
+
     async fn finish(&self, clock: Clock, healed: Micros, _: &[Injection]) -> (Observed, Checked) {
         tokio::select! {
             () = self.follow() => {}
