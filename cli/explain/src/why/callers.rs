@@ -40,8 +40,11 @@ pub fn candidates<'f>(facts: &'f Facts, namespace: &str) -> Vec<&'f Object> {
     let mut owners = BTreeSet::new();
     let mut found = Vec::new();
     for pod in facts.list("Pod", namespace).iter().chain(facts.list("Pod", "")) {
+        if found.len() == SEARCHED {
+            break;
+        }
         let owner = pod.owner_uids().next().unwrap_or_else(|| pod.uid());
-        if found.len() < SEARCHED && !owners.contains(owner) && pods::is_active(pod) {
+        if !owners.contains(owner) && pods::is_active(pod) {
             owners.insert(owner);
             found.push(pod);
         }

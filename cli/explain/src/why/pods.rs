@@ -10,7 +10,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector;
 
 use super::engine::Context;
 use super::finding::Finding;
-use crate::facts::Facts;
+use crate::facts::{Facts, WORKLOADS};
 use crate::name::Resource;
 use crate::object::{Labels, Object};
 use crate::timeline::Timeline;
@@ -35,13 +35,24 @@ pub fn of<'f>(facts: &'f Facts, workload: &'f Object) -> Vec<&'f Object> {
     }
 }
 
+/// The first active pod of a workload with this name, or the pod with this name if it has no workload.
+pub fn of_name<'f>(facts: &'f Facts, namespace: &str, name: &str) -> Option<&'f Object> {
+    let kinds = WORKLOADS.into_iter().chain(["Pod"]);
+    let pods = kinds.filter_map(|kind| facts.get(kind, namespace, name)).flat_map(|workload| of(facts, workload));
+    pods.filter(|pod| is_active(pod) && facts.workload(pod).name() == name).min_by_key(|pod| pod.name())
+}
+
 /// The active pods that a Service selects.
 pub fn behind<'f>(facts: &'f Facts, service: &Object) -> Vec<&'f Object> {
-    let selector = map!(service, Service.spec.selector);
+    behind_selector(facts, service.namespace(), map!(service, Service.spec.selector))
+}
+
+/// The active pods that a Service with this selector would select.
+pub fn behind_selector<'f>(facts: &'f Facts, namespace: &str, selector: &Labels) -> Vec<&'f Object> {
     if selector.is_empty() {
         return Vec::new();
     }
-    facts.labelled("Pod", service.namespace(), selector).into_iter().filter(|pod| is_active(pod)).collect()
+    facts.labelled("Pod", namespace, selector).into_iter().filter(|pod| is_active(pod)).collect()
 }
 
 /// The names of the claims that a pod mounts, those of ephemeral volumes too.

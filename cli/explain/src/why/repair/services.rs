@@ -53,8 +53,8 @@ fn select(cx: &Context, service: &Object, pod: &Object) -> Option<String> {
 fn select_pods(cx: &Context, service: &Object) -> Option<String> {
     let namespace = service.namespace();
     let selector = map!(service, Service.spec.selector);
-    let active = Vec::from_iter(cx.list("Pod", namespace).iter().filter(|pod| pods::is_active(pod)));
-    if let Some(command) = undo::field(cx, service, "spec", |old| active.iter().any(|pod| selects(old, pod))) {
+    let had_pods = |old: &Content| !pods::behind_selector(cx, namespace, map!(old, Service.spec.selector)).is_empty();
+    if let Some(command) = undo::field(cx, service, "spec", had_pods) {
         return Some(command);
     }
     if selector.is_empty() {
@@ -78,7 +78,7 @@ fn select_pods(cx: &Context, service: &Object) -> Option<String> {
             .flat_map(|other| list!(other, Service.spec.ports))
             .any(|port| own.iter().any(|one| one.target_port == port.target_port))
     };
-    let named = active.iter().copied().find(|pod| cx.workload(pod).name() == service.name());
+    let named = pods::of_name(cx, namespace, service.name());
     let declares =
         |pod: &Object, port| ports::declared(pod).any(|own| Some(i64::from(own.container_port)) == ports::target(port, pod));
     // The name and the ports leave no doubt, which saves asking the pod's node.
