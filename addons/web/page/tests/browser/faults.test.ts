@@ -67,6 +67,7 @@ test("a store is partitioned and healed by keyboard alone", () =>
     await page.keyboard.press("Enter");
     assert.ok((await healed).ok());
     await countdown.waitFor({ state: "detached" });
-    assert.equal(await page.locator("[data-link][data-broken]").count(), 0);
+    // A store that does not answer has broken links too, until it is asked again.
+    await until("the links to be whole", async () => (await page.locator("[data-link][data-broken]").count()) === 0);
     await settledLeader(page);
   }));
