@@ -28,6 +28,8 @@ for name; do
   find -L "$path" -name '*.so' -print0 | xargs -0 ldd "$name" "$path" 2>/dev/null |
     grep -o '/[^ ]* (' | tr -d '(' | sort -u | xargs -r cp --parents -t "$root"
 done
+# Most pods do not run as root, and a home folder is often closed to others.
+chmod -R a+rX "$root"/*
 printf 'FROM balsa/busybox:1\nCOPY . /\n%s\n' "$INSTRUCTIONS" >"$root/Dockerfile"
 docker build --quiet --network none --tag "$0" "$root"
 "#;
