@@ -63,11 +63,14 @@ test("a store is partitioned and healed by keyboard alone", () =>
     assert.equal(await page.locator("[data-link][data-broken]").count(), others);
 
     await pressUntilFocused(page, "Tab", button(page, "Heal now"));
+    // The fault also ends by itself, which must not pass for a heal. The countdown is rounded.
+    const expires = Date.now() + ((await secondsLeft()) - 1) * 1000;
     const healed = page.waitForResponse("**/api/heal");
     await page.keyboard.press("Enter");
     assert.ok((await healed).ok());
     await countdown.waitFor({ state: "detached" });
     // A store that does not answer has broken links too, until it is asked again.
     await until("the links to be whole", async () => (await page.locator("[data-link][data-broken]").count()) === 0);
+    assert.ok(Date.now() < expires, "the links were not whole before the partition expired");
     await settledLeader(page);
   }));
