@@ -26,7 +26,7 @@ pub const ARROWS: [(&str, &[&str]); 43] = [
     ("store/sim", &[]),
     ("apiserver", &["api", "cel", "chance", "keys", "process", "proto"]),
     ("scheduler", &["api", "chance", "client", "process", "proto"]),
-    ("controllers", &["api", "chance", "client", "ingress", "process", "proto"]),
+    ("controllers", &["api", "chance", "client", "ingress", "process"]),
     ("nodeagent", &["api", "chance", "client", "disk", "engine", "nodeagent-dns", "nodeagent-docker", "nodeagent-network", "nodeagent-runtime", "process", "proto"]),
     ("nodeagent/runtime", &["host"]),
     ("nodeagent/network", &["api", "nodeagent-runtime"]),
