@@ -32,21 +32,22 @@ fn probe(field: &str, handler: Value) -> Value {
     json!({"readinessProbe": {field: handler, "periodSeconds": 1, "failureThreshold": 2}})
 }
 
-/// Each check must pass, or fail with the given text. A machine that was measured to be busy may leave it undecided.
+/// Each check must pass, or fail with the given text. An undecided check is neither, even on a busy machine.
 #[track_caller]
 fn expect(run: &Run, checks: &[(&str, Option<&str>)]) {
-    let is_right = |(check, text): &(&str, Option<&str>)| {
+    for (check, text) in checks {
         let mut findings = run.result["findings"].as_array().into_iter().flatten();
-        let Some(finding) = findings.find(|finding| finding["check"] == *check) else { return false };
+        let Some(finding) = findings.find(|finding| finding["check"] == *check) else { panic!("{check:?} has no finding") };
         let problem = &finding["problem"];
-        let excused = problem["undecided"].as_str().filter(|reason| reason.contains("the machine was busy"));
+        assert!(problem["undecided"].is_null(), "{check:?} is undecided: {}", problem["undecided"]);
         match text {
-            Some(text) => problem["violated"]["reason"].as_str().or(excused).is_some_and(|reason| reason.contains(text)),
-            None => problem.is_null() || excused.is_some(),
+            Some(text) => {
+                let reason = problem["violated"]["reason"].as_str().unwrap_or_default();
+                assert!(reason.contains(*text), "{check:?} did not fail with {text:?}: {problem}");
+            }
+            None => assert!(problem.is_null(), "{check:?} did not pass: {problem}"),
         }
-    };
-    let wrong: Vec<_> = checks.iter().filter(|check| !is_right(check)).collect();
-    assert!(wrong.is_empty(), "wrong verdicts for {wrong:?}");
+    }
 }
 
 #[test]
