@@ -421,7 +421,13 @@ def main():
     kubernetes = pickle.loads(options.keep.read_bytes()) if kept else other[0]
     print(f"asked in {time.monotonic() - started:.0f} s; logs in {folder}")
     kubernetes = {name: answer for name, answer in kubernetes.items() if name in balsa}
-    sys.exit(1 if report(kubernetes, balsa, Known(options.known), options.width) else 0)
+    differences = report(kubernetes, balsa, Known(options.known), options.width)
+    # docs/CONFORMANCE.md gives a whole run as 17,000 requests, which is rounded.
+    required = 16_000 if options.testdata and not options.only else 1
+    answered = sum(answer.code != 0 for answer in kubernetes.values())
+    if answered < required:
+        sys.exit(f"only {answered} answers were compared, and at least {required} must be")
+    sys.exit(1 if differences else 0)
 
 
 if __name__ == "__main__":

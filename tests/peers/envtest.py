@@ -3,7 +3,7 @@
     python3 tests/peers/envtest.py "$(balsa envtest)" target/peers [--module MODULE@VERSION PACKAGE...]
 
 Both folders hold etcd, kube-apiserver and kubectl. The module comes from the Go module proxy, and is not changed.
-Exit status: 0 no spec fails on Balsa alone; 1 some do; 2 a suite could not be run.
+Exit status: 0 no spec fails on Balsa alone; 1 some do, or too few of the default suites' specs pass; 2 a suite could not be run.
 """
 
 import argparse
@@ -29,6 +29,8 @@ PACKAGES = [
     "pkg/manager/internal/integration",
     "pkg/metrics/filters",
 ]
+# The number of specs in those packages, as docs/CONFORMANCE.md gives it.
+SPECS = 867
 
 
 def go(folder: Path, *words: str) -> str:
@@ -83,6 +85,7 @@ def main() -> int:
         shutil.copytree(found, source, copy_function=shutil.copyfile)
         subprocess.run(["chmod", "-R", "u+w", source], check=True)
     failures = []
+    passed_on_balsa = 0
     for package in options.packages:
         program = out / package.replace("/", "-")
         if not program.exists():
@@ -92,8 +95,15 @@ def main() -> int:
             specs, summary = run(program, source / package, getattr(options, name).resolve(), out / f"{program.name}-{name}.json")
             print(f"{package:34}{name:12}{summary}", flush=True)
             results.append(specs)
+        if not any(results[1].values()):
+            print(f"no spec of {package} passes on Kubernetes, so nothing is compared: see the logs in {out}", file=sys.stderr)
+            return 2
+        passed_on_balsa += sum(results[0].values())
         failures += [f"{package}: {spec}" for spec, passed in results[1].items() if passed and not results[0].get(spec)]
     print(f"{len(failures)} specs fail on Balsa alone", *failures, sep="\n")
+    if options.module == MODULE and options.packages == PACKAGES and passed_on_balsa < SPECS:
+        print(f"only {passed_on_balsa} of {SPECS} specs pass on Balsa")
+        return 1
     return int(bool(failures))
 
 

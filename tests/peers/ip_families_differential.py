@@ -82,6 +82,10 @@ def main():
         balsa.until("it is ready", lambda: balsa.call("GET", "/readyz").code == 200)
         requests, differences = compare([kubernetes, balsa], random.Random(options.seed), options.rounds)
         print(f"{service_cidr}: {requests} requests, {differences} differences")
+        # A round goes on after its first request only if both servers have created the Service.
+        if requests <= options.rounds:
+            print("no Service was created on both servers")
+            failed = True
         failed |= differences > 0
         processes.end()
     sys.exit(1 if failed else 0)
