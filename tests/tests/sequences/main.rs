@@ -13,7 +13,7 @@ use std::time::Duration;
 
 use balsa_tests::laptop::Laptop;
 use balsa_tests::snapshot::Snapshot;
-use balsa_tests::{docker, repository, wait_for};
+use balsa_tests::{docker, repository, run, wait_for};
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom as _;
 use rand::{RngExt as _, SeedableRng as _};
@@ -28,6 +28,14 @@ const REFUSALS: [&str; 5] = [
     "deletion of this cluster was interrupted",
     "is not complete",
     "is not empty",
+];
+
+/// What the service `certificates` may refuse here, which ends `compose up`.
+const COMPOSE_REFUSALS: [&str; 4] = [
+    "unlike this Compose file",
+    "a change of --stores was interrupted",
+    "restore of a snapshot was interrupted",
+    "deletion of this cluster was interrupted",
 ];
 
 /// The states that a cluster or a snapshot may be in; there are several only after a kill. Each is given by its mark, which lists
@@ -179,13 +187,7 @@ impl Sequence {
             0 => self.wipe(),
             1 | 2 => drop(self.finishes(self.laptop.command("down", &[]), "down")),
             3 => drop(self.run_or_kill(self.compose(&["down", "--timeout=2"]), "compose down")),
-            4 | 5 => {
-                let ended = self.run_or_kill(self.compose(&["up", "-d", "--no-build", "--timeout=2"]), "compose up");
-                self.say(&format!("  started: {:?}", ended.as_ref().map(|(success, _)| success)));
-                if ended.is_some_and(|(success, _)| success) && !self.may_be_empty() {
-                    self.check();
-                }
-            }
+            4 | 5 => self.compose_up(),
             _ => {
                 let flags = self.flags();
                 let words: Vec<&str> = flags.iter().map(String::as_str).collect();
@@ -195,6 +197,19 @@ impl Sequence {
                     None => {}
                 }
             }
+        }
+    }
+
+    fn compose_up(&mut self) {
+        let command = self.compose(&["up", "-d", "--no-build", "--timeout=2"]);
+        let Some((success, said)) = self.run_or_kill(command, "compose up") else { return };
+        if !success {
+            assert!(said.contains(r#"service "certificates" didn't complete successfully"#), "{said}");
+            let log = run(&mut self.compose(&["logs", "--tail=3", "certificates"]));
+            let log = log.out + &log.err;
+            self.refused(&log, COMPOSE_REFUSALS.iter().any(|cause| log.contains(cause)));
+        } else if !self.may_be_empty() {
+            self.check();
         }
     }
 
