@@ -21,6 +21,22 @@ fn problems(answer: &Value) -> impl Iterator<Item = &Value> {
     answer["findings"].as_array().into_iter().flatten().filter(|finding| finding["severity"] == "problem")
 }
 
+fn broken_folder() -> String {
+    std::env::var("BALSA_SITUATIONS_FOLDER").unwrap_or_else(|_| "broken".to_owned())
+}
+
+fn files(folder: &str) -> Vec<PathBuf> {
+    let folder = repository().join("tests/situations").join(folder);
+    let mut files: Vec<PathBuf> = folder.read_dir().expect("a folder").map(|entry| entry.expect("a file").path()).collect();
+    files.sort();
+    assert!(!files.is_empty(), "{} holds no situation", folder.display());
+    files
+}
+
+fn name_of(file: &Path) -> String {
+    file.file_stem().expect("a name").to_string_lossy().into_owned()
+}
+
 /// A file, applied in a namespace of its name until this is dropped.
 struct Situation {
     cluster: Cluster,
@@ -33,17 +49,19 @@ struct Situation {
 impl Situation {
     /// `BALSA_SITUATIONS` selects those with one of its comma-separated texts in their names.
     fn all(folder: &str) -> Vec<Self> {
-        let folder = repository().join("tests/situations").join(folder);
-        let mut files: Vec<PathBuf> = folder.read_dir().expect("a folder").map(|entry| entry.expect("a file").path()).collect();
-        files.sort();
         let wanted = std::env::var("BALSA_SITUATIONS").unwrap_or_default();
-        files.iter().map(|file| Self::read(file)).filter(|one| wanted.split(',').any(|text| one.name.contains(text))).collect()
+        let known = [files(&broken_folder()), files("healthy")].concat();
+        for text in wanted.split(',') {
+            assert!(known.iter().any(|file| name_of(file).contains(text)), "no situation has {text:?} in its name");
+        }
+        let all = files(folder).into_iter().map(|file| Self::read(&file));
+        all.filter(|one| wanted.split(',').any(|text| one.name.contains(text))).collect()
     }
 
     fn read(file: &Path) -> Self {
         Self {
             cluster: Cluster::under_test(),
-            name: file.file_stem().expect("a name").to_string_lossy().into_owned(),
+            name: name_of(file),
             text: std::fs::read_to_string(file).expect("a situation"),
             file: file.to_owned(),
             home: tempfile::tempdir().expect("a folder"),
@@ -168,6 +186,9 @@ impl Situation {
         let is_repaired = || {
             self.succeeds(proof)?;
             let answer = self.ask("why", &self.question())?;
+            if answer["verdict"] == "unknown" {
+                return Err(format!("not everything was checked: {answer}"));
+            }
             if problems(&answer).next().is_some() { Err(answer["sentence"].to_string()) } else { Ok(()) }
         };
         self.eventually(is_repaired).map_err(|error| format!("after `{command}`, {error}"))?;
@@ -187,19 +208,23 @@ impl Situation {
         }
     }
 
-    /// Asks for over a minute, which includes a run of each CronJob.
+    /// Asks for over a minute, which includes a run of each CronJob. An incomplete answer starts that time again.
     fn has_no_problem(&self) -> Result<String, String> {
-        let deadline = Instant::now() + Duration::from_secs(70);
+        let started = Instant::now();
+        let mut complete_since = started;
         loop {
             let survey = self.ask("why", &[])?;
             let findings = survey["findings"].as_array().expect("findings");
             if let Some(problem) = problems(&survey).next() {
                 return Err(problem["cause"].to_string());
             }
-            if Instant::now() > deadline {
-                if survey["verdict"] == "unknown" {
+            if survey["verdict"] == "unknown" {
+                if started.elapsed() > PATIENCE {
                     return Err(format!("not everything was checked: {survey}"));
                 }
+                complete_since = Instant::now();
+            }
+            if complete_since.elapsed() > Duration::from_secs(70) {
                 return Ok(format!("no problem; {} other findings", findings.len()));
             }
             std::thread::sleep(Duration::from_secs(5));
@@ -236,7 +261,7 @@ fn failures(all: &[Situation], check: fn(&Situation) -> Result<String, String>) 
 
 #[test]
 fn broken_situations_get_their_cause() {
-    let all = Situation::all(&std::env::var("BALSA_SITUATIONS_FOLDER").unwrap_or_else(|_| "broken".to_owned()));
+    let all = Situation::all(&broken_folder());
     assert_eq!(failures(&all, Situation::names_the_cause), [""; 0]);
 }
 
