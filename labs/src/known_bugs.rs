@@ -149,15 +149,18 @@ fn missed_figures(subject: &str, all: &[Measurement]) -> Vec<String> {
     let failing = count(|one| one.failures > 0);
     let frequent = count(|one| one.failures >= ENOUGH_FAILURES);
     let readable = count(|one| one.steps.is_some_and(|steps| steps <= READABLE_STEPS));
-    let mut missed = vec![];
-    for (part, whole, percent, what) in [
+    let mut figures = vec![
         (failing, all.len(), 97, "bugs fail".to_owned()),
         (frequent, failing, 90, format!("fail {ENOUGH_FAILURES} seeds or more")),
-        (readable, count(|one| one.steps.is_some()), 90, format!("cases have at most {READABLE_STEPS} steps")),
-    ] {
+    ];
+    if std::env::var("BALSA_CASES").as_deref() != Ok("none") {
+        figures.push((readable, count(|one| one.steps.is_some()), 90, format!("cases have at most {READABLE_STEPS} steps")));
+    }
+    let mut missed = vec![];
+    for (part, whole, percent, what) in figures {
         let line = format!("{subject}: {part} of {whole} {what} ({percent} % must)");
         println!("{line}");
-        if 100 * part < percent * whole {
+        if whole == 0 || 100 * part < percent * whole {
             missed.push(line);
         }
     }
@@ -283,4 +286,11 @@ fn each_figure_is_missed_just_below_its_limit() {
         let missed = |count: usize| missed_figures("raft", &[vec![bad; count], vec![good; 100 - count]].concat()).len();
         assert_eq!([missed(allowed), missed(allowed + 1)], [0, 1]);
     }
+}
+
+#[test]
+fn a_figure_of_nothing_is_missed() {
+    let without_case = Measurement { failures: 3, steps: None };
+    assert_eq!(missed_figures("raft", &[without_case]).len(), 1);
+    assert_eq!(missed_figures("raft", &[]).len(), 3);
 }
