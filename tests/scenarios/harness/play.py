@@ -78,7 +78,10 @@ class Play:
             case "show":
                 return self.steady(label, lambda: self.show(step.subject, step.fields.get("fields")))
             case "events":
-                return self.steady(label, lambda: self.events(step))
+                events = self.steady(label, lambda: self.events(step))
+                if not events:
+                    self.await_any_event(self.resource(step.subject).kind)
+                return events
             case "logs":
                 return self.steady(label, lambda: self.logs(step))
             case "exec":
@@ -222,6 +225,16 @@ class Play:
             names = [one["metadata"]["name"] for one in self.get(step.subject)] if selector else [named.partition("/")[2]]
             events = [event for event in events if event["involvedObject"].get("name") in names]
         return sorted(set(self.plain(outcomes.of_events(events, step.fields.get("reasons")))))
+
+    def await_any_event(self, kind: str) -> None:
+        """The absence of an event means nothing unless others about that kind are written."""
+
+        def is_witness(event: Json) -> bool:
+            # The scheduler's event does not show that the node writes any.
+            return bool(event["involvedObject"].get("kind") == kind and event.get("reason") != "Scheduled")
+
+        if not self.within(OUTCOME_SECONDS, lambda: any(is_witness(event) for event in self.get("events"))):
+            raise ScenarioError(f"no event about any {kind} was written, so an empty list of events shows nothing")
 
     def logs(self, step: Step) -> Json:
         path = self.path_of_one(step.subject)
