@@ -80,8 +80,15 @@ fn limits(machine: &Machine, lacks: &[&str]) {
     let find = "uid=$(kubectl get pod web -o 'jsonpath={.metadata.uid}' | tr - '?'); \
         find /sys/fs/cgroup -path \"*$uid.slice/memory.max\" -o -path \"*$uid/memory.max\" -o -path \"*$uid/memory.limit_in_bytes\"";
     machine.until(&format!("cat /dev/null $({find})"), "67108864");
-    // The engine's monitors do not count against that limit.
-    machine.until(&format!("limit=$({find}); test -f \"$limit\" && echo \"[$(cat ${{limit%/*}}/*conmon*/cgroup.procs)]\""), "[]");
+    // The engine's monitors do not count against that limit. That of an exec ends by itself after five minutes, so the exec is
+    // a new one, and the wait does not grow with the patience.
+    machine.type_in("kubectl exec web -- true");
+    let has_monitors = "grep -qs . ${limit%/*}/*conmon*/cgroup.procs";
+    machine.type_in(&format!(
+        "limit=$({find}); test -f \"$limit\" || exit 1; \
+         for second in $(seq 60); do {has_monitors} || exit 0; sleep 1; done; \
+         echo a monitor stays in the cgroup of the pod; exit 1"
+    ));
 }
 
 fn refused_resize(machine: &Machine) {
