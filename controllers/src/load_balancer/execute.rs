@@ -153,3 +153,22 @@ impl Reconciler for LoadBalancers {
         Ok(None)
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use balsa_client::testing::FakeApi;
+
+    use super::*;
+    use crate::cluster_tests::{node, shared};
+
+    #[tokio::test]
+    async fn the_pause_after_a_scan_counts_all_nodes() {
+        let api = FakeApi::start().await;
+        api.put(&node("a"));
+        api.put(&node("b"));
+        let (context, _stop) = shared(&api);
+        context.nodes.synced().await;
+        let controller = LoadBalancers { context, follows_endpoints: Arc::default() };
+        assert_eq!(controller.objects_scanned(), 2);
+    }
+}

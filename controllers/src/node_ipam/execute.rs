@@ -91,6 +91,18 @@ mod tests {
     use crate::cluster_tests::{node, shared};
 
     #[tokio::test]
+    async fn the_pause_after_a_scan_counts_all_nodes() {
+        let api = FakeApi::start().await;
+        api.put(&node("a"));
+        api.put(&node("b"));
+        let (context, _stop) = shared(&api);
+        context.nodes.synced().await;
+        let cluster = "10.244.0.0/16".parse().unwrap();
+        let ipam = NodeIpam { context, cluster, in_flight: tokio::sync::Mutex::default() };
+        assert_eq!(ipam.objects_scanned(), 2);
+    }
+
+    #[tokio::test]
     async fn a_node_whose_range_may_have_been_written_gets_the_same_again() {
         let api = FakeApi::start().await;
         api.put(&node("a"));

@@ -328,3 +328,26 @@ impl Reconciler for TaintEviction {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use balsa_client::testing::FakeApi;
+    use clap::{Args as _, FromArgMatches as _};
+
+    use super::*;
+    use crate::cluster_tests::{node, shared};
+
+    #[tokio::test]
+    async fn the_pause_after_a_scan_counts_all_nodes() {
+        let api = FakeApi::start().await;
+        api.put(&node("a"));
+        api.put(&node("b"));
+        let (context, _stop) = shared(&api);
+        context.nodes.synced().await;
+        let no_flags = Settings::augment_args(clap::Command::new("test")).get_matches_from(["test"]);
+        let settings = Settings::from_arg_matches(&no_flags).unwrap();
+        let grace = Grace { running: PERIOD, starting: PERIOD };
+        let controller = NodeLifecycle { context, settings, grace, started: Timestamp::UNIX_EPOCH, memory: Mutex::default() };
+        assert_eq!(controller.objects_scanned(), 2);
+    }
+}
