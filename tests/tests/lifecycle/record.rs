@@ -55,6 +55,22 @@ fn plain_up_brings_back_the_cluster_that_was_there() {
 }
 
 #[test]
+fn a_second_up_does_not_read_the_program_to_recognise_its_images() {
+    let laptop = Laptop::new("balsa-test-images");
+    laptop.ok("up", &SMALL);
+    let up = laptop.command("up", &[]);
+    // The kernel adds what a child has read to the count of the shell that has waited for it.
+    let mut shell = laptop.start("sh");
+    shell.args(["-c", r#""$@" >&2 && cat /proc/$$/io"#, "sh"]).arg(up.get_program()).args(up.get_args());
+    let said = run(&mut shell);
+    assert!(said.success, "{}", said.err);
+    let read = said.out.lines().find_map(|line| line.strip_prefix("rchar: ")).expect("the count of bytes read");
+    let read: u64 = read.parse().unwrap();
+    let size = fs::metadata(up.get_program()).unwrap().len();
+    assert!(read < size, "up has read {read} bytes, and the program has {size}");
+}
+
+#[test]
 fn wiping_one_name_leaves_another_clusters_data() {
     let laptop = Laptop::new("balsa-test-wipe");
     fs::write(laptop.home.join("small.yaml"), "\u{feff}version: 1\r\nstores: 1\r\napiservers: 1\r\nnodes: 1\r\n").unwrap();
