@@ -118,7 +118,8 @@ impl Shop {
 
     fn check_clean(&self) {
         until("the injector to exit", false, || docker(&["ps", "-a"]).out.contains(&self.cluster.container("fault-")));
-        assert!(!docker(&["diff", &self.cluster.container("apiserver1")]).out.contains("balsa-fault"));
+        let changes = docker(&["diff", &self.cluster.container("apiserver1")]);
+        assert!(changes.success && !changes.out.contains("balsa-fault"), "{changes:?}");
     }
 }
 

@@ -215,8 +215,9 @@ fn hosts_get_their_certificates_and_what_is_ignored_gets_an_event() {
     site.kubectl(&["delete", "ingress", "--all"]);
     until(&door, "shop.localhost", "HTTP/1.1 503");
     wait_for("the proxy to go with the last Ingress", Duration::from_secs(60), || {
-        let said = site.cluster.kubectl(&["get", "deployment,secret,clusterrole", "balsa-ingress", "-n", "kube-system"]);
-        if said.out.is_empty() { Ok(()) } else { Err(said.out) }
+        let words = ["get", "deployment,secret,clusterrole", "balsa-ingress", "-n", "kube-system", "--ignore-not-found"];
+        let said = site.cluster.kubectl(&words);
+        if said.success && said.out.is_empty() { Ok(()) } else { Err(said.out + &said.err) }
     });
 }
 

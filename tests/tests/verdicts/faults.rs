@@ -254,7 +254,8 @@ fn a_kill_lasts_until_it_is_healed_or_its_injector_is_gone() {
     heal(&bench);
     until("the API", has_api);
     for process in ["apiserver1", "node1"] {
-        assert!(!docker(&["diff", &bench.cluster.container(process)]).out.contains("balsa-fault"));
+        let changes = docker(&["diff", &bench.cluster.container(process)]);
+        assert!(changes.success && !changes.out.contains("balsa-fault"), "{changes:?}");
     }
 }
 

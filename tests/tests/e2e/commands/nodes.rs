@@ -91,11 +91,6 @@ fn what_is_used_is_shown() {
     let shell = Shell::new("ac-top");
     shell.ok("run busy --image=balsa/busybox:1 -- sleep 1000");
     shell.ok("wait pod/busy --for=condition=Ready --timeout=90s");
-    if !shell.ok("api-versions").contains("metrics.k8s.io/") {
-        has(&shell.fails("top pods"), &["Metrics API not available"]);
-        has(&shell.fails("top nodes"), &["Metrics API not available"]);
-        return;
-    }
     let pods = wait_for("figures of the pod", Duration::from_secs(120), || {
         let said = shell.run("top pods");
         if said.out.contains("busy") { Ok(said.out) } else { Err(format!("{}{}", said.out, said.err)) }

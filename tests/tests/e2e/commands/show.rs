@@ -173,7 +173,7 @@ fn events_of_one_and_of_all() {
     let own = shell.ok("events --for deploy/web --types=Normal");
     heading(&own, "LAST SEEN|TYPE|REASON|OBJECT|MESSAGE");
     assert!(own.lines().skip(1).all(|line| line.contains("Deployment/web")), "{own}");
-    assert_eq!(shell.run("events --types=Warning --for deploy/web").out, "");
+    assert_eq!(shell.ok("events --types=Warning --for deploy/web"), "");
     let table = shell.ok("get events --sort-by=.lastTimestamp --field-selector=involvedObject.kind=ReplicaSet");
     heading(&table, "LAST SEEN|TYPE|REASON|OBJECT|MESSAGE");
     has(&table, &["SuccessfulCreate", "replicaset/web-"]);
