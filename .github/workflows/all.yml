@@ -1,4 +1,4 @@
-# Runs `cargo balsa test all`, one group per runner. Checked with actionlint; it has not run on a forge.
+# Runs `cargo balsa test all` and `slow`, one group or shard per runner. Checked with actionlint; it has not run on a forge.
 name: All tests
 
 on:
@@ -20,59 +20,66 @@ jobs:
       fail-fast: false
       matrix:
         # The tidy test compares this list with tests/src/catalog.rs.
-        part:
-          - quick
-          - lint
-          - unit
-          - ignored
-          - doc
-          - e2e
-          - java
-          - chaos
-          - extremes
-          - page
-          - pressure
-          - dual-stack
-          - etcd
-          - released
-          - lifecycle
-          - repair
-          - shapes
-          - sim
-          - sim-long
-          - rehearsal
-          - snapshots
-          - elsewhere
-          - applications
-          - verdicts
-          - situations
-          - tutorial
-          - recipes
-          - software
-          - sequences
-          - scenarios
-          - conformance
-          - gateway
-          - peers
-          - planted
-          - mutants
-          - ports
-          - macos
-          - client
-          - compose-build
-          - install
-          - small-memory
-          - machine
-          - machines-long
-          - podman
-          - podman-conformance
-          - rootless
-          - plain-user
-          - arm64
+        test:
+          - all --part quick
+          - all --part lint
+          - all --part unit
+          - all --part ignored
+          - all --part doc
+          - all --part e2e
+          - all --part java
+          - all --part chaos
+          - all --part extremes
+          - all --part page
+          - all --part pressure
+          - all --part dual-stack
+          - all --part etcd
+          - all --part released
+          - all --part lifecycle
+          - all --part repair
+          - all --part shapes
+          - all --part sim
+          - all --part sim-long
+          - all --part rehearsal
+          - all --part snapshots
+          - all --part elsewhere
+          - all --part applications
+          - all --part verdicts
+          - all --part situations
+          - all --part tutorial
+          - all --part recipes
+          - all --part software
+          - all --part sequences
+          - all --part scenarios
+          - all --part conformance
+          - all --part gateway
+          - all --part peers
+          - all --part podman
+          - slow --part ignored
+          - slow --part sim-long --shard 1/4
+          - slow --part sim-long --shard 2/4
+          - slow --part sim-long --shard 3/4
+          - slow --part sim-long --shard 4/4
+          - slow --part software --shard 1/3
+          - slow --part software --shard 2/3
+          - slow --part software --shard 3/3
+          - slow --part sequences
+          - slow --part planted
+          - slow --part mutants
+          - slow --part ports
+          - slow --part macos
+          - slow --part client
+          - slow --part compose-build
+          - slow --part install
+          - slow --part small-memory
+          - slow --part machine
+          - slow --part machines-long
+          - slow --part podman-conformance
+          - slow --part rootless
+          - slow --part plain-user
+          - slow --part arm64
     runs-on: ubuntu-24.04
     timeout-minutes: 360
-    env:
-      PART: ${{ matrix.part }}
     steps:
       - uses: actions/checkout@v6
         with:
@@ -80,48 +87,10 @@ jobs:
 
       - uses: ./.github/actions/prepare
 
-      - name: Install what this group needs
-        run: |
-          install() { sudo apt-get install -y --no-install-recommends "$@"; }
-          case $PART in
-            applications) install redis-server etcd-server ;;
-            verdicts) install etcd-server ;;
-            snapshots) install python3-pytest ;;
-            software) install redis-server etcd-server etcd-client postgresql ;;
-            compose-build | machine | machines-long | plain-user | rootless) install debootstrap debian-archive-keyring ;;
-            podman | podman-conformance)
-              install aardvark-dns uidmap busybox-static
-              # The runner's own Podman is of version 4, and AppArmor gives user namespaces only to that one.
-              sudo "$CONDA/bin/conda" create --yes --quiet --override-channels --channel conda-forge --prefix /opt/podman podman=5
-              sudo sysctl kernel.apparmor_restrict_unprivileged_userns=0
-              echo /opt/podman/bin >>"$GITHUB_PATH"
-              ;;
-            ports) install wine wine64 gcc-mingw-w64-x86-64-win32 ;;
-            ignored)
-              git clone --depth 1 --branch v1.17.0 https://github.com/kubernetes-csi/csi-driver-host-path "$RUNNER_TEMP/csi"
-              go -C "$RUNNER_TEMP/csi" build -o hostpathplugin ./cmd/hostpathplugin
-              echo "BALSA_TEST_CSI_HOSTPATH=$RUNNER_TEMP/csi/hostpathplugin" >>"$GITHUB_ENV"
-              # The previous release, for the store's group of two versions.
-              cargo install --locked --debug --root "$RUNNER_TEMP/old" --git "$GITHUB_SERVER_URL/$GITHUB_REPOSITORY" \
-                --rev a0d7239dfb5e7e12519aebaa6cddac063f887ddb balsa
-              echo "BALSA_TEST_OLD_PROGRAM=$RUNNER_TEMP/old/bin/balsa" >>"$GITHUB_ENV"
-              ;;
-          esac
-
-      - name: Install micromamba, Tilt, ko, Helm and Argo CD
-        if: matrix.part == 'recipes' || matrix.part == 'ports' || matrix.part == 'macos' || matrix.part == 'software'
-        run: |
-          "$CONDA/bin/conda" create --yes --quiet --override-channels --channel conda-forge --prefix "$RUNNER_TEMP/conda" micromamba tilt ko kubernetes-helm argocd-cli
-          echo "$RUNNER_TEMP/conda/bin" >>"$GITHUB_PATH"
-
-      - name: Install NATS, MongoDB and Patroni
-        if: matrix.part == 'software'
-        run: |
-          tools=$RUNNER_TEMP/databases
-          CGO_ENABLED=0 GOBIN="$tools/bin" go install github.com/nats-io/nats-server/v2@v2.12.1
-          micromamba create --yes --quiet --channel conda-forge --prefix "$tools/mongodb" mongodb=8.3
-          /usr/bin/python3 -m pip install --target "$tools/patroni" 'patroni==4.1.*' psycopg2-binary pymongo
-          printf '%s\n' "$tools/bin" "$tools/mongodb/bin" "$tools/patroni/bin" >>"$GITHUB_PATH"
+      - name: Allow user namespaces
+        # AppArmor gives them only to the runner's own Podman, which is too old.
+        if: contains(matrix.test, 'podman')
+        run: sudo sysctl kernel.apparmor_restrict_unprivileged_userns=0
 
       - name: Start a Docker Engine that the tests may kill
         # A chaos test kills the engine named in BALSA_TEST_ENGINE. Under systemd `balsa up` would only start the service
@@ -134,23 +103,21 @@ jobs:
           timeout 60 sh -c 'until sudo docker info >/dev/null 2>&1; do sleep 1; done'
 
       - name: Test
-        # As root, for the tests that need network namespaces, nftables and mounts.
-        run: |
-          as_root() { sudo --preserve-env=HOME,BALSA_TEST_CSI_HOSTPATH,BALSA_TEST_OLD_PROGRAM env PATH="$PATH" BALSA_TEST_ENGINE="$PWD/.balsa/dockerd.pid" "$@"; }
-          # The tests of the Docker runtime use the images that a cluster leaves.
-          if [ "$PART" = unit ]; then as_root sh -c 'cargo balsa up && cargo balsa down'; fi
-          as_root cargo balsa test all --part "$PART"
+        # As root, for the tests that need network namespaces, nftables and mounts, and for the packages of tests/needs.
+        run: sudo --preserve-env=HOME,CONDA env PATH="$PATH" BALSA_TEST_ENGINE="$PWD/.balsa/dockerd.pid" cargo balsa test ${{ matrix.test }}
 
       - name: Make the logs readable
         if: failure()
         run: if [ -d .balsa ]; then sudo chown -R "$(id -u):$(id -g)" .balsa; fi
 
-      - name: Upload the logs
+      - name: Upload the results and logs
         if: failure()
         uses: actions/upload-artifact@v7
         with:
-          name: all-logs-${{ matrix.part }}-${{ github.run_attempt }}
+          # A name may not contain the slash of a shard.
+          name: all-logs-${{ strategy.job-index }}-${{ github.run_attempt }}
           path: |
+            .balsa/results
             .balsa/test/logs
             .balsa/dockerd.log
             target/conformance

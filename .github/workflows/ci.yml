@@ -29,19 +29,19 @@ jobs:
 
       - uses: ./.github/actions/prepare
 
-      - name: Cache RocksDB, busybox and compiled dependencies
+      - name: Cache RocksDB, busybox, tools and compiled dependencies
         uses: actions/cache@v5
         with:
           path: |
             ~/.cache/balsa
             ~/.cargo/registry
-          key: test-${{ runner.arch }}-${{ hashFiles('rust-toolchain.toml', 'Cargo.toml', 'Cargo.lock', 'tests/*/Cargo.lock', 'deploy/busybox.sh', 'xtask/start/src/rocksdb.rs') }}
+          key: test-${{ runner.arch }}-${{ hashFiles('rust-toolchain.toml', 'Cargo.toml', 'Cargo.lock', 'tests/*/Cargo.lock', 'deploy/busybox.sh', 'tests/needs', 'xtask/start/src/rocksdb.rs') }}
 
       - name: Test
         # As root, for the tests that need network namespaces, nftables and mounts. `.ci/run` builds in the folder made here.
         run: |
           mkdir -p ~/.cache/balsa/target
-          sudo env HOME="$HOME" PATH="$PATH" bash .ci/run
+          sudo env HOME="$HOME" CONDA="$CONDA" PATH="$PATH" bash .ci/run
 
       - name: Prepare the cache
         # Balsa's own crates are compiled again in every run, and their test programs are large.
@@ -53,12 +53,14 @@ jobs:
         if: failure()
         run: if [ -d .balsa ]; then sudo chown -R "$(id -u):$(id -g)" .balsa; fi
 
-      - name: Upload the logs
+      - name: Upload the results and logs
         if: failure()
         uses: actions/upload-artifact@v7
         with:
           name: test-logs-${{ github.run_attempt }}
-          path: .balsa/test/logs
+          path: |
+            .balsa/results
+            .balsa/test/logs
           include-hidden-files: true
           retention-days: 14
 

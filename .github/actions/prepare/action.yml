@@ -13,12 +13,11 @@ runs:
         df -h .
 
     - name: Install packages
-      # The second line is for tests. One that lacks a requirement is skipped, which fails the run.
+      # For the build, a cluster and `quick`, which installs nothing. tests/needs provides for the other groups.
       shell: bash
       run: |
         sudo apt-get update
-        sudo apt-get install -y --no-install-recommends g++ libclang-dev containernetworking-plugins nftables \
-          default-jdk-headless fuse3 iproute2 maven openssl python3-pip python3-venv
+        sudo apt-get install -y --no-install-recommends g++ libclang-dev containernetworking-plugins nftables fuse3 iproute2 openssl
 
     - name: Install the Rust of rust-toolchain.toml
       shell: bash
