@@ -12,7 +12,10 @@ need() { for tool; do command -v "$tool" >/dev/null || fail "$tool is not instal
 
 # conda FOLDER ARGUMENTS...
 conda() {
-    [ -d "$cache/$1/conda-meta" ] || { need micromamba; micromamba create -y -q -p "$cache/$1" -c conda-forge "${@:2}"; }
+    local program
+    [ -d "$cache/$1/conda-meta" ] && return
+    program=$(type -P micromamba || type -P conda || type -P "${CONDA:-}/bin/conda") || fail "neither micromamba nor conda is installed"
+    "$program" create -y -q -p "$cache/$1" --override-channels -c conda-forge "${@:2}"
 }
 
 python_tools() {
