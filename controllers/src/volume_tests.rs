@@ -218,6 +218,21 @@ async fn a_node_that_forgets_is_told_again() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_attachment_that_came_and_went_unseen_is_created_again() {
+    let api = FakeApi::start().await;
+    api.put(&namespace("default"));
+    api.hold("volumeattachments");
+    let leading = Leading::start(&api, "1h");
+    let attachment = asked(&api).await;
+    api.remove::<VolumeAttachment>("", attachment.metadata.name.as_deref().unwrap());
+    api.compact();
+    api.drop_watches();
+    api.release("volumeattachments");
+    api.until("it is created again", |api| api.list::<VolumeAttachment>().pop()).await;
+    leading.end().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_node_is_asked_before_a_volume_is_taken_from_it() {
     let api = FakeApi::start().await;
     api.put(&namespace("default"));

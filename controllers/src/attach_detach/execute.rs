@@ -201,6 +201,7 @@ impl Reconciler for AttachDetach {
 
     async fn reconcile(&self, node: &String) -> Result<Option<Duration>, Error> {
         self.resolve().await?;
+        self.own.forget_up_to(self.context.volume_attachments.cache().revision());
         let seen = observe::observe(&self.context, &self.own, node, &mut self.unneeded.lock(), self.context.now());
         let plan = plan::plan(&seen);
         // What the node was told is looked at again: if that is undone while our view is behind, the node stays as we knew it.
@@ -224,7 +225,8 @@ impl Reconciler for AttachDetach {
                 Action::Note { pod, note } => self.note(&pod, &note),
             }
         }
-        let soon = waits.then_some(plan::RECHECK);
+        // An attachment that comes and goes between two lists causes no change that would queue the node.
+        let soon = (waits || self.own.is_ahead()).then_some(plan::RECHECK);
         Ok(soon.into_iter().chain(plan.requeue_after).min())
     }
 }

@@ -284,6 +284,8 @@ impl Reconciler for PersistentVolumes {
     const NAME: &'static str = "persistentvolume-binder";
 
     async fn reconcile(&self, key: &Key) -> Result<Option<Duration>, Error> {
+        self.writes.volumes.forget_up_to(self.context.volumes.cache().revision());
+        self.writes.claims.forget_up_to(self.context.volume_claims.cache().revision());
         match key {
             Key::Claim(namespace, name) => self.claim(namespace, name).await,
             Key::Volume(name) => self.volume(name).await,

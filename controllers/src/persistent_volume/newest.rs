@@ -64,6 +64,22 @@ impl<K: Object> Newest<K> {
         }
     }
 
+    /// Forgets our writes up to the cache's `revision`. The caller must call this before each reconcile reads the cache.
+    ///
+    /// [`Self::seen`] is not enough: an object's deletion may be delivered before the response to our write, may be merged
+    /// with that of an older object of the same name, or may fall between two lists.
+    pub fn forget_up_to(&self, revision: u64) {
+        self.0.lock().retain(|_, own| match own {
+            Own::Written(written) => revision_of(written.metadata()) > revision,
+            Own::Gone(_) => true,
+        });
+    }
+
+    /// Whether an object that we wrote still takes the place of the cache's version.
+    pub fn is_ahead(&self) -> bool {
+        self.0.lock().values().any(|own| matches!(own, Own::Written(_)))
+    }
+
     /// The newer one of the cache's version and ours.
     pub fn of(&self, key: &str, cached: Option<Arc<K>>) -> Option<Arc<K>> {
         newer(self.0.lock().get(key), cached)
@@ -105,6 +121,28 @@ mod tests {
         volume.metadata.uid = Some(uid.to_owned());
         volume.metadata.resource_version = Some(revision.to_owned());
         volume
+    }
+
+    #[test]
+    fn a_write_is_forgotten_if_its_response_arrives_after_the_deletion() {
+        let newest = Newest::default();
+        newest.seen(Some(&Arc::new(volume("10", "u"))), None);
+        newest.wrote(volume("10", "u"));
+        newest.forget_up_to(11);
+        assert!(newest.over(Vec::new()).is_empty());
+        assert!(!newest.is_ahead());
+    }
+
+    #[test]
+    fn what_the_cache_has_not_reached_is_kept() {
+        let newest = Newest::default();
+        newest.wrote(volume("10", "u"));
+        newest.forget_up_to(9);
+        assert!(newest.of("v", None).is_some());
+        assert!(newest.is_ahead());
+        newest.gone(&volume("10", "u"));
+        newest.forget_up_to(10);
+        assert!(newest.of("v", Some(Arc::new(volume("10", "u")))).is_none());
     }
 
     #[test]

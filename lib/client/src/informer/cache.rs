@@ -59,11 +59,13 @@ pub(super) struct Store {
     objects: BTreeMap<Key, Erased>,
     index: Option<IndexFn>,
     indexed: BTreeMap<String, BTreeSet<Key>>,
+    /// See [`Cache::revision`].
+    pub(super) revision: u64,
 }
 
 impl Store {
     pub(super) fn new(index: Option<IndexFn>) -> Self {
-        Self { objects: BTreeMap::new(), index, indexed: BTreeMap::new() }
+        Self { objects: BTreeMap::new(), index, indexed: BTreeMap::new(), revision: 0 }
     }
 
     pub(super) fn keys(&self) -> Vec<Key> {
@@ -163,6 +165,11 @@ impl<K: Decode> Cache<K> {
         let store = self.store.read();
         let Some(keys) = store.indexed.get(value) else { return Vec::new() };
         keys.iter().filter_map(|key| store.objects.get(key)).cloned().map(typed).collect()
+    }
+
+    /// The copy includes every change up to this revision, deletions too. It is 0 before the first list is complete.
+    pub fn revision(&self) -> u64 {
+        self.store.read().revision
     }
 
     /// How many there are.

@@ -207,13 +207,16 @@ impl Follow {
                 Err(_) => return Err(Error::Unavailable(format!("nothing heard for {SILENCE:?}"))),
             };
             let step = state.event(event);
-            self.apply(step);
+            self.apply(step, state.revision());
         }
     }
 
-    fn apply(&self, step: Step) {
+    fn apply(&self, step: Step, revision: Option<u64>) {
         let mut fan = self.shared.fan.lock();
         let mut store = self.shared.store.write();
+        if let Some(revision) = revision {
+            store.revision = revision;
+        }
         match step {
             Step::Nothing => {}
             // Its last readable state stays.

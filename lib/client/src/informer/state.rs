@@ -48,6 +48,11 @@ impl State {
         self.revision.map_or(Start::Initial, Start::After)
     }
 
+    /// The revision up to which the copy is complete; `None` while it is being listed.
+    pub fn revision(&self) -> Option<u64> {
+        self.revision
+    }
+
     /// A number that grows with every event: whether a watch brought anything.
     pub fn progress(&self) -> u64 {
         self.events

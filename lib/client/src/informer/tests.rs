@@ -64,6 +64,7 @@ async fn the_copy_follows_through_lost_streams_compaction_and_a_dead_apiserver()
 
     fake.put(&map("a", "2"));
     assert_eq!(next(&mut changes).await, (some("1"), some("2")));
+    assert_eq!(cache.revision(), fake.revision());
     assert_eq!(cache.by_index("2").len(), 1);
     assert!(cache.by_index("1").is_empty());
 
@@ -79,6 +80,7 @@ async fn the_copy_follows_through_lost_streams_compaction_and_a_dead_apiserver()
     fake.remove::<ConfigMap>("default", "b");
     fake.compact();
     assert_eq!(next(&mut changes).await, (some("3"), None));
+    assert_eq!(cache.revision(), fake.revision());
 
     fake.stop();
     sibling.put(&map("c", "4"));
