@@ -20,6 +20,15 @@ fn option<'a>(words: &'a [String], name: &str) -> Option<&'a str> {
     })
 }
 
+/// The profile to build. `package` needs `dist` for the package, but not for its help.
+fn profile(words: &[String]) -> &str {
+    if words.iter().any(|word| word == "--help" || word == "-h") {
+        return "dev";
+    }
+    let is_package = words.first().is_some_and(|verb| verb == "package");
+    option(words, "--profile").unwrap_or(if is_package { "dist" } else { "dev" })
+}
+
 /// The crate that `test -p CRATE` names, with or without the prefix of our packages, and the remaining words.
 fn one_crate(words: &[String]) -> Option<(String, Vec<&String>)> {
     let [verb, rest @ ..] = words else { return None };
@@ -53,10 +62,7 @@ fn start(arguments: Vec<OsString>) -> Result<()> {
         let error = Command::new(own_path()?).args(arguments).env_remove(LIBRARY).exec();
         return Err(Error(format!("cannot start again: {error}")));
     }
-    let profile = match (words.first().map(String::as_str), option(&words, "--profile")) {
-        (Some("package"), None) => "dist",
-        (_, named) => named.unwrap_or("dev"),
-    };
+    let profile = profile(&words);
     // Later builds need less, and a cluster may have taken the memory by then.
     if !program(profile, "balsa")?.exists() && std::env::var(memory::JOBS).as_deref() != Ok("1") {
         memory::check_first_build(Budget::now())?;
@@ -96,6 +102,13 @@ mod tests {
         assert_eq!(option(&words("up --profile release"), "--profile"), Some("release"));
         assert_eq!(option(&words("up --profile=dist --nodes 1"), "--profile"), Some("dist"));
         assert_eq!(option(&words("up --nodes 1"), "--profile"), None);
+    }
+
+    #[test]
+    fn help_needs_no_optimised_build() {
+        assert_eq!(profile(&words("package")), "dist");
+        assert_eq!(profile(&words("package --help")), "dev");
+        assert_eq!(profile(&words("bench --profile release -h")), "dev");
     }
 
     #[test]
