@@ -19,7 +19,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        # The tidy test compares this list with tests/src/catalog.rs.
+        # A test of xtask compares this list with xtask/src/test/catalog.rs.
         test:
           - all --part quick
           - all --part lint

@@ -167,6 +167,7 @@ fn missed_figures(subject: &str, all: &[Measurement]) -> Vec<String> {
     missed
 }
 
+#[balsa_mark::mark(slow)]
 #[test]
 #[ignore = "takes about half an hour"]
 fn known_bugs_fail() {
@@ -198,6 +199,7 @@ fn known_bugs_fail() {
     assert!(problems.is_empty(), "{}", problems.join("\n"));
 }
 
+#[balsa_mark::mark(slow)]
 #[test]
 #[ignore = "takes about half an hour"]
 fn solutions_and_designs_pass() {

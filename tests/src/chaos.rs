@@ -1,7 +1,6 @@
 //! Runs `balsa chaos` and reads its result.
 
 use std::path::{Path, PathBuf};
-use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use serde_json::Value;
 use tempfile::TempDir;
@@ -13,19 +12,16 @@ pub fn example(path: &str) -> PathBuf {
     repository().join("docs/chaos").join(path)
 }
 
-/// A namespace for one test. It also keeps other tests waiting, since a cluster has one chaos run at a time.
+/// A namespace for one test.
 pub struct Bench {
     pub cluster: Cluster,
     pub namespace: Namespace,
-    _alone: MutexGuard<'static, ()>,
 }
 
 impl Bench {
     pub fn new(name: &str) -> Self {
-        static ONE: Mutex<()> = Mutex::new(());
-        let _alone = ONE.lock().unwrap_or_else(PoisonError::into_inner);
         let cluster = Cluster::under_test();
-        Self { namespace: cluster.namespace(name), cluster, _alone }
+        Self { namespace: cluster.namespace(name), cluster }
     }
 
     /// Runs kubectl in the namespace, with words that are separated by spaces.

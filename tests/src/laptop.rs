@@ -39,9 +39,15 @@ pub struct Laptop {
 }
 
 /// All tests share a data folder, as one user's clusters do: that keeps their ports apart.
-fn base() -> PathBuf {
+pub fn data_home() -> PathBuf {
     let user = std::os::unix::fs::MetadataExt::uid(&fs::metadata("/proc/self").expect("this process"));
     fs::canonicalize(std::env::temp_dir()).expect("a temporary folder").join(format!("balsa-tests-{user}"))
+}
+
+/// The homes of all laptops, each with the name of its cluster. A test that is killed leaves its own.
+pub fn homes() -> Vec<PathBuf> {
+    let entries = fs::read_dir(data_home()).into_iter().flatten().flatten();
+    entries.map(|entry| entry.path()).filter(|home| home.join("project").is_dir()).collect()
 }
 
 /// Every file below a folder, with its content.
@@ -55,7 +61,7 @@ pub fn files(folder: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
 impl Laptop {
     /// Starts from nothing, also after an interrupted run.
     pub fn new(name: &str) -> Self {
-        let laptop = Self { name: name.to_owned(), home: base().join(name) };
+        let laptop = Self { name: name.to_owned(), home: data_home().join(name) };
         laptop.clean();
         for path in ["data/notes", "shared/lib.py", ".env", "compose.yaml", "kubeconfig"].map(|path| laptop.project().join(path))
         {
@@ -99,7 +105,7 @@ impl Laptop {
 
     /// The cluster's default folder.
     pub fn state(&self) -> PathBuf {
-        base().join("balsa").join(&self.name)
+        data_home().join("balsa").join(&self.name)
     }
 
     /// `balsa WORDS`, typed in the project folder.
@@ -113,7 +119,7 @@ impl Laptop {
     pub fn start(&self, program: impl AsRef<OsStr>) -> Command {
         let mut command = Command::new(program);
         command.current_dir(self.project()).stdin(Stdio::null());
-        command.env("XDG_DATA_HOME", base()).env("KUBECONFIG", self.home.join("config"));
+        command.env("XDG_DATA_HOME", data_home()).env("KUBECONFIG", self.home.join("config"));
         for name in ["BALSA_COMMAND", "BALSA_CLUSTER", "BALSA_STATE_DIR", "BALSA_ETCD"] {
             command.env_remove(name);
         }

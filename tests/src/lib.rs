@@ -7,11 +7,10 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Output, Stdio};
 use std::time::{Duration, Instant};
 
+pub use balsa_mark::mark;
 use serde_json::Value;
 
-pub mod catalog;
 pub mod chaos;
-pub mod coverage;
 pub mod doc_references;
 pub mod http;
 pub mod laptop;
@@ -121,6 +120,21 @@ pub fn patience() -> u32 {
     std::env::var("BALSA_TEST_PATIENCE").map_or(1, |factor| factor.parse().expect("BALSA_TEST_PATIENCE is a number"))
 }
 
+/// The variable that replaces the count of [`rounds`].
+pub const ROUNDS: &str = "BALSA_TEST_ROUNDS";
+
+/// How many rounds or seeds a test with the mark `repeats` runs: `full`, unless it is shortened.
+pub fn rounds(full: u32) -> u32 {
+    let Ok(rounds) = std::env::var(ROUNDS) else { return full };
+    rounds.parse::<std::num::NonZero<u32>>().expect("BALSA_TEST_ROUNDS is a number above 0").get()
+}
+
+/// The port of the cluster under test that this variable has.
+pub fn port(variable: &str) -> u16 {
+    let port = std::env::var(variable).ok().and_then(|port| port.parse().ok());
+    port.unwrap_or_else(|| panic!("`cargo balsa test` sets {variable}"))
+}
+
 /// A word for kubectl, with [`patience`] if it is a time limit.
 fn patient(word: &str) -> String {
     let seconds = word.strip_prefix("--timeout=").and_then(|rest| rest.strip_suffix('s')?.parse::<u32>().ok());
@@ -151,14 +165,13 @@ impl Cluster {
 
     /// Where the stores' client ports are: `localhost:PORT`.
     pub fn store_endpoints(&self) -> [String; 3] {
-        let port: u16 = std::env::var("BALSA_TEST_STORE_PORT").ok().and_then(|port| port.parse().ok()).unwrap_or(2389);
+        let port = port("BALSA_TEST_STORE_PORT");
         [port, port + 20_000, port + 30_000].map(|port| format!("localhost:{port}"))
     }
 
     /// Where the observer shows the past: `localhost:PORT`.
     pub fn observer_endpoint(&self) -> String {
-        let port: u16 = std::env::var("BALSA_TEST_API_PORT").ok().and_then(|port| port.parse().ok()).unwrap_or(6553);
-        format!("localhost:{}", port + 3818)
+        format!("localhost:{}", port("BALSA_TEST_API_PORT") + 3818)
     }
 
     /// The container of a process.

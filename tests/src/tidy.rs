@@ -7,7 +7,7 @@ use std::process::Command;
 
 /// Which of our own crates each crate may use. An arrow that is not here is a mistake or a decision for
 /// ARCHITECTURE.md. `features` has no code and is used by all.
-pub const ARROWS: [(&str, &[&str]); 43] = [
+pub const ARROWS: [(&str, &[&str]); 44] = [
     ("proto", &[]),
     ("lib/units", &[]),
     ("lib/api", &["cel", "chance", "units"]),
@@ -45,7 +45,8 @@ pub const ARROWS: [(&str, &[&str]); 43] = [
     ("cli/snapshot", &["api", "cluster", "disk", "explain", "host", "keys", "process", "store", "terminal"]),
     ("addons/web", &["api", "chaos", "cluster", "explain", "explain-gather", "host", "keys", "process", "proto", "rest"]),
     ("cli", &["api", "apiserver", "chaos", "client", "cluster", "controllers", "disk", "door", "engine", "explain", "explain-gather", "host", "ingress", "keys", "labs", "nodeagent", "observer", "process", "proto", "rest", "scheduler", "sim", "snapshot", "store", "store-backup", "terminal", "traces", "web"]),
-    ("xtask", &["api", "cluster", "host", "process", "proto", "rest", "skip", "start", "tests"]),
+    ("xtask", &["api", "cluster", "host", "process", "proto", "rest", "skip", "start", "terminal", "tests"]),
+    ("xtask/mark", &[]),
     ("xtask/skip", &[]),
     ("xtask/start", &["host"]),
     ("cli/cluster/host", &[]),
@@ -114,7 +115,7 @@ pub fn uneven_features(root: &Path) -> Vec<String> {
         text.lines().map(|line| line.trim_end_matches(" (*)").to_owned()).filter(|line| !line.contains(" (/")).collect()
     };
     let whole = features(&["--workspace"]);
-    let members = ARROWS.iter().filter(|(member, _)| !["xtask/start", "xtask/skip", "cli/cluster/host", "cli/terminal", "lib/checks/list", "labs"].contains(member)).map(|(member, _)| match *member {
+    let members = ARROWS.iter().filter(|(member, _)| !["xtask/start", "xtask/mark", "xtask/skip", "cli/cluster/host", "cli/terminal", "lib/checks/list", "labs"].contains(member)).map(|(member, _)| match *member {
         "cli" => "balsa".to_owned(),
         other => {
             let name = ["addons/", "cli/", "lib/"].iter().find_map(|group| other.strip_prefix(group)).unwrap_or(other);

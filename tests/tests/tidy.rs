@@ -57,11 +57,6 @@ fn shared_rules_are_defined_once() {
 }
 
 #[test]
-fn no_test_is_outside_the_command_that_runs_everything() {
-    none(balsa_tests::coverage::findings(&repository()));
-}
-
-#[test]
 fn plans_are_pure() {
     none(tidy::impure_plans(&repository()));
 }

@@ -22,11 +22,17 @@ use clap::Parser;
 #[command(name = "cargo balsa", bin_name = "cargo balsa")]
 enum Verb {
     /// Run the test suites.
-    Test(test::Options),
+    Test(Box<test::Options>),
     /// Run benchmarks and print JSON lines; an etcd on PATH is measured for comparison.
     Bench(Box<bench::Options>),
     /// Build the .tar.gz and .deb packages and their checksums.
     Package(package::Options),
+    /// A check of `test`, which runs each in a process of its own.
+    #[command(hide = true)]
+    Check {
+        #[arg(value_enum)]
+        check: test::Check,
+    },
 }
 
 fn main() -> ExitCode {
@@ -34,6 +40,7 @@ fn main() -> ExitCode {
         Verb::Test(options) => test::test(&options),
         Verb::Bench(options) => bench::bench(&options),
         Verb::Package(options) => package::package(&options),
+        Verb::Check { check } => check.run(),
     };
     match result {
         Ok(()) => ExitCode::SUCCESS,

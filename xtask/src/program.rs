@@ -3,6 +3,7 @@
 use std::io::{BufRead as _, BufReader, Write as _};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
+use std::sync::OnceLock;
 
 use anyhow::{Context as _, Result, ensure};
 use balsa_cluster::definition::layout::Layout;
@@ -10,32 +11,56 @@ use balsa_cluster::definition::settings::Settings;
 use balsa_cluster::state::select::Flags;
 use clap::Args as _;
 
-/// `cargo balsa` has built it beside this one.
+/// The program of `test --program`.
+static CHOSEN: OnceLock<PathBuf> = OnceLock::new();
+
+/// The words that delete a cluster without waiting for its pods.
+pub const DISCARD: [&str; 3] = ["down", "--wipe", "--grace=0"];
+
+/// The folder in which `cargo balsa` has built the programs of this checkout.
+pub fn build_folder() -> Result<PathBuf> {
+    let mut path = std::env::current_exe().context("cannot locate this program")?;
+    path.pop();
+    Ok(path)
+}
+
+/// The chosen program, or else that of this checkout.
 pub fn path() -> Result<PathBuf> {
-    Ok(std::env::current_exe().context("cannot locate this program")?.with_file_name("balsa"))
+    match CHOSEN.get() {
+        Some(chosen) => Ok(chosen.clone()),
+        None => Ok(build_folder()?.join("balsa")),
+    }
 }
 
-/// Brings a cluster up without touching the user's kubeconfig.
+/// Makes [`path`] this program for the rest of the run.
+pub fn choose(program: &Path) -> Result<()> {
+    let path = program.canonicalize().with_context(|| format!("--program {}", program.display()))?;
+    let version = balsa_host::run::output(Command::new(&path).arg("--version")).context("--program")?;
+    ensure!(version.starts_with("balsa "), "--program {}: this is not Balsa's program", program.display());
+    CHOSEN.get_or_init(|| path);
+    Ok(())
+}
+
+/// The words that bring a cluster up without touching the user's kubeconfig.
+pub fn up_words() -> [String; 3] {
+    ["up".to_owned(), "--no-merge".to_owned(), format!("--wait={}", 300 * balsa_tests::patience())]
+}
+
 pub fn up(settings: &Settings) -> Result<()> {
-    with_settings(&["up", "--no-merge", &format!("--wait={}", 300 * balsa_tests::patience())], settings)
+    with_settings(&up_words().each_ref().map(String::as_str), settings, run)
 }
 
-/// Deletes a cluster without waiting for its pods.
 pub fn discard(layout: &Layout) -> Result<()> {
-    with_settings(&["down", "--wipe", "--grace=0"], &selecting(layout))
-}
-
-/// Saves what `balsa logs` collects.
-pub fn logs(layout: &Layout, archive: &Path) -> Result<()> {
-    with_settings(&["logs", "--output", &archive.to_string_lossy()], &selecting(layout))
+    with_settings(&DISCARD, &selecting(layout), run)
 }
 
 /// A folder that is named would be taken for the place of the state.
-fn selecting(layout: &Layout) -> Settings {
+pub fn selecting(layout: &Layout) -> Settings {
     Settings { state: (!layout.in_volume).then(|| layout.state.clone()), ..layout.settings() }
 }
 
-fn with_settings(words: &[&str], settings: &Settings) -> Result<()> {
+/// Lets `run` run `balsa WORDS --config FILE`, where the file has these settings.
+pub fn with_settings(words: &[&str], settings: &Settings, run: impl FnOnce(&mut Command) -> Result<()>) -> Result<()> {
     let mut file = tempfile::NamedTempFile::new().context("cannot create a temporary file")?;
     file.write_all(settings.to_yaml()?.as_bytes())?;
     let mut balsa = Command::new(path()?);

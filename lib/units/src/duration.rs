@@ -12,6 +12,13 @@ const FRACTION_DIGITS: usize = 15;
 pub struct ParseError(String);
 
 /// Go's `time.ParseDuration`, in nanoseconds. A sign is allowed; only `0` needs no unit.
+///
+/// ```
+/// use balsa_units::duration::parse_duration;
+///
+/// assert_eq!(parse_duration("1m30s"), Some(90_000_000_000));
+/// assert_eq!(parse_duration("90"), None);
+/// ```
 pub fn parse_duration(text: &str) -> Option<i64> {
     let mut rest = text.strip_prefix(['-', '+']).unwrap_or(text);
     if rest == "0" {

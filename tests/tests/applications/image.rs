@@ -1,7 +1,6 @@
 //! The image of docs/chaos/Dockerfile without a registry: this machine's programs on top of busybox.
 
 use std::process::Command;
-use std::sync::OnceLock;
 
 use balsa_tests::{repository, run};
 
@@ -27,15 +26,12 @@ docker build --quiet --tag chaos-examples:1 "$root"
 
 /// `None` if the test has to be skipped.
 pub fn ensure() -> Option<()> {
-    static BUILT: OnceLock<()> = OnceLock::new();
     if let Some(missing) = PROGRAMS.iter().find(|name| !run(Command::new("sh").args(["-c", r#"command -v "$0""#, name])).success)
     {
         balsa_skip::skip(format!("{missing} is not installed"));
         return None;
     }
-    BUILT.get_or_init(|| {
-        let said = run(Command::new("sh").args(["-c", SCRIPT, ""]).args(PROGRAMS).current_dir(repository()));
-        assert!(said.success, "{}", said.err);
-    });
+    let said = run(Command::new("sh").args(["-c", SCRIPT, ""]).args(PROGRAMS).current_dir(repository()));
+    assert!(said.success, "{}", said.err);
     Some(())
 }

@@ -6,7 +6,7 @@ use balsa_tests::{Cluster, wait_for};
 use serde_json::{Value, json};
 
 use super::chance::Chance;
-use super::{alone, kill, leader};
+use super::{kill, leader};
 
 fn container(command: &[&str]) -> Value {
     json!([{"name": "c", "image": "balsa/busybox:1", "imagePullPolicy": "IfNotPresent", "command": command}])
@@ -26,7 +26,6 @@ fn items(cluster: &Cluster, words: &[&str]) -> Vec<Value> {
 
 #[test]
 fn killing_the_leading_controllers_changes_no_rollout() {
-    let _alone = alone();
     let (cluster, mut chance) = (Cluster::under_test(), Chance::new());
     let namespace = cluster.namespace("chaos-rollout");
     let ns = namespace.name.as_str();
@@ -54,7 +53,6 @@ fn killing_the_leading_controllers_changes_no_rollout() {
 
 #[test]
 fn killing_the_leading_controllers_changes_no_job() {
-    let _alone = alone();
     let (cluster, mut chance) = (Cluster::under_test(), Chance::new());
     let namespace = cluster.namespace("chaos-job");
     let ns = namespace.name.as_str();
@@ -76,7 +74,6 @@ fn killing_the_leading_controllers_changes_no_job() {
 /// A node that is frozen: its pods are given up after what they tolerate, and run elsewhere.
 #[test]
 fn the_pods_of_a_dead_node_run_elsewhere_in_time() {
-    let _alone = alone();
     let cluster = Cluster::under_test();
     let namespace = cluster.namespace("chaos-node");
     let ns = namespace.name.as_str();
@@ -122,9 +119,9 @@ fn the_pods_of_a_dead_node_run_elsewhere_in_time() {
 }
 
 /// Whatever a scheduler that dies leaves half done, the next one finishes, and the pods' stories say so.
+#[balsa_tests::mark(core)]
 #[test]
 fn killing_the_leading_scheduler_while_it_binds_loses_no_pod() {
-    let _alone = alone();
     let cluster = Cluster::under_test();
     let namespace = cluster.namespace("chaos-binding");
     let ns = namespace.name.as_str();

@@ -7,7 +7,7 @@ use std::time::Duration;
 use balsa_tests::chaos::Run;
 use balsa_tests::{Cluster, docker, wait_for};
 
-use super::{alone, process};
+use super::process;
 
 /// Starts the tool and returns when its first fault is in effect.
 pub fn start(cluster: &Cluster, verb: &str, words: &[&str]) -> Child {
@@ -26,7 +26,6 @@ fn await_steady_state(cluster: &Cluster) {
 }
 
 fn pass(experiments: &[&str]) {
-    let _alone = alone();
     let said = Cluster::under_test().balsa("chaos", &[&["run"], experiments].concat());
     assert!(
         said.success && said.out.contains(&format!("{0} of {0} experiments passed", experiments.len())),
@@ -48,7 +47,6 @@ fn three_more_ready_experiments_pass() {
 
 #[test]
 fn every_process_is_killed_in_turn() {
-    let _alone = alone();
     let targets = "store1 store2 store3 apiserver1 apiserver2 scheduler:leader controllers:leader node1 node2 node3".split(' ');
     let kills = targets.enumerate().map(|(turn, target)| format!("- {{at: {}s, fault: kill, target: {target}}}\n", turn * 3));
     Run::of_text(&Cluster::under_test(), &format!("for: 30s\nfaults:\n{}", kills.collect::<String>()), &[]).expect(0, &[]);
@@ -56,7 +54,6 @@ fn every_process_is_killed_in_turn() {
 
 #[test]
 fn each_lie_is_found_with_a_short_counterexample() {
-    let _alone = alone();
     let lies = [
         ("stale-read", "stale read"),
         ("lost-write", "was lost"),
@@ -80,7 +77,6 @@ fn each_lie_is_found_with_a_short_counterexample() {
 
 #[test]
 fn a_partition_outlasts_a_restart_and_two_delays_add_up() {
-    let _alone = alone();
     let experiment = "
         for: 12s
         workload: {pods: false}
@@ -118,7 +114,6 @@ pub fn rounds() -> usize {
 
 #[test]
 fn faults_end_when_the_tool_is_killed() {
-    let _alone = alone();
     let cluster = Cluster::under_test();
     let kinds = "pause partition partition-one-way delay loss slow-disk disk-full clock-skew node-lost hunt-leader".split(' ');
     for kind in std::iter::repeat_n(kinds, rounds()).flatten() {
@@ -142,7 +137,6 @@ fn faults_end_when_the_tool_is_killed() {
 
 #[test]
 fn heal_undoes_the_fault_of_a_killed_injector() {
-    let _alone = alone();
     let cluster = Cluster::under_test();
     let mut tool = start(&cluster, "fault", &["node-lost", "node3", "--for", "1m"]);
     docker(&["kill", docker(&["ps", "--quiet", "--filter", &format!("name=^{}", cluster.container("fault-"))]).out.trim()]);
@@ -154,7 +148,6 @@ fn heal_undoes_the_fault_of_a_killed_injector() {
 
 #[test]
 fn a_run_that_cannot_work_is_refused_and_an_interrupted_one_cleans_up() {
-    let _alone = alone();
     let cluster = Cluster::under_test();
     let refused = |words: &[&str], reason: &str| {
         let said = cluster.balsa("chaos", words);

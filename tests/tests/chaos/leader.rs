@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use balsa_tests::{Cluster, wait_for};
 
-use super::{alone, create_pods, kill, leading_store, running_pods};
+use super::{create_pods, kill, leading_store, running_pods};
 
 /// Stops the client, also when the test fails.
 struct Stop<'a>(&'a AtomicBool);
@@ -17,9 +17,9 @@ impl Drop for Stop<'_> {
     }
 }
 
+#[balsa_tests::mark(quick)]
 #[test]
 fn a_killed_leader_of_the_store_loses_no_acknowledged_pod() {
-    let _alone = alone();
     let cluster = Cluster::under_test();
     let namespace = cluster.namespace("chaos-leader");
     let stop = AtomicBool::new(false);

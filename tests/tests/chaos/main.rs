@@ -12,17 +12,11 @@ mod volumes;
 
 use std::collections::BTreeMap;
 use std::process::Command;
+use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use balsa_tests::{Cluster, docker, run, wait_for};
-
-/// One story of this kind at a time: what one breaks is not to be another's failure.
-fn alone() -> MutexGuard<'static, ()> {
-    static ONE: Mutex<()> = Mutex::new(());
-    ONE.lock().unwrap_or_else(PoisonError::into_inner)
-}
 
 /// A node's agent that stands still until this is dropped: to everybody else the node is dead.
 struct Frozen(String);
@@ -88,7 +82,7 @@ fn leader(cluster: &Cluster, lease: &str) -> String {
 /// The store that leads, by asking each for its status.
 fn leading_store(cluster: &Cluster) -> String {
     wait_for("a store that leads", Duration::from_secs(60), || {
-        let port = std::env::var("BALSA_TEST_STORE_PORT").unwrap_or_else(|_| "2389".to_owned());
+        let port = balsa_tests::port("BALSA_TEST_STORE_PORT").to_string();
         let said = cluster.balsa("status", &["--store-port", &port]);
         let line = said.out.lines().find(|line| line.starts_with("store") && line.contains(" leader"));
         line.and_then(|line| line.split_whitespace().next()).map(str::to_owned).ok_or(said.out + &said.err)

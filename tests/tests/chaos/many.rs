@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 
 use super::chance::Chance;
 use super::engine::Engine;
-use super::{alone, kill, running_pods};
+use super::{kill, running_pods};
 
 const NODES: [&str; 3] = ["node1", "node2", "node3"];
 
@@ -212,9 +212,9 @@ fn nothing_left_over(cluster: &Cluster, engine: Option<&Engine>, volumes_before:
     });
 }
 
+#[balsa_tests::mark(alone)]
 #[test]
 fn agents_and_the_engine_die_for_minutes_and_nothing_is_lost_or_left() {
-    let _alone = alone();
     let (cluster, engine, mut chance) = (Cluster::under_test(), Engine::ours(), Chance::new());
     let namespace = cluster.namespace("chaos-many");
     let ns = namespace.name.as_str();

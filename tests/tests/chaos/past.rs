@@ -14,7 +14,7 @@ use balsa_proto::etcd::mvccpb::event::EventType;
 use balsa_tests::{Cluster, wait_for};
 use tonic::transport::{Channel, Endpoint};
 
-use crate::{alone, chance::Chance, create_pods, kill, leader, leading_store};
+use crate::{chance::Chance, create_pods, kill, leader, leading_store};
 
 /// How many moments are compared.
 const MOMENTS: usize = 1000;
@@ -79,7 +79,6 @@ async fn note(channels: Vec<Channel>, noted: Arc<Mutex<Noted>>) {
 
 #[test]
 fn the_past_is_what_was_noted_while_processes_died() {
-    let _alone = alone();
     let cluster = Cluster::under_test();
     let namespace = cluster.namespace("chaos-past");
     let identity = identity(&cluster);

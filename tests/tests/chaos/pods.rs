@@ -7,7 +7,6 @@ use std::time::{Duration, Instant};
 use balsa_tests::chaos::Run;
 use balsa_tests::{Background, Cluster, Namespace, Said, docker, wait_for};
 
-use super::alone;
 use super::experiments::{rounds, start};
 
 /// The server is not its container's first process. Its pod is on node2, and the client's on node1.
@@ -125,7 +124,6 @@ impl Shop {
 
 #[test]
 fn a_client_sees_each_fault_until_the_tool_is_killed() {
-    let _alone = alone();
     let shop = &Shop::new("chaos-pods");
     let takes_long = |work: &dyn Fn() -> Said| {
         let began = Instant::now();
@@ -174,7 +172,6 @@ fn a_client_sees_each_fault_until_the_tool_is_killed() {
 
 #[test]
 fn a_kill_waits_for_its_write_and_neither_it_nor_a_series_outlives_the_tool() {
-    let _alone = alone();
     let shop = Shop::new("chaos-write");
     let armed = |writes: &str| {
         let mut command = shop.cluster.balsa_command("fault", &shop.fault("kill-after-write serviceaccount/operator --for 1m"));
@@ -202,7 +199,6 @@ fn a_kill_waits_for_its_write_and_neither_it_nor_a_series_outlives_the_tool() {
 
 #[test]
 fn faults_follow_new_pods_and_heal_undoes_those_of_killed_injectors() {
-    let _alone = alone();
     let shop = Shop::new("chaos-follow");
     let server = |field: &str| shop.server(field);
     assert!(shop.cluster.balsa("fault", &shop.fault("kill deployment/server -c side")).success);
@@ -230,7 +226,6 @@ fn faults_follow_new_pods_and_heal_undoes_those_of_killed_injectors() {
 
 #[test]
 fn an_outage_of_the_application_fails_with_its_remedy() {
-    let _alone = alone();
     let shop = Shop::new("chaos-checks");
     let experiment = "
         for: 5s

@@ -16,7 +16,6 @@ impl Drop for Dead<'_> {
 
 #[test]
 fn a_stateful_set_keeps_its_volumes_over_a_nodes_death() {
-    let _alone = crate::alone();
     let cluster = Cluster::under_test();
     let namespace = cluster.namespace("keeps");
     let ns = namespace.name.as_str();
@@ -57,7 +56,6 @@ fn a_stateful_set_keeps_its_volumes_over_a_nodes_death() {
 
 #[test]
 fn a_pod_without_containers_that_is_deleted_while_its_agent_is_down_leaves_no_files() {
-    let _alone = crate::alone();
     let cluster = Cluster::under_test();
     let namespace = cluster.namespace("orphan");
     let ns = namespace.name.as_str();

@@ -32,6 +32,7 @@ const MANIFESTS: [(&str, &str, &str); 6] = [
     ),
 ];
 
+#[balsa_tests::mark(quick)]
 #[test]
 fn wrong_manifests_are_refused_in_kubernetes_words() {
     let cluster = Cluster::under_test();

@@ -9,6 +9,7 @@ const WEB: &str = "{apiVersion: apps/v1, kind: Deployment, metadata: {name: web}
     template: {metadata: {labels: {app: web}}, spec: {terminationGracePeriodSeconds: 0, containers: [{name: c, image: 'balsa/busybox:1', \
     command: [httpd, -f, -p, '8080', -h, /www], ports: [{containerPort: 8080}]}]}}}}";
 
+#[balsa_tests::mark(quick)]
 #[test]
 fn three_replicas_roll_out_scale_and_come_back_when_deleted() {
     let cluster = Cluster::under_test();

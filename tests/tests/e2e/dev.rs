@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use balsa_tests::{Background, Cluster, program, run, wait_for};
 
+#[balsa_tests::mark(no_cluster)]
 #[test]
 fn it_runs_fake_pods_records_them_and_cleans_up() {
     let folder = tempfile::tempdir().unwrap();

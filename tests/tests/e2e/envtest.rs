@@ -74,6 +74,7 @@ impl Environment {
     }
 }
 
+#[balsa_tests::mark(no_cluster)]
 #[test]
 fn by_default_there_is_only_an_api_server() {
     let environment = Environment::start(&[]);
@@ -83,6 +84,7 @@ fn by_default_there_is_only_an_api_server() {
     assert_eq!(environment.kubectl("get pod p -o jsonpath={.spec.serviceAccountName}{.spec.volumes}"), "");
 }
 
+#[balsa_tests::mark(no_cluster)]
 #[test]
 fn dependents_and_namespaces_are_deleted_on_request() {
     let environment = Environment::start(&["--garbage-collection"]);
@@ -124,6 +126,7 @@ metadata: {name: report}
 spec: {template: {spec: {restartPolicy: Never, containers: [{name: report, image: shop}]}}}
 ";
 
+#[balsa_tests::mark(no_cluster)]
 #[test]
 fn fake_nodes_run_pods_on_request() {
     let environment = Environment::start(&["--nodes", "2"]);
@@ -143,6 +146,7 @@ fn fake_nodes_run_pods_on_request() {
     }
 }
 
+#[balsa_tests::mark(no_cluster)]
 #[test]
 fn suites_of_controller_runtime_pass() {
     let Some(go) = go() else { return balsa_skip::skip("Go is not installed") };
@@ -159,6 +163,7 @@ fn suites_of_controller_runtime_pass() {
     }
 }
 
+#[balsa_tests::mark(no_cluster)]
 #[test]
 fn an_unknown_flag_is_named_and_help_has_no_insecure_port() {
     let folder = tempfile::tempdir().expect("a folder");

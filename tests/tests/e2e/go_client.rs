@@ -38,6 +38,7 @@ fn go_run(program: &str, arguments: &[&str]) -> Option<Said> {
     Some(said)
 }
 
+#[balsa_tests::mark(no_cluster)]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn etcds_go_client_works_with_all_that_is_built_on_it() {
     let stores = Stores::start().await;

@@ -5,7 +5,6 @@
 use std::collections::BTreeSet;
 use std::process::Command;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use balsa_tests::http::{Connection, until};
@@ -22,13 +21,9 @@ const SERVER: &str = r#"while read -r line; do
   esac
 done"#;
 
-/// All Ingresses share one proxy, and a default backend catches the requests of others.
-static PROXY: Mutex<()> = Mutex::new(());
-
 struct Site {
     cluster: Cluster,
     namespace: Namespace,
-    _alone: MutexGuard<'static, ()>,
 }
 
 fn backend(service: &str) -> Value {
@@ -46,8 +41,8 @@ fn pod_of(response: &str) -> &str {
 
 impl Site {
     fn new(name: &str) -> Self {
-        let (_alone, cluster) = (PROXY.lock().unwrap_or_else(PoisonError::into_inner), Cluster::under_test());
-        Self { namespace: cluster.namespace(name), cluster, _alone }
+        let cluster = Cluster::under_test();
+        Self { namespace: cluster.namespace(name), cluster }
     }
 
     fn kubectl(&self, words: &[&str]) -> String {
@@ -144,6 +139,7 @@ fn each_load_balancer_has_an_address_of_its_own_and_a_port_on_localhost() {
     });
 }
 
+#[balsa_tests::mark(quick)]
 #[test]
 fn a_default_backend_gets_every_request_and_ten_pods_take_turns() {
     let site = Site::new("default-backend");

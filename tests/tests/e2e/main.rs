@@ -27,11 +27,3 @@ mod tour;
 mod troubles;
 mod volumes;
 mod why;
-
-/// Held by a test that takes a node out of service for a while, and by one that counts nodes.
-static NODES: std::sync::Mutex<()> = std::sync::Mutex::new(());
-
-/// Waits until nobody else holds [`NODES`]; a test that failed with it does not keep others from theirs.
-fn nodes() -> std::sync::MutexGuard<'static, ()> {
-    NODES.lock().unwrap_or_else(std::sync::PoisonError::into_inner)
-}

@@ -11,6 +11,7 @@ fn pod(name: &str, restart: &str, script: &str) -> String {
     )
 }
 
+#[balsa_tests::mark(quick)]
 #[test]
 fn a_pod_is_applied_runs_is_described_and_deleted_without_a_trace() {
     let cluster = Cluster::under_test();
@@ -36,6 +37,7 @@ fn a_pod_is_applied_runs_is_described_and_deleted_without_a_trace() {
     assert_eq!(cluster.pod_containers(&uid), Vec::<String>::new(), "the object is gone, so must be its containers");
 }
 
+#[balsa_tests::mark(quick)]
 #[test]
 fn exit_codes_become_phases() {
     let cluster = Cluster::under_test();
@@ -53,6 +55,7 @@ fn exit_codes_become_phases() {
     assert!(table.contains("Completed") && table.contains("Error"), "{table}");
 }
 
+#[balsa_tests::mark(quick)]
 #[test]
 fn a_crashing_container_backs_off_and_keeps_its_last_log() {
     let cluster = Cluster::under_test();
@@ -70,6 +73,7 @@ fn a_crashing_container_backs_off_and_keeps_its_last_log() {
     assert_eq!(cluster.kubectl_ok(&["logs", "crash", "--previous", "-n", ns]), "once more\n");
 }
 
+#[balsa_tests::mark(quick)]
 #[test]
 fn what_it_waits_for_is_said_and_it_goes_on_when_it_comes() {
     let cluster = Cluster::under_test();
@@ -92,9 +96,9 @@ fn what_it_waits_for_is_said_and_it_goes_on_when_it_comes() {
     });
 }
 
+#[balsa_tests::mark(quick)]
 #[test]
 fn a_pod_that_fits_nowhere_says_so() {
-    let _nodes = crate::nodes();
     let cluster = Cluster::under_test();
     let namespace = cluster.namespace("nowhere");
     let ns = namespace.name.as_str();
@@ -110,6 +114,7 @@ fn a_pod_that_fits_nowhere_says_so() {
     });
 }
 
+#[balsa_tests::mark(quick)]
 #[test]
 fn limits_are_cgroups() {
     let cluster = Cluster::under_test();
@@ -132,10 +137,10 @@ fn limits_are_cgroups() {
     assert!(said.out.starts_with("67108864 25000/100000 ") && said.out.trim().ends_with(&parent), "{}", said.out);
 }
 
+#[balsa_tests::mark(quick)]
 #[test]
 fn removed_containers_run_again_only_if_the_restart_policy_says_so() {
     let cluster = Cluster::under_test();
-    let _nodes = crate::nodes();
     let namespace = cluster.namespace("removed");
     let ns = namespace.name.as_str();
     for (name, restart) in [("once", "Never"), ("again", "Always")] {
@@ -158,6 +163,7 @@ fn removed_containers_run_again_only_if_the_restart_policy_says_so() {
     });
 }
 
+#[balsa_tests::mark(quick)]
 #[test]
 fn the_engine_knows_how_to_stop_a_container() {
     let cluster = Cluster::under_test();

@@ -12,6 +12,7 @@ fn target() -> PathBuf {
     ours.join("kubernetes-client-rust")
 }
 
+#[balsa_tests::mark(all)]
 #[test]
 fn kubernetes_rust_client_works_with_a_derived_resource_and_its_controller() {
     let cluster = Cluster::under_test();

@@ -37,6 +37,7 @@ impl Web<'_> {
     }
 }
 
+#[balsa_tests::mark(quick)]
 #[test]
 fn a_deployment_is_found_by_name_and_reached_from_every_node() {
     let cluster = Cluster::under_test();

@@ -11,6 +11,7 @@ use testcontainers::runners::AsyncRunner as _;
 use testcontainers::{GenericImage, ImageExt as _};
 use tonic::transport::Endpoint;
 
+#[balsa_tests::mark(no_cluster)]
 #[tokio::test]
 async fn one_replica_from_its_image_answers() {
     let folder = tempfile::tempdir().expect("a folder");

@@ -89,7 +89,6 @@ fn a_job_with_failing_pods() {
 
 #[test]
 fn a_drain_keeps_to_the_budget() {
-    let _nodes = crate::nodes();
     let cluster = Cluster::under_test();
     let namespace = cluster.namespace("story-drain");
     let ns = namespace.name.as_str();

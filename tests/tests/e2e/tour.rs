@@ -4,10 +4,10 @@ use std::process::Command;
 
 use balsa_tests::{Cluster, kubectl_program, program, repository, tour};
 
+#[balsa_tests::mark(quick)]
 #[test]
 fn every_command_prints_what_readme_shows() {
     let cluster = Cluster::under_test();
-    let _nodes = crate::nodes();
     tour::follow(|line| {
         let mut shell = Command::new("bash");
         let functions = r#"balsa() { "$BALSA" "$@"; }; kubectl() { command "$KUBECTL" "$@"; }"#;

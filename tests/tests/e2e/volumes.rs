@@ -44,6 +44,7 @@ fn gone(cluster: &Cluster, words: &[&str]) {
     });
 }
 
+#[balsa_tests::mark(quick)]
 #[test]
 fn a_claim_is_provisioned_for_its_first_consumer() {
     let cluster = Cluster::under_test();

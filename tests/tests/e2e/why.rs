@@ -20,11 +20,11 @@ fn pod(name: &str, command: &str) -> String {
     )
 }
 
+#[balsa_tests::mark(core)]
 #[test]
 fn a_request_is_followed_to_the_port_and_scripts_get_exit_codes() {
     let cluster = Cluster::under_test();
     // A paused agent would change the exit codes.
-    let _nodes = crate::nodes();
     let namespace = cluster.namespace("why-path");
     let service = |target| {
         format!(

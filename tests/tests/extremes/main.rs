@@ -106,6 +106,7 @@ fn try_in_one_process(samples: &BTreeMap<String, Value>, wanted: fn(&Case) -> bo
     tally
 }
 
+#[balsa_tests::mark(no_cluster)]
 #[test]
 fn in_one_process_every_field_of_the_workloads_takes_its_largest_value() {
     let mut samples = samples();
@@ -114,6 +115,7 @@ fn in_one_process_every_field_of_the_workloads_takes_its_largest_value() {
     assert!(tally.accepted > 100 && tally.running > 20, "too little was exercised: {tally:?}");
 }
 
+#[balsa_tests::mark(no_cluster)]
 #[test]
 fn long_in_one_process_every_field_of_every_kind_takes_every_extreme() {
     let samples = samples();
@@ -140,6 +142,7 @@ fn parameters(options: &str) -> Vec<String> {
     parameters
 }
 
+#[balsa_tests::mark(no_cluster)]
 #[test]
 fn in_one_process_every_parameter_and_subresource_takes_extremes() {
     let mut dev = Dev::start(&[]);

@@ -29,6 +29,7 @@ fn wait_for_retries(dev: &Dev, message: &str, object: &str) {
     });
 }
 
+#[balsa_tests::mark(core, no_cluster)]
 #[test]
 fn in_a_handler_it_is_one_500() {
     let mut dev = start();
@@ -43,6 +44,7 @@ fn in_a_handler_it_is_one_500() {
     dev.stop();
 }
 
+#[balsa_tests::mark(no_cluster)]
 #[test]
 fn in_a_reconciler_it_is_one_failing_object() {
     let mut dev = start();
@@ -57,6 +59,7 @@ fn in_a_reconciler_it_is_one_failing_object() {
     dev.stop();
 }
 
+#[balsa_tests::mark(no_cluster)]
 #[test]
 fn in_the_scheduler_it_is_one_pending_pod() {
     let mut dev = start();
@@ -67,6 +70,7 @@ fn in_the_scheduler_it_is_one_pending_pod() {
     dev.stop();
 }
 
+#[balsa_tests::mark(no_cluster)]
 #[test]
 fn in_a_pod_worker_it_is_one_pod_that_does_not_start() {
     let mut dev = start();

@@ -8,6 +8,7 @@ use balsa_tests::laptop::{Laptop, SMALL, files};
 use balsa_tests::{docker, repository, run, wait_for};
 use serde_json::json;
 
+#[balsa_tests::mark(core)]
 #[test]
 fn plain_up_brings_back_the_cluster_that_was_there() {
     let laptop = Laptop::new("balsa-test-shape");

@@ -148,7 +148,7 @@ fn the_table_has_every_kind() {
 /// `BALSA_TEST_FAULTS=kill,drain` selects kinds.
 #[test]
 fn each_kind_is_named_while_it_lasts_and_afterwards() {
-    let (_alone, cluster, page) = open();
+    let (cluster, page) = open();
     let _namespace = cluster.namespace(NAMESPACE);
     let said = cluster.kubectl_with_input(&["apply", "-n", NAMESPACE], APPLICATION);
     assert!(said.success, "{}", said.err);
@@ -161,7 +161,7 @@ fn each_kind_is_named_while_it_lasts_and_afterwards() {
 
 #[test]
 fn a_lost_quorum_is_told_as_such_also_afterwards() {
-    let (_alone, cluster, page) = open();
+    let (cluster, page) = open();
     let began = now();
     let labels = ["pause store1", "pause store2"];
     let faults = labels.map(|label| start(&cluster, &format!("{label} --for=9m")));
@@ -183,9 +183,10 @@ fn a_lost_quorum_is_told_as_such_also_afterwards() {
 }
 
 /// It needs an engine that runs nothing else.
+#[balsa_tests::mark(alone)]
 #[test]
 fn restart_of_the_engine_is_named_afterwards() {
-    let (_alone, cluster, page) = open();
+    let (cluster, page) = open();
     let Some(of_tests) = std::env::var_os("BALSA_TEST_ENGINE") else {
         return balsa_skip::skip("the tests restart no engine that they did not start");
     };

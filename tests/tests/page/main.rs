@@ -1,9 +1,8 @@
-//! The web page of a real cluster. The tests inject faults, so one runs at a time.
+//! The web page of a real cluster.
 
 mod faults;
 
 use std::process::Command;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use balsa_tests::page::Page;
@@ -12,11 +11,10 @@ use serde_json::{Value, json};
 
 const LIMIT: Duration = Duration::from_secs(120);
 
-fn open() -> (MutexGuard<'static, ()>, Cluster, Page) {
-    static ALONE: Mutex<()> = Mutex::new(());
-    let (alone, cluster) = (ALONE.lock().unwrap_or_else(PoisonError::into_inner), Cluster::under_test());
+fn open() -> (Cluster, Page) {
+    let cluster = Cluster::under_test();
     let page = Page::find(&cluster.balsa("open", &[]).out);
-    (alone, cluster, page)
+    (cluster, page)
 }
 
 /// The first message of a new stream of which `pick` makes something.
@@ -31,19 +29,20 @@ fn wait_message<T>(page: &Page, what: &str, request: &Value, pick: impl Fn(&Valu
 
 #[test]
 fn in_a_browser() {
-    let (_alone, cluster, page) = open();
+    let (cluster, page) = open();
     page.browse("test", &cluster.state.join("kubeconfig"));
 }
 
 #[test]
 fn long_in_a_browser() {
-    let (_alone, cluster, page) = open();
+    let (cluster, page) = open();
     page.browse("test:long", &cluster.state.join("kubeconfig"));
 }
 
+#[balsa_tests::mark(core)]
 #[test]
 fn a_stream_resumes_with_every_change_and_has_no_value_of_a_secret() {
-    let (_alone, cluster, page) = open();
+    let (cluster, page) = open();
     let namespace = cluster.namespace("page");
     let name = &namespace.name;
     let since = wait_message(&page, "the objects", &json!({}), |message| message["revision"].as_i64());
@@ -83,7 +82,7 @@ fn a_stream_resumes_with_every_change_and_has_no_value_of_a_secret() {
 
 #[test]
 fn a_chaos_run_appears_while_it_runs_and_links_to_its_report() {
-    let (_alone, cluster, page) = open();
+    let (cluster, page) = open();
     let folder = tempfile::tempdir().expect("a folder");
     let file = folder.path().join("brief.yaml");
     std::fs::write(&file, "for: 5s\nfaults: [{at: 1s, fault: clock-skew, target: store1, for: 1s}]\n").expect("written");
@@ -111,7 +110,7 @@ fn a_chaos_run_appears_while_it_runs_and_links_to_its_report() {
 
 #[test]
 fn its_server_is_on_loopback_has_few_rights_and_can_be_turned_off() {
-    let (_alone, cluster, page) = open();
+    let (cluster, page) = open();
     assert!(docker(&["port", &cluster.container("page")]).out.lines().map(|line| line.contains("-> 127.0.0.1:")).eq([true]));
     for denied in [
         "get secrets",

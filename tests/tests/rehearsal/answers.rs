@@ -21,6 +21,7 @@ fn a_spread_deployment_passes() {
     assert!(report["notes"].to_string().contains("Assumed 4 CPUs and 8Gi of memory for node1, node2"));
 }
 
+#[balsa_tests::mark(core)]
 #[test]
 fn each_weakness_is_named_with_its_cause() {
     let objects = [

@@ -2,6 +2,10 @@
 //!
 //! `cargo balsa test released` unpacks `tests/released/VERSION/state.tar.gz` into the cluster's folder or volume before it starts it.
 
+mod history;
+mod snapshot;
+mod specifications;
+
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -42,29 +46,15 @@ fn every_object_is_there() {
 }
 
 #[test]
-fn specifications_are_unchanged() {
-    let cluster = Cluster::under_test();
-    let objects: Vec<Value> = serde_json::from_str(&saved("saved.json")).expect("JSON");
-    assert!(!objects.is_empty());
-    for object in objects {
-        let (kind, name) = (object["kind"].as_str().expect("a kind"), object["metadata"]["name"].as_str().expect("a name"));
-        if name == "kube-root-ca.crt" {
-            // The certificates are new.
-            continue;
-        }
-        let now = cluster.kubectl_ok(&["get", kind, name, "-n", "saved", "-o", "json"]);
-        let now: Value = serde_json::from_str(&now).expect("JSON");
-        for field in ["spec", "data", "binaryData", "rules", "type"] {
-            assert_eq!(now.get(field), object.get(field), "{kind} {name}: {field}");
-        }
-    }
-}
-
-#[test]
 fn pods_run_again() {
     let cluster = Cluster::under_test();
-    if version() == "a0d7239" {
-        await_note(&cluster, "deployment/reader");
+    if version() == "7948638" {
+        // A chaos disk, and a node's private files.
+        await_note(&cluster, "deployment/reader", "/d/note");
+        await_note(&cluster, "deployment/reader", "/h/note");
+    }
+    if ["a0d7239", "7948638"].contains(&version().as_str()) {
+        await_note(&cluster, "deployment/reader", "/v/note");
         return cluster.wait_story("default", "gone", &["pod default/gone no longer exists"]);
     }
     wait_for("the StatefulSet's pod", Duration::from_secs(120), || {
@@ -81,7 +71,7 @@ fn pods_run_again() {
     });
     // The first sample has no volumes.
     if version() != "40bd97f" {
-        await_note(&cluster, "reader");
+        await_note(&cluster, "reader", "/v/note");
     } else {
         wait_for("the warning about the empty volume", Duration::from_secs(60), || {
             let events = cluster.kubectl_ok(&["get", "events", "-n", "saved", "--field-selector=type=Warning"]);
@@ -90,9 +80,9 @@ fn pods_run_again() {
     }
 }
 
-fn await_note(cluster: &Cluster, reader: &str) {
-    wait_for("the volume's data", Duration::from_secs(120), || {
-        let said = cluster.kubectl(&["exec", reader, "--", "cat", "/v/note"]);
+fn await_note(cluster: &Cluster, reader: &str, file: &str) {
+    wait_for(file, Duration::from_secs(120), || {
+        let said = cluster.kubectl(&["exec", reader, "--", "cat", file]);
         if said.out.trim() == format!("written by {}", version()) { Ok(()) } else { Err(said.out + &said.err) }
     });
 }

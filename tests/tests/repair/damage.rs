@@ -31,6 +31,7 @@ fn assert_rebuilt(laptop: &Laptop, aside: &str) {
     laptop.until(&["get", "configmap", "precious"], "precious");
 }
 
+#[balsa_tests::mark(core)]
 #[test]
 fn a_damaged_store_and_a_damaged_history_are_set_aside() {
     let laptop = cluster("repair-stopped");

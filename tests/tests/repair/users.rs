@@ -13,6 +13,17 @@ use crate::damage::THREE_STORES;
 
 const USER: u32 = 54321;
 
+/// For a cluster in another data folder than those of the other tests, which do not see its ports and subnet while it is
+/// stopped, nor does it see theirs. `up` never chooses these.
+const OWN_PORTS: [&str; 6] = [
+    "--api-port=7800",
+    "--store-port=7801",
+    "--http-port=7802",
+    "--https-port=7803",
+    "--page-port=7804",
+    "--node-cidr=172.16.90.0/24",
+];
+
 fn succeeds(command: &mut Command) -> String {
     let said = run(command);
     assert!(said.success, "{command:?}: {}{}", said.out, said.err);
@@ -45,7 +56,7 @@ fn a_user_can_go_on_after_root_and_repairs_without_root() {
     }
     user("down", &["--wipe"]);
 
-    succeeds(root("up", &THREE_STORES).arg("--state=elsewhere"));
+    succeeds(root("up", &THREE_STORES).args(OWN_PORTS).arg("--state=elsewhere"));
     user("down", &[]);
     let data = laptop.home.join("elsewhere/data");
     fs::write(data.join("store1/STATE"), "damaged").unwrap();
@@ -77,12 +88,15 @@ fn start_together(names: [&str; 2], prefix: &[&str]) {
     }
 }
 
+// These run alone: with data folders of their own, they would take the ports of another test's stopped cluster.
 // In each pair both names lead to the same first choice of a subnet.
+#[balsa_tests::mark(alone)]
 #[test]
 fn clusters_that_start_together_get_their_own_ports() {
     start_together(["repair-twin", "repair-twin42"], &[]);
 }
 
+#[balsa_tests::mark(alone)]
 #[test]
 fn clusters_that_start_together_need_no_common_lock() {
     if !is_root() {

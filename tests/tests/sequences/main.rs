@@ -318,11 +318,16 @@ fn sequence(seed: u64) {
     sequence.say("passed");
 }
 
+#[balsa_tests::mark(repeats)]
 #[test]
 fn no_sequence_of_commands_loses_anything() {
-    let seeds = std::env::var("BALSA_TEST_SEEDS").unwrap_or_else(|_| "0..30".to_owned());
+    if std::env::var_os("BALSA_TEST_COMPOSE").is_none() {
+        return balsa_skip::skip("Compose is not installed");
+    }
+    let seeds = std::env::var("BALSA_TEST_SEEDS").unwrap_or_else(|_| format!("0..{}", balsa_tests::rounds(30)));
     let (first, end) = seeds.split_once("..").expect("FIRST..END");
     let seeds = first.parse::<u64>().unwrap()..end.parse().unwrap();
+    assert!(!seeds.is_empty(), "BALSA_TEST_SEEDS has no seed");
     let failed: Vec<u64> = seeds.filter(|seed| std::panic::catch_unwind(|| sequence(*seed)).is_err()).collect();
     assert!(failed.is_empty(), "these seeds fail: {failed:?}");
 }

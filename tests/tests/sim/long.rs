@@ -4,12 +4,14 @@ use std::collections::BTreeSet;
 
 use crate::folder::{Folder, list, text};
 
+#[balsa_tests::mark(repeats)]
 #[test]
 fn a_hundred_seeds_differ_and_repeat() {
     let overload = 3 * std::thread::available_parallelism().map_or(1, usize::from);
-    let [alone, together] = [1, overload].map(|jobs| Folder::new().json(&format!("sim --seeds 100 --jobs {jobs}"), 0));
+    let seeds = balsa_tests::rounds(100);
+    let [alone, together] = [1, overload].map(|jobs| Folder::new().json(&format!("sim --seeds {seeds} --jobs {jobs}"), 0));
     assert_eq!(alone["runs"], together["runs"]);
-    assert_eq!(BTreeSet::from_iter(list(&alone["runs"]).iter().map(|run| text(&run["hash"]))).len(), 100);
+    assert_eq!(BTreeSet::from_iter(list(&alone["runs"]).iter().map(|run| text(&run["hash"]))).len(), seeds as usize);
 }
 
 #[test]
@@ -20,6 +22,7 @@ fn the_ready_made_experiments_pass() {
 }
 
 /// The store's bugs have a simulation of their own.
+#[balsa_tests::mark(slow)]
 #[test]
 fn each_planted_bug_is_found_and_shrunk_to_five_faults() {
     let bugs = Folder::new().json("sim bugs", 0);
@@ -34,14 +37,43 @@ fn each_planted_bug_is_found_and_shrunk_to_five_faults() {
     }
 }
 
-#[test]
-fn ten_thousand_seeds_pass() {
-    let seeds: u64 = std::env::var("BALSA_TEST_SIM_SEEDS").map_or(10_000, |seeds| seeds.parse().expect("a number"));
-    let result = Folder::new().json(&format!("sim --seeds {seeds}"), 0);
+/// The 10,000 seeds are four tests, so that four machines can share them. `quarter` counts from 0.
+fn a_quarter_of_ten_thousand_seeds_passes(quarter: u32) {
+    let total: u32 = std::env::var("BALSA_TEST_SIM_SEEDS").map_or(10_000, |seeds| seeds.parse().expect("a number"));
+    let share = total.div_ceil(4);
+    let seeds = u64::from(balsa_tests::rounds(share));
+    let result = Folder::new().json(&format!("sim --seed {} --seeds {seeds}", 1 + quarter * share), 0);
     assert_eq!(result["passed"], seeds);
     assert!(result["leastFaultsWithEffect"].as_u64() >= Some(5), "{}", result["leastFaultsWithEffect"]);
     assert!(result["runsOutlastingEviction"].as_u64() >= Some(seeds / 10), "{}", result["runsOutlastingEviction"]);
-    for (name, count) in result["counts"].as_object().expect("counts") {
-        assert!(count.as_u64() > Some(0), "{name}");
+    // One run does not have every kind of event.
+    if seeds > 1 {
+        for (name, count) in result["counts"].as_object().expect("counts") {
+            assert!(count.as_u64() > Some(0), "{name}");
+        }
     }
+}
+
+#[balsa_tests::mark(repeats)]
+#[test]
+fn ten_thousand_seeds_pass_first_quarter() {
+    a_quarter_of_ten_thousand_seeds_passes(0);
+}
+
+#[balsa_tests::mark(repeats)]
+#[test]
+fn ten_thousand_seeds_pass_second_quarter() {
+    a_quarter_of_ten_thousand_seeds_passes(1);
+}
+
+#[balsa_tests::mark(repeats)]
+#[test]
+fn ten_thousand_seeds_pass_third_quarter() {
+    a_quarter_of_ten_thousand_seeds_passes(2);
+}
+
+#[balsa_tests::mark(repeats)]
+#[test]
+fn ten_thousand_seeds_pass_fourth_quarter() {
+    a_quarter_of_ten_thousand_seeds_passes(3);
 }

@@ -2,7 +2,6 @@
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
-use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use balsa_tests::{Cluster, Said, repository, run};
@@ -14,8 +13,8 @@ const AT_ONCE: usize = 32;
 /// How long a situation may take to show its problem, beyond its own `wait`.
 const PATIENCE: Duration = Duration::from_secs(60);
 const USE_NAMESPACE: &str = "kubectl config set-context --current --namespace $NAMESPACE";
-/// The tests change nodes and expect an otherwise quiet cluster.
-static ALONE: Mutex<()> = Mutex::new(());
+/// Every run of CI has one in this many of the broken situations.
+const CORE_STEP: usize = 8;
 
 fn problems(answer: &Value) -> impl Iterator<Item = &Value> {
     answer["findings"].as_array().into_iter().flatten().filter(|finding| finding["severity"] == "problem")
@@ -79,9 +78,8 @@ impl Situation {
 
     /// Runs a shell line in which kubectl and helm have the namespace as their default.
     fn sh(&self, line: &str) -> Said {
-        let path = format!("{}:{}", repository().join("target/helm").display(), std::env::var("PATH").unwrap_or_default());
         let mut command = Command::new("sh");
-        command.args(["-c", line]).current_dir(repository().join("tests")).env("PATH", path).env("HOME", self.home.path());
+        command.args(["-c", line]).current_dir(repository().join("tests")).env("HOME", self.home.path());
         run(command.env("KUBECONFIG", self.home.path().join("kubeconfig")).env("NAMESPACE", &self.name).env("FILE", &self.file))
     }
 
@@ -237,7 +235,6 @@ fn failures(all: &[Situation], check: fn(&Situation) -> Result<String, String>) 
     if all.is_empty() {
         balsa_skip::skip("BALSA_SITUATIONS selects none of these");
     }
-    let _alone = ALONE.lock().unwrap_or_else(PoisonError::into_inner);
     let (alone, together): (Vec<&Situation>, Vec<&Situation>) = all.iter().partition(|one| one.header("alone").next().is_some());
     let mut failed = Vec::new();
     for batch in alone.chunks(1).chain(together.chunks(AT_ONCE)) {
@@ -257,6 +254,13 @@ fn failures(all: &[Situation], check: fn(&Situation) -> Result<String, String>) 
     }
     println!("{} of {} are right", all.len() - failed.len(), all.len());
     failed
+}
+
+#[balsa_tests::mark(core)]
+#[test]
+fn a_sample_of_the_broken_situations_gets_its_cause() {
+    let sample: Vec<Situation> = Situation::all(&broken_folder()).into_iter().step_by(CORE_STEP).collect();
+    assert_eq!(failures(&sample, Situation::names_the_cause), [""; 0]);
 }
 
 #[test]

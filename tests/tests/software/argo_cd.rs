@@ -151,6 +151,7 @@ impl Drop for Leftovers<'_> {
     }
 }
 
+#[balsa_tests::mark(alone)]
 #[test]
 fn the_chart_is_installed_with_its_whole_definitions_while_other_requests_are_answered() {
     if !crate::has_programs(&["helm"]) {
@@ -158,7 +159,6 @@ fn the_chart_is_installed_with_its_whole_definitions_while_other_requests_are_an
     }
     let home = tempfile::tempdir().expect("a folder");
     let Some(chart) = chart(home.path()) else { return };
-    let _alone = crate::alone();
     let cluster = Cluster::under_test();
     let _namespace = cluster.namespace(NAMESPACE);
     let _leftovers = Leftovers(&cluster);

@@ -104,19 +104,19 @@ impl Database {
     }
 }
 
+#[balsa_tests::mark(repeats, no_cluster)]
 #[test]
 fn every_commit_from_before_a_save_is_there_after_the_restore() {
     if !crate::has_programs(&["etcd", "etcdctl"]) {
         return;
     }
-    let _alone = crate::alone();
     let Some(_image) = image() else { return };
     let laptop = Laptop::new("balsa-test-databases");
     // Two nodes, so that the moment has to be the same on both.
     laptop.ok("up", &["--stores=1", "--apiservers=1", "--nodes=2"]);
     install(&laptop);
 
-    let rounds = crate::rounds(20);
+    let rounds = balsa_tests::rounds(20);
     let mut required = [BTreeSet::new(), BTreeSet::new()];
     for round in 1..=rounds {
         let snapshot = Snapshot::reserve(&laptop, "round");

@@ -116,6 +116,7 @@ fn import_on_another_engine(file: &Path) {
     assert_eq!(deploy_commit("in-import", kubectl), "first in-import");
 }
 
+#[balsa_tests::mark(no_cluster)]
 #[test]
 fn an_application_is_synced_in_a_clone_and_after_an_import_on_another_engine() {
     if !crate::has_programs(&["helm", "argocd", "git", "redis-server"]) {
@@ -123,7 +124,6 @@ fn an_application_is_synced_in_a_clone_and_after_an_import_on_another_engine() {
     }
     let folder = tempfile::tempdir().unwrap();
     let Some(chart) = argo_cd::chart(folder.path()) else { return };
-    let _alone = crate::alone();
     let _images = images();
     let source = Laptop::new("balsa-test-argo");
     source.ok("up", &SMALL);

@@ -9,7 +9,6 @@ use crate::lost_writes::System;
 
 #[test]
 fn postgres_keeps_each_of_its_levels_and_not_the_next() {
-    let _alone = crate::alone();
     let Some(system) = System::postgres("postgres") else { return };
     let bench = system.start("isolation");
     let experiment = std::fs::read_to_string(example("postgres/isolation-experiment.yaml")).unwrap();

@@ -1,6 +1,6 @@
 //! `balsa chaos` finds the known losses of real databases, with the examples of docs/chaos.
 //!
-//! `BALSA_TEST_ROUNDS` sets the number of power cuts, and `BALSA_TEST_SEEDS`, as in `1,2`, the seeds of the searches.
+//! `BALSA_TEST_ROUNDS` sets the number of power cuts and searches, and `BALSA_TEST_SEEDS`, as in `1,2`, chooses the seeds of the searches.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -33,7 +33,7 @@ fn python_packages() -> Option<String> {
     }
     let folder = prefix_of("patroni");
     if !Path::new(&folder).join("pymongo").is_dir() {
-        balsa_skip::skip(format!("the Patroni in {folder} was not installed as CONTRIBUTING.md says"));
+        balsa_skip::skip(format!("the Patroni in {folder} was not installed as tests/needs installs it"));
         return None;
     }
     Some(folder)
@@ -67,7 +67,7 @@ impl System {
     }
 
     fn cut_power(&self, variant: &str, code: i32, texts: &[&str]) {
-        let rounds = crate::rounds(10);
+        let rounds = balsa_tests::rounds(10);
         for round in 1..=rounds {
             let bench = self.start(&format!("{variant}-{round}"));
             bench.run(&format!("{}/experiment.yaml", self.name)).expect(code, texts);
@@ -77,8 +77,10 @@ impl System {
 
     /// Four of five seeds must find the loss in a search of ten minutes, and each find must shrink to at most three faults.
     fn search(&self, file: &str) {
-        let seeds = std::env::var("BALSA_TEST_SEEDS").unwrap_or_else(|_| "1,2,3,4,5".to_owned());
-        let seeds: Vec<&str> = seeds.split(',').collect();
+        let seeds = match std::env::var("BALSA_TEST_SEEDS") {
+            Ok(list) => list.split(',').map(str::to_owned).collect(),
+            Err(_) => Vec::from_iter((1..=balsa_tests::rounds(5)).map(|seed| seed.to_string())),
+        };
         let mut missed = Vec::new();
         for seed in &seeds {
             let bench = self.start(&format!("seed-{seed}"));
@@ -102,36 +104,36 @@ impl System {
     }
 }
 
+#[balsa_tests::mark(repeats)]
 #[test]
 fn postgres_with_fsync_survives_a_power_loss() {
-    let _alone = crate::alone();
     let Some(system) = System::postgres("postgres") else { return };
     system.cut_power("on", 0, &[]);
 }
 
+#[balsa_tests::mark(repeats)]
 #[test]
 fn postgres_without_fsync_loses_rows_in_a_power_loss() {
-    let _alone = crate::alone();
     let Some(mut system) = System::postgres("postgres") else { return };
     system.manifest = system.manifest.replace("fsync=on", "fsync=off");
     system.cut_power("off", 1, &[LOST]);
 }
 
+#[balsa_tests::mark(repeats)]
 #[test]
 fn jetstream_loses_messages_in_a_power_loss() {
     if !crate::has_programs(&["nats-server"]) {
         return;
     }
-    let _alone = crate::alone();
     System::new("nats", "nats", &["nats-server"], "").cut_power("defaults", 1, &[LOST]);
 }
 
+#[balsa_tests::mark(repeats)]
 #[test]
 fn a_search_finds_the_rollback_of_mongodb() {
     if !crate::has_programs(&["mongod"]) {
         return;
     }
-    let _alone = crate::alone();
     let bin = format!("{}/bin", prefix_of("mongod"));
     let Some(packages) = python_packages() else { return };
     // It finds its libraries by its own path.
@@ -140,9 +142,9 @@ fn a_search_finds_the_rollback_of_mongodb() {
     System::new("mongodb", "mongodb", &content, &instructions).search("mongodb/search.yaml");
 }
 
+#[balsa_tests::mark(repeats)]
 #[test]
 fn a_search_finds_the_loss_in_a_failover_of_patroni() {
-    let _alone = crate::alone();
     let Some(system) = System::postgres("patroni") else { return };
     system.search("postgres/patroni-search.yaml");
 }

@@ -121,7 +121,6 @@ fn a_job_runs_in_cluster_mode_to_its_end() {
     if !crate::has_programs(&["java", "bash", "python3", "/usr/bin/python3"]) {
         return;
     }
-    let _alone = crate::alone();
     let Some(spark) = spark_home() else { return };
     let _image = Image::build(&spark);
     let cluster = Cluster::under_test();

@@ -40,6 +40,7 @@ fn skew(bench: &Bench, options: &[&str]) -> Background {
     tool
 }
 
+#[balsa_tests::mark(alone)]
 #[test]
 fn only_the_victim_gets_the_shifted_time_until_it_is_healed() {
     let bench = Bench::new("clock");

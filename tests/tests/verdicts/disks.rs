@@ -64,6 +64,7 @@ fn kill_injectors(prefix: &str) {
     docker(&Vec::from_iter(["kill"].into_iter().chain(found.lines())));
 }
 
+#[balsa_tests::mark(core)]
 #[test]
 fn a_pod_that_loses_power_keeps_only_what_it_has_synced() {
     let database = Database::start("power");
@@ -178,6 +179,7 @@ fn own_cluster(name: &str) -> Laptop {
     laptop
 }
 
+#[balsa_tests::mark(no_cluster)]
 #[test]
 fn own_cluster_keeps_its_disks_until_it_is_wiped() {
     let laptop = own_cluster("disks-test-life");
@@ -202,6 +204,7 @@ fn own_cluster_keeps_its_disks_until_it_is_wiped() {
     assert!(!Path::new("/run/balsa-disks").join(&laptop.name).exists());
 }
 
+#[balsa_tests::mark(no_cluster)]
 #[test]
 fn own_cluster_has_the_files_of_its_disks_in_snapshots() {
     let laptop = own_cluster("disks-test-saved");

@@ -1,5 +1,6 @@
 //! The clusters that suites run on.
 
+use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use anyhow::{Context as _, Result};
@@ -9,23 +10,55 @@ use balsa_cluster::disk::folder::RECORD;
 use balsa_cluster::docker::engine::Engine;
 use balsa_cluster::state::{select, volume};
 use balsa_cluster::support::files;
+use balsa_cluster::support::system::is_port_taken;
 use balsa_host::run;
-use balsa_tests::catalog::Cluster;
+use balsa_tests::laptop::{self, data_home};
 
-use crate::{peers, program};
+use super::catalog::Cluster;
+use crate::program;
 
-/// A cluster of its own, beside any that runs already.
-pub fn usual() -> Result<Layout> {
-    Ok(Layout {
-        cluster: "balsa-test".to_owned(),
-        state: files::resolve(&select::repository()?.join(".balsa/test")),
-        api_port: 6553,
-        store_port: 2389,
-        ..Layout::default()
+/// The most clusters that a run has at a time.
+pub const SLOTS: u16 = 8;
+
+/// The state folder of the first cluster.
+pub fn first_folder() -> Result<PathBuf> {
+    Ok(files::resolve(&select::repository()?.join(".balsa/test")))
+}
+
+/// Moves a cluster to free ports that no other slot gets. `up` chooses none of these, so no stopped cluster has them either.
+fn with_free_ports(layout: &Layout, slot: u16) -> Result<Layout> {
+    let moved = |step: u16| Layout {
+        // The observer's port is one above a scheduler's.
+        api_port: 6501 + 2 * step,
+        store_port: 2389 + step,
+        http_port: Some(8090 + step),
+        https_port: Some(8453 + step),
+        page_port: Some(10390 + step),
+        ..layout.clone()
+    };
+    let mut choices = (0..20).map(|turn| moved(slot + turn * SLOTS));
+    choices.find(|layout| !layout.ports().into_iter().any(is_port_taken)).context("found no free ports for a test cluster")
+}
+
+/// Deletes the clusters of tests that were killed before they could.
+pub fn discard_leftovers() {
+    for home in laptop::homes() {
+        let cluster = home.file_name().map(|name| name.to_string_lossy().into_owned());
+        if balsa(&program::DISCARD, &Settings { cluster, ..Settings::default() }).is_ok() {
+            std::fs::remove_dir_all(home).ok();
+        }
+    }
+}
+
+/// In the data folder of the tests' own clusters, so that all of them know each other's ports and subnets.
+fn balsa(words: &[&str], settings: &Settings) -> Result<()> {
+    program::with_settings(words, settings, |command| {
+        run::output(command.env("XDG_DATA_HOME", data_home()))?;
+        Ok(())
     })
 }
 
-/// A cluster for one suite.
+/// A cluster for the tests of one suite, beside any that runs already.
 pub struct TestCluster {
     layout: Layout,
     /// The version of the sample that it starts on.
@@ -33,35 +66,33 @@ pub struct TestCluster {
 }
 
 impl TestCluster {
-    pub fn of(cluster: Cluster) -> Result<Option<Self>> {
-        let usual = usual()?;
+    /// Starts nothing. Each slot has a name of its own. `etcd` is the program for [`Cluster::Etcd`].
+    pub fn new(cluster: Cluster, slot: u16, etcd: Option<&str>) -> Result<Self> {
+        let suffix = if slot == 0 { String::new() } else { (slot + 1).to_string() };
+        let state = first_folder()?.with_file_name(format!("test{suffix}"));
+        let usual = Layout { cluster: format!("balsa-test{suffix}"), state, ..Layout::default() };
         let small = Layout { nodes: 1, stores: 1, apiservers: 1, ..usual.clone() };
         let layout = match cluster {
-            Cluster::None => return Ok(None),
-            Cluster::Small | Cluster::Released("40bd97f") => small,
+            Cluster::None | Cluster::Small | Cluster::Released("40bd97f") => small,
             Cluster::Usual | Cluster::Released("561612f") => usual,
             // Later samples are the content of a volume.
             Cluster::Released(_) => {
                 let cluster = format!("{}-saved", usual.cluster);
-                let state = select::unused_folder(&cluster, &[]).context("no home directory")?;
-                // The record has the page on a port that the usual cluster takes for a scheduler.
-                Layout { cluster, state, in_volume: true, page_port: Some(10380), ..usual }
+                Layout { state: data_home().join("balsa").join(&cluster), cluster, in_volume: true, ..usual }
             }
             Cluster::LittleMemory => Layout { nodes: 2, node_memory: vec!["node2=512Mi".to_owned()], ..small },
             // A separate cluster: Docker sometimes fails to remove the usual one's network, which has no IPv6.
             Cluster::DualStack => Layout {
                 cluster: format!("{}-dual", usual.cluster),
-                state: usual.state.with_file_name("test-dual"),
-                api_port: usual.api_port + 10,
-                store_port: usual.store_port + 10,
+                state: usual.state.with_file_name(format!("test{suffix}-dual")),
                 nodes: 2,
                 dual_stack: true,
                 ..small
             },
-            Cluster::Etcd => Layout { etcd: Some(peers::etcd()?), ..usual },
+            Cluster::Etcd => Layout { etcd: Some(etcd.context("there is no static etcd")?.into()), ..usual },
         };
         let released = if let Cluster::Released(version) = cluster { Some(version) } else { None };
-        Ok(Some(Self { layout, released }))
+        Ok(Self { layout, released })
     }
 
     /// Tells tests where it is.
@@ -72,35 +103,40 @@ impl TestCluster {
         tests.env("BALSA_TEST_API_PORT", self.layout.api_port.to_string());
         tests.envs(self.released.map(|version| ("BALSA_TEST_RELEASED", version)));
         tests.env("KUBECONFIG", self.layout.kubeconfig());
+        tests.env("XDG_DATA_HOME", data_home());
     }
 
-    /// Starts it, does the work, and deletes it unless it is to be kept. After a failure its logs are saved under `name`.
-    pub fn with(&self, name: &str, keep: bool, work: impl FnOnce() -> Result<()>) -> Result<()> {
-        // What an interrupted run left behind.
-        program::discard(&self.layout)?;
-        let result = self.up().and_then(|()| work());
-        if result.is_err() {
-            self.save_logs(name).unwrap_or_else(|error| eprintln!("no logs are saved: {error:#}"));
-        }
-        if keep {
-            eprintln!("kept: KUBECONFIG={}", self.layout.kubeconfig().display());
-            return result;
-        }
-        let discarded = program::discard(&self.layout);
-        result.and(discarded)
+    pub fn kubeconfig(&self) -> PathBuf {
+        self.layout.kubeconfig()
     }
 
-    fn up(&self) -> Result<()> {
-        let Some(version) = self.released else { return program::up(&self.layout.settings()) };
-        if self.layout.in_volume {
-            self.fill_volume(version).with_context(|| format!("the sample of {version}"))?;
-            // All but the ports comes from the sample's record.
-            let Settings { cluster, api_port, store_port, page_port, .. } = self.layout.settings();
-            return program::up(&Settings { cluster, api_port, store_port, page_port, ..Settings::default() });
+    /// Starts it in place of what an interrupted run has left.
+    pub fn start(&mut self, slot: u16) -> Result<()> {
+        self.discard()?;
+        self.layout = with_free_ports(&self.layout, slot)?;
+        let mut settings = self.layout.settings();
+        if let Some(version) = self.released {
+            settings = self.unpack(version).with_context(|| format!("the sample of {version}"))?;
         }
-        balsa_tests::unpack_released(version, &self.layout.state).with_context(|| format!("the sample of {version}"))?;
-        // `up` has to find that in the data.
-        program::up(&Settings { stores: None, ..self.layout.settings() })
+        balsa(&program::up_words().each_ref().map(String::as_str), &settings)
+    }
+
+    /// Deletes it without waiting for its pods.
+    pub fn discard(&self) -> Result<()> {
+        balsa(&program::DISCARD, &program::selecting(&self.layout))
+    }
+
+    /// Returns the settings for `up`.
+    fn unpack(&self, version: &str) -> Result<Settings> {
+        if !self.layout.in_volume {
+            balsa_tests::unpack_released(version, &self.layout.state)?;
+            // `up` has to find that in the data.
+            return Ok(Settings { stores: None, ..self.layout.settings() });
+        }
+        self.fill_volume(version)?;
+        // All but the ports comes from the sample's record.
+        let Settings { cluster, api_port, store_port, http_port, https_port, page_port, .. } = self.layout.settings();
+        Ok(Settings { cluster, api_port, store_port, http_port, https_port, page_port, ..Settings::default() })
     }
 
     fn fill_volume(&self, version: &str) -> Result<()> {
@@ -112,19 +148,38 @@ impl TestCluster {
         std::fs::write(record, text.replace("\ncluster: saved\n", &format!("\ncluster: {}\n", self.layout.cluster)))?;
         volume::create(&Engine::connect()?, &self.layout)?;
         let docker = |words: &[&str]| run::output(Command::new("docker").args(words).current_dir(sample.path()));
-        // The clusters of the earlier samples have left this image.
+        // The first cluster of the run has left this image.
         let container = docker(&["create", "--volume", &format!("{}:{MOUNT}", self.layout.volume()), "balsa/pause:1"])?;
         let copied = docker(&["cp", ".", &format!("{}:{MOUNT}", container.trim())]);
         docker(&["rm", container.trim()])?;
         Ok(copied.map(drop)?)
     }
 
-    fn save_logs(&self, name: &str) -> Result<()> {
-        let folder = usual()?.state.join("logs");
-        let archive = folder.join(format!("{name}.tar.gz"));
-        std::fs::create_dir_all(folder)?;
+    /// Saves what `balsa logs` collects.
+    pub fn save_logs(&self, archive: &Path) -> Result<()> {
         // That of an earlier run.
-        std::fs::remove_file(&archive).ok();
-        program::logs(&self.layout, &archive)
+        std::fs::remove_file(archive).ok();
+        balsa(&["logs", "--output", &archive.to_string_lossy()], &program::selecting(&self.layout))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+    use std::net::TcpListener;
+
+    use super::*;
+
+    #[test]
+    fn slots_get_free_ports_of_their_own() -> Result<()> {
+        let first = with_free_ports(&Layout::default(), SLOTS - 1)?;
+        let _taken = TcpListener::bind(("127.0.0.1", first.observer_port()))?;
+        let mut ports = BTreeSet::from([first.observer_port()]);
+        for slot in 0..SLOTS {
+            for port in with_free_ports(&Layout::default(), slot)?.ports() {
+                assert!(ports.insert(port), "slot {slot} got the port {port}, which is taken");
+            }
+        }
+        Ok(())
     }
 }

@@ -57,7 +57,7 @@ impl TestEngine {
                 run::output(Command::new("docker").arg("version")).context("the tests need a Docker Engine")?;
             }
         }
-        let state = clusters::usual()?.state;
+        let state = clusters::first_folder()?;
         let Some(process) = engine::ensure(&state, &say)?.1 else {
             return Ok(Self { pid_file: std::env::var_os(ENGINE).map(PathBuf::from).filter(|file| file.exists()), stops: false });
         };

@@ -1,4 +1,4 @@
-//! Test programs: what cargo has built, the tests in them, and the command that runs some. They run without cargo and its lock.
+//! Test programs: what cargo has built, the tests in them, and the command that runs one. They run without cargo and its lock.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -8,19 +8,33 @@ use balsa_cluster::state::select;
 use balsa_host::run;
 use serde_json::Value;
 
+use super::catalog::{SUITES, Source};
+
 /// An executable of Rust's test harness.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Program {
     pub package: String,
     pub target: String,
+    pub path: PathBuf,
+    /// The name of each test, and whether it is marked `#[ignore]`.
+    pub tests: Vec<(String, bool)>,
     /// The package's.
     folder: PathBuf,
-    path: PathBuf,
 }
 
 impl Program {
-    /// The test programs among cargo's JSON messages.
-    pub fn all_in(messages: &str) -> Vec<Self> {
+    /// The test programs among cargo's JSON messages, in the same order on every machine.
+    pub fn load(messages: &str) -> Result<Vec<Self>> {
+        let mut programs = Self::all_in(messages);
+        programs.sort_by_key(|program| (program.package.clone(), program.target.clone()));
+        for program in &mut programs {
+            let ignored = program.list(&["--ignored"])?;
+            program.tests = program.list(&[])?.into_iter().map(|name| (name.clone(), ignored.contains(&name))).collect();
+        }
+        Ok(programs)
+    }
+
+    fn all_in(messages: &str) -> Vec<Self> {
         messages.lines().filter_map(|line| Self::of_message(&serde_json::from_str(line).ok()?)).collect()
     }
 
@@ -39,17 +53,18 @@ impl Program {
             target: message["target"]["name"].as_str()?.to_owned(),
             folder: folder.to_owned(),
             path: message["executable"].as_str()?.into(),
+            tests: Vec::new(),
         })
     }
 
     /// Whether it is a suite of the catalog, and no unit test.
     pub fn is_suite(&self) -> bool {
-        let mut targets = balsa_tests::catalog::SUITES.iter().flat_map(|suite| suite.targets);
-        self.package == "balsa-tests" && targets.any(|(target, _)| *target == self.target)
+        let is_named = SUITES.iter().any(|suite| matches!(suite.source, Source::Target(target) if target == self.target));
+        self.package == "balsa-tests" && is_named
     }
 
     /// In the folder and with the variables that `cargo test` gives it.
-    pub fn command(&self) -> Result<Command> {
+    fn command(&self) -> Result<Command> {
         let mut command = Command::new(&self.path);
         command.current_dir(&self.folder).env("CARGO_MANIFEST_DIR", &self.folder);
         // insta would ask cargo.
@@ -58,29 +73,23 @@ impl Program {
         Ok(command)
     }
 
-    /// The names of all its tests.
-    pub fn tests(&self) -> Result<Vec<String>> {
-        self.list(&[])
-    }
-
-    /// Of those that are marked `#[ignore]`.
-    pub fn ignored_tests(&self) -> Result<Vec<String>> {
-        self.list(&["--ignored"])
-    }
-
     fn list(&self, flags: &[&str]) -> Result<Vec<String>> {
         let listed = run::output(self.command()?.args(["--list", "--format=terse"]).args(flags));
         let listed = listed.with_context(|| format!("cannot list the tests of {}", self.target))?;
         Ok(listed.lines().filter_map(|line| line.strip_suffix(": test")).map(str::to_owned).collect())
     }
 
-    /// Makes such a command run exactly these tests, ignored or not. `None` for no tests, which the harness would take for all.
-    pub fn select(mut command: Command, tests: &[String]) -> Option<Command> {
-        if tests.is_empty() {
-            return None;
-        }
-        command.args(["--include-ignored", "--exact"]).args(tests);
-        Some(command)
+    /// Runs one test, ignored or not. What it prints is written at once, so that it is there if the test has to be killed.
+    pub fn test(&self, name: &str) -> Result<Command> {
+        let mut command = self.command()?;
+        command.args(["--include-ignored", "--nocapture", "--exact", name]);
+        Ok(command)
+    }
+
+    #[cfg(test)]
+    pub fn made_up(package: &str, target: &str, tests: &[&str]) -> Self {
+        let tests = tests.iter().map(|name| ((*name).to_owned(), false)).collect();
+        Self { package: package.to_owned(), target: target.to_owned(), path: PathBuf::new(), tests, folder: ".".into() }
     }
 }
 

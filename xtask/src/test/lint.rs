@@ -8,9 +8,9 @@ use std::process::{Command, Stdio};
 use anyhow::{Context as _, Result, bail, ensure};
 use balsa_cluster::state::select;
 use balsa_host::run;
+use balsa_skip::skip;
 use serde_json::Value;
 
-use super::summary::Summary;
 use crate::{build, front_end};
 
 /// One path per line; `#` starts a comment.
@@ -45,14 +45,14 @@ const PYTHON: &[&str] = &[
 ];
 
 /// Fails where a new file has a finding, which it prints.
-pub fn lint(summary: &Summary) -> Result<()> {
+pub fn lint() -> Result<()> {
     let root = select::repository()?;
-    python(&root, summary)?;
-    go(&root, summary)?;
-    java(&root, summary)?;
+    python(&root)?;
+    go(&root)?;
+    java(&root)?;
     match front_end::ensure_npm() {
         Ok(()) => run::inherit(&mut front_end::npm("check")?)?,
-        Err(error) => summary.skip("lint of the page", &error),
+        Err(error) => skip(format!("lint of the page: {error}")),
     }
     let new = new_files(&root)?;
     let mut findings = unformatted(&root, &new)?;
@@ -69,7 +69,7 @@ pub fn lint(summary: &Summary) -> Result<()> {
     bail!("{} findings in new files:\n{}", findings.len(), findings.join("\n"))
 }
 
-fn python(root: &Path, summary: &Summary) -> Result<()> {
+fn python(root: &Path) -> Result<()> {
     let tools = root.join("target/python-lint");
     let tool = |name: &str| {
         let mut command = Command::new(tools.join("bin").join(name));
@@ -77,7 +77,7 @@ fn python(root: &Path, summary: &Summary) -> Result<()> {
         command
     };
     if !tools.join("bin/pip").exists() && run::output(Command::new("python3").args(["-m", "venv"]).arg(&tools)).is_err() {
-        summary.skip("lint of the Python files", &"it needs Python with venv");
+        skip("lint of the Python files: it needs Python with venv");
         return Ok(());
     }
     let packages = ["ruff==0.16.9", "mypy==2.3.0", "--requirement=tests/scenarios/requirements.txt"];
@@ -91,9 +91,9 @@ fn python(root: &Path, summary: &Summary) -> Result<()> {
     Ok(())
 }
 
-fn go(root: &Path, summary: &Summary) -> Result<()> {
+fn go(root: &Path) -> Result<()> {
     if !run::exists("go") {
-        summary.skip("lint of the Go files", &"Go is not installed");
+        skip("lint of the Go files: Go is not installed");
         return Ok(());
     }
     let create_pods = "tests/peers/kubernetes/create-pods";
@@ -107,9 +107,9 @@ fn go(root: &Path, summary: &Summary) -> Result<()> {
 }
 
 /// Each `Lab.java` is compiled by itself, because the classes have the same names.
-fn java(root: &Path, summary: &Summary) -> Result<()> {
+fn java(root: &Path) -> Result<()> {
     if !run::exists("javac") {
-        summary.skip("lint of the Java files", &"no JDK is installed");
+        skip("lint of the Java files: no JDK is installed");
         return Ok(());
     }
     let mut programs = vec![

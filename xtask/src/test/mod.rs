@@ -1,135 +1,122 @@
-//! `test`: runs the groups of `balsa_tests::catalog`. README's test command, CI and the scheduled run are this.
+//! `test`: compiles and selects the tests of the catalog, runs them in a pool, and reports. README's command and CI are this.
 
 mod arm64;
 mod builds;
+mod catalog;
 mod clusters;
+#[cfg(test)]
+mod coverage;
 mod engine;
 mod harness;
 mod lint;
-mod suites;
+mod marks;
+mod needs;
+mod options;
+mod pool;
+mod process;
+mod results;
+mod selection;
 mod summary;
-mod units;
+mod worker;
 
-use std::path::PathBuf;
+use std::collections::BTreeSet;
+use std::fs;
+use std::time::Instant;
 
-use anyhow::{Context as _, Result, bail, ensure};
-use balsa_tests::catalog::{self, ALL, EXTENDED, GROUPS, QUICK, Selection, Suite};
-use clap::Args;
-use clap::builder::{BoolishValueParser, PossibleValue, PossibleValuesParser};
+use anyhow::{Context as _, Result, ensure};
+use balsa_cluster::state::select;
+use balsa_host::duration;
 
-use crate::{build, peers};
+use crate::program;
+use catalog::{ALL, EXTENDED, Load, ROTATION, SLOW, SUITES, Suite};
 use engine::TestEngine;
 use harness::Program;
-use summary::{Summary, run_tests};
-use units::Kind;
+use needs::Needs;
+pub use options::Options;
+use pool::Pool;
+use results::{Inputs, Results};
+use selection::{Selection, Test};
+use summary::Row;
+use worker::Environment;
 
-/// Flags of `test`.
-#[derive(Args, Debug, Clone)]
-#[command(after_help = "Tests of one crate, without building anything else: cargo balsa test -p nodeagent [NAME]")]
-pub struct Options {
-    /// Test groups [default: quick; with --only, extended too].
-    #[arg(value_name = "GROUP", value_parser = PossibleValuesParser::new(GROUPS.iter().map(|(name, help)| PossibleValue::new(name).help(help))))]
-    groups: Vec<String>,
-    /// Keep the last test cluster running.
-    #[arg(long)]
-    keep: bool,
-    /// Run only the tests with this text in their name.
-    #[arg(long, value_name = "WORD")]
-    only: Option<String>,
-    /// Fail if a test is skipped because this machine lacks something, such as Go or root.
-    #[arg(long, env = "BALSA_TEST_NO_SKIPS", value_parser = BoolishValueParser::new())]
-    no_skips: bool,
-    /// With `all`: run only this group of it, to spread the run over several machines.
-    #[arg(long, value_name = "GROUP", hide_possible_values = true, value_parser = PossibleValuesParser::new(catalog::parts_of_all()))]
-    part: Option<String>,
-    /// Compile the tests of `quick`, write cargo's list of the programs to this file, and run nothing.
-    #[arg(long, value_name = "FILE", conflicts_with_all = ["groups", "built"])]
-    build_only: Option<PathBuf>,
-    /// Run the programs that --build-only has listed in this file, instead of compiling them.
-    #[arg(long, value_name = "FILE")]
-    built: Option<PathBuf>,
+/// The tests that are written in this program.
+#[derive(Clone, Copy, clap::ValueEnum)]
+pub enum Check {
+    Lint,
+    Arm64,
 }
 
-/// A part that fails does not stop the others.
+impl Check {
+    pub fn run(self) -> Result<()> {
+        match self {
+            Self::Lint => lint::lint(),
+            Self::Arm64 => arm64::test(),
+        }
+    }
+}
+
+/// A test that fails does not stop the others.
 pub fn test(options: &Options) -> Result<()> {
-    let is_all = options.groups.iter().any(|group| group == ALL);
-    ensure!(is_all || options.part.is_none(), "--part is for `all`");
-    let groups = if options.part.is_some() { options.part.as_slice() } else { &options.groups };
-    let selection = Selection::new(groups, options.only.clone());
-    let suites = selection.suites();
+    let started = Instant::now();
+    let selection = options.selection()?;
+    if let Some(program) = &options.program {
+        program::choose(program)?;
+    }
+    let suites: Vec<&Suite> = SUITES.iter().filter(|suite| selection.may_run(suite)).collect();
     if let Some(file) = &options.build_only {
-        return std::fs::write(file, builds::tests(&selection, &suites)?).with_context(|| format!("{}", file.display()));
+        return fs::write(file, builds::tests(&suites)?).with_context(|| format!("{}", file.display()));
     }
-    let summary = Summary::start()?;
-    // It outlives the unit tests, some of which use it.
-    let engine = (!suites.is_empty()).then(|| TestEngine::ensure(!selection.is_only_quick(), options.keep)).transpose()?;
-    let programs = Program::all_in(&match &options.built {
-        Some(file) => std::fs::read_to_string(file).with_context(|| format!("{}", file.display()))?,
-        None => builds::tests(&selection, &suites)?,
-    });
-    if selection.has(QUICK) {
-        let wants = |package: &str, name: &str| catalog::is_quick_unit_test(package, name) && selection.allows(name);
-        summary.part("unit tests of quick", || units::run(&programs, &Kind::Usual, wants, &[], &summary));
+    let programs = Program::load(&match &options.built {
+        Some(file) => fs::read_to_string(file).with_context(|| format!("{}", file.display()))?,
+        None => builds::tests(&suites)?,
+    })?;
+    let tests = selection.choose(selection::tests_of(&programs)?);
+    ensure!(!tests.is_empty(), "no test is selected{}", selection.only.as_ref().map_or("", |_| ": none has that in its name"));
+    if options.list {
+        tests.iter().for_each(|test| println!("{:<9}{}", format!("{:?}", test.level).to_lowercase(), test.title()));
+        return Ok(());
     }
-    std::thread::scope(|scope| {
-        scope.spawn(|| compile_and_lint(&selection, &suites, &summary));
-        if let Some(engine) = &engine {
-            suites::Run { selection: &selection, programs: &programs, engine, summary: &summary }.all(&suites, options.keep);
-        }
-    });
-    after_the_suites(&selection, &summary);
-    drop(engine);
-    if let Some(only) = &selection.only {
-        // cargo chooses the doctests.
-        if !summary.has_tests() && !selection.has("doc") {
-            summary.part("--only", || bail!("no test of these groups has `{only}` in its name"));
-        }
+    if let Some(index) = selection.rotation.filter(|_| selection.has(EXTENDED)) {
+        eprintln!("== part {} of {ROTATION} of the rotation", index + 1);
     }
-    summary.finish(options.no_skips || is_all)
+
+    let root = select::repository()?;
+    let is_whole_level = selection.has(ALL) || selection.has(SLOW);
+    let inputs = Inputs::read(&root, &program::path()?)?;
+    let results = Results::open(root.join(".balsa/results"), &inputs, &tests, is_whole_level && !options.fresh)?;
+    let missing: Vec<&Test> = tests.iter().filter(|test| results.of(test).is_none()).collect();
+    eprintln!("== {} tests to run, {} have passed in earlier calls", missing.len(), tests.len() - missing.len());
+    let environment = environment(&selection, &missing, options.keep)?;
+    process::catch_signals()?;
+    Pool { environment: &environment, results: &results, size: options.pool_size(&selection), keep: options.keep }
+        .run(&missing)?;
+    if let [only] = &missing[..] {
+        print!("{}", worker::read(&results.output(only, false)));
+    }
+
+    let row = |test: &Test| Row {
+        group: test.suite.group,
+        name: test.name.clone(),
+        record: results.of(test),
+        command: options.command_for(test),
+    };
+    let rows: Vec<Row> = tests.iter().map(row).collect();
+    let junit = results.folder.join("junit.xml");
+    fs::write(&junit, summary::junit(&rows)?).with_context(|| format!("{}", junit.display()))?;
+    eprint!("{}", summary::render(&rows)?);
+    for group in &environment.needs.unmet {
+        eprintln!("The group {group} lacks a program: `tests/needs {group}` says which");
+    }
+    eprintln!("This call took {}. JUnit: {}", duration(started.elapsed()), junit.display());
+    summary::verdict(&rows, options.no_skips || is_whole_level)
 }
 
-fn has_late_unit_tests(selection: &Selection) -> bool {
-    selection.has("unit") || selection.has(EXTENDED)
-}
-
-/// The work that needs only the CPU. Suites on a cluster mostly wait, so it runs beside them, at low priority.
-fn compile_and_lint(selection: &Selection, suites: &[&Suite], summary: &Summary) {
-    builds::yield_to_others();
-    let has = |group: &str| suites.iter().any(|suite| suite.group == group);
-    if has("chaos") && has("e2e") && selection.only.is_none() {
-        summary.part("compiling third-party clients", || builds::clients(selection.has("e2e")));
-    }
-    if selection.has("lint") {
-        summary.part("lint", || lint::lint(summary));
-    }
-    if has_late_unit_tests(selection) {
-        summary.part("compiling the unit tests", || {
-            builds::pinned_etcd();
-            builds::unit_tests().map(drop)
-        });
-    }
-}
-
-fn after_the_suites(selection: &Selection, summary: &Summary) {
-    if has_late_unit_tests(selection) {
-        summary.part("unit", || {
-            // Without these, the tests that need them are skipped.
-            let peers = [("BALSA_TEST_ETCD", builds::pinned_etcd()), ("BALSA_TESTDATA", peers::api_test_data())];
-            let wants = |package: &str, name: &str| selection.has_late_unit_test(package, name);
-            units::run(&builds::unit_tests()?, &Kind::Usual, wants, &peers, summary)
-        });
-    }
-    if selection.has("doc") {
-        summary.part("doc", || {
-            run_tests(build::cargo().args(["test", "--workspace", "--doc", "--no-fail-fast"]).args(&selection.only))
-        });
-    }
-    if selection.has("ignored") {
-        summary.part("ignored", || {
-            units::run(&builds::unit_tests()?, &Kind::Ignored, |_, name| selection.allows(name), &[], summary)
-        });
-    }
-    if selection.has("arm64") {
-        summary.part("arm64", arm64::test);
-    }
+/// README's command installs nothing.
+fn environment(selection: &Selection, tests: &[&Test], keep: bool) -> Result<Environment> {
+    let may_install = !selection.is_only_quick();
+    let needs_engine = tests.iter().any(|test| test.load() != Load::Computes);
+    let engine = needs_engine.then(|| TestEngine::ensure(may_install, keep)).transpose()?;
+    let groups: BTreeSet<&str> = tests.iter().map(|test| test.suite.group).collect();
+    let needs = if may_install { Needs::provide(&groups)? } else { Needs::default() };
+    Ok(Environment { engine, needs, go_flags: builds::go_flags() })
 }

@@ -1,153 +1,156 @@
-//! The end of a test run: how each part ended and why, and which tests were skipped.
+//! What a run prints about each test and at its end, its JUnit file, and its verdict.
 
-use std::collections::BTreeSet;
-use std::fmt::Display;
-use std::io::{BufRead as _, BufReader};
-use std::process::{Command, Stdio};
-use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Mutex, PoisonError, mpsc};
-use std::time::{Duration, Instant};
+use std::collections::BTreeMap;
+use std::fmt::Write as _;
+use std::path::Path;
+use std::time::Duration;
 
-use anyhow::{Context as _, Result, ensure};
+use anyhow::{Result, ensure};
+use askama::Template;
 use balsa_host::duration;
-use tempfile::NamedTempFile;
+use balsa_terminal::printable;
 
-/// The lines that the summary repeats of each panic, and of all panics of a part.
-const PANIC_LINES: usize = 8;
-const PART_LINES: usize = 40;
+use super::catalog::Source;
+use super::results::{Outcome, Record};
+use super::selection::Test;
 
-struct Part {
-    name: String,
-    took: Duration,
-    /// Why it failed.
-    error: Option<String>,
+const SLOWEST: usize = 10;
+
+/// Prints a line about a test that has ended. There are thousands of unit tests, so those that pass get none.
+pub fn announce(test: &Test, record: &Record, output: &Path) {
+    let name = format!("{} ({})", record.test, seconds(record.seconds));
+    match &record.outcome {
+        Outcome::Passed if record.first_failure.is_some() => eprintln!("  ✓ {name} on its retry"),
+        Outcome::Passed if matches!(test.suite.source, Source::Unit(_)) => {}
+        Outcome::Passed => eprintln!("  ✓ {name}"),
+        Outcome::Skipped(reason) => eprintln!("  SKIPPED {name}: {reason}"),
+        Outcome::Failed(cause) => eprintln!("  ✗ {name}: {}\n    all its output: {}", printable(cause), output.display()),
+    }
 }
 
-/// Runs tests with their output handed on. The error has the start of each panic, because a CI log may be cut in the middle.
-pub fn run_tests(command: &mut Command) -> Result<()> {
-    let mut child = command.stdout(Stdio::piped()).spawn().context("cannot start the tests")?;
-    let output = BufReader::new(child.stdout.take().context("the tests have no output")?);
-    let (sender, lines) = mpsc::channel();
-    std::thread::spawn(move || {
-        for line in output.split(b'\n').map_while(Result::ok).map(|line| String::from_utf8_lossy(&line).into_owned()) {
-            println!("{line}");
-            sender.send(line).ok();
+fn seconds(seconds: f64) -> String {
+    duration(Duration::from_secs_f64(seconds))
+}
+
+/// A selected test.
+pub struct Row {
+    pub group: &'static str,
+    pub name: String,
+    /// `None` if the run ended before it.
+    pub record: Option<Record>,
+    /// The command that runs it again.
+    pub command: String,
+}
+
+impl Row {
+    fn seconds(&self) -> f64 {
+        self.record.as_ref().map_or(0.0, |record| record.seconds)
+    }
+
+    fn failure(&self) -> Option<String> {
+        let Outcome::Failed(cause) = &self.record.as_ref()?.outcome else { return None };
+        Some(printable(cause))
+    }
+
+    fn skip(&self) -> Option<String> {
+        let Outcome::Skipped(reason) = &self.record.as_ref()?.outcome else { return None };
+        Some(printable(reason))
+    }
+
+    /// Why a test that has passed on its retry had failed.
+    fn first_failure(&self) -> Option<String> {
+        let record = self.record.as_ref().filter(|record| record.outcome == Outcome::Passed)?;
+        record.first_failure.as_deref().map(printable)
+    }
+}
+
+#[derive(Default)]
+struct Counts {
+    tests: usize,
+    passed: usize,
+    failed: usize,
+    skipped: usize,
+    not_run: usize,
+    seconds: f64,
+}
+
+impl Counts {
+    fn of<'r>(rows: impl IntoIterator<Item = &'r Row>) -> Self {
+        let mut counts = Self::default();
+        for row in rows {
+            counts.tests += 1;
+            counts.seconds += row.seconds();
+            match row.record.as_ref().map(|record| &record.outcome) {
+                Some(Outcome::Passed) => counts.passed += 1,
+                Some(Outcome::Failed(_)) => counts.failed += 1,
+                Some(Outcome::Skipped(_)) => counts.skipped += 1,
+                None => counts.not_run += 1,
+            }
         }
-    });
-    let status = child.wait()?;
-    // A process that a test has left behind may keep the pipe open.
-    let panics = panics(std::iter::from_fn(|| lines.recv_timeout(Duration::from_secs(1)).ok()));
-    ensure!(status.success(), "the tests failed ({status}){panics}");
-    Ok(())
+        counts
+    }
 }
 
-/// The start of each panic in the output of tests.
-pub fn panics(lines: impl Iterator<Item = String>) -> String {
-    let (mut kept, mut left) = (Vec::new(), 0);
-    for line in lines {
-        if line.starts_with("thread '") && line.contains(" panicked at ") {
-            left = PANIC_LINES;
+struct Group<'r> {
+    name: &'static str,
+    counts: Counts,
+    rows: Vec<&'r Row>,
+}
+
+#[derive(Template)]
+#[template(path = "junit.xml")]
+struct Junit<'r> {
+    groups: Vec<Group<'r>>,
+}
+
+fn groups(rows: &[Row]) -> Vec<Group<'_>> {
+    let mut by_name: BTreeMap<&str, Vec<&Row>> = BTreeMap::new();
+    for row in rows {
+        by_name.entry(row.group).or_default().push(row);
+    }
+    by_name.into_iter().map(|(name, rows)| Group { name, counts: Counts::of(rows.iter().copied()), rows }).collect()
+}
+
+pub fn junit(rows: &[Row]) -> Result<String> {
+    Ok(Junit { groups: groups(rows) }.render()?)
+}
+
+/// It repeats the cause of each failure, because a CI log may be cut in the middle.
+pub fn render(rows: &[Row]) -> Result<String> {
+    let mut text =
+        format!("\n{:<20}{:>8}{:>8}{:>9}{:>9}{:>14}\n", "Group", "passed", "failed", "skipped", "not run", "sum of times");
+    for Group { name, counts, .. } in groups(rows) {
+        let Counts { passed, failed, skipped, not_run, .. } = counts;
+        writeln!(text, "{name:<20}{passed:>8}{failed:>8}{skipped:>9}{not_run:>9}{:>14}", seconds(counts.seconds))?;
+    }
+    let mut slowest: Vec<&Row> = rows.iter().filter(|row| row.record.is_some()).collect();
+    slowest.sort_by(|a, b| b.seconds().total_cmp(&a.seconds()));
+    writeln!(text, "\nThe slowest tests")?;
+    for row in slowest.into_iter().take(SLOWEST) {
+        writeln!(text, "{:>14}  {} {}", seconds(row.seconds()), row.group, row.name)?;
+    }
+    for row in rows {
+        let Row { group, name, command, .. } = row;
+        if let Some(reason) = row.skip() {
+            writeln!(text, "\nSKIPPED {group} {name}: {reason}")?;
         }
-        left = if line.is_empty() { 0 } else { left };
-        if left > 0 && kept.len() < PART_LINES {
-            kept.push(format!("\n    {line:.600}"));
-            left -= 1;
+        if let Some(cause) = row.first_failure() {
+            writeln!(text, "\nRETRIED {group} {name} passed alone. Beside other tests it had failed: {cause}")?;
+        }
+        if let Some(cause) = row.failure() {
+            writeln!(text, "\nFAILED {group} {name}: {cause}\n  To repeat it: {command}")?;
         }
     }
-    kept.concat()
+    let Counts { passed, failed, skipped, .. } = Counts::of(rows);
+    writeln!(text, "\n{passed} passed, {failed} failed, {skipped} skipped")?;
+    Ok(text)
 }
 
-/// Shared by the threads of a run.
-pub struct Summary {
-    started: Instant,
-    parts: Mutex<Vec<Part>>,
-    /// `balsa_skip::skip` appends to it.
-    skips: NamedTempFile,
-    /// The skips of the run itself.
-    own_skips: Mutex<Vec<String>>,
-    /// How many tests and scripts were selected.
-    tests: AtomicUsize,
-}
-
-impl Summary {
-    pub fn start() -> Result<Self> {
-        Ok(Self {
-            started: Instant::now(),
-            parts: Mutex::default(),
-            own_skips: Mutex::default(),
-            tests: AtomicUsize::new(0),
-            skips: NamedTempFile::new().context("cannot create a temporary file")?,
-        })
-    }
-
-    /// Runs one part, and prints and notes how it ended.
-    pub fn part(&self, name: &str, work: impl FnOnce() -> Result<()>) {
-        let started = Instant::now();
-        let result = work();
-        let took = started.elapsed();
-        match &result {
-            Ok(()) => eprintln!("== {name}: done in {}", duration(took)),
-            Err(error) => eprintln!("== {name}: FAILED after {}: {error:#}", duration(took)),
-        }
-        self.parts.lock().unwrap_or_else(PoisonError::into_inner).push(Part {
-            name: name.to_owned(),
-            took,
-            error: result.err().map(|error| format!("{error:#}")),
-        });
-    }
-
-    /// Makes the tests that this command runs report their skips here.
-    pub fn collect_skips<'c>(&self, command: &'c mut Command) -> &'c mut Command {
-        command.env(balsa_skip::LIST, self.skips.path())
-    }
-
-    /// Notes a test or a check that this machine cannot run.
-    pub fn skip(&self, what: &str, reason: &dyn Display) {
-        let line = format!("{what}: {}", reason.to_string().lines().next().unwrap_or_default());
-        eprintln!("SKIPPED {line}");
-        self.own_skips.lock().unwrap_or_else(PoisonError::into_inner).push(line);
-    }
-
-    /// The skips that tests have reported so far.
-    pub fn skips(&self) -> Result<Vec<String>> {
-        let list = std::fs::read_to_string(self.skips.path()).context("cannot read the list of skipped tests")?;
-        Ok(list.lines().map(str::to_owned).collect())
-    }
-
-    pub fn count(&self, tests: usize) {
-        self.tests.fetch_add(tests, Ordering::Relaxed);
-    }
-
-    pub fn has_tests(&self) -> bool {
-        self.tests.load(Ordering::Relaxed) > 0
-    }
-
-    pub fn finish(self, no_skips: bool) -> Result<()> {
-        let list = [self.skips()?, self.own_skips.into_inner().unwrap_or_else(PoisonError::into_inner)].concat();
-        let skips = list.iter().map(String::as_str).collect();
-        let parts = self.parts.into_inner().unwrap_or_else(PoisonError::into_inner);
-        eprint!("{}", render(&parts, &skips));
-        verdict(&parts, &skips, no_skips)?;
-        eprintln!("\nAll done in {}", duration(self.started.elapsed()));
-        Ok(())
-    }
-}
-
-fn render(parts: &[Part], skips: &BTreeSet<&str>) -> String {
-    let row = |part: &Part| {
-        format!("  {:<32}{:<8}{:>12}\n", part.name, if part.error.is_none() { "ok" } else { "FAILED" }, duration(part.took))
-    };
-    let rows: String = parts.iter().map(row).collect();
-    let skipped: String = skips.iter().map(|skip| format!("  {skip}\n")).collect();
-    let error = |part: &Part| Some(format!("\n{}: {:.4000}\n", part.name, part.error.as_ref()?));
-    let errors: String = parts.iter().filter_map(error).collect();
-    format!("\nSummary\n{rows}{errors}\nSkipped tests: {}\n{skipped}", skips.len())
-}
-
-fn verdict(parts: &[Part], skips: &BTreeSet<&str>, no_skips: bool) -> Result<()> {
-    let failed: Vec<&str> = parts.iter().filter(|part| part.error.is_some()).map(|part| part.name.as_str()).collect();
-    ensure!(failed.is_empty(), "failed: {}", failed.join(", "));
-    ensure!(!no_skips || skips.is_empty(), "tests were skipped, which `all`, --no-skips and BALSA_TEST_NO_SKIPS forbid");
+pub fn verdict(rows: &[Row], no_skips: bool) -> Result<()> {
+    let Counts { tests, failed, skipped, not_run, .. } = Counts::of(rows);
+    ensure!(not_run == 0, "interrupted: {not_run} of {tests} tests have not run");
+    ensure!(failed == 0, "{failed} of {tests} tests failed");
+    ensure!(!no_skips || skipped == 0, "tests were skipped, which `all`, `slow`, --no-skips and BALSA_TEST_NO_SKIPS forbid");
     Ok(())
 }
 
@@ -155,22 +158,43 @@ fn verdict(parts: &[Part], skips: &BTreeSet<&str>, no_skips: bool) -> Result<()>
 mod tests {
     use super::*;
 
-    #[test]
-    fn the_summary_repeats_why_a_test_failed() {
-        let script =
-            "printf 'test a ... FAILED\\nthread '\\''a'\\'' panicked at a.rs:1:\\nno leader\\n\\nfailures:\\n'; exit 101";
-        let error = run_tests(Command::new("sh").args(["-c", script])).err().map(|error| error.to_string());
-        let text = render(&[Part { name: "chaos".to_owned(), took: Duration::ZERO, error }], &BTreeSet::new());
-        assert!(text.contains("101)\n    thread 'a' panicked at a.rs:1:\n    no leader\n\nSkipped"), "{text}");
+    fn row(outcome: Option<Outcome>, first_failure: Option<&str>) -> Row {
+        let first_failure = first_failure.map(str::to_owned);
+        let record =
+            outcome.map(|outcome| Record { key: String::new(), test: String::new(), outcome, seconds: 2.0, first_failure });
+        Row { group: "chaos", name: "a".to_owned(), record, command: "cargo balsa test chaos --only a".to_owned() }
     }
 
     #[test]
-    fn skips_are_named_and_fail_only_on_request() {
-        let part =
-            |passed: bool| Part { name: "unit".to_owned(), took: Duration::from_secs(2), error: (!passed).then(String::new) };
-        let (skips, none) = (BTreeSet::from(["helm: Go is not installed"]), BTreeSet::new());
-        assert!(render(&[part(true)], &skips).ends_with("Skipped tests: 1\n  helm: Go is not installed\n"));
-        assert!(verdict(&[part(true)], &skips, false).is_ok() && verdict(&[part(true)], &none, true).is_ok());
-        assert!(verdict(&[part(true)], &skips, true).is_err() && verdict(&[part(false)], &none, false).is_err());
+    fn a_run_passes_only_if_every_test_has_run_and_none_has_failed() {
+        let passes = |outcome, no_skips| verdict(&[row(Some(Outcome::Passed), None), row(outcome, None)], no_skips).is_ok();
+        assert!(passes(Some(Outcome::Passed), true));
+        assert!(passes(Some(Outcome::Skipped(String::new())), false));
+        assert!(!passes(Some(Outcome::Skipped(String::new())), true));
+        assert!(!passes(Some(Outcome::Failed(String::new())), false));
+        assert!(!passes(None, false));
+    }
+
+    #[test]
+    fn failures_retries_and_skips_are_reported_and_their_text_stays_text() -> Result<()> {
+        let rows = [
+            row(Some(Outcome::Failed("<b>\u{1b}".to_owned())), None),
+            row(Some(Outcome::Passed), Some("no leader")),
+            row(Some(Outcome::Skipped("no Go".to_owned())), None),
+        ];
+        let text = render(&rows)?;
+        for part in
+            ["To repeat it: cargo balsa test chaos --only a", "had failed: no leader", "a: no Go", "1 passed, 1 failed, 1 sk"]
+        {
+            assert!(text.contains(part), "{part}: {text}");
+        }
+        let xml = junit(&rows)?;
+        for part in
+            [r#"tests="3" failures="1" skipped="1""#, "<failure>&#60;b&#62;", "<flakyFailure", r#"<skipped message="no Go""#]
+        {
+            assert!(xml.contains(part), "{part}: {xml}");
+        }
+        assert!(!text.contains('\u{1b}') && !xml.contains('\u{1b}'));
+        Ok(())
     }
 }

@@ -427,6 +427,7 @@ mod tests {
 
     /// Against the bytes that Kubernetes' own types give. `cargo balsa test` sets `BALSA_TESTDATA` to `testdata/HEAD` of the
     /// Go module k8s.io/api.
+    #[balsa_mark::mark(core)]
     #[test]
     fn byte_for_byte() {
         let Ok(folder) = std::env::var("BALSA_TESTDATA") else {

@@ -40,6 +40,7 @@ fn logs_by_every_option() {
     has(&shell.fails("logs nope"), &["pods \"nope\" not found"]);
 }
 
+#[balsa_tests::mark(quick)]
 #[test]
 fn exec_attach_and_copies() {
     let shell = started("ac-exec");

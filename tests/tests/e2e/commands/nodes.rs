@@ -29,7 +29,6 @@ fn node_of(shell: &Shell) -> String {
 
 #[test]
 fn a_node_is_drained_and_comes_back() {
-    let _nodes = crate::nodes();
     let shell = Shell::new("ac-drain");
     shell.feed("apply", PODS);
     let node = node_of(&shell);

@@ -93,6 +93,7 @@ fn listed(ctl: &Ctl) -> Vec<String> {
     lines.filter_map(|line| line.trim().split('\t').next()).map(|name| name.trim().to_owned()).collect()
 }
 
+#[balsa_tests::mark(no_cluster)]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn every_command_of_the_help_works() {
     let stores = Stores::start().await;

@@ -2,6 +2,7 @@
 
 use super::Ctl;
 
+#[balsa_tests::mark(core)]
 #[test]
 fn put_get_txn_lease_compact_and_status_work_on_any_replica() {
     let ctl = Ctl::under_test();

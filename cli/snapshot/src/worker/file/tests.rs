@@ -147,6 +147,7 @@ fn a_full_disk_is_not_blamed_on_the_file() {
     assert_eq!(format!("{error:#}"), "full");
 }
 
+#[balsa_mark::mark(core)]
 #[test]
 fn a_saved_file_of_version_1_opens_whole() {
     let root = tempdir().unwrap();
