@@ -1,5 +1,4 @@
-//! Helm, built as a tool of the client-go program's module so that client-go compiles once, with a chart that has one of
-//! everything: a definition of a custom resource, hooks, a test. It runs where Go is on PATH, else the test says that it did not run.
+//! Helm 4, with a chart that has one of everything: a definition of a custom resource, hooks, a test.
 
 use std::path::PathBuf;
 use std::process::Command;
@@ -7,23 +6,13 @@ use std::process::Command;
 use balsa_tests::{Cluster, Said, repository, run};
 use serde_json::Value;
 
-use crate::go_client::{cannot_fetch, go};
-
-/// The program; none where there is no Go, or it cannot fetch the module.
+/// `None` if the test has to be skipped.
 fn program() -> Option<PathBuf> {
-    let Some(go) = go() else {
-        balsa_skip::skip("Go is not installed");
-        return None;
-    };
-    let ours = std::env::var_os("CARGO_TARGET_DIR").map_or_else(|| repository().join("target"), PathBuf::from);
-    let program = ours.join("helm/helm");
-    let mut build = Command::new(go);
-    let said = run(build.arg("build").arg("-o").arg(&program).arg("helm.sh/helm/v4/cmd/helm").current_dir(repository().join("tests/kubernetes-client-go")));
-    if cannot_fetch(&said) {
-        return None;
+    let program = balsa_host::run::find("helm");
+    if program.is_none() {
+        balsa_skip::skip("Helm is not installed");
     }
-    assert!(said.success, "go build: {}{}", said.out, said.err);
-    Some(program)
+    program
 }
 
 struct Helm {
