@@ -144,12 +144,14 @@ fn patient(word: &str) -> String {
 /// Asks `condition` again until it gives something; panics with its last word after `limit`.
 pub fn wait_for<T>(what: &str, limit: Duration, mut condition: impl FnMut() -> Result<T, String>) -> T {
     let limit = limit * patience();
-    let deadline = Instant::now() + limit;
+    let started = Instant::now();
     loop {
+        // Each call of kubectl takes 60 ms of CPU from the tests beside this one, so a long wait asks less often.
+        let pause = (started.elapsed() / 10).clamp(Duration::from_millis(100), Duration::from_millis(500));
         match condition() {
             Ok(value) => return value,
-            Err(last) if Instant::now() > deadline => panic!("{what}: not within {limit:?}; last seen: {last}"),
-            Err(_) => std::thread::sleep(Duration::from_millis(100) * patience()),
+            Err(last) if started.elapsed() > limit => panic!("{what}: not within {limit:?}; last seen: {last}"),
+            Err(_) => std::thread::sleep(pause * patience()),
         }
     }
 }

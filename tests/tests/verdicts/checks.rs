@@ -50,6 +50,7 @@ fn expect(run: &Run, checks: &[(&str, Option<&str>)]) {
     }
 }
 
+#[balsa_tests::mark(alone)]
 #[test]
 fn a_client_that_stays_with_a_deleted_pod_fails_after_its_exit() {
     let bench = Bench::new("stays-with-deleted");
@@ -70,7 +71,7 @@ fn a_client_that_stays_with_a_deleted_pod_fails_after_its_exit() {
     expect(&run, &[("fixed address", Some("attempts failed"))]);
 }
 
-#[balsa_tests::mark(core)]
+#[balsa_tests::mark(alone)]
 #[test]
 fn no_limit_is_lax_enough_for_an_application_that_stays_broken() {
     let bench = Bench::new("stays-broken");

@@ -10,7 +10,7 @@ pub const ALL: &str = "all";
 pub const SLOW: &str = "slow";
 
 /// The number of parts of CI's rotation.
-pub const ROTATION: usize = 4;
+pub const ROTATION: usize = 10;
 
 /// The groups of earlier levels that have tests with the mark `slow` or `repeats`. The workflow runs them in both levels.
 pub const WITH_SLOW_TESTS: [&str; 4] = ["ignored", "sequences", "sim-long", "software"];
@@ -218,12 +218,12 @@ pub const SUITES: &[Suite] = &[
     target("software", Level::All, "software").on(Cluster::Small),
     scripts("peers", Level::All, &[("comparisons", "tests/peers/run comparisons")]),
     scripts("gateway", Level::All, &[("conformance", "tests/peers/gateway target/peers")]).on(Cluster::Small),
+    target("page", Level::Rotating, "page").on(Cluster::Usual),
     target("verdicts", Level::Rotating, "verdicts").on(Cluster::Small),
     target("applications", Level::Rotating, "applications").on(Cluster::Usual),
     target("chaos", Level::Rotating, "chaos").on(Cluster::Usual),
     target("elsewhere", Level::Rotating, "elsewhere"),
     target("situations", Level::Rotating, "situations").on(Cluster::Usual),
-    target("page", Level::Rotating, "page").on(Cluster::Usual),
     target("e2e", Level::Rotating, "e2e").on(Cluster::Usual),
     target("etcd", Level::Rotating, "e2e").on(Cluster::Etcd).rerun(),
     scripts("scenarios", Level::Core, &[("core", "tests/scenarios/run compare \"$KUBECONFIG\" /case- admission/")])

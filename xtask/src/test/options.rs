@@ -101,8 +101,10 @@ impl Options {
         } else {
             SLOTS.min(2 * cpus)
         };
-        // Many unit tests wait for timers.
-        Size { waiting: self.jobs.unwrap_or(waiting), computing: 2 * cpus }
+        let waiting = self.jobs.unwrap_or(waiting);
+        // Many unit tests wait for timers. Several clusters fill those gaps.
+        let computing = if waiting > 1 { cpus } else { 2 * cpus };
+        Size { waiting, computing }
     }
 
     /// The command that runs this test in the same way.

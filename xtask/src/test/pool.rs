@@ -83,7 +83,7 @@ impl Pool<'_> {
             for _ in 0..self.size.computing {
                 scope.spawn(|| {
                     // Tests that wait have deadlines. On Linux the nice value belongs to the thread.
-                    rustix::process::nice(10).ok();
+                    rustix::process::nice(5).ok();
                     self.work(&mut Worker::new(self.environment, 0), &queue, &[Load::Computes]);
                 });
             }
@@ -155,7 +155,8 @@ fn only_run() -> Result<impl Sized> {
 fn make_images() -> Result<()> {
     let mut cluster = TestCluster::new(Cluster::Small, 0, None)?;
     let started = cluster.start(0);
-    started.and(cluster.discard())
+    let discarded = cluster.discard();
+    started.and(discarded)
 }
 
 fn discard_cluster(worker: &mut Worker) {

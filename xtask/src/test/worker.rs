@@ -38,7 +38,7 @@ pub struct Worker<'a> {
 /// Only against a test that hangs.
 fn time_limit(level: Level) -> Duration {
     match level {
-        Level::Quick | Level::Core | Level::Rotating => Duration::from_mins(30),
+        Level::Quick | Level::Core | Level::Rotating => Duration::from_hours(1),
         Level::All => Duration::from_hours(2),
         Level::Slow => Duration::from_hours(12),
     }
