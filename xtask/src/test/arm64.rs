@@ -6,31 +6,13 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result};
 use balsa_cluster::state::select;
-use balsa_host::needs::{Need, Packages, ensure};
 use balsa_host::run;
-
-use super::engine::KUBECTL;
 
 const TARGET: &str = "aarch64-unknown-linux-gnu";
 const EMULATOR: &str = "qemu-aarch64-static";
 
-const TOOLS: [&Need; 3] = [
-    &Need {
-        what: "a C++ compiler for arm64",
-        packages: Packages { apt: &["g++-aarch64-linux-gnu"], dnf: &[], zypper: &[], pacman: &[] },
-        present: || run::exists("aarch64-linux-gnu-g++"),
-    },
-    &Need {
-        what: EMULATOR,
-        packages: Packages { apt: &["qemu-user-static"], dnf: &[], zypper: &[], pacman: &[] },
-        present: || run::exists(EMULATOR),
-    },
-    &KUBECTL,
-];
-
+/// `tests/needs arm64` provides the cross compiler, the Rust target and the emulator.
 pub fn test() -> Result<()> {
-    ensure(&TOOLS, &|text| eprintln!("  … {text}"))?;
-    run::inherit(Command::new("rustup").args(["target", "add", TARGET]))?;
     let root = select::repository()?;
     let rocksdb = balsa_start::rocksdb::library(&root, "aarch64")?.context("RocksDB does not compile for arm64")?;
     let folder = root.join("target/arm64");

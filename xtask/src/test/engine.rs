@@ -12,7 +12,7 @@ use balsa_host::run;
 use super::clusters;
 
 /// To talk to a cluster; any kubectl on PATH is preferred to the distribution's.
-pub const KUBECTL: Need = Need {
+const KUBECTL: Need = Need {
     what: "kubectl",
     packages: Packages {
         apt: &["kubectl", "kubernetes-client"],
