@@ -3,7 +3,7 @@
 use super::*;
 
 fn programs() -> Vec<Program> {
-    let rotating = (0..2 * ROTATION).map(|number| format!("many::test{number}"));
+    let rotating = (0..2 * ROTATION).map(|number| format!("many::test{number:02}"));
     let chaos: Vec<String> = rotating.chain(["leader::kill::marked_core".to_owned()]).collect();
     vec![
         Program::made_up("balsa-tests", "e2e", &["tour::run::marked_quick", "dev::run::marked_no_cluster"]),
@@ -53,7 +53,7 @@ fn each_part_of_the_rotation_has_the_core_and_together_they_have_each_test_once(
         assert_eq!([runs(&part(index), "leader::").len(), runs(&part(index), "many::").len()], [1, 2]);
     }
     for number in 0..2 * ROTATION {
-        assert_eq!((0..ROTATION).flat_map(|index| runs(&part(index), &format!("many::test{number}"))).count(), 1);
+        assert_eq!((0..ROTATION).flat_map(|index| runs(&part(index), &format!("many::test{number:02}"))).count(), 1);
     }
 }
 
