@@ -35,7 +35,9 @@ pub fn path() -> Result<PathBuf> {
 /// Makes [`path`] this program for the rest of the run.
 pub fn choose(program: &Path) -> Result<()> {
     let path = program.canonicalize().with_context(|| format!("--program {}", program.display()))?;
-    let version = balsa_host::run::output(Command::new(&path).arg("--version")).context("--program")?;
+    // With this variable, it would call itself `cargo balsa`.
+    let version =
+        balsa_host::run::output(Command::new(&path).arg("--version").env_remove("BALSA_COMMAND")).context("--program")?;
     ensure!(version.starts_with("balsa "), "--program {}: this is not Balsa's program", program.display());
     CHOSEN.get_or_init(|| path);
     Ok(())
