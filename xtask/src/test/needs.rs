@@ -12,7 +12,7 @@ use crate::front_end;
 pub struct Needs {
     /// By group and name.
     variables: BTreeMap<&'static str, BTreeMap<String, String>>,
-    /// The groups that lack something. Their tests run, and those that need it are skipped.
+    /// The groups that lack something. Their tests run, and those that need it skip or fail.
     pub unmet: BTreeSet<&'static str>,
 }
 

@@ -44,6 +44,14 @@ fn time_limit(level: Level) -> Duration {
     }
 }
 
+/// README promises that its command tries a cluster with nothing but Docker and kubectl.
+fn outcome_of_skip(test: &Test, reason: String) -> Outcome {
+    if test.level == Level::Quick && test.cluster() != Cluster::None {
+        return Outcome::Failed(format!("a test on README's cluster was skipped: {reason}"));
+    }
+    Outcome::Skipped(reason)
+}
+
 impl<'a> Worker<'a> {
     /// Workers that run at the same time and start clusters need different slots.
     pub fn new(environment: &'a Environment, slot: u16) -> Self {
@@ -58,7 +66,7 @@ impl<'a> Worker<'a> {
         fs::remove_file(output).ok();
         let error = match self.prepare(test, output).and_then(|()| self.execute(test, output)) {
             Ok(skips) if skips.is_empty() => return Outcome::Passed,
-            Ok(skips) => return Outcome::Skipped(skips),
+            Ok(skips) => return outcome_of_skip(test, skips),
             Err(error) => error,
         };
         self.is_spoiled = true;
@@ -164,6 +172,7 @@ mod tests {
     use super::super::catalog::SUITES;
     use super::super::harness::Program;
     use super::super::marks::Marks;
+    use super::super::selection::tests_of;
     use super::*;
 
     fn outcome(action: Action) -> Outcome {
@@ -185,6 +194,16 @@ mod tests {
             Outcome::Failed(cause) => cause,
             other => panic!("{other:?}"),
         }
+    }
+
+    #[test]
+    fn a_skip_on_the_cluster_of_quick_is_a_failure() -> Result<()> {
+        let programs = [Program::made_up("balsa-tests", "chaos", &["a::marked_quick", "b"])];
+        let mut tests = tests_of(&programs)?;
+        tests.retain(|test| test.suite.group == "chaos");
+        assert!(matches!(outcome_of_skip(&tests[0], String::new()), Outcome::Failed(_)));
+        assert!(matches!(outcome_of_skip(&tests[1], String::new()), Outcome::Skipped(_)));
+        Ok(())
     }
 
     #[test]
