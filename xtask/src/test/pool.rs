@@ -166,8 +166,36 @@ fn discard_cluster(worker: &mut Worker) {
 #[cfg(test)]
 mod tests {
     use super::super::harness::Program;
-    use super::super::selection::tests_of;
+    use super::super::needs::Needs;
+    use super::super::results::Inputs;
+    use super::super::selection::{Action, tests_of};
     use super::*;
+
+    #[test]
+    fn a_failure_beside_another_test_gets_one_retry_that_keeps_its_cause() -> Result<()> {
+        let folder = tempfile::tempdir()?;
+        let lint = tests_of(&[])?.remove(0);
+        let script = |name: &str, line: &str| Test {
+            name: name.to_owned(),
+            action: Action::Script(format!("cd '{}'; {line}", folder.path().display()).leak()),
+            ..lint.clone()
+        };
+        // Each waits for the other, so they overlap.
+        let tests = [
+            script("flaky", "[ -e a ] && exit; touch a; until [ -e b ]; do sleep 0.05; done; echo too busy; false"),
+            script("sound", "touch b; until [ -e a ]; do sleep 0.05; done"),
+        ];
+        let results = Results::open(folder.path().join("results"), &Inputs::default(), &tests, false)?;
+        let environment = Environment { engine: None, needs: Needs::default(), go_flags: String::new() };
+        let size = Size { waiting: 0, computing: 2 };
+        Pool { environment: &environment, results: &results, size, keep: false }.run(&Vec::from_iter(&tests))?;
+
+        let [flaky, sound] = tests.each_ref().map(|test| results.of(test).expect("a record"));
+        assert_eq!((flaky.outcome, sound.outcome), (Outcome::Passed, Outcome::Passed));
+        assert!(flaky.first_failure.is_some_and(|cause| cause.contains("too busy")));
+        assert_eq!(sound.first_failure, None);
+        Ok(())
+    }
 
     #[test]
     fn workers_spread_over_the_suites_and_leave_the_tests_that_run_alone() -> Result<()> {
