@@ -14,8 +14,6 @@ use rustls::client::Resumption;
 use rustls::{ClientConfig, ClientConnection, StreamOwned};
 use serde_json::{Value, json};
 
-const REPOSITORY: &str = "https://argoproj.github.io/argo-helm";
-const VERSION: &str = "10.1.1";
 const NAMESPACE: &str = "argocd";
 const DEFINITIONS: [&str; 3] = ["applications.argoproj.io", "applicationsets.argoproj.io", "appprojects.argoproj.io"];
 
@@ -26,16 +24,12 @@ pub fn helm(home: &Path) -> Command {
 }
 
 /// The chart's folder; `None` if the test has to be skipped.
-pub fn chart(home: &Path) -> Option<PathBuf> {
-    if let Some(folder) = std::env::var_os("BALSA_TEST_ARGO_CD_CHART") {
-        return Some(folder.into());
+pub fn chart() -> Option<PathBuf> {
+    let folder = std::env::var_os("BALSA_TEST_ARGO_CD_CHART");
+    if folder.is_none() {
+        balsa_skip::skip("BALSA_TEST_ARGO_CD_CHART is not set");
     }
-    let said = run(helm(home).args(["pull", "argo-cd", "--repo", REPOSITORY, "--version", VERSION, "--untar"]).current_dir(home));
-    if !said.success {
-        balsa_skip::skip(format!("BALSA_TEST_ARGO_CD_CHART is not set, and helm cannot pull the chart: {}", said.err));
-        return None;
-    }
-    Some(home.join("argo-cd"))
+    folder.map(PathBuf::from)
 }
 
 /// A client that makes a new connection, with a whole handshake, for each request. It never retries.
@@ -158,7 +152,7 @@ fn the_chart_is_installed_with_its_whole_definitions_while_other_requests_are_an
         return;
     }
     let home = tempfile::tempdir().expect("a folder");
-    let Some(chart) = chart(home.path()) else { return };
+    let Some(chart) = chart() else { return };
     let cluster = Cluster::under_test();
     let _namespace = cluster.namespace(NAMESPACE);
     let _leftovers = Leftovers(&cluster);

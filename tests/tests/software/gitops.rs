@@ -123,7 +123,7 @@ fn an_application_is_synced_in_a_clone_and_after_an_import_on_another_engine() {
         return;
     }
     let folder = tempfile::tempdir().unwrap();
-    let Some(chart) = argo_cd::chart(folder.path()) else { return };
+    let Some(chart) = argo_cd::chart() else { return };
     let _images = images();
     let source = Laptop::new("balsa-test-argo");
     source.ok("up", &SMALL);

@@ -31,7 +31,7 @@ use crate::program;
 use catalog::{ALL, EXTENDED, Load, ROTATION, SLOW, SUITES, Suite};
 use engine::TestEngine;
 use harness::Program;
-use needs::Needs;
+pub use needs::Needs;
 pub use options::Options;
 use pool::Pool;
 use results::{Inputs, Results};
