@@ -186,7 +186,7 @@ impl Sequence {
         match self.rng.random_range(0..10) {
             0 => self.wipe(),
             1 | 2 => drop(self.finishes(self.laptop.command("down", &[]), "down")),
-            3 => drop(self.run_or_kill(self.compose(&["down", "--timeout=2"]), "compose down")),
+            3 => drop(self.finishes(self.compose(&["down", "--timeout=2"]), "compose down")),
             4 | 5 => self.compose_up(),
             _ => {
                 let flags = self.flags();
