@@ -92,19 +92,11 @@ jobs:
         if: contains(matrix.test, 'podman')
         run: sudo sysctl kernel.apparmor_restrict_unprivileged_userns=0
 
-      - name: Start a Docker Engine that the tests may kill
-        # A chaos test kills the engine named in BALSA_TEST_ENGINE. Under systemd `balsa up` would only start the service
-        # again and write no such file, so the engine is started here as `up` starts it without systemd.
-        run: |
-          sudo systemctl stop docker.socket docker.service containerd.service
-          sudo rm -f /run/containerd/containerd.sock
-          mkdir -p .balsa
-          sudo setsid --fork sh -c 'echo $$ >.balsa/dockerd.pid; exec dockerd --live-restore </dev/null >.balsa/dockerd.log 2>&1'
-          timeout 60 sh -c 'until sudo docker info >/dev/null 2>&1; do sleep 1; done'
+      - uses: ./.github/actions/engine
 
       - name: Test
         # As root, for the tests that need network namespaces, nftables and mounts, and for the packages of tests/needs.
-        run: sudo --preserve-env=HOME,CONDA env PATH="$PATH" BALSA_TEST_ENGINE="$PWD/.balsa/dockerd.pid" cargo balsa test ${{ matrix.test }}
+        run: sudo --preserve-env=HOME,CONDA,BALSA_TEST_ENGINE env PATH="$PATH" cargo balsa test ${{ matrix.test }}
 
       - name: Make the logs readable
         if: failure()

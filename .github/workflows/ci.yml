@@ -37,11 +37,13 @@ jobs:
             ~/.cargo/registry
           key: test-${{ runner.arch }}-${{ hashFiles('rust-toolchain.toml', 'Cargo.toml', 'Cargo.lock', 'tests/*/Cargo.lock', 'deploy/busybox.sh', 'tests/needs', 'xtask/start/src/rocksdb.rs') }}
 
+      - uses: ./.github/actions/engine
+
       - name: Test
         # As root, for the tests that need network namespaces, nftables and mounts. `.ci/run` builds in the folder made here.
         run: |
           mkdir -p ~/.cache/balsa/target
-          sudo env HOME="$HOME" CONDA="$CONDA" PATH="$PATH" bash .ci/run
+          sudo --preserve-env=HOME,CONDA,BALSA_TEST_ENGINE env PATH="$PATH" bash .ci/run
 
       - name: Prepare the cache
         # Balsa's own crates are compiled again in every run, and their test programs are large.
