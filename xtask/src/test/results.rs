@@ -1,9 +1,9 @@
 //! The results of tests, kept in `.balsa/results` so that a later call can go on. A result counts only for the same inputs.
 
 use std::collections::BTreeMap;
+use std::collections::btree_map::Entry;
 use std::fs::{self, File};
 use std::io::Write as _;
-use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
@@ -13,7 +13,6 @@ use balsa_cluster::support::archive::hex;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest as _, Sha256};
 
-use super::catalog::Source;
 use super::selection::{Action, Test};
 
 /// One record in each line, in the order in which the tests ended.
@@ -47,7 +46,7 @@ pub struct Record {
 pub struct Inputs {
     /// The program under test, the variables that steer tests, and the files of the checkout but for Rust.
     common: String,
-    /// The Rust files, which lint and the tidy tests read.
+    /// The Rust files. They stand for the executables of the unit tests, and lint and the tidy tests read them.
     sources: String,
 }
 
@@ -55,8 +54,7 @@ impl Inputs {
     pub fn read(root: &Path, program: &Path) -> Result<Self> {
         let mut common = Sha256::new();
         let mut sources = Sha256::new();
-        let mut file = File::open(program).with_context(|| format!("{}", program.display()))?;
-        std::io::copy(&mut file, &mut common)?;
+        common.update(hash_of(program)?);
         let variables: BTreeMap<_, _> = std::env::vars_os().collect();
         for (name, value) in variables {
             let name = name.to_string_lossy();
@@ -73,18 +71,31 @@ impl Inputs {
         Ok(Self { common: hex(&common.finalize()), sources: hex(&sources.finalize()) })
     }
 
-    fn key(&self, test: &Test) -> String {
-        // Hashing the executables would read gigabytes.
-        let executable = match test.action {
-            Action::Listed(program, _) => {
-                format!("{:?}", fs::metadata(&program.path).ok().map(|file| (file.len(), file.mtime(), file.mtime_nsec())))
-            }
-            Action::Script(line) => line.to_owned(),
-        };
-        // A suite reads no Rust file: it is compiled from them.
-        let sources = if matches!(test.suite.source, Source::Target(_)) { "" } else { &self.sources };
-        hex(&Sha256::digest(format!("{} {} {executable} {} {sources}", test.title(), test.is_shortened, self.common)))
+    /// The key of each test, by title. Only content counts, so that a rebuild of the same sources keeps the results.
+    fn keys(&self, tests: &[Test]) -> Result<BTreeMap<String, String>> {
+        let mut executables = BTreeMap::new();
+        let mut keys = BTreeMap::new();
+        for test in tests {
+            let code = match test.action {
+                // By its executable, so that the change of one suite keeps the results of the others.
+                Action::Listed(program, _) if program.is_suite() => match executables.entry(&program.path) {
+                    Entry::Occupied(known) => known.into_mut(),
+                    Entry::Vacant(new) => new.insert(hash_of(&program.path)?),
+                },
+                _ => &self.sources,
+            };
+            let inputs = format!("{} {} {} {code}", test.title(), test.is_shortened, self.common);
+            keys.insert(test.title(), hex(&Sha256::digest(inputs)));
+        }
+        Ok(keys)
     }
+}
+
+fn hash_of(path: &Path) -> Result<String> {
+    let mut file = File::open(path).with_context(|| format!("{}", path.display()))?;
+    let mut hash = Sha256::new();
+    std::io::copy(&mut file, &mut hash)?;
+    Ok(hex(&hash.finalize()))
 }
 
 /// Shared by the workers of a run.
@@ -112,8 +123,7 @@ impl Results {
             records.extend(earlier.map(|record| (record.key.clone(), record)));
             records.retain(|_, record| record.outcome == Outcome::Passed);
         }
-        let keys = tests.iter().map(|test| (test.title(), inputs.key(test))).collect();
-        Ok(Self { folder, keys, records: Mutex::new(records), journal })
+        Ok(Self { folder, keys: inputs.keys(tests)?, records: Mutex::new(records), journal })
     }
 
     /// `None` if it has not run.
@@ -162,7 +172,10 @@ mod tests {
     #[test]
     fn a_later_call_keeps_only_the_passes_on_the_same_inputs() -> Result<()> {
         let folder = tempfile::tempdir()?;
-        let programs = [Program::made_up("balsa-tests", "chaos", &["passes", "fails_later", "skips", "is_interrupted"])];
+        let executable = folder.path().join("chaos");
+        fs::write(&executable, "first")?;
+        let mut programs = [Program::made_up("balsa-tests", "chaos", &["passes", "fails_later", "skips", "is_interrupted"])];
+        programs[0].path.clone_from(&executable);
         let mut tests = tests_of(&programs)?;
         tests.retain(|test| test.suite.group == "chaos");
         let open = |inputs: &Inputs, goes_on| Results::open(folder.path().to_owned(), inputs, &tests, goes_on);
@@ -174,9 +187,12 @@ mod tests {
         (&first.journal).write_all(b"{\"key\":")?;
 
         let kept = |results: Results| Vec::from_iter(tests.iter().filter_map(|test| Some(results.of(test)?.test)));
+        fs::write(&executable, "first")?;
         assert_eq!(kept(open(&Inputs::default(), true)?), ["chaos passes"]);
         assert_eq!(kept(open(&Inputs::default(), false)?), [""; 0]);
         assert_eq!(kept(open(&Inputs { common: "other".to_owned(), ..Inputs::default() }, true)?), [""; 0]);
+        fs::write(&executable, "second")?;
+        assert_eq!(kept(open(&Inputs::default(), true)?), [""; 0]);
         Ok(())
     }
 
