@@ -8,7 +8,7 @@
 To repeat it: {{ row.command }}</failure>{% endif %}
   {%- if let Some(cause) = row.first_failure() %}<flakyFailure type="beside other tests"><stackTrace>{{ cause }}</stackTrace></flakyFailure>{% endif %}
   {%- if let Some(reason) = row.skip() %}<skipped message="{{ reason }}"/>{% endif %}
-  {%- if row.record.is_none() %}<error message="the run was interrupted before it"/>{% endif -%}
+  {%- if row.record.is_none() %}<error message="the run was interrupted before its end"/>{% endif -%}
 </testcase>
 {%- endfor %}
 </testsuite>

@@ -153,7 +153,9 @@ fn each_kind_is_named_while_it_lasts_and_afterwards() {
     let said = cluster.kubectl_with_input(&["apply", "-n", NAMESPACE], APPLICATION);
     assert!(said.success, "{}", said.err);
     let wanted = std::env::var("BALSA_TEST_FAULTS").unwrap_or_default();
-    for line in FAULTS.iter().filter(|line| wanted.split(',').any(|kind| line.starts_with(kind))) {
+    let lines = Vec::from_iter(FAULTS.iter().filter(|line| wanted.split(',').any(|kind| line.starts_with(kind))));
+    assert!(!lines.is_empty(), "BALSA_TEST_FAULTS names no kind");
+    for line in lines {
         cluster.kubectl_ok(&["rollout", "status", "statefulset/db", "-n", NAMESPACE, "--timeout=180s"]);
         check(&cluster, &page, line);
     }

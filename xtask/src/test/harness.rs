@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use anyhow::{Context as _, Result};
+use anyhow::{Context as _, Result, ensure};
 use balsa_cluster::state::select;
 use balsa_host::run;
 use serde_json::Value;
@@ -25,6 +25,8 @@ pub struct Program {
 impl Program {
     /// The test programs among cargo's JSON messages, in the same order on every machine.
     pub fn load(messages: &str) -> Result<Vec<Self>> {
+        let is_whole = messages.lines().next_back().is_none_or(|last| last == r#"{"reason":"build-finished","success":true}"#);
+        ensure!(is_whole, "cargo's list of the test programs is cut off");
         let mut programs = Self::all_in(messages);
         programs.sort_by_key(|program| (program.package.clone(), program.target.clone()));
         for program in &mut programs {
@@ -110,5 +112,6 @@ mod tests {
             format!("{}\n{}\n{}\n", message(named, true), message(named, false), message("path+file:///r/store#0.1.0", true));
         let packages: Vec<String> = Program::all_in(&text).into_iter().map(|program| program.package).collect();
         assert_eq!(packages, ["balsa-store", "store"]);
+        assert!(Program::load(&text).is_err_and(|error| error.to_string().contains("cut off")));
     }
 }

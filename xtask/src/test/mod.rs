@@ -8,6 +8,7 @@ mod clusters;
 mod coverage;
 mod engine;
 mod harness;
+mod inputs;
 mod lint;
 mod marks;
 mod needs;
@@ -31,10 +32,11 @@ use crate::program;
 use catalog::{ALL, EXTENDED, Load, ROTATION, SLOW, SUITES, Suite};
 use engine::TestEngine;
 use harness::Program;
+use inputs::Inputs;
 pub use needs::Needs;
 pub use options::Options;
 use pool::Pool;
-use results::{Inputs, Results};
+use results::Results;
 use selection::{Selection, Test};
 use summary::Row;
 use worker::Environment;
@@ -58,7 +60,17 @@ impl Check {
 /// A test that fails does not stop the others.
 pub fn test(options: &Options) -> Result<()> {
     let started = Instant::now();
+    let root = select::repository()?;
+    let folder = root.join(".balsa/results");
+    let junit = folder.join("junit.xml");
+    if !options.list {
+        // After an early error, that of the last call would look like this one's.
+        fs::remove_file(&junit).ok();
+    }
     let selection = options.selection()?;
+    let is_whole_level = selection.has(ALL) || selection.has(SLOW);
+    let is_strict = options.no_skips || is_whole_level;
+    inputs::check_variables(&inputs::variables(), is_strict)?;
     if let Some(program) = &options.program {
         program::choose(program)?;
     }
@@ -71,7 +83,7 @@ pub fn test(options: &Options) -> Result<()> {
         None => builds::tests(&suites)?,
     })?;
     let tests = selection.choose(selection::tests_of(&programs)?);
-    ensure!(!tests.is_empty(), "no test is selected{}", selection.only.as_ref().map_or("", |_| ": none has that in its name"));
+    ensure!(!tests.is_empty(), "no test is selected: `cargo balsa test all slow --list` prints every test with its group");
     if options.list {
         tests.iter().for_each(|test| println!("{:<9}{}", format!("{:?}", test.level).to_lowercase(), test.title()));
         return Ok(());
@@ -80,10 +92,11 @@ pub fn test(options: &Options) -> Result<()> {
         eprintln!("== part {} of {ROTATION} of the rotation", index + 1);
     }
 
-    let root = select::repository()?;
-    let is_whole_level = selection.has(ALL) || selection.has(SLOW);
     let inputs = Inputs::read(&root, &program::path()?)?;
-    let results = Results::open(root.join(".balsa/results"), &inputs, &tests, is_whole_level && !options.fresh)?;
+    let results = Results::open(folder, &inputs, &tests, is_whole_level)?;
+    if options.fresh {
+        results.forget()?;
+    }
     let missing: Vec<&Test> = tests.iter().filter(|test| results.of(test).is_none()).collect();
     eprintln!("== {} tests to run, {} have passed in earlier calls", missing.len(), tests.len() - missing.len());
     let environment = environment(&selection, &missing, options.keep)?;
@@ -101,14 +114,16 @@ pub fn test(options: &Options) -> Result<()> {
         command: options.command_for(test),
     };
     let rows: Vec<Row> = tests.iter().map(row).collect();
-    let junit = results.folder.join("junit.xml");
     fs::write(&junit, summary::junit(&rows)?).with_context(|| format!("{}", junit.display()))?;
     eprint!("{}", summary::render(&rows)?);
     for group in &environment.needs.unmet {
         eprintln!("The group {group} lacks a program: `tests/needs {group}` says which");
     }
+    if let Some(path) = results.changed.get() {
+        eprintln!("{} changed during this call, so the passes after that are not kept", path.display());
+    }
     eprintln!("This call took {}. JUnit: {}", duration(started.elapsed()), junit.display());
-    summary::verdict(&rows, options.no_skips || is_whole_level)
+    summary::verdict(&rows, is_strict)
 }
 
 /// README's command installs nothing.

@@ -166,8 +166,8 @@ fn discard_cluster(worker: &mut Worker) {
 #[cfg(test)]
 mod tests {
     use super::super::harness::Program;
+    use super::super::inputs::Inputs;
     use super::super::needs::Needs;
-    use super::super::results::Inputs;
     use super::super::selection::{Action, tests_of};
     use super::*;
 

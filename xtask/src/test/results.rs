@@ -1,19 +1,17 @@
 //! The results of tests, kept in `.balsa/results` so that a later call can go on. A result counts only for the same inputs.
 
 use std::collections::BTreeMap;
-use std::collections::btree_map::Entry;
 use std::fs::{self, File};
 use std::io::Write as _;
-use std::path::{Path, PathBuf};
-use std::sync::{Mutex, PoisonError};
+use std::path::PathBuf;
+use std::sync::{Mutex, OnceLock, PoisonError};
 use std::time::Duration;
 
 use anyhow::{Context as _, Result};
-use balsa_cluster::support::archive::hex;
 use serde::{Deserialize, Serialize};
-use sha2::{Digest as _, Sha256};
 
-use super::selection::{Action, Test};
+use super::inputs::Inputs;
+use super::selection::Test;
 
 /// One record in each line, in the order in which the tests ended.
 const JOURNAL: &str = "results.jsonl";
@@ -41,75 +39,23 @@ pub struct Record {
     pub first_failure: Option<String>,
 }
 
-/// Hashes of what a result depends on, beside the test's own executable.
-#[derive(Clone, Debug, Default)]
-pub struct Inputs {
-    /// The program under test, the variables that steer tests, and the files of the checkout but for Rust.
-    common: String,
-    /// The Rust files. They stand for the executables of the unit tests, and lint and the tidy tests read them.
-    sources: String,
-}
-
-impl Inputs {
-    pub fn read(root: &Path, program: &Path) -> Result<Self> {
-        let mut common = Sha256::new();
-        let mut sources = Sha256::new();
-        common.update(hash_of(program)?);
-        let variables: BTreeMap<_, _> = std::env::vars_os().collect();
-        for (name, value) in variables {
-            let name = name.to_string_lossy();
-            if ["BALSA_", "PROPTEST_", "UPDATE_GOLDENFILES"].iter().any(|start| name.starts_with(start)) {
-                common.update(format!("{name}={value:?}\n"));
-            }
-        }
-        // Python writes its caches beside the files that tests run.
-        for path in balsa_tests::tidy::files(root).iter().filter(|path| path.iter().all(|part| part != "__pycache__")) {
-            let hash = if path.extension().is_some_and(|end| end == "rs") { &mut sources } else { &mut common };
-            hash.update(path.as_os_str().as_encoded_bytes());
-            hash.update(Sha256::digest(fs::read(root.join(path)).unwrap_or_default()));
-        }
-        Ok(Self { common: hex(&common.finalize()), sources: hex(&sources.finalize()) })
-    }
-
-    /// The key of each test, by title. Only content counts, so that a rebuild of the same sources keeps the results.
-    fn keys(&self, tests: &[Test]) -> Result<BTreeMap<String, String>> {
-        let mut executables = BTreeMap::new();
-        let mut keys = BTreeMap::new();
-        for test in tests {
-            let code = match test.action {
-                // By its executable, so that the change of one suite keeps the results of the others.
-                Action::Listed(program, _) if program.is_suite() => match executables.entry(&program.path) {
-                    Entry::Occupied(known) => known.into_mut(),
-                    Entry::Vacant(new) => new.insert(hash_of(&program.path)?),
-                },
-                _ => &self.sources,
-            };
-            let inputs = format!("{} {} {} {code}", test.title(), test.is_shortened, self.common);
-            keys.insert(test.title(), hex(&Sha256::digest(inputs)));
-        }
-        Ok(keys)
-    }
-}
-
-fn hash_of(path: &Path) -> Result<String> {
-    let mut file = File::open(path).with_context(|| format!("{}", path.display()))?;
-    let mut hash = Sha256::new();
-    std::io::copy(&mut file, &mut hash)?;
-    Ok(hex(&hash.finalize()))
-}
-
 /// Shared by the workers of a run.
 pub struct Results {
-    pub folder: PathBuf,
+    folder: PathBuf,
     /// By title. They are computed before the tests start, since a build may replace an executable later.
     keys: BTreeMap<String, String>,
     /// The last record of each key.
     records: Mutex<BTreeMap<String, Record>>,
     journal: File,
+    goes_on: bool,
+    inputs: Inputs,
+    /// The first input that has changed during the run. The later results do not belong to their keys.
+    pub changed: OnceLock<PathBuf>,
 }
 
 impl Results {
-    /// With `goes_on`, the tests that have passed in earlier calls count as passed.
+    /// With `goes_on`, the tests that have passed in earlier calls count as passed. Without it only failures and skips
+    /// are kept, which spares README's command a look at every input after each of its tests.
     pub fn open(folder: PathBuf, inputs: &Inputs, tests: &[Test], goes_on: bool) -> Result<Self> {
         let path = folder.join(JOURNAL);
         fs::create_dir_all(folder.join("output")).with_context(|| format!("{}", folder.display()))?;
@@ -123,7 +69,15 @@ impl Results {
             records.extend(earlier.map(|record| (record.key.clone(), record)));
             records.retain(|_, record| record.outcome == Outcome::Passed);
         }
-        Ok(Self { folder, keys: inputs.keys(tests)?, records: Mutex::new(records), journal })
+        Ok(Self {
+            folder,
+            keys: inputs.keys(tests)?,
+            records: Mutex::new(records),
+            journal,
+            goes_on,
+            inputs: inputs.clone(),
+            changed: OnceLock::new(),
+        })
     }
 
     /// `None` if it has not run.
@@ -134,11 +88,33 @@ impl Results {
     pub fn add(&self, test: &Test, outcome: Outcome, took: Duration, first_failure: Option<String>) -> Record {
         let key = self.keys[&test.title()].clone();
         let record = Record { key: key.clone(), test: test.title(), outcome, seconds: took.as_secs_f64(), first_failure };
+        let is_kept = record.outcome != Outcome::Passed || self.goes_on && self.inputs_are_unchanged();
         let mut records = self.records.lock().unwrap_or_else(PoisonError::into_inner);
-        let line = serde_json::to_string(&record).expect("a record has only text and numbers") + "\n";
-        (&self.journal).write_all(line.as_bytes()).unwrap_or_else(|error| eprintln!("a result is not kept: {error}"));
+        if is_kept {
+            self.append(&record).unwrap_or_else(|error| eprintln!("a result is not kept: {error}"));
+        }
         records.insert(key, record.clone());
         record
+    }
+
+    fn inputs_are_unchanged(&self) -> bool {
+        if let Some(path) = self.inputs.changed_file() {
+            self.changed.get_or_init(|| path.to_owned());
+        }
+        self.changed.get().is_none()
+    }
+
+    /// Drops the earlier passes of the selected tests, for later calls too.
+    pub fn forget(&self) -> Result<()> {
+        let mut records = self.records.lock().unwrap_or_else(PoisonError::into_inner);
+        for record in self.keys.values().filter_map(|key| records.remove(key)) {
+            self.append(&Record { outcome: Outcome::Skipped("--fresh".to_owned()), ..record })?;
+        }
+        Ok(())
+    }
+
+    fn append(&self, record: &Record) -> Result<()> {
+        Ok((&self.journal).write_all((serde_json::to_string(record)? + "\n").as_bytes())?)
     }
 
     /// The file for what a test prints.
@@ -190,23 +166,31 @@ mod tests {
         fs::write(&executable, "first")?;
         assert_eq!(kept(open(&Inputs::default(), true)?), ["chaos passes"]);
         assert_eq!(kept(open(&Inputs::default(), false)?), [""; 0]);
-        assert_eq!(kept(open(&Inputs { common: "other".to_owned(), ..Inputs::default() }, true)?), [""; 0]);
+        assert_eq!(kept(open(&Inputs::read(folder.path(), &executable)?, true)?), [""; 0]);
         fs::write(&executable, "second")?;
+        assert_eq!(kept(open(&Inputs::default(), true)?), [""; 0]);
+        fs::write(&executable, "first")?;
+        open(&Inputs::default(), true)?.forget()?;
         assert_eq!(kept(open(&Inputs::default(), true)?), [""; 0]);
         Ok(())
     }
 
     #[test]
-    fn the_program_and_the_files_of_tests_are_inputs() -> Result<()> {
-        let root = tempfile::tempdir()?;
+    fn no_pass_is_kept_after_an_input_has_changed() -> Result<()> {
+        let folder = tempfile::tempdir()?;
         let program = tempfile::NamedTempFile::new()?;
-        let mut seen = vec![Inputs::read(root.path(), program.path())?.common];
-        for changed in [program.path(), &root.path().join("scenario.yaml")] {
-            fs::write(changed, "changed")?;
-            let common = Inputs::read(root.path(), program.path())?.common;
-            assert!(!seen.contains(&common), "{}", changed.display());
-            seen.push(common);
-        }
+        let inputs = Inputs::read(&folder.path().join("no checkout"), program.path())?;
+        let tests = tests_of(&[])?;
+        let open = || Results::open(folder.path().to_owned(), &inputs, &tests, true);
+        let first = open()?;
+        first.add(&tests[0], Outcome::Passed, Duration::ZERO, None);
+        fs::write(program.path(), "changed")?;
+        first.add(&tests[1], Outcome::Passed, Duration::ZERO, None);
+        fs::write(program.path(), "")?;
+        first.add(&tests[2], Outcome::Passed, Duration::ZERO, None);
+
+        let second = open()?;
+        assert_eq!([0, 1, 2].map(|index| second.of(&tests[index]).is_some()), [true, false, false]);
         Ok(())
     }
 

@@ -112,7 +112,8 @@ fn groups(rows: &[Row]) -> Vec<Group<'_>> {
 }
 
 pub fn junit(rows: &[Row]) -> Result<String> {
-    Ok(Junit { groups: groups(rows) }.render()?)
+    // XML forbids these two characters, even escaped.
+    Ok(Junit { groups: groups(rows) }.render()?.replace(['\u{fffe}', '\u{ffff}'], "\u{fffd}"))
 }
 
 /// It repeats the cause of each failure, because a CI log may be cut in the middle.
@@ -178,7 +179,7 @@ mod tests {
     #[test]
     fn failures_retries_and_skips_are_reported_and_their_text_stays_text() -> Result<()> {
         let rows = [
-            row(Some(Outcome::Failed("<b>\u{1b}".to_owned())), None),
+            row(Some(Outcome::Failed("<b>\u{1b}\u{fffe}".to_owned())), None),
             row(Some(Outcome::Passed), Some("no leader")),
             row(Some(Outcome::Skipped("no Go".to_owned())), None),
         ];
@@ -194,7 +195,7 @@ mod tests {
         {
             assert!(xml.contains(part), "{part}: {xml}");
         }
-        assert!(!text.contains('\u{1b}') && !xml.contains('\u{1b}'));
+        assert!(!text.contains('\u{1b}') && !xml.contains(['\u{1b}', '\u{fffe}']));
         Ok(())
     }
 }
