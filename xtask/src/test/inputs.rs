@@ -83,8 +83,14 @@ impl InputFile {
         Ok(Self { stamp: Stamp::of(&path), hash: hash_of(&path)?, path })
     }
 
-    fn has_changed(&self) -> bool {
-        Stamp::of(&self.path) != self.stamp && !hash_of(&self.path).is_ok_and(|hash| hash == self.hash)
+    fn has_changed(&mut self) -> bool {
+        let stamp = Stamp::of(&self.path);
+        if stamp != self.stamp && !hash_of(&self.path).is_ok_and(|hash| hash == self.hash) {
+            return true;
+        }
+        // A file that was only touched is read once, not after every test.
+        self.stamp = stamp;
+        false
     }
 }
 
@@ -106,8 +112,8 @@ impl Inputs {
     }
 
     /// Returns a file that differs from what [`Self::read`] saw.
-    pub fn changed_file(&self) -> Option<&Path> {
-        self.files.iter().find(|file| file.has_changed()).map(|file| file.path.as_path())
+    pub fn changed_file(&mut self) -> Option<PathBuf> {
+        self.files.iter_mut().find_map(|file| file.has_changed().then(|| file.path.clone()))
     }
 
     /// Returns the key of each test, by title. Only content counts, so that a rebuild of the same sources keeps the results.
@@ -171,6 +177,19 @@ mod tests {
         }
         fs::set_permissions(&files[0], fs::Permissions::from_mode(0o755))?;
         assert!(!seen.contains(&common()?));
+        Ok(())
+    }
+
+    #[test]
+    fn only_a_new_content_is_a_change() -> Result<()> {
+        let root = tempfile::tempdir()?;
+        let program = root.path().join("balsa");
+        fs::write(&program, "first")?;
+        let mut inputs = Inputs::read(root.path(), &program)?;
+        fs::write(&program, "first")?;
+        assert_eq!(inputs.changed_file(), None);
+        fs::write(&program, "second")?;
+        assert_eq!(inputs.changed_file(), Some(program));
         Ok(())
     }
 

@@ -24,7 +24,7 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::time::Instant;
 
-use anyhow::{Context as _, Result, ensure};
+use anyhow::{Context as _, Result, bail, ensure};
 use balsa_cluster::state::select;
 use balsa_host::duration;
 
@@ -119,10 +119,10 @@ pub fn test(options: &Options) -> Result<()> {
     for group in &environment.needs.unmet {
         eprintln!("The group {group} lacks a program: `tests/needs {group}` says which");
     }
-    if let Some(path) = results.changed.get() {
-        eprintln!("{} changed during this call, so the passes after that are not kept", path.display());
-    }
     eprintln!("This call took {}. JUnit: {}", duration(started.elapsed()), junit.display());
+    if let Some(path) = results.changed.get() {
+        bail!("{} changed during this call, so the passes after that do not count", path.display());
+    }
     summary::verdict(&rows, is_strict)
 }
 

@@ -48,7 +48,7 @@ pub struct Results {
     records: Mutex<BTreeMap<String, Record>>,
     journal: File,
     goes_on: bool,
-    inputs: Inputs,
+    inputs: Mutex<Inputs>,
     /// The first input that has changed during the run. The later results do not belong to their keys.
     pub changed: OnceLock<PathBuf>,
 }
@@ -75,7 +75,7 @@ impl Results {
             records: Mutex::new(records),
             journal,
             goes_on,
-            inputs: inputs.clone(),
+            inputs: Mutex::new(inputs.clone()),
             changed: OnceLock::new(),
         })
     }
@@ -98,8 +98,10 @@ impl Results {
     }
 
     fn inputs_are_unchanged(&self) -> bool {
-        if let Some(path) = self.inputs.changed_file() {
-            self.changed.get_or_init(|| path.to_owned());
+        if self.changed.get().is_none()
+            && let Some(path) = self.inputs.lock().unwrap_or_else(PoisonError::into_inner).changed_file()
+        {
+            self.changed.get_or_init(|| path);
         }
         self.changed.get().is_none()
     }
