@@ -55,14 +55,18 @@ fn cargo_within(repository: &Path, budget: Budget, cost: Cost) -> Command {
         // For rustc's allocator, which is faster on huge pages, and takes more memory.
         cargo.env("MALLOC_CONF", "thp:always,metadata_thp:always");
     }
-    // Of the `cargo run` that started us; it would leak our own package's settings into the build.
+    remove_own_package(&mut cargo);
+    cargo
+}
+
+/// Removes the variables of the `cargo run` that started us. Build scripts watch them, so any cargo that got them would compile much again.
+pub fn remove_own_package(command: &mut Command) {
     for (name, _) in std::env::vars_os() {
         let name = name.to_string_lossy();
         if name.starts_with("CARGO_PKG_") || name.starts_with("CARGO_MANIFEST_") || name == "CARGO_PRIMARY_PACKAGE" {
-            cargo.env_remove(&*name);
+            command.env_remove(&*name);
         }
     }
-    cargo
 }
 
 /// Installs or names what a build needs, and writes `.cargo/local.toml`, which `.cargo/config.toml` includes: so that plain

@@ -74,6 +74,7 @@ fn start(arguments: Vec<OsString>) -> Result<()> {
     let name = if developer_verb(&arguments).is_some() { "balsa-xtask" } else { "balsa" };
     build(&root, profile, &["balsa", name])?;
     let mut balsa = Command::new(program(profile, name)?);
+    balsa_start::remove_own_package(&mut balsa);
     // Only returns where it could not be started.
     let error = balsa.args(arguments).env("BALSA_COMMAND", "cargo balsa").exec();
     Err(Error(format!("cannot run {}: {error}", balsa.get_program().to_string_lossy())))
