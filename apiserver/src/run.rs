@@ -179,7 +179,7 @@ fn encrypted(config: &Config, store: Arc<dyn Store>) -> anyhow::Result<Arc<dyn S
 
 fn encryption(config: &Config) -> anyhow::Result<Option<Encryption>> {
     let Some(path) = &config.encryption_provider_config else { return Ok(None) };
-    let text = std::fs::read(path).with_context(|| format!("cannot read {}", path.display()))?;
+    let text = balsa_process::files::read(path).with_context(|| format!("cannot read {}", path.display()))?;
     let encryption = Encryption::parse(&text)
         .map_err(|problem| anyhow::anyhow!("--encryption-provider-config {}: {problem}", path.display()))?;
     Ok(Some(encryption))
@@ -187,7 +187,7 @@ fn encryption(config: &Config) -> anyhow::Result<Option<Encryption>> {
 
 /// The signer and verifier of ServiceAccount tokens.
 fn signer(config: &Config) -> anyhow::Result<Signer> {
-    let read = |path: &Path| std::fs::read(path).with_context(|| format!("cannot read {}", path.display()));
+    let read = |path: &Path| balsa_process::files::read(path).with_context(|| format!("cannot read {}", path.display()));
     let Some((first, others)) = config.service_account_key.split_first() else {
         return Signer::generate(&config.service_account_issuer);
     };
@@ -202,7 +202,7 @@ fn signer(config: &Config) -> anyhow::Result<Signer> {
 fn tokens(config: &Config) -> anyhow::Result<Tokens> {
     let fixed = match &config.token_auth_file {
         Some(path) => {
-            let text = std::fs::read_to_string(path).with_context(|| format!("cannot read {}", path.display()))?;
+            let text = balsa_process::files::read_text(path).with_context(|| format!("cannot read {}", path.display()))?;
             StaticTokens::parse(&text).map_err(|problem| anyhow::anyhow!("--token-auth-file {}: {problem}", path.display()))?
         }
         None => StaticTokens::default(),

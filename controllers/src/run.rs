@@ -23,7 +23,7 @@ pub async fn run(config: Config, stop: CancellationToken) -> anyhow::Result<()> 
     let stop = stop.child_token();
     let tls = config.tls.as_ref().map(balsa_process::tls::TlsFiles::load).transpose().context("cannot load the TLS identity")?;
     let root_ca = match (&config.root_ca, &tls) {
-        (Some(file), _) => std::fs::read_to_string(file).with_context(|| format!("cannot read {}", file.display()))?,
+        (Some(file), _) => balsa_process::files::read_text(file).with_context(|| format!("cannot read {}", file.display()))?,
         (None, Some(tls)) => String::from_utf8(tls.ca_pem().to_vec()).context("the CA certificate is not PEM text")?,
         (None, None) => String::new(),
     };

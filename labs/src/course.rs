@@ -105,6 +105,7 @@ impl Course {
     }
 
     fn apply(&mut self, text: &str, base: &Path) -> Result<()> {
+        balsa_yaml::check(text)?;
         let Versioned { version } = serde_yaml_ng::from_str(text)?;
         ensure!(version == VERSION, "version: this Balsa reads version {VERSION}, not {version}");
         let file: File = serde_yaml_ng::from_str(text)?;
@@ -261,6 +262,7 @@ mod tests {
             ("version: 1\nsolution: false".into(), "unknown field `solution`"),
             ("version: 1\nlabs: []".into(), "labs: name at least one"),
             ("version: 1\nlabs: [1]".into(), "labs[0]: invalid type: integer `1`, expected fields such as `number: 1`"),
+            (format!("version: 1\ntitle: {}", "[".repeat(200_000)), "exceeded max depth"),
             (lab("number: 2"), "labs[1].number: lab 2 is listed twice"),
             (lab("number: 99"), "labs[1].number: the built-in labs are 1 to 8"),
             (lab("number: 1, seeds: 0"), "labs[1].seeds"),

@@ -7,10 +7,11 @@ use std::process::Command;
 
 /// Which of our own crates each crate may use. An arrow that is not here is a mistake or a decision for
 /// ARCHITECTURE.md. `features` has no code and is used by all.
-pub const ARROWS: [(&str, &[&str]); 44] = [
+pub const ARROWS: [(&str, &[&str]); 45] = [
     ("proto", &[]),
     ("lib/units", &[]),
-    ("lib/api", &["cel", "chance", "units"]),
+    ("lib/yaml", &[]),
+    ("lib/api", &["cel", "chance", "units", "yaml"]),
     ("lib/cel", &["units"]),
     ("lib/process", &["chance", "proto"]),
     ("lib/chance", &[]),
@@ -29,7 +30,7 @@ pub const ARROWS: [(&str, &[&str]); 44] = [
     ("controllers", &["api", "chance", "client", "ingress", "process"]),
     ("nodeagent", &["api", "chance", "client", "disk", "engine", "nodeagent-dns", "nodeagent-docker", "nodeagent-network", "nodeagent-runtime", "process", "proto"]),
     ("nodeagent/runtime", &["host"]),
-    ("nodeagent/network", &["api", "nodeagent-runtime"]),
+    ("nodeagent/network", &["api", "nodeagent-runtime", "process"]),
     ("nodeagent/dns", &["api", "nodeagent-network"]),
     ("nodeagent/docker", &["engine", "nodeagent-network", "nodeagent-runtime", "process"]),
     ("addons/ingress", &["process", "rest"]),
@@ -51,7 +52,7 @@ pub const ARROWS: [(&str, &[&str]); 44] = [
     ("xtask/start", &["host"]),
     ("cli/cluster/host", &[]),
     ("cli/terminal", &[]),
-    ("labs", &["checks-list", "terminal"]),
+    ("labs", &["checks-list", "terminal", "yaml"]),
 ];
 
 /// Files longer than 600 lines that were so when the rule came; the list may only shrink.
@@ -115,7 +116,7 @@ pub fn uneven_features(root: &Path) -> Vec<String> {
         text.lines().map(|line| line.trim_end_matches(" (*)").to_owned()).filter(|line| !line.contains(" (/")).collect()
     };
     let whole = features(&["--workspace"]);
-    let members = ARROWS.iter().filter(|(member, _)| !["xtask/start", "xtask/mark", "xtask/skip", "cli/cluster/host", "cli/terminal", "lib/checks/list", "labs"].contains(member)).map(|(member, _)| match *member {
+    let members = ARROWS.iter().filter(|(member, _)| !["xtask/start", "xtask/mark", "xtask/skip", "cli/cluster/host", "cli/terminal", "lib/checks/list", "lib/yaml", "labs"].contains(member)).map(|(member, _)| match *member {
         "cli" => "balsa".to_owned(),
         other => {
             let name = ["addons/", "cli/", "lib/"].iter().find_map(|group| other.strip_prefix(group)).unwrap_or(other);

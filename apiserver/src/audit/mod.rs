@@ -54,7 +54,7 @@ impl AuditFlags {
     /// The policy, if there is a file.
     pub fn read_policy(&self) -> anyhow::Result<Option<Policy>> {
         let Some(file) = &self.policy else { return Ok(None) };
-        let text = std::fs::read(file).map_err(|error| anyhow::anyhow!("cannot read {}: {error}", file.display()))?;
+        let text = balsa_process::files::read(file).map_err(|error| anyhow::anyhow!("cannot read {}: {error}", file.display()))?;
         let policy = Policy::parse(&text).map_err(|problem| anyhow::anyhow!("--audit-policy-file {}: {problem}", file.display()))?;
         Ok(Some(policy))
     }

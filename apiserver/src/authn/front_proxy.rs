@@ -101,7 +101,7 @@ impl FrontProxy {
 
 fn roots(path: &Path) -> anyhow::Result<RootCertStore> {
     let failed = |error: &dyn std::fmt::Display| anyhow::anyhow!("--requestheader-client-ca-file {}: {error}", path.display());
-    let pem = std::fs::read(path).map_err(|error| failed(&error))?;
+    let pem = balsa_process::files::read(path).map_err(|error| failed(&error))?;
     let mut roots = RootCertStore::empty();
     for certificate in CertificateDer::pem_slice_iter(&pem) {
         roots.add(certificate.map_err(|error| failed(&error))?).map_err(|error| failed(&error))?;

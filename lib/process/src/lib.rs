@@ -14,6 +14,7 @@ pub mod clock;
 pub mod cork;
 pub mod errors;
 pub mod failpoint;
+pub mod files;
 pub mod grpc;
 pub mod health;
 pub mod hold;

@@ -104,7 +104,7 @@ pub enum ClientCertificate {
 }
 
 fn read(path: &Path) -> Result<Vec<u8>, TlsError> {
-    std::fs::read(path).map_err(|source| TlsError::Read { path: path.to_owned(), source })
+    crate::files::read(path).map_err(|source| TlsError::Read { path: path.to_owned(), source })
 }
 
 impl TlsFiles {

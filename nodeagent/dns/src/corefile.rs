@@ -5,7 +5,8 @@ use std::net::{IpAddr, SocketAddr};
 use std::sync::LazyLock;
 
 use hickory_proto::rr::Name;
-use regex::{Regex, RegexBuilder};
+use regex::Regex;
+use regex::bytes::RegexBuilder;
 
 use crate::rules::{Addresses, Block, Forward, Hosts, Pattern, Rewrite};
 use crate::wire::parse_name;
@@ -15,8 +16,13 @@ use crate::zone::{Settings, TTL};
 const WITHOUT_EFFECT: [&str; 8] = ["cache", "errors", "health", "loadbalance", "loop", "prometheus", "ready", "reload"];
 /// Every query may be compared with each rewrite.
 const MAX_REWRITES: usize = 500;
-/// Of a compiled regular expression, in bytes.
-const MAX_REGEX: usize = 1 << 19;
+/// And with the zones of all blocks and plugins. `hosts` and `forward` have one at least.
+const MAX_ZONES: usize = 2000;
+/// Of a regular expression as it is written, and compiled; in bytes.
+const MAX_PATTERN: usize = 1024;
+const MAX_REGEX: usize = 1 << 17;
+/// Of the files that `hosts` reads, in bytes. Many lines may name the same one.
+const MAX_HOSTS_FILES: usize = 4 << 20;
 const MAX_DEPTH: usize = 4;
 const UNSUPPORTED: &str = "not supported";
 
@@ -96,8 +102,8 @@ pub fn ingress_hosts(text: &str) -> Addresses {
 pub fn read(files: &Files, settings: &Settings, resolvers: &[SocketAddr]) -> Result<(Vec<Block>, Vec<Warning>), Warning> {
     let mut servers = lines("Corefile", files.get("Corefile").map_or(". { forward . /etc/resolv.conf }", String::as_str))?;
     let mut overrides = Vec::new();
-    let mut reader =
-        Reader { files, settings, resolvers, blocks: Vec::new(), warnings: Vec::new(), unread: Vec::new(), rewrites: 0 };
+    let used = Used::default();
+    let mut reader = Reader { files, settings, resolvers, blocks: Vec::new(), warnings: Vec::new(), unread: Vec::new(), used };
     for (file, text) in files {
         match file.rsplit('.').next() {
             Some("server") => servers.extend(lines(file, text)?),
@@ -119,7 +125,22 @@ struct Reader<'a> {
     blocks: Vec<Block>,
     warnings: Vec<Warning>,
     unread: Vec<&'a String>,
+    used: Used,
+}
+
+/// What counts towards the limits. Lines that are ignored count too: they have taken their time.
+#[derive(Default)]
+struct Used {
     rewrites: usize,
+    zones: usize,
+    hosts_bytes: usize,
+}
+
+impl Used {
+    fn add_zones(&mut self, count: usize) -> Result<(), String> {
+        self.zones += count.max(1);
+        if self.zones > MAX_ZONES { Err(format!("the limit is {MAX_ZONES} zones")) } else { Ok(()) }
+    }
 }
 
 impl Reader<'_> {
@@ -141,6 +162,7 @@ impl Reader<'_> {
         if line.body.is_empty() {
             return Err("expected a block such as example.test:53 { … }".to_owned());
         }
+        self.used.add_zones(line.words.len())?;
         let mut block = Block::default();
         for word in &line.words {
             let word = word.trim_start_matches("dns://").trim_end_matches(',').trim_end_matches(":53");
@@ -193,8 +215,8 @@ impl Reader<'_> {
     }
 
     fn rewrite(&mut self, line: &Line<'_>) -> Result<Rewrite, String> {
-        self.rewrites += 1;
-        if self.rewrites > MAX_REWRITES {
+        self.used.rewrites += 1;
+        if self.used.rewrites > MAX_REWRITES {
             return Err(format!("the limit is {MAX_REWRITES} rewrites"));
         }
         let words = line.words.iter().chain(line.body.iter().flat_map(|line| &line.words)).copied();
@@ -215,8 +237,10 @@ impl Reader<'_> {
             "prefix" => Pattern::Prefix(from.to_lowercase()),
             "suffix" => Pattern::Suffix(format!("{}.", from.trim_end_matches('.').to_lowercase())),
             "substring" => Pattern::Substring(from.to_lowercase()),
+            "regex" if from.len() > MAX_PATTERN => return Err(format!("the limit of a pattern is {MAX_PATTERN} bytes")),
             "regex" => {
-                let regex = RegexBuilder::new(from).size_limit(MAX_REGEX).build();
+                // Names are ASCII. With Unicode, each `\w` would take 50 KB.
+                let regex = RegexBuilder::new(from).unicode(false).size_limit(MAX_REGEX).dfa_size_limit(MAX_REGEX).build();
                 // The lines before the last repeat the pattern.
                 Pattern::Regex(regex.map_err(|error| error.to_string().lines().last().unwrap_or_default().to_owned())?)
             }
@@ -226,6 +250,7 @@ impl Reader<'_> {
     }
 
     fn hosts(&mut self, arguments: &[&str], body: &[Line<'_>], of_block: &[Name]) -> Result<Hosts, String> {
+        self.used.add_zones(if arguments.len() > 1 { arguments.len() - 1 } else { of_block.len() })?;
         let mut hosts = Hosts { zones: of_block.to_vec(), ttl: TTL, ..Hosts::default() };
         if arguments.len() > 1 {
             hosts.zones = zones(&arguments[1..])?;
@@ -234,6 +259,10 @@ impl Reader<'_> {
         let file = arguments.first().and_then(|path| self.files.get_key_value(path.rsplit('/').next()?));
         if let Some((file, text)) = file {
             self.unread.retain(|other| *other != file);
+            self.used.hosts_bytes += text.len();
+            if self.used.hosts_bytes > MAX_HOSTS_FILES {
+                return Err(format!("the limit for the files of all hosts lines is {} MiB", MAX_HOSTS_FILES >> 20));
+            }
             self.each(&lines(file, text).map_err(|warning| warning.message)?, |_, line| host(line, &mut hosts));
         }
         self.each(body, |_, line| host(line, &mut hosts));
@@ -244,6 +273,7 @@ impl Reader<'_> {
     }
 
     fn forward(&mut self, zone: &str, targets: &[&str], body: &[Line<'_>]) -> Result<Forward, String> {
+        self.used.add_zones(1)?;
         let mut forward = Forward { zones: zones(&[zone])?, ..Forward::default() };
         if targets.is_empty() {
             return Err("the form is forward ZONE ADDRESS".to_owned());
@@ -251,9 +281,12 @@ impl Reader<'_> {
         for target in targets {
             forward.upstream.resolvers.extend(self.resolvers_at(target.trim_start_matches("dns://"))?);
         }
-        self.each(body, |_, line| {
+        self.each(body, |reader, line| {
             match &line.words[..] {
-                ["except", names @ ..] => forward.except.extend(zones(names)?),
+                ["except", names @ ..] => {
+                    reader.used.add_zones(names.len())?;
+                    forward.except.extend(zones(names)?);
+                }
                 ["force_tcp"] => forward.upstream.force_tcp = true,
                 ["max_concurrent", "1000"] | ["policy", "sequential"] => {}
                 _ => return Err(UNSUPPORTED.to_owned()),

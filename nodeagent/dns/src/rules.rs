@@ -6,7 +6,7 @@ use std::net::{IpAddr, SocketAddr};
 use hickory_proto::op::ResponseCode;
 use hickory_proto::rr::rdata::PTR;
 use hickory_proto::rr::{Name, RData, Record, RecordType};
-use regex::Regex;
+use regex::bytes::Regex;
 
 use crate::wire::{Reply, parse_name};
 use crate::zone::{Answer, NEGATIVE_TTL, Zone, found};
@@ -164,8 +164,8 @@ impl Rewrite {
             Pattern::Substring(from) => name.contains(from).then(|| name.replace(from, to)),
             Pattern::Regex(from) => {
                 let mut text = to.clone();
-                for (number, group) in from.captures(name)?.iter().enumerate() {
-                    text = text.replace(&format!("{{{number}}}"), group.map_or("", |group| group.as_str()));
+                for (number, group) in from.captures(name.as_bytes())?.iter().enumerate() {
+                    text = text.replace(&format!("{{{number}}}"), group.map_or(Some(""), |group| name.get(group.range()))?);
                 }
                 Some(text)
             }

@@ -512,6 +512,9 @@ fn what_a_corefile_cannot_do_is_named_with_its_line() {
         ("}", "line 20: unexpected }"),
         (&"a { ".repeat(100_000), "line 6: unexpected {"),
         (&"rewrite name a b\n".repeat(501), "the limit is 500"),
+        (&format!("rewrite name regex {} b", "a".repeat(1025)), "the limit of a pattern is 1024 bytes"),
+        (&"rewrite name regex (\\w{500}){500} b\n".repeat(400), "exceeds size limit"),
+        (&"forward a 192.0.2.1\n".repeat(2000), "the limit is 2000 zones"),
     ] {
         let files = [("Corefile".to_owned(), DEFAULT_COREFILE.replace("ready", line))].into();
         let warnings = corefile::read(&files, &settings(), &[]).map_or_else(|error| vec![error], |(_, warnings)| warnings);

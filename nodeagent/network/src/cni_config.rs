@@ -162,7 +162,7 @@ pub fn first_in(dir: &Path) -> Result<Option<ConfigList>, String> {
     let mut paths: Vec<_> = entries.flatten().map(|entry| entry.path()).filter(is_config).collect();
     paths.sort();
     let Some(path) = paths.first() else { return Ok(None) };
-    let text = std::fs::read_to_string(path).map_err(|error| format!("{}: {error}", path.display()))?;
+    let text = balsa_process::files::read_text(path).map_err(|error| format!("{}: {error}", path.display()))?;
     parse(&text).map(Some).map_err(|error| format!("{}: {error}", path.display()))
 }
 

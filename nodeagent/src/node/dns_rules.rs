@@ -6,6 +6,7 @@ use std::time::Duration;
 use balsa_client::events::{EventRecorder, EventType};
 use balsa_client::informer::{Informer, Scope};
 use balsa_client::{Client, object_reference};
+use balsa_process::task;
 use k8s_openapi::api::core::v1::ConfigMap;
 use tokio_util::sync::CancellationToken;
 
@@ -43,7 +44,10 @@ pub async fn follow(client: Client, events: EventRecorder, server: Arc<Server>, 
         };
         if is_corefile_due {
             let maps = [main.cache().list(), custom.cache().list()].concat();
-            blocks = read(&maps, &server, &settings, &events).unwrap_or(blocks);
+            let (server, settings, events) = (server.clone(), settings.clone(), events.clone());
+            // Compiling the patterns can take a second, in which queries have to be answered.
+            let read = task::spawn_blocking(move || read(&maps, &server, &settings, &events)).await;
+            blocks = read.ok().flatten().unwrap_or(blocks);
         }
         let ingress_hosts = corefile::ingress_hosts(files(&hosts.cache().list()).get("hosts").map_or("", String::as_str));
         server.set_rules(Rules { blocks: blocks.clone(), ingress_hosts });

@@ -105,7 +105,7 @@ impl NodeFlags {
         let written = match &self.config {
             None => Fields::default(),
             Some(path) => {
-                let bytes = std::fs::read(path).with_context(|| format!("--config {}", path.display()))?;
+                let bytes = balsa_process::files::read(path).with_context(|| format!("--config {}", path.display()))?;
                 file::read(&bytes).map_err(anyhow::Error::msg).with_context(|| format!("--config {}", path.display()))?
             }
         };

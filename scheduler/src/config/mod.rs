@@ -148,6 +148,7 @@ impl Settings {
     /// # Errors
     /// Everything that is wrong with it, in Kubernetes' words where it has some.
     pub fn parse(text: &str) -> Result<Self, Wrong> {
+        balsa_api::decode::check_yaml(text).map_err(|error| Wrong(vec![error.to_string()]))?;
         let configuration: Configuration =
             serde_yaml_ng::from_str(text).map_err(|error| Wrong(vec![error.to_string()]))?;
         Self::new(&configuration)

@@ -79,7 +79,7 @@ fn public_of(signing: &EncodingKey, method: Algorithm) -> anyhow::Result<Decodin
 }
 
 fn read(path: Option<&Path>) -> anyhow::Result<Option<Vec<u8>>> {
-    let content = path.map(|path| std::fs::read(path).with_context(|| format!("cannot read {}", path.display())));
+    let content = path.map(|path| balsa_process::files::read(path).with_context(|| format!("cannot read {}", path.display())));
     Ok(content.transpose()?.filter(|content| !content.is_empty()))
 }
 

@@ -97,7 +97,8 @@ impl Oidc {
     /// `None` without an issuer. It is not contacted yet.
     pub fn load(flags: &OidcFlags) -> anyhow::Result<Option<Self>> {
         let Some(issuer) = flags.oidc_issuer_url.clone() else { return Ok(None) };
-        let read = |path: &PathBuf| std::fs::read(path).with_context(|| format!("--oidc-ca-file {}", path.display()));
+        let read =
+            |path: &PathBuf| balsa_process::files::read(path).with_context(|| format!("--oidc-ca-file {}", path.display()));
         let roots = flags.oidc_ca_file.as_ref().map(read).transpose()?;
         anyhow::ensure!(roots.as_ref().is_none_or(|pem| !pem.is_empty()), "--oidc-ca-file is empty");
         let tls = trusting(&Trust::Bundle(roots.unwrap_or_default()), None)

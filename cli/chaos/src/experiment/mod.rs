@@ -313,6 +313,7 @@ impl Experiment {
             bail!("the file is not UTF-8 text: save it with that encoding")
         };
         let source = text.trim_start_matches('\u{feff}').replace("\r\n", "\n");
+        balsa_api::decode::check_yaml(&source)?;
         let experiment = Self { name: name.to_owned(), source: source.clone(), time, ..serde_yaml_ng::from_str(&source)? };
         require(experiment.duration.0 <= time.longest_run(), "for", time.too_long())
             .map_err(|invalid| invalid.located(&source))?;

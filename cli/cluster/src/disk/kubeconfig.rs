@@ -244,7 +244,8 @@ fn read(path: &Path) -> Result<Value> {
         return Ok(empty());
     }
     ensure!(path.is_file(), "not a regular file");
-    let decoded = yaml(&fs::read(path)?).map_err(|error| anyhow!("not a valid kubeconfig ({})", error.escape_debug()))?;
+    let decoded =
+        yaml(&balsa_process::files::read(path)?).map_err(|error| anyhow!("not a valid kubeconfig ({})", error.escape_debug()))?;
     let has_lists = LISTS.iter().all(|(list, _)| decoded.value[list].is_null() || decoded.value[list].is_array());
     match decoded.value {
         Value::Null => Ok(empty()),

@@ -5,7 +5,7 @@ use std::os::unix::net::UnixStream;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
-use std::{fmt, fs, io};
+use std::{fmt, io};
 
 use anyhow::{Context as _, Result, anyhow, bail, ensure};
 use balsa_engine::Api;
@@ -74,7 +74,7 @@ fn parse(host: &str, certificates: Option<PathBuf>) -> Result<Address> {
 }
 
 fn json(path: &Path) -> Result<Option<Value>> {
-    let text = match fs::read_to_string(path) {
+    let text = match balsa_process::files::read_text(path) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
         read => read.with_context(|| path.display().to_string())?,
     };

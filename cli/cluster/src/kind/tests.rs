@@ -182,7 +182,7 @@ fn what_has_no_equal_is_named_with_its_line() {
 
 #[test]
 fn refusals_name_line_and_cause() {
-    let doubling: String = (1..40).map(|n| format!("a{n}: &a{n} [*a{0}, *a{0}]\n", n - 1)).collect();
+    let doubling = |times| String::from_iter((1..times).map(|n| format!("a{n}: &a{n} [*a{0}, *a{0}]\n", n - 1)));
     for (body, cause) in [
         ("networking:\n  ipFamily: ipv6", "line 4: ipFamily: Balsa has no IPv6-only"),
         ("networking:\n  podSubnet: 10.1.0.0/16\n  serviceSubnet: 10.1.0.0/24", "line 5: serviceSubnet: "),
@@ -198,8 +198,9 @@ fn refusals_name_line_and_cause() {
         (&patch("Init", "a: b: c"), "line 6: invalid YAML"),
         (&patch("Cluster", "scheduler: {extraArgs: {config: /s.yaml}}"), "line 6: config: no entry of the extraMounts"),
         ("containerdConfigPatchesJSON6902: ['[{op: remove, path: /a/0}]']", "line 3: path: "),
-        (&format!("a0: &a0 {}\n{doubling}", "x".repeat(999)), "expands to more than 1 MiB"),
-        (&format!("a: {}", "[".repeat(60_000)), "nested too deeply"),
+        (&format!("a0: &a0 {}\n{}", "x".repeat(999), doubling(11)), "expands to more than 1 MiB"),
+        (&format!("a0: &a0 {}\n{}", "x".repeat(999), doubling(40)), "aliases expand the document"),
+        (&format!("a: {}", "[".repeat(60_000)), "exceeded max depth"),
     ] {
         let error = read(body).unwrap_err().to_string();
         assert!(error.contains(cause), "{cause}: {error}");

@@ -252,7 +252,7 @@ impl<'a> Source<'a> {
 
     /// The documents that are not empty.
     fn read(&self, part: &Part<'_>, name: &str) -> Result<Vec<Item>> {
-        anyhow::ensure!(!balsa_api::decode::too_deep(part.text), "line {}: nested too deeply", part.first_line);
+        balsa_api::decode::check_yaml(part.text).map_err(|error| anyhow!("line {}: invalid YAML: {error}", part.first_line))?;
         let seed = Seed { part, room: &self.room, name, line: part.first_line, after_key: "", is_strict: part.text == self.text };
         let mut documents = Vec::new();
         for document in serde_yaml_ng::Deserializer::from_str(part.text) {

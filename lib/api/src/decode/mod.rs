@@ -11,7 +11,8 @@ mod yaml;
 mod yaml_writer;
 
 pub use lines::duplicate_lines;
-pub use yaml::{text_of, too_deep};
+pub use balsa_yaml::check as check_yaml;
+pub use yaml::text_of;
 pub use yaml_writer::to_yaml;
 
 use std::fmt::Write as _;

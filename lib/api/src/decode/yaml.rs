@@ -2,7 +2,7 @@
 //! keys as text, merge keys, `!!binary`. Quoted text stays text.
 
 use std::borrow::Cow;
-use std::cell::{Cell, RefCell};
+use std::cell::RefCell;
 use std::fmt;
 
 use base64::Engine as _;
@@ -15,19 +15,13 @@ use super::{Decoded, MAX_DEPTH, Trace};
 /// The tag of base64 text, and its replacement while the library parses, which reports local tags only.
 const BINARY: (&str, &str) = ("!!binary", "!yaml-1-1-binary");
 
-/// Bytes that aliases may add to a document: as much as the largest request.
-const MAX_EXPANSION: usize = 3 << 20;
-
 pub(super) fn decode(bytes: &[u8]) -> Result<Decoded, String> {
     let text = text_of(bytes)?;
     let text = if text.contains(BINARY.0) { Cow::Owned(text.replace(BINARY.0, BINARY.1)) } else { text };
     let text = &*text;
-    if too_deep(text) {
-        return Err("yaml: exceeded max depth".to_owned());
-    }
+    balsa_yaml::check(text).map_err(|error| format!("yaml: {error}"))?;
     let trace = RefCell::new(Trace::default());
-    let room = Cell::new(MAX_EXPANSION + 2 * text.len());
-    let seed = Seed { trace: &trace, input: text, depth: 0, room: &room };
+    let seed = Seed { trace: &trace, input: text, depth: 0 };
     let value = seed.deserialize(serde_yaml_ng::Deserializer::from_str(text)).map_err(|error| format!("yaml: {error}"))?;
     Ok(trace.into_inner().finish(value))
 }
@@ -78,8 +72,6 @@ struct Seed<'a> {
     trace: &'a RefCell<Trace>,
     input: &'a str,
     depth: usize,
-    /// Bytes that the value may still grow by. Each value counts one, and text its length.
-    room: &'a Cell<usize>,
 }
 
 /// What a plain (unquoted) scalar that the library took for text means in YAML 1.1.
@@ -106,46 +98,12 @@ fn plain(text: &str) -> Option<Value> {
     if bare != text && digits.bytes().all(|b| b.is_ascii_digit()) { number(digits, 10) } else { None }
 }
 
-/// Whether brackets are nested deeper than anything reasonable. The library's time grows with depth times length, so
-/// this is asked before it sees the text. Only brackets where a value may begin are counted.
-pub fn too_deep(text: &str) -> bool {
-    let (mut depth, mut begins) = (0usize, true);
-    for byte in text.bytes() {
-        match byte {
-            b'[' | b'{' if begins => {
-                depth += 1;
-                if depth > MAX_FLOW_DEPTH {
-                    return true;
-                }
-            }
-            b']' | b'}' => depth = depth.saturating_sub(1),
-            _ => {}
-        }
-        begins = match byte {
-            b' ' | b'\t' => begins,
-            b'\n' | b'\r' | b'[' | b'{' | b',' | b':' | b'-' | b'?' => true,
-            _ => false,
-        };
-    }
-    false
-}
-
-const MAX_FLOW_DEPTH: usize = 2 * MAX_DEPTH;
-
 impl Seed<'_> {
     fn deeper<E: serde::de::Error>(self) -> Result<Self, E> {
         if self.depth >= MAX_DEPTH {
             return Err(E::custom("exceeded max depth"));
         }
         Ok(Self { depth: self.depth + 1, ..self })
-    }
-
-    fn take_room<E: serde::de::Error>(self, bytes: usize) -> Result<(), E> {
-        let Some(left) = self.room.get().checked_sub(bytes) else {
-            return Err(E::custom(format!("aliases expand the document by more than {MAX_EXPANSION} bytes")));
-        };
-        self.room.set(left);
-        Ok(())
     }
 
     /// Whether text that the library lent us stands unquoted in the input.
@@ -159,7 +117,6 @@ impl Seed<'_> {
 impl<'de> DeserializeSeed<'de> for Seed<'_> {
     type Value = Value;
     fn deserialize<D: serde::Deserializer<'de>>(self, deserializer: D) -> Result<Value, D::Error> {
-        self.take_room(1)?;
         deserializer.deserialize_any(self)
     }
 }
@@ -186,12 +143,10 @@ impl<'de> Visitor<'de> for Seed<'_> {
         Number::from_f64(value).map(Value::Number).ok_or_else(|| E::custom("not a finite number"))
     }
     fn visit_borrowed_str<E: serde::de::Error>(self, value: &'de str) -> Result<Value, E> {
-        self.take_room(value.len())?;
         let meant = if self.is_plain(value) { plain(value) } else { None };
         Ok(meant.unwrap_or_else(|| Value::String(restored(value))))
     }
     fn visit_str<E: serde::de::Error>(self, value: &str) -> Result<Value, E> {
-        self.take_room(value.len())?;
         Ok(Value::String(restored(value)))
     }
     /// A value with a tag of its own: but for base64 it says nothing to us.
