@@ -46,9 +46,13 @@ pub fn check(options: &CheckOptions, folder: Option<&Path>, output: Output) -> R
     let rules = Rules::new(options.model, options.isolation, false).map_err(|cause| anyhow!(cause))?;
     let _activity = balsa_terminal::progress::begin("checking the history");
     let name = options.file.display().to_string();
-    let history = read(&options.file).and_then(|text| file::parse(options.model, &text).map_err(|cause| anyhow!(cause)));
-    let history = history.with_context(|| format!("cannot read {name}"))?;
-    let report = HistoryReport::judge(name, &history, rules);
+    let sets = read(&options.file).and_then(|text| file::parse_sets(options.model, &text).map_err(|cause| anyhow!(cause)));
+    let sets = sets.with_context(|| format!("cannot read {name}"))?;
+    let reports = sets.iter().map(|(key, history)| {
+        let part = key.as_ref().map(|key| format!(", key {key:.80} (none of its {} sets has a worse verdict)", sets.len()));
+        HistoryReport::judge(format!("{name}{}", part.unwrap_or_default()), history, rules)
+    });
+    let report = reports.max_by_key(|report| report.verdict).context("the file has no history")?;
     print(output, &report, report.text())?;
     if let Some(folder) = folder {
         print_part(output, Line::from("report: ").hang().with(Style::Link, report.save(folder)?.display()).into());

@@ -1,5 +1,7 @@
 //! A history from a file: JSON or EDN, as one entry after the other or as one list of them.
 
+use std::collections::BTreeMap;
+
 use serde_json::{Deserializer, Value};
 
 use super::edn::Reader;
@@ -66,24 +68,51 @@ fn entries(text: &str) -> Result<Vec<Entry>, String> {
     closing.map_or(Ok(entries), |closing| Err(format!("the file ends without the list's `{closing}`")))
 }
 
-/// With several registers, Jepsen writes each value as `[key value]`. The call of a read shows that, since it has no value.
+/// With several registers or sets, Jepsen writes each value as `[key value]`. The call of a read shows that, since it has no value.
 fn has_key(Entry { line, .. }: &Entry) -> bool {
     let is_pair = matches!(line.value.as_array().map(Vec::as_slice), Some([_, Value::Null]));
     line.kind == Type::Invoke && line.f == Some(Function::Read) && is_pair
 }
 
-/// The order of the entries counts; their times are only shown.
-pub fn parse(model: Model, text: &str) -> Result<History, String> {
-    let entries = entries(text.trim_start_matches('\u{feff}'))?;
-    let has_keys = entries.iter().any(has_key);
+fn history(model: Model, entries: Vec<Entry>) -> Result<History, String> {
     let mut log = Log::new(model);
     log.history.origin = entries.first().map_or(0, |first| first.at.saturating_sub(1));
-    for Entry { number, at, mut line } in entries {
-        if has_keys && let Some([key, value]) = line.value.as_array_mut().map(Vec::as_mut_slice) {
-            line.key = key.take();
-            line.value = value.take();
-        }
+    for Entry { number, at, line } in entries {
         log.add(0, at, line, Some(number)).map_err(|cause| format!("line {number}: {cause}"))?;
     }
     Ok(log.history)
+}
+
+fn entries_with_keys(text: &str) -> Result<Vec<Entry>, String> {
+    let mut entries = entries(text.trim_start_matches('\u{feff}'))?;
+    if entries.iter().any(has_key) {
+        for Entry { line, .. } in &mut entries {
+            if let Some([key, value]) = line.value.as_array_mut().map(Vec::as_mut_slice) {
+                line.key = key.take();
+                line.value = value.take();
+            }
+        }
+    }
+    Ok(entries)
+}
+
+/// The order of the entries counts; their times are only shown.
+pub fn parse(model: Model, text: &str) -> Result<History, String> {
+    history(model, entries_with_keys(text)?)
+}
+
+/// The same, where a file may have several sets: a history for each, by its key. Any other file gives one, without a key.
+pub fn parse_sets(model: Model, text: &str) -> Result<Vec<(Option<String>, History)>, String> {
+    let entries = entries_with_keys(text)?;
+    if model != Model::Set || entries.iter().all(|entry| entry.line.key.is_null()) {
+        return Ok(vec![(None, history(model, entries)?)]);
+    }
+    let mut sets: BTreeMap<String, Vec<Entry>> = BTreeMap::new();
+    for mut entry in entries {
+        if entry.line.key.is_null() {
+            return Err(format!("line {}: it lacks the key of its set, which other lines have", entry.number));
+        }
+        sets.entry(entry.line.key.take().to_string()).or_default().push(entry);
+    }
+    sets.into_iter().map(|(key, entries)| Ok((Some(key), history(model, entries)?))).collect()
 }

@@ -422,3 +422,17 @@ fn damaged_files_and_logs_are_refused_or_judged() {
     }
     assert!((ROUNDS / 20..ROUNDS / 2).contains(&judged), "{judged}");
 }
+
+#[test]
+fn each_of_jepsens_independent_sets_is_judged_by_itself() {
+    let operation = |function: &str, asked: &str, answered: &str| {
+        let line = |kind: &str, value: &str| format!("{{:type :{kind}, :f :{function}, :process 0, :value {value}}}\n");
+        line("invoke", asked) + &line("ok", answered)
+    };
+    let adds = operation("add", "[1 7]", "[1 7]") + &operation("add", "[2 8]", "[2 8]");
+    let text = adds + &operation("read", "[1 nil]", "[1 #{7}]") + &operation("read", "[2 nil]", "[2 #{}]");
+    let sets = file::parse_sets(Model::Set, &text).unwrap();
+    let judged = sets.iter().map(|(key, history)| (key.as_deref(), history.check(Rules::Set, &mut 0).is_ok()));
+    assert_eq!(Vec::from_iter(judged), [(Some("1"), true), (Some("2"), false)]);
+    assert!(file::parse_sets(Model::Set, &(text + &operation("add", "9", "9"))).is_err());
+}
