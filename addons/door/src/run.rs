@@ -68,6 +68,7 @@ pub async fn run(config: Config, stop: CancellationToken) -> Result<()> {
     };
     let scope = Scope { namespace: NAMESPACE.to_owned(), ..Scope::fields(format!("metadata.name={}", sites::NAME)) };
     let sites = Informer::start(client.clone(), scope, stop.clone());
+    spawn("memory-limit", Box::pin(web.proxy.clone().limit_memory()));
     spawn("sites", Box::pin(web.clone().follow_sites(sites.clone())));
     for (own, port) in [(config.http_port, 80), (config.https_port, 443)] {
         spawn("ingress-port", Box::pin(web.clone().listen(listen(own).await?, port)));

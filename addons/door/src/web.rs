@@ -82,6 +82,8 @@ impl Web {
                 plan::of_ingresses(port, self.services.cache().get(NAMESPACE, NAME).as_deref(), &self.ingresses.cache().list())
             }
         };
-        relay::copy(client, &read, port == 80, &move |failed: &[SocketAddr]| self.address(target.clone(), failed)).await;
+        let proxy = self.proxy.clone();
+        let choose = move |failed: &[SocketAddr]| self.address(target.clone(), failed);
+        proxy.within_limits(relay::copy(client, &read, port == 80, &choose)).await;
     }
 }

@@ -15,7 +15,7 @@ use hyper::client::conn::http2;
 use hyper_util::client::legacy::Client;
 use hyper_util::client::legacy::connect::HttpConnector;
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
-use parking_lot::Mutex;
+use parking_lot::{Mutex, RwLock};
 use tokio::net::TcpStream;
 
 use crate::body::{Body, Polled};
@@ -24,6 +24,8 @@ use crate::body::{Body, Polled};
 const CONNECT: Duration = Duration::from_secs(5);
 /// How often an HTTP/2 connection is checked, and how long the answer may take.
 const PING: Duration = Duration::from_secs(60);
+/// The most idle HTTP/1 connections that are kept to one backend.
+const MAX_IDLE: usize = 512;
 
 /// A client's body. It stays available for another attempt until a backend has read from it.
 #[derive(Clone)]
@@ -86,22 +88,31 @@ fn unsent(error: impl std::error::Error) -> Failure {
 
 /// Pools of connections, by the backend's address.
 pub struct Backends {
-    http1: Client<HttpConnector, Outgoing>,
+    http1: RwLock<Client<HttpConnector, Outgoing>>,
     http2: Mutex<HashMap<Authority, http2::SendRequest<Outgoing>>>,
+}
+
+fn http1_pool() -> Client<HttpConnector, Outgoing> {
+    let mut connector = HttpConnector::new();
+    connector.set_connect_timeout(Some(CONNECT));
+    connector.set_nodelay(true);
+    // Without a timer, idle connections to pods that are gone would stay for ever.
+    Client::builder(TokioExecutor::new()).pool_timer(TokioTimer::new()).pool_max_idle_per_host(MAX_IDLE).build(connector)
 }
 
 impl Default for Backends {
     fn default() -> Self {
-        let mut connector = HttpConnector::new();
-        connector.set_connect_timeout(Some(CONNECT));
-        connector.set_nodelay(true);
-        // Without a timer, idle connections to pods that are gone would stay for ever.
-        let http1 = Client::builder(TokioExecutor::new()).pool_timer(TokioTimer::new()).build(connector);
-        Self { http1, http2: Mutex::default() }
+        Self { http1: RwLock::new(http1_pool()), http2: Mutex::default() }
     }
 }
 
 impl Backends {
+    /// Each connection ends with its last request.
+    pub fn close_idle(&self) {
+        *self.http1.write() = http1_pool();
+        self.http2.lock().clear();
+    }
+
     /// Sends a request to `HOST:PORT`. With `h2c_host` it goes by HTTP/2, for that host.
     pub async fn send(
         &self,
@@ -116,8 +127,8 @@ impl Backends {
             Uri::builder().scheme(Scheme::HTTP).authority(authority).path_and_query(path).build().map_err(unsent)?;
         if h2c_host.is_none() {
             *request.version_mut() = Version::HTTP_11;
-            let sent = self.http1.request(request).await;
-            return sent.map_err(|error| Failure { was_sent: !error.is_connect(), ..unsent(error) });
+            let sent = self.http1.read().request(request);
+            return sent.await.map_err(|error| Failure { was_sent: !error.is_connect(), ..unsent(error) });
         }
         *request.version_mut() = Version::HTTP_2;
         let sent = self.connection(address).await?.try_send_request(request).await;

@@ -27,6 +27,15 @@ pub fn until(deadline: Instant, body: Body) -> Body {
     Either::Right(Watched { body, deadline: Some(Box::pin(tokio::time::sleep_until(deadline))), copy: None }.boxed())
 }
 
+/// The same body, which keeps a value until it is dropped.
+pub fn holding(body: Body, value: impl Send + 'static) -> impl HttpBody<Data = Bytes, Error = io::Error> + Send {
+    // `map_err` is the adapter that keeps the body's size.
+    body.map_err(move |error| {
+        let _held = &value;
+        io::Error::other(error)
+    })
+}
+
 /// The body, and a copy that gets the data as the body is read.
 pub fn tee(body: Body) -> (Body, Body) {
     if body.is_end_stream() {

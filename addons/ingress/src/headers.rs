@@ -2,10 +2,24 @@
 
 use std::net::IpAddr;
 
-use balsa_process::hop_by_hop;
+use balsa_process::hop_by_hop::{self, PASSES};
 use http::header::{COOKIE, HOST, TE};
 use http::uri::Authority;
 use http::{HeaderMap, HeaderName, HeaderValue};
+
+/// A request that has passed the proxy this often is in a loop. Fewer passes are usual where a backend calls another host with
+/// the headers that it got.
+pub const MAX_PASSES: u8 = 10;
+
+/// How often a request has passed the proxy before.
+pub fn passes(headers: &HeaderMap) -> u8 {
+    headers.get(PASSES).and_then(|value| value.to_str().ok()?.parse().ok()).unwrap_or(0)
+}
+
+/// To be called after all filters, which could remove the header.
+pub fn set_passes(headers: &mut HeaderMap, passes: u8) {
+    headers.insert(PASSES, u16::from(passes).into());
+}
 
 /// The client's side of a connection.
 #[derive(Debug, Clone, Copy)]

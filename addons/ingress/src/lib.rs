@@ -11,6 +11,7 @@
 //! | which of several proxies gets a request from localhost (pure) | `sites.rs` |
 //! | which pod gets it (pure) | `endpoints.rs` |
 //! | its headers (pure) | `headers.rs` |
+//! | the limits of connections and memory | `load.rs` |
 //! | the certificate for a name | `tls.rs` |
 //! | connections from clients, to pods, to the API | `serve.rs` with `escape.rs`, `backend.rs`, `watch.rs` |
 
@@ -22,6 +23,7 @@ pub mod endpoints;
 mod escape;
 pub mod gateway;
 mod headers;
+mod load;
 pub mod route;
 mod run;
 mod serve;

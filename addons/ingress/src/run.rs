@@ -54,6 +54,8 @@ pub async fn run(config: Config, stop: CancellationToken) -> Result<()> {
     let mut tasks = Tasks::new(&stop);
     tasks.spawn("http-server", listen(proxy.clone(), plain, None, Entrance::Ingresses, stop.clone()));
     tasks.spawn("https-server", listen(proxy.clone(), secure, Some(acceptor), Entrance::Ingresses, stop.clone()));
+    let limit_memory = stop.clone().run_until_cancelled_owned(proxy.clone().limit_memory());
+    tasks.spawn("memory-limit", async move { limit_memory.await.unwrap_or(()) });
     let apply = {
         let proxy = proxy.clone();
         let ports = Ports::new(proxy.clone(), config.http.ip());

@@ -24,7 +24,8 @@ use crate::body::{self, Body};
 use crate::endpoints::Endpoints;
 use crate::escape::Escaped;
 use crate::gateway::matching::Router;
-use crate::headers::{self, Client};
+use crate::headers::{self, Client, MAX_PASSES};
+use crate::load::{Connection, InFlight, Load};
 use crate::route::Routes;
 use crate::sites::{self, Sites, Target};
 use crate::table::Route;
@@ -54,6 +55,7 @@ pub struct Proxy {
     pub sites: RwLock<Sites>,
     /// `None` until the EndpointSlices have been listed.
     pub endpoints: RwLock<Option<Endpoints>>,
+    pub(crate) load: Arc<Load>,
     backends: Backends,
 }
 
@@ -66,6 +68,16 @@ pub fn text(status: StatusCode, text: &str) -> Response<Body> {
 }
 
 impl Proxy {
+    /// Keeps the memory of this process bounded, by closing the proxy's connections. Never ends.
+    pub async fn limit_memory(self: Arc<Self>) {
+        self.load.limit_memory(|| self.backends.close_idle()).await;
+    }
+
+    /// Counts a connection that is copied unread, as an idle one, and ends it if the limits say so.
+    pub async fn within_limits(&self, copy: impl Future<Output = ()>) {
+        self.load.connect().run(copy).await;
+    }
+
     /// Sends a request to the route's next endpoint. If that fails and a repeat is safe, others are tried.
     pub(crate) async fn forward(
         &self,
@@ -73,7 +85,10 @@ impl Proxy {
         host: &str,
         request: Request<Body>,
     ) -> Result<Response<Incoming>, (StatusCode, String)> {
-        let (head, body) = request.into_parts();
+        let (mut head, body) = request.into_parts();
+        if let Some(in_flight) = head.extensions.remove::<Arc<InFlight>>() {
+            in_flight.charge(route.namespace());
+        }
         let name = route.service.as_ref().map_or(&route.backend, |service| &service.name);
         let (mut unread, mut failed, mut last) = (Unread::new(body), Vec::new(), None);
         while let Some(body) = unread.attempt().filter(|_| failed.len() < ATTEMPTS) {
@@ -109,6 +124,11 @@ impl Proxy {
         let mut request = request.map(Either::Left);
         let named = request.headers().get(HOST).and_then(|host| host.to_str().ok());
         let host = named.or_else(|| request.uri().authority().map(|authority| authority.as_str())).unwrap_or_default().to_owned();
+        let passes = headers::passes(request.headers());
+        if passes >= MAX_PASSES {
+            let cause = format!("the request for {host} has passed the proxy {MAX_PASSES} times: a backend leads back to it");
+            return text(StatusCode::LOOP_DETECTED, &cause);
+        }
         // Boxed, so that the future of an Ingress's request stays small.
         match entrance {
             Entrance::Gateway(port) => return Box::pin(self.answer_gateway(port, server_name, &host, request, client)).await,
@@ -123,6 +143,7 @@ impl Proxy {
             return text(StatusCode::SERVICE_UNAVAILABLE, problem);
         }
         headers::rewrite(request.headers_mut(), &host, client, route.h2c);
+        headers::set_passes(request.headers_mut(), passes + 1);
         self.pass(route, &host, request).await
     }
 
@@ -143,16 +164,18 @@ impl Proxy {
     /// Passes a request to a backend and returns the response. After an upgrade it joins the two connections.
     pub(crate) async fn pass(&self, route: &Route, host: &str, mut request: Request<Body>) -> Response<Body> {
         let ours = hop_by_hop::upgrade(request.headers()).map(|_| hyper::upgrade::on(&mut request));
+        let in_flight = request.extensions().get::<Arc<InFlight>>().cloned();
         let mut response = match self.forward(route, host, request).await {
             Ok(response) => response,
             Err((status, cause)) => return text(status, &cause),
         };
-        if let Some(ours) = ours.filter(|_| response.status() == StatusCode::SWITCHING_PROTOCOLS) {
+        if let Some((ours, in_flight)) = ours.zip(in_flight).filter(|_| response.status() == StatusCode::SWITCHING_PROTOCOLS) {
             let theirs = hyper::upgrade::on(&mut response);
-            tokio::spawn(async move {
+            let copy = async move {
                 let Ok((ours, theirs)) = tokio::try_join!(ours, theirs) else { return };
                 let _ = tokio::io::copy_bidirectional(&mut TokioIo::new(ours), &mut TokioIo::new(theirs)).await;
-            });
+            };
+            tokio::spawn(async move { in_flight.connection.run(copy).await });
         }
         hop_by_hop::strip(response.headers_mut());
         // A backend's HTTP/1.0 would end the client's connection.
@@ -163,20 +186,28 @@ impl Proxy {
     /// Serves a connection without TLS by [`Self::sites`].
     pub async fn serve_sites(self: Arc<Self>, stream: TcpStream) {
         let Ok(peer) = stream.peer_addr() else { return };
-        self.serve(stream, Client { address: peer.ip(), is_secure: false }, Entrance::Sites, None).await;
+        let connection = self.load.connect();
+        let client = Client { address: peer.ip(), is_secure: false };
+        connection.run(self.serve(stream, &connection, client, Entrance::Sites, None)).await;
     }
 
     async fn serve(
         self: Arc<Self>,
         stream: impl AsyncRead + AsyncWrite + Send + Unpin + 'static,
+        connection: &Arc<Connection>,
         client: Client,
         entrance: Entrance,
         server_name: Option<Arc<str>>,
     ) {
-        let service = service_fn(move |request| {
+        let service = service_fn(move |mut request: Request<Incoming>| {
             let proxy = self.clone();
             let server_name = server_name.clone();
-            async move { Ok::<_, Infallible>(proxy.answer(request, client, entrance, server_name.as_deref()).await) }
+            let in_flight = connection.begin();
+            request.extensions_mut().insert(in_flight.clone());
+            async move {
+                let response = proxy.answer(request, client, entrance, server_name.as_deref()).await;
+                Ok::<_, Infallible>(response.map(|body| body::holding(body, in_flight)))
+            }
         });
         let mut server = auto::Builder::new(TokioExecutor::new());
         server.http2().max_header_list_size(MAX_HEADERS);
@@ -211,12 +242,16 @@ pub async fn listen(
         let (proxy, acceptor) = (proxy.clone(), acceptor.clone());
         let client = Client { address: peer.ip(), is_secure: acceptor.is_some() };
         stream.set_nodelay(true).ok();
+        let connection = proxy.load.connect();
         tokio::spawn(async move {
-            let Some(acceptor) = acceptor else { return proxy.serve(stream, client, entrance, None).await };
-            if let Ok(Ok(stream)) = tokio::time::timeout(HANDSHAKE, acceptor.accept(stream)).await {
-                let server_name = stream.get_ref().1.server_name().map(Arc::from);
-                proxy.serve(stream, client, entrance, server_name).await;
-            }
+            let serve = async {
+                let Some(acceptor) = acceptor else { return proxy.serve(stream, &connection, client, entrance, None).await };
+                if let Ok(Ok(stream)) = tokio::time::timeout(HANDSHAKE, acceptor.accept(stream)).await {
+                    let server_name = stream.get_ref().1.server_name().map(Arc::from);
+                    proxy.serve(stream, &connection, client, entrance, server_name).await;
+                }
+            };
+            connection.run(serve).await;
         });
     }
 }

@@ -39,6 +39,9 @@ pub struct Route {
     /// The Service whose ready endpoints get the requests.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub service: Option<ServicePort>,
+    /// The namespace of a Service of type ExternalName.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub external_namespace: String,
     /// A default backend: only for requests that fit no other route.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub fallback: bool,
@@ -48,6 +51,14 @@ pub struct Route {
     /// Why there is no backend; clients get this with a 503.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub problem: Option<String>,
+}
+
+impl Route {
+    /// That of its Service.
+    pub fn namespace(&self) -> &str {
+        let of_service = self.service.as_ref().and_then(|service| service.name.split_once('/'));
+        of_service.map_or(&self.external_namespace, |(namespace, _)| namespace)
+    }
 }
 
 /// One port of a Service.

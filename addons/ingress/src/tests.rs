@@ -22,6 +22,7 @@ use crate::Config;
 use crate::endpoints::Endpoints;
 use crate::endpoints::tests::{slice, web};
 use crate::gateway::matching::Router;
+use crate::load::Load;
 use crate::route::Routes;
 use crate::serve::{Entrance, Proxy, listen};
 use crate::sites::{Site, Target};
@@ -286,5 +287,77 @@ async fn the_requests_of_one_connection_go_to_their_own_sites() {
         bed.proxy.sites.write().http.push(site);
         let answer = bed.ask("GET", &[("host", name)], "").await;
         assert!(answer.starts_with(&format!("200 {name}")) && !answer.contains("x-forwarded"), "{answer}");
+    }
+}
+
+/// A proxy with this limit, and a route for each host. The host is also the name of the route's namespace.
+async fn proxy_for(limit: usize, backends: impl FnOnce(SocketAddr) -> Vec<(&'static str, SocketAddr)>) -> SocketAddr {
+    let mut proxy = Proxy::default();
+    proxy.load = Arc::new(Load::new(limit));
+    let (listener, address) = listener().await;
+    let route = |(host, backend): (&str, SocketAddr)| Route {
+        host: host.to_owned(),
+        external_namespace: host.to_owned(),
+        backend: backend.to_string(),
+        ..Route::default()
+    };
+    let routes = backends(address).into_iter().map(route).collect();
+    *proxy.routes.write() = Arc::new(Routes::new(&Table { routes, ..Table::default() }));
+    tokio::spawn(listen(Arc::new(proxy), listener, None, Entrance::Ingresses, CancellationToken::new()));
+    address
+}
+
+async fn send(proxy: SocketAddr, host: &str, headers: &str) -> TcpStream {
+    let mut stream = TcpStream::connect(proxy).await.unwrap();
+    stream.write_all(format!("GET / HTTP/1.1\r\nHost: {host}\r\n{headers}\r\n\r\n").as_bytes()).await.unwrap();
+    stream
+}
+
+/// What arrives until the proxy closes the connection.
+async fn until_closed(mut stream: TcpStream) -> String {
+    let mut text = String::new();
+    tokio::time::timeout(Duration::from_secs(30), stream.read_to_string(&mut text)).await.expect("the connection stays").ok();
+    text
+}
+
+#[tokio::test]
+async fn a_loop_ends_with_508() {
+    let proxy = proxy_for(1000, |own| vec![("loop", own)]).await;
+    for headers in ["Connection: close", "Connection: close, x-balsa-passes", "Connection: close\r\nX-Balsa-Passes: -1"] {
+        let answer = until_closed(send(proxy, "loop", headers).await).await;
+        assert!(answer.starts_with("HTTP/1.1 508") && answer.contains("a backend leads back"), "{answer}");
+    }
+}
+
+#[tokio::test]
+async fn a_filter_cannot_hide_a_loop() {
+    let mut bed = Bed::at(Entrance::Gateway(1), false, &[]).await;
+    let (listener, own) = listener().await;
+    tokio::spawn(listen(bed.proxy.clone(), listener, None, Entrance::Gateway(1), CancellationToken::new()));
+    bed.set(&[own]);
+    bed.set_rule(json!({"filters": [{"RequestHeaders": {"remove": ["x-balsa-passes"]}}]}));
+    assert!(bed.ask("GET", &[], "").await.starts_with("508"));
+}
+
+#[tokio::test]
+async fn idle_connections_and_a_silent_backend_leave_another_host_alone() {
+    let (_silent, silent) = listener().await;
+    let alive = pod("alive").await;
+    let proxy = proxy_for(40, |_| vec![("silent", silent), ("alive", alive)]).await;
+    let mut websocket = send(proxy, "alive", "Connection: Upgrade\r\nUpgrade: echo").await;
+    let mut head = Vec::new();
+    while !head.ends_with(b"\r\n\r\n") {
+        head.push(websocket.read_u8().await.unwrap());
+    }
+    for has_request in [false, true] {
+        let mut flood = Vec::new();
+        for _ in 0..100 {
+            flood.push(if has_request { send(proxy, "silent", "A: b").await } else { TcpStream::connect(proxy).await.unwrap() });
+            let answer = until_closed(send(proxy, "alive", "Connection: close").await).await;
+            assert!(answer.starts_with("HTTP/1.1 200"), "{answer}");
+        }
+        assert_eq!(until_closed(flood.remove(0)).await, "");
+        websocket.write_all(b"!").await.unwrap();
+        assert_eq!(websocket.read_u8().await.unwrap(), b'!');
     }
 }

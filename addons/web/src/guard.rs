@@ -43,6 +43,9 @@ fn only(headers: &HeaderMap, name: HeaderName) -> Option<&str> {
 
 /// For every request: a name that an attacker's DNS server leads to 127.0.0.1 is refused. The port may be a forwarded one.
 pub fn check_host(headers: &HeaderMap) -> Result<&str, Refusal> {
+    if headers.contains_key(balsa_process::hop_by_hop::PASSES) {
+        return Err((StatusCode::FORBIDDEN, "the page is not served through the Ingress proxy"));
+    }
     let is_port = |rest: &str| rest.is_empty() || rest.strip_prefix(':').is_some_and(|port| port.parse::<u16>().is_ok());
     let is_local =
         |host: &&str| ["localhost", "127.0.0.1", "[::1]"].iter().any(|name| host.strip_prefix(name).is_some_and(is_port));

@@ -22,7 +22,7 @@ use tokio_util::sync::CancellationToken;
 use super::gateway::api::Observed;
 use super::gateway::execute::Watches;
 use super::plan::{self, Notes};
-use super::{gateway, objects, sites};
+use super::{gateway, objects, shared_hosts, sites};
 use crate::common::{Key, Note};
 use crate::runtime::context::{cause, synced};
 use crate::runtime::{Context, Reconciler, Workers};
@@ -226,12 +226,13 @@ impl Ingresses {
     }
 
     /// Records each warning once for as long as it holds.
-    fn warn(&self, memory: &mut Memory, notes: Notes, observed: &Observed) {
+    fn warn(&self, memory: &mut Memory, notes: Notes, ours: &[Arc<Ingress>], observed: &Observed) {
         let earlier = std::mem::take(&mut memory.warned);
         let ingresses = self.context.ingresses.cache();
         let about_ingress =
             |(key, note): (Key, Note)| Some((object_reference(&*ingresses.get(&key.namespace, &key.name)?), note));
-        for (about, note) in notes.into_iter().filter_map(about_ingress).chain(gateway::plan::without_class(observed)) {
+        let others = gateway::plan::without_class(observed).into_iter().chain(shared_hosts::warnings(ours, observed));
+        for (about, note) in notes.into_iter().filter_map(about_ingress).chain(others) {
             let mark = format!("{} {}", about.uid.as_deref().unwrap_or_default(), note.message);
             if !earlier.contains(&mark) {
                 self.context.note_reference(&about, &note);
@@ -315,7 +316,7 @@ impl Reconciler for Ingresses {
             observed.secrets = self.certificates(memory, &plan::secrets(&ours) | &gateway::plan::secrets(&observed)).await;
             let (mut table, ignored) = plan::table(&ours, &observed.services, &observed.secrets);
             notes.extend(ignored);
-            self.warn(memory, notes, &observed);
+            self.warn(memory, notes, &ours, &observed);
             let room = plan::MAX_TABLE.saturating_sub(plan::json_size(&table));
             let mut gateways = gateway::plan::plan(&observed, &self.ready_endpoints(), room, context.now());
             table.gateways = std::mem::take(&mut gateways.table);

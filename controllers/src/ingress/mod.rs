@@ -4,6 +4,7 @@
 //! - [`plan`]: the proxy's table, and a warning for all that it ignores. Pure.
 //! - [`gateway`]: the same for the Gateway API.
 //! - [`sites`]: which proxy has which hosts, for the door. Pure.
+//! - `shared_hosts`: warnings about hosts that two namespaces claim. Pure.
 //! - [`objects`]: what runs the proxy. Pure.
 //! - [`execute`]: reads and writes.
 
@@ -11,6 +12,7 @@ pub mod execute;
 pub mod gateway;
 pub mod objects;
 pub mod plan;
+mod shared_hosts;
 pub mod sites;
 #[cfg(test)]
 mod tests;

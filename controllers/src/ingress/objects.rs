@@ -81,7 +81,7 @@ fn deployment() -> Value {
         "args": [format!("--table=/table/{FILE}"), format!("--watch={NAMESPACE}/{NAME}")],
         "ports": ports, "volumeMounts": [{"name": "table", "mountPath": "/table"}],
         "readinessProbe": {"tcpSocket": {"port": "http"}, "periodSeconds": 2},
-        "resources": {"requests": {"cpu": "10m", "memory": "16Mi"}},
+        "resources": {"requests": {"cpu": "10m", "memory": "16Mi"}, "limits": {"memory": "512Mi"}},
         "securityContext": {"runAsNonRoot": true, "runAsUser": 65534, "allowPrivilegeEscalation": false, "capabilities": {"drop": ["ALL"]}},
     });
     json!({
@@ -90,7 +90,7 @@ fn deployment() -> Value {
             "selector": {"matchLabels": {"app": NAME}},
             "template": {
                 // A new number replaces the pod of an earlier version, which would ignore parts of the table.
-                "metadata": {"labels": {"app": NAME}, "annotations": {"balsa.dev/table-version": "2"}},
+                "metadata": {"labels": {"app": NAME}, "annotations": {"balsa.dev/table-version": "3"}},
                 "spec": {
                     "containers": [container], "volumes": [{"name": "table", "secret": {"secretName": NAME}}],
                     "serviceAccountName": NAME, "automountServiceAccountToken": true, "priorityClassName": "system-cluster-critical",

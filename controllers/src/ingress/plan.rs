@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 pub use balsa_api::classes::{DEFAULT_INGRESS as DEFAULT_CLASS, INGRESS_CONTROLLER as CONTROLLER};
 use balsa_api::classes::{applies, named_by};
+use balsa_api::ingress::allows_external_port;
 use balsa_ingress::table::{Certificate, Route, ServicePort, Table};
 use k8s_openapi::api::core::v1::{Secret, Service};
 use k8s_openapi::api::networking::v1::{HTTPIngressPath, Ingress, IngressBackend, IngressClass, IngressRule, ServiceBackendPort};
@@ -64,6 +65,9 @@ pub fn route_to_service(key: &Key, wanted: &ServiceBackendPort, services: &BTree
         let shown = wanted.name.clone().or_else(|| Some(wanted.number?.to_string())).unwrap_or_default();
         format!("the Service {key} has no TCP port {shown}")
     })?;
+    if external.is_some() && !allows_external_port(number) {
+        return Err(format!("the ExternalName {key} may not lead to port {number}, which the control plane or nodes use"));
+    }
     let host = match (external, spec.cluster_ip.as_deref()) {
         (Some(name), _) => name.clone(),
         (None, None | Some("" | "None")) => format!("{}.{}.svc", key.name, key.namespace),
@@ -80,6 +84,7 @@ pub fn route_to_service(key: &Key, wanted: &ServiceBackendPort, services: &BTree
     Ok(Route {
         backend: format!("{host}:{number}"),
         service: service.map(|port| ServicePort { name: key.to_string(), port: port.name.clone().unwrap_or_default() }),
+        external_namespace: external.map(|_| key.namespace.clone()).unwrap_or_default(),
         h2c: matches!(protocol, "kubernetes.io/h2c" | "h2c" | "grpc"),
         ..Route::default()
     })

@@ -108,6 +108,16 @@ fn every_kind_of_service_is_a_backend() {
 }
 
 #[test]
+fn an_external_name_does_not_lead_to_a_port_of_the_cluster() {
+    let to = |port: u16| json!({"defaultBackend": {"service": {"name": "out", "port": {"number": port}}}});
+    for port in [10256, 2381, 443] {
+        let (table, notes) = planned(&[ingress("i", to(port))]);
+        assert_eq!((table.routes[0].backend.as_str(), reasons(&notes)), ("", vec!["i BackendNotFound".to_owned()]));
+    }
+    assert_eq!(planned(&[ingress("i", to(8080))]).0.routes[0].namespace(), "ns");
+}
+
+#[test]
 fn what_is_ignored_gets_a_warning() {
     let annotations = json!({"nginx.ingress.kubernetes.io/rewrite-target": "/$2", "cert-manager.io/issuer": "own"});
     let (table, notes) = planned(&[

@@ -17,6 +17,7 @@ pub mod cursor;
 pub mod decode;
 pub mod duration;
 pub mod field;
+pub mod ingress;
 pub mod kind;
 pub mod kinds;
 pub mod load_balancer;

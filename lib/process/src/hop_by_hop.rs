@@ -16,6 +16,9 @@ const HOP_BY_HOP: [&str; 9] = [
     "upgrade",
 ];
 
+/// How often a request has passed the Ingress proxy.
+pub const PASSES: HeaderName = HeaderName::from_static("x-balsa-passes");
+
 /// The protocol that a request or an answer asks the connection to change to.
 pub fn upgrade(headers: &HeaderMap) -> Option<HeaderValue> {
     let lines = headers.get_all(header::CONNECTION).iter().filter_map(|line| line.to_str().ok());
@@ -32,6 +35,8 @@ pub fn strip(headers: &mut HeaderMap) {
         .filter_map(|line| line.to_str().ok())
         .flat_map(|line| line.split(','))
         .filter_map(|word| word.trim().parse().ok())
+        // Else a loop could hide its count.
+        .filter(|name| name != PASSES)
         .collect();
     for name in named {
         headers.remove(name);

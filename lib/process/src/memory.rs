@@ -117,9 +117,20 @@ pub(crate) async fn release_periodically() -> std::convert::Infallible {
             continue;
         }
         released = Instant::now();
-        PERIOD.fetch_add(1, Ordering::Relaxed);
-        release_thread();
-        #[cfg(target_env = "gnu")]
-        malloc_trim(0);
+        release();
     }
+}
+
+/// Returns free pages to the system: those of the calling thread now, and those of other workers when they run out of tasks.
+pub fn release() {
+    PERIOD.fetch_add(1, Ordering::Relaxed);
+    release_thread();
+    #[cfg(target_env = "gnu")]
+    malloc_trim(0);
+}
+
+/// This process's resident memory without its mapped files, where the system tells it.
+pub fn private_bytes() -> Option<u64> {
+    let status = std::fs::read_to_string("/proc/self/status").ok()?;
+    crate::metrics::status_bytes(&status, "RssAnon")?.try_into().ok()
 }

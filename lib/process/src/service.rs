@@ -61,6 +61,12 @@ pub fn raise_open_file_limit() {
     }
 }
 
+/// How many files this process may have open.
+pub fn open_file_limit() -> usize {
+    let limit = rustix::process::getrlimit(rustix::process::Resource::Nofile).current;
+    limit.and_then(|limit| limit.try_into().ok()).unwrap_or(usize::MAX)
+}
+
 /// [`until_signal`] on `workers` threads, unless `TOKIO_WORKER_THREADS` is set.
 ///
 /// # Errors

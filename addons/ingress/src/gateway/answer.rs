@@ -12,7 +12,7 @@ use tokio::time::{Instant, timeout, timeout_at};
 use super::filters::is_preflight;
 use super::table::{Backend, Filter, Port, Rule};
 use crate::body::{self, Body};
-use crate::headers::{self, Client};
+use crate::headers::{self, Client, MAX_PASSES};
 use crate::route::host_name;
 use crate::serve::{Proxy, text};
 use crate::table::Route;
@@ -31,6 +31,8 @@ struct Choice<'a> {
     backend: Option<&'a Backend>,
     /// Those of the rule, then those of the backend.
     filters: Vec<&'a Filter>,
+    /// How often the request has passed the proxy, with this time.
+    passes: u8,
 }
 
 impl Choice<'_> {
@@ -112,7 +114,8 @@ impl Proxy {
         };
         let backend = rule.backend(rand::random());
         let filters = rule.filters.iter().chain(backend.into_iter().flat_map(|backend| &backend.filters)).collect();
-        let choice = Choice { port, host, rule, prefix: &matched.path.value, backend, filters };
+        let passes = headers::passes(&asked.headers) + 1;
+        let choice = Choice { port, host, rule, prefix: &matched.path.value, backend, filters, passes };
         let mut head = asked.clone();
         headers::rewrite(&mut head.headers, host, client, backend.is_some_and(|backend| backend.route.h2c));
         let mut response = match choice.filter(&mut head) {
@@ -144,10 +147,13 @@ impl Proxy {
             {
                 let (original, copy) = body::tee(body);
                 body = original;
-                let request = addressed(route, host, head.clone(), copy);
+                let mut request = addressed(route, host, head.clone(), copy);
+                // A copy may come back only once: in a loop, the copies of copies would multiply.
+                headers::set_passes(request.headers_mut(), choice.passes.max(MAX_PASSES - 1));
                 tokio::spawn(timeout(MIRROR, self.clone().mirror(route.clone(), host.to_owned(), request)));
             }
         }
+        headers::set_passes(&mut head.headers, choice.passes);
         let response = self.pass(&backend.route, host, addressed(&backend.route, host, head, body));
         let Some(limit) = choice.rule.timeout else { return response.await };
         let deadline = Instant::now() + limit;
@@ -157,10 +163,16 @@ impl Proxy {
         }
     }
 
-    async fn mirror(self: Arc<Self>, route: Route, host: String, request: Request<Body>) {
-        let Ok(mut response) = self.forward(&route, &host, request).await else { return };
-        // Only a connection that was read to the end is used again.
-        while let Some(Ok(_)) = response.body_mut().frame().await {}
+    async fn mirror(self: Arc<Self>, route: Route, host: String, mut request: Request<Body>) {
+        // It outlives the client's request, so it counts by itself.
+        let in_flight = self.load.connect().begin();
+        request.extensions_mut().insert(in_flight.clone());
+        let send = async {
+            let Ok(mut response) = self.forward(&route, &host, request).await else { return };
+            // Only a connection that was read to the end is used again.
+            while let Some(Ok(_)) = response.body_mut().frame().await {}
+        };
+        in_flight.connection.run(send).await;
     }
 }
 

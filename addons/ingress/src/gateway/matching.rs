@@ -12,8 +12,12 @@ use regex::{Regex, RegexBuilder};
 use super::table::{Backend, Comparison, Gateways, Listener, Match, Operator, Port, Rule};
 use crate::route::has_prefix;
 
-/// The limit of a compiled regular expression, bytes.
-const MAX_PATTERN: usize = 1 << 20;
+/// The sizes that compiled regular expressions are rounded up to, bytes. The last is the limit.
+const PATTERN_SIZES: [usize; 3] = [16 << 10, 128 << 10, 1 << 20];
+/// The limit of those of all routes together.
+pub const MAX_PATTERNS: usize = 32 << 20;
+/// The memory that one may fill while it matches.
+const PATTERN_CACHE: usize = 32 << 10;
 
 /// Whether a hostname stands for a host, or for all of a narrower wildcard. Unlike in an Ingress, `*` covers several labels.
 pub fn covers(hostname: &str, host: &str) -> bool {
@@ -25,9 +29,13 @@ pub fn specificity(hostname: &str) -> usize {
     hostname.trim_start_matches('*').len()
 }
 
-/// Compiles a regular expression that has to match a whole value.
-pub fn pattern(text: &str) -> Result<Regex, regex::Error> {
-    RegexBuilder::new(&format!("^(?:{text})$")).size_limit(MAX_PATTERN).build()
+/// Compiles a regular expression that has to match a whole value. Returns it with its size, which the library tells only by refusing.
+pub fn pattern(text: &str) -> Result<(Regex, usize), regex::Error> {
+    let mut builder = RegexBuilder::new(&format!("^(?:{text})$"));
+    builder.dfa_size_limit(PATTERN_CACHE);
+    let mut compile = |size| builder.size_limit(size).build().map(|regex| (regex, size));
+    let [small, medium, large] = PATTERN_SIZES;
+    compile(small).or_else(|_| compile(medium)).or_else(|_| compile(large))
 }
 
 impl Match {
@@ -78,7 +86,7 @@ pub struct Router {
 impl Router {
     pub fn new(table: Gateways) -> Self {
         let texts = table.routes.iter().flatten().flat_map(|rule| &rule.matches).flat_map(Match::patterns);
-        let patterns = texts.filter_map(|text| Some((text.to_owned(), pattern(text).ok()?))).collect();
+        let patterns = texts.filter_map(|text| Some((text.to_owned(), pattern(text).ok()?.0))).collect();
         Self { table, patterns }
     }
 

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use balsa_api::classes::GATEWAY_CONTROLLER;
 use balsa_client::DynamicObject;
-use k8s_openapi::api::core::v1::{Namespace, Secret, Service};
+use k8s_openapi::api::core::v1::{Namespace, ObjectReference, Secret, Service};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
@@ -40,6 +40,18 @@ pub struct Object<Spec> {
 impl<Spec> Object<Spec> {
     pub fn status(&self) -> &Value {
         &self.whole.value["status"]
+    }
+
+    /// For an event about it.
+    pub fn reference(&self) -> ObjectReference {
+        ObjectReference {
+            api_version: self.whole.value["apiVersion"].as_str().map(str::to_owned),
+            kind: Some(self.kind.to_owned()),
+            namespace: Some(self.key.namespace.clone()),
+            name: Some(self.key.name.clone()),
+            uid: self.whole.metadata.uid.clone(),
+            ..ObjectReference::default()
+        }
     }
 }
 

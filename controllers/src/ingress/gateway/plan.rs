@@ -6,6 +6,7 @@ use std::ops::Range;
 use balsa_api::classes::GATEWAY_CONTROLLER;
 use balsa_api::cursor::list;
 use balsa_api::load_balancer::addresses;
+use balsa_ingress::gateway::matching::MAX_PATTERNS;
 use balsa_ingress::gateway::table::{self, Gateways, Port};
 use balsa_ingress::table::{NAME, NAMESPACE};
 use jiff::Timestamp;
@@ -50,23 +51,16 @@ pub fn without_class(observed: &Observed) -> Vec<(ObjectReference, Note)> {
         if class == objects::CLASS || observed.class(class).is_some() {
             return None;
         }
-        let about = ObjectReference {
-            api_version: gateway.whole.value["apiVersion"].as_str().map(str::to_owned),
-            kind: Some(gateway.kind.to_owned()),
-            namespace: Some(gateway.key.namespace.clone()),
-            name: Some(gateway.key.name.clone()),
-            uid: gateway.whole.metadata.uid.clone(),
-            ..ObjectReference::default()
-        };
         let text = format!("there is no GatewayClass {class:?}: install its controller, or use the class balsa");
-        Some((about, Note::warning("GatewayClassNotFound", text)))
+        Some((gateway.reference(), Note::warning("GatewayClassNotFound", text)))
     };
     observed.gateways.iter().filter_map(warning).collect()
 }
 
 /// `proxy` has the proxy's ready endpoints, and `room` is the number of bytes left in its table.
 pub fn plan(observed: &Observed, proxy: &[Endpoint], room: usize, now: Timestamp) -> Plan {
-    let mut builder = Builder { observed, proxy, room, now, plan: Plan::default(), accepted: BTreeMap::new() };
+    let mut builder =
+        Builder { observed, proxy, room, room_for_patterns: MAX_PATTERNS, now, plan: Plan::default(), accepted: BTreeMap::new() };
     for class in observed.classes.iter().filter(|class| class.spec.controller_name == GATEWAY_CONTROLLER) {
         let accepted = unless("Accepted", listeners::class_problem(&class.spec).as_ref());
         let features = Value::from_iter(FEATURES.split_whitespace().map(|name| json!({"name": name})));
@@ -85,6 +79,8 @@ struct Builder<'a> {
     observed: &'a Observed,
     proxy: &'a [Endpoint],
     room: usize,
+    /// Bytes that the proxy has left for compiled regular expressions.
+    room_for_patterns: usize,
     now: Timestamp,
     plan: Plan,
     /// For the index of an observed route, its index in the table.
@@ -127,7 +123,7 @@ impl<'a> Builder<'a> {
         let before = list(route.status(), "parents");
         let mut entries = Vec::from_iter(before.iter().filter(|entry| entry["controllerName"] != GATEWAY_CONTROLLER).cloned());
         if !references.is_empty() {
-            let (rules, unresolved) = rules::of(self.observed, route);
+            let (rules, unresolved) = rules::of(self.observed, route, &mut self.room_for_patterns);
             let added = rules.and_then(|rules| {
                 self.reserve(&rules)?;
                 self.accepted.insert(index, self.plan.table.routes.len());

@@ -2,7 +2,7 @@
 
 use anyhow::{Context as _, Result, bail, ensure};
 use balsa_api::cursor::{list, text};
-use balsa_ingress::gateway::matching::pattern;
+use balsa_ingress::gateway::matching::{MAX_PATTERNS, pattern};
 use balsa_ingress::gateway::table::{Backend, Comparison, Filter, HeaderChanges, Match, Operator, Rule};
 use balsa_ingress::table;
 use k8s_openapi::api::networking::v1::ServiceBackendPort;
@@ -16,8 +16,10 @@ use crate::ingress::plan::route_to_service;
 const FIELDS: [&str; 5] = ["name", "matches", "filters", "backendRefs", "timeouts"];
 
 /// The rules, or why the route is refused; and the first reference that cannot be resolved.
-pub fn of(observed: &Observed, route: &Object<Route>) -> (Result<Vec<Rule>, Problem>, Option<Problem>) {
-    let mut reader = Reader { observed, route, is_grpc: route.kind == "GRPCRoute", unresolved: None };
+///
+/// Regular expressions take from `room` even if the route is refused, which bounds the time to compile them.
+pub fn of(observed: &Observed, route: &Object<Route>, room: &mut usize) -> (Result<Vec<Rule>, Problem>, Option<Problem>) {
+    let mut reader = Reader { observed, route, room, is_grpc: route.kind == "GRPCRoute", unresolved: None };
     let read =
         |(index, rule)| reader.rule(rule).map_err(|error| problem("UnsupportedValue", format!("spec.rules[{index}]: {error:#}")));
     let rules = route.spec.rules.iter().enumerate().map(read).collect();
@@ -55,6 +57,7 @@ fn number(value: &Value) -> Option<u32> {
 struct Reader<'a> {
     observed: &'a Observed,
     route: &'a Object<Route>,
+    room: &'a mut usize,
     is_grpc: bool,
     unresolved: Option<Problem>,
 }
@@ -72,7 +75,9 @@ impl Reader<'_> {
             rule.matches.push(Match::default());
         }
         for text in rule.matches.iter().flat_map(Match::patterns) {
-            pattern(text).with_context(|| format!("the regular expression {text:?} is invalid"))?;
+            ensure!(*self.room > 0, "the regular expressions of all routes are limited to {} MiB", MAX_PATTERNS >> 20);
+            let (_, size) = pattern(text).with_context(|| format!("the regular expression {text:?} is invalid"))?;
+            *self.room = self.room.saturating_sub(size);
         }
         for backend in list(spec, "backendRefs") {
             let weight = number(&backend["weight"]).unwrap_or(1);

@@ -188,3 +188,27 @@ fn localhost_leads_to_the_proxy_of_each_controller() {
         }
     }
 }
+
+#[test]
+fn regular_expressions_have_a_common_limit() {
+    let large = json!({"matches": [{"path": {"type": "RegularExpression", "value": "/(a{100}){100}"}}]});
+    let mut objects = Vec::from_iter((10..50).map(|number| route("HTTPRoute", &format!("r{number}"), large.clone())));
+    objects.extend([gateway("balsa", 80), route("HTTPRoute", "without", json!({}))]);
+    let plan = plan(&observed(&objects), &[Default::default()], 1_000_000, Timestamp::UNIX_EPOCH);
+    assert_eq!(plan.table.routes.len(), 32 + 1);
+    assert!(plan.statuses.iter().any(|(_, status)| status.to_string().contains("of all routes are limited to 32 MiB")));
+}
+
+#[test]
+fn an_ingress_and_a_route_of_another_namespace_are_told_of_their_common_host() {
+    let mut route = route("HTTPRoute", "shop", json!({}));
+    route["spec"]["hostnames"] = json!(["shop.test"]);
+    let ingress = typed(&object("Ingress", "other/mine", json!({"rules": [{"host": "own.test"}, {"host": "shop.test"}]})));
+    let warnings = crate::ingress::shared_hosts::warnings(&[ingress], &observed(&[route]));
+    let shown = warnings.iter().map(|(about, note)| format!("{}: {}", about.name.as_ref().unwrap(), note.message));
+    let expected = [
+        "mine: the host shop.test is shared with the HTTPRoute ns/shop: a request goes to the more specific rule",
+        "shop: the host shop.test is shared with the Ingress other/mine: a request goes to the more specific rule",
+    ];
+    assert_eq!(Vec::from_iter(shown), expected);
+}

@@ -17,7 +17,7 @@ const TICKS: f64 = 100.0;
 pub struct Figures;
 
 /// A figure of `/proc/self/status`, bytes.
-fn bytes(status: &str, name: &str) -> Option<i64> {
+pub(crate) fn bytes(status: &str, name: &str) -> Option<i64> {
     let line = status.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(':'))?;
     Some(line.split_whitespace().next()?.parse::<i64>().ok()? * 1024)
 }

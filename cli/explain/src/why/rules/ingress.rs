@@ -1,6 +1,7 @@
 //! Ingresses.
 
 use balsa_api::classes;
+use balsa_api::ingress::{Claim, allows_external_port, hosts, shared_hosts};
 use k8s_openapi::api::core::v1;
 use k8s_openapi::api::networking::v1::{HTTPIngressPath, IngressServiceBackend};
 
@@ -18,6 +19,7 @@ pub const RULES: &[Rule] = &[
     rule("ingress-class", INGRESS, "class", One(class)),
     rule("ingress-certificate", INGRESS, "TLS Secrets", Many(certificate)),
     rule("ingress-conflict", INGRESS, "rules of other Ingresses", One(conflict)),
+    rule("ingress-shared-host", INGRESS, "", One(shared_host)),
     rule("ingress-backend", INGRESS, "backend Services with their pods", Many(backend)),
     rule("ingress-ignored", INGRESS, "", One(ignored)),
     rule("ingress-address", INGRESS, "", Many(address)),
@@ -122,6 +124,27 @@ fn conflict(cx: &Context, ingress: &Object) -> Option<Finding> {
     })
 }
 
+/// For an Ingress or a route. The Event says that a host was shared; the objects say whether it still is.
+pub fn shared_host(cx: &Context, object: &Object) -> Option<Finding> {
+    cx.event(object, "SharedHost")?;
+    let mut claims = Vec::new();
+    for owner in cx.list("Ingress", "").iter().filter(|ingress| is_built_in(cx, ingress)) {
+        let own = get!(owner, Ingress).into_iter().flat_map(hosts);
+        claims.extend(own.map(|host| Claim { owner, namespace: owner.namespace(), host, is_route: false }));
+    }
+    for owner in super::route::SERVED.iter().flat_map(|kind| cx.list(kind, "")) {
+        let own = list!(owner, Other.gateway.hostnames).iter();
+        claims.extend(own.map(|host| Claim { owner, namespace: owner.namespace(), host, is_route: true }));
+    }
+    let (own, other) = shared_hosts(&claims).into_iter().find(|(own, _)| own.owner.reference() == object.reference())?;
+    let finding = note!(
+        "{} is shared with {}, which gets the requests for which its rule is more specific",
+        cx.its(object, &format!("host {}", own.host)),
+        other.owner.reference()
+    );
+    Some(finding.part("host").remedy("if that is not intended, give each namespace hosts of its own"))
+}
+
 fn backend(cx: &Context, ingress: &Object) -> Vec<Finding> {
     let rules = routes(ingress).map(|(place, path)| (format!("rule for {place}"), get!(path.backend.service)));
     let all = rules.chain([("default backend".to_owned(), get!(ingress, Ingress.spec.default_backend.service))]);
@@ -144,6 +167,14 @@ pub fn of_backend(cx: &Context, rule: &str, namespace: &str, backend: &IngressSe
     let port = all
         .iter()
         .find(|port| if port_name.is_some() { port.name.as_ref() == port_name } else { i64::from(port.port) == number });
+    let reached = port.map_or_else(|| get!(backend.port.number).copied(), |port| Some(port.port));
+    if let Some(refused) = reached.filter(|number| !allows_external_port(*number))
+        && is_built_in
+        && text!(service, Service.spec.type_) == "ExternalName"
+    {
+        let finding = problem!("{sends} port {refused} of {service}, a port that the proxy refuses for an ExternalName");
+        return vec![finding.part(name).remedy("the control plane or nodes use it: name the Service behind it, or another port")];
+    }
     let Some(port) = port else {
         let named =
             |one: &v1::ServicePort| get!(one.name).map_or_else(|| one.port.to_string(), |name| format!("{} ({name})", one.port));
@@ -167,7 +198,10 @@ pub fn of_backend(cx: &Context, rule: &str, namespace: &str, backend: &IngressSe
 fn ignored(cx: &Context, ingress: &Object) -> Option<Finding> {
     let changed = state::last_write(ingress);
     let is_checked = |event: &v1::Event| {
-        matches!(text!(event.reason), "IngressClassNotFound" | "DuplicateRule" | "BackendNotFound" | "InvalidCertificate")
+        matches!(
+            text!(event.reason),
+            "IngressClassNotFound" | "DuplicateRule" | "BackendNotFound" | "InvalidCertificate" | "SharedHost"
+        )
     };
     let event = cx
         .events(ingress)

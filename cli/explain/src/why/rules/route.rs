@@ -11,7 +11,7 @@ use crate::why::engine::{Context, Rule, rule};
 use crate::why::finding::Finding;
 
 const GROUP: &str = "gateway.networking.k8s.io";
-const SERVED: &[&str] = &["HTTPRoute.gateway.networking.k8s.io", "GRPCRoute.gateway.networking.k8s.io"];
+pub const SERVED: &[&str] = &["HTTPRoute.gateway.networking.k8s.io", "GRPCRoute.gateway.networking.k8s.io"];
 const NOT_SERVED: &[&str] =
     &["TCPRoute.gateway.networking.k8s.io", "UDPRoute.gateway.networking.k8s.io", "TLSRoute.gateway.networking.k8s.io"];
 
@@ -22,6 +22,7 @@ pub const UNSUPPORTED: Rule = rule("route-unsupported", NOT_SERVED, "", One(unsu
 pub const RULES: &[Rule] = &[
     rule("route-weights", SERVED, "weights", Many(weights)),
     rule("route-conflict", SERVED, "rules of older routes", One(conflict)),
+    rule("route-shared-host", SERVED, "", One(ingress::shared_host)),
     rule("route-backend", SERVED, "backend Services with their pods", Many(backend)),
 ];
 
