@@ -6,7 +6,7 @@ use std::sync::Arc;
 use balsa_process::lock::Mutex;
 use balsa_process::steps::{Stage, Step};
 use balsa_proto::scheduler as wire;
-use tonic::{Request, Response, Status};
+use tonic::Status;
 
 use crate::cycle::{Choice, Diagnosis, Outcome, Rejected};
 use crate::framework::Profile;
@@ -245,10 +245,9 @@ impl Explanations {
     }
 }
 
-#[tonic::async_trait]
-impl wire::scheduler_server::Scheduler for Explanations {
-    async fn explain(&self, request: Request<wire::ExplainRequest>) -> Result<Response<wire::ExplainResponse>, Status> {
-        let request = request.into_inner();
+impl Explanations {
+    /// The answer to `Explain`.
+    pub fn of(&self, request: &wire::ExplainRequest) -> Result<wire::ExplainResponse, Status> {
         let memory = self.memory.lock();
         if !memory.leading {
             return Err(Status::failed_precondition(
@@ -257,8 +256,8 @@ impl wire::scheduler_server::Scheduler for Explanations {
         }
         let key = format!("{}/{}", request.namespace, request.pod);
         match memory.pods.get(&key) {
-            Some((_, Remembered::Told(response))) => Ok(Response::new((**response).clone())),
-            Some((_, Remembered::Placed(placed))) => Ok(Response::new(placed.told())),
+            Some((_, Remembered::Told(response))) => Ok((**response).clone()),
+            Some((_, Remembered::Placed(placed))) => Ok(placed.told()),
             None => Err(Status::not_found(format!(
                 "no attempt to schedule pod {key} is remembered: it was not tried since this copy leads, or long ago"
             ))),

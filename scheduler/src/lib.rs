@@ -22,6 +22,7 @@ pub mod core;
 pub mod cycle;
 mod driver;
 mod explain;
+mod explain_access;
 pub mod framework;
 mod metrics;
 pub mod model;

@@ -20,6 +20,7 @@ use tonic::service::Routes;
 use crate::config::Settings;
 use crate::driver::{self, Outputs};
 use crate::explain::Explanations;
+use crate::explain_access::Guarded;
 use crate::metrics::Metrics;
 
 /// How to run a scheduler.
@@ -56,7 +57,7 @@ impl Config {
     /// Reads `--config`.
     pub fn settings(&self) -> anyhow::Result<Settings> {
         let Some(path) = &self.config else { return Ok(Settings::default()) };
-        let text = std::fs::read_to_string(path).with_context(|| format!("{}", path.display()))?;
+        let text = balsa_process::files::read_text(path).with_context(|| format!("{}", path.display()))?;
         Settings::parse(&text).with_context(|| format!("{}", path.display()))
     }
 }
@@ -98,7 +99,8 @@ pub async fn run(config: Config, stop: CancellationToken) -> anyhow::Result<()> 
     let election = LeaderConfig::new(&settings.lease, &config.name);
     let health: health::Health = Arc::new(election.check());
     let observing = health::serve(observed, tls.clone(), Arc::new(registry), health, stop.clone());
-    let routes = Routes::new(SchedulerServer::new(explanations.clone()));
+    let guarded = Guarded { explanations: explanations.clone(), client: tls.as_ref().map(|_| client.clone()) };
+    let routes = Routes::new(SchedulerServer::new(guarded));
     let explaining = Server::new(tls.clone()).serve(explained, routes, stop.clone());
 
     let recorder = |name: &str| EventRecorder::new(client.clone(), name, "");

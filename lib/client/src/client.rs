@@ -10,6 +10,7 @@ use balsa_proto::api as wire;
 use futures::future::BoxFuture;
 use k8s_openapi::api::core::v1::Pod;
 use prometheus_client::registry::Registry;
+use k8s_openapi::api::authorization::v1::{SubjectAccessReview, SubjectAccessReviewSpec};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
@@ -129,6 +130,13 @@ impl Client {
     /// Creates an object. Not repeated once it may have been sent.
     pub async fn create<K: Object>(&self, ns: &str, object: &K, cause: &Cause) -> Result<K> {
         self.create_as(&resource_of::<K>(), ns, ("", ""), encode(object)?, cause).await
+    }
+
+    /// Asks whether someone else may do something.
+    pub async fn allows(&self, spec: SubjectAccessReviewSpec) -> Result<bool> {
+        let review = SubjectAccessReview { spec, ..SubjectAccessReview::default() };
+        let answer = self.create("", &review, &Cause::new("authorizing a request")).await?;
+        Ok(answer.status.is_some_and(|status| status.allowed))
     }
 
     /// Replaces an object (but its status). The resourceVersion in it, where set, is the precondition.

@@ -10,7 +10,7 @@ use balsa_process::identity::Actor;
 use http::request::Parts;
 use http::{HeaderMap, Method, Request, Response, StatusCode, header};
 use k8s_openapi::api::authentication::v1::{TokenReview, TokenReviewSpec};
-use k8s_openapi::api::authorization::v1::{ResourceAttributes, SubjectAccessReview, SubjectAccessReviewSpec};
+use k8s_openapi::api::authorization::v1::{ResourceAttributes, SubjectAccessReviewSpec};
 use tonic::transport::server::{TcpConnectInfo, TlsConnectInfo};
 
 use super::read::Reader;
@@ -139,9 +139,7 @@ async fn may(client: &Client, caller: &Caller, node: &str, right: &str) -> balsa
         groups: Some(caller.groups.clone()),
         ..SubjectAccessReviewSpec::default()
     };
-    let review = SubjectAccessReview { spec, ..SubjectAccessReview::default() };
-    let answer = client.create("", &review, &Cause::new("authorizing a request to the node agent")).await?;
-    Ok(answer.status.is_some_and(|status| status.allowed))
+    client.allows(spec).await
 }
 
 #[cfg(test)]
