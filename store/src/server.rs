@@ -90,7 +90,7 @@ pub(crate) async fn serve_clients(
 
 fn is_allowed(connection: &tokio_rustls::rustls::ServerConnection, allowed: &[String]) -> bool {
     let Ok(actor) = balsa_process::identity::caller(connection.peer_certificates()) else { return false };
-    let is_allowed = allowed.iter().any(|name| actor.user == *name || actor.is_in(name));
+    let is_allowed = allowed.iter().any(|name| actor.has_name(name));
     if !is_allowed {
         tracing::warn!(user = actor.user, "refusing a client that is not in --allowed-clients");
     }

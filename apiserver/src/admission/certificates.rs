@@ -5,6 +5,7 @@ use balsa_api::cursor::{find, text};
 use balsa_api::field::FieldError;
 use balsa_api::kinds::certificates;
 use balsa_api::status::{ApiError, ApiResult};
+use balsa_process::identity::names::{APISERVER, MASTERS, OBSERVER, PAGE, STORES};
 use serde_json::Value;
 
 use super::context::Context;
@@ -71,13 +72,16 @@ fn restricted(object: &Value) -> Option<String> {
     if text(object, "spec.signerName") != CLIENT {
         return None;
     }
-    match certificates::organizations(text(object, "spec.request")) {
-        Err(problem) => Some(format!("failed to parse CSR: {problem}")),
-        Ok(groups) if groups.iter().any(|group| group == "system:masters") => {
-            Some(format!("use of {CLIENT} signer with system:masters group is not allowed"))
-        }
-        Ok(_) => None,
+    let (users, groups) = match certificates::users_and_groups(text(object, "spec.request")) {
+        Ok(subject) => subject,
+        Err(problem) => return Some(format!("failed to parse CSR: {problem}")),
+    };
+    if let Some(group) = groups.iter().find(|group| [MASTERS, STORES].contains(&group.as_str())) {
+        return Some(format!("use of {CLIENT} signer with {group} group is not allowed"));
     }
+    // The store or the node agents serve these without asking RBAC.
+    let user = users.iter().find(|user| [APISERVER, OBSERVER, PAGE].contains(&user.as_str()))?;
+    Some(format!("use of {CLIENT} signer with {user} user is not allowed"))
 }
 
 /// The signer itself, or all signers of its domain.
@@ -94,4 +98,31 @@ fn may(cx: &Context<'_>, review: &Review<'_>, verb: &str, signer: &str) -> bool 
         };
         cx.authorizer.allows(&review.call.caller, &attributes).is_some()
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use base64::Engine as _;
+    use base64::engine::general_purpose::STANDARD;
+    use rcgen::{CertificateParams, DnType, KeyPair};
+    use serde_json::json;
+
+    use super::*;
+
+    fn is_refused(user: &str, group: &str) -> bool {
+        let mut params = CertificateParams::default();
+        params.distinguished_name.push(DnType::CommonName, user);
+        params.distinguished_name.push(DnType::OrganizationName, group);
+        let pem = params.serialize_request(&KeyPair::generate().unwrap()).unwrap().pem().unwrap();
+        restricted(&json!({"spec": {"signerName": CLIENT, "request": STANDARD.encode(pem)}})).is_some()
+    }
+
+    #[test]
+    fn no_request_gets_a_name_that_is_served_without_rbac() {
+        assert!(!is_refused("ann", "developers"));
+        assert!(is_refused(APISERVER, "developers"));
+        for name in balsa_process::identity::names::STORE_CLIENTS {
+            assert!(is_refused(name, "developers") || is_refused("ann", name), "{name}");
+        }
+    }
 }

@@ -34,6 +34,8 @@ pub mod names {
     pub const NODES: &str = "system:nodes";
     /// The group that may do anything.
     pub const MASTERS: &str = "system:masters";
+    /// Who may call a cluster's store. API servers are in [`MASTERS`].
+    pub const STORE_CLIENTS: [&str; 4] = [MASTERS, STORES, OBSERVER, PAGE];
     /// The user of the node agent on `node`.
     pub fn node(node: &str) -> String {
         format!("system:node:{node}")
@@ -81,8 +83,33 @@ impl Actor {
         self.user == names::APISERVER || self.is_in(names::MASTERS)
     }
 
+    /// Whether the actor is this user, or in this group. A name of [`names`] stands only for what it is there, so that a user
+    /// who is called `system:masters` is no administrator.
+    pub fn has_name(&self, name: &str) -> bool {
+        match name {
+            names::MASTERS | names::STORES | names::NODES => self.is_in(name),
+            names::APISERVER | names::SCHEDULER | names::CONTROLLERS | names::OBSERVER | names::PAGE => self.user == name,
+            _ => self.user == name || self.is_in(name),
+        }
+    }
+
     /// Whether the actor is in `group`.
     pub fn is_in(&self, group: &str) -> bool {
         self.groups.iter().any(|own| own == group)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_user_is_not_taken_for_a_group_of_the_cluster() {
+        let is_client = |user: &str, group: &str| {
+            let actor = Actor { user: user.to_owned(), groups: vec![group.to_owned()] };
+            names::STORE_CLIENTS.iter().chain(&["team"]).any(|name| actor.has_name(name))
+        };
+        assert!(is_client("ann", names::MASTERS) && is_client(names::PAGE, "x") && is_client("ann", "team"));
+        assert!(!is_client(names::MASTERS, "x") && !is_client("ann", names::PAGE));
     }
 }

@@ -250,12 +250,14 @@ fn pem(base64: &str) -> Result<Vec<u8>, String> {
     STANDARD.decode(base64).map_err(|error| error.to_string())
 }
 
-/// The requested subject's organizations, where the request can be read.
-pub fn organizations(base64: &str) -> Result<Vec<String>, String> {
+/// The requested subject's common names and organizations, where the request can be read.
+pub fn users_and_groups(base64: &str) -> Result<(Vec<String>, Vec<String>), String> {
     let block = request_block(base64)?;
     let (_, request) = X509CertificationRequest::from_der(&block.contents).map_err(|error| format!("asn1: {error}"))?;
-    let organizations = request.certification_request_info.subject.iter_organization();
-    Ok(organizations.filter_map(|name| name.as_str().ok()).map(str::to_owned).collect())
+    let subject = &request.certification_request_info.subject;
+    let users = subject.iter_common_name().filter_map(|name| name.as_str().ok()).map(str::to_owned).collect();
+    let groups = subject.iter_organization().filter_map(|name| name.as_str().ok()).map(str::to_owned).collect();
+    Ok((users, groups))
 }
 
 fn request_block(base64: &str) -> Result<Pem, String> {
@@ -310,7 +312,7 @@ mod tests {
     #[test]
     fn requests_are_read() {
         assert_eq!(texts(&CERTIFICATE_SIGNING_REQUEST.validate_create(&request())), Vec::<String>::new());
-        assert_eq!(organizations(&STANDARD.encode(REQUEST)).unwrap(), ["system:masters"]);
+        assert_eq!(users_and_groups(&STANDARD.encode(REQUEST)).unwrap().1, ["system:masters"]);
         let mut wrong = request();
         wrong["spec"] = json!({"request": STANDARD.encode("x"), "signerName": "a", "usages": ["x", "x"], "expirationSeconds": 5});
         assert_eq!(texts(&CERTIFICATE_SIGNING_REQUEST.validate_create(&wrong)).len(), 6);
