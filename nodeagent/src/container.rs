@@ -15,7 +15,7 @@ use crate::docker::holder::{self, Uplink};
 use crate::files::table::Origin;
 use crate::files::{KUBELET, NodeFiles};
 use crate::runtime::host::{MOUNTED_ROOT, machine_root, on_host};
-use crate::volume::propagation;
+use crate::volume::{propagation, secrets};
 
 /// The names under which pods find the user's computer. The agent's container gets the first from the engine.
 pub const HOST_NAMES: [&str; 2] = ["host.balsa.internal", "host.docker.internal"];
@@ -32,6 +32,18 @@ pub struct Place {
     pub lacks: Lacks,
     /// With `--private-files`.
     pub files: Option<Arc<NodeFiles>>,
+    /// The cluster's name on the engine's machine, and in the paths of cgroups. `None` outside a container.
+    name: Option<String>,
+    pub cgroup: Option<String>,
+    /// The tmpfs for Secrets, where the engine allows one.
+    pub secrets: Option<PathBuf>,
+}
+
+impl Config {
+    /// See [`balsa_engine::names`].
+    pub fn name_on_machine(&self) -> &str {
+        self.place.name.as_ref().unwrap_or(&self.cluster)
+    }
 }
 
 /// Completes the configuration. To be called before there are threads: each keeps the network namespace that it began in.
@@ -47,6 +59,13 @@ pub fn settle(config: &mut Config) -> Result<()> {
             config.cgroup_root = on_host(Path::new(CGROUPS));
         }
         config.place.lacks = cgroups::measure(&config.cgroup_root);
+        let (name, cgroup) = holder::names_on_machine(&config.docker_socket, &config.cluster, &config.node_name)?;
+        match secrets::provide(&name, &config.node_name) {
+            Ok(folder) => config.place.secrets = Some(folder),
+            Err(error) => tracing::warn!(error = format!("{error:#}"), "the volumes of Secrets will be on the node's disk"),
+        }
+        config.place.name = Some(name);
+        config.place.cgroup = Some(cgroup);
     }
     if let Some(mounted) = config.state_mount.clone() {
         let source = holder::mount_source(&config.docker_socket, &mounted)
@@ -66,7 +85,8 @@ pub fn settle(config: &mut Config) -> Result<()> {
         // Joining replaces the file.
         config.place.host = addresses_of(&fs::read_to_string("/etc/hosts").unwrap_or_default(), HOST_NAMES[0]);
         (config.holder, config.place.uplink) = holder::join(&config.docker_socket, &config.holder)?;
-        if let Err(error) = bridge::let_pods_cross(&config.cluster, &config.place.uplink.addresses, &config.cluster_cidr.texts())
+        if let Err(error) =
+            bridge::let_pods_cross(config.name_on_machine(), &config.place.uplink.addresses, &config.cluster_cidr.texts())
         {
             tracing::warn!(%error, "the engine's firewall may drop or rewrite packets between nodes and pods");
         }

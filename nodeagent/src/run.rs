@@ -149,9 +149,11 @@ pub async fn run(config: Config, asked: CancellationToken) -> anyhow::Result<()>
     let logs = (!hollow).then(|| config.log_dir.clone().unwrap_or_else(|| config.state_dir.join("log")));
     let storage = Storage::new(&config.node_name, directories, keeper.clone()).with_csi(csi.clone()).with_logs(logs.clone());
     let storage = storage.with_own_paths(&config.own_host_paths, &config.state_dir.join("host"));
-    let disks = ChaosDisks::new(&config.cluster, &config.node_name, &config.state_dir, &config.docker_socket);
+    let on_machine = config.name_on_machine();
+    let disks = ChaosDisks::new(&config.cluster, on_machine, &config.node_name, &config.state_dir, &config.docker_socket);
     let storage = storage.with_disks((!hollow).then_some(disks)).with_files(config.place.files.clone());
-    let mut shared = Shared::new(runtime.clone(), api, Layout::new(&config.state_dir), hollow, facts).with_storage(storage);
+    let layout = Layout::new(&config.state_dir).with_secrets(config.place.secrets.clone());
+    let mut shared = Shared::new(runtime.clone(), api, layout, hollow, facts).with_storage(storage);
     shared.logins =
         config.tls.as_ref().filter(|_| !hollow).map(|tls| tls.cert.with_file_name(crate::env::registry_auth::LOGINS_FILE));
     let shared = Arc::new(if hollow { shared } else { shared.with_pulls(settings.parallel_pulls) });
@@ -373,6 +375,7 @@ fn docker(
     let mut docker = DockerConfig::new(config.cluster.clone(), config.node_name.clone());
     docker.socket.clone_from(&config.docker_socket);
     docker.cgroup_root.clone_from(&config.cgroup_root);
+    docker.cgroup = config.place.cgroup.clone().unwrap_or(docker.cgroup);
     docker.holder = holder;
     docker.lacks = config.place.lacks.clone();
     docker.pod_pids_limit = settings.pod_pids_limit;

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use anyhow::{Result, bail};
 use balsa_api::builtin_storage::CHAOS_CLASS;
 use balsa_cluster::containers::spec::ON_CHAOS_DISK;
-use balsa_disk::MOUNTS;
+use balsa_disk::{MOUNTS, SECRETS};
 use bollard::models::ContainerSummary;
 
 use crate::cluster::{Cluster, POD_CLUSTER, Process, Role, is_running, is_sandbox, label};
@@ -29,7 +29,8 @@ struct User {
 impl User {
     fn of(found: &ContainerSummary) -> Self {
         // The cluster, the node and the handle; a `subPath` may follow.
-        let disk = |source: &str| Some(Path::new(source).strip_prefix(MOUNTS).ok()?.iter().take(3).collect());
+        let point = |source: &str| Some(PathBuf::from_iter(Path::new(source).strip_prefix(MOUNTS).ok()?.iter().take(3)));
+        let disk = |source: &str| point(source).filter(|point| !point.ends_with(SECRETS));
         let pod = format!("{}/{}", label(found, "balsa.pod.namespace"), label(found, "balsa.pod.name"));
         Self {
             container: PodContainer { pod, id: found.id.clone().unwrap_or_default() },

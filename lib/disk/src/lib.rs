@@ -13,7 +13,7 @@ mod place;
 
 #[cfg(target_os = "linux")]
 pub use linux::*;
-pub use place::{Disk, MOUNTS};
+pub use place::{Disk, MOUNTS, SECRETS};
 
 /// What a container needs besides SYS_ADMIN: the loop devices, and their control device.
 pub const DEVICE_RULES: [&str; 2] = ["b 7:* rwm", "c 10:237 rwm"];

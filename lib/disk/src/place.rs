@@ -4,6 +4,8 @@ use std::path::{Path, PathBuf};
 
 /// Where the engine's machine has the disks mounted.
 pub const MOUNTS: &str = "/run/balsa-disks";
+/// Beside the disks of a node: its tmpfs for Secrets. No volume can have this name.
+pub const SECRETS: &str = ".secrets";
 const IMAGE: &str = "balsa-disk.img";
 /// In a node's folder: the volumes' folders, and the homes of their disks.
 const VOLUMES: &str = "local-volumes";

@@ -88,6 +88,11 @@ impl Api {
         Self(self.0.with_timeout(timeout))
     }
 
+    /// Whether it mounts a part of a volume, as Docker does from 26 on.
+    pub fn has_subpaths(&self) -> bool {
+        self.0.client_version() >= ClientVersion { major_version: 1, minor_version: 45 }
+    }
+
     pub async fn info(&self) -> Result<SystemInfo, Error> {
         read_again(self.0.info().await)
     }

@@ -11,6 +11,7 @@ mod api;
 pub mod bridge;
 mod capability;
 pub mod cgroups;
+pub mod names;
 pub mod processes;
 pub mod systemd;
 

@@ -13,6 +13,8 @@ pub struct DockerConfig {
     pub socket: PathBuf,
     /// Name of the cluster; a label on everything made.
     pub cluster: String,
+    /// The cluster's name in the paths of cgroups.
+    pub cgroup: String,
     /// Name of the node; a label on everything made.
     pub node: String,
     /// Container that owns the node's network namespace; `None`: the host's network is the node's.
@@ -42,9 +44,11 @@ pub struct DockerConfig {
 impl DockerConfig {
     /// Defaults: the usual socket and mounts, `balsa/pause:1`, four starts at a time, no holder.
     pub fn new(cluster: impl Into<String>, node: impl Into<String>) -> Self {
+        let cluster = cluster.into();
         Self {
             socket: PathBuf::from("/var/run/docker.sock"),
-            cluster: cluster.into(),
+            cgroup: cluster.clone(),
+            cluster,
             node: node.into(),
             holder: None,
             cgroup_root: PathBuf::from("/sys/fs/cgroup"),

@@ -107,7 +107,7 @@ impl Docker {
         }
         let Ok(engine) = self.engine().await else { return };
         let Some(uid) = event.actor.attributes.get(names::POD_UID) else { return };
-        let parent = engine.cgroups.locate(&self.inner.config.cluster, &self.inner.config.node, uid);
+        let parent = engine.cgroups.locate(&self.inner.config.cgroup, &self.inner.config.node, uid);
         if killed {
             return self.judge_death(&event.actor.id, uid, engine.cgroups.oom_kills_below(&parent));
         }

@@ -12,12 +12,15 @@ use std::time::Duration;
 
 use anyhow::{Context as _, bail};
 use balsa_engine::Api;
+use balsa_engine::names::on_machine;
 use balsa_nodeagent_network::netns::Identity;
 use balsa_nodeagent_runtime::host::{engine_socket, on_host, own_container};
 use bollard::models::ContainerInspectResponse;
 use bollard::query_parameters::ListContainersOptionsBuilder;
 use nix::sched::{CloneFlags, setns};
 use tokio_util::sync::CancellationToken;
+
+use crate::names;
 
 /// Poll interval.
 const PERIOD: Duration = Duration::from_secs(5);
@@ -88,6 +91,32 @@ pub fn mount_source(socket: &Path, target: &Path) -> anyhow::Result<PathBuf> {
     let own = block_on(async { Ok(engine(socket).await.map_err(anyhow::Error::msg)?.inspect_container(&id, None).await?) })?;
     let mount = own.mounts.into_iter().flatten().find(|mount| mount.destination.as_deref().map(Path::new) == Some(target));
     mount.and_then(|mount| mount.source).map(PathBuf::from).with_context(|| format!("nothing is mounted at {}", target.display()))
+}
+
+/// The cluster's names on the engine's machine: [`on_machine`], and that of a node's cgroups. These differ while the node has pods of
+/// a release that used the plain name on every engine.
+pub fn names_on_machine(socket: &Path, cluster: &str, node: &str) -> anyhow::Result<(String, String)> {
+    block_on(async {
+        let engine = engine(socket).await.map_err(anyhow::Error::msg)?;
+        let name = on_machine(cluster, &engine.info().await?);
+        if name == cluster {
+            return Ok((name.clone(), name));
+        }
+        let mut filters = names::label_filter([(names::CLUSTER, cluster), (names::NODE, node)]);
+        filters.values_mut().for_each(|labels| labels.push(names::POD_UID.to_owned()));
+        let options = ListContainersOptionsBuilder::default().all(true).filters(&filters).build();
+        for id in engine.list_containers(Some(options)).await?.into_iter().filter_map(|found| found.id) {
+            // It may have been removed since.
+            let Ok(found) = engine.inspect_container(&id, None).await else { continue };
+            let Some(parent) = found.host_config.and_then(|host| host.cgroup_parent) else { continue };
+            // Of the names in a pod's cgroup, only the cluster's can have the dot and the hash.
+            if !parent.is_empty() && !parent.contains(&name[cluster.len()..]) {
+                return Ok((name, cluster.to_owned()));
+            }
+            break;
+        }
+        Ok((name.clone(), name))
+    })
 }
 
 /// Moves this process into the node's network namespace. To be called before there are other threads: each thread keeps the

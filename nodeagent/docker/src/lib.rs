@@ -418,7 +418,7 @@ impl Runtime for Docker {
 
     async fn update_sandbox(&self, _: &str, pod: &PodRef, resources: &PodResources) -> RuntimeResult<()> {
         let cgroups = &self.engine().await?.cgroups;
-        let parent = cgroups.locate(&self.inner.config.cluster, &self.inner.config.node, &pod.uid);
+        let parent = cgroups.locate(&self.inner.config.cgroup, &self.inner.config.node, &pod.uid);
         let _timer = self.inner.config.cgroup_durations.start("update");
         cgroups
             .make(&parent, resources, self.inner.config.pod_pids_limit)
@@ -505,7 +505,7 @@ impl Runtime for Docker {
             return Ok(());
         }
         let cgroups = &self.engine().await?.cgroups;
-        let (cluster, node) = (&self.inner.config.cluster, &self.inner.config.node);
+        let (cluster, node) = (&self.inner.config.cgroup, &self.inner.config.node);
         let _timer = self.inner.config.cgroup_durations.start("update");
         cgroups
             .shape(cluster, node, group)

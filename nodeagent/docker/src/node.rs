@@ -40,7 +40,7 @@ impl Docker {
             return self.use_of_processes(None).await;
         }
         let cgroups = &self.engine().await?.cgroups;
-        let parent = cgroups.node(&self.inner.config.cluster, &self.inner.config.node);
+        let parent = cgroups.node(&self.inner.config.cgroup, &self.inner.config.node);
         cgroups.group_usage(&parent).map_err(|error| RuntimeError::Other(format!("control group {parent}: {error}")))
     }
 
@@ -78,7 +78,7 @@ impl Docker {
 
     pub(super) async fn pressure_of_node(&self) -> RuntimeResult<f64> {
         let cgroups = &self.engine().await?.cgroups;
-        let parent = cgroups.node(&self.inner.config.cluster, &self.inner.config.node);
+        let parent = cgroups.node(&self.inner.config.cgroup, &self.inner.config.node);
         let text = cgroups.cpu_pressure(&parent).or_else(|| std::fs::read_to_string(PRESSURE).ok());
         let share = text.as_deref().and_then(some_last_minute);
         share.ok_or_else(|| RuntimeError::Other("this kernel has no pressure stall information".to_owned()))

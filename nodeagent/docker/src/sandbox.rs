@@ -22,7 +22,7 @@ impl Docker {
         }
         self.recover().await?;
         let engine = self.engine().await?;
-        let (cluster, node) = (&self.inner.config.cluster, &self.inner.config.node);
+        let (cluster, node) = (&self.inner.config.cgroup, &self.inner.config.node);
         let parent = engine.cgroups.parent(cluster, node, spec.tier, &spec.pod.uid);
         let timer = self.inner.config.cgroup_durations.start("create");
         let pids_limit = self.inner.config.pod_pids_limit;

@@ -51,7 +51,7 @@ impl Docker {
     /// Removes what is left of one pod without containers. Its cgroup goes last, so without one there is nothing to do.
     pub(super) async fn sweep_pod(&self, uid: &str) -> RuntimeResult<()> {
         let (config, cgroups) = (&self.inner.config, &self.engine().await?.cgroups);
-        for parent in TIERS.map(|tier| cgroups.parent(&config.cluster, &config.node, tier, uid)) {
+        for parent in TIERS.map(|tier| cgroups.parent(&config.cgroup, &config.node, tier, uid)) {
             if cgroups.is_there(&parent) {
                 self.remove_volumes(uid).await?;
                 self.end_strays(&parent).await?;
@@ -81,7 +81,8 @@ impl Docker {
     async fn find_idle(&self) -> RuntimeResult<Idle> {
         let (cluster, node) = (&self.inner.config.cluster, &self.inner.config.node);
         let cgroups = &self.engine().await?.cgroups;
-        let (groups, volumes) = (cgroups.pods(cluster, node), self.pod_volumes().await?);
+        let cgroup = &self.inner.config.cgroup;
+        let (groups, volumes) = (cgroups.pods(cgroup, node), self.pod_volumes().await?);
         let pods = self.pods_with_containers().await?;
         // A clone has the UIDs of its source, so the containers of another cluster keep nothing of this one in use.
         let owners: BTreeSet<String> = pods.iter().filter(|(of, _)| of == cluster).map(|(_, uid)| uid.clone()).collect();
@@ -92,7 +93,7 @@ impl Docker {
             None => false,
         };
         let volumes = volumes.into_iter().filter(is_idle).map(|volume| volume.name).collect();
-        Ok(Idle { groups: unowned(cgroups, (cluster, node), groups, &owners), volumes })
+        Ok(Idle { groups: unowned(cgroups, (cgroup, node), groups, &owners), volumes })
     }
 
     /// The cluster and UID of each, on the whole engine.

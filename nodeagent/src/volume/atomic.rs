@@ -21,7 +21,7 @@ const MOUNT_POINT: u32 = 0o1644;
 pub fn write(directory: &Path, mode: u32, files: &Files, group: Option<u32>, stamp: &str) -> io::Result<bool> {
     let set_gid = if group.is_some() { 0o2000 } else { 0 };
     // Content without a version is from an interrupted first write or an imported snapshot, and its links may lead anywhere.
-    if directory.exists() && !directory.join(DATA).is_symlink() {
+    if directory.exists() && !is_written(directory) {
         fs::remove_dir_all(directory)?;
     }
     fs::create_dir_all(directory)?;
@@ -63,6 +63,11 @@ pub fn write(directory: &Path, mode: u32, files: &Files, group: Option<u32>, sta
         fs::remove_dir_all(directory.join(old))?;
     }
     Ok(true)
+}
+
+/// Whether [`write`] has filled this directory.
+pub fn is_written(directory: &Path) -> bool {
+    directory.join(DATA).is_symlink()
 }
 
 fn set_mode(path: &Path, mode: u32) -> io::Result<()> {

@@ -38,11 +38,11 @@ pub struct ChaosDisks {
 }
 
 impl ChaosDisks {
-    /// `state` is the node's folder, and `socket` the engine's.
-    pub fn new(cluster: &str, node: &str, state: &Path, socket: &Path) -> Self {
+    /// `on_machine` is the cluster's name there, `state` the node's folder, and `socket` the engine's.
+    pub fn new(cluster: &str, on_machine: &str, node: &str, state: &Path, socket: &Path) -> Self {
         Self {
             state: state.to_owned(),
-            mounts: machine::mounts_of(cluster, node),
+            mounts: machine::mounts_of(on_machine, node),
             cluster: cluster.to_owned(),
             socket: socket.to_owned(),
         }

@@ -99,7 +99,7 @@ impl PodVolumes {
                 self.give_to_group(pod, on_host(&found.source), found.read_only).await?;
                 // A user's folder is never mounted inside the state.
                 if found.origin == Origin::Node {
-                    self.show_claim(pod, "local-volume", &named, &found.source).await;
+                    self.show_volume(pod, "local-volume", &named, &found.source).await;
                 }
                 return Ok(Place::Node(found));
             }
@@ -116,7 +116,7 @@ impl PodVolumes {
                     return self.on_disk(pod, known_as, Request { handle: csi.volume_handle, size }, read_only).await;
                 }
                 self.give_to_group(pod, path.clone(), read_only).await?;
-                self.show_claim(pod, "csi", &format!("{named}/mount"), &path).await;
+                self.show_volume(pod, "csi", &format!("{named}/mount"), &path).await;
                 Ok(Place::Host { path, read_only })
             }
             None => Err(format!(

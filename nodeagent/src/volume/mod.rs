@@ -11,6 +11,8 @@
 //! STATE/disks/HANDLE/                     the images of those of the class `chaos`, see [`chaos_disks`]
 //! ```
 //!
+//! Where the engine allows it, the volumes of Secrets and tokens are in `UID/NAME/` on a tmpfs instead, see [`secrets`].
+//!
 //! [`content`] says what is in projected volumes (pure), [`atomic`] writes it so that readers see all of it or
 //! nothing, [`mount`] makes each kind of volume, [`claim`] those of claims, [`csi`] those of drivers, [`subpath`] resolves paths inside volumes
 //! without being led out, [`ownership`] gives a volume to a pod's group. [`keeper`] tells the API what is held here.
@@ -30,6 +32,7 @@ pub mod ownership;
 mod pod_certificate;
 mod private;
 pub mod propagation;
+pub mod secrets;
 pub mod storage;
 pub mod subpath;
 mod trust_bundle;
@@ -45,12 +48,24 @@ const TYPES: [&str; 5] = ["empty-dir", "configmap", "secret", "projected", "down
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Layout {
     state: PathBuf,
+    /// The tmpfs of [`secrets`].
+    secrets: Option<PathBuf>,
 }
 
 impl Layout {
     /// Below `state`.
     pub fn new(state: &Path) -> Self {
-        Self { state: state.to_owned() }
+        Self { state: state.to_owned(), secrets: None }
+    }
+
+    #[must_use]
+    pub fn with_secrets(self, secrets: Option<PathBuf>) -> Self {
+        Self { secrets, ..self }
+    }
+
+    /// The folder of a pod's volumes in memory.
+    fn in_memory(&self, uid: &str) -> Option<PathBuf> {
+        Some(self.secrets.as_ref()?.join(uid))
     }
 
     /// The agent's state directory itself.
@@ -85,6 +100,9 @@ impl Layout {
 
     /// One volume: in the kubelet's directory if it was made there, which a node with private files does.
     pub fn volume(&self, uid: &str, name: &str) -> PathBuf {
+        if let Some(folder) = self.in_memory(uid).map(|pod| pod.join(name)).filter(|folder| secrets::reach(folder).is_dir()) {
+            return folder;
+        }
         let private = TYPES.iter().map(|plugin| self.plugin_volume(uid, plugin, name)).find(|folder| folder.is_dir());
         private.unwrap_or_else(|| self.pod(uid).join("volumes").join(name))
     }

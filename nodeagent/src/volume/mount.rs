@@ -20,7 +20,7 @@ use super::csi::mount::Source;
 use super::host::{host_path, machine_root, on_host};
 use super::pod_certificate::Credential;
 use super::storage::Storage;
-use super::{Layout, atomic, chaos_disks, nested, private, subpath, trust_bundle};
+use super::{Layout, atomic, chaos_disks, nested, private, secrets, subpath, trust_bundle};
 use crate::api::{ApiFailure, PodApi, Token};
 use crate::clock;
 use crate::env::fields::Surroundings;
@@ -236,12 +236,19 @@ impl PodVolumes {
         let stamp = clock::now().strftime("%Y_%m_%d_%H_%M_%S").to_string();
         // The kubelet keeps the other kinds on a tmpfs, which has a sticky root.
         let mode = if volume.config_map.is_some() { 0o777 } else { 0o1777 };
-        let (target, writing) = (directory.clone(), self.writing.clone());
+        let (target, writing) = (secrets::reach(&directory), self.writing.clone());
+        let is_in_memory = directory.starts_with(balsa_disk::MOUNTS);
+        let own = self.layout.pod(view::uid(pod));
         self.disk(move || {
             let _writing = writing.lock();
+            // By this folder the agent finds the volumes of a pod that was deleted while it was away.
+            std::fs::create_dir_all(own).map_err(|error| error.to_string())?;
             atomic::write(&target, mode, &files, group, &stamp).map(|_| ()).map_err(|error| error.to_string())
         })
         .await?;
+        if is_in_memory && !self.places.lock().contains_key(&volume.name) {
+            self.show_volume(pod, private::plugin_of(volume), &volume.name, &directory).await;
+        }
         Ok(ours(true))
     }
 
@@ -258,7 +265,7 @@ impl PodVolumes {
             let writing = self.writing.clone();
             self.disk(move || {
                 let _writing = writing.lock();
-                atomic::make_mount_point(&directory, &below, is_directory)
+                atomic::make_mount_point(&secrets::reach(&directory), &below, is_directory)
                     .map_err(|error| format!("cannot create the mount point {} in volume \"{name}\": {error}", below.display()))
             })
             .await?;
@@ -464,7 +471,7 @@ impl PodVolumes {
     pub async fn read(&self, volume: &str, path: &str) -> Result<Option<String>, String> {
         let place = self.places.lock().get(volume).cloned();
         let root = match place {
-            Some(Place::Host { path, .. }) => path,
+            Some(Place::Host { path, .. }) => secrets::reach(&path),
             Some(Place::Memory(Some(folder))) => on_host(&folder),
             _ => return Err(format!("cannot find the volume \"{volume}\" on the node's disk")),
         };
@@ -476,7 +483,7 @@ impl PodVolumes {
     fn below(&self, root: &Path, below: &str, is_projected: bool) -> std::io::Result<PathBuf> {
         let ours = root.starts_with(self.layout.pods()) || self.storage.directories.owns(root);
         let machine = if ours { Path::new("/") } else { machine_root() };
-        let below = if is_projected { atomic::sub_path(root, below) } else { below.to_owned() };
+        let below = if is_projected { atomic::sub_path(&secrets::reach(root), below) } else { below.to_owned() };
         let path = subpath::resolve(machine, root, &below)?;
         Ok(path.strip_prefix(machine_root()).map(|path| Path::new("/").join(path)).unwrap_or(path))
     }
@@ -513,12 +520,14 @@ impl PodVolumes {
         self.release(uid).await?;
         let folder = self.layout.kubelet_pod(uid);
         self.disk(move || private::remove_unmounted(&folder).map_err(|error| format!("{}: {error}", folder.display()))).await?;
-        let directory = self.layout.pod(uid);
-        self.disk(move || match std::fs::remove_dir_all(&directory) {
-            Err(error) if error.kind() != std::io::ErrorKind::NotFound => Err(format!("{}: {error}", directory.display())),
-            _ => Ok(()),
-        })
-        .await
+        for directory in self.layout.in_memory(uid).into_iter().chain([self.layout.pod(uid)]) {
+            self.disk(move || match std::fs::remove_dir_all(secrets::reach(&directory)) {
+                Err(error) if error.kind() != std::io::ErrorKind::NotFound => Err(format!("{}: {error}", directory.display())),
+                _ => Ok(()),
+            })
+            .await?;
+        }
+        Ok(())
     }
 }
 

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use k8s_openapi::api::core::v1::{Container, HostPathVolumeSource, Pod, Volume, VolumeMount};
 
 use super::mount::{Place, PodVolumes};
-use super::{csi, host, propagation};
+use super::{atomic, csi, host, propagation, secrets};
 use crate::files::NodeFiles;
 use crate::files::table::{Entry, moved};
 use crate::runtime::host::mounts_below;
@@ -57,6 +57,17 @@ pub(super) fn source(path: PathBuf, propagation: Option<Propagation>) -> MountSo
     }
 }
 
+/// The kubelet's plugin for an emptyDir or a projected volume.
+pub(super) fn plugin_of(volume: &Volume) -> &'static str {
+    match volume {
+        Volume { config_map: Some(_), .. } => "configmap",
+        Volume { secret: Some(_), .. } => "secret",
+        Volume { projected: Some(_), .. } => "projected",
+        Volume { downward_api: Some(_), .. } => "downward-api",
+        _ => "empty-dir",
+    }
+}
+
 impl PodVolumes {
     /// The mounts for a container's `volumeMounts`, in their order, and then those that the node has below them.
     pub fn resolve_all(
@@ -73,17 +84,17 @@ impl PodVolumes {
     /// Where the files of an emptyDir or projected volume go. One from before `--private-files` was set stays where it is.
     pub(super) fn directory(&self, pod: &Pod, volume: &Volume) -> PathBuf {
         let present = self.layout.volume(view::uid(pod), &volume.name);
-        if self.storage.files.is_none() || present.exists() {
+        // A pod of an earlier release has its files on the disk mounted.
+        if let Some(folder) = self.layout.in_memory(view::uid(pod))
+            && secrets::belongs_in_memory(volume)
+            && !atomic::is_written(&secrets::reach(&present))
+        {
+            return folder.join(&volume.name);
+        }
+        if self.storage.files.is_none() || secrets::reach(&present).exists() {
             return present;
         }
-        let plugin = match volume {
-            Volume { config_map: Some(_), .. } => "configmap",
-            Volume { secret: Some(_), .. } => "secret",
-            Volume { projected: Some(_), .. } => "projected",
-            Volume { downward_api: Some(_), .. } => "downward-api",
-            _ => "empty-dir",
-        };
-        self.layout.plugin_volume(view::uid(pod), plugin, &volume.name)
+        self.layout.plugin_volume(view::uid(pod), plugin_of(volume), &volume.name)
     }
 
     /// Velero's node agent exits unless each pod has this folder, also one without volumes.
@@ -95,15 +106,15 @@ impl PodVolumes {
         }
     }
 
-    /// Mounts a claim's folder where backup agents look for it. The pod itself does not depend on that.
-    pub(super) async fn show_claim(&self, pod: &Pod, plugin: &str, name: &str, folder: &Path) {
+    /// Mounts the folder of a claim, or of a volume in memory, where backup agents look for it. The pod itself does not depend on that.
+    pub(super) async fn show_volume(&self, pod: &Pod, plugin: &str, name: &str, folder: &Path) {
         if self.storage.files.is_none() {
             return;
         }
         let point = self.layout.plugin_volume(view::uid(pod), plugin, name);
         let folder = folder.to_owned();
         if let Err(problem) = self.disk(move || propagation::bind(&folder, &point)).await {
-            tracing::warn!(problem, "a claim will not appear in /var/lib/kubelet");
+            tracing::warn!(problem, "a volume will not appear in /var/lib/kubelet");
         }
     }
 

@@ -7,6 +7,7 @@ use std::process::Command;
 
 use anyhow::{Context as _, Result};
 use balsa_engine::cgroups::MOUNTED;
+use balsa_engine::names::on_machine;
 use balsa_engine::systemd::Manager;
 use balsa_engine::{bridge, processes};
 use balsa_host::machine::machine_process;
@@ -27,6 +28,9 @@ pub struct Options {
     /// Name of the cluster.
     #[arg(long)]
     cluster: String,
+    /// The cluster's name in cgroups, mounts and packet rules, where that is another.
+    #[arg(long)]
+    name_on_machine: Option<String>,
     /// Also delete the cluster's data in this state directory.
     #[arg(long)]
     wipe: Option<PathBuf>,
@@ -46,7 +50,8 @@ pub struct Options {
 
 /// Removes the control groups of a cluster that has been `stopped`, and with `wipe` its data.
 pub fn remove_leftovers(engine: Option<&Engine>, layout: &Layout, stopped: bool, wipe: bool) -> Result<()> {
-    let mut options = Options { cluster: layout.cluster.clone(), data_only: !stopped, ..Options::default() };
+    let name_on_machine = engine.map(|engine| on_machine(&layout.cluster, &engine.info));
+    let mut options = Options { cluster: layout.cluster.clone(), name_on_machine, data_only: !stopped, ..Options::default() };
     let has_mounts = stopped && layout.private_files;
     if let Some(engine) = engine.filter(|_| wipe && (stopped || layout.in_volume)) {
         // An `up` that was killed may have left it.
@@ -77,6 +82,7 @@ fn in_container(engine: &Engine, options: &Options) -> Result<()> {
     // The images may have been removed since `up`.
     images::ensure_helper(engine)?;
     let mut words = vec!["clean-up".to_owned(), format!("--cluster={}", options.cluster), "--in-container".to_owned()];
+    words.extend(options.name_on_machine.iter().map(|name| format!("--name-on-machine={name}")));
     words.extend(options.wipe.iter().map(|state| format!("--wipe={}", state.display())));
     words.extend(options.unmount.iter().map(|state| format!("--unmount={}", state.display())));
     words.extend(options.unmount_private.iter().map(|state| format!("--unmount-private={}", state.display())));
@@ -93,20 +99,21 @@ fn in_container(engine: &Engine, options: &Options) -> Result<()> {
 }
 
 /// From a container with a node agent's rights: removes the cgroups, and the mounts in `state`, a path of the engine's machine.
-pub fn clean_up_machine(cluster: &str, state: Option<&Path>) -> Result<()> {
+pub fn clean_up_machine(engine: &Engine, cluster: &str, state: Option<&Path>) -> Result<()> {
     // It enters the machine's file system, which a process with threads cannot.
     let mut clean_up = Command::new(std::env::current_exe()?);
-    clean_up.args(["clean-up", "--in-container", "--cluster", cluster]);
+    clean_up.args(["clean-up", "--in-container", "--cluster", cluster, "--name-on-machine", &on_machine(cluster, &engine.info)]);
     clean_up.args(state.map(|state| format!("--unmount={}", state.display())));
     Ok(run::inherit(&mut clean_up)?)
 }
 
 /// The verb `clean-up`.
 pub fn clean_up(options: &Options) -> Result<()> {
-    let on_machine = if options.in_container { processes::of_machine() } else { std::process::id().try_into().ok() };
+    let name = options.name_on_machine.as_ref().unwrap_or(&options.cluster);
+    let process = if options.in_container { processes::of_machine() } else { std::process::id().try_into().ok() };
     // It needs the image's programs.
-    if let Some(pid) = on_machine.filter(|_| !options.data_only) {
-        bridge::remove_rules(&options.cluster, pid);
+    if let Some(pid) = process.filter(|_| !options.data_only) {
+        bridge::remove_rules(name, pid);
     }
     if options.in_container {
         match File::open(machine_process().join("ns/mnt")) {
@@ -117,9 +124,9 @@ pub fn clean_up(options: &Options) -> Result<()> {
         }
     }
     if !options.data_only {
-        remove_slices(&options.cluster);
-        remove_cgroups(&options.cluster);
-        system::unmount_disks(&options.cluster)?;
+        remove_slices(name);
+        remove_cgroups(name);
+        system::unmount_disks(name)?;
     }
     for node in options.unmount_private.iter().flat_map(|state| fs::read_dir(state.join("nodes"))).flatten().flatten() {
         ["kubelet", "host"].iter().try_for_each(|folder| unmount_below(&node.path().join(folder)))?;

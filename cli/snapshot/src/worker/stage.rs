@@ -47,7 +47,7 @@ fn copy_state(from: &Path, to: &Path) -> Result<()> {
 pub fn stage(state: &Path, library: &Library, source: &Source) -> Result<Option<Survey>> {
     let staged = &snapshot_paths::staged(state);
     link::check_room(state, 0)?;
-    fs::create_dir_all(staged)?;
+    files::create_folder(staged)?;
     let mut manifest = describe(state, library, source)?;
     let is_etcd = manifest.settings()?.etcd.is_some();
     match source {
@@ -149,13 +149,14 @@ pub fn complete(state: &Path, record: Settings) -> Result<()> {
 }
 
 pub fn switch(state: &Path, cluster: &str, command: &str) -> Result<()> {
-    let containers = present::containers(&Engine::at(own_endpoint()?)?)?;
+    let engine = Engine::at(own_endpoint()?)?;
+    let containers = present::containers(&engine)?;
     let id = own_container();
     let own = containers
         .iter()
         .find(|container| Some(&container.id) == id.as_ref())
         .context("the worker finds no container of its own")?;
-    leftovers::clean_up_machine(cluster, own.state.as_deref())?;
+    leftovers::clean_up_machine(&engine, cluster, own.state.as_deref())?;
     switch::commit(state, command)?;
     switch::finish(state)
 }

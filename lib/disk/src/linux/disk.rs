@@ -2,7 +2,7 @@
 
 use std::fs::{self, File};
 use std::os::unix::ffi::OsStrExt as _;
-use std::os::unix::fs::{FileExt as _, OpenOptionsExt as _, PermissionsExt as _};
+use std::os::unix::fs::{FileExt as _, OpenOptionsExt as _};
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, Result, ensure};
@@ -12,7 +12,7 @@ use super::device::{Device, try_lock, wait};
 use super::file_system::{self, FileSystem, PROBE};
 use super::format::{self, MAX_SIZE};
 use super::machine::{self, entries};
-use crate::place::{DISKS, Disk, MOUNTS};
+use crate::place::{DISKS, Disk};
 
 /// Holds the path at which a volume's disk was last mounted on the machine.
 const MOUNT_POINT: &str = "mount-point";
@@ -151,13 +151,13 @@ impl Locked {
 
     /// Mounts it on the machine.
     pub fn publish(&self, point: &Path) -> Result<()> {
+        // An earlier release may have mounted it elsewhere.
+        self.unpublish()?;
         machine::enter(|| machine::unmount(point))?;
         fs::write(self.disk.home.join(MOUNT_POINT), point.as_os_str().as_bytes())?;
         let file_system = self.open()?;
         machine::enter(|| {
-            // Every user may write to a volume.
-            fs::create_dir_all(MOUNTS)?;
-            fs::set_permissions(MOUNTS, fs::Permissions::from_mode(0o700))?;
+            machine::create_point(point)?;
             file_system.mount(point)
         })
     }

@@ -4,6 +4,7 @@
 
 use std::fs::{self, File};
 use std::io::ErrorKind;
+use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Component, Path, PathBuf};
 
 use anyhow::{Context as _, Result, anyhow, ensure};
@@ -36,6 +37,14 @@ pub fn enter<T: Send>(work: impl FnOnce() -> Result<T> + Send) -> Result<T> {
     std::thread::scope(|scope| scope.spawn(inside).join()).map_err(|_| anyhow!("the thread that mounts has panicked"))?
 }
 
+/// Creates a mount point that only root can get to: every user may write to a volume. The caller is in the machine's namespace.
+pub fn create_point(point: &Path) -> Result<()> {
+    check(point)?;
+    fs::create_dir_all(MOUNTS).with_context(|| format!("cannot create {MOUNTS}"))?;
+    fs::set_permissions(MOUNTS, fs::Permissions::from_mode(0o700))?;
+    Ok(fs::create_dir_all(point)?)
+}
+
 /// Removing the mount point also ends the mount's copies in other namespaces.
 pub(crate) fn unmount(point: &Path) -> Result<()> {
     check(point)?;
@@ -54,7 +63,7 @@ pub(crate) fn entries(folder: &Path) -> Result<Vec<PathBuf>> {
     }
 }
 
-/// Unmounts the disks of a cluster that has been stopped. The caller is in the machine's namespace.
+/// Unmounts the disks and Secrets of a cluster that has been stopped. The caller is in the machine's namespace.
 pub fn unmount_all(cluster: &str) -> Result<()> {
     let folder = Path::new(MOUNTS).join(cluster);
     for node in entries(&folder)? {
