@@ -289,8 +289,12 @@ services:
       dockerfile: deploy/Dockerfile
       target: door
     cap_add:
-    - NET_ADMIN
     - SYS_PTRACE
+    - NET_ADMIN
+    - DAC_OVERRIDE
+    - NET_BIND_SERVICE
+    cap_drop:
+    - ALL
     command:
     - --apiservers=https://apiserver1:6444,https://apiserver2:6444
     - --cluster=balsa
@@ -334,7 +338,7 @@ services:
     - apparmor=unconfined
     volumes:
     - ${BALSA_STATE:-state}:/state:ro
-    - ${BALSA_HOST_ROOT:-/dev/null}:/host/root
+    - ${BALSA_HOST_ROOT:-/dev/null}:/host/root:ro
   ingress:
     build:
       args:
@@ -673,6 +677,10 @@ services:
       target: page
     cap_add:
     - SYS_PTRACE
+    - DAC_OVERRIDE
+    - NET_BIND_SERVICE
+    cap_drop:
+    - ALL
     command:
     - --listen=0.0.0.0:${BALSA_PAGE_PORT:-10270}
     - --token-file=/state/pki/page/token
@@ -713,7 +721,7 @@ services:
     - apparmor=unconfined
     volumes:
     - ${BALSA_STATE:-state}:/state:ro
-    - ${BALSA_HOST_ROOT:-/dev/null}:/host/root
+    - ${BALSA_HOST_ROOT:-/dev/null}:/host/root:ro
   pods:
     cap_add:
     - NET_ADMIN
@@ -874,6 +882,7 @@ services:
     - --advertise-client=https://store1:2379
     - --advertise-peer=https://store1:2380
     - --initial-cluster=store1=https://store1:2380,store2=https://store2:2380,store3=https://store3:2380
+    - --allowed-clients=system:masters,balsa:stores,balsa:observer,balsa:page
     - --observer=https://observer:10261
     - --tls-ca=/state/pki/store1/ca.crt
     - --tls-cert=/state/pki/store1/tls.crt
@@ -912,6 +921,7 @@ services:
     - --advertise-client=https://store2:2379
     - --advertise-peer=https://store2:2380
     - --initial-cluster=store1=https://store1:2380,store2=https://store2:2380,store3=https://store3:2380
+    - --allowed-clients=system:masters,balsa:stores,balsa:observer,balsa:page
     - --observer=https://observer:10261
     - --tls-ca=/state/pki/store2/ca.crt
     - --tls-cert=/state/pki/store2/tls.crt
@@ -950,6 +960,7 @@ services:
     - --advertise-client=https://store3:2379
     - --advertise-peer=https://store3:2380
     - --initial-cluster=store1=https://store1:2380,store2=https://store2:2380,store3=https://store3:2380
+    - --allowed-clients=system:masters,balsa:stores,balsa:observer,balsa:page
     - --observer=https://observer:10261
     - --tls-ca=/state/pki/store3/ca.crt
     - --tls-cert=/state/pki/store3/tls.crt

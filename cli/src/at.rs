@@ -29,7 +29,7 @@ pub fn at(options: &Options) -> Result<()> {
     let opened = options.source.open()?;
     let runtime = runtime::new()?;
     let past = past::open(&opened.layout, &opened.access, &runtime, &options.when)?;
-    let folder = tempfile::Builder::new().prefix("balsa-past-").tempdir()?;
+    let folder = balsa_cluster::support::files::temporary_folder(&std::env::temp_dir(), "balsa-past-")?;
     let config = folder.path().join("kubeconfig");
     balsa_cluster::disk::kubeconfig::write_to(&config, &past.layout, &opened.access.files)?;
     let ended = match options.command.split_first() {

@@ -32,7 +32,8 @@ pub struct Options {
 pub fn kubectl(options: &Options) -> Result<()> {
     let Options { cluster, state, arguments } = options.clone();
     let layout = Flags::from(balsa_cluster::definition::settings::Settings { cluster, state, ..Default::default() }).find()?;
-    let (access, folder) = (Access::open(&layout)?, tempfile::tempdir()?);
+    let (access, folder) =
+        (Access::open(&layout)?, balsa_cluster::support::files::temporary_folder(&std::env::temp_dir(), "balsa-kubectl-")?);
     let path = folder.path().join("kubeconfig");
     kubeconfig::write_to(
         &path,

@@ -106,7 +106,7 @@ impl<'a> Subject<'a> {
 }
 
 fn save(story: &Story, page: &Path) -> Result<()> {
-    std::fs::write(page, story.html()?).with_context(|| format!("{}", page.display()))?;
+    balsa_cluster::support::files::write_private(page, story.html()?).with_context(|| format!("{}", page.display()))?;
     files::own_tree_like_folder(page);
     Ok(())
 }

@@ -69,7 +69,7 @@ pub fn toolbox(Options { source, words }: &Options) -> Result<()> {
         Some((user, group)) => _ = command.uid(user).gid(group),
         None => {
             let files = Path::new(MOUNT).join(FILES);
-            fs::create_dir_all(&files)?;
+            balsa_cluster::support::files::create_folder(&files)?;
             command.current_dir(&files).env("XDG_DATA_HOME", &files);
             if ["chaos", "lab", "logs", "store"].contains(&verb) {
                 say!(

@@ -37,7 +37,7 @@ use tonic::transport::Channel;
 pub const TIMEOUT: Duration = Duration::from_secs(3);
 
 /// The folder of chaos runs within a cluster's folder.
-pub const RUNS: &str = "chaos-runs";
+pub const RUNS: &str = balsa_cluster::disk::folder::CHAOS_RUNS;
 
 /// Where a cluster is.
 #[derive(Clone)]

@@ -25,7 +25,8 @@ pub(crate) trait Job: Serialize + DeserializeOwned {
 
 /// Runs a job in a child, and waits for it.
 pub(crate) fn call<J: Job>(job: &J, prints_logs: bool) -> Result<J::Outcome> {
-    let folder = tempfile::Builder::new().prefix("balsa-sim-").tempdir().context("cannot create a temporary folder")?;
+    let folder = balsa_cluster::support::files::temporary_folder(&std::env::temp_dir(), "balsa-sim-")
+        .context("cannot create a temporary folder")?;
     let mut input = tempfile::tempfile_in(&folder)?;
     input.write_all(&serde_json::to_vec(job)?)?;
     input.rewind()?;

@@ -51,7 +51,7 @@ impl Recording {
         let history = folder.join(HISTORY);
         let save = || {
             files::create_folder(folder)?;
-            let new = tempfile::Builder::new().prefix(".history-").tempdir_in(folder)?;
+            let new = balsa_cluster::support::files::temporary_folder(folder, ".history-")?;
             finished::write(&new.path().join(RECORD), &self.writes, &self.steps)?;
             self.run.write(new.path())?;
             if history.exists() {

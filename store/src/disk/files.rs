@@ -19,7 +19,8 @@ pub fn make_dir(path: &Path) -> io::Result<()> {
     }
     let parent = path.parent().map(|parent| if parent.as_os_str().is_empty() { Path::new(".") } else { parent });
     parent.map_or(Ok(()), make_dir)?;
-    match fs::create_dir(path) {
+    // For its owner alone, as etcd makes its data directory.
+    match std::os::unix::fs::DirBuilderExt::mode(&mut fs::DirBuilder::new(), 0o700).create(path) {
         Err(error) if error.kind() != io::ErrorKind::AlreadyExists => Err(error),
         _ => parent.map_or(Ok(()), sync_dir),
     }

@@ -54,7 +54,7 @@ impl<'a> Staged<'a> {
             Scratch::beside(target)?
         };
         let root = scratch.join("member");
-        fs::create_dir(&root)?;
+        make_dir(&root)?;
         Ok(Self { target, root, scratch })
     }
 

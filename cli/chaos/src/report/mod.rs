@@ -255,7 +255,7 @@ impl Report {
 }
 
 pub fn write(path: &Path, content: &str) -> Result<()> {
-    std::fs::write(path, content).with_context(|| format!("cannot write {}", path.display()))?;
+    files::write_private(path, content).with_context(|| format!("cannot write {}", path.display()))?;
     files::own_tree_like_folder(path);
     Ok(())
 }

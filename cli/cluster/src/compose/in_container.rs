@@ -15,7 +15,7 @@ use crate::connect::health;
 use crate::definition::layout::{Layout, MOUNT, VOLUME};
 use crate::definition::published::Published;
 use crate::definition::settings::Settings;
-use crate::disk::{folder, kubeconfig, page_link, pki};
+use crate::disk::{folder, kubeconfig, page_link, pki, privacy};
 use crate::docker::endpoint::Endpoint;
 use crate::docker::engine::Engine;
 use crate::docker::images;
@@ -77,6 +77,7 @@ pub fn certificates(options: &Certificates, problem: impl FnOnce() -> Option<Str
         }
     }
     let admin = pki::make(layout)?;
+    privacy::close(&layout.state)?;
     if let Some(repository) = &options.images {
         let socket = engine_socket(false, Duration::ZERO).map_err(anyhow::Error::msg)?;
         images::share_released(&Engine::at(Endpoint::unix(socket))?, repository)?;

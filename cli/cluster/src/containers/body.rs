@@ -3,8 +3,8 @@
 use std::collections::HashMap;
 
 use bollard::models::{
-    ContainerCreateBody, EndpointSettings, HostConfig, HostConfigCgroupnsModeEnum, HostConfigLogConfig, NetworkingConfig,
-    PortBinding, RestartPolicy, RestartPolicyNameEnum,
+    ContainerCreateBody, EndpointSettings, HostConfig, HostConfigCgroupnsModeEnum, HostConfigLogConfig, Mount, MountType,
+    MountVolumeOptions, NetworkingConfig, PortBinding, RestartPolicy, RestartPolicyNameEnum,
 };
 use sha2::{Digest as _, Sha256};
 
@@ -56,6 +56,20 @@ pub fn wanted(container: &Container, layout: &Layout, inputs: &str) -> Wanted {
     Wanted { name: layout.container(&container.service), config, body }
 }
 
+/// `STATE/PART:TARGET` or `STATE/PART:TARGET:ro` of a cluster in a volume.
+fn part_of_volume(volume: &str, layout: &Layout) -> Option<Mount> {
+    let mut words = volume.strip_prefix(STATE).filter(|_| layout.in_volume)?.strip_prefix('/')?.split(':').map(str::to_owned);
+    let options = MountVolumeOptions { subpath: words.next(), no_copy: Some(true), ..MountVolumeOptions::default() };
+    Some(Mount {
+        typ: Some(MountType::VOLUME),
+        source: Some(layout.volume()),
+        target: words.next(),
+        read_only: Some(words.next().is_some()),
+        volume_options: Some(options),
+        ..Mount::default()
+    })
+}
+
 fn body(container: &Container, layout: &Layout, placed: impl Fn(&String) -> String) -> ContainerCreateBody {
     let endpoint = |aliases: &[String]| {
         let aliases = std::iter::once(&container.service).chain(aliases).cloned().collect();
@@ -77,12 +91,22 @@ fn body(container: &Container, layout: &Layout, placed: impl Fn(&String) -> Stri
     }
     let sysctls: HashMap<String, String> =
         container.sysctls.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect();
+    let mut binds = Vec::new();
+    let mut mounts = Vec::new();
+    for volume in &container.volumes {
+        match part_of_volume(volume, layout) {
+            Some(mount) => mounts.push(mount),
+            None => binds.push(placed(volume)),
+        }
+    }
     let host = HostConfig {
         network_mode: Some(network_mode),
         restart_policy: Some(RestartPolicy { name: Some(RestartPolicyNameEnum::ALWAYS), maximum_retry_count: None }),
         port_bindings: Some(bindings).filter(|bindings| !bindings.is_empty()),
         extra_hosts: some_if_any(container.hosts.iter().map(|&line| line.to_owned()).collect()),
-        binds: some_if_any(container.volumes.iter().map(&placed).collect()),
+        binds: some_if_any(binds),
+        mounts: some_if_any(mounts),
+        cap_drop: container.is_confined.then(|| vec!["ALL".to_owned()]),
         cap_add: some_if_any(container.capabilities.iter().map(|&name| name.to_owned()).collect()),
         device_cgroup_rules: some_if_any(container.devices.iter().map(|&rule| rule.to_owned()).collect()),
         security_opt: some_if_any(container.security.iter().map(|&option| option.to_owned()).collect()),
@@ -110,7 +134,7 @@ fn body(container: &Container, layout: &Layout, placed: impl Fn(&String) -> Stri
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::containers::spec::containers;
+    use crate::containers::spec::{containers, containers_with, data_folders};
     use crate::definition::layout::testing::layout;
 
     fn made(in_volume: bool, image: &str) -> Vec<Wanted> {
@@ -141,6 +165,26 @@ mod tests {
     }
 
     #[test]
+    fn with_subpaths_a_service_mounts_only_its_own_keys_and_data() {
+        let doors = ["--http-port=80", "--https-port=443", "--page-port=81"];
+        for flags in [&doors[..], &["--advertise=10.0.0.1"]] {
+            let layout = Layout { in_volume: true, ..layout(flags) };
+            let folders = data_folders(&layout, &crate::plan::Stores::Bootstrap);
+            for container in containers_with(&layout, &crate::plan::Stores::Bootstrap, "1", true) {
+                let service = &container.service;
+                let body = wanted(&container, &layout, "i").body;
+                assert!(!serde_json::to_string(&body).expect("JSON").contains("BALSA_STATE"), "{service}");
+                let host = body.host_config.expect("a configuration");
+                assert_eq!(host.binds.is_some(), container.image == "balsa/nodeagent:1", "{service}");
+                for part in host.mounts.into_iter().flatten().filter_map(|mount| mount.volume_options?.subpath) {
+                    let is_own_data = part == format!("data/{service}") && folders.contains(&part);
+                    assert!(part == format!("pki/{service}") || is_own_data, "{service}: {part}");
+                }
+            }
+        }
+    }
+
+    #[test]
     fn the_machines_paths_are_mounted_only_on_request() {
         for flags in [&["--http-port=80", "--https-port=443", "--page-port=81"][..], &["--advertise=10.0.0.1"]] {
             let layout = Layout { in_volume: true, ..layout(flags) };
@@ -151,7 +195,8 @@ mod tests {
                     Vec::from_iter(host.binds.into_iter().flatten().filter(|bind| bind.starts_with('/')))
                 };
                 assert_eq!(paths(None), [""; 0], "{}", container.service);
-                assert_eq!(paths(Some("/")), Vec::from_iter(container.host_processes.then_some("/:/host/root")));
+                let root = if container.is_confined { "/:/host/root:ro" } else { "/:/host/root" };
+                assert_eq!(paths(Some("/")), Vec::from_iter(container.host_processes.then_some(root)));
             }
         }
     }

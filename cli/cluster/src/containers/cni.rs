@@ -50,7 +50,7 @@ pub fn install(layout: &Layout) -> Result<()> {
     let state = &layout.state;
     for node in layout.node_names() {
         for folder in MOUNTED.iter().chain([&BIN]).map(|path| state.join(own(&node, path))) {
-            files::create_folder(&folder).with_context(|| format!("{}", folder.display()))?;
+            files::create_folder_with(&folder, 0o755).with_context(|| format!("{}", folder.display()))?;
         }
         for (from, to) in [(dir.join("bin"), BIN), (dir.clone(), CONF)] {
             mirror(&from, &state.join(own(&node, to))).with_context(|| format!("copying {} to {node}", from.display()))?;

@@ -92,7 +92,9 @@ pub fn retrying<T>(attempt: impl Fn() -> Result<T>) -> Result<T> {
 }
 
 fn converge(engine: &Engine, layout: &Layout, stores: Option<&Stores>, includes: impl Fn(&str) -> bool) -> Result<usize> {
-    let mut containers = stores.map(|stores| spec::containers(layout, stores, &images::own_tag())).unwrap_or_default();
+    let subpaths = engine.block_on(async |api| api.has_subpaths());
+    let specified = |stores| spec::containers_with(layout, stores, &images::own_tag(), subpaths);
+    let mut containers = stores.map(specified).unwrap_or_default();
     containers.retain(|container| includes(&layout.container(&container.service)));
     let existing = present::processes(engine, layout)?;
     let mounts_root = containers.iter().any(|container| container.host_processes) && probe::needs_root_mount(engine, &existing)?;
@@ -104,8 +106,7 @@ fn converge(engine: &Engine, layout: &Layout, stores: Option<&Stores>, includes:
         // A process reads its certificate when it starts.
         let certificate =
             |name: &str| std::fs::read_to_string(layout.state.join("pki").join(name).join("tls.crt")).unwrap_or_default();
-        let uses_etcd = container.command.iter().any(|argument| argument.starts_with("--store-cert="));
-        let of_etcd = if uses_etcd { certificate(STORE_CLIENT) } else { String::new() };
+        let of_etcd = if container.uses_users_etcd() { certificate(STORE_CLIENT) } else { String::new() };
         Ok(body::wanted(container, layout, &[image, certificate(&container.service), of_etcd].concat()))
     };
     let wanted = containers.iter().map(describe).collect::<Result<Vec<Wanted>>>()?;
@@ -262,7 +263,8 @@ async fn remove_in_order(api: &Api, containers: impl Iterator<Item = &Present>) 
 
 async fn stop_and_remove(api: &Api, id: &str) -> Result<(), EngineError> {
     let patience = StopContainerOptionsBuilder::default().t(GRACE).build();
-    ignore_missing(api.stop_container(id, Some(patience)).await)?;
+    // If it does not stop, the removal kills it, or says what is wrong.
+    api.stop_container(id, Some(patience)).await.ok();
     force_remove(api, id).await
 }
 

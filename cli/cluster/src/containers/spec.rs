@@ -6,6 +6,7 @@ mod machine;
 use balsa_api::load_balancer::NodePortMapping;
 use balsa_api::machines::OBSERVER_PORT;
 use balsa_engine::{Capability, Lacks};
+use balsa_process::identity::names::STORE_CLIENTS;
 
 use crate::definition::layout::{Layout, MOUNT, STATE};
 use crate::definition::shape::Port;
@@ -60,6 +61,8 @@ pub struct Container {
     pub volumes: Vec<String>,
     /// Linux capabilities besides the engine's own choice.
     pub capabilities: Vec<&'static str>,
+    /// It has no other capabilities, and only reads its mount of the machine's root.
+    pub is_confined: bool,
     /// Devices that it may open, as rules of its cgroup.
     pub devices: Vec<&'static str>,
     /// Kernel settings of its network.
@@ -87,6 +90,7 @@ impl Container {
             hosts: Vec::new(),
             volumes: vec![format!("{STATE}/pki/{service}:/pki:ro")],
             capabilities: Vec::new(),
+            is_confined: false,
             devices: Vec::new(),
             sysctls: Vec::new(),
             host_processes: false,
@@ -94,6 +98,11 @@ impl Container {
             security: vec![NO_LABELS],
             lacks: Lacks::default(),
         }
+    }
+
+    /// Whether it has the files of `--store-cert`.
+    pub fn uses_users_etcd(&self) -> bool {
+        self.command.iter().any(|argument| argument.starts_with("--store-cert="))
     }
 
     /// All that the engine is to publish. A port on all addresses includes the one on 127.0.0.1.
@@ -110,11 +119,19 @@ impl Container {
         self
     }
 
+    /// Adds what a confined container always needs: its keys may belong to the user.
+    fn confined(mut self, capabilities: &[&'static str]) -> Self {
+        self.is_confined = true;
+        self.capabilities.extend(capabilities.iter().chain(&["DAC_OVERRIDE", "NET_BIND_SERVICE"]));
+        self
+    }
+
     /// Adds the [`root_mount`] if it is one that reaches the engine's machine.
     #[must_use]
     pub fn with_root(mut self, source: Option<&'static str>) -> Self {
         self.root = source.filter(|_| self.host_processes);
-        self.volumes.extend(self.root.map(root_mount));
+        let mode = if self.is_confined { ":ro" } else { "" };
+        self.volumes.extend(self.root.map(|source| root_mount(source) + mode));
         self
     }
 
@@ -142,6 +159,18 @@ impl Container {
         };
         self.command = self.command.iter().map(moved).collect();
         self
+    }
+
+    /// Keeps the parts of the state that it has in a folder. Only their sources remain to be placed.
+    fn with_parts_of_volume(mut self) -> Self {
+        self.command = self.command.iter().map(|word| word.replace(STATE, MOUNT)).collect();
+        self.volumes = self.volumes.iter().map(|volume| volume.replace(&format!(":{STATE}"), &format!(":{MOUNT}"))).collect();
+        self
+    }
+
+    /// The engine mounts the volumes of its pods from its own path, so it needs the volume's. It is root on the machine anyway.
+    fn is_agent(&self) -> bool {
+        self.image == "balsa/nodeagent" && self.host_processes
     }
 
     /// A process of the control plane.
@@ -172,6 +201,11 @@ fn joined(names: &[String], url: impl Fn(&str) -> String) -> String {
     names.iter().map(|name| url(name)).collect::<Vec<_>>().join(",")
 }
 
+/// The certificates of nodes and users are of the same CA, and must not read the store.
+fn allowed_clients() -> String {
+    format!("--allowed-clients={}", STORE_CLIENTS.join(","))
+}
+
 fn store(layout: &Layout, name: &str, initial: &str) -> Container {
     if layout.etcd.is_some() {
         let arguments = format!(
@@ -183,7 +217,8 @@ fn store(layout: &Layout, name: &str, initial: &str) -> Container {
     }
     let arguments = format!(
         "--data-dir=/data --listen-client=0.0.0.0:2379 --listen-peer=0.0.0.0:2380 --listen-metrics=0.0.0.0:2381 \
-         --advertise-client=https://{name}:2379 --advertise-peer=https://{name}:2380 --initial-cluster={initial}"
+         --advertise-client=https://{name}:2379 --advertise-peer=https://{name}:2380 --initial-cluster={initial} {}",
+        allowed_clients()
     );
     let mut container = Container::control(layout, name, "store", &arguments);
     if layout.chaos_disks {
@@ -331,7 +366,9 @@ fn door(layout: &Layout, flags: &str) -> Option<Container> {
     let arguments =
         format!("{flags} --cluster={cluster} --cluster-cidr={pod_cidr} --http-port={http} --https-port={https} {more} {TLS}");
     let ports = layout.door_ports().into_iter().map(|(_, port)| (port, port)).collect();
-    Some(Container { ports, ..Container::new("door", "door", &arguments).with_machine(&["NET_ADMIN", "SYS_PTRACE"]) })
+    let door = Container { ports, ..Container::new("door", "door", &arguments) };
+    // On a machine of several, the node has the routes and the load balancers.
+    Some(if layout.machine.is_some() { door.confined(&[]) } else { door.with_machine(&["SYS_PTRACE"]).confined(&["NET_ADMIN"]) })
 }
 
 /// It finds the engine as the door does, to start the injectors of faults.
@@ -342,7 +379,8 @@ fn page(layout: &Layout, address: &str, flags: &str) -> Option<Container> {
          --api-port={api_port} --store-port={store_port} {}{TLS}",
         crate::definition::published::flags(layout)
     );
-    Some(Container { ports: vec![(port, port)], ..Container::new("page", "page", &arguments).with_machine(&["SYS_PTRACE"]) })
+    let page = Container { ports: vec![(port, port)], ..Container::new("page", "page", &arguments) };
+    Some(page.with_machine(&["SYS_PTRACE"]).confined(&[]))
 }
 
 fn on_one_engine(layout: &Layout, stores: &Stores) -> Vec<Container> {
@@ -354,15 +392,33 @@ fn on_one_engine(layout: &Layout, stores: &Stores) -> Vec<Container> {
     all.chain(door(layout, &format!("--apiservers={apiservers}"))).chain(page(layout, "0.0.0.0", "")).collect()
 }
 
+fn with_parts(layout: &Layout, stores: &Stores) -> impl Iterator<Item = Container> {
+    let all =
+        layout.machine.as_ref().map_or_else(|| on_one_engine(layout, stores), |own| machine::containers(layout, own, stores));
+    all.into_iter().map(|container| container.with_settings(layout))
+}
+
+/// The folders in the state's `data` that containers mount.
+pub fn data_folders(layout: &Layout, stores: &Stores) -> Vec<String> {
+    let volumes = with_parts(layout, stores).filter(|container| !container.is_agent()).flat_map(|container| container.volumes);
+    let folder = |volume: String| Some(volume.strip_prefix(STATE)?.strip_prefix('/')?.split(':').next()?.to_owned());
+    volumes.filter_map(folder).filter(|folder| folder.starts_with("data/")).collect()
+}
+
 /// All of a cluster, from the images with this tag. The holders of the nodes' networks use the shared one, so that another
 /// installation of the program does not replace them.
 pub fn containers(layout: &Layout, stores: &Stores, tag: &str) -> Vec<Container> {
-    let all =
-        layout.machine.as_ref().map_or_else(|| on_one_engine(layout, stores), |own| machine::containers(layout, own, stores));
-    all.into_iter()
-        .map(|container| {
-            let container = container.with_settings(layout);
-            let container = if layout.in_volume { container.with_whole_state() } else { container };
+    containers_with(layout, stores, tag, false)
+}
+
+/// [`containers`] for an engine that may have `subpaths`: each service then sees only its own part of the volume.
+pub fn containers_with(layout: &Layout, stores: &Stores, tag: &str, subpaths: bool) -> Vec<Container> {
+    with_parts(layout, stores)
+        .map(|mut container| {
+            if layout.in_volume {
+                let has_parts = subpaths && !container.is_agent();
+                container = if has_parts { container.with_parts_of_volume() } else { container.with_whole_state() };
+            }
             let tag = if container.image == "balsa/pause" { crate::docker::images::SHARED_TAG } else { tag };
             Container { image: format!("{}:{tag}", container.image), ..container }
         })

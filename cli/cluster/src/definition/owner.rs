@@ -81,8 +81,10 @@ impl Container {
 
     /// The folder of its cluster, where the container tells and the state is not in a volume.
     pub fn folder(&self) -> Option<PathBuf> {
-        let labelled = self.labels.get(STATE).filter(|_| !self.is_in_volume());
-        labelled.map(PathBuf::from).or_else(|| Some(self.pki.as_ref()?.parent()?.parent()?.to_owned()))
+        if self.is_in_volume() {
+            return None;
+        }
+        self.labels.get(STATE).map(PathBuf::from).or_else(|| Some(self.pki.as_ref()?.parent()?.parent()?.to_owned()))
     }
 }
 

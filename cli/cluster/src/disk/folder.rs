@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, Result, ensure};
 use balsa_disk::Disk;
+use balsa_process::files::read;
 use balsa_process::pki::is_issued_by_balsa;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -30,6 +31,8 @@ pub const SHARED_MARK: &str = "shared/.balsa";
 pub const COPY_MARK: &str = ".in-volume";
 /// In a volume: what `docker compose run balsa` writes where the engine does not see the clone.
 pub const FILES: &str = "balsa-files";
+/// The reports of `balsa chaos`.
+pub const CHAOS_RUNS: &str = "chaos-runs";
 /// The extension of a store's folder that is complete, and has yet to replace the data of all stores.
 pub const RECOVERED: &str = "recovered";
 /// How every Compose file of ours begins.
@@ -127,7 +130,7 @@ fn is_preliminary(name: &str) -> bool {
 }
 
 fn yaml(path: &Path) -> Value {
-    fs::read(path).ok().and_then(|bytes| balsa_api::decode::yaml(&bytes).ok()).map(|decoded| decoded.value).unwrap_or_default()
+    read(path).ok().and_then(|bytes| balsa_api::decode::yaml(&bytes).ok()).map(|decoded| decoded.value).unwrap_or_default()
 }
 
 /// Looks at a folder. `running` describes the cluster's containers, and is asked only if there is no record.
@@ -143,10 +146,10 @@ pub fn inspect(folder: &Path, running: impl FnOnce() -> Result<Services>) -> Res
         let settings = Settings { state: Some(folder.to_owned()), ..record.unwrap_or_default() };
         return Ok(Content::Cluster(Box::new(Saved { settings, has_record, is_interrupted: true, ..Saved::default() })));
     }
-    let has_authority = fs::read(folder.join("pki/ca.crt")).is_ok_and(|pem| is_issued_by_balsa(&pem));
+    let has_authority = read(&folder.join("pki/ca.crt")).is_ok_and(|pem| is_issued_by_balsa(&pem));
     let has_members = (1..=MAX_STORES).any(|number| store(folder, number, false).is_ok_and(|store| store.is_some()));
     // A file for --config may have the record's name, in a folder of the user's.
-    let is_record = fs::read(folder.join(RECORD)).is_ok_and(|text| text.windows(HEAD.len()).any(|part| part == HEAD.as_bytes()));
+    let is_record = read(&folder.join(RECORD)).is_ok_and(|text| text.windows(HEAD.len()).any(|part| part == HEAD.as_bytes()));
     // `dev` has one scheduler.
     let has_data = has_members || (has_authority && folder.join("pki/scheduler2").exists());
     let mut saved = if is_record || (has_data && folder.join(RECORD).exists()) {
@@ -292,12 +295,12 @@ pub fn control_planes(folder: &Path) -> balsa_api::machines::ControlPlanes {
     serde_json::from_slice(&fs::read(folder.join("nodes/node1/control-planes.json")).unwrap_or_default()).unwrap_or_default()
 }
 
-/// Writes a file whole or not at all, unless it has this text already.
+/// Writes a file for its owner alone, whole or not at all, unless it has this text already.
 pub fn write(path: &Path, text: &str) -> Result<()> {
     if fs::read_to_string(path).is_ok_and(|there| there == text) {
         return Ok(());
     }
-    files::replace(path, text, 0o644)
+    files::replace(path, text, 0o600)
 }
 
 /// Writes the record and nothing else.

@@ -7,6 +7,7 @@ pub mod logins;
 pub mod page_link;
 pub mod pki;
 pub mod preflight;
+pub mod privacy;
 pub mod snapshot_paths;
 pub mod stores;
 pub mod switch;

@@ -24,6 +24,7 @@ fn actor(user: impl Into<String>, groups: &[&str]) -> Actor {
 /// Makes what is missing. Returns the admin's identity.
 pub fn make(layout: &Layout) -> Result<TlsFiles> {
     let folder = layout.state.join("pki");
+    files::create_folder(&folder).with_context(|| format!("{}", folder.display()))?;
     let authority = Authority::open_or_create(&folder)?;
     let address = layout.service_cidr.parse().ok().and_then(|range: Cidr| range.at(1)).context("--service-cidr")?.to_string();
     let api_names = [
@@ -66,7 +67,7 @@ pub fn make(layout: &Layout) -> Result<TlsFiles> {
             hosts.extend(domains.filter_map(|domain| Some(format!("kubernetes.default.svc.{}", domain.text()?))));
         }
         let own = folder.join(&name);
-        fs::create_dir_all(&own).with_context(|| format!("{}", own.display()))?;
+        files::create_folder(&own).with_context(|| format!("{}", own.display()))?;
         if role == "apiserver" {
             note_names(&own, &given.join("\n"))?;
         }

@@ -52,7 +52,7 @@ fn advance(state: &Path, from: &str, to: &str) -> Result<()> {
 /// If it repeats an unfinished `command`, the state to go back to stays the one from before the first attempt.
 pub fn commit(state: &Path, command: &str) -> Result<()> {
     let old = phase(state, STAGED).join("old");
-    fs::create_dir_all(&old)?;
+    files::create_folder(&old)?;
     // In a folder, `up` accepts the state as a user who need not be root.
     files::own_like_folder(&state.join(FOLDER));
     files::own_like_folder(&phase(state, STAGED));

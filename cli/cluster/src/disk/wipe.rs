@@ -9,7 +9,7 @@ use anyhow::{Context as _, Result};
 use crate::definition::components::FILES;
 use crate::definition::layout::number_of;
 use crate::definition::machine::{AGENT, STORE_CLIENT};
-use crate::disk::folder::{COMPOSE_HEAD, COPY_MARK, DELETING, RECORD, SHARED_MARK, write};
+use crate::disk::folder::{CHAOS_RUNS, COMPOSE_HEAD, COPY_MARK, DELETING, RECORD, SHARED_MARK, write};
 use crate::support::files::names;
 
 /// The folders of a state.
@@ -97,7 +97,7 @@ pub fn wipe(state: &Path, name: &str) -> Result<()> {
     }
     let generated = ["compose.yaml", ".env"].into_iter().filter(|name| is_generated(&state.join(name)));
     let has_own_kubeconfig = crate::disk::kubeconfig::is_generated(&state.join("kubeconfig"), name);
-    for name in generated.chain(has_own_kubeconfig.then_some("kubeconfig")).chain(["chaos-runs", RECORD]) {
+    for name in generated.chain(has_own_kubeconfig.then_some("kubeconfig")).chain([CHAOS_RUNS, RECORD]) {
         remove(&state.join(name))?;
     }
     for name in ["compose.yaml", ".env", "kubeconfig", RECORD] {

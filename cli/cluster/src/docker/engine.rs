@@ -22,6 +22,7 @@ use futures::{StreamExt as _, TryStreamExt as _};
 
 use crate::docker::endpoint::{Address, Endpoint};
 use crate::docker::local::{Installed, SOCKET};
+use crate::support::files;
 use crate::support::system::RUNS_CONTAINERS;
 
 const ENGINE: Need = Need {
@@ -216,6 +217,13 @@ pub async fn force_remove(api: &Api, id: &str) -> Result<(), EngineError> {
     match api.remove_container(id, Some(force)).await {
         // Another call is at it.
         Err(EngineError::DockerResponseServerError { status_code: 409, .. }) => Ok(()),
+        // Podman removes a container also if it cannot clean up its network, and then reports that.
+        Err(error @ EngineError::DockerResponseServerError { status_code: 500, .. }) => {
+            match api.inspect_container(id, None).await {
+                Err(EngineError::DockerResponseServerError { status_code: 404, .. }) => Ok(()),
+                _ => Err(error),
+            }
+        }
         other => ignore_missing(other),
     }
 }
@@ -321,9 +329,9 @@ fn start(socket: &Path, log_dir: &Path, say: &dyn Fn(&str)) -> Result<Option<u32
         return Ok(None);
     }
     let program = run::find("dockerd").context("Docker is not running and dockerd is not installed")?;
-    crate::support::files::create_folder(log_dir).with_context(|| format!("{}", log_dir.display()))?;
+    files::create_folder(log_dir).with_context(|| format!("{}", log_dir.display()))?;
     let log_path: PathBuf = log_dir.join("dockerd.log");
-    let log = fs::File::create(&log_path).with_context(|| format!("{}", log_path.display()))?;
+    let log = files::create_private(&log_path).with_context(|| format!("{}", log_path.display()))?;
     // A session of its own, so that Ctrl-C here does not end it. Containers outlive this engine.
     let mut child = Command::new("setsid")
         .arg(program)
@@ -334,7 +342,7 @@ fn start(socket: &Path, log_dir: &Path, say: &dyn Fn(&str)) -> Result<Option<u32
         .spawn()
         .context("cannot start dockerd")?;
     let process = child.id();
-    fs::write(log_dir.join("dockerd.pid"), process.to_string()).with_context(|| format!("{}", log_dir.display()))?;
+    files::write_private(&log_dir.join("dockerd.pid"), process.to_string()).with_context(|| format!("{}", log_dir.display()))?;
     // Waited for when it ends: the next engine would take a zombie for one that runs.
     std::thread::spawn(move || child.wait());
     wait(socket, Duration::from_secs(60)).with_context(|| format!("dockerd's log is {}", log_path.display()))?;

@@ -13,6 +13,7 @@ use crate::containers;
 use crate::definition::layout::Layout;
 use crate::docker::engine::Engine;
 use crate::docker::probe;
+use crate::plan::Stores;
 use crate::state::{Request, State, select};
 
 /// After so many restarts without a known cause, a process is not just waiting for another.
@@ -59,6 +60,12 @@ impl Run<'_> {
     pub fn access(&self) -> Result<&Access> {
         let known = self.access.get().cloned().map_or_else(|| Access::open(self.layout), Ok)?;
         Ok(self.access.get_or_init(|| known))
+    }
+
+    /// Starts the container of a store, whose folder may be new or have been set aside.
+    pub fn start_store(&self, number: u8, stores: &Stores) -> Result<()> {
+        self.state.create_folders(self.layout, stores)?;
+        containers::set_service(self.engine, self.layout, Some(stores), &format!("store{number}"))
     }
 
     /// Sets the data of these stopped processes aside. Returns where it is now.

@@ -19,7 +19,8 @@ pub fn check_backup(file: &Path) -> Result<()> {
     let target = std::fs::canonicalize(file).context(flag.clone())?;
     ensure!(target.is_file(), "{flag}: not a file");
     // `verify` unpacks a backup beside its path, and the user's folder may be read-only.
-    let folder = tempfile::tempdir().context("cannot create a temporary folder")?;
+    let folder = crate::support::files::temporary_folder(&std::env::temp_dir(), "balsa-backup-")
+        .context("cannot create a temporary folder")?;
     let link = Path::new(".").join(file.file_name().unwrap_or_default());
     std::os::unix::fs::symlink(target, folder.path().join(&link))?;
     let mut verify = Command::new(std::env::current_exe()?);

@@ -89,7 +89,7 @@ pub fn change(run: &Run<'_>, wanted: u8, say: &dyn Fn(&str)) -> Result<String> {
         match change {
             Change::Start(number) => {
                 let members = Stores::Existing(group.ids.keys().copied().collect());
-                containers::set_service(run.engine, run.layout, Some(&members), &format!("store{number}"))?;
+                run.start_store(number, &members)?;
                 notes.push(format!("store{number} joined"));
             }
             Change::Discard(number) => {

@@ -439,6 +439,7 @@ fn prepare(state: &State<'_>, layout: &Layout, stores: &Stores, subnet: Option<C
     progress.run("certificates", |_| {
         state.call::<()>(Request::WriteKeys(components::files(layout)?))?;
         state.call::<()>(Request::MakeCertificates(all.settings()))?;
+        state.close()?;
         Ok((state.update_copy()?, layout.state.join("pki").display().to_string()))
     })?;
     state.install_cni(layout)
@@ -450,6 +451,7 @@ fn carry_out(run: &Run<'_>, step: &Step, progress: &Progress) -> Result<()> {
         Step::Record(record) => state.write_record(record).and_then(|()| compose::select(record)),
         Step::Voters(voters) => state.call(Request::WriteVoters(*voters)),
         Step::Containers(layout, stores) => progress.run("containers", |_| {
+            state.create_folders(layout, stores)?;
             let made = containers::start(engine, layout, stores)?;
             Ok(((), if made == 0 { "unchanged".to_owned() } else { format!("{made} created") }))
         }),

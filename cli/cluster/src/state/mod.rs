@@ -16,7 +16,7 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, anyhow, ensure};
-use balsa_terminal::say;
+use balsa_terminal::{say, warning};
 use bollard::errors::Error as EngineError;
 use bollard::models::{ContainerCreateBody, HostConfig};
 use serde::de::DeserializeOwned;
@@ -24,17 +24,18 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use tokio::io::AsyncWriteExt as _;
 
-use crate::containers::cni;
+use crate::containers::{cni, spec};
 use crate::definition::adopt::Services;
 use crate::definition::layout::{Layout, MOUNT};
 use crate::definition::settings::Settings;
 use crate::disk::index::Index;
 use crate::disk::stores::{self, Source, Tools};
-use crate::disk::{folder, logins, pki, preflight};
+use crate::disk::{folder, logins, pki, preflight, privacy};
 use crate::docker::engine::{self, Engine, force_remove};
 use crate::docker::session::{NO_LABELS, Session, helper, like_an_agent, with_loop_devices};
 use crate::docker::{images, upload};
-use crate::plan;
+use crate::plan::{self, Stores};
+use crate::support::files;
 
 /// The longest wait for another command.
 const TIMEOUT: Duration = Duration::from_secs(600);
@@ -72,6 +73,10 @@ pub enum Request {
     SwitchStores,
     /// See [`crate::disk::switch::accept`].
     AcceptSwitch,
+    /// See [`privacy::close`].
+    Close,
+    /// Folders, by their paths in the state.
+    CreateFolders(Vec<String>),
 }
 
 fn execute(state: &Path, request: Request, tools: Option<&Tools>) -> Result<Value> {
@@ -89,6 +94,8 @@ fn execute(state: &Path, request: Request, tools: Option<&Tools>) -> Result<Valu
         Request::CommitStore(number) => json!(stores::commit(state, number)?),
         Request::SwitchStores => json!(stores::switch(state)?),
         Request::AcceptSwitch => json!(crate::disk::switch::accept(state)?),
+        Request::Close => json!(privacy::close(state)?),
+        Request::CreateFolders(all) => json!(all.iter().try_for_each(|folder| files::create_folder(&state.join(folder)))?),
         Request::Volumes => json!(folder::volumes(state)?),
         Request::MakeCertificates(settings) => json!(pki::make(&here(settings)).map(drop)?),
         Request::ChangeLogins(changes) => json!(logins::change(state, changes)?),
@@ -194,6 +201,10 @@ impl<'e> State<'e> {
         if !self.place.in_volume && !opens_stores {
             return Ok(serde_json::from_value(execute(&self.place.state, request, None)?)?);
         }
+        self.call_container(&request)
+    }
+
+    fn call_container<T: DeserializeOwned>(&self, request: &Request) -> Result<T> {
         let answer: Option<Result<T, String>> = self.with_session(|session| {
             self.engine.block_on(async |_| {
                 // If the container has exited, its message says more than this error.
@@ -215,6 +226,23 @@ impl<'e> State<'e> {
         }
         // Without the index the cluster is found while it runs, and by --state.
         Index::of_user().inspect(|index| drop(index.add(&record.cluster, &record.state)));
+        Ok(())
+    }
+
+    /// Creates the folders that containers mount. The engine creates no part of a volume, and a missing folder as root.
+    pub fn create_folders(&self, layout: &Layout, stores: &Stores) -> Result<()> {
+        self.call(Request::CreateFolders(spec::data_folders(layout, stores)))
+    }
+
+    /// Keeps other users out of the state and of the user's copy.
+    pub fn close(&self) -> Result<()> {
+        // In a folder, containers have made some parts as root.
+        self.call::<()>(Request::Close).or_else(|_| self.call_container(&Request::Close))?;
+        if self.place.in_volume {
+            privacy::close(&self.place.state)?;
+        } else if privacy::is_open_to_all(&self.place.state) {
+            warning!("every user of this machine can replace the files in {}: run `chmod o-w` on it", self.place.state.display());
+        }
         Ok(())
     }
 

@@ -1,12 +1,13 @@
 //! Small file operations that the cluster's folder, the index and the kubeconfig share.
 
-use std::fs;
-use std::io::{ErrorKind, Result};
-use std::os::unix::fs::{MetadataExt as _, lchown};
+use std::fs::{self, DirBuilder, File, Permissions};
+use std::io::{ErrorKind, Result, Write as _};
+use std::os::unix::fs::{DirBuilderExt as _, MetadataExt as _, OpenOptionsExt as _, PermissionsExt as _, lchown};
 use std::path::{Component, Path, PathBuf};
 
 use anyhow::Context as _;
 use balsa_process::pki::replace_file;
+use tempfile::TempDir;
 
 /// An absolute path without links, `.` and `..`. Its end need not exist.
 pub fn resolve(path: &Path) -> PathBuf {
@@ -61,12 +62,36 @@ pub fn replace(path: &Path, text: &str, mode: u32) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Makes a folder and those above it, each owned like the one that holds it.
+/// Makes a folder and those above it, each for its owner alone, and owned like the one that holds it.
 pub fn create_folder(folder: &Path) -> Result<()> {
+    create_folder_with(folder, 0o700)
+}
+
+/// The same with other permissions.
+pub fn create_folder_with(folder: &Path, mode: u32) -> Result<()> {
     let missing: Vec<&Path> = folder.ancestors().take_while(|above| !above.exists()).collect();
-    fs::create_dir_all(folder)?;
-    missing.into_iter().rev().for_each(own_like_folder);
+    DirBuilder::new().recursive(true).mode(mode).create(folder)?;
+    for made in missing.into_iter().rev() {
+        // The umask may have taken rights that pods need. Some file systems have no permissions.
+        fs::set_permissions(made, Permissions::from_mode(mode)).ok();
+        own_like_folder(made);
+    }
     Ok(())
+}
+
+/// Creates or empties a file. A new one is for its owner alone.
+pub fn create_private(path: &Path) -> Result<File> {
+    File::options().write(true).create(true).truncate(true).mode(0o600).open(path)
+}
+
+/// [`create_private`] with its content.
+pub fn write_private(path: &Path, content: impl AsRef<[u8]>) -> Result<()> {
+    create_private(path)?.write_all(content.as_ref())
+}
+
+/// A folder in `parent` for its owner alone, which is deleted when it is dropped. The library's default follows the umask.
+pub fn temporary_folder(parent: &Path, prefix: &str) -> Result<TempDir> {
+    tempfile::Builder::new().prefix(prefix).permissions(Permissions::from_mode(0o700)).tempdir_in(parent)
 }
 
 #[cfg(test)]

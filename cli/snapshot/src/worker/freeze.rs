@@ -70,7 +70,7 @@ impl<'a> Freeze<'a> {
         let found = Freezer::of_containers(&running);
         // A container without a cgroup has just exited, and the next list will say so. If not, this freeze is never whole.
         self.seen.retain(|(id, runs)| !runs || found.iter().any(|(known, _)| known == id));
-        fs::create_dir_all(self.state.join(snapshot_paths::FOLDER))?;
+        balsa_cluster::support::files::create_folder(&self.state.join(snapshot_paths::FOLDER))?;
         let mut list = fs::File::options().create(true).append(true).open(snapshot_paths::frozen(self.state))?;
         for (id, freezer) in found {
             if freezer.is_frozen() {

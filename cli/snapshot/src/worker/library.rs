@@ -52,6 +52,8 @@ impl Library {
     /// Also deletes the drafts of workers that were killed.
     pub fn open(root: &Path) -> Result<Self> {
         let _lock = locked(root)?;
+        // The engine makes a volume readable by all who can get to it.
+        balsa_cluster::disk::privacy::close_path(root)?;
         for name in names(root)?.iter().filter(|name| name.starts_with(DRAFT)) {
             if File::open(root.join(name)).is_ok_and(|draft| draft.try_lock().is_ok()) {
                 // The next worker tries again.

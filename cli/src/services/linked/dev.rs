@@ -1,6 +1,5 @@
 //! `dev`: the whole cluster in one process: one store replica, one apiserver, scheduler, controllers and N nodes.
 
-use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
@@ -58,8 +57,15 @@ struct Ports {
 pub fn dev(options: &Options) -> Result<()> {
     telemetry::init_with(if options.log { LOG } else { "off" });
     let started = Instant::now();
-    let own = std::env::temp_dir().join(format!("balsa-dev-{}", std::process::id()));
-    let state = options.state.clone().unwrap_or_else(|| own.clone());
+    // Deleted at the end.
+    let own;
+    let state = match &options.state {
+        Some(state) => state.clone(),
+        None => {
+            own = files::temporary_folder(&std::env::temp_dir(), "balsa-dev-").context("cannot create a temporary folder")?;
+            own.path().to_owned()
+        }
+    };
     match balsa_cluster::state::select::content(&state)? {
         Content::Empty | Content::Dev => {}
         Content::Foreign(entry) => {
@@ -69,12 +75,12 @@ pub fn dev(options: &Options) -> Result<()> {
             bail!("{} holds a cluster of `up`: choose another folder with --state", state.display())
         }
     }
-    files::create_folder(&state).with_context(|| format!("{}", state.display()))?;
+    for folder in ["pki", "store", "observer", "nodes", "shared"].map(|name| state.join(name)) {
+        files::create_folder(&folder).with_context(|| format!("{}", folder.display()))?;
+        balsa_cluster::disk::privacy::close_path(&folder)?;
+    }
     let result = service::until_signal(|stop| cluster(options, &state, started, stop));
     give_to_owner(&state);
-    if options.state.is_none() {
-        fs::remove_dir_all(&own).ok();
-    }
     result
 }
 
@@ -140,7 +146,8 @@ fn spawn_store_and_apiserver(services: &mut Services, Ports { store, peer, rest,
     let words = format!(
         "--name store1 --listen-client 127.0.0.1:{store} --listen-peer 127.0.0.1:{peer} --listen-metrics 127.0.0.1:0 \
          --advertise-client https://localhost:{store} --advertise-peer https://localhost:{peer} \
-         --initial-cluster store1=https://localhost:{peer}"
+         --initial-cluster store1=https://localhost:{peer} --allowed-clients {}",
+        names::STORE_CLIENTS.join(",")
     );
     services.spawn("store", balsa_store::run(config(&words, &[("--data-dir", &state.join("store"))], &files), stop.clone()));
     let key = state.join("pki/sa.key");
@@ -206,6 +213,6 @@ fn write_kubeconfig(state: &Path, admin: &TlsFiles, rest: u16) -> Result<PathBuf
             "client-certificate": std::path::absolute(&admin.cert)?, "client-key": std::path::absolute(&admin.key)?}}],
         "contexts": [{"name": "balsa-dev", "context": {"cluster": "balsa-dev", "user": "balsa-dev"}}],
     });
-    fs::write(&path, config.to_string()).with_context(|| format!("{}", path.display()))?;
+    files::write_private(&path, config.to_string()).with_context(|| format!("{}", path.display()))?;
     Ok(path)
 }

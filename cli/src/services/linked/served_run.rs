@@ -41,7 +41,8 @@ impl ServedRun {
             Ok(None) => {}
             Err(error) => say!("cannot read the verdict of this run from its result.json: {error}"),
         }
-        let state = tempfile::Builder::new().prefix("balsa-run-").tempdir().context("cannot create a temporary folder")?;
+        let state = balsa_cluster::support::files::temporary_folder(&std::env::temp_dir(), "balsa-run-")
+            .context("cannot create a temporary folder")?;
         run.write(state.path())?;
 
         let keys = Services::new(state.path(), 0, CancellationToken::new())?;

@@ -3,9 +3,8 @@
 //! As with kubeadm, an API server uses only its own machine's store, and scheduler and controllers only that API server.
 
 use balsa_api::machines::{AGENT_PORT, API_PORT, GRPC_PORT, OBSERVER_PORT, PEER_PORT, SCHEDULER_PORT, STORE_PORT};
-use balsa_process::identity::names::{MASTERS, OBSERVER, PAGE};
 
-use super::{Container, LAPTOP, Network, TLS, controllers_flags, door, observer_flags, page};
+use super::{Container, LAPTOP, Network, TLS, allowed_clients, controllers_flags, door, observer_flags, page};
 use crate::definition::layout::{Layout, MOUNT, STATE};
 use crate::definition::machine::{AGENT, Machine, STORE_CLIENT, peer_url};
 use crate::docker::session::NODE_CAPABILITIES;
@@ -29,12 +28,11 @@ fn store(layout: &Layout, machine: &Machine, number: u8, started: &Stores) -> Co
         machine.membership.control_planes.iter().map(|(number, address)| format!("store{number}={}", peer_url(*address)));
     let (address, initial) = (machine.address, Vec::from_iter(members).join(","));
     let state = if *started == Stores::Bootstrap { "new" } else { "existing" };
-    // A node's certificate is of the same CA, and must not read the store.
     let arguments = format!(
         "--data-dir=/data --listen-client={address}:{STORE_PORT} --listen-peer={address}:{PEER_PORT} --advertise-peer={} \
-         --advertise-client=https://{address}:{STORE_PORT} --initial-cluster={initial} --initial-cluster-state={state} \
-         --allowed-clients={MASTERS},{OBSERVER},{PAGE}",
-        peer_url(address)
+         --advertise-client=https://{address}:{STORE_PORT} --initial-cluster={initial} --initial-cluster-state={state} {}",
+        peer_url(address),
+        allowed_clients()
     );
     with_data(Container::control(layout, &format!("store{number}"), "store", &arguments))
 }
@@ -87,6 +85,9 @@ pub fn containers(layout: &Layout, machine: &Machine, stores: &Stores) -> Vec<Co
         all.extend((!layout.no_observer).then(|| with_data(Container::new("observer", "observer", &observer))));
         all.extend(door(layout, &format!("--apiservers={} --machine", own_apiserver(machine))));
         all.extend(page(layout, "127.0.0.1", &format!("--machine={address}")));
+    }
+    for container in all.iter_mut().filter(|container| container.uses_users_etcd()) {
+        container.volumes.push(format!("{STATE}/pki/{STORE_CLIENT}:{MOUNT}/pki/{STORE_CLIENT}:ro"));
     }
     all.into_iter().map(|container| Container { network: Network::Host, ports: Vec::new(), ..container }).collect()
 }

@@ -242,6 +242,7 @@ impl Join<'_> {
         })?;
         let (layout, machine, rest) = (&self.layout, self.layout.joined()?, &self.rest()?);
         let stores = Stores::Existing(Default::default());
+        State::new(engine, layout.clone()).create_folders(layout, &stores)?;
         progress.run("containers", |_| Ok(((), format!("{} created", containers::start(engine, layout, &stores)?))))?;
         // Its log is deleted with it.
         let show_log = |_: &anyhow::Error| say!("{}", engine.logs(&layout.container(AGENT), 5).unwrap_or_default());

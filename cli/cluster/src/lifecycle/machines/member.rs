@@ -77,7 +77,7 @@ pub fn make_voter(run: &Run<'_>, number: u8, mut data: Data, say: &dyn Fn(&str))
             }
             data = Data::Missing;
         } else if goal == Goal::Voter {
-            containers::set_service(engine, layout, Some(&Stores::Existing(BTreeSet::new())), &service)?;
+            run.start_store(number, &Stores::Existing(BTreeSet::new()))?;
         }
         let refusal = runtime.block_on(group.reach(number, address, goal)).err().map(|cause| format!(" ({cause:#})"));
         Ok(Some(format!("{service} to be a voter at {address}{}", refusal.unwrap_or_default())))

@@ -60,6 +60,7 @@ pub(super) fn save(state: &State<'_>, layout: &Layout, files: Files) -> Result<(
     if layout.joined()?.number().is_some() {
         state.call::<()>(Request::MakeCertificates(layout.settings()))?;
     }
+    state.close()?;
     state.update_copy()
 }
 
@@ -216,6 +217,7 @@ fn prepare_store(run: &Run<'_>, saved: &Saved, flags: &Flags, progress: &Progres
 fn start_processes(run: &Run<'_>, start: &Start, had_failures: bool, progress: &Progress) -> Result<()> {
     let Run { engine, layout, state, .. } = run;
     let machine = layout.joined()?;
+    state.create_folders(layout, &start.stores)?;
     progress.run("containers", |_| Ok(((), format!("{} created", containers::start(engine, layout, &start.stores)?))))?;
     if let Some(number) = machine.store_number() {
         progress.run("store", |say| Ok(((), member::make_voter(run, number, start.data, say)?)))?;

@@ -119,7 +119,8 @@ fn apiserver(options: &Options, flags::ApiServer { mut flags, cert_dir, tls, wit
     flags.extend([format!("--listen-grpc=127.0.0.1:{grpc}"), format!("--addons={}", options.nodes > 0)]);
     let config: balsa_apiserver::Config = parse(flags)?;
     // envtest removes that folder, also after it has killed this process.
-    let state = tempfile::tempdir_in(&cert_dir).with_context(|| format!("cannot write in --cert-dir={}", cert_dir.display()))?;
+    let state = balsa_cluster::support::files::temporary_folder(&cert_dir, ".tmp")
+        .with_context(|| format!("cannot write in --cert-dir={}", cert_dir.display()))?;
     service::until_signal(async |stop| {
         let (mut services, [ca, cert, key]) = (Services::new(state.path(), grpc, stop.clone())?, tls);
         let (tls, rest_tls) = (Some(services.apiserver_identity()?), Some(TlsFiles { ca, cert, key }));
