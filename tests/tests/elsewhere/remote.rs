@@ -74,3 +74,10 @@ fn an_engine_that_keeps_containers_from_the_hosts_processes_is_refused_before_an
     bed.refused("balsa up", "the engine refuses a container with the host's process namespace");
     bed.check_clean();
 }
+
+#[test]
+fn an_engine_that_starts_no_container_is_not_asked_for_capabilities() {
+    let Some(bed) = Bed::start("no-runtime", &["--add-runtime=broken=/bin/false", "--default-runtime=broken"]) else { return };
+    bed.refused("balsa up", "the engine cannot start any container");
+    bed.check_clean();
+}

@@ -33,6 +33,18 @@ mod podman {
     fn without_root() {
         suite("rootless", WITHOUT_SYSTEMD);
     }
+
+    #[test]
+    fn a_missing_dns_server_is_named_and_the_wipe_finishes() {
+        let Some(machine) = Machine::with_podman("root") else { return };
+        // The mounts are the machine's own.
+        machine.type_in(
+            "for file in /usr/lib{,exec}/podman/aardvark-dns; do [ ! -e $file ] || mount -t tmpfs none ${file%/*}; done",
+        );
+        machine.refused("balsa up --wait 45", "needs the package aardvark-dns");
+        machine.type_in("balsa down --wipe");
+        assert_eq!(machine.type_in("podman ps --all --quiet; podman volume ls --quiet"), "");
+    }
 }
 
 mod conformance {

@@ -9,12 +9,12 @@ use anyhow::{Context as _, Result, anyhow, ensure};
 use balsa_engine::{Capability, Lacks};
 use balsa_host::machine::{engine_socket, machine_root, on_host};
 use bollard::errors::Error as EngineError;
-use bollard::models::HostConfig;
+use bollard::models::{EndpointSettings, HostConfig, NetworkingConfig};
 use clap::Args;
 
 use crate::definition::layout::Layout;
 use crate::definition::owner::{Container, LACKS};
-use crate::docker::engine::Engine;
+use crate::docker::engine::{Engine, force_remove};
 use crate::docker::images;
 use crate::docker::session::{HOST_GATEWAY, NODE_CAPABILITIES, Session, helper, like_an_agent, with_all_devices};
 
@@ -60,8 +60,28 @@ pub fn probe(engine: &Engine, layout: &Layout) -> Result<Lacks> {
     let flag = file.as_ref().map(|file| format!("--shared={}", file.display()));
     let answer = measure(engine, flag.as_deref());
     file.iter().for_each(|file| drop(fs::remove_file(file)));
-    let lacks = answer?.map_err(anyhow::Error::msg)?;
+    let lacks = answer.map_err(|error| true_cause(engine, error))?.map_err(anyhow::Error::msg)?;
     Ok(engine.lacks.get_or_init(|| lacks).clone())
+}
+
+/// The rights of a node agent are to blame for a refusal only if a container without them starts.
+fn true_cause(engine: &Engine, error: anyhow::Error) -> anyhow::Error {
+    if !error.is::<Refused>() {
+        return error;
+    }
+    let body = helper(&images::helper_image(), &["--version"], &[], HostConfig::default());
+    // A session's container would still be there when the command ends.
+    let started = engine.block_on(async |api| {
+        let id = api.create_container(None, body).await?.id;
+        let started = api.start_container(&id, None).await;
+        force_remove(api, &id).await.and(started)
+    });
+    match started {
+        Err(EngineError::DockerResponseServerError { message, .. }) => {
+            anyhow!("the engine cannot start any container. It says: {message}")
+        }
+        _ => error,
+    }
 }
 
 /// What the probe had measured when these containers of a cluster were made.
@@ -99,7 +119,11 @@ fn ask_with_host_address(engine: &Engine, flag: Option<&str>, mounts_root: bool)
 pub fn problem_with_names(engine: &Engine, layout: &Layout) -> Option<String> {
     let name = layout.container(&format!("probe-{}", std::process::id()));
     let host = HostConfig { network_mode: Some(layout.network()), ..HostConfig::default() };
-    let body = helper(&images::helper_image(), &["probe", "--resolve", &name], &[], host);
+    // Podman writes a container's own name into its /etc/hosts, and leaves only an alias to the DNS server.
+    let alias = format!("{name}-alias");
+    let mut body = helper(&images::helper_image(), &["probe", "--resolve", &alias], &[], host);
+    let endpoint = EndpointSettings { aliases: Some(vec![alias]), ..EndpointSettings::default() };
+    body.networking_config = Some(NetworkingConfig { endpoints_config: Some([(layout.network(), endpoint)].into()) });
     engine.block_on(async |api| Session::start(api, Some(name), body).await.ok()?.read::<Answer>().await.ok()??.err())
 }
 
