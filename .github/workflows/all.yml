@@ -37,6 +37,8 @@ jobs:
           - all --part released
           - all --part lifecycle
           - all --part repair
+          - all --part access
+          - all --part upgrade
           - all --part shapes
           - all --part sim
           - all --part sim-long

@@ -41,7 +41,10 @@ pub struct Laptop {
 /// All tests share a data folder, as one user's clusters do: that keeps their ports apart.
 pub fn data_home() -> PathBuf {
     let user = std::os::unix::fs::MetadataExt::uid(&fs::metadata("/proc/self").expect("this process"));
-    fs::canonicalize(std::env::temp_dir()).expect("a temporary folder").join(format!("balsa-tests-{user}"))
+    let folder = fs::canonicalize(std::env::temp_dir()).expect("a temporary folder").join(format!("balsa-tests-{user}"));
+    // Balsa would make it for its owner alone, and some tests act as another user in it.
+    fs::create_dir_all(&folder).expect("the tests' data folder");
+    folder
 }
 
 /// The homes of all laptops, each with the name of its cluster. A test that is killed leaves its own.

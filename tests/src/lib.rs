@@ -15,6 +15,7 @@ pub mod doc_references;
 pub mod http;
 pub mod laptop;
 pub mod module_cycles;
+pub mod other_user;
 pub mod page;
 pub mod raw_calls;
 pub mod rules_once;

@@ -9,6 +9,7 @@ mod page;
 mod remote;
 mod root_mount;
 mod snapshots;
+mod upgrade;
 
 use std::fs;
 use std::time::Duration;

@@ -7,8 +7,10 @@ mod snapshot;
 mod specifications;
 
 use std::collections::BTreeMap;
+use std::path::PathBuf;
 use std::time::Duration;
 
+use balsa_tests::other_user::{open_paths, volume_folder};
 use balsa_tests::{Cluster, repository, wait_for};
 use serde_json::Value;
 
@@ -77,6 +79,24 @@ fn pods_run_again() {
             let events = cluster.kubectl_ok(&["get", "events", "-n", "saved", "--field-selector=type=Warning"]);
             if events.contains("VolumeDataMissing") { Ok(()) } else { Err(events) }
         });
+    }
+}
+
+#[test]
+fn the_state_is_closed_to_other_users() {
+    if !balsa_host::needs::is_root() {
+        return balsa_skip::skip("acting as another user needs root");
+    }
+    let variable = |name: &str| std::env::var(name).expect("run `cargo balsa test released`");
+    let mut folders = vec![PathBuf::from(variable("BALSA_TEST_STATE"))];
+    if folders[0].join(".in-volume").exists() {
+        folders.push(volume_folder(&format!("{}_state", variable("BALSA_TEST_CLUSTER"))));
+    }
+    for folder in folders {
+        let mut open = open_paths(&folder);
+        // The runner keeps the archives of failed tests there.
+        open.retain(|path| !path.starts_with("./logs"));
+        assert_eq!(open, [""; 0], "in {}", folder.display());
     }
 }
 

@@ -8,7 +8,7 @@ fn programs() -> Vec<Program> {
     vec![
         Program::made_up("balsa-tests", "e2e", &["tour::run::marked_quick", "dev::run::marked_no_cluster"]),
         Program::made_up("balsa-tests", "chaos", &chaos.iter().map(String::as_str).collect::<Vec<_>>()),
-        Program::made_up("balsa-tests", "elsewhere", &["compose::up", "machines::long::figures"]),
+        Program::made_up("balsa-tests", "elsewhere", &["compose::up", "machines::long::figures", "upgrade::compose"]),
         Program::made_up("balsa-tests", "software", &["rounds::marked_repeats"]),
         Program::made_up("balsa-store", "store", &["mvcc::put", "beside_etcd::same"]),
     ]

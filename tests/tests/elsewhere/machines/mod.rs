@@ -1,7 +1,7 @@
 //! A cluster of three machines: `up --advertise`, `token`, `join` and `leave`.
 
 mod long;
-mod network;
+pub mod network;
 mod repair;
 
 use std::fs;
@@ -14,18 +14,18 @@ use crate::bed::Bed;
 /// A user's copy of the machine's keys.
 const PKI: &str = ".local/share/balsa/balsa/pki";
 
-fn token(bed: &Bed, flags: &str) -> String {
+pub fn token(bed: &Bed, flags: &str) -> String {
     let said = bed.try_type(&format!("balsa token {flags}"));
     assert!(said.success, "{}", said.err);
     said.out.trim().to_owned()
 }
 
-fn up(bed: &Bed, flags: &str) -> String {
+pub fn up(bed: &Bed, flags: &str) -> String {
     bed.type_in(&format!("balsa up --advertise {} --node-name a {flags}", ADDRESSES[0]))
 }
 
 /// The name and the address of the web server on each machine.
-fn deploy(bed: &Bed) -> [(String, String); 3] {
+pub fn deploy(bed: &Bed) -> [(String, String); 3] {
     fs::write(bed.home().join("application.yaml"), include_str!("application.yaml")).unwrap();
     bed.type_in("kubectl apply -f application.yaml && kubectl rollout status deployment/web --timeout=120s");
     NAMES.map(|node| {
