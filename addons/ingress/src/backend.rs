@@ -80,10 +80,12 @@ pub struct Failure {
     pub cause: String,
     /// The backend may have received the request.
     pub was_sent: bool,
+    /// A connection has ended, so a new one may work.
+    pub was_connected: bool,
 }
 
 fn unsent(error: impl std::error::Error) -> Failure {
-    Failure { cause: error_chain(&error), was_sent: false }
+    Failure { cause: error_chain(&error), was_sent: false, was_connected: false }
 }
 
 /// Pools of connections, by the backend's address.
@@ -128,11 +130,14 @@ impl Backends {
         if h2c_host.is_none() {
             *request.version_mut() = Version::HTTP_11;
             let sent = self.http1.read().request(request);
-            return sent.await.map_err(|error| Failure { was_sent: !error.is_connect(), ..unsent(error) });
+            return sent.await.map_err(|error| {
+                let was_connected = !error.is_connect();
+                Failure { was_sent: was_connected, was_connected, ..unsent(error) }
+            });
         }
         *request.version_mut() = Version::HTTP_2;
         let sent = self.connection(address).await?.try_send_request(request).await;
-        sent.map_err(|error| Failure { was_sent: error.message().is_none(), ..unsent(error.into_error()) })
+        sent.map_err(|error| Failure { was_sent: error.message().is_none(), was_connected: true, ..unsent(error.into_error()) })
     }
 
     async fn connection(&self, address: Authority) -> Result<http2::SendRequest<Outgoing>, Failure> {

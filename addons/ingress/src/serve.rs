@@ -78,7 +78,7 @@ impl Proxy {
         self.load.connect().run(copy).await;
     }
 
-    /// Sends a request to the route's next endpoint. If that fails and a repeat is safe, others are tried.
+    /// Sends a request to the route's next endpoint. If that fails and a repeat is safe, others are tried, then the same again.
     pub(crate) async fn forward(
         &self,
         route: &Route,
@@ -91,24 +91,31 @@ impl Proxy {
         }
         let name = route.service.as_ref().map_or(&route.backend, |service| &service.name);
         let (mut unread, mut failed, mut last) = (Unread::new(body), Vec::new(), None);
-        while let Some(body) = unread.attempt().filter(|_| failed.len() < ATTEMPTS) {
+        // Servers end a connection after some number of requests, with those that are under way.
+        let mut disconnected = None;
+        for _ in 0..ATTEMPTS {
+            let Some(body) = unread.attempt() else { break };
             unread = body.unread.clone();
             let chosen = route.service.as_ref().zip(self.endpoints.read().as_ref()).map(|(port, all)| all.next(port, &failed));
             let address = match chosen {
-                Some(Some(endpoint)) => endpoint.to_string(),
-                Some(None) => break,
-                None => route.backend.clone(),
+                Some(endpoint) => endpoint.map(|endpoint| endpoint.to_string()),
+                None => last.is_none().then(|| route.backend.clone()),
             };
+            let Some(address) = address.or_else(|| disconnected.take()) else { break };
             let request = Request::from_parts(head.clone(), body);
-            let Failure { cause, was_sent } = match self.backends.send(&address, route.h2c.then_some(host), request).await {
+            let sent = self.backends.send(&address, route.h2c.then_some(host), request).await;
+            let Failure { cause, was_sent, was_connected } = match sent {
                 Ok(response) => return Ok(response),
                 Err(failure) => failure,
             };
             tracing::info!(host, backend = name, address, cause, "backend request failed");
             last = Some((StatusCode::BAD_GATEWAY, format!("{name} does not answer at {address}: {cause}")));
-            match chosen.flatten() {
-                Some(endpoint) if !was_sent || head.method.is_idempotent() => failed.push(endpoint),
-                _ => break,
+            if was_sent && !head.method.is_idempotent() {
+                break;
+            }
+            failed.extend(chosen.flatten());
+            if was_connected {
+                disconnected = Some(address);
             }
         }
         Err(last.unwrap_or_else(|| (StatusCode::SERVICE_UNAVAILABLE, format!("the Service {name} has no ready endpoints"))))

@@ -361,3 +361,18 @@ async fn idle_connections_and_a_silent_backend_leave_another_host_alone() {
         assert_eq!(websocket.read_u8().await.unwrap(), b'!');
     }
 }
+
+#[tokio::test]
+async fn the_only_pod_gets_a_request_again_if_it_has_closed_a_connection() {
+    for (h2c, method, status) in [(false, "GET", "200"), (true, "GET", "200"), (false, "POST", "502")] {
+        let alive = pod("alive").await;
+        let (listener, closing) = listener().await;
+        tokio::spawn(async move {
+            listener.accept().await.unwrap().0.read_u8().await.unwrap();
+            let (mut second, _) = listener.accept().await.unwrap();
+            tokio::io::copy_bidirectional(&mut second, &mut TcpStream::connect(alive).await.unwrap()).await
+        });
+        let answer = Bed::new(h2c, &[closing]).await.ask(method, &[], "").await;
+        assert!(answer.starts_with(status), "{h2c} {method}: {answer}");
+    }
+}
