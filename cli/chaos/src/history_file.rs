@@ -12,7 +12,7 @@ use clap::Args;
 use serde::de::{DeserializeOwned, IntoDeserializer as _};
 
 use crate::report::history::HistoryReport;
-use crate::terminal::{print, print_part};
+use crate::terminal::{print, print_part, prose};
 
 const MAX_BYTES: u64 = 128 << 20;
 
@@ -49,11 +49,16 @@ pub fn check(options: &CheckOptions, folder: Option<&Path>, output: Output) -> R
     let sets = read(&options.file).and_then(|text| file::parse_sets(options.model, &text).map_err(|cause| anyhow!(cause)));
     let sets = sets.with_context(|| format!("cannot read {name}"))?;
     let reports = sets.iter().map(|(key, history)| {
-        let part = key.as_ref().map(|key| format!(", key {key:.80} (none of its {} sets has a worse verdict)", sets.len()));
-        HistoryReport::judge(format!("{name}{}", part.unwrap_or_default()), history, rules)
+        let set = key.as_ref().map(|key| format!("{name}, key {key:.80} (none of its {} sets has a worse verdict)", sets.len()));
+        let report = HistoryReport::judge(set.as_ref().unwrap_or(&name).clone(), history, rules);
+        (set, report)
     });
-    let report = reports.max_by_key(|report| report.verdict).context("the file has no history")?;
-    print(output, &report, report.text())?;
+    let (set, report) = reports.max_by_key(|(_, report)| report.verdict).context("the file has no history")?;
+    let mut text = report.text();
+    if let Some(set) = set {
+        text.append(prose(&format!("This is about {set}.\n")));
+    }
+    print(output, &report, text)?;
     if let Some(folder) = folder {
         print_part(output, Line::from("report: ").hang().with(Style::Link, report.save(folder)?.display()).into());
     }

@@ -101,18 +101,44 @@ pub fn parse(model: Model, text: &str) -> Result<History, String> {
     history(model, entries_with_keys(text)?)
 }
 
+/// A read that has answered with `[key elements]`, although no call of a read has a key.
+fn keyed_answer(entries: &[Entry]) -> Option<&Entry> {
+    let is_read = |line: &Line| line.f == Some(Function::Read);
+    let mut adds = entries.iter().filter(|entry| entry.line.kind == Type::Invoke && !is_read(&entry.line));
+    // Otherwise the two could be elements.
+    if !adds.all(|add| add.line.value.as_array().is_some_and(|pair| pair.len() == 2)) {
+        return None;
+    }
+    let is_keyed = |value: &Value| matches!(value.as_array().map(Vec::as_slice), Some([key, Value::Array(_)]) if !key.is_array());
+    entries.iter().find(|entry| is_read(&entry.line) && is_keyed(&entry.line.value))
+}
+
 /// The same, where a file may have several sets: a history for each, by its key. Any other file gives one, without a key.
 pub fn parse_sets(model: Model, text: &str) -> Result<Vec<(Option<String>, History)>, String> {
     let entries = entries_with_keys(text)?;
     if model != Model::Set || entries.iter().all(|entry| entry.line.key.is_null()) {
+        if let Some(read) = keyed_answer(&entries).filter(|_| model == Model::Set) {
+            return Err(format!(
+                "line {}: the read answers with a key, but its call has none: write that as [key nil]",
+                read.number
+            ));
+        }
         return Ok(vec![(None, history(model, entries)?)]);
     }
     let mut sets: BTreeMap<String, Vec<Entry>> = BTreeMap::new();
+    let mut now = 0;
+    let mut first_of_all_writes = None;
     for mut entry in entries {
+        // The sets share one clock, also in a file without times.
+        now = entry.at.max(now + 1);
+        entry.at = now;
+        if entry.line.kind == Type::Invoke && entry.line.f != Some(Function::Read) {
+            first_of_all_writes.get_or_insert(now);
+        }
         if entry.line.key.is_null() {
             return Err(format!("line {}: it lacks the key of its set, which other lines have", entry.number));
         }
         sets.entry(entry.line.key.take().to_string()).or_default().push(entry);
     }
-    sets.into_iter().map(|(key, entries)| Ok((Some(key), history(model, entries)?))).collect()
+    sets.into_iter().map(|(key, entries)| Ok((Some(key), History { first_of_all_writes, ..history(model, entries)? }))).collect()
 }

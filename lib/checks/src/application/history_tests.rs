@@ -435,4 +435,14 @@ fn each_of_jepsens_independent_sets_is_judged_by_itself() {
     let judged = sets.iter().map(|(key, history)| (key.as_deref(), history.check(Rules::Set, &mut 0).is_ok()));
     assert_eq!(Vec::from_iter(judged), [(Some("1"), true), (Some("2"), false)]);
     assert!(file::parse_sets(Model::Set, &(text + &operation("add", "9", "9"))).is_err());
+
+    let is_second_good = |text: String| file::parse_sets(Model::Set, &text).unwrap()[1].1.check(Rules::Set, &mut 0).is_ok();
+    let first_add = operation("add", "[1 7]", "[1 7]");
+    let early_read = operation("read", "[2 nil]", "[2 #{7}]");
+    let rest = operation("add", "[2 8]", "[2 8]") + &operation("read", "[2 nil]", "[2 #{7 8}]");
+    assert!(is_second_good(format!("{early_read}{first_add}{rest}")), "old data");
+    assert!(!is_second_good(format!("{first_add}{early_read}{rest}")), "an element of the other set");
+
+    let refused = file::parse_sets(Model::Set, &(first_add + &operation("read", "nil", "[1 #{7}]"))).err();
+    assert!(refused.is_some_and(|cause| cause.starts_with("line 4: the read answers with a key")));
 }

@@ -182,6 +182,8 @@ pub struct History {
     pub origin: Micros,
     /// `None` for a file, which does not say when its faults ended.
     pub ending: Option<Ending>,
+    /// Of one of a file's sets: the call of the first write to any of them.
+    pub first_of_all_writes: Option<Micros>,
 }
 
 /// The first violation, else the first doubt.
@@ -272,7 +274,8 @@ impl History {
 
     /// What a set or a list held before: the answers before the first write, and each replica's first answer before the run.
     fn old_elements(&self) -> impl Iterator<Item = &Value> {
-        let first_write = self.accesses.iter().find(|access| access.is_write()).map_or(Micros::MAX, |write| write.called);
+        let own_write = self.accesses.iter().find(|access| access.is_write()).map(|write| write.called);
+        let first_write = self.first_of_all_writes.or(own_write).unwrap_or(Micros::MAX);
         let mut replicas = BTreeSet::new();
         let is_old = move |read: &&Access| {
             let is_first = replicas.insert(self.replica(read));
