@@ -38,7 +38,7 @@ pub struct Explainer<'a> {
 /// Held for as long as experiments run.
 pub fn lock(cluster: &Cluster) -> Result<File> {
     let path = cluster.folder().join("lock");
-    let file = files::create_folder(&cluster.folder()).and_then(|()| File::create(&path));
+    let file = files::create_folder(&cluster.folder()).and_then(|()| files::create_private(&path));
     let file = file.with_context(|| format!("cannot create {}", path.display()))?;
     files::own_like_folder(&path);
     ensure!(file.try_lock().is_ok(), "another chaos run is using cluster {:?}: wait for its end", cluster.site.name);
