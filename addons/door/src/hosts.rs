@@ -7,6 +7,7 @@ use std::net::{IpAddr, Ipv4Addr, UdpSocket};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use balsa_api::ingress::DOOR_ALIAS;
 use balsa_client::{Cause, Client, Patch};
 use balsa_ingress::sites::{self, Sites, Target};
 use balsa_ingress::table::{NAME, NAMESPACE};
@@ -18,8 +19,6 @@ use crate::plan;
 use crate::web::Web;
 
 const CONFIG_MAP: &str = "balsa-ingress-hosts";
-/// A target for users' rewrites.
-const ALIAS: &str = "ingress.balsa.internal";
 /// The door's address can change without an event, so the list is computed on a timer.
 const PERIOD: Duration = Duration::from_millis(500);
 /// An unchanged list is written again this often, in case the ConfigMap was deleted.
@@ -55,7 +54,7 @@ fn names(ingresses: &[Arc<Ingress>], sites: &Sites) -> BTreeSet<String> {
     let mut all: BTreeSet<String> = rules.filter_map(|rule| rule.host.clone()).collect();
     all.extend(sites.http.iter().chain(&sites.https).flat_map(|site| &site.rules).map(|(host, _)| host.clone()));
     if !all.is_empty() || !ingresses.is_empty() {
-        all.insert(ALIAS.to_owned());
+        all.insert(DOOR_ALIAS.to_owned());
     }
     // In a pod, localhost is the pod.
     all.retain(|host| !host.is_empty() && host != "localhost");
@@ -90,7 +89,7 @@ mod tests {
         let ingress = json!({"spec": {"rules": [{"host": "web.localhost"}, {"host": "localhost"}, {}]}});
         let sites = json!({"http": [], "https": [{"target": {"Address": "10.0.0.1:443"}, "rules": [["*.test", "/"], ["", ""]]}]});
         let all = names(&[Arc::new(serde_json::from_value(ingress).unwrap())], &serde_json::from_value(sites).unwrap());
-        assert_eq!(Vec::from_iter(all), ["*.test", ALIAS, "web.localhost"]);
+        assert_eq!(Vec::from_iter(all), ["*.test", DOOR_ALIAS, "web.localhost"]);
         assert!(names(&[], &Sites::default()).is_empty());
     }
 }

@@ -8,6 +8,9 @@ use k8s_openapi::api::networking::v1::Ingress;
 pub const OWN_PORTS: [u16; 16] =
     [53, 443, 2379, 2380, 2381, 6443, 6444, 10249, 10250, 10256, 10257, 10259, 10260, 10261, 10262, 10270];
 
+/// The name under which pods reach the door, as a target for users' rewrites.
+pub const DOOR_ALIAS: &str = "ingress.balsa.internal";
+
 /// Whether the proxy sends requests to this port of an ExternalName.
 ///
 /// The port decides, not the name: a name can resolve to anything, and a node has many addresses.

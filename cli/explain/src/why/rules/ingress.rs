@@ -1,7 +1,7 @@
 //! Ingresses.
 
 use balsa_api::classes;
-use balsa_api::ingress::{Claim, allows_external_port, hosts, shared_hosts};
+use balsa_api::ingress::{Claim, DOOR_ALIAS, allows_external_port, hosts, shared_hosts};
 use k8s_openapi::api::core::v1;
 use k8s_openapi::api::networking::v1::{HTTPIngressPath, IngressServiceBackend};
 
@@ -10,7 +10,7 @@ use crate::object::Object;
 use crate::why::engine::Check::{Many, One};
 use crate::why::engine::{Context, Rule, rule};
 use crate::why::finding::{Finding, Severity};
-use crate::why::{policies, ports, references, state};
+use crate::why::{addresses, policies, ports, references, state};
 use crate::words::{listed, message};
 
 const INGRESS: &[&str] = &["Ingress"];
@@ -149,9 +149,57 @@ fn backend(cx: &Context, ingress: &Object) -> Vec<Finding> {
     let rules = routes(ingress).map(|(place, path)| (format!("rule for {place}"), get!(path.backend.service)));
     let all = rules.chain([("default backend".to_owned(), get!(ingress, Ingress.spec.default_backend.service))]);
     let is_built_in = is_built_in(cx, ingress);
-    let found = all
-        .filter_map(|(rule, backend)| Some(of_backend(cx, &cx.its(ingress, &rule), ingress.namespace(), backend?, is_built_in)));
-    found.flatten().collect()
+    let mut found = Vec::new();
+    for (rule, backend) in all {
+        let Some(backend) = backend else { continue };
+        let rule = cx.its(ingress, &rule);
+        let service = cx.get("Service", ingress.namespace(), &backend.name);
+        match service.filter(|_| is_built_in).and_then(|service| leads_back(cx, &rule, service)) {
+            Some(finding) => found.push(finding.part(&backend.name)),
+            None => found.extend(of_backend(cx, &rule, ingress.namespace(), backend, is_built_in)),
+        }
+    }
+    found
+}
+
+/// A request keeps its host, so it meets the same rule again. Not for routes: their filters can change the host.
+fn leads_back(cx: &Context, rule: &str, service: &Object) -> Option<Finding> {
+    (text!(service, Service.spec.type_) == "ExternalName").then_some(())?;
+    let target = text!(service, Service.spec.external_name).trim_end_matches('.');
+    let mut all_hosts = cx.list("Ingress", "").iter().filter_map(|ingress| get!(ingress, Ingress)).flat_map(hosts);
+    // Whether another host of an Ingress resolves to the door depends on the outside's DNS.
+    let is_door = target == DOOR_ALIAS || target.ends_with(".localhost") && all_hosts.any(|host| host == target);
+    let is_proxy = addresses::service(cx, target, service.namespace()) == Some(("kube-system", PROXY));
+    if !is_door && !is_proxy {
+        return None;
+    }
+    let finding = problem!("{rule} sends requests to {service}, whose externalName {target} leads back to the proxy");
+    Some(finding.remedy("name the Service of the application: the proxy ends a loop with 508"))
+}
+
+/// What the built-in proxy meets at a port of an ExternalName. `None` if the Service's own findings apply.
+fn of_external_name(cx: &Context, sends: &str, service: &Object, port: i32) -> Option<Vec<Finding>> {
+    let host = text!(service, Service.spec.external_name);
+    if !allows_external_port(port) {
+        let finding = problem!("{sends} port {port} of {service}, a port that the proxy refuses for an ExternalName");
+        return Some(vec![finding.remedy("the control plane or nodes use it: name the Service behind it, or another port")]);
+    }
+    let is_address = host.parse::<std::net::IpAddr>().is_ok();
+    let target =
+        addresses::service(cx, host, service.namespace()).and_then(|(namespace, name)| cx.get("Service", namespace, name));
+    // Only a cluster IP is limited to the ports of its Service.
+    let limits = |target: &&Object| !target.is_headless() && text!(target, Service.spec.type_) != "ExternalName";
+    if let Some(target) = target.filter(|_| is_address || host.contains(".svc")).filter(limits) {
+        let all = list!(target, Service.spec.ports);
+        if all.iter().all(|own| own.port != port) {
+            let numbers = listed(all.iter().map(|own| own.port.to_string()));
+            let finding =
+                problem!("{sends} port {port} of {service}, an alias for {}, which has only port {numbers}", target.reference());
+            return Some(vec![finding.remedy("an alias does not change the port: use one of these")]);
+        }
+    }
+    // Unlike a pod, the proxy connects to an address without asking DNS.
+    is_address.then(|| target.map(|target| cx.findings(target)).unwrap_or_default())
 }
 
 /// Why the requests of a rule of an Ingress or a route do not reach a backend. Policies are checked only for the built-in proxy.
@@ -168,12 +216,12 @@ pub fn of_backend(cx: &Context, rule: &str, namespace: &str, backend: &IngressSe
         .iter()
         .find(|port| if port_name.is_some() { port.name.as_ref() == port_name } else { i64::from(port.port) == number });
     let reached = port.map_or_else(|| get!(backend.port.number).copied(), |port| Some(port.port));
-    if let Some(refused) = reached.filter(|number| !allows_external_port(*number))
+    if let Some(reached) = reached
         && is_built_in
         && text!(service, Service.spec.type_) == "ExternalName"
+        && let Some(found) = of_external_name(cx, &sends, service, reached)
     {
-        let finding = problem!("{sends} port {refused} of {service}, a port that the proxy refuses for an ExternalName");
-        return vec![finding.part(name).remedy("the control plane or nodes use it: name the Service behind it, or another port")];
+        return found.into_iter().map(|finding| finding.part(name)).collect();
     }
     let Some(port) = port else {
         let named =
