@@ -76,7 +76,9 @@ impl ResourceQuotas {
                     && old.metadata.generation == new.metadata.generation
             });
             let namespace = change.object().and_then(|pod| pod.metadata.namespace.clone()).unwrap_or_default();
-            if same { Vec::new() } else { own.changed(&namespace, &plan::pods(), is_creation(&change)) }
+            // A subscriber that lags hears of a pod's creation and of its end in one change.
+            let has_ended = change.new.as_deref().is_some_and(pods::is_finished);
+            if same { Vec::new() } else { own.changed(&namespace, &plan::pods(), is_creation(&change) && !has_ended) }
         });
         let (own, pending) = (context.clone(), recounts.clone());
         workers.feed(&context.definitions, move |change| {
@@ -127,7 +129,9 @@ impl ResourceQuotas {
                     continue;
                 }
                 let namespace = change.object().and_then(|object| object.metadata.namespace.clone()).unwrap_or_default();
-                recounts.changed(&namespace, &own, is_creation(&change)).into_iter().for_each(|key| recounts.queue.add(key));
+                // An update that is merged into the creation may have lowered the usage.
+                let is_only_created = is_creation(&change) && !change.merged;
+                recounts.changed(&namespace, &own, is_only_created).into_iter().for_each(|key| recounts.queue.add(key));
             }
         });
         watched.informers.insert(kind.clone(), (resource, informer.clone()));

@@ -70,6 +70,16 @@ async fn changes_to_other_kinds_keep_the_charge_of_a_pod_in_flight() {
 }
 
 #[tokio::test]
+async fn a_pod_that_has_finished_before_the_controller_sees_it_is_released() {
+    let (api, _running) = start().await;
+    put_quota(&api, "q", &json!({"pods": "5"}));
+    until_used(&api, "q", "pods", "0").await;
+    charge_one_pod(&api);
+    api.put::<Pod>(&typed(json!({"metadata": named("p")["metadata"], "status": {"phase": "Succeeded"}})));
+    until_used(&api, "q", "pods", "0").await;
+}
+
+#[tokio::test]
 async fn a_deleted_pod_is_released_although_the_quota_cache_lacks_its_charge() {
     let (api, _running) = start().await;
     let status = json!({"hard": {"pods": "5"}, "used": {"pods": "0"}});
