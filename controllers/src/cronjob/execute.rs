@@ -14,7 +14,7 @@ use tokio_util::sync::CancellationToken;
 use super::plan::{self, Action, Observed};
 use crate::common::{Key, Note, owners, time};
 use crate::runtime::context::cause;
-use crate::runtime::{Context, Reconciler, Workers, Written, synced};
+use crate::runtime::{Context, Failed, Reconciler, Workers, Written, requeue, synced};
 
 const WORKERS: usize = 4;
 
@@ -147,11 +147,11 @@ impl CronJobs {
     }
 }
 
-impl Reconciler for CronJobs {
+impl Reconciler<Failed> for CronJobs {
     type Key = Key;
     const NAME: &'static str = "cronjob";
 
-    async fn reconcile(&self, key: &Key) -> Result<Option<Duration>, Error> {
+    async fn reconcile(&self, key: &Key) -> Result<Option<Duration>, Failed> {
         let Some(cron) = self.context.cron_jobs.cache().get(&key.namespace, &key.name) else { return Ok(None) };
         if self.written.is_ahead_of([&cron.metadata]) {
             return Ok(Some(Duration::from_secs(1)));
@@ -186,9 +186,9 @@ impl Reconciler for CronJobs {
             match self.context.client.update_status(&CronJob { status: Some(status), ..CronJob::clone(&cron) }, &why).await {
                 Ok(written) => self.written.note(&written.metadata),
                 Err(error) if error.is_not_found() => {}
-                Err(error) => return Err(error),
+                Err(error) => return Err(error.into()),
             }
         }
-        failed.map_or(Ok(plan.requeue_after), Err)
+        requeue(failed, plan.requeue_after)
     }
 }

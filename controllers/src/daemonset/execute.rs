@@ -19,7 +19,7 @@ use crate::runtime::context::cause;
 use crate::runtime::pod_control::owners_of;
 use crate::runtime::revision_control::{self, Outcome};
 use crate::runtime::slow_start::slow_start;
-use crate::runtime::{Context, PodControl, Reconciler, Workers, Written, synced};
+use crate::runtime::{Context, Failed, PodControl, Reconciler, Workers, Written, requeue, synced};
 
 const WORKERS: usize = 4;
 
@@ -132,11 +132,11 @@ impl DaemonSets {
     }
 }
 
-impl Reconciler for DaemonSets {
+impl Reconciler<Failed> for DaemonSets {
     type Key = Key;
     const NAME: &'static str = "daemonset";
 
-    async fn reconcile(&self, key: &Key) -> Result<Option<Duration>, Error> {
+    async fn reconcile(&self, key: &Key) -> Result<Option<Duration>, Failed> {
         let Some(set) = self.context.daemon_sets.cache().get(&key.namespace, &key.name) else { return Ok(None) };
         if self.written.is_ahead_of([&set.metadata]) {
             return Ok(Some(Duration::from_secs(1)));
@@ -158,7 +158,7 @@ impl Reconciler for DaemonSets {
                     self.write_status(&set, status, &why).await?;
                     return Ok(Some(Duration::ZERO));
                 }
-                Err(error) if adopts => return Err(error),
+                Err(error) if adopts => return Err(error.into()),
                 Err(error) => failed = failed.or(Some(error)),
             }
         }
@@ -166,6 +166,6 @@ impl Reconciler for DaemonSets {
         if let Some(status) = decision.plan.status {
             self.write_status(&set, status, &why).await?;
         }
-        failed.map_or(Ok(decision.plan.requeue_after), Err)
+        requeue(failed, decision.plan.requeue_after)
     }
 }

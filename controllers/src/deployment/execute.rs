@@ -14,7 +14,7 @@ use super::plan::{self, Action, CreateFailure};
 use super::{observe, progress, revision, scale};
 use crate::common::{Key, Note, owners, selector};
 use crate::runtime::context::cause;
-use crate::runtime::{Context, Flights, Reconciler, Workers, Written, synced};
+use crate::runtime::{Context, Failed, Flights, Reconciler, Workers, Written, requeue, synced};
 
 const WORKERS: usize = 8;
 
@@ -182,11 +182,11 @@ fn matching(deployments: &[Arc<Deployment>], set: &ReplicaSet) -> Vec<Key> {
     deployments.iter().filter(matches).map(|deployment| Key::of(&deployment.metadata)).collect()
 }
 
-impl Reconciler for Deployments {
+impl Reconciler<Failed> for Deployments {
     type Key = Key;
     const NAME: &'static str = "deployment";
 
-    async fn reconcile(&self, key: &Key) -> Result<Option<Duration>, Error> {
+    async fn reconcile(&self, key: &Key) -> Result<Option<Duration>, Failed> {
         let Some(deployment) = self.context.deployments.cache().get(&key.namespace, &key.name) else { return Ok(None) };
         let uid = deployment.metadata.uid.clone().unwrap_or_default();
         let now = self.context.now();
@@ -216,7 +216,9 @@ impl Reconciler for Deployments {
         if let Some(status) = plan.status {
             self.write_status(&deployment, status, &why).await?;
         }
-        result?;
+        if result.is_err() {
+            return requeue(result.err(), plan.requeue_after);
+        }
         for action in own {
             tracing::debug!(%action);
             self.act(&deployment, action, &why).await?;

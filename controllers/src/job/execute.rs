@@ -18,7 +18,7 @@ use crate::common::{Key, Plan, pods, selector};
 use crate::runtime::context::cause;
 use crate::runtime::pod_control::owners_of;
 use crate::runtime::slow_start::slow_start;
-use crate::runtime::{Context, PodControl, Reconciler, Workers, Written, synced};
+use crate::runtime::{Context, Failed, PodControl, Reconciler, Workers, Written, requeue, synced};
 
 const WORKERS: usize = 8;
 
@@ -160,11 +160,11 @@ impl Jobs {
     }
 }
 
-impl Reconciler for Jobs {
+impl Reconciler<Failed> for Jobs {
     type Key = Key;
     const NAME: &'static str = "job";
 
-    async fn reconcile(&self, key: &Key) -> Result<Option<Duration>, Error> {
+    async fn reconcile(&self, key: &Key) -> Result<Option<Duration>, Failed> {
         let Some(job) = self.context.jobs.cache().get(&key.namespace, &key.name) else { return Ok(None) };
         let uid = job.metadata.uid.as_deref().unwrap_or_default();
         if conditions::is_finished(&job) || plan::is_managed_elsewhere(&job) {
@@ -202,6 +202,6 @@ impl Reconciler for Jobs {
                 self.context.note(&*job, note);
             }
         }
-        failed.map_or(Ok(decision.plan.requeue_after), Err)
+        requeue(failed, decision.plan.requeue_after)
     }
 }

@@ -5,7 +5,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use balsa_client::informer::Informer;
-use balsa_client::workqueue::WorkQueue;
 use balsa_client::{Cause, Error, Object, Patch};
 use balsa_process::lock::Mutex;
 use balsa_process::planted;
@@ -20,7 +19,7 @@ use crate::common::{Key, selector};
 use crate::runtime::context::cause;
 use crate::runtime::pod_control::owners_of;
 use crate::runtime::slow_start::slow_start;
-use crate::runtime::{Context, PodControl, Reconciler, Workers};
+use crate::runtime::{Context, Failed, PodControl, Reconciler, Workers, requeue};
 
 /// Keys that are worked on at a time.
 const WORKERS: usize = 8;
@@ -81,7 +80,6 @@ pub struct Controller<F> {
     control: PodControl,
     /// Why the last round of writes failed, by UID of the set.
     failures: Mutex<BTreeMap<String, Failure>>,
-    queue: WorkQueue<Key>,
     flavour: std::marker::PhantomData<F>,
 }
 
@@ -104,7 +102,6 @@ impl<F: Flavour> Controller<F> {
             context: context.clone(),
             control: PodControl::new(&context),
             failures: Mutex::default(),
-            queue: workers.queue.clone(),
             flavour: std::marker::PhantomData,
         });
         let flights = controller.control.flights.clone();
@@ -161,11 +158,11 @@ impl<F: Flavour> Controller<F> {
     }
 }
 
-impl<F: Flavour> Reconciler for Controller<F> {
+impl<F: Flavour> Reconciler<Failed> for Controller<F> {
     type Key = Key;
     const NAME: &'static str = F::NAME;
 
-    async fn reconcile(&self, key: &Key) -> Result<Option<Duration>, Error> {
+    async fn reconcile(&self, key: &Key) -> Result<Option<Duration>, Failed> {
         let Some(set) = F::informer(&self.context).cache().get(&key.namespace, &key.name) else { return Ok(None) };
         let desired = F::desired(&set);
         let uid = desired.owner.uid.clone();
@@ -180,7 +177,7 @@ impl<F: Flavour> Reconciler for Controller<F> {
             tracing::debug!(controller = F::NAME, %key, %action);
             let adopts = matches!(action, Action::Adopt { .. });
             match self.act(&set, &desired, action, &why).await {
-                Err((_, error)) if adopts => return Err(error),
+                Err((_, error)) if adopts => return Err(error.into()),
                 done => failed = failed.or(done.err()),
             }
         }
@@ -199,13 +196,6 @@ impl<F: Flavour> Reconciler for Controller<F> {
         if let Some(status) = plan.status {
             self.write_status(&set, status, &why).await?;
         }
-        // A pod becomes available without an event, and must not wait for the back-off of a create that a quota refuses.
-        if let Some(delay) = plan.requeue_after.filter(|_| failed.is_some()) {
-            self.queue.add_after(key.clone(), delay);
-        }
-        match failed {
-            Some((_, error)) => Err(error),
-            None => Ok(plan.requeue_after),
-        }
+        requeue(failed.map(|(_, error)| error), plan.requeue_after)
     }
 }

@@ -13,5 +13,5 @@ pub use context::Context;
 pub(crate) use context::synced;
 pub use flights::Flights;
 pub use pod_control::PodControl;
-pub use reconcile::{Reconciler, Workers};
+pub use reconcile::{Failed, Reconciler, Workers, requeue};
 pub use written::Written;

@@ -24,8 +24,29 @@ use crate::metrics::Metrics;
 /// Longest back-off of a key that keeps failing.
 const LONGEST_BACKOFF: Duration = Duration::from_secs(60);
 
+/// A reconcile that has failed after its plan asked for a requeue. That requeue must not wait for the back-off: a pod becomes
+/// available, or a Job reaches its deadline, also while a quota refuses each create.
+pub struct Failed {
+    error: balsa_client::Error,
+    requeue_after: Option<Duration>,
+}
+
+impl From<balsa_client::Error> for Failed {
+    fn from(error: balsa_client::Error) -> Self {
+        Self { error, requeue_after: None }
+    }
+}
+
+/// The result of a reconcile that has tried the actions of its plan.
+pub fn requeue(error: Option<balsa_client::Error>, requeue_after: Option<Duration>) -> Result<Option<Duration>, Failed> {
+    match error {
+        Some(error) => Err(Failed { error, requeue_after }),
+        None => Ok(requeue_after),
+    }
+}
+
 /// One controller: brings the object behind a key a step closer to what it should be.
-pub trait Reconciler: Send + Sync + 'static {
+pub trait Reconciler<E: Into<Failed> = balsa_client::Error>: Send + Sync + 'static {
     /// What the queue holds.
     type Key: Ord + Clone + Display + Send + Sync + 'static;
 
@@ -33,7 +54,7 @@ pub trait Reconciler: Send + Sync + 'static {
     const NAME: &'static str;
 
     /// Observes, plans, executes. `Ok(Some(delay))`: look again after that long although nothing changed.
-    fn reconcile(&self, key: &Self::Key) -> impl Future<Output = Result<Option<Duration>, balsa_client::Error>> + Send;
+    fn reconcile(&self, key: &Self::Key) -> impl Future<Output = Result<Option<Duration>, E>> + Send;
 
     /// How many objects each reconcile reads, if one key stands for all of them. The worker then pauses after each.
     fn objects_scanned(&self) -> usize {
@@ -93,7 +114,11 @@ impl<T: Ord + Clone + Display + Send + Sync + 'static> Workers<T> {
     }
 
     /// Works until `stop`; what is being reconciled then is finished first.
-    pub async fn run<R: Reconciler<Key = T>>(self, reconciler: Arc<R>, workers: usize, metrics: &Metrics, stop: &CancellationToken) {
+    pub async fn run<R, E>(self, reconciler: Arc<R>, workers: usize, metrics: &Metrics, stop: &CancellationToken)
+    where
+        R: Reconciler<E, Key = T>,
+        E: Into<Failed> + 'static,
+    {
         let mut working = JoinSet::new();
         for _ in 0..workers {
             let (queue, reconciler, metrics, stop) = (self.queue.clone(), reconciler.clone(), metrics.clone(), stop.clone());
@@ -135,11 +160,11 @@ fn spawn(tasks: &mut JoinSet<()>, task: impl Future<Output = ()> + Send + 'stati
     tasks.spawn(task.boxed());
 }
 
-async fn reconcile_one<R: Reconciler>(reconciler: &R, queue: &WorkQueue<R::Key>, key: &R::Key, metrics: &Metrics) {
+async fn reconcile_one<R: Reconciler<E>, E: Into<Failed>>(reconciler: &R, queue: &WorkQueue<R::Key>, key: &R::Key, metrics: &Metrics) {
     let start = Instant::now();
     let reconciling = pin!(async {
         panic::planted(Unit::Reconciler, key);
-        reconciler.reconcile(key).await
+        reconciler.reconcile(key).await.map_err(E::into)
     });
     let outcome = panic::contain(Unit::Reconciler, reconciling).await;
     metrics.reconciled(R::NAME, start.elapsed(), matches!(outcome, Ok(Ok(_))));
@@ -154,7 +179,7 @@ async fn reconcile_one<R: Reconciler>(reconciler: &R, queue: &WorkQueue<R::Key>,
                 queue.add_after(key.clone(), delay);
             }
         }
-        Ok(Err(error)) => {
+        Ok(Err(Failed { error, requeue_after })) => {
             planted!(FailedReconcileDropped if !error.is_conflict(), return queue.forget(key));
             if error.is_conflict() {
                 tracing::debug!(%error, "write conflict, requeueing");
@@ -162,6 +187,9 @@ async fn reconcile_one<R: Reconciler>(reconciler: &R, queue: &WorkQueue<R::Key>,
                 tracing::warn!(%error, "reconcile failed, retrying");
             }
             queue.add_rate_limited(key.clone());
+            if let Some(delay) = requeue_after {
+                queue.add_after(key.clone(), delay);
+            }
         }
     }
 }
@@ -213,5 +241,30 @@ mod tests {
             tokio::join!(workers.run(scanner.clone(), 1, &metrics, &stop), changes);
             assert_eq!(scanner.scans.load(Ordering::Relaxed), expected, "{objects} objects");
         }
+    }
+
+    /// Always fails, and always wants to look again within a second.
+    struct Refused(AtomicUsize);
+
+    impl Reconciler<Failed> for Refused {
+        type Key = u8;
+        const NAME: &'static str = "refused";
+
+        async fn reconcile(&self, _: &u8) -> Result<Option<Duration>, Failed> {
+            self.0.fetch_add(1, Ordering::Relaxed);
+            requeue(Some(balsa_client::ApiError::unavailable("busy").into()), Some(Duration::from_secs(1)))
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_plans_requeue_does_not_wait_for_the_backoff() {
+        let refused = Arc::new(Refused(AtomicUsize::new(0)));
+        let metrics = Metrics::register(&mut Registry::default());
+        let stop = CancellationToken::new();
+        let workers = Workers::default();
+        workers.queue.add(0);
+        let running = workers.run(refused.clone(), 1, &metrics, &stop);
+        tokio::time::timeout(Duration::from_secs(100), running).await.expect_err("it runs until it is stopped");
+        assert!(refused.0.load(Ordering::Relaxed) >= 100);
     }
 }

@@ -14,7 +14,7 @@ use crate::common::{Key, Note, pods, selector};
 use crate::runtime::context::cause;
 use crate::runtime::pod_control::owners_of;
 use crate::runtime::revision_control::{self, Outcome};
-use crate::runtime::{Context, PodControl, Reconciler, Workers, Written, synced};
+use crate::runtime::{Context, Failed, PodControl, Reconciler, Workers, Written, requeue, synced};
 
 const WORKERS: usize = 8;
 
@@ -196,11 +196,11 @@ impl StatefulSets {
     }
 }
 
-impl Reconciler for StatefulSets {
+impl Reconciler<Failed> for StatefulSets {
     type Key = Key;
     const NAME: &'static str = "statefulset";
 
-    async fn reconcile(&self, key: &Key) -> Result<Option<Duration>, Error> {
+    async fn reconcile(&self, key: &Key) -> Result<Option<Duration>, Failed> {
         let Some(set) = self.context.stateful_sets.cache().get(&key.namespace, &key.name) else { return Ok(None) };
         if self.written.is_ahead_of([&set.metadata]) {
             return Ok(Some(Duration::from_secs(1)));
@@ -219,6 +219,6 @@ impl Reconciler for StatefulSets {
         if let Some(status) = plan.status {
             self.write_status(&set, status, &why).await?;
         }
-        done.map(|_| plan.requeue_after)
+        requeue(done.err(), plan.requeue_after)
     }
 }
