@@ -27,6 +27,12 @@ pub async fn until(what: &str, mut holds: impl AsyncFnMut() -> bool) {
     assert!(tokio::time::timeout(PATIENCE, waiting).await.is_ok(), "timed out waiting until {what}");
 }
 
+/// The URLs in `BALSA_WRITE_STORE`. They name an empty store, such as a real etcd, which serves one test.
+pub fn given_store() -> Vec<String> {
+    let urls = std::env::var("BALSA_WRITE_STORE").unwrap_or_default();
+    urls.split_terminator(',').map(str::to_owned).collect()
+}
+
 pub fn free_address() -> SocketAddr {
     balsa_process::ports::free_address().expect("a free port")
 }

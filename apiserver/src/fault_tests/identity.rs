@@ -67,7 +67,7 @@ async fn revision(member: &Member) -> i64 {
     read.into_inner().header.expect("a header").revision
 }
 
-async fn tool(words: &str) {
+pub async fn tool(words: &str) {
     tools::run(Tools::parse_from(format!("balsa-store {words}").split_whitespace())).await.expect("the tool succeeds");
 }
 

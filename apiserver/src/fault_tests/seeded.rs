@@ -121,10 +121,9 @@ fn number(variable: &str, default: u64) -> u64 {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn every_write_takes_effect_once() {
     let folder = tempfile::tempdir().expect("a folder");
-    let given = std::env::var("BALSA_WRITE_STORE").unwrap_or_default();
+    let given = super::cluster::given_store();
     let members = if given.is_empty() { Member::three(folder.path()).await } else { Vec::new() };
-    let urls = members.iter().map(|member| member.url.as_str()).chain(given.split_terminator(','));
-    let urls: Vec<String> = urls.map(str::to_owned).collect();
+    let urls: Vec<String> = members.iter().map(|member| member.url.clone()).chain(given).collect();
     let (faults, mut servers) = (Faults::default(), vec![ApiServer::start(&urls, Timeouts::default()).await]);
     for _ in 0..2 {
         let links = futures::future::join_all(urls.iter().map(|url| faults.link(url))).await;

@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use tokio::sync::oneshot;
 
 use super::client::{Answer, Client, Request, Verb};
-use super::cluster::{ApiServer, Member, PATIENCE, channel};
+use super::cluster::{ApiServer, Member, PATIENCE, channel, given_store};
 use super::history::History;
 use super::link::{Call, Fault, Faults, Pause};
 use super::workload::{self, ARGUMENTS};
@@ -22,7 +22,8 @@ pub struct World {
     direct: ApiServer,
     faults: Faults,
     history: History,
-    member: Member,
+    url: String,
+    _member: Member,
     _folder: tempfile::TempDir,
 }
 
@@ -46,14 +47,15 @@ impl World {
     pub async fn start() -> Self {
         let (folder, faults) = (tempfile::tempdir().expect("a folder"), Faults::default());
         let member = Member::single(folder.path(), "test").await;
-        let direct = ApiServer::start(std::slice::from_ref(&member.url), Timeouts::default()).await;
-        let history = History::follow(&member.url).await;
+        let url = given_store().pop().unwrap_or_else(|| member.url.clone());
+        let direct = ApiServer::start(std::slice::from_ref(&url), Timeouts::default()).await;
+        let history = History::follow(&url).await;
         history.open(NAMESPACE);
         for request in workload::setup(NAMESPACE) {
             direct.client.must(&request).await;
         }
-        let linked = ApiServer::start(&[faults.link(&member.url).await], Timeouts { attempt: PATIENCE, call: PATIENCE }).await;
-        Self { linked, direct, faults, history, member, _folder: folder }
+        let linked = ApiServer::start(&[faults.link(&url).await], Timeouts { attempt: PATIENCE, call: PATIENCE }).await;
+        Self { linked, direct, faults, history, url, _member: member, _folder: folder }
     }
 
     pub fn other(&self) -> &Client {
@@ -237,7 +239,7 @@ async fn objects_can_be_deleted_from_a_full_store() {
     let world = World::start().await;
     world.other().must(&create("large")).await;
     let alarm = AlarmRequest { action: AlarmAction::Activate.into(), member_id: 1, alarm: AlarmType::Nospace.into() };
-    MaintenanceClient::new(channel(&world.member.url)).alarm(alarm).await.expect("an alarm");
+    MaintenanceClient::new(channel(&world.url)).alarm(alarm).await.expect("an alarm");
     let codes = [world.other().rest(&create("more")).await.code, world.other().rest(&delete("large")).await.code];
     assert_eq!(codes, [500, 200]);
 }

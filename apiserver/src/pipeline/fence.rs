@@ -1,7 +1,7 @@
 //! Fencing: the store applies a leader's write only while that leader's term lasts (docs/internals/STORE.md#fencing).
 //!
 //! A Lease changes at each renewal, so a write compares a key beside it, which holds the name of the term. The first write of a term
-//! creates that key. The write that ends the term deletes it, in the same transaction and whoever sends it.
+//! creates that key. Any write that ends the term deletes it in the same transaction.
 
 use std::collections::HashMap;
 
