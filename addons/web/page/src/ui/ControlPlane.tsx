@@ -24,6 +24,8 @@ const ICONS = {
   unknown: "unknown",
 } satisfies Record<string, IconName>;
 
+const FENCING = "It holds the Lease. Once another process does, the store refuses this one's late writes (fencing).";
+
 function ProcessCard({ process: { name, role, health } }: { process: Process }) {
   const leads = useComputed(() => inventory.value?.leaders.includes(name)).value;
   const elected = (role === "scheduler" || role === "controllers") && (health === "up" || health === "unknown");
@@ -35,6 +37,7 @@ function ProcessCard({ process: { name, role, health } }: { process: Process }) 
       data-process={name}
       data-state={state}
       data-highlight={highlighted.value === name || undefined}
+      title={state === "leader" ? FENCING : undefined}
       aria-haspopup="dialog"
       onClick={(event) => openFaultMenu(event, role, name)}
     >
