@@ -277,12 +277,14 @@ pub struct Simulated {
     pub disturbances: Vec<Disturbance>,
     /// Of the scheduler and the controllers, in their order.
     pub terms: Vec<Term>,
-    /// The revisions of the controllers' writes whose answers reached them.
+    /// The revisions of the controllers' writes that were answered.
     pub answered: BTreeSet<i64>,
     /// When each Lease was written, by name.
     pub heartbeats: BTreeMap<String, Vec<Micros>>,
     pub apiservers: Vec<String>,
     pub stores: usize,
+    pub schedulers: usize,
+    pub controllers: usize,
     pub processes: usize,
     /// Panics, and exits that no fault has caused.
     pub crashes: Vec<Operation>,
@@ -319,6 +321,10 @@ pub struct Disturbance {
     pub to: Micros,
     /// The process is down or paused, so its clients can tell that they need another replica.
     pub is_total: bool,
+    /// It cannot reach some or all of its peers. Other faults of the network only slow it down.
+    pub is_cut: bool,
+    /// It is an API server, and its caches cannot fall behind: it is dead and lists anew, or is cut off from clients alone.
+    pub spares_caches: bool,
     /// Only its wall clock is wrong.
     pub is_skew: bool,
 }

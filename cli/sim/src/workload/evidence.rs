@@ -22,6 +22,9 @@ pub fn complete(cluster: &Cluster, clock: Clock, mut record: Record, injections:
     let simulated = record.simulated.get_or_insert_default();
     simulated.apiservers = cluster.apiservers.iter().map(|(name, _)| name.clone()).collect();
     simulated.stores = cluster.stores.len();
+    let replicas = |role| cluster.hosts.iter().filter(|host| host.member.role == role).count();
+    simulated.schedulers = replicas(Role::Scheduler);
+    simulated.controllers = replicas(Role::Controllers);
     simulated.processes = cluster.hosts.len();
     simulated.crashes = logs::panics();
     simulated.terms = leaders::terms(&record.changes);
@@ -79,7 +82,11 @@ fn disturbance(injection: &Injection, process: &str, role: Role) -> Option<Distu
     let Injection { kind, from, to, .. } = *injection;
     let is_total = kind.can_hold_down() || kind == Kind::Pause;
     let is_skew = kind == Kind::ClockSkew;
-    (kind != Kind::Drain).then(|| Disturbance { process: process.to_owned(), part, from, to, is_total, is_skew })
+    let is_cut = kind.cuts();
+    let is_cut_from_clients = is_cut && injection.cut_from.iter().all(|peer| Role::of(peer) != Some(Role::Store));
+    let spares_caches = role == Role::Apiserver && (kind.can_hold_down() || is_cut_from_clients);
+    let process = process.to_owned();
+    (kind != Kind::Drain).then_some(Disturbance { process, part, from, to, is_total, is_cut, spares_caches, is_skew })
 }
 
 /// Notes the pods that a fault has deleted or stopped. The victim is a pod or a process.

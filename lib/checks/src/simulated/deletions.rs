@@ -119,8 +119,9 @@ fn is_unwanted(step: &Step<'_, '_>, pod: &Change) -> bool {
     })
 }
 
-/// The most active pods that an owner's controller may count: those that are, and those whose end its cache may lack. It knows of
-/// its own deletions if they were answered; Kubernetes lowers its expectations after an error too (`manageReplicas`).
+/// The most active pods that an owner's controller may count: the active ones, and those that its cache may still show as active.
+/// It knows of its own deletions if they were answered; Kubernetes lowers its expectations after an error too
+/// (`manageReplicas`).
 fn most_counted(step: &Step<'_, '_>, owner: &Change) -> usize {
     let counts = |pod: &Change| pod.is(Kind::Pod) && pod.is_active() && pod.owner() == Some(owner.uid());
     let is_own_deletion = |write: &Change, pod: &Change| {

@@ -33,10 +33,23 @@ pub fn oldest_report(record: &Record, part: Part, at: Micros) -> Micros {
     oldest_view_under(record, at, &|fault| fault.part == part)
 }
 
-/// For a process that only some faults hit, besides those of the stores and API servers. A wrong clock holds up no cache.
+/// The time of the oldest state on which an API server may have admitted a write that was applied `at`.
+pub fn oldest_admission(record: &Record, at: Micros) -> Micros {
+    oldest_cache(record, at, &|fault| is_on_way_to_store(fault) && !fault.spares_caches)
+}
+
+fn is_on_way_to_store(fault: &Disturbance) -> bool {
+    [Part::Store, Part::Apiserver].contains(&fault.part)
+}
+
+/// For a process that only some faults hit, besides those of the stores and API servers.
 fn oldest_view_under(record: &Record, at: Micros, hits: &dyn Fn(&Disturbance) -> bool) -> Micros {
-    let matters = |fault: &&Disturbance| !fault.is_skew && ([Part::Store, Part::Apiserver].contains(&fault.part) || hits(fault));
-    let faults = || run_of(record).disturbances.iter().filter(matters);
+    oldest_cache(record, at, &|fault| is_on_way_to_store(fault) || hits(fault))
+}
+
+/// A wrong clock holds up no cache.
+fn oldest_cache(record: &Record, at: Micros, matters: &dyn Fn(&Disturbance) -> bool) -> Micros {
+    let faults = || run_of(record).disturbances.iter().filter(|fault| !fault.is_skew && matters(fault));
     let mut oldest = at;
     while let Some(fault) = faults().find(|fault| fault.from < oldest && oldest <= fault.to + RECOVERY) {
         oldest = fault.from;

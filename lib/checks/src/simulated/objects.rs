@@ -2,7 +2,7 @@
 
 use std::collections::HashMap;
 
-use super::faults::{LAG, oldest_report, oldest_view};
+use super::faults::{LAG, oldest_admission, oldest_report, oldest_view};
 use super::kinds::Kind;
 use super::leaders::term_at;
 use super::object::pods_in;
@@ -126,7 +126,7 @@ fn may_undercount(moment: &Moment<'_, '_>, quota: &Change) -> bool {
     // The API server's cache may lack it, as in Kubernetes' `GetQuotas` (staging/src/k8s.io/apiserver/pkg/admission/plugin/resourcequota).
     let versions = moment.versions(quota);
     let counted = versions.iter().rfind(|version| version.used_pods().is_some());
-    if counted.is_none_or(|first| first.at >= oldest_report(record, Part::Apiserver, moment.at)) {
+    if counted.is_none_or(|first| first.at >= oldest_admission(record, moment.at)) {
         return true;
     }
     // A recount misses a pod that is charged and not yet in the controller's cache (kubernetes#123434).

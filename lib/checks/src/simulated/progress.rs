@@ -39,15 +39,16 @@ fn holds_up(record: &Record, fault: &Disturbance, difference: &Difference) -> bo
     let overlaps = |other: &&Disturbance| other.from <= fault.to && fault.from <= other.to && !other.is_skew;
     let is_alone =
         run.disturbances.iter().filter(overlaps).all(|other| other.part != fault.part || other.process == fault.process);
+    // The other replicas take over from one that is down or cut off.
+    let is_replaced = |replicas: usize, least: usize| (fault.is_total || fault.is_cut) && is_alone && replicas >= least;
     match fault.part {
         // `Difference::longest_wait` allows for it.
-        _ if fault.is_skew => false,
+        _ if fault.is_skew || hits_standby(record, fault) => false,
         Part::Node => difference.node.as_ref() == Some(&fault.process),
-        // The other replicas take over from one that is down.
-        Part::Store => !(fault.is_total && is_alone && run.stores >= 3),
-        Part::Apiserver => !(fault.is_total && is_alone && run.apiservers.len() >= 2),
-        Part::Scheduler => difference.needs_scheduler && !hits_standby(record, fault),
-        Part::Controllers => !hits_standby(record, fault),
+        Part::Store => !is_replaced(run.stores, 3),
+        Part::Apiserver => !is_replaced(run.apiservers.len(), 2),
+        Part::Scheduler => difference.needs_scheduler && !is_replaced(run.schedulers, 2),
+        Part::Controllers => !is_replaced(run.controllers, 2),
     }
 }
 

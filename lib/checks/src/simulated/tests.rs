@@ -80,8 +80,16 @@ fn tells_apart(checker: Checker, reason: &str, script: &str) {
 }
 
 fn disturb(record: &mut Record, process: &str, part: Part, from: u64, to: u64) {
-    let fault =
-        Disturbance { process: process.into(), part, from: from * SECOND, to: to * SECOND, is_total: true, is_skew: false };
+    let fault = Disturbance {
+        process: process.into(),
+        part,
+        from: from * SECOND,
+        to: to * SECOND,
+        is_total: true,
+        is_cut: false,
+        spares_caches: false,
+        is_skew: false,
+    };
     record.simulated.as_mut().unwrap().disturbances.push(fault);
 }
 
@@ -383,6 +391,20 @@ fn crashes_relapses_and_standstills_fail() {
     simulated.disturbances.clear();
     simulated.lapses[0].to = 30 * SECOND;
     fails(progress::no_standstill, &record, "30.0 s");
+}
+
+#[test]
+fn a_leader_that_is_down_excuses_a_standstill_only_without_a_standby() {
+    let lapses = vec![Lapse { difference: Difference::default(), from: 0, to: 150 * SECOND }];
+    let terms = vec![crate::record::Term { part: Part::Controllers, process: "c1".into(), from: 0 }];
+    let simulated = Simulated { lapses, terms, controllers: 1, ..Simulated::default() };
+    let mut record = Record { simulated: Some(simulated), ..Record::default() };
+    disturb(&mut record, "c1", Part::Controllers, 0, 150);
+    passes(progress::no_standstill, &record);
+    record.simulated.as_mut().unwrap().controllers = 2;
+    fails(progress::no_standstill, &record, "150.0 s");
+    disturb(&mut record, "c2", Part::Controllers, 0, 150);
+    passes(progress::no_standstill, &record);
 }
 
 #[test]
