@@ -34,7 +34,7 @@ mod tests {
         } else if path.extension().is_some_and(|extension| extension == "rs") {
             for site in fs::read_to_string(path).unwrap().split("planted!(").skip(1) {
                 let is_access_rule = path.iter().any(|part| part == "authz" || part == "authn" || part == "node_restriction.rs");
-                assert!(!is_access_rule, "{} decides who may do what", path.display());
+                assert!(!is_access_rule, "{} is an authorization rule", path.display());
                 names.insert(site.trim_start().chars().take_while(char::is_ascii_alphabetic).collect());
             }
         }

@@ -97,7 +97,7 @@ impl Client {
         self
     }
 
-    /// A client whose writes are applied only during this term.
+    /// The store applies the writes of the returned client only during this term.
     #[must_use]
     pub(crate) fn in_term(mut self, term: Arc<Term>) -> Self {
         self.term = Some(term);

@@ -145,7 +145,7 @@ pub enum Bug {
     /// a binding does not name the pod's claims
     BindingWithoutClaims,
 
-    // Bugs whose harm is over within seconds.
+    // The harm of these is over within seconds.
     /// a new leader's first EndpointSlices are made before it has listed the pods
     EndpointsStartEmpty,
     /// a ReplicaSet that shrinks deletes one pod too many

@@ -16,7 +16,7 @@ use super::findings::{Finding, Risk};
 use super::outage::{backends, slices};
 use super::state::{Id, State, node_of};
 
-/// Labels whose values change with each release.
+/// These labels change with each release.
 const RELEASE_LABELS: [&str; 3] = ["app.kubernetes.io/version", "chart", "helm.sh/chart"];
 
 pub fn service(state: &State, id: &Id) -> Vec<Finding> {
@@ -243,7 +243,7 @@ fn shutdown(spec: &PodSpec, container: &Container) -> Option<&'static str> {
         .then_some("has a preStop hook that takes all of terminationGracePeriodSeconds, so it is killed without time to stop")
 }
 
-/// Of a Job or CronJob, whose pods do not run during the scenarios. `others` are the objects of its namespace.
+/// Of a Job or CronJob. Its pods do not run during the scenarios. `others` are the objects of its namespace.
 pub fn batch(object: &Value, others: &[&Value]) -> Vec<Finding> {
     let id = Id::of(object);
     let job = if id.kind == "CronJob" { find(object, "spec.jobTemplate.spec") } else { &object["spec"] };

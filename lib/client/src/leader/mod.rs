@@ -79,9 +79,10 @@ impl LeaderConfig {
 
 /// Competes until `stop`; whenever we lead, runs `work` once.
 ///
-/// `work` gets a client whose writes the store applies only during this term, and a token that is cancelled when leadership is lost or `stop` is: it has to end soon then, and is
-/// dropped if it has not ended when the Lease may have gone to somebody else. If it ends by itself, the Lease is
-/// released and the competition starts anew. On `stop` the Lease is released, so that another takes over at once.
+/// `work` gets a client that can write only during this term, and a token that is cancelled when leadership is lost or
+/// `stop` is: it has to end soon then, and is dropped if it has not ended when the Lease may have gone to somebody else.
+/// If it ends by itself, the Lease is released and the competition starts anew.
+/// On `stop` the Lease is released, so that another takes over at once.
 pub async fn run<F, Fut>(client: Client, config: LeaderConfig, stop: CancellationToken, mut work: F)
 where
     F: FnMut(Client, CancellationToken) -> Fut,

@@ -180,7 +180,7 @@ mod tests {
         let first = written(a.decide(None, wall(0), now));
         a.wrote(first.clone(), 7, now);
         assert!(next(&mut a, &first, 7).is_same_term(&first));
-        assert!(next(&mut a, &first, 8).is_same_term(&first), "a renewal whose answer was lost");
+        assert!(next(&mut a, &first, 8).is_same_term(&first), "a renewal with a lost answer");
         assert_eq!(next(&mut a, &first, 6).transitions, 1, "restored");
         assert_eq!(next(&mut Election::new("a".into(), LEASE), &first, 7).transitions, 1, "restarted");
         a.step_down();
