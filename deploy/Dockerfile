@@ -5,7 +5,7 @@
 #
 # A package of these sources in target/package takes the place of all compiling. A stage cannot be left out on a condition, so its steps
 # look for /parts/pause, which only a package gives.
-ARG RUST=rust:1.95-trixie
+ARG RUST=rust:1.100-trixie
 ARG DEBIAN=debian:trixie-slim
 
 FROM ${DEBIAN} AS context

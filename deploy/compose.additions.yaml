@@ -63,7 +63,7 @@ services:
   toolbox:
     build:
       args:
-      - RUST=${BALSA_RUST:-rust:1.95-trixie}
+      - RUST=${BALSA_RUST:-rust:1.100-trixie}
       - DEBIAN=${BALSA_DEBIAN:-debian:trixie-slim}
       context: ".."
       dockerfile: deploy/Dockerfile

@@ -11,7 +11,7 @@ services:
   apiserver1:
     build:
       args:
-      - RUST=${BALSA_RUST:-rust:1.95-trixie}
+      - RUST=${BALSA_RUST:-rust:1.100-trixie}
       - DEBIAN=${BALSA_DEBIAN:-debian:trixie-slim}
       context: ".."
       dockerfile: deploy/Dockerfile
@@ -143,7 +143,7 @@ services:
   balsa:
     build:
       args:
-      - RUST=${BALSA_RUST:-rust:1.95-trixie}
+      - RUST=${BALSA_RUST:-rust:1.100-trixie}
       - DEBIAN=${BALSA_DEBIAN:-debian:trixie-slim}
       context: ".."
       dockerfile: deploy/Dockerfile
@@ -180,7 +180,7 @@ services:
   busybox:
     build:
       args:
-      - RUST=${BALSA_RUST:-rust:1.95-trixie}
+      - RUST=${BALSA_RUST:-rust:1.100-trixie}
       - DEBIAN=${BALSA_DEBIAN:-debian:trixie-slim}
       context: ".."
       dockerfile: deploy/Dockerfile
@@ -200,7 +200,7 @@ services:
   certificates:
     build:
       args:
-      - RUST=${BALSA_RUST:-rust:1.95-trixie}
+      - RUST=${BALSA_RUST:-rust:1.100-trixie}
       - DEBIAN=${BALSA_DEBIAN:-debian:trixie-slim}
       context: ".."
       dockerfile: deploy/Dockerfile
@@ -248,7 +248,7 @@ services:
   controllers1:
     build:
       args:
-      - RUST=${BALSA_RUST:-rust:1.95-trixie}
+      - RUST=${BALSA_RUST:-rust:1.100-trixie}
       - DEBIAN=${BALSA_DEBIAN:-debian:trixie-slim}
       context: ".."
       dockerfile: deploy/Dockerfile
@@ -323,7 +323,7 @@ services:
   door:
     build:
       args:
-      - RUST=${BALSA_RUST:-rust:1.95-trixie}
+      - RUST=${BALSA_RUST:-rust:1.100-trixie}
       - DEBIAN=${BALSA_DEBIAN:-debian:trixie-slim}
       context: ".."
       dockerfile: deploy/Dockerfile
@@ -382,7 +382,7 @@ services:
   ingress:
     build:
       args:
-      - RUST=${BALSA_RUST:-rust:1.95-trixie}
+      - RUST=${BALSA_RUST:-rust:1.100-trixie}
       - DEBIAN=${BALSA_DEBIAN:-debian:trixie-slim}
       context: ".."
       dockerfile: deploy/Dockerfile
@@ -464,7 +464,7 @@ services:
   node1-net:
     build:
       args:
-      - RUST=${BALSA_RUST:-rust:1.95-trixie}
+      - RUST=${BALSA_RUST:-rust:1.100-trixie}
       - DEBIAN=${BALSA_DEBIAN:-debian:trixie-slim}
       context: ".."
       dockerfile: deploy/Dockerfile
@@ -673,7 +673,7 @@ services:
   observer:
     build:
       args:
-      - RUST=${BALSA_RUST:-rust:1.95-trixie}
+      - RUST=${BALSA_RUST:-rust:1.100-trixie}
       - DEBIAN=${BALSA_DEBIAN:-debian:trixie-slim}
       context: ".."
       dockerfile: deploy/Dockerfile
@@ -713,7 +713,7 @@ services:
   page:
     build:
       args:
-      - RUST=${BALSA_RUST:-rust:1.95-trixie}
+      - RUST=${BALSA_RUST:-rust:1.100-trixie}
       - DEBIAN=${BALSA_DEBIAN:-debian:trixie-slim}
       context: ".."
       dockerfile: deploy/Dockerfile
@@ -838,7 +838,7 @@ services:
   scheduler1:
     build:
       args:
-      - RUST=${BALSA_RUST:-rust:1.95-trixie}
+      - RUST=${BALSA_RUST:-rust:1.100-trixie}
       - DEBIAN=${BALSA_DEBIAN:-debian:trixie-slim}
       context: ".."
       dockerfile: deploy/Dockerfile
@@ -913,7 +913,7 @@ services:
   store1:
     build:
       args:
-      - RUST=${BALSA_RUST:-rust:1.95-trixie}
+      - RUST=${BALSA_RUST:-rust:1.100-trixie}
       - DEBIAN=${BALSA_DEBIAN:-debian:trixie-slim}
       context: ".."
       dockerfile: deploy/Dockerfile

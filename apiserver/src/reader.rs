@@ -1,7 +1,5 @@
 //! Reads objects from the watch caches and the store, and converts between stored and served versions.
 
-#![expect(clippy::result_large_err, reason = "ApiError is the error type of the whole API")]
-
 use std::sync::Arc;
 use std::time::Duration;
 

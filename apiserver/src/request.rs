@@ -1,7 +1,5 @@
 //! The plain types of a request, shared by the pipeline and the stages that it calls. No IO.
 
-#![expect(clippy::result_large_err, reason = "ApiError is the error type of the whole API")]
-
 use std::collections::BTreeMap;
 
 pub use balsa_api::decode::FieldValidation;

@@ -1,7 +1,5 @@
 //! Converts between a workload and its Scale object. Pure.
 
-#![expect(clippy::result_large_err, reason = "ApiError is the error type of the whole API")]
-
 use balsa_api::apiextensions::jsonpath::JsonPath;
 use balsa_api::field::FieldError;
 use balsa_api::kind::Kind;

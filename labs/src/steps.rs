@@ -87,7 +87,7 @@ mod tests {
     #[test]
     fn repeated_timers_fold_before_the_quiet_phase() {
         let folded = folds(&stuck((1..=40).map(|step| (Rank::Detail, format!("timer {}", step % 2))), 30));
-        assert_eq!(Vec::from_iter(folded.iter().map(|fold| fold.first..=fold.last)), [3..=30]);
+        assert_eq!(Vec::from_iter(folded.iter().map(|fold| (fold.first, fold.last))), [(3, 30)]);
     }
 
     #[test]

@@ -9,7 +9,7 @@ use anyhow::{Context as _, Result};
 use balsa_cluster::docker::images::{SERVICES, architecture};
 use balsa_cluster::docker::tools::{Tools, embed};
 use balsa_cluster::state::select;
-use balsa_cluster::support::archive::{Builder, gzip, hex};
+use balsa_cluster::support::archive::{Builder, gzip};
 use balsa_cluster::{command, compose};
 use balsa_host::run;
 use clap::Args;
@@ -75,7 +75,7 @@ fn write_with_sums(folder: &Path, files: &[(String, Vec<u8>)], profile: Profile)
     let mut sums = String::new();
     for (name, content) in files {
         write(folder, name, content)?;
-        sums.push_str(&format!("{}  {name}\n", hex(&Sha256::digest(content))));
+        sums.push_str(&format!("{}  {name}\n", hex::encode(Sha256::digest(content))));
         println!("{} {:.1} MB", folder.join(name).display(), content.len() as f64 / 1e6);
     }
     write(folder, "SHA256SUMS", sums.as_bytes())?;

@@ -29,3 +29,7 @@ runs:
       with:
         go-version-file: tests/kubernetes-client-go/go.mod
         cache-dependency-path: tests/*/go.sum
+
+    - uses: actions/setup-node@v6
+      with:
+        node-version-file: addons/web/page/package.json

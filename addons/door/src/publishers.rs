@@ -89,7 +89,7 @@ impl Publishers {
         for (name, (service, relays)) in wanted {
             let start = async {
                 if let Some(id) = kept.get(name) {
-                    return engine.start_container(id, None).await.map(|()| false);
+                    return engine.start_container(id, None).await.map(|_| false);
                 }
                 let labels = [(CLUSTER, self.cluster.clone()), (PUBLISHER, name.clone()), (MADE_FROM, made_from(relays))];
                 let body = ContainerCreateBody {
@@ -102,7 +102,7 @@ impl Publishers {
                 };
                 let name = format!("{}-lb-{}", self.cluster, name.replace('/', "_"));
                 engine.create_container(Some(CreateContainerOptionsBuilder::default().name(&name).build()), body).await?;
-                engine.start_container(&name, None).await.map(|()| true)
+                engine.start_container(&name, None).await.map(|_| true)
             };
             self.report(service, relays, start.await);
         }

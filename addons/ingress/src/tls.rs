@@ -88,7 +88,7 @@ impl ResolvesServerCert for Certificates {
 
 /// How HTTPS is served.
 pub fn server(certificates: Arc<dyn ResolvesServerCert>) -> Result<Arc<ServerConfig>> {
-    let mut config = ServerConfig::builder_with_provider(Arc::new(ring::default_provider()))
+    let mut config = ServerConfig::builder_with_provider(balsa_process::tls::provider())
         .with_safe_default_protocol_versions()?
         .with_no_client_auth()
         .with_cert_resolver(certificates);

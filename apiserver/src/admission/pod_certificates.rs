@@ -1,7 +1,5 @@
 //! The part of `NodeRestriction` for `PodCertificateRequest`s: a node asks only for what one of its pods mounts.
 
-#![expect(clippy::result_large_err, reason = "ApiError is the error type of the whole API")]
-
 use balsa_api::cursor::{list, text};
 use balsa_api::status::{ApiError, ApiResult};
 use serde_json::Value;

@@ -32,7 +32,6 @@ pub async fn write_pending(api: &Api) {
     }
 }
 
-#[expect(clippy::result_large_err, reason = "`modify` takes a closure with this result")]
 async fn write(api: &Api, name: &str, refusal: &Refusal) -> ApiResult<()> {
     let Refusal { namespace, pod, pod_uid, message, count } = refusal;
     let kind = balsa_api::kinds::find("", "v1", "events").ok_or_else(ApiError::no_such_path)?;

@@ -134,7 +134,7 @@ mod tests {
     }
 
     fn bundle(pem: &str) -> Result<Bundle, String> {
-        Bundle::new(pem.as_bytes(), Arc::new(rustls::crypto::ring::default_provider()))
+        Bundle::new(pem.as_bytes(), balsa_process::tls::provider())
     }
 
     fn accepts(pem: &str, (served, _): &Made, between: &[CertificateDer<'_>]) -> bool {

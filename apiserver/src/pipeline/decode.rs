@@ -1,7 +1,5 @@
 //! From a request's bytes to a value: size, content type, JSON, YAML or Kubernetes protobuf.
 
-#![expect(clippy::result_large_err, reason = "ApiError is the error type of the whole API")]
-
 use axum::body::Body as HttpBody;
 use balsa_api::status::{ApiError, ApiResult};
 use balsa_api::{decode, protobuf};

@@ -2,8 +2,6 @@
 //!
 //! A request's future is as large as its largest branch, and is copied for each request. So the rarer branches are boxed.
 
-#![expect(clippy::result_large_err, reason = "ApiError is the error type of the whole API")]
-
 use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;

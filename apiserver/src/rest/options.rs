@@ -1,7 +1,5 @@
 //! Checks of a request's query parameters, and the deprecated `/watch/` paths. Pure.
 
-#![expect(clippy::result_large_err, reason = "ApiError is the error type of the whole API")]
-
 use balsa_api::field::FieldError;
 use balsa_api::meta::GroupVersionKind;
 use balsa_api::status::{ApiError, ApiResult};

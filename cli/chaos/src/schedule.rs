@@ -56,8 +56,8 @@ pub fn draw(seed: u64, duration: Duration, only: &[Kind], targets: &[Target]) ->
             at: Span(Duration::from_secs(1) + SLOT * slot),
             target: candidates.choose(&mut rng).map(|target| (*target).clone()),
             // It is drawn also for the kinds that get none, so that a seed keeps its schedule.
-            duration: Some(Span(Duration::from_secs(rng.random_range(3..=5).min(duration.as_secs() - 1))))
-                .filter(|_| !kind.is_instant() || kind == Kind::HuntLeader),
+            duration: (!kind.is_instant() || kind == Kind::HuntLeader)
+                .then_some(Span(Duration::from_secs(rng.random_range(3..=5).min(duration.as_secs() - 1)))),
             by: (kind == Kind::ClockSkew).then(|| Offset(if rng.random() { 30_000 } else { -30_000 })),
             every: (kind == Kind::HuntLeader).then_some(Span(Duration::from_secs(2))),
             kind,

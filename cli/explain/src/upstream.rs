@@ -278,7 +278,7 @@ pub fn missing_variable(message: &str) -> Option<&str> {
     // A level, or a name in the program's source.
     let is_other = matches!(name, "ERROR" | "FATAL") || has_any(message, &["nameerror", "referenceerror"]);
     let is_variable = name.contains('_') || name == "PORT" || has_any(message, &["env", "keyerror", "not set"]);
-    Some(name).filter(|_| is_variable && !is_other)
+    (is_variable && !is_other).then_some(name)
 }
 
 /// A request of a service account that an API server has refused.

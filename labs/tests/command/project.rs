@@ -146,7 +146,7 @@ fn etcds_library_3_6_0_fails_with_a_stale_read() {
 }
 
 #[test]
-#[ignore = "downloads Go modules, needs Go 1.26, and takes minutes"]
+#[ignore = "downloads Go modules, needs Go 1.27, and takes minutes"]
 fn etcds_library_3_7_0_passes_parts_1_to_6() {
     let desk = desk_with_etcd("v3.7.0");
     for lab in 11..=15 {

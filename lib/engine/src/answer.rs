@@ -9,7 +9,14 @@ use serde_json::Value;
 use serde_path_to_error::Segment;
 
 /// Podman's states of a container, and Docker's for the same.
-const STATES: [(&str, &str); 3] = [("configured", "created"), ("initialized", "created"), ("stopped", "exited")];
+const STATES: [(&str, &str); 2] = [("configured", "created"), ("initialized", "created")];
+
+/// bollard reads Podman's `stopped`, but callers know only Docker's word for it.
+pub fn translate_stopped<S: PartialEq>(state: &mut Option<S>, stopped: S, exited: S) {
+    if *state == Some(stopped) {
+        *state = Some(exited);
+    }
+}
 
 /// A second attempt at an answer that could not be read. Other results stay as they are.
 pub fn read_again<T: DeserializeOwned>(result: Result<T, Error>) -> Result<T, Error> {
@@ -71,7 +78,7 @@ fn replace(value: &mut Value, path: &[&Segment], refused: &Value) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use bollard::models::{ContainerInspectResponse, ContainerSummary, SystemInfo, Volume};
+    use bollard::models::{ContainerInspectResponse, ContainerSummary, ContainerSummaryStateEnum, SystemInfo, Volume};
     use serde_json::json;
 
     use super::*;
@@ -80,7 +87,10 @@ mod tests {
     fn other_words_for_a_state_are_translated_and_unknown_ones_left_out() {
         let listed =
             ["stopped", "running", "initialized", "hibernating", "stopped"].map(|state| json!({"Id": "a", "State": state}));
-        let listed: Vec<ContainerSummary> = read(&json!(listed).to_string()).unwrap();
+        let mut listed: Vec<ContainerSummary> = read(&json!(listed).to_string()).unwrap();
+        for found in &mut listed {
+            translate_stopped(&mut found.state, ContainerSummaryStateEnum::STOPPED, ContainerSummaryStateEnum::EXITED);
+        }
         let states = Vec::from_iter(listed.iter().map(|found| found.state.map(|state| state.to_string()).unwrap_or_default()));
         assert_eq!(states, ["exited", "running", "created", "", "exited"]);
     }
@@ -89,14 +99,14 @@ mod tests {
     fn an_unknown_word_costs_only_its_field() {
         let container = json!({
             "Id": "a",
-            "State": {"Status": "stopped", "ExitCode": 3, "Health": {"Status": "stopped"}},
+            "State": {"Status": "configured", "ExitCode": 3, "Health": {"Status": "stopped"}},
             "Config": {"Labels": {"Status": "stopped"}, "StopSignal": 15},
             "HostConfig": {"CgroupnsMode": "shared", "RestartPolicy": {"Name": "never"}, "Mounts": [{"Type": "glob", "Target": "/a"}]},
         });
         let found: ContainerInspectResponse = read(&container.to_string()).unwrap();
         let kept = json!({
             "Id": "a",
-            "State": {"Status": "exited", "ExitCode": 3, "Health": {}},
+            "State": {"Status": "created", "ExitCode": 3, "Health": {}},
             "Config": {"Labels": {"Status": "stopped"}},
             "HostConfig": {"RestartPolicy": {}, "Mounts": [{"Target": "/a"}]},
         });

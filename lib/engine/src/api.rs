@@ -10,12 +10,13 @@ use bollard::models::{
     ContainerSummaryStateEnum, ImageInspect, ImageSummary, SystemInfo, Volume, VolumeCreateRequest, VolumeListResponse,
 };
 use bollard::query_parameters::{
-    CreateContainerOptions, InspectContainerOptions, ListContainersOptions, ListImagesOptions, ListVolumesOptions,
+    CreateContainerOptions, InspectContainerOptions, InspectImageOptions, ListContainersOptions, ListImagesOptions,
+    ListVolumesOptions,
 };
 use bollard::{API_DEFAULT_VERSION, ClientVersion, Docker};
 use tokio::io::{AsyncBufReadExt as _, AsyncWriteExt as _};
 
-use crate::answer::read_again;
+use crate::answer::{read_again, translate_stopped};
 
 /// How often a list is asked for while containers vanish from it.
 const LIST_ATTEMPTS: usize = 5;
@@ -118,6 +119,9 @@ impl Api {
         }
         let mut all = read_again(result)?;
         for container in &mut all {
+            translate_stopped(&mut container.state, ContainerSummaryStateEnum::STOPPED, ContainerSummaryStateEnum::EXITED);
+        }
+        for container in &mut all {
             if container.state == Some(ContainerSummaryStateEnum::STOPPING) {
                 container.state = Some(ContainerSummaryStateEnum::RUNNING);
             }
@@ -135,6 +139,9 @@ impl Api {
             return with_status(result, 404);
         }
         let mut found = read_again(result)?;
+        if let Some(state) = &mut found.state {
+            translate_stopped(&mut state.status, ContainerStateStatusEnum::STOPPED, ContainerStateStatusEnum::EXITED);
+        }
         if let Some(state) = found.state.as_mut().filter(|state| state.status == Some(ContainerStateStatusEnum::STOPPING)) {
             state.status = Some(ContainerStateStatusEnum::RUNNING);
             state.running = Some(true);
@@ -179,7 +186,7 @@ impl Api {
     }
 
     pub async fn inspect_image(&self, name: &str) -> Result<ImageInspect, Error> {
-        let mut image = read_again(self.0.inspect_image(name).await)?;
+        let mut image = read_again(self.0.inspect_image(name, None::<InspectImageOptions>).await)?;
         for names in image.repo_tags.iter_mut().chain(&mut image.repo_digests) {
             shorten(names);
         }

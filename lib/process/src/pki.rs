@@ -14,7 +14,7 @@ use rcgen::{
     BasicConstraints, CertificateParams, DnType, ExtendedKeyUsagePurpose, IsCa, Issuer, KeyPair, KeyUsagePurpose,
     PublicKeyData as _, date_time_ymd,
 };
-use rsa::RsaPrivateKey;
+use rsa::PrivateKey;
 use rsa::pkcs1::{DecodeRsaPrivateKey as _, EncodeRsaPrivateKey as _, LineEnding};
 use rsa::pkcs8::EncodePrivateKey as _;
 use rustls::client::verify_server_name;
@@ -77,7 +77,7 @@ impl KeyKind {
         match self {
             Self::Ecdsa => Ok(KeyPair::generate()?.serialize_pem()),
             Self::Rsa => {
-                let key = RsaPrivateKey::new(&mut rsa::rand_core::OsRng, 2048).ok();
+                let key = PrivateKey::new(&mut rand::rngs::SysRng, 2048).ok();
                 let pem = key.and_then(|key| key.to_pkcs1_pem(LineEnding::LF).ok());
                 pem.map(|pem| pem.to_string()).ok_or(rcgen::Error::KeyGenerationUnavailable)
             }
@@ -90,7 +90,7 @@ impl KeyKind {
             Self::Ecdsa => KeyPair::from_pem(pem),
             Self::Rsa => {
                 // rcgen reads only PKCS #8.
-                let converted = RsaPrivateKey::from_pkcs1_pem(pem).ok().and_then(|key| key.to_pkcs8_der().ok());
+                let converted = PrivateKey::from_pkcs1_pem(pem).ok().and_then(|key| key.to_pkcs8_der().ok());
                 let converted = converted.ok_or(rcgen::Error::CouldNotParseKeyPair)?;
                 KeyPair::from_pkcs8_der_and_sign_algo(&converted.as_bytes().into(), &rcgen::PKCS_RSA_SHA256)
             }

@@ -148,7 +148,9 @@ pub fn endpoint(flag: &str, url: &str, identity: Option<&TlsIdentity>) -> anyhow
     Ok(endpoint.tls_config(identity.tonic_client())?)
 }
 
-fn provider() -> Arc<CryptoProvider> {
+/// The algorithms of all TLS connections.
+#[expect(deprecated, reason = "it lacks post-quantum key exchange, but aws-lc would add a large C library to every build")]
+pub fn provider() -> Arc<CryptoProvider> {
     Arc::new(rustls::crypto::ring::default_provider())
 }
 

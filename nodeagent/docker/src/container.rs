@@ -95,7 +95,7 @@ impl Docker {
         let deadline = grace.saturating_add(STOP_MARGIN);
         match self.call(Op::Other, deadline, api.stop_container(id, Some(options))).await {
             Err(RuntimeError::NotFound(_)) => Ok(()),
-            other => other,
+            other => other.map(drop),
         }
     }
 

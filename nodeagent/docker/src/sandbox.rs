@@ -120,7 +120,7 @@ impl Docker {
         let _turn = turn.map_err(|_| RuntimeError::Unavailable("the agent is stopping".to_owned()))?;
         self.end_half_started().await?;
         match self.call(Op::Start, START, api.start_container(id, None)).await {
-            Ok(()) => Ok(()),
+            Ok(_) => Ok(()),
             Err(error) => {
                 self.learn_from(&error);
                 Err(self.unless_stray(id, error).await)

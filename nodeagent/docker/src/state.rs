@@ -120,7 +120,7 @@ fn container_state(state: &EngineState, created_at: Timestamp, oom: Option<OomVe
             let exit_code = if exit_code == 0 { super::error::start_exit_code(&error) } else { exit_code };
             ContainerState::Exited { started_at: created_at, finished_at: created_at, exit_code, oom_killed: false, error }
         }
-        Phase::EXITED | Phase::DEAD | Phase::REMOVING | Phase::STOPPING => {
+        Phase::EXITED | Phase::DEAD | Phase::REMOVING | Phase::STOPPING | Phase::STOPPED => {
             let started_at = started_at.unwrap_or(created_at);
             let finished_at = time(state.finished_at.as_deref()).unwrap_or(started_at);
             let oom_killed = was_oom_killed(exit_code, state.oom_killed.unwrap_or(false), finished_at, oom);

@@ -42,7 +42,10 @@ impl Docker {
         self.remove(&made.id).await?;
         read?;
         let folder = into.to_owned();
-        read_out(api.export_image(image), move |saved| write(hidden_files::restore(saved, &folder)?.as_slice(), &folder)).await
+        read_out(api.export_image(image, None::<bollard::query_parameters::ExportImageOptions>), move |saved| {
+            write(hidden_files::restore(saved, &folder)?.as_slice(), &folder)
+        })
+        .await
     }
 }
 

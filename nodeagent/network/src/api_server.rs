@@ -37,7 +37,7 @@ impl Routes {
         let missing = self.shared.iter().filter(|route| present.iter().all(|there| there.destination != route.destination));
         for route in self.own.iter().filter(|route| !present.contains(route)).chain(missing) {
             let Some(message) = routes::message(*route) else { continue };
-            let added = handle.route().add(message).replace().execute().await;
+            let added = handle.route().replace(message).execute().await;
             added.map_err(|error| format!("route {}: {error}", route.destination))?;
         }
         routes::own_addresses(&handle).await

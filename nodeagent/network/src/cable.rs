@@ -15,7 +15,7 @@ use rtnetlink::packet_core::{NLM_F_REQUEST, NetlinkMessage, NetlinkPayload};
 use rtnetlink::packet_route::RouteNetlinkMessage;
 use rtnetlink::packet_route::address::AddressAttribute;
 use rtnetlink::packet_route::link::LinkAttribute;
-use rtnetlink::packet_route::nsid::{NsidAttribute, NsidMessage};
+use rtnetlink::packet_route::nsid::{NsIdAttribute, NsIdMessage};
 
 use super::{netns, routes};
 
@@ -46,10 +46,10 @@ pub async fn pod_end(namespace: &File, name: &'static str) -> RuntimeResult<PodE
 
 async fn read(name: &str) -> Result<PodEnd, String> {
     let handle = routes::connect()?;
-    let mut links = Box::pin(handle.link().get().match_name(name.to_owned()).execute());
+    let mut links = Box::pin(handle.link().dump().match_name(name.to_owned()).execute());
     let link = links.try_next().await.map_err(|error| error.to_string())?.ok_or("no such interface")?;
     let mut addresses = Vec::new();
-    let mut messages = Box::pin(handle.address().get().set_link_index_filter(link.header.index).execute());
+    let mut messages = Box::pin(handle.address().dump().match_ifindex(link.header.index).execute());
     while let Some(message) = messages.try_next().await.map_err(|error| error.to_string())? {
         addresses.extend(message.attributes.iter().filter_map(|attribute| match attribute {
             AddressAttribute::Address(ip) => Some(*ip),
@@ -69,7 +69,7 @@ fn other_end(attributes: &[LinkAttribute]) -> Option<u32> {
 /// Whether the other end of a pod's interface is here, and the node's routes to the pod's addresses lead through it.
 pub async fn leads_here(namespace: &File, end: &PodEnd) -> bool {
     let Ok(handle) = routes::connect() else { return false };
-    let mut links = Box::pin(handle.link().get().match_index(end.peer).execute());
+    let mut links = Box::pin(handle.link().dump().match_ifindex(end.peer).execute());
     let Ok(Some(link)) = links.try_next().await else { return false };
     if other_end(&link.attributes) != Some(end.index) {
         return false;
@@ -87,18 +87,18 @@ pub async fn leads_here(namespace: &File, end: &PodEnd) -> bool {
 }
 
 /// Our ID (nsid) for another namespace; the kernel assigns it with the first veth pair between the two.
-async fn number_of(mut handle: Handle, namespace: &File) -> Option<i32> {
+async fn number_of(handle: Handle, namespace: &File) -> Option<i32> {
     let descriptor = u32::try_from(namespace.as_raw_fd()).ok()?;
-    let mut question = NsidMessage::default();
-    question.attributes.push(NsidAttribute::Fd(descriptor));
+    let mut question = NsIdMessage::default();
+    question.attributes.push(NsIdAttribute::Fd(descriptor));
     let mut message = NetlinkMessage::from(RouteNetlinkMessage::GetNsId(question));
     message.header.flags = NLM_F_REQUEST;
     let mut answers = Box::pin(handle.request(message).ok()?);
-    let NetlinkPayload::InnerMessage(RouteNetlinkMessage::NewNsId(answer)) = answers.next().await?.payload else {
+    let NetlinkPayload::InnerMessage(RouteNetlinkMessage::NewNsId(answer)) = answers.next().await?.ok()?.payload else {
         return None;
     };
     answer.attributes.iter().find_map(|attribute| match attribute {
-        NsidAttribute::Id(id) if *id >= 0 => Some(*id),
+        NsIdAttribute::Id(id) if *id >= 0 => Some(*id),
         _ => None,
     })
 }

@@ -3,7 +3,8 @@
 use std::io;
 
 use balsa_api::cidr::Family;
-use netlink_sys::{Socket, SocketAddr, protocols::NETLINK_NETFILTER};
+use netlink_sys::{Socket, SocketAddr};
+use nix::libc::NETLINK_NETFILTER;
 
 /// `NLMSG_ERROR`, `NLMSG_DONE`
 pub const ERROR: u16 = 2;
@@ -22,7 +23,7 @@ const GENERATION_ID: u16 = 1;
 
 /// A blocking socket to the kernel, in the calling thread's network namespace.
 pub fn connect() -> io::Result<Socket> {
-    let mut socket = Socket::new(NETLINK_NETFILTER)?;
+    let socket = Socket::new(NETLINK_NETFILTER)?;
     socket.bind_auto()?;
     socket.connect(&SocketAddr::new(0, 0))?;
     Ok(socket)

@@ -56,9 +56,9 @@ pub(crate) async fn apply_with_tunnel(wanted: &[Route], tunnel: Option<u32>) -> 
         let Some(mut message) = message(*route) else { continue };
         if let Some(index) = tunnel.filter(|_| route.via.is_some_and(|via| route.destination.contains(via))) {
             message.attributes.push(RouteAttribute::Oif(index));
-            message.header.flags.insert(RouteFlags::Onlink);
+            message.header.flags.insert(RouteFlags::OnLink);
         }
-        if let Err(error) = handle.route().add(message).replace().execute().await {
+        if let Err(error) = handle.route().replace(message).execute().await {
             let via = route.via.map_or_else(|| "unreachable".to_owned(), |via| format!("via {via}"));
             problems.push(format!("route {} {via}: {error}", route.destination));
         }
@@ -89,7 +89,7 @@ pub async fn remove(ranges: &[Cidr]) -> Result<(), String> {
 pub async fn remove_link(name: &str) -> Result<(), String> {
     let handle = connect()?;
     let Some(index) = link_index(&handle, name).await else { return Ok(()) };
-    handle.link().del(index).execute().await.map_err(|error| format!("removing {name}: {error}"))
+    handle.link().del_ifindex(index).execute().await.map_err(|error| format!("removing {name}: {error}"))
 }
 
 /// Adds these addresses to the loopback interface. Idempotent.
@@ -101,7 +101,7 @@ pub async fn hold(ips: &[Ipv4Addr]) -> Result<(), String> {
     let own = own_addresses(&handle).await?;
     let loopback = link_index(&handle, "lo").await.ok_or("no loopback interface")?;
     for ip in ips.iter().filter(|ip| !own.contains(&IpAddr::V4(**ip))) {
-        let added = handle.address().add(loopback, IpAddr::V4(*ip), 32).replace().execute().await;
+        let added = handle.address().replace_ip(loopback, IpAddr::V4(*ip), 32).execute().await;
         added.map_err(|error| format!("address {ip}: {error}"))?;
     }
     Ok(())
@@ -110,7 +110,7 @@ pub async fn hold(ips: &[Ipv4Addr]) -> Result<(), String> {
 /// Removes these addresses from the loopback interface.
 pub async fn release(ips: &[Ipv4Addr]) -> Result<(), String> {
     let handle = connect()?;
-    let mut messages = Box::pin(handle.address().get().execute());
+    let mut messages = Box::pin(handle.address().dump().execute());
     while let Some(message) = messages.try_next().await.map_err(|error| format!("listing addresses: {error}"))? {
         let ours =
             |attribute: &AddressAttribute| matches!(attribute, AddressAttribute::Local(IpAddr::V4(ip)) if ips.contains(ip));
@@ -122,7 +122,7 @@ pub async fn release(ips: &[Ipv4Addr]) -> Result<(), String> {
 }
 
 pub(super) async fn link_index(handle: &Handle, name: &str) -> Option<u32> {
-    let mut links = Box::pin(handle.link().get().match_name(name.to_owned()).execute());
+    let mut links = Box::pin(handle.link().dump().match_name(name.to_owned()).execute());
     links.try_next().await.ok().flatten().map(|link| link.header.index)
 }
 
@@ -136,8 +136,7 @@ pub(super) fn connect() -> Result<Handle, String> {
 /// Single addresses that are routed through an interface.
 pub(super) async fn hosts_through(handle: &Handle, interface: u32) -> Result<Vec<Ipv4Addr>, String> {
     let mut found = Vec::new();
-    let all = RouteMessageBuilder::<Ipv4Addr>::new().build();
-    let mut messages = Box::pin(handle.route().get(all).execute());
+    let mut messages = Box::pin(handle.route().dump().match_family(AddressFamily::Inet).execute());
     while let Some(message) = messages.try_next().await.map_err(|error| format!("listing routes: {error}"))? {
         if message.header.destination_prefix_length == 32 && message.attributes.contains(&RouteAttribute::Oif(interface)) {
             found.extend(message.attributes.iter().filter_map(|attribute| match attribute {
@@ -151,7 +150,7 @@ pub(super) async fn hosts_through(handle: &Handle, interface: u32) -> Result<Vec
 
 pub(super) async fn own_addresses(handle: &Handle) -> Result<Vec<IpAddr>, String> {
     let mut own = Vec::new();
-    let mut messages = Box::pin(handle.address().get().execute());
+    let mut messages = Box::pin(handle.address().dump().execute());
     while let Some(message) = messages.try_next().await.map_err(|error| format!("listing addresses: {error}"))? {
         own.extend(message.attributes.iter().filter_map(|attribute| match attribute {
             AddressAttribute::Local(ip) | AddressAttribute::Address(ip @ IpAddr::V6(_)) => Some(*ip),
@@ -163,8 +162,7 @@ pub(super) async fn own_addresses(handle: &Handle) -> Result<Vec<IpAddr>, String
 
 pub(super) async fn ours(handle: &Handle) -> Result<Vec<(Route, RouteMessage)>, String> {
     let mut found = Vec::new();
-    let all = RouteMessageBuilder::<IpAddr>::new().build();
-    let mut messages = Box::pin(handle.route().get(all).execute());
+    let mut messages = Box::pin(handle.route().dump().execute());
     while let Some(message) = messages.try_next().await.map_err(|error| format!("listing routes: {error}"))? {
         if message.header.protocol == RouteProtocol::from(PROTOCOL)
             && let Some(route) = read(&message)
@@ -197,12 +195,12 @@ fn read(message: &RouteMessage) -> Option<Route> {
 
 /// `None` for a next hop of another family.
 pub(super) fn message(route: Route) -> Option<RouteMessage> {
-    let builder = RouteMessageBuilder::<IpAddr>::new()
+    let builder = RouteMessageBuilder::<IpAddr>::new_static()
         .destination_prefix(route.destination.address(), route.destination.prefix())
-        .ok()?
         .protocol(RouteProtocol::from(PROTOCOL));
     Some(match route.via {
-        Some(via) => builder.gateway(via).ok()?.build(),
+        Some(via) if via.is_ipv4() != route.destination.address().is_ipv4() => return None,
+        Some(via) => builder.gateway(via).build(),
         // Connections to a deleted pod fail immediately.
         None => builder.kind(RouteType::Unreachable).build(),
     })

@@ -89,7 +89,7 @@ impl Writer {
     }
 
     fn position_file(&self, log: &Log) -> PathBuf {
-        self.positions.join(format!("{:x}", Sha256::digest(log.path.as_os_str().as_encoded_bytes())))
+        self.positions.join(hex::encode(Sha256::digest(log.path.as_os_str().as_encoded_bytes())))
     }
 
     fn save(&self, log: &Log) -> io::Result<()> {

@@ -10,7 +10,7 @@ use tokio_rustls::TlsConnector;
 
 /// A client that authenticates neither side.
 pub fn connector() -> Result<TlsConnector, Error> {
-    let config = ClientConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()))
+    let config = ClientConfig::builder_with_provider(balsa_process::tls::provider())
         .with_safe_default_protocol_versions()?
         .dangerous()
         .with_custom_certificate_verifier(Arc::new(Unverified))
@@ -83,7 +83,7 @@ mod tests {
             let key = PrivateKeyDer::Pkcs8(rcgen::KeyPair::generate().unwrap().serialize_der().into());
             let chain = vec![CertificateDer::from(b"not of version 3".to_vec())];
             let certified = CertifiedKey::new(chain, ring::sign::any_supported_type(&key).unwrap());
-            let config = ServerConfig::builder_with_provider(Arc::new(ring::default_provider()))
+            let config = ServerConfig::builder_with_provider(balsa_process::tls::provider())
                 .with_protocol_versions(&[version])
                 .unwrap()
                 .with_no_client_auth()

@@ -147,7 +147,7 @@ async fn send(client: &Client, pod: &Pod, source: &PodCertificateProjection) -> 
 /// A private key as PKCS #8 PEM, and an empty signing request (DER) that proves its possession.
 fn generate(key_type: &str) -> anyhow::Result<(String, Vec<u8>)> {
     let rsa = |bits| -> anyhow::Result<KeyPair> {
-        let der = rsa::RsaPrivateKey::new(&mut rsa::rand_core::OsRng, bits)?.to_pkcs8_der()?;
+        let der = rsa::PrivateKey::new(&mut rand::rngs::SysRng, bits)?.to_pkcs8_der()?;
         Ok(KeyPair::from_pkcs8_der_and_sign_algo(&der.as_bytes().into(), &rcgen::PKCS_RSA_SHA256)?)
     };
     let key = match key_type {

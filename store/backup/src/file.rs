@@ -6,6 +6,7 @@ use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, ensure};
+use digest_io::IoWrapper;
 use sha2::{Digest as _, Sha256};
 
 use crate::scratch::{self, Scratch};
@@ -25,11 +26,11 @@ pub fn check(path: &Path) -> anyhow::Result<()> {
     let mut file = File::open(path).with_context(|| format!("cannot open {}", path.display()))?;
     let size = file.metadata()?.len();
     ensure!(has_hash(size), "{} is not a whole backup: it does not end with a hash", path.display());
-    let mut hasher = Sha256::new();
+    let mut hasher = IoWrapper(Sha256::new());
     io::copy(&mut (&mut file).take(size - HASH), &mut hasher)?;
     let mut expected = [0; HASH as usize];
     file.read_exact(&mut expected)?;
-    ensure!(hasher.finalize()[..] == expected[..], "{} is damaged: hash mismatch", path.display());
+    ensure!(hasher.0.finalize()[..] == expected[..], "{} is damaged: hash mismatch", path.display());
     Ok(())
 }
 
@@ -57,9 +58,9 @@ impl Unfinished {
     pub fn pack(&mut self, write: impl FnOnce(&File) -> io::Result<()>) -> anyhow::Result<()> {
         write(&self.file).with_context(|| format!("cannot write {}", self.target.display()))?;
         self.file.rewind()?;
-        let mut hasher = Sha256::new();
+        let mut hasher = IoWrapper(Sha256::new());
         io::copy(&mut self.file, &mut hasher)?;
-        self.append(&hasher.finalize())
+        self.append(&hasher.0.finalize())
     }
 
     /// Checks the hash, and gives the file its name.

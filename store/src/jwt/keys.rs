@@ -49,7 +49,7 @@ fn wrapped(sec1: &[u8], method: Algorithm) -> Vec<u8> {
 
 fn signing(pem: &[u8], method: Algorithm) -> anyhow::Result<EncodingKey> {
     Ok(match method.family() {
-        AlgorithmFamily::Hmac => EncodingKey::from_secret(pem),
+        AlgorithmFamily::Hmac => EncodingKey::from_secret(pem)?,
         AlgorithmFamily::Rsa => EncodingKey::from_rsa_pem(pem)?,
         AlgorithmFamily::Ec => match PrivateKeyDer::from_pem_slice(pem) {
             Ok(PrivateKeyDer::Sec1(key)) => EncodingKey::from_ec_der(&wrapped(key.secret_sec1_der(), method)),
@@ -61,7 +61,7 @@ fn signing(pem: &[u8], method: Algorithm) -> anyhow::Result<EncodingKey> {
 
 fn verifying(pem: &[u8], method: Algorithm) -> anyhow::Result<DecodingKey> {
     Ok(match method.family() {
-        AlgorithmFamily::Hmac => DecodingKey::from_secret(pem),
+        AlgorithmFamily::Hmac => DecodingKey::from_secret(pem)?,
         AlgorithmFamily::Rsa => DecodingKey::from_rsa_pem(pem)?,
         AlgorithmFamily::Ec => DecodingKey::from_ec_pem(pem)?,
         AlgorithmFamily::Ed => DecodingKey::from_ed_pem(pem)?,
@@ -71,7 +71,7 @@ fn verifying(pem: &[u8], method: Algorithm) -> anyhow::Result<DecodingKey> {
 /// The public key that belongs to a private one.
 fn public_of(signing: &EncodingKey, method: Algorithm) -> anyhow::Result<DecodingKey> {
     if method.family() == AlgorithmFamily::Ed {
-        let pair = Ed25519KeyPair::from_pkcs8_maybe_unchecked(signing.inner());
+        let pair = Ed25519KeyPair::from_pkcs8_maybe_unchecked(signing.as_bytes());
         let pair = pair.map_err(|error| anyhow::anyhow!("an unusable key: {error}"))?;
         return Ok(DecodingKey::from_ed_der(pair.public_key().as_ref()));
     }

@@ -127,7 +127,7 @@ mod tests {
     #[test]
     fn claims_must_be_there_and_a_token_without_an_end_has_none() {
         let signer = secret(b"one", Algorithm::HS256);
-        let key = jsonwebtoken::EncodingKey::from_secret(b"one");
+        let key = jsonwebtoken::EncodingKey::from_secret(b"one").unwrap();
         for (claims, expected) in [
             (serde_json::json!({"username": "a", "revision": 3}), who("a", 3)),
             (serde_json::json!({"username": "a", "revision": 3, "nbf": 2_000}), None),

@@ -170,7 +170,7 @@ impl Recording {
             self.followed.clear();
         }
         self.previous_vote = std::mem::replace(&mut self.vote, vote);
-        self.event(Subject::Election(vote.term), Event::VoteSaved, Some(vote.member).filter(|_| vote.elected));
+        self.event(Subject::Election(vote.term), Event::VoteSaved, vote.elected.then_some(vote.member));
     }
 
     /// An entry is in the log. With a subject, it is followed from now on.

@@ -71,6 +71,7 @@ fn empty_containers(network: &str, count: usize) -> Result<f64> {
 
         let removals = join_all(ids.iter().map(|id| force_remove(api, id))).await;
         api.remove_network(network).await?;
+        let starts = starts.into_iter().map(|result| result.map(drop));
         for result in created.into_iter().map(|result| result.map(drop)).chain(starts).chain(removals) {
             result?;
         }

@@ -5,7 +5,6 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, Result};
-use balsa_cluster::support::archive::hex;
 use balsa_cluster::support::files;
 use sha2::{Digest as _, Sha256};
 
@@ -54,7 +53,7 @@ fn list(root: &Path, program: &Path) -> Result<String> {
     }
     let line = |path: &PathBuf| {
         let content = fs::read(path).with_context(|| path.display().to_string())?;
-        Ok(format!("{}  {}\n", hex(&Sha256::digest(content)), path.strip_prefix(&root)?.display()))
+        Ok(format!("{}  {}\n", hex::encode(Sha256::digest(content)), path.strip_prefix(&root)?.display()))
     };
     sources.iter().map(line).collect()
 }

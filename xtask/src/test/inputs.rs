@@ -8,7 +8,6 @@ use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, Result, ensure};
-use balsa_cluster::support::archive::hex;
 use balsa_tests::tidy;
 use sha2::{Digest as _, Sha256};
 
@@ -108,7 +107,7 @@ impl Inputs {
             hash.update(format!("{path:?} {}\n", file.hash));
             files.push(file);
         }
-        Ok(Self { common: hex(&common.finalize()), sources: hex(&sources.finalize()), files })
+        Ok(Self { common: hex::encode(common.finalize()), sources: hex::encode(sources.finalize()), files })
     }
 
     /// Returns a file that differs from what [`Self::read`] saw.
@@ -130,7 +129,7 @@ impl Inputs {
                 _ => &self.sources,
             };
             let inputs = format!("{} {} {} {code}", test.title(), test.is_shortened, self.common);
-            keys.insert(test.title(), hex(&Sha256::digest(inputs)));
+            keys.insert(test.title(), hex::encode(Sha256::digest(inputs)));
         }
         Ok(keys)
     }
@@ -151,9 +150,9 @@ fn checkout_files(root: &Path) -> Vec<PathBuf> {
 fn hash_of(path: &Path) -> Result<String> {
     let mut file = File::open(path).with_context(|| format!("{}", path.display()))?;
     let is_executable = file.metadata()?.mode() & 0o100 != 0;
-    let mut hash = Sha256::new_with_prefix([u8::from(is_executable)]);
+    let mut hash = digest_io::IoWrapper(Sha256::new_with_prefix([u8::from(is_executable)]));
     std::io::copy(&mut file, &mut hash)?;
-    Ok(hex(&hash.finalize()))
+    Ok(hex::encode(hash.0.finalize()))
 }
 
 #[cfg(test)]

@@ -82,7 +82,7 @@ fn python(root: &Path) -> Result<()> {
         skip("lint of the Python files: it needs Python with venv");
         return Ok(());
     }
-    let packages = ["ruff==0.16.9", "mypy==2.3.0", "--requirement=tests/scenarios/requirements.txt"];
+    let packages = ["ruff==0.17.8", "mypy==2.5.0", "--requirement=tests/scenarios/requirements.txt"];
     run::output(tool("pip").args(["install", "--quiet"]).args(packages))?;
     let untyped = ["docs/course/example", "labs/tests/nodes", "labs/solutions/broadcast/designs", "labs/solutions/crdt/designs"];
     run::inherit(tool("ruff").args(["check", "--no-cache", "--quiet"]).args(untyped).args(PYTHON))?;

@@ -1,7 +1,5 @@
 //! What webhooks and policies need besides the request: its namespace, and its objects in the version that a rule matched.
 
-#![expect(clippy::result_large_err, reason = "ApiError is the error type of the whole API")]
-
 use balsa_api::meta::GroupVersionKind;
 use balsa_api::status::{ApiError, ApiResult};
 use serde_json::Value;

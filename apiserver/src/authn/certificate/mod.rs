@@ -99,7 +99,7 @@ fn user(leaf: &X509Certificate<'_>, der: &[u8]) -> Result<Option<Caller>, &'stat
         [Ok(uid)] if !uid.is_empty() => uid.clone_into(&mut caller.uid),
         _ => return Err("the subject has several UIDs, or an empty one"),
     }
-    let id = format!("X509SHA256={:x}", Sha256::digest(der));
+    let id = format!("X509SHA256={}", hex::encode(Sha256::digest(der)));
     caller.extra.insert("authentication.kubernetes.io/credential-id".to_owned(), vec![id]);
     Ok(Some(caller))
 }

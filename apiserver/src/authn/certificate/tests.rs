@@ -164,7 +164,7 @@ async fn the_handshake_takes_any_certificate_but_only_with_its_key() {
     let (own, other) = (make("ca until-2020", None), make("other", None));
     for version in [&version::TLS12, &version::TLS13] {
         for (holder, is_accepted) in [(&own, true), (&other, false)] {
-            let provider = Arc::new(rustls::crypto::ring::default_provider());
+            let provider = balsa_process::tls::provider();
             let key = provider.key_provider.load_private_key(holder.key.clone_key()).unwrap();
             let config = ClientConfig::builder_with_provider(provider)
                 .with_protocol_versions(&[version])

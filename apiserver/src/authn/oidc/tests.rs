@@ -70,7 +70,7 @@ fn incomplete_and_unsafe_flags_are_refused() {
 async fn mock_issuer(document: Arc<Mutex<Value>>) -> (String, String) {
     let made = rcgen::generate_simple_self_signed(["dex.localhost".to_owned()]).unwrap();
     let key = rustls::pki_types::PrivateKeyDer::Pkcs8(made.signing_key.serialize_der().into());
-    let tls = rustls::ServerConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()));
+    let tls = rustls::ServerConfig::builder_with_provider(balsa_process::tls::provider());
     let tls = tls.with_safe_default_protocol_versions().unwrap().with_no_client_auth();
     let tls = tokio_rustls::TlsAcceptor::from(Arc::new(tls.with_single_cert(vec![made.cert.der().clone()], key).unwrap()));
     let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();

@@ -3,13 +3,14 @@
 //! `nonce ‖ box` (secretbox).
 
 use aes::cipher::block_padding::Pkcs7;
-use aes::cipher::{BlockDecryptMut as _, BlockEncryptMut as _, KeyIvInit as _};
+use aes::cipher::{BlockModeDecrypt as _, BlockModeEncrypt as _, KeyIvInit as _};
 use aes::{Aes128, Aes192, Aes256};
 use aes_gcm::AesGcm;
 use aes_gcm::aead::consts::U12;
 use aes_gcm::aead::{Aead as _, KeyInit as _, Payload};
 use bytes::Bytes;
 use crypto_secretbox::XSalsa20Poly1305;
+use crypto_secretbox::aead::{Aead as _, KeyInit as _};
 use rand::Rng as _;
 
 /// What a value begins with that any provider but `identity` has sealed.
@@ -98,7 +99,7 @@ impl Cipher {
                 let iv: [u8; 16] = random();
                 let sealed = with_aes!(key, Aes => {
                     let encryptor = cbc::Encryptor::<Aes>::new_from_slices(key, &iv).map_err(|_| failed())?;
-                    encryptor.encrypt_padded_vec_mut::<Pkcs7>(plain)
+                    encryptor.encrypt_padded_vec::<Pkcs7>(plain)
                 });
                 Ok([iv.as_slice(), &sealed].concat())
             }
@@ -127,7 +128,7 @@ impl Cipher {
                 let (iv, rest) = sealed.split_first_chunk::<16>().ok_or_else(short)?;
                 with_aes!(key, Aes => {
                     let decryptor = cbc::Decryptor::<Aes>::new_from_slices(key, iv).map_err(|_| failed())?;
-                    decryptor.decrypt_padded_vec_mut::<Pkcs7>(rest).map_err(|_| failed())
+                    decryptor.decrypt_padded_vec::<Pkcs7>(rest).map_err(|_| failed())
                 })
             }
             Self::Secretbox(key) => {
@@ -212,7 +213,7 @@ mod tests {
         let whole = {
             let key = hex("2b7e151628aed2a6abf7158809cf4f3c");
             let encryptor = cbc::Encryptor::<Aes128>::new_from_slices(&key, &iv).unwrap();
-            encryptor.encrypt_padded_vec_mut::<Pkcs7>(&hex("6bc1bee22e409f96e93d7e117393172a"))
+            encryptor.encrypt_padded_vec::<Pkcs7>(&hex("6bc1bee22e409f96e93d7e117393172a"))
         };
         assert_eq!(&whole[..16], &block[..]);
         assert_eq!(cbc.open(&[iv, whole].concat(), b"").unwrap(), hex("6bc1bee22e409f96e93d7e117393172a"));

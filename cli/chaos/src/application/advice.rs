@@ -197,7 +197,7 @@ pub fn of(workload: &Workload, route: &Route, samples: &[Sample], injections: &[
     let (replaced, hung) = (failures(&[Kind::Delete, Kind::Kill]).count(), failures(&[Kind::Pause]).count());
     let quick = json!({"periodSeconds": 1, "failureThreshold": 2});
     let new_probe = |finding: String| {
-        let connects = Some(("tcpSocket", json!({"port": route.target_port}))).filter(|_| hung == 0);
+        let connects = (hung == 0).then(|| ("tcpSocket", json!({"port": route.target_port})));
         let Some((field, handler)) = route.handler(container).or(connects) else {
             return workload.advice(finding, route.needed_probe());
         };

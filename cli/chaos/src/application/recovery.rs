@@ -168,7 +168,7 @@ impl Recovery {
         let successes = &self.successes[self.successes.partition_point(|at| *at < moment.healed)..];
         let [first, .., last] = successes else { return None };
         let evidence = Recovered { after: first - moment.healed, lasted: last - first, observations: successes.len() };
-        Some(evidence).filter(|_| *last >= self.proven_at(moment))
+        (*last >= self.proven_at(moment)).then_some(evidence)
     }
 
     /// The limit runs from the last fault, and again from new trouble that comes with the termination of a deleted pod.
@@ -320,7 +320,7 @@ mod tests {
         assert_eq!(verdict("{success: 0%}", 1.0, 0, down_until(1000)), Fail);
         assert_eq!(verdict("{}", 1.0, 0, |second| Some(second % 15 != 10)), Fail);
         assert_eq!(verdict("{stableFor: 40s}", 1.0, 0, |second| Some(second < 45)), Fail);
-        assert_eq!(verdict("{}", 1.0, 0, |second| Some(true).filter(|_| second < 12)), Unknown);
+        assert_eq!(verdict("{}", 1.0, 0, |second| (second < 12).then_some(true)), Unknown);
         assert_eq!(verdict("{}", 1.0, 0, |_| None), Unknown);
     }
 

@@ -123,7 +123,7 @@ impl Replicas {
             }
         }
         parts.truncate(3);
-        Some(Trouble { text: parts.join("; "), ..trouble }).filter(|_| !parts.is_empty())
+        (!parts.is_empty()).then(|| Trouble { text: parts.join("; "), ..trouble })
     }
 }
 

@@ -63,7 +63,7 @@ pub async fn client(clients: &Clients<'_>, server: usize, writes: bool) {
     let (name, store) = &clients.stores[server];
     let client = clients.add_client(format!("{} at {name}", if writes { "writer" } else { "reader" }));
     let (mut rng, mut known) = (SmallRng::seed_from_u64(clients.seed ^ client as u64), [0; REGISTERS]);
-    for turn in 1.. {
+    for turn in 1..u64::MAX {
         let register = rng.random_range(0..REGISTERS);
         let key = format!("{}k{register}", key_prefix(clients.namespace));
         let put = Op::Put { key: key.clone(), value: format!("s{}-{turn}", server + 1), lease: 0 };

@@ -145,7 +145,7 @@ impl Writers<'_> {
                 && let Some(name) = list["items"][0]["metadata"]["name"].as_str()
                 && self.append(server, name).await
             {
-                return std::future::pending().await;
+                std::future::pending::<()>().await;
             }
         }
     }

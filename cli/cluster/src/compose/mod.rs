@@ -156,7 +156,7 @@ fn complete(layout: &Layout, services: &mut Map<String, Value>) {
     for (name, service) in services {
         let stage = image_name(&service["image"]);
         if built.insert(stage.clone()) {
-            let arguments = ["RUST=${BALSA_RUST:-rust:1.95-trixie}", "DEBIAN=${BALSA_DEBIAN:-debian:trixie-slim}"];
+            let arguments = ["RUST=${BALSA_RUST:-rust:1.100-trixie}", "DEBIAN=${BALSA_DEBIAN:-debian:trixie-slim}"];
             service["build"] = json!({"context": "..", "dockerfile": "deploy/Dockerfile", "target": stage, "args": arguments});
         }
         match dependencies(layout, name) {

@@ -28,7 +28,9 @@ pub fn heal(engine: &Engine, layout: &Layout) -> Result<()> {
     }
     let options = || Some(StopContainerOptionsBuilder::default().t(HEALING_SECONDS).build());
     engine.call("cannot heal the faults", async |api| {
-        try_join_all(injectors.iter().map(async |id| ignore_missing(api.stop_container(id, options()).await))).await.map(drop)
+        try_join_all(injectors.iter().map(async |id| ignore_missing(api.stop_container(id, options()).await.map(drop))))
+            .await
+            .map(drop)
     })
 }
 

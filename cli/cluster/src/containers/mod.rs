@@ -182,11 +182,11 @@ async fn start_one(api: &Api, container: &Wanted, is_new: bool) -> Result<(), En
     if is_new {
         create().await?;
     }
-    match api.start_container(name, None).await {
+    match api.start_container(name, None).await.map(drop) {
         Err(error) if is_left_behind(&error) => {
             stop_and_remove(api, name).await?;
             create().await?;
-            api.start_container(name, None).await
+            api.start_container(name, None).await.map(drop)
         }
         started => started,
     }

@@ -25,7 +25,7 @@ async fn stop(api: &Api, id: &str, limit: Duration) -> Result<(), EngineError> {
     let limit = i32::try_from(limit.as_secs()).unwrap_or(i32::MAX);
     let own = api.inspect_container(id, None).await?.config.and_then(|config| config.stop_timeout?.try_into().ok());
     let options = StopContainerOptionsBuilder::default().t(own.map_or(limit, |own: i32| own.clamp(0, limit))).build();
-    api.stop_container(id, Some(options)).await
+    api.stop_container(id, Some(options)).await.map(drop)
 }
 
 /// Those that the engine refuses are tried again after the others.

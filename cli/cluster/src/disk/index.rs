@@ -51,7 +51,7 @@ impl Index {
     }
 
     fn link(&self, name: &str, folder: &Path) -> PathBuf {
-        let hash = format!("{:x}", Sha256::digest(folder.as_os_str().as_encoded_bytes()));
+        let hash = hex::encode(Sha256::digest(folder.as_os_str().as_encoded_bytes()));
         self.0.join(LINKS).join(format!("{name}.{}", &hash[..12]))
     }
 

@@ -7,8 +7,6 @@ use std::sync::OnceLock;
 use balsa_host::run;
 use sha2::{Digest as _, Sha256};
 
-use crate::support::archive::hex;
-
 /// Fetches, configures and compiles it.
 const SCRIPT: &str = include_str!("../../../../deploy/busybox.sh");
 
@@ -35,7 +33,7 @@ impl Built {
 
 /// Where it is kept: another script makes another program.
 fn folder(home: &Path) -> PathBuf {
-    let digest = hex(&Sha256::digest(SCRIPT));
+    let digest = hex::encode(Sha256::digest(SCRIPT));
     home.join(".cache/balsa").join(format!("busybox-{}-{}", &digest[..12], std::env::consts::ARCH))
 }
 

@@ -122,7 +122,7 @@ impl Endpoint {
         else {
             return Ok(Self::unix(local_socket()));
         };
-        let id = format!("{:x}", Sha256::digest(&name));
+        let id = hex::encode(Sha256::digest(&name));
         let context = json(&folder.join("contexts/meta").join(&id).join("meta.json"))?.unwrap_or_default();
         let engine = &context["Endpoints"]["docker"];
         let host = engine["Host"].as_str().filter(|host| !host.is_empty());
@@ -217,7 +217,7 @@ mod tests {
         write("config.json", "\u{feff}{\"currentContext\": \"vm\"}\r\n");
         assert_eq!(find(&[]), "the Docker context \"vm\" names no engine: choose another with `docker context use`");
         write(
-            &format!("contexts/meta/{:x}/meta.json", Sha256::digest("vm")),
+            &format!("contexts/meta/{}/meta.json", hex::encode(Sha256::digest("vm"))),
             r#"{"Endpoints": {"docker": {"Host": "unix:///vm.sock"}}}"#,
         );
         assert_eq!(find(&[]), "unix:///vm.sock (context vm)");

@@ -20,7 +20,7 @@ use sha2::{Digest as _, Sha256};
 use crate::docker::carried::{self, About, Carried};
 use crate::docker::engine::{Engine, Made};
 use crate::docker::tools::{self, Tools, is_static, libraries_of, own_program};
-use crate::support::archive::{Builder, hex};
+use crate::support::archive::Builder;
 use crate::support::{files, system};
 
 /// The services of a cluster. Each is this program under the name `balsa-SERVICE`, and has an image.
@@ -56,7 +56,7 @@ fn carried_program() -> Result<Option<Carried>> {
 /// The tag of this installation's images: its version, and a hash of the program's path.
 pub fn own_tag() -> String {
     let path = own_path().unwrap_or_default();
-    format!("{}-{}", env!("CARGO_PKG_VERSION"), &hex(&Sha256::digest(path.as_os_str().as_encoded_bytes()))[..8])
+    format!("{}-{}", env!("CARGO_PKG_VERSION"), &hex::encode(Sha256::digest(path.as_os_str().as_encoded_bytes()))[..8])
 }
 
 /// The image of short-lived containers that run this program's own verbs.
@@ -73,7 +73,7 @@ fn build_id() -> Option<String> {
     }
     let mut start = [0; 4096];
     std::fs::File::open(std::env::current_exe().ok()?).ok()?.read_exact(&mut start).ok()?;
-    start.windows(NOTE.len() + 20).find_map(|window| window.strip_prefix(NOTE)).map(hex)
+    start.windows(NOTE.len() + 20).find_map(|window| window.strip_prefix(NOTE)).map(hex::encode)
 }
 
 /// Makes the images unless [`helper_image`] has this program. That is quicker than [`make`], which may read and hash all of it.
@@ -90,7 +90,7 @@ fn sources(say: &dyn Fn(&str)) -> Result<Option<String>> {
     // The build id of a carried program covers its tools.
     let is_carried = carried::REQUIRED_VERSION.get().is_some();
     let tools = if is_carried { String::new() } else { tools::identify(&own_path()?, say)? };
-    let roots = hex(&Sha256::digest(root_certificates().unwrap_or_default()));
+    let roots = hex::encode(Sha256::digest(root_certificates().unwrap_or_default()));
     Ok(Some(format!("{build} {tools} {roots}")))
 }
 
@@ -133,7 +133,7 @@ impl Layer {
     fn of(files: Builder) -> Result<Self> {
         let tar = files.finish()?;
         // On processors without SHA instructions, ring is several times as fast as sha2.
-        let digest = hex(ring::digest::digest(&ring::digest::SHA256, &tar).as_ref());
+        let digest = hex::encode(ring::digest::digest(&ring::digest::SHA256, &tar));
         Ok(Self { tar: tar.into(), digest })
     }
 }
@@ -158,7 +158,7 @@ impl<'l> Image<'l> {
     /// The image's configuration and its fingerprint.
     fn config(&self) -> (String, String) {
         let digests: Vec<String> = self.layers.iter().map(|layer| format!("sha256:{}", layer.digest)).collect();
-        let fingerprint = hex(&Sha256::digest(format!("{} {}", self.run, digests.join(" "))));
+        let fingerprint = hex::encode(Sha256::digest(format!("{} {}", self.run, digests.join(" "))));
         let mut run = self.run.clone();
         run["Labels"][FINGERPRINT] = json!(fingerprint);
         let history: Vec<Value> = digests.iter().map(|_| json!({"created": EPOCH, "created_by": "balsa"})).collect();
@@ -204,7 +204,7 @@ fn archive(images: &[&Image<'_>]) -> Result<Vec<Bytes>> {
             }
         }
         let (config, _) = image.config();
-        let path = format!("{}.json", hex(&Sha256::digest(&config)));
+        let path = format!("{}.json", hex::encode(Sha256::digest(&config)));
         add(&path, config.into())?;
         let layers: Vec<String> = image.layers.iter().map(|layer| layer_path(layer)).collect();
         // Podman would put a name without a registry below `localhost`.
@@ -315,8 +315,11 @@ fn own_pause() -> Result<&'static [u8]> {
 
 /// The file for a package without services, from a static program of this build that has its tools embedded.
 pub fn pack_carried(program: &[u8], version: &str) -> Result<Vec<u8>> {
-    let about =
-        About { version: version.to_owned(), architecture: architecture().to_owned(), build: hex(&Sha256::digest(program)) };
+    let about = About {
+        version: version.to_owned(),
+        architecture: architecture().to_owned(),
+        build: hex::encode(Sha256::digest(program)),
+    };
     carried::pack(&about, program, own_pause()?)
 }
 
@@ -432,8 +435,6 @@ fn share(engine: &Engine, image: &str, repository: &str, replaced: &[String]) ->
 
 #[cfg(test)]
 mod tests {
-    use std::io::Read as _;
-
     use super::*;
 
     #[test]

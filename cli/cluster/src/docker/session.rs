@@ -97,7 +97,7 @@ impl Session {
         let started = async {
             let options = AttachContainerOptionsBuilder::default().stream(true).stdin(true).stdout(true).stderr(true).build();
             let streams = api.attach_container(&id, Some(options)).await?;
-            api.start_container(&id, None).await.map(|()| streams)
+            api.start_container(&id, None).await.map(|_| streams)
         };
         let streams = match started.await {
             Ok(streams) => streams,

@@ -16,7 +16,7 @@ use balsa_host::run;
 use sha2::{Digest as _, Sha256};
 
 use crate::docker::busybox;
-use crate::support::archive::{Builder, gzip, hex};
+use crate::support::archive::{Builder, gzip};
 
 /// Ends a program that carries tools; before it stands their size.
 const MARK: &[u8; 16] = b"balsa-tools-v1\0\n";
@@ -153,7 +153,7 @@ fn embedded_checksum(program: &Path) -> Result<Option<String>> {
     let file = std::fs::File::open(program)?;
     let offset = file.metadata()?.len().saturating_sub(end.len() as u64);
     file.read_exact_at(&mut end, offset)?;
-    Ok(end.strip_suffix(MARK).map(hex))
+    Ok(end.strip_suffix(MARK).map(hex::encode))
 }
 
 /// Those that this program carries, else this machine's, which are installed where they are missing and this user may.
@@ -185,7 +185,7 @@ fn sizes_and_times(files: impl Iterator<Item = PathBuf>) -> Result<String> {
         let found = std::fs::metadata(&file).with_context(|| file.display().to_string())?;
         hash.update(format!("{} {}.{}\n", found.len(), found.mtime(), found.mtime_nsec()));
     }
-    Ok(hex(&hash.finalize()))
+    Ok(hex::encode(hash.finalize()))
 }
 
 /// Where this machine has the tools.

@@ -50,7 +50,7 @@ fn copy(content: String, from: Option<&str>) -> CopiedFile {
     let document = yaml(&content);
     let is_written = |start: &str| document.as_object().is_some_and(|fields| fields.keys().any(|name| name.starts_with(start)));
     let replaces = NODE_DEFAULTS.iter().filter(|(_, start)| is_written(start)).map(|(flag, _)| (*flag).to_owned()).collect();
-    CopiedFile { sha256: format!("{:x}", Sha256::digest(&content)), from: from.map(Into::into), replaces, content: Some(content) }
+    CopiedFile { sha256: hex::encode(Sha256::digest(&content)), from: from.map(Into::into), replaces, content: Some(content) }
 }
 
 /// The text of a file: as it was just read, from the state, or from the original if that is unchanged.

@@ -71,7 +71,7 @@ pub fn reset(engine: &Engine, layout: &Layout, failures: &[Failure]) {
         // What still fails is reported by the wait for it.
         let _best_effort = engine.block_on(async |api| match failure.state {
             failures::State::Paused => api.unpause_container(&name).await,
-            failures::State::Restarting => api.stop_container(&name, None).await,
+            failures::State::Restarting => api.stop_container(&name, None).await.map(drop),
             failures::State::Disconnected => force_remove(api, &name).await,
             failures::State::Missing | failures::State::Stopped => Ok(()),
         });

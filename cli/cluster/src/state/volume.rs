@@ -77,7 +77,7 @@ pub fn is_copy(folder: &Path) -> bool {
 fn mark<'c>(engine: &Engine, containers: impl Iterator<Item = &'c Container>) -> String {
     let mut ids: Vec<&str> = containers.map(|container| container.id.as_str()).collect();
     ids.sort_unstable();
-    format!("{}\n{:x}\n", engine.info.id.as_deref().unwrap_or_default(), Sha256::digest(ids.concat()))
+    format!("{}\n{}\n", engine.info.id.as_deref().unwrap_or_default(), hex::encode(Sha256::digest(ids.concat())))
 }
 
 /// Whether the copy in a folder was read from this engine.

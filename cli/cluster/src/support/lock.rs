@@ -29,7 +29,7 @@ pub fn claims() -> Result<Lock> {
 
 /// Says so where it has to wait for more than a moment.
 fn take(subject: &str) -> Result<Lock> {
-    let name = format!("balsa-{:x}", Sha256::digest(subject));
+    let name = format!("balsa-{}", hex::encode(Sha256::digest(subject)));
     let (started, mut announced) = (Instant::now(), false);
     loop {
         if let Some(held) = system::try_lock(&name).with_context(|| format!("cannot lock {subject}"))? {

@@ -56,7 +56,7 @@ pub fn create_from(object: &Object, namespace: &str) -> String {
     let mut manifest = object.json().clone();
     let version = format!("{}/{}", object.resource.group, object.resource.version);
     let old = manifest["metadata"].take();
-    let namespace = Some(namespace).filter(|_| object.resource.is_namespaced);
+    let namespace = object.resource.is_namespaced.then_some(namespace);
     let metadata =
         json!({"name": old["name"], "namespace": namespace, "labels": old["labels"], "annotations": old["annotations"]});
     let head = json!({"apiVersion": version.trim_start_matches('/'), "kind": object.resource.kind, "metadata": metadata, "status": null});

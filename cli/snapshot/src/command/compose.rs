@@ -27,7 +27,10 @@ pub fn stop(engine: &Engine, layout: &Layout) -> Result<()> {
     let all = containers::as_present(services(engine, layout)?);
     for (index, wave) in stop_waves(all.iter()).into_iter().enumerate() {
         engine.call("cannot stop the containers", async |api| {
-            try_join_all(wave.iter().map(async |container| ignore_missing(api.stop_container(&container.id, None).await))).await
+            try_join_all(
+                wave.iter().map(async |container| ignore_missing(api.stop_container(&container.id, None).await.map(drop))),
+            )
+            .await
         })?;
         // The agents are in the first wave.
         if index == 0 {
@@ -41,7 +44,10 @@ pub fn start(engine: &Engine, layout: &Layout) -> Result<()> {
     let all = containers::as_present(services(engine, layout)?);
     for wave in stop_waves(all.iter()).into_iter().rev() {
         engine.call("cannot start the containers", async |api| {
-            try_join_all(wave.iter().map(async |container| ignore_missing(api.start_container(&container.id, None).await))).await
+            try_join_all(
+                wave.iter().map(async |container| ignore_missing(api.start_container(&container.id, None).await.map(drop))),
+            )
+            .await
         })?;
     }
     Ok(())

@@ -39,7 +39,7 @@ pub fn describe(path: &Path) -> Vec<String> {
         paths.sort();
         lines.extend(paths.iter().flat_map(|path| describe(path)).map(|line| format!("  {line}")));
     } else if metadata.is_file() {
-        lines.push(format!("{:x}", Sha256::digest(fs::read(path).unwrap())));
+        lines.push(hex::encode(Sha256::digest(fs::read(path).unwrap())));
     } else {
         lines.push(format!("{:?}", fs::read_link(path).ok()));
     }

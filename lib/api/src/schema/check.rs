@@ -285,7 +285,7 @@ impl Walk {
             Err(error) => {
                 use base64::DecodeError::{InvalidByte, InvalidLastSymbol};
                 let at = match error {
-                    InvalidByte(at, _) | InvalidLastSymbol(at, _) => at,
+                    InvalidByte(at, _) | InvalidLastSymbol { offset: at, .. } => at,
                     _ => clean.len() / 4 * 4,
                 };
                 Err(TypeMismatch(format!("illegal base64 data at input byte {at}")))

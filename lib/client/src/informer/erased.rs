@@ -40,7 +40,6 @@ pub(super) fn is_unreadable(object: &Erased) -> bool {
     object.is::<Unreadable>()
 }
 
-#[allow(clippy::result_large_err, reason = "the error of every call of the client")]
 pub(super) fn decode<K: Decode>(object: &wire::Object) -> Result<Erased> {
     let error = match panic::catch(Unit::Decoder, || decode_object::<K>(object)) {
         Ok(Ok(decoded)) => return Ok(Arc::new(decoded)),

@@ -8,6 +8,7 @@ use std::net::{IpAddr, Ipv4Addr};
 use anyhow::{Context as _, Result, anyhow};
 use balsa_api::cidr::{Cidr, Family};
 use futures::TryStreamExt as _;
+use rtnetlink::packet_route::address::AddressAttribute;
 use rtnetlink::packet_route::link::{LinkAttribute, LinkLayerType};
 
 use crate::routes::{self, Route};
@@ -31,9 +32,10 @@ fn lost(address: Ipv4Addr) -> String {
 impl Uplink {
     pub async fn find(address: Ipv4Addr) -> Result<Self> {
         let handle = routes::connect().map_err(|error| anyhow!(error))?;
-        let found: Vec<_> = handle.address().get().set_address_filter(address.into()).execute().try_collect().await?;
-        let header = &found.first().with_context(|| lost(address))?.header;
-        let links: Vec<_> = handle.link().get().match_index(header.index).execute().try_collect().await?;
+        let found: Vec<_> = handle.address().dump().execute().try_collect().await?;
+        let local = AddressAttribute::Local(address.into());
+        let header = &found.iter().find(|message| message.attributes.contains(&local)).with_context(|| lost(address))?.header;
+        let links: Vec<_> = handle.link().dump().match_ifindex(header.index).execute().try_collect().await?;
         let mut attributes = links.iter().flat_map(|link| &link.attributes);
         let mtu = attributes.find_map(|attribute| if let LinkAttribute::Mtu(mtu) = attribute { Some(*mtu) } else { None });
         // A VPN's interface has a subnet too, but carries only its peers' own addresses.

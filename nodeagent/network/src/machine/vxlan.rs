@@ -9,7 +9,7 @@ use balsa_api::machines::VXLAN_PORT;
 use futures::TryStreamExt as _;
 use rtnetlink::packet_route::link::LinkAttribute;
 use rtnetlink::packet_route::neighbour::NeighbourFlags;
-use rtnetlink::{Handle, LinkVxlan};
+use rtnetlink::{Handle, LinkVxlan, NeighbourMessageBuilder, packet_route::AddressFamily};
 
 use super::Uplink;
 use crate::{Peer, routes};
@@ -27,7 +27,7 @@ fn mac(node: IpAddr) -> Vec<u8> {
 
 /// Whether the device exists and was made for this address of the node.
 async fn is_current(handle: &Handle, uplink: Uplink) -> bool {
-    let mut links = Box::pin(handle.link().get().match_name(DEVICE.to_owned()).execute());
+    let mut links = Box::pin(handle.link().dump().match_name(DEVICE.to_owned()).execute());
     let link = links.try_next().await.ok().flatten();
     link.is_some_and(|link| link.attributes.contains(&LinkAttribute::Address(mac(uplink.address.into()))))
 }
@@ -46,12 +46,14 @@ pub async fn connect(uplink: Uplink, own: Cidr, peers: &[Peer]) -> Result<Option
     }
     let index = routes::link_index(&handle, DEVICE).await.context("the VXLAN device is gone")?;
     if !routes::own_addresses(&handle).await.map_err(|error| anyhow!(error))?.contains(&own.address()) {
-        handle.address().add(index, own.address(), 32).execute().await?;
+        handle.address().add_ip(index, own.address(), 32).execute().await?;
     }
     for Peer { pod_cidr, node_ip } in peers {
-        let (mac, neighbours) = (mac(*node_ip), handle.neighbours());
-        neighbours.add(index, pod_cidr.address()).link_layer_address(&mac).replace().execute().await?;
-        neighbours.add_bridge(index, &mac).flags(NeighbourFlags::Own).destination(*node_ip).replace().execute().await?;
+        let mac = mac(*node_ip);
+        let entry = |address| NeighbourMessageBuilder::new().ifindex(index).destination(address).link_layer_address(&mac);
+        handle.neighbour().replace(entry(pod_cidr.address()).build()).execute().await?;
+        let forwarding = entry(*node_ip).family(AddressFamily::Bridge).flags(NeighbourFlags::Own);
+        handle.neighbour().replace(forwarding.build()).execute().await?;
     }
     Ok(Some(index))
 }

@@ -12,10 +12,10 @@ use balsa_api::cidr::Cidr;
 use futures::TryStreamExt as _;
 use nix::ifaddrs::getifaddrs;
 use nix::sys::socket::{AddressFamily, LinkAddr, MsgFlags, SockFlag, SockType, sendto, socket};
-use rtnetlink::Handle;
 use rtnetlink::packet_route::AddressFamily::Inet6;
-use rtnetlink::packet_route::address::{AddressAttribute, CacheInfo};
+use rtnetlink::packet_route::address::AddressAttribute;
 use rtnetlink::packet_route::neighbour::{NeighbourAddress, NeighbourAttribute, NeighbourFlags};
+use rtnetlink::{AddressMessageBuilder, Handle, NeighbourMessageBuilder};
 
 use crate::{routes, sysctl};
 
@@ -55,7 +55,7 @@ fn uplink(range: Cidr) -> Result<(String, LinkAddr)> {
 async fn hold(handle: &Handle, wanted: &BTreeSet<IpAddr>, range: Cidr) -> Result<()> {
     let loopback = routes::link_index(handle, "lo").await.context("no loopback interface")?;
     let mut held = BTreeSet::new();
-    for message in handle.address().get().set_link_index_filter(loopback).execute().try_collect::<Vec<_>>().await? {
+    for message in handle.address().dump().match_ifindex(loopback).execute().try_collect::<Vec<_>>().await? {
         let own = message.attributes.iter().find_map(|attribute| match attribute {
             AddressAttribute::Local(own) if range.contains(*own) => Some(*own),
             _ => None,
@@ -66,11 +66,9 @@ async fn hold(handle: &Handle, wanted: &BTreeSet<IpAddr>, range: Cidr) -> Result
         }
     }
     for address in wanted {
-        let mut request = handle.address().add(loopback, *address, 32).replace();
-        let mut lifetime = CacheInfo::default();
-        (lifetime.ifa_preferred, lifetime.ifa_valid) = (LIFETIME, LIFETIME);
-        request.message_mut().attributes.push(AddressAttribute::CacheInfo(lifetime));
-        request.execute().await?;
+        let message =
+            AddressMessageBuilder::<IpAddr>::new().ifindex(loopback).address(*address, 32).lifetimes(LIFETIME, LIFETIME);
+        handle.address().replace(message.build()).execute().await?;
         if let (IpAddr::V4(new), false) = (address, held.contains(address)) {
             tell_neighbours(*new, uplink(range)?.1)?;
         }
@@ -90,19 +88,20 @@ fn tell_neighbours(address: Ipv4Addr, link: LinkAddr) -> Result<()> {
 }
 
 async fn proxy(handle: &Handle, wanted: &BTreeSet<IpAddr>, range: Cidr) -> Result<()> {
-    for message in handle.neighbours().get().proxies().set_address_family(Inet6).execute().try_collect::<Vec<_>>().await? {
+    for message in handle.neighbour().dump().proxy().match_family(Inet6).execute().try_collect::<Vec<_>>().await? {
         let is_stale = |attribute: &NeighbourAttribute| {
             matches!(attribute, NeighbourAttribute::Destination(NeighbourAddress::Inet6(own))
                 if range.contains((*own).into()) && !wanted.contains(&(*own).into()))
         };
         if message.attributes.iter().any(is_stale) {
-            handle.neighbours().del(message).execute().await?;
+            handle.neighbour().del(message).execute().await?;
         }
     }
     for address in wanted {
         let (name, link) = uplink(range)?;
         sysctl::proxy_neighbours(&name);
-        handle.neighbours().add(link.ifindex().try_into()?, *address).flags(NeighbourFlags::Proxy).replace().execute().await?;
+        let entry = NeighbourMessageBuilder::new().ifindex(link.ifindex().try_into()?).destination(*address);
+        handle.neighbour().replace(entry.flags(NeighbourFlags::Proxy).build()).execute().await?;
     }
     Ok(())
 }

@@ -18,7 +18,6 @@ use super::{PKI, deploy, token, up};
 use crate::bed::Bed;
 
 /// Shown also when the test passes.
-#[expect(clippy::explicit_write, reason = "the test harness captures eprintln")]
 fn report(text: &str) {
     writeln!(std::io::stderr(), "{text}").unwrap();
 }

@@ -174,7 +174,7 @@ impl Memory {
         let file =
             File::options().read(true).write(true).open(format!("/proc/{thread}/mem")).context("cannot open its memory")?;
         let vector: Vec<u64> = words(&fs::read(format!("/proc/{thread}/auxv"))?).collect();
-        let value = |key| vector.chunks_exact(2).find(|pair| pair[0] == key).map(|pair| pair[1]);
+        let value = |key| vector.as_chunks::<2>().0.iter().find(|pair| pair[0] == key).map(|pair| pair[1]);
         let vdso =
             value(libc::AT_SYSINFO_EHDR).ok_or_else(|| Unsupported("it is not a 64-bit program with a vDSO".to_owned()))?;
         let reading = value(libc::AT_EXECFN).and_then(|path| last_word_of_stack(&file, path));

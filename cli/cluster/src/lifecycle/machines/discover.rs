@@ -17,7 +17,7 @@ const TIMEOUT: Duration = Duration::from_secs(4);
 
 /// Of a certificate in DER.
 pub fn hash(certificate: &[u8]) -> String {
-    format!("sha256:{:x}", Sha256::digest(certificate))
+    format!("sha256:{}", hex::encode(Sha256::digest(certificate)))
 }
 
 fn v4(address: std::net::SocketAddr) -> Option<Ipv4Addr> {

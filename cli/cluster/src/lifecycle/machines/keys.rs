@@ -10,7 +10,6 @@ use sha2::{Digest as _, Sha256};
 use crate::definition::layout::Layout;
 use crate::definition::machine::STORE_CLIENT;
 use crate::disk::pki::read;
-use crate::support::archive::hex;
 
 /// Texts by their path below `pki`.
 pub type Files = BTreeMap<String, String>;
@@ -41,7 +40,7 @@ fn cipher(key: &str) -> Result<(LessSafeKey, Nonce)> {
 
 /// A new key, and the files encrypted with it.
 pub fn encrypt(files: &Files) -> Result<(String, Vec<u8>)> {
-    let (key, mut text) = (hex(&rand::random::<[u8; 32]>()), serde_json::to_vec(files)?);
+    let (key, mut text) = (hex::encode(rand::random::<[u8; 32]>()), serde_json::to_vec(files)?);
     let (cipher, nonce) = cipher(&key)?;
     cipher.seal_in_place_append_tag(nonce, Aad::empty(), &mut text).map_err(|_| anyhow!("cannot encrypt the keys"))?;
     Ok((key, text))

@@ -79,7 +79,8 @@ fn variable_duplicate(container: &Container) -> Option<Finding> {
 fn password_of<'a>(container: &Container<'a>, server: &'a Object) -> Option<(&'a Object, Setting<'a>)> {
     let variables = list!(server, Pod.spec.containers).iter().flat_map(|spec| settings::variables(container.cx, server, spec));
     let mut passwords = variables.filter(|one| one.is_password() && !one.name.contains("ROOT"));
-    Some((server, passwords.next()?)).filter(|_| passwords.next().is_none())
+    let password = passwords.next()?;
+    passwords.next().is_none().then_some((server, password))
 }
 
 pub fn login_rejected(container: &Container) -> Option<Finding> {

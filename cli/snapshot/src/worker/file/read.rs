@@ -106,7 +106,7 @@ impl Unpacker {
         for entry in entries {
             let mut entry = entry?;
             if entry.path()? == Path::new(CHECKSUM) {
-                let expected = format!("{:x}", meter.hash.take().finalize());
+                let expected = hex::encode(meter.hash.take().finalize());
                 let mut found = String::new();
                 entry.take(expected.len() as u64).read_to_string(&mut found)?;
                 ensure!(found == expected, "its checksum does not match");

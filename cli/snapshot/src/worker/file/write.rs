@@ -72,7 +72,7 @@ impl<'a> Writer<'a> {
     pub fn end(mut self) -> Result<()> {
         let header = header(CHECKSUM, 2 * Sha256::output_size())?;
         let hash = self.archive.get_ref().hash.clone().chain_update(header.as_bytes()).finalize();
-        self.archive.append(&header, format!("{hash:x}").as_bytes())?;
+        self.archive.append(&header, hex::encode(hash).as_bytes())?;
         let encoder = self.archive.into_inner()?.compressed.into_inner().map_err(io::IntoInnerError::into_error)?;
         Ok(encoder.finish()?.flush()?)
     }

@@ -2,12 +2,11 @@
 //!
 //! `ring` checks the usual ones, because it is many times faster. RustCrypto's crates check those that it lacks.
 
-use p256::ecdsa::signature::hazmat::PrehashVerifier as _;
 use ring::digest;
 use ring::signature::{self, UnparsedPublicKey, VerificationAlgorithm};
 use rsa::pkcs1::DecodeRsaPublicKey as _;
 use rsa::traits::PublicKeyParts as _;
-use rsa::{Pkcs1v15Sign, Pss, RsaPublicKey};
+use rsa::{Pkcs1v15Sign, Pss, PublicKey};
 use sha2::{Sha256, Sha384, Sha512};
 use x509_parser::certification_request::X509CertificationRequest;
 use x509_parser::oid_registry::{OID_KEY_TYPE_EC_PUBLIC_KEY, OID_PKCS1_RSAENCRYPTION, OID_SIG_ED25519};
@@ -130,21 +129,23 @@ impl Signed<'_> {
     fn by_rsa_pss(&self, hash: Hash) -> bool {
         match hash {
             Hash::Sha1 => false,
-            Hash::Sha256 => self.by(&signature::RSA_PSS_2048_8192_SHA256) || self.by_short_rsa(Pss::new::<Sha256>(), hash),
-            Hash::Sha384 => self.by(&signature::RSA_PSS_2048_8192_SHA384) || self.by_short_rsa(Pss::new::<Sha384>(), hash),
-            Hash::Sha512 => self.by(&signature::RSA_PSS_2048_8192_SHA512) || self.by_short_rsa(Pss::new::<Sha512>(), hash),
+            Hash::Sha256 => self.by(&signature::RSA_PSS_2048_8192_SHA256) || self.by_short_rsa(Pss::<Sha256>::new(), hash),
+            Hash::Sha384 => self.by(&signature::RSA_PSS_2048_8192_SHA384) || self.by_short_rsa(Pss::<Sha384>::new(), hash),
+            Hash::Sha512 => self.by(&signature::RSA_PSS_2048_8192_SHA512) || self.by_short_rsa(Pss::<Sha512>::new(), hash),
         }
     }
 
     /// With a key that is too short for `ring`, and long enough for Go.
     fn by_short_rsa(&self, scheme: impl rsa::traits::SignatureScheme, hash: Hash) -> bool {
-        let key = RsaPublicKey::from_pkcs1_der(self.key).ok().filter(|key| (1024..2048).contains(&key.n().bits()));
+        let key = PublicKey::from_pkcs1_der(self.key).ok().filter(|key| (1024..2048).contains(&key.n().bit_width()));
         key.is_some_and(|key| key.verify(scheme, hash.of(self.message).as_ref(), self.signature).is_ok())
     }
 
     fn by_ecdsa(&self, curve: &str, hash: Hash) -> bool {
         macro_rules! on_curve {
             ($curve:ident) => {{
+                use $curve::ecdsa::signature::hazmat::PrehashVerifier as _;
+
                 // These crates refuse a digest of less than half the curve's size, such as OpenSSL's default for P-521.
                 // Leading zeros do not change its value.
                 let digest = hash.of(self.message);
