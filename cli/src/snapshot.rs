@@ -99,6 +99,7 @@ pub fn snapshot(verb: Verb) -> Result<()> {
         Verb::Export { name, file } => {
             transfer::export(&name, &file)?;
             done!("Wrote {}. It holds the cluster's Secrets, and only you can read it.", file.display());
+            say!("Not in a file: the nodes' private files, and so the data that pods keep in host paths.");
         }
         Verb::Import { file, name, allow_host_access } => {
             let name = transfer::import(&file, name, allow_host_access)?.name;

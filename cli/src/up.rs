@@ -25,6 +25,9 @@ pub struct Options {
     /// Create it as a clone of this snapshot, on its own ports.
     #[arg(long, value_name = "SNAPSHOT", conflicts_with_all = ["keep_side", "recover_from", "restore_store"])]
     from: Option<String>,
+    /// With --from: put this node-local claim on a chaos disk, so that it can lose power. Repeatable.
+    #[arg(long, value_name = "NAMESPACE/CLAIM", requires = "from")]
+    chaos_claim: Vec<String>,
     /// Check the flags and --config as for a new cluster, print them as a config file, and start nothing.
     #[arg(long, conflicts_with_all = ["from", "advertise"])]
     dry_run: bool,
@@ -43,7 +46,8 @@ pub fn up(options: &Options) -> Result<()> {
     }
     let _activity = progress::begin("starting the cluster");
     let (layout, took) = match &options.from {
-        Some(snapshot) => restore(Action::Clone(snapshot), &options.up, check_cni).map(|clone| (clone.layout, clone.took))?,
+        Some(snapshot) => restore(Action::Clone(snapshot, &options.chaos_claim), &options.up, check_cni)
+            .map(|clone| (clone.layout, clone.took))?,
         None => up::up(&options.up, check_cni)?,
     };
     if layout.is_worker() {

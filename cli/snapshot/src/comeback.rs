@@ -35,8 +35,8 @@ pub struct Comeback {
 }
 
 impl Comeback {
-    /// `saved` is by UID; `pods` are all that exist now.
-    pub fn of(saved: &BTreeMap<String, Saved>, pods: &[Pod]) -> Self {
+    /// `saved` is by UID; `pods` are all that exist now. `replicas` says how many a controller wants, by its UID.
+    pub fn of(saved: &BTreeMap<String, Saved>, pods: &[Pod], replicas: &BTreeMap<String, i32>) -> Self {
         let mut present = BTreeMap::new();
         let mut replacements: BTreeMap<&String, Vec<&Pod>> = BTreeMap::new();
         for pod in pods {
@@ -49,12 +49,20 @@ impl Comeback {
         // Ready ones are taken first: the others may not have been Ready in the snapshot either.
         replacements.values_mut().for_each(|pods| pods.sort_by_key(|pod| is_ready(*pod)));
 
+        let mut missing = replicas.clone();
+        for uid in pods.iter().filter(|pod| !has_ended(pod)).filter_map(controller) {
+            missing.entry(uid.clone()).and_modify(|count| *count -= 1);
+        }
+
         let mut comeback = Self::default();
         for (uid, saved) in saved {
             let own = present.get(uid).copied();
             let replacement = || replacements.get_mut(saved.controller.as_ref()?)?.pop();
             match own.filter(|pod| !has_ended(pod)).or_else(replacement) {
                 Some(pod) => comeback.add_live(saved, pod),
+                None if saved.controller.as_ref().and_then(|uid| missing.get(uid)).is_some_and(|count| *count > 0) => {
+                    comeback.awaited.insert(format!("a replacement of {}", saved.name));
+                }
                 None => comeback.add_ended(saved, own.and_then(|pod| pod.status.as_ref()?.phase.as_deref())),
             }
         }
@@ -134,7 +142,7 @@ mod tests {
     fn outcome(is_controlled: bool, now: &[[&str; 3]]) -> String {
         let saved = [("a".to_owned(), Saved::new(&pod("a", "old", "Ready", is_controlled)))].into();
         let pods = Vec::from_iter(now.iter().map(|[name, container, state]| pod(name, container, state, is_controlled)));
-        let Comeback { ready, awaited, failed, ended } = Comeback::of(&saved, &pods);
+        let Comeback { ready, awaited, failed, ended } = Comeback::of(&saved, &pods, &BTreeMap::new());
         let ready = ready.into_iter().map(|(name, _)| name).collect();
         let groups = [("ready", ready), ("awaited", awaited), ("failed", failed), ("ended", ended)];
         groups.iter().flat_map(|(group, names)| names.iter().map(move |name| format!("{group} {name}"))).collect()
@@ -152,6 +160,13 @@ mod tests {
         assert_eq!(outcome(false, &[["a", "new", "Succeeded"]]), "ended a");
         assert_eq!(outcome(false, &[["a", "new", "Failed"]]), "failed a (failed)");
         assert_eq!(outcome(false, &[["b", "new", "Ready"]]), "failed a (deleted)");
+    }
+
+    #[test]
+    fn a_deleted_pod_is_awaited_while_its_controller_lacks_one() {
+        let saved = [("a".to_owned(), Saved::new(&pod("a", "old", "Ready", true)))].into();
+        let awaited = |replicas| Comeback::of(&saved, &[], &[("set".to_owned(), replicas)].into()).awaited.len();
+        assert_eq!([0, 1].map(awaited), [0, 1]);
     }
 
     #[test]

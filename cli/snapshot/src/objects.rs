@@ -2,8 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use balsa_api::builtin_storage::{INITIALIZED, is_builtin, is_handle};
+use balsa_api::builtin_storage::{CHAOS_DISK, INITIALIZED, NODE_LOCAL, is_builtin, is_handle};
 use balsa_api::cursor::text;
+use balsa_api::quantity::Quantity;
 use balsa_cluster::definition::layout::number_of;
 use balsa_keys::{envelope, split_key};
 use base64::Engine as _;
@@ -17,6 +18,9 @@ use crate::comeback::{Saved, has_ended, statuses};
 /// Capabilities that do not reach beyond a pod: the engine's default ones, and those for a pod's own network and memory.
 const CONFINED_CAPABILITIES: &str = "AUDIT_WRITE CHOWN DAC_OVERRIDE FOWNER FSETID KILL MKNOD NET_BIND_SERVICE NET_RAW SETFCAP \
     SETGID SETPCAP SETUID SYS_CHROOT NET_ADMIN IPC_LOCK SYS_NICE SYS_RESOURCE";
+
+/// The least size of a claim that is moved to a chaos disk. Nothing has limited its folder so far, and the disk is a sparse file.
+const MOVED_SIZE: &str = "16Gi";
 
 /// A key, and its new value or `None` to delete it.
 pub type Edit = (Vec<u8>, Option<Vec<u8>>);
@@ -194,6 +198,21 @@ pub fn edit(key: &[u8], value: &[u8], new_ca: Option<&str>) -> Option<Edit> {
     }
     data.extend(fields.iter().map(|field| ((*field).to_owned(), ca.clone().into())));
     Some((key.to_vec(), Some(envelope::encode("", "v1", text(&object, "kind"), namespace, name, &object).to_vec())))
+}
+
+/// Gives a chaos disk to the volume of one of `claims`, and takes that out of them. Its node moves the files there.
+pub fn move_to_chaos_disk(key: &[u8], value: &[u8], claims: &mut BTreeSet<String>) -> Option<Edit> {
+    let (_, name) = split_key(std::str::from_utf8(key).ok()?).filter(|(resource, _)| *resource == "persistentvolumes")?;
+    let mut volume = envelope::decode(value.to_vec().into(), 0).ok()?;
+    let claim = balsa_keys::place(text(&volume, "spec.claimRef.namespace"), text(&volume, "spec.claimRef.name"));
+    if text(&volume, "spec.csi.driver") != NODE_LOCAL || text(&volume, "status.phase") != "Bound" || !claims.remove(&claim) {
+        return None;
+    }
+    volume["spec"]["csi"]["volumeAttributes"][CHAOS_DISK] = "true".into();
+    if Quantity::lenient(text(&volume, "spec.capacity.storage")).nanos() < Quantity::lenient(MOVED_SIZE).nanos() {
+        volume["spec"]["capacity"]["storage"] = MOVED_SIZE.into();
+    }
+    Some((key.to_vec(), Some(envelope::encode("", "v1", "PersistentVolume", "", name, &volume).to_vec())))
 }
 
 #[cfg(test)]

@@ -37,8 +37,12 @@ pub enum Request {
     Save(String),
     /// Answered with the source's manifest.
     Describe(Source),
-    /// Copies the source beside the cluster's state. Answered with a survey, if its objects can be read.
-    Stage(Source),
+    /// Copies the source beside the cluster's state. Answered with [`Staged`].
+    Stage {
+        source: Source,
+        /// These get chaos disks.
+        chaos_claims: Vec<String>,
+    },
     /// Gives the staged state its record and certificates.
     Complete(Box<Settings>),
     /// Replaces the state of the stopped cluster with this name.
@@ -47,6 +51,14 @@ pub enum Request {
     IsUnfinished(Source),
     /// Notes that the command has finished.
     Accept,
+}
+
+#[derive(Debug, Default, Serialize, Deserialize)]
+pub struct Staged {
+    /// If its objects can be read.
+    pub survey: Option<Survey>,
+    /// Why those of Balsa's own stores cannot.
+    pub unread_because: Option<String>,
 }
 
 /// The answer to `Save` and `Import`.

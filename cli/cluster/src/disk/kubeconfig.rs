@@ -225,6 +225,11 @@ pub fn is_generated(path: &Path, cluster: &str) -> bool {
     })
 }
 
+/// Whether kubectl knows a context of this name.
+pub fn has_context(name: &str) -> bool {
+    users_files().iter().any(|path| read(path).is_ok_and(|config| named(&config, name)[2].is_some()))
+}
+
 /// The files that kubectl reads.
 pub fn users_files() -> Vec<PathBuf> {
     match std::env::var_os("KUBECONFIG").filter(|paths| !paths.is_empty()) {

@@ -14,7 +14,7 @@ use balsa_cluster::definition::layout::Layout;
 use balsa_cluster::definition::settings::Settings;
 use balsa_cluster::disk::folder::Content;
 use balsa_cluster::disk::index::Index;
-use balsa_cluster::disk::preflight;
+use balsa_cluster::disk::{kubeconfig, preflight};
 use balsa_cluster::docker::engine::{self, Engine};
 use balsa_cluster::lifecycle::up::{self, CheckCni};
 use balsa_cluster::plan::{Facts, restore as plan, warnings};
@@ -23,6 +23,7 @@ use balsa_cluster::support::lock::{self, Lock};
 use balsa_cluster::support::progress::Progress;
 use balsa_explain::words::counted;
 use balsa_terminal::{say, warning};
+use k8s_openapi::api::apps::v1::{ReplicaSet, StatefulSet};
 use k8s_openapi::api::core::v1::Pod;
 
 use super::client::{Worker, is_in_toolbox};
@@ -30,7 +31,7 @@ use super::{compose, notes};
 use crate::comeback::Comeback;
 use crate::manifest::{Manifest, check_name};
 use crate::objects::{Survey, some_of};
-use crate::protocol::{Request, Source};
+use crate::protocol::{Request, Source, Staged};
 
 const POLL: Duration = Duration::from_millis(100);
 /// How long the pods have to stay Ready. Without a probe, a container that fails at its start is Ready for a moment.
@@ -40,14 +41,15 @@ const STEADY: Duration = Duration::from_secs(2);
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Action<'a> {
     Restore(&'a str),
-    Clone(&'a str),
+    /// Also with the claims that get chaos disks, as `namespace/name`.
+    Clone(&'a str, &'a [String]),
     Undo,
 }
 
 impl Action<'_> {
     fn source_state(self) -> Source {
         match self {
-            Self::Restore(name) | Self::Clone(name) => Source::Snapshot(name.to_owned()),
+            Self::Restore(name) | Self::Clone(name, _) => Source::Snapshot(name.to_owned()),
             Self::Undo => Source::Previous,
         }
     }
@@ -81,10 +83,9 @@ struct Job<'a> {
 }
 
 pub fn restore(action: Action<'_>, options: &up::Options, check_cni: CheckCni) -> Result<Restored> {
-    if let Action::Restore(name) | Action::Clone(name) = action {
+    if let Action::Restore(name) | Action::Clone(name, _) = action {
         check_name(name)?;
     }
-    let options = &up::Options { is_part_of_restore: true, ..options.clone() };
     let progress = &Progress::start();
     let flags = options.cluster.settings()?;
     let engine = &match Engine::connect() {
@@ -94,6 +95,9 @@ pub fn restore(action: Action<'_>, options: &up::Options, check_cni: CheckCni) -
     let (name, folder) = select::select(&flags, &present::containers(engine)?, false)?;
     let _lock = lock::cluster(&name)?;
     let facts = select::facts(Some(engine), name, folder, flags.state.is_some())?;
+    // `up` has left a running cluster out of the user's kubeconfig only if it was told to.
+    let is_left_out = facts.own().any(|container| container.runs) && !kubeconfig::has_context(&facts.name);
+    let options = &up::Options { is_part_of_restore: true, no_merge: options.no_merge || is_left_out, ..options.clone() };
     let mut job = Job { engine, action, flags, check_cni, progress, facts };
     let Switched { record, survey, is_of_compose, claims } = job.replace_state()?;
     let has_replaced = job.facts.content.is_cluster();
@@ -195,7 +199,11 @@ impl Job<'_> {
         notes::print_images(self.engine, &manifest);
         self.print_warnings(&manifest, &record)?;
         self.progress.run("copying", |say| {
-            let survey = worker.call(&Request::Stage(source), say)?;
+            let chaos_claims = if let Action::Clone(_, claims) = self.action { claims.to_vec() } else { Vec::new() };
+            let Staged { survey, unread_because } = worker.call(&Request::Stage { source, chaos_claims }, say)?;
+            if let Some(cause) = unread_because {
+                warning!("the stores' folders come back as they were: {}.", balsa_terminal::line(&cause));
+            }
             let mut claims = None;
             if !is_of_compose && !self.facts.content.is_cluster() {
                 // The ports are chosen again: other clusters were not kept waiting during the copy.
@@ -227,7 +235,7 @@ impl Job<'_> {
         let origin = &manifest.summary.cluster;
         let is_named = self.flags.cluster.is_some() || self.flags.state.is_some();
         match self.action {
-            Action::Clone(name) if self.facts.content.is_cluster() => bail!(
+            Action::Clone(name, _) if self.facts.content.is_cluster() => bail!(
                 "the cluster {target:?} exists already: choose another --cluster, start it with `{}`, or replace its state with \
                  `{} snapshot restore {name} --cluster {target}`",
                 self.facts.layout().hint("up"),
@@ -271,6 +279,14 @@ impl Job<'_> {
     }
 }
 
+/// How many pods each ReplicaSet and StatefulSet wants, by its UID.
+async fn replicas(api: &balsa_rest::Client) -> Result<BTreeMap<String, i32>> {
+    let sets = api.list::<ReplicaSet>("").await?.into_iter().map(|set| (set.metadata, set.spec.replicas));
+    let stateful = api.list::<StatefulSet>("").await?.into_iter().map(|set| (set.metadata, set.spec.replicas));
+    let kept = sets.chain(stateful).filter(|(metadata, _)| metadata.deletion_timestamp.is_none());
+    Ok(kept.filter_map(|(metadata, replicas)| metadata.uid.zip(replicas)).collect())
+}
+
 /// Waits until the cluster, and the pods that were Ready in the snapshot, are ready again. Returns a note for the user.
 fn await_pods(engine: &Engine, layout: &Layout, survey: Option<&Survey>, limit: Duration, say: &dyn Fn(&str)) -> Result<String> {
     let access = Access::open(layout)?;
@@ -299,7 +315,14 @@ fn await_pods(engine: &Engine, layout: &Layout, survey: Option<&Survey>, limit: 
                 continue;
             }
         };
-        let Comeback { ready, mut awaited, failed, ended } = Comeback::of(&survey.ready, &pods);
+        let mut comeback = Comeback::of(&survey.ready, &pods, &BTreeMap::new());
+        if !comeback.ended.is_empty() {
+            match engine.block_on(async |_| replicas(&api).await) {
+                Ok(replicas) => comeback = Comeback::of(&survey.ready, &pods, &replicas),
+                Err(error) => drop(comeback.awaited.insert(format!("the list of controllers ({error:#})"))),
+            }
+        }
+        let Comeback { ready, mut awaited, failed, ended } = comeback;
         // A deleted pod gets the same time for its replacement to appear.
         for state in ready.iter().cloned().chain(ended.iter().map(|name| (name.clone(), Vec::new()))) {
             if first_seen.entry(state.clone()).or_insert_with(Instant::now).elapsed() < STEADY {

@@ -60,7 +60,7 @@ fn execute(request: Request, state: &Path, library: &Library) -> Result<Value> {
         Request::Inspect => json!(select::content(state)?),
         Request::Save(name) => json!(save::save(state, library, &name)?),
         Request::Describe(source) => json!(stage::describe(state, library, &source)?),
-        Request::Stage(source) => json!(stage::stage(state, library, &source)?),
+        Request::Stage { source, chaos_claims } => json!(stage::stage(state, library, &source, &chaos_claims)?),
         Request::Complete(record) => json!(stage::complete(state, *record)?),
         Request::Switch(cluster, source) => json!(stage::switch(state, &cluster, &json!(source).to_string())?),
         Request::IsUnfinished(source) => json!(switch::is_unfinished(state, &json!(source).to_string())),

@@ -48,12 +48,19 @@ pub fn stores(state: &Path) -> Result<Vec<PathBuf>> {
     Ok(switch::parts(state)?.iter().filter(|part| is_store(part)).map(|part| state.join(part)).collect())
 }
 
-/// Replaces the stores' folders in a copy of a state by one backup. Returns the id of their group.
-pub fn consolidate(copy: &Path, backup: &Path) -> Result<u64> {
-    let members = stores(copy)?;
-    let id = balsa_cluster::support::runtime::new()?.block_on(offline::backup_of_stopped(&members, backup))?;
-    members.iter().try_for_each(fs::remove_dir_all)?;
-    Ok(id)
+/// Makes one backup of the stores' folders in a copy of a state. Returns the id of their group.
+pub fn back_up_stopped(copy: &Path, backup: &Path) -> Result<u64> {
+    balsa_cluster::support::runtime::new()?.block_on(offline::backup_of_stopped(&stores(copy)?, backup))
+}
+
+pub fn remove_stores(copy: &Path) -> Result<()> {
+    Ok(stores(copy)?.iter().try_for_each(fs::remove_dir_all)?)
+}
+
+/// Replaces those folders by their backup.
+fn consolidate(copy: &Path, backup: &Path) -> Result<u64> {
+    let id = back_up_stopped(copy, backup)?;
+    remove_stores(copy).map(|()| id)
 }
 
 /// Finds the volumes that have had a directory, and have none in a copy of a state.

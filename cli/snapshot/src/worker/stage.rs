@@ -1,5 +1,6 @@
 //! Making a whole state beside a cluster's own, while that still runs, and switching to it.
 
+use std::collections::BTreeSet;
 use std::fs::{self, File};
 use std::os::unix::fs::{MetadataExt as _, lchown};
 use std::path::{Path, PathBuf};
@@ -23,7 +24,7 @@ use super::library::Library;
 use super::{link, save};
 use crate::manifest::{BACKUP, Manifest, STATE};
 use crate::objects::{self, Survey};
-use crate::protocol::Source;
+use crate::protocol::{Source, Staged};
 use crate::worker::copy;
 use crate::worker::disks::Disks;
 
@@ -44,32 +45,40 @@ fn copy_state(from: &Path, to: &Path) -> Result<()> {
     copy::once_with(disks.detours(from, true)?, from, &parts, to, &mut link::progress(Some(to)))
 }
 
-pub fn stage(state: &Path, library: &Library, source: &Source) -> Result<Option<Survey>> {
+pub fn stage(state: &Path, library: &Library, source: &Source, chaos_claims: &[String]) -> Result<Staged> {
     let staged = &snapshot_paths::staged(state);
     link::check_room(state, 0)?;
     files::create_folder(staged)?;
     let mut manifest = describe(state, library, source)?;
     let is_etcd = manifest.settings()?.etcd.is_some();
-    match source {
+    ensure!(!is_etcd || chaos_claims.is_empty(), "--chaos-claim does not work with a cluster on etcd");
+    let survey = match source {
         Source::Snapshot(name) => {
             let snapshot = library.get(name)?;
             copy_state(&snapshot.folder.join(STATE), staged)?;
             if is_etcd {
-                return Ok(None);
+                return Ok(Staged::default());
             }
-            found_stores(state, library, &snapshot.folder.join(BACKUP), &manifest).map(Some)
+            found_stores(state, library, &snapshot.folder.join(BACKUP), &manifest, chaos_claims)?
         }
         Source::Previous => {
             copy_state(&snapshot_paths::previous(state), staged)?;
+            if is_etcd {
+                return Ok(Staged::default());
+            }
             let backup = staged.join(BACKUP);
-            // etcd's data, and stores without a quorum, come back as they were.
-            let Ok(id) = save::consolidate(staged, &backup) else { return Ok(None) };
-            manifest.store_id = id;
-            let survey = found_stores(state, library, &backup, &manifest)?;
+            // An undo has to bring back stores without a quorum too.
+            manifest.store_id = match save::back_up_stopped(staged, &backup) {
+                Ok(id) => id,
+                Err(error) => return Ok(Staged { survey: None, unread_because: Some(format!("{error:#}")) }),
+            };
+            save::remove_stores(staged)?;
+            let survey = found_stores(state, library, &backup, &manifest, &[])?;
             fs::remove_file(backup)?;
-            Ok(Some(survey))
+            survey
         }
-    }
+    };
+    Ok(Staged { survey: Some(survey), unread_because: None })
 }
 
 /// Gives an imported state keys: those of the cluster that it replaces, or new ones. Returns their CA; `None` if it had its own.
@@ -84,17 +93,20 @@ fn provide_keys(state: &Path, staged: &Path) -> Result<Option<String>> {
 }
 
 /// Makes the stores' folders from a backup, at a revision that no client has seen.
-fn found_stores(state: &Path, library: &Library, backup: &Path, manifest: &Manifest) -> Result<Survey> {
+fn found_stores(state: &Path, library: &Library, backup: &Path, manifest: &Manifest, chaos_claims: &[String]) -> Result<Survey> {
     let staged = &snapshot_paths::staged(state);
     let layout = Layout::new(manifest.settings()?);
     let new_ca = provide_keys(state, staged)?;
     let mut survey = save::begin_survey(staged, &layout);
     let mut edits = Vec::new();
+    let mut unmoved = chaos_claims.iter().cloned().collect();
     let saved = offline::read_backup(backup, &mut |key, value| {
         survey.add(key, value);
         edits.extend(objects::edit(key, value, new_ca.as_deref()));
+        edits.extend(objects::move_to_chaos_disk(key, value, &mut unmoved));
     });
     let saved = saved.context("the snapshot's objects cannot be read: use another snapshot")?;
+    ensure!(BTreeSet::is_empty(&unmoved), "the snapshot has no node-local claim {}", objects::some_of(&unmoved));
     save::note_missing_data(staged, &mut survey)?;
     let present =
         save::stores(state)?.iter().find_map(|member| Disk::of_store(member).with_files(offline::revision_of).ok()?).unwrap_or(0);
